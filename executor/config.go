@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/client"
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
 	"mezzo/internal/flags"
@@ -36,6 +38,9 @@ type Config struct {
 	ShutdownGracePeriod    time.Duration // from SHUTDOWN until the agent destroys the container; 5s
 
 	Token string // authenticates the executor to the agent; may be empty
+	// TLS makes the default of HTTP use TLS. If it is nil, calls are not encrypted. Agents accept that,
+	// because the calls never leave the machine.
+	TLS *tls.Config
 
 	HTTP *http.Client // default: a client without proxy and without a timeout for whole exchanges
 	Log  *slog.Logger // default: no log
@@ -59,8 +64,9 @@ const (
 	envToken     = "MESOS_EXECUTOR_AUTHENTICATION_TOKEN"
 )
 
-// FromEnv returns the configuration that the agent passed in environment variables. It
-// removes the token from the environment, so that tasks don't inherit it: call it once.
+// FromEnv returns the configuration that the agent passed in environment variables, with TLS as
+// LIBPROCESS_SSL_* describe it. It removes the token from the environment, so that tasks don't
+// inherit it: call it once.
 //
 // Errors: errs.Invalid, naming each variable that is wrong.
 func FromEnv() (Config, error) {
@@ -69,7 +75,9 @@ func FromEnv() (Config, error) {
 }
 
 func fromEnv(get func(string) string) (Config, error) {
+	secure, err := client.TLSFromEnv(get)
 	cfg := Config{
+		TLS:       secure,
 		Agent:     get(envAgent),
 		Framework: ids.FrameworkID(get(envFramework)),
 		Executor:  ids.ExecutorID(get(envExecutor)),
@@ -78,6 +86,7 @@ func fromEnv(get func(string) string) (Config, error) {
 		Token:     get(envToken),
 	}
 	problems := []error{
+		err,
 		named(envAgent, checkEndpoint(cfg.Agent)),
 		named(envFramework, ids.Validate("framework", string(cfg.Framework))),
 		named(envExecutor, ids.Validate("executor", string(cfg.Executor))),
@@ -163,7 +172,7 @@ func (c *Config) setDefaults() {
 	}
 	c.MinBackoff = min(c.MinBackoff, c.SubscriptionBackoffMax)
 	if c.HTTP == nil {
-		c.HTTP = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute}}
+		c.HTTP = client.NewHTTP(c.TLS, nil)
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)

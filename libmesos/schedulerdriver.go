@@ -55,7 +55,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_initialize(jni *C.JNIEnv, self C
 		if e.hasField(self, "suppressedRoles", "Ljava/util/Collection;") {
 			cfg.SuppressedRoles = e.texts(e.getObject(self, "suppressedRoles", "Ljava/util/Collection;"))
 		}
-		cfg.HTTP = e.client(self, protos+"Credential")
+		cfg.Credential = e.credential(self, protos+"Credential")
 		e.setLong(self, schedulerHandle, newHandle(&schedulerPeer{driver.NewSchedulerDriver(cfg, java), java}))
 		return
 	})

@@ -30,7 +30,8 @@ func openMesos(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
 		java := &javaV1Scheduler{newPeer(e, self, "scheduler", v1Package+"scheduler.Scheduler", "mesos-scheduler")}
 		cfg := driver.MesosConfig{
-			Master: e.text(e.getObject(self, "master", javaString)), HTTP: e.client(self, javaCredential), Log: log, Enter: java.enter,
+			Master: e.text(e.getObject(self, "master", javaString)), Credential: e.credential(self, javaCredential),
+			Log: log, Enter: java.enter,
 		}
 		e.setLong(self, mesosHandle, newHandle(&mesosPeer{driver.Connect(cfg, java), java}))
 		return

@@ -2,10 +2,12 @@ package scheduler
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 
@@ -35,8 +37,14 @@ type Config struct {
 	// Otherwise the client does it after Handler.Update returned.
 	ExplicitAcknowledge bool
 
+	// Credential is the principal and the secret with which the framework logs in; none.
+	Credential *v1.Credential
+	// TLS makes the client use TLS, see TLSFromEnv; plain HTTP, which closed clusters accept only from
+	// some networks.
+	TLS *tls.Config
+
 	Codec codec.Codec  // encoding on the wire; protobuf
-	HTTP  *http.Client // a client without proxy and without a timeout for whole exchanges
+	HTTP  *http.Client // replaces the client that Credential and TLS describe; none
 	Log   *slog.Logger // no log
 
 	CallTimeout time.Duration // how long an answer to a call may take; 15s
@@ -44,13 +52,19 @@ type Config struct {
 	MaxBackoff  time.Duration // the longest such wait; 15s
 }
 
+// TLSFromEnv returns the value for Config.TLS that Mesos's environment variables describe, such as
+// LIBPROCESS_SSL_ENABLED and LIBPROCESS_SSL_CA_FILE. It is nil if they don't enable TLS.
+//
+// Errors: errs.Invalid, naming the variable.
+func TLSFromEnv() (*tls.Config, error) { return client.TLSFromEnv(os.Getenv) }
+
 // setDefaults fills in what the caller left out.
 func (c *Config) setDefaults() {
 	if c.Codec == nil {
 		c.Codec = codec.Protobuf
 	}
 	if c.HTTP == nil {
-		c.HTTP = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute}}
+		c.HTTP = client.NewHTTP(c.TLS, c.Credential)
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
@@ -86,13 +100,16 @@ type Client struct {
 
 // New returns a Client that is not subscribed yet. Run subscribes it.
 //
-// Errors: errs.Invalid if Master or Framework is missing.
+// Errors: errs.Invalid if Master or Framework is missing, or if HTTP would override Credential or TLS.
 func New(cfg Config) (*Client, error) {
 	if cfg.Master == nil {
 		return nil, fmt.Errorf("scheduler: Config.Master is missing: %w", errs.Invalid)
 	}
 	if cfg.Framework == nil {
 		return nil, fmt.Errorf("scheduler: Config.Framework is missing: %w", errs.Invalid)
+	}
+	if cfg.HTTP != nil && (cfg.Credential != nil || cfg.TLS != nil) {
+		return nil, fmt.Errorf("scheduler: Config.HTTP can't be combined with Credential or TLS: %w", errs.Invalid)
 	}
 	cfg.setDefaults()
 	subscriber := client.Server{

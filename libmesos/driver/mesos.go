@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -26,10 +25,10 @@ type V1Scheduler interface {
 
 // MesosConfig configures a Mesos connection.
 type MesosConfig struct {
-	Master string // as in SchedulerConfig
-	HTTP   *http.Client
-	Log    *slog.Logger
-	Enter  func() (leave func()) // as in SchedulerConfig
+	Master     string         // as in SchedulerConfig
+	Credential *v1.Credential // as in SchedulerConfig
+	Log        *slog.Logger
+	Enter      func() (leave func()) // as in SchedulerConfig
 }
 
 // Mesos is a connection to the leading master, for V1Mesos and V0Mesos of
@@ -110,9 +109,9 @@ func (m *Mesos) subscribe(c *wire.Call) {
 		info.Id = c.GetFrameworkId()
 	}
 	labels.AddLibmesos(info)
-	client, err := scheduler.New(scheduler.Config{
+	client, err := newClient(scheduler.Config{
 		Master: m.detector, Framework: info, SuppressedRoles: c.GetSubscribe().GetSuppressedRoles(),
-		OfferConstraints: c.GetSubscribe().GetOfferConstraints(), ExplicitAcknowledge: true, HTTP: m.cfg.HTTP, Log: m.cfg.Log,
+		OfferConstraints: c.GetSubscribe().GetOfferConstraints(), ExplicitAcknowledge: true, Credential: m.cfg.Credential, Log: m.cfg.Log,
 	})
 	if err != nil {
 		m.receive(failure(err.Error()))

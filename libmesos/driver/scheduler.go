@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"os"
 	"os/user"
 	"slices"
@@ -44,7 +43,7 @@ type SchedulerConfig struct {
 	// Acknowledge has the driver acknowledge updates after StatusUpdate. Otherwise
 	// the framework calls SchedulerDriver.Acknowledge.
 	Acknowledge bool
-	HTTP        *http.Client // nil: the default of mezzo/scheduler
+	Credential  *v1.Credential // nil: the framework does not log in
 	Log         *slog.Logger
 	// Enter is called first on the goroutine that calls the Scheduler, and the function
 	// that it returns is called last. It may be nil.
@@ -90,6 +89,14 @@ func complete(f *v1.FrameworkInfo) *v1.FrameworkInfo {
 	return f
 }
 
+// newClient returns a client that uses TLS if the process's environment asks for it, as in Mesos.
+func newClient(cfg scheduler.Config) (_ *scheduler.Client, err error) {
+	if cfg.TLS, err = scheduler.TLSFromEnv(); err != nil {
+		return nil, err
+	}
+	return scheduler.New(cfg)
+}
+
 // Start subscribes the framework. Problems are reported to Scheduler.Error.
 func (d *SchedulerDriver) Start() Status { return d.begin(d.cfg.Enter, d.connect) }
 
@@ -105,10 +112,10 @@ func (d *SchedulerDriver) connect() {
 		d.fail(err.Error())
 		return
 	}
-	d.client, err = scheduler.New(scheduler.Config{
+	d.client, err = newClient(scheduler.Config{
 		Master:    d.master.watched(detector, func() bool { return d.client.FrameworkID() != nil }),
 		Framework: d.cfg.Framework, SuppressedRoles: d.cfg.SuppressedRoles,
-		ExplicitAcknowledge: true, HTTP: d.cfg.HTTP, Log: d.log, MinBackoff: first, MaxBackoff: longest,
+		ExplicitAcknowledge: true, Credential: d.cfg.Credential, Log: d.log, MinBackoff: first, MaxBackoff: longest,
 	})
 	if err != nil {
 		d.fail(err.Error())

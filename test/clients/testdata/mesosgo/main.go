@@ -30,6 +30,8 @@ var (
 	image    = flag.String("image", "", "image of the tasks")
 	multi    = flag.Bool("multi-role", false, "subscribe with MULTI_ROLE and RESERVATION_REFINEMENT")
 	role     = flag.String("role", "*", "role to subscribe with")
+	name     = flag.String("principal", "", "log in with this principal")
+	secret   = flag.String("secret", "", "of the principal")
 	deadline = flag.Duration("deadline", 2*time.Minute, "give up after")
 )
 
@@ -57,11 +59,15 @@ func run(ctx context.Context) error {
 	if *codec == "json" {
 		c = codecs.ByMediaType[codecs.MediaTypeJSON]
 	}
+	options := []httpcli.ConfigOpt{httpcli.Timeout(*deadline)}
+	if *name != "" {
+		options = append(options, httpcli.BasicAuth(*name, *secret))
+	}
 	f := &framework{
 		caller: httpsched.NewCaller(httpcli.New(
 			httpcli.Endpoint("http://"+*master+"/api/v1/scheduler"),
 			httpcli.Codec(c),
-			httpcli.Do(httpcli.With(httpcli.Timeout(*deadline))),
+			httpcli.Do(httpcli.With(options...)),
 		)),
 		finished: map[string]bool{},
 	}

@@ -52,7 +52,7 @@ def resource(name, amount):
     return {"name": name, "type": "SCALAR", "scalar": {"value": amount}}
 
 
-def main(master, path):
+def main(master, path, principal=None, secret=None):
     executor = {
         "executor_id": {"value": "pymesos"}, "name": "pymesos",
         "command": {"value": "exec %s %s" % (sys.executable, path), "environment": {"variables": [
@@ -60,7 +60,7 @@ def main(master, path):
         "resources": [resource("cpus", 0.1), resource("mem", 64)],
     }
     scheduler = Both(executor)
-    MesosSchedulerDriver(scheduler, {"user": "root", "name": "pymesos", "hostname": "localhost"}, master).run()
+    MesosSchedulerDriver(scheduler, {"user": "root", "name": "pymesos", "hostname": "localhost"}, master, principal=principal, secret=secret).run()
     print("finished", scheduler.finished)
     return 0 if scheduler.finished == WANT else 1
 

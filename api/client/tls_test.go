@@ -1,0 +1,63 @@
+package client_test
+
+// Goal: a client sends its secret only to servers that it trusts, and never in clear text once TLS is on.
+// Method: a follower that redirects to the leader with http://, and Mesos's environment variables.
+
+import (
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"mezzo/api/client"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/errs"
+)
+
+func TestTLS(t *testing.T) {
+	leader := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if principal, secret, _ := r.BasicAuth(); principal != "web" || secret != "w" {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	}))
+	defer leader.Close()
+	follower := httptest.NewTLSServer(http.RedirectHandler("http://"+leader.Listener.Addr().String(), http.StatusTemporaryRedirect))
+	defer follower.Close()
+	dir := t.TempDir()
+	file := filepath.Join(dir, "authority.crt")
+	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leader.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	call := func(variables string) string {
+		env, _ := url.ParseQuery(variables)
+		secure, err := client.TLSFromEnv(func(name string) string { return env.Get(strings.TrimPrefix(name, "LIBPROCESS_SSL_")) })
+		if err != nil {
+			return errs.Text(err)
+		}
+		c := client.NewHTTP(secure, &v1.Credential{Principal: new("web"), Secret: new("w")})
+		defer c.CloseIdleConnections()
+		resp, err := c.Get("http://" + follower.Listener.Addr().String())
+		if err != nil {
+			return err.Error()
+		}
+		defer resp.Body.Close()
+		return resp.Status
+	}
+	for variables, want := range map[string]string{
+		"ENABLED=true&CA_FILE=" + file: "200 OK",
+		"ENABLED=1&CA_DIR=" + dir:      "200 OK",
+		"ENABLED=1&VERIFY_CERT=0":      "200 OK",
+		"ENABLED=1":                    "unknown authority",
+		"ENABLED=yes":                  "LIBPROCESS_SSL_ENABLED: want true or false",
+		"ENABLED=1&CA_FILE=/dev/null":  "CA_FILE: /dev/null has no certificate",
+		"ENABLED=1&CERT_FILE=" + file:  "CERT_FILE and KEY_FILE",
+	} {
+		if got := call(variables); !strings.Contains(got, want) {
+			t.Errorf("%s: %s, want %s", variables, got, want)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package native
+
+import (
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"testing"
+
+	"mezzo/internal/testenv"
+)
+
+// Master is a running `mezzo master` that is closed, and has no agents.
+type Master struct {
+	Addr      string // host:port
+	Authority string // path of the certificate of the cluster's authority
+}
+
+// StartMaster starts a master on a free port of ip, and waits until it leads. logins are the elements of
+// its list of credentials, in JSON. The master ends with the test.
+func StartMaster(tb testing.TB, ip, logins string, args ...string) *Master {
+	tb.Helper()
+	bin, dir, port := Binary(tb), tb.TempDir(), strconv.Itoa(freePort(tb))
+	if err := os.WriteFile(filepath.Join(dir, "credentials.json"), []byte(`{"credentials": [`+logins+`]}`), 0o600); err != nil {
+		tb.Fatal(err)
+	}
+	cmd := exec.CommandContext(tb.Context(), bin, append([]string{"master", "--ip=" + ip, "--port=" + port, "--work_dir=" + dir}, args...)...)
+	cmd.Stderr = tb.Output()
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	if err := cmd.Start(); err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() { _ = cmd.Wait() }) // its error is that the test has ended
+	m := &Master{Addr: net.JoinHostPort(ip, port), Authority: filepath.Join(dir, "identity", "authority.crt")}
+	testenv.Until(tb, "the master leads", func() bool { return exec.Command(bin, "agents", "--master="+m.Addr).Run() == nil })
+	return m
+}
