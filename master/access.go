@@ -120,6 +120,7 @@ func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Ca
 		return true // the master does not know it either, and says so
 	}
 	if err := access.CheckClaims(guard.Caller(r.Context()).Principal, access.OperationOf(call)); err != nil {
+		m.guard.Refused(r, errs.Text(err))
 		fail(w, err)
 		return false
 	}
@@ -186,7 +187,7 @@ func (m *Master) maySubscribe(w http.ResponseWriter, r *http.Request, info *v1.F
 	caller := guard.Caller(r.Context())
 	if caller.Principal != "" {
 		if info.GetPrincipal() != "" && info.GetPrincipal() != caller.Principal {
-			refuse(w, http.StatusForbidden, "the framework names the principal %q, but you logged in as %q", info.GetPrincipal(), caller.Principal)
+			m.guard.Forbid(w, r, "the framework names the principal %q, but you logged in as %q", info.GetPrincipal(), caller.Principal)
 			return false
 		}
 		info.Principal = &caller.Principal
@@ -197,18 +198,15 @@ func (m *Master) maySubscribe(w http.ResponseWriter, r *http.Request, info *v1.F
 	return m.guard.Allow(w, r, access.Subscription(info)...)
 }
 
-// mayContinue reports whether the caller of r may send a call for the framework of a stream.
+// mayContinue reports whether the caller of r may send a call for a subscribed framework.
 // If not, it answers r. Of an ACCEPT, some parts alone may be forbidden: they are returned
 // with the reasons.
-func (m *Master) mayContinue(w http.ResponseWriter, r *http.Request, stream core.StreamID, call *scheduler.Call) (forbidden map[proto.Message]string, ok bool) {
-	known, _ := m.subscribers.Load(stream)
-	framework, subscribed := known.(subscriber)
-	if !subscribed {
-		return nil, true // the core finds out what is wrong with the stream
-	}
+func (m *Master) mayContinue(
+	w http.ResponseWriter, r *http.Request, framework subscriber, call *scheduler.Call,
+) (forbidden map[proto.Message]string, ok bool) {
 	caller := guard.Caller(r.Context())
 	if caller.Principal != "" && caller.Principal != framework.principal {
-		refuse(w, http.StatusForbidden, "the framework belongs to the principal %q, but you logged in as %q", framework.principal, caller.Principal)
+		m.guard.Forbid(w, r, "the framework belongs to the principal %q, but you logged in as %q", framework.principal, caller.Principal)
 		return nil, false
 	}
 	if call.GetType() == scheduler.Call_UPDATE_FRAMEWORK {

@@ -6,6 +6,8 @@ package master_test
 
 import (
 	"fmt"
+	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +19,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/master"
 )
 
@@ -161,5 +164,43 @@ func TestEveryPathIsKnown(t *testing.T) {
 	}
 	if len(paths) != len(access.MasterPaths) {
 		t.Errorf("the master has %d paths, access.MasterPaths %d", len(paths), len(access.MasterPaths))
+	}
+}
+
+// TestCallOvertakesClose: a framework closes its stream and launches a task at the same moment. The launch
+// can reach the core first, when nobody knows any more what the framework may do.
+func TestCallOvertakesClose(t *testing.T) {
+	m := start(t, closed(t, ""))
+	register(t, m, "a1", "cpus:4;mem:4096")
+	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
+	offer := s.offer()
+	m.ForgetStreams()
+	asRoot := &v1.TaskInfo{
+		Name: new("t"), TaskId: &v1.TaskID{Value: new("t")}, AgentId: offer.GetAgentId(), Resources: parse(t, "cpus:1"),
+		Command: &v1.CommandInfo{Value: new("true"), User: new("root")},
+	}
+	launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{asRoot}}}
+	accept := &scheduler.Call_Accept{OfferIds: []*v1.OfferID{offer.Id}, Operations: []*v1.Offer_Operation{launch}}
+	if status := s.call(&scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), Accept: accept}); status != http.StatusForbidden {
+		t.Errorf("the launch as root of the host: status %d", status)
+	}
+}
+
+// TestAuditOfFrameworks: the audit log has what a framework launches, and why it may not.
+func TestAuditOfFrameworks(t *testing.T) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "audit"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	m := start(t, closed(t, ""), func(d *master.Deps) { d.Audit = slog.New(slog.NewJSONHandler(file, nil)) })
+	register(t, m, "a1", "cpus:4;mem:4096")
+	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
+	s.launch(s.offer(), "t1", "cpus:1")
+	text, _ := os.ReadFile(file.Name())
+	for _, want := range []string{`"caller":"web"`, "SUBSCRIBE of", s.id.GetValue() + ": LAUNCH t1", "web may not use_host"} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("no %s in\n%s", want, text)
+		}
 	}
 }

@@ -81,6 +81,8 @@ type Master struct {
 	queries   *queries         // that agents have not answered yet
 	whitelist *whitelist       // nil: the resources of all agents are offered
 
+	separateAudit bool // the audit log is not part of log
+
 	// Streams.
 	door         *door        // through which agents register, a few at a time
 	grpc         *grpc.Server // for agents, and for other programs that call a gRPC service
@@ -99,7 +101,8 @@ func New(cfg Config, d Deps) (*Master, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)
 	}
-	if d.Audit == nil {
+	separateAudit := d.Audit != nil
+	if !separateAudit {
 		d.Audit = d.Log.With("component", "audit")
 	}
 	entrance, err := guard.New(cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: tokens(d.Registrar)})
@@ -111,22 +114,23 @@ func New(cfg Config, d Deps) (*Master, error) {
 		return nil, fmt.Errorf("open master's port: %w", err)
 	}
 	m := &Master{
-		cfg:          cfg,
-		deps:         d,
-		log:          d.Log.With("component", "master"),
-		contender:    d.Contender,
-		listener:     listener,
-		at:           advertise(cfg, listener.Addr()),
-		started:      time.Now(),
-		led:          make(chan struct{}),
-		guard:        entrance,
-		queries:      newQueries(),
-		documents:    documents.NewCache(),
-		toFrameworks: frameworkQueues(),
-		toAgents:     agentQueues(),
-		toWatchers:   watcherQueues(),
-		intake:       intake.New(callRoom),
-		limiter:      newLimiter(cfg.Limits),
+		cfg:           cfg,
+		deps:          d,
+		log:           d.Log.With("component", "master"),
+		contender:     d.Contender,
+		listener:      listener,
+		at:            advertise(cfg, listener.Addr()),
+		started:       time.Now(),
+		led:           make(chan struct{}),
+		guard:         entrance,
+		separateAudit: separateAudit,
+		queries:       newQueries(),
+		documents:     documents.NewCache(),
+		toFrameworks:  frameworkQueues(),
+		toAgents:      agentQueues(),
+		toWatchers:    watcherQueues(),
+		intake:        intake.New(callRoom),
+		limiter:       newLimiter(cfg.Limits),
 	}
 	m.advertised = m.at.String()
 	m.door = newDoor(m.otherLeader)

@@ -2,6 +2,7 @@ package master
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/google/uuid"
@@ -40,11 +41,17 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	stream := core.StreamID(r.Header.Get(streamHeader))
-	forbidden, ok := m.mayContinue(w, r, stream, call)
+	framework, subscribed := m.subscribers.Load(stream)
+	if !subscribed { // the core knows what is wrong with the stream
+		fail(w, m.loop().ask(request{event: core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}}))
+		return
+	}
+	forbidden, ok := m.mayContinue(w, r, framework.(subscriber), call)
 	if !ok {
 		return
 	}
 	values, forbidden, err := m.takeSecrets(r, call.GetAccept(), forbidden)
+	what := m.auditText(call) // before the core changes the call
 	if err == nil {
 		err = m.loop().ask(request{event: core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden}, values: values})
 	}
@@ -52,6 +59,7 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
+	m.audit(r, what, forbidden)
 	if call.GetType() == scheduler.Call_UPDATE_FRAMEWORK {
 		w.WriteHeader(http.StatusOK)
 		return
@@ -89,6 +97,7 @@ func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *schedul
 	// The core has put the user of the framework's first subscription into info: tasks run as that.
 	m.subscribers.Store(id, subscriber{principal: info.GetPrincipal(), user: info.GetUser()})
 	defer m.subscribers.Delete(id)
+	m.audit(r, fmt.Sprintf("SUBSCRIBE of framework %.100q", info.GetName()), nil)
 	taken.Done()
 	defer func() { _ = m.loop().send(request{event: core.StreamClosed{Stream: id}}) }()
 	w.Header().Set(streamHeader, string(id))

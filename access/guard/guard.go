@@ -317,12 +317,26 @@ func (g *Guard) unauthorized(w http.ResponseWriter, r *http.Request, err error) 
 	g.refuse(w, r, access.Caller{}, http.StatusUnauthorized, errs.Text(err))
 }
 
-// refuse answers a request and writes the audit line, with the beginning of what the caller sent:
-// otherwise anybody could fill the disk with the log.
+// Forbid answers a request that its caller may not make, and writes the audit line.
+func (g *Guard) Forbid(w http.ResponseWriter, r *http.Request, format string, args ...any) {
+	g.refuse(w, r, Caller(r.Context()), http.StatusForbidden, fmt.Sprintf(format, args...))
+}
+
+// Refused writes the audit line of a refusal that the handler reports to the caller itself.
+func (g *Guard) Refused(r *http.Request, why string) {
+	g.auditRefusal(r, Caller(r.Context()), http.StatusForbidden, why)
+}
+
+// refuse answers a request and writes the audit line.
 func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, c access.Caller, status int, why string) {
-	g.deps.Audit.Warn("refused", "caller", c.String(), "from", address(r),
-		"method", fmt.Sprintf("%.20s", r.Method), "path", fmt.Sprintf("%.200s", r.URL.Path), "status", status, "why", fmt.Sprintf("%.1000s", why))
+	g.auditRefusal(r, c, status, why)
 	http.Error(w, why, status)
+}
+
+// auditRefusal logs only the beginning of what the caller sent. Otherwise anybody could fill the disk.
+func (g *Guard) auditRefusal(r *http.Request, c access.Caller, status int, why string) {
+	g.deps.Audit.Warn("refused", "caller", c.String(), "from", address(r), "method", fmt.Sprintf("%.20s", r.Method),
+		"path", fmt.Sprintf("%.200s", r.URL.Path), "status", status, "why", fmt.Sprintf("%.1000s", why))
 }
 
 func address(r *http.Request) string {

@@ -33,6 +33,8 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		return invalid("header Mesos-Stream-Id is missing")
 	case ev.Stream != f.Stream:
 		return invalid("header Mesos-Stream-Id is %q, but framework %s has subscribed with another stream", ev.Stream, id)
+	case ev.Unchecked:
+		return fmt.Errorf("framework %s has closed its stream: %w", id, errs.Conflict)
 	}
 	if counter, ok := callCounters[call.GetType()]; ok {
 		c.counts[counter]++

@@ -36,6 +36,9 @@ type (
 		// Forbidden has the reasons why the framework may not do parts of an ACCEPT. Its
 		// keys are operations and TaskInfos of Call.
 		Forbidden map[proto.Message]string
+		// Unchecked is true if the shell has forgotten Stream, and so could not check what the framework
+		// may do. The call is refused, even if it overtook the StreamClosed.
+		Unchecked bool
 	}
 
 	// StreamClosed says that a framework closed its stream, or can't be reached.

@@ -1,0 +1,61 @@
+package master
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/mesos/v1/scheduler"
+)
+
+// maxAuditBytes is the length at which the text about one call is cut off.
+const maxAuditBytes = 1000
+
+// auditText describes a framework's call for the audit log. It is empty for calls that change no task,
+// reservation or framework. It is also empty if the audit log is part of the master's log, which has a
+// line for each of these changes already.
+func (m *Master) auditText(call *scheduler.Call) string {
+	if !m.separateAudit {
+		return ""
+	}
+	var details []string
+	switch call.GetType() {
+	case scheduler.Call_ACCEPT:
+		for _, op := range call.GetAccept().GetOperations() {
+			details = append(details, op.GetType().String())
+			for _, t := range slices.Concat(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()) {
+				details = append(details, t.GetTaskId().GetValue())
+			}
+		}
+		if len(details) == 0 {
+			return ""
+		}
+	case scheduler.Call_KILL:
+		details = []string{call.GetKill().GetTaskId().GetValue()}
+	case scheduler.Call_SHUTDOWN:
+		details = []string{call.GetShutdown().GetExecutorId().GetValue()}
+	case scheduler.Call_TEARDOWN, scheduler.Call_UPDATE_FRAMEWORK:
+	default:
+		return ""
+	}
+	text := fmt.Sprintf("%s of framework %s", call.GetType(), call.GetFrameworkId().GetValue())
+	if len(details) > 0 {
+		text += fmt.Sprintf(": %.*s", maxAuditBytes, strings.Join(details, " "))
+	}
+	return text
+}
+
+// audit writes the audit lines of a framework's call: what it asked for, unless that is empty, and one
+// line for all parts that were forbidden.
+func (m *Master) audit(r *http.Request, what string, forbidden map[proto.Message]string) {
+	if what != "" {
+		m.guard.Changed(r, what)
+	}
+	if len(forbidden) > 0 {
+		m.guard.Refused(r, strings.Join(slices.Compact(slices.Sorted(maps.Values(forbidden))), "; "))
+	}
+}
