@@ -66,7 +66,6 @@ func TestLogins(t *testing.T) {
 		{"its owner sees it", "web:w", operatorPath, `{"type":"GET_FRAMEWORKS"}`, 200, web.id.GetValue()},
 		{"another does not", "ads:a", operatorPath, `{"type":"GET_FRAMEWORKS"}`, 200, `{"type":"GET_FRAMEWORKS","get_frameworks":{}}`},
 		{"nor by older endpoints", "ads:a", "/frameworks", "", 200, `"frameworks":[]`},
-		{"nor its events", "ads:a", operatorPath, `{"type":"SUBSCRIBE"}`, 403, "poll GET_STATE"},
 		{"a framework sets quota", "web:w", operatorPath, `{"type":"UPDATE_QUOTA","update_quota":{"quota_configs":[{"role":"web"}]}}`, 403, "web may not update_quotas"},
 		{"a framework reserves without an offer", "web:w", operatorPath, `{"type":"RESERVE_RESOURCES","reserve_resources":{"agent_id":{"value":"x"},"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":1},"reservations":[{"type":"DYNAMIC","role":"ads","principal":"web"}]}]}}`, 403, `web may not reserve_resources for roles "ads"`},
 		{"a framework drains an agent", "web:w", operatorPath, `{"type":"DRAIN_AGENT","drain_agent":{"agent_id":{"value":"x"}}}`, 403, "web may not drain_agents"},

@@ -106,14 +106,7 @@ func writeAgents(w *documents.Writer, s *core.Snapshot) {
 // respondLegacy answers with a JSON document that shows the state. If name is not empty,
 // all clients that ask for the same name share the document.
 func (m *Master) respondLegacy(w http.ResponseWriter, r *http.Request, name string, write func(*documents.Writer, *core.Snapshot)) {
-	v, shared, err := m.viewFor(r.Context())
-	if !shared {
-		name = ""
-	}
-	var d *documents.Document
-	if err == nil {
-		d, err = m.documents.Document(v, legacyFormat, name, write)
-	}
+	d, err := m.document(r.Context(), legacyFormat, name, write)
 	switch {
 	case err != nil:
 		fail(w, err)
@@ -126,15 +119,7 @@ func (m *Master) respondLegacy(w http.ResponseWriter, r *http.Request, name stri
 
 // respondShared answers a call that is in sharedAnswers.
 func (m *Master) respondShared(w http.ResponseWriter, r *http.Request, call master.Call_Type, out codec.Codec) {
-	v, shared, err := m.viewFor(r.Context())
-	name := ""
-	if shared {
-		name = call.String()
-	}
-	var d *documents.Document
-	if err == nil {
-		d, err = m.documents.Document(v, v1Formats[out], name, sharedAnswers[call])
-	}
+	d, err := m.document(r.Context(), v1Formats[out], call.String(), sharedAnswers[call])
 	if err != nil {
 		fail(w, err)
 		return

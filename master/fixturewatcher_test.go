@@ -25,12 +25,18 @@ type testWatcher struct {
 // subscribeOperator opens the stream, of which nothing is read yet.
 func subscribeOperator(t testing.TB, m *master.Master, c codec.Codec) *testWatcher {
 	t.Helper()
+	return subscribeOperatorAt(t, m.Addr(), c)
+}
+
+// subscribeOperatorAt is subscribeOperator for an address that may begin with "principal:secret@".
+func subscribeOperatorAt(t testing.TB, addr string, c codec.Codec) *testWatcher {
+	t.Helper()
 	body, err := c.Marshal(&masterapi.Call{Type: masterapi.Call_SUBSCRIBE.Enum()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+m.Addr()+"/api/v1", bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/api/v1", bytes.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -61,10 +61,6 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 	}
 	taken.Done() // the other calls only read, and the client may read the response slowly
 	if call.GetType() == master.Call_SUBSCRIBE {
-		if !seesAll(m.guard.Policy(), guard.Caller(r.Context())) {
-			refuse(w, http.StatusForbidden, "events show the whole cluster, and you may see a part of it: poll GET_STATE instead")
-			return
-		}
 		m.watch(w, r, out)
 		return
 	}

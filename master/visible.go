@@ -8,6 +8,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/history"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/master/core"
 	"mezzo/master/documents"
@@ -25,17 +26,27 @@ func (m *Master) read(ctx context.Context) (*core.Snapshot, error) {
 	return m.visible(ctx, s), nil
 }
 
-// viewFor returns the view of what the caller of ctx may see. If that is everything, the view
-// is shared with other callers, and so are the documents made from it.
-func (m *Master) viewFor(ctx context.Context) (v *documents.View, shared bool, err error) {
+// document returns a document about what the caller of ctx may see of the present state.
+func (m *Master) document(ctx context.Context, f *documents.Format, name string, write documentWriter) (*documents.Document, error) {
 	all, err := m.loop().readView()
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
+	return m.documentOf(ctx, all, f, name, write)
+}
+
+// documentWriter writes a document about a snapshot.
+type documentWriter = func(*documents.Writer, *core.Snapshot)
+
+// documentOf returns a document about what the caller of ctx may see of a view. Callers that see everything
+// share the documents that have the same name, unless it is empty.
+func (m *Master) documentOf(
+	ctx context.Context, all *view, f *documents.Format, name string, write documentWriter,
+) (*documents.Document, error) {
 	if seesAll(m.guard.Policy(), guard.Caller(ctx)) {
-		return all.View, true, nil
+		return m.documents.Document(all.View, f, name, write)
 	}
-	return all.Part(func() *core.Snapshot { return m.visible(ctx, all.Snapshot()) }), false, nil
+	return m.documents.Document(all.Part(func() *core.Snapshot { return m.visible(ctx, all.Snapshot()) }), f, "", write)
 }
 
 // visible returns the part of a snapshot that the caller of ctx may see. It returns s itself
@@ -80,17 +91,50 @@ func hideReserved(s *core.Snapshot, hidden func(role string) bool) {
 		}
 		return h
 	}
-	shown := func(r resources.Resource) bool { return r.ReservedTo() == "" || !isHidden(r.ReservedTo()) }
 	s.Agents = slices.Clone(s.Agents)
 	for i := range s.Agents {
-		a := &s.Agents[i]
-		a.Info = access.HideReserved(a.Info, isHidden)
-		a.Total, a.Used, a.Offered = a.Total.Filter(shown), a.Used.Filter(shown), a.Offered.Filter(shown)
+		hideReservedOn(&s.Agents[i], isHidden)
 	}
 	s.Recovered = slices.Clone(s.Recovered)
 	for i := range s.Recovered {
 		s.Recovered[i] = access.HideReserved(s.Recovered[i], isHidden)
 	}
+}
+
+// hideReservedOn removes the resources that are reserved for hidden roles from a copy of an agent.
+func hideReservedOn(a *core.Agent, hidden func(role string) bool) {
+	shown := func(r resources.Resource) bool { return r.ReservedTo() == "" || !hidden(r.ReservedTo()) }
+	a.Info = access.HideReserved(a.Info, hidden)
+	a.Total, a.Used, a.Offered = a.Total.Filter(shown), a.Used.Filter(shown), a.Offered.Filter(shown)
+}
+
+// seesChange reports whether a watcher may learn of a change. The rules are those of visible.
+func seesChange(p *access.Policy, c access.Caller, change core.Effect) bool {
+	framework := func(f *v1.FrameworkInfo) bool { return p.Allows(c, viewing(access.ViewFrameworks, f, "")) }
+	task := func(f *v1.FrameworkInfo, t *workload.Task) bool {
+		return framework(f) && p.Allows(c, viewing(access.ViewTasks, f, t.Info.GetUser()))
+	}
+	switch e := change.(type) {
+	case core.TaskAdded:
+		return task(e.Framework, e.Task)
+	case core.TaskUpdated:
+		return task(e.Framework, e.Task)
+	case core.FrameworkAdded:
+		return framework(e.Framework.Info)
+	case core.FrameworkUpdated:
+		return framework(e.Framework.Info)
+	case core.FrameworkRemoved:
+		return framework(e.Info)
+	case core.AgentAdded, core.AgentRemoved, nil:
+		return true
+	}
+	return seesAll(p, c)
+}
+
+// viewing returns what a caller needs to see something in framework f. user is the one that it runs as, or
+// empty if that is the framework's.
+func viewing(a access.Action, f *v1.FrameworkInfo, user string) access.Need {
+	return access.Need{Action: a, Object: access.Object{Value: cmp.Or(user, f.GetUser()), Owner: f.GetPrincipal()}}
 }
 
 // hideRecords removes the records of frameworks that the caller of ctx may not see, or that this
@@ -118,7 +162,10 @@ func (m *Master) hideRecords(ctx context.Context, h *master.Response_GetHistory)
 
 // hiddenRole returns a function that reports whether the caller of ctx may not see a role.
 func (m *Master) hiddenRole(ctx context.Context) func(role string) bool {
-	policy, caller := m.guard.Policy(), guard.Caller(ctx)
+	return hiddenRoles(m.guard.Policy(), guard.Caller(ctx))
+}
+
+func hiddenRoles(policy *access.Policy, caller access.Caller) func(role string) bool {
 	all := policy.AllowsAll(caller, access.ViewRoles)
 	return func(role string) bool {
 		return !all && !policy.Allows(caller, access.Need{Action: access.ViewRoles, Object: access.Object{Value: role}})
@@ -152,7 +199,7 @@ func newFilter(p *access.Policy, c access.Caller) *filter {
 // may reports whether the caller may do a to something in framework f. user is the one that it
 // runs as, or empty if that is the framework's.
 func (x *filter) may(a access.Action, f *core.FrameworkView, user string) bool {
-	n := access.Need{Action: a, Object: access.Object{Value: cmp.Or(user, f.Info.GetUser()), Owner: f.Info.GetPrincipal()}}
+	n := viewing(a, f.Info, user)
 	allowed, known := x.decided[n]
 	if !known {
 		allowed = x.policy.Allows(x.caller, n)

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/codec"
 	"mezzo/api/mesos/v1/master"
@@ -18,11 +20,15 @@ import (
 )
 
 // A watcher is an operator's client that has sent SUBSCRIBE: it gets the whole state, and then
-// an event for each change.
+// an event for each change. Its own goroutine removes what it may not see, so rules cost the loop nothing.
 
 var errTooMany = fmt.Errorf("newer subscribers took the place; raise --max_operator_event_stream_subscribers: %w", errs.Exhausted)
 
-type watcherQueue = outbox.Queue[*watcherEvent]
+// watcherQueue has the events that wait for one watcher.
+type watcherQueue struct {
+	*outbox.Queue[*watcherEvent]
+	principal string // of the watcher; empty if it did not log in
+}
 
 func watcherQueues() *outbox.Group[*watcherEvent] {
 	return &outbox.Group[*watcherEvent]{Size: func(ev *watcherEvent) int { return ev.size }}
@@ -31,15 +37,16 @@ func watcherQueues() *outbox.Group[*watcherEvent] {
 // watcherEvent is one event for all watchers. It is encoded once in each format, for the first
 // watcher that needs it.
 type watcherEvent struct {
-	size           int // in protobuf
+	change         core.Effect // what the event reports; nil for a heartbeat
+	size           int         // in protobuf
 	json, protobuf func() ([]byte, error)
 }
 
-func newWatcherEvent(ev *master.Event) *watcherEvent {
+func newWatcherEvent(change core.Effect, ev *master.Event) *watcherEvent {
 	encode := func(c codec.Codec) func() ([]byte, error) {
 		return sync.OnceValues(func() ([]byte, error) { return c.Marshal(ev) })
 	}
-	return &watcherEvent{size: proto.Size(ev), json: encode(codec.JSON), protobuf: encode(codec.Protobuf)}
+	return &watcherEvent{change: change, size: proto.Size(ev), json: encode(codec.JSON), protobuf: encode(codec.Protobuf)}
 }
 
 func (ev *watcherEvent) encoded(c codec.Codec) ([]byte, error) {
@@ -57,13 +64,18 @@ type watchers struct {
 	count  atomic.Int64    // of queues, for metrics
 }
 
-// add sends the events from now on to q. If there are too many watchers, the oldest one has to
-// go.
+// add sends the events from now on to q. If there are too many watchers, the principal that has the
+// most of them loses its oldest one. So a tenant can't displace the watchers of others.
 func (w *watchers) add(q *watcherQueue) {
 	w.queues = append(w.queues, q)
 	for len(w.queues) > w.limit {
-		w.queues[0].Cut(errTooMany)
-		w.queues = w.queues[1:]
+		count := map[string]int{}
+		for _, other := range w.queues {
+			count[other.principal]++
+		}
+		oldest := slices.MaxFunc(w.queues, func(a, b *watcherQueue) int { return count[a.principal] - count[b.principal] })
+		oldest.Cut(errTooMany)
+		w.remove(oldest)
 	}
 	w.count.Store(int64(len(w.queues)))
 }
@@ -88,7 +100,7 @@ func (w *watchers) send(e core.Effect) {
 	if reported == nil {
 		return
 	}
-	ev, kept := newWatcherEvent(reported), w.queues[:0]
+	ev, kept := newWatcherEvent(e, reported), w.queues[:0]
 	for _, q := range w.queues {
 		if q.Push(ev) {
 			kept = append(kept, q)
@@ -132,14 +144,15 @@ func eventOf(e core.Effect) *master.Event {
 
 // watch serves an operator's SUBSCRIBE call until either side ends it.
 func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) {
-	closed, err := m.limiter.open(guard.Caller(r.Context()).Principal)
+	caller := guard.Caller(r.Context())
+	closed, err := m.limiter.open(caller.Principal)
 	if err != nil {
 		fail(w, err)
 		return
 	}
 	defer closed()
 	l := m.loop()
-	events := m.toWatchers.NewQueue()
+	events := &watcherQueue{m.toWatchers.NewQueue(), caller.Principal}
 	defer events.Cut(nil)
 	v, err := l.subscribeWatcher(events)
 	if err != nil {
@@ -147,8 +160,8 @@ func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) 
 		return
 	}
 	defer func() { _ = l.send(request{unwatch: true, watcher: events}) }()
-	s := &watcherStream{openStream(w, out)}
-	first, err := m.documents.Document(v.View, v1Formats[out], "SUBSCRIBED", writeSubscribed)
+	s := &watcherStream{openStream(w, out), m.guard, caller}
+	first, err := m.documentOf(r.Context(), v, v1Formats[out], "SUBSCRIBED", writeSubscribed)
 	if err == nil {
 		err = s.writeEncoded(first.Bytes())
 	}
@@ -156,7 +169,7 @@ func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) 
 		err = s.heartbeat() // at once, as in Mesos
 	}
 	if err == nil {
-		err = serve(r, events, s)
+		err = serve(r, events.Queue, s)
 	}
 	switch {
 	case errors.Is(err, errs.Exhausted):
@@ -167,9 +180,21 @@ func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) 
 }
 
 // watcherStream writes the events of one subscription.
-type watcherStream struct{ *stream }
+type watcherStream struct {
+	*stream
+	guard  *guard.Guard // has the current rules
+	caller access.Caller
+}
 
 func (s *watcherStream) event(ev *watcherEvent) error {
+	policy := s.guard.Policy()
+	if !seesChange(policy, s.caller, ev.change) {
+		return nil
+	}
+	if added, ok := ev.change.(core.AgentAdded); ok && !policy.AllowsAll(s.caller, access.ViewRoles) {
+		hideReservedOn(&added.Agent, hiddenRoles(policy, s.caller))
+		return s.write(eventOf(added))
+	}
 	data, err := ev.encoded(s.codec)
 	if err != nil {
 		return err
@@ -177,7 +202,7 @@ func (s *watcherStream) event(ev *watcherEvent) error {
 	return s.writeEncoded(data)
 }
 
-var heartbeatEvent = newWatcherEvent(&master.Event{Type: master.Event_HEARTBEAT.Enum()})
+var heartbeatEvent = newWatcherEvent(nil, &master.Event{Type: master.Event_HEARTBEAT.Enum()})
 
 func (s *watcherStream) heartbeat() error { return s.event(heartbeatEvent) }
 

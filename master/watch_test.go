@@ -191,3 +191,46 @@ func TestSlowWatcher(t *testing.T) {
 		t.Errorf("got %v", u)
 	}
 }
+
+// TestTenantsWatch: a tenant gets the events of its own frameworks, and of agents without hidden roles.
+func TestTenantsWatch(t *testing.T) {
+	m := start(t, closed(t, `{"view_roles": [{"principals": {"values": ["ads"]}, "roles": {"type": "NONE"}}],
+		"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`))
+	agent := register(t, m, "a1", "cpus:4;mem:4096")
+	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
+	web, ads := subscribeOperatorAt(t, "web:w@"+m.Addr(), codec.JSON), subscribeOperatorAt(t, "ads:a@"+m.Addr(), codec.JSON)
+	for w, want := range map[*testWatcher]int{web: 1, ads: 0} {
+		if got := w.await(masterapi.Event_SUBSCRIBED).GetSubscribed().GetGetState().GetGetFrameworks().GetFrameworks(); len(got) != want {
+			t.Errorf("a tenant with %d frameworks sees %v", want, got)
+		}
+	}
+	s.launch(s.offer(), "t1", "cpus:1;mem:32")
+	web.await(masterapi.Event_TASK_ADDED)
+	agent.update(s.id, "t1", v1.TaskState_TASK_RUNNING)
+	web.await(masterapi.Event_TASK_UPDATED)
+	subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
+	web.await(masterapi.Event_FRAMEWORK_ADDED)
+
+	register(t, m, "a2", "cpus:4;mem(secret):4096")
+	for w, want := range map[*testWatcher]bool{web: true, ads: false} { // the first event for ads
+		if got := w.await(masterapi.Event_AGENT_ADDED).String(); strings.Contains(got, "secret") != want {
+			t.Errorf("the reservation should be visible: %t; got %s", want, got)
+		}
+	}
+}
+
+// TestTenantDisplacesOwnWatchers: when there are too many watchers, those of others stay.
+func TestTenantDisplacesOwnWatchers(t *testing.T) {
+	m := start(t, func(c *master.Config) { closed(t, "")(c); c.MaxOperatorEventStreamSubscribers = 2 })
+	var all []*testWatcher
+	for _, login := range []string{"ann:x@", "ads:a@", "ads:a@"} {
+		w := subscribeOperatorAt(t, login+m.Addr(), codec.JSON)
+		w.await(masterapi.Event_SUBSCRIBED)
+		all = append(all, w)
+	}
+	register(t, m, "a1", "cpus:4")
+	all[0].await(masterapi.Event_AGENT_ADDED)
+	if ev := all[1].next(); ev != nil {
+		t.Errorf("the tenant's older watcher still gets %v", ev)
+	}
+}

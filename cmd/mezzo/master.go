@@ -122,7 +122,7 @@ func masterTuning(s *flags.Set, c *master.Config) {
 		"Number of unreachable tasks to remember for each framework.")
 	s.Int(&c.MaxOperatorEventStreamSubscribers, "max_operator_event_stream_subscribers",
 		"Number of clients that may subscribe to the operator event stream at the same time. When one more "+
-			"subscribes, the oldest is disconnected.")
+			"subscribes, the principal that has the most loses its oldest.")
 	s.Int(&c.MaxUsageSamplesPerSecond, "max_usage_samples_per_second",
 		"Number of usage samples that all agents together may send per second. With more tasks than that, "+
 			"each agent reports less often than every second.")

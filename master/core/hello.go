@@ -173,7 +173,7 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	for _, t := range news.Tasks {
 		f := c.findOrRecover(h.frameworks[t.Framework])
 		c.workload.Add(t)
-		c.notify(TaskAdded{t})
+		c.notify(TaskAdded{t, f.Info})
 		if t.Live() { // otherwise the agent sends the update
 			c.send(f, updateEvent(f.Work.StateOf(c.now, t, v1.TaskStatus_REASON_AGENT_REREGISTERED, "the agent came back with the task")))
 		}

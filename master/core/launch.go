@@ -75,7 +75,7 @@ func (c *Core) launch(x *acceptance, l *launch, message *link.FromMaster) {
 			t.Info.ExecutorId = l.runsIn.ID.Proto()
 		}
 		c.workload.Add(t)
-		c.notify(TaskAdded{t})
+		c.notify(TaskAdded{t, f.Info})
 		c.trace(Info, "task launched", "task_id", string(t.ID), "framework_id", string(f.ID),
 			"agent_id", string(a.ID), "resources", l.used[i].String())
 	}

@@ -24,7 +24,7 @@ import (
 func (c *Core) taskChanged(ch workload.Change) {
 	f, a := c.frameworks.Get(ch.After.Framework), c.agents[ch.After.Agent]
 	if ch.IsNews() {
-		c.notify(TaskUpdated{ch.After})
+		c.notify(TaskUpdated{ch.After, f.Info})
 	}
 	if ch.Frees() {
 		c.release(f.ID, a.ID, ch.After.Resources, 0)

@@ -9,11 +9,17 @@ import (
 // Changes, which are effects only while the shell watches.
 type (
 	// TaskAdded reports a task that is new, or came back with its agent.
-	TaskAdded struct{ Task *workload.Task }
+	TaskAdded struct {
+		Task      *workload.Task
+		Framework *v1.FrameworkInfo // of Task; decides who may see it
+	}
 
 	// TaskUpdated reports a new state of a task, or news in its last status, such as its
 	// health.
-	TaskUpdated struct{ Task *workload.Task }
+	TaskUpdated struct {
+		Task      *workload.Task
+		Framework *v1.FrameworkInfo // as in TaskAdded
+	}
 
 	// AgentAdded reports an agent that registered, or returned after it was removed. Its
 	// tasks follow.
