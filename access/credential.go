@@ -16,14 +16,18 @@ type Credentials struct {
 }
 
 type login struct {
-	secret [sha256.Size]byte // its hash, so that comparing takes the same time for all
-	level  Level
+	secret      [sha256.Size]byte // its hash, so that comparing takes the same time for all; zero: there is none
+	level       Level
+	certificate bool // see Credential.Certificate
 }
 
 // Credential is one login as a file has it.
 type Credential struct {
 	Principal string `json:"principal"`
 	Secret    string `json:"secret"`
+	// Certificate lets the principal log in with a certificate of the site's own authority that has the
+	// principal as its common name. Secret may then be empty.
+	Certificate bool `json:"certificate,omitempty"`
 	// Access is the login's level; empty: the server's default.
 	Access string `json:"access,omitempty"`
 }
@@ -45,7 +49,7 @@ func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
 			return nil, fmt.Errorf("credential %d has no principal: %w", i+1, errs.Invalid)
 		case strings.Contains(entry.Principal, ":"):
 			return nil, fmt.Errorf("credential %d: principal %q has a colon, so nobody could log in with it: %w", i+1, entry.Principal, errs.Invalid)
-		case entry.Secret == "":
+		case entry.Secret == "" && !entry.Certificate:
 			return nil, fmt.Errorf("principal %q has no secret: %w", entry.Principal, errs.Invalid)
 		case twice:
 			return nil, fmt.Errorf("principal %q is there twice: %w", entry.Principal, errs.Invalid)
@@ -56,7 +60,11 @@ func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
 				return nil, fmt.Errorf("principal %q: %w", entry.Principal, err)
 			}
 		}
-		c.logins[entry.Principal] = login{sha256.Sum256([]byte(entry.Secret)), level}
+		l := login{level: level, certificate: entry.Certificate}
+		if entry.Secret != "" {
+			l.secret = sha256.Sum256([]byte(entry.Secret))
+		}
+		c.logins[entry.Principal] = l
 	}
 	return c, nil
 }
@@ -104,6 +112,15 @@ func ParseCredential(text []byte) (Credential, error) {
 func (c *Credentials) Level(principal string) (Level, bool) {
 	l, known := c.logins[principal]
 	return l.level, known
+}
+
+// LoginByCertificate returns the caller whose verified certificate has this common name; false if that
+// principal may not log in with a certificate.
+func (c *Credentials) LoginByCertificate(name string) (Caller, bool) {
+	if l := c.logins[name]; l.certificate {
+		return Caller{Principal: name, Level: l.level}, true
+	}
+	return Caller{}, false
 }
 
 // Login returns the caller who logs in with this secret; false if it is wrong or nobody has

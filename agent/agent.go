@@ -22,6 +22,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
+	"mezzo/access/site"
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
 	"mezzo/agent/httpapi"
@@ -73,6 +74,7 @@ type Deps struct {
 	// Identity returns the agent's current certificate. With one, the agent uses TLS to reach masters,
 	// and serves it. If Identity is nil, it uses clear text.
 	Identity func() *authority.Identity
+	Site     *site.Certificates    // of the site's own authority; may be nil
 	Plain    channel.Networks      // clients that need no TLS; see channel.Config
 	User     func(net.Conn) string // see channel.Config
 	Token    func(net.Conn) string // see channel.Config
@@ -120,7 +122,7 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 	}
 	a := &Agent{cfg: cfg, log: d.Log.With("component", "agent"), listener: listener, home: h}
 	if d.Identity != nil {
-		secure := channel.Secure(d.Identity, d.Plain)
+		secure := channel.Secure(d.Identity, d.Site, d.Plain)
 		secure.User, secure.Token = d.User, d.Token
 		a.listener = channel.NewListener(listener, secure, a.log)
 	}

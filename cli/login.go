@@ -7,15 +7,12 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +27,7 @@ func LoginCommands(d Deps, s login.Store) []*cobra.Command {
 
 func loginCommand(d Deps, store login.Store) *cobra.Command {
 	var masters, authority string
-	var insecure bool
+	l := &loggingIn{d: d, store: store}
 	c := &cobra.Command{
 		Use:   "login [PRINCIPAL]",
 		Short: "Log in to a cluster",
@@ -38,10 +35,11 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 			"The secret is read from the terminal, or from the first line of standard input. A cluster with\n" +
 			"certificates is known by its authority: give its certificate with --ca_cert, or compare the\n" +
 			"fingerprint that is shown with `openssl x509 -fingerprint -sha256 -in authority.crt` on a master.",
-		Example: "  mezzo login --master=master:5050 ann\n  mezzo login --master=master:5050 --ca_cert=authority.crt ci < secret",
-		Args:    arguments("PRINCIPAL is given", 0, 1),
+		Example: "  mezzo login --master=master:5050 ann\n  mezzo login --master=master:5050 --ca_cert=authority.crt ci < secret\n" +
+			"  mezzo login --master=master:5050 --sso\n  mezzo login --master=master:5050 --cert=ann.crt --key=ann.key",
+		Args: arguments("PRINCIPAL is given", 0, 1),
 		RunE: func(c *cobra.Command, args []string) error {
-			l := &loggingIn{d: d, store: store, masters: strings.Split(masters, ","), stdin: bufio.NewReader(d.Stdin), insecure: insecure}
+			l.masters, l.stdin = strings.Split(masters, ","), bufio.NewReader(d.Stdin)
 			if len(args) > 0 {
 				l.principal = args[0]
 			}
@@ -50,7 +48,13 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 	}
 	c.Flags().StringVar(&masters, "master", cmp.Or(d.Env("MEZZO_MASTER"), DefaultMaster), "the masters' `host:port`, separated by commas (env MEZZO_MASTER)")
 	c.Flags().StringVar(&authority, "ca_cert", "", "`file` with the certificate of the cluster's authority")
-	c.Flags().BoolVar(&insecure, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
+	c.Flags().BoolVar(&l.insecure, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
+	c.Flags().BoolVar(&l.sso, "sso", false, "sign in with your organization's account, in a browser on any machine")
+	c.Flags().StringVar(&l.idToken, "id_token", "", "`file` with an ID token of the cluster's OpenID Connect provider, for scripts")
+	c.Flags().StringVar(&l.cert, "cert", "", "`file` with your certificate, instead of a secret")
+	c.Flags().StringVar(&l.key, "key", "", "`file` with the private key of --cert")
+	c.MarkFlagsRequiredTogether("cert", "key")
+	c.MarkFlagsMutuallyExclusive("sso", "id_token", "cert")
 	return c
 }
 
@@ -78,6 +82,10 @@ type loggingIn struct {
 	principal string
 	insecure  bool
 	stdin     *bufio.Reader
+
+	// Flags that replace a principal and its secret.
+	sso                bool
+	idToken, cert, key string // paths
 }
 
 func (l *loggingIn) run(ctx context.Context, authorityFile string) error {
@@ -88,17 +96,18 @@ func (l *loggingIn) run(ctx context.Context, authorityFile string) error {
 	if authority == "" && !l.insecure && !loopback(l.masters) {
 		return fmt.Errorf("%s has no certificates, so that others on the network could read your secret: close the cluster as docs/closing.md says, or add --plaintext if you trust the network: %w", l.masters[0], errs.Invalid)
 	}
-	if l.principal == "" {
-		if l.principal, err = l.ask("Principal: ", false); err != nil {
-			return err
-		}
-	}
-	secret, err := l.ask("Secret: ", true)
-	if err != nil {
-		return err
-	}
 	stored := login.Login{Masters: l.masters, Principal: l.principal, Authority: authority}
-	if err := l.check(ctx, &stored, secret); err != nil {
+	switch {
+	case !l.sso && l.idToken == "" && l.cert == "":
+		err = l.withSecret(ctx, &stored)
+	case l.principal != "":
+		err = fmt.Errorf("unexpected argument %q: your account or certificate names the principal: %w", l.principal, errs.Invalid)
+	case l.cert != "":
+		err = l.withCertificate(ctx, &stored)
+	default:
+		err = l.withProvider(ctx, &stored)
+	}
+	if err != nil {
 		return err
 	}
 	if err := l.store.Put(stored); err != nil {
@@ -108,7 +117,7 @@ func (l *loggingIn) run(ctx context.Context, authorityFile string) error {
 	if !stored.Expires.IsZero() {
 		until = " until " + stored.Expires.Local().Format("Mon 15:04")
 	}
-	fmt.Fprintf(l.d.Stdout, "logged in as %s%s\n", l.principal, until)
+	fmt.Fprintf(l.d.Stdout, "logged in as %s%s\n", stored.Principal, until)
 	return nil
 }
 
@@ -185,8 +194,25 @@ func (l *loggingIn) authority(ctx context.Context, path string) (string, error) 
 	}
 	defer conn.Close()
 	chain := conn.(*tls.Conn).ConnectionState().PeerCertificates
-	root := chain[len(chain)-1]
-	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})), l.trust(root)
+	root := systemRoot(chain)
+	if root == nil {
+		root = chain[len(chain)-1]
+		err = l.trust(root)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})), err
+}
+
+// systemRoot returns the authority of a chain of certificates if this machine trusts it; otherwise nil.
+func systemRoot(chain []*x509.Certificate) *x509.Certificate {
+	options := x509.VerifyOptions{Intermediates: x509.NewCertPool()}
+	for _, c := range chain[1:] {
+		options.Intermediates.AddCert(c)
+	}
+	verified, err := chain[0].Verify(options)
+	if err != nil {
+		return nil
+	}
+	return verified[0][len(verified[0])-1]
 }
 
 // trust asks the user whether an authority is the right one.
@@ -200,47 +226,6 @@ func (l *loggingIn) trust(root *x509.Certificate) error {
 		return fmt.Errorf("not logged in: %w", errors.Join(err, errs.Invalid))
 	}
 	return nil
-}
-
-// check sends the secret to a master, which answers with a token if the cluster has them.
-func (l *loggingIn) check(ctx context.Context, stored *login.Login, secret string) error {
-	trial := *stored
-	trial.Secret = secret
-	client := &http.Client{Transport: login.Once(trial, l.d.Master), Timeout: answerTimeout}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+l.masters[0]+"/login", nil)
-	if err != nil {
-		return err
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return fmt.Errorf("log in: %w", err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	if err != nil {
-		return fmt.Errorf("log in: %w", err)
-	}
-	switch resp.StatusCode {
-	case http.StatusOK:
-		var answer struct {
-			Token     string `json:"token"`
-			Expires   int64  `json:"expires"`
-			Authority string `json:"authority"` // all that the cluster trusts: two while the authority is rotated
-		}
-		if err := json.Unmarshal(text, &answer); err != nil {
-			return fmt.Errorf("log in: read the master's answer: %w", err)
-		}
-		stored.Token, stored.Expires = answer.Token, time.Unix(answer.Expires, 0)
-		if stored.Authority != "" {
-			stored.Authority += "\n" + answer.Authority
-		}
-		return nil
-	case http.StatusBadRequest: // the login is right, and there are no tokens
-		stored.Secret = secret
-		return nil
-	default:
-		return fmt.Errorf("log in: %s: %w", strings.TrimSpace(string(text)), errs.Invalid)
-	}
 }
 
 // loopback reports whether all masters are on this machine.

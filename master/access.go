@@ -4,16 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access"
-	"mezzo/access/enroll"
 	"mezzo/access/guard"
-	"mezzo/access/token"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -27,64 +24,6 @@ func (c *Config) guardConfig() guard.Config {
 	g := c.Guard
 	g.Hosts = append([]string{c.Hostname, c.AdvertiseIP}, g.Hosts...)
 	return g
-}
-
-// tokenLife is how long the token lasts that a caller gets for a password.
-const tokenLife = 12 * time.Hour
-
-// tokens returns the check of the tokens that the masters gave to callers; nil if the cluster
-// has no authority, and so no tokens.
-func tokens(r *enroll.Registrar) func(string) (access.Caller, error) {
-	if r == nil {
-		return nil
-	}
-	return func(text string) (access.Caller, error) {
-		trust, err := r.Authority().Trust()
-		if err != nil {
-			return access.Caller{}, err
-		}
-		return token.Check(trust.TokenKeys, text, time.Now())
-	}
-}
-
-// login serves /login: a caller that sends a password gets a token, which agents take too. A token
-// gets none, so that a stolen one ends and a login that was removed does too.
-func (m *Master) login(w http.ResponseWriter, r *http.Request) {
-	caller := guard.Caller(r.Context())
-	_, _, password := r.BasicAuth()
-	if user := guard.User(r); user != "" && r.Header.Get("Authorization") == "" {
-		// With it, root of a master's machine can use all masters and agents.
-		caller, password = access.Caller{Principal: user, Level: access.Admin}, true
-	}
-	switch {
-	case caller.Principal == "" || !password:
-		w.Header().Set("WWW-Authenticate", `Basic realm="mezzo"`)
-		refuse(w, http.StatusUnauthorized, "send a principal and its secret")
-		return
-	case m.deps.Registrar == nil:
-		refuse(w, http.StatusBadRequest, "there are no tokens: this master runs open, without certificates")
-		return
-	}
-	a := m.deps.Registrar.Authority()
-	key, err := a.TokenKey()
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	expires := time.Now().Add(tokenLife)
-	text, err := token.Sign(key, caller, expires)
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	trust, err := a.Trust()
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	respondJSON(w, r, map[string]any{
-		"principal": caller.Principal, "access": caller.Level, "token": text, "expires": expires.Unix(), "authority": trust.Roots,
-	})
 }
 
 // guarded puts the guard before each handler. A path that package access does not know is

@@ -40,7 +40,7 @@ func TestLogin(t *testing.T) {
 		if r = g.Enter(w, r, access.MasterPaths["/login"]); r == nil {
 			t.Fatalf("%q: %d %s", header, w.Code, w.Body)
 		}
-		if (&Master{deps: Deps{Registrar: registrar}}).login(w, r); w.Code != want {
+		if (&Master{guard: g, deps: Deps{Registrar: registrar}}).login(w, r); w.Code != want {
 			t.Errorf("%q: %d %s, want %d", header, w.Code, w.Body, want)
 		}
 	}

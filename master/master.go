@@ -20,6 +20,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
+	"mezzo/access/openid"
 	"mezzo/api/intake"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -43,6 +44,7 @@ type Deps struct {
 	State     replica.StateServer   // serves variables in the log to other programs; nil: none
 	Channel   channel.Config        // which connections the port accepts; zero: all, without TLS
 	Registrar *enroll.Registrar     // lets machines join the cluster; nil: they need no certificate
+	OpenID    *openid.Provider      // checks the ID tokens of single sign-on; nil: there is none
 	// AnyMachine lets agents and masters without a certificate in, also if Channel has TLS.
 	AnyMachine bool
 	// Lock encrypts the secrets of tasks in the log; all masters have the same. nil: tasks can't have any that

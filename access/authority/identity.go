@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"mezzo/internal/errs"
+	"mezzo/internal/preface"
 )
 
 // Identity is a machine's certificate with its key, and what it trusts. It is never changed: a
@@ -96,6 +98,9 @@ func (i *Identity) Renew(now time.Time) bool {
 	return now.After(leaf.NotBefore.Add(leaf.NotAfter.Sub(leaf.NotBefore) * 2 / 3))
 }
 
+// Expires returns when the certificate ends.
+func (i *Identity) Expires() time.Time { return i.pair.Leaf.NotAfter }
+
 // Server returns the TLS configuration of a server. Callers need no certificate; one that
 // they show must be of this cluster. identity is asked for each connection.
 func Server(identity func() *Identity) *tls.Config {
@@ -122,6 +127,7 @@ func Server(identity func() *Identity) *tls.Config {
 func Client(identity func() *Identity, peer Kind) *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
+		NextProtos:           preface.ClusterProtocols(),
 		InsecureSkipVerify:   true, // VerifyConnection does it, without the host name
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &identity().pair, nil },
 		VerifyConnection: func(s tls.ConnectionState) error {
@@ -140,6 +146,7 @@ func Client(identity func() *Identity, peer Kind) *tls.Config {
 func Joining(t Token) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
+		NextProtos:         preface.ClusterProtocols(),
 		InsecureSkipVerify: true, // VerifyConnection does it
 		VerifyConnection: func(s tls.ConnectionState) error {
 			for _, c := range s.PeerCertificates {
@@ -151,6 +158,20 @@ func Joining(t Token) *tls.Config {
 				}
 			}
 			return errors.New("the master at this address is not of the cluster that the join token names")
+		},
+	}
+}
+
+// JoiningWith is Joining for a machine that has a certificate of the site's own authority instead of a token.
+// The master must have one of the same authority.
+func JoiningWith(own *tls.Certificate, site *x509.CertPool) *tls.Config {
+	return &tls.Config{
+		MinVersion:         tls.VersionTLS13,
+		Certificates:       []tls.Certificate{*own},
+		InsecureSkipVerify: true, // VerifyConnection does it
+		VerifyConnection: func(s tls.ConnectionState) error {
+			_, err := verify(s, site, Master)
+			return err
 		},
 	}
 }
@@ -171,7 +192,13 @@ func verify(s tls.ConnectionState, pool *x509.CertPool, peer Kind) (Machine, err
 		return Machine{}, errors.New("the server showed no certificate")
 	}
 	leaf := s.PeerCertificates[0]
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}); err != nil {
+	options := x509.VerifyOptions{Roots: pool, Intermediates: x509.NewCertPool()}
+	for _, c := range s.PeerCertificates[1:] {
+		if !bytes.Equal(c.RawIssuer, c.RawSubject) { // a root would only be checked twice
+			options.Intermediates.AddCert(c)
+		}
+	}
+	if _, err := leaf.Verify(options); err != nil {
 		return Machine{}, fmt.Errorf("the server is not of this cluster: %w", err)
 	}
 	m, ok := MachineOf(leaf)

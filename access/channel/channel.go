@@ -10,6 +10,7 @@ package channel
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -21,6 +22,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/access/site"
 	"mezzo/internal/errs"
 )
 
@@ -37,6 +39,9 @@ const recordTypeHandshake = 22
 type Config struct {
 	// TLS is the server's TLS configuration. If it is nil, all connections are plain.
 	TLS *tls.Config
+	// Site returns the TLS configuration for clients that don't ask for the cluster's certificates; nil: they
+	// get these, too.
+	Site func() *tls.Config
 	// Revoked reports whether a machine may not connect any more. Its open connections end; nil: no
 	// machine is revoked.
 	Revoked func(authority.Machine) bool
@@ -52,12 +57,17 @@ type Config struct {
 	Token func(net.Conn) string
 }
 
-// Secure returns the Config of a machine with a certificate.
-func Secure(identity func() *authority.Identity, plain Networks) Config {
-	return Config{
+// Secure returns the Config of a machine with a certificate. own are the certificates of the site's own
+// authority, or nil.
+func Secure(identity func() *authority.Identity, own *site.Certificates, plain Networks) Config {
+	cfg := Config{
 		TLS: authority.Server(identity), Plain: plain,
 		Revoked: func(m authority.Machine) bool { return identity().Revoked(m) },
 	}
+	if own != nil {
+		cfg.Site = func() *tls.Config { return own.Server(authority.Server(identity).Certificates) }
+	}
+	return cfg
 }
 
 // Networks are ranges of addresses.
@@ -112,6 +122,8 @@ type Addr struct {
 	// Machine is the machine that the client's certificate names. It is the zero Machine if the
 	// client presented no certificate of this cluster.
 	Machine authority.Machine
+	// SiteCertificate is the client's certificate if the site's own authority signed it; otherwise nil.
+	SiteCertificate *x509.Certificate
 	// user returns the user of this machine that the client runs as; nil if nothing can say that.
 	// It is a pointer because addresses are compared.
 	user *func() string
@@ -181,18 +193,7 @@ func accept(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
 	}
 	begun := &begun{Conn: c, first: first}
 	if first[0] == recordTypeHandshake {
-		s := tls.Server(begun, cfg.TLS)
-		if err := s.HandshakeContext(ctx); err != nil {
-			return nil, fmt.Errorf("TLS handshake with %s: %w", c.RemoteAddr(), err)
-		}
-		machine, _ := authority.Peer(s.ConnectionState())
-		var open net.Conn = s
-		if machine != (authority.Machine{}) && cfg.Revoked != nil {
-			open = &watched{s, machine, cfg.Revoked}
-		}
-		addr := cfg.address(c)
-		addr.Encrypted, addr.Machine = true, machine
-		return &Conn{open, addr}, nil
+		return handshake(ctx, begun, cfg)
 	}
 	from, err := netip.ParseAddrPort(c.RemoteAddr().String())
 	if err != nil || !cfg.Plain.Has(from.Addr()) && !sameMachine(c) {

@@ -3,6 +3,7 @@ package enroll
 import (
 	"context"
 	"crypto/ed25519"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,6 +28,8 @@ type Config struct {
 	// Masters returns the addresses, "host:port", of masters that can sign.
 	Masters func() []string
 	Token   string // join token; needed only as long as the machine has no identity
+	// Joining has a certificate of the site's own authority, which replaces an empty Token; may be nil.
+	Joining *tls.Config
 	// Dial opens connections to masters; nil: over the network. Tests replace it.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	Log  *slog.Logger
@@ -64,17 +67,26 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return m, err
 	}
-	if cfg.Token == "" {
-		return nil, fmt.Errorf("this machine has not joined the cluster: give it --join=TOKEN; `mezzo token` on a master prints one: %w", errs.NotFound)
+	return m, m.join(ctx)
+}
+
+// join gets a certificate with Config.Token or Config.Joining. Its errors are those of Open.
+func (m *Machine) join(ctx context.Context) error {
+	secure := m.cfg.Joining
+	if m.cfg.Token != "" {
+		token, err := authority.ParseToken(m.cfg.Token)
+		if err != nil {
+			return err
+		}
+		secure = authority.Joining(token)
 	}
-	token, err := authority.ParseToken(cfg.Token)
-	if err != nil {
-		return nil, err
+	if secure == nil {
+		return fmt.Errorf("this machine has to join the cluster: give it --join=TOKEN; `mezzo token` on a master prints one: %w", errs.NotFound)
 	}
-	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("join the cluster: %w", err)
+	if err := os.MkdirAll(m.cfg.Dir, 0o700); err != nil {
+		return fmt.Errorf("join the cluster: %w", err)
 	}
-	return m, m.insist(ctx, "/join", cfg.Token, authority.Joining(token))
+	return m.insist(ctx, "/join", m.cfg.Token, secure)
 }
 
 // Found founds a new cluster: it creates the cluster's authority, and the identity of this first master.

@@ -56,6 +56,8 @@ type RegistrarConfig struct {
 	Reserved func() []string
 	// Own are the names of this master's machine. Agents on it may have them too.
 	Own []string
+	// SiteJoins lets machines join with a certificate of the site's own authority, instead of a token.
+	SiteJoins bool
 	// Interval is how often machines report to the leader; 0: every 10 s. Large clusters report less
 	// often.
 	Interval time.Duration
@@ -91,6 +93,9 @@ func (g *Registrar) Authority() *authority.Authority { return g.current.Load() }
 // Join serves POST /join: a machine that has a join token gets its first certificate, and an ID.
 func (g *Registrar) Join(w http.ResponseWriter, r *http.Request) {
 	g.serve(w, r, func(a *authority.Authority, q request) (authority.Machine, error) {
+		if q.Token == "" {
+			return g.ofSite(r)
+		}
 		token, err := authority.ParseToken(q.Token)
 		if err != nil {
 			return authority.Machine{}, err
@@ -98,6 +103,19 @@ func (g *Registrar) Join(w http.ResponseWriter, r *http.Request) {
 		kind, err := a.Admit(token)
 		return authority.Machine{Kind: kind, ID: newID()}, err
 	})
+}
+
+// ofSite returns the machine that joins with a certificate of the site's own authority. Its ID follows from
+// the name in the certificate, so a machine that was revoked can't come back as another one.
+//
+// Errors: errs.Invalid.
+func (g *Registrar) ofSite(r *http.Request) (authority.Machine, error) {
+	if c := channel.From(r.Context()).SiteCertificate; c != nil && g.cfg.SiteJoins {
+		if m, ok := authority.MachineOf(c); ok {
+			return authority.Machine{Kind: m.Kind, ID: m.ID + "." + string(m.Kind)}, nil
+		}
+	}
+	return authority.Machine{}, fmt.Errorf("the machine has neither a join token nor a certificate that replaces one: %w", errs.Invalid)
 }
 
 // Renew serves POST /renew: a machine that connects with its certificate gets a new one for the

@@ -135,7 +135,7 @@ func serve(t *testing.T, m *enroll.Machine, log *agreed) *server {
 	h := &http.Server{Handler: mux, ConnContext: channel.ConnContext}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { _ = h.Serve(channel.NewListener(l, channel.Secure(m.Identity, nil), quiet())) })
+	running.Go(func() { _ = h.Serve(channel.NewListener(l, channel.Secure(m.Identity, nil, nil), quiet())) })
 	running.Go(func() { g.Follow(ctx, replica{log, s.addr}) })
 	s.stop = sync.OnceFunc(func() { cancel(); h.Close(); running.Wait() })
 	t.Cleanup(s.stop)

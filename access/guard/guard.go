@@ -152,7 +152,7 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 	}
 	c, err := g.login(r)
 	if err != nil {
-		g.unauthorized(w, r, err)
+		g.Unauthorized(w, r, err)
 		return nil
 	}
 	if c == (access.Caller{}) && p.Area == access.Executors && g.cfg.Login.Executors {
@@ -187,6 +187,9 @@ func (g *Guard) login(r *http.Request) (access.Caller, error) {
 		if open && g.rules == nil && g.cfg.Rules == "" {
 			return access.Caller{}, nil
 		}
+		if c, ok := g.certificate(r); ok {
+			return c, nil
+		}
 		if user := User(r); user != "" {
 			return access.Caller{User: user, Level: access.Admin}, nil
 		}
@@ -197,6 +200,16 @@ func (g *Guard) login(r *http.Request) (access.Caller, error) {
 		return access.Caller{}, nil
 	}
 	return c, err
+}
+
+// certificate returns the caller that logs in with a certificate of the site's own authority. A connection can
+// outlive its certificate, so each request checks the date.
+func (g *Guard) certificate(r *http.Request) (access.Caller, bool) {
+	c := channel.From(r.Context()).SiteCertificate
+	if c == nil || g.credentials == nil || time.Now().After(c.NotAfter) {
+		return access.Caller{}, false
+	}
+	return g.credentials.get().LoginByCertificate(c.Subject.CommonName)
 }
 
 // User returns the name of the user of this machine that sent r, if the server trusts that user like an
@@ -274,7 +287,7 @@ func (g *Guard) LoggedIn(w http.ResponseWriter, r *http.Request, a access.Area) 
 	if !g.cfg.Login.needed(a) || Caller(r.Context()) != (access.Caller{}) {
 		return true
 	}
-	g.unauthorized(w, r, errNoLogin)
+	g.Unauthorized(w, r, errNoLogin)
 	return false
 }
 
@@ -306,8 +319,8 @@ func (g *Guard) Changed(r *http.Request, what string) {
 	g.deps.Audit.Info("changed", "caller", Caller(r.Context()).String(), "from", address(r), "what", what)
 }
 
-// unauthorized answers a request whose caller has to log in, or did it wrongly.
-func (g *Guard) unauthorized(w http.ResponseWriter, r *http.Request, err error) {
+// Unauthorized answers a request whose caller has to log in, or did it wrongly.
+func (g *Guard) Unauthorized(w http.ResponseWriter, r *http.Request, err error) {
 	if e := (guessing{}); errors.As(err, &e) {
 		w.Header().Set("Retry-After", strconv.Itoa(e.seconds))
 		g.refuse(w, r, access.Caller{}, http.StatusTooManyRequests, err.Error())

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mezzo/internal/errs"
+	"mezzo/internal/preface"
 )
 
 // Transport sends requests with the stored login of their cluster, and by TLS if the cluster
@@ -26,6 +27,11 @@ type Transport struct {
 	// same authority, and one that was taken over must not get what is meant for a master. If Master is
 	// nil, there is no such check.
 	Master func(tls.ConnectionState) error
+
+	// first is true for the requests with which a user logs in. They accept the certificate that the master
+	// shows to everybody, which may be of the site's own authority. Later requests ask for that of the cluster.
+	first        bool
+	certificates []tls.Certificate // with which the user logs in, if first is true
 
 	mu      sync.Mutex
 	logins  []Login
@@ -139,12 +145,20 @@ func (t *Transport) trusting(authority string) (*secured, bool) {
 		return nil, false
 	}
 	s := &secured{t.Base.Clone(), t.Base.Clone()}
-	s.agents.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
-	s.masters.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12, VerifyConnection: t.Master}
+	s.agents.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12, Certificates: t.certificates}
+	if !t.first {
+		s.agents.TLSClientConfig.NextProtos = preface.ClusterProtocols()
+	}
+	s.masters.TLSClientConfig = s.agents.TLSClientConfig.Clone()
+	s.masters.TLSClientConfig.VerifyConnection = t.Master
 	return s, true
 }
 
-// Once returns a transport that uses a login which is not stored. master is Transport.Master.
-func Once(l Login, master func(tls.ConnectionState) error) http.RoundTripper {
-	return &Transport{Base: http.DefaultTransport.(*http.Transport).Clone(), Now: time.Now, Master: master, logins: []Login{l}, read: true}
+// Once returns the transport with which a user logs in, with l or with a certificate. master is
+// Transport.Master.
+func Once(l Login, master func(tls.ConnectionState) error, certificates ...tls.Certificate) http.RoundTripper {
+	return &Transport{
+		Base: http.DefaultTransport.(*http.Transport).Clone(), Now: time.Now, Master: master,
+		first: true, certificates: certificates, logins: []Login{l}, read: true,
+	}
 }

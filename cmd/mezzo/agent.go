@@ -16,6 +16,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
+	"mezzo/access/site"
 	"mezzo/access/socket"
 	"mezzo/agent"
 	"mezzo/agent/fetch"
@@ -36,6 +37,7 @@ func newAgent(p process, name string) *service {
 	var masters string
 	var secure secureConfig
 	secure.add(s.flags)
+	secure.addSite(s.flags)
 	var open openConfig
 	open.add(s.flags, name)
 	// The value may contain a password, so anything that shows it must use election.Redact.
@@ -78,6 +80,9 @@ func newAgent(p process, name string) *service {
 		if cfg.WorkDir, err = filepath.Abs(cfg.WorkDir); err != nil {
 			return err
 		}
+		if err := secure.readSite(log); err != nil {
+			return err
+		}
 		open.settle(s.flags, authority.Agent, cfg.WorkDir, &secure, &cfg.Guard)
 		if warning := open.warning(cfg.Guard); warning != "" {
 			log.Warn(warning)
@@ -89,7 +94,7 @@ func newAgent(p process, name string) *service {
 		if err := check.Validate(); err != nil { // joining may take long
 			return fmt.Errorf("configure agent: %w", err)
 		}
-		if _, err := os.Stat(identityDir(cfg.WorkDir, authority.Agent)); secure.on && secure.join == "" && err != nil {
+		if _, err := os.Stat(identityDir(cfg.WorkDir, authority.Agent)); secure.on && !secure.canJoin(authority.Agent) && err != nil {
 			return fmt.Errorf("this machine has not joined the cluster: add the --join=… that `sudo mezzo token agent` prints on a master. If the masters run open, start it with --insecure: %w", errs.Invalid)
 		}
 		joined, err := secure.agent(ctx, cfg, detector, log)
@@ -100,7 +105,10 @@ func newAgent(p process, name string) *service {
 		if err != nil {
 			return err
 		}
-		a, err := m.agent(ctx, cfg, agentDeps{detector: detector, flags: s.flags.Values(), loud: s.loud, logFile: s.logFile(), joined: joined, plain: secure.plain, owner: -1})
+		a, err := m.agent(ctx, cfg, agentDeps{
+			detector: detector, flags: s.flags.Values(), loud: s.loud, logFile: s.logFile(),
+			joined: joined, site: secure.site, plain: secure.plain, owner: -1,
+		})
 		if err != nil {
 			return errors.Join(err, m.leave(ctx))
 		}
@@ -224,13 +232,14 @@ func addFetcher(s *flags.Set, c *fetch.Config) {
 // agentDeps contains the dependencies of one agent. Those that all agents in this process share, such
 // as containerd, are in machine.
 type agentDeps struct {
-	detector election.Detector // finds the leading master
-	flags    map[string]string // for the API to show, without secrets
-	loud     *loglevel.Level   // lets operators change the log level while the agent runs
-	logFile  string            // served by the API; empty if there is none
-	joined   *enroll.Machine   // the machine's certificate; nil if the agent does not use TLS
-	plain    channel.Networks  // clients that may connect without TLS
-	owner    int               // see forAdministrators
+	detector election.Detector  // finds the leading master
+	flags    map[string]string  // for the API to show, without secrets
+	loud     *loglevel.Level    // lets operators change the log level while the agent runs
+	logFile  string             // served by the API; empty if there is none
+	joined   *enroll.Machine    // the machine's certificate; nil if the agent does not use TLS
+	site     *site.Certificates // of the site's own authority; may be nil
+	plain    channel.Networks   // clients that may connect without TLS
+	owner    int                // see forAdministrators
 	// user names the users of this machine that need no login; see channel.Config.
 	user func(net.Conn) string
 }
@@ -250,6 +259,7 @@ func (m *machine) agent(ctx context.Context, cfg agent.Config, d agentDeps) (*ag
 	deps := agent.Deps{Log: m.log, LogLevel: d.loud, LogFile: d.logFile, Containers: containers, Images: m.images, Detector: d.detector, Flags: d.flags, Version: versionInfo(), Local: forAdministrators(d.owner)}
 	if d.joined != nil {
 		deps.Identity, deps.Plain, deps.User, deps.TokenKeys = d.joined.Identity, d.plain, d.user, d.joined.TokenKeys
+		deps.Site = d.site
 		deps.Token = func(c net.Conn) string { return socket.Variable(c, "MESOS_EXECUTOR_AUTHENTICATION_TOKEN") }
 	}
 	if cfg.EnforceContainerDiskQuota {

@@ -19,6 +19,9 @@ import (
 // probeTimeout is how long another master may take to answer whether it has a certificate.
 const probeTimeout = 2 * time.Second
 
+// errMustJoin ends the errors of a master whose cluster gets its authority from another master.
+var errMustJoin = fmt.Errorf("start this master with the --join=… that it prints: %w", errs.Invalid)
+
 // mayFound returns an error if a master that has no certificate and no join token must not make an
 // authority. A second authority in a cluster would split it: its machines could not talk to each
 // other. So only the first master of the list makes one, and only if no other has one.
@@ -43,13 +46,14 @@ func (s *secureConfig) mayFound(ctx context.Context, c *master.Config, r *replic
 		}
 		switch secure, answers := probe(ctx, other); {
 		case secure:
-			return fmt.Errorf("the cluster has an authority already: run `sudo mezzo token master` on %s, and start this master with the --join=… that it prints: %w", other, errs.Invalid)
+			return fmt.Errorf("the cluster has an authority already: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
 		case answers && !open:
 			return fmt.Errorf("%s is open, so this master could not talk to it if it were closed: start it with --insecure, too, or close all masters as docs/closing.md says: %w", other, errs.Invalid)
 		}
 	}
 	if own != all[0] {
-		return fmt.Errorf("only the first master of the list, %s, makes the cluster's authority: run `sudo mezzo token master` there, and start this master with the --join=… that it prints: %w", all[0], errs.Invalid)
+		return fmt.Errorf("only the first master of the list, %s, makes the cluster's authority: run `sudo mezzo token master` there, and %w",
+			all[0], errMustJoin)
 	}
 	return nil
 }

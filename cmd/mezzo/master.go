@@ -7,6 +7,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/guard"
+	"mezzo/access/openid"
 	"mezzo/internal/flags"
 	"mezzo/master"
 	"mezzo/master/ensemble"
@@ -19,14 +20,20 @@ func newMaster(p process, name string) *service {
 	replica, audit := &replicaConfig{}, ""
 	var secure secureConfig
 	secure.add(s.flags)
+	secure.addSite(s.flags)
 	var open openConfig
 	open.add(s.flags, name)
 	masterFlags(s.flags, &cfg)
 	replicaFlags(s.flags, replica)
+	sso := openid.Default()
+	openIDFlags(s.flags, &sso)
 	s.flags.Path(&audit, "audit_log",
 		"File for the audit log: one line of JSON for each change that a caller makes and for each refused "+
 			"request. Without it, these lines are in the master's log.")
 	s.run = func(ctx context.Context, log *slog.Logger) error {
+		if err := secure.readSite(log); err != nil {
+			return err
+		}
 		open.settle(s.flags, authority.Master, cfg.WorkDir, &secure, &cfg.Guard)
 		if cfg.Warning = open.warning(cfg.Guard); cfg.Warning != "" {
 			log.Warn(cfg.Warning)
@@ -48,8 +55,16 @@ func newMaster(p process, name string) *service {
 		if err != nil {
 			return err
 		}
-		deps := master.Deps{Log: log, Audit: changes, LogLevel: s.loud, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(), Local: forAdministrators(-1), AnyMachine: open.insecure}
-		if err := secure.mayFound(ctx, &cfg, replica, open.insecure); err != nil {
+		deps := master.Deps{
+			Log: log, Audit: changes, LogLevel: s.loud, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(),
+			Local: forAdministrators(-1), AnyMachine: open.insecure,
+		}
+		if deps.OpenID, err = openid.New(sso); err != nil {
+			return err
+		}
+		if err := secure.mayFound(ctx, &cfg, replica, open.insecure); errors.Is(err, errMustJoin) && secure.site.Joins(authority.Master) {
+			secure.joining = secure.site.Joining()
+		} else if err != nil {
 			return err
 		}
 		if replica.dial, err = secure.master(ctx, &cfg, replica.masters, &deps); err != nil {
@@ -99,6 +114,17 @@ func loginFlags(s *flags.Set, c *guard.Config) {
 			"it changes.")
 	s.Bool(&c.Login.Schedulers, "authenticate_http_frameworks", "Require frameworks to log in.")
 	s.Alias("authenticate_frameworks", "authenticate_http_frameworks")
+}
+
+// openIDFlags adds the flags for single sign-on.
+func openIDFlags(s *flags.Set, c *openid.Config) {
+	s.String(&c.Issuer, "oidc_issuer", "URL of an OpenID Connect provider. People can then log in with `mezzo login --sso`.")
+	s.String(&c.ID, "oidc_client_id", "ID of this cluster at that provider: a public client that may use the device flow.")
+	s.Strings(&c.Access, "oidc_access",
+		"Access levels of the provider's groups, as \"sre=admin,dev=framework\". The group * has all its users. Nobody else can log in.")
+	s.Strings(&c.Scopes, "oidc_scopes", "Scopes to ask the provider for, separated by commas.")
+	s.String(&c.PrincipalClaim, "oidc_principal_claim", "Claim of the ID token that names a person. People must not be able to choose it.")
+	s.String(&c.GroupsClaim, "oidc_groups_claim", "Claim of the ID token that lists a person's groups.")
 }
 
 // masterTuning adds the master's flags that `mezzo local` has, too.

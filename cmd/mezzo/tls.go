@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
+	"mezzo/access/site"
 	"mezzo/agent"
 	"mezzo/cli"
 	"mezzo/election"
@@ -37,6 +39,10 @@ type secureConfig struct {
 	on      bool
 	join    string // token
 	plain   channel.Networks
+
+	files   site.Files
+	site    *site.Certificates // of files, after readSite; nil if there are none
+	joining *tls.Config        // see enroll.Config.Joining
 }
 
 func (s *secureConfig) add(f *flags.Set) {
@@ -51,6 +57,25 @@ func (s *secureConfig) add(f *flags.Set) {
 		return err
 	}, func() string { return plain })
 }
+
+// addSite adds the flags for sites that have their own certificate authority.
+func (s *secureConfig) addSite(f *flags.Set) {
+	f.Path(&s.files.Authority, "ca_cert", "File with the certificate of your own authority. Callers can then log in with certificates "+
+		"that it signed, if the credentials list them.")
+	f.Path(&s.files.Certificate, "cert", "File with a certificate of your own authority, which this server shows to browsers and frameworks. "+
+		"It can also replace --join: see docs/security.md. The server reads it again when it changes.")
+	f.Path(&s.files.Key, "key", "File with the private key of --cert.")
+}
+
+// readSite reads the files of these flags. They imply --tls.
+func (s *secureConfig) readSite(log *slog.Logger) (err error) {
+	s.site, err = site.Open(s.files, log)
+	s.on = s.on || s.site != nil
+	return err
+}
+
+// canJoin reports whether this machine can prove that it may join as a kind.
+func (s *secureConfig) canJoin(k authority.Kind) bool { return s.join != "" || s.site.Joins(k) }
 
 // identityDir returns where a master or an agent keeps its certificate. Guides for Mesos start both on
 // one machine with the same work_dir: then the second has a directory of its own.
@@ -68,7 +93,7 @@ func (s *secureConfig) open(ctx context.Context, c enroll.Config) (*enroll.Machi
 	if !s.on && s.join == "" {
 		return nil, nil
 	}
-	c.Token = s.join
+	c.Token, c.Joining = s.join, s.joining
 	return enroll.Open(ctx, c)
 }
 
@@ -91,6 +116,9 @@ func (s *secureConfig) agent(ctx context.Context, c agent.Config, masters electi
 		if err := os.MkdirAll(c.WorkDir, 0o711); err != nil {
 			return nil, fmt.Errorf("open work_dir: %w", err)
 		}
+	}
+	if s.site.Joins(authority.Agent) {
+		s.joining = s.site.Joining()
 	}
 	m, err := s.open(ctx, cfg)
 	if m != nil && err == nil {
@@ -137,10 +165,10 @@ func (s *secureConfig) master(ctx context.Context, c *master.Config, masters str
 			reserved = append(reserved, name)
 		}
 	}
-	d.Channel = channel.Secure(m.Identity, s.plain)
+	d.Channel = channel.Secure(m.Identity, s.site, s.plain)
 	d.Lock = &lock
 	d.Registrar = enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, Lock: lock, Machine: m,
+		Authority: a, Lock: lock, Machine: m, SiteJoins: s.site.Joins(authority.Master),
 		Reserved: func() []string { return reserved }, Own: cfg.Names, Log: d.Log,
 	})
 	return []grpc.DialOption{grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master))}, nil

@@ -1,0 +1,159 @@
+// Package openid lets people log in with the account that they have at their organization, through OpenID
+// Connect.
+//
+// The provider is needed only to log in. All later requests have a token of the cluster, so masters and agents
+// keep working while the provider is down:
+//
+//	mezzo login ── 1 which provider? ─────────▶ master
+//	mezzo login ── 2 the person signs in ─────▶ provider, which returns an ID token
+//	mezzo login ── 3 the ID token ────────────▶ master, which checks it and returns a token of the cluster
+package openid
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"unicode"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/time/rate"
+
+	"mezzo/access"
+	"mezzo/internal/errs"
+)
+
+// Client is what a program needs to get an ID token that the masters accept. Nothing in it is secret.
+type Client struct {
+	Issuer string   `json:"issuer"`    // URL of the provider; empty: there is none
+	ID     string   `json:"client_id"` // under which the provider knows this cluster
+	Scopes []string `json:"scopes"`    // to ask for
+}
+
+// Config describes the provider, and which of its users may do what.
+type Config struct {
+	Client
+	PrincipalClaim string // the claim that names the person
+	GroupsClaim    string // the claim that lists the person's groups
+	// Access has entries "GROUP=LEVEL". The group * has all users of the provider. A person gets the highest
+	// level of their groups, and can't log in without one.
+	Access []string
+}
+
+// Default returns a Config without a provider.
+func Default() Config {
+	return Config{Client: Client{Scopes: []string{oidc.ScopeOpenID, "email", "profile"}}, PrincipalClaim: "email", GroupsClaim: "groups"}
+}
+
+// Provider checks ID tokens. It is safe for concurrent use.
+type Provider struct {
+	cfg    Config
+	host   string                  // of cfg.Issuer
+	levels map[string]access.Level // cfg.Access, by group
+	http   *http.Client
+
+	verifier atomic.Pointer[oidc.IDTokenVerifier] // nil until the provider has answered once
+}
+
+// New checks cfg. It does not contact the provider, so that a master starts without it. It returns nil if cfg
+// names no provider.
+//
+// Errors: errs.Invalid, naming the flag.
+func New(cfg Config) (*Provider, error) {
+	if cfg.Issuer == "" && cfg.ID == "" && len(cfg.Access) == 0 {
+		return nil, nil
+	}
+	u, err := url.Parse(cfg.Issuer)
+	if err != nil || u.Host == "" || !private(u) {
+		return nil, fmt.Errorf("--oidc_issuer is %q: want the provider's URL, which begins with https://: %w", cfg.Issuer, errs.Invalid)
+	}
+	if cfg.ID == "" || len(cfg.Access) == 0 {
+		return nil, fmt.Errorf("--oidc_issuer needs --oidc_client_id and --oidc_access: %w", errs.Invalid)
+	}
+	p := &Provider{
+		cfg: cfg, host: u.Hostname(), levels: map[string]access.Level{},
+		http: &http.Client{Timeout: requestTimeout, Transport: bounded{rate.NewLimiter(requestsPerSecond, requestBurst)}},
+	}
+	for _, entry := range cfg.Access {
+		i := strings.LastIndexByte(entry, '=')
+		if i <= 0 {
+			return nil, fmt.Errorf("--oidc_access has %q: want GROUP=LEVEL: %w", entry, errs.Invalid)
+		}
+		if p.levels[entry[:i]], err = access.ParseLevel(entry[i+1:]); err != nil {
+			return nil, fmt.Errorf("--oidc_access: %w", err)
+		}
+	}
+	return p, nil
+}
+
+// Client returns how programs get ID tokens.
+func (p *Provider) Client() Client { return p.cfg.Client }
+
+// Login returns the caller that an ID token was issued to.
+//
+// Errors: errs.Unavailable if the provider has never answered; errs.Invalid.
+func (p *Provider) Login(ctx context.Context, idToken string) (access.Caller, error) {
+	if p.verifier.Load() == nil {
+		found, err := oidc.NewProvider(oidc.ClientContext(ctx, p.http), p.cfg.Issuer)
+		if err != nil {
+			return access.Caller{}, fmt.Errorf("the master can't use the provider %s: %.300s: %w", p.cfg.Issuer, err.Error(), errs.Unavailable)
+		}
+		p.verifier.CompareAndSwap(nil, found.Verifier(&oidc.Config{ClientID: p.cfg.ID}))
+	}
+	var claims map[string]any
+	t, err := p.verifier.Load().Verify(ctx, idToken)
+	if err == nil {
+		err = t.Claims(&claims)
+	}
+	if err != nil {
+		return access.Caller{}, fmt.Errorf("the ID token is not valid here: %.300s: %w", err.Error(), errs.Invalid)
+	}
+	principal, err := p.principal(claims)
+	if err != nil {
+		return access.Caller{}, err
+	}
+	level := p.level(claims)
+	if level == "" {
+		return access.Caller{}, fmt.Errorf("%s is in no group that the masters' --oidc_access lists: %w", principal, errs.Invalid)
+	}
+	return access.Caller{Principal: principal, Level: level}, nil
+}
+
+// maxNameBytes is the length of the longest e-mail address.
+const maxNameBytes = 254
+
+// principal returns the principal of a person. It always contains an @, so that an account with the name root
+// or spark does not own what these principals have made.
+func (p *Provider) principal(claims map[string]any) (string, error) {
+	name, _ := claims[p.cfg.PrincipalClaim].(string)
+	if name == "" || len(name) > maxNameBytes || strings.ContainsFunc(name, unicode.IsControl) {
+		return "", fmt.Errorf("the ID token has no usable claim %q: check --oidc_principal_claim and --oidc_scopes: %w",
+			p.cfg.PrincipalClaim, errs.Invalid)
+	}
+	if p.cfg.PrincipalClaim != "email" {
+		return name + "@" + p.host, nil
+	}
+	if fmt.Sprint(claims["email_verified"]) != "true" || !strings.Contains(name, "@") { // some providers send a string
+		return "", fmt.Errorf("the provider has not verified the address %q: verify it there, or set --oidc_principal_claim: %w",
+			name, errs.Invalid)
+	}
+	return name, nil
+}
+
+// level returns the highest access level of a person's groups; empty if none has one.
+func (p *Provider) level(claims map[string]any) access.Level {
+	groups, isList := claims[p.cfg.GroupsClaim].([]any)
+	if !isList {
+		groups = []any{claims[p.cfg.GroupsClaim]}
+	}
+	best := p.levels["*"]
+	for _, g := range groups {
+		if name, ok := g.(string); ok && slices.Index(access.Levels, p.levels[name]) > slices.Index(access.Levels, best) {
+			best = p.levels[name]
+		}
+	}
+	return best
+}

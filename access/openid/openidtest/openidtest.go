@@ -1,0 +1,75 @@
+// Package openidtest is an OpenID Connect provider for tests. Everybody who signs in there is Ann.
+package openidtest
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc/oidctest"
+	"github.com/golang-jwt/jwt/v5"
+)
+
+// What the provider knows and shows.
+const (
+	ClientID = "mezzo"
+	UserCode = "WDJB-MJHT"
+)
+
+// Provider is a running provider.
+type Provider struct {
+	URL string
+
+	tb  testing.TB
+	key *rsa.PrivateKey
+}
+
+// Start runs a provider until the test ends.
+func Start(tb testing.TB) *Provider {
+	tb.Helper()
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	mux := http.NewServeMux()
+	server := httptest.NewServer(mux)
+	tb.Cleanup(server.Close)
+	p := &Provider{URL: server.URL, tb: tb, key: key}
+	mux.Handle("/keys", &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), Algorithm: "RS256"}}})
+	for pattern, answer := range map[string]map[string]any{
+		"GET /.well-known/openid-configuration": {
+			"issuer": p.URL, "jwks_uri": p.URL + "/keys", "token_endpoint": p.URL + "/token", "device_authorization_endpoint": p.URL + "/device",
+		},
+		"POST /device": {"device_code": "d", "user_code": UserCode, "verification_uri": p.URL + "/verify", "interval": 1, "expires_in": 600},
+		"POST /token":  {"access_token": "a", "token_type": "Bearer", "id_token": p.Token(nil)},
+	} {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost && r.FormValue("client_id") != ClientID {
+				http.Error(w, "invalid_client", http.StatusUnauthorized)
+				return
+			}
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(answer) // the client reports what is missing
+		})
+	}
+	return p
+}
+
+// Token returns an ID token for ann@example.org in the group dev, in which some claims are replaced.
+func (p *Provider) Token(replaced map[string]any) string {
+	claims := jwt.MapClaims{
+		"iss": p.URL, "aud": ClientID, "sub": "17", "exp": time.Now().Add(time.Hour).Unix(),
+		"email": "ann@example.org", "email_verified": true, "groups": []string{"dev"},
+	}
+	maps.Copy(claims, replaced)
+	text, err := jwt.NewWithClaims(jwt.SigningMethodRS256, claims).SignedString(p.key)
+	if err != nil {
+		p.tb.Fatal(err)
+	}
+	return text
+}

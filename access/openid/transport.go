@@ -1,0 +1,43 @@
+package openid
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// Bounds of the requests to the provider. Anybody can cause one: a token with an unknown key makes the master
+// ask for the provider's keys.
+const (
+	requestsPerSecond = 1
+	requestBurst      = 10
+	requestTimeout    = 10 * time.Second
+	maxAnswerBytes    = 1 << 20
+)
+
+// bounded sends requests to the provider within these bounds.
+type bounded struct{ requests *rate.Limiter }
+
+// RoundTrip implements http.RoundTripper.
+func (b bounded) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !private(r.URL) {
+		return nil, errors.New("the provider must use https")
+	}
+	if err := b.requests.Wait(r.Context()); err != nil {
+		return nil, err
+	}
+	resp, err := http.DefaultTransport.RoundTrip(r)
+	if err == nil {
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxAnswerBytes)
+	}
+	return resp, err
+}
+
+// private reports whether nobody on the network can change the answers from u.
+func private(u *url.URL) bool {
+	return u.Scheme == "https" || u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
+}

@@ -1,0 +1,140 @@
+// Package site uses certificates that a site has from its own authority, beside those of the cluster.
+//
+// They serve three purposes:
+//
+//   - A server shows its certificate to people and frameworks, which trust the site's authority already.
+//   - People and frameworks log in with theirs.
+//   - A machine joins the cluster with its certificate instead of a join token, if the subject is
+//     O=mezzo, OU=master or agent, CN=a name of its own.
+//
+// After that, machines use the cluster's certificates among each other. So revocation, renewal and tokens
+// work the same way at all sites.
+package site
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"mezzo/access/authority"
+	"mezzo/internal/errs"
+)
+
+// Files are the paths of PEM files. Each may be empty, but Certificate and Key only together.
+type Files struct {
+	Authority   string // certificates of the site's authority
+	Certificate string // of this machine, followed by those of intermediate authorities
+	Key         string // of Certificate
+}
+
+// recheck is how long a change of the files may go unnoticed.
+const recheck = time.Second
+
+// Certificates are the contents of Files. They follow changes of the files, because the site renews
+// certificates while servers run. All methods are safe for concurrent use.
+type Certificates struct {
+	files Files
+	log   *slog.Logger
+
+	mu      sync.Mutex // guards the fields below
+	current contents   // the last ones that were usable
+	next    time.Time  // when to read the files again
+	failing bool       // the last attempt to read them failed, and that was logged
+}
+
+// contents are the Files at one time. They are never changed.
+type contents struct {
+	roots *x509.CertPool   // the site's authority; nil: none
+	own   *tls.Certificate // nil: this machine has none
+}
+
+// Open reads the files. It returns nil if there are none.
+//
+// Errors: errs.Invalid, naming the flag.
+func Open(f Files, log *slog.Logger) (*Certificates, error) {
+	if f == (Files{}) {
+		return nil, nil
+	}
+	first, err := f.read()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", err, errs.Invalid)
+	}
+	return &Certificates{files: f, log: log, current: first}, nil
+}
+
+func (f Files) read() (c contents, err error) {
+	if f.Authority != "" {
+		text, err := os.ReadFile(f.Authority)
+		if err != nil {
+			return c, fmt.Errorf("--ca_cert: %w", err)
+		}
+		if c.roots = x509.NewCertPool(); !c.roots.AppendCertsFromPEM(text) {
+			return c, fmt.Errorf("--ca_cert: %s has no certificate in PEM format", f.Authority)
+		}
+	}
+	if (f.Certificate == "") != (f.Key == "") {
+		return c, errors.New("set both --cert and --key, or neither")
+	}
+	if f.Certificate != "" {
+		pair, err := tls.LoadX509KeyPair(f.Certificate, f.Key)
+		if err != nil {
+			return c, fmt.Errorf("--cert and --key: %w", err)
+		}
+		c.own = &pair
+	}
+	return c, nil
+}
+
+// get returns the current contents. They are empty if c is nil.
+func (c *Certificates) get() contents {
+	if c == nil {
+		return contents{}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := time.Now(); now.After(c.next) {
+		newer, err := c.files.read()
+		if err == nil {
+			c.current = newer
+		} else if !c.failing {
+			c.log.Error("can't use the site's certificates; the previous ones still apply", "err", err)
+		}
+		c.next, c.failing = now.Add(recheck), err != nil
+	}
+	return c.current
+}
+
+// Server returns the TLS configuration for a client that has no certificate of the cluster. cluster is the
+// server's certificate of the cluster, which it shows if it has none of the site.
+func (c *Certificates) Server(cluster []tls.Certificate) *tls.Config {
+	now := c.get()
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: cluster, NextProtos: []string{"h2", "http/1.1"}}
+	if now.own != nil {
+		cfg.Certificates = []tls.Certificate{*now.own}
+	}
+	if now.roots != nil {
+		cfg.ClientAuth, cfg.ClientCAs = tls.VerifyClientCertIfGiven, now.roots
+	}
+	return cfg
+}
+
+// Joins reports whether the site's certificate lets this machine join as a kind. c may be nil.
+func (c *Certificates) Joins(k authority.Kind) bool {
+	now := c.get()
+	if now.own == nil || now.roots == nil {
+		return false
+	}
+	m, ok := authority.MachineOf(now.own.Leaf)
+	return ok && m.Kind == k
+}
+
+// Joining returns the TLS configuration with which this machine joins. Joins must be true.
+func (c *Certificates) Joining() *tls.Config {
+	now := c.get()
+	return authority.JoiningWith(now.own, now.roots)
+}

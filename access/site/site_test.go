@@ -1,0 +1,52 @@
+package site_test
+
+// Goal: a server follows the renewal of its certificate, and survives the moment in which only one of the two
+// files is new.
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mezzo/access/site"
+	"mezzo/access/site/sitetest"
+	"mezzo/internal/errs"
+)
+
+func TestRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := sitetest.New(t)
+		files, renewed := a.Issue("", "old"), a.Issue("", "new")
+		c, err := site.Open(files, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, step := range []struct{ from, to, shown string }{{renewed.Key, files.Key, "old"}, {renewed.Certificate, files.Certificate, "new"}} {
+			if err := os.Rename(step.from, step.to); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(time.Minute) // of the simulated clock
+			if got := c.Server(nil).Certificates[0].Leaf.Subject.CommonName; got != step.shown {
+				t.Errorf("the server shows %q, want %q", got, step.shown)
+			}
+		}
+	})
+}
+
+func TestWrongFiles(t *testing.T) {
+	a := sitetest.New(t)
+	one, other := a.Issue("", "one"), a.Issue("", "other")
+	for want, files := range map[string]site.Files{
+		"set both":       {Certificate: one.Certificate},
+		"does not match": {Certificate: one.Certificate, Key: other.Key},
+		"no certificate": {Authority: one.Key},
+	} {
+		if _, err := site.Open(files, nil); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package login
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
+)
+
+// Provider is the OpenID Connect provider of a cluster, as masters describe it at /login/oidc.
+type Provider struct {
+	Issuer   string   `json:"issuer"`
+	ClientID string   `json:"client_id"`
+	Scopes   []string `json:"scopes"`
+}
+
+// providerTimeout bounds each request to the provider.
+const providerTimeout = 30 * time.Second
+
+// SignIn returns an ID token once the user has signed in. It calls show with the page to open and the code to
+// enter there. The browser may be on another machine, so this also works through ssh.
+//
+// Source: RFC 8628, the device authorization grant.
+func (p Provider) SignIn(ctx context.Context, show func(page, code string)) (string, error) {
+	ctx = oidc.ClientContext(ctx, &http.Client{Timeout: providerTimeout})
+	found, err := oidc.NewProvider(ctx, p.Issuer)
+	if err != nil {
+		return "", err
+	}
+	client := oauth2.Config{ClientID: p.ClientID, Scopes: p.Scopes, Endpoint: found.Endpoint()}
+	client.Endpoint.AuthStyle = oauth2.AuthStyleInParams // a public client has no secret
+	if client.Endpoint.DeviceAuthURL == "" {
+		return "", errors.New("the provider has no device flow: get an ID token in another way, and use --id_token")
+	}
+	device, err := client.DeviceAuth(ctx)
+	if err != nil {
+		return "", err
+	}
+	show(cmp.Or(device.VerificationURIComplete, device.VerificationURI), device.UserCode)
+	tokens, err := client.DeviceAccessToken(ctx, device)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "", errors.New("nobody signed in before the code expired: try again")
+	}
+	if err != nil {
+		return "", err
+	}
+	id, _ := tokens.Extra("id_token").(string)
+	if id == "" {
+		return "", errors.New("the provider sent no ID token: the masters' --oidc_scopes must include openid")
+	}
+	return id, nil
+}

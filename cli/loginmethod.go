@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"mezzo/cli/login"
+	"mezzo/internal/errs"
+)
+
+// Each method in this file proves to a master who the user is, and completes the login that is stored.
+
+// withSecret asks the user for a principal and its secret.
+func (l *loggingIn) withSecret(ctx context.Context, stored *login.Login) (err error) {
+	if stored.Principal == "" {
+		if stored.Principal, err = l.ask("Principal: ", false); err != nil {
+			return err
+		}
+	}
+	if stored.Secret, err = l.ask("Secret: ", true); err != nil {
+		return err
+	}
+	status, err := l.getToken(ctx, stored, "/login", url.Values{})
+	if status == http.StatusBadRequest { // the secret is right, and the cluster has no tokens
+		return nil
+	}
+	return err
+}
+
+// withCertificate shows the user's certificate.
+func (l *loggingIn) withCertificate(ctx context.Context, stored *login.Login) error {
+	pair, err := tls.LoadX509KeyPair(l.cert, l.key)
+	if err != nil {
+		return fmt.Errorf("--cert and --key: %w", err)
+	}
+	_, err = l.getToken(ctx, stored, "/login", url.Values{}, pair)
+	return err
+}
+
+// withProvider shows an ID token of the cluster's OpenID Connect provider.
+func (l *loggingIn) withProvider(ctx context.Context, stored *login.Login) error {
+	id, err := l.getIDToken(ctx, stored)
+	if err == nil {
+		_, err = l.getToken(ctx, stored, "/login/oidc", url.Values{"id_token": {id}})
+	}
+	return err
+}
+
+// getIDToken reads the file of --id_token, or lets the user sign in.
+func (l *loggingIn) getIDToken(ctx context.Context, stored *login.Login) (string, error) {
+	if l.idToken != "" {
+		text, err := os.ReadFile(l.idToken)
+		return strings.TrimSpace(string(text)), err
+	}
+	var provider login.Provider
+	if _, err := l.request(ctx, login.Once(*stored, l.d.Master), "/login/oidc", nil, &provider); err != nil {
+		return "", err
+	}
+	id, err := provider.SignIn(ctx, func(page, code string) {
+		fmt.Fprintf(l.d.Stderr, "Open this page in a browser, and sign in with the code %s:\n  %s\n", code, page)
+	})
+	if err != nil {
+		return "", fmt.Errorf("sign in at %s: %w", provider.Issuer, err)
+	}
+	return id, nil
+}
+
+// getToken posts a form to a master, and puts the token that it returns into stored, in place of a secret.
+func (l *loggingIn) getToken(ctx context.Context, stored *login.Login, path string, form url.Values, own ...tls.Certificate) (int, error) {
+	var answer struct {
+		Principal string `json:"principal"`
+		Token     string `json:"token"`
+		Expires   int64  `json:"expires"`
+		Authority string `json:"authority"` // all that the cluster trusts: two while the authority is rotated
+	}
+	status, err := l.request(ctx, login.Once(*stored, l.d.Master, own...), path, form, &answer)
+	if err != nil {
+		return status, err
+	}
+	stored.Principal, stored.Secret, stored.Token, stored.Expires = answer.Principal, "", answer.Token, time.Unix(answer.Expires, 0)
+	if stored.Authority != "" {
+		stored.Authority += "\n" + answer.Authority
+	}
+	return status, nil
+}
+
+// request posts a form to the first master, or sends GET if form is nil. It decodes the answer into into.
+func (l *loggingIn) request(ctx context.Context, t http.RoundTripper, path string, form url.Values, into any) (status int, err error) {
+	method := http.MethodPost
+	if form == nil {
+		method = http.MethodGet
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+l.masters[0]+path, strings.NewReader(form.Encode()))
+	if err != nil {
+		return 0, err
+	}
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	resp, err := (&http.Client{Transport: t, Timeout: answerTimeout}).Do(req)
+	if err != nil {
+		return 0, fmt.Errorf("log in: %w", err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	if resp.StatusCode != http.StatusOK {
+		return resp.StatusCode, fmt.Errorf("log in: %s: %w", strings.TrimSpace(string(text)), errs.Invalid)
+	}
+	if err == nil {
+		err = json.Unmarshal(text, into)
+	}
+	if err != nil {
+		return resp.StatusCode, fmt.Errorf("log in: read the master's answer: %w", err)
+	}
+	return resp.StatusCode, nil
+}
