@@ -25,12 +25,12 @@ const (
 // Run keeps an agent's certificate valid until ctx ends, and what it trusts up to date. It reports to
 // the leader every few seconds, which says what to do.
 func (m *Machine) Run(ctx context.Context) {
-	for quiet := false; ctx.Err() == nil; {
+	for logged := ""; ctx.Err() == nil; {
 		wait, err := m.follow(ctx)
-		if err != nil && !quiet && ctx.Err() == nil {
+		if err != nil && err.Error() != logged && ctx.Err() == nil {
 			m.cfg.Log.Warn("this machine can't report to the leading master; retrying", "err", err)
 		}
-		quiet = err != nil
+		logged = fmt.Sprint(err)
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
@@ -40,6 +40,12 @@ func (m *Machine) Run(ctx context.Context) {
 
 // follow reports to the leader once and does what it says. It returns when to report again.
 func (m *Machine) follow(ctx context.Context) (wait time.Duration, err error) {
+	if end := m.Identity().Expires(); time.Now().After(end) {
+		if err := m.join(ctx); err != nil {
+			return lastRetry, fmt.Errorf("its certificate expired on %s; if the clock is right, %w", end.Format(time.DateOnly), err)
+		}
+		m.cfg.Log.Info("this machine's certificate had expired, and it has joined again")
+	}
 	sent := m.Identity().Report()
 	var b bulletin
 	err = fmt.Errorf("there is no master to ask: %w", errs.Unavailable)
@@ -95,7 +101,13 @@ func (m *Machine) insist(ctx context.Context, path, token string, secure *tls.Co
 	if err != nil {
 		return err
 	}
-	body, err := json.Marshal(request{Token: token, Request: string(csr), Names: m.cfg.Names})
+	q := request{Token: token, Request: string(csr), Names: m.cfg.Names}
+	if before := m.Identity(); before != nil && token != "" {
+		if q.Before, err = before.Vouch(csr); err != nil {
+			return err
+		}
+	}
+	body, err := json.Marshal(q)
 	if err != nil {
 		return fmt.Errorf("ask for a certificate: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,7 +28,7 @@ type Config struct {
 	Names []string // host names and addresses under which others reach the machine
 	// Masters returns the addresses, "host:port", of masters that can sign.
 	Masters func() []string
-	Token   string // join token; needed only as long as the machine has no identity
+	Token   string // join token; needed only while the machine has no valid certificate
 	// Joining has a certificate of the site's own authority, which replaces an empty Token; may be nil.
 	Joining *tls.Config
 	// Dial opens connections to masters; nil: over the network. Tests replace it.
@@ -39,11 +40,13 @@ type Config struct {
 const (
 	keyFile         = "node.key"
 	certificateFile = "node.crt"
-	trustFile       = "trust.json"       // authority.Trust
-	authorityFile   = "authority.crt"    // Trust.Roots, for curl and the like
-	tokenFile       = "token.pub"        // the newest of Trust.TokenKeys; read if there is no trustFile, as before December 2026
-	sealedFile      = "authority.sealed" // masters only: the authority, see authority.Seal
-	lockFile        = "authority.lock"   // masters only: the key that decrypts sealedFile
+	// pairFile has both, for a machine that crashed after it had replaced only one of them.
+	pairFile      = "node.pem"
+	trustFile     = "trust.json"       // authority.Trust
+	authorityFile = "authority.crt"    // Trust.Roots, for curl and the like
+	tokenFile     = "token.pub"        // the newest of Trust.TokenKeys; read if there is no trustFile, as before December 2026
+	sealedFile    = "authority.sealed" // masters only: the authority, see authority.Seal
+	lockFile      = "authority.lock"   // masters only: the key that decrypts sealedFile
 	// firstSealedFile is what sealedFile was until December 2026. It is read if there is no sealedFile,
 	// and stays as it was, so that masters can go back to their earlier release.
 	firstSealedFile = "authority.json"
@@ -161,6 +164,9 @@ func (m *Machine) load() error {
 		return fmt.Errorf("read this machine's identity: %w", err)
 	}
 	i, err := authority.NewIdentity(certificate, key, t)
+	if pair, missing := os.ReadFile(filepath.Join(m.cfg.Dir, pairFile)); err != nil && missing == nil {
+		i, err = authority.NewIdentity(pair, pair, t)
+	}
 	if err != nil {
 		return fmt.Errorf("read this machine's identity in %s: %w", m.cfg.Dir, err)
 	}
@@ -169,7 +175,7 @@ func (m *Machine) load() error {
 }
 
 // keep saves an identity to disk and uses it from now on. It writes the certificate last: after a
-// crash before that, the machine has no certificate and joins again.
+// crash before that, a new machine has no certificate and joins again, and others use pairFile.
 func (m *Machine) keep(key []byte, a answer) error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
@@ -182,7 +188,8 @@ func (m *Machine) keep(key []byte, a answer) error {
 	}
 	files, err := trustFiles(a.Trust)
 	if err == nil {
-		err = m.write(append([]file{{sealedFile, a.Sealed}, {lockFile, a.Lock}}, append(files, file{keyFile, key}, file{certificateFile, []byte(a.Certificate)})...))
+		err = m.write(slices.Concat([]file{{sealedFile, a.Sealed}, {lockFile, a.Lock}}, files,
+			[]file{{pairFile, append([]byte(a.Certificate), key...)}, {keyFile, key}, {certificateFile, []byte(a.Certificate)}}))
 	}
 	if err != nil {
 		return fmt.Errorf("keep this machine's identity: %w", err)
@@ -251,5 +258,12 @@ func replace(path string, text []byte) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(path+".new", path)
+	if err := os.Rename(path+".new", path); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }

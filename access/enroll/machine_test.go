@@ -22,6 +22,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
 	"mezzo/internal/errs"
+	"mezzo/internal/testenv"
 )
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
@@ -95,21 +96,7 @@ func TestJoin(t *testing.T) {
 
 func TestRenew(t *testing.T) {
 	addr, a := found(t)
-	dir := t.TempDir()
-	// A certificate that was signed 70 days ago.
-	key, csr, err := authority.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	old, err := a.Sign(authority.Machine{Kind: authority.Agent, ID: "a1"}, authority.Request{PublicKey: csr}, time.Now().Add(-70*24*time.Hour))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, text := range map[string][]byte{"node.key": key, "node.crt": old, "authority.crt": a.Root(), "token.pub": make([]byte, 32)} {
-		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	dir := signedAgo(t, a, 70)
 	m, err := enroll.Open(t.Context(), enroll.Config{Dir: dir, Masters: func() []string { return []string{addr} }, Log: quiet()})
 	if err != nil {
 		t.Fatal(err)
@@ -199,5 +186,70 @@ func TestMastersNames(t *testing.T) {
 		if g.Join(w, r); w.Code != row.want {
 			t.Errorf("%s from %s: %d %s", row.name, row.from, w.Code, w.Body)
 		}
+	}
+}
+
+// signedAgo returns the directory of agent a1, whose certificate was signed some days ago.
+func signedAgo(t *testing.T, a *authority.Authority, days time.Duration) string {
+	t.Helper()
+	dir := t.TempDir()
+	key, csr, err := authority.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	old, err := a.Sign(authority.Machine{Kind: authority.Agent, ID: "a1"}, authority.Request{PublicKey: csr}, time.Now().Add(-days*24*time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string][]byte{"node.key": key, "node.crt": old, "authority.crt": a.Root(), "token.pub": make([]byte, 32)} {
+		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+// TestExpired: with a join token, a machine whose certificate has expired gets a new one. It keeps its ID only if
+// this cluster signed the old one.
+func TestExpired(t *testing.T) {
+	addr, ours := found(t)
+	_, other := found(t)
+	for signer, same := range map[*authority.Authority]bool{ours: true, other: false} {
+		m, err := enroll.Open(t.Context(), enroll.Config{
+			Dir: signedAgo(t, signer, 100), Token: ours.Token(authority.Agent).String(),
+			Masters: func() []string { return []string{addr} }, Log: quiet(),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stolen, _ := m.Identity().Vouch([]byte("one request"))
+		if _, ok := signer.Recognize(stolen, []byte("another request")); ok {
+			t.Error("a voucher counts for a request that the machine did not make")
+		}
+		go m.Run(t.Context())
+		testenv.Until(t, "it has a valid certificate", func() bool { return m.Identity().Expires().After(time.Now()) })
+		if id := m.Identity().Machine.ID; (id == "a1") != same {
+			t.Errorf("its ID is %s; the same as before: want %t", id, same)
+		}
+	}
+}
+
+// TestCrashInRenewal: a machine starts that had saved its new key, but not yet its new certificate.
+func TestCrashInRenewal(t *testing.T) {
+	addr, a := found(t)
+	cfg := enroll.Config{Dir: signedAgo(t, a, 70), Masters: func() []string { return []string{addr} }, Log: quiet()}
+	path := filepath.Join(cfg.Dir, "node.crt")
+	old, _ := os.ReadFile(path)
+	m, err := enroll.Open(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go m.Run(t.Context())
+	testenv.Until(t, "it is renewed", func() bool { return !m.Identity().Renew(time.Now()) })
+	if err := os.WriteFile(path, old, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := enroll.Open(t.Context(), cfg); err != nil {
+		t.Error(err)
 	}
 }

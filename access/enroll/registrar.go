@@ -27,6 +27,8 @@ type request struct {
 	Token   string   `json:"token,omitempty"` // the join token; empty in /renew
 	Request string   `json:"request"`         // the certificate signing request, in PEM
 	Names   []string `json:"names"`           // host names and addresses that the certificate is to contain
+	// Before is set if the machine joins again because its certificate has expired. It then keeps its ID.
+	Before *authority.Voucher `json:"before,omitempty"`
 }
 
 // answer is the body of the response to a request.
@@ -101,6 +103,9 @@ func (g *Registrar) Join(w http.ResponseWriter, r *http.Request) {
 			return authority.Machine{}, err
 		}
 		kind, err := a.Admit(token)
+		if before, ok := a.Recognize(q.Before, []byte(q.Request)); ok && before.Kind == kind {
+			return before, err
+		}
 		return authority.Machine{Kind: kind, ID: newID()}, err
 	})
 }

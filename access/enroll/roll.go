@@ -145,6 +145,7 @@ func (l *roll) ready(a *authority.Authority, members []Member, now time.Time) bo
 	}
 	return !slices.ContainsFunc(l.states(a, members, now), func(s MachineState) bool {
 		silent := l.silent(s, now)
-		return !s.Revoked && s.Behind && !(silent && (a.Skipping() || !s.member))
+		skipped := silent && (a.Skipping() || !s.member)
+		return !s.Revoked && s.Behind && !skipped
 	})
 }

@@ -116,7 +116,7 @@ func (j *Job) Wait() (code int, err error) {
 // Errors: errs.Invalid.
 func (c *Config) arguments() ([]string, error) {
 	if len(c.Ranks) == 0 || len(c.Program) == 0 {
-		return nil, fmt.Errorf("Ranks or Program is empty: %w", errs.Invalid)
+		return nil, fmt.Errorf("an MPI job needs Ranks and a Program: %w", errs.Invalid)
 	}
 	total, hosts := 0, make([]string, len(c.Ranks))
 	for i, n := range c.Ranks {

@@ -1,0 +1,38 @@
+package authority
+
+import (
+	"crypto"
+	"crypto/rand"
+	"crypto/x509"
+	"fmt"
+	"slices"
+)
+
+// Voucher proves that a certificate request comes from a machine that had a certificate before, even if that
+// has expired. It lets no machine in: the machine also needs a join token.
+type Voucher struct {
+	Certificate []byte `json:"certificate"` // the earlier one, DER
+	Signature   []byte `json:"signature"`   // of the request, with the earlier key
+}
+
+// Vouch returns the Voucher for a certificate request of this machine.
+func (i *Identity) Vouch(request []byte) (*Voucher, error) {
+	signature, err := crypto.SignMessage(i.pair.PrivateKey.(crypto.Signer), rand.Reader, request, crypto.SHA256)
+	if err != nil {
+		return nil, fmt.Errorf("sign a certificate request: %w", err)
+	}
+	return &Voucher{Certificate: i.pair.Leaf.Raw, Signature: signature}, nil
+}
+
+// Recognize returns the machine that vouches for a request; false if v is nil or proves nothing.
+func (a *Authority) Recognize(v *Voucher, request []byte) (Machine, bool) {
+	if v == nil {
+		return Machine{}, false
+	}
+	c, err := x509.ParseCertificate(v.Certificate)
+	ours := func(r root) bool { return c.CheckSignatureFrom(r.certificate) == nil }
+	if err != nil || !slices.ContainsFunc(a.roots, ours) || c.CheckSignature(x509.ECDSAWithSHA256, request, v.Signature) != nil {
+		return Machine{}, false
+	}
+	return MachineOf(c)
+}
