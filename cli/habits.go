@@ -50,7 +50,7 @@ var pointers = map[string]string{
 	"task": listing, "alloc": listing, "node": "`mezzo agents` lists agents, `mezzo drain AGENT` empties one", "machines": listing,
 	"server": "`mezzo log status` shows the masters", "masters": "`mezzo log status` shows the masters",
 	"events": inDetail, "history": inDetail,
-	"pull": ownImages, "push": ownImages, "build": ownImages, "image": ownImages, "images": ownImages, "login": "agents read credentials from the file in their --docker_config",
+	"pull": ownImages, "push": ownImages, "build": ownImages, "image": ownImages, "images": ownImages,
 	"rm": removal, "delete": removal, "remove": removal, "prune": removal, "system": removal, "purge": removal,
 	"start": noServices, "restart": noServices, "create": noServices, "apply": noServices, "deploy": noServices, "deployment": noServices,
 	"scale": noServices, "rollout": noServices, "service": noServices, "services": noServices, "job": noServices, "jobs": noServices,

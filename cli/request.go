@@ -75,6 +75,7 @@ func (r *request) take(o *v1.Offer) ([][]*v1.Resource, bool) {
 
 // forOne lists the flags that describe a single task. The file of --group describes its own.
 var forOne = []string{"stdin", "tty", "image", "name", "cpus", "mem", "disk", "cpu-limit", "mem-limit", "env", "volume", "uri", "user", "kill-grace", "timeout",
+	"secret", "pull-secret",
 	"health-cmd", "health-http", "health-tcp", "health-delay", "health-interval", "health-timeout", "health-grace", "health-failures"}
 
 // check refuses flags that contradict each other, and a command without an image.

@@ -29,6 +29,7 @@ type taskSpec struct {
 
 	env, volumes   []string
 	secrets        []string
+	pullSecret     string // name of the secret with the login for the registry
 	uris           []string
 	grace, timeout time.Duration
 	health         healthSpec
@@ -231,6 +232,9 @@ func (s *taskSpec) container(volumes []*v1.Volume) *v1.ContainerInfo {
 			Type:   v1.Image_DOCKER.Enum(),
 			Docker: &v1.Image_Docker{Name: &s.image},
 		}}
+		if s.pullSecret != "" {
+			c.Mesos.Image.Docker.Config = &v1.Secret{Type: v1.Secret_REFERENCE.Enum(), Reference: &v1.Secret_Reference{Name: &s.pullSecret}}
+		}
 	}
 	return c
 }

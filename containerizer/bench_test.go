@@ -13,7 +13,7 @@ import (
 // same image under `ctr run` in the same containerd.
 func BenchmarkLife(b *testing.B) {
 	w := newBench(b)
-	if _, err := w.images.Ensure(b.Context(), w.archive, images.IfAbsent, nil); err != nil {
+	if _, err := w.images.Ensure(b.Context(), w.archive, images.IfAbsent, nil, nil); err != nil {
 		b.Fatal(err)
 	}
 	b.Run("image", func(b *testing.B) {

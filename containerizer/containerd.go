@@ -45,9 +45,9 @@ func (e *containerdEngine) context(ctx context.Context) context.Context {
 }
 
 func (e *containerdEngine) image(
-	ctx context.Context, ref string, p images.Policy, report func(images.Progress),
+	ctx context.Context, ref string, p images.Policy, login images.Login, report func(images.Progress),
 ) (images.Image, error) {
-	return e.images.Ensure(ctx, ref, p, report)
+	return e.images.Ensure(ctx, ref, p, login, report)
 }
 
 func (e *containerdEngine) prepare(ctx context.Context, id ids.ContainerID, img images.Image) (rootfs, error) {

@@ -17,7 +17,7 @@ import (
 // Errors have a class of package errs where one fits. If a container does not exist, it is errs.NotFound.
 type engine interface {
 	// image returns an image once it is on this machine and unpacked.
-	image(ctx context.Context, ref string, p images.Policy, report func(images.Progress)) (images.Image, error)
+	image(ctx context.Context, ref string, p images.Policy, login images.Login, report func(images.Progress)) (images.Image, error)
 	// prepare makes a root file system for a container, and keeps img from being pruned until remove. It
 	// replaces what an earlier attempt left.
 	prepare(ctx context.Context, id ids.ContainerID, img images.Image) (rootfs, error)

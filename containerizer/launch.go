@@ -243,7 +243,7 @@ func (c *Containerizer) ensureImage(ctx context.Context, s *Spec) (images.Image,
 	if s.AlwaysPull {
 		policy = images.Always
 	}
-	img, err := c.engine.image(ctx, s.Image, policy, func(p images.Progress) { c.progress(s.ID, p) })
+	img, err := c.engine.image(ctx, s.Image, policy, s.ImageLogin, func(p images.Progress) { c.progress(s.ID, p) })
 	return img, img.Config, err
 }
 

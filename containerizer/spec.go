@@ -18,6 +18,8 @@ type Spec struct {
 	// "file:///path/image.tar"). Empty: the container sees the host's files.
 	Image      string
 	AlwaysPull bool // ask the registry even if the image is on this machine
+	// ImageLogin is an images.Login for the registry. It is secret, so it is not part of the digest.
+	ImageLogin []byte `json:"-"`
 
 	// Shell, Value and Args are the command, by Mesos's rules:
 	//

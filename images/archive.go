@@ -28,7 +28,7 @@ const labelFile = "mezzo/archive"
 
 // importArchive imports the archive that ref names, unless the file has not changed since the
 // last import.
-func (s *Store) importArchive(ctx context.Context, ref Ref, _ func(Progress)) (Image, error) {
+func (s *Store) importArchive(ctx context.Context, ref Ref) (Image, error) {
 	// O_NONBLOCK: the path may be a pipe, whose writer would never come.
 	f, err := os.OpenFile(ref.archive, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -7,7 +7,7 @@
 // use are never pruned, and errors say what is wrong (no such image, wrong credentials, disk
 // full).
 //
-//	img, err := store.Ensure(ctx, "busybox:1.36", images.IfAbsent, nil) // fetch if needed
+//	img, err := store.Ensure(ctx, "busybox:1.36", images.IfAbsent, nil, nil) // fetch if needed
 //	err = store.Pin(ctx, containerID, labels, img)                      // keep it as long as the container
 //	err = store.Unpin(ctx, containerID)                                 // when the container is removed
 //

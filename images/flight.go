@@ -8,7 +8,7 @@ import (
 // flights makes callers that want the same image at the same time share one fetch.
 type flights struct {
 	mu   sync.Mutex         // locked before flight.mu
-	byID map[string]*flight // fetches under way, by the full reference
+	byID map[string]*flight // fetches under way, by the full reference and the login
 }
 
 // flight is one fetch.

@@ -30,11 +30,14 @@ type Image struct {
 
 // local returns an image that containerd has, and unpacks it if needed.
 //
-// Errors: errs.NotFound if the image, or a part of it, is not on this machine.
+// Errors: errs.NotFound if the image, or a part of it, is not on this machine, or is private: see Login.
 func (s *Store) local(ctx context.Context, ref Ref) (Image, error) {
 	rec, err := s.client.ImageService().Get(ctx, ref.name)
 	if err != nil {
 		return Image{}, classify(err)
+	}
+	if rec.Labels[labelPrivate] != "" {
+		return Image{}, errs.NotFound
 	}
 	return s.unpacked(ctx, rec)
 }

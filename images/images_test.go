@@ -86,7 +86,7 @@ func TestPull(t *testing.T) {
 		reg := imagetest.NewRegistry(t)
 		ref := reg.Push(t, "a/good:1", img)
 		s := newStore(t, d.Client(), images.Config{})
-		got, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil)
+		got, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,12 +98,12 @@ func TestPull(t *testing.T) {
 			t.Errorf("config %+v", c)
 		}
 		reg.Misbehave(imagetest.Fault{Status: 500})
-		if _, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil); err != nil {
+		if _, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
 			t.Errorf("image is here, but: %v", err)
 		}
 		byDigest := ref[:strings.LastIndex(ref, ":")] + "@" + digest.String()
 		reg.Misbehave(imagetest.Fault{})
-		if _, err := s.Ensure(t.Context(), byDigest, images.IfAbsent, nil); err != nil {
+		if _, err := s.Ensure(t.Context(), byDigest, images.IfAbsent, nil, nil); err != nil {
 			t.Errorf("by digest: %v", err)
 		}
 		wantNoTraces(t, d.Client())
@@ -113,16 +113,16 @@ func TestPull(t *testing.T) {
 		reg := imagetest.NewRegistry(t)
 		ref := reg.Push(t, "a/moved:1", img)
 		s := newStore(t, d.Client(), images.Config{})
-		first, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil)
+		first, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		reg.Push(t, "a/moved:1", build(t, imagetest.Options{User: "nobody"}))
-		same, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil)
+		same, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if err != nil || same.Digest != first.Digest {
 			t.Errorf("if absent: got %s, %v; want %s", same.Digest, err, first.Digest)
 		}
-		moved, err := s.Ensure(t.Context(), ref, images.Always, nil)
+		moved, err := s.Ensure(t.Context(), ref, images.Always, nil, nil)
 		if err != nil || moved.Digest == first.Digest || moved.Config.User != "nobody" {
 			t.Errorf("always: got %s, %v; want another than %s", moved.Digest, err, first.Digest)
 		}
@@ -148,7 +148,7 @@ func TestPull(t *testing.T) {
 			{"bad reference", "a/UPPER", imagetest.Fault{}, errs.Invalid, "lowercase"},
 		} {
 			reg.Misbehave(tt.fault)
-			_, err := s.Ensure(t.Context(), tt.ref, images.IfAbsent, nil)
+			_, err := s.Ensure(t.Context(), tt.ref, images.IfAbsent, nil, nil)
 			if !errors.Is(err, tt.class) || !strings.Contains(err.Error(), tt.says) || !strings.Contains(err.Error(), tt.ref) {
 				t.Errorf("%s: got %v; want class %v, saying %q and %q", tt.name, err, tt.class, tt.says, tt.ref)
 			}
@@ -162,7 +162,7 @@ func TestPull(t *testing.T) {
 		reg.Misbehave(imagetest.Fault{User: "user", Password: "secret"})
 		for password, ok := range map[string]bool{"secret": true, "wrong": false} {
 			s := newStore(t, d.Client(), images.Config{DockerConfig: dockerConfig(t, reg.Host, "user", password)})
-			_, err := s.Ensure(t.Context(), ref, images.Always, nil)
+			_, err := s.Ensure(t.Context(), ref, images.Always, nil, nil)
 			if (err == nil) != ok {
 				t.Errorf("password %s: got %v", password, err)
 			}
@@ -193,7 +193,7 @@ func TestCorrupt(t *testing.T) {
 	s := newStore(t, d.Client(), images.Config{})
 
 	reg.Misbehave(imagetest.Fault{Corrupt: true})
-	_, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil)
+	_, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 	if !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "does not match its digest") {
 		t.Errorf("got %v; want class %v", err, errs.Corrupt)
 	}
@@ -201,7 +201,7 @@ func TestCorrupt(t *testing.T) {
 		t.Errorf("the damaged layer was asked for %d times; want 2", n)
 	}
 	reg.Misbehave(imagetest.Fault{})
-	if _, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil); err != nil {
+	if _, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
 		t.Errorf("from the repaired registry: %v", err)
 	}
 	wantNoTraces(t, d.Client())
@@ -221,7 +221,7 @@ func TestCancelAndShare(t *testing.T) {
 	half := make(chan images.Progress, 1)
 	gone := make(chan error)
 	go func() {
-		_, err := s.Ensure(ctx, ref, images.IfAbsent, func(p images.Progress) {
+		_, err := s.Ensure(ctx, ref, images.IfAbsent, nil, func(p images.Progress) {
 			if p.TotalBytes > 2<<20 { // the layers are known
 				select {
 				case half <- p:
@@ -245,7 +245,7 @@ func TestCancelAndShare(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
-			if _, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil); err != nil {
+			if _, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
 				t.Error(err)
 			}
 		})
@@ -308,16 +308,16 @@ func TestArchive(t *testing.T) {
 	})
 
 	// First, since a part that is here already is not read from an archive.
-	if _, err := s.Ensure(t.Context(), damaged, images.IfAbsent, nil); !errors.Is(err, errs.Corrupt) {
+	if _, err := s.Ensure(t.Context(), damaged, images.IfAbsent, nil, nil); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("%s: got %v; want class %v", damaged, err, errs.Corrupt)
 	}
 	for _, ref := range []string{oci, zipped, nameless, both + "#one:latest", both + "#docker.io/library/one:latest"} {
-		got, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil)
+		got, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if err != nil || got.Digest.String() != digest.String() {
 			t.Errorf("%s: got %s, %v; want %s", ref, got.Digest, err, digest)
 		}
 	}
-	if got, err := s.Ensure(t.Context(), docker, images.IfAbsent, nil); err != nil || got.Config.User != "app" {
+	if got, err := s.Ensure(t.Context(), docker, images.IfAbsent, nil, nil); err != nil || got.Config.User != "app" {
 		t.Errorf("%s: got %+v, %v", docker, got, err)
 	}
 	pipe := filepath.Join(dir, "pipe.tar")
@@ -339,7 +339,7 @@ func TestArchive(t *testing.T) {
 		"file://" + pipe:              {errs.Invalid, "not a regular file"},
 		"file:///proc/kmsg":           {errs.Corrupt, "is empty"},
 	} {
-		_, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil)
+		_, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if !errors.Is(err, want.class) || !strings.Contains(err.Error(), want.says) {
 			t.Errorf("%s: got %v; want class %v and %q", ref, err, want.class, want.says)
 		}
@@ -347,7 +347,7 @@ func TestArchive(t *testing.T) {
 
 	// A file that has changed is imported again.
 	oci = file("oci.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, two) })
-	if got, err := s.Ensure(t.Context(), oci, images.IfAbsent, nil); err != nil || got.Config.User != "nobody" {
+	if got, err := s.Ensure(t.Context(), oci, images.IfAbsent, nil, nil); err != nil || got.Config.User != "nobody" {
 		t.Errorf("replaced archive: got %+v, %v", got, err)
 	}
 	wantNoTraces(t, d.Client())
@@ -376,7 +376,7 @@ func TestPin(t *testing.T) {
 	if err := imagetest.WriteFile(path, imagetest.Named{Image: build(t, imagetest.Options{})}); err != nil {
 		t.Fatal(err)
 	}
-	img, err := s.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil)
+	img, err := s.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -411,7 +411,7 @@ func TestPin(t *testing.T) {
 	if err := s.Unpin(ctx, "task-1"); err != nil {
 		t.Errorf("again: %v", err)
 	}
-	img, err = s.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil)
+	img, err = s.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -434,7 +434,7 @@ func TestPrune(t *testing.T) {
 		if err := imagetest.WriteFile(path, imagetest.Named{Image: img}); err != nil {
 			t.Fatal(err)
 		}
-		got, err := s.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil)
+		got, err := s.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -455,17 +455,37 @@ func TestPrune(t *testing.T) {
 	if _, err := d.Client().ContentStore().Info(ctx, all[2].Digest); err == nil {
 		t.Error("the content of what was removed is there")
 	}
-	if got, err := s.Ensure(t.Context(), refs[2], images.IfAbsent, nil); err != nil || got.ChainID != all[2].ChainID {
+	if got, err := s.Ensure(t.Context(), refs[2], images.IfAbsent, nil, nil); err != nil || got.ChainID != all[2].ChainID {
 		t.Errorf("fetched again: %+v, %v", got, err)
 	}
 	// What was just given is not taken away.
 	patient := newStore(t, d.Client(), images.Config{})
 	for _, ref := range refs {
-		if _, err := patient.Ensure(t.Context(), ref, images.IfAbsent, nil); err != nil {
+		if _, err := patient.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if removed, err := patient.Prune(t.Context(), func(images.Ref) bool { return false }); len(removed) > 0 || err != nil {
 		t.Errorf("removed %v, %v at once", removed, err)
+	}
+}
+
+// TestLogin: a task pulls with its own password, and other tenants can't use the image that is here since.
+func TestLogin(t *testing.T) {
+	s := newStore(t, daemontest.Start(t).Client(), images.Config{})
+	reg := imagetest.NewRegistry(t)
+	ref := reg.Push(t, "a/private:1", build(t, imagetest.Options{}))
+	reg.Misbehave(imagetest.Fault{User: "web", Password: "hunter2"})
+	login := func(password string) images.Login { // with a helper that must not be run
+		return fmt.Appendf(nil, `{"credsStore": "missing", "auths": {%q: {"username": "web", "password": %q}}}`, reg.Host, password)
+	}
+	for _, step := range []struct {
+		login images.Login
+		ok    bool
+	}{{login("hunter2"), true}, {nil, false}, {login("hunter3"), false}, {images.Login("hunter2"), false}, {login("hunter2"), true}} {
+		_, err := s.Ensure(t.Context(), ref, images.IfAbsent, step.login, nil)
+		if (err == nil) != step.ok || strings.Contains(fmt.Sprint(err), "hunter") {
+			t.Errorf("with %q: %v", step.login, err)
+		}
 	}
 }

@@ -17,15 +17,15 @@ const layersAtOnce = 3
 
 // pull fetches an image from its registry and unpacks it. If the received data does not match its
 // digest, pull drops it and tries once more.
-func (s *Store) pull(ctx context.Context, ref Ref, report func(Progress)) (Image, error) {
+func (s *Store) pull(ctx context.Context, ref Ref, login Login, report func(Progress)) (Image, error) {
 	s.log.Info("image pull started", "image", ref.name)
-	img, poisoned, err := s.pullOnce(ctx, ref, report)
+	img, poisoned, err := s.pullOnce(ctx, ref, login, report)
 	if errors.Is(err, errs.Corrupt) {
 		s.log.Warn("image content does not match its digest, fetching it again", "image", ref.name, "err", err)
 		if err := poisoned.abortPoisoned(ctx); err != nil {
 			return Image{}, classify(err)
 		}
-		img, poisoned, err = s.pullOnce(ctx, ref, report)
+		img, poisoned, err = s.pullOnce(ctx, ref, login, report)
 		if errors.Is(err, errs.Corrupt) {
 			return Image{}, errors.Join(err, poisoned.abortPoisoned(ctx))
 		}
@@ -37,9 +37,9 @@ func (s *Store) pull(ctx context.Context, ref Ref, report func(Progress)) (Image
 }
 
 // pullOnce is one attempt of pull. t has the parts of the image, also after an error.
-func (s *Store) pullOnce(ctx context.Context, ref Ref, report func(Progress)) (img Image, t *tracker, err error) {
+func (s *Store) pullOnce(ctx context.Context, ref Ref, login Login, report func(Progress)) (img Image, t *tracker, err error) {
 	t = &tracker{store: s.client.ContentStore(), parts: make(map[string]*part)}
-	hosts, err := s.registryHosts(ctx)
+	hosts, err := s.registryHosts(ctx, login)
 	if err != nil {
 		return Image{}, t, err
 	}
@@ -56,6 +56,7 @@ func (s *Store) pullOnce(ctx context.Context, ref Ref, report func(Progress)) (i
 			containerd.WithPlatformMatcher(s.platform),
 			containerd.WithMaxConcurrentDownloads(layersAtOnce),
 			containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
+			containerd.WithPullLabels(login.labels()),
 			containerd.WithPullUnpack,
 			containerd.WithPullSnapshotter(s.cfg.Snapshotter),
 		)

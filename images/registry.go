@@ -11,15 +11,15 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	hostsconfig "github.com/containerd/containerd/v2/core/remotes/docker/config"
 	dockerconfig "github.com/docker/cli/cli/config"
-	"github.com/docker/cli/cli/config/configfile"
+	"github.com/docker/cli/cli/config/types"
 
 	"mezzo/internal/errs"
 )
 
 // registryHosts returns how to reach each registry. It reads the configuration files for each
 // pull, so that a corrected file needs no restart.
-func (s *Store) registryHosts(ctx context.Context) (docker.RegistryHosts, error) {
-	creds, err := s.credentials()
+func (s *Store) registryHosts(ctx context.Context, login Login) (docker.RegistryHosts, error) {
+	creds, err := s.credentials(login)
 	if err != nil {
 		return nil, err
 	}
@@ -36,18 +36,22 @@ func (s *Store) registryHosts(ctx context.Context) (docker.RegistryHosts, error)
 	}, nil
 }
 
-// credentials returns the credentials in the docker client's configuration. It runs the
-// credential helpers that are named there. Without a configuration the function is nil.
-func (s *Store) credentials() (func(host string) (user, secret string, err error), error) {
-	cf, err := s.dockerConfig()
-	if err != nil || cf == nil {
+// credentials returns the credentials in login, or else those in the agent's docker configuration. It runs the
+// credential helpers that the latter names. Without both, the function is nil.
+func (s *Store) credentials(login Login) (func(host string) (user, secret string, err error), error) {
+	source := s.dockerConfig
+	if len(login) > 0 {
+		source = login.lookup
+	}
+	lookup, err := source()
+	if err != nil || lookup == nil {
 		return nil, err
 	}
 	return func(host string) (string, string, error) {
 		if host == "registry-1.docker.io" {
 			host = dockerHubKey
 		}
-		auth, err := cf.GetAuthConfig(host)
+		auth, err := lookup(host)
 		switch {
 		case err != nil:
 			return "", "", fmt.Errorf("credentials for registry %s: %w: %w", host, err, errs.Invalid)
@@ -62,8 +66,8 @@ func (s *Store) credentials() (func(host string) (user, secret string, err error
 // dockerHubKey is the name under which docker stores the credentials of its own registry.
 const dockerHubKey = "https://index.docker.io/v1/"
 
-// dockerConfig reads the docker client's configuration; nil if none is set.
-func (s *Store) dockerConfig() (*configfile.ConfigFile, error) {
+// dockerConfig is Login.lookup for the agent's own configuration. The function is nil if there is none.
+func (s *Store) dockerConfig() (func(host string) (types.AuthConfig, error), error) {
 	if s.cfg.DockerConfig == "" {
 		return nil, nil
 	}
@@ -79,5 +83,5 @@ func (s *Store) dockerConfig() (*configfile.ConfigFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("docker config %q: %w: %w", s.cfg.DockerConfig, err, errs.Invalid)
 	}
-	return cf, nil
+	return cf.GetAuthConfig, nil
 }

@@ -109,19 +109,19 @@ const (
 
 // Ensure returns the image that name refers to, and fetches it first if needed. It calls report
 // with the progress of a fetch, a few times a second at most, from another goroutine and never
-// after it has returned. report may be nil.
+// after it has returned. login and report may be nil.
 //
 // Errors: they name the reference. Their classes are errs.Invalid (reference or credentials),
 // errs.NotFound, errs.Corrupt, errs.Exhausted (disk full) and errs.Unavailable (registry or
 // containerd).
-func (s *Store) Ensure(ctx context.Context, name string, p Policy, report func(Progress)) (Image, error) {
+func (s *Store) Ensure(ctx context.Context, name string, p Policy, login Login, report func(Progress)) (Image, error) {
 	ref, err := ParseRef(name)
 	if err != nil {
 		return Image{}, err
 	}
 	ctx = s.context(ctx)
 	s.lately.note(ref.name)
-	img, err := s.ensure(ctx, ref, p, report)
+	img, err := s.ensure(ctx, ref, p, login, report)
 	if err != nil {
 		return Image{}, fmt.Errorf("image %s: %w", ref, classify(err))
 	}
@@ -130,24 +130,25 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, report func(P
 }
 
 // ensure does the work of Ensure for a parsed reference.
-func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, report func(Progress)) (Image, error) {
-	fetch := s.pull
-	if ref.archive != "" {
-		fetch = s.importArchive
-	} else if p == IfAbsent {
+func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, login Login, report func(Progress)) (Image, error) {
+	if ref.archive == "" && p == IfAbsent {
 		img, err := s.local(ctx, ref)
 		if !errors.Is(err, errs.NotFound) {
 			return img, err
 		}
 	}
-	return s.flights.do(ctx, ref.name, report, func(ctx context.Context, report func(Progress)) (Image, error) {
+	id := ref.name + " " + string(login) // callers with different logins share no fetch
+	return s.flights.do(ctx, id, report, func(ctx context.Context, report func(Progress)) (Image, error) {
 		select {
 		case s.slots <- struct{}{}:
 			defer func() { <-s.slots }()
 		case <-ctx.Done():
 			return Image{}, ctx.Err()
 		}
-		return fetch(ctx, ref, report)
+		if ref.archive != "" {
+			return s.importArchive(ctx, ref)
+		}
+		return s.pull(ctx, ref, login, report)
 	})
 }
 

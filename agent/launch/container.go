@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"fmt"
 	"strings"
 
 	v1 "mezzo/api/mesos/v1"
@@ -21,6 +22,12 @@ func container(p *Plan, c *v1.ContainerInfo) error {
 			return err
 		}
 		p.Spec.AlwaysPull = !c.GetMesos().GetImage().GetCached()
+		if login := c.GetMesos().GetImage().GetDocker().GetConfig(); login != nil {
+			var err error
+			if p.Spec.ImageLogin, err = secret(login, p.secrets); err != nil {
+				return fmt.Errorf("container.mesos.image.docker.config: %w", err)
+			}
+		}
 	case v1.ContainerInfo_DOCKER:
 		if c.GetDocker().GetImage() == "" {
 			return invalid("container.docker.image is missing")
@@ -101,8 +108,8 @@ func checkMesos(c *v1.ContainerInfo) error {
 		return unsupported("container.mesos.image.type %s: images are pulled from registries of the type DOCKER", img.GetType())
 	case img.GetDocker().GetName() == "":
 		return invalid("container.mesos.image.docker.name is missing")
-	case img.GetDocker().GetCredential() != nil || img.GetDocker().GetConfig() != nil:
-		return unsupported("container.mesos.image.docker: a task can't bring credentials, the agent has them")
+	case img.GetDocker().GetCredential() != nil:
+		return unsupported("container.mesos.image.docker.credential: use the secret docker.config instead")
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/images/imagetest"
 	"mezzo/internal/testenv"
 )
 
@@ -26,7 +27,7 @@ const inFile, inVariable = "correct-horse-battery", "staple-in-a-variable"
 func hash(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(value))) }
 
 func TestSecrets(t *testing.T) {
-	dir, archive := workspace(t)
+	dir, _ := workspace(t)
 	addrs := addresses(t, 2)
 	list := strings.Join(addrs, ",")
 	m := &masters{t: t, addrs: addrs}
@@ -72,7 +73,16 @@ func TestSecrets(t *testing.T) {
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
 	const show = `cat $MESOS_SANDBOX/secrets/db | sha256sum; cat /etc/db | sha256sum; printf %s "$TOKEN" | sha256sum; stat -c %a-%u /etc/db`
-	options := []string{"--image=file://" + archive, "--user=1234", "--secret=db", "--secret=db:/etc/db", "--secret=api-token=TOKEN"}
+	image, err := imagetest.Build(imagetest.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	registry := imagetest.NewRegistry(t)
+	private := registry.Push(t, "web/site:1", image)
+	registry.Misbehave(imagetest.Fault{User: "web", Password: inFile}) // so the search below covers it
+	mezzo(fmt.Sprintf(`{"auths": {%q: {"username": "web", "password": %q}}}`, registry.Host, inFile), "secret", "put", "registry")
+	options := []string{"--image=" + private, "--pull-secret=registry",
+		"--user=1234", "--secret=db", "--secret=db:/etc/db", "--secret=api-token=TOKEN"}
 	want := fmt.Sprintf("%s  -\n%[1]s  -\n%s  -\n400-1234\n", hash(inFile), hash(inVariable))
 	launchSite := append([]string{"run", "--detach", "--name=site"}, options...)
 	mezzo("", append(launchSite, "--", "sh", "-c", "while sleep 0.1; do "+show+"; done")...)
