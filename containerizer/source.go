@@ -177,6 +177,9 @@ func openat2(dir int, name string, how *unix.OpenHow) (fd int, err error) {
 
 // own makes a user the owner of an opened file.
 func own(f source, acct account) error {
+	if f.Secret { // Linux before 6.3 can't map the IDs of files in memory, so they get those of the host
+		acct.UID, acct.GID = f.users.host(acct.UID), f.users.host(acct.GID)
+	}
 	if err := unix.Fchownat(int(f.Fd()), "", int(acct.UID), int(acct.GID), unix.AT_EMPTY_PATH); err != nil {
 		return fmt.Errorf("give %q to the container's user: %w", f.Name(), err)
 	}
@@ -196,7 +199,9 @@ func (s source) clone() (*os.File, error) {
 	if s.ReadOnly {
 		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
 	}
-	s.users.mapMount(&attr)
+	if !s.Secret { // see own
+		s.users.mapMount(&attr)
+	}
 	if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attr); err != nil {
 		return nil, errors.Join(os.NewSyscallError("mount_setattr", err), tree.Close())
 	}

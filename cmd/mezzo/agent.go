@@ -84,6 +84,7 @@ func newAgent(p process, name string) *service {
 			return err
 		}
 		open.settle(s.flags, authority.Agent, cfg.WorkDir, &secure, &cfg.Guard)
+		open.settleUsers(s.flags, &node)
 		if warning := open.warning(cfg.Guard); warning != "" {
 			log.Warn(warning)
 		}

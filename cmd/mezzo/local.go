@@ -93,6 +93,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	l.master.WorkDir = filepath.Join(dir, "master")
 	l.master.Hostname = cmp.Or(l.hostname, l.master.Hostname)
 	l.open.settle(l.set, authority.Master, l.master.WorkDir, &l.secure, &l.master.Guard)
+	l.open.settleUsers(l.set, &l.node)
 	if l.master.Warning = l.open.warning(l.master.Guard); l.master.Warning != "" {
 		log.Warn(l.master.Warning)
 	}
@@ -207,7 +208,6 @@ func (l *local) agentConfig(ctx context.Context, i int, dir string) agent.Config
 	c.Guard = l.master.Guard
 	c.IP, c.Hostname = localHost(ctx, l.master.IP, l.hostname, i, l.agents)
 	c.DestroyOnExit = true
-	c.Guard = l.master.Guard
 	c.WorkDir = filepath.Join(dir, "agent"+strconv.Itoa(i))
 	c.Port = 0
 	if l.master.Port == master.DefaultPort {

@@ -44,7 +44,7 @@ type nodeConfig struct {
 
 func (c *nodeConfig) add(s *flags.Set) {
 	c.isolation = isolationCgroups2
-	c.users = containerizer.UsersOff
+	c.users = containerizer.UsersAuto
 	c.images.SetDefaults()
 	c.rotation = logger.Rotation{MaxBytes: 16 << 20, Files: 4}
 	s.Var("isolation",
@@ -56,7 +56,8 @@ func (c *nodeConfig) add(s *flags.Set) {
 			"one.")
 	s.Var("user_namespaces",
 		"Whether root in a container with an image is an ordinary user of this machine: auto, if the machine can "+
-			"do it; required, or such containers don't start; or off.", c.setUsers, func() string { return c.users })
+			"do it; required, or such containers don't start; or off, which is the default in open clusters.",
+		c.setUsers, func() string { return c.users })
 	s.Path(&c.seccomp.Dir, "seccomp_config_dir",
 		"Directory with seccomp profiles in Docker's format, one file for each. They say which system calls a "+
 			"task may make. Every task can name one of them.")

@@ -9,6 +9,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/access/guard"
+	"mezzo/containerizer"
 	"mezzo/internal/flags"
 )
 
@@ -69,5 +70,13 @@ func (c *openConfig) warning(g guard.Config) string {
 		return "Any machine can join this cluster as an agent: --no-insecure closes it, and docs/closing.md says how to do that while it runs."
 	default:
 		return "Anyone who can reach this port can run programs as root on every agent: --no-insecure closes it, and docs/closing.md says how to do that while the cluster runs."
+	}
+}
+
+// settleUsers switches user namespaces off on an open agent, unless its operator asks for them. Its tasks then run
+// as they did with Mesos, or before an upgrade.
+func (c *openConfig) settleUsers(f *flags.Set, n *nodeConfig) {
+	if c.insecure && !f.Given("user_namespaces") {
+		n.users = containerizer.UsersOff
 	}
 }

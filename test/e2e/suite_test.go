@@ -146,6 +146,7 @@ func (s *suite) start(ctx context.Context, path string, flags ...string) error {
 	args := []string{"sh", "-c", `PATH=$0:$PATH; exec "$@" >>` + s.work + `.log 2>&1`, path,
 		dir + "/mezzo", "local", "--ip=" + ip, "--port=" + port, "--agents=1", "--work_dir=" + s.work,
 		"--insecure",                            // the tests call from another machine
+		"--user_namespaces=required",            // as in closed clusters
 		"--executor_registration_timeout=5mins"} // a JVM starts slowly on an emulated CPU
 	p, err := s.node.Start(context.Background(), cluster.Command{Args: append(args, flags...)})
 	if err != nil {
