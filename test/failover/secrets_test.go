@@ -135,7 +135,7 @@ func TestSecrets(t *testing.T) {
 		}
 	}
 	searched := 0
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return nil // sandboxes come and go
 		}
