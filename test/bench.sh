@@ -5,7 +5,8 @@
 #   replog     the replicated log beside hashicorp/raft, dragonboat, etcd, ZooKeeper
 #   launch     the whole system beside ctr on the same containerd
 #   api        one master with many agents and readers (AGENTS=1000,10000,40000; ONLY=documents)
-#   scale      masters with 10,000 agents: launches, failovers, rest (ONLY=failover, AGENTS=1000)
+#   scale      masters with 10,000 agents: launches, failovers, rest (ONLY=failover, AGENTS=1000, ROUNDS=10, CLOSED=1)
+#   security   launches, calls and /state with TLS, logins and rules, beside without
 #   agent      1, 10, 100, 500 containers at once (WAVES=…), recovery, updates, sweeps
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -14,17 +15,18 @@ bench() { # bench TIME PACKAGE…
 	shift
 	go test -run '^$' -bench . -benchmem -benchtime "$time" -timeout 60m "$@" | go run ./test/bench/table ${MARKDOWN:+-markdown}
 }
-for name in ${*:-allocator parts replog launch api scale agent}; do
+for name in ${*:-allocator parts replog launch api scale security agent}; do
 	case $name in
 	allocator) GOMAXPROCS=1 bench 10x ./allocator && bench 200ms ./allocator/sorter ;;
 	parts) bench 200ms ./api/... ./resources/... ./isolator/... ./master/... ./replog/... ;;
 	replog) test/deps.sh native bench && (cd test/bench/replog && go build -o ../../../bin/replogbench . ) && bin/replogbench ${QUICK:+-quick} ;;
 	launch) test/deps.sh native && go run ./test/bench ;;
 	api) go build -o bin/apibench ./test/bench/api && bin/apibench -agents "${AGENTS:-1000,10000,40000}" $([ "${ONLY:-}" != documents ] || echo -documents) ;;
-	scale) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only "${ONLY:-launch,failover,rest}" ;;
+	scale) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only "${ONLY:-launch,failover,rest}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ;;
+	security) test/deps.sh native && go run ./test/bench -security -n 100 && go run ./test/bench/scale -agents "${AGENTS:-10000}" -only security ;;
 	agent) test/deps.sh native && go build -o bin/agentbench ./test/bench && bin/agentbench -waves "${WAVES:-1,10,100,500}" && bench 1s -bench Sample ./isolator/cgroups2 ;;
 	*)
-		echo "bench: $name is none of allocator, parts, replog, launch, api, scale, agent" >&2
+		echo "bench: $name is none of allocator, parts, replog, launch, api, scale, security, agent" >&2
 		exit 1
 		;;
 	esac

@@ -24,12 +24,14 @@ type framework struct {
 	live   []*v1.TaskStatus
 }
 
-func subscribe(ctx context.Context, master, image string) (*framework, error) {
-	at, err := election.Parse(master)
+func subscribe(ctx context.Context, c *processes, image string) (*framework, error) {
+	at, err := election.Parse(c.master)
 	if err != nil {
 		return nil, err
 	}
-	client, err := scheduler.New(scheduler.Config{Master: at, Framework: &v1.FrameworkInfo{User: proto.String("root"), Name: proto.String("bench")}})
+	cfg := scheduler.Config{Master: at, Framework: &v1.FrameworkInfo{User: proto.String("root"), Name: proto.String("bench")}}
+	cfg.TLS, cfg.Credential = c.closed.Client()
+	client, err := scheduler.New(cfg)
 	if err != nil {
 		return nil, err
 	}

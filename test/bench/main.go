@@ -31,6 +31,7 @@ func main() {
 	tasks := flag.Int("tasks", 10, "tasks running while memory is read")
 	waves := flag.String("waves", "", "comma-separated numbers of containers that are asked for at once; measures the agent instead")
 	updates := flag.Int("updates", 3000, "tasks of an executor that each tell two states")
+	security := flag.Bool("security", false, "compare launches in open and closed clusters instead")
 	teller := flag.Bool("executor", false, "be that executor")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -40,7 +41,7 @@ func main() {
 	case *teller:
 		err = tell(ctx)
 	case err == nil:
-		err = run(ctx, *bin, *rounds, *tasks, sizes, *updates)
+		err = run(ctx, *bin, *rounds, *tasks, sizes, *updates, *security)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -59,7 +60,7 @@ func numbers(list string) (all []int, err error) {
 	return all, nil
 }
 
-func run(ctx context.Context, bin string, rounds, tasks int, waves []int, updates int) error {
+func run(ctx context.Context, bin string, rounds, tasks int, waves []int, updates int, security bool) error {
 	bin, err := filepath.Abs(bin)
 	if err != nil {
 		return err
@@ -78,7 +79,10 @@ func run(ctx context.Context, bin string, rounds, tasks int, waves []int, update
 		return err
 	}
 	defer stopDaemon(d)
-	c, err := startCluster(ctx, bin, dir, d.Address())
+	if security {
+		return compareSecurity(ctx, bin, dir, d.Address(), "file://"+archive, rounds)
+	}
+	c, err := startCluster(ctx, bin, dir, d.Address(), nil)
 	if err != nil {
 		return err
 	}
@@ -88,7 +92,7 @@ func run(ctx context.Context, bin string, rounds, tasks int, waves []int, update
 	if err := peer.importImage(ctx, archive); err != nil {
 		return err
 	}
-	fw, err := subscribe(ctx, c.master, "file://"+archive)
+	fw, err := subscribe(ctx, c, "file://"+archive)
 	if err != nil {
 		return err
 	}

@@ -10,22 +10,28 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"mezzo/access/authority"
+	"mezzo/api/client"
+	"mezzo/test/bench/closed"
 )
 
 // processes are a master and an agent, apart so that each is measured alone.
 type processes struct {
 	bin, dir      string
-	master        string // host:port
+	master        string          // host:port
+	closed        *closed.Cluster // nil: the cluster is open
 	agentArgs     []string
 	masterProcess *exec.Cmd
 	agentProcess  *exec.Cmd
 }
 
-func startCluster(ctx context.Context, bin, dir, socket string) (*processes, error) {
+func startCluster(ctx context.Context, bin, dir, socket string, secrets *closed.Cluster, agentFlags ...string) (*processes, error) {
 	masterPort, err := freePort()
 	if err != nil {
 		return nil, err
@@ -34,13 +40,15 @@ func startCluster(ctx context.Context, bin, dir, socket string) (*processes, err
 	if err != nil {
 		return nil, err
 	}
-	c := &processes{bin: bin, dir: dir, master: "127.0.0.1:" + masterPort}
-	c.masterProcess, err = start(dir, bin, "master", "--insecure", "--ip=127.0.0.1", "--port="+masterPort, "--work_dir="+filepath.Join(dir, "master"))
+	c := &processes{bin: bin, dir: dir, master: "127.0.0.1:" + masterPort, closed: secrets}
+	c.masterProcess, err = start(dir, bin, "master",
+		append(secrets.Flags(authority.Master), "--ip=127.0.0.1", "--port="+masterPort, "--work_dir="+filepath.Join(dir, "master"))...)
 	if err != nil {
 		return nil, err
 	}
-	c.agentArgs = []string{"--insecure", "--ip=127.0.0.1", "--port=" + agentPort, "--master=" + c.master, "--registration_backoff_factor=10ms",
+	c.agentArgs = []string{"--ip=127.0.0.1", "--port=" + agentPort, "--master=" + c.master, "--registration_backoff_factor=10ms",
 		"--work_dir=" + filepath.Join(dir, "agent"), "--containerd=" + socket, isolation(), "--resources=cpus:16;mem:8192"}
+	c.agentArgs = slices.Concat(c.agentArgs, secrets.Flags(authority.Agent), agentFlags)
 	if err := c.startAgent(); err != nil {
 		c.stop()
 		return nil, err
@@ -84,6 +92,7 @@ func (c *processes) stop() {
 func (c *processes) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+	hc := client.NewHTTP(c.closed.Client())
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -91,7 +100,7 @@ func (c *processes) ready(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if resp, err := http.DefaultClient.Do(req); err == nil {
+		if resp, err := hc.Do(req); err == nil {
 			active := hasActiveAgent(resp)
 			resp.Body.Close()
 			if active {

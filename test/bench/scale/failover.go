@@ -22,12 +22,14 @@ type observer struct {
 	offered atomic.Int64 // Unix nanoseconds of the first offer since it was 0
 }
 
-func (o *observer) run(ctx context.Context, list string, number int) error {
-	detector, err := election.Parse(list)
+func (o *observer) run(ctx context.Context, lead *master, number int) error {
+	detector, err := election.Parse(lead.list)
 	if err != nil {
 		return err
 	}
-	client, err := scheduler.New(scheduler.Config{Master: detector, Framework: frameworkInfo(number)})
+	cfg := scheduler.Config{Master: detector, Framework: frameworkInfo(number)}
+	cfg.TLS, cfg.Credential = lead.closed.Client()
+	client, err := scheduler.New(cfg)
 	if err != nil {
 		return err
 	}
@@ -54,7 +56,7 @@ const (
 func failovers(ctx context.Context, o options, w *tabwriter.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	all, err := newMasters(o.bin, o.masters)
+	all, err := newMasters(o, o.masters)
 	if err != nil {
 		return err
 	}
@@ -71,7 +73,7 @@ func failovers(ctx context.Context, o options, w *tabwriter.Writer) error {
 	for i := range observers {
 		observers[i] = &observer{}
 		go func() {
-			if err := observers[i].run(ctx, lead.list, i); ctx.Err() == nil {
+			if err := observers[i].run(ctx, lead, i); ctx.Err() == nil {
 				say("framework %d ended: %v", i, err)
 			}
 		}()
@@ -115,9 +117,9 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 		return err
 	}
 	used := began(next.pid())
-	var back, offers durations
+	var offers durations
 	err = until(ctx, "everybody to be back", patience, func() bool {
-		if back = f.back(killed); len(back) < len(f.agents) {
+		if int(f.attached.Load()) < len(f.agents) || len(f.back(killed)) < len(f.agents) {
 			return false
 		}
 		offers = nil
@@ -128,6 +130,7 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 		}
 		return len(offers) == len(observers)
 	})
+	back := f.back(killed)
 	elected := slices.DeleteFunc(all.elections(), killed.After)
 	if len(elected) == 0 {
 		return fmt.Errorf("round %d: no master was elected", round)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -23,7 +24,8 @@ type shape struct {
 // fleet is the agents. They find their masters as real ones do.
 type fleet struct {
 	agents   []*agent
-	list     string // of masters
+	list     string      // of masters
+	secure   *tls.Config // nil: the cluster is open
 	attached atomic.Int64
 	attempts atomic.Int64
 	group    sync.WaitGroup
@@ -40,7 +42,11 @@ const (
 
 // attach makes n agents, which stay until ctx ends, and returns once all were welcome.
 func attach(ctx context.Context, list string, leader *master, n int, s shape) (*fleet, error) {
-	f := &fleet{list: list}
+	secure, err := leader.closed.SimulatedAgent()
+	if err != nil {
+		return nil, err
+	}
+	f := &fleet{list: list, secure: secure}
 	gate := make(chan struct{}, together)
 	for i := range n {
 		f.agents = append(f.agents, newAgent(i, s))
@@ -52,7 +58,7 @@ func attach(ctx context.Context, list string, leader *master, n int, s shape) (*
 		})
 	}
 	start := time.Now()
-	err := until(ctx, "agents to attach", 3*time.Minute, func() bool { return f.attached.Load() == int64(n) })
+	err = until(ctx, "agents to attach", 3*time.Minute, func() bool { return f.attached.Load() == int64(n) })
 	say("%d agents attached in %v", f.attached.Load(), time.Since(start).Round(time.Millisecond))
 	return f, err
 }
@@ -85,7 +91,7 @@ func (f *fleet) serve(ctx context.Context, a *agent, addr string, welcome func()
 	defer cancel()
 	silent := time.AfterFunc(answerTimeout, cancel)
 	defer silent.Stop()
-	s, err := connect(ctx, addr, a.hello)
+	s, err := connect(ctx, addr, f.secure, a.hello)
 	if err != nil {
 		return end
 	}

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mezzo/test/bench/closed"
+
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
@@ -24,16 +26,17 @@ import (
 func frameworkInfo(n int) *v1.FrameworkInfo {
 	return &v1.FrameworkInfo{
 		Id: &v1.FrameworkID{Value: proto.String(fmt.Sprintf("%s%04d", idPrefix, n))}, User: proto.String("nobody"),
-		Name: proto.String(fmt.Sprint("framework-", n)), FailoverTimeout: proto.Float64(3600),
+		Name: proto.String(fmt.Sprint("framework-", n)), FailoverTimeout: proto.Float64(3600), Principal: new(closed.Principal),
 	}
 }
 
 // launcher is a framework that launches a task on whatever it is offered. Its client is a
 // cheap one, since it shares the processors with the master.
 type launcher struct {
-	fleet *fleet
-	addr  string
-	id    *v1.FrameworkID
+	fleet  *fleet
+	master *master
+	stream string // ID of its subscription
+	id     *v1.FrameworkID
 
 	// Acknowledgements go before launches: else all agents march in step, and the master is
 	// idle and flooded by turns.
@@ -46,19 +49,19 @@ type launcher struct {
 }
 
 // subscribe returns the framework once the master knows it. It ends with ctx.
-func subscribe(ctx context.Context, f *fleet, addr string, number, connections int) (*launcher, error) {
+func subscribe(ctx context.Context, f *fleet, m *master, number, connections int) (*launcher, error) {
 	info := frameworkInfo(number)
-	l := &launcher{fleet: f, addr: addr, id: info.Id, launches: make(chan *wire.Call, 1<<16), acks: make(chan *wire.Call, 1<<17)}
+	l := &launcher{fleet: f, master: m, id: info.Id, launches: make(chan *wire.Call, 1<<16), acks: make(chan *wire.Call, 1<<17)}
 	body, err := proto.Marshal(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), FrameworkId: l.id, Subscribe: &wire.Call_Subscribe{FrameworkInfo: info}})
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/api/v1/scheduler", bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+m.addr+"/api/v1/scheduler", bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	req.Header = http.Header{"Content-Type": {"application/x-protobuf"}, "Accept": {"application/x-protobuf"}}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := m.client().Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -66,17 +69,17 @@ func subscribe(ctx context.Context, f *fleet, addr string, number, connections i
 		text, _ := io.ReadAll(resp.Body)
 		return nil, fmt.Errorf("subscribe: %s: %s", resp.Status, text)
 	}
-	stream := resp.Header.Get("Mesos-Stream-Id")
+	l.stream = resp.Header.Get("Mesos-Stream-Id")
 	go l.read(resp.Body)
 	for range connections {
-		go l.call(ctx, stream)
+		go l.call(ctx)
 	}
 	return l, nil
 }
 
 // call sends what is to be sent.
-func (l *launcher) call(ctx context.Context, stream string) {
-	master := &connection{addr: l.addr, stream: stream}
+func (l *launcher) call(ctx context.Context) {
+	master := newConnection(l.master, l.stream)
 	for {
 		var call *wire.Call
 		select {

@@ -20,7 +20,7 @@ const warmUp = 3 * time.Second
 func launches(ctx context.Context, o options, w *tabwriter.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	all, err := newMasters(o.bin, 1)
+	all, err := newMasters(o, 1)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func launches(ctx context.Context, o options, w *tabwriter.Writer) error {
 	n := max(1, o.frameworks/5)
 	frameworks := make([]*launcher, n)
 	for i := range frameworks {
-		if frameworks[i], err = subscribe(ctx, f, lead.addr, i, max(1, connectionsOfAll/n)); err != nil {
+		if frameworks[i], err = subscribe(ctx, f, lead, i, max(1, connectionsOfAll/n)); err != nil {
 			return err
 		}
 	}

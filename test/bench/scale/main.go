@@ -27,6 +27,7 @@ type options struct {
 	masters    int
 	rounds     int
 	window     time.Duration
+	closed     bool
 }
 
 func main() {
@@ -37,6 +38,7 @@ func main() {
 	flag.IntVar(&o.masters, "masters", 3, "number of masters, for failovers")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each is measured")
 	flag.DurationVar(&o.window, "window", 8*time.Second, "how long launches and rest are measured in a round")
+	flag.BoolVar(&o.closed, "closed", false, "measure a closed cluster: with TLS, logins and rules")
 	only := flag.String("only", "launch,failover,rest", "comma-separated measurements")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -44,10 +46,10 @@ func main() {
 	debug.SetGCPercent(400) // this program's memory matters less than the processors that it shares with masters
 	for name := range strings.SplitSeq(*only, ",") {
 		measure := map[string]func(context.Context, options, *tabwriter.Writer) error{
-			"launch": launches, "failover": failovers, "rest": rests,
+			"launch": launches, "failover": failovers, "rest": rests, "security": security,
 		}[name]
 		if measure == nil {
-			fmt.Fprintf(os.Stderr, "scale: -only %q is none of launch, failover, rest\n", name)
+			fmt.Fprintf(os.Stderr, "scale: -only %q is none of launch, failover, rest, security\n", name)
 			os.Exit(2)
 		}
 		w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)

@@ -11,6 +11,10 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"mezzo/access/authority"
+	"mezzo/api/client"
+	"mezzo/test/bench/closed"
 )
 
 // master is one process, which is killed and started again.
@@ -18,13 +22,14 @@ type master struct {
 	bin, dir, addr string
 	list           string // of all masters
 	cmd            *exec.Cmd
+	closed         *closed.Cluster // nil: the cluster is open
 }
 
 // masters are those of one cluster.
 type masters []*master
 
 // newMasters makes the directories of n masters, which run starts.
-func newMasters(bin string, n int) (all masters, err error) {
+func newMasters(o options, n int) (all masters, err error) {
 	defer func() {
 		if err != nil {
 			all.stop()
@@ -40,11 +45,16 @@ func newMasters(bin string, n int) (all masters, err error) {
 		addrs = append(addrs, l.Addr().String())
 	}
 	for _, addr := range addrs {
-		m := &master{bin: bin, addr: addr, list: strings.Join(addrs, ",")}
+		m := &master{bin: o.bin, addr: addr, list: strings.Join(addrs, ",")}
 		if m.dir, err = os.MkdirTemp("", "mezzoscale"); err != nil {
 			return all, err
 		}
 		all = append(all, m)
+		if m.closed = all[0].closed; o.closed && m.closed == nil {
+			if m.closed, err = closed.Found(filepath.Join(m.dir, "work")); err != nil {
+				return all, err
+			}
+		}
 	}
 	return all, nil
 }
@@ -69,11 +79,15 @@ func (m *master) start() error {
 		return err
 	}
 	defer log.Close()
-	m.cmd = exec.Command(m.bin, "master", "--insecure", "--ip=127.0.0.1", "--port="+port, "--work_dir="+filepath.Join(m.dir, "work"), "--masters="+m.list, "--logging_level=info")
+	m.cmd = exec.Command(m.bin, "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+filepath.Join(m.dir, "work"), "--masters="+m.list)
+	m.cmd.Args = append(m.cmd.Args, m.closed.Flags(authority.Master)...)
 	m.cmd.Stdout, m.cmd.Stderr = log, log
 	m.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return m.cmd.Start()
 }
+
+// client returns a new client that logs in, if that is needed.
+func (m *master) client() *http.Client { return client.NewHTTP(m.closed.Client()) }
 
 func (m *master) pid() int { return m.cmd.Process.Pid }
 
@@ -109,7 +123,8 @@ func (all masters) elections() (times []time.Time) {
 
 // leader waits for a master that leads.
 func (all masters) leader(ctx context.Context) (lead *master, err error) {
-	client := &http.Client{Timeout: time.Second, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := all[0].client()
+	client.Timeout, client.CheckRedirect = time.Second, func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	defer client.CloseIdleConnections()
 	err = until(ctx, "a leader", time.Minute, func() bool {
 		for _, m := range all {

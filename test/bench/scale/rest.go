@@ -12,7 +12,7 @@ import (
 func rests(ctx context.Context, o options, w *tabwriter.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	all, err := newMasters(o.bin, 1)
+	all, err := newMasters(o, 1)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"io"
 	"net"
@@ -40,8 +41,8 @@ const (
 )
 
 // connect opens a stream, on which hello is the first message, encoded. It ends with ctx.
-func connect(ctx context.Context, addr string, hello []byte) (*stream, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+func connect(ctx context.Context, addr string, secure *tls.Config, hello []byte) (*stream, error) {
+	conn, err := dial(ctx, addr, secure)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,91 @@
+// Package closed has what benchmarks need to measure a closed cluster: logins, rules and certificates.
+package closed
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"os"
+	"path/filepath"
+	"time"
+
+	"mezzo/access/authority"
+	"mezzo/access/enroll"
+	v1 "mezzo/api/mesos/v1"
+)
+
+// Cluster has the secrets of a closed cluster. A nil *Cluster stands for an open one.
+type Cluster struct {
+	dir       string // has the logins, and the identity of the first master
+	authority *authority.Authority
+}
+
+// rules make a master check each framework, each task and each part of an answer.
+const rules = `{
+	"register_frameworks": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
+	"run_tasks":  [{"principals": {"type": "NONE"}, "users": {"values": ["secret"]}}],
+	"view_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["secret"]}}],
+	"view_roles": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
+	"use_host":   [{"principals": {"values": ["bench"]}, "features": {"values": ["files"]}}]}`
+
+// Principal is that of all frameworks.
+const Principal = "bench"
+
+const secret = "only-on-loopback"
+
+// Found creates the authority of a cluster on 127.0.0.1, in the work_dir of its first master.
+func Found(workDir string) (*Cluster, error) {
+	first, err := enroll.Found(enroll.Config{Dir: filepath.Join(workDir, "identity"), Names: []string{"127.0.0.1"}}, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	c := &Cluster{dir: workDir}
+	if c.authority, _, err = first.Authority(); err != nil {
+		return nil, err
+	}
+	return c, os.WriteFile(filepath.Join(workDir, "logins"), []byte(Principal+" "+secret), 0o600)
+}
+
+// Flags returns the flags of a master or an agent.
+func (c *Cluster) Flags(k authority.Kind) []string {
+	if c == nil {
+		return []string{"--insecure"}
+	}
+	flags := []string{"--join=" + c.authority.Token(k).String()}
+	if k == authority.Master {
+		flags = append(flags, "--credentials="+filepath.Join(c.dir, "logins"), "--acls="+rules)
+	}
+	return flags
+}
+
+// Client returns how a framework connects and logs in. Both are nil in an open cluster.
+func (c *Cluster) Client() (*tls.Config, *v1.Credential) {
+	if c == nil {
+		return nil, nil
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(c.authority.Root())
+	return &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}, &v1.Credential{Principal: new(Principal), Secret: new(secret)}
+}
+
+// SimulatedAgent returns how agents connect that share their processors with the masters; nil in an open
+// cluster. They have one certificate and don't check the master's. The master does all its usual work.
+func (c *Cluster) SimulatedAgent() (*tls.Config, error) {
+	if c == nil {
+		return nil, nil
+	}
+	key, request, err := authority.NewKey()
+	if err != nil {
+		return nil, err
+	}
+	signed, err := c.authority.Sign(authority.Machine{Kind: authority.Agent, ID: "fleet"}, authority.Request{PublicKey: request}, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	i, err := authority.NewIdentity(append(signed, c.authority.Root()...), key, authority.Trust{Roots: string(c.authority.Root())})
+	if err != nil {
+		return nil, err
+	}
+	cfg := authority.Client(func() *authority.Identity { return i }, authority.Master)
+	cfg.VerifyConnection = nil
+	return cfg, nil
+}

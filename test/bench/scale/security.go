@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"text/tabwriter"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	wire "mezzo/api/mesos/v1/scheduler"
+)
+
+// Sizes of the comparison.
+const (
+	pairs     = 15 // of measurements, of which the median counts
+	callers   = 8
+	callsEach = 2000
+)
+
+// security compares an open master with one that has TLS, logins and rules. Both run at the same time and are
+// measured in turn, so that they see the same machine.
+func security(ctx context.Context, o options, w *tabwriter.Writer) error {
+	fmt.Fprintln(w, "\topen\tclosed\tratio\t")
+	if err := compare(ctx, o, w, fmt.Sprintf("%d calls on %d connections", callers*callsEach, callers), calls); err != nil {
+		return err
+	}
+	return compare(ctx, o, w, fmt.Sprintf("/state of %d agents, each task checked", o.agents), states)
+}
+
+// workload prepares a master, and returns the work that is timed.
+type workload func(context.Context, options, *master) (work func() error, err error)
+
+// compare prints one row with the median times of a workload.
+func compare(ctx context.Context, o options, w io.Writer, name string, prepare workload) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var work [2]func() error // open, closed
+	for i := range work {
+		o.closed = i == 1
+		all, err := newMasters(o, 1)
+		if err != nil {
+			return err
+		}
+		defer all.stop()
+		if _, err = all.run(ctx); err != nil {
+			return err
+		}
+		if work[i], err = prepare(ctx, o, all[0]); err != nil {
+			return err
+		}
+	}
+	var took [2]durations
+	for i := range 2 * pairs {
+		start := time.Now()
+		if err := work[i%2](); err != nil {
+			return err
+		}
+		took[i%2] = append(took[i%2], time.Since(start))
+	}
+	open, closed := took[0].at(0.5), took[1].at(0.5)
+	fmt.Fprintf(w, "%s\t%v\t%v\t%.2f\t\n", name, open, closed, float64(closed)/float64(open))
+	return nil
+}
+
+// calls sends the cheapest call there is, so that nothing hides the cost of a login.
+func calls(ctx context.Context, _ options, m *master) (func() error, error) {
+	l, err := subscribe(ctx, &fleet{}, m, 0, 0)
+	if err != nil {
+		return nil, err
+	}
+	var all []*connection
+	for range callers {
+		all = append(all, newConnection(m, l.stream))
+	}
+	call := &wire.Call{Type: wire.Call_DECLINE.Enum(), FrameworkId: l.id, Decline: &wire.Call_Decline{}}
+	return func() error {
+		var group errgroup.Group
+		for _, c := range all {
+			group.Go(func() error {
+				for range callsEach {
+					if status, err := c.post(call); status != http.StatusAccepted {
+						return errors.Join(fmt.Errorf("call: status %d", status), err)
+					}
+				}
+				return nil
+			})
+		}
+		return group.Wait()
+	}, nil
+}
+
+// states reads /state. The caller owns all tasks, so the filtered answer is as long as the open one. A call
+// before each read keeps an open master from returning the answer that it has made before.
+func states(ctx context.Context, o options, m *master) (func() error, error) {
+	_, err := attach(ctx, m.list, m, o.agents, shape{cpus: 12, tasks: 10, frameworks: o.frameworks})
+	client, nudge := m.client(), newConnection(m, "none")
+	return func() error {
+		if _, err := nudge.post(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), FrameworkId: frameworkInfo(0).Id}); err != nil {
+			return err
+		}
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.addr+"/state", nil)
+		if err != nil {
+			return err
+		}
+		req.Header.Set("Accept-Encoding", "identity")
+		resp, err := client.Do(req)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		const leastPerAgent = 3000 // bytes, with its tasks
+		n, err := io.Copy(io.Discard, resp.Body)
+		if err == nil && n < int64(o.agents*leastPerAgent) {
+			err = fmt.Errorf("/state: %s, only %d bytes", resp.Status, n)
+		}
+		return err
+	}, err
+}

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"text/tabwriter"
+	"time"
+
+	"mezzo/test/bench/closed"
+)
+
+// compareSecurity prints how long a launch takes in an open cluster and in closed ones. They share a containerd,
+// and launch in turn.
+func compareSecurity(ctx context.Context, bin, dir, socket, image string, rounds int) (err error) {
+	rows := []*struct {
+		name, users string
+		closed      bool
+		framework   *framework
+		took        []time.Duration
+	}{
+		{name: "open", users: "off"},
+		{name: "TLS, logins, rules", users: "off", closed: true},
+		{name: "and user namespaces", users: "required", closed: true},
+	}
+	for _, row := range rows {
+		own, err := os.MkdirTemp(dir, "")
+		var secrets *closed.Cluster
+		if err == nil && row.closed {
+			secrets, err = closed.Found(filepath.Join(own, "master"))
+		}
+		if err != nil {
+			return err
+		}
+		c, err := startCluster(ctx, bin, own, socket, secrets, "--user_namespaces="+row.users)
+		if err != nil {
+			return err
+		}
+		defer c.stop()
+		if row.framework, err = subscribe(ctx, c, image); err != nil {
+			return err
+		}
+	}
+	for i := range rounds * len(rows) {
+		row := rows[(i+i/len(rows))%len(rows)] // the order changes from round to round
+		took, err := row.framework.launch(ctx)
+		if err = errors.Join(err, row.framework.killAll(ctx)); err != nil {
+			return err
+		}
+		row.took = append(row.took, took)
+	}
+	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
+	fmt.Fprintf(w, "ACCEPT to TASK_RUNNING, %d each\tp50\tratio\t\n", rounds)
+	for _, row := range rows {
+		p50 := percentile(row.took, 50)
+		fmt.Fprintf(w, "%s\t%v\t%.2f\t\n", row.name, p50.Round(100*time.Microsecond), float64(p50)/float64(percentile(rows[0].took, 50)))
+	}
+	return w.Flush()
+}
