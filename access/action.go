@@ -97,6 +97,7 @@ const (
 	HostFiles        = "files"        // a task without an image: it sees the host's files
 	HostPaths        = "paths"        // volumes of directories of the host
 	HostURIs         = "uris"         // files of the host, copied into the sandbox
+	HostArchives     = "archives"     // images in files of the host
 	HostCapabilities = "capabilities" // capabilities that reach out of a container
 	HostPrivileged   = "privileged"   // privileged containers and devices
 )

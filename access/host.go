@@ -3,6 +3,7 @@ package access
 import (
 	"encoding/csv"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,9 +34,12 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 		}
 	}
 	for _, u := range command.GetUris() {
-		if where := strings.TrimSpace(u.GetValue()); !strings.Contains(where, "://") || strings.HasPrefix(strings.ToLower(where), "file:") {
+		if !remoteURI.MatchString(u.GetValue()) || isFile(u.GetValue()) {
 			features[HostURIs] = true
 		}
+	}
+	if isFile(container.GetDocker().GetImage()) || isFile(container.GetMesos().GetImage().GetDocker().GetName()) {
+		features[HostArchives] = true
 	}
 	linux := container.GetLinuxInfo()
 	for _, list := range []*v1.CapabilityInfo{linux.GetCapabilityInfo(), linux.GetEffectiveCapabilities(), linux.GetBoundingCapabilities()} {
@@ -54,13 +58,18 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 		}
 	}
 	var needs []Need
-	for _, f := range []string{HostRoot, HostFiles, HostPaths, HostURIs, HostCapabilities, HostPrivileged} {
+	for _, f := range []string{HostRoot, HostFiles, HostPaths, HostURIs, HostArchives, HostCapabilities, HostPrivileged} {
 		if features[f] {
 			needs = append(needs, Need{UseHost, Object{Value: f}})
 		}
 	}
 	return needs
 }
+
+// remoteURI matches URIs that begin with a scheme. An agent takes all others for paths, also "/a/b://../c".
+var remoteURI = regexp.MustCompile(`^[a-zA-Z0-9]+://`)
+
+func isFile(uri string) bool { return strings.HasPrefix(strings.ToLower(uri), "file:") }
 
 // isRoot reports whether user, "user[:group]" by name or number, is root. An agent runs a command
 // without a user as root.

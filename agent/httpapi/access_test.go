@@ -107,6 +107,7 @@ func TestAccess(t *testing.T) {
 		{"the owner looks", own, "/state", "", 200, id, ""},
 		{"a stranger looks", stranger, "/state", "", 200, "frameworks", id},
 		{"a stranger looks by call", stranger, "/api/v1", `{"type":"GET_STATE"}`, 200, "GET_STATE", id},
+		{"a stranger reads environments", stranger, "/api/v1", `{"type":"GET_EXECUTORS"}`, 200, `"get_executors":{}`, ""},
 		{"a stranger lists containers", stranger, "/containers", "", 200, "[]", id},
 		{"a container looks", inside, "/state", "", 200, "frameworks", id},
 		{"a stranger kills", stranger, "/api/v1", kill, 403, "may not kill_nested_containers", ""},

@@ -53,6 +53,10 @@ func mount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err error)
 			// A task could plant a link there and redirect the next task's mount.
 			return m, "", unsupported("source.sandbox_path.path %q: what tasks share is a directory right in the group's sandbox", inParent)
 		}
+		if inParent == workdir.Tasks {
+			// A task could replace a sandbox there by a link, which the agent would follow as root.
+			return m, "", invalid("source.sandbox_path.path %q holds the sandboxes of the group: choose another name", inParent)
+		}
 		p.ParentDirs = append(p.ParentDirs, inParent)
 		m.Source = filepath.Join(p.parent, inParent)
 		return m, "", err

@@ -15,6 +15,9 @@ const Latest = "latest"
 // Tmp is the directory in a sandbox that a task on the host's files sees as /tmp.
 const Tmp = ".tmp"
 
+// Tasks is the directory in a group's sandbox that has the sandboxes of its tasks.
+const Tasks = "tasks"
+
 // Run identifies a sandbox: that of one run of an executor or, if Task is set, that of a task
 // in a group. The sandbox of such a task lies inside its executor's.
 type Run struct {
@@ -32,7 +35,7 @@ func (r Run) Path(workDir string) string { return filepath.Join(workDir, r.Dir()
 func (r Run) Dir() string {
 	dir := filepath.Join(r.Runs(), string(r.Container))
 	if r.Task != "" {
-		dir = filepath.Join(dir, "tasks", string(r.Task))
+		dir = filepath.Join(dir, Tasks, string(r.Task))
 	}
 	return dir
 }

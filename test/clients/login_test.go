@@ -22,7 +22,7 @@ func withLogin(t *testing.T) *native.Cluster {
 		t.Fatal(err)
 	}
 	return native.Start(t, "--credentials="+credentials,
-		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["files", "root"]}}]}`)
+		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["files", "root", "archives"]}}]}`)
 }
 
 // wantLoggedIn checks that exactly one framework has ended, and that it belonged to web.

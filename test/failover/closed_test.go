@@ -57,7 +57,8 @@ func TestClosedCluster(t *testing.T) {
 	}
 	addrs := addresses(t, 2)
 	all := "--masters=" + strings.Join(addrs, ",")
-	logins := []string{"--no-insecure", "--credentials=" + credentials, all}
+	logins := []string{"--no-insecure", "--credentials=" + credentials, all,
+		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["archives"]}}]}`}
 	m := &masters{t: t, addrs: addrs}
 	first, second := filepath.Join(dir, "m1"), filepath.Join(dir, "m2")
 	launch(t, append(m.args(addrs[0], first), logins...)...)
@@ -120,6 +121,8 @@ func TestClosedCluster(t *testing.T) {
 	web.says(true, `web may not use_host for features "root"`, "run", "--host-files", "--", "id")
 	web.says(true, `web may not use_host for features "paths"`, "run", "--image=file://"+archive, "-v", "/etc:/mnt", "--", "id")
 	ann.says(false, "uid=0", "run", "--host-files", "--", "id")
+	ads.says(true, `ads may not use_host for features "archives"`, "run", "--image=file://"+archive, "--", "id")
+	ads.says(true, `ads may not register_frameworks for roles "web"`, "run", "--role=web", "--image=busybox", "--", "id")
 	ads.says(true, "may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
 
 	// The log is for root of a master's machine, who can read the master's certificate.

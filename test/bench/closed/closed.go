@@ -25,7 +25,7 @@ const rules = `{
 	"run_tasks":  [{"principals": {"type": "NONE"}, "users": {"values": ["secret"]}}],
 	"view_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["secret"]}}],
 	"view_roles": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
-	"use_host":   [{"principals": {"values": ["bench"]}, "features": {"values": ["files"]}}]}`
+	"use_host":   [{"principals": {"values": ["bench"]}, "features": {"values": ["files", "archives"]}}]}`
 
 // Principal is that of all frameworks.
 const Principal = "bench"
