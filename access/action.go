@@ -78,6 +78,9 @@ const (
 // ManageAuthority is mezzo's own: to see and change which machines belong to the cluster.
 const ManageAuthority Action = "manage_authority"
 
+// UseVolumes is mezzo's own: to mount or resize persistent volumes. Its objects are their creators.
+const UseVolumes Action = "use_volumes"
+
 // UseHost is mezzo's own: what a task may have of its agent's machine. Its objects are the
 // Host constants.
 const UseHost Action = "use_host"
@@ -129,6 +132,7 @@ var kinds = map[Action]kind{
 
 	TeardownFrameworks: {field: "framework_principals"},
 	UnreserveResources: {field: "reserver_principals"},
+	UseVolumes:         {field: "creator_principals"},
 	DestroyVolumes:     {field: "creator_principals"},
 
 	RunTasks:                          {field: "users"},

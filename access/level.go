@@ -39,9 +39,10 @@ func ParseLevel(name string) (Level, error) {
 type grant uint8
 
 const (
-	none    grant = iota
-	own           // objects that the caller owns
-	notRoot       // users other than root
+	none     grant = iota
+	own            // objects that the caller owns
+	ownRoles       // the default role, the role with the caller's name, and the roles below that
+	notRoot        // users other than root
 	all
 )
 
@@ -57,7 +58,7 @@ var (
 		GetMaintenanceSchedules: all, GetMaintenanceStatuses: all,
 	}
 	frameworks = map[Action]grant{
-		RegisterFrameworks: all, RunTasks: all,
+		RegisterFrameworks: ownRoles, RunTasks: all, UseVolumes: own,
 		// Of resources that it was offered.
 		ReserveResources: own, CreateVolumes: own, ResizeVolumes: own,
 		CreateBlockDisks: own, DestroyBlockDisks: own, CreateMountDisks: own, DestroyMountDisks: own, DestroyRawDisks: own,
@@ -101,6 +102,8 @@ func (l Level) allows(principal string, a Action, o Object) bool {
 		return true
 	case own:
 		return principal != "" && o.Owner == principal
+	case ownRoles:
+		return o.Value == "*" || principal != "" && (o.Value == principal || strings.HasPrefix(o.Value, principal+"/"))
 	case notRoot:
 		return !isRoot(o.Value)
 	default:
@@ -110,5 +113,5 @@ func (l Level) allows(principal string, a Action, o Object) bool {
 
 // May reports whether callers of this level may do a to any object at all.
 func (l Level) May(a Action) bool {
-	return l.allows("p", a, Object{Value: "v", Owner: "p"})
+	return l.allows("p", a, Object{Value: "p", Owner: "p"})
 }

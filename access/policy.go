@@ -112,6 +112,8 @@ func (d Decision) reason() string {
 		return "a container's token opens that container alone"
 	case d.rule > 0:
 		return fmt.Sprintf("rule %d of %s decides", d.rule, d.need.Action)
+	case d.caller.Level == Framework && d.need.Action == RegisterFrameworks:
+		return fmt.Sprintf("no rule matches, and its access level is framework, which has the roles *, %s and %[1]s/…", d.caller.Principal)
 	case d.caller.Level != "":
 		return fmt.Sprintf("no rule matches, and its access level is %s", d.caller.Level)
 	case kinds[d.need.Action].private && d.need.Object.Owner != d.caller.Principal:

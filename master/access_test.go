@@ -55,6 +55,8 @@ func TestLogins(t *testing.T) {
 		{"a wrong secret", "web:x", schedulerPath, subscription(""), 401, "wrong principal or secret"},
 		{"with another's name", "ads:a", schedulerPath, subscription(`,"principal":"web"`), 403, `names the principal "web", but you logged in as "ads"`},
 		{"in a forbidden role", "ads:a", schedulerPath, subscription(`,"role":"secret"`), 403, `ads may not register_frameworks for roles "secret"`},
+		{"in another's role", "ads:a", schedulerPath, subscription(`,"role":"web"`), 403, "has the roles *, ads and ads/…"},
+		{"in a role that begins like its own", "ads:a", schedulerPath, subscription(`,"role":"adsense"`), 403, "may not register"},
 		{"on another's stream", "ads:a", schedulerPath, `{"type":"TEARDOWN",` + framework + `}`, 403, `belongs to the principal "web"`},
 		{"on its own stream, without its name", "web:w", schedulerPath, `{"type":"UPDATE_FRAMEWORK",` + framework +
 			`,"update_framework":{"framework_info":{"id":{"value":"` + web.id.GetValue() + `"},"user":"nobody","name":"test"}}}`, 200, ""},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"mezzo/access/guard"
 	"mezzo/api/intake"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/master/core"
@@ -53,7 +54,9 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 	values, forbidden, err := m.takeSecrets(r, call.GetAccept(), forbidden)
 	what := m.auditText(call) // before the core changes the call
 	if err == nil {
-		err = m.loop().ask(request{event: core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden}, values: values})
+		creators := m.guard.Policy().VolumeCreators(guard.Caller(r.Context()), call.GetAccept().GetOperations())
+		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators}
+		err = m.loop().ask(request{event: event, values: values})
 	}
 	if err != nil {
 		fail(w, err)
@@ -90,12 +93,12 @@ func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *schedul
 	id := core.StreamID(uuid.NewString())
 	events := m.toFrameworks.NewQueue()
 	defer events.Cut(nil)
-	if err := m.loop().ask(request{event: core.SchedulerCall{Stream: id, Call: call}, framework: events}); err != nil {
+	reply, err := m.loop().query(request{event: core.SchedulerCall{Stream: id, Call: call}, framework: events})
+	if err != nil {
 		fail(w, err)
 		return
 	}
-	// The core has put the user of the framework's first subscription into info: tasks run as that.
-	m.subscribers.Store(id, subscriber{principal: info.GetPrincipal(), user: info.GetUser()})
+	m.subscribers.Store(id, subscriber{principal: info.GetPrincipal(), user: reply.User})
 	defer m.subscribers.Delete(id)
 	m.audit(r, fmt.Sprintf("SUBSCRIBE of framework %.100q", info.GetName()), nil)
 	taken.Done()

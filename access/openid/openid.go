@@ -129,7 +129,8 @@ const maxNameBytes = 254
 // or spark does not own what these principals have made.
 func (p *Provider) principal(claims map[string]any) (string, error) {
 	name, _ := claims[p.cfg.PrincipalClaim].(string)
-	if name == "" || len(name) > maxNameBytes || strings.ContainsFunc(name, unicode.IsControl) {
+	unusable := func(r rune) bool { return unicode.IsControl(r) || r == '/' } // the role of web/x would be below web's
+	if name == "" || len(name) > maxNameBytes || strings.ContainsFunc(name, unusable) {
 		return "", fmt.Errorf("the ID token has no usable claim %q: check --oidc_principal_claim and --oidc_scopes: %w",
 			p.cfg.PrincipalClaim, errs.Invalid)
 	}

@@ -32,6 +32,7 @@ func TestLogin(t *testing.T) {
 		{token: ours.Token(claims{"aud": "wiki"}), want: "expected audience"},
 		{token: ours.Token(claims{"exp": 1}), want: "expired"},
 		{token: forger.Token(claims{"iss": ours.URL}), want: "signature"},
+		{token: ours.Token(claims{"email": "web/x@example.org"}), want: "no usable claim"},
 		{token: unsigned, want: "not valid here"},
 		{ours.Token(claims{"sub": "root"}), "root@127.0.0.1 is framework", func(c *openid.Config) { c.PrincipalClaim = "sub" }},
 		{ours.Token(nil), "is viewer", func(c *openid.Config) { c.Access = []string{"*=viewer"} }},

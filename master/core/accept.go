@@ -9,6 +9,7 @@ import (
 	"mezzo/internal/errs"
 	"mezzo/master/framework"
 	"mezzo/master/offer"
+	"mezzo/master/operation"
 	"mezzo/master/workload"
 	"mezzo/resources"
 )
@@ -25,11 +26,13 @@ type acceptance struct {
 	framework *framework.Member
 	agent     *agent
 	role      string
+	creators  operation.Creators  // see SchedulerCall
 	rest      resources.Resources // what no operation used so far; allocated to role
 }
 
-// accept performs ACCEPT. forbidden is that of SchedulerCall.
-func (c *Core) accept(f *framework.Member, call *scheduler.Call_Accept, forbidden map[proto.Message]string) {
+// accept performs ACCEPT.
+func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
+	call := ev.Call.GetAccept()
 	for _, op := range call.GetOperations() {
 		if op.GetType() != v1.Offer_Operation_LAUNCH {
 			continue
@@ -45,7 +48,7 @@ func (c *Core) accept(f *framework.Member, call *scheduler.Call_Accept, forbidde
 		c.refuseAccept(f, call, errs.Text(err))
 		return
 	}
-	x := &acceptance{framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role}
+	x := &acceptance{framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators}
 	for _, o := range offers {
 		f.Counts.OffersAccepted++
 		c.offers.Remove(o)
@@ -53,7 +56,7 @@ func (c *Core) accept(f *framework.Member, call *scheduler.Call_Accept, forbidde
 	}
 	offered := x.rest
 	for _, op := range call.GetOperations() {
-		if c.refuseForbidden(f, op, forbidden) {
+		if c.refuseForbidden(f, op, ev.Forbidden) {
 			c.operate(x, op)
 		}
 	}

@@ -44,7 +44,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		c.emit(CloseFramework{f.Stream})
 		c.removeFramework(f)
 	case scheduler.Call_ACCEPT:
-		c.accept(f, call.GetAccept(), ev.Forbidden)
+		c.accept(f, ev)
 	case scheduler.Call_DECLINE:
 		c.decline(f, call.GetDecline())
 	case scheduler.Call_REVIVE:

@@ -40,6 +40,9 @@ type (
 	Reply struct {
 		Err         error
 		Explanation *Explanation
+		// User answers a SchedulerCall: the user that the framework's tasks run as. The first SUBSCRIBE
+		// decides it, whatever later ones say.
+		User string
 	}
 
 	// Store writes to the registry, all changes or none. No effect behind it, of this Step or

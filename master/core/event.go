@@ -3,6 +3,8 @@ package core
 import (
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/master/operation"
+
 	"mezzo/allocator"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -36,6 +38,8 @@ type (
 		// Forbidden has the reasons why the framework may not do parts of an ACCEPT. Its
 		// keys are operations and TaskInfos of Call.
 		Forbidden map[proto.Message]string
+		// Creators are the principals whose persistent volumes an ACCEPT may mount or resize.
+		Creators operation.Creators
 		// Unchecked is true if the shell has forgotten Stream, and so could not check what the framework
 		// may do. The call is refused, even if it overtook the StreamClosed.
 		Unchecked bool
@@ -155,8 +159,15 @@ type (
 	Tick struct{}
 )
 
-func (e SchedulerCall) apply(c *Core) { c.reply(c.schedulerCall(e)) }
-func (e StreamClosed) apply(c *Core)  { c.streamClosed(e.Stream) }
+func (e SchedulerCall) apply(c *Core) {
+	reply := Reply{Err: c.schedulerCall(e)}
+	if f := c.frameworks.On(e.Stream); f != nil {
+		reply.User = f.Info.GetUser()
+	}
+	c.emit(reply)
+}
+
+func (e StreamClosed) apply(c *Core) { c.streamClosed(e.Stream) }
 
 func (e AgentHello) apply(c *Core)        { c.agentHello(e) }
 func (e AgentMessage) apply(c *Core)      { c.agentMessage(e) }
@@ -176,7 +187,7 @@ func (e Operate) apply(c *Core)          { c.reply(c.operateByOperator(e)) }
 func (e QueryAgent) apply(c *Core)       { c.reply(c.queryAgent(e)) }
 func (e Explain) apply(c *Core) {
 	explanation, err := c.explain(e)
-	c.emit(Reply{err, explanation})
+	c.emit(Reply{Err: err, Explanation: explanation})
 }
 
 func (e SetWhitelist) apply(c *Core) { c.setWhitelist(e) }

@@ -145,6 +145,9 @@ func (x *acceptance) checkLaunch(l *launch) error {
 	if !x.rest.Contains(l.need) {
 		return invalid("tasks and executor use %v, but only %v is left of the offers", l.need, x.rest)
 	}
+	if err := x.creators.Check(l.need, x.agent.Total); err != nil {
+		return err
+	}
 	return workload.CheckLoad(x.framework.Work, &x.agent.work, started, l.infos...)
 }
 

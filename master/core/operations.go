@@ -29,6 +29,9 @@ func (c *Core) convert(x *acceptance, op *v1.Offer_Operation) {
 	if err == nil {
 		err = operation.CheckVolumes(op, a.Total, conversion, a.work.UserOf)
 	}
+	if err == nil && op.GetType() != v1.Offer_Operation_DESTROY { // which has rules of its own
+		err = x.creators.Check(conversion.From, a.Total)
+	}
 	if err == nil && !x.rest.Contains(conversion.From) {
 		err = invalid("%v takes %v, but only %v is left of the offers", op.GetType(), conversion.From, x.rest)
 	}

@@ -174,5 +174,5 @@ func CheckVolumes(op *v1.Offer_Operation, total resources.Resources, c resources
 			}
 		}
 	}
-	return nil
+	return checkCreators(op, c.From, total)
 }

@@ -1,0 +1,50 @@
+package operation
+
+import (
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/resources"
+)
+
+// A persistent volume belongs to the principal that created it. That name is not part of the volume's identity,
+// so a caller can write any name there. The functions in this file look at the one that the agent has.
+
+// Creators is the set of principals whose volumes a framework may use. A nil set allows all.
+type Creators map[string]bool
+
+// Check returns an error if used has a volume of another principal. total are the resources of its agent.
+//
+// Errors: errs.Invalid.
+func (c Creators) Check(used, total resources.Resources) error {
+	if c == nil {
+		return nil
+	}
+	for v := range used.Volumes().All() {
+		if by := creatorOf(v, total); !c[by] {
+			return invalid("volume %q belongs to the principal %q: a rule of use_volumes can share it", v.PersistenceID(), by)
+		}
+	}
+	return nil
+}
+
+// checkCreators returns an error if op changes a volume and names the wrong creator, because the caller's
+// permission was checked for that name. A DESTROY may name none: then it needed the permission for all volumes.
+func checkCreators(op *v1.Offer_Operation, changed, total resources.Resources) error {
+	for v := range changed.Volumes().All() {
+		named, by := v.Disk().GetPersistence().GetPrincipal(), creatorOf(v, total)
+		if named != by && (named != "" || op.GetType() != v1.Offer_Operation_DESTROY) {
+			return invalid("volume %q was created by the principal %q, not by %q", v.PersistenceID(), by, named)
+		}
+	}
+	return nil
+}
+
+// creatorOf returns the creator of volume v according to total, or according to v if total does not have it.
+func creatorOf(v resources.Resource, total resources.Resources) string {
+	for stored := range total.All() {
+		if stored.PersistenceID() == v.PersistenceID() && stored.ReservedTo() == v.ReservedTo() {
+			v = stored
+			break
+		}
+	}
+	return v.Disk().GetPersistence().GetPrincipal()
+}

@@ -1,0 +1,95 @@
+package master_test
+
+// Goal: a persistent volume belongs to its creator, whatever name another tenant writes into it. Method: web
+// creates a volume in a role that it shares with ads, which is then offered the volume.
+
+import (
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/codec"
+	v1 "mezzo/api/mesos/v1"
+	masterapi "mezzo/api/mesos/v1/master"
+	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/master"
+)
+
+// volumeOf returns the test's volume with a creator.
+func volumeOf(t *testing.T, creator string) *v1.Resource {
+	v := parse(t, "disk(db):10")[0]
+	v.Disk = &v1.Resource_DiskInfo{
+		Persistence: &v1.Resource_DiskInfo_Persistence{Id: new("v"), Principal: &creator},
+		Volume:      &v1.Volume{ContainerPath: new("data"), Mode: v1.Volume_RW.Enum()},
+	}
+	return v
+}
+
+// operate accepts the next offer with one operation.
+func (s *testScheduler) operate(op *v1.Offer_Operation) {
+	s.t.Helper()
+	s.mustCall(&scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), Accept: &scheduler.Call_Accept{
+		OfferIds: []*v1.OfferID{s.offer().Id}, Operations: []*v1.Offer_Operation{op}, Filters: &v1.Filters{RefuseSeconds: new(0.0)},
+	}})
+}
+
+// besideVolume returns a cluster with web's volume, and the framework of ads. rules are further ones.
+func besideVolume(t *testing.T, rules string) (*master.Master, *testAgent, *testScheduler) {
+	m := start(t, closed(t, `{"register_frameworks": [{"principals": {"type": "ANY"}, "roles": {"values": ["db"]}}],
+		"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]`+rules+`}`))
+	a := register(t, m, "a1", "cpus:4;mem:4096;disk(db):10")
+	web := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{Role: new("db")}, "web", "w")
+	web.operate(&v1.Offer_Operation{
+		Type: v1.Offer_Operation_CREATE.Enum(), Create: &v1.Offer_Operation_Create{Volumes: []*v1.Resource{volumeOf(t, "web")}},
+	})
+	web.mustCall(&scheduler.Call{Type: scheduler.Call_TEARDOWN.Enum()})
+	return m, a, subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{Role: new("db")}, "ads", "a")
+}
+
+// mounting returns the launch of a task with the volume.
+func mounting(t *testing.T, a *testAgent, creator string) *v1.Offer_Operation {
+	return &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{{
+		Name: new("t"), TaskId: &v1.TaskID{Value: new("t")}, AgentId: a.id, Command: &v1.CommandInfo{Value: new("cat data/*")},
+		Resources: append(parse(t, "cpus:1"), volumeOf(t, creator)),
+	}}}}
+}
+
+func TestVolumeOfAnother(t *testing.T) {
+	m, a, ads := besideVolume(t, "")
+	for _, named := range []string{"web", "ads", ""} {
+		ads.operate(mounting(t, a, named))
+		if why := ads.awaitState("t", v1.TaskState_TASK_ERROR).GetMessage(); !strings.Contains(why, `belongs to the principal "web"`) {
+			t.Errorf("mounted as a volume of %q: %s", named, why)
+		}
+		ads.operate(&v1.Offer_Operation{
+			Type: v1.Offer_Operation_SHRINK_VOLUME.Enum(), Id: &v1.OperationID{Value: new("shrink-" + named)},
+			ShrinkVolume: &v1.Offer_Operation_ShrinkVolume{Volume: volumeOf(t, named), Subtract: &v1.Value_Scalar{Value: new(1.0)}},
+		})
+		status := ads.await(scheduler.Event_UPDATE_OPERATION_STATUS).GetUpdateOperationStatus().GetStatus()
+		if !strings.Contains(status.GetMessage(), `the principal "web"`) {
+			t.Errorf("shrunk as a volume of %q: %v", named, status)
+		}
+	}
+	for _, row := range []struct {
+		login, named string
+		status       int
+	}{{"ads:a", "web", 403}, {"ads:a", "", 403}, {"ads:a", "ads", 400}, {"web:w", "web", 202}} {
+		body, _ := proto.Marshal(&masterapi.Call{
+			Type:           masterapi.Call_DESTROY_VOLUMES.Enum(),
+			DestroyVolumes: &masterapi.Call_DestroyVolumes{AgentId: a.id, Volumes: []*v1.Resource{volumeOf(t, row.named)}},
+		})
+		resp, text := post(t, "http://"+row.login+"@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/x-protobuf"}, body)
+		if resp.StatusCode != row.status {
+			t.Errorf("destroy %+v: %s, %s", row, resp.Status, text)
+		}
+	}
+}
+
+func TestVolumeSharedByRule(t *testing.T) {
+	m, a, ads := besideVolume(t, `, "use_volumes": [{"principals": {"values": ["ads"]}, "creator_principals": {"values": ["web"]}}]`)
+	events := subscribeOperatorAt(t, "ads:a@"+m.Addr(), codec.JSON)
+	events.await(masterapi.Event_SUBSCRIBED)
+	ads.operate(mounting(t, a, "web"))
+	events.await(masterapi.Event_TASK_ADDED)
+}
