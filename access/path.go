@@ -28,15 +28,16 @@ func reading(a Action) Path { return Path{Read, Need{Action: a}} }
 
 // MasterPaths has every path of the master's HTTP API.
 var MasterPaths = map[string]Path{
-	"/health":     {Area: Public},
-	"/version":    {Area: Public},
-	"/redirect":   {Area: Public},
-	"/help":       {Area: Public},
-	"/login":      {Area: Public}, // asks for a login
-	"/login/oidc": {Area: Public}, // asks for an ID token
-	"/join":       {Area: Public}, // asks for a join token
-	"/renew":      {Area: Public}, // asks for a certificate
-	"/trust":      {Area: Public}, // asks for a certificate
+	"/health":      {Area: Public},
+	"/version":     {Area: Public},
+	"/redirect":    {Area: Public},
+	"/help":        {Area: Public},
+	"/login":       {Area: Public}, // asks for a login
+	"/login/oidc":  {Area: Public}, // asks for an ID token
+	"/login/agent": {Area: Public}, // asks for a login
+	"/join":        {Area: Public}, // asks for a join token
+	"/renew":       {Area: Public}, // asks for a certificate
+	"/trust":       {Area: Public}, // asks for a certificate
 
 	"/api/v1":           {Area: Read}, // Write for calls that change something
 	"/api/v1/scheduler": {Area: Schedulers},

@@ -27,7 +27,7 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 		if d.TokenKeys == nil {
 			return access.Caller{}, fmt.Errorf("the token is not valid here: %w", errs.Invalid)
 		}
-		return token.Check(d.TokenKeys(), text, time.Now())
+		return token.Check(d.TokenKeys(), text, d.Identity().HasName, time.Now())
 	}
 	return guard.New(cfg, guard.Deps{Log: d.Log, Audit: d.Log.With("component", "audit"), Token: check})
 }

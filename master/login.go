@@ -26,7 +26,7 @@ func tokens(r *enroll.Registrar) func(string) (access.Caller, error) {
 		if err != nil {
 			return access.Caller{}, err
 		}
-		return token.Check(trust.TokenKeys, text, time.Now())
+		return token.Check(trust.TokenKeys, text, nil, time.Now())
 	}
 }
 
@@ -35,16 +35,34 @@ func tokens(r *enroll.Registrar) func(string) (access.Caller, error) {
 func (m *Master) login(w http.ResponseWriter, r *http.Request) {
 	caller := guard.Caller(r.Context())
 	_, _, password := r.BasicAuth()
-	byConnection := r.Header.Get("Authorization") == ""
+	byConnection := r.Header.Get("Authorization") == "" && r.Method == http.MethodPost // others can make a program GET a URL
 	if byConnection && caller.Principal == "" {
 		// With the token, root of a master's machine can use all masters and agents.
 		caller = access.Caller{Principal: guard.User(r), Level: access.Admin}
 	}
 	switch {
 	case caller.Principal != "" && (password || byConnection):
-		m.issueToken(w, r, caller)
+		m.issueToken(w, r, caller, "", tokenLife)
 	default:
 		m.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that the master's credentials list"))
+	}
+}
+
+// agentTokenLife is how long a token for one agent lasts. Clocks may differ by less than that.
+const agentTokenLife = time.Hour
+
+// maxHostBytes is the length of the longest host name.
+const maxHostBytes = 253
+
+// loginAtAgent serves /login/agent?host=H: a caller that has logged in gets a token that only the agent at H accepts.
+func (m *Master) loginAtAgent(w http.ResponseWriter, r *http.Request) {
+	switch caller, host := guard.Caller(r.Context()), r.URL.Query().Get("host"); {
+	case caller.Principal == "":
+		m.guard.Unauthorized(w, r, errors.New("send a token, or a principal and its secret"))
+	case host == "" || len(host) > maxHostBytes:
+		refuse(w, http.StatusBadRequest, "expecting ?host= with the name or address under which you call the agent")
+	default:
+		m.issueToken(w, r, caller, host, agentTokenLife)
 	}
 }
 
@@ -73,12 +91,12 @@ func (m *Master) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		m.guard.Unauthorized(w, r, err)
 	default:
-		m.issueToken(w, r, caller)
+		m.issueToken(w, r, caller, "", tokenLife)
 	}
 }
 
-// issueToken answers a login with a token for its caller.
-func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller) {
+// issueToken answers a login with a token for its caller. agent is that of token.Sign.
+func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, life time.Duration) {
 	if m.deps.Registrar == nil {
 		refuse(w, http.StatusBadRequest, "there are no tokens: this master runs open, without certificates")
 		return
@@ -89,8 +107,8 @@ func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller acces
 		fail(w, err)
 		return
 	}
-	expires := time.Now().Add(tokenLife)
-	text, err := token.Sign(key, caller, expires)
+	expires := time.Now().Add(life)
+	text, err := token.Sign(key, caller, agent, expires)
 	if err != nil {
 		fail(w, err)
 		return

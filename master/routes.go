@@ -57,12 +57,13 @@ func (m *Master) routes() map[string]http.HandlerFunc {
 
 		"/logging/toggle": m.guard.LogLevel(m.deps.LogLevel),
 
-		"/redirect":   m.redirect,
-		"/login":      m.login,
-		"/login/oidc": m.loginOpenID,
-		"/join":       m.register((*enroll.Registrar).Join),
-		"/renew":      m.register((*enroll.Registrar).Renew),
-		"/trust":      m.register((*enroll.Registrar).Report),
+		"/redirect":    m.redirect,
+		"/login":       m.login,
+		"/login/oidc":  m.loginOpenID,
+		"/login/agent": m.loginAtAgent,
+		"/join":        m.register((*enroll.Registrar).Join),
+		"/renew":       m.register((*enroll.Registrar).Renew),
+		"/trust":       m.register((*enroll.Registrar).Report),
 	}
 }
 

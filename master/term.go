@@ -144,7 +144,7 @@ var followerPaths = map[string]bool{
 	"/health": true, "/flags": true, "/version": true, "/help": true, "/redirect": true,
 	"/metrics": true, "/metrics/snapshot": true, "/system/stats": true, "/logging/toggle": true,
 	"/files/browse": true, "/files/read": true, "/files/download": true, "/files/debug": true,
-	"/login": true, "/login/oidc": true,
+	"/login": true, "/login/oidc": true, "/login/agent": true,
 	"/join": true, "/renew": true, // also while no master leads: the log may need the machine that joins
 }
 

@@ -148,8 +148,8 @@ type Request struct {
 	Names     []string // host names and addresses under which others reach the machine
 }
 
-// maxNames bounds the names in a certificate.
-const maxNames = 20
+// MaxNames bounds the names in a certificate.
+const MaxNames = 20
 
 // Sign returns a certificate for a machine, in PEM. The caller has checked that the machine
 // belongs to the cluster, and that the names are its own.
@@ -167,8 +167,8 @@ func (a *Authority) Sign(n Machine, r Request, now time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate request: %w: %w", err, errs.Invalid)
 	}
-	if len(r.Names) > maxNames {
-		return nil, fmt.Errorf("the certificate request has %d names, more than %d: %w", len(r.Names), maxNames, errs.Invalid)
+	if len(r.Names) > MaxNames {
+		return nil, fmt.Errorf("the certificate request has %d names, more than %d: %w", len(r.Names), MaxNames, errs.Invalid)
 	}
 	if err := n.check(); err != nil {
 		return nil, err

@@ -98,6 +98,9 @@ func (i *Identity) Renew(now time.Time) bool {
 	return now.After(leaf.NotBefore.Add(leaf.NotAfter.Sub(leaf.NotBefore) * 2 / 3))
 }
 
+// HasName reports whether the certificate has a host name or address.
+func (i *Identity) HasName(name string) bool { return i.pair.Leaf.VerifyHostname(name) == nil }
+
 // Expires returns when the certificate ends.
 func (i *Identity) Expires() time.Time { return i.pair.Leaf.NotAfter }
 
@@ -181,7 +184,7 @@ func JoiningWith(own *tls.Certificate, site *x509.CertPool) *tls.Config {
 // are accepted.
 func CheckMaster(s tls.ConnectionState) error {
 	if m, ok := Peer(s); ok && m.Kind != Master {
-		return fmt.Errorf("the server has the certificate of %s, and is no master", m)
+		return fmt.Errorf("the server has the certificate of %s, which is not a master", m)
 	}
 	return nil
 }

@@ -122,6 +122,8 @@ type Addr struct {
 	// Machine is the machine that the client's certificate names. It is the zero Machine if the
 	// client presented no certificate of this cluster.
 	Machine authority.Machine
+	// Certificate is the certificate of Machine; nil if there is none.
+	Certificate *x509.Certificate
 	// SiteCertificate is the client's certificate if the site's own authority signed it; otherwise nil.
 	SiteCertificate *x509.Certificate
 	// user returns the user of this machine that the client runs as; nil if nothing can say that.

@@ -39,7 +39,7 @@ func handshake(ctx context.Context, c *begun, cfg Config) (*Conn, error) {
 	if ofSite && len(state.VerifiedChains) > 0 {
 		accepted.addr.SiteCertificate = state.VerifiedChains[0][0]
 	} else if machine, ok := authority.Peer(state); ok {
-		accepted.addr.Machine = machine
+		accepted.addr.Machine, accepted.addr.Certificate = machine, state.VerifiedChains[0][0]
 		if cfg.Revoked != nil {
 			accepted.Conn = &watched{s, machine, cfg.Revoked}
 		}

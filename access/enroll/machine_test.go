@@ -197,7 +197,8 @@ func signedAgo(t *testing.T, a *authority.Authority, days time.Duration) string 
 	if err != nil {
 		t.Fatal(err)
 	}
-	old, err := a.Sign(authority.Machine{Kind: authority.Agent, ID: "a1"}, authority.Request{PublicKey: csr}, time.Now().Add(-days*24*time.Hour))
+	old, err := a.Sign(authority.Machine{Kind: authority.Agent, ID: "a1"}, authority.Request{PublicKey: csr, Names: []string{"host1"}},
+		time.Now().Add(-days*24*time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,5 +252,21 @@ func TestCrashInRenewal(t *testing.T) {
 	}
 	if _, err := enroll.Open(t.Context(), cfg); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestNamesInRenewal: an agent keeps its names, and does not get that of another machine.
+func TestNamesInRenewal(t *testing.T) {
+	addr, a := found(t)
+	m, err := enroll.Open(t.Context(), enroll.Config{
+		Dir: signedAgo(t, a, 70), Names: []string{"host1", "host2"}, Masters: func() []string { return []string{addr} }, Log: quiet(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	go m.Run(t.Context())
+	testenv.Until(t, "it is renewed", func() bool { return !m.Identity().Renew(time.Now()) })
+	if own, other := m.Identity().HasName("host1"), m.Identity().HasName("host2"); !own || other {
+		t.Errorf("it has its own name: %t; that of another: %t", own, other)
 	}
 }

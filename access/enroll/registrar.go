@@ -208,6 +208,12 @@ func (g *Registrar) redirect(w http.ResponseWriter, r *http.Request) bool {
 func (g *Registrar) sign(a *authority.Authority, m authority.Machine, q request, r *http.Request, now time.Time) (answer, error) {
 	names := q.Names
 	from, _, err := net.SplitHostPort(r.RemoteAddr)
+	if before := channel.From(r.Context()).Certificate; before != nil && m.Kind == authority.Agent && len(names) <= authority.MaxNames {
+		// A stolen agent must not get the names of others.
+		names = slices.DeleteFunc(names, func(name string) bool {
+			return before.VerifyHostname(name) != nil && !g.runsOn(r.Context(), from, name)
+		})
+	}
 	if err == nil && !slices.Contains(names, from) {
 		names = append(names, from)
 	}

@@ -30,6 +30,9 @@ func Clients(owner int) func(net.Conn) string {
 		if !ok || !slices.Contains(trusted, uid) {
 			return ""
 		}
+		if holds(os.Getpid(), inode) { // the agents in this process fetch any URL that a task names
+			return ""
+		}
 		// A task is in another PID namespace, also if it uses the machine's network and runs as root.
 		if pid, ok := holder(inode); !ok || !sameProcesses(pid) {
 			return ""
@@ -149,18 +152,20 @@ func holder(inode uint32) (pid int, ok bool) {
 		}
 	}
 	slices.Sort(processes)
-	want := fmt.Sprintf("socket:[%d]", inode)
 	for _, pid := range slices.Backward(processes) { // clients are mostly younger than servers
-		dir := fmt.Sprintf("/proc/%d/fd", pid)
-		files, err := os.ReadDir(dir)
-		if err != nil {
-			continue // it has ended, or belongs to another user
-		}
-		for _, f := range files {
-			if to, err := os.Readlink(dir + "/" + f.Name()); err == nil && to == want {
-				return pid, true
-			}
+		if holds(pid, inode) {
+			return pid, true
 		}
 	}
 	return 0, false
+}
+
+// holds reports whether a process has a socket open.
+func holds(pid int, inode uint32) bool {
+	dir, want := fmt.Sprintf("/proc/%d/fd/", pid), fmt.Sprintf("socket:[%d]", inode)
+	files, _ := os.ReadDir(dir) // none if it has ended, or belongs to another user
+	return slices.ContainsFunc(files, func(f os.DirEntry) bool {
+		to, err := os.Readlink(dir + f.Name())
+		return err == nil && to == want
+	})
 }

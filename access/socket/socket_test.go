@@ -5,10 +5,12 @@ package socket_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"os/user"
 	"path/filepath"
 	"testing"
@@ -94,6 +96,21 @@ func TestClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if got := socket.Clients(-1)(server); got != "" {
+		t.Errorf("the server's own process, which fetches URLs for tasks, is %q", got)
+	}
+	file, err := client.(*net.TCPConn).File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := exec.CommandContext(t.Context(), "sh", "-c", "echo; read line")
+	other.Stdin, other.Stdout = file, file
+	if err := errors.Join(other.Start(), file.Close(), client.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := server.Read(make([]byte, 1)); err != nil { // the other process runs
+		t.Fatal(err)
+	}
 	if got := socket.Clients(-1)(server); got != own.Username {
 		t.Errorf("the client is %q, want %q", got, own.Username)
 	}
@@ -103,9 +120,8 @@ func TestClients(t *testing.T) {
 	if got := socket.Variable(server, "PAT"); got != "" {
 		t.Errorf("a variable that is not there is %q", got)
 	}
-	if err := client.Close(); err != nil {
-		t.Fatal(err)
-	}
+	_ = other.Process.Kill()
+	_ = other.Wait()
 	if got := socket.Clients(-1)(server); got != "" {
 		t.Errorf("a client that has closed its connection is %q", got)
 	}

@@ -78,11 +78,15 @@ type callerClaims struct {
 	Level string `json:"access,omitempty"`
 }
 
-// Sign returns a token with which c can log in until expires.
-func Sign(key ed25519.PrivateKey, c access.Caller, expires time.Time) (string, error) {
+// Sign returns a token with which c can log in until expires. If agent is not empty, the token is only valid
+// at the agent with this host name or address, so that a stolen agent can't use it anywhere else.
+func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Time) (string, error) {
 	claims := callerClaims{
 		RegisteredClaims: jwt.RegisteredClaims{Subject: c.Principal, ExpiresAt: jwt.NewNumericDate(expires)},
 		Level:            string(c.Level),
+	}
+	if agent != "" {
+		claims.Audience = jwt.ClaimStrings{agent}
 	}
 	text, err := jwt.NewWithClaims(jwt.SigningMethodEdDSA, claims).SignedString(key)
 	if err != nil {
@@ -92,10 +96,11 @@ func Sign(key ed25519.PrivateKey, c access.Caller, expires time.Time) (string, e
 }
 
 // Check returns the caller that a token was made for. It accepts tokens signed by any of the
-// keys, so that a key can be replaced while tokens of the one before are in use.
+// keys, so that a key can be replaced while tokens of the one before are in use. On agents, isOwn reports
+// whether a name is that of this machine; on masters it is nil.
 //
 // Errors: errs.Invalid.
-func Check(keys []ed25519.PublicKey, text string, now time.Time) (access.Caller, error) {
+func Check(keys []ed25519.PublicKey, text string, isOwn func(name string) bool, now time.Time) (access.Caller, error) {
 	err := fmt.Errorf("the token is not one of this cluster: %w", errs.Invalid)
 	for _, key := range keys {
 		var claims callerClaims
@@ -106,6 +111,9 @@ func Check(keys []ed25519.PublicKey, text string, now time.Time) (access.Caller,
 		}
 		if claims.Subject == "" || claims.ExpiresAt == nil {
 			return access.Caller{}, fmt.Errorf("the token has no subject or no end: %w", errs.Invalid)
+		}
+		if len(claims.Audience) > 0 && (isOwn == nil || !isOwn(claims.Audience[0])) {
+			return access.Caller{}, fmt.Errorf("the token is only valid at the agent %s: %w", claims.Audience[0], errs.Invalid)
 		}
 		c := access.Caller{Principal: claims.Subject}
 		if claims.Level != "" {

@@ -59,11 +59,11 @@ func TestCaller(t *testing.T) {
 		"expired":    {key, now.Add(2 * time.Hour), "expired"},
 		"stranger":   {stranger, now, "not valid"},
 	} {
-		text, err := token.Sign(row.key, ann, now.Add(time.Hour))
+		text, err := token.Sign(row.key, ann, "", now.Add(time.Hour))
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := token.Check(keys, text, row.at)
+		got, err := token.Check(keys, text, nil, row.at)
 		switch {
 		case row.want == "" && (err != nil || got != ann):
 			t.Errorf("%s: %+v, %v", name, got, err)
@@ -76,7 +76,7 @@ func TestCaller(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := token.Check(keys, forged, now); !errors.Is(err, errs.Invalid) {
+	if got, err := token.Check(keys, forged, nil, now); !errors.Is(err, errs.Invalid) {
 		t.Errorf("a forged token is %+v, %v", got, err)
 	}
 }
@@ -94,4 +94,20 @@ func FuzzCheck(f *testing.F) {
 			t.Errorf("%q opens %+v", text, c)
 		}
 	})
+}
+
+// TestForOneAgent: an agent can't use the token that it receives, neither at masters nor at other agents.
+func TestForOneAgent(t *testing.T) {
+	public, key, _ := ed25519.GenerateKey(nil)
+	now := time.Now()
+	text, err := token.Sign(key, access.Caller{Principal: "ann"}, "h1", now.Add(time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	is := func(own string) func(string) bool { return func(name string) bool { return name == own } }
+	for at, isOwn := range map[string]func(string) bool{"h1": is("h1"), "h2": is("h2"), "a master": nil} {
+		if _, err := token.Check([]ed25519.PublicKey{public}, text, isOwn, now); (err == nil) != (at == "h1") {
+			t.Errorf("at %s: %v", at, err)
+		}
+	}
 }

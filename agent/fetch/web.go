@@ -49,7 +49,9 @@ func (f *Fetcher) get(ctx context.Context, u uri) (stream, error) {
 
 func (f *Fetcher) request(ctx context.Context, at *url.URL) (*http.Response, error) {
 	// The URL is not parsed again, because the error would have the URL in it.
-	req := (&http.Request{Method: http.MethodGet, URL: at, Host: at.Host, Header: http.Header{"User-Agent": {"mezzo"}}}).WithContext(ctx)
+	// Via says that the agent asks for somebody else. `mezzo local` would otherwise serve it as root of the machine.
+	header := http.Header{"User-Agent": {"mezzo"}, "Via": {"1.1 mezzo"}}
+	req := (&http.Request{Method: http.MethodGet, URL: at, Host: at.Host, Header: header}).WithContext(ctx)
 	if at.User != nil {
 		password, _ := at.User.Password()
 		req.SetBasicAuth(at.User.Username(), password)

@@ -24,7 +24,15 @@ import (
 
 func echo() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, r.Header.Get("Authorization"))
+		switch header := r.Header.Get("Authorization"); r.URL.Path {
+		case "/login/agent":
+			_, _ = fmt.Fprintf(w, `{"token": "%s for %s"}`, strings.TrimPrefix(header, "Bearer "), r.FormValue("host"))
+		case "/redirect":
+			w.Header().Set("Location", "http://127.0.0.1:5050")
+			w.WriteHeader(http.StatusTemporaryRedirect)
+		default:
+			_, _ = io.WriteString(w, header)
+		}
 	})
 }
 
@@ -131,8 +139,9 @@ func TestLocal(t *testing.T) {
 		host, want string
 	}{
 		{0, "127.0.0.1:5050", "Bearer t1"},
-		{0, address(other), "Bearer t1"},
-		{11*time.Hour + time.Minute, address(other), "Bearer t2"}, // the first ends soon
+		{0, address(other), "Bearer t1 for 127.0.0.1"},
+		{0, address(other) + "/redirect", ""},                                   // an agent can't send the user to a master
+		{11*time.Hour + time.Minute, address(other), "Bearer t2 for 127.0.0.1"}, // the first ends soon
 	} {
 		now = now.Add(row.after)
 		resp, err := client.Get("http://" + row.host)

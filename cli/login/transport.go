@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mezzo/internal/errs"
@@ -44,6 +45,9 @@ type session struct {
 	Login
 	secure *secured // nil: plain HTTP
 	local  *sockets // set if a server on this machine trusts this user, who needs no login
+
+	answered atomic.Pointer[string] // address of the master that answered last; nil: none has
+	agents   sync.Map               // host → agentToken
 }
 
 // secured are the transports to machines that have a certificate of the cluster.
@@ -66,8 +70,11 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	named := slices.Contains(s.Masters, r.URL.Host)
 	// Only masters redirect, and only to the one that leads.
-	master := named || r.Response != nil || r.Context().Value(toMaster{}) != nil
+	master := named || r.Response != nil || r.Context().Value(toMaster{}) != nil || r.URL.Path == "/api/v1/scheduler"
 	r = r.Clone(r.Context())
+	if s.secure != nil && !master {
+		return s.toAgent(r, t.Now())
+	}
 	switch {
 	case r.Header.Get("Authorization") != "":
 	case s.Token != "" && s.secure != nil:
@@ -75,17 +82,28 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	case s.Secret != "" && named:
 		r.SetBasicAuth(s.Principal, s.Secret)
 	}
-	if s.local != nil && s.local.path(r.Context(), r.URL.Host) != "" {
-		return s.local.transport.RoundTrip(r)
-	}
-	if s.secure == nil {
+	if s.secure == nil && !s.hasSocket(r) {
 		return t.Base.RoundTrip(r)
 	}
-	r.URL.Scheme = "https"
-	if master {
-		return s.secure.masters.RoundTrip(r)
+	resp, err := s.toMaster(r)
+	if err == nil {
+		s.answered.Store(&r.URL.Host)
 	}
-	return s.secure.agents.RoundTrip(r)
+	return resp, err
+}
+
+// hasSocket reports whether the server of r runs on this machine, and trusts this user.
+func (s *session) hasSocket(r *http.Request) bool {
+	return s.local != nil && s.local.path(r.Context(), r.URL.Host) != ""
+}
+
+// toMaster sends a request through a socket, or by TLS to a server that proves to be a master.
+func (s *session) toMaster(r *http.Request) (*http.Response, error) {
+	if s.hasSocket(r) {
+		return s.local.transport.RoundTrip(r)
+	}
+	r.URL.Scheme = "https"
+	return s.secure.masters.RoundTrip(r)
 }
 
 // session returns the login for a host. A process talks to one cluster: once it spoke to a

@@ -81,7 +81,7 @@ func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 		return err
 	}
 	expires := time.Now().Add(ownLoginLife)
-	text, err := token.Sign(key, access.Caller{Principal: name, Level: access.Admin}, expires)
+	text, err := token.Sign(key, access.Caller{Principal: name, Level: access.Admin}, "", expires)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,24 @@
+package robust
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"mezzo/test/native"
+)
+
+// TestFetcherIsNobody: `mezzo local` trusts root of its machine, and its fetcher runs as root. A task must not
+// get the answers of the API that way, also not through a redirect.
+func TestFetcherIsNobody(t *testing.T) {
+	c := native.Start(t)
+	redirect := httptest.NewServer(http.RedirectHandler("http://"+c.Agents[0]+"/state", http.StatusFound))
+	defer redirect.Close()
+	for _, uri := range []string{"http://" + c.Master + "/login", "http://" + c.Master + "/state", redirect.URL + "/state"} {
+		out, err := c.Command(t.Context(), "run", "--image="+c.Image, "--uri="+uri, "--", "true").CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "401") {
+			t.Errorf("%s: %v, %s", uri, err, out)
+		}
+	}
+}
