@@ -2,12 +2,16 @@ package master
 
 import (
 	"context"
+	"net/http"
+	"net/url"
+	"strconv"
 	"strings"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
@@ -23,23 +27,36 @@ var callers = map[string]authority.Kind{
 	replica.State_ServiceDesc.ServiceName:   "", // tokens: --state_access
 }
 
-// machines checks the certificates of gRPC's callers, if they need one.
-type machines struct{ secure bool }
-
-func machinesOnly(d Deps) machines { return machines{d.Channel.TLS != nil && !d.AnyMachine} }
-
-func (m machines) stream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-	if err := m.check(s.Context(), info.FullMethod); err != nil {
-		return err
-	}
-	return next(srv, s)
+// machines checks gRPC's callers in a closed cluster. It does so before their message is read, which may
+// have many megabytes.
+type machines struct {
+	secure bool        // the cluster is closed
+	state  StateServer // nil: there is none
 }
 
-func (m machines) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-	if err := m.check(ctx, info.FullMethod); err != nil {
-		return nil, err
+// StateServer serves variables in the log to other programs.
+type StateServer interface {
+	replica.StateServer
+	// Authenticate returns an error unless the call of ctx has a token for any variable at all.
+	Authenticate(ctx context.Context) error
+}
+
+func machinesOnly(d Deps) machines { return machines{d.Channel.TLS != nil && !d.AnyMachine, d.State} }
+
+// tap checks a call on a connection that gRPC serves.
+func (m machines) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
+	return ctx, m.check(metadata.NewIncomingContext(ctx, info.Header), info.FullMethodName)
+}
+
+// admit checks a call on a connection that net/http serves. If it returns false, it has answered the call.
+func (m machines) admit(w http.ResponseWriter, r *http.Request) bool {
+	err := m.check(metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")}), r.URL.Path)
+	if err != nil {
+		w.Header().Set("Content-Type", "application/grpc")
+		w.Header().Set("Grpc-Status", strconv.Itoa(int(status.Code(err))))
+		w.Header().Set("Grpc-Message", url.PathEscape(status.Convert(err).Message()))
 	}
-	return next(ctx, req)
+	return err == nil
 }
 
 // check returns an error unless the caller may use a method, "/service/name".
@@ -52,6 +69,9 @@ func (m machines) check(ctx context.Context, method string) error {
 	if !known {
 		return status.Errorf(codes.PermissionDenied, "nobody may call %s: package master does not say who may", service)
 	}
+	if kind == "" && m.state != nil {
+		return m.state.Authenticate(ctx)
+	}
 	if n := machineOf(ctx); kind != "" && n.Kind != kind {
 		return status.Errorf(codes.PermissionDenied, "only a machine that joined this cluster as %s may do this: start it with --join=TOKEN", kind)
 	}
@@ -62,7 +82,7 @@ func (m machines) check(ctx context.Context, method string) error {
 func machineOf(ctx context.Context) authority.Machine {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return authority.Machine{}
+		return channel.From(ctx).Machine // the call has not reached gRPC yet
 	}
 	addr := p.Addr
 	if through, ok := addr.(*pass); ok {

@@ -41,7 +41,7 @@ type Deps struct {
 	Audit     *slog.Logger          // gets a line for each change and each refusal; nil: Log does
 	Contender Contender             // decides when this master leads; nil: it always does, and saves nothing
 	Replica   replica.ReplicaServer // this master's replica of the log; nil: none
-	State     replica.StateServer   // serves variables in the log to other programs; nil: none
+	State     StateServer           // serves variables in the log to other programs; nil: none
 	Channel   channel.Config        // which connections the port accepts; zero: all, without TLS
 	Registrar *enroll.Registrar     // lets machines join the cluster; nil: they need no certificate
 	OpenID    *openid.Provider      // checks the ID tokens of single sign-on; nil: there is none
@@ -218,7 +218,7 @@ func (m *Master) Run(ctx context.Context) error {
 		group.Go(func() error { m.watchWhitelist(ctx, m.whitelist); return nil })
 	}
 	port := newPort(m.listener, m.log, m.door)
-	port.channel = m.deps.Channel
+	port.channel, port.closed = m.deps.Channel, machinesOnly(m.deps).secure
 	group.Go(func() error {
 		m.awaitTerm(ctx)
 		port.run(ctx)

@@ -26,6 +26,7 @@ type port struct {
 	door     *door
 	entries  [preface.Replica + 1]*entry // by preface.Kind
 	channel  channel.Config              // which connections are taken; set before run
+	closed   bool                        // agents need a certificate; set before run
 }
 
 const (
@@ -82,6 +83,9 @@ func (p *port) sort(ctx context.Context, raw net.Conn) {
 		return
 	}
 	_ = c.SetReadDeadline(time.Time{})
+	if p.closed && accepted.RemoteAddr().(channel.Addr).Machine.Kind == "" {
+		kind = preface.Other // a stranger gets no place at the door; net/http refuses it, and bounds idle connections
+	}
 	begun := &begun{c, head}
 	switch c = begun; kind {
 	case preface.Agent:

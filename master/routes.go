@@ -70,7 +70,9 @@ func (m *Master) routes() map[string]http.HandlerFunc {
 // ServeHTTP implements http.Handler: it serves the HTTP API, and gRPC.
 func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if isGRPC(r) {
-		m.grpc.ServeHTTP(w, r)
+		if machinesOnly(m.deps).admit(w, r) {
+			m.grpc.ServeHTTP(w, r)
+		}
 		return
 	}
 	m.api.ServeHTTP(w, r)

@@ -19,13 +19,13 @@ const (
 // newServers returns the server for agents and other programs that use gRPC, and the one for
 // the replicas of the log.
 func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server) {
-	guards := []grpc.ServerOption{grpc.StreamInterceptor(machinesOnly(d).stream), grpc.UnaryInterceptor(machinesOnly(d).unary)}
-	all = grpc.NewServer(append(guards,
+	guard := grpc.InTapHandle(machinesOnly(d).tap)
+	all = grpc.NewServer(guard,
 		grpc.MaxRecvMsgSize(link.MaxMessageBytes), grpc.MaxSendMsgSize(link.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes),
 		grpc.MaxConcurrentStreams(maxAgentStreams), grpc.StaticStreamWindowSize(agentWindowBytes), grpc.StaticConnWindowSize(agentWindowBytes),
-		grpc.ReadBufferSize(agentBufferBytes), grpc.WriteBufferSize(agentBufferBytes))...)
+		grpc.ReadBufferSize(agentBufferBytes), grpc.WriteBufferSize(agentBufferBytes))
 	link.RegisterAgentLinkServer(all, agents)
-	replicas = grpc.NewServer(append(guards, grpc.MaxRecvMsgSize(replica.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes))...)
+	replicas = grpc.NewServer(guard, grpc.MaxRecvMsgSize(replica.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes))
 	if d.Replica != nil {
 		replica.RegisterReplicaServer(all, d.Replica)
 		replica.RegisterReplicaServer(replicas, d.Replica)

@@ -2,9 +2,13 @@ package channel
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"sync"
+	"time"
+
+	"mezzo/internal/pause"
 )
 
 // Listener accepts connections as Accept does. One slow client does not keep others waiting.
@@ -16,13 +20,12 @@ type Listener struct {
 	ctx   context.Context
 	stop  context.CancelFunc
 	begin sync.Once
-	err   error // returned by Accept once ctx is done: the error of the wrapped listener, or net.ErrClosed
 }
 
 // NewListener returns a listener for the connections of l.
 func NewListener(l net.Listener, cfg Config, log *slog.Logger) *Listener {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Listener{Listener: l, cfg: cfg, log: log, conns: make(chan *Conn), ctx: ctx, stop: stop, err: net.ErrClosed}
+	return &Listener{Listener: l, cfg: cfg, log: log, conns: make(chan *Conn), ctx: ctx, stop: stop}
 }
 
 // Accept implements net.Listener.
@@ -32,21 +35,26 @@ func (l *Listener) Accept() (net.Conn, error) {
 	case c := <-l.conns:
 		return c, nil
 	case <-l.ctx.Done():
-		return nil, l.err
+		return nil, net.ErrClosed
 	}
 }
+
+// acceptPause is the wait after a connection could not be accepted.
+const acceptPause = 200 * time.Millisecond
 
 func (l *Listener) run() {
 	for {
 		c, err := l.Listener.Accept()
-		if err != nil {
-			if l.ctx.Err() == nil {
-				l.err = err
-				l.stop()
-			}
+		switch {
+		case err == nil:
+			go l.greet(c)
+		case l.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
+			l.stop()
 			return
+		default: // such as too many open files, which any client can cause for a while
+			l.log.Warn("can't accept a connection; retrying", "err", err)
+			_ = pause.For(l.ctx, acceptPause)
 		}
-		go l.greet(c)
 	}
 }
 

@@ -9,7 +9,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
+
+	"mezzo/master"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -72,24 +75,22 @@ func parseAccess(r io.Reader) (Access, error) {
 
 // allows reports whether the caller's token gives access to the variable name.
 func (a Access) allows(ctx context.Context, name string) bool {
-	md, _ := metadata.FromIncomingContext(ctx)
-	for _, v := range md.Get("authorization") {
-		token, bearer := strings.CutPrefix(v, "Bearer ")
-		if !bearer {
-			continue
-		}
-		for _, prefix := range a[sha256.Sum256([]byte(token))] {
-			if strings.HasPrefix(name, prefix) {
-				return true
-			}
+	return slices.ContainsFunc(a.prefixes(ctx), func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// prefixes returns how the names begin that the caller's tokens give access to.
+func (a Access) prefixes(ctx context.Context) (all []string) {
+	for _, v := range metadata.ValueFromIncomingContext(ctx, "authorization") {
+		if token, bearer := strings.CutPrefix(v, "Bearer "); bearer {
+			all = append(all, a[sha256.Sum256([]byte(token))]...)
 		}
 	}
-	return false
+	return all
 }
 
 // Variables returns the gRPC service by which other programs read and change variables in
 // the log. access decides which.
-func (e *Ensemble) Variables(access Access) api.StateServer {
+func (e *Ensemble) Variables(access Access) master.StateServer {
 	return &variables{ensemble: e, access: access}
 }
 
@@ -97,6 +98,14 @@ type variables struct {
 	api.UnimplementedStateServer
 	ensemble *Ensemble
 	access   Access
+}
+
+// Authenticate implements master.StateServer.
+func (v *variables) Authenticate(ctx context.Context) error {
+	if len(v.access.prefixes(ctx)) == 0 {
+		return status.Error(codes.PermissionDenied, "no token of this call gives access to a variable; add one to the file of --state_access")
+	}
+	return nil
 }
 
 // admit returns the term in which a call can use all of names. It refuses callers whose
