@@ -35,6 +35,7 @@ import (
 	"mezzo/images"
 	"mezzo/internal/deadline"
 	"mezzo/internal/errs"
+	"mezzo/internal/lanes"
 	"mezzo/internal/loglevel"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
@@ -238,7 +239,7 @@ func (a *Agent) parts(d Deps) error {
 	l.containers = &containers{
 		inbox: l.inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: cfg.GCDiskHeadroom,
 		fetcher: fetcher, disk: l.disk, step: l.step,
-		slots: make(chan struct{}, maxLaunches), all: make(map[ids.ContainerID]*container),
+		slots: lanes.New(maxLaunches), all: make(map[ids.ContainerID]*container),
 	}
 	l.usage = &usageMeter{
 		inbox: l.inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,

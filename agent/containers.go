@@ -14,12 +14,13 @@ import (
 	"mezzo/api/ids"
 	"mezzo/containerizer"
 	"mezzo/internal/errs"
+	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
 	"mezzo/isolator"
 )
 
 const (
-	// maxLaunches may be under way at once; images bound their pulls themselves.
+	// maxLaunches of one tenant may be under way at once; images bound their pulls themselves.
 	maxLaunches = 32
 	// launchPatience is how long a launch waits for a containerd that is away.
 	launchPatience = 30 * time.Second
@@ -41,7 +42,7 @@ type containers struct {
 
 	step  func(core.Event)                                  // reports what happened to the core
 	ended func(ids.ContainerID, *container, isolator.Usage) // gets what a container used in all
-	slots chan struct{}                                     // has a token for each launch under way
+	slots *lanes.Lanes                                      // launches under way, by tenant: a slow download must not delay other tenants
 	all   map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
 }
 
@@ -91,12 +92,11 @@ func (s *containers) launch(e core.Launch) {
 
 // start makes the sandbox, the volumes and the container, in a worker.
 func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.Launched, error) {
-	select {
-	case s.slots <- struct{}{}:
-		defer func() { <-s.slots }()
-	case <-ctx.Done():
-		return containerizer.Launched{}, ctx.Err()
+	leave, err := s.slots.Enter(ctx, e.Plan.Spec.Tenant)
+	if err != nil {
+		return containerizer.Launched{}, err
 	}
+	defer leave()
 	p := e.Plan
 	if err := s.makeSandbox(e); err != nil {
 		return containerizer.Launched{}, err

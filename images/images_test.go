@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -487,5 +489,26 @@ func TestLogin(t *testing.T) {
 		if (err == nil) != step.ok || strings.Contains(fmt.Sprint(err), "hunter") {
 			t.Errorf("with %q: %v", step.login, err)
 		}
+	}
+}
+
+// TestSlowRegistry: a registry that never finishes delays no pull from another one.
+func TestSlowRegistry(t *testing.T) {
+	s := newStore(t, daemontest.Start(t).Client(), images.Config{MaxPulls: 1})
+	asked := make(chan struct{})
+	note := sync.OnceFunc(func() { close(asked) })
+	slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { note(); <-r.Context().Done() }))
+	defer slow.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := s.Ensure(ctx, slow.Listener.Addr().String()+"/a:1", images.IfAbsent, nil, nil)
+		ended <- err
+	}()
+	<-asked
+	ref := imagetest.NewRegistry(t).Push(t, "b/fast:1", build(t, imagetest.Options{}))
+	if _, err := s.Ensure(ctx, ref, images.IfAbsent, nil, nil); err != nil || len(ended) > 0 {
+		t.Errorf("the other pull failed, or waited for the slow one: %v", err)
 	}
 }

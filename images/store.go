@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 	"time"
 
 	containerd "github.com/containerd/containerd/v2/client"
@@ -16,6 +17,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"mezzo/internal/errs"
+	"mezzo/internal/lanes"
 )
 
 // Config configures a Store.
@@ -31,7 +33,7 @@ type Config struct {
 	// DockerConfig is the path of a docker client's config.json with credentials. Empty: none.
 	DockerConfig string
 
-	MaxPulls int // images that are fetched at a time; default 3
+	MaxPulls int // images that are fetched from one registry at a time; default 3
 
 	// PruneGrace is how long Prune keeps an image after Ensure returned it, so that the caller can pin it;
 	// default 1 minute.
@@ -79,7 +81,7 @@ type Store struct {
 	flights  flights                 // fetches under way
 	known    known                   // images read before
 	lately   lately                  // images that Prune must keep for the moment
-	slots    chan struct{}           // capacity Config.MaxPulls; each running fetch has put one in
+	slots    *lanes.Lanes            // running fetches, by registry: a tenant's slow registry must not delay the others
 }
 
 // New returns a Store.
@@ -94,7 +96,7 @@ func New(cfg Config, d Deps) (*Store, error) {
 		log:      d.Log.With("component", "images"),
 		platform: platforms.Default(),
 		lately:   lately{life: cfg.PruneGrace},
-		slots:    make(chan struct{}, cfg.MaxPulls),
+		slots:    lanes.New(cfg.MaxPulls),
 	}, nil
 }
 
@@ -139,12 +141,12 @@ func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, login Login, repo
 	}
 	id := ref.name + " " + string(login) // callers with different logins share no fetch
 	return s.flights.do(ctx, id, report, func(ctx context.Context, report func(Progress)) (Image, error) {
-		select {
-		case s.slots <- struct{}{}:
-			defer func() { <-s.slots }()
-		case <-ctx.Done():
-			return Image{}, ctx.Err()
+		registry, _, _ := strings.Cut(ref.name, "/")
+		leave, err := s.slots.Enter(ctx, registry)
+		if err != nil {
+			return Image{}, err
 		}
+		defer leave()
 		if ref.archive != "" {
 			return s.importArchive(ctx, ref)
 		}

@@ -11,10 +11,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/nested"
 	"mezzo/api/bounds"
+	"mezzo/api/checkpoint"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/agent"
 	"mezzo/internal/errs"
 )
 
@@ -108,15 +111,7 @@ func TestPastTasks(t *testing.T) {
 			TaskId: ids.TaskID(fmt.Sprint(n)).Proto(), AgentId: ids.AgentID("a1").Proto(),
 			Data: make([]byte, bounds.MiB), Labels: &v1.Labels{Labels: []*v1.Label{{Key: &label}}},
 		}
-		effects := c.Step(epoch, runTask(&link.RunTask{Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto()}, Task: task}))
-		for _, e := range effects {
-			if s, ok := e.(Send); ok {
-				u := s.Message.GetStatusUpdate()
-				c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_Acknowledge{Acknowledge: &link.Acknowledge{
-					FrameworkId: u.GetFrameworkId(), TaskId: u.GetStatus().GetTaskId(), Uuid: u.GetStatus().GetUuid(),
-				}}}})
-			}
-		}
+		failAndAcknowledge(c, &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto()}, task)
 	}
 	if err := c.Check(); err != nil {
 		t.Fatal(err)
@@ -128,6 +123,52 @@ func TestPastTasks(t *testing.T) {
 	for _, task := range past {
 		if n := proto.Size(task.Info) + proto.Size(task.Task); n > 2*completedTaskBytes {
 			t.Errorf("%d bytes are kept of task %s", n, task.Info.GetTaskId().GetValue())
+		}
+	}
+}
+
+// TestNestedBound: a container can't have any number of others in it.
+func TestNestedBound(t *testing.T) {
+	c := newTestCore()
+	outer := &checkpoint.Nested{ContainerId: containerPath("outer"), Name: string(nested.Name(containerPath("outer"))), Pid: 7}
+	c.Recover(epoch, Recovered{Nested: []nested.Recovered{{Nested: outer, Found: true}}})
+	launched := 0
+	for n := range nested.MaxInside + 10 {
+		id := &v1.ContainerID{Value: new(fmt.Sprint(n)), Parent: outer.ContainerId}
+		what := &agent.Call_LaunchContainer{ContainerId: id, Command: &v1.CommandInfo{Value: new("x")}}
+		for _, e := range c.Step(epoch, LaunchContainer{Call: 1, What: what}) {
+			if _, ok := e.(Launch); ok {
+				launched++
+			}
+		}
+	}
+	if launched != nested.MaxInside {
+		t.Errorf("%d were launched, want %d", launched, nested.MaxInside)
+	}
+}
+
+// TestReusedFrameworkID: a tenant that uses the ID of another's ended framework does not inherit its tasks.
+func TestReusedFrameworkID(t *testing.T) {
+	c := newTestCore()
+	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a1").Proto()}})
+	for _, principal := range []string{"web", "ads"} {
+		task := &v1.TaskInfo{TaskId: ids.TaskID(principal).Proto(), AgentId: ids.AgentID("a1").Proto()}
+		failAndAcknowledge(c, &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto(), Principal: &principal}, task)
+	}
+	if past := c.View().Completed[0].Completed; len(past) != 1 || c.Check() != nil {
+		t.Errorf("ads has %d completed tasks; %v", len(past), c.Check())
+	}
+}
+
+// failAndAcknowledge completes a task that has no command.
+func failAndAcknowledge(c *Core, f *v1.FrameworkInfo, task *v1.TaskInfo) {
+	effects := c.Step(epoch, runTask(&link.RunTask{Framework: f, Task: task}))
+	for _, e := range effects {
+		if s, ok := e.(Send); ok {
+			u := s.Message.GetStatusUpdate()
+			c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_Acknowledge{Acknowledge: &link.Acknowledge{
+				FrameworkId: u.GetFrameworkId(), TaskId: u.GetStatus().GetTaskId(), Uuid: u.GetStatus().GetUuid(),
+			}}}})
 		}
 	}
 }

@@ -79,6 +79,10 @@ func (c *Core) frameworkOf(info *v1.FrameworkInfo) *framework {
 	f := newFramework()
 	for i, p := range c.completed {
 		if p.id() == info.GetId().GetValue() {
+			// A framework can choose the ID of one that the master has forgotten. It must not get that one's sandboxes.
+			for owner := p.info.GetPrincipal(); owner != "" && owner != info.GetPrincipal() && len(p.completed) > 0; {
+				c.forgetOldest(p)
+			}
 			f.completed, f.memory = p.completed, p.memory
 			f.memory.Of = f
 			for _, e := range f.completed {

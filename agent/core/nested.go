@@ -58,6 +58,9 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer) (*nested.Container, 
 		if n.Place, err = c.placeIn(id.GetParent()); err != nil {
 			return nil, l, err
 		}
+		if err := c.nested.CheckRoom(n.Outermost); err != nil {
+			return nil, l, err
+		}
 		if f := c.findFramework(n.Framework); f != nil {
 			p.Framework = f.info
 		}
