@@ -66,7 +66,7 @@ func (c *Core) accept(m Message) {
 		c.follow()
 	}
 	c.leader, c.leaderAddr, c.elections, c.graced = m.From, m.Addr, 0, false
-	c.leaseEnd = c.now + c.cfg.LeaseTicks
+	c.leaseEnd, c.early = c.now+c.cfg.LeaseTicks, candidacy{}
 	c.electionAt = c.leaseEnd + c.turn()
 	reply := Message{Type: Accepted, Ballot: m.Ballot, Stamp: m.Stamp}
 	if len(m.Entries) == 0 {

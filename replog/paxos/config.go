@@ -47,6 +47,8 @@ const (
 	skewTicks = 2
 	// heartbeatTicks is the longest time between two messages of the leader to a voter.
 	heartbeatTicks = 2
+	// turnTicks is the head start of each candidate over the next one, when the leader is gone.
+	turnTicks = 4
 	// resendTicks is the time after which a message without an answer is sent again.
 	resendTicks = 6
 	// helloTicks is the time between two Hellos.

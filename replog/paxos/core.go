@@ -56,6 +56,9 @@ type Core struct {
 	leaderAddr string
 	// leaseEnd is the tick before which this replica promises nothing to anybody but leader.
 	leaseEnd uint64
+	// early is a PreVote that arrived shortly before leaseEnd, and is answered then. It is zero if there
+	// is none, or if the leader has renewed its lease since.
+	early candidacy
 	// graced is set when the election was delayed by graceTicks because this replica had not run.
 	// Only the next Accept resets it, so that a replica that is always slow still elects somebody.
 	graced bool
@@ -213,6 +216,10 @@ func (c *Core) Tick(now uint64) {
 		c.bootstrap()
 	}
 	c.sayHello()
+	if c.early.addr != "" && c.now >= c.leaseEnd {
+		c.send(c.early.addr, Message{Type: PreVoteOK, Ballot: c.early.ballot})
+		c.early = candidacy{}
+	}
 	switch c.role {
 	case leading:
 		c.lead()
@@ -246,11 +253,7 @@ func (c *Core) Step(m Message) {
 	case Welcome:
 		c.welcome(m)
 	case PreVote:
-		if c.mayPromise(m) {
-			c.send(m.Addr, Message{Type: PreVoteOK, Ballot: m.Ballot})
-		} else if m.Chosen < c.state.Chosen { // it may have lost its vote without knowing
-			c.send(m.Addr, Message{Type: Chosen})
-		}
+		c.preVote(m)
 	case PreVoteOK:
 		c.preVoted(m)
 	case Prepare:

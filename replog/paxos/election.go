@@ -52,6 +52,27 @@ func (c *Core) elect() {
 	}
 }
 
+// candidacy is a PreVote that was not answered yet.
+type candidacy struct {
+	addr   string
+	ballot Ballot
+}
+
+// preVote answers PreVote. Leases end at slightly different times, so the candidate with the first turn often asks
+// a tick too early. Then Tick answers it: otherwise the candidate would lose its turn.
+func (c *Core) preVote(m Message) {
+	if c.mayPromise(m) {
+		c.send(m.Addr, Message{Type: PreVoteOK, Ballot: m.Ballot})
+		return
+	}
+	if m.Chosen < c.state.Chosen { // it may have lost its vote without knowing
+		c.send(m.Addr, Message{Type: Chosen})
+	}
+	if c.role == follower && c.now+turnTicks >= c.leaseEnd {
+		c.early = candidacy{m.Addr, m.Ballot}
+	}
+}
+
 // preVoted handles PreVoteOK. With a quorum of them this replica asks for promises.
 func (c *Core) preVoted(m Message) {
 	v := c.answering(m, preVoting)
@@ -160,13 +181,23 @@ func (c *Core) leadIfPromised() {
 }
 
 // turn returns how many ticks this replica waits for others to be elected when the leader is gone.
-// The voters take turns, beginning with the one behind the old leader, so that they rarely compete.
+// The voters take turns in the order of their addresses, beginning behind the old leader. So they rarely
+// compete, and clients can guess the next leader.
 func (c *Core) turn() uint64 {
-	at := func(id ID) int {
-		return slices.IndexFunc(c.state.Members.Members, func(m Member) bool { return m.ID == id })
+	at := func(id ID) (place int) {
+		own, ok := c.state.Members.Find(id)
+		if !ok {
+			return -1
+		}
+		for _, m := range c.state.Members.Members {
+			if m.Addr < own.Addr {
+				place++
+			}
+		}
+		return place
 	}
 	n := max(1, len(c.state.Members.Members))
-	return 2 * uint64((at(c.cfg.ID)-at(c.leader)-1+2*n)%n)
+	return turnTicks * uint64((at(c.cfg.ID)-at(c.leader)-1+2*n)%n)
 }
 
 // jitter returns a random number of ticks to wait after an election that failed, so that the same
