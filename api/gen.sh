@@ -19,7 +19,7 @@ find . -name '*.proto' | sed 's|^\./||' | LC_ALL=C sort | xargs protoc --proto_p
 	--plugin=protoc-gen-go="$go_plugin" --go_out=. --go_opt=paths=source_relative \
 	--plugin=protoc-gen-go-grpc="$grpc_plugin" --go-grpc_out=. --go-grpc_opt=paths=source_relative
 
-# What a removed .proto file left behind goes with it.
+# Remove generated files whose .proto file no longer exists.
 find . -name '*.pb.go' | while read -r code; do
 	stem=${code%.pb.go}
 	[ -f "${stem%_grpc}.proto" ] || rm "$code"

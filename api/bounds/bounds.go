@@ -93,7 +93,9 @@ var (
 
 // All returns the limits, in the order of docs/compat.md.
 func All() []Limit {
-	return []Limit{Call, Framework, Task, TaskData, Executor, Group, OnAgent, InCluster, Status, StatusData, Pending, Message, Operation, Reserved}
+	return []Limit{
+		Call, Framework, Task, TaskData, Executor, Group, OnAgent, InCluster, Status, StatusData, Pending, Message, Operation, Reserved,
+	}
 }
 
 // Check returns an error if m exceeds the limit.

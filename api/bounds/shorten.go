@@ -26,8 +26,8 @@ const maxShortText = 1000
 // with the statuses it had.
 const MaxTaskReport = 2 * MiB
 
-// ShortTask returns t without texts for people, as far as necessary to have at most most bytes. The
-// least important texts go first.
+// ShortTask returns t shortened to at most `most` bytes. It removes texts that only people
+// read, the least important ones first.
 func ShortTask(t *v1.Task, most int) *v1.Task {
 	size := proto.Size(t)
 	if size <= most {
@@ -84,7 +84,9 @@ func ShortTaskInfo(t *v1.TaskInfo, most int) *v1.TaskInfo {
 	t.HealthCheck, t.Check = nil, nil
 	t.Name, t.Command, t.Resources = cutText(t.Name), cutCommand(t.Command), ShortResources(t.Resources)
 	if x := t.Executor; x != nil {
-		t.Executor = &v1.ExecutorInfo{ExecutorId: x.ExecutorId, FrameworkId: x.FrameworkId, Type: x.Type, Name: cutText(x.Name), Command: cutCommand(x.Command)}
+		t.Executor = &v1.ExecutorInfo{
+			ExecutorId: x.ExecutorId, FrameworkId: x.FrameworkId, Type: x.Type, Name: cutText(x.Name), Command: cutCommand(x.Command),
+		}
 	}
 	return t
 }
@@ -184,7 +186,7 @@ const maxReservationLabels = 64 * KiB
 func digest(l *v1.Labels) string {
 	h := sha256.New()
 	for _, label := range l.GetLabels() {
-		_, _ = fmt.Fprintf(h, "%q=%q\n", label.GetKey(), label.GetValue()) // a hash takes all
+		_, _ = fmt.Fprintf(h, "%q=%q\n", label.GetKey(), label.GetValue()) // writing to a hash can't fail
 	}
 	return fmt.Sprintf("%x", h.Sum(nil))
 }

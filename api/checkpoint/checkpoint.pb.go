@@ -4,8 +4,8 @@
 // 	protoc        v3.21.12
 // source: checkpoint/checkpoint.proto
 
-// What outlives an agent's process: who had tasks here, what runs, and what
-// frameworks are still to be told. Times are nanoseconds since 1970.
+// The state that an agent saves to survive its restart: frameworks, tasks, containers
+// and unacknowledged updates. Times are nanoseconds since 1970.
 
 package checkpoint
 
@@ -25,7 +25,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Framework is one that has, or had, tasks here.
+// Framework is a framework that has or had tasks on this agent.
 type Framework struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Info          *v1.FrameworkInfo      `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"`
@@ -78,12 +78,12 @@ func (x *Framework) GetRemoved() bool {
 	return false
 }
 
-// Left is how far off a deadline was when it was written down, in nanoseconds: the
-// clock of the day may be set meanwhile.
+// Left is the time that remained until a deadline when it was saved, in nanoseconds.
+// The deadline alone is not enough, because the wall clock may be changed in between.
 type Left struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
-	SinceBoot     int64                  `protobuf:"varint,2,opt,name=since_boot,json=sinceBoot,proto3" json:"since_boot,omitempty"` // of the machine, when it was written
+	SinceBoot     int64                  `protobuf:"varint,2,opt,name=since_boot,json=sinceBoot,proto3" json:"since_boot,omitempty"` // the machine's uptime when the record was saved
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -132,24 +132,24 @@ func (x *Left) GetSinceBoot() int64 {
 	return 0
 }
 
-// Executor is one of a framework's own, or of task groups.
+// Executor is a custom executor, or the executor of task groups.
 type Executor struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
 	ContainerId string                 `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	AgentId     *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // under which it arrived
+	AgentId     *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // the agent's ID when the executor arrived
 	Info        *v1.ExecutorInfo       `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
 	Arrived     int64                  `protobuf:"varint,5,opt,name=arrived,proto3" json:"arrived,omitempty"`
-	Group       bool                   `protobuf:"varint,6,opt,name=group,proto3" json:"group,omitempty"`       // of task groups: the agent runs their tasks, there is no process
+	Group       bool                   `protobuf:"varint,6,opt,name=group,proto3" json:"group,omitempty"`       // it is for task groups: the agent runs them, without an executor process
 	State       uint32                 `protobuf:"varint,7,opt,name=state,proto3" json:"state,omitempty"`       // as in package agent/core
-	Deadline    int64                  `protobuf:"varint,8,opt,name=deadline,proto3" json:"deadline,omitempty"` // of the state; 0: none
+	Deadline    int64                  `protobuf:"varint,8,opt,name=deadline,proto3" json:"deadline,omitempty"` // when the current state times out; 0: never
 	Pid         uint32                 `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
 	Held        bool                   `protobuf:"varint,10,opt,name=held,proto3" json:"held,omitempty"` // a container exists, or a launch may still make one
-	// What its end makes of tasks.
+	// The reason and message that its tasks get when the executor ends.
 	EndReason     *int32 `protobuf:"varint,11,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason
 	EndMessage    string `protobuf:"bytes,12,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
-	Given         bool   `protobuf:"varint,13,opt,name=given,proto3" json:"given,omitempty"` // it got a task
-	Left          *Left  `protobuf:"bytes,14,opt,name=left,proto3" json:"left,omitempty"`    // of deadline
+	Given         bool   `protobuf:"varint,13,opt,name=given,proto3" json:"given,omitempty"` // the executor has received a task
+	Left          *Left  `protobuf:"bytes,14,opt,name=left,proto3" json:"left,omitempty"`    // time remaining until deadline
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -282,15 +282,15 @@ func (x *Executor) GetLeft() *Left {
 	return nil
 }
 
-// Task is what never changes of a task.
+// Task is the part of a task that never changes. Life has the rest.
 type Task struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
 	ContainerId string                 `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	AgentId     *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // under which the task arrived
+	AgentId     *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // the agent's ID when the task arrived
 	Info        *v1.TaskInfo           `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
-	Arrived     int64                  `protobuf:"varint,5,opt,name=arrived,proto3" json:"arrived,omitempty"` // orders tasks
-	// Of a task that an executor of its framework's, or of its group, has.
+	Arrived     int64                  `protobuf:"varint,5,opt,name=arrived,proto3" json:"arrived,omitempty"` // sorts tasks in the order of their arrival
+	// The task's executor. Empty for a command task.
 	ExecutorId          string `protobuf:"bytes,6,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
 	ExecutorContainerId string `protobuf:"bytes,7,opt,name=executor_container_id,json=executorContainerId,proto3" json:"executor_container_id,omitempty"`
 	Group               int64  `protobuf:"varint,8,opt,name=group,proto3" json:"group,omitempty"` // tasks with the same number live and die together; 0: alone
@@ -384,25 +384,26 @@ func (x *Task) GetGroup() int64 {
 	return 0
 }
 
-// Life is what changes: it is written before anything is done or told of it.
+// Life is the part of a task that changes. The agent saves a change before it acts on
+// it or reports it.
 type Life struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State uint32                 `protobuf:"varint,1,opt,name=state,proto3" json:"state,omitempty"` // as in package agent/task
-	// What a kill under way makes of the task.
+	// The state, reason and message that the task gets when a kill in progress ends it.
 	EndState       int32            `protobuf:"varint,2,opt,name=end_state,json=endState,proto3" json:"end_state,omitempty"`          // a mesos.v1.TaskState
 	EndReason      *int32           `protobuf:"varint,3,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason
 	EndMessage     string           `protobuf:"bytes,4,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
-	Grace          int64            `protobuf:"varint,5,opt,name=grace,proto3" json:"grace,omitempty"`       // of the kill, a duration
-	Deadline       int64            `protobuf:"varint,6,opt,name=deadline,proto3" json:"deadline,omitempty"` // of the state; 0: none
-	Statuses       []*v1.TaskStatus `protobuf:"bytes,7,rep,name=statuses,proto3" json:"statuses,omitempty"`  // the newest of each run of one state
+	Grace          int64            `protobuf:"varint,5,opt,name=grace,proto3" json:"grace,omitempty"`       // grace period of that kill, in nanoseconds
+	Deadline       int64            `protobuf:"varint,6,opt,name=deadline,proto3" json:"deadline,omitempty"` // when the current state times out; 0: never
+	Statuses       []*v1.TaskStatus `protobuf:"bytes,7,rep,name=statuses,proto3" json:"statuses,omitempty"`  // consecutive statuses with one state keep only the newest
 	Unacknowledged []*v1.TaskStatus `protobuf:"bytes,8,rep,name=unacknowledged,proto3" json:"unacknowledged,omitempty"`
-	Acknowledged   [][]byte         `protobuf:"bytes,9,rep,name=acknowledged,proto3" json:"acknowledged,omitempty"` // the newest uuids
+	Acknowledged   [][]byte         `protobuf:"bytes,9,rep,name=acknowledged,proto3" json:"acknowledged,omitempty"` // UUIDs of the most recently acknowledged updates
 	Ended          bool             `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`             // the terminal update was made
 	Pid            uint32           `protobuf:"varint,11,opt,name=pid,proto3" json:"pid,omitempty"`
 	Held           bool             `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`           // a container exists, or a launch may still make one
-	Completed      int64            `protobuf:"varint,13,opt,name=completed,proto3" json:"completed,omitempty"` // when nothing was owed any more; 0: something is
-	Killing        bool             `protobuf:"varint,14,opt,name=killing,proto3" json:"killing,omitempty"`     // its executor was told to end it
-	Left           *Left            `protobuf:"bytes,15,opt,name=left,proto3" json:"left,omitempty"`            // of deadline
+	Completed      int64            `protobuf:"varint,13,opt,name=completed,proto3" json:"completed,omitempty"` // when the agent had nothing left to do for the task; 0: not yet
+	Killing        bool             `protobuf:"varint,14,opt,name=killing,proto3" json:"killing,omitempty"`     // the agent asked the executor to kill the task
+	Left           *Left            `protobuf:"bytes,15,opt,name=left,proto3" json:"left,omitempty"`            // time remaining until deadline
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -542,14 +543,14 @@ func (x *Life) GetLeft() *Left {
 	return nil
 }
 
-// Nested is a container that a call of the agent's API launched, within another
-// one or standalone, until a call removes it.
+// Nested is a nested or standalone container that a caller of the agent's API launched.
+// The record stays until a call removes the container.
 type Nested struct {
 	state         protoimpl.MessageState      `protogen:"open.v1"`
-	ContainerId   *v1.ContainerID             `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"` // with those around it
-	Name          string                      `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                  // of the container and its sandbox
-	Within        string                      `protobuf:"bytes,3,opt,name=within,proto3" json:"within,omitempty"`                              // name of the one around it; empty: standalone
-	InGroup       bool                        `protobuf:"varint,4,opt,name=in_group,json=inGroup,proto3" json:"in_group,omitempty"`            // within is the container of a task group
+	ContainerId   *v1.ContainerID             `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"` // includes the parents
+	Name          string                      `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                  // name of the container and its sandbox
+	Within        string                      `protobuf:"bytes,3,opt,name=within,proto3" json:"within,omitempty"`                              // name of the parent container; empty: standalone
+	InGroup       bool                        `protobuf:"varint,4,opt,name=in_group,json=inGroup,proto3" json:"in_group,omitempty"`            // the parent is the container of a task group
 	FrameworkId   *v1.FrameworkID             `protobuf:"bytes,5,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
 	ExecutorId    *v1.ExecutorID              `protobuf:"bytes,6,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
 	Resources     []*v1.Resource              `protobuf:"bytes,7,rep,name=resources,proto3" json:"resources,omitempty"`
@@ -684,8 +685,8 @@ func (x *Nested) GetMessage() string {
 	return ""
 }
 
-// Converted is what operations made of the agent's resources: what is dynamically
-// reserved, and persistent volumes.
+// Converted lists the resources that operations created on this agent: dynamic
+// reservations and persistent volumes.
 type Converted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Resources     []*v1.Resource         `protobuf:"bytes,1,rep,name=resources,proto3" json:"resources,omitempty"`
@@ -730,7 +731,7 @@ func (x *Converted) GetResources() []*v1.Resource {
 	return nil
 }
 
-// Operation is one whose status is not yet acknowledged.
+// Operation is an operation whose status is not yet acknowledged.
 type Operation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId   *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`

@@ -1,3 +1,3 @@
-// Package checkpoint is generated from mezzo.checkpoint.v1: what an agent keeps
-// of its tasks, as it lies in its work_dir.
+// Package checkpoint is generated from mezzo.checkpoint.v1: the records that an agent saves in
+// its work_dir.
 package checkpoint

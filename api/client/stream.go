@@ -27,7 +27,7 @@ const (
 // the connection. One goroutine uses it.
 type Stream struct {
 	URL    string      // where SUBSCRIBE was answered, after redirects
-	Header http.Header // of the answer
+	Header http.Header // headers of the answer
 
 	server  *Server
 	body    io.Closer

@@ -48,8 +48,8 @@ func (protobufCodec) Marshal(m proto.Message) ([]byte, error) {
 const recursionLimit = 100
 
 func (protobufCodec) Unmarshal(data []byte, m proto.Message) error {
-	// Unknown fields are dropped, as from JSON: no check sees what is in them, and a
-	// message that is kept or passed on would keep up to a whole call of them.
+	// Unknown fields are dropped, as in JSON. No check looks at them, so a stored or forwarded
+	// message could otherwise carry as many unchecked bytes as a whole call may have.
 	opts := proto.UnmarshalOptions{AllowPartial: true, RecursionLimit: recursionLimit, DiscardUnknown: true}
 	if err := opts.Unmarshal(data, m); err != nil {
 		return fmt.Errorf("read %s: malformed protobuf: %w", name(m), errs.Invalid)

@@ -39,7 +39,7 @@ var (
 	// AgentFiles is an agent's work_dir/meta: tasks.db and identity.json.
 	AgentFiles = newFormat(
 		Feature{Name: "reservations", Required: true, First: true},      // dynamic reservations and persistent volumes
-		Feature{Name: "executors", Required: true, First: true},         // executors of frameworks' own, and of task groups
+		Feature{Name: "executors", Required: true, First: true},         // custom executors, and those of task groups
 		Feature{Name: "nested-containers", Required: true, First: true}, // containers launched through the agent's API
 		Feature{Name: "operations", First: true},                        // operation statuses that wait for an acknowledgement
 	)

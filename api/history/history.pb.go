@@ -4,8 +4,8 @@
 // 	protoc        v3.21.12
 // source: history/history.proto
 
-// How tasks ended: each agent keeps a record of every task that ended there, for
-// some days and within some bytes. GET_HISTORY asks the agents for them.
+// Records of ended tasks. Each agent keeps the records of its tasks, up to a limit in
+// age and in size. GET_HISTORY collects them from the agents.
 
 package history
 
@@ -37,15 +37,15 @@ type Record struct {
 	FrameworkName *string  `protobuf:"bytes,3,opt,name=framework_name,json=frameworkName" json:"framework_name,omitempty"`
 	Role          *string  `protobuf:"bytes,4,opt,name=role" json:"role,omitempty"`
 	Hostname      *string  `protobuf:"bytes,5,opt,name=hostname" json:"hostname,omitempty"`
-	// Command and image as status messages have them, cut short.
+	// The task's command and image, worded as in status messages and truncated.
 	What  *string      `protobuf:"bytes,6,opt,name=what" json:"what,omitempty"`
 	Ended *v1.TimeInfo `protobuf:"bytes,7,opt,name=ended" json:"ended,omitempty"`
 	// The last sample: totals and peaks over the task's whole life.
 	Used *usage.ContainerUsage `protobuf:"bytes,8,opt,name=used" json:"used,omitempty"`
-	// Path of the task's directory on its agent, where its files are until they are
-	// collected: what GET /files/download of the agent takes.
+	// Path of the task's sandbox, in the form that the agent's GET /files/download
+	// accepts. The files stay there until they are garbage collected.
 	Sandbox *string `protobuf:"bytes,11,opt,name=sandbox" json:"sandbox,omitempty"`
-	// The output is set if Query.output is.
+	// stdout and stderr are set only if Query.output is true.
 	Stdout        *Output `protobuf:"bytes,9,opt,name=stdout" json:"stdout,omitempty"`
 	Stderr        *Output `protobuf:"bytes,10,opt,name=stderr" json:"stderr,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -162,9 +162,9 @@ func (x *Record) GetStderr() *Output {
 // Output is what a task wrote to one of its streams.
 type Output struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The last of it.
+	// The last bytes of the stream.
 	Tail []byte `protobuf:"bytes,1,opt,name=tail" json:"tail,omitempty"`
-	// Something was written before it.
+	// True if the task wrote more than tail contains.
 	Cut           *bool `protobuf:"varint,2,opt,name=cut" json:"cut,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -220,9 +220,9 @@ type Query struct {
 	// A task's id, the beginning of its id, or its name.
 	Task        *string         `protobuf:"bytes,1,opt,name=task" json:"task,omitempty"`
 	FrameworkId *v1.FrameworkID `protobuf:"bytes,2,opt,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
-	// Ended at this time or later.
+	// Selects tasks that ended at this time or later.
 	Since *v1.TimeInfo `protobuf:"bytes,3,opt,name=since" json:"since,omitempty"`
-	// At most so many, the newest; 1000 unless given.
+	// The maximum number of records; the newest are returned. Unset means 1000.
 	Limit *uint32 `protobuf:"varint,4,opt,name=limit" json:"limit,omitempty"`
 	// Return the output too.
 	Output        *bool `protobuf:"varint,5,opt,name=output" json:"output,omitempty"`

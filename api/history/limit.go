@@ -1,7 +1,7 @@
 package history
 
-// DefaultLimit is how many records an answer has at most unless the query names a
-// limit, and MaxLimit the largest limit that it may name.
+// DefaultLimit is the maximum number of records in an answer if the query sets no limit.
+// MaxLimit is the largest limit that a query can set.
 const (
 	DefaultLimit = 1000
 	MaxLimit     = 10_000

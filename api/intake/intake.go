@@ -48,16 +48,16 @@ type Account interface {
 
 // Call is a call that was read. The caller calls Decode, and Done when it no longer uses the message.
 type Call struct {
-	Body    []byte
-	from    *Intake
-	held    int64     // bytes that the call has acquired from from.decoded
-	account Account   // of the client; nil: none
-	taken   int64     // bytes that the call has taken from account
-	once    sync.Once // for Done
+	Body     []byte
+	from     *Intake
+	acquired int64     // bytes that the call has acquired from from.decoded
+	account  Account   // the client's account; may be nil
+	taken    int64     // bytes that the call has taken from account
+	once     sync.Once // makes a second call of Done harmless
 }
 
-// Read reads a body. The caller limits the size of each one. account counts the memory of a large
-// call until Done; nil: nothing does.
+// Read reads a body. The caller limits the size of each one. account counts the memory of a
+// large call until Done; it may be nil.
 //
 // Errors: errs.Exhausted if the body is large and too many others are being read; errors of body and
 // account.
@@ -132,7 +132,7 @@ func (c *Call) Decode(ctx context.Context, in codec.Codec, m proto.Message) erro
 		if err := c.from.decoded.Acquire(ctx, needs); err != nil {
 			return fmt.Errorf("the call waited for other large ones: %w: %w", err, errs.Unavailable)
 		}
-		c.held = needs
+		c.acquired = needs
 	}
 	if in == codec.JSON {
 		return mesosjson.UnmarshalBounded(c.Body, m, most)
@@ -144,8 +144,8 @@ func (c *Call) Decode(ctx context.Context, in codec.Codec, m proto.Message) erro
 // may be called again.
 func (c *Call) Done() {
 	c.once.Do(func() {
-		if c.held > 0 {
-			c.from.decoded.Release(c.held)
+		if c.acquired > 0 {
+			c.from.decoded.Release(c.acquired)
 		}
 		if c.taken > 0 {
 			c.account.Return(c.taken)

@@ -10,8 +10,7 @@ import (
 // find a better one, gRPC would ping the master for most messages that arrive.
 const windowBytes = 1 << 20
 
-// DialOptions returns the options with which agents connect to masters, but for
-// credentials.
+// DialOptions returns the options with which agents connect to masters, except for credentials.
 func DialOptions() []grpc.DialOption {
 	return []grpc.DialOption{
 		preface.Mark(preface.Agent),

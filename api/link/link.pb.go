@@ -4,10 +4,10 @@
 // 	protoc        v3.21.12
 // source: link/link.proto
 
-// The master-agent link: one gRPC stream per agent, opened by the agent to the
-// leading master. Whatever needs to survive a broken stream is repeated by the
-// side that owns it: status updates by the agent until acknowledged, the set of
-// tasks in the Hello that opens every stream.
+// The link between master and agent: one gRPC stream, which the agent opens to the
+// leader. A broken stream loses messages, so the owner of a fact repeats it: the agent
+// resends status updates until they are acknowledged, and lists its tasks in the Hello
+// that opens every stream.
 
 package link
 
@@ -516,9 +516,9 @@ func (*FromMaster_ResendUpdates) isFromMaster_Message() {}
 
 func (*FromMaster_HistoryQuery) isFromMaster_Message() {}
 
-// Hello registers the agent, or reregisters it when agent.id is set. It names
-// everything that runs there, so that a master which knows less learns it and
-// one which knows more can say what was lost.
+// Hello registers the agent, or reregisters it if agent.id is set. It lists everything
+// that runs on the agent, so that the master can add the tasks it did not know and
+// report the missing ones as lost.
 type Hello struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Agent *v1.AgentInfo          `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
@@ -530,13 +530,13 @@ type Hello struct {
 	// Tasks whose terminal update is not yet acknowledged, and their frameworks.
 	Tasks      []*v1.Task          `protobuf:"bytes,5,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	Frameworks []*v1.FrameworkInfo `protobuf:"bytes,6,rep,name=frameworks,proto3" json:"frameworks,omitempty"`
-	// Executors of frameworks' own, and those of task groups, that are there or
-	// about to be. Their framework_id is set.
+	// Custom executors and executors of task groups that run or are being launched. Their
+	// framework_id is set.
 	Executors []*v1.ExecutorInfo `protobuf:"bytes,7,rep,name=executors,proto3" json:"executors,omitempty"`
 	// Operations whose status is not yet acknowledged.
 	Operations []*OperationUpdate `protobuf:"bytes,8,rep,name=operations,proto3" json:"operations,omitempty"`
-	// What the agent understands, and what the master must. Unset: nothing beyond
-	// the first version of this link.
+	// The features that the agent understands, and those it requires of the master. Unset
+	// means the first version of the link.
 	Features      *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -635,13 +635,13 @@ func (x *Hello) GetFeatures() *features.Set {
 	return nil
 }
 
-// HelloPart is a piece of a Hello that is too large for one message. The master puts
-// the pieces together: lists go on where the piece before ended, every other field is
-// in the first. A master that does not know this message refuses the stream.
+// HelloPart is a piece of a Hello that is too large for one message. The master
+// concatenates the lists of all pieces, and takes every other field from the first. A
+// master that does not know this message refuses the stream.
 type HelloPart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Hello *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	// No piece follows.
+	// True in the last piece.
 	Last          bool `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -691,18 +691,18 @@ func (x *HelloPart) GetLast() bool {
 	return false
 }
 
-// Welcome admits the agent. A stream silent for ping_interval × max_missed_pings
-// is dead to both sides.
+// Welcome admits the agent. Both sides consider the stream dead when it is silent for
+// ping_interval × max_missed_pings.
 type Welcome struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	AgentId            *v1.AgentID            `protobuf:"bytes,1,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"`
 	Master             *v1.MasterInfo         `protobuf:"bytes,2,opt,name=master,proto3" json:"master,omitempty"`
 	PingIntervalMillis int64                  `protobuf:"varint,3,opt,name=ping_interval_millis,json=pingIntervalMillis,proto3" json:"ping_interval_millis,omitempty"`
 	MaxMissedPings     int32                  `protobuf:"varint,4,opt,name=max_missed_pings,json=maxMissedPings,proto3" json:"max_missed_pings,omitempty"`
-	// At least so long between two reports of all usage.
+	// The minimum time between two full usage reports.
 	UsageIntervalMillis int64 `protobuf:"varint,5,opt,name=usage_interval_millis,json=usageIntervalMillis,proto3" json:"usage_interval_millis,omitempty"`
-	// What the master understands, and what the agent must. Unset: nothing beyond
-	// the first version of this link.
+	// The features that the master understands, and those it requires of the agent. Unset
+	// means the first version of the link.
 	Features      *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -869,11 +869,11 @@ type StatusUpdate struct {
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
 	// status.uuid identifies the update; it comes back in Acknowledge.
 	Status *v1.TaskStatus `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
-	// The newest state of the task, when later than status; it decides whether
-	// the task's resources are free.
+	// The task's newest status, if that is newer than status. It decides whether the
+	// task's resources are free.
 	Latest *v1.TaskStatus `protobuf:"bytes,3,opt,name=latest,proto3" json:"latest,omitempty"`
-	// The agent sent status before on this stream, and sends it again only to bring
-	// latest along: the framework needs no other copy of it.
+	// True if the agent already sent status on this stream and repeats it only to deliver
+	// latest. The master need not forward it to the framework again.
 	Known         bool `protobuf:"varint,4,opt,name=known,proto3" json:"known,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -943,8 +943,9 @@ type Usage struct {
 	state      protoimpl.MessageState  `protogen:"open.v1"`
 	Node       *usage.NodeUsage        `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Containers []*usage.ContainerUsage `protobuf:"bytes,2,rep,name=containers,proto3" json:"containers,omitempty"`
-	// The containers are all that run, or the first of them: those of later messages
-	// without it are added. Else they are some that changed.
+	// If true, containers replaces all earlier samples of this agent. If false,
+	// containers is added to them: it continues a long report, or lists containers that
+	// changed.
 	All           bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1001,8 +1002,8 @@ func (x *Usage) GetAll() bool {
 	return false
 }
 
-// Oversubscribed is all that the agent has of revocable resources: what is
-// allocated and not used. It replaces what was said before, in the Hello too.
+// Oversubscribed reports all revocable resources of the agent, which are resources that
+// are allocated but unused. It replaces earlier reports, including the Hello's.
 type Oversubscribed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Resources     []*v1.Resource         `protobuf:"bytes,1,rep,name=resources,proto3" json:"resources,omitempty"`
@@ -1052,7 +1053,8 @@ type RunTask struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Framework *v1.FrameworkInfo      `protobuf:"bytes,1,opt,name=framework,proto3" json:"framework,omitempty"`
 	Task      *v1.TaskInfo           `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
-	// Those that the task and its executor name. Their values are nowhere else.
+	// The secrets that the task and its executor refer to. Only this field has their
+	// values.
 	Secrets       []*Secret `protobuf:"bytes,3,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1348,14 +1350,14 @@ func (x *ExecutorMessage) GetData() []byte {
 	return nil
 }
 
-// ExecutorExited says that nothing is left of an executor, so that what it held
-// is free. Its tasks' ends come as StatusUpdates. The Hello repeats it by leaving
-// the executor out.
+// ExecutorExited reports that an executor has ended and its resources are free. The
+// ends of its tasks are reported by StatusUpdates. If this message is lost, the master
+// notices that the next Hello does not list the executor.
 type ExecutorExited struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
 	ExecutorId  *v1.ExecutorID         `protobuf:"bytes,2,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
-	// As wait(2) gives it; -1 if nobody knows.
+	// The exit status as wait(2) returns it; -1 if it is unknown.
 	Status        int32 `protobuf:"varint,3,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1535,8 +1537,9 @@ func (x *Acknowledge) GetUuid() []byte {
 	return nil
 }
 
-// ResendUpdates says that a framework subscribed: it may have missed what it has not
-// acknowledged, which is due at once.
+// ResendUpdates reports that a framework has subscribed. The agent resends the
+// framework's unacknowledged updates at once, because the framework may have missed
+// them.
 type ResendUpdates struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId   *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
@@ -1671,16 +1674,16 @@ func (x *Shutdown) GetMessage() string {
 	return ""
 }
 
-// ApplyOperation makes something else of resources of the agent; its own
-// description, in the next Hello, has them as they became.
+// ApplyOperation makes the agent replace the resources in from with those in to. The
+// agent's next Hello lists the changed resources.
 type ApplyOperation struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
-	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"` // unset: an operator's
+	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"` // unset if an operator asked for the operation
 	Uuid        []byte                 `protobuf:"bytes,2,opt,name=uuid,proto3" json:"uuid,omitempty"`
-	// Unset if nobody asked to be told: then the OperationUpdate comes once, and is
-	// not acknowledged.
+	// Unset if the caller did not ask for the outcome. The OperationUpdate is then sent
+	// once and is not acknowledged.
 	OperationId *v1.OperationID `protobuf:"bytes,3,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
-	// Allocated to no role.
+	// The resources before the operation, without allocation_info.
 	From          []*v1.Resource `protobuf:"bytes,4,rep,name=from,proto3" json:"from,omitempty"`
 	To            []*v1.Resource `protobuf:"bytes,5,rep,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1752,14 +1755,14 @@ func (x *ApplyOperation) GetTo() []*v1.Resource {
 	return nil
 }
 
-// OperationUpdate says what became of an operation. It is repeated until it is
+// OperationUpdate reports the outcome of an operation. It is repeated until it is
 // acknowledged.
 type OperationUpdate struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
-	// Of the operation.
+	// UUID of the operation.
 	Uuid []byte `protobuf:"bytes,2,opt,name=uuid,proto3" json:"uuid,omitempty"`
-	// status.uuid identifies the update; unset if none is to be acknowledged.
+	// status.uuid identifies the update; unset if it needs no acknowledgement.
 	Status        *v1.OperationStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1816,11 +1819,11 @@ func (x *OperationUpdate) GetStatus() *v1.OperationStatus {
 	return nil
 }
 
-// AcknowledgeOperation says that a framework has taken what it was told.
+// AcknowledgeOperation passes on a framework's acknowledgement of an OperationUpdate.
 type AcknowledgeOperation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId   *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
-	Uuid          []byte                 `protobuf:"bytes,2,opt,name=uuid,proto3" json:"uuid,omitempty"` // of the operation
+	Uuid          []byte                 `protobuf:"bytes,2,opt,name=uuid,proto3" json:"uuid,omitempty"` // UUID of the operation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1872,7 +1875,7 @@ func (x *AcknowledgeOperation) GetUuid() []byte {
 // HistoryQuery asks for records of tasks that ended on the agent.
 type HistoryQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Comes back in the answer.
+	// Identifies the query. The HistoryAnswer repeats it.
 	Number        uint64         `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Query         *history.Query `protobuf:"bytes,2,opt,name=query,proto3" json:"query,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1927,11 +1930,11 @@ func (x *HistoryQuery) GetQuery() *history.Query {
 type HistoryAnswer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// The newest first.
+	// The matching records, newest first.
 	Records []*history.Record `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
-	// There are older ones that the query selects.
+	// True if older records match too.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
-	// Why there is no answer; empty if there is one.
+	// Why the query failed; empty if it succeeded.
 	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,10 +4,10 @@
 // - protoc             v3.21.12
 // source: link/link.proto
 
-// The master-agent link: one gRPC stream per agent, opened by the agent to the
-// leading master. Whatever needs to survive a broken stream is repeated by the
-// side that owns it: status updates by the agent until acknowledged, the set of
-// tasks in the Hello that opens every stream.
+// The link between master and agent: one gRPC stream, which the agent opens to the
+// leader. A broken stream loses messages, so the owner of a fact repeats it: the agent
+// resends status updates until they are acknowledged, and lists its tasks in the Hello
+// that opens every stream.
 
 package link
 

@@ -11,8 +11,8 @@ import (
 const (
 	// LeaderTrailer names the master that leads, "host:port", if another one does.
 	LeaderTrailer = "mezzo-leader"
-	// comeBackTrailer is the time after which the agent is to come back, in milliseconds.
-	// Each agent gets one of its own, so that they don't return all together.
+	// comeBackTrailer is the time after which the agent is to come back, in milliseconds. Each
+	// agent gets a different time, so that they don't all return at once.
 	comeBackTrailer = "mezzo-come-back-ms"
 )
 
@@ -21,8 +21,8 @@ func ComeBack(after time.Duration) metadata.MD {
 	return metadata.Pairs(comeBackTrailer, strconv.FormatInt(after.Milliseconds(), 10))
 }
 
-// Refusal returns what a master said when it refused an Attach: the master that leads, if
-// it named one, and the time after which the agent is to come back, if it gave one.
+// Refusal parses the trailer of a refused Attach. It returns the leader's address and how long
+// the agent should wait before it tries again. Each is zero if the master did not send it.
 func Refusal(trailer metadata.MD) (leader string, comeBack time.Duration) {
 	if v := trailer.Get(LeaderTrailer); len(v) > 0 {
 		leader = v[0]

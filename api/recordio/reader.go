@@ -10,7 +10,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// maxLengthDigits is what the largest 64-bit size needs.
+// maxLengthDigits is the number of digits in the largest 64-bit size.
 const maxLengthDigits = 20
 
 // growStep bounds how far the buffer grows ahead of what has arrived.

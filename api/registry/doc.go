@@ -1,3 +1,3 @@
-// Package registry is generated from mezzo.registry.v1: what the master keeps of
-// agents, frameworks and operators' wishes, as it lies in the replicated log.
+// Package registry is generated from mezzo.registry.v1: the records of agents, frameworks and
+// operators' settings that masters save in the replicated log.
 package registry

@@ -4,8 +4,8 @@
 // 	protoc        v3.21.12
 // source: registry/registry.proto
 
-// What outlives a master. Each record is a variable of its own. Times are
-// nanoseconds since 1970.
+// The masters' state that survives a failover. Each record is one variable in the
+// replicated log. Times are nanoseconds since 1970.
 
 package registry
 
@@ -130,12 +130,13 @@ func (Framework_State) EnumDescriptor() ([]byte, []int) {
 	return file_registry_registry_proto_rawDescGZIP(), []int{1, 0}
 }
 
+// Agent is an agent that has registered with the cluster.
 type Agent struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	State       Agent_State            `protobuf:"varint,2,opt,name=state,proto3,enum=mezzo.registry.v1.Agent_State" json:"state,omitempty"`
 	Since       int64                  `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
-	Info        *v1.AgentInfo          `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"` // while it is admitted; id, hostname and port once it is unreachable
+	Info        *v1.AgentInfo          `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"` // complete while admitted; only id, hostname and port once unreachable
 	Deactivated bool                   `protobuf:"varint,5,opt,name=deactivated,proto3" json:"deactivated,omitempty"`
 	Drain       *v1.DrainInfo          `protobuf:"bytes,6,opt,name=drain,proto3" json:"drain,omitempty"`
 	DrainSince  int64                  `protobuf:"varint,7,opt,name=drain_since,json=drainSince,proto3" json:"drain_since,omitempty"`
@@ -231,11 +232,12 @@ func (x *Agent) GetMachine() string {
 	return ""
 }
 
+// Framework is a framework that has subscribed.
 type Framework struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Info          *v1.FrameworkInfo      `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"` // its id is set
 	State         Framework_State        `protobuf:"varint,2,opt,name=state,proto3,enum=mezzo.registry.v1.Framework_State" json:"state,omitempty"`
-	Since         int64                  `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"` // of the state
+	Since         int64                  `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"` // when the framework entered the state
 	Registered    int64                  `protobuf:"varint,4,opt,name=registered,proto3" json:"registered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -299,13 +301,14 @@ func (x *Framework) GetRegistered() int64 {
 	return 0
 }
 
+// Role holds the weight and the quota of a role.
 type Role struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Role          string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
-	Weight        uint32                 `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"` // in thousandths; 0: nothing was said
+	Weight        uint32                 `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"` // in thousandths; 0: not set
 	Guarantee     []*Quantity            `protobuf:"bytes,3,rep,name=guarantee,proto3" json:"guarantee,omitempty"`
 	Limit         []*Quantity            `protobuf:"bytes,4,rep,name=limit,proto3" json:"limit,omitempty"`
-	Quota         bool                   `protobuf:"varint,5,opt,name=quota,proto3" json:"quota,omitempty"` // guarantee and limit were said
+	Quota         bool                   `protobuf:"varint,5,opt,name=quota,proto3" json:"quota,omitempty"` // the role has a quota: guarantee and limit apply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -375,6 +378,7 @@ func (x *Role) GetQuota() bool {
 	return false
 }
 
+// Quantity is an amount of one resource, in thousandths.
 type Quantity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -427,6 +431,7 @@ func (x *Quantity) GetMilli() int64 {
 	return 0
 }
 
+// Maintenance holds the schedule and the machines that are down.
 type Maintenance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Schedule      *maintenance.Schedule  `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
@@ -525,12 +530,12 @@ func (x *Authority) GetSealed() string {
 	return ""
 }
 
-// Secret is what tasks of its principal can use by its name.
+// Secret is a stored secret. Tasks of its principal refer to it by name.
 type Secret struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Principal string                 `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"` // empty: it was stored by a caller without a login
 	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// The value, encrypted with the key that each master has in a file of its own.
+	// The value, encrypted with the key that each master has in a local file.
 	Sealed        []byte `protobuf:"bytes,3,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	Bytes         uint32 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"` // size of the value
 	Updated       int64  `protobuf:"varint,5,opt,name=updated,proto3" json:"updated,omitempty"`

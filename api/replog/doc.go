@@ -1,7 +1,7 @@
-// Package replog is the wire of the replicated log: what replicas tell each
-// other, what operators ask them, and what its variables look like in an entry.
+// Package replog has the wire formats of the replicated log: messages between replicas, calls
+// of operators, and the encoding of variables in an entry.
 package replog
 
-// MaxMessageBytes bounds one message: a promise with all that a leader may have
-// had under way.
+// MaxMessageBytes bounds one message. The largest is a promise, which can carry all entries
+// that a leader had in flight.
 const MaxMessageBytes = 96 << 20

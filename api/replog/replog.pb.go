@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: replog/replog.proto
 
-// What replicas of the log tell each other, and what operators ask them.
+// Messages between the replicas of the log, and calls of operators to a replica.
 
 package replog
 
@@ -28,9 +28,9 @@ const (
 type Message struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Type     uint32                 `protobuf:"varint,1,opt,name=type,proto3" json:"type,omitempty"`
-	From     []byte                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"` // 16 bytes, as all ids
+	From     []byte                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"` // the sender's ID; all IDs have 16 bytes
 	Addr     string                 `protobuf:"bytes,3,opt,name=addr,proto3" json:"addr,omitempty"`
-	Ensemble []byte                 `protobuf:"bytes,4,opt,name=ensemble,proto3" json:"ensemble,omitempty"` // empty: none
+	Ensemble []byte                 `protobuf:"bytes,4,opt,name=ensemble,proto3" json:"ensemble,omitempty"` // the sender's ensemble; empty: none yet
 	Chosen   uint64                 `protobuf:"varint,5,opt,name=chosen,proto3" json:"chosen,omitempty"`
 	Ballot   uint64                 `protobuf:"varint,6,opt,name=ballot,proto3" json:"ballot,omitempty"`
 	Low      uint64                 `protobuf:"varint,7,opt,name=low,proto3" json:"low,omitempty"`
@@ -40,9 +40,9 @@ type Message struct {
 	Voters   uint32                 `protobuf:"varint,11,opt,name=voters,proto3" json:"voters,omitempty"`
 	Gap      bool                   `protobuf:"varint,12,opt,name=gap,proto3" json:"gap,omitempty"`
 	Entries  []*Entry               `protobuf:"bytes,13,rep,name=entries,proto3" json:"entries,omitempty"`
-	Members  []byte                 `protobuf:"bytes,14,opt,name=members,proto3" json:"members,omitempty"` // as an entry of the log holds it; empty: none
-	// What the sender understands, and what the receiver must. In the first message
-	// of a stream only.
+	Members  []byte                 `protobuf:"bytes,14,opt,name=members,proto3" json:"members,omitempty"` // a membership, encoded as in a log entry; empty: none
+	// The features that the sender understands, and those it requires of the receiver.
+	// Only the first message of a stream has them.
 	Features      *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -183,7 +183,7 @@ func (x *Message) GetFeatures() *features.Set {
 	return nil
 }
 
-// Entry is what is at a position.
+// Entry is the content of one position of the log.
 type Entry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Position      uint64                 `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"`
@@ -324,23 +324,24 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 	return file_replog_replog_proto_rawDescGZIP(), []int{3}
 }
 
+// StatusReply describes one replica.
 type StatusReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ensemble      string                 `protobuf:"bytes,1,opt,name=ensemble,proto3" json:"ensemble,omitempty"` // hex; empty: none yet
+	Ensemble      string                 `protobuf:"bytes,1,opt,name=ensemble,proto3" json:"ensemble,omitempty"` // the ensemble's ID in hex; empty: none yet
 	Member        string                 `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
 	Addr          string                 `protobuf:"bytes,3,opt,name=addr,proto3" json:"addr,omitempty"`
-	Leader        string                 `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"` // address; empty: none known
+	Leader        string                 `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"` // the leader's address; empty: unknown
 	Promised      uint64                 `protobuf:"varint,5,opt,name=promised,proto3" json:"promised,omitempty"`
 	Begin         uint64                 `protobuf:"varint,6,opt,name=begin,proto3" json:"begin,omitempty"`
 	Chosen        uint64                 `protobuf:"varint,7,opt,name=chosen,proto3" json:"chosen,omitempty"`     // positions below are chosen
-	Readable      uint64                 `protobuf:"varint,8,opt,name=readable,proto3" json:"readable,omitempty"` // and durable here
+	Readable      uint64                 `protobuf:"varint,8,opt,name=readable,proto3" json:"readable,omitempty"` // positions below are chosen and saved on this replica
 	Members       []*Member              `protobuf:"bytes,9,rep,name=members,proto3" json:"members,omitempty"`
 	Quorum        uint64                 `protobuf:"varint,10,opt,name=quorum,proto3" json:"quorum,omitempty"`
 	DiskBytes     uint64                 `protobuf:"varint,11,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
-	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // why it does not do its work; empty: it does
-	Since         uint64                 `protobuf:"varint,13,opt,name=since,proto3" json:"since,omitempty"`    // position of the membership
-	Ballot        uint64                 `protobuf:"varint,14,opt,name=ballot,proto3" json:"ballot,omitempty"`  // at which it leads; 0: it does not
-	Release       string                 `protobuf:"bytes,15,opt,name=release,proto3" json:"release,omitempty"` // of its program, as "mezzo 0.1.0 (v0.1.0)"
+	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // why the replica can't work; empty if it is healthy
+	Since         uint64                 `protobuf:"varint,13,opt,name=since,proto3" json:"since,omitempty"`    // position of the entry that set members
+	Ballot        uint64                 `protobuf:"varint,14,opt,name=ballot,proto3" json:"ballot,omitempty"`  // the ballot at which the replica leads; 0: it does not lead
+	Release       string                 `protobuf:"bytes,15,opt,name=release,proto3" json:"release,omitempty"` // the replica's program, such as "mezzo 0.1.0 (v0.1.0)"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -484,7 +485,7 @@ type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Addr          string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
-	Chosen        uint64                 `protobuf:"varint,3,opt,name=chosen,proto3" json:"chosen,omitempty"` // as the leader knows; 0: unknown
+	Chosen        uint64                 `protobuf:"varint,3,opt,name=chosen,proto3" json:"chosen,omitempty"` // the member's chosen position, as far as the leader knows; 0: unknown
 	Votes         bool                   `protobuf:"varint,4,opt,name=votes,proto3" json:"votes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -550,7 +551,7 @@ func (x *Member) GetVotes() bool {
 
 type ReadRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          uint64                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"` // below begin: from begin on
+	From          uint64                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"` // first position; if it is truncated, reading starts at begin
 	To            uint64                 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`     // exclusive; 0: to the end
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -671,7 +672,7 @@ type isChangeRequest_Change interface {
 }
 
 type ChangeRequest_Add struct {
-	Add string `protobuf:"bytes,1,opt,name=add,proto3,oneof"` // address
+	Add string `protobuf:"bytes,1,opt,name=add,proto3,oneof"` // address of the replica to add
 }
 
 type ChangeRequest_Remove struct {

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: replog/replog.proto
 
-// What replicas of the log tell each other, and what operators ask them.
+// Messages between the replicas of the log, and calls of operators to a replica.
 
 package replog
 
@@ -33,13 +33,14 @@ const (
 //
 // Replica is one replica of the log.
 type ReplicaClient interface {
-	// Deliver carries messages one way; answers come by the other's own stream.
+	// Deliver carries messages in one direction. The receiver opens a second stream to
+	// answer.
 	Deliver(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[Message, Delivered], error)
-	// Status says how the replica is.
+	// Status returns the state of the replica.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusReply, error)
-	// Read sends what is chosen, in order.
+	// Read returns chosen entries, in order.
 	Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Entry], error)
-	// Change adds or removes a member. Only who leads can.
+	// Change adds or removes a member. Only the leader accepts it.
 	Change(ctx context.Context, in *ChangeRequest, opts ...grpc.CallOption) (*ChangeReply, error)
 }
 
@@ -109,13 +110,14 @@ func (c *replicaClient) Change(ctx context.Context, in *ChangeRequest, opts ...g
 //
 // Replica is one replica of the log.
 type ReplicaServer interface {
-	// Deliver carries messages one way; answers come by the other's own stream.
+	// Deliver carries messages in one direction. The receiver opens a second stream to
+	// answer.
 	Deliver(grpc.ClientStreamingServer[Message, Delivered]) error
-	// Status says how the replica is.
+	// Status returns the state of the replica.
 	Status(context.Context, *StatusRequest) (*StatusReply, error)
-	// Read sends what is chosen, in order.
+	// Read returns chosen entries, in order.
 	Read(*ReadRequest, grpc.ServerStreamingServer[Entry]) error
-	// Change adds or removes a member. Only who leads can.
+	// Change adds or removes a member. Only the leader accepts it.
 	Change(context.Context, *ChangeRequest) (*ChangeReply, error)
 	mustEmbedUnimplementedReplicaServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: replog/state.proto
 
-// What an entry of the log holds for mezzo/replog/state.
+// The log entries that package mezzo/replog/state writes, and its service.
 
 package replog
 
@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Changes are made together, whatever was before.
+// Changes is one log entry. Its changes are applied together and unconditionally.
 type Changes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Changes       []*Change              `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
@@ -143,7 +143,7 @@ type Change_Put struct {
 }
 
 type Change_Delete struct {
-	Delete string `protobuf:"bytes,2,opt,name=delete,proto3,oneof"` // its name
+	Delete string `protobuf:"bytes,2,opt,name=delete,proto3,oneof"` // name of the variable to delete
 }
 
 func (*Change_Put) isChange_Change() {}
@@ -154,7 +154,7 @@ func (*Change_Delete) isChange_Change() {}
 type Variable struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // 0: the position of the entry
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // in a log entry, 0 stands for the entry's position
 	Value         []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -257,7 +257,7 @@ func (x *FetchRequest) GetName() string {
 
 type FetchReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Variable      *Variable              `protobuf:"bytes,1,opt,name=variable,proto3" json:"variable,omitempty"` // version 0: there is none
+	Variable      *Variable              `protobuf:"bytes,1,opt,name=variable,proto3" json:"variable,omitempty"` // its version is 0 if the variable does not exist
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -387,7 +387,8 @@ func (x *NamesReply) GetNames() []string {
 	return nil
 }
 
-// CommitRequest changes all or nothing, if each variable still has its version.
+// CommitRequest applies all changes if every variable still has the given version, and
+// none otherwise.
 type CommitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Put           []*Variable            `protobuf:"bytes,1,rep,name=put,proto3" json:"put,omitempty"`
@@ -443,7 +444,7 @@ func (x *CommitRequest) GetDelete() []*Variable {
 type CommitReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          bool                   `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
-	Now           []*Variable            `protobuf:"bytes,2,rep,name=now,proto3" json:"now,omitempty"` // of put, as they are now
+	Now           []*Variable            `protobuf:"bytes,2,rep,name=now,proto3" json:"now,omitempty"` // the variables in put, with their new versions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

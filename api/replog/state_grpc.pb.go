@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: replog/state.proto
 
-// What an entry of the log holds for mezzo/replog/state.
+// The log entries that package mezzo/replog/state writes, and its service.
 
 package replog
 
@@ -30,9 +30,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// State is how programs elsewhere use variables, through the master that leads.
-// A call to another master fails with FAILED_PRECONDITION before anything is
-// done; its trailer mezzo-leader names the one that leads.
+// State lets other programs read and write variables through the leader. A call to a
+// follower has no effect and fails with FAILED_PRECONDITION; the trailer mezzo-leader
+// names the leader.
 type StateClient interface {
 	Fetch(ctx context.Context, in *FetchRequest, opts ...grpc.CallOption) (*FetchReply, error)
 	Names(ctx context.Context, in *NamesRequest, opts ...grpc.CallOption) (*NamesReply, error)
@@ -81,9 +81,9 @@ func (c *stateClient) Commit(ctx context.Context, in *CommitRequest, opts ...grp
 // All implementations must embed UnimplementedStateServer
 // for forward compatibility.
 //
-// State is how programs elsewhere use variables, through the master that leads.
-// A call to another master fails with FAILED_PRECONDITION before anything is
-// done; its trailer mezzo-leader names the one that leads.
+// State lets other programs read and write variables through the leader. A call to a
+// follower has no effect and fails with FAILED_PRECONDITION; the trailer mezzo-leader
+// names the leader.
 type StateServer interface {
 	Fetch(context.Context, *FetchRequest) (*FetchReply, error)
 	Names(context.Context, *NamesRequest) (*NamesReply, error)

@@ -111,8 +111,10 @@ func CheckName(name string) error {
 	allowed := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_' || r == '.'
 	}
-	if name == "" || len(name) > maxNameBytes || strings.Trim(name, ".") == "" || strings.ContainsFunc(name, func(r rune) bool { return !allowed(r) }) {
-		return fmt.Errorf("%.*q can't be the name of a secret: use letters, digits, - _ and . (at most %d): %w", maxNameBytes, name, maxNameBytes, errs.Invalid)
+	if name == "" || len(name) > maxNameBytes || strings.Trim(name, ".") == "" ||
+		strings.ContainsFunc(name, func(r rune) bool { return !allowed(r) }) {
+		return fmt.Errorf("%.*q can't be the name of a secret: use letters, digits, - _ and . (at most %d): %w",
+			maxNameBytes, name, maxNameBytes, errs.Invalid)
 	}
 	return nil
 }
@@ -179,7 +181,7 @@ var leading = fieldsToSecrets((&v1.TaskInfo{}).ProtoReflect().Descriptor())
 
 func fieldsToSecrets(from protoreflect.MessageDescriptor) map[protoreflect.FullName][]protoreflect.FieldDescriptor {
 	types := []protoreflect.MessageDescriptor{from}
-	for i := 0; i < len(types); i++ { // it grows
+	for i := 0; i < len(types); i++ { // the loop appends to types
 		for f := range each(types[i].Fields()) {
 			if t := f.Message(); t != nil && !f.IsMap() && !slices.Contains(types, t) {
 				types = append(types, t)

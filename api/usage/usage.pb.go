@@ -4,8 +4,8 @@
 // 	protoc        v3.21.12
 // source: usage/usage.proto
 
-// What containers and nodes really use, as the kernel counts it: sampled by an
-// agent, carried to the master on the agent's stream, served by GET_USAGE.
+// The usage of containers and machines, as the kernel counts it. Agents sample it and
+// send it over the link; the master serves it with GET_USAGE.
 
 package usage
 
@@ -115,7 +115,7 @@ func (x *Pressure) GetFullTotalMicros() uint64 {
 // CPU is the processor side of a sample.
 type CPU struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// CPUs guaranteed and CPUs at most; no limit_cpus means no ceiling.
+	// The guaranteed CPUs and the limit. An unset limit_cpus means unlimited.
 	RequestCpus *float64 `protobuf:"fixed64,1,opt,name=request_cpus,json=requestCpus" json:"request_cpus,omitempty"`
 	LimitCpus   *float64 `protobuf:"fixed64,2,opt,name=limit_cpus,json=limitCpus" json:"limit_cpus,omitempty"`
 	// Time consumed since the container started, never decreasing.
@@ -246,17 +246,19 @@ func (x *CPU) GetPressure() *Pressure {
 type Memory struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	RequestBytes *uint64                `protobuf:"varint,1,opt,name=request_bytes,json=requestBytes" json:"request_bytes,omitempty"`
-	// No limit_bytes means no ceiling.
+	// Unset means unlimited.
 	LimitBytes *uint64 `protobuf:"varint,2,opt,name=limit_bytes,json=limitBytes" json:"limit_bytes,omitempty"`
 	// Everything charged, page cache included.
 	CurrentBytes *uint64 `protobuf:"varint,3,opt,name=current_bytes,json=currentBytes" json:"current_bytes,omitempty"`
-	// current_bytes less the inactive page cache: what can't be had back at once.
+	// current_bytes minus the inactive page cache: memory that can't be reclaimed at
+	// once.
 	WorkingSetBytes *uint64 `protobuf:"varint,4,opt,name=working_set_bytes,json=workingSetBytes" json:"working_set_bytes,omitempty"`
 	PeakBytes       *uint64 `protobuf:"varint,5,opt,name=peak_bytes,json=peakBytes" json:"peak_bytes,omitempty"`
 	AnonBytes       *uint64 `protobuf:"varint,6,opt,name=anon_bytes,json=anonBytes" json:"anon_bytes,omitempty"`
 	FileBytes       *uint64 `protobuf:"varint,7,opt,name=file_bytes,json=fileBytes" json:"file_bytes,omitempty"`
 	KernelBytes     *uint64 `protobuf:"varint,8,opt,name=kernel_bytes,json=kernelBytes" json:"kernel_bytes,omitempty"`
-	// Times the limit was hit without way out, and processes killed for it.
+	// How often the container ran out of memory, and how many processes were killed for
+	// that.
 	OomEvents     *uint64   `protobuf:"varint,9,opt,name=oom_events,json=oomEvents" json:"oom_events,omitempty"`
 	OomKills      *uint64   `protobuf:"varint,10,opt,name=oom_kills,json=oomKills" json:"oom_kills,omitempty"`
 	Pressure      *Pressure `protobuf:"bytes,11,opt,name=pressure" json:"pressure,omitempty"`
@@ -371,7 +373,7 @@ func (x *Memory) GetPressure() *Pressure {
 	return nil
 }
 
-// Pids counts processes and threads; no limit means no ceiling.
+// Pids counts processes and threads; an unset limit means unlimited.
 type Pids struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Current       *uint64                `protobuf:"varint,1,opt,name=current" json:"current,omitempty"`
@@ -436,7 +438,8 @@ type ContainerUsage struct {
 	Memory     *Memory   `protobuf:"bytes,6,opt,name=memory" json:"memory,omitempty"`
 	Pids       *Pids     `protobuf:"bytes,7,opt,name=pids" json:"pids,omitempty"`
 	IoPressure *Pressure `protobuf:"bytes,8,opt,name=io_pressure,json=ioPressure" json:"io_pressure,omitempty"`
-	// Of an executor's own container, which has its tasks in it; task_id is empty then.
+	// Set for the container of a custom executor, which includes its tasks. task_id is
+	// then empty.
 	ExecutorId    *v1.ExecutorID `protobuf:"bytes,9,opt,name=executor_id,json=executorId" json:"executor_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -604,7 +607,7 @@ func (x *NodeUsage) GetIoPressure() *Pressure {
 	return nil
 }
 
-// AgentUsage is what a master last heard from one agent.
+// AgentUsage has the latest sample that the master received from one agent.
 type AgentUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	AgentId       *v1.AgentID            `protobuf:"bytes,1,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
@@ -689,7 +692,7 @@ func (x *AgentUsage) GetUsed() *NodeUsage {
 	return nil
 }
 
-// TaskUsage sets what a task was given beside what it uses.
+// TaskUsage shows a task's allocation beside its usage.
 type TaskUsage struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
@@ -783,14 +786,14 @@ func (x *TaskUsage) GetUsed() *ContainerUsage {
 	return nil
 }
 
-// ExecutorUsage is of a framework's own executor, whose tasks are in its container.
+// ExecutorUsage is the usage of a custom executor, whose tasks run in its container.
 type ExecutorUsage struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
 	ExecutorId  *v1.ExecutorID         `protobuf:"bytes,2,opt,name=executor_id,json=executorId" json:"executor_id,omitempty"`
 	AgentId     *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	Name        *string                `protobuf:"bytes,4,opt,name=name" json:"name,omitempty"`
-	// To it and its tasks.
+	// The resources allocated to the executor and its tasks.
 	Allocated     []*v1.Resource  `protobuf:"bytes,5,rep,name=allocated" json:"allocated,omitempty"`
 	Used          *ContainerUsage `protobuf:"bytes,6,opt,name=used" json:"used,omitempty"`
 	unknownFields protoimpl.UnknownFields

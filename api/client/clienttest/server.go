@@ -31,21 +31,21 @@ type Call[T comparable] interface {
 // serves each SUBSCRIBE; the last one serves all further ones. Other calls are accepted
 // and kept for Next.
 type Server[C Call[T], T comparable] struct {
-	// Check returns what is wrong with a request. If nil, all are right.
+	// Check returns an error if a request is invalid. If Check is nil, all requests are valid.
 	Check func(r *http.Request, call C) error
 	// StreamIDs makes the server give each stream an ID, and refuse calls without it.
 	StreamIDs bool
 
-	t      testing.TB
-	http   *httptest.Server
-	path   string                // of all calls
+	t      testing.TB            // the test that owns the server
+	http   *httptest.Server      // serves the socket
+	path   string                // URL path of all calls
 	make   func() C              // returns an empty call
 	script []func(*Stream[C, T]) // serves the subscriptions, in order
 	calls  chan C                // accepted calls that Next has not returned yet
 
 	mu         sync.Mutex                        // protects the fields below
 	subscribes []C                               // all SUBSCRIBE calls so far
-	streamID   string                            // of the last subscription, if StreamIDs is set
+	streamID   string                            // ID of the last subscription, if StreamIDs is set
 	refuse     func(C) (status int, text string) // nil: all calls are accepted
 }
 
@@ -95,8 +95,8 @@ func (s *Server[C, T]) Subscribed() []C {
 // Pending returns the number of accepted calls that Next has not returned yet.
 func (s *Server[C, T]) Pending() int { return len(s.calls) }
 
-// Next waits for the next accepted call. If it is of another type than want, the test
-// fails, but goes on, since scripts run in goroutines of their own.
+// Next waits for the next accepted call. If it is of another type than want, the test fails,
+// but goes on, since scripts run in separate goroutines.
 func (s *Server[C, T]) Next(want T) C {
 	s.t.Helper()
 	select {

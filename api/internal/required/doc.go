@@ -1,3 +1,3 @@
-// Package required finds the required proto2 field that a message lacks and
-// names it by its place, for people who sent the message.
+// Package required finds the required proto2 field that a message lacks and names it by its
+// path, so that the sender can correct the message.
 package required

@@ -156,9 +156,9 @@ type CheckInfo struct {
 	Type    *CheckInfo_Type        `protobuf:"varint,1,opt,name=type,enum=mesos.v1.CheckInfo_Type" json:"type,omitempty"`
 	Command *CheckInfo_Command     `protobuf:"bytes,2,opt,name=command" json:"command,omitempty"`
 	Http    *CheckInfo_Http        `protobuf:"bytes,3,opt,name=http" json:"http,omitempty"`
-	// From the start of the task to the first probe.
+	// Time from the start of the task to the first probe.
 	DelaySeconds *float64 `protobuf:"fixed64,4,opt,name=delay_seconds,json=delaySeconds,def=15" json:"delay_seconds,omitempty"`
-	// From the end of one probe to the start of the next.
+	// Time from the end of one probe to the start of the next.
 	IntervalSeconds *float64 `protobuf:"fixed64,5,opt,name=interval_seconds,json=intervalSeconds,def=10" json:"interval_seconds,omitempty"`
 	// A probe that takes longer has failed; 0 is no limit.
 	TimeoutSeconds *float64       `protobuf:"fixed64,6,opt,name=timeout_seconds,json=timeoutSeconds,def=20" json:"timeout_seconds,omitempty"`
@@ -258,18 +258,18 @@ func (x *CheckInfo) GetTcp() *CheckInfo_Tcp {
 type HealthCheck struct {
 	state protoimpl.MessageState     `protogen:"open.v1"`
 	Http  *HealthCheck_HTTPCheckInfo `protobuf:"bytes,1,opt,name=http" json:"http,omitempty"`
-	// From the start of the task to the first probe.
+	// Time from the start of the task to the first probe.
 	DelaySeconds *float64 `protobuf:"fixed64,2,opt,name=delay_seconds,json=delaySeconds,def=15" json:"delay_seconds,omitempty"`
-	// From the end of one probe to the start of the next.
+	// Time from the end of one probe to the start of the next.
 	IntervalSeconds *float64 `protobuf:"fixed64,3,opt,name=interval_seconds,json=intervalSeconds,def=10" json:"interval_seconds,omitempty"`
 	// A probe that takes longer has failed; 0 is no limit.
 	TimeoutSeconds *float64 `protobuf:"fixed64,4,opt,name=timeout_seconds,json=timeoutSeconds,def=20" json:"timeout_seconds,omitempty"`
 	// Failures in a row after which the task is killed.
 	ConsecutiveFailures *uint32 `protobuf:"varint,5,opt,name=consecutive_failures,json=consecutiveFailures,def=3" json:"consecutive_failures,omitempty"`
-	// From the start of the task: failures within it do not count until the first
-	// success.
+	// For this long after the task starts, failures do not count. The first success ends
+	// the period early.
 	GracePeriodSeconds *float64 `protobuf:"fixed64,6,opt,name=grace_period_seconds,json=gracePeriodSeconds,def=10" json:"grace_period_seconds,omitempty"`
-	// Healthy if it exits with 0.
+	// The task is healthy if this command exits with 0.
 	Command       *CommandInfo              `protobuf:"bytes,7,opt,name=command" json:"command,omitempty"`
 	Type          *HealthCheck_Type         `protobuf:"varint,8,opt,name=type,enum=mesos.v1.HealthCheck_Type" json:"type,omitempty"`
 	Tcp           *HealthCheck_TCPCheckInfo `protobuf:"bytes,9,opt,name=tcp" json:"tcp,omitempty"`
@@ -382,8 +382,8 @@ func (x *HealthCheck) GetTcp() *HealthCheck_TCPCheckInfo {
 // KillPolicy says how a task is ended.
 type KillPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// From SIGTERM to SIGKILL. Unset means 3 s; a kill may shorten the grace of
-	// one under way, not lengthen it.
+	// Time between SIGTERM and SIGKILL. Unset means 3 s. A second kill can shorten the
+	// grace period of a kill in progress, but can't extend it.
 	GracePeriod   *DurationInfo `protobuf:"bytes,1,opt,name=grace_period,json=gracePeriod" json:"grace_period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -433,11 +433,12 @@ func (x *KillPolicy) GetGracePeriod() *DurationInfo {
 type CommandInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Uris  []*CommandInfo_URI     `protobuf:"bytes,1,rep,name=uris" json:"uris,omitempty"`
-	// Added to what the agent sets; where both set a variable, this one counts.
+	// Variables in addition to those that the agent sets. If both set one, this value
+	// wins.
 	Environment *Environment `protobuf:"bytes,2,opt,name=environment" json:"environment,omitempty"`
 	// The shell's command line, or the executable.
 	Value *string `protobuf:"bytes,3,opt,name=value" json:"value,omitempty"`
-	// Unset means the framework's user.
+	// The Unix user that runs the program. Unset means the framework's user.
 	User  *string `protobuf:"bytes,5,opt,name=user" json:"user,omitempty"`
 	Shell *bool   `protobuf:"varint,6,opt,name=shell,def=1" json:"shell,omitempty"`
 	// Only used without shell.
@@ -526,8 +527,8 @@ func (x *CommandInfo) GetArguments() []string {
 // CheckStatusInfo is the latest result of a task's CheckInfo.
 type CheckStatusInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the check; the field of that type is set, and empty until the first
-	// probe ended.
+	// The type of the check. The field for that type is set, but stays empty until the
+	// first probe has ended.
 	Type          *CheckInfo_Type          `protobuf:"varint,1,opt,name=type,enum=mesos.v1.CheckInfo_Type" json:"type,omitempty"`
 	Command       *CheckStatusInfo_Command `protobuf:"bytes,2,opt,name=command" json:"command,omitempty"`
 	Http          *CheckStatusInfo_Http    `protobuf:"bytes,3,opt,name=http" json:"http,omitempty"`
@@ -883,21 +884,21 @@ func (x *HealthCheck_TCPCheckInfo) GetProtocol() NetworkInfo_Protocol {
 	return Default_HealthCheck_TCPCheckInfo_Protocol
 }
 
-// URI is a file to be in the sandbox before the program starts.
+// URI is a file that the agent fetches into the sandbox before the program starts.
 type CommandInfo_URI struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An http, https or ftp URL, or a path on the agent, or what a plugin of
-	// the agent knows.
+	// An http, https or ftp URL, or a path on the agent, or a URI that a plugin of the
+	// agent can fetch.
 	Value *string `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
 	// Set the execute bit; the file is then never extracted.
 	Executable *bool `protobuf:"varint,2,opt,name=executable" json:"executable,omitempty"`
-	// Unpack it, if its name ends like an archive's (.tar, .tgz, .tar.gz,
-	// .tbz2, .tar.bz2, .txz, .tar.xz, .zip, .gz).
+	// Unpack the file if its name ends like an archive's (.tar, .tgz, .tar.gz, .tbz2,
+	// .tar.bz2, .txz, .tar.xz, .zip, .gz).
 	Extract *bool `protobuf:"varint,3,opt,name=extract,def=1" json:"extract,omitempty"`
-	// Keep it on the agent for others with the same user and URI. A cached file
-	// is never fetched anew.
+	// Keep the file on the agent for other tasks with the same user and URI. A cached
+	// file is not fetched again.
 	Cache *bool `protobuf:"varint,4,opt,name=cache" json:"cache,omitempty"`
-	// Its path below the sandbox; unset means the URI's base name.
+	// The file's path below the sandbox; unset means the URI's base name.
 	OutputFile    *string `protobuf:"bytes,5,opt,name=output_file,json=outputFile" json:"output_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -976,8 +977,7 @@ func (x *CommandInfo_URI) GetOutputFile() string {
 // Command is the result of a command probe.
 type CheckStatusInfo_Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As wait(2) tells it. Unset if the command could not be run or took too
-	// long.
+	// How the command exited. Unset if the command could not be run or took too long.
 	ExitCode      *int32 `protobuf:"varint,1,opt,name=exit_code,json=exitCode" json:"exit_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: mesos/v1/container.proto
 
-// How a task is contained, and what became of it.
+// The configuration and the status of containers.
 
 package v1
 
@@ -206,9 +206,9 @@ type LinuxInfo_IpcMode int32
 
 const (
 	LinuxInfo_UNKNOWN LinuxInfo_IpcMode = 0
-	// Its own.
+	// The container shares neither.
 	LinuxInfo_PRIVATE LinuxInfo_IpcMode = 1
-	// Those of the container it is nested in, or of the host.
+	// The container uses those of its parent, or of the host if it has no parent.
 	LinuxInfo_SHARE_PARENT LinuxInfo_IpcMode = 2
 )
 
@@ -426,13 +426,13 @@ func (ContainerInfo_Type) EnumDescriptor() ([]byte, []int) {
 type ContainerInfo_DockerInfo_Network int32
 
 const (
-	// The host's.
+	// The host's network.
 	ContainerInfo_DockerInfo_HOST ContainerInfo_DockerInfo_Network = 1
-	// A bridge, out of which port_mappings lead.
+	// A bridge network. port_mappings makes its ports reachable on the host.
 	ContainerInfo_DockerInfo_BRIDGE ContainerInfo_DockerInfo_Network = 2
 	// Loopback only.
 	ContainerInfo_DockerInfo_NONE ContainerInfo_DockerInfo_Network = 3
-	// Of network_infos[0].name.
+	// The network that network_infos[0].name names.
 	ContainerInfo_DockerInfo_USER ContainerInfo_DockerInfo_Network = 4
 )
 
@@ -609,10 +609,10 @@ func (x *CapabilityInfo) GetCapabilities() []CapabilityInfo_Capability {
 // SeccompInfo chooses the system call filter.
 type SeccompInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A profile in the agent's directory of them; unset means the agent's
+	// A profile in the agent's directory of seccomp profiles. Unset means the agent's
 	// default.
 	ProfileName *string `protobuf:"bytes,1,opt,name=profile_name,json=profileName" json:"profile_name,omitempty"`
-	// No filter. Excludes profile_name.
+	// Run without a filter. It can't be combined with profile_name.
 	Unconfined    *bool `protobuf:"varint,2,opt,name=unconfined" json:"unconfined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -662,25 +662,26 @@ func (x *SeccompInfo) GetUnconfined() bool {
 	return false
 }
 
-// LinuxInfo holds what only Linux containers have.
+// LinuxInfo holds the settings that are specific to Linux.
 type LinuxInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Older name of effective_capabilities.
 	//
 	// Deprecated: Marked as deprecated in mesos/v1/container.proto.
 	CapabilityInfo *CapabilityInfo `protobuf:"bytes,1,opt,name=capability_info,json=capabilityInfo" json:"capability_info,omitempty"`
-	// The most that its processes can ever have; unset means the agent's default.
+	// The capabilities that the container's processes can ever gain; unset means the
+	// agent's default.
 	BoundingCapabilities *CapabilityInfo `protobuf:"bytes,2,opt,name=bounding_capabilities,json=boundingCapabilities" json:"bounding_capabilities,omitempty"`
-	// Those it starts with; unset means the agent's default.
+	// The capabilities that the container starts with; unset means the agent's default.
 	EffectiveCapabilities *CapabilityInfo `protobuf:"bytes,3,opt,name=effective_capabilities,json=effectiveCapabilities" json:"effective_capabilities,omitempty"`
 	// See and be seen by the processes of the parent container, or of the host.
 	SharePidNamespace *bool              `protobuf:"varint,4,opt,name=share_pid_namespace,json=sharePidNamespace" json:"share_pid_namespace,omitempty"`
 	Seccomp           *SeccompInfo       `protobuf:"bytes,5,opt,name=seccomp" json:"seccomp,omitempty"`
 	IpcMode           *LinuxInfo_IpcMode `protobuf:"varint,6,opt,name=ipc_mode,json=ipcMode,enum=mesos.v1.LinuxInfo_IpcMode" json:"ipc_mode,omitempty"`
-	// Of /dev/shm, in MiB.
+	// Size of /dev/shm, in MiB.
 	ShmSize *uint32 `protobuf:"varint,7,opt,name=shm_size,json=shmSize" json:"shm_size,omitempty"`
-	// For a nested container: count it to its parent's cgroup. False gives it one
-	// of its own, which limits need.
+	// If true, a nested container is charged to its parent's cgroup. If false, it gets a
+	// separate cgroup, which it needs to have limits.
 	ShareCgroups  *bool `protobuf:"varint,8,opt,name=share_cgroups,json=shareCgroups,def=1" json:"share_cgroups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -868,21 +869,21 @@ func (x *TTYInfo) GetWindowSize() *TTYInfo_WindowSize {
 	return nil
 }
 
-// ContainerInfo is the container a task runs in. Both types run the same in
-// mezzo, by containerd; type says which of docker and mesos is read.
+// ContainerInfo describes the container that a task runs in. mezzo runs both types with
+// containerd; type only selects whether it reads the field docker or mesos.
 type ContainerInfo struct {
 	state   protoimpl.MessageState    `protogen:"open.v1"`
 	Type    *ContainerInfo_Type       `protobuf:"varint,1,req,name=type,enum=mesos.v1.ContainerInfo_Type" json:"type,omitempty"`
 	Volumes []*Volume                 `protobuf:"bytes,2,rep,name=volumes" json:"volumes,omitempty"`
 	Docker  *ContainerInfo_DockerInfo `protobuf:"bytes,3,opt,name=docker" json:"docker,omitempty"`
-	// Needs a network of its own.
+	// The container's host name.
 	Hostname *string                  `protobuf:"bytes,4,opt,name=hostname" json:"hostname,omitempty"`
 	Mesos    *ContainerInfo_MesosInfo `protobuf:"bytes,5,opt,name=mesos" json:"mesos,omitempty"`
 	// Empty means the host's network.
 	NetworkInfos []*NetworkInfo `protobuf:"bytes,7,rep,name=network_infos,json=networkInfos" json:"network_infos,omitempty"`
 	LinuxInfo    *LinuxInfo     `protobuf:"bytes,8,opt,name=linux_info,json=linuxInfo" json:"linux_info,omitempty"`
 	RlimitInfo   *RLimitInfo    `protobuf:"bytes,9,opt,name=rlimit_info,json=rlimitInfo" json:"rlimit_info,omitempty"`
-	// Set for a terminal.
+	// If set, the container gets a terminal.
 	TtyInfo       *TTYInfo `protobuf:"bytes,10,opt,name=tty_info,json=ttyInfo" json:"tty_info,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -981,13 +982,13 @@ func (x *ContainerInfo) GetTtyInfo() *TTYInfo {
 	return nil
 }
 
-// ContainerStatus is what an agent tells about a running container.
+// ContainerStatus is an agent's report on a running container.
 type ContainerStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One per interface, each with the addresses it got.
 	NetworkInfos []*NetworkInfo `protobuf:"bytes,1,rep,name=network_infos,json=networkInfos" json:"network_infos,omitempty"`
 	CgroupInfo   *CgroupInfo    `protobuf:"bytes,2,opt,name=cgroup_info,json=cgroupInfo" json:"cgroup_info,omitempty"`
-	// Of the first process, in the agent's PID namespace.
+	// PID of the first process, in the agent's PID namespace.
 	ExecutorPid   *uint32      `protobuf:"varint,3,opt,name=executor_pid,json=executorPid" json:"executor_pid,omitempty"`
 	ContainerId   *ContainerID `protobuf:"bytes,4,opt,name=container_id,json=containerId" json:"container_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1052,7 +1053,7 @@ func (x *ContainerStatus) GetContainerId() *ContainerID {
 	return nil
 }
 
-// CgroupInfo tells settings and counters of a container's cgroup.
+// CgroupInfo holds settings and counters of a container's cgroup.
 type CgroupInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NetCls        *CgroupInfo_NetCls     `protobuf:"bytes,1,opt,name=net_cls,json=netCls" json:"net_cls,omitempty"`
@@ -1100,7 +1101,7 @@ func (x *CgroupInfo) GetNetCls() *CgroupInfo_NetCls {
 // Device names a device by path, by number or by both.
 type Device struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absolute.
+	// An absolute path.
 	Path          *string        `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
 	Number        *Device_Number `protobuf:"bytes,2,opt,name=number" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1204,7 +1205,7 @@ func (x *DeviceAccess) GetAccess() *DeviceAccess_Access {
 	return nil
 }
 
-// DeviceWhitelist lists what containers may use besides the usual
+// DeviceWhitelist lists the devices that containers may use besides the usual
 // pseudo-devices.
 type DeviceWhitelist struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -1250,7 +1251,7 @@ func (x *DeviceWhitelist) GetAllowedDevices() []*DeviceAccess {
 	return nil
 }
 
-// RLimit is one limit. Both bounds are set, or neither, which means none.
+// RLimit is one limit. Set both bounds, or neither for "unlimited".
 type RLimitInfo_RLimit struct {
 	state         protoimpl.MessageState  `protogen:"open.v1"`
 	Type          *RLimitInfo_RLimit_Type `protobuf:"varint,1,opt,name=type,enum=mesos.v1.RLimitInfo_RLimit_Type" json:"type,omitempty"`
@@ -1374,7 +1375,7 @@ type ContainerInfo_DockerInfo struct {
 	Privileged   *bool                                   `protobuf:"varint,4,opt,name=privileged,def=0" json:"privileged,omitempty"`
 	// Options of docker run: key "env" and value "A=b" stand for --env=A=b.
 	Parameters []*Parameter `protobuf:"bytes,5,rep,name=parameters" json:"parameters,omitempty"`
-	// Ask the registry although the agent holds the reference.
+	// Ask the registry even if the agent already has the image.
 	ForcePullImage *bool `protobuf:"varint,6,opt,name=force_pull_image,json=forcePullImage" json:"force_pull_image,omitempty"`
 	// Older form of Volume.Source.DockerVolume.driver.
 	//
@@ -1790,11 +1791,11 @@ func (*CgroupInfo_Blkio_Throttling) Descriptor() ([]byte, []int) {
 	return file_mesos_v1_container_proto_rawDescGZIP(), []int{7, 1, 2}
 }
 
-// Statistics is all that is counted.
+// Statistics holds all block I/O counters.
 type CgroupInfo_Blkio_Statistics struct {
 	state protoimpl.MessageState             `protogen:"open.v1"`
 	Cfq   []*CgroupInfo_Blkio_CFQ_Statistics `protobuf:"bytes,1,rep,name=cfq" json:"cfq,omitempty"`
-	// With the cgroups below.
+	// Like cfq, but including the child cgroups.
 	CfqRecursive  []*CgroupInfo_Blkio_CFQ_Statistics        `protobuf:"bytes,2,rep,name=cfq_recursive,json=cfqRecursive" json:"cfq_recursive,omitempty"`
 	Throttling    []*CgroupInfo_Blkio_Throttling_Statistics `protobuf:"bytes,3,rep,name=throttling" json:"throttling,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1856,7 +1857,7 @@ func (x *CgroupInfo_Blkio_Statistics) GetThrottling() []*CgroupInfo_Blkio_Thrott
 // blkio.<field>.
 type CgroupInfo_Blkio_CFQ_Statistics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unset for the sum of all.
+	// Unset for the sum over all devices.
 	Device  *Device_Number `protobuf:"bytes,1,opt,name=device" json:"device,omitempty"`
 	Sectors *uint64        `protobuf:"varint,2,opt,name=sectors" json:"sectors,omitempty"`
 	// Milliseconds.
@@ -1968,7 +1969,7 @@ func (x *CgroupInfo_Blkio_CFQ_Statistics) GetIoQueued() []*CgroupInfo_Blkio_Valu
 // blkio.throttle.<field>.
 type CgroupInfo_Blkio_Throttling_Statistics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unset for the sum of all.
+	// Unset for the sum over all devices.
 	Device         *Device_Number            `protobuf:"bytes,1,opt,name=device" json:"device,omitempty"`
 	IoServiced     []*CgroupInfo_Blkio_Value `protobuf:"bytes,2,rep,name=io_serviced,json=ioServiced" json:"io_serviced,omitempty"`
 	IoServiceBytes []*CgroupInfo_Blkio_Value `protobuf:"bytes,3,rep,name=io_service_bytes,json=ioServiceBytes" json:"io_service_bytes,omitempty"`
@@ -2027,7 +2028,7 @@ func (x *CgroupInfo_Blkio_Throttling_Statistics) GetIoServiceBytes() []*CgroupIn
 	return nil
 }
 
-// Number is what the kernel knows a device by.
+// Number is a device's major and minor number.
 type Device_Number struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	MajorNumber   *uint64                `protobuf:"varint,1,req,name=major_number,json=majorNumber" json:"major_number,omitempty"`
@@ -2080,7 +2081,7 @@ func (x *Device_Number) GetMinorNumber() uint64 {
 	return 0
 }
 
-// Access is any of reading, writing and making a node of it.
+// Access lists the permissions: read, write, and create a device node.
 type DeviceAccess_Access struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Read          *bool                  `protobuf:"varint,1,opt,name=read" json:"read,omitempty"`

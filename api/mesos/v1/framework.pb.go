@@ -87,29 +87,30 @@ func (Status) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_framework_proto_rawDescGZIP(), []int{0}
 }
 
-// Type names what a framework knows to handle; what needs an ability is
-// kept from those without.
+// Type names a feature that a framework can handle. Frameworks without the
+// capability are not exposed to the feature.
 type FrameworkInfo_Capability_Type int32
 
 const (
 	FrameworkInfo_Capability_UNKNOWN FrameworkInfo_Capability_Type = 0
-	// Wants revocable resources.
+	// The framework wants revocable resources.
 	FrameworkInfo_Capability_REVOCABLE_RESOURCES FrameworkInfo_Capability_Type = 1
-	// Knows TASK_KILLING.
+	// The framework knows TASK_KILLING.
 	FrameworkInfo_Capability_TASK_KILLING_STATE FrameworkInfo_Capability_Type = 2
-	// Is offered agents with GPUs.
+	// The framework is offered agents with GPUs.
 	FrameworkInfo_Capability_GPU_RESOURCES FrameworkInfo_Capability_Type = 3
-	// Is offered shared persistent volumes.
+	// The framework is offered shared persistent volumes.
 	FrameworkInfo_Capability_SHARED_RESOURCES FrameworkInfo_Capability_Type = 4
-	// Gets TASK_DROPPED, TASK_UNREACHABLE, TASK_GONE, TASK_GONE_BY_OPERATOR
-	// and TASK_UNKNOWN; the others get TASK_LOST in their place.
+	// The framework gets TASK_DROPPED, TASK_UNREACHABLE, TASK_GONE,
+	// TASK_GONE_BY_OPERATOR and TASK_UNKNOWN; the others get TASK_LOST in their
+	// place.
 	FrameworkInfo_Capability_PARTITION_AWARE FrameworkInfo_Capability_Type = 5
-	// Uses roles, not role, and gets allocation_info.
+	// The framework uses roles, not role, and gets allocation_info.
 	FrameworkInfo_Capability_MULTI_ROLE FrameworkInfo_Capability_Type = 6
-	// Uses Resource.reservations; the others see and send the pre-refinement
-	// format.
+	// The framework uses Resource.reservations; the others see and send the
+	// pre-refinement format.
 	FrameworkInfo_Capability_RESERVATION_REFINEMENT FrameworkInfo_Capability_Type = 7
-	// Is offered agents of other regions than the master's.
+	// The framework is offered agents of other regions than the master's.
 	FrameworkInfo_Capability_REGION_AWARE FrameworkInfo_Capability_Type = 8
 )
 
@@ -183,30 +184,31 @@ type FrameworkInfo struct {
 	// Unix user that runs its executors and tasks, unless they name one. Empty
 	// means the user that runs the scheduler.
 	User *string `protobuf:"bytes,1,req,name=user" json:"user,omitempty"`
-	// For people.
+	// A human-readable name.
 	Name *string `protobuf:"bytes,2,req,name=name" json:"name,omitempty"`
-	// Unset asks for a new framework; set, it must equal the call's framework_id.
+	// Unset for a new framework. If set, it must equal the call's framework_id.
 	Id *FrameworkID `protobuf:"bytes,3,opt,name=id" json:"id,omitempty"`
 	// Seconds that the master waits for a disconnected scheduler before it kills
 	// all tasks and forgets the framework.
 	FailoverTimeout *float64 `protobuf:"fixed64,4,opt,name=failover_timeout,json=failoverTimeout,def=0" json:"failover_timeout,omitempty"`
-	// Tasks outlive a restart of their agent. mezzo's always do; the flag is
-	// carried.
+	// Asks that tasks survive a restart of their agent. In mezzo they do regardless of
+	// this field.
 	Checkpoint *bool `protobuf:"varint,5,opt,name=checkpoint,def=0" json:"checkpoint,omitempty"`
 	// The only role of a framework without MULTI_ROLE.
 	//
 	// Deprecated: Marked as deprecated in mesos/v1/framework.proto.
 	Role *string `protobuf:"bytes,6,opt,name=role,def=*" json:"role,omitempty"`
-	// Of the scheduler.
+	// Host name of the scheduler.
 	Hostname *string `protobuf:"bytes,7,opt,name=hostname" json:"hostname,omitempty"`
-	// Must be the authenticated one, where there is one.
+	// If the scheduler logged in, this must be the principal of its login.
 	Principal    *string                     `protobuf:"bytes,8,opt,name=principal" json:"principal,omitempty"`
 	WebuiUrl     *string                     `protobuf:"bytes,9,opt,name=webui_url,json=webuiUrl" json:"webui_url,omitempty"`
 	Capabilities []*FrameworkInfo_Capability `protobuf:"bytes,10,rep,name=capabilities" json:"capabilities,omitempty"`
 	Labels       *Labels                     `protobuf:"bytes,11,opt,name=labels" json:"labels,omitempty"`
-	// Distinct; needs MULTI_ROLE. None at all means no offers.
+	// The framework's roles, without duplicates. It needs MULTI_ROLE. A framework without
+	// roles gets no offers.
 	Roles []string `protobuf:"bytes,12,rep,name=roles" json:"roles,omitempty"`
-	// By role.
+	// The key is a role.
 	OfferFilters  map[string]*OfferFilters `protobuf:"bytes,13,rep,name=offer_filters,json=offerFilters" json:"offer_filters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -341,7 +343,7 @@ func (x *FrameworkInfo) GetOfferFilters() map[string]*OfferFilters {
 	return nil
 }
 
-// OfferFilters keeps offers of a role away that a framework could not use.
+// OfferFilters prevents offers in one role that the framework could not use.
 type OfferFilters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unset means the master's own minimum.
@@ -393,7 +395,7 @@ type RateLimit struct {
 	// Messages per second; unset means no bound.
 	Qps       *float64 `protobuf:"fixed64,1,opt,name=qps" json:"qps,omitempty"`
 	Principal *string  `protobuf:"bytes,2,req,name=principal" json:"principal,omitempty"`
-	// Messages that may wait; one more and the framework gets an error.
+	// How many messages may be queued. Beyond that, the framework gets an error.
 	Capacity      *uint64 `protobuf:"varint,3,opt,name=capacity" json:"capacity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -454,7 +456,7 @@ func (x *RateLimit) GetCapacity() uint64 {
 type RateLimits struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Limits []*RateLimit           `protobuf:"bytes,1,rep,name=limits" json:"limits,omitempty"`
-	// For all principals that limits does not name together.
+	// One rate that is shared by all principals without an entry in limits.
 	AggregateDefaultQps      *float64 `protobuf:"fixed64,2,opt,name=aggregate_default_qps,json=aggregateDefaultQps" json:"aggregate_default_qps,omitempty"`
 	AggregateDefaultCapacity *uint64  `protobuf:"varint,3,opt,name=aggregate_default_capacity,json=aggregateDefaultCapacity" json:"aggregate_default_capacity,omitempty"`
 	unknownFields            protoimpl.UnknownFields
@@ -516,7 +518,7 @@ func (x *RateLimits) GetAggregateDefaultCapacity() uint64 {
 // weight, twice the share.
 type WeightInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Above 0; a role without one has 1.
+	// Must be above 0. The default weight of a role is 1.
 	Weight        *float64 `protobuf:"fixed64,1,req,name=weight" json:"weight,omitempty"`
 	Role          *string  `protobuf:"bytes,2,opt,name=role" json:"role,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -573,9 +575,9 @@ type Role struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   *string                `protobuf:"bytes,1,req,name=name" json:"name,omitempty"`
 	Weight *float64               `protobuf:"fixed64,2,req,name=weight" json:"weight,omitempty"`
-	// Subscribed under it.
+	// The frameworks that are subscribed in the role.
 	Frameworks []*FrameworkID `protobuf:"bytes,3,rep,name=frameworks" json:"frameworks,omitempty"`
-	// Allocated or offered to it.
+	// The resources that are allocated or offered to the role.
 	Resources     []*Resource `protobuf:"bytes,4,rep,name=resources" json:"resources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -729,9 +731,8 @@ func (x *OfferFilters_ResourceQuantities) GetQuantities() map[string]*Value_Scal
 	return nil
 }
 
-// MinAllocatableResources is a set of alternatives: what is offered holds at
-// least one of them, of which every amount. No alternative means that
-// anything is offered.
+// MinAllocatableResources lists alternative minimums. An offer must contain every
+// amount of at least one alternative. An empty list allows any offer.
 type OfferFilters_MinAllocatableResources struct {
 	state         protoimpl.MessageState             `protogen:"open.v1"`
 	Quantities    []*OfferFilters_ResourceQuantities `protobuf:"bytes,1,rep,name=quantities" json:"quantities,omitempty"`

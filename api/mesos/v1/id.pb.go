@@ -260,7 +260,7 @@ func (x *ExecutorID) GetValue() string {
 type ContainerID struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Value *string                `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
-	// Set for a nested container: the container it lives in, up to 32 deep.
+	// The parent of a nested container. Containers nest up to 32 levels deep.
 	Parent        *ContainerID `protobuf:"bytes,2,opt,name=parent" json:"parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -310,8 +310,7 @@ func (x *ContainerID) GetParent() *ContainerID {
 	return nil
 }
 
-// ResourceProviderID names a resource provider, made by the agent that it
-// subscribes at.
+// ResourceProviderID names a resource provider. The provider's agent assigns it.
 type ResourceProviderID struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         *string                `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
@@ -356,8 +355,7 @@ func (x *ResourceProviderID) GetValue() string {
 	return ""
 }
 
-// OperationID is chosen by the scheduler that wants to hear of an operation's
-// outcome.
+// OperationID names an operation. A scheduler sets one to get the operation's outcome.
 type OperationID struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         *string                `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
@@ -493,8 +491,8 @@ func (x *DurationInfo) GetNanoseconds() int64 {
 	return 0
 }
 
-// MachineID names a machine to the maintenance calls. At least one field is
-// set; agents belong to the machine when all that are set agree.
+// MachineID names a machine to the maintenance calls. At least one field is set; an
+// agent belongs to the machine if it matches every field that is set.
 type MachineID struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Compared without regard to case.

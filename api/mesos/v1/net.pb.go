@@ -80,7 +80,7 @@ func (NetworkInfo_Protocol) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_net_proto_rawDescGZIP(), []int{3, 0}
 }
 
-// Visibility says who should be able to find something.
+// Visibility says which clients should be able to find a service.
 type DiscoveryInfo_Visibility int32
 
 const (
@@ -285,7 +285,7 @@ func (x *URL) GetFragment() string {
 	return ""
 }
 
-// DomainInfo says which failures a machine shares with others.
+// DomainInfo says which machines are likely to fail together.
 type DomainInfo struct {
 	state         protoimpl.MessageState  `protogen:"open.v1"`
 	FaultDomain   *DomainInfo_FaultDomain `protobuf:"bytes,1,opt,name=fault_domain,json=faultDomain" json:"fault_domain,omitempty"`
@@ -330,17 +330,16 @@ func (x *DomainInfo) GetFaultDomain() *DomainInfo_FaultDomain {
 	return nil
 }
 
-// NetworkInfo asks for one network interface of a container or, in a status,
-// tells what it got.
+// NetworkInfo asks for one network interface of a container or, in a status, describes
+// the interface.
 type NetworkInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names that network plugins may use to keep containers apart; no meaning of
-	// their own.
+	// Names that network plugins may use to keep containers apart; only plugins interpret
+	// them.
 	Groups []string `protobuf:"bytes,3,rep,name=groups" json:"groups,omitempty"`
-	// Handed to the network plugin.
+	// Passed to the network plugin.
 	Labels *Labels `protobuf:"bytes,4,opt,name=labels" json:"labels,omitempty"`
-	// Several addresses on one interface. In a request: wishes, one address if
-	// empty.
+	// The addresses of the interface. In a request, empty asks for one address.
 	IpAddresses []*NetworkInfo_IPAddress `protobuf:"bytes,5,rep,name=ip_addresses,json=ipAddresses" json:"ip_addresses,omitempty"`
 	// The network to join. Unset means the host's network.
 	Name          *string                    `protobuf:"bytes,6,opt,name=name" json:"name,omitempty"`
@@ -418,11 +417,11 @@ func (x *NetworkInfo) GetPortMappings() []*NetworkInfo_PortMapping {
 type Port struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number *uint32                `protobuf:"varint,1,req,name=number" json:"number,omitempty"`
-	// What is spoken there, such as "http".
+	// The name of the service on this port, such as "http".
 	Name *string `protobuf:"bytes,2,opt,name=name" json:"name,omitempty"`
 	// "tcp" or "udp".
 	Protocol *string `protobuf:"bytes,3,opt,name=protocol" json:"protocol,omitempty"`
-	// Overrides the task's.
+	// Overrides the visibility in the task's DiscoveryInfo.
 	Visibility    *DiscoveryInfo_Visibility `protobuf:"varint,4,opt,name=visibility,enum=mesos.v1.DiscoveryInfo_Visibility" json:"visibility,omitempty"`
 	Labels        *Labels                   `protobuf:"bytes,5,opt,name=labels" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -539,18 +538,17 @@ func (x *Ports) GetPorts() []*Port {
 	return nil
 }
 
-// DiscoveryInfo is what a task tells service discovery about itself. mezzo
-// carries it.
+// DiscoveryInfo describes a task for service discovery. mezzo only passes it on.
 type DiscoveryInfo struct {
 	state      protoimpl.MessageState    `protogen:"open.v1"`
 	Visibility *DiscoveryInfo_Visibility `protobuf:"varint,1,req,name=visibility,enum=mesos.v1.DiscoveryInfo_Visibility" json:"visibility,omitempty"`
 	// The service's name; unset means the task's.
 	Name *string `protobuf:"bytes,2,opt,name=name" json:"name,omitempty"`
-	// Such as "staging".
+	// The service's environment, such as "staging".
 	Environment *string `protobuf:"bytes,3,opt,name=environment" json:"environment,omitempty"`
-	// Such as a site.
+	// Where the service runs, such as a site.
 	Location *string `protobuf:"bytes,4,opt,name=location" json:"location,omitempty"`
-	// Of the service.
+	// Version of the service.
 	Version       *string `protobuf:"bytes,5,opt,name=version" json:"version,omitempty"`
 	Ports         *Ports  `protobuf:"bytes,6,opt,name=ports" json:"ports,omitempty"`
 	Labels        *Labels `protobuf:"bytes,7,opt,name=labels" json:"labels,omitempty"`
@@ -737,7 +735,7 @@ func (x *DomainInfo_FaultDomain_RegionInfo) GetName() string {
 	return ""
 }
 
-// ZoneInfo names a zone: it fails apart from the other zones of its region.
+// ZoneInfo names a zone: it fails independently of the other zones of its region.
 type DomainInfo_FaultDomain_ZoneInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          *string                `protobuf:"bytes,1,req,name=name" json:"name,omitempty"`

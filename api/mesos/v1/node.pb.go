@@ -85,14 +85,14 @@ func (DrainState) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_node_proto_rawDescGZIP(), []int{0}
 }
 
-// Mode follows the operator's calls.
+// Mode is the stage of maintenance. Only calls of an operator change it.
 type MachineInfo_Mode int32
 
 const (
 	// In service.
 	MachineInfo_UP MachineInfo_Mode = 1
-	// Scheduled: its resources are offered with the unavailability and asked
-	// back by inverse offers.
+	// Maintenance is scheduled. Offers carry the unavailability, and inverse offers ask
+	// frameworks to leave.
 	MachineInfo_DRAINING MachineInfo_Mode = 2
 	// In maintenance: its agents are refused.
 	MachineInfo_DOWN MachineInfo_Mode = 3
@@ -154,11 +154,11 @@ type MasterInfo_Capability_Type int32
 
 const (
 	MasterInfo_Capability_UNKNOWN MasterInfo_Capability_Type = 0
-	// Takes an agent whose resources or attributes changed.
+	// Accepts an agent whose resources or attributes changed.
 	MasterInfo_Capability_AGENT_UPDATE MasterInfo_Capability_Type = 1
-	// DRAIN_AGENT, DEACTIVATE_AGENT, REACTIVATE_AGENT.
+	// Supports DRAIN_AGENT, DEACTIVATE_AGENT and REACTIVATE_AGENT.
 	MasterInfo_Capability_AGENT_DRAINING MasterInfo_Capability_Type = 2
-	// UPDATE_QUOTA, with limits apart from guarantees.
+	// Supports UPDATE_QUOTA, which sets limits and guarantees separately.
 	MasterInfo_Capability_QUOTA_V2 MasterInfo_Capability_Type = 3
 )
 
@@ -223,19 +223,19 @@ const (
 	AgentInfo_Capability_UNKNOWN AgentInfo_Capability_Type = 0
 	// Runs tasks of a framework under several roles.
 	AgentInfo_Capability_MULTI_ROLE AgentInfo_Capability_Type = 1
-	// Takes roles with slashes.
+	// Accepts roles with slashes.
 	AgentInfo_Capability_HIERARCHICAL_ROLE AgentInfo_Capability_Type = 2
 	// Keeps reservations within reservations.
 	AgentInfo_Capability_RESERVATION_REFINEMENT AgentInfo_Capability_Type = 3
 	// Has resource providers.
 	AgentInfo_Capability_RESOURCE_PROVIDER AgentInfo_Capability_Type = 4
-	// GROW_VOLUME and SHRINK_VOLUME.
+	// Supports GROW_VOLUME and SHRINK_VOLUME.
 	AgentInfo_Capability_RESIZE_VOLUME AgentInfo_Capability_Type = 5
 	// Reports the outcome of operations on its own resources.
 	AgentInfo_Capability_AGENT_OPERATION_FEEDBACK AgentInfo_Capability_Type = 6
 	// Drains itself.
 	AgentInfo_Capability_AGENT_DRAINING AgentInfo_Capability_Type = 7
-	// Takes TaskInfo.limits.
+	// Accepts TaskInfo.limits.
 	AgentInfo_Capability_TASK_RESOURCE_LIMITS AgentInfo_Capability_Type = 8
 )
 
@@ -366,7 +366,7 @@ func (CSIPluginContainerInfo_Service) EnumDescriptor() ([]byte, []int) {
 type Unavailability struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Start *TimeInfo              `protobuf:"bytes,1,req,name=start" json:"start,omitempty"`
-	// Unset means for good.
+	// Unset means indefinitely.
 	Duration      *DurationInfo `protobuf:"bytes,2,opt,name=duration" json:"duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -416,12 +416,12 @@ func (x *Unavailability) GetDuration() *DurationInfo {
 	return nil
 }
 
-// MachineInfo is how a machine stands with maintenance.
+// MachineInfo is the maintenance state of a machine.
 type MachineInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    *MachineID             `protobuf:"bytes,1,req,name=id" json:"id,omitempty"`
 	Mode  *MachineInfo_Mode      `protobuf:"varint,2,opt,name=mode,enum=mesos.v1.MachineInfo_Mode" json:"mode,omitempty"`
-	// Set unless it is UP.
+	// Set unless mode is UP.
 	Unavailability *Unavailability `protobuf:"bytes,3,opt,name=unavailability" json:"unavailability,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -478,16 +478,16 @@ func (x *MachineInfo) GetUnavailability() *Unavailability {
 	return nil
 }
 
-// MasterInfo describes a master. As JSON it is also what a master leaves in
-// ZooKeeper to be found by.
+// MasterInfo describes a master. Masters also publish it as JSON in ZooKeeper, so that
+// clients can find them.
 type MasterInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// New each time a master starts.
 	Id *string `protobuf:"bytes,1,req,name=id" json:"id,omitempty"`
-	// IPv4, the first byte of the address lowest. Only for old readers; address
-	// counts.
+	// The IPv4 address, with its first byte as the lowest. Only for old clients: use
+	// address.
 	Ip *uint32 `protobuf:"varint,2,req,name=ip" json:"ip,omitempty"`
-	// For old readers; address counts.
+	// Only for old clients: use address.
 	Port *uint32 `protobuf:"varint,3,req,name=port,def=5050" json:"port,omitempty"`
 	// "master@ip:port", as libprocess addressed it.
 	Pid      *string `protobuf:"bytes,4,opt,name=pid" json:"pid,omitempty"`
@@ -602,14 +602,14 @@ func (x *MasterInfo) GetCapabilities() []*MasterInfo_Capability {
 // AgentInfo describes an agent: what it has, and where it is.
 type AgentInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How schedulers and people reach it.
+	// The name by which schedulers and people reach the agent.
 	Hostname *string `protobuf:"bytes,1,req,name=hostname" json:"hostname,omitempty"`
-	// All it has, reserved or not, used or not.
+	// All resources of the agent, including reserved and used ones.
 	Resources  []*Resource  `protobuf:"bytes,3,rep,name=resources" json:"resources,omitempty"`
 	Attributes []*Attribute `protobuf:"bytes,5,rep,name=attributes" json:"attributes,omitempty"`
-	// Unset until the master gave it one.
+	// Unset until the master assigns an ID.
 	Id *AgentID `protobuf:"bytes,6,opt,name=id" json:"id,omitempty"`
-	// Of its HTTP API.
+	// Port of the agent's HTTP API.
 	Port          *int32      `protobuf:"varint,8,opt,name=port,def=5051" json:"port,omitempty"`
 	Domain        *DomainInfo `protobuf:"bytes,10,opt,name=domain" json:"domain,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -696,7 +696,7 @@ func (x *AgentInfo) GetDomain() *DomainInfo {
 // CSIPluginContainerInfo is a container that serves part of a CSI plugin.
 type CSIPluginContainerInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Served there.
+	// The services that the container provides.
 	Services      []CSIPluginContainerInfo_Service `protobuf:"varint,1,rep,name=services,enum=mesos.v1.CSIPluginContainerInfo_Service" json:"services,omitempty"`
 	Command       *CommandInfo                     `protobuf:"bytes,2,opt,name=command" json:"command,omitempty"`
 	Resources     []*Resource                      `protobuf:"bytes,3,rep,name=resources" json:"resources,omitempty"`
@@ -817,13 +817,12 @@ func (x *CSIPluginEndpoint) GetEndpoint() string {
 	return ""
 }
 
-// CSIPluginInfo says how to have a CSI plugin: start containers, or use
-// endpoints.
+// CSIPluginInfo says how to reach a CSI plugin: start containers, or use endpoints.
 type CSIPluginInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The implementation, as a reversed domain name ("org.example.lvm").
 	Type *string `protobuf:"bytes,1,req,name=type" json:"type,omitempty"`
-	// The instance.
+	// The name of this instance of the plugin.
 	Name       *string                   `protobuf:"bytes,2,opt,name=name,def=default" json:"name,omitempty"`
 	Containers []*CSIPluginContainerInfo `protobuf:"bytes,3,rep,name=containers" json:"containers,omitempty"`
 	Endpoints  []*CSIPluginEndpoint      `protobuf:"bytes,4,rep,name=endpoints" json:"endpoints,omitempty"`
@@ -921,11 +920,11 @@ type ResourceProviderInfo struct {
 	Attributes []*Attribute        `protobuf:"bytes,2,rep,name=attributes" json:"attributes,omitempty"`
 	// The implementation, as a reversed domain name ("org.example.rp.disk").
 	Type *string `protobuf:"bytes,3,req,name=type" json:"type,omitempty"`
-	// The instance; unique with type on an agent.
+	// The name of this instance. Type and name together are unique on an agent.
 	Name *string `protobuf:"bytes,4,req,name=name" json:"name,omitempty"`
-	// Put on all that it newly provides.
+	// The reservations that each new resource of the provider gets.
 	DefaultReservations []*Resource_ReservationInfo `protobuf:"bytes,5,rep,name=default_reservations,json=defaultReservations" json:"default_reservations,omitempty"`
-	// Set if type says it is one of storage.
+	// Set for a storage provider.
 	Storage       *ResourceProviderInfo_Storage `protobuf:"bytes,6,opt,name=storage" json:"storage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1003,7 +1002,7 @@ func (x *ResourceProviderInfo) GetStorage() *ResourceProviderInfo_Storage {
 	return nil
 }
 
-// VersionInfo is the build that answers.
+// VersionInfo describes the build of a master or agent.
 type VersionInfo struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Version   *string                `protobuf:"bytes,1,req,name=version" json:"version,omitempty"`
@@ -1153,17 +1152,17 @@ func (x *Flag) GetValue() string {
 // FileInfo is one entry of a directory, as stat(2) has it.
 type FileInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As the files endpoints take it.
+	// The virtual path that the /files endpoints accept.
 	Path  *string `protobuf:"bytes,1,req,name=path" json:"path,omitempty"`
 	Nlink *int32  `protobuf:"varint,2,opt,name=nlink" json:"nlink,omitempty"`
-	// Bytes.
+	// In bytes.
 	Size  *uint64   `protobuf:"varint,3,opt,name=size" json:"size,omitempty"`
 	Mtime *TimeInfo `protobuf:"bytes,4,opt,name=mtime" json:"mtime,omitempty"`
 	// Type and permission bits.
 	Mode *uint32 `protobuf:"varint,5,opt,name=mode" json:"mode,omitempty"`
-	// User's name.
+	// Name of the file's owner.
 	Uid *string `protobuf:"bytes,6,opt,name=uid" json:"uid,omitempty"`
-	// Group's name.
+	// Name of the file's group.
 	Gid           *string `protobuf:"bytes,7,opt,name=gid" json:"gid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1251,7 +1250,7 @@ func (x *FileInfo) GetGid() string {
 // DrainConfig is how an agent is drained.
 type DrainConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Upper bound on every task's own grace; unset means none.
+	// Caps the grace period of every task. Unset means no cap.
 	MaxGracePeriod *DurationInfo `protobuf:"bytes,1,opt,name=max_grace_period,json=maxGracePeriod" json:"max_grace_period,omitempty"`
 	// Mark the agent as gone when it is drained.
 	MarkGone      *bool `protobuf:"varint,2,opt,name=mark_gone,json=markGone,def=0" json:"mark_gone,omitempty"`
@@ -1308,7 +1307,7 @@ func (x *DrainConfig) GetMarkGone() bool {
 	return Default_DrainConfig_MarkGone
 }
 
-// DrainInfo is the draining of one agent.
+// DrainInfo is the state and configuration of an agent's drain.
 type DrainInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         *DrainState            `protobuf:"varint,1,req,name=state,enum=mesos.v1.DrainState" json:"state,omitempty"`
@@ -1455,7 +1454,7 @@ func (x *AgentInfo_Capability) GetType() AgentInfo_Capability_Type {
 type ResourceProviderInfo_Storage struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Plugin *CSIPluginInfo         `protobuf:"bytes,1,req,name=plugin" json:"plugin,omitempty"`
-	// How often the plugin is asked what exists; 0 is never.
+	// How often the provider compares its state with the plugin's; 0 means never.
 	ReconciliationIntervalSeconds *float64 `protobuf:"fixed64,2,opt,name=reconciliation_interval_seconds,json=reconciliationIntervalSeconds" json:"reconciliation_interval_seconds,omitempty"`
 	unknownFields                 protoimpl.UnknownFields
 	sizeCache                     protoimpl.SizeCache

@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// OperationState is where an operation stands.
+// OperationState is the progress or outcome of an operation.
 type OperationState int32
 
 const (
@@ -33,20 +33,20 @@ const (
 	OperationState_OPERATION_PENDING OperationState = 1
 	// Terminal: done.
 	OperationState_OPERATION_FINISHED OperationState = 2
-	// Terminal: tried in vain; nothing changed.
+	// Terminal: the attempt failed; nothing changed.
 	OperationState_OPERATION_FAILED OperationState = 3
-	// Terminal: the operation is wrong.
+	// Terminal: the operation is invalid.
 	OperationState_OPERATION_ERROR OperationState = 4
-	// Terminal: it did not arrive.
+	// Terminal: the operation did not reach the agent.
 	OperationState_OPERATION_DROPPED OperationState = 5
-	// Agent or resource provider is out of touch.
+	// Agent or resource provider is unreachable.
 	OperationState_OPERATION_UNREACHABLE OperationState = 6
 	// Terminal: an operator says that the agent or resource provider is gone for
 	// good.
 	OperationState_OPERATION_GONE_BY_OPERATOR OperationState = 7
-	// The agent or resource provider is known and not back yet.
+	// The agent or resource provider is known but has not reregistered yet.
 	OperationState_OPERATION_RECOVERING OperationState = 8
-	// The master has never heard of it, or has forgotten.
+	// The master does not know the operation, or no longer does.
 	OperationState_OPERATION_UNKNOWN OperationState = 9
 )
 
@@ -115,7 +115,7 @@ func (OperationState) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_offer_proto_rawDescGZIP(), []int{0}
 }
 
-// Type says which field counts.
+// Type selects the field that is set.
 type Offer_Operation_Type int32
 
 const (
@@ -206,12 +206,12 @@ type Offer struct {
 	Id          *OfferID               `protobuf:"bytes,1,req,name=id" json:"id,omitempty"`
 	FrameworkId *FrameworkID           `protobuf:"bytes,2,req,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
 	AgentId     *AgentID               `protobuf:"bytes,3,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// The agent's.
+	// The agent's host name.
 	Hostname  *string     `protobuf:"bytes,4,req,name=hostname" json:"hostname,omitempty"`
 	Resources []*Resource `protobuf:"bytes,5,rep,name=resources" json:"resources,omitempty"`
-	// Of this framework, running on the agent.
+	// The framework's executors that run on the agent.
 	ExecutorIds []*ExecutorID `protobuf:"bytes,6,rep,name=executor_ids,json=executorIds" json:"executor_ids,omitempty"`
-	// The agent's.
+	// The agent's attributes.
 	Attributes []*Attribute `protobuf:"bytes,7,rep,name=attributes" json:"attributes,omitempty"`
 	// Where the agent's API listens.
 	Url *URL `protobuf:"bytes,8,opt,name=url" json:"url,omitempty"`
@@ -219,7 +219,7 @@ type Offer struct {
 	Unavailability *Unavailability `protobuf:"bytes,9,opt,name=unavailability" json:"unavailability,omitempty"`
 	// The role that it is offered to. Unset for frameworks without MULTI_ROLE.
 	AllocationInfo *Resource_AllocationInfo `protobuf:"bytes,10,opt,name=allocation_info,json=allocationInfo" json:"allocation_info,omitempty"`
-	// The agent's.
+	// The agent's fault domain.
 	Domain        *DomainInfo `protobuf:"bytes,11,opt,name=domain" json:"domain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -332,9 +332,9 @@ func (x *Offer) GetDomain() *DomainInfo {
 	return nil
 }
 
-// InverseOffer asks a framework to be off an agent before maintenance.
-// Accepting promises to; declining says that tasks will be lost. Neither moves
-// a task.
+// InverseOffer asks a framework to leave an agent before maintenance. By accepting, the
+// framework promises to leave; by declining, it warns that tasks will be lost. Neither
+// answer moves a task.
 type InverseOffer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    *OfferID               `protobuf:"bytes,1,req,name=id" json:"id,omitempty"`
@@ -344,7 +344,7 @@ type InverseOffer struct {
 	// Unset means that the request is for the resources wherever they are.
 	AgentId        *AgentID        `protobuf:"bytes,4,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	Unavailability *Unavailability `protobuf:"bytes,5,req,name=unavailability" json:"unavailability,omitempty"`
-	// Asked back; empty means all.
+	// The resources to release. Empty means all.
 	Resources     []*Resource `protobuf:"bytes,6,rep,name=resources" json:"resources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -510,17 +510,17 @@ func (x *Operation) GetUuid() *UUID {
 	return nil
 }
 
-// OperationStatus is one piece of news of an operation.
+// OperationStatus is one status update of an operation.
 type OperationStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unset if none was given with the operation.
 	OperationId *OperationID    `protobuf:"bytes,1,opt,name=operation_id,json=operationId" json:"operation_id,omitempty"`
 	State       *OperationState `protobuf:"varint,2,req,name=state,enum=mesos.v1.OperationState" json:"state,omitempty"`
-	// For people.
+	// A human-readable explanation.
 	Message *string `protobuf:"bytes,3,opt,name=message" json:"message,omitempty"`
-	// With OPERATION_FINISHED: what became of the resources.
+	// With OPERATION_FINISHED: the resources after the operation.
 	ConvertedResources []*Resource `protobuf:"bytes,4,rep,name=converted_resources,json=convertedResources" json:"converted_resources,omitempty"`
-	// Set if the status is repeated until it is acknowledged with this.
+	// If set, the update is repeated until the framework acknowledges this UUID.
 	Uuid    *UUID    `protobuf:"bytes,5,opt,name=uuid" json:"uuid,omitempty"`
 	AgentId *AgentID `protobuf:"bytes,6,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	// Unset for the agent's own resources.
@@ -608,8 +608,8 @@ func (x *OperationStatus) GetResourceProviderId() *ResourceProviderID {
 	return nil
 }
 
-// Operation is something to be done with offered resources: type, and the
-// field of that name.
+// Operation is something to be done with offered resources. It sets type, and the
+// field of the same name.
 type Offer_Operation struct {
 	state       protoimpl.MessageState       `protogen:"open.v1"`
 	Type        *Offer_Operation_Type        `protobuf:"varint,1,opt,name=type,enum=mesos.v1.Offer_Operation_Type" json:"type,omitempty"`
@@ -619,8 +619,8 @@ type Offer_Operation struct {
 	Create      *Offer_Operation_Create      `protobuf:"bytes,5,opt,name=create" json:"create,omitempty"`
 	Destroy     *Offer_Operation_Destroy     `protobuf:"bytes,6,opt,name=destroy" json:"destroy,omitempty"`
 	LaunchGroup *Offer_Operation_LaunchGroup `protobuf:"bytes,7,opt,name=launch_group,json=launchGroup" json:"launch_group,omitempty"`
-	// Set to hear of the outcome. Not for LAUNCH and LAUNCH_GROUP, whose tasks
-	// tell.
+	// Set an ID to get status updates for the operation. LAUNCH and LAUNCH_GROUP can't
+	// have one: their tasks report the outcome.
 	Id            *OperationID                  `protobuf:"bytes,12,opt,name=id" json:"id,omitempty"`
 	GrowVolume    *Offer_Operation_GrowVolume   `protobuf:"bytes,13,opt,name=grow_volume,json=growVolume" json:"grow_volume,omitempty"`
 	ShrinkVolume  *Offer_Operation_ShrinkVolume `protobuf:"bytes,14,opt,name=shrink_volume,json=shrinkVolume" json:"shrink_volume,omitempty"`
@@ -744,7 +744,7 @@ func (x *Offer_Operation) GetDestroyDisk() *Offer_Operation_DestroyDisk {
 	return nil
 }
 
-// Launch starts tasks. None at all declines the resources.
+// Launch starts tasks. An empty list declines the resources.
 type Offer_Operation_Launch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskInfos     []*TaskInfo            `protobuf:"bytes,1,rep,name=task_infos,json=taskInfos" json:"task_infos,omitempty"`
@@ -789,13 +789,13 @@ func (x *Offer_Operation_Launch) GetTaskInfos() []*TaskInfo {
 	return nil
 }
 
-// Reserve puts one more reservation on resources.
+// Reserve adds a reservation to resources.
 type Offer_Operation_Reserve struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As they are to be.
+	// The resources, including the new reservation.
 	Resources []*Resource `protobuf:"bytes,1,rep,name=resources" json:"resources,omitempty"`
-	// As they are, when more than the last reservation differs. Unset means
-	// without that one.
+	// The resources before the operation. Unset means resources without their last
+	// reservation.
 	Source        []*Resource `protobuf:"bytes,2,rep,name=source" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -848,7 +848,7 @@ func (x *Offer_Operation_Reserve) GetSource() []*Resource {
 // Unreserve takes the last reservation off resources.
 type Offer_Operation_Unreserve struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As they are.
+	// The resources, including the reservation to remove.
 	Resources     []*Resource `protobuf:"bytes,1,rep,name=resources" json:"resources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -891,10 +891,10 @@ func (x *Offer_Operation_Unreserve) GetResources() []*Resource {
 	return nil
 }
 
-// Create makes persistent volumes of reserved disk.
+// Create makes persistent volumes from reserved disk.
 type Offer_Operation_Create struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As they are to be.
+	// The volumes to create.
 	Volumes       []*Resource `protobuf:"bytes,1,rep,name=volumes" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -937,7 +937,7 @@ func (x *Offer_Operation_Create) GetVolumes() []*Resource {
 	return nil
 }
 
-// Destroy deletes persistent volumes and what is on them.
+// Destroy deletes persistent volumes and their data.
 type Offer_Operation_Destroy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volumes       []*Resource            `protobuf:"bytes,1,rep,name=volumes" json:"volumes,omitempty"`
@@ -982,10 +982,10 @@ func (x *Offer_Operation_Destroy) GetVolumes() []*Resource {
 	return nil
 }
 
-// LaunchGroup starts a pod.
+// LaunchGroup starts a task group.
 type Offer_Operation_LaunchGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of type DEFAULT or CUSTOM; it may run already.
+	// The group's executor, of type DEFAULT or CUSTOM. It may be running already.
 	Executor      *ExecutorInfo  `protobuf:"bytes,1,req,name=executor" json:"executor,omitempty"`
 	TaskGroup     *TaskGroupInfo `protobuf:"bytes,2,req,name=task_group,json=taskGroup" json:"task_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1090,11 +1090,11 @@ func (x *Offer_Operation_GrowVolume) GetAddition() *Resource {
 	return nil
 }
 
-// ShrinkVolume gives back disk of a persistent volume that no task uses.
+// ShrinkVolume reduces the size of a persistent volume that no task uses.
 type Offer_Operation_ShrinkVolume struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Volume *Resource              `protobuf:"bytes,1,req,name=volume" json:"volume,omitempty"`
-	// MiB; less than the volume has.
+	// The amount to remove, in MiB. It must be less than the volume's size.
 	Subtract      *Value_Scalar `protobuf:"bytes,2,req,name=subtract" json:"subtract,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

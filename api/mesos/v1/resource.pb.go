@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: mesos/v1/resource.proto
 
-// Resources, requests for them, refusals of them.
+// Resources, requests for resources, and filters for declined ones.
 
 package v1
 
@@ -28,11 +28,11 @@ type Resource_DiskInfo_Source_Type int32
 
 const (
 	Resource_DiskInfo_Source_UNKNOWN Resource_DiskInfo_Source_Type = 0
-	// A directory; its space can be shared out.
+	// A directory; its space can be divided.
 	Resource_DiskInfo_Source_PATH Resource_DiskInfo_Source_Type = 1
-	// A filesystem of its own; only whole.
+	// A separate filesystem. It can't be divided.
 	Resource_DiskInfo_Source_MOUNT Resource_DiskInfo_Source_Type = 2
-	// A device; only whole.
+	// A block device. It can't be divided.
 	Resource_DiskInfo_Source_BLOCK Resource_DiskInfo_Source_Type = 3
 	// Space at a storage system that no volume was made of yet.
 	Resource_DiskInfo_Source_RAW Resource_DiskInfo_Source_Type = 4
@@ -93,7 +93,7 @@ func (Resource_DiskInfo_Source_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_resource_proto_rawDescGZIP(), []int{0, 0, 1, 0}
 }
 
-// Type says who made a reservation.
+// Type says where a reservation comes from.
 type Resource_ReservationInfo_Type int32
 
 const (
@@ -155,9 +155,9 @@ func (Resource_ReservationInfo_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_resource_proto_rawDescGZIP(), []int{0, 1, 0}
 }
 
-// Resource is an amount of something that an agent has, with what is settled
-// about it: for whom it is reserved, to whom it is allocated, whether it can be
-// taken back. Amounts of equal settlement add up.
+// Resource is an amount of something that an agent has, with its properties: the role
+// it is reserved for, the role it is allocated to, and whether it is revocable. Amounts
+// with equal properties can be added.
 //
 // The names that mezzo knows are cpus (scalar, CPUs), gpus (scalar, whole), mem
 // and disk (scalar, MiB) and ports (ranges); any other name is counted and
@@ -178,14 +178,14 @@ type Resource struct {
 	Reservation *Resource_ReservationInfo `protobuf:"bytes,8,opt,name=reservation" json:"reservation,omitempty"`
 	Revocable   *Resource_RevocableInfo   `protobuf:"bytes,9,opt,name=revocable" json:"revocable,omitempty"`
 	Shared      *Resource_SharedInfo      `protobuf:"bytes,10,opt,name=shared" json:"shared,omitempty"`
-	// Set by the master in offers, and in what is made of them, for frameworks
+	// Set by the master in offers, and in the resources taken from offers, for frameworks
 	// with MULTI_ROLE.
 	AllocationInfo *Resource_AllocationInfo `protobuf:"bytes,11,opt,name=allocation_info,json=allocationInfo" json:"allocation_info,omitempty"`
-	// Unset for what the agent itself provides.
+	// Unset for resources that the agent itself provides.
 	ProviderId *ResourceProviderID `protobuf:"bytes,12,opt,name=provider_id,json=providerId" json:"provider_id,omitempty"`
-	// From the first to the latest: each role is a child of the one before it.
-	// Empty means unreserved. Frameworks without RESERVATION_REFINEMENT see and
-	// send role and reservation instead.
+	// The reservations, oldest first: each role is a child of the one before it. Empty
+	// means unreserved. Frameworks without RESERVATION_REFINEMENT see and send role and
+	// reservation instead.
 	Reservations  []*Resource_ReservationInfo `protobuf:"bytes,13,rep,name=reservations" json:"reservations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -318,7 +318,7 @@ func (x *Resource) GetReservations() []*Resource_ReservationInfo {
 	return nil
 }
 
-// Request says what a framework could use.
+// Request names resources that a framework wants to be offered.
 type Request struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unset means on any agent.
@@ -372,13 +372,13 @@ func (x *Request) GetResources() []*Resource {
 	return nil
 }
 
-// Filters says what to do with what is left over of accepted or declined
-// offers.
+// Filters applies to the resources that a framework leaves unused when it accepts or
+// declines offers.
 type Filters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// For so long, what fits into the refused resources of this agent is not
-	// offered to the framework under the same role. 0 is not at all; above a year
-	// counts as a year, below 0 or NaN as the default.
+	// For this long, the master does not offer these resources of the agent, or a subset
+	// of them, to the framework in the same role. 0 means no refusal. More than a year
+	// counts as a year; a negative value or NaN counts as the default.
 	RefuseSeconds *float64 `protobuf:"fixed64,1,opt,name=refuse_seconds,json=refuseSeconds,def=5" json:"refuse_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -493,11 +493,11 @@ func (x *Resource_DiskInfo) GetSource() *Resource_DiskInfo_Source {
 // ReservationInfo is one step in the reservations of a resource.
 type Resource_ReservationInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Who made it, if authenticated.
+	// The principal that made the reservation, if the caller logged in.
 	Principal *string `protobuf:"bytes,1,opt,name=principal" json:"principal,omitempty"`
 	Labels    *Labels `protobuf:"bytes,2,opt,name=labels" json:"labels,omitempty"`
-	// For whom. Unset in the pre-refinement format only, which has it in
-	// Resource.role.
+	// The role that the resource is reserved for. Unset in the pre-refinement format
+	// only, which has it in Resource.role.
 	Role *string `protobuf:"bytes,3,opt,name=role" json:"role,omitempty"`
 	// Unset in the pre-refinement format only.
 	Type          *Resource_ReservationInfo_Type `protobuf:"varint,4,opt,name=type,enum=mesos.v1.Resource_ReservationInfo_Type" json:"type,omitempty"`
@@ -563,8 +563,8 @@ func (x *Resource_ReservationInfo) GetType() Resource_ReservationInfo_Type {
 	return Resource_ReservationInfo_UNKNOWN
 }
 
-// RevocableInfo marks what may be taken back at any time, with the task that
-// uses it. Only frameworks with REVOCABLE_RESOURCES are offered it.
+// RevocableInfo marks resources that the agent may take back at any time, which ends
+// the task that uses them. Only frameworks with REVOCABLE_RESOURCES are offered them.
 type Resource_RevocableInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -688,7 +688,7 @@ type Resource_DiskInfo_Persistence struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unique for role and agent; CREATE chooses it.
 	Id *string `protobuf:"bytes,1,req,name=id" json:"id,omitempty"`
-	// Who created it, if authenticated.
+	// The principal that created the volume, if the caller logged in.
 	Principal     *string `protobuf:"bytes,2,opt,name=principal" json:"principal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -745,8 +745,8 @@ type Resource_DiskInfo_Source struct {
 	Type  *Resource_DiskInfo_Source_Type  `protobuf:"varint,1,req,name=type,enum=mesos.v1.Resource_DiskInfo_Source_Type" json:"type,omitempty"`
 	Path  *Resource_DiskInfo_Source_Path  `protobuf:"bytes,2,opt,name=path" json:"path,omitempty"`
 	Mount *Resource_DiskInfo_Source_Mount `protobuf:"bytes,3,opt,name=mount" json:"mount,omitempty"`
-	// The resource provider's handle; with vendor it says that two sources
-	// are the same.
+	// The resource provider's ID for the source. Sources with equal id and vendor are
+	// the same.
 	Id *string `protobuf:"bytes,4,opt,name=id" json:"id,omitempty"`
 	// From the storage system.
 	Metadata *Labels `protobuf:"bytes,5,opt,name=metadata" json:"metadata,omitempty"`

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: mesos/v1/task.proto
 
-// Tasks, executors, and how they fare.
+// Tasks, executors and status updates.
 
 package v1
 
@@ -23,40 +23,39 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// TaskState is where a task stands. Its first value is what an unset field
-// reads as.
+// TaskState is the stage of a task's life. An unset field reads as the first value.
 type TaskState int32
 
 const (
-	// The master has it; nothing was heard of it yet.
+	// The master accepted the task, and no update has arrived yet.
 	TaskState_TASK_STAGING TaskState = 6
-	// Its executor has it, and has not started it.
+	// The executor received the task, but has not started it yet.
 	TaskState_TASK_STARTING TaskState = 0
 	TaskState_TASK_RUNNING  TaskState = 1
-	// Terminal: it ended well.
+	// Terminal: the task succeeded.
 	TaskState_TASK_FINISHED TaskState = 2
-	// Terminal: it ended badly, or was ended for a limit or a failed health
-	// check.
+	// Terminal: the task failed, exceeded a limit or failed its health check.
 	TaskState_TASK_FAILED TaskState = 3
 	// Terminal: killed by the framework, the executor or an operator.
 	TaskState_TASK_KILLED TaskState = 4
-	// Terminal, for frameworks without PARTITION_AWARE: whatever keeps a task
-	// from being seen. It may run all the same.
+	// Terminal. Frameworks without PARTITION_AWARE get this state whenever the master
+	// loses track of a task. The task may still be running.
 	TaskState_TASK_LOST TaskState = 5
-	// Terminal: the description of the task is wrong.
+	// Terminal: the description of the task is invalid.
 	TaskState_TASK_ERROR TaskState = 7
-	// Killed, and not yet ended. For TASK_KILLING_STATE only.
+	// The task is being killed. Only frameworks with TASK_KILLING_STATE get this state.
 	TaskState_TASK_KILLING TaskState = 8
-	// Terminal: it was not launched, by no fault of its own.
+	// Terminal: the task was not launched, for a reason outside the task.
 	TaskState_TASK_DROPPED TaskState = 9
-	// Its agent is out of touch; it may run, and come back as running.
+	// The task's agent is unreachable. The task may still run, and may return to
+	// TASK_RUNNING.
 	TaskState_TASK_UNREACHABLE TaskState = 10
-	// Terminal: the agent is back, or shut down, without it.
+	// Terminal: the agent shut down, or came back without the task.
 	TaskState_TASK_GONE TaskState = 11
-	// As TASK_UNREACHABLE, but an operator says that the agent is gone for good.
-	// It may come back only if that was wrong.
+	// An operator declared that the task's agent will never return. The task can come
+	// back only if the operator was wrong.
 	TaskState_TASK_GONE_BY_OPERATOR TaskState = 12
-	// The master has never heard of it, or has forgotten.
+	// The master does not know the task, or no longer does.
 	TaskState_TASK_UNKNOWN TaskState = 13
 )
 
@@ -133,14 +132,15 @@ func (TaskState) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_task_proto_rawDescGZIP(), []int{0}
 }
 
-// Type says who brings the program. UNKNOWN and unset mean CUSTOM.
+// Type says whether the agent or the framework provides the executor. UNKNOWN and
+// unset mean CUSTOM.
 type ExecutorInfo_Type int32
 
 const (
 	ExecutorInfo_UNKNOWN ExecutorInfo_Type = 0
 	// The agent runs the task group itself; command is unset.
 	ExecutorInfo_DEFAULT ExecutorInfo_Type = 1
-	// The framework: command is what starts it.
+	// The framework provides the executor, and command starts it.
 	ExecutorInfo_CUSTOM ExecutorInfo_Type = 2
 )
 
@@ -195,7 +195,7 @@ func (ExecutorInfo_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_task_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Source is who made the status.
+// Source is the component that created the status.
 type TaskStatus_Source int32
 
 const (
@@ -255,12 +255,12 @@ func (TaskStatus_Source) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_task_proto_rawDescGZIP(), []int{5, 0}
 }
 
-// Reason is why, for programs. Values that name no state go with the terminal
-// ones.
+// Reason is the cause of an update, in a form that programs can evaluate. Most
+// reasons come with a terminal state.
 type TaskStatus_Reason int32
 
 const (
-	// The agent failed in running the command.
+	// The agent failed to run the command.
 	TaskStatus_REASON_COMMAND_EXECUTOR_FAILED TaskStatus_Reason = 0
 	// Its executor ended.
 	TaskStatus_REASON_EXECUTOR_TERMINATED TaskStatus_Reason = 1
@@ -268,17 +268,17 @@ const (
 	TaskStatus_REASON_EXECUTOR_UNREGISTERED TaskStatus_Reason = 2
 	// Its framework was torn down, or did not fail over in time.
 	TaskStatus_REASON_FRAMEWORK_REMOVED TaskStatus_Reason = 3
-	// The sandbox could not be kept from collection.
+	// The sandbox could not be protected from garbage collection.
 	TaskStatus_REASON_GC_ERROR TaskStatus_Reason = 4
 	// The task names another framework.
 	TaskStatus_REASON_INVALID_FRAMEWORKID TaskStatus_Reason = 5
-	// An offer that was accepted is no longer, or not together with the others.
+	// An accepted offer is no longer outstanding, or can't be combined with the others.
 	TaskStatus_REASON_INVALID_OFFERS TaskStatus_Reason = 6
 	// Made by a driver that had no master.
 	TaskStatus_REASON_MASTER_DISCONNECTED TaskStatus_Reason = 7
-	// Its memory ran over; limitation tells how far.
+	// The task exceeded its memory limit. The field limitation has the amount.
 	TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY TaskStatus_Reason = 8
-	// Answer to RECONCILE, not news.
+	// The update answers RECONCILE; it does not report a change.
 	TaskStatus_REASON_RECONCILIATION TaskStatus_Reason = 9
 	// Its agent lost the master before it had the task.
 	TaskStatus_REASON_AGENT_DISCONNECTED TaskStatus_Reason = 10
@@ -288,21 +288,22 @@ const (
 	TaskStatus_REASON_AGENT_RESTARTED TaskStatus_Reason = 12
 	// The agent is not known.
 	TaskStatus_REASON_AGENT_UNKNOWN TaskStatus_Reason = 13
-	// The message says what is wrong with it.
+	// The task is invalid. The message says why.
 	TaskStatus_REASON_TASK_INVALID TaskStatus_Reason = 14
-	// The framework must not run it.
+	// The framework is not allowed to run the task.
 	TaskStatus_REASON_TASK_UNAUTHORIZED TaskStatus_Reason = 15
 	// No such task.
 	TaskStatus_REASON_TASK_UNKNOWN TaskStatus_Reason = 16
 	// Its revocable resources were taken back.
 	TaskStatus_REASON_CONTAINER_PREEMPTED TaskStatus_Reason = 17
-	// It uses what its agent does not have (any more).
+	// The task uses resources that its agent does not have, or no longer has.
 	TaskStatus_REASON_RESOURCES_UNKNOWN TaskStatus_Reason = 18
-	// It ran over a limit that has no reason of its own.
+	// The task exceeded a limit for which there is no more specific reason.
 	TaskStatus_REASON_CONTAINER_LIMITATION TaskStatus_Reason = 19
-	// Its disk ran over.
+	// The task exceeded its disk limit.
 	TaskStatus_REASON_CONTAINER_LIMITATION_DISK TaskStatus_Reason = 20
-	// Image, volume, network, fetch or program: the message says which.
+	// The launch failed because of the image, a volume, the network, a download or the
+	// program. The message says which.
 	TaskStatus_REASON_CONTAINER_LAUNCH_FAILED TaskStatus_Reason = 21
 	// The container could not be given the resources of another task.
 	TaskStatus_REASON_CONTAINER_UPDATE_FAILED TaskStatus_Reason = 22
@@ -312,7 +313,7 @@ const (
 	TaskStatus_REASON_EXECUTOR_REREGISTRATION_TIMEOUT TaskStatus_Reason = 24
 	TaskStatus_REASON_TASK_GROUP_INVALID              TaskStatus_Reason = 25
 	TaskStatus_REASON_TASK_GROUP_UNAUTHORIZED         TaskStatus_Reason = 26
-	// What copied its output ended.
+	// The process that copied the task's output ended.
 	TaskStatus_REASON_IO_SWITCHBOARD_EXITED TaskStatus_Reason = 27
 	// check_status has changed, the state has not.
 	TaskStatus_REASON_TASK_CHECK_STATUS_UPDATED TaskStatus_Reason = 28
@@ -320,7 +321,7 @@ const (
 	TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED TaskStatus_Reason = 29
 	TaskStatus_REASON_TASK_KILLED_DURING_LAUNCH        TaskStatus_Reason = 30
 	TaskStatus_REASON_AGENT_REMOVED_BY_OPERATOR        TaskStatus_Reason = 31
-	// Its agent is back in touch.
+	// Its agent has reregistered.
 	TaskStatus_REASON_AGENT_REREGISTERED          TaskStatus_Reason = 32
 	TaskStatus_REASON_MAX_COMPLETION_TIME_REACHED TaskStatus_Reason = 33
 	// Its agent is being drained.
@@ -447,14 +448,15 @@ func (TaskStatus_Reason) EnumDescriptor() ([]byte, []int) {
 type ExecutorInfo struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	ExecutorId *ExecutorID            `protobuf:"bytes,1,req,name=executor_id,json=executorId" json:"executor_id,omitempty"`
-	// Handed to the executor.
+	// Passed to the executor.
 	Data []byte `protobuf:"bytes,4,opt,name=data" json:"data,omitempty"`
-	// For the executor itself, beside its tasks'. Limited together with them.
+	// Resources for the executor itself. Its container is limited to the sum of these and
+	// its tasks' resources.
 	Resources []*Resource  `protobuf:"bytes,5,rep,name=resources" json:"resources,omitempty"`
 	Command   *CommandInfo `protobuf:"bytes,7,opt,name=command" json:"command,omitempty"`
 	// Set by the master if the scheduler did not.
 	FrameworkId *FrameworkID `protobuf:"bytes,8,opt,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
-	// For people.
+	// A human-readable name.
 	Name *string `protobuf:"bytes,9,opt,name=name" json:"name,omitempty"`
 	// Free text; labels took its place.
 	//
@@ -462,7 +464,7 @@ type ExecutorInfo struct {
 	Source    *string        `protobuf:"bytes,10,opt,name=source" json:"source,omitempty"`
 	Container *ContainerInfo `protobuf:"bytes,11,opt,name=container" json:"container,omitempty"`
 	Discovery *DiscoveryInfo `protobuf:"bytes,12,opt,name=discovery" json:"discovery,omitempty"`
-	// From SHUTDOWN to the container's end by force; unset means the agent's
+	// Time from SHUTDOWN until the agent destroys the container; unset means the agent's
 	// default.
 	ShutdownGracePeriod *DurationInfo      `protobuf:"bytes,13,opt,name=shutdown_grace_period,json=shutdownGracePeriod" json:"shutdown_grace_period,omitempty"`
 	Labels              *Labels            `protobuf:"bytes,14,opt,name=labels" json:"labels,omitempty"`
@@ -586,38 +588,38 @@ func (x *ExecutorInfo) GetType() ExecutorInfo_Type {
 	return ExecutorInfo_UNKNOWN
 }
 
-// TaskInfo is a task as its scheduler describes it. It has either a command or
-// an executor. In a group it has no executor, and command and data are as the
-// group's executor takes them.
+// TaskInfo is a task as its scheduler describes it. It has either a command or an
+// executor. In a group it has no executor, and the group's executor interprets command
+// and data.
 type TaskInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// For people; need not be unique.
+	// A human-readable name. It need not be unique.
 	Name   *string `protobuf:"bytes,1,req,name=name" json:"name,omitempty"`
 	TaskId *TaskID `protobuf:"bytes,2,req,name=task_id,json=taskId" json:"task_id,omitempty"`
 	// The agent whose offer is accepted.
 	AgentId *AgentID `protobuf:"bytes,3,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// What is guaranteed, part of what was offered.
+	// The resources guaranteed to the task. The accepted offers must contain them.
 	Resources []*Resource `protobuf:"bytes,4,rep,name=resources" json:"resources,omitempty"`
-	// Who runs it; unset for a command task.
+	// The executor that runs the task; unset for a command task.
 	Executor *ExecutorInfo `protobuf:"bytes,5,opt,name=executor" json:"executor,omitempty"`
-	// Handed to the executor.
+	// Passed to the executor.
 	Data    []byte       `protobuf:"bytes,6,opt,name=data" json:"data,omitempty"`
 	Command *CommandInfo `protobuf:"bytes,7,opt,name=command" json:"command,omitempty"`
-	// A task that fails it is killed.
+	// A task that fails this check is killed.
 	HealthCheck *HealthCheck `protobuf:"bytes,8,opt,name=health_check,json=healthCheck" json:"health_check,omitempty"`
 	// Unset means the agent's own filesystem and network.
 	Container *ContainerInfo `protobuf:"bytes,9,opt,name=container" json:"container,omitempty"`
 	Labels    *Labels        `protobuf:"bytes,10,opt,name=labels" json:"labels,omitempty"`
 	Discovery *DiscoveryInfo `protobuf:"bytes,11,opt,name=discovery" json:"discovery,omitempty"`
-	// For kills that bring none.
+	// Applies when a KILL call has no policy.
 	KillPolicy *KillPolicy `protobuf:"bytes,12,opt,name=kill_policy,json=killPolicy" json:"kill_policy,omitempty"`
-	// Its result is only reported.
+	// A check whose result is reported, but never kills the task.
 	Check *CheckInfo `protobuf:"bytes,13,opt,name=check" json:"check,omitempty"`
-	// From the launch; then it is killed and fails with
-	// REASON_MAX_COMPLETION_TIME_REACHED.
+	// How long the task may run, counted from its launch. After that it is killed and
+	// fails with REASON_MAX_COMPLETION_TIME_REACHED.
 	MaxCompletionTime *DurationInfo `protobuf:"bytes,14,opt,name=max_completion_time,json=maxCompletionTime" json:"max_completion_time,omitempty"`
-	// Ceilings by resource name, cpus and mem; Infinity for none. A resource not
-	// named has its guaranteed amount as ceiling.
+	// Upper limits for cpus and mem; Infinity means unlimited. An unlisted resource is
+	// limited to its guaranteed amount.
 	Limits        map[string]*Value_Scalar `protobuf:"bytes,15,rep,name=limits" json:"limits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -758,7 +760,7 @@ func (x *TaskInfo) GetLimits() map[string]*Value_Scalar {
 	return nil
 }
 
-// TaskGroupInfo is a pod: tasks that are launched together on one agent, share
+// TaskGroupInfo is a task group: tasks that are launched together on one agent, share
 // an executor's container, and are all killed when one fails.
 type TaskGroupInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -813,19 +815,19 @@ type Task struct {
 	// Unset in the master for a command task.
 	ExecutorId *ExecutorID `protobuf:"bytes,4,opt,name=executor_id,json=executorId" json:"executor_id,omitempty"`
 	AgentId    *AgentID    `protobuf:"bytes,5,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// The newest the agent told, acknowledged or not.
+	// The newest state that the agent reported, whether acknowledged or not.
 	State     *TaskState  `protobuf:"varint,6,req,name=state,enum=mesos.v1.TaskState" json:"state,omitempty"`
 	Resources []*Resource `protobuf:"bytes,7,rep,name=resources" json:"resources,omitempty"`
-	// Kept per change of state, oldest first, without data.
+	// One status per change of state, oldest first, without the data field.
 	Statuses []*TaskStatus `protobuf:"bytes,8,rep,name=statuses" json:"statuses,omitempty"`
 	// State in the update last sent to the scheduler; maybe older than state.
 	StatusUpdateState *TaskState `protobuf:"varint,9,opt,name=status_update_state,json=statusUpdateState,enum=mesos.v1.TaskState" json:"status_update_state,omitempty"`
-	// Of that update.
+	// UUID of that update.
 	StatusUpdateUuid []byte         `protobuf:"bytes,10,opt,name=status_update_uuid,json=statusUpdateUuid" json:"status_update_uuid,omitempty"`
 	Labels           *Labels        `protobuf:"bytes,11,opt,name=labels" json:"labels,omitempty"`
 	Discovery        *DiscoveryInfo `protobuf:"bytes,12,opt,name=discovery" json:"discovery,omitempty"`
 	Container        *ContainerInfo `protobuf:"bytes,13,opt,name=container" json:"container,omitempty"`
-	// Who it runs as.
+	// The Unix user that runs the task.
 	User          *string                  `protobuf:"bytes,14,opt,name=user" json:"user,omitempty"`
 	HealthCheck   *HealthCheck             `protobuf:"bytes,15,opt,name=health_check,json=healthCheck" json:"health_check,omitempty"`
 	KillPolicy    *KillPolicy              `protobuf:"bytes,16,opt,name=kill_policy,json=killPolicy" json:"kill_policy,omitempty"`
@@ -986,7 +988,7 @@ func (x *Task) GetLimits() map[string]*Value_Scalar {
 // TaskResourceLimitation says which limit a task ran into.
 type TaskResourceLimitation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The resources concerned, as the amount when the limit was hit.
+	// The resources whose limit was hit, with their amounts at that time.
 	Resources     []*Resource `protobuf:"bytes,1,rep,name=resources" json:"resources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1029,36 +1031,36 @@ func (x *TaskResourceLimitation) GetResources() []*Resource {
 	return nil
 }
 
-// TaskStatus is one piece of news of a task.
+// TaskStatus is one status update of a task.
 type TaskStatus struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId *TaskID                `protobuf:"bytes,1,req,name=task_id,json=taskId" json:"task_id,omitempty"`
 	State  *TaskState             `protobuf:"varint,2,req,name=state,enum=mesos.v1.TaskState" json:"state,omitempty"`
-	// From the executor, whatever it likes.
+	// Arbitrary data from the executor.
 	Data []byte `protobuf:"bytes,3,opt,name=data" json:"data,omitempty"`
-	// For people.
+	// A human-readable explanation.
 	Message *string `protobuf:"bytes,4,opt,name=message" json:"message,omitempty"`
 	// The agent fills it in.
 	AgentId *AgentID `protobuf:"bytes,5,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// Seconds since the Unix epoch, of when the status was made.
+	// When the status was created, in seconds since the Unix epoch.
 	Timestamp *float64 `protobuf:"fixed64,6,opt,name=timestamp" json:"timestamp,omitempty"`
-	// A command task's is its task id.
+	// For a command task, this equals the task ID.
 	ExecutorId *ExecutorID `protobuf:"bytes,7,opt,name=executor_id,json=executorId" json:"executor_id,omitempty"`
-	// By its health check; unset without one.
+	// The result of the task's health check. Unset if it has none.
 	Healthy *bool              `protobuf:"varint,8,opt,name=healthy" json:"healthy,omitempty"`
 	Source  *TaskStatus_Source `protobuf:"varint,9,opt,name=source,enum=mesos.v1.TaskStatus_Source" json:"source,omitempty"`
 	Reason  *TaskStatus_Reason `protobuf:"varint,10,opt,name=reason,enum=mesos.v1.TaskStatus_Reason" json:"reason,omitempty"`
-	// Set if the status is repeated until it is acknowledged with this; those the
-	// master makes have none.
+	// If set, the update is repeated until the framework acknowledges this UUID. Updates
+	// that the master creates have none.
 	Uuid   []byte  `protobuf:"bytes,11,opt,name=uuid" json:"uuid,omitempty"`
 	Labels *Labels `protobuf:"bytes,12,opt,name=labels" json:"labels,omitempty"`
-	// Of its container, at the time.
+	// The status of the task's container at the time of the update.
 	ContainerStatus *ContainerStatus `protobuf:"bytes,13,opt,name=container_status,json=containerStatus" json:"container_status,omitempty"`
-	// With TASK_UNREACHABLE: since when.
+	// With TASK_UNREACHABLE: when the agent became unreachable.
 	UnreachableTime *TimeInfo `protobuf:"bytes,14,opt,name=unreachable_time,json=unreachableTime" json:"unreachable_time,omitempty"`
-	// By its check; unset without one.
+	// The result of the task's check. Unset if it has none.
 	CheckStatus *CheckStatusInfo `protobuf:"bytes,15,opt,name=check_status,json=checkStatus" json:"check_status,omitempty"`
-	// Set when a limit was the reason.
+	// Set if the container was ended because it exceeded a limit.
 	Limitation    *TaskResourceLimitation `protobuf:"bytes,16,opt,name=limitation" json:"limitation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

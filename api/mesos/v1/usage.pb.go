@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: mesos/v1/usage.proto
 
-// What containers use, in the shape that readers of Mesos know. mezzo's own,
+// The usage of containers, in the format that Mesos's clients expect. mezzo's own,
 // fuller sample is mezzo.usage.v1.
 
 package v1
@@ -28,7 +28,7 @@ const (
 // tc(8) prints them.
 type TrafficControlStatistics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Such as "bw_limit".
+	// The name of the discipline, such as "bw_limit".
 	Id *string `protobuf:"bytes,1,req,name=id" json:"id,omitempty"`
 	// Bytes queued.
 	Backlog *uint64 `protobuf:"varint,2,opt,name=backlog" json:"backlog,omitempty"`
@@ -148,7 +148,7 @@ func (x *TrafficControlStatistics) GetRequeues() uint64 {
 	return 0
 }
 
-// IpStatistics has the names of line Ip of /proc/net/snmp.
+// IpStatistics holds the counters in the line Ip of /proc/net/snmp.
 type IpStatistics struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Forwarding      *int64                 `protobuf:"varint,1,opt,name=Forwarding" json:"Forwarding,omitempty"`
@@ -337,7 +337,7 @@ func (x *IpStatistics) GetFragCreates() int64 {
 	return 0
 }
 
-// IcmpStatistics has the names of line Icmp of /proc/net/snmp.
+// IcmpStatistics holds the counters in the line Icmp of /proc/net/snmp.
 type IcmpStatistics struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	InMsgs           *int64                 `protobuf:"varint,1,opt,name=InMsgs" json:"InMsgs,omitempty"`
@@ -590,7 +590,7 @@ func (x *IcmpStatistics) GetOutAddrMaskReps() int64 {
 	return 0
 }
 
-// TcpStatistics has the names of line Tcp of /proc/net/snmp.
+// TcpStatistics holds the counters in the line Tcp of /proc/net/snmp.
 type TcpStatistics struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	RtoAlgorithm  *int64                 `protobuf:"varint,1,opt,name=RtoAlgorithm" json:"RtoAlgorithm,omitempty"`
@@ -747,7 +747,7 @@ func (x *TcpStatistics) GetInCsumErrors() int64 {
 	return 0
 }
 
-// UdpStatistics has the names of line Udp of /proc/net/snmp.
+// UdpStatistics holds the counters in the line Udp of /proc/net/snmp.
 type UdpStatistics struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	InDatagrams   *int64                 `protobuf:"varint,1,opt,name=InDatagrams" json:"InDatagrams,omitempty"`
@@ -988,22 +988,22 @@ func (x *DiskStatistics) GetUsedBytes() uint64 {
 	return 0
 }
 
-// ResourceStatistics is one sample of one container. Counters count from its
-// start; what the agent does not measure is unset.
+// ResourceStatistics is one sample of one container. Counters count from its start;
+// fields that the agent does not measure are unset.
 type ResourceStatistics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Seconds since the Unix epoch.
 	Timestamp          *float64 `protobuf:"fixed64,1,req,name=timestamp" json:"timestamp,omitempty"`
 	CpusUserTimeSecs   *float64 `protobuf:"fixed64,2,opt,name=cpus_user_time_secs,json=cpusUserTimeSecs" json:"cpus_user_time_secs,omitempty"`
 	CpusSystemTimeSecs *float64 `protobuf:"fixed64,3,opt,name=cpus_system_time_secs,json=cpusSystemTimeSecs" json:"cpus_system_time_secs,omitempty"`
-	// CPUs at most.
+	// The CPU limit, in CPUs.
 	CpusLimit *float64 `protobuf:"fixed64,4,opt,name=cpus_limit,json=cpusLimit" json:"cpus_limit,omitempty"`
 	// Anonymous memory; the name is historical.
 	MemRssBytes   *uint64 `protobuf:"varint,5,opt,name=mem_rss_bytes,json=memRssBytes" json:"mem_rss_bytes,omitempty"`
 	MemLimitBytes *uint64 `protobuf:"varint,6,opt,name=mem_limit_bytes,json=memLimitBytes" json:"mem_limit_bytes,omitempty"`
 	// Scheduling periods that passed with a limit.
 	CpusNrPeriods *uint32 `protobuf:"varint,7,opt,name=cpus_nr_periods,json=cpusNrPeriods" json:"cpus_nr_periods,omitempty"`
-	// Those of them in which it was throttled.
+	// The periods in which the container was throttled.
 	CpusNrThrottled       *uint32  `protobuf:"varint,8,opt,name=cpus_nr_throttled,json=cpusNrThrottled" json:"cpus_nr_throttled,omitempty"`
 	CpusThrottledTimeSecs *float64 `protobuf:"fixed64,9,opt,name=cpus_throttled_time_secs,json=cpusThrottledTimeSecs" json:"cpus_throttled_time_secs,omitempty"`
 	// Page cache.
@@ -1023,7 +1023,7 @@ type ResourceStatistics struct {
 	NetTcpRttMicrosecsP90 *float64        `protobuf:"fixed64,23,opt,name=net_tcp_rtt_microsecs_p90,json=netTcpRttMicrosecsP90" json:"net_tcp_rtt_microsecs_p90,omitempty"`
 	NetTcpRttMicrosecsP95 *float64        `protobuf:"fixed64,24,opt,name=net_tcp_rtt_microsecs_p95,json=netTcpRttMicrosecsP95" json:"net_tcp_rtt_microsecs_p95,omitempty"`
 	NetTcpRttMicrosecsP99 *float64        `protobuf:"fixed64,25,opt,name=net_tcp_rtt_microsecs_p99,json=netTcpRttMicrosecsP99" json:"net_tcp_rtt_microsecs_p99,omitempty"`
-	// Of the sandbox.
+	// Disk limit of the sandbox.
 	DiskLimitBytes            *uint64  `protobuf:"varint,26,opt,name=disk_limit_bytes,json=diskLimitBytes" json:"disk_limit_bytes,omitempty"`
 	DiskUsedBytes             *uint64  `protobuf:"varint,27,opt,name=disk_used_bytes,json=diskUsedBytes" json:"disk_used_bytes,omitempty"`
 	NetTcpActiveConnections   *float64 `protobuf:"fixed64,28,opt,name=net_tcp_active_connections,json=netTcpActiveConnections" json:"net_tcp_active_connections,omitempty"`
@@ -1038,9 +1038,9 @@ type ResourceStatistics struct {
 	NetTrafficControlStatistics []*TrafficControlStatistics `protobuf:"bytes,35,rep,name=net_traffic_control_statistics,json=netTrafficControlStatistics" json:"net_traffic_control_statistics,omitempty"`
 	// Everything charged, page cache included.
 	MemTotalBytes *uint64 `protobuf:"varint,36,opt,name=mem_total_bytes,json=memTotalBytes" json:"mem_total_bytes,omitempty"`
-	// With swap.
+	// Like mem_total_bytes, plus swap.
 	MemTotalMemswBytes *uint64 `protobuf:"varint,37,opt,name=mem_total_memsw_bytes,json=memTotalMemswBytes" json:"mem_total_memsw_bytes,omitempty"`
-	// Guaranteed.
+	// The guaranteed memory.
 	MemSoftLimitBytes *uint64 `protobuf:"varint,38,opt,name=mem_soft_limit_bytes,json=memSoftLimitBytes" json:"mem_soft_limit_bytes,omitempty"`
 	// As mem_file_bytes, with shared memory.
 	MemCacheBytes       *uint64                      `protobuf:"varint,39,opt,name=mem_cache_bytes,json=memCacheBytes" json:"mem_cache_bytes,omitempty"`
@@ -1051,7 +1051,7 @@ type ResourceStatistics struct {
 	BlkioStatistics     *CgroupInfo_Blkio_Statistics `protobuf:"bytes,44,opt,name=blkio_statistics,json=blkioStatistics" json:"blkio_statistics,omitempty"`
 	// CPUs guaranteed.
 	CpusSoftLimit *float64 `protobuf:"fixed64,45,opt,name=cpus_soft_limit,json=cpusSoftLimit" json:"cpus_soft_limit,omitempty"`
-	// Bytes per second, as the bounds that follow; sizes in bytes.
+	// This and the following rate limits are in bytes per second; sizes are in bytes.
 	NetTxRateLimit       *uint64                            `protobuf:"varint,46,opt,name=net_tx_rate_limit,json=netTxRateLimit" json:"net_tx_rate_limit,omitempty"`
 	NetTxBurstRateLimit  *uint64                            `protobuf:"varint,47,opt,name=net_tx_burst_rate_limit,json=netTxBurstRateLimit" json:"net_tx_burst_rate_limit,omitempty"`
 	NetTxBurstSize       *uint64                            `protobuf:"varint,48,opt,name=net_tx_burst_size,json=netTxBurstSize" json:"net_tx_burst_size,omitempty"`
@@ -1061,7 +1061,7 @@ type ResourceStatistics struct {
 	MemKmemUsageBytes    *uint64                            `protobuf:"varint,52,opt,name=mem_kmem_usage_bytes,json=memKmemUsageBytes" json:"mem_kmem_usage_bytes,omitempty"`
 	MemKmemTcpUsageBytes *uint64                            `protobuf:"varint,53,opt,name=mem_kmem_tcp_usage_bytes,json=memKmemTcpUsageBytes" json:"mem_kmem_tcp_usage_bytes,omitempty"`
 	NetRateStatistics    *ResourceStatistics_RateStatistics `protobuf:"bytes,54,opt,name=net_rate_statistics,json=netRateStatistics" json:"net_rate_statistics,omitempty"`
-	// The container's own, on a shared address.
+	// The container's range of ephemeral ports, if it shares its IP address.
 	NetEphemeralPorts *Value_Range `protobuf:"bytes,55,opt,name=net_ephemeral_ports,json=netEphemeralPorts" json:"net_ephemeral_ports,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -1482,7 +1482,7 @@ func (x *ResourceStatistics) GetNetEphemeralPorts() *Value_Range {
 	return nil
 }
 
-// ResourceUsage is what an agent has and what its executors use.
+// ResourceUsage holds an agent's total resources and the usage of its executors.
 type ResourceUsage struct {
 	state         protoimpl.MessageState    `protogen:"open.v1"`
 	Executors     []*ResourceUsage_Executor `protobuf:"bytes,1,rep,name=executors" json:"executors,omitempty"`
@@ -1541,7 +1541,7 @@ type PerfStatistics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Start of the sample, in seconds since the Unix epoch.
 	Timestamp *float64 `protobuf:"fixed64,1,req,name=timestamp" json:"timestamp,omitempty"`
-	// Of the sample, in seconds.
+	// Length of the sample, in seconds.
 	Duration              *float64 `protobuf:"fixed64,2,req,name=duration" json:"duration,omitempty"`
 	Cycles                *uint64  `protobuf:"varint,3,opt,name=cycles" json:"cycles,omitempty"`
 	StalledCyclesFrontend *uint64  `protobuf:"varint,4,opt,name=stalled_cycles_frontend,json=stalledCyclesFrontend" json:"stalled_cycles_frontend,omitempty"`
@@ -2001,7 +2001,7 @@ func (x *PerfStatistics) GetNodePrefetchMisses() uint64 {
 	return 0
 }
 
-// RatePercentiles tells how a rate was distributed over the sampling window.
+// RatePercentiles describes how a rate was distributed over the sampling window.
 type ResourceStatistics_RatePercentiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Min           *uint64                `protobuf:"varint,1,opt,name=min" json:"min,omitempty"`
@@ -2232,7 +2232,7 @@ func (x *ResourceStatistics_RateStatistics) GetSamplingIntervalSecs() float64 {
 type ResourceUsage_Executor struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	ExecutorInfo *ExecutorInfo          `protobuf:"bytes,1,req,name=executor_info,json=executorInfo" json:"executor_info,omitempty"`
-	// With its tasks'.
+	// The resources of the executor and its tasks.
 	Allocated     []*Resource                    `protobuf:"bytes,2,rep,name=allocated" json:"allocated,omitempty"`
 	Statistics    *ResourceStatistics            `protobuf:"bytes,3,opt,name=statistics" json:"statistics,omitempty"`
 	ContainerId   *ContainerID                   `protobuf:"bytes,4,req,name=container_id,json=containerId" json:"container_id,omitempty"`

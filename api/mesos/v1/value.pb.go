@@ -91,9 +91,9 @@ type Environment_Variable_Type int32
 
 const (
 	Environment_Variable_UNKNOWN Environment_Variable_Type = 0
-	// From value.
+	// The field value.
 	Environment_Variable_VALUE Environment_Variable_Type = 1
-	// From secret, resolved on the agent when the container starts.
+	// The field secret, resolved on the agent when the container starts.
 	Environment_Variable_SECRET Environment_Variable_Type = 2
 )
 
@@ -148,7 +148,7 @@ func (Environment_Variable_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_value_proto_rawDescGZIP(), []int{2, 0, 0}
 }
 
-// Type says which field counts.
+// Type selects the field that is set.
 type Secret_Type int32
 
 const (
@@ -208,7 +208,7 @@ func (Secret_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_value_proto_rawDescGZIP(), []int{7, 0}
 }
 
-// Value is a tagged union: type says which of the other fields counts.
+// Value is a tagged union: type says which of the other fields is set.
 type Value struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          *Value_Type            `protobuf:"varint,1,req,name=type,enum=mesos.v1.Value_Type" json:"type,omitempty"`
@@ -416,7 +416,7 @@ func (x *Environment) GetVariables() []*Environment_Variable {
 	return nil
 }
 
-// Parameter is a key and a value for something that defines its own keys.
+// Parameter is a key and a value. The field that holds it defines the valid keys.
 type Parameter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *string                `protobuf:"bytes,1,req,name=key" json:"key,omitempty"`
@@ -514,10 +514,10 @@ func (x *Parameters) GetParameter() []*Parameter {
 	return nil
 }
 
-// Credential proves who a client is.
+// Credential is a login: a principal and its password.
 type Credential struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name that is authenticated, and that authorization goes by.
+	// The name that is authenticated, and that authorization rules refer to.
 	Principal     *string `protobuf:"bytes,1,req,name=principal" json:"principal,omitempty"`
 	Secret        *string `protobuf:"bytes,2,opt,name=secret" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -719,8 +719,8 @@ func (x *Labels) GetLabels() []*Label {
 	return nil
 }
 
-// Label is free text that users and tools attach to things; mezzo carries it
-// and never acts on it.
+// Label is a key and a value that users and tools attach to tasks and other objects.
+// Package api/labels defines the labels that mezzo adds.
 type Label struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *string                `protobuf:"bytes,1,req,name=key" json:"key,omitempty"`
@@ -777,7 +777,7 @@ func (x *Label) GetValue() string {
 type Metric struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  *string                `protobuf:"bytes,1,req,name=name" json:"name,omitempty"`
-	// Unset if the metric could not be had in time.
+	// Unset if the metric was not available in time.
 	Value         *float64 `protobuf:"fixed64,2,opt,name=value" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1191,7 +1191,7 @@ func (x *Secret_Reference) GetKey() string {
 	return ""
 }
 
-// Value is the secret itself, open to whoever reads the message.
+// Value is the secret in plain text. Any reader of the message can see it.
 type Secret_Value struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,req,name=data" json:"data,omitempty"`

@@ -87,7 +87,7 @@ const (
 	MountPropagation_UNKNOWN MountPropagation_Mode = 0
 	// The container sees what the host mounts.
 	MountPropagation_HOST_TO_CONTAINER MountPropagation_Mode = 1
-	// And the host what the container mounts.
+	// The container and the host see each other's mounts.
 	MountPropagation_BIDIRECTIONAL MountPropagation_Mode = 2
 )
 
@@ -199,7 +199,7 @@ func (Volume_Mode) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_volume_proto_rawDescGZIP(), []int{2, 0}
 }
 
-// Type says which field counts.
+// Type selects the field that is set.
 type Volume_Source_Type int32
 
 const (
@@ -273,9 +273,9 @@ type Volume_Source_SandboxPath_Type int32
 
 const (
 	Volume_Source_SandboxPath_UNKNOWN Volume_Source_SandboxPath_Type = 0
-	// The container's own.
+	// The container's sandbox.
 	Volume_Source_SandboxPath_SELF Volume_Source_SandboxPath_Type = 1
-	// The one of the container it is nested in.
+	// The sandbox of the parent container.
 	Volume_Source_SandboxPath_PARENT Volume_Source_SandboxPath_Type = 2
 )
 
@@ -405,7 +405,7 @@ type Image struct {
 	Type   *Image_Type            `protobuf:"varint,1,req,name=type,enum=mesos.v1.Image_Type" json:"type,omitempty"`
 	Appc   *Image_Appc            `protobuf:"bytes,2,opt,name=appc" json:"appc,omitempty"`
 	Docker *Image_Docker          `protobuf:"bytes,3,opt,name=docker" json:"docker,omitempty"`
-	// False asks the registry again although the agent holds the reference.
+	// If false, the agent asks the registry even if it already has the image.
 	Cached        *bool `protobuf:"varint,4,opt,name=cached,def=1" json:"cached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -520,9 +520,9 @@ func (x *MountPropagation) GetMode() MountPropagation_Mode {
 	return MountPropagation_UNKNOWN
 }
 
-// Volume is a directory, file or device that a container sees at a path of its
-// own. Only one of host_path, image and source is set; with none, it is an
-// empty directory of the sandbox.
+// Volume is a directory, file or device that a container sees at container_path. Only
+// one of host_path, image and source is set; with none, it is an empty directory of the
+// sandbox.
 type Volume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Where the container sees it: absolute, or relative to the sandbox.
@@ -609,7 +609,7 @@ type Image_Appc struct {
 	Name  *string                `protobuf:"bytes,1,req,name=name" json:"name,omitempty"`
 	// The image's hash, as "sha512-…".
 	Id *string `protobuf:"bytes,2,opt,name=id" json:"id,omitempty"`
-	// That the image must carry, such as version, os and arch.
+	// Labels that the image must carry, such as version, os and arch.
 	Labels        *Labels `protobuf:"bytes,3,opt,name=labels" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -733,7 +733,7 @@ func (x *Image_Docker) GetConfig() *Secret {
 	return nil
 }
 
-// Source says what is mounted: type and the field of the same name.
+// Source says what is mounted. It sets type, and the field of the same name.
 type Volume_Source struct {
 	state        protoimpl.MessageState      `protogen:"open.v1"`
 	Type         *Volume_Source_Type         `protobuf:"varint,1,opt,name=type,enum=mesos.v1.Volume_Source_Type" json:"type,omitempty"`
@@ -824,9 +824,9 @@ type Volume_Source_DockerVolume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The plugin's name.
 	Driver *string `protobuf:"bytes,1,opt,name=driver" json:"driver,omitempty"`
-	// The volume's name there; made if the plugin does not have it.
+	// The volume's name. The plugin creates the volume if it does not exist.
 	Name *string `protobuf:"bytes,2,req,name=name" json:"name,omitempty"`
-	// Handed to the plugin.
+	// Passed to the plugin.
 	DriverOptions *Parameters `protobuf:"bytes,3,opt,name=driver_options,json=driverOptions" json:"driver_options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -884,7 +884,7 @@ func (x *Volume_Source_DockerVolume) GetDriverOptions() *Parameters {
 }
 
 // SandboxPath is a path in a sandbox, made if it is missing. It is how the
-// containers of one pod share files.
+// containers of one task group share files.
 type Volume_Source_SandboxPath struct {
 	state protoimpl.MessageState          `protogen:"open.v1"`
 	Type  *Volume_Source_SandboxPath_Type `protobuf:"varint,1,opt,name=type,enum=mesos.v1.Volume_Source_SandboxPath_Type" json:"type,omitempty"`
@@ -941,7 +941,7 @@ func (x *Volume_Source_SandboxPath) GetPath() string {
 // HostPath is a path on the agent.
 type Volume_Source_HostPath struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absolute.
+	// An absolute path.
 	Path             *string           `protobuf:"bytes,1,req,name=path" json:"path,omitempty"`
 	MountPropagation *MountPropagation `protobuf:"bytes,2,opt,name=mount_propagation,json=mountPropagation" json:"mount_propagation,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -1144,14 +1144,14 @@ func (*Volume_Source_CSIVolume_VolumeCapability_Mount) isVolume_Source_CSIVolume
 // needs to use it.
 type Volume_Source_CSIVolume_StaticProvisioning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The plugin's handle.
+	// The plugin's ID for the volume.
 	VolumeId         *string                                   `protobuf:"bytes,1,req,name=volume_id,json=volumeId" json:"volume_id,omitempty"`
 	VolumeCapability *Volume_Source_CSIVolume_VolumeCapability `protobuf:"bytes,2,req,name=volume_capability,json=volumeCapability" json:"volume_capability,omitempty"`
-	// For NodeStageVolume.
+	// Secrets for NodeStageVolume.
 	NodeStageSecrets map[string]*Secret `protobuf:"bytes,3,rep,name=node_stage_secrets,json=nodeStageSecrets" json:"node_stage_secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// For NodePublishVolume.
+	// Secrets for NodePublishVolume.
 	NodePublishSecrets map[string]*Secret `protobuf:"bytes,4,rep,name=node_publish_secrets,json=nodePublishSecrets" json:"node_publish_secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// As the storage system gave it out with the volume.
+	// The context that the storage system returned with the volume.
 	VolumeContext map[string]string `protobuf:"bytes,5,rep,name=volume_context,json=volumeContext" json:"volume_context,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

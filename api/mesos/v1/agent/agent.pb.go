@@ -25,8 +25,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Type says which field counts. The NESTED calls but the session are older
-// forms of those for containers of any sort.
+// Type selects the call. The NESTED calls, except the session, are older forms of the
+// calls that work on any container.
 type Call_Type int32
 
 const (
@@ -67,7 +67,7 @@ const (
 	Call_PRUNE_IMAGES                    Call_Type = 30
 	Call_GET_OPERATIONS                  Call_Type = 31
 	Call_MARK_RESOURCE_PROVIDER_GONE     Call_Type = 32
-	// Ours: docker's volumes on the agent, which outlive tasks.
+	// A mezzo extension: lists the agent's Docker volumes, which outlive tasks.
 	Call_GET_VOLUMES   Call_Type = 1001
 	Call_REMOVE_VOLUME Call_Type = 1002
 )
@@ -187,8 +187,8 @@ func (Call_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Type says which field counts: CONTAINER_ID in the first record,
-// PROCESS_IO in all others.
+// Type selects the field that is set: CONTAINER_ID in the first record, PROCESS_IO
+// in all others.
 type Call_AttachContainerInput_Type int32
 
 const (
@@ -248,7 +248,7 @@ func (Call_AttachContainerInput_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 9, 0}
 }
 
-// Type says which field counts. Its numbers are not those of Call.Type.
+// Type selects the field that is set. Its numbers are not those of Call.Type.
 type Response_Type int32
 
 const (
@@ -357,7 +357,7 @@ func (Response_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{1, 0}
 }
 
-// Type says which field counts.
+// Type selects the field that is set.
 type ProcessIO_Type int32
 
 const (
@@ -480,7 +480,7 @@ func (ProcessIO_Data_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{2, 0, 0}
 }
 
-// Type says which field counts.
+// Type selects the field that is set.
 type ProcessIO_Control_Type int32
 
 const (
@@ -541,8 +541,8 @@ func (ProcessIO_Control_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{2, 1, 0}
 }
 
-// Call is what an operator or an executor asks: type, and the field of that
-// name, if there is one.
+// Call is a request of an operator or an executor. It sets type, and the field of the
+// same name if there is one.
 type Call struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Type            *Call_Type             `protobuf:"varint,1,opt,name=type,enum=mesos.v1.agent.Call_Type" json:"type,omitempty"`
@@ -960,7 +960,7 @@ func (x *Response) GetGetVolumes() *Response_GetVolumes {
 	return nil
 }
 
-// ProcessIO is one piece of what goes into a container or comes out.
+// ProcessIO is one piece of a container's input or output.
 type ProcessIO struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          *ProcessIO_Type        `protobuf:"varint,1,opt,name=type,enum=mesos.v1.agent.ProcessIO_Type" json:"type,omitempty"`
@@ -1082,7 +1082,7 @@ func (x *Call_RemoveVolume) GetPrincipal() string {
 	return ""
 }
 
-// GetMetrics asks for a snapshot.
+// GetMetrics asks for the current values of all metrics.
 type Call_GetMetrics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Metrics that take longer are left out; unset means wait for all.
@@ -1131,7 +1131,7 @@ func (x *Call_GetMetrics) GetTimeout() *v1.DurationInfo {
 // SetLoggingLevel makes the log more detailed for a while.
 type Call_SetLoggingLevel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 0 is the usual; higher is more detailed.
+	// 0 is the default; higher levels are more detailed.
 	Level         *uint32          `protobuf:"varint,1,req,name=level" json:"level,omitempty"`
 	Duration      *v1.DurationInfo `protobuf:"bytes,2,req,name=duration" json:"duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1185,8 +1185,8 @@ func (x *Call_SetLoggingLevel) GetDuration() *v1.DurationInfo {
 // ListFiles lists a directory.
 type Call_ListFiles struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Virtual: roots are what the process offers, such as its log and the
-	// sandboxes.
+	// A virtual path, below one of the roots that the agent publishes, such as its log
+	// and the sandboxes.
 	Path          *string `protobuf:"bytes,1,req,name=path" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1232,11 +1232,11 @@ func (x *Call_ListFiles) GetPath() string {
 // ReadFile reads part of a file.
 type Call_ReadFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As ListFiles tells it.
+	// A virtual path, as ListFiles returns it.
 	Path *string `protobuf:"bytes,1,req,name=path" json:"path,omitempty"`
-	// Bytes.
+	// In bytes.
 	Offset *uint64 `protobuf:"varint,2,req,name=offset" json:"offset,omitempty"`
-	// Bytes; unset means up to the end. The answer may be shorter.
+	// How many bytes to read; unset means up to the end. The answer may be shorter.
 	Length        *uint64 `protobuf:"varint,3,opt,name=length" json:"length,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1458,7 +1458,7 @@ func (x *Call_KillNestedContainer) GetSignal() int32 {
 // executes a command beside a task.
 type Call_LaunchNestedContainerSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// New; its parent is the one to enter.
+	// An ID that is not in use yet. Its parent is the container to enter.
 	ContainerId   *v1.ContainerID   `protobuf:"bytes,1,req,name=container_id,json=containerId" json:"container_id,omitempty"`
 	Command       *v1.CommandInfo   `protobuf:"bytes,2,opt,name=command" json:"command,omitempty"`
 	Container     *v1.ContainerInfo `protobuf:"bytes,3,opt,name=container" json:"container,omitempty"`
@@ -1583,8 +1583,8 @@ func (x *Call_AttachContainerInput) GetProcessIo() *ProcessIO {
 type Call_AttachContainerOutput struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId *v1.ContainerID        `protobuf:"bytes,1,req,name=container_id,json=containerId" json:"container_id,omitempty"`
-	// Ours: begin with as much of what the container wrote before, to each of its
-	// outputs. Sessions remember nothing.
+	// A mezzo extension: start with up to this many bytes of each stream's earlier
+	// output. Sessions keep no earlier output.
 	TailBytes     *uint64 `protobuf:"varint,1001,opt,name=tail_bytes,json=tailBytes" json:"tail_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1683,10 +1683,11 @@ func (x *Call_RemoveNestedContainer) GetContainerId() *v1.ContainerID {
 // 200, or 202 if it exists.
 type Call_LaunchContainer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// New; without a parent it is standalone.
+	// An ID that is not in use yet. Without a parent, the container is standalone.
 	ContainerId *v1.ContainerID `protobuf:"bytes,1,req,name=container_id,json=containerId" json:"container_id,omitempty"`
 	Command     *v1.CommandInfo `protobuf:"bytes,2,opt,name=command" json:"command,omitempty"`
-	// Of a standalone container, or one with a cgroup of its own.
+	// The resources of a standalone container, or of a nested one with a separate
+	// cgroup.
 	Resources []*v1.Resource    `protobuf:"bytes,3,rep,name=resources" json:"resources,omitempty"`
 	Container *v1.ContainerInfo `protobuf:"bytes,4,opt,name=container" json:"container,omitempty"`
 	// As in TaskInfo.
@@ -1949,7 +1950,8 @@ func (x *Call_AddResourceProviderConfig) GetInfo() *v1.ResourceProviderInfo {
 	return nil
 }
 
-// UpdateResourceProviderConfig replaces the configuration of type and name.
+// UpdateResourceProviderConfig replaces the configuration of the provider with the
+// same type and name.
 type Call_UpdateResourceProviderConfig struct {
 	state         protoimpl.MessageState   `protogen:"open.v1"`
 	Info          *v1.ResourceProviderInfo `protobuf:"bytes,1,req,name=info" json:"info,omitempty"`
@@ -1994,8 +1996,7 @@ func (x *Call_UpdateResourceProviderConfig) GetInfo() *v1.ResourceProviderInfo {
 	return nil
 }
 
-// RemoveResourceProviderConfig stops a resource provider; what it provided
-// stays known.
+// RemoveResourceProviderConfig stops a resource provider; its resources stay known.
 type Call_RemoveResourceProviderConfig struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          *string                `protobuf:"bytes,1,req,name=type" json:"type,omitempty"`
@@ -2048,12 +2049,12 @@ func (x *Call_RemoveResourceProviderConfig) GetName() string {
 	return ""
 }
 
-// GetContainers asks for containers with what they use.
+// GetContainers asks for containers and their usage.
 type Call_GetContainers struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Not only those of executors.
+	// Also list nested containers.
 	ShowNested *bool `protobuf:"varint,1,opt,name=show_nested,json=showNested" json:"show_nested,omitempty"`
-	// Also those that LAUNCH_CONTAINER made.
+	// Also list standalone containers.
 	ShowStandalone *bool `protobuf:"varint,2,opt,name=show_standalone,json=showStandalone" json:"show_standalone,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2106,7 +2107,7 @@ func (x *Call_GetContainers) GetShowStandalone() bool {
 // PruneImages deletes the images that no container uses.
 type Call_PruneImages struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Kept all the same.
+	// Images to keep even if no container uses them.
 	ExcludedImages []*v1.Image `protobuf:"bytes,1,rep,name=excluded_images,json=excludedImages" json:"excluded_images,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2195,7 +2196,7 @@ func (x *Call_MarkResourceProviderGone) GetResourceProviderId() *v1.ResourceProv
 	return nil
 }
 
-// GetVolumes is docker's volumes on the agent.
+// GetVolumes lists the agent's Docker volumes.
 type Response_GetVolumes struct {
 	state         protoimpl.MessageState        `protogen:"open.v1"`
 	Volumes       []*Response_GetVolumes_Volume `protobuf:"bytes,1,rep,name=volumes" json:"volumes,omitempty"`
@@ -2240,7 +2241,7 @@ func (x *Response_GetVolumes) GetVolumes() []*Response_GetVolumes_Volume {
 	return nil
 }
 
-// GetHealth tells that the agent answers.
+// GetHealth reports that the agent answers.
 type Response_GetHealth struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Healthy       *bool                  `protobuf:"varint,1,req,name=healthy" json:"healthy,omitempty"`
@@ -2330,7 +2331,7 @@ func (x *Response_GetFlags) GetFlags() []*v1.Flag {
 	return nil
 }
 
-// GetVersion is the build.
+// GetVersion describes the build.
 type Response_GetVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	VersionInfo   *v1.VersionInfo        `protobuf:"bytes,1,req,name=version_info,json=versionInfo" json:"version_info,omitempty"`
@@ -2465,7 +2466,7 @@ func (x *Response_GetLoggingLevel) GetLevel() uint32 {
 	return 0
 }
 
-// ListFiles is the entries of a directory.
+// ListFiles lists the entries of a directory.
 type Response_ListFiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FileInfos     []*v1.FileInfo         `protobuf:"bytes,1,rep,name=file_infos,json=fileInfos" json:"file_infos,omitempty"`
@@ -2513,7 +2514,7 @@ func (x *Response_ListFiles) GetFileInfos() []*v1.FileInfo {
 // ReadFile is part of a file.
 type Response_ReadFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the whole file, in bytes.
+	// Size of the whole file, in bytes.
 	Size          *uint64 `protobuf:"varint,1,req,name=size" json:"size,omitempty"`
 	Data          []byte  `protobuf:"bytes,2,req,name=data" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2564,7 +2565,7 @@ func (x *Response_ReadFile) GetData() []byte {
 	return nil
 }
 
-// GetState is the parts below, of one moment.
+// GetState combines the answers below, all taken at the same moment.
 type Response_GetState struct {
 	state         protoimpl.MessageState  `protogen:"open.v1"`
 	GetTasks      *Response_GetTasks      `protobuf:"bytes,1,opt,name=get_tasks,json=getTasks" json:"get_tasks,omitempty"`
@@ -2625,7 +2626,7 @@ func (x *Response_GetState) GetGetFrameworks() *Response_GetFrameworks {
 	return nil
 }
 
-// GetContainers is the containers asked for.
+// GetContainers lists the requested containers.
 type Response_GetContainers struct {
 	state         protoimpl.MessageState              `protogen:"open.v1"`
 	Containers    []*Response_GetContainers_Container `protobuf:"bytes,1,rep,name=containers" json:"containers,omitempty"`
@@ -2670,7 +2671,7 @@ func (x *Response_GetContainers) GetContainers() []*Response_GetContainers_Conta
 	return nil
 }
 
-// GetFrameworks is the frameworks that have, or had, tasks on this agent.
+// GetFrameworks lists the frameworks that have, or had, tasks on this agent.
 type Response_GetFrameworks struct {
 	state               protoimpl.MessageState              `protogen:"open.v1"`
 	Frameworks          []*Response_GetFrameworks_Framework `protobuf:"bytes,1,rep,name=frameworks" json:"frameworks,omitempty"`
@@ -2723,11 +2724,11 @@ func (x *Response_GetFrameworks) GetCompletedFrameworks() []*Response_GetFramewo
 	return nil
 }
 
-// GetExecutors is the executors of this agent.
+// GetExecutors lists the executors of this agent.
 type Response_GetExecutors struct {
 	state     protoimpl.MessageState            `protogen:"open.v1"`
 	Executors []*Response_GetExecutors_Executor `protobuf:"bytes,1,rep,name=executors" json:"executors,omitempty"`
-	// Ended; the latest ones.
+	// The executors that ended most recently.
 	CompletedExecutors []*Response_GetExecutors_Executor `protobuf:"bytes,2,rep,name=completed_executors,json=completedExecutors" json:"completed_executors,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -2777,17 +2778,17 @@ func (x *Response_GetExecutors) GetCompletedExecutors() []*Response_GetExecutors
 	return nil
 }
 
-// GetTasks is the tasks of this agent, each in one of the lists.
+// GetTasks lists the tasks of this agent, each in one of the lists.
 type Response_GetTasks struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Not authorized yet.
+	// Tasks that are not authorized yet.
 	PendingTasks []*v1.Task `protobuf:"bytes,1,rep,name=pending_tasks,json=pendingTasks" json:"pending_tasks,omitempty"`
-	// Waiting for their executor.
+	// Tasks that are waiting for their executor.
 	QueuedTasks   []*v1.Task `protobuf:"bytes,2,rep,name=queued_tasks,json=queuedTasks" json:"queued_tasks,omitempty"`
 	LaunchedTasks []*v1.Task `protobuf:"bytes,3,rep,name=launched_tasks,json=launchedTasks" json:"launched_tasks,omitempty"`
-	// Ended, and not acknowledged yet.
+	// Tasks whose terminal update is not acknowledged yet.
 	TerminatedTasks []*v1.Task `protobuf:"bytes,4,rep,name=terminated_tasks,json=terminatedTasks" json:"terminated_tasks,omitempty"`
-	// Ended and acknowledged; the latest ones.
+	// The most recent tasks whose terminal update was acknowledged.
 	CompletedTasks []*v1.Task `protobuf:"bytes,5,rep,name=completed_tasks,json=completedTasks" json:"completed_tasks,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2861,12 +2862,12 @@ func (x *Response_GetTasks) GetCompletedTasks() []*v1.Task {
 // WaitNestedContainer is how a container ended.
 type Response_WaitNestedContainer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As wait(2) gives it.
+	// The exit status, as wait(2) returns it.
 	ExitStatus *int32 `protobuf:"varint,1,opt,name=exit_status,json=exitStatus" json:"exit_status,omitempty"`
-	// Of the task it was, if the agent ended it.
+	// The task state that describes the end, if the agent ended the container.
 	State  *v1.TaskState         `protobuf:"varint,2,opt,name=state,enum=mesos.v1.TaskState" json:"state,omitempty"`
 	Reason *v1.TaskStatus_Reason `protobuf:"varint,3,opt,name=reason,enum=mesos.v1.TaskStatus_Reason" json:"reason,omitempty"`
-	// Set when a limit was the reason.
+	// Set if the container was ended because it exceeded a limit.
 	Limitation    *v1.TaskResourceLimitation `protobuf:"bytes,4,opt,name=limitation" json:"limitation,omitempty"`
 	Message       *string                    `protobuf:"bytes,5,opt,name=message" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2938,11 +2939,11 @@ func (x *Response_WaitNestedContainer) GetMessage() string {
 	return ""
 }
 
-// GetAgent is the agent itself.
+// GetAgent describes the agent.
 type Response_GetAgent struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	AgentInfo *v1.AgentInfo          `protobuf:"bytes,1,opt,name=agent_info,json=agentInfo" json:"agent_info,omitempty"`
-	// Set while draining or drained, as the field that follows.
+	// This field and the next are set while the agent is draining or drained.
 	DrainConfig             *v1.DrainConfig `protobuf:"bytes,2,opt,name=drain_config,json=drainConfig" json:"drain_config,omitempty"`
 	EstimatedDrainStartTime *v1.TimeInfo    `protobuf:"bytes,3,opt,name=estimated_drain_start_time,json=estimatedDrainStartTime" json:"estimated_drain_start_time,omitempty"`
 	unknownFields           protoimpl.UnknownFields
@@ -3003,12 +3004,12 @@ func (x *Response_GetAgent) GetEstimatedDrainStartTime() *v1.TimeInfo {
 // WaitContainer is how a container ended.
 type Response_WaitContainer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As wait(2) gives it.
+	// The exit status, as wait(2) returns it.
 	ExitStatus *int32 `protobuf:"varint,1,opt,name=exit_status,json=exitStatus" json:"exit_status,omitempty"`
-	// Of the task it was, if the agent ended it.
+	// The task state that describes the end, if the agent ended the container.
 	State  *v1.TaskState         `protobuf:"varint,2,opt,name=state,enum=mesos.v1.TaskState" json:"state,omitempty"`
 	Reason *v1.TaskStatus_Reason `protobuf:"varint,3,opt,name=reason,enum=mesos.v1.TaskStatus_Reason" json:"reason,omitempty"`
-	// Set when a limit was the reason.
+	// Set if the container was ended because it exceeded a limit.
 	Limitation    *v1.TaskResourceLimitation `protobuf:"bytes,4,opt,name=limitation" json:"limitation,omitempty"`
 	Message       *string                    `protobuf:"bytes,5,opt,name=message" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3080,7 +3081,7 @@ func (x *Response_WaitContainer) GetMessage() string {
 	return ""
 }
 
-// GetResourceProviders is the resource providers of this agent.
+// GetResourceProviders lists the resource providers of this agent.
 type Response_GetResourceProviders struct {
 	state             protoimpl.MessageState                            `protogen:"open.v1"`
 	ResourceProviders []*Response_GetResourceProviders_ResourceProvider `protobuf:"bytes,1,rep,name=resource_providers,json=resourceProviders" json:"resource_providers,omitempty"`
@@ -3125,7 +3126,7 @@ func (x *Response_GetResourceProviders) GetResourceProviders() []*Response_GetRe
 	return nil
 }
 
-// GetOperations is the operations that are not yet over or acknowledged.
+// GetOperations lists the operations that are pending or not yet acknowledged.
 type Response_GetOperations struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Operations    []*v1.Operation        `protobuf:"bytes,1,rep,name=operations" json:"operations,omitempty"`
@@ -3170,7 +3171,7 @@ func (x *Response_GetOperations) GetOperations() []*v1.Operation {
 	return nil
 }
 
-// Volume is one of them. It belongs to a role and a principal.
+// Volume is one Docker volume. It belongs to a role and a principal.
 type Response_GetVolumes_Volume struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	AgentId   *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
@@ -3178,7 +3179,7 @@ type Response_GetVolumes_Volume struct {
 	Role      *string                `protobuf:"bytes,3,req,name=role" json:"role,omitempty"`
 	Principal *string                `protobuf:"bytes,4,req,name=principal" json:"principal,omitempty"`
 	SizeBytes *uint64                `protobuf:"varint,5,opt,name=size_bytes,json=sizeBytes" json:"size_bytes,omitempty"`
-	// Tasks, or executors of frameworks, that have it now.
+	// The tasks and custom executors that use the volume now.
 	UsedBy        []string `protobuf:"bytes,6,rep,name=used_by,json=usedBy" json:"used_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3259,7 +3260,7 @@ func (x *Response_GetVolumes_Volume) GetUsedBy() []string {
 // Container is one container.
 type Response_GetContainers_Container struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unset for a standalone container, as the two that follow.
+	// This field and the next two are unset for a standalone container.
 	FrameworkId        *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
 	ExecutorId         *v1.ExecutorID         `protobuf:"bytes,2,opt,name=executor_id,json=executorId" json:"executor_id,omitempty"`
 	ExecutorName       *string                `protobuf:"bytes,3,opt,name=executor_name,json=executorName" json:"executor_name,omitempty"`
@@ -3432,7 +3433,7 @@ func (x *Response_GetExecutors_Executor) GetExecutorInfo() *v1.ExecutorInfo {
 	return nil
 }
 
-// ResourceProvider is one of them.
+// ResourceProvider is one provider with its resources.
 type Response_GetResourceProviders_ResourceProvider struct {
 	state                protoimpl.MessageState   `protogen:"open.v1"`
 	ResourceProviderInfo *v1.ResourceProviderInfo `protobuf:"bytes,1,req,name=resource_provider_info,json=resourceProviderInfo" json:"resource_provider_info,omitempty"`
@@ -3485,7 +3486,7 @@ func (x *Response_GetResourceProviders_ResourceProvider) GetTotalResources() []*
 	return nil
 }
 
-// Data is bytes of one stream. No bytes on STDIN close it.
+// Data carries bytes of one stream. Empty data on STDIN closes that stream.
 type ProcessIO_Data struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          *ProcessIO_Data_Type   `protobuf:"varint,1,opt,name=type,enum=mesos.v1.agent.ProcessIO_Data_Type" json:"type,omitempty"`
@@ -3538,7 +3539,7 @@ func (x *ProcessIO_Data) GetData() []byte {
 	return nil
 }
 
-// Control is about the streams.
+// Control carries a change of the terminal, or a heartbeat.
 type ProcessIO_Control struct {
 	state         protoimpl.MessageState       `protogen:"open.v1"`
 	Type          *ProcessIO_Control_Type      `protobuf:"varint,1,opt,name=type,enum=mesos.v1.agent.ProcessIO_Control_Type" json:"type,omitempty"`
@@ -3602,7 +3603,7 @@ func (x *ProcessIO_Control) GetHeartbeat() *ProcessIO_Control_Heartbeat {
 // Heartbeat keeps the connection from being closed as idle.
 type ProcessIO_Control_Heartbeat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// To the next one.
+	// Time until the next heartbeat.
 	Interval      *v1.DurationInfo `protobuf:"bytes,1,opt,name=interval" json:"interval,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -90,7 +90,7 @@ type InverseOfferStatus struct {
 	state       protoimpl.MessageState     `protogen:"open.v1"`
 	Status      *InverseOfferStatus_Status `protobuf:"varint,1,req,name=status,enum=mesos.v1.allocator.InverseOfferStatus_Status" json:"status,omitempty"`
 	FrameworkId *v1.FrameworkID            `protobuf:"bytes,2,req,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
-	// Of the answer, or of the offer while there is none.
+	// When the framework answered. Before that, when the inverse offer was made.
 	Timestamp     *v1.TimeInfo `protobuf:"bytes,3,req,name=timestamp" json:"timestamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,7 +26,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Type says which field counts. Readers skip what they do not know.
+// Type selects the field that is set. Clients must skip types that they do not know.
 type Event_Type int32
 
 const (
@@ -41,8 +41,7 @@ const (
 	// period.
 	Event_SHUTDOWN     Event_Type = 7
 	Event_LAUNCH_GROUP Event_Type = 8
-	// Every 30 minutes, so that nothing on the way closes the connection as
-	// idle.
+	// Sent every 30 minutes, so that no proxy closes the connection as idle.
 	Event_HEARTBEAT Event_Type = 9
 )
 
@@ -111,7 +110,7 @@ func (Event_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_executor_executor_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Type says which field counts.
+// Type selects the field that is set.
 type Call_Type int32
 
 const (
@@ -119,7 +118,7 @@ const (
 	Call_SUBSCRIBE Call_Type = 1
 	Call_UPDATE    Call_Type = 2
 	Call_MESSAGE   Call_Type = 3
-	// So that nothing on the way closes the connection as idle.
+	// Keeps proxies from closing the connection as idle.
 	Call_HEARTBEAT Call_Type = 4
 )
 
@@ -178,7 +177,8 @@ func (Call_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_executor_executor_proto_rawDescGZIP(), []int{1, 0}
 }
 
-// Event is what an executor is told: type, and the field of that name.
+// Event is a message from the agent to an executor. It sets type, and the field of the
+// same name.
 type Event struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          *Event_Type            `protobuf:"varint,1,opt,name=type,enum=mesos.v1.executor.Event_Type" json:"type,omitempty"`
@@ -279,7 +279,8 @@ func (x *Event) GetLaunchGroup() *Event_LaunchGroup {
 	return nil
 }
 
-// Call is what an executor sends: type, and the field of that name.
+// Call is a message from an executor to the agent. It sets type, and the field of the
+// same name.
 type Call struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ExecutorId    *v1.ExecutorID         `protobuf:"bytes,1,req,name=executor_id,json=executorId" json:"executor_id,omitempty"`
@@ -433,8 +434,8 @@ func (x *Event_Subscribed) GetContainerId() *v1.ContainerID {
 	return nil
 }
 
-// Acknowledged says that the agent has an update in safety, so that the
-// executor may forget it.
+// Acknowledged says that the agent has saved an update, so that the executor may
+// forget it.
 type Event_Acknowledged struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskId        *v1.TaskID             `protobuf:"bytes,1,req,name=task_id,json=taskId" json:"task_id,omitempty"`
@@ -536,7 +537,7 @@ func (x *Event_Launch) GetTask() *v1.TaskInfo {
 type Event_Kill struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId *v1.TaskID             `protobuf:"bytes,1,req,name=task_id,json=taskId" json:"task_id,omitempty"`
-	// Overrides the task's.
+	// Overrides the task's kill policy.
 	KillPolicy    *v1.KillPolicy `protobuf:"bytes,2,opt,name=kill_policy,json=killPolicy" json:"kill_policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -631,7 +632,7 @@ func (x *Event_Message) GetData() []byte {
 	return nil
 }
 
-// Error tells what was wrong. The stream ends after it.
+// Error describes a failure. The stream ends after it.
 type Event_Error struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Message       *string                `protobuf:"bytes,1,req,name=message" json:"message,omitempty"`
@@ -676,7 +677,7 @@ func (x *Event_Error) GetMessage() string {
 	return ""
 }
 
-// LaunchGroup starts a pod.
+// LaunchGroup starts a task group.
 type Event_LaunchGroup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskGroup     *v1.TaskGroupInfo      `protobuf:"bytes,1,req,name=task_group,json=taskGroup" json:"task_group,omitempty"`
@@ -721,11 +722,11 @@ func (x *Event_LaunchGroup) GetTaskGroup() *v1.TaskGroupInfo {
 	return nil
 }
 
-// Subscribe opens the stream of events. After an agent's restart it brings
-// what the agent may have missed.
+// Subscribe opens the stream of events. After an agent's restart it repeats the tasks
+// and updates that the agent may have missed.
 type Call_Subscribe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Launched, with no update of them acknowledged yet.
+	// Launched tasks for which no update has been acknowledged yet.
 	UnacknowledgedTasks   []*v1.TaskInfo `protobuf:"bytes,1,rep,name=unacknowledged_tasks,json=unacknowledgedTasks" json:"unacknowledged_tasks,omitempty"`
 	UnacknowledgedUpdates []*Call_Update `protobuf:"bytes,2,rep,name=unacknowledged_updates,json=unacknowledgedUpdates" json:"unacknowledged_updates,omitempty"`
 	unknownFields         protoimpl.UnknownFields
@@ -776,10 +777,10 @@ func (x *Call_Subscribe) GetUnacknowledgedUpdates() []*Call_Update {
 	return nil
 }
 
-// Update is news of a task.
+// Update reports the status of a task.
 type Call_Update struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// uuid must be set and new for each; the agent fills in agent_id and, if
+	// uuid must be set and new for each update; the agent fills in agent_id and, if
 	// unset, timestamp.
 	Status        *v1.TaskStatus `protobuf:"bytes,1,req,name=status" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -123,7 +123,7 @@ func (x *Schedule) GetWindows() []*Window {
 	return nil
 }
 
-// ClusterStatus is how maintenance stands.
+// ClusterStatus lists the machines that are draining or down.
 type ClusterStatus struct {
 	state            protoimpl.MessageState           `protogen:"open.v1"`
 	DrainingMachines []*ClusterStatus_DrainingMachine `protobuf:"bytes,1,rep,name=draining_machines,json=drainingMachines" json:"draining_machines,omitempty"`
@@ -180,7 +180,7 @@ func (x *ClusterStatus) GetDownMachines() []*v1.MachineID {
 type ClusterStatus_DrainingMachine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    *v1.MachineID          `protobuf:"bytes,1,req,name=id" json:"id,omitempty"`
-	// One per framework that was asked.
+	// One status per framework that got an inverse offer.
 	Statuses      []*allocator.InverseOfferStatus `protobuf:"bytes,2,rep,name=statuses" json:"statuses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

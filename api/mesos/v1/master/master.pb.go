@@ -31,7 +31,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Type says which field counts.
+// Type selects the field that is set.
 type Call_Type int32
 
 const (
@@ -69,7 +69,7 @@ const (
 	// Deprecated: Marked as deprecated in mesos/v1/master/master.proto.
 	Call_REMOVE_QUOTA Call_Type = 30
 	Call_TEARDOWN     Call_Type = 31
-	// Its tasks are TASK_GONE_BY_OPERATOR, and it is never admitted again.
+	// The agent's tasks become TASK_GONE_BY_OPERATOR, and it can never register again.
 	Call_MARK_AGENT_GONE  Call_Type = 32
 	Call_GET_OPERATIONS   Call_Type = 33
 	Call_GROW_VOLUME      Call_Type = 34
@@ -78,31 +78,32 @@ const (
 	Call_DRAIN_AGENT      Call_Type = 37
 	Call_DEACTIVATE_AGENT Call_Type = 38
 	Call_REACTIVATE_AGENT Call_Type = 39
-	// mezzo's own: allocated beside used, per agent and per task.
+	// A mezzo extension: returns allocation and usage, per agent and per task.
 	Call_GET_USAGE Call_Type = 1001
-	// mezzo's own: an operator kills one task of any framework. Answers 202, or
+	// A mezzo extension: an operator kills one task of any framework. Answers 202, or
 	// 404 when no such task runs; the end reaches the framework as TASK_KILLED.
 	Call_KILL_TASK Call_Type = 1002
-	// mezzo's own: why a framework is offered what it is, or nothing. 404 for an
-	// unknown framework, agent, or role that the framework is not subscribed in.
+	// A mezzo extension: explains why a framework does or does not get offers. Answers
+	// 404 for an unknown framework, agent, or role that the framework is not subscribed
+	// in.
 	Call_EXPLAIN Call_Type = 1003
-	// mezzo's own: how tasks ended, as their agents keep it.
+	// A mezzo extension: returns the agents' records of ended tasks.
 	Call_GET_HISTORY Call_Type = 1004
-	// mezzo's own: stores a secret for tasks, or replaces it. 501 if masters run
+	// A mezzo extension: stores a secret for tasks, or replaces it. 501 if masters run
 	// without --tls.
 	Call_PUT_SECRET Call_Type = 1005
-	// mezzo's own: lists the secrets that the caller may see, without their values.
-	// No call returns a value.
+	// A mezzo extension: lists the secrets that the caller may see, without their
+	// values. No call returns a value.
 	Call_GET_SECRETS Call_Type = 1006
-	// mezzo's own: removes a secret. 404 if there is none.
+	// A mezzo extension: removes a secret. 404 if there is none.
 	Call_REMOVE_SECRET Call_Type = 1007
-	// mezzo's own: certificates of machines.
+	// A mezzo extension: returns the state of the machines' certificates.
 	Call_GET_AUTHORITY Call_Type = 1010
-	// mezzo's own.
+	// A mezzo extension.
 	Call_ROTATE_AUTHORITY Call_Type = 1011
-	// mezzo's own.
+	// A mezzo extension.
 	Call_REVOKE_MACHINE Call_Type = 1012
-	// mezzo's own.
+	// A mezzo extension.
 	Call_ROTATE_JOIN_TOKEN Call_Type = 1013
 )
 
@@ -253,7 +254,7 @@ func (Call_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_master_master_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Type says which field counts. Its numbers are not those of Call.Type.
+// Type selects the field that is set. Its numbers are not those of Call.Type.
 type Response_Type int32
 
 const (
@@ -385,7 +386,7 @@ func (Response_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_master_master_proto_rawDescGZIP(), []int{1, 0}
 }
 
-// Type says which field counts. Readers skip what they do not know.
+// Type selects the field that is set. Clients must skip types that they do not know.
 type Event_Type int32
 
 const (
@@ -398,7 +399,7 @@ const (
 	Event_FRAMEWORK_ADDED   Event_Type = 6
 	Event_FRAMEWORK_UPDATED Event_Type = 7
 	Event_FRAMEWORK_REMOVED Event_Type = 8
-	// Sent when nothing else is.
+	// Shows that the stream is alive.
 	Event_HEARTBEAT Event_Type = 9
 )
 
@@ -467,8 +468,8 @@ func (Event_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_master_master_proto_rawDescGZIP(), []int{2, 0}
 }
 
-// Call is what an operator asks: type, and the field of that name, if there is
-// one.
+// Call is a request of an operator. It sets type, and the field of the same name if
+// there is one.
 type Call struct {
 	state                     protoimpl.MessageState          `protogen:"open.v1"`
 	Type                      *Call_Type                      `protobuf:"varint,1,opt,name=type,enum=mesos.v1.master.Call_Type" json:"type,omitempty"`
@@ -496,20 +497,20 @@ type Call struct {
 	DrainAgent      *Call_DrainAgent      `protobuf:"bytes,21,opt,name=drain_agent,json=drainAgent" json:"drain_agent,omitempty"`
 	DeactivateAgent *Call_DeactivateAgent `protobuf:"bytes,22,opt,name=deactivate_agent,json=deactivateAgent" json:"deactivate_agent,omitempty"`
 	ReactivateAgent *Call_ReactivateAgent `protobuf:"bytes,23,opt,name=reactivate_agent,json=reactivateAgent" json:"reactivate_agent,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	KillTask *Call_KillTask `protobuf:"bytes,1002,opt,name=kill_task,json=killTask" json:"kill_task,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	Explain *Call_Explain `protobuf:"bytes,1003,opt,name=explain" json:"explain,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	GetHistory *Call_GetHistory `protobuf:"bytes,1004,opt,name=get_history,json=getHistory" json:"get_history,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	RotateAuthority *Call_RotateAuthority `protobuf:"bytes,1011,opt,name=rotate_authority,json=rotateAuthority" json:"rotate_authority,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	RevokeMachine *Call_RevokeMachine `protobuf:"bytes,1012,opt,name=revoke_machine,json=revokeMachine" json:"revoke_machine,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	RotateJoinToken *Call_RotateJoinToken `protobuf:"bytes,1013,opt,name=rotate_join_token,json=rotateJoinToken" json:"rotate_join_token,omitempty"`
 	PutSecret       *Call_PutSecret       `protobuf:"bytes,1005,opt,name=put_secret,json=putSecret" json:"put_secret,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	RemoveSecret  *Call_RemoveSecret `protobuf:"bytes,1007,opt,name=remove_secret,json=removeSecret" json:"remove_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -787,17 +788,17 @@ type Response struct {
 	GetMaintenanceSchedule *Response_GetMaintenanceSchedule `protobuf:"bytes,18,opt,name=get_maintenance_schedule,json=getMaintenanceSchedule" json:"get_maintenance_schedule,omitempty"`
 	GetQuota               *Response_GetQuota               `protobuf:"bytes,19,opt,name=get_quota,json=getQuota" json:"get_quota,omitempty"`
 	GetOperations          *Response_GetOperations          `protobuf:"bytes,20,opt,name=get_operations,json=getOperations" json:"get_operations,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	GetUsage *usage.Cluster `protobuf:"bytes,1001,opt,name=get_usage,json=getUsage" json:"get_usage,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	Explain *Response_Explain `protobuf:"bytes,1003,opt,name=explain" json:"explain,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	GetHistory *Response_GetHistory `protobuf:"bytes,1004,opt,name=get_history,json=getHistory" json:"get_history,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	GetAuthority *Response_GetAuthority `protobuf:"bytes,1010,opt,name=get_authority,json=getAuthority" json:"get_authority,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	RevokeMachine *Response_RevokeMachine `protobuf:"bytes,1012,opt,name=revoke_machine,json=revokeMachine" json:"revoke_machine,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	RotateJoinToken *Response_RotateJoinToken `protobuf:"bytes,1013,opt,name=rotate_join_token,json=rotateJoinToken" json:"rotate_join_token,omitempty"`
 	GetSecrets      *Response_GetSecrets      `protobuf:"bytes,1006,opt,name=get_secrets,json=getSecrets" json:"get_secrets,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -1023,7 +1024,7 @@ func (x *Response) GetGetSecrets() *Response_GetSecrets {
 	return nil
 }
 
-// Event is a change in the cluster: type, and the field of that name.
+// Event is a change in the cluster. It sets type, and the field of the same name.
 type Event struct {
 	state            protoimpl.MessageState  `protogen:"open.v1"`
 	Type             *Event_Type             `protobuf:"varint,1,opt,name=type,enum=mesos.v1.master.Event_Type" json:"type,omitempty"`
@@ -1196,7 +1197,7 @@ func (x *Call_PutSecret) GetValue() []byte {
 	return nil
 }
 
-// RemoveSecret removes a secret. Running tasks keep it.
+// RemoveSecret removes a secret. Running tasks keep its value.
 type Call_RemoveSecret struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in PutSecret.
@@ -1250,7 +1251,7 @@ func (x *Call_RemoveSecret) GetName() string {
 	return ""
 }
 
-// GetMetrics asks for a snapshot.
+// GetMetrics asks for the current values of all metrics.
 type Call_GetMetrics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Metrics that take longer are left out; unset means wait for all.
@@ -1299,7 +1300,7 @@ func (x *Call_GetMetrics) GetTimeout() *v1.DurationInfo {
 // SetLoggingLevel makes the log more detailed for a while.
 type Call_SetLoggingLevel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 0 is the usual; higher is more detailed.
+	// 0 is the default; higher levels are more detailed.
 	Level         *uint32          `protobuf:"varint,1,req,name=level" json:"level,omitempty"`
 	Duration      *v1.DurationInfo `protobuf:"bytes,2,req,name=duration" json:"duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1353,7 +1354,8 @@ func (x *Call_SetLoggingLevel) GetDuration() *v1.DurationInfo {
 // ListFiles lists a directory.
 type Call_ListFiles struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Virtual: roots are what the process offers, such as its log.
+	// A virtual path, below one of the roots that the master publishes, such as its
+	// log.
 	Path          *string `protobuf:"bytes,1,req,name=path" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1399,11 +1401,11 @@ func (x *Call_ListFiles) GetPath() string {
 // ReadFile reads part of a file.
 type Call_ReadFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As ListFiles tells it.
+	// A virtual path, as ListFiles returns it.
 	Path *string `protobuf:"bytes,1,req,name=path" json:"path,omitempty"`
-	// Bytes.
+	// In bytes.
 	Offset *uint64 `protobuf:"varint,2,req,name=offset" json:"offset,omitempty"`
-	// Bytes; unset means up to the end. The answer may be shorter.
+	// How many bytes to read; unset means up to the end. The answer may be shorter.
 	Length        *uint64 `protobuf:"varint,3,opt,name=length" json:"length,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1505,15 +1507,15 @@ func (x *Call_UpdateWeights) GetWeightInfos() []*v1.WeightInfo {
 	return nil
 }
 
-// ReserveResources reserves on one agent, dynamically. Offers in the way are
-// rescinded.
+// ReserveResources makes a dynamic reservation on one agent. The master rescinds
+// offers that contain the resources it needs.
 type Call_ReserveResources struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	AgentId *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// As they are to be.
+	// The resources, including the new reservation.
 	Resources []*v1.Resource `protobuf:"bytes,2,rep,name=resources" json:"resources,omitempty"`
-	// As they are, when more than the last reservation differs. Unset means
-	// without that one.
+	// The resources before the call. Unset means resources without their last
+	// reservation.
 	Source        []*v1.Resource `protobuf:"bytes,3,rep,name=source" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1570,11 +1572,11 @@ func (x *Call_ReserveResources) GetSource() []*v1.Resource {
 	return nil
 }
 
-// UnreserveResources takes the last, dynamic reservation off.
+// UnreserveResources removes the last reservation, which must be dynamic.
 type Call_UnreserveResources struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	AgentId *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// As they are.
+	// The resources, including the reservation to remove.
 	Resources     []*v1.Resource `protobuf:"bytes,2,rep,name=resources" json:"resources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1624,7 +1626,7 @@ func (x *Call_UnreserveResources) GetResources() []*v1.Resource {
 	return nil
 }
 
-// CreateVolumes makes persistent volumes of reserved disk.
+// CreateVolumes makes persistent volumes from reserved disk.
 type Call_CreateVolumes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	AgentId       *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
@@ -1677,7 +1679,7 @@ func (x *Call_CreateVolumes) GetVolumes() []*v1.Resource {
 	return nil
 }
 
-// DestroyVolumes deletes persistent volumes and what is on them.
+// DestroyVolumes deletes persistent volumes and their data.
 type Call_DestroyVolumes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	AgentId       *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
@@ -1821,7 +1823,7 @@ func (x *Call_StartMaintenance) GetMachines() []*v1.MachineID {
 	return nil
 }
 
-// StopMaintenance brings machines up and out of the schedule.
+// StopMaintenance brings machines up and removes them from the schedule.
 type Call_StopMaintenance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Machines      []*v1.MachineID        `protobuf:"bytes,1,rep,name=machines" json:"machines,omitempty"`
@@ -2049,7 +2051,7 @@ func (x *Call_MarkAgentGone) GetAgentId() *v1.AgentID {
 // GrowVolume adds disk to a persistent volume.
 type Call_GrowVolume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unset only if the volume is of a resource provider outside agents.
+	// Unset only if the volume's resource provider does not belong to an agent.
 	AgentId       *v1.AgentID  `protobuf:"bytes,1,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	Volume        *v1.Resource `protobuf:"bytes,2,req,name=volume" json:"volume,omitempty"`
 	Addition      *v1.Resource `protobuf:"bytes,3,req,name=addition" json:"addition,omitempty"`
@@ -2108,13 +2110,13 @@ func (x *Call_GrowVolume) GetAddition() *v1.Resource {
 	return nil
 }
 
-// ShrinkVolume gives back disk of a persistent volume.
+// ShrinkVolume makes a persistent volume smaller.
 type Call_ShrinkVolume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unset only if the volume is of a resource provider outside agents.
+	// Unset only if the volume's resource provider does not belong to an agent.
 	AgentId *v1.AgentID  `protobuf:"bytes,1,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	Volume  *v1.Resource `protobuf:"bytes,2,req,name=volume" json:"volume,omitempty"`
-	// MiB.
+	// The amount to remove, in MiB.
 	Subtract      *v1.Value_Scalar `protobuf:"bytes,3,req,name=subtract" json:"subtract,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2171,7 +2173,7 @@ func (x *Call_ShrinkVolume) GetSubtract() *v1.Value_Scalar {
 	return nil
 }
 
-// UpdateQuota sets the quota of the roles named, all or none.
+// UpdateQuota sets the quota of several roles atomically.
 type Call_UpdateQuota struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Skip the checks that the cluster can hold all guarantees, and that limits
@@ -2226,12 +2228,12 @@ func (x *Call_UpdateQuota) GetQuotaConfigs() []*quota.QuotaConfig {
 	return nil
 }
 
-// DrainAgent kills all tasks of an agent and offers it to nobody, until
+// DrainAgent kills all tasks of an agent and stops offers from it, until
 // REACTIVATE_AGENT.
 type Call_DrainAgent struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	AgentId *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// Upper bound on every task's own grace; unset means none.
+	// Caps the grace period of every task. Unset means no cap.
 	MaxGracePeriod *durationpb.Duration `protobuf:"bytes,2,opt,name=max_grace_period,json=maxGracePeriod" json:"max_grace_period,omitempty"`
 	// Mark the agent as gone when it is drained.
 	MarkGone      *bool `protobuf:"varint,3,opt,name=mark_gone,json=markGone,def=0" json:"mark_gone,omitempty"`
@@ -2295,7 +2297,7 @@ func (x *Call_DrainAgent) GetMarkGone() bool {
 	return Default_Call_DrainAgent_MarkGone
 }
 
-// DeactivateAgent offers an agent to nobody; its tasks go on.
+// DeactivateAgent stops offers from an agent. Its tasks keep running.
 type Call_DeactivateAgent struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	AgentId       *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
@@ -2451,9 +2453,9 @@ func (x *Call_KillTask) GetKillPolicy() *v1.KillPolicy {
 type Call_Explain struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,req,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
-	// In this role alone; unset means in all that it is subscribed in.
+	// Explain only this role. Unset means all roles of the framework.
 	Role *string `protobuf:"bytes,2,opt,name=role" json:"role,omitempty"`
-	// Of this agent alone; unset means of all.
+	// Explain only this agent. Unset means all agents.
 	AgentId       *v1.AgentID `protobuf:"bytes,3,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2569,7 +2571,7 @@ func (x *Call_RotateAuthority) GetNotice() *durationpb.Duration {
 // RevokeMachine refuses a machine from now on.
 type Call_RevokeMachine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The ID of the machine or its beginning, or its name if no other has it.
+	// The machine's ID, a prefix of the ID, or its name if that is unique.
 	Machine       *string `protobuf:"bytes,1,req,name=machine" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2612,7 +2614,7 @@ func (x *Call_RevokeMachine) GetMachine() string {
 	return ""
 }
 
-// RotateJoinToken makes the join tokens for one kind of machine worthless.
+// RotateJoinToken invalidates the join tokens for one kind of machine.
 type Call_RotateJoinToken struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "agent" or "master".
@@ -2662,7 +2664,7 @@ func (x *Call_RotateJoinToken) GetKind() string {
 type Call_GetHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Query *history.Query         `protobuf:"bytes,1,opt,name=query" json:"query,omitempty"`
-	// These agents alone; all unless given.
+	// Ask only these agents. Empty means all.
 	AgentIds      []*v1.AgentID `protobuf:"bytes,2,rep,name=agent_ids,json=agentIds" json:"agent_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2712,7 +2714,7 @@ func (x *Call_GetHistory) GetAgentIds() []*v1.AgentID {
 	return nil
 }
 
-// GetHealth tells that the master answers.
+// GetHealth reports that the master answers.
 type Response_GetHealth struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Healthy       *bool                  `protobuf:"varint,1,req,name=healthy" json:"healthy,omitempty"`
@@ -2802,7 +2804,7 @@ func (x *Response_GetFlags) GetFlags() []*v1.Flag {
 	return nil
 }
 
-// GetVersion is the build.
+// GetVersion describes the build.
 type Response_GetVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	VersionInfo   *v1.VersionInfo        `protobuf:"bytes,1,req,name=version_info,json=versionInfo" json:"version_info,omitempty"`
@@ -2937,7 +2939,7 @@ func (x *Response_GetLoggingLevel) GetLevel() uint32 {
 	return 0
 }
 
-// ListFiles is the entries of a directory.
+// ListFiles lists the entries of a directory.
 type Response_ListFiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FileInfos     []*v1.FileInfo         `protobuf:"bytes,1,rep,name=file_infos,json=fileInfos" json:"file_infos,omitempty"`
@@ -2985,7 +2987,7 @@ func (x *Response_ListFiles) GetFileInfos() []*v1.FileInfo {
 // ReadFile is part of a file.
 type Response_ReadFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the whole file, in bytes.
+	// Size of the whole file, in bytes.
 	Size          *uint64 `protobuf:"varint,1,req,name=size" json:"size,omitempty"`
 	Data          []byte  `protobuf:"bytes,2,req,name=data" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3036,7 +3038,7 @@ func (x *Response_ReadFile) GetData() []byte {
 	return nil
 }
 
-// GetState is the parts below, of one moment.
+// GetState combines the answers below, all taken at the same moment.
 type Response_GetState struct {
 	state         protoimpl.MessageState  `protogen:"open.v1"`
 	GetTasks      *Response_GetTasks      `protobuf:"bytes,1,opt,name=get_tasks,json=getTasks" json:"get_tasks,omitempty"`
@@ -3105,13 +3107,13 @@ func (x *Response_GetState) GetGetAgents() *Response_GetAgents {
 	return nil
 }
 
-// GetAgents is all agents.
+// GetAgents lists all agents.
 type Response_GetAgents struct {
 	state  protoimpl.MessageState      `protogen:"open.v1"`
 	Agents []*Response_GetAgents_Agent `protobuf:"bytes,1,rep,name=agents" json:"agents,omitempty"`
-	// Registered at an earlier master, and not back yet.
+	// Agents that registered with an earlier leader and have not reregistered yet.
 	RecoveredAgents []*v1.AgentInfo `protobuf:"bytes,2,rep,name=recovered_agents,json=recoveredAgents" json:"recovered_agents,omitempty"`
-	// mezzo's own.
+	// A mezzo extension.
 	UnreachableAgents []*Response_GetAgents_UnreachableAgent `protobuf:"bytes,1001,rep,name=unreachable_agents,json=unreachableAgents" json:"unreachable_agents,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -3168,11 +3170,11 @@ func (x *Response_GetAgents) GetUnreachableAgents() []*Response_GetAgents_Unreac
 	return nil
 }
 
-// GetFrameworks is all frameworks.
+// GetFrameworks lists all frameworks.
 type Response_GetFrameworks struct {
 	state      protoimpl.MessageState              `protogen:"open.v1"`
 	Frameworks []*Response_GetFrameworks_Framework `protobuf:"bytes,1,rep,name=frameworks" json:"frameworks,omitempty"`
-	// Removed; the latest ones.
+	// The frameworks that were removed most recently.
 	CompletedFrameworks []*Response_GetFrameworks_Framework `protobuf:"bytes,2,rep,name=completed_frameworks,json=completedFrameworks" json:"completed_frameworks,omitempty"`
 	// Always empty: see recovered.
 	//
@@ -3234,7 +3236,7 @@ func (x *Response_GetFrameworks) GetRecoveredFrameworks() []*v1.FrameworkInfo {
 	return nil
 }
 
-// GetExecutors is all executors.
+// GetExecutors lists all executors.
 type Response_GetExecutors struct {
 	state     protoimpl.MessageState            `protogen:"open.v1"`
 	Executors []*Response_GetExecutors_Executor `protobuf:"bytes,1,rep,name=executors" json:"executors,omitempty"`
@@ -3291,7 +3293,7 @@ func (x *Response_GetExecutors) GetOrphanExecutors() []*Response_GetExecutors_Ex
 	return nil
 }
 
-// GetTasks is all tasks.
+// GetTasks lists all tasks.
 type Response_GetTasks struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Always empty.
@@ -3299,13 +3301,13 @@ type Response_GetTasks struct {
 	// Deprecated: Marked as deprecated in mesos/v1/master/master.proto.
 	PendingTasks []*v1.Task `protobuf:"bytes,1,rep,name=pending_tasks,json=pendingTasks" json:"pending_tasks,omitempty"`
 	Tasks        []*v1.Task `protobuf:"bytes,2,rep,name=tasks" json:"tasks,omitempty"`
-	// Ended and acknowledged; the latest ones.
+	// The most recent tasks whose terminal update was acknowledged.
 	CompletedTasks []*v1.Task `protobuf:"bytes,3,rep,name=completed_tasks,json=completedTasks" json:"completed_tasks,omitempty"`
 	// Always empty.
 	//
 	// Deprecated: Marked as deprecated in mesos/v1/master/master.proto.
 	OrphanTasks []*v1.Task `protobuf:"bytes,4,rep,name=orphan_tasks,json=orphanTasks" json:"orphan_tasks,omitempty"`
-	// On agents out of touch.
+	// Tasks on unreachable agents.
 	UnreachableTasks []*v1.Task `protobuf:"bytes,5,rep,name=unreachable_tasks,json=unreachableTasks" json:"unreachable_tasks,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -3378,7 +3380,7 @@ func (x *Response_GetTasks) GetUnreachableTasks() []*v1.Task {
 	return nil
 }
 
-// GetRoles is all roles that are known.
+// GetRoles lists all roles that are known.
 type Response_GetRoles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Roles         []*v1.Role             `protobuf:"bytes,1,rep,name=roles" json:"roles,omitempty"`
@@ -3423,7 +3425,7 @@ func (x *Response_GetRoles) GetRoles() []*v1.Role {
 	return nil
 }
 
-// GetWeights is all weights that are not 1.
+// GetWeights lists all weights that are not 1.
 type Response_GetWeights struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	WeightInfos   []*v1.WeightInfo       `protobuf:"bytes,1,rep,name=weight_infos,json=weightInfos" json:"weight_infos,omitempty"`
@@ -3531,7 +3533,7 @@ func (x *Response_GetMaster) GetElectedTime() float64 {
 	return 0
 }
 
-// GetMaintenanceStatus is how maintenance stands.
+// GetMaintenanceStatus lists the machines that are draining or down.
 type Response_GetMaintenanceStatus struct {
 	state         protoimpl.MessageState     `protogen:"open.v1"`
 	Status        *maintenance.ClusterStatus `protobuf:"bytes,1,req,name=status" json:"status,omitempty"`
@@ -3576,7 +3578,7 @@ func (x *Response_GetMaintenanceStatus) GetStatus() *maintenance.ClusterStatus {
 	return nil
 }
 
-// GetMaintenanceSchedule is what is planned.
+// GetMaintenanceSchedule has the planned maintenance.
 type Response_GetMaintenanceSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Schedule      *maintenance.Schedule  `protobuf:"bytes,1,req,name=schedule" json:"schedule,omitempty"`
@@ -3666,7 +3668,7 @@ func (x *Response_GetQuota) GetStatus() *quota.QuotaStatus {
 	return nil
 }
 
-// GetOperations is the operations that are not yet over or acknowledged.
+// GetOperations lists the operations that are pending or not yet acknowledged.
 type Response_GetOperations struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Operations    []*v1.Operation        `protobuf:"bytes,1,rep,name=operations" json:"operations,omitempty"`
@@ -3711,13 +3713,13 @@ func (x *Response_GetOperations) GetOperations() []*v1.Operation {
 	return nil
 }
 
-// GetAuthority has what masters know of the machines' certificates.
+// GetAuthority describes the machines' certificates.
 type Response_GetAuthority struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All that machines trust, the oldest first.
+	// The authorities that machines trust, oldest first.
 	Authorities []*Response_GetAuthority_Authority `protobuf:"bytes,1,rep,name=authorities" json:"authorities,omitempty"`
-	// "stable"; "introducing" while machines learn of a new authority; "renewing"
-	// while they get certificates of it.
+	// "stable"; "introducing" while machines learn of a new authority; "renewing" while
+	// they get certificates from it.
 	Step     *string                          `protobuf:"bytes,2,req,name=step" json:"step,omitempty"`
 	Machines []*Response_GetAuthority_Machine `protobuf:"bytes,3,rep,name=machines" json:"machines,omitempty"`
 	// The earliest time of the rotation's next step; unset if there is no rotation.
@@ -3874,17 +3876,17 @@ func (x *Response_RotateJoinToken) GetToken() string {
 	return ""
 }
 
-// Explain is how a framework stands.
+// Explain says why a framework does or does not get offers.
 type Response_Explain struct {
 	state       protoimpl.MessageState       `protogen:"open.v1"`
 	Standings   []*Response_Explain_Standing `protobuf:"bytes,1,rep,name=standings" json:"standings,omitempty"`
 	FrameworkId *v1.FrameworkID              `protobuf:"bytes,2,req,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
 	Name        *string                      `protobuf:"bytes,3,opt,name=name" json:"name,omitempty"`
-	// Offers that it has neither accepted nor declined.
+	// How many offers the framework has neither accepted nor declined.
 	OffersHeld *uint32 `protobuf:"varint,4,req,name=offers_held,json=offersHeld" json:"offers_held,omitempty"`
-	// Of those; unset if there are none.
+	// When the oldest of these offers was made. Unset if there are none.
 	OldestOffer *v1.TimeInfo `protobuf:"bytes,5,opt,name=oldest_offer,json=oldestOffer" json:"oldest_offer,omitempty"`
-	// Who has what nothing is left of; the few that have most.
+	// The few frameworks that occupy the most full agents.
 	Holders       []*Response_Explain_Holder `protobuf:"bytes,6,rep,name=holders" json:"holders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3962,16 +3964,16 @@ func (x *Response_Explain) GetHolders() []*Response_Explain_Holder {
 	return nil
 }
 
-// GetHistory is what agents keep of ended tasks.
+// GetHistory has the agents' records of ended tasks.
 type Response_GetHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The newest first.
+	// The matching records, newest first.
 	Records []*history.Record `protobuf:"bytes,1,rep,name=records" json:"records,omitempty"`
-	// There are older ones that the query selects.
+	// True if older records match too.
 	More *bool `protobuf:"varint,2,opt,name=more" json:"more,omitempty"`
-	// At most 100 of them.
+	// Up to 100 of the agents whose records are missing.
 	Unheard []*Response_GetHistory_Unheard `protobuf:"bytes,3,rep,name=unheard" json:"unheard,omitempty"`
-	// Of all.
+	// How many such agents there are in total.
 	UnheardCount  *uint32 `protobuf:"varint,4,opt,name=unheard_count,json=unheardCount" json:"unheard_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4084,26 +4086,26 @@ func (x *Response_GetSecrets) GetSecrets() []*Response_GetSecrets_Secret {
 type Response_GetAgents_Agent struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	AgentInfo *v1.AgentInfo          `protobuf:"bytes,1,req,name=agent_info,json=agentInfo" json:"agent_info,omitempty"`
-	// Is offered.
+	// True if the master offers the agent's resources.
 	Active  *bool   `protobuf:"varint,2,req,name=active" json:"active,omitempty"`
 	Version *string `protobuf:"bytes,3,req,name=version" json:"version,omitempty"`
 	// "slave(1)@ip:port", as libprocess addressed it.
 	Pid              *string      `protobuf:"bytes,4,opt,name=pid" json:"pid,omitempty"`
 	RegisteredTime   *v1.TimeInfo `protobuf:"bytes,5,opt,name=registered_time,json=registeredTime" json:"registered_time,omitempty"`
 	ReregisteredTime *v1.TimeInfo `protobuf:"bytes,6,opt,name=reregistered_time,json=reregisteredTime" json:"reregistered_time,omitempty"`
-	// With those of resource providers.
+	// All resources of the agent, including those of its resource providers.
 	TotalResources     []*v1.Resource                               `protobuf:"bytes,7,rep,name=total_resources,json=totalResources" json:"total_resources,omitempty"`
 	AllocatedResources []*v1.Resource                               `protobuf:"bytes,8,rep,name=allocated_resources,json=allocatedResources" json:"allocated_resources,omitempty"`
 	OfferedResources   []*v1.Resource                               `protobuf:"bytes,9,rep,name=offered_resources,json=offeredResources" json:"offered_resources,omitempty"`
 	Capabilities       []*v1.AgentInfo_Capability                   `protobuf:"bytes,10,rep,name=capabilities" json:"capabilities,omitempty"`
 	ResourceProviders  []*Response_GetAgents_Agent_ResourceProvider `protobuf:"bytes,11,rep,name=resource_providers,json=resourceProviders" json:"resource_providers,omitempty"`
-	// By an operator, or draining.
+	// True if an operator deactivated the agent or drains it.
 	Deactivated *bool `protobuf:"varint,12,opt,name=deactivated" json:"deactivated,omitempty"`
 	// Set while draining or drained.
 	DrainInfo *v1.DrainInfo `protobuf:"bytes,13,opt,name=drain_info,json=drainInfo" json:"drain_info,omitempty"`
-	// By the clock of the master that started it.
+	// When the drain started, by the clock of the master that started it.
 	EstimatedDrainStartTime *v1.TimeInfo `protobuf:"bytes,14,opt,name=estimated_drain_start_time,json=estimatedDrainStartTime" json:"estimated_drain_start_time,omitempty"`
-	// mezzo's own: when its machine is scheduled to be away.
+	// A mezzo extension: when its machine is scheduled to be unavailable.
 	Unavailability *v1.Unavailability `protobuf:"bytes,1001,opt,name=unavailability" json:"unavailability,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -4244,11 +4246,12 @@ func (x *Response_GetAgents_Agent) GetUnavailability() *v1.Unavailability {
 	return nil
 }
 
-// UnreachableAgent is an agent that was given up, and may come back.
+// UnreachableAgent is an agent that did not answer in time. It may come back.
 type Response_GetAgents_UnreachableAgent struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	AgentId *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// As it was last registered; unset if an earlier version gave it up.
+	// The host name of its last registration. Unset if an earlier version of mezzo
+	// marked the agent unreachable.
 	Hostname        *string       `protobuf:"bytes,2,opt,name=hostname" json:"hostname,omitempty"`
 	Port            *int32        `protobuf:"varint,3,opt,name=port" json:"port,omitempty"`
 	UnreachableTime *v1.TimeInfo  `protobuf:"bytes,4,req,name=unreachable_time,json=unreachableTime" json:"unreachable_time,omitempty"`
@@ -4330,7 +4333,7 @@ func (x *Response_GetAgents_UnreachableAgent) GetDrainInfo() *v1.DrainInfo {
 	return nil
 }
 
-// ResourceProvider is a resource provider on it.
+// ResourceProvider is a resource provider of the agent.
 type Response_GetAgents_Agent_ResourceProvider struct {
 	state                protoimpl.MessageState   `protogen:"open.v1"`
 	ResourceProviderInfo *v1.ResourceProviderInfo `protobuf:"bytes,1,req,name=resource_provider_info,json=resourceProviderInfo" json:"resource_provider_info,omitempty"`
@@ -4387,25 +4390,27 @@ func (x *Response_GetAgents_Agent_ResourceProvider) GetTotalResources() []*v1.Re
 type Response_GetFrameworks_Framework struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkInfo *v1.FrameworkInfo      `protobuf:"bytes,1,req,name=framework_info,json=frameworkInfo" json:"framework_info,omitempty"`
-	// Gets offers.
+	// True if the framework gets offers.
 	Active *bool `protobuf:"varint,2,req,name=active" json:"active,omitempty"`
-	// Has a stream open.
+	// True if the framework has a stream open.
 	Connected        *bool              `protobuf:"varint,3,req,name=connected" json:"connected,omitempty"`
 	RegisteredTime   *v1.TimeInfo       `protobuf:"bytes,4,opt,name=registered_time,json=registeredTime" json:"registered_time,omitempty"`
 	ReregisteredTime *v1.TimeInfo       `protobuf:"bytes,5,opt,name=reregistered_time,json=reregisteredTime" json:"reregistered_time,omitempty"`
 	UnregisteredTime *v1.TimeInfo       `protobuf:"bytes,6,opt,name=unregistered_time,json=unregisteredTime" json:"unregistered_time,omitempty"`
 	Offers           []*v1.Offer        `protobuf:"bytes,7,rep,name=offers" json:"offers,omitempty"`
 	InverseOffers    []*v1.InverseOffer `protobuf:"bytes,8,rep,name=inverse_offers,json=inverseOffers" json:"inverse_offers,omitempty"`
-	// In use by its tasks and executors.
+	// The resources in use by its tasks and executors.
 	AllocatedResources []*v1.Resource `protobuf:"bytes,9,rep,name=allocated_resources,json=allocatedResources" json:"allocated_resources,omitempty"`
 	OfferedResources   []*v1.Resource `protobuf:"bytes,10,rep,name=offered_resources,json=offeredResources" json:"offered_resources,omitempty"`
-	// Known from agents that came back; not subscribed since the master was
-	// elected.
+	// True if the master knows the framework, but it has not subscribed since this
+	// master was elected.
 	Recovered        *bool                       `protobuf:"varint,11,req,name=recovered" json:"recovered,omitempty"`
 	OfferConstraints *scheduler.OfferConstraints `protobuf:"bytes,12,opt,name=offer_constraints,json=offerConstraints" json:"offer_constraints,omitempty"`
-	// mezzo's own: what it asked for with REQUEST and was not offered yet.
+	// A mezzo extension: the framework's requests (REQUEST) that no offer has
+	// satisfied yet.
 	Requests []*v1.Request `protobuf:"bytes,1001,rep,name=requests" json:"requests,omitempty"`
-	// mezzo's own: of the offers that it holds; unset if it holds none.
+	// A mezzo extension: when its oldest outstanding offer was made. Unset if it has
+	// none.
 	OldestOfferTime *v1.TimeInfo `protobuf:"bytes,1002,opt,name=oldest_offer_time,json=oldestOfferTime" json:"oldest_offer_time,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -4592,14 +4597,14 @@ func (x *Response_GetExecutors_Executor) GetAgentId() *v1.AgentID {
 	return nil
 }
 
-// Authority is a certificate that signs, or signed, those of machines.
+// Authority is a certificate that signs, or signed, the machines' certificates.
 type Response_GetAuthority_Authority struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  *string                `protobuf:"bytes,1,req,name=name" json:"name,omitempty"`
 	// SHA-256 of the certificate, in hexadecimal.
 	Fingerprint *string      `protobuf:"bytes,2,req,name=fingerprint" json:"fingerprint,omitempty"`
 	Expires     *v1.TimeInfo `protobuf:"bytes,3,opt,name=expires" json:"expires,omitempty"`
-	// It signs new certificates.
+	// True if this authority signs new certificates.
 	Signs         *bool `protobuf:"varint,4,opt,name=signs" json:"signs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4672,9 +4677,9 @@ type Response_GetAuthority_Machine struct {
 	Kind *string `protobuf:"bytes,2,opt,name=kind" json:"kind,omitempty"`
 	// The host name of an agent, the address of a master.
 	Name *string `protobuf:"bytes,3,opt,name=name" json:"name,omitempty"`
-	// Its last report to this leader; unset if there was none.
+	// Time of its last report to this leader; unset if there was none.
 	LastSeen *v1.TimeInfo `protobuf:"bytes,4,opt,name=last_seen,json=lastSeen" json:"last_seen,omitempty"`
-	// A rotation of the authority waits for it.
+	// True if a rotation of the authority is waiting for this machine.
 	Behind        *bool `protobuf:"varint,5,opt,name=behind" json:"behind,omitempty"`
 	Revoked       *bool `protobuf:"varint,6,opt,name=revoked" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4753,19 +4758,20 @@ func (x *Response_GetAuthority_Machine) GetRevoked() bool {
 	return false
 }
 
-// Reason is the first of all reasons against offering it some agents.
+// Reason is why some agents are not offered to the framework. If several reasons
+// apply to an agent, only the first is reported.
 type Response_Explain_Reason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its kind in a few words, "quota limit". Which there are:
-	// docs/quota.md.
+	// The kind of reason in a few words, such as "quota limit". docs/quota.md lists
+	// them.
 	Why *string `protobuf:"bytes,1,req,name=why" json:"why,omitempty"`
-	// For people, with the figures; the same for all the agents.
+	// A human-readable explanation with figures. It is the same for all these agents.
 	Detail *string `protobuf:"bytes,2,opt,name=detail" json:"detail,omitempty"`
-	// How many agents it is the reason for.
+	// How many agents the reason applies to.
 	Agents *uint32 `protobuf:"varint,3,req,name=agents" json:"agents,omitempty"`
-	// One of them, the first by id.
+	// The first of these agents, ordered by ID.
 	Example *v1.AgentID `protobuf:"bytes,4,opt,name=example" json:"example,omitempty"`
-	// When it will be over, where that is known.
+	// When the reason expires, if that is known.
 	Until         *v1.TimeInfo `protobuf:"bytes,5,opt,name=until" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4836,21 +4842,21 @@ func (x *Response_Explain_Reason) GetUntil() *v1.TimeInfo {
 	return nil
 }
 
-// Standing is how it stands in one of its roles.
+// Standing is the framework's situation in one of its roles.
 type Response_Explain_Standing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Role  *string                `protobuf:"bytes,1,req,name=role" json:"role,omitempty"`
-	// Of the role's dominant resource: how much the role has, offers included,
+	// How much the role has of its dominant resource, including offers.
 	Used *float64 `protobuf:"fixed64,2,opt,name=used" json:"used,omitempty"`
-	// and how much of it all agents together have.
+	// How much of that resource the whole cluster has.
 	Total *float64 `protobuf:"fixed64,3,opt,name=total" json:"total,omitempty"`
-	// Roles that are due an offer before this one; the first few.
+	// The first few roles that get an offer before this one.
 	Before []string `protobuf:"bytes,4,rep,name=before" json:"before,omitempty"`
-	// What it asked for and was not offered yet.
+	// The framework's requests that no offer has satisfied yet.
 	Requests []*v1.Request `protobuf:"bytes,5,rep,name=requests" json:"requests,omitempty"`
-	// The one for most agents first.
+	// The reason that applies to the most agents comes first.
 	Reasons []*Response_Explain_Reason `protobuf:"bytes,6,rep,name=reasons" json:"reasons,omitempty"`
-	// Name of the dominant resource; unset if it has nothing.
+	// Name of the dominant resource; unset if the role has no resources.
 	Dominant      *string `protobuf:"bytes,7,opt,name=dominant" json:"dominant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4935,18 +4941,19 @@ func (x *Response_Explain_Standing) GetDominant() string {
 	return ""
 }
 
-// Holder is a framework that has some of what nothing is left of.
+// Holder is a framework with offers or tasks on full agents, which have no free
+// resources.
 type Response_Explain_Holder struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,req,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
 	Name        *string                `protobuf:"bytes,2,opt,name=name" json:"name,omitempty"`
-	// On which it has offers or tasks, of those that nothing is left of.
+	// On how many full agents the framework has offers or tasks.
 	Agents *uint32 `protobuf:"varint,3,req,name=agents" json:"agents,omitempty"`
-	// There.
+	// How many outstanding offers it has on these agents.
 	OffersHeld *uint32 `protobuf:"varint,4,req,name=offers_held,json=offersHeld" json:"offers_held,omitempty"`
-	// There.
+	// How many tasks it has on these agents.
 	Tasks *uint32 `protobuf:"varint,5,req,name=tasks" json:"tasks,omitempty"`
-	// Of those offers; unset if there are none.
+	// When the oldest of these offers was made. Unset if there are none.
 	OldestOffer   *v1.TimeInfo `protobuf:"bytes,6,opt,name=oldest_offer,json=oldestOffer" json:"oldest_offer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5029,7 +5036,7 @@ type Response_GetHistory_Unheard struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	AgentId  *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	Hostname *string                `protobuf:"bytes,2,opt,name=hostname" json:"hostname,omitempty"`
-	// Why, for instance "unreachable".
+	// Why the records are missing, such as "unreachable".
 	Why           *string `protobuf:"bytes,3,req,name=why" json:"why,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5157,7 +5164,8 @@ func (x *Response_GetSecrets_Secret) GetBytes() uint32 {
 	return 0
 }
 
-// Subscribed is first on the stream: the state that the other events change.
+// Subscribed is the first event on the stream. It has the state that later events
+// change.
 type Event_Subscribed struct {
 	state                    protoimpl.MessageState `protogen:"open.v1"`
 	GetState                 *Response_GetState     `protobuf:"bytes,1,opt,name=get_state,json=getState" json:"get_state,omitempty"`
@@ -5210,7 +5218,7 @@ func (x *Event_Subscribed) GetHeartbeatIntervalSeconds() float64 {
 	return 0
 }
 
-// TaskAdded tells of a task that the master first hears of.
+// TaskAdded reports a task that is new to the master.
 type Event_TaskAdded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *v1.Task               `protobuf:"bytes,1,req,name=task" json:"task,omitempty"`
@@ -5255,13 +5263,13 @@ func (x *Event_TaskAdded) GetTask() *v1.Task {
 	return nil
 }
 
-// TaskUpdated tells of a change in a task: its state, check or health.
+// TaskUpdated reports a change in a task: its state, check or health.
 type Event_TaskUpdated struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,req,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
-	// The latest acknowledged or not, as the scheduler is told it.
+	// The latest status sent to the scheduler, whether acknowledged or not.
 	Status *v1.TaskStatus `protobuf:"bytes,2,req,name=status" json:"status,omitempty"`
-	// The newest the agent told, maybe later than status.
+	// The newest state that the agent reported. It may be newer than status.
 	State         *v1.TaskState `protobuf:"varint,3,req,name=state,enum=mesos.v1.TaskState" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5318,7 +5326,7 @@ func (x *Event_TaskUpdated) GetState() v1.TaskState {
 	return v1.TaskState(6)
 }
 
-// AgentAdded tells of an agent that registered or came back.
+// AgentAdded reports an agent that registered or came back.
 type Event_AgentAdded struct {
 	state         protoimpl.MessageState    `protogen:"open.v1"`
 	Agent         *Response_GetAgents_Agent `protobuf:"bytes,1,req,name=agent" json:"agent,omitempty"`
@@ -5363,7 +5371,7 @@ func (x *Event_AgentAdded) GetAgent() *Response_GetAgents_Agent {
 	return nil
 }
 
-// AgentRemoved tells that an agent is out of touch or gone.
+// AgentRemoved reports that an agent is unreachable or gone.
 type Event_AgentRemoved struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	AgentId       *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
@@ -5408,7 +5416,7 @@ func (x *Event_AgentRemoved) GetAgentId() *v1.AgentID {
 	return nil
 }
 
-// FrameworkAdded tells of a framework's first subscription.
+// FrameworkAdded reports a framework's first subscription.
 type Event_FrameworkAdded struct {
 	state         protoimpl.MessageState            `protogen:"open.v1"`
 	Framework     *Response_GetFrameworks_Framework `protobuf:"bytes,1,req,name=framework" json:"framework,omitempty"`
@@ -5453,8 +5461,7 @@ func (x *Event_FrameworkAdded) GetFramework() *Response_GetFrameworks_Framework 
 	return nil
 }
 
-// FrameworkUpdated tells of a later subscription, or a change of its
-// description.
+// FrameworkUpdated reports a later subscription, or a change of its description.
 type Event_FrameworkUpdated struct {
 	state         protoimpl.MessageState            `protogen:"open.v1"`
 	Framework     *Response_GetFrameworks_Framework `protobuf:"bytes,1,req,name=framework" json:"framework,omitempty"`
@@ -5499,7 +5506,7 @@ func (x *Event_FrameworkUpdated) GetFramework() *Response_GetFrameworks_Framewor
 	return nil
 }
 
-// FrameworkRemoved tells that a framework is gone with its tasks.
+// FrameworkRemoved reports that a framework is gone with its tasks.
 type Event_FrameworkRemoved struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkInfo *v1.FrameworkInfo      `protobuf:"bytes,1,req,name=framework_info,json=frameworkInfo" json:"framework_info,omitempty"`

@@ -1,3 +1,2 @@
-// Package quota is generated from mesos.v1.quota: what roles are guaranteed and
-// limited to.
+// Package quota is generated from mesos.v1.quota: the guarantees and limits of roles.
 package quota

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: mesos/v1/quota/quota.proto
 
-// What roles are guaranteed and limited to, over the whole cluster.
+// Quota: the guarantees and limits of roles, across the whole cluster.
 
 package quota
 
@@ -28,7 +28,7 @@ const (
 type QuotaInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Role  *string                `protobuf:"bytes,1,opt,name=role" json:"role,omitempty"`
-	// Who set it.
+	// The principal that set the quota.
 	Principal *string `protobuf:"bytes,2,opt,name=principal" json:"principal,omitempty"`
 	// Unreserved scalars.
 	Guarantee     []*v1.Resource `protobuf:"bytes,3,rep,name=guarantee" json:"guarantee,omitempty"`
@@ -154,10 +154,11 @@ func (x *QuotaRequest) GetGuarantee() []*v1.Resource {
 type QuotaConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Role  *string                `protobuf:"bytes,1,req,name=role" json:"role,omitempty"`
-	// Held back from other roles; by resource name, 0 for those not named.
+	// Amounts that are held back from other roles, by resource name. Unlisted resources
+	// have no guarantee.
 	Guarantees map[string]*v1.Value_Scalar `protobuf:"bytes,2,rep,name=guarantees" json:"guarantees,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Never exceeded by new allocations; by resource name, no limit for those not
-	// named.
+	// Amounts that new allocations never exceed, by resource name. Unlisted resources are
+	// unlimited.
 	Limits        map[string]*v1.Value_Scalar `protobuf:"bytes,3,rep,name=limits" json:"limits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

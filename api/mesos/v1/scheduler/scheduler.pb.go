@@ -26,7 +26,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Type says which field counts. Readers skip what they do not know.
+// Type selects the field that is set. Clients must skip types that they do not know.
 type Event_Type int32
 
 const (
@@ -39,7 +39,7 @@ const (
 	Event_MESSAGE    Event_Type = 5
 	Event_FAILURE    Event_Type = 6
 	Event_ERROR      Event_Type = 7
-	// Sent when nothing else is, so that both sides notice a dead connection.
+	// Lets both sides notice a dead connection.
 	Event_HEARTBEAT               Event_Type = 8
 	Event_INVERSE_OFFERS          Event_Type = 9
 	Event_RESCIND_INVERSE_OFFER   Event_Type = 10
@@ -115,7 +115,7 @@ func (Event_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Type says which field counts.
+// Type selects the field that is set.
 type Response_Type int32
 
 const (
@@ -173,7 +173,8 @@ func (Response_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{1, 0}
 }
 
-// PseudoattributeType is what every agent has, beside its attributes.
+// PseudoattributeType names a property of an agent that can be selected like an
+// attribute.
 type AttributeConstraint_Selector_PseudoattributeType int32
 
 const (
@@ -236,7 +237,7 @@ func (AttributeConstraint_Selector_PseudoattributeType) EnumDescriptor() ([]byte
 	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{2, 0, 0}
 }
 
-// Type says which field counts. REVIVE, SUPPRESS and TEARDOWN need no field.
+// Type selects the field that is set. REVIVE, SUPPRESS and TEARDOWN need no field.
 type Call_Type int32
 
 const (
@@ -342,7 +343,8 @@ func (Call_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{4, 0}
 }
 
-// Event is what a scheduler is told: type, and the field of that name.
+// Event is a message from the master to a scheduler. It sets type, and the field of the
+// same name.
 type Event struct {
 	state                 protoimpl.MessageState       `protogen:"open.v1"`
 	Type                  *Event_Type                  `protobuf:"varint,1,opt,name=type,enum=mesos.v1.scheduler.Event_Type" json:"type,omitempty"`
@@ -578,7 +580,7 @@ func (x *AttributeConstraint) GetPredicate() *AttributeConstraint_Predicate {
 // OfferConstraints narrows the agents that a framework is offered.
 type OfferConstraints struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By role; a role without an entry is not narrowed.
+	// The key is a role. A role without an entry has no constraints.
 	RoleConstraints map[string]*OfferConstraints_RoleConstraints `protobuf:"bytes,1,rep,name=role_constraints,json=roleConstraints" json:"role_constraints,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -621,10 +623,11 @@ func (x *OfferConstraints) GetRoleConstraints() map[string]*OfferConstraints_Rol
 	return nil
 }
 
-// Call is what a scheduler sends: type, and the field of that name.
+// Call is a message from a scheduler to the master. It sets type, and the field of the
+// same name.
 type Call struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As the master gave it. Unset only on a new framework's SUBSCRIBE.
+	// The ID from the SUBSCRIBED event. Unset only on a new framework's SUBSCRIBE.
 	FrameworkId                *v1.FrameworkID                  `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
 	Type                       *Call_Type                       `protobuf:"varint,2,opt,name=type,enum=mesos.v1.scheduler.Call_Type" json:"type,omitempty"`
 	Subscribe                  *Call_Subscribe                  `protobuf:"bytes,3,opt,name=subscribe" json:"subscribe,omitempty"`
@@ -803,11 +806,11 @@ func (x *Call) GetUpdateFramework() *Call_UpdateFramework {
 	return nil
 }
 
-// APIResult is the outcome of a call as client libraries hand it on; no HTTP
-// call carries it.
+// APIResult is the outcome of a call as client libraries return it; no HTTP call
+// carries it.
 type APIResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of HTTP.
+	// The HTTP status code.
 	StatusCode *uint32 `protobuf:"varint,1,req,name=status_code,json=statusCode" json:"status_code,omitempty"`
 	// Set with status 200.
 	Response *Response `protobuf:"bytes,2,opt,name=response" json:"response,omitempty"`
@@ -871,9 +874,9 @@ func (x *APIResult) GetError() string {
 // Subscribed is the answer to SUBSCRIBE.
 type Event_Subscribed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// To be kept: only with it can the framework fail over.
+	// The scheduler must keep this ID to be able to fail over.
 	FrameworkId *v1.FrameworkID `protobuf:"bytes,1,req,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
-	// Several of them without any event mean that the connection is dead.
+	// If several such intervals pass without an event, the connection is dead.
 	HeartbeatIntervalSeconds *float64       `protobuf:"fixed64,2,opt,name=heartbeat_interval_seconds,json=heartbeatIntervalSeconds" json:"heartbeat_interval_seconds,omitempty"`
 	MasterInfo               *v1.MasterInfo `protobuf:"bytes,3,opt,name=master_info,json=masterInfo" json:"master_info,omitempty"`
 	unknownFields            protoimpl.UnknownFields
@@ -976,7 +979,7 @@ func (x *Event_Offers) GetOffers() []*v1.Offer {
 	return nil
 }
 
-// Rescind takes an offer back. Accepting it all the same loses the tasks.
+// Rescind withdraws an offer. Tasks that are launched on it afterwards are lost.
 type Event_Rescind struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OfferId       *v1.OfferID            `protobuf:"bytes,1,req,name=offer_id,json=offerId" json:"offer_id,omitempty"`
@@ -1021,8 +1024,8 @@ func (x *Event_Rescind) GetOfferId() *v1.OfferID {
 	return nil
 }
 
-// Update is news of a task, repeated until acknowledged if the status has a
-// uuid.
+// Update reports the status of a task. If the status has a uuid, it is repeated until
+// the scheduler acknowledges it.
 type Event_Update struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Status        *v1.TaskStatus         `protobuf:"bytes,1,req,name=status" json:"status,omitempty"`
@@ -1128,14 +1131,14 @@ func (x *Event_Message) GetData() []byte {
 	return nil
 }
 
-// Failure tells that an agent was removed, or an executor ended. News of its
-// tasks comes apart.
+// Failure reports that an agent was removed or an executor ended. The affected tasks
+// get separate updates.
 type Event_Failure struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	AgentId *v1.AgentID            `protobuf:"bytes,1,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	// Unset if the whole agent is meant.
 	ExecutorId *v1.ExecutorID `protobuf:"bytes,2,opt,name=executor_id,json=executorId" json:"executor_id,omitempty"`
-	// Of the executor, as wait(2) gives it.
+	// The executor's exit status, as wait(2) returns it.
 	Status        *int32 `protobuf:"varint,3,opt,name=status" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1192,7 +1195,7 @@ func (x *Event_Failure) GetStatus() int32 {
 	return 0
 }
 
-// Error tells what was wrong. The stream ends after it.
+// Error describes a failure. The stream ends after it.
 type Event_Error struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Message       *string                `protobuf:"bytes,1,req,name=message" json:"message,omitempty"`
@@ -1327,8 +1330,8 @@ func (x *Event_RescindInverseOffer) GetInverseOfferId() *v1.OfferID {
 	return nil
 }
 
-// UpdateOperationStatus is news of an operation, repeated until acknowledged
-// if the status has a uuid.
+// UpdateOperationStatus reports the status of an operation. If the status has a uuid,
+// it is repeated until the scheduler acknowledges it.
 type Event_UpdateOperationStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Status        *v1.OperationStatus    `protobuf:"bytes,1,req,name=status" json:"status,omitempty"`
@@ -1504,8 +1507,8 @@ func (*AttributeConstraint_Selector_PseudoattributeType_) isAttributeConstraint_
 
 func (*AttributeConstraint_Selector_AttributeName) isAttributeConstraint_Selector_Selector() {}
 
-// Predicate is the condition. The Text ones hold for all that is not text,
-// the negative ones also for what does not exist.
+// Predicate is the condition on the selected attribute. All Text predicates hold for
+// an attribute that is not text. The negative ones also hold for a missing attribute.
 type AttributeConstraint_Predicate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Predicate:
@@ -1652,7 +1655,7 @@ func (*AttributeConstraint_Predicate_TextMatches_) isAttributeConstraint_Predica
 
 func (*AttributeConstraint_Predicate_TextNotMatches_) isAttributeConstraint_Predicate_Predicate() {}
 
-// Exists holds if the agent has it.
+// Exists holds if the agent has the attribute.
 type AttributeConstraint_Predicate_Exists struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1689,7 +1692,7 @@ func (*AttributeConstraint_Predicate_Exists) Descriptor() ([]byte, []int) {
 	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{2, 1, 0}
 }
 
-// NotExists holds if the agent does not have it.
+// NotExists holds if the agent does not have the attribute.
 type AttributeConstraint_Predicate_NotExists struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1726,7 +1729,7 @@ func (*AttributeConstraint_Predicate_NotExists) Descriptor() ([]byte, []int) {
 	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{2, 1, 1}
 }
 
-// TextEquals holds if it is value.
+// TextEquals holds if the attribute is value.
 type AttributeConstraint_Predicate_TextEquals struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         *string                `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
@@ -1771,7 +1774,7 @@ func (x *AttributeConstraint_Predicate_TextEquals) GetValue() string {
 	return ""
 }
 
-// TextNotEquals holds if it is not value.
+// TextNotEquals holds if the attribute is not value.
 type AttributeConstraint_Predicate_TextNotEquals struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         *string                `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
@@ -1816,7 +1819,7 @@ func (x *AttributeConstraint_Predicate_TextNotEquals) GetValue() string {
 	return ""
 }
 
-// TextMatches holds if regex (RE2) matches all of it.
+// TextMatches holds if regex (RE2) matches the whole attribute.
 type AttributeConstraint_Predicate_TextMatches struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Regex         *string                `protobuf:"bytes,1,req,name=regex" json:"regex,omitempty"`
@@ -1861,7 +1864,7 @@ func (x *AttributeConstraint_Predicate_TextMatches) GetRegex() string {
 	return ""
 }
 
-// TextNotMatches holds if regex (RE2) does not match all of it.
+// TextNotMatches holds if regex (RE2) does not match the whole attribute.
 type AttributeConstraint_Predicate_TextNotMatches struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Regex         *string                `protobuf:"bytes,1,req,name=regex" json:"regex,omitempty"`
@@ -1996,12 +1999,12 @@ func (x *OfferConstraints_RoleConstraints_Group) GetAttributeConstraints() []*At
 	return nil
 }
 
-// Subscribe opens the stream of events. A framework has one: a new one closes
-// the old.
+// Subscribe opens the stream of events. A framework has only one stream: a new one
+// closes the old one.
 type Call_Subscribe struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkInfo *v1.FrameworkInfo      `protobuf:"bytes,1,req,name=framework_info,json=frameworkInfo" json:"framework_info,omitempty"`
-	// Roles to get no offers under at first.
+	// The roles in which offers are suppressed from the start.
 	SuppressedRoles []string `protobuf:"bytes,2,rep,name=suppressed_roles,json=suppressedRoles" json:"suppressed_roles,omitempty"`
 	// Unset means none.
 	OfferConstraints *OfferConstraints `protobuf:"bytes,3,opt,name=offer_constraints,json=offerConstraints" json:"offer_constraints,omitempty"`
@@ -2060,12 +2063,12 @@ func (x *Call_Subscribe) GetOfferConstraints() *OfferConstraints {
 	return nil
 }
 
-// Accept uses offers. What the operations leave is as if declined.
+// Accept uses offers. Resources that the operations leave unused count as declined.
 type Call_Accept struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All of one agent and one role; they are added up.
+	// The offers must be for one agent and one role. Their resources are added up.
 	OfferIds []*v1.OfferID `protobuf:"bytes,1,rep,name=offer_ids,json=offerIds" json:"offer_ids,omitempty"`
-	// Done in order.
+	// The operations are applied in order.
 	Operations    []*v1.Offer_Operation `protobuf:"bytes,2,rep,name=operations" json:"operations,omitempty"`
 	Filters       *v1.Filters           `protobuf:"bytes,3,opt,name=filters" json:"filters,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2123,7 +2126,7 @@ func (x *Call_Accept) GetFilters() *v1.Filters {
 	return nil
 }
 
-// Decline gives offers back. Unknown ones are ignored.
+// Decline rejects offers. Unknown offers are ignored.
 type Call_Decline struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OfferIds      []*v1.OfferID          `protobuf:"bytes,1,rep,name=offer_ids,json=offerIds" json:"offer_ids,omitempty"`
@@ -2180,9 +2183,9 @@ func (x *Call_Decline) GetFilters() *v1.Filters {
 type Call_Kill struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId *v1.TaskID             `protobuf:"bytes,1,req,name=task_id,json=taskId" json:"task_id,omitempty"`
-	// Where it runs; a wrong one makes the call void.
+	// The task's agent. If it names another agent, the call has no effect.
 	AgentId *v1.AgentID `protobuf:"bytes,2,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// Overrides the task's.
+	// Overrides the task's kill policy.
 	KillPolicy    *v1.KillPolicy `protobuf:"bytes,3,opt,name=kill_policy,json=killPolicy" json:"kill_policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2292,13 +2295,13 @@ func (x *Call_Shutdown) GetAgentId() *v1.AgentID {
 	return nil
 }
 
-// Acknowledge says that an update is dealt with, so that the next one of the
-// task may come.
+// Acknowledge confirms that the scheduler has handled an update, so that the agent
+// can send the task's next one.
 type Call_Acknowledge struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	AgentId *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	TaskId  *v1.TaskID             `protobuf:"bytes,2,req,name=task_id,json=taskId" json:"task_id,omitempty"`
-	// The update's.
+	// The UUID of the update.
 	Uuid          []byte `protobuf:"bytes,3,req,name=uuid" json:"uuid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2358,7 +2361,7 @@ func (x *Call_Acknowledge) GetUuid() []byte {
 // Reconcile asks for the latest state of tasks.
 type Call_Reconcile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// None means all tasks that the master knows.
+	// Empty means all tasks that the master knows.
 	Tasks         []*Call_Reconcile_Task `protobuf:"bytes,1,rep,name=tasks" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2507,11 +2510,11 @@ func (x *Call_Request) GetRequests() []*v1.Request {
 	return nil
 }
 
-// AcceptInverseOffers promises to leave.
+// AcceptInverseOffers promises to leave the agents.
 type Call_AcceptInverseOffers struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	InverseOfferIds []*v1.OfferID          `protobuf:"bytes,1,rep,name=inverse_offer_ids,json=inverseOfferIds" json:"inverse_offer_ids,omitempty"`
-	// How long not to be asked again.
+	// How long the master should wait before it asks again.
 	Filters       *v1.Filters `protobuf:"bytes,2,opt,name=filters" json:"filters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2561,11 +2564,11 @@ func (x *Call_AcceptInverseOffers) GetFilters() *v1.Filters {
 	return nil
 }
 
-// DeclineInverseOffers refuses to leave.
+// DeclineInverseOffers refuses to leave the agents.
 type Call_DeclineInverseOffers struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	InverseOfferIds []*v1.OfferID          `protobuf:"bytes,1,rep,name=inverse_offer_ids,json=inverseOfferIds" json:"inverse_offer_ids,omitempty"`
-	// How long not to be asked again.
+	// How long the master should wait before it asks again.
 	Filters       *v1.Filters `protobuf:"bytes,2,opt,name=filters" json:"filters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2618,7 +2621,7 @@ func (x *Call_DeclineInverseOffers) GetFilters() *v1.Filters {
 // Revive drops all filters and asks for offers again.
 type Call_Revive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// None means all.
+	// Empty means all roles of the framework.
 	Roles         []string `protobuf:"bytes,1,rep,name=roles" json:"roles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2664,7 +2667,7 @@ func (x *Call_Revive) GetRoles() []string {
 // Suppress asks for no more offers, until REVIVE.
 type Call_Suppress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// None means all.
+	// Empty means all roles of the framework.
 	Roles         []string `protobuf:"bytes,1,rep,name=roles" json:"roles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2707,13 +2710,14 @@ func (x *Call_Suppress) GetRoles() []string {
 	return nil
 }
 
-// AcknowledgeOperationStatus says that an operation's update is dealt with.
+// AcknowledgeOperationStatus confirms that the scheduler has handled an operation's
+// update.
 type Call_AcknowledgeOperationStatus struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	AgentId *v1.AgentID            `protobuf:"bytes,1,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	// As in the update.
 	ResourceProviderId *v1.ResourceProviderID `protobuf:"bytes,2,opt,name=resource_provider_id,json=resourceProviderId" json:"resource_provider_id,omitempty"`
-	// The update's.
+	// The UUID of the update.
 	Uuid          []byte          `protobuf:"bytes,3,req,name=uuid" json:"uuid,omitempty"`
 	OperationId   *v1.OperationID `protobuf:"bytes,4,req,name=operation_id,json=operationId" json:"operation_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2781,7 +2785,7 @@ func (x *Call_AcknowledgeOperationStatus) GetOperationId() *v1.OperationID {
 // ReconcileOperations asks for the latest state of operations.
 type Call_ReconcileOperations struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// None means all operations that the master knows.
+	// Empty means all operations that the master knows.
 	Operations    []*Call_ReconcileOperations_Operation `protobuf:"bytes,1,rep,name=operations" json:"operations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2827,11 +2831,11 @@ func (x *Call_ReconcileOperations) GetOperations() []*Call_ReconcileOperations_O
 // UpdateFramework replaces the framework's description, without a new stream.
 type Call_UpdateFramework struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its id, user, checkpoint and principal must be as they are.
+	// Its id, user, checkpoint and principal must not change.
 	FrameworkInfo *v1.FrameworkInfo `protobuf:"bytes,1,req,name=framework_info,json=frameworkInfo" json:"framework_info,omitempty"`
 	// Replaces the set of suppressed roles.
 	SuppressedRoles []string `protobuf:"bytes,2,rep,name=suppressed_roles,json=suppressedRoles" json:"suppressed_roles,omitempty"`
-	// Replaces them; unset means none.
+	// Replaces the offer constraints; unset means none.
 	OfferConstraints *OfferConstraints `protobuf:"bytes,3,opt,name=offer_constraints,json=offerConstraints" json:"offer_constraints,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2888,11 +2892,11 @@ func (x *Call_UpdateFramework) GetOfferConstraints() *OfferConstraints {
 	return nil
 }
 
-// Task is one to be told about.
+// Task names a task whose state the scheduler wants.
 type Call_Reconcile_Task struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId *v1.TaskID             `protobuf:"bytes,1,req,name=task_id,json=taskId" json:"task_id,omitempty"`
-	// Where it was last seen; lets the master answer at once.
+	// The task's last known agent. It lets the master answer at once.
 	AgentId       *v1.AgentID `protobuf:"bytes,2,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2942,7 +2946,7 @@ func (x *Call_Reconcile_Task) GetAgentId() *v1.AgentID {
 	return nil
 }
 
-// Operation is one to be told about.
+// Operation names an operation whose state the scheduler wants.
 type Call_ReconcileOperations_Operation struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	OperationId        *v1.OperationID        `protobuf:"bytes,1,req,name=operation_id,json=operationId" json:"operation_id,omitempty"`
