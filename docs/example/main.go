@@ -1,5 +1,5 @@
-// Command example is a whole framework: it runs a command a number of times, wherever
-// there is room, again if it is lost without its own fault, and ends when all are done.
+// Command example is a complete framework. It runs a command several times on agents with free
+// resources, relaunches lost tasks, and exits when all tasks have ended.
 //
 //	go run ./docs/example --master=127.0.0.1:5050 --tasks=3 'echo hello; sleep 1'
 package main
@@ -21,7 +21,7 @@ import (
 	"mezzo/scheduler"
 )
 
-// batch is what the framework keeps; its handlers are called one at a time.
+// batch is the state of the framework. It needs no lock: handlers are called one at a time.
 type batch struct {
 	client  *scheduler.Client
 	command string
@@ -35,7 +35,7 @@ type batch struct {
 func main() {
 	master := flag.String("master", "127.0.0.1:5050", "the master, several of them, or zk://…")
 	tasks := flag.Int("tasks", 3, "how many times the command is run")
-	each := flag.String("each", "cpus:0.1;mem:32", "what each is given")
+	each := flag.String("each", "cpus:0.1;mem:32", "resources of each task")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -74,7 +74,7 @@ func run(ctx context.Context, master, each string, tasks int, command string) (*
 	}
 	err = b.client.Run(ctx, scheduler.Handler{Offers: b.offers, Update: b.update})
 	if len(b.waiting)+b.running == 0 && errors.Is(err, context.Canceled) {
-		err = nil // it was us
+		err = nil // this program canceled ctx itself
 	}
 	return b, err
 }
@@ -119,19 +119,20 @@ func (b *batch) task(name string, on *v1.Offer, with resources.Resources) *v1.Ta
 	}
 }
 
-// update counts ends. The client acknowledges what it returns nil for.
+// update counts the tasks that have ended. When it returns nil, the client acknowledges the
+// update.
 func (b *batch) update(ctx context.Context, s *v1.TaskStatus) error {
 	name := s.GetTaskId().GetValue()
 	switch s.GetState() {
 	case v1.TaskState_TASK_FINISHED:
 	case v1.TaskState_TASK_FAILED, v1.TaskState_TASK_KILLED, v1.TaskState_TASK_ERROR:
 		b.failed++
-	case v1.TaskState_TASK_LOST: // its agent is: an id is not used twice
+	case v1.TaskState_TASK_LOST: // launch it again, under a new ID
 		b.running--
 		b.waiting = append(b.waiting, name+"-again")
 		return b.client.Revive(ctx)
 	default:
-		return nil // it is on its way
+		return nil // the task has not ended yet
 	}
 	fmt.Println(name, s.GetState(), s.GetMessage())
 	if b.running--; b.running == 0 && len(b.waiting) == 0 {

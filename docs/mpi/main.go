@@ -1,6 +1,6 @@
-// Command mpi is a framework that runs an MPI program: it waits until the agents have
-// room for all ranks, has MPICH's mpiexec say what is to be started on each, and
-// launches that. It is what `mezzo mpirun` does, without its comforts.
+// Command mpi is a framework that runs an MPI program. It collects offers until all ranks fit,
+// asks MPICH's mpiexec for the command to run on each agent, and launches these commands as
+// tasks. It is a minimal version of `mezzo mpirun`.
 //
 //	go run ./docs/mpi --master=127.0.0.1:5050 -n 3 ./hello
 package main
@@ -22,22 +22,22 @@ import (
 	"mezzo/scheduler/mpich"
 )
 
-var address string // for mpiexec
+var address string // where the agents reach mpiexec on this machine
 
-// program is what the framework runs; its handlers are called one at a time.
+// program is the MPI program to run. It needs no lock: handlers are called one at a time.
 type program struct {
-	client *scheduler.Client
-	argv   []string
-	ranks  int
-	each   resources.Resources
-	held   []*v1.Offer
-	ended  chan int // the exit code
+	client    *scheduler.Client
+	argv      []string
+	ranks     int
+	each      resources.Resources // resources of one rank
+	collected []*v1.Offer         // offers collected until all ranks fit
+	ended     chan int            // receives the exit code of mpiexec
 }
 
 func main() {
 	master := flag.String("master", "127.0.0.1:5050", "the master, several of them, or zk://…")
 	ranks := flag.Int("n", 1, "number of ranks")
-	flag.StringVar(&address, "address", "", "host by which agents reach this machine; its name unless given")
+	flag.StringVar(&address, "address", "", "host by which agents reach this machine; default: its host name")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -58,7 +58,7 @@ func run(ctx context.Context, master string, ranks int, argv []string) (code int
 		return 0, err
 	}
 	p.client, err = scheduler.New(scheduler.Config{Master: detector, Framework: &v1.FrameworkInfo{
-		User: proto.String("root"), Name: proto.String("mpi"), // what is left ends with the framework
+		User: proto.String("root"), Name: proto.String("mpi"), // no failover timeout: tasks end with the framework
 	}})
 	if err != nil {
 		return 0, err
@@ -67,20 +67,20 @@ func run(ctx context.Context, master string, ranks int, argv []string) (code int
 		code = <-p.ended
 		done()
 	}()
-	lost := func(context.Context, error) error { p.held = nil; return nil } // what was offered was that stream's
+	lost := func(context.Context, error) error { p.collected = nil; return nil } // offers are only valid within one subscription
 	if err = p.client.Run(ctx, scheduler.Handler{Disconnected: lost, Offers: p.offers, Update: p.update}); ctx.Err() != nil {
-		err = nil // it was us
+		err = nil // this program canceled ctx itself
 	}
 	return code, err
 }
 
-// offers holds what is offered until all ranks fit, and launches them.
+// offers collects offers until all ranks fit, and then launches the ranks.
 func (p *program) offers(ctx context.Context, offers []*v1.Offer) error {
-	p.held = append(p.held, offers...)
+	p.collected = append(p.collected, offers...)
 	var counts []int
 	var parts []resources.Resources
 	left := p.ranks
-	for _, o := range p.held {
+	for _, o := range p.collected {
 		free, err := resources.FromProto(o.GetResources())
 		if err != nil {
 			return err
@@ -102,9 +102,9 @@ func (p *program) offers(ctx context.Context, offers []*v1.Offer) error {
 	if left > 0 {
 		return nil // more will be offered
 	}
-	held := p.held
-	p.held = nil
-	return p.launch(ctx, held, counts, parts)
+	collected := p.collected
+	p.collected = nil
+	return p.launch(ctx, collected, counts, parts)
 }
 
 func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, parts []resources.Resources) error {
@@ -130,7 +130,8 @@ func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, 
 			err = p.client.Launch(ctx, o, &v1.TaskInfo{
 				Name: &id, TaskId: &v1.TaskID{Value: &id}, AgentId: o.GetAgentId(), Resources: parts[i].Proto(),
 				Command: &v1.CommandInfo{Value: &job.Commands[next]},
-				// The ranks work in this directory, which may be below /tmp: tasks have one of their own.
+				// Tasks have a private /tmp. Mount the host's, because the ranks' working directory may be
+				// below it.
 				Container: &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), Volumes: []*v1.Volume{{
 					HostPath: &tmp, ContainerPath: &tmp, Mode: v1.Volume_RW.Enum(),
 				}}},
@@ -144,7 +145,7 @@ func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, 
 	return p.client.Suppress(ctx)
 }
 
-// update shows how what mpiexec asked for ends.
+// update prints each status update of a task.
 func (p *program) update(_ context.Context, s *v1.TaskStatus) error {
 	fmt.Fprintln(os.Stderr, s.GetTaskId().GetValue(), s.GetState(), s.GetMessage())
 	return nil
