@@ -37,14 +37,14 @@ type Place struct {
 // Errors: errs.NotFound if the daemon logs to no file.
 func Log(file, virtual string) (Place, error) {
 	if file == "" {
-		return Place{}, fmt.Errorf("%q: the log is in no file that is known here (--log_dir, --external_log_file): %w", virtual, errs.NotFound)
+		return Place{}, fmt.Errorf("%q: no log file is configured (--log_dir, --external_log_file): %w", virtual, errs.NotFound)
 	}
 	return Place{Root: filepath.Dir(file), Rel: filepath.Base(file), Virtual: virtual}, nil
 }
 
 // Open opens the regular file at p.
 //
-// Errors: errs.NotFound; errs.Invalid if it is no regular file or lies outside p.Root.
+// Errors: errs.NotFound; errs.Invalid if it is not a regular file or lies outside p.Root.
 func Open(p Place) (*os.File, error) {
 	f, err := open(p)
 	if err != nil {
@@ -154,9 +154,8 @@ func open(p Place) (f *os.File, err error) {
 	return f, nil
 }
 
-// classify adds the class to an error of open: a mistake of the caller, or none. An
-// error that is no system error comes from os.Root, because the path leads out of the
-// directory.
+// classify adds a class to an error of open if the caller caused it. An error that is not a
+// system error comes from os.Root, because the path leads out of the directory.
 func classify(p Place, err error) error {
 	var errno syscall.Errno
 	switch {

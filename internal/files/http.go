@@ -65,7 +65,7 @@ func ReadPart(p Place, q url.Values) (Part, error) {
 		}
 		n, err := strconv.ParseInt(q.Get(name), 10, 64)
 		if err != nil || n < -1 {
-			return Part{}, fmt.Errorf("%s %q is not a number from -1 on: %w", name, q.Get(name), errs.Invalid)
+			return Part{}, fmt.Errorf("%s %q is not a number of at least -1: %w", name, q.Get(name), errs.Invalid)
 		}
 		*to = n
 	}

@@ -24,7 +24,8 @@ var byteUnits = []struct {
 func ParseBytes(text string) (int64, error) {
 	for _, u := range byteUnits {
 		digits, ok := strings.CutSuffix(text, u.name)
-		if !ok || strings.HasSuffix(digits, "K") || strings.HasSuffix(digits, "M") || strings.HasSuffix(digits, "G") || strings.HasSuffix(digits, "T") {
+		if !ok || strings.HasSuffix(digits, "K") || strings.HasSuffix(digits, "M") || strings.HasSuffix(digits, "G") ||
+			strings.HasSuffix(digits, "T") {
 			continue
 		}
 		n, err := strconv.ParseInt(digits, 10, 64)

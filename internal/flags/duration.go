@@ -33,7 +33,7 @@ func ParseDuration(s string) (time.Duration, error) {
 			continue
 		}
 		if n, err := strconv.ParseInt(number, 10, 64); err == nil && time.Duration(n)*u.d/u.d == time.Duration(n) {
-			return time.Duration(n) * u.d, nil // exact, which a float is not beyond 104 days
+			return time.Duration(n) * u.d, nil // a float would lose precision beyond 104 days
 		}
 		v, err := strconv.ParseFloat(number, 64)
 		ns := v * float64(u.d)

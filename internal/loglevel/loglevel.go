@@ -30,7 +30,7 @@ type Level struct {
 
 var _ slog.Leveler = (*Level)(nil)
 
-// New returns a Level that is usual until Set changes it.
+// New returns a Level with the value usual, which applies until Set changes it.
 func New(usual slog.Level) *Level { return &Level{usual: usual} }
 
 // Level implements slog.Leveler.

@@ -62,8 +62,8 @@ func Age(now, t time.Time) string {
 	return fmt.Sprintf("%dd", d/(24*time.Hour))
 }
 
-// Cut returns s as valid UTF-8, in at most most bytes: of a longer text the beginning
-// and "…".
+// Cut returns s as valid UTF-8 of at most `most` bytes. A longer text is truncated and ends
+// with "…".
 func Cut(s string, most int) string {
 	if s = strings.ToValidUTF8(s, "?"); len(s) <= most {
 		return s

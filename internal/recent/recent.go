@@ -8,8 +8,8 @@ import "container/heap"
 
 // Memory counts the bytes of all owners. The things themselves are with their owners.
 //
-// Invariant: bytes is the sum of all owners' bytes, and by has those with any, as a heap
-// with the largest first.
+// Invariant: the field bytes is the sum over all owners. The field by is a heap of the owners
+// that have any bytes, with the largest first.
 type Memory[T any] struct {
 	most  int
 	bytes int
@@ -20,7 +20,7 @@ type Memory[T any] struct {
 type Owner[T any] struct {
 	Of    T
 	bytes int
-	at    int // in Memory.by, if bytes is not 0
+	at    int // index in Memory.by, if bytes is not 0
 }
 
 // Bytes returns the size of o's things.
@@ -29,8 +29,8 @@ func (o *Owner[T]) Bytes() int { return o.bytes }
 // New returns a Memory of most bytes.
 func New[T any](most int) *Memory[T] { return &Memory[T]{most: most} }
 
-// Add adds to the bytes of o; a negative number means that things were forgotten. After
-// Add, the caller has owners forget their oldest things while Over returns one.
+// Add adds to the bytes of o; a negative number means that things were forgotten. After Add, as
+// long as Over returns an owner, the caller must remove that owner's oldest thing.
 func (m *Memory[T]) Add(o *Owner[T], bytes int) {
 	before := o.bytes
 	o.bytes += bytes

@@ -6,8 +6,8 @@ package routes
 
 import "strings"
 
-// Trim reduces the forms in which clients of all ages write a path to one: below
-// the name of the process (under, as "/master"), with a slash or ".json" at the end.
+// Trim normalizes a path, which old and new clients write differently. It removes the process
+// name at the start (under, such as "/master"), and a slash or ".json" at the end.
 func Trim(path, under string) string {
 	path = strings.TrimRight(path, "/")
 	if rest, ok := strings.CutPrefix(path, under); ok && strings.HasPrefix(rest, "/") {

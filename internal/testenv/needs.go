@@ -54,7 +54,7 @@ func NeedProgram(t testing.TB, names ...string) {
 	}
 }
 
-// NeedContainerd skips the test unless it can start a containerd of its own.
+// NeedContainerd skips the test unless it can start a private containerd.
 func NeedContainerd(t testing.TB) {
 	t.Helper()
 	NeedRoot(t, "starts containerd")

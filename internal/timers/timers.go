@@ -11,7 +11,7 @@ import (
 // Queue has the timers that did not fire yet. Its zero value is empty.
 type Queue struct {
 	heap timerHeap
-	made uint64 // timers so far
+	made uint64 // number of timers created so far
 }
 
 // Timer calls a function at a time.
@@ -19,7 +19,7 @@ type Timer struct {
 	at     time.Time
 	number uint64 // Timers with the same time fire in the order in which they were made.
 	fire   func()
-	index  int // in the heap; -1 once it fired or was stopped
+	index  int // position in the heap; -1 once it fired or was stopped
 }
 
 // After returns a timer that calls fire when d has passed since now.

@@ -35,7 +35,7 @@ func (l Line) Log(ctx context.Context, log *slog.Logger) {
 	if !log.Enabled(ctx, levels[l.Level]) {
 		return
 	}
-	r := slog.NewRecord(time.Now(), levels[l.Level], l.Message, 0) // the line of code would be this one
+	r := slog.NewRecord(time.Now(), levels[l.Level], l.Message, 0) // no source position: it would always be this line
 	for _, a := range l.Attrs {
 		r.AddAttrs(slog.String(a[0], a[1]))
 	}
