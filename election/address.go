@@ -65,7 +65,7 @@ func parseEnsemble(s string) (ensemble, error) {
 	var e ensemble
 	servers, path, _ := strings.Cut(s, "/")
 	if strings.Contains(path, "@") {
-		return e, fmt.Errorf("an @ stands behind the first /: neither credentials with a / nor paths with an @ will do: %w",
+		return e, fmt.Errorf("found an @ after the first /: credentials must not contain a /, and the path must not contain an @: %w",
 			errs.Invalid)
 	}
 	if at := strings.LastIndexByte(servers, '@'); at >= 0 {
@@ -83,7 +83,8 @@ func parseEnsemble(s string) (ensemble, error) {
 	}
 	e.path = "/" + strings.TrimSuffix(path, "/")
 	for step := range strings.SplitSeq(e.path[1:], "/") {
-		if step == "" || step == "." || step == ".." || strings.ContainsFunc(step, func(r rune) bool { return r <= ' ' || r == 0x7f || r == '\ufffd' }) {
+		if step == "" || step == "." || step == ".." ||
+			strings.ContainsFunc(step, func(r rune) bool { return r <= ' ' || r == 0x7f || r == '\ufffd' }) {
 			return e, fmt.Errorf("the path %q must be like /mesos, and not / alone: %w", e.path, errs.Invalid)
 		}
 	}

@@ -37,7 +37,7 @@
 //     elected.
 //  3. In doubt, the term has ended.
 //
-// A machine that is paused can still act before its timers run. Whoever must exclude that needs
-// more than a promise about time, such as the ballots of the replicated log. Checking Term.Until
-// before each action makes the gap small.
+// A machine that is paused can still act before its timers run. A caller that must prevent that
+// needs more than a promise about time, such as the ballots of the replicated log. Checking
+// Term.Until before each action makes the gap small.
 package election

@@ -27,8 +27,8 @@ type session interface {
 	// exists reports whether there is a znode at path. changed is closed when that changes.
 	exists(path string) (found bool, changed <-chan struct{}, err error)
 	read(path string) ([]byte, error)
-	// prove succeeds if a majority of the servers confirms that there is a znode at path. A read is
-	// no proof: a server that has lost the others still answers it for a while.
+	// prove succeeds if a majority of the servers confirms that there is a znode at path. A read
+	// does not prove that: a server that has lost the others still answers it for a while.
 	prove(path string) error
 	// create creates a znode and returns its path. With member, the znode is ephemeral, and
 	// ZooKeeper appends a number to its name.
@@ -48,7 +48,7 @@ type session interface {
 type library struct {
 	conn    *zk.Conn
 	of      ensemble
-	acl     []zk.ACL      // of the znodes that it creates
+	acl     []zk.ACL      // permissions of the znodes that it creates
 	timeout atomic.Int64  // session timeout that the server has granted, in nanoseconds
 	over    chan struct{} // closed when the servers have ended the first session
 	expire  sync.Once     // closes over

@@ -28,20 +28,20 @@ const asksPerLease = 8
 
 // term is one candidacy, and the term that follows if this master is elected.
 type term struct {
-	s    session
-	log  *slog.Logger
-	path string // znode under which all masters contend
-	name string // of this master's znode below path
+	s    session      // the ZooKeeper session; it serves only this candidacy
+	log  *slog.Logger // the contender's log
+	path string       // znode under which all masters contend
+	name string       // name of this master's znode below path
 
-	ctx    context.Context // ends with the candidacy, or with the term
-	end    context.CancelCauseFunc
+	ctx    context.Context           // ends with the candidacy, or with the term
+	end    context.CancelCauseFunc   // cancels ctx with the reason
 	won    chan struct{}             // closed when this master is elected
 	closed chan struct{}             // closed when the session is closed
 	until  atomic.Pointer[time.Time] // end of the lease; never nil
 
 	// Only run uses the following fields.
 
-	leads   bool
+	leads   bool            // this master was elected
 	expiry  *time.Timer     // fires at until; armed only while leads is set
 	asking  bool            // a question is sent and not answered; there is only one at a time
 	changed <-chan struct{} // closed when the candidates change; nil if no watch is set

@@ -25,10 +25,10 @@ const (
 type watcher struct {
 	of      ensemble
 	cfg     Config
-	connect func(ensemble, Config) session // connect, but for tests
+	connect func(ensemble, Config) session // opens a session; tests replace it
 
 	mu      sync.Mutex         // guards the following fields
-	callers int                // in Detect or Watch
+	callers int                // number of goroutines in Detect or Watch
 	idle    *time.Timer        // calls stopIfIdle; armed when the last caller has left
 	stop    context.CancelFunc // ends follow; nil while it does not run
 	leader  string             // "host:port"; "" if none is known

@@ -26,7 +26,7 @@ type Client struct {
 	log *slog.Logger
 
 	agent  *client.Server
-	url    string      // of the agent's executor API, for all calls
+	url    string      // URL of the agent's executor API, for all calls
 	header http.Header // carries the executor's token, if it has one
 
 	started  atomic.Bool   // Run was called

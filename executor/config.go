@@ -22,9 +22,9 @@ import (
 // that the agent made. Agent, Framework and Executor are required; durations that are
 // zero have the defaults named in their comments.
 type Config struct {
-	Agent     string // host:port
-	Framework ids.FrameworkID
-	Executor  ids.ExecutorID
+	Agent     string          // the agent's address, host:port
+	Framework ids.FrameworkID // the framework that the executor belongs to
+	Executor  ids.ExecutorID  // the executor's ID within that framework
 
 	Directory string // path of the sandbox on the agent's machine
 	Sandbox   string // path of the sandbox in the executor's container
@@ -33,9 +33,9 @@ type Config struct {
 	// the agent.
 	Checkpoint bool
 
-	RecoveryTimeout        time.Duration // how long to wait for a lost agent, with Checkpoint; 15m
-	SubscriptionBackoffMax time.Duration // longest wait between two attempts to subscribe; 2s
-	ShutdownGracePeriod    time.Duration // from SHUTDOWN until the agent destroys the container; 5s
+	RecoveryTimeout        time.Duration // how long to wait for a lost agent, with Checkpoint; default: 15m
+	SubscriptionBackoffMax time.Duration // longest wait between two attempts to subscribe; default: 2s
+	ShutdownGracePeriod    time.Duration // time from SHUTDOWN until the agent destroys the container; default: 5s
 
 	Token string // authenticates the executor to the agent; may be empty
 	// TLS makes the default of HTTP use TLS. If it is nil, calls are not encrypted. Agents accept that,
@@ -45,9 +45,9 @@ type Config struct {
 	HTTP *http.Client // default: a client without proxy and without a timeout for whole exchanges
 	Log  *slog.Logger // default: no log
 
-	CallTimeout time.Duration // how long an answer to a call may take; 30s
-	MinBackoff  time.Duration // shortest wait before subscribing again; 100ms
-	Heartbeat   time.Duration // between heartbeats, in both directions; 30m
+	CallTimeout time.Duration // how long an answer to a call may take; default: 30s
+	MinBackoff  time.Duration // shortest wait before subscribing again; default: 100ms
+	Heartbeat   time.Duration // time between heartbeats, in both directions; default: 30m
 }
 
 // Environment variables that an agent sets.

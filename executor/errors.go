@@ -25,7 +25,7 @@ var (
 // without one.
 type LostError struct {
 	Agent string        // host:port
-	Away  time.Duration // zero if the framework doesn't checkpoint: then nothing is waited for
+	Away  time.Duration // zero if the framework doesn't checkpoint: then Run does not wait
 	Cause error         // why the last attempt to subscribe failed
 }
 

@@ -11,8 +11,8 @@ import (
 // nil: then its events are ignored, except that without Launch or LaunchGroup such tasks
 // end with TASK_ERROR.
 //
-// The functions must return soon, because the next event is handled only then. Wait for
-// tasks in goroutines of your own. The context that the functions receive ends with Run.
+// The functions must return soon, because the next event is handled only then. Wait for tasks
+// in separate goroutines. The context that the functions receive ends with Run.
 //
 // If a function fails, Run returns its error. There is one exception: an error of class
 // ErrDisconnected is only logged, because Run subscribes again anyway.

@@ -20,8 +20,8 @@ const maxWaiting = 1000
 // loop is the state of Run. Only the goroutine of Run uses it. The other goroutines
 // report through the channels sent, handled and session.received.
 type loop struct {
-	c *Client
-	h *Handler
+	c *Client  // the Client whose Run this is
+	h *Handler // the Handler that was passed to Run
 
 	pending pending // what the agent hasn't acknowledged
 
@@ -44,10 +44,10 @@ type loop struct {
 	err      error // what Run returns, while ending
 	over     bool  // the grace period has passed: return at once
 
-	retry     *time.Timer // until the next attempt to subscribe
-	patience  *time.Timer // until an agent that is away counts as lost
-	heartbeat *time.Timer // until the next heartbeat to the agent
-	grace     *time.Timer // until Run returns in any case, while ending
+	retry     *time.Timer // fires for the next attempt to subscribe
+	patience  *time.Timer // fires when a disconnected agent counts as lost
+	heartbeat *time.Timer // fires when the next heartbeat to the agent is due
+	grace     *time.Timer // while ending, fires when Run must return
 }
 
 func newLoop(c *Client, h *Handler) *loop {
@@ -204,7 +204,7 @@ func (l *loop) lost(ctx context.Context, why error) {
 	if wasUp {
 		l.queue(bind(l.h.Disconnected, why))
 		l.patience.Reset(l.c.cfg.RecoveryTimeout)
-		// A subscription that breaks at once is no success.
+		// A subscription that breaks at once does not reset the backoff.
 		if time.Since(l.upSince) > l.c.cfg.SubscriptionBackoffMax {
 			l.backoff.Reset()
 		}

@@ -12,7 +12,7 @@ import (
 
 // sent is the outcome of a call in a session.
 type sent struct {
-	session *session // in which the call was made
+	session *session // the session in which the call was made
 	req     *request
 	err     error
 }

@@ -52,8 +52,8 @@ func (p *pending) launch(tasks ...*v1.TaskInfo) error {
 	return nil
 }
 
-// update adds s, which has a UUID of its own and must not be changed afterwards. Also a
-// task that was never launched may have an update: the answer to a KILL.
+// update adds s, which has a unique UUID and must not be changed afterwards. Even a task that
+// was never launched may have an update: the answer to a KILL.
 //
 // Errors: errs.Conflict after the terminal update.
 func (p *pending) update(s *v1.TaskStatus) error {

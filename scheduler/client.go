@@ -30,26 +30,26 @@ type Config struct {
 	// that has it.
 	Framework *v1.FrameworkInfo
 
-	SuppressedRoles  []string               // roles that receive no offers at first; none
-	OfferConstraints *wire.OfferConstraints // which agents to receive offers of; all
+	SuppressedRoles  []string               // roles that receive no offers at first; default: none
+	OfferConstraints *wire.OfferConstraints // which agents to receive offers from; default: all
 
 	// ExplicitAcknowledge makes the framework call Acknowledge for each update.
 	// Otherwise the client does it after Handler.Update returned.
 	ExplicitAcknowledge bool
 
-	// Credential is the principal and the secret with which the framework logs in; none.
+	// Credential is the principal and the secret with which the framework logs in; default: none.
 	Credential *v1.Credential
-	// TLS makes the client use TLS, see TLSFromEnv; plain HTTP, which closed clusters accept only from
-	// some networks.
+	// TLS makes the client use TLS, see TLSFromEnv; default: plain HTTP, which closed clusters
+	// accept only from some networks.
 	TLS *tls.Config
 
-	Codec codec.Codec  // encoding on the wire; protobuf
-	HTTP  *http.Client // replaces the client that Credential and TLS describe; none
-	Log   *slog.Logger // no log
+	Codec codec.Codec  // encoding on the wire; default: protobuf
+	HTTP  *http.Client // replaces the client that Credential and TLS describe; default: none
+	Log   *slog.Logger // default: no log
 
-	CallTimeout time.Duration // how long an answer to a call may take; 15s
-	MinBackoff  time.Duration // wait before subscribing again, which doubles each time; 250ms
-	MaxBackoff  time.Duration // the longest such wait; 15s
+	CallTimeout time.Duration // how long an answer to a call may take; default: 15s
+	MinBackoff  time.Duration // wait before subscribing again, which doubles each time; default: 250ms
+	MaxBackoff  time.Duration // the longest such wait; default: 15s
 }
 
 // TLSFromEnv returns the value for Config.TLS that Mesos's environment variables describe, such as
@@ -88,7 +88,7 @@ type Client struct {
 	cfg        Config
 	log        *slog.Logger
 	subscriber *client.Server // follows redirects to the leader
-	caller     *client.Server // does not: a call belongs to the stream's master
+	caller     *client.Server // follows none: a call must go to the master that has the stream
 
 	mu        sync.Mutex              // protects the fields below
 	stop      context.CancelCauseFunc // ends Run; nil before Run
@@ -195,8 +195,8 @@ func (c *Client) run(ctx context.Context, h *Handler) error {
 	}
 }
 
-// isLeaving reports whether a Teardown is under way or has succeeded. The master
-// then closes the stream, which is no failure.
+// isLeaving reports whether a Teardown is under way or has succeeded. The master then closes
+// the stream, which is not a failure.
 func (c *Client) isLeaving() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

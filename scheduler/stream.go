@@ -23,7 +23,7 @@ const (
 
 // stream identifies the current subscription.
 type stream struct {
-	url    string      // for all other calls: the API of the leader that answered SUBSCRIBE
+	url    string      // where all other calls go: the API of the leader that answered SUBSCRIBE
 	header http.Header // sent with these calls; contains the stream's ID
 }
 
