@@ -16,9 +16,9 @@ import (
 // object is in a field of the Java driver. All calls are made on one thread: see enter.
 type peer struct {
 	driver     C.jobject // a weak reference, so that an unused driver can be finalized
-	field, sig string    // where the driver has the framework's object
+	field, sig string    // name and JNI type of the driver's field that has the framework's object
 	thread     string    // name of the thread that makes callbacks
-	env        env       // of that thread
+	env        env       // JNI environment of that thread
 }
 
 // errThrown is the error of a callback that threw an exception, or whose Java object was finalized.
@@ -38,7 +38,8 @@ func (p *peer) enter() (leave func()) {
 		return func() {}
 	}
 	_ = p.try(func(e env) {
-		// As on every thread that Java starts: frameworks look for their classes there.
+		// Set the context class loader, as Java does for its threads: frameworks load their classes
+		// with it.
 		thread := e.callStatic(e.jdk("java/lang/Thread"), "currentThread", "()Ljava/lang/Thread;")
 		e.callVoid(thread, "setContextClassLoader", "(Ljava/lang/ClassLoader;)V", object(loader))
 	})

@@ -103,7 +103,8 @@ const (
 func (x *javaExecutor) Registered(executor *v1.ExecutorInfo, framework *v1.FrameworkInfo, agent *v1.AgentInfo) error {
 	return x.notify("registered", javaExecutorInfo+javaFrameworkInfo+javaAgent, func(e env) []C.jvalue {
 		return []C.jvalue{
-			object(e.write(protos+"ExecutorInfo", executor)), object(e.write(protos+"FrameworkInfo", framework)), object(e.write(protos+"SlaveInfo", agent)),
+			object(e.write(protos+"ExecutorInfo", executor)), object(e.write(protos+"FrameworkInfo", framework)),
+			object(e.write(protos+"SlaveInfo", agent)),
 		}
 	})
 }

@@ -3,7 +3,7 @@
 // The native methods of Java's futures, which differ in their names alone.
 #include "_cgo_export.h"
 
-// NEW defines those of a class of futures: jars since 0.22.1.
+// NEW defines the methods of one class of futures, for jars since 0.22.1.
 #define NEW(what) \
 	JNIEXPORT jboolean JNICALL Java_org_apache_mesos_state_AbstractState_00024##what##Future_cancel(JNIEnv *env, jobject self, jboolean interrupt) { return futureCancel(env, futureOf(env, self)); } \
 	JNIEXPORT jboolean JNICALL Java_org_apache_mesos_state_AbstractState_00024##what##Future_isCancelled(JNIEnv *env, jobject self) { return futureIsCancelled(env, futureOf(env, self)); } \
@@ -17,7 +17,7 @@ NEW(Store)
 NEW(Expunge)
 NEW(Names)
 
-// OLD defines those of AbstractState for one operation: jars before that.
+// OLD defines the methods of AbstractState for one operation, for older jars.
 #define OLD(what) \
 	JNIEXPORT jboolean JNICALL Java_org_apache_mesos_state_AbstractState__1_1##what##_1cancel(JNIEnv *env, jobject self, jlong future) { return futureCancel(env, future); } \
 	JNIEXPORT jboolean JNICALL Java_org_apache_mesos_state_AbstractState__1_1##what##_1is_1cancelled(JNIEnv *env, jobject self, jlong future) { return futureIsCancelled(env, future); } \

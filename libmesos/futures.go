@@ -14,9 +14,9 @@ import (
 	"mezzo/libmesos/state"
 )
 
-// future is the outcome of an operation on a State. Java has four classes of futures,
-// and jars before 0.22.1 four sets of methods of AbstractState in their place;
-// futures.c names them all, and calls what is here.
+// future is the outcome of an operation on a State. Java has four classes of futures, and jars
+// before 0.22.1 four sets of methods of AbstractState in their place; futures.c defines all
+// their native methods, which call the functions in this file.
 type future struct {
 	done   chan struct{} // closed when result and err are set
 	result any
@@ -117,7 +117,8 @@ func (e env) await(f *future, late <-chan time.Time) C.jobject {
 		e.throw("java/util/concurrent/CancellationException", "cancelled")
 		return 0
 	case f.err != nil:
-		exception := e.create(e.jdk("java/util/concurrent/ExecutionException"), "(Ljava/lang/String;Ljava/lang/Throwable;)V", object(e.newText(f.err.Error())), object(0))
+		exception := e.create(e.jdk("java/util/concurrent/ExecutionException"), "(Ljava/lang/String;Ljava/lang/Throwable;)V",
+			object(e.newText(f.err.Error())), object(0))
 		C.Throw(e.jni, exception)
 		return 0
 	}

@@ -42,7 +42,9 @@ func openLog(e env, self C.jobject, cfg state.ReplicaConfig) {
 }
 
 //export Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_util_Set_2
-func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_util_Set_2(jni *C.JNIEnv, self C.jobject, quorum C.jint, dir, pids C.jobject) {
+func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_util_Set_2(
+	jni *C.JNIEnv, self C.jobject, quorum C.jint, dir, pids C.jobject,
+) {
 	native(jni, func(e env) (_ void) {
 		cfg := replicaConfig(e.text(dir), int(quorum))
 		for _, pid := range e.texts(pids) { // "log-replica(1)@10.0.0.1:5050"
@@ -54,7 +56,9 @@ func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_util_Set_2(
 }
 
 //export Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2
-func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2(jni *C.JNIEnv, self C.jobject, quorum C.jint, dir, servers C.jobject, timeout C.jlong, unit, znode C.jobject) {
+func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2(
+	jni *C.JNIEnv, self C.jobject, quorum C.jint, dir, servers C.jobject, timeout C.jlong, unit, znode C.jobject,
+) {
 	native(jni, func(e env) (_ void) {
 		cfg := replicaConfig(e.text(dir), int(quorum))
 		cfg.ZooKeeper = zooKeeperURL(e.text(servers), "", e.text(znode))
@@ -206,7 +210,9 @@ func Java_org_apache_mesos_Log_00024Writer_finalize(jni *C.JNIEnv, self C.jobjec
 }
 
 // change appends or truncates, and returns the position that results.
-func change(jni *C.JNIEnv, self C.jobject, timeout C.jlong, unit C.jobject, do func(env) func(context.Context, *replog.Term) (uint64, error)) C.jobject {
+func change(
+	jni *C.JNIEnv, self C.jobject, timeout C.jlong, unit C.jobject, do func(env) func(context.Context, *replog.Term) (uint64, error),
+) C.jobject {
 	return native(jni, func(e env) C.jobject {
 		w := valueOf[*writer](e.getLong(self, writerHandle))
 		if w == nil {

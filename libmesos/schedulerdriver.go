@@ -183,7 +183,9 @@ func Java_org_apache_mesos_MesosSchedulerDriver_updateFramework(jni *C.JNIEnv, s
 }
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_updateFrameworkWithConstraints
-func Java_org_apache_mesos_MesosSchedulerDriver_updateFrameworkWithConstraints(jni *C.JNIEnv, self, framework, suppressed, constraints C.jobject) C.jobject {
+func Java_org_apache_mesos_MesosSchedulerDriver_updateFrameworkWithConstraints(
+	jni *C.JNIEnv, self, framework, suppressed, constraints C.jobject,
+) C.jobject {
 	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status {
 		return d.Update(readAs[v1.FrameworkInfo](e, framework), e.texts(suppressed), readAs[wire.OfferConstraints](e, constraints))
 	})

@@ -53,7 +53,9 @@ func openZooKeeper(jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit
 }
 
 //export Java_org_apache_mesos_state_ZooKeeperState_initialize__Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2
-func Java_org_apache_mesos_state_ZooKeeperState_initialize__Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2(jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit, znode C.jobject) {
+func Java_org_apache_mesos_state_ZooKeeperState_initialize__Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2(
+	jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit, znode C.jobject,
+) {
 	openZooKeeper(jni, self, servers, timeout, unit, znode, 0, 0)
 }
 
@@ -80,7 +82,9 @@ func replicaConfig(dir string, quorum int) state.ReplicaConfig {
 }
 
 //export Java_org_apache_mesos_state_LogState_initialize
-func Java_org_apache_mesos_state_LogState_initialize(jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit, znode C.jobject, quorum C.jlong, dir C.jobject, _ C.jint) {
+func Java_org_apache_mesos_state_LogState_initialize(
+	jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit, znode C.jobject, quorum C.jlong, dir C.jobject, _ C.jint,
+) {
 	native(jni, func(e env) (_ void) {
 		cfg := replicaConfig(e.text(dir), int(quorum))
 		if all := e.text(servers); all != "" {

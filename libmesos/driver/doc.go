@@ -1,10 +1,10 @@
 // Package driver does what the native half of Mesos's old drivers does:
 // MesosSchedulerDriver and MesosExecutorDriver of org.apache.mesos, without Java.
 //
-// A framework implements Scheduler or Executor; a driver calls these methods, one
-// at a time and in order, on one goroutine of its own. The methods of the drivers
-// return at once with the driver's Status, whether or not there is a master or an
-// agent. That is what frameworks from before the v1 HTTP API are written for:
+// A framework implements Scheduler or Executor; a driver calls these methods, one at a time and
+// in order, on one dedicated goroutine. The methods of the drivers return at once with the
+// driver's Status, whether or not there is a master or an agent. That is what frameworks from
+// before the v1 HTTP API are written for:
 //
 //	Java method ──► driver method ──► queue of calls ──► mezzo/scheduler ──► master
 //	Java callback ◄── queue of callbacks ◄── Handler ◄── mezzo/scheduler ◄── events

@@ -42,9 +42,9 @@ func (l *life) Status() Status {
 	return l.status
 }
 
-// begin starts a driver that was not started before. It calls enter first on the
-// goroutine of the callbacks, and the function that enter returns last; enter may be
-// nil. It calls connect before all calls, on their goroutine.
+// begin starts a driver that was not started before. The goroutine of the callbacks calls enter
+// when it starts, and enter's result when it ends; enter may be nil. The goroutine of the calls
+// runs connect first.
 func (l *life) begin(enter func() (leave func()), connect func()) Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()

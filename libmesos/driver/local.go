@@ -46,7 +46,7 @@ func detect(ctx context.Context, master string) (election.Detector, func(), erro
 // local is a child process `mezzo local`. It has a port and a work_dir of its own, and
 // ends with this process at the latest.
 type local struct {
-	addr string // of its master
+	addr string // address of its master
 	dir  string // its work_dir, removed after its end
 	cmd  *exec.Cmd
 	done chan struct{} // closed when it has ended, and dir is gone
@@ -56,7 +56,8 @@ type local struct {
 func startLocal(ctx context.Context) (*local, error) {
 	program, err := exec.LookPath("mezzo")
 	if err != nil {
-		return nil, fmt.Errorf("no program mezzo is in PATH to run a cluster; install it, or name a master that runs, as host:port: %w", errs.NotFound)
+		return nil, fmt.Errorf("mezzo is not in PATH: install it to run a local cluster, or name a running master as host:port: %w",
+			errs.NotFound)
 	}
 	dir, err := os.MkdirTemp("", "mezzo")
 	if err != nil {

@@ -41,8 +41,8 @@ type Mesos struct {
 
 	// These belong to the goroutine of the calls.
 	detector election.Detector
-	client   *scheduler.Client  // of the present subscription; nil without one
-	hangUp   context.CancelFunc // ends that
+	client   *scheduler.Client  // the client of the current subscription; nil without one
+	hangUp   context.CancelFunc // ends that subscription
 }
 
 // retry is the pause before the next connection.
@@ -122,7 +122,7 @@ func (m *Mesos) subscribe(c *wire.Call) {
 	go func() {
 		err := client.Run(ctx, scheduler.Handler{
 			Event:        func(_ context.Context, ev *wire.Event) error { m.receive(ev); return nil },
-			Offers:       func(context.Context, []*v1.Offer) error { return nil }, // Event had them
+			Offers:       func(context.Context, []*v1.Offer) error { return nil }, // Event has already delivered them
 			Disconnected: func(_ context.Context, why error) error { return errors.Join(errEnded, why) },
 		})
 		hangUp()

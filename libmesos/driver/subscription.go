@@ -13,7 +13,7 @@ import (
 	"mezzo/internal/flags"
 )
 
-// phase is where a driver stands with the master.
+// phase is the state of a driver's subscription.
 type phase int
 
 const (
@@ -23,8 +23,8 @@ const (
 	over                     // the client has ended and never subscribes again
 )
 
-// subscription follows a client's way to the master, so that a driver that ends knows
-// whether there is a framework to tear down.
+// subscription tracks the phase of a client, so that a driver that ends knows whether there is
+// a framework to tear down.
 type subscription struct {
 	mu      sync.Mutex
 	phase   phase

@@ -20,7 +20,7 @@ import (
 type Variable struct {
 	Name    string
 	Value   []byte
-	version any // of the Store that made it
+	version any // only the Store that returned the variable interprets it
 }
 
 // Mutate returns the variable with another value. Store accepts it if the variable was
@@ -44,8 +44,8 @@ type Store interface {
 	Close() error
 }
 
-// entry is how Mesos writes a variable: a message with name = 1, uuid = 2, value = 3.
-// Each stored value has a uuid of its own.
+// entry is how Mesos writes a variable: a message with name = 1, uuid = 2, value = 3. Each
+// stored value has a new uuid.
 type entry struct {
 	name        string
 	uuid, value []byte
@@ -60,7 +60,7 @@ func (e entry) variable() *Variable {
 	return &Variable{Name: e.name, Value: e.value, version: string(e.uuid)}
 }
 
-// is reports whether e is what v was fetched as.
+// is reports whether e is still the version that v was fetched from.
 func (e entry) is(v *Variable) bool { return v.version == string(e.uuid) }
 
 func (e entry) marshal() []byte {
@@ -100,7 +100,7 @@ func unmarshal(b []byte) (e entry, err error) {
 			e.uuid = field
 		case 3:
 			e.value = field
-		default: // of a later version
+		default: // a field that a later version added
 		}
 	}
 	if len(e.uuid) == 0 {

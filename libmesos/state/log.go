@@ -21,7 +21,7 @@ type inLog struct {
 	replica *Replica
 	state   *state.State
 	todo    chan operation
-	ctx     context.Context // until Close
+	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc
 	ended   chan struct{}
 }
@@ -66,7 +66,7 @@ func (s *inLog) lead(op operation) {
 		op.done <- err
 		return
 	}
-	defer func() { _ = w.Resign(s.ctx) }() // a term that has ended needs none
+	defer func() { _ = w.Resign(s.ctx) }() // no need to resign if the term has ended
 	leader, err := s.state.Lead(op.ctx, w)
 	if err != nil {
 		op.done <- err

@@ -36,7 +36,7 @@ type ReplicaConfig struct {
 type Replica struct {
 	*replog.Log
 	server *grpc.Server
-	leave  context.CancelFunc // from ZooKeeper
+	leave  context.CancelFunc // removes the replica's registration from ZooKeeper
 }
 
 // OpenReplica starts a replica. The log can be used as soon as a majority has started.
