@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# bench.sh [NAME…] measures what is named, all of it without names:
-#   allocator  who is offered what, in the shapes of Mesos's own benchmarks
-#   parts      the rest of what is measured package by package
+# bench.sh [NAME…] runs the named benchmarks, or all of them:
+#   allocator  allocation cycles, with the cluster sizes of Mesos's own benchmarks
+#   parts      the benchmarks of the other packages
 #   replog     the replicated log beside hashicorp/raft, dragonboat, etcd, ZooKeeper
 #   launch     the whole system beside ctr on the same containerd
 #   api        one master with many agents and readers (AGENTS=1000,10000,40000; ONLY=documents)

@@ -1,7 +1,7 @@
 #!/bin/sh
-# containerd2.sh builds the newest containerd, once, beside Debian's 1.6, and
-# prints where it lies: what talks to containerd is tested against both. What
-# mezzo does not use (CRI, other snapshotters) is left out.
+# containerd2.sh builds the newest containerd once and prints its location, so that tests can
+# run against both it and Debian's 1.6. Parts that mezzo does not use (CRI, other snapshotters)
+# are left out.
 set -eu
 version=v2.4.2
 dir=${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/test/containerd-$version
@@ -14,6 +14,6 @@ if [ ! -x "$dir/containerd" ]; then
 		github.com/containerd/containerd/v2/cmd/containerd@$version \
 		github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2@$version
 	mv -f "$new/containerd-shim-runc-v2" "$dir/"
-	mv -f "$new/containerd" "$dir/" # last: it says that all is there
+	mv -f "$new/containerd" "$dir/" # moved last: its presence marks a complete build
 fi
 echo "$dir/containerd"

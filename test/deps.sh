@@ -1,7 +1,7 @@
 #!/bin/sh
-# deps.sh GROUP… installs what a group needs of Debian's packages, and is quick
-# when all is there. Groups: native (tests and demo on this machine), gen
-# (regenerate code), libmesos (build it). The VM's are in test/e2e/vm/host-deps.sh.
+# deps.sh GROUP… installs the Debian packages that a group needs, unless they are installed
+# already. Groups: native (tests and demo on this machine), gen (regenerate code), libmesos
+# (build it). The VM's are in test/e2e/vm/host-deps.sh.
 set -eu
 
 packages() {

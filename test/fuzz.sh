@@ -1,8 +1,8 @@
 #!/bin/bash
 # Runs every fuzz test of the module, each for the time given: test/fuzz.sh 20s
 #
-# Go before 1.27 fails at random when the time is over, with a deadline but
-# without an input (go.dev/issue/75804): that alone is no failure.
+# Go before 1.27 fails at random when the time is over, with a deadline but without an input
+# (go.dev/issue/75804): that alone is not a failure.
 set -eu -o pipefail
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT

@@ -17,15 +17,15 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// wave is so many containers that were asked for at once.
+// wave has the measurements for n containers that were launched at once.
 type wave struct {
 	n             int
-	running       []time.Duration // from ACCEPT to each TASK_RUNNING, the first first
-	ctr           time.Duration   // for as many by ctr run, one after the other; 0: not measured
-	agentPSS      int64           // above that of the agent at rest
-	agentCPU      float64         // of one, while nothing happens
-	ended         time.Duration   // from the kills to the last TASK_KILLED
-	recovered     time.Duration   // from the start of a new agent until it is registered with its tasks
+	running       []time.Duration // time from ACCEPT to each TASK_RUNNING, shortest first
+	ctr           time.Duration   // time for as many sequential `ctr run`; 0: not measured
+	agentPSS      int64           // the agent's memory in bytes, minus its memory without tasks
+	agentCPU      float64         // fraction of one CPU that the idle agent uses
+	ended         time.Duration   // time from the kills to the last TASK_KILLED
+	recovered     time.Duration   // time from the start of a new agent until it is registered with its tasks
 	recoveredSaid string          // how long the agent says that recovery took
 }
 
@@ -109,7 +109,7 @@ func (f *framework) launchMany(ctx context.Context, n int) (running []time.Durat
 	})
 }
 
-// killMany ends all that launchMany started, and returns how long that took.
+// killMany ends all tasks that launchMany started, and returns how long that took.
 func (f *framework) killMany(ctx context.Context) (time.Duration, error) {
 	waiting := make(map[string]bool, len(f.live))
 	start := time.Now()
@@ -152,7 +152,7 @@ func (f *framework) each(waiting map[string]bool, want v1.TaskState, reached fun
 // architecture that Go runs Linux on.
 const ticksPerSecond = 100
 
-// cpuOf is the part of one CPU that a process uses.
+// cpuOf measures the fraction of one CPU that a process uses.
 func cpuOf(ctx context.Context, pid int, during time.Duration) (float64, error) {
 	before, err := cpuTicks(pid)
 	if err != nil {
@@ -167,7 +167,7 @@ func cpuOf(ctx context.Context, pid int, during time.Duration) (float64, error) 
 	return float64(after-before) / ticksPerSecond / during.Seconds(), err
 }
 
-// cpuTicks is the CPU time of a process (proc(5), stat).
+// cpuTicks returns the CPU time of a process (proc(5), stat).
 func cpuTicks(pid int) (int64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -213,8 +213,8 @@ func (c *processes) recoverAgent(ctx context.Context) (took time.Duration, said 
 	return 0, "", errors.New("the agent did not register again within a minute")
 }
 
-// measureUpdates has an executor tell two states of each of n tasks as fast as
-// they are taken, and returns how long all of them took to the framework.
+// measureUpdates makes an executor send two updates for each of n tasks, as fast as the agent
+// accepts them. It returns the time until the framework has received all.
 func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, error) {
 	o, err := fw.large(ctx)
 	if err != nil {
@@ -241,7 +241,7 @@ func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, e
 		}
 		return tasks, waiting
 	}
-	// The first starts the executor.
+	// The first launch also starts the executor.
 	var took time.Duration
 	for _, n := range []int{1, n} {
 		tasks, waiting := make(n)
@@ -263,23 +263,28 @@ func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, e
 	return took, nil
 }
 
-func printWaves(out io.Writer, waves []wave, updates int, told time.Duration) error {
+func printWaves(out io.Writer, waves []wave, updates int, updatesTook time.Duration) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintf(w, "containers at once\tfirst runs\tp50\tlast runs\tlaunches/s\tctr run in a loop\tlaunches/s\tall ended\t\n")
 	for _, x := range waves {
 		last := x.running[len(x.running)-1]
-		fmt.Fprintf(w, "%d\t%v\t%v\t%v\t%.1f\t%v\t%.1f\t%v\t\n", x.n, x.running[0].Round(time.Millisecond), percentile(x.running, 50).Round(time.Millisecond),
-			last.Round(time.Millisecond), float64(x.n)/last.Seconds(), x.ctr.Round(time.Millisecond), float64(x.n)/x.ctr.Seconds(), x.ended.Round(time.Millisecond))
+		fmt.Fprintf(w, "%d\t%v\t%v\t%v\t%.1f\t%v\t%.1f\t%v\t\n",
+			x.n, x.running[0].Round(time.Millisecond), percentile(x.running, 50).Round(time.Millisecond),
+			last.Round(time.Millisecond), float64(x.n)/last.Seconds(), x.ctr.Round(time.Millisecond),
+			float64(x.n)/x.ctr.Seconds(), x.ended.Round(time.Millisecond))
 	}
 	fmt.Fprintln(w)
 	for _, x := range waves {
 		if x.agentPSS != 0 {
-			fmt.Fprintf(w, "agent with %d containers\t%s more\t%.1f kB each\t%.2f %% of a CPU\t%.4f %% each\t\n", x.n, mib(x.agentPSS), float64(x.agentPSS)/float64(x.n)/1000, 100*x.agentCPU, 100*x.agentCPU/float64(x.n))
+			fmt.Fprintf(w, "agent with %d containers\t%s more\t%.1f kB each\t%.2f %% of a CPU\t%.4f %% each\t\n",
+				x.n, mib(x.agentPSS), float64(x.agentPSS)/float64(x.n)/1000, 100*x.agentCPU, 100*x.agentCPU/float64(x.n))
 		}
 		if x.recovered > 0 {
-			fmt.Fprintf(w, "recovery of %d containers\t%v to be registered\t%s by the agent's own account\t\n", x.n, x.recovered.Round(time.Millisecond), x.recoveredSaid)
+			fmt.Fprintf(w, "recovery of %d containers\t%v to be registered\t%s by the agent's own account\t\n",
+				x.n, x.recovered.Round(time.Millisecond), x.recoveredSaid)
 		}
 	}
-	fmt.Fprintf(w, "status updates, executor to framework\t%d in %v\t%.0f/s\t\n", 2*updates, told.Round(time.Millisecond), float64(2*updates)/told.Seconds())
+	fmt.Fprintf(w, "status updates, executor to framework\t%d in %v\t%.0f/s\t\n",
+		2*updates, updatesTook.Round(time.Millisecond), float64(2*updates)/updatesTook.Seconds())
 	return w.Flush()
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ctr is the peer: containerd's own client, on the same daemon.
+// ctr is the baseline: containerd's own client, on the same daemon.
 type ctr struct{ socket, image string }
 
 func (c ctr) command(ctx context.Context, args ...string) error {
@@ -37,7 +37,7 @@ func (c ctr) begin(ctx context.Context, id string) error {
 	return c.command(ctx, "run", "--detach", "--net-host", "--seccomp", c.image, id, "sleep", "1000")
 }
 
-// end removes it.
+// end removes a container that begin started.
 func (c ctr) end(ctx context.Context, id string) error {
 	if err := c.command(ctx, "task", "rm", "--force", id); err != nil {
 		return err

@@ -35,14 +35,16 @@ func subscribe(ctx context.Context, c *processes, image string) (*framework, err
 	if err != nil {
 		return nil, err
 	}
-	f := &framework{client: client, image: image, offers: make(chan *v1.Offer, 64), status: make(chan *v1.TaskStatus, 16384), failed: make(chan error, 1)}
+	f := &framework{
+		client: client, image: image, offers: make(chan *v1.Offer, 64), status: make(chan *v1.TaskStatus, 16384), failed: make(chan error, 1),
+	}
 	go func() {
 		f.failed <- client.Run(ctx, scheduler.Handler{
 			Offers: func(ctx context.Context, offers []*v1.Offer) error {
 				for _, o := range offers {
 					select {
 					case f.offers <- o:
-					default: // nobody waits; it comes again
+					default: // the channel is full
 						if err := client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(1)}, o); err != nil {
 							return err
 						}
@@ -80,7 +82,7 @@ func (f *framework) launch(ctx context.Context) (time.Duration, error) {
 	return took, nil
 }
 
-// offer is the next one.
+// offer waits for the next offer.
 func (f *framework) offer() (*v1.Offer, error) {
 	select {
 	case o := <-f.offers:
@@ -92,7 +94,7 @@ func (f *framework) offer() (*v1.Offer, error) {
 	}
 }
 
-// large is the next offer of nearly all that the agent has.
+// large waits for an offer of nearly all resources of the agent.
 func (f *framework) large(ctx context.Context) (*v1.Offer, error) {
 	for {
 		o, err := f.offer()
@@ -146,7 +148,7 @@ func (f *framework) until(task string, want v1.TaskState) (*v1.TaskStatus, error
 	}
 }
 
-// killAll ends what launch started, and waits for it.
+// killAll kills the tasks that launch started, and waits until they have ended.
 func (f *framework) killAll(ctx context.Context) error {
 	for _, s := range f.live {
 		if err := f.client.Kill(ctx, s.GetTaskId(), s.GetAgentId(), nil); err != nil {

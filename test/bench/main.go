@@ -30,9 +30,9 @@ func main() {
 	rounds := flag.Int("n", 30, "launches of each kind, taken in turn")
 	tasks := flag.Int("tasks", 10, "tasks running while memory is read")
 	waves := flag.String("waves", "", "comma-separated numbers of containers that are asked for at once; measures the agent instead")
-	updates := flag.Int("updates", 3000, "tasks of an executor that each tell two states")
+	updates := flag.Int("updates", 3000, "number of tasks, with two updates each, for measuring status updates")
 	security := flag.Bool("security", false, "compare launches in open and closed clusters instead")
-	teller := flag.Bool("executor", false, "be that executor")
+	teller := flag.Bool("executor", false, "run as the executor that sends these updates")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -97,7 +97,7 @@ func run(ctx context.Context, bin string, rounds, tasks int, waves []int, update
 		return err
 	}
 	if len(waves) > 0 {
-		told, err := measureUpdates(ctx, fw, updates)
+		updatesTook, err := measureUpdates(ctx, fw, updates)
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func run(ctx context.Context, bin string, rounds, tasks int, waves []int, update
 		if err != nil {
 			return err
 		}
-		return printWaves(os.Stdout, measured, updates, told)
+		return printWaves(os.Stdout, measured, updates, updatesTook)
 	}
 	launches, peers, err := measureLaunch(ctx, fw, peer, rounds)
 	if err != nil {
@@ -131,8 +131,8 @@ func stopDaemon(d *daemon.Daemon) {
 	}
 }
 
-// measureLaunch takes the two in turn, so that both see the same machine. The
-// first of each warms caches and is not counted.
+// measureLaunch alternates between mezzo and ctr, so that both run under the same load. The
+// first launch of each warms caches and is not counted.
 func measureLaunch(ctx context.Context, fw *framework, peer ctr, rounds int) (ours, theirs []time.Duration, err error) {
 	for i := range rounds + 1 {
 		a, err := fw.launch(ctx)
@@ -165,7 +165,9 @@ func printAll(out io.Writer, ours, theirs []time.Duration, m memory) error {
 		name string
 		d    []time.Duration
 	}{{"mezzo: ACCEPT to TASK_RUNNING", ours}, {"ctr run -d: start to return", theirs}} {
-		fmt.Fprintf(w, "%s\t%v\t%v\t%v\t\n", row.name, percentile(row.d, 50).Round(time.Millisecond), percentile(row.d, 99).Round(time.Millisecond), slices.Min(row.d).Round(time.Millisecond))
+		fmt.Fprintf(w, "%s\t%v\t%v\t%v\t\n",
+			row.name, percentile(row.d, 50).Round(time.Millisecond), percentile(row.d, 99).Round(time.Millisecond),
+			slices.Min(row.d).Round(time.Millisecond))
 	}
 	ratio := func(p int) float64 { return float64(percentile(ours, p)) / float64(percentile(theirs, p)) }
 	fmt.Fprintf(w, "ratio\t%.2f\t%.2f\t%.2f\t\n\n", ratio(50), ratio(99), float64(slices.Min(ours))/float64(slices.Min(theirs)))

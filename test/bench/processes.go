@@ -21,7 +21,8 @@ import (
 	"mezzo/test/bench/closed"
 )
 
-// processes are a master and an agent, apart so that each is measured alone.
+// processes are a master and an agent. They are separate processes, so that each is measured
+// alone.
 type processes struct {
 	bin, dir      string
 	master        string          // host:port
@@ -61,7 +62,7 @@ func (c *processes) startAgent() (err error) {
 	return err
 }
 
-// isolation is the real one where the machine can hold tasks to limits.
+// isolation selects real isolation if this machine can enforce limits.
 func isolation() string {
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err != nil {
 		return "--isolation=none"
@@ -136,7 +137,7 @@ func freePort() (string, error) {
 	return port, err
 }
 
-// memory is what was read before and while tasks run.
+// memory has the memory use of the processes, before and while tasks run.
 type memory struct {
 	tasks int
 	rows  []memoryRow
@@ -175,7 +176,7 @@ func measureMemory(ctx context.Context, c *processes, fw *framework, tasks int) 
 	return m, fw.killAll(ctx)
 }
 
-// helpers are the processes that live beside each task: its shim, its logger.
+// helpers returns the PIDs of the processes that accompany tasks: shims and loggers.
 func helpers() []int {
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
 	var pids []int
@@ -195,7 +196,7 @@ func helpers() []int {
 	return pids
 }
 
-// pss is a process's share of physical memory (proc(5), smaps_rollup).
+// pss returns a process's share of physical memory (proc(5), smaps_rollup).
 func pss(pid int) (int64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"mezzo/executor"
 )
 
-// tell is the executor of measureUpdates: a task runs and is finished.
+// tell runs the executor for measureUpdates. It reports each task as running, then as finished.
 func tell(ctx context.Context) error {
 	cfg, err := executor.FromEnv()
 	if err != nil {

@@ -87,7 +87,7 @@ func matches(pattern, name string) bool {
 // section is one table of the page.
 type section struct {
 	key, title, before string
-	names              []string // there are, in order
+	names              []string // the names that exist, in order
 }
 
 // render writes a section. Names with the same state and remark share a row.
@@ -115,7 +115,7 @@ func render(s section, notes []note) string {
 			add("done", "", name)
 		}
 	}
-	for _, n := range notes { // what is not there, and why
+	for _, n := range notes { // add the names that mezzo lacks, with the reason
 		for _, name := range n.names {
 			if n.section == s.key && !known[name] {
 				add(n.state, n.why, name)
@@ -141,7 +141,10 @@ func render(s section, notes []note) string {
 // renderLimits writes the section with the limits.
 func renderLimits(limits []bounds.Limit) string {
 	var b strings.Builder
-	b.WriteString("## Limits\n\nMesos has no such limits. The size in bytes is that of the protobuf encoding, also for calls in JSON. Elements are the messages, strings and byte strings in a message; in rows that begin with \"all\", they are tasks, executors or updates.\n\n")
+	b.WriteString("## Limits\n\nMesos has no such limits. " +
+		"The size in bytes is that of the protobuf encoding, also for calls in JSON. " +
+		"Elements are the messages, strings and byte strings in a message; " +
+		"in rows that begin with \"all\", they are tasks, executors or updates.\n\n")
 	b.WriteString("| what | bytes | elements | answer above the limit | for comparison |\n|---|---|---|---|---|\n")
 	for _, l := range limits {
 		size, elements := fmt.Sprintf("%d KiB", l.Bytes/bounds.KiB), ""

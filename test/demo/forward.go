@@ -12,9 +12,9 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// forward makes ports of the node's loopback reachable at this machine's, until
-// ctx ends. The node can't know who connects here, and takes everybody for its root: so only
-// root and the user who runs the demo are let through.
+// forward makes loopback ports of the node reachable on this machine's loopback, until ctx
+// ends. The node treats every forwarded connection as coming from its root, so forward admits
+// only root and the user who runs the demo.
 func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
 	owner := -1
 	if id, err := strconv.Atoi(os.Getenv("SUDO_UID")); err == nil {
@@ -32,7 +32,7 @@ func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
 			for {
 				from, err := l.Accept()
 				if err != nil {
-					return // closed
+					return // the listener was closed
 				}
 				go func() {
 					if userOf(from) == "" {

@@ -25,7 +25,7 @@ func onHost(bin string) (*place, error) {
 	}
 	cmd := exec.Command(bin, local("127.0.0.1", filepath.Join(dir, "work"))...)
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is ours; close stops it
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only the demo, which stops the cluster
 	var failed error                                      // how it ended; set before p.ended is closed
 	p.start = func(ctx context.Context) error {
 		if err := writeImage(filepath.Join(dir, "busybox.tar")); err != nil {

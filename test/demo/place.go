@@ -15,8 +15,8 @@ import (
 
 // place is where the demo's cluster runs: this machine, or a VM.
 type place struct {
-	where  string // for the story
-	bin    string // the binary here
+	where  string // name of the place, for the demo's output
+	bin    string // path of the mezzo binary on this machine
 	master string // host:port
 	image  string // a reference that the agent can read
 	http   *http.Client
@@ -57,7 +57,7 @@ func hostLacks() string {
 	return ""
 }
 
-// local are the arguments of the one process that is master and agent.
+// local returns the arguments for `mezzo local`.
 func local(ip, workDir string) []string {
 	args := []string{"local", "--ip=" + ip, "--port=" + masterPort, "--agents=1", "--work_dir=" + workDir}
 	if ip != "127.0.0.1" {
@@ -85,9 +85,10 @@ func (p *place) ready(ctx context.Context, log string) error {
 	return nil
 }
 
-// stay returns when ctx ends, or `mezzo local` by itself.
+// stay waits until ctx ends or `mezzo local` exits.
 func (p *place) stay(ctx context.Context) {
-	say("The cluster runs at http://%s until you press Ctrl-C. Try `%s top` or `%s run --image %s -- echo hi` in another terminal", p.master, p.bin, p.bin, p.image)
+	say("The cluster runs at http://%s until you press Ctrl-C. Try `%s top` or `%s run --image %s -- echo hi` in another terminal",
+		p.master, p.bin, p.bin, p.image)
 	select {
 	case <-ctx.Done():
 	case <-p.ended:

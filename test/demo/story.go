@@ -22,15 +22,18 @@ import (
 // checks it.
 func show(ctx context.Context, p *place) error {
 	say("Task 1 stays within its limits: it has 0.2 CPUs and 64 MiB, and uses almost nothing")
-	if err := p.mezzo(ctx, "run", "--detach", "--name=behaved", "--image="+p.image, "--cpus=0.2", "--mem=64", "--", "sh", "-c", "while :; do echo tick; sleep 1; done"); err != nil {
+	if err := p.mezzo(ctx, "run", "--detach", "--name=behaved", "--image="+p.image, "--cpus=0.2", "--mem=64", "--",
+		"sh", "-c", "while :; do echo tick; sleep 1; done"); err != nil {
 		return err
 	}
 	say("Task 2 would use a whole CPU, but is limited to 0.5")
-	if err := p.mezzo(ctx, "run", "--detach", "--name=spinning", "--image="+p.image, "--cpus=0.5", "--mem=64", "--", "sh", "-c", "while :; do :; done"); err != nil {
+	if err := p.mezzo(ctx, "run", "--detach", "--name=spinning", "--image="+p.image, "--cpus=0.5", "--mem=64", "--",
+		"sh", "-c", "while :; do :; done"); err != nil {
 		return err
 	}
 	say("Task 3 needs 256 MiB of memory, but is limited to 32: the kernel kills it, and mezzo says why")
-	err := p.mezzo(ctx, "run", "--name=greedy", "--image="+p.image, "--cpus=0.2", "--mem=32", "--", "dd", "if=/dev/zero", "of=/dev/null", "bs=256M", "count=1")
+	err := p.mezzo(ctx, "run", "--name=greedy", "--image="+p.image, "--cpus=0.2", "--mem=32", "--",
+		"dd", "if=/dev/zero", "of=/dev/null", "bs=256M", "count=1")
 	var exit *exec.ExitError
 	if err == nil {
 		return errors.New("task 3 should have failed, but did not")
@@ -49,7 +52,8 @@ func show(ctx context.Context, p *place) error {
 	return p.mezzo(ctx, "agents")
 }
 
-// settled says what is still missing before the table tells the whole story.
+// settled returns nil once all three tasks show the expected state and usage. Until then, its
+// error names what is missing.
 func settled(c *usage.Cluster) error {
 	byName := map[string]*usage.TaskUsage{}
 	for _, t := range c.GetTasks() {
@@ -68,14 +72,14 @@ func settled(c *usage.Cluster) error {
 	case spinning.GetUsed().GetCpu().GetThrottledShare() < 0.5:
 		return fmt.Errorf("spinning is throttled in %.0f %% of its periods", 100*spinning.GetUsed().GetCpu().GetThrottledShare())
 	}
-	// It gets less where the machine is busy with other work, or a VM on one that is.
+	// Check only the upper bound: on a busy machine the task gets less CPU.
 	if rate := spinning.GetUsed().GetCpu().GetRateCpus(); rate > 0.55 {
 		return fmt.Errorf("spinning uses %.3f CPUs", rate)
 	}
 	return nil
 }
 
-// await polls GET_USAGE until ok has nothing to say.
+// await polls GET_USAGE until ok returns nil.
 func await(ctx context.Context, p *place, ok func(*usage.Cluster) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 90*time.Second)
 	defer cancel()

@@ -14,9 +14,8 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// onVM runs the demo in the VM. A demo that stays is forwarded to the same ports
-// of this machine, so that every command works here as it would beside a cluster
-// of one's own.
+// onVM runs the demo in the VM. With stay, it forwards the cluster's ports to this machine, so
+// that commands work here as with a local cluster.
 func onVM(ctx context.Context, bin, why string, stay bool) (*place, error) {
 	say("Starting a VM, because %s. The first time, this takes some minutes", why)
 	for _, cmd := range []*exec.Cmd{

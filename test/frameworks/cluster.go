@@ -50,7 +50,8 @@ func start(ctx context.Context, bin, dir string, agents int) (*cluster, error) {
 	args := []string{"local", "--ip=127.0.0.1", "--port=" + port, "--agents=" + strconv.Itoa(agents), "--work_dir=" + filepath.Join(dir, "w"),
 		"--containerd=private", "--allocation_interval=200ms", "--resources=" + agentResources,
 		// DPark's executors need their Python's own library, which is where newDPark puts it.
-		fmt.Sprintf("--executor_environment_variables={%q:%q,%q:%q}", "PATH", "/usr/local/bin:/usr/bin:/bin", "LD_LIBRARY_PATH", filepath.Join(filepath.Dir(dir), "python", "lib"))}
+		fmt.Sprintf("--executor_environment_variables={%q:%q,%q:%q}", "PATH", "/usr/local/bin:/usr/bin:/bin",
+			"LD_LIBRARY_PATH", filepath.Join(filepath.Dir(dir), "python", "lib"))}
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err != nil {
 		args = append(args, "--isolation=none") // nothing here could hold tasks to their limits
 	}

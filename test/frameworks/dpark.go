@@ -13,11 +13,11 @@ import (
 // nobody is the user of DPark's programs: it refuses to run as root.
 const nobody = 65534
 
-// dpark is a Python that nobody can read, with DPark.
+// dpark is a Python installation with DPark that the user "nobody" can read.
 type dpark struct {
-	python string // its path
+	python string // path of the interpreter
 	script string
-	home   string // a directory that nobody can write to
+	home   string // a directory that the user "nobody" can write to
 }
 
 // libraries is where the Python's own library is, if it has one.
@@ -26,7 +26,9 @@ func (d *dpark) libraries() string { return filepath.Join(filepath.Dir(filepath.
 // newDPark copies a Python 3.6 to dir, because the last DPark runs on nothing later, and
 // Pythons of pyenv are often in a home that others can't read.
 func newDPark(ctx context.Context, dir string) (*dpark, error) {
-	out, err := exec.CommandContext(ctx, "sh", "-c", `for p in python3.6 "${PYENV_ROOT:-$HOME/.pyenv}"/versions/3.6.*/bin/python3.6; do "$p" -c 'import sys; print(sys.prefix)' 2>/dev/null && exit; done`).Output()
+	const findPython = `for p in python3.6 "${PYENV_ROOT:-$HOME/.pyenv}"/versions/3.6.*/bin/python3.6; ` +
+		`do "$p" -c 'import sys; print(sys.prefix)' 2>/dev/null && exit; done`
+	out, err := exec.CommandContext(ctx, "sh", "-c", findPython).Output()
 	from := strings.TrimSpace(string(out))
 	if err != nil || from == "" {
 		return nil, errors.New("there is no Python 3.6")
@@ -51,9 +53,12 @@ func newDPark(ctx context.Context, dir string) (*dpark, error) {
 			return nil, err
 		}
 	}
-	d := &dpark{python: filepath.Join(dir, "python", "bin", "python3.6"), script: filepath.Join(dir, "squares.py"), home: filepath.Join(dir, "home")}
+	d := &dpark{
+		python: filepath.Join(dir, "python", "bin", "python3.6"), script: filepath.Join(dir, "squares.py"), home: filepath.Join(dir, "home"),
+	}
 	packages := filepath.Join(dir, "python", "lib", "python3.6", "site-packages")
-	err = tool(ctx, "sh", "-ec", fmt.Sprintf("cp -r %s %s/python; cp -r %s/. %s; cp %s/squares.py %s; mkdir %s; chown %d %s; chmod -R a+rX %s/python",
+	err = tool(ctx, "sh", "-ec", fmt.Sprintf("cp -r %s %s/python; cp -r %s/. %s; cp %s/squares.py %s; mkdir %s; chown %d %s; "+
+		"chmod -R a+rX %s/python",
 		from, dir, kept, packages, sources, dir, d.home, nobody, d.home, dir))
 	return d, err
 }

@@ -22,7 +22,8 @@ type job struct {
 	run func(ctx context.Context, master string) error
 }
 
-// program is a command whose output must hold want exactly times times.
+// program is a command with its expected output: the text want must appear exactly `times`
+// times.
 type program struct {
 	args  []string
 	env   []string
@@ -50,18 +51,19 @@ func (p program) run(ctx context.Context) error {
 	return nil
 }
 
-// brief makes a JVM that lives for a minute start with half the work.
+// brief has JVM options that make a short-lived JVM start with less work.
 const brief = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 
-// spark counts words in 32 parts, each of which waits for 5 seconds, on up to 8 CPUs. It
-// takes 4 at a time: each executor is a JVM, whose start costs more than it waits for.
+// spark counts words in 32 parts, each of which waits for 5 seconds, on up to 8 CPUs. Each
+// executor gets 4 CPUs, because starting a JVM is expensive.
 func spark(packages, lib string) func(context.Context, string) error {
 	home := filepath.Join(packages, "pyspark")
 	return func(ctx context.Context, master string) error {
 		return program{
 			args: []string{filepath.Join(home, "bin", "spark-submit"), "--master", "mesos://" + master, "--driver-memory", "512m",
 				"--driver-java-options", brief, "--conf", "spark.executor.extraJavaOptions=" + brief,
-				"--conf", "spark.cores.max=8", "--conf", "spark.executor.cores=4", "--conf", "spark.executor.memory=512m", "--conf", "spark.mesos.executor.home=" + home,
+				"--conf", "spark.cores.max=8", "--conf", "spark.executor.cores=4", "--conf", "spark.executor.memory=512m",
+				"--conf", "spark.mesos.executor.home=" + home,
 				"--conf", "spark.executorEnv.PYTHONPATH=" + packages, "--conf", "spark.ui.enabled=false", "--conf", "spark.locality.wait=0",
 				sources + "/words.py", "32", "5"},
 			env: []string{"SPARK_HOME=" + home, "SPARK_LOCAL_IP=127.0.0.1", "PYTHONPATH=" + packages,

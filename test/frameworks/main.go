@@ -37,7 +37,7 @@ func run(ctx context.Context, bin, lib, only string) error {
 	if lib, err = filepath.Abs(lib); err != nil {
 		return err
 	}
-	// Not in /tmp: tasks on the host's files have one of their own.
+	// Not in /tmp, because tasks on the host's files see a private /tmp.
 	dir, err := os.MkdirTemp("/var/tmp", "mezzo-frameworks")
 	if err != nil {
 		return err

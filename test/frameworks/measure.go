@@ -17,7 +17,7 @@ import (
 const (
 	// runTimeout bounds one run of all jobs.
 	runTimeout = 4 * time.Minute
-	// sampleInterval is the time between two looks at what is allocated.
+	// sampleInterval is the time between two samples of the allocation.
 	sampleInterval = 250 * time.Millisecond
 	// reportInterval is the time between two lines of progress.
 	reportInterval = 5 * time.Second
@@ -25,8 +25,8 @@ const (
 
 // result describes one run of all jobs.
 type result struct {
-	all       time.Duration   // until the last job was done
-	each      []time.Duration // until each job was done, in the jobs' order
+	all       time.Duration   // time until the last job was done
+	each      []time.Duration // time until each job was done, in the jobs' order
 	allocated float64         // CPU-seconds that tasks and executors had
 	available float64         // CPU-seconds that the agents had
 }
@@ -83,14 +83,15 @@ func measure(ctx context.Context, jobs []job, clusters []*cluster) (*result, err
 	if failed != nil {
 		return nil, failed
 	}
-	fmt.Printf("%4.0f s  all is done; %.0f CPU-seconds were allocated, %.0f %% of those available\n", r.all.Seconds(), r.allocated, 100*r.allocated/r.available)
+	fmt.Printf("%4.0f s  all is done; %.0f CPU-seconds were allocated, %.0f %% of those available\n",
+		r.all.Seconds(), r.allocated, 100*r.allocated/r.available)
 	return r, nil
 }
 
-// usage is what the jobs have at one moment.
+// usage is the jobs' allocation at one moment.
 type usage struct {
-	cpus  float64 // allocated to tasks and executors
-	tasks []int   // of each job
+	cpus  float64 // CPUs allocated to tasks and executors
+	tasks []int   // number of tasks of each job
 }
 
 func usageOf(ctx context.Context, jobs []job, clusters []*cluster) (usage, error) {
@@ -157,7 +158,8 @@ func compare(out io.Writer, jobs []job, shared, partitioned *result) {
 	}
 	fmt.Fprintf(w, "all done after\t%.0f s\t%.0f s\n", shared.all.Seconds(), partitioned.all.Seconds())
 	fmt.Fprintf(w, "CPU-seconds allocated\t%.0f\t%.0f\n", shared.allocated, partitioned.allocated)
-	fmt.Fprintf(w, "of those available\t%.0f %%\t%.0f %%\n", 100*shared.allocated/shared.available, 100*partitioned.allocated/partitioned.available)
+	fmt.Fprintf(w, "of those available\t%.0f %%\t%.0f %%\n",
+		100*shared.allocated/shared.available, 100*partitioned.allocated/partitioned.available)
 	_ = w.Flush()
 	fmt.Fprint(out, "\nCPUs are counted as allocated, not as used: the agents offer more CPUs than this machine has,\n"+
 		"because most of the jobs' time is waiting, as if for a disk or a network.\n")

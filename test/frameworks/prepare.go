@@ -32,7 +32,8 @@ func packages(ctx context.Context, python string, names ...string) (string, erro
 		return "", err
 	}
 	defer os.RemoveAll(part)
-	if err := tool(ctx, python, append([]string{"-m", "pip", "install", "--quiet", "--no-deps", "--target=" + part}, names...)...); err != nil {
+	args := append([]string{"-m", "pip", "install", "--quiet", "--no-deps", "--target=" + part}, names...)
+	if err := tool(ctx, python, args...); err != nil {
 		return "", err
 	}
 	return dir, os.Rename(part, dir)

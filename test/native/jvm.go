@@ -34,16 +34,19 @@ func Jars(tb testing.TB, artifacts ...string) string {
 	var deps strings.Builder
 	for _, a := range artifacts {
 		part := strings.Split(a, ":")
-		deps.WriteString("<dependency><groupId>" + part[0] + "</groupId><artifactId>" + part[1] + "</artifactId><version>" + part[2] + "</version></dependency>")
+		deps.WriteString("<dependency><groupId>" + part[0] + "</groupId><artifactId>" + part[1] +
+			"</artifactId><version>" + part[2] + "</version></dependency>")
 	}
 	pom := filepath.Join(dir, "pom.xml")
 	err := os.WriteFile(pom, []byte(`<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>`+
-		`<groupId>mezzo.test</groupId><artifactId>classpath</artifactId><version>1</version><dependencies>`+deps.String()+`</dependencies></project>`), 0o600)
+		`<groupId>mezzo.test</groupId><artifactId>classpath</artifactId><version>1</version><dependencies>`+
+		deps.String()+`</dependencies></project>`), 0o600)
 	if err != nil {
 		tb.Fatal(err)
 	}
 	list := filepath.Join(dir, "classpath")
-	runTool(tb, "mvn", "--batch-mode", "--quiet", "-f", pom, "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath", "-Dmdep.outputFile="+list)
+	runTool(tb, "mvn", "--batch-mode", "--quiet", "-f", pom, "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath",
+		"-Dmdep.outputFile="+list)
 	b, err := os.ReadFile(list)
 	if err != nil {
 		tb.Fatal(err)
@@ -55,7 +58,8 @@ func Jars(tb testing.TB, artifacts ...string) string {
 func Compile(tb testing.TB, classpath string, files ...string) string {
 	tb.Helper()
 	dir := tb.TempDir()
-	runTool(tb, "javac", append([]string{"-nowarn", "-Xlint:-options", "-source", "8", "-target", "8", "-cp", classpath, "-d", dir}, files...)...)
+	runTool(tb, "javac", append([]string{"-nowarn", "-Xlint:-options", "-source", "8", "-target", "8", "-cp", classpath, "-d", dir},
+		files...)...)
 	return dir
 }
 

@@ -18,16 +18,16 @@ import (
 
 const frameworks, tasksOfEach = 5, 2
 
-// fleet is a number of agents: streams that answer pings.
+// fleet is a set of simulated agents. Each is a stream that answers pings.
 type fleet struct {
 	conns   []*grpc.ClientConn
 	streams []grpc.BidiStreamingClient[link.FromAgent, link.FromMaster]
 	ids     []*v1.AgentID
 	readers sync.WaitGroup
-	pause   atomic.Int64 // between two reports of usage, in milliseconds, as the master said last
+	pause   atomic.Int64 // milliseconds between two usage reports, as the master last requested
 }
 
-// streamsOfEach connection: HTTP/2 servers take 250.
+// streamsOfEach is the number of streams per connection. HTTP/2 servers allow 250.
 const streamsOfEach = 200
 
 // attach registers agents, as if another master had known them with all their tasks.
@@ -58,7 +58,7 @@ func attach(ctx context.Context, addr string, n int) (*fleet, error) {
 	return f, <-errs
 }
 
-// attachHello attaches one agent over a connection of its own.
+// attachHello attaches one agent over a new connection.
 func (f *fleet) attachHello(ctx context.Context, addr string, h *link.Hello) error {
 	c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -75,7 +75,9 @@ func (f *fleet) attachOne(ctx context.Context, c *grpc.ClientConn, i int) (err e
 }
 
 // say opens a stream with h, and answers pings from then on.
-func (f *fleet) say(ctx context.Context, c *grpc.ClientConn, h *link.Hello) (grpc.BidiStreamingClient[link.FromAgent, link.FromMaster], *v1.AgentID, error) {
+func (f *fleet) say(
+	ctx context.Context, c *grpc.ClientConn, h *link.Hello,
+) (grpc.BidiStreamingClient[link.FromAgent, link.FromMaster], *v1.AgentID, error) {
 	stream, err := link.NewAgentLinkClient(c).Attach(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -122,19 +124,23 @@ func allocated(text string) []*v1.Resource {
 	return resources.MustParse(text).Proto()
 }
 
-// hello is what agent i says: all its CPUs are in use.
+// hello returns the Hello of agent i, whose CPUs are all in use.
 func hello(i int) *link.Hello {
 	host := fmt.Sprintf("agent-%05d.cluster.example", i)
 	id := &v1.AgentID{Value: proto.String(fmt.Sprintf("7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-S%d", i))}
 	h := &link.Hello{
 		Agent: &v1.AgentInfo{
 			Id: id, Hostname: &host, Port: proto.Int32(5051), Resources: whole,
-			Attributes: []*v1.Attribute{{Name: proto.String("rack"), Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: proto.String(fmt.Sprint("r", i/40))}}},
+			Attributes: []*v1.Attribute{{
+				Name: proto.String("rack"), Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: proto.String(fmt.Sprint("r", i/40))},
+			}},
 		},
 		Version: "1.0.0", Address: fmt.Sprintf("10.%d.%d.%d:5051", i>>16, i>>8&255, i&255),
 	}
 	for n := range frameworks {
-		info := &v1.FrameworkInfo{Id: frameworkID(n), User: proto.String("nobody"), Name: proto.String(fmt.Sprint("framework-", n)), FailoverTimeout: proto.Float64(3600)}
+		info := &v1.FrameworkInfo{
+			Id: frameworkID(n), User: proto.String("nobody"), Name: proto.String(fmt.Sprint("framework-", n)), FailoverTimeout: proto.Float64(3600),
+		}
 		h.Frameworks = append(h.Frameworks, info)
 		for k := range tasksOfEach {
 			res := make([]*v1.Resource, len(part))
@@ -162,6 +168,8 @@ func update(a *v1.AgentID, id string) *v1.TaskStatus {
 	return &v1.TaskStatus{
 		TaskId: &v1.TaskID{Value: &id}, State: v1.TaskState_TASK_RUNNING.Enum(), AgentId: a, Uuid: u[:],
 		Source: v1.TaskStatus_SOURCE_EXECUTOR.Enum(), Timestamp: proto.Float64(1.7e9),
-		ContainerStatus: &v1.ContainerStatus{NetworkInfos: []*v1.NetworkInfo{{IpAddresses: []*v1.NetworkInfo_IPAddress{{IpAddress: proto.String("10.0.0.1")}}}}},
+		ContainerStatus: &v1.ContainerStatus{
+			NetworkInfos: []*v1.NetworkInfo{{IpAddresses: []*v1.NetworkInfo_IPAddress{{IpAddress: proto.String("10.0.0.1")}}}},
+		},
 	}
 }

@@ -1,7 +1,6 @@
-// Command api measures one master as its readers and frameworks find it: /state and
-// GET_STATE of large clusters, what a hundred who poll them do to offers, calls and
-// status updates in a second, memory for each task. The master is the real one; agents
-// are streams that say what agents say.
+// Command api measures the API of one master in a large cluster: the time for /state and
+// GET_STATE, how much polling clients delay offers, calls and status updates per second, and
+// memory per task. The master is real; the agents are simulated.
 package main
 
 import (
@@ -59,7 +58,8 @@ func run(ctx context.Context, bin, sizes string, pollers int, onlyDocuments bool
 		return err
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "agents\ttasks\t/state\t\tGET_STATE JSON\t\tprotobuf\t\toffers, nobody reads\t\t\tpolled by "+strconv.Itoa(pollers)+"\t\t\tdocuments/s\tusage, samples/s\tCPUs\t/state\tmemory\tper task\t")
+	fmt.Fprintln(w, "agents\ttasks\t/state\t\tGET_STATE JSON\t\tprotobuf\t\toffers, nobody reads\t\t\t"+
+		"polled by "+strconv.Itoa(pollers)+"\t\t\tdocuments/s\tusage, samples/s\tCPUs\t/state\tmemory\tper task\t")
 	fmt.Fprintln(w, "\t\t\tMB\t\tMB\t\tMB\tp50\tp99\tmost\tp50\tp99\tmost\t\t\t\t\t\t\t")
 	for _, r := range rows {
 		fmt.Fprintf(w, "%d\t%d\t", r.agents, r.tasks)
@@ -69,7 +69,8 @@ func run(ctx context.Context, bin, sizes string, pollers int, onlyDocuments bool
 		for _, l := range []latencies{r.quiet, r.polled} {
 			fmt.Fprintf(w, "%v\t%v\t%v\t", round(l.at(0.5)), round(l.at(0.99)), round(l.at(1)))
 		}
-		fmt.Fprintf(w, "%.1f\t%.0f\t%.2f\t%v\t%d MB\t%d B\t\n", r.rate, r.reported.rate, r.reported.cpu, round(r.reported.state), r.memory/1e6, (r.memory-r.empty)/int64(r.tasks))
+		fmt.Fprintf(w, "%.1f\t%.0f\t%.2f\t%v\t%d MB\t%d B\t\n",
+			r.rate, r.reported.rate, r.reported.cpu, round(r.reported.state), r.memory/1e6, (r.memory-r.empty)/int64(r.tasks))
 	}
 	fmt.Fprintf(w, "\n%.0f calls/s by %d schedulers\t\n%.0f updates/s, acknowledged, to one framework\t\n", calls, callers, updates)
 	return w.Flush()
@@ -94,7 +95,7 @@ func round(d time.Duration) time.Duration {
 	return d.Round(time.Microsecond)
 }
 
-// startMaster runs one, with a port and directory of its own, until stop.
+// startMaster runs a master on a free port and in a new directory, until stop is called.
 func startMaster(ctx context.Context, bin string) (addr string, cmd *exec.Cmd, stop func(), err error) {
 	bin, err = filepath.Abs(bin)
 	if err != nil {

@@ -24,22 +24,22 @@ import (
 	"mezzo/scheduler"
 )
 
-// row is what was measured with so many agents.
+// row has the measurements for one cluster size.
 type row struct {
 	agents, tasks int
 	documents     [3]document // /state; GET_STATE as JSON, and as protobuf
 	reported      reported
 	quiet, polled latencies
-	rate          float64 // of documents, while polled
-	memory, empty int64   // resident bytes, with all of it and without
+	rate          float64 // documents served per second while clients poll
+	memory, empty int64   // the master's resident bytes, with and without the agents
 }
 
 type document struct {
-	took  time.Duration // the median of some
+	took  time.Duration // median of several requests
 	bytes int64
 }
 
-// latencies are of offers, sorted.
+// latencies are the times that a framework waited for offers, sorted.
 type latencies []time.Duration
 
 func (l latencies) at(part float64) time.Duration {
@@ -76,8 +76,7 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 		func(n *int64) error { return getState(ctx, addr, asProtobuf, n) },
 	} {
 		r.documents[i].took, err = median(func() error {
-			// Something has to change, and some time to pass, or what was made for the
-			// last one would do.
+			// Change the state and let some time pass. Otherwise the master would answer from its cache.
 			if err := f.change(); err != nil {
 				return err
 			}
@@ -125,7 +124,7 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 	return r, err
 }
 
-// median is that of three times that the last step takes, after those before it.
+// median runs the steps three times and returns the median duration of the last step.
 func median(steps ...func() error) (time.Duration, error) {
 	var took []time.Duration
 	for range 3 {
@@ -143,18 +142,18 @@ func median(steps ...func() error) (time.Duration, error) {
 	return took[len(took)/2], nil
 }
 
-// change makes the state another one.
+// change modifies the master's state, so that its cached documents are out of date.
 func (f *fleet) change() error {
 	return f.streams[0].Send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
 		FrameworkId: frameworkID(0), Status: update(f.ids[0], "task-00000-0-0"),
 	}}})
 }
 
-// atMost is how long offers are waited for.
+// atMost limits how long offerLatencies measures.
 const atMost = 30 * time.Second
 
-// offerLatencies is how long a framework waits for an offer: of an agent that comes
-// with something left, for who asks anew when it is refused.
+// offerLatencies adds an agent with free resources, and measures up to n times how long a
+// framework waits for an offer after REVIVE.
 func offerLatencies(ctx context.Context, addr string, n int) (latencies, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
@@ -181,7 +180,7 @@ func offerLatencies(ctx context.Context, addr string, n int) (latencies, error) 
 		if err != nil {
 			return nil, err
 		}
-		// Refused for long, and then asked for: offered at once, not at the next round.
+		// Decline for an hour, so that only REVIVE can cause the next offer.
 		if err := fw.client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(3600)}, offer); err != nil {
 			return nil, err
 		}
@@ -252,8 +251,8 @@ func (f *framework) offer(ctx context.Context) (*v1.Offer, error) {
 
 const callers = 8
 
-// measureRates is how many calls in a second schedulers get answered, and how many
-// updates one framework gets and acknowledges.
+// measureRates returns how many scheduler calls the master answers per second, and how many
+// updates per second one framework receives and acknowledges.
 func measureRates(ctx context.Context, bin string) (calls, updates float64, err error) {
 	addr, _, stop, err := startMaster(ctx, bin)
 	if err != nil {
@@ -290,13 +289,15 @@ func measureRates(ctx context.Context, bin string) (calls, updates float64, err 
 		return 0, 0, err
 	default:
 	}
-	const agents, told = 20, 1500
+	const agents, updatesEach = 20, 1500
 	fleet, err := attach(ctx, addr, agents)
 	if err != nil {
 		return 0, 0, err
 	}
 	defer fleet.close()
-	one, err := takeFramework(ctx, addr, &v1.FrameworkInfo{Id: frameworkID(0), User: proto.String("nobody"), Name: proto.String("framework-0"), FailoverTimeout: proto.Float64(3600)})
+	one, err := takeFramework(ctx, addr, &v1.FrameworkInfo{
+		Id: frameworkID(0), User: proto.String("nobody"), Name: proto.String("framework-0"), FailoverTimeout: proto.Float64(3600),
+	})
 	if err != nil {
 		return 0, 0, err
 	}
@@ -304,21 +305,21 @@ func measureRates(ctx context.Context, bin string) (calls, updates float64, err 
 	start = time.Now()
 	for i, s := range fleet.streams {
 		group.Go(func() {
-			for range told {
+			for range updatesEach {
 				_ = s.Send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
 					FrameworkId: frameworkID(0), Status: update(fleet.ids[i], fmt.Sprintf("task-%05d-0-0", i)),
 				}}})
 			}
 		})
 	}
-	for range agents * told {
+	for range agents * updatesEach {
 		select {
 		case <-one.updates:
 		case <-time.After(time.Minute):
-			return 0, 0, fmt.Errorf("updates do not come")
+			return 0, 0, fmt.Errorf("timed out waiting for status updates")
 		}
 	}
-	updates = agents * told / time.Since(start).Seconds()
+	updates = agents * updatesEach / time.Since(start).Seconds()
 	group.Wait()
 	return calls, updates, nil
 }
@@ -380,7 +381,7 @@ func freePort() (string, error) {
 	return port, err
 }
 
-// resident is the memory of a process.
+// resident returns the resident memory of a process, in bytes.
 func resident(pid int) (int64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

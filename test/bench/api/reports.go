@@ -17,18 +17,18 @@ import (
 	"mezzo/api/usage"
 )
 
-// reported is what it costs that all agents report what their tasks use.
+// reported has the measurements taken while all agents report usage.
 type reported struct {
-	rate  float64 // samples of tasks in a second
-	cpu   float64 // of the master: processors
+	rate  float64 // task samples per second
+	cpu   float64 // CPUs that the master uses
 	state time.Duration
 }
 
-// reporters send at once; the master's pace may hold them up.
+// reporters is how many goroutines send reports. A slow master can block them.
 const reporters = 8
 
-// measureReports lets every agent report once a second, or as seldom as the master
-// wants it, each at a time of its own.
+// measureReports makes every agent report once a second, or less often if the master asks for
+// that. The reports are spread over the interval.
 func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r reported, err error) {
 	ctx, end := context.WithCancel(ctx)
 	var sent atomic.Int64
@@ -78,7 +78,7 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 	return r, err
 }
 
-// report is what agent i says of its node and its tasks.
+// report returns the usage report of agent i.
 func (f *fleet) report(i int) *link.Usage {
 	u := &link.Usage{All: true, Node: &usage.NodeUsage{Timestamp: proto.Float64(1.7e9), Cpu: cpuUsage(), Memory: memoryUsage()}}
 	for n := range frameworks {
@@ -103,12 +103,13 @@ func cpuUsage() *usage.CPU {
 
 func memoryUsage() *usage.Memory {
 	return &usage.Memory{
-		RequestBytes: proto.Uint64(1 << 30), LimitBytes: proto.Uint64(1 << 30), CurrentBytes: proto.Uint64(5e8), WorkingSetBytes: proto.Uint64(4e8),
-		PeakBytes: proto.Uint64(6e8), AnonBytes: proto.Uint64(3e8), FileBytes: proto.Uint64(1e8), KernelBytes: proto.Uint64(1e7),
+		RequestBytes: proto.Uint64(1 << 30), LimitBytes: proto.Uint64(1 << 30), CurrentBytes: proto.Uint64(5e8),
+		WorkingSetBytes: proto.Uint64(4e8),
+		PeakBytes:       proto.Uint64(6e8), AnonBytes: proto.Uint64(3e8), FileBytes: proto.Uint64(1e8), KernelBytes: proto.Uint64(1e7),
 	}
 }
 
-// processorTime is what a process has used so far, in proc(5)'s ticks of 10 ms.
+// processorTime returns the CPU time of a process, with the 10 ms resolution of proc(5).
 func processorTime(pid int) (time.Duration, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

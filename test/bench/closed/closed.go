@@ -27,7 +27,7 @@ const rules = `{
 	"view_roles": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
 	"use_host":   [{"principals": {"values": ["bench"]}, "features": {"values": ["files"]}}]}`
 
-// Principal is that of all frameworks.
+// Principal is the login that all frameworks use.
 const Principal = "bench"
 
 const secret = "only-on-loopback"
@@ -67,8 +67,9 @@ func (c *Cluster) Client() (*tls.Config, *v1.Credential) {
 	return &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}, &v1.Credential{Principal: new(Principal), Secret: new(secret)}
 }
 
-// SimulatedAgent returns how agents connect that share their processors with the masters; nil in an open
-// cluster. They have one certificate and don't check the master's. The master does all its usual work.
+// SimulatedAgent returns the TLS configuration for simulated agents; nil in an open cluster. To
+// leave the CPUs to the masters, they share one certificate and don't check the master's. The
+// master does all its usual work.
 func (c *Cluster) SimulatedAgent() (*tls.Config, error) {
 	if c == nil {
 		return nil, nil

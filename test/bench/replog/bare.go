@@ -7,14 +7,14 @@ import (
 	"syscall"
 )
 
-// bare writes to files whose blocks were written before and syncs them, which is
-// what a disk can do at best; of three it waits for two.
+// bare is the baseline, the best that the disk can do: it overwrites preallocated files and
+// syncs them. An append waits for a majority of the files.
 type bare struct {
 	files   []*os.File
 	offsets []int64
 	jobs    []chan []byte
 	done    chan error
-	behind  int // of the last append
+	behind  int // number of writes that the last append did not wait for
 }
 
 const bareBytes = 64 << 20

@@ -49,7 +49,9 @@ func openDragonboat(dir string, n int) (system, error) {
 	}
 	const cluster = 1
 	for i, addr := range addrs {
-		h, err := dragonboat.NewNodeHost(config.NodeHostConfig{NodeHostDir: filepath.Join(dir, strconv.Itoa(i)), RTTMillisecond: 50, RaftAddress: addr})
+		h, err := dragonboat.NewNodeHost(config.NodeHostConfig{
+			NodeHostDir: filepath.Join(dir, strconv.Itoa(i)), RTTMillisecond: 50, RaftAddress: addr,
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -67,7 +69,7 @@ func openDragonboat(dir string, n int) (system, error) {
 			return d, nil
 		}
 	}
-	return nil, fmt.Errorf("dragonboat elected nobody")
+	return nil, fmt.Errorf("dragonboat elected no leader")
 }
 
 func (d *dragon) append(_ int, data []byte) error {

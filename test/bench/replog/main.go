@@ -1,7 +1,6 @@
-// Command replog measures mezzo's replicated log beside its peers: how many
-// appends a second are durable on a quorum, how long each takes, and what they
-// write. It is a module of its own, so that the peers are no dependencies of
-// mezzo's. See `make bench BENCH=replog`.
+// Command replog measures mezzo's replicated log beside its peers: how many appends a second
+// are durable on a quorum, how long each takes, and what they write. It is a separate module,
+// so that mezzo does not depend on the peers. See `make bench BENCH=replog`.
 package main
 
 import (
@@ -19,12 +18,12 @@ import (
 
 // system is a log or a store, with all its replicas.
 type system interface {
-	// append returns once data is durable on a quorum. writer is from 0 on.
+	// append returns once data is durable on a quorum. Writers are numbered from 0.
 	append(writer int, data []byte) error
 	close()
 }
 
-// contestant is how to make a system.
+// contestant is a system to measure, with the function that starts it.
 type contestant struct {
 	name     string
 	replicas []int
@@ -40,12 +39,12 @@ var contestants = []contestant{
 	{"zookeeper", []int{1, 3}, openZooKeeper},
 }
 
-// cell is one thing that is measured.
+// cell is one workload: the size of a value and the number of writers.
 type cell struct{ bytes, writers int }
 
 type result struct {
 	rate, p50, p99 float64 // appends a second, milliseconds
-	written        float64 // bytes, for each byte of a value, by each replica
+	written        float64 // bytes that each replica writes to disk per byte appended
 }
 
 func main() {
@@ -71,7 +70,7 @@ func main() {
 	wanted := func(name string) bool { return *only == "" || slices.Contains(strings.Split(*only, ","), name) }
 	results := map[string]map[cell][]result{}
 	var order, failed []string
-	for round := range rounds { // interleaved: this disk's speed comes and goes
+	for round := range rounds { // interleave the systems, because the disk's speed varies over time
 		for _, c := range contestants {
 			for _, n := range c.replicas {
 				if !wanted(c.name) {
@@ -124,7 +123,7 @@ func measure(c contestant, replicas int, dir string, cells []cell, last time.Dur
 		if c.name == "bare" && k.writers > 1 {
 			continue
 		}
-		if _, err := run(s, k, last/5); err != nil { // warm
+		if _, err := run(s, k, last/5); err != nil { // warm up
 			return out, err
 		}
 		before := writtenBytes(dir)
@@ -138,7 +137,7 @@ func measure(c contestant, replicas int, dir string, cells []cell, last time.Dur
 	return out, nil
 }
 
-// run lets writers append, each the next once the last is done.
+// run measures concurrent writers. Each starts its next append when the previous one is done.
 func run(s system, k cell, last time.Duration) (result, error) {
 	data := make([]byte, k.bytes)
 	for i := range data {
@@ -178,8 +177,8 @@ func run(s system, k cell, last time.Duration) (result, error) {
 	return result{rate: float64(len(times)) / took.Seconds(), p50: at(0.5), p99: at(0.99)}, nil
 }
 
-// writtenBytes is what was written to the disk that a directory is on, by
-// whomever: what processes are charged with counts whole pages that are not
+// writtenBytes returns how many bytes all processes have written to the disk that dir is on.
+// Per-process counters would be too high: they count whole pages, even if only a part is
 // written.
 func writtenBytes(dir string) int64 {
 	var at syscall.Stat_t

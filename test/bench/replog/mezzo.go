@@ -86,8 +86,8 @@ func (m *mezzo) close() {
 	}
 }
 
-// replicate is a replica in a process of its own, which appends when it leads
-// and prints a line for each append.
+// replicate runs one replica in a child process. While it leads, it appends and prints a line
+// for each append.
 func replicate(args []string) {
 	l, _, err := serve(args[0], args[1], strings.Split(args[2], ","))
 	if err != nil {
@@ -119,7 +119,8 @@ func failover(base string, times int) {
 	var cmds [3]*exec.Cmd
 	start := func(i int) {
 		cmd := exec.Command(os.Args[0])
-		cmd.Env = append(os.Environ(), fmt.Sprintf("MEZZO_BENCH_REPLICA=%s %s %s", filepath.Join(base, "failover", strconv.Itoa(i)), addrs[i], strings.Join(addrs, ",")))
+		cmd.Env = append(os.Environ(),
+			fmt.Sprintf("MEZZO_BENCH_REPLICA=%s %s %s", filepath.Join(base, "failover", strconv.Itoa(i)), addrs[i], strings.Join(addrs, ",")))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		out, err := cmd.StdoutPipe()
 		if err == nil {
@@ -141,7 +142,7 @@ func failover(base string, times int) {
 	leader := (<-lines).who
 	var gaps []time.Duration
 	for range times {
-		for until := time.After(1500 * time.Millisecond); until != nil; { // all are there again
+		for until := time.After(1500 * time.Millisecond); until != nil; { // give all replicas time to rejoin
 			select {
 			case l := <-lines:
 				leader = l.who
@@ -170,7 +171,8 @@ func failover(base string, times int) {
 		times, gaps[len(gaps)/2].Milliseconds(), gaps[len(gaps)-1].Milliseconds())
 }
 
-// recovery is a registry of 50,000 agents: 50,000 variables of 300 bytes.
+// recovery measures how long it takes to load a registry of 50,000 agents: 50,000 variables of
+// 300 bytes.
 func recovery(base string) {
 	const variables = 50_000
 	dir, addr := filepath.Join(base, "recovery"), addresses(1)[0]

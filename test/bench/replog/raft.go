@@ -64,7 +64,7 @@ func openRaft(dir string, n int) (system, error) {
 			}
 		}
 	}
-	return nil, fmt.Errorf("raft elected nobody")
+	return nil, fmt.Errorf("raft elected no leader")
 }
 
 func (h *hashiRaft) append(_ int, data []byte) error {

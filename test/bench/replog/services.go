@@ -53,9 +53,11 @@ func openEtcd(dir string, n int) (system, error) {
 		cluster = append(cluster, fmt.Sprintf("n%d=http://%s", i, peer[i]))
 	}
 	for i := range n {
-		err := e.launch(dir, "etcd", "--name", fmt.Sprint("n", i), "--data-dir", filepath.Join(dir, fmt.Sprint(i)), "--log-level", "error", "--snapshot-count", "100000",
+		err := e.launch(dir, "etcd", "--name", fmt.Sprint("n", i), "--data-dir", filepath.Join(dir, fmt.Sprint(i)),
+			"--log-level", "error", "--snapshot-count", "100000",
 			"--listen-client-urls", "http://"+client[i], "--advertise-client-urls", "http://"+client[i],
-			"--listen-peer-urls", "http://"+peer[i], "--initial-advertise-peer-urls", "http://"+peer[i], "--initial-cluster", strings.Join(cluster, ","))
+			"--listen-peer-urls", "http://"+peer[i], "--initial-advertise-peer-urls", "http://"+peer[i],
+			"--initial-cluster", strings.Join(cluster, ","))
 		if err != nil {
 			e.kill()
 			return nil, err
@@ -122,13 +124,15 @@ func openZooKeeper(dir string, n int) (system, error) {
 		if err := mkdir(filepath.Join(at, "data")); err != nil {
 			return nil, err
 		}
-		conf := fmt.Sprintf("tickTime=500\ndataDir=%s/data\nclientPort=%s\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\nmaxClientCnxns=0\n%s", at, port(client[i]), servers)
+		conf := fmt.Sprintf("tickTime=500\ndataDir=%s/data\nclientPort=%s\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"+
+			"maxClientCnxns=0\n%s", at, port(client[i]), servers)
 		for name, text := range map[string]string{"zoo.cfg": conf, "data/myid": fmt.Sprint(i + 1)} {
 			if err := os.WriteFile(filepath.Join(at, name), []byte(text), 0o600); err != nil {
 				return nil, err
 			}
 		}
-		err := z.launch(at, "java", "-Xmx1g", "-Djute.maxbuffer=4194304", "-cp", "/usr/share/java/zookeeper.jar", main, filepath.Join(at, "zoo.cfg"))
+		err := z.launch(at, "java", "-Xmx1g", "-Djute.maxbuffer=4194304", "-cp", "/usr/share/java/zookeeper.jar",
+			main, filepath.Join(at, "zoo.cfg"))
 		if err != nil {
 			z.kill()
 			return nil, err

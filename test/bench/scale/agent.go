@@ -13,14 +13,14 @@ import (
 	"mezzo/resources"
 )
 
-// idPrefix is the part of ids that an earlier master gave.
+// idPrefix starts the IDs, as if an earlier master had assigned them.
 const idPrefix = "7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-"
 
-// agent is a simulated one. Its tasks end as soon as they are acknowledged to run.
+// agent is a simulated agent. A task ends as soon as its TASK_RUNNING is acknowledged.
 type agent struct {
 	number int
 	id     *v1.AgentID
-	hello  []byte       // encoded once: real agents have processors of their own
+	hello  []byte       // encoded only once, to leave the CPUs to the master
 	freeAt atomic.Int64 // Unix nanoseconds at which a task ended whose resources were not offered yet, or 0
 	// welcomed is when the agent was attached last, in Unix nanoseconds.
 	welcomed atomic.Int64
@@ -34,13 +34,16 @@ func newAgent(i int, s shape) *agent {
 
 func parse(text string) []*v1.Resource { return resources.MustParse(text).Proto() }
 
-// register is what the agent says first: what it has, and what runs there.
+// register returns the agent's Hello, with its resources and tasks.
 func (a *agent) register(s shape) *link.Hello {
 	host := fmt.Sprintf("agent-%05d.cluster.example", a.number)
 	h := &link.Hello{
 		Agent: &v1.AgentInfo{
-			Id: a.id, Hostname: &host, Port: proto.Int32(5051), Resources: parse(fmt.Sprintf("cpus:%d;mem:%d;disk:102400;ports:[31000-32000]", s.cpus, s.cpus*1024)),
-			Attributes: []*v1.Attribute{{Name: proto.String("rack"), Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: proto.String(fmt.Sprint("r", a.number/40))}}},
+			Id: a.id, Hostname: &host, Port: proto.Int32(5051),
+			Resources: parse(fmt.Sprintf("cpus:%d;mem:%d;disk:102400;ports:[31000-32000]", s.cpus, s.cpus*1024)),
+			Attributes: []*v1.Attribute{{
+				Name: proto.String("rack"), Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: proto.String(fmt.Sprint("r", a.number/40))},
+			}},
 		},
 		Version: "1.0.0", Address: fmt.Sprintf("10.%d.%d.%d:5051", a.number>>16, a.number>>8&255, a.number&255),
 	}
@@ -66,7 +69,7 @@ func (a *agent) register(s shape) *link.Hello {
 	return h
 }
 
-// take does what the master says.
+// take handles one message from the master.
 func (a *agent) take(s *stream, m *link.FromMaster) error {
 	switch m := m.GetMessage().(type) {
 	case *link.FromMaster_Ping:
@@ -83,14 +86,16 @@ func (a *agent) take(s *stream, m *link.FromMaster) error {
 }
 
 func (a *agent) update(framework *v1.FrameworkID, task *v1.TaskID, state v1.TaskState) *link.FromAgent {
-	return &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{FrameworkId: framework, Status: a.status(task, state)}}}
+	return &link.FromAgent{
+		Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{FrameworkId: framework, Status: a.status(task, state)}},
+	}
 }
 
 // serial numbers all tasks and updates.
 var serial atomic.Uint64
 
-// status is an update. Its uuid begins with its state, so that the acknowledgement says
-// what it is for.
+// status returns a status update. Its UUID begins with the state, so that an acknowledgement
+// shows which state it confirms.
 func (a *agent) status(task *v1.TaskID, state v1.TaskState) *v1.TaskStatus {
 	uuid := make([]byte, 16)
 	uuid[0] = byte(state)
@@ -98,6 +103,8 @@ func (a *agent) status(task *v1.TaskID, state v1.TaskState) *v1.TaskStatus {
 	return &v1.TaskStatus{
 		TaskId: task, State: state.Enum(), AgentId: a.id, Uuid: uuid,
 		Source: v1.TaskStatus_SOURCE_EXECUTOR.Enum(), Timestamp: proto.Float64(1.7e9),
-		ContainerStatus: &v1.ContainerStatus{NetworkInfos: []*v1.NetworkInfo{{IpAddresses: []*v1.NetworkInfo_IPAddress{{IpAddress: proto.String("10.0.0.1")}}}}},
+		ContainerStatus: &v1.ContainerStatus{
+			NetworkInfos: []*v1.NetworkInfo{{IpAddresses: []*v1.NetworkInfo_IPAddress{{IpAddress: proto.String("10.0.0.1")}}}},
+		},
 	}
 }

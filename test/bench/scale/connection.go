@@ -20,10 +20,10 @@ import (
 type connection struct {
 	addr    string
 	secure  *tls.Config   // nil: plain HTTP
-	head    string        // of each request, without its length
+	head    string        // headers of each request, without the content length
 	conn    net.Conn      // nil before the first call, and after an error
-	answers *bufio.Reader // of conn
-	request []byte        // the last one; its memory is used again
+	answers *bufio.Reader // reads from conn
+	request []byte        // buffer that is reused for each request
 }
 
 func newConnection(m *master, stream string) *connection {

@@ -16,10 +16,10 @@ import (
 	"mezzo/scheduler"
 )
 
-// observer is a framework of the real client library that declines what it is offered, and
-// remembers when that was.
+// observer is a framework that uses the real client library. It declines all offers and records
+// when they arrive.
 type observer struct {
-	offered atomic.Int64 // Unix nanoseconds of the first offer since it was 0
+	offered atomic.Int64 // time of the first offer after the field was reset to 0, in Unix nanoseconds
 }
 
 func (o *observer) run(ctx context.Context, lead *master, number int) error {
@@ -45,8 +45,8 @@ func (o *observer) run(ctx context.Context, lead *master, number int) error {
 	})
 }
 
-// calm is how long the cluster is left alone before a leader is killed, and patience how
-// long it may take to be whole again.
+// calm is how long the cluster is left alone before a leader is killed, and patience how long
+// it may take to recover.
 const (
 	calm     = 10 * time.Second
 	patience = 70 * time.Second
@@ -78,7 +78,8 @@ func failovers(ctx context.Context, o options, w *tabwriter.Writer) error {
 			}
 		}()
 	}
-	fmt.Fprintln(w, "failover\tleader after\tleaders\tagents back: half\t99 %\tall\toffers: first\tall\tCPUs: leader\tagents, frameworks\tothers\tmemory\tattempts\t")
+	fmt.Fprintln(w, "failover\tleader after\tleaders\tagents back: half\t99 %\tall\toffers: first\tall\tCPUs: leader\t"+
+		"agents, frameworks\tothers\tmemory\tattempts\t")
 	for round := range o.rounds {
 		_ = pause.For(ctx, calm)
 		if err := failover(ctx, round+1, all, f, observers, w); err != nil {
@@ -136,8 +137,10 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 		return fmt.Errorf("round %d: no master was elected", round)
 	}
 	master, generator, others := used.shares()
-	fmt.Fprintf(w, "%d\t%v\t%d\t%v\t%v\t%v\t%v\t%v\t%.2f\t%.2f\t%.2f\t%d MB\t%d\t\n", round, elected[0].Sub(killed).Round(time.Millisecond), len(elected),
-		back.at(0.5), back.at(0.99), back.at(1), offers.at(0), offers.at(1), master, generator, others, memory(next.pid()), f.attempts.Load()-attempts)
+	fmt.Fprintf(w, "%d\t%v\t%d\t%v\t%v\t%v\t%v\t%v\t%.2f\t%.2f\t%.2f\t%d MB\t%d\t\n",
+		round, elected[0].Sub(killed).Round(time.Millisecond), len(elected),
+		back.at(0.5), back.at(0.99), back.at(1), offers.at(0), offers.at(1), master, generator, others,
+		memory(next.pid()), f.attempts.Load()-attempts)
 	if err != nil {
 		return fmt.Errorf("round %d: %d of %d agents, %d of %d frameworks: %w", round, len(back), len(f.agents), len(offers), len(observers), err)
 	}

@@ -16,15 +16,15 @@ import (
 
 // shape is what all agents of a fleet have in common.
 type shape struct {
-	cpus       int // of each; as many GiB of memory
-	tasks      int // that run on each from the beginning, with a CPU and a GiB each
-	frameworks int // that own them
+	cpus       int // CPUs per agent; it has as many GiB of memory
+	tasks      int // tasks that run on each agent from the start, with one CPU and one GiB each
+	frameworks int // number of frameworks that own these tasks
 }
 
-// fleet is the agents. They find their masters as real ones do.
+// fleet is the set of simulated agents. They find their masters as real ones do.
 type fleet struct {
 	agents   []*agent
-	list     string      // of masters
+	list     string      // addresses of masters
 	secure   *tls.Config // nil: the cluster is open
 	attached atomic.Int64
 	attempts atomic.Int64
@@ -40,7 +40,7 @@ const (
 	waitFactor    = time.Second
 )
 
-// attach makes n agents, which stay until ctx ends, and returns once all were welcome.
+// attach makes n agents, which stay until ctx ends, and returns once all have registered.
 func attach(ctx context.Context, list string, leader *master, n int, s shape) (*fleet, error) {
 	secure, err := leader.closed.SimulatedAgent()
 	if err != nil {
@@ -63,11 +63,11 @@ func attach(ctx context.Context, list string, leader *master, n int, s shape) (*
 	return f, err
 }
 
-// run keeps an agent attached. welcome is called when it is, for the first time.
+// run keeps an agent attached. It calls welcome after the first registration.
 func (f *fleet) run(ctx context.Context, a *agent, next string, welcome func()) {
 	detector, err := election.Parse(f.list)
 	if err != nil {
-		panic(err) // it is ours
+		panic(err) // this program built the list, so it is valid
 	}
 	r, random := route.New(waitFactor), rand.New(rand.NewPCG(uint64(a.number), 0))
 	for addr, wait := "", time.Duration(0); ctx.Err() == nil; {
@@ -116,7 +116,7 @@ func (f *fleet) serve(ctx context.Context, a *agent, addr string, welcome func()
 	}
 }
 
-// back is when agents were attached that were since a moment, counted from it.
+// back returns, for each agent that attached after since, how long after since that was.
 func (f *fleet) back(since time.Time) (all durations) {
 	for _, a := range f.agents {
 		if d := time.Duration(a.welcomed.Load() - since.UnixNano()); d > 0 {

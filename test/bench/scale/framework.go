@@ -44,15 +44,17 @@ type launcher struct {
 	running        atomic.Int64
 
 	mu      sync.Mutex
-	toRun   durations // from ACCEPT to TASK_RUNNING
-	toOffer durations // from the end of a task to the offer of what it used
+	toRun   durations // time from ACCEPT to TASK_RUNNING
+	toOffer durations // time from the end of a task to the offer of what it used
 }
 
 // subscribe returns the framework once the master knows it. It ends with ctx.
 func subscribe(ctx context.Context, f *fleet, m *master, number, connections int) (*launcher, error) {
 	info := frameworkInfo(number)
 	l := &launcher{fleet: f, master: m, id: info.Id, launches: make(chan *wire.Call, 1<<16), acks: make(chan *wire.Call, 1<<17)}
-	body, err := proto.Marshal(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), FrameworkId: l.id, Subscribe: &wire.Call_Subscribe{FrameworkInfo: info}})
+	body, err := proto.Marshal(&wire.Call{
+		Type: wire.Call_SUBSCRIBE.Enum(), FrameworkId: l.id, Subscribe: &wire.Call_Subscribe{FrameworkInfo: info},
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +79,7 @@ func subscribe(ctx context.Context, f *fleet, m *master, number, connections int
 	return l, nil
 }
 
-// call sends what is to be sent.
+// call sends the queued acknowledgements and launches.
 func (l *launcher) call(ctx context.Context) {
 	master := newConnection(l.master, l.stream)
 	for {
@@ -102,7 +104,7 @@ func (l *launcher) call(ctx context.Context) {
 			if status == http.StatusAccepted {
 				break
 			}
-			_ = pause.For(ctx, 5*time.Millisecond) // it is busy
+			_ = pause.For(ctx, 5*time.Millisecond) // the master is busy
 		}
 	}
 }
@@ -144,7 +146,8 @@ func (l *launcher) accept(o *v1.Offer) {
 	l.launches <- &wire.Call{Type: wire.Call_ACCEPT.Enum(), FrameworkId: l.id, Accept: &wire.Call_Accept{
 		OfferIds: []*v1.OfferID{o.Id}, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)},
 		Operations: []*v1.Offer_Operation{{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{{
-			Name: proto.String("task"), TaskId: &v1.TaskID{}, AgentId: o.AgentId, Resources: taskResources, Command: &v1.CommandInfo{Value: proto.String("true")},
+			Name: proto.String("task"), TaskId: &v1.TaskID{}, AgentId: o.AgentId, Resources: taskResources,
+			Command: &v1.CommandInfo{Value: proto.String("true")},
 		}}}}},
 	}}
 }
@@ -164,7 +167,10 @@ func (l *launcher) update(s *v1.TaskStatus) {
 		}
 	}
 	if len(s.GetUuid()) > 0 {
-		l.acks <- &wire.Call{Type: wire.Call_ACKNOWLEDGE.Enum(), FrameworkId: l.id, Acknowledge: &wire.Call_Acknowledge{AgentId: s.AgentId, TaskId: s.TaskId, Uuid: s.Uuid}}
+		l.acks <- &wire.Call{
+			Type: wire.Call_ACKNOWLEDGE.Enum(), FrameworkId: l.id,
+			Acknowledge: &wire.Call_Acknowledge{AgentId: s.AgentId, TaskId: s.TaskId, Uuid: s.Uuid},
+		}
 	}
 }
 
@@ -174,7 +180,7 @@ func (l *launcher) note(to *durations, since int64) {
 	*to = append(*to, time.Duration(time.Now().UnixNano()-since))
 }
 
-// take returns what was measured since the last time.
+// take returns the measurements since its previous call.
 func (l *launcher) take() (running int64, toRun, toOffer durations) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -47,7 +47,8 @@ func launches(ctx context.Context, o options, w *tabwriter.Writer) error {
 		}
 		return running, toRun, toOffer
 	}
-	fmt.Fprintln(w, "round\tlaunches/s\tACCEPT → RUNNING: half\t99 %\tend → offer: half\t99 %\tCPUs: master\tagents, frameworks\tothers\tof the master, for each\tmemory\t")
+	fmt.Fprintln(w, "round\tlaunches/s\tACCEPT → RUNNING: half\t99 %\tend → offer: half\t99 %\tCPUs: master\t"+
+		"agents, frameworks\tothers\tof the master, for each\tmemory\t")
 	_ = pause.For(ctx, warmUp)
 	for round := range o.rounds {
 		take()
@@ -61,7 +62,8 @@ func launches(ctx context.Context, o options, w *tabwriter.Writer) error {
 		}
 		each := time.Duration(master * seconds / float64(running) * float64(time.Second))
 		fmt.Fprintf(w, "%d\t%.0f\t%v\t%v\t%v\t%v\t%.2f\t%.2f\t%.2f\t%v\t%d MB\t\n", round+1, float64(running)/seconds,
-			toRun.at(0.5), toRun.at(0.99), toOffer.at(0.5), toOffer.at(0.99), master, generator, others, each.Round(time.Microsecond), memory(lead.pid()))
+			toRun.at(0.5), toRun.at(0.99), toOffer.at(0.5), toOffer.at(0.99), master, generator, others,
+			each.Round(time.Microsecond), memory(lead.pid()))
 	}
 	return nil
 }

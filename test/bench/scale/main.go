@@ -1,7 +1,7 @@
 // Command scale measures masters under a whole cluster: how many tasks are launched in a
 // second, how long agents and frameworks are without a master after a failover, and what a
-// cluster at rest costs. Masters are the real ones. Agents are simulated, each with a
-// connection of its own, and say what agents say.
+// cluster at rest costs. Masters are the real ones. Agents are simulated, each with a separate
+// connection, and send the same messages as real ones.
 package main
 
 import (

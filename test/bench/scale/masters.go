@@ -20,12 +20,12 @@ import (
 // master is one process, which is killed and started again.
 type master struct {
 	bin, dir, addr string
-	list           string // of all masters
+	list           string // addresses of all masters
 	cmd            *exec.Cmd
 	closed         *closed.Cluster // nil: the cluster is open
 }
 
-// masters are those of one cluster.
+// masters are all masters of one cluster.
 type masters []*master
 
 // newMasters makes the directories of n masters, which run starts.
@@ -59,7 +59,7 @@ func newMasters(o options, n int) (all masters, err error) {
 	return all, nil
 }
 
-// run starts all, and returns once one leads.
+// run starts all masters, and returns once one leads.
 func (all masters) run(ctx context.Context) (*master, error) {
 	for _, m := range all {
 		if err := m.start(); err != nil {
@@ -105,11 +105,11 @@ func (all masters) stop() {
 	}
 }
 
-// elections are the times at which one of the masters was elected, in order, as they wrote
-// them down: this program is too busy to notice at once.
+// elections returns the times at which a master was elected, in order. It reads them from the
+// masters' logs, because this program is too busy to notice an election at once.
 func (all masters) elections() (times []time.Time) {
 	for _, m := range all {
-		text, _ := os.ReadFile(filepath.Join(m.dir, "log")) // none yet: nobody was
+		text, _ := os.ReadFile(filepath.Join(m.dir, "log")) // without a log there was no election
 		for line := range strings.Lines(string(text)) {
 			stamp, _, _ := strings.Cut(strings.TrimPrefix(line, "time="), " ")
 			if at, err := time.Parse(time.RFC3339, stamp); err == nil && strings.Contains(line, `"replica leads the log"`) {

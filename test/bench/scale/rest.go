@@ -31,8 +31,9 @@ func rests(ctx context.Context, o options, w *tabwriter.Writer) error {
 		used := began(lead.pid())
 		_ = pause.For(ctx, o.window)
 		master, _, others := used.shares()
-		held := memory(lead.pid())
-		fmt.Fprintf(w, "%d\t%d\t%d\t%.3f\t%.2f\t%d MB\t%d kB\t\n", round+1, o.agents, 10*o.agents, master, others, held, (held-empty)*1000/o.agents)
+		resident := memory(lead.pid())
+		fmt.Fprintf(w, "%d\t%d\t%d\t%.3f\t%.2f\t%d MB\t%d kB\t\n",
+			round+1, o.agents, 10*o.agents, master, others, resident, (resident-empty)*1000/o.agents)
 	}
 	return nil
 }

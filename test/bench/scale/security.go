@@ -16,7 +16,7 @@ import (
 
 // Sizes of the comparison.
 const (
-	pairs     = 15 // of measurements, of which the median counts
+	pairs     = 15 // how many pairs of measurements are taken; the median is reported
 	callers   = 8
 	callsEach = 2000
 )

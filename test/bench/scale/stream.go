@@ -19,9 +19,9 @@ import (
 	"mezzo/internal/preface"
 )
 
-// stream is an agent's link to a master. A master sees what it sees of a gRPC client. But that
-// one has five goroutines for a connection, and formats a trace of each: ten thousand of them
-// take more of the processors than the master that is measured. Only one goroutine uses a stream.
+// stream is an agent's link to a master. It imitates a gRPC client. A real client has five
+// goroutines per connection and formats a trace of each, so ten thousand of them would use more
+// CPU than the master being measured. Only one goroutine uses a stream.
 type stream struct {
 	addr    string
 	conn    net.Conn
@@ -34,7 +34,7 @@ type stream struct {
 }
 
 const (
-	streamID      = 1 // the first of a connection
+	streamID      = 1 // HTTP/2 ID of a connection's first stream
 	messagePrefix = 5 // bytes before each message: whether it is compressed, and its length
 	maxFrameBytes = 16 << 10
 	windowBytes   = 64<<10 - 1 // what the master may send before it is allowed more
@@ -52,7 +52,7 @@ func connect(ctx context.Context, addr string, secure *tls.Config, hello []byte)
 	s.frames.SetReuseFrames()
 	s.frames.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	s.out.WriteString(http2.ClientPreface)
-	_ = s.frames.WriteSettings(http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: preface.Setting(preface.Agent)}) // to memory, as all frames
+	_ = s.frames.WriteSettings(http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: preface.Setting(preface.Agent)}) // only buffered
 	return s, s.flush()
 }
 

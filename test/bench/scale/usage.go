@@ -12,7 +12,7 @@ import (
 // tick is the unit of the kernel's times.
 const tick = 10 * time.Millisecond
 
-// cpuTime is the processor time that a process used, 0 if it is gone.
+// cpuTime returns the processor time that a process used, 0 if it is gone.
 func cpuTime(pid int) time.Duration {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -28,9 +28,9 @@ func ticks(field string) time.Duration {
 	return time.Duration(n) * tick
 }
 
-// busyTime is the processor time that all processes of the machine used.
+// busyTime returns the processor time that all processes of the machine used.
 func busyTime() time.Duration {
-	text, _ := os.ReadFile("/proc/stat") // none: 0, as everywhere but on Linux
+	text, _ := os.ReadFile("/proc/stat") // without the file, the result is 0
 	busy := time.Duration(0)
 	for i, f := range strings.Fields(string(text)) {
 		if i > 7 { // cpu user nice system idle iowait irq softirq
@@ -43,7 +43,7 @@ func busyTime() time.Duration {
 	return busy
 }
 
-// memory is what a process holds, in MB.
+// memory returns the memory use of a process, in MB.
 func memory(pid int) int {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, ok := strings.Cut(string(text), "VmRSS:")
@@ -54,10 +54,11 @@ func memory(pid int) int {
 	return n >> 10
 }
 
-// use is the processor time used since start by the master, the generator and all.
+// use measures the CPU time of the master, this program (the load generator) and the whole
+// machine.
 type use struct {
 	start     time.Time
-	pid       int // of the master
+	pid       int // the master's process ID
 	master    time.Duration
 	generator time.Duration
 	machine   time.Duration
@@ -67,18 +68,18 @@ func began(pid int) use {
 	return use{time.Now(), pid, cpuTime(pid), cpuTime(os.Getpid()), busyTime()}
 }
 
-// shares are the processors that the master, this program, and all else on the machine
-// kept busy since u began. Of the last, a figure far above 0 spoils the others.
+// shares returns how many CPUs the master, this program and all other processes used since u
+// began. If others is far above 0, the machine was too busy for a valid measurement.
 func (u use) shares() (master, generator, others float64) {
 	now, seconds := began(u.pid), time.Since(u.start).Seconds()
 	m, g := now.master-u.master, now.generator-u.generator
 	return m.Seconds() / seconds, g.Seconds() / seconds, (now.machine - u.machine - m - g).Seconds() / seconds
 }
 
-// durations are sorted by at.
+// durations is a list of measurements. The method at sorts it.
 type durations []time.Duration
 
-// at is the duration that a part of all, from 0 to 1, did not exceed.
+// at returns a quantile: 0 gives the minimum, 0.5 the median, 1 the maximum.
 func (d durations) at(part float64) time.Duration {
 	if len(d) == 0 {
 		return 0

@@ -1,6 +1,5 @@
-// Command table reads what `go test -bench` prints and prints it as a table for
-// people, times in units that can be compared at a glance. With -markdown it is
-// one for docs/performance.md.
+// Command table formats the output of `go test -bench` as a table, with times in readable
+// units. With -markdown it prints a table for docs/performance.md.
 package main
 
 import (
@@ -17,7 +16,7 @@ import (
 	"time"
 )
 
-// row is one benchmark and what was measured, by unit.
+// row is one benchmark and its results, by unit.
 type row struct {
 	name   string
 	values map[string]float64
@@ -32,8 +31,8 @@ func main() {
 	}
 }
 
-// run prints a table for each package, and passes on at once what is not a
-// benchmark: failures, and what machine it is.
+// run prints a table for each package. It passes on other lines at once, such as failures and
+// the description of the machine.
 func run(in io.Reader, out io.Writer, markdown bool) error {
 	var rows []row
 	failed := false
@@ -149,18 +148,19 @@ func rank(unit string) string {
 	}
 }
 
-// duration has three digits.
+// duration formats nanoseconds with three significant digits and a unit.
 func duration(ns float64) string {
 	d := time.Duration(ns)
 	for _, unit := range []time.Duration{time.Second, time.Millisecond, time.Microsecond} {
 		if d >= unit {
-			return strconv.FormatFloat(ns/float64(unit), 'g', 3, 64) + " " + map[time.Duration]string{time.Second: "s", time.Millisecond: "ms", time.Microsecond: "µs"}[unit]
+			names := map[time.Duration]string{time.Second: "s", time.Millisecond: "ms", time.Microsecond: "µs"}
+			return strconv.FormatFloat(ns/float64(unit), 'g', 3, 64) + " " + names[unit]
 		}
 	}
 	return strconv.FormatFloat(ns, 'g', 3, 64) + " ns"
 }
 
-// number groups the digits of what is large, and keeps three of what is small.
+// number formats a large value with grouped digits, and a small one with three digits.
 func number(v float64) string {
 	if v < 1000 {
 		return strconv.FormatFloat(v, 'g', 3, 64)

@@ -38,7 +38,7 @@ type Result struct {
 	Code           int // as a shell sees it: 128 + the signal that ended the command
 }
 
-// Run runs a command and waits for its end. An exit code other than 0 is no error.
+// Run runs a command and waits for its end. An exit code other than 0 is not an error.
 func (n *Node) Run(ctx context.Context, args ...string) (Result, error) {
 	var stdout, stderr bytes.Buffer
 	p, err := n.Start(ctx, Command{Args: args, Stdout: &stdout, Stderr: &stderr})
@@ -81,7 +81,7 @@ func (n *Node) client(ctx context.Context) (*ssh.Client, error) {
 	}
 	n.conn = client
 	go func() {
-		_ = client.Wait() // its reason reaches whoever uses the connection
+		_ = client.Wait() // users of the connection get the error
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if n.conn == client {

@@ -24,7 +24,7 @@ type Command struct {
 	Stdout, Stderr io.Writer
 }
 
-// Process is a command that was started on a node, in a process group of its own.
+// Process is a command that was started on a node, in a new process group.
 type Process struct {
 	PID int
 
@@ -46,7 +46,7 @@ func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 	defer stop()
 	session, err := client.NewSession()
 	if ctx.Err() != nil {
-		err = ctx.Err() // says more than what the closed connection does
+		err = ctx.Err() // more informative than the error of the closed connection
 	}
 	if err != nil {
 		return nil, fmt.Errorf("ssh session on %s: %w", n.Name, err)
@@ -123,8 +123,8 @@ func (p *Process) Signal(ctx context.Context, name string) error {
 	return err
 }
 
-// Kill kills the process group and waits until the process has ended. It is no error if
-// the process had ended before.
+// Kill kills the process group and waits until the process has ended. It is not an error if the
+// process had ended before.
 func (p *Process) Kill(ctx context.Context) error {
 	select {
 	case <-p.done:

@@ -16,9 +16,9 @@ const qemu = "qemu-system-x86_64"
 type accel struct {
 	Name   string
 	CPU    string
-	Kernel string  // on the kernel's command line
+	Kernel string  // arguments for the kernel's command line
 	Slow   float64 // how many times slower than real hardware
-	tried  bool    // it was not asked for by name, and may not work
+	tried  bool    // chosen automatically, so it may turn out not to work
 }
 
 var (

@@ -24,10 +24,10 @@ var defaultSize = size{CPUs: 2, MemoryMiB: 2048}
 // machine is one QEMU process and its directory.
 type machine struct {
 	name string // unique on this host
-	dir  string // sockets, pid, console and, of a node, the disk
+	dir  string // directory with the sockets, pid file, console and, for a node, the disk
 	disk string
 	ram  string // the file that backs the guest's memory
-	tap  string // QEMU creates it if it doesn't exist
+	tap  string // name of the tap device; QEMU creates it if it doesn't exist
 	// restore makes QEMU wait for a saved state, and not write changes of the RAM to
 	// the file.
 	restore bool

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	subnet   = "10.77.0" // in a namespace of our own: it can collide with nothing
+	subnet   = "10.77.0" // it is in a private network namespace, so it can't collide
 	maxNodes = 99
 )
 

@@ -13,7 +13,7 @@ import (
 var bootSector = []byte{0xb0, 0x20, 0xba, 0x01, 0x05, 0xee, 0xf4, 0xeb, 0xfd}
 
 const (
-	sectorDone = 0x20<<1 | 1 // as QEMU's isa-debug-exit makes it of 0x20
+	sectorDone = 0x20<<1 | 1 // the exit code into which QEMU's isa-debug-exit turns 0x20
 	floppySize = 1440 << 10
 )
 

@@ -17,10 +17,10 @@ import (
 
 // workplace has the directories: the checkout and, outside it, the cache.
 type workplace struct {
-	root  string // of the checkout
-	cache string // images and, in them, templates
-	id    string // of the checkout, in names of namespaces and machines
-	state string // of this checkout's nodes, one directory each
+	root  string // root directory of the checkout
+	cache string // directory of the images, which contain their templates
+	id    string // identifies the checkout in names of namespaces and machines
+	state string // directory with one subdirectory for each node of this checkout
 	start time.Time
 }
 

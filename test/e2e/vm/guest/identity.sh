@@ -1,6 +1,6 @@
 #!/bin/sh
-# identity NAME MAC ADDRESS/PREFIX EPOCH SEED: makes a restored machine one of
-# its own: clock, randomness, host name, machine id, network. SEED is 64 hex digits.
+# identity NAME MAC ADDRESS/PREFIX EPOCH SEED: gives a restored machine its identity: clock,
+# randomness, host name, machine id, network. SEED is 64 hex digits.
 set -eu
 name=$1 mac=$2 cidr=$3 epoch=$4 seed=$5
 

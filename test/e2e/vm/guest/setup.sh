@@ -1,12 +1,12 @@
 #!/bin/sh
-# setup.sh KEY.pub: what our own image needs beyond provision.sh and a Vagrant
-# box already has: a way in, a short boot, the agent that gives it an identity.
+# setup.sh KEY.pub: completes our image after provision.sh with SSH access, a short boot, and
+# the serial agent that sets a node's identity. Vagrant boxes don't need it.
 set -eu
 here=$(dirname "$0")
 
 install -d -m700 /root/.ssh
 install -m600 "$1" /root/.ssh/authorized_keys
-# All nodes of a template share this host key: they are test machines on a network of their own.
+# All nodes of a template share this host key: they are test machines on a private network.
 rm -f /etc/ssh/ssh_host_*
 ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
 cat >/etc/ssh/sshd_config.d/image.conf <<'EOF'
@@ -30,8 +30,8 @@ WantedBy=multi-user.target
 EOF
 systemctl -q enable serial-agent containerd ssh
 
-# The kernel makes the device nodes, the serial agent sets the network: what
-# else would do so, and what serves people or hardware, only lengthens the boot.
+# The kernel creates the device nodes and the serial agent configures the network. Services for
+# these jobs, for interactive use or for hardware would only slow the boot.
 for u in systemd-udev-trigger.service systemd-udevd.service systemd-udevd-control.socket systemd-udevd-kernel.socket \
 	systemd-networkd.service systemd-networkd.socket systemd-network-generator.service systemd-logind.service \
 	systemd-timesyncd.service systemd-remount-fs.service systemd-sysusers.service systemd-tmpfiles-setup-dev.service \
