@@ -38,9 +38,8 @@ type agent struct {
 	Agent
 	holds []string // the Holds in force, sorted; nothing is offered while there is one
 
-	// allocations has what each framework has here, in outstanding offers or for its
-	// tasks, allocated to roles. Frameworks need not be registered with the allocator.
-	// None is empty.
+	// allocations has the resources that each framework has here, in outstanding offers or for its tasks,
+	// allocated to roles. Frameworks need not be registered with the allocator. None is empty.
 	allocations map[ids.FrameworkID]resources.Resources
 	// allocated is the sum of allocations, without shared volumes, and without the roles
 	// they are allocated to, so that it can be subtracted from Total.
@@ -53,7 +52,7 @@ type agent struct {
 
 	// reservedRoles are the roles for which something in free is reserved.
 	reservedRoles []string
-	// relevantCaps are the capabilities that decide what of free a framework may use.
+	// relevantCaps are the capabilities that decide which part of free a framework may use.
 	relevantCaps Caps
 	// views has the views of free that were needed since it changed.
 	views []view
@@ -68,10 +67,10 @@ type agent struct {
 	// Each change of the agent sets it to 0, which no version equals.
 	skipVersion uint64
 
-	// unreserved is what quotas apply to in free and is not reserved, in the dimensions
-	// of the ledger. It is empty while the agent is on hold.
+	// unreserved is the part of free that is not reserved and that quotas apply to, in the dimensions of
+	// the ledger. It is empty while the agent is on hold.
 	unreserved resources.Amounts
-	// maxParts is into how many parts unreserved can be split, each at least Config.MinOfferShare.
+	// maxParts is the number of parts into which unreserved can be split, each at least Config.MinOfferShare.
 	maxParts int
 	// counterBound is Total plus allocated at the last setInfo: no sum that includes
 	// this agent can count more for it.
@@ -217,7 +216,7 @@ func nonRevocable(res resources.Resources) resources.Quantities {
 	return res.NonRevocable().Quantities()
 }
 
-// updateFree computes what is free on an agent after its total or allocations changed.
+// updateFree computes the free resources of an agent after its total or allocations changed.
 func (a *Allocator) updateFree(ag *agent) {
 	a.setFree(ag, ag.Total.NonShared().Minus(ag.allocated).Add(ag.Total.Shared()))
 }
@@ -241,8 +240,8 @@ func (a *Allocator) setFree(ag *agent, free resources.Resources) {
 	ag.relevantCaps.Set(CapRegion, ag.Region != a.cfg.Region && ag.Region != "")
 }
 
-// Overallocated returns what frameworks have on an agent beyond its total, because the total
-// became less.
+// Overallocated returns the resources that frameworks have on an agent beyond its total. That happens
+// when the total shrinks.
 func (a *Allocator) Overallocated(id ids.AgentID) resources.Resources {
 	if ag := a.agents[id]; ag != nil {
 		return ag.allocated.Minus(ag.Total.NonShared())

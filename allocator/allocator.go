@@ -16,19 +16,19 @@ import (
 
 // Allocator decides which framework is offered which resources. See the package comment.
 type Allocator struct {
-	cfg  Config
+	cfg  Config     // the settings; never changed after New
 	rand *rand.Rand // the only source of chance, seeded by Config.Seed
 
 	// agents has each agent by its ID, agentList the same agents in the order of the
 	// last shuffle.
 	agents    map[ids.AgentID]*agent
 	agentList []*agent
-	// agentsUsed is on how many agents a framework has an allocation, for frameworks
-	// that are registered here and for others. Zero entries are deleted.
+	// agentsUsed is the number of agents on which a framework has an allocation, for frameworks that are
+	// registered here and for others. Zero entries are deleted.
 	agentsUsed map[ids.FrameworkID]int
 
-	frameworks map[ids.FrameworkID]*framework
-	requesting int // frameworks with pending requests
+	frameworks map[ids.FrameworkID]*framework // the registered frameworks
+	requesting int                            // number of frameworks with pending requests
 
 	// roles has each role with at least one client, by its path. roleOrder has the
 	// same roles by share; a role is active there if one of its clients is.
@@ -69,7 +69,7 @@ type Allocator struct {
 	// agent.skipVersion.
 	eligibilityVersion uint64
 
-	cycle
+	cycle                          // the state of the current Allocate
 	visitRole   func(*role) bool   // searches the role's clients; reports whether to go on
 	visitClient func(*client) bool // the method visit
 }

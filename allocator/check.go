@@ -69,14 +69,15 @@ func (a *Allocator) checkAgent(ag *agent, b *recount) error {
 			if fw := a.frameworks[f]; fw == nil {
 				continue
 			} else if c := fw.clients[role]; c == nil {
-				return fmt.Errorf("framework %s uses %v for a role it is no client in", f, part)
+				return fmt.Errorf("framework %s uses %v for a role in which it is not a client", f, part)
 			} else {
 				b.agents[c]++
 				b.charged[c] = b.charged[c].Add(chargeable(part))
 			}
 		}
 	}
-	if free := ag.Total.NonShared().Minus(allocated).Add(ag.Total.Shared()); !allocated.Equal(ag.allocated) || !free.Equal(ag.free) || a.agents[ag.ID] != ag {
+	free := ag.Total.NonShared().Minus(allocated).Add(ag.Total.Shared())
+	if !allocated.Equal(ag.allocated) || !free.Equal(ag.free) || a.agents[ag.ID] != ag {
 		return fmt.Errorf("%v is taken and %v left, counted %v and %v", allocated, free, ag.allocated, ag.free)
 	}
 	for item := range ag.free.NonRevocable().NonShared().All() {

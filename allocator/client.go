@@ -9,10 +9,10 @@ import (
 
 // client is a framework in one of its roles: the unit that offers are made to.
 type client struct {
-	framework *framework
-	role      *role
-	node      *sorter.Node[*client] // in role.order
-	index     int32                 // in Allocator.clients, and in all bit sets of clients
+	framework *framework            // the framework that gets the offers
+	role      *role                 // the role that the offers are for
+	node      *sorter.Node[*client] // the client's node in role.order
+	index     int32                 // the client's position in Allocator.clients, and in all bit sets of clients
 
 	subscribed bool // the framework is subscribed in the role
 	suppressed bool // the framework wants no offers for the role now
@@ -106,8 +106,8 @@ func (a *Allocator) removeClient(c *client) {
 	}
 }
 
-// charge adds q to the shares of the client and its role. On the agent where the client gets
-// it, its framework had before.
+// charge adds q to the shares of the client and its role. before is the allocation that the framework
+// already had on the agent that q is from.
 func (a *Allocator) charge(c *client, q resources.Quantities, before resources.Resources) {
 	c.role.order.Charge(c.node, q)
 	a.roleOrder.Charge(c.role.node, q)
@@ -123,8 +123,8 @@ func (a *Allocator) chargeAll(fw *framework, used resources.Resources) {
 	}
 }
 
-// refund removes part from the shares of the client and its role. On the agent that part is
-// from, left remains for the framework.
+// refund removes part from the shares of the client and its role. left is the allocation that the
+// framework keeps on the agent that part is from.
 func (a *Allocator) refund(c *client, part, left resources.Resources) {
 	q := chargeable(part)
 	c.role.order.Refund(c.node, q)

@@ -11,10 +11,10 @@ import (
 
 // cycle is the state of one Allocate. Its slices are reused by the next one.
 type cycle struct {
-	offers []Offer // made so far
+	offers []Offer // the offers made so far
 
-	// parts is into how many parts an agent is split at most, so that every active
-	// client can be offered something. 1: agents are offered whole.
+	// parts is the largest number of parts into which an agent is split, so that every active client can
+	// be offered something. 1: agents are offered whole.
 	parts int
 
 	// skipped are the clients that are not asked again in this pass: their quota

@@ -45,13 +45,13 @@ type Reason struct {
 	Until   time.Time   // when the first refusal ends; only for WhyRefused
 }
 
-// Explanation is how a framework stands in one of its roles.
+// Explanation describes a framework's position in one of its roles, and why it gets no offers there.
 type Explanation struct {
 	Framework ids.FrameworkID
 	Role      string
-	Share     sorter.Share // of the role, outstanding offers included
+	Share     sorter.Share // the share of the role, outstanding offers included
 	Before    []string     // roles that are served before it, at most five
-	Requests  []Request    // pending
+	Requests  []Request    // the framework's pending requests
 	Reasons   []Reason     // the one with the most agents first
 }
 
@@ -151,7 +151,8 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 	case !a.partFor(ag, c, 1, false).IsEmpty():
 		return WhyEligible, "it is offered next, to this framework or to one with a smaller share" + a.withheldByLimit(c, v.amount)
 	}
-	if allowance := a.allowanceOf(c.role, false); allowance != nil && !minima.MetBy(a.limitTo(v.resources, 1, allowance).NonShared().Quantities()) {
+	allowance := a.allowanceOf(c.role, false)
+	if allowance != nil && !minima.MetBy(a.limitTo(v.resources, 1, allowance).NonShared().Quantities()) {
 		return a.quotaReason(c, v.amount)
 	}
 	return WhyRefused, "the framework declined an offer of it" + a.withheldByLimit(c, v.amount)
@@ -173,5 +174,6 @@ func (a *Allocator) quotaReason(c *client, q resources.Quantities) (Why, string)
 	if at, ok := a.ledger.FindReached(c.role.account, q); ok {
 		return WhyQuotaLimit, at.String()
 	}
-	return WhyHeadroom, fmt.Sprintf("%v is free, and held back for the guarantees of %s", a.FreeUnreserved(), strings.Join(a.ledger.DescribeUnsatisfied(), ", "))
+	return WhyHeadroom, fmt.Sprintf("%v is free, and held back for the guarantees of %s",
+		a.FreeUnreserved(), strings.Join(a.ledger.DescribeUnsatisfied(), ", "))
 }

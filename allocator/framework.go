@@ -13,7 +13,7 @@ import (
 // Framework describes a framework.
 type Framework struct {
 	ID         ids.FrameworkID
-	Roles      []string // that it is subscribed in
+	Roles      []string // the roles that it is subscribed in
 	Suppressed []string // those of Roles for which it wants no offers now
 
 	Caps Caps
@@ -28,7 +28,7 @@ type framework struct {
 	Framework
 	connected bool               // only connected frameworks get offers
 	clients   map[string]*client // by role: those in Roles, and those with allocations
-	requests  []Request          // pending; replaced, never changed
+	requests  []Request          // its pending requests; replaced, never changed
 }
 
 // validate returns errs.Invalid, with the reason, if the description contradicts itself.

@@ -51,7 +51,7 @@ type lastOffer struct {
 	role      string
 	part      resources.Resources
 	allocated resources.Resources  // part, allocated to role
-	amount    resources.Quantities // of part, without shared volumes
+	amount    resources.Quantities // the quantities of part, without shared volumes
 }
 
 // amountOf returns the quantities of part, without shared volumes.

@@ -8,9 +8,9 @@ import (
 	"mezzo/resources/quota"
 )
 
-// limitTo returns one of so many equal parts of res, as far as the allowance permits.
-// A nil allowance permits everything. Resources that can't be divided, such as volumes,
-// are returned whole or not at all.
+// limitTo divides res into equal parts and returns one of them, as far as the allowance permits. A nil
+// allowance permits everything. Resources that can't be divided, such as volumes, are returned whole
+// or not at all.
 func (a *Allocator) limitTo(res resources.Resources, parts int, allowance *quota.Allowance) resources.Resources {
 	return res.Trim(func(item resources.Resource) resources.Scalar {
 		x := item.Part(parts)
@@ -30,9 +30,9 @@ func (a *Allocator) limitTo(res resources.Resources, parts int, allowance *quota
 	})
 }
 
-// partFor returns what client c is offered of agent ag when the agent is split into so
-// many parts; nothing if c is not eligible. If one part is too small for the client, or
-// refused by it, partFor tries larger ones: 1/8, 1/4, 1/2, and at last everything.
+// partFor returns what client c is offered of agent ag when the agent is split into the given number
+// of parts; nothing if c is not eligible. If one part is too small for the client, or refused by it,
+// partFor tries larger ones: 1/8, 1/4, 1/2, and at last everything.
 func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool) resources.Resources {
 	v := a.view(ag, c.role.path, c.framework.Caps)
 	if v.resources.IsEmpty() || !a.constraintAllows(ag, c) {

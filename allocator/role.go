@@ -10,10 +10,10 @@ import (
 // role is a role with at least one client.
 type role struct {
 	path        string                 // such as "eng/web"
-	node        *sorter.Node[*role]    // in Allocator.roleOrder
+	node        *sorter.Node[*role]    // the role's node in Allocator.roleOrder
 	order       sorter.Sorter[*client] // the role's clients by share
 	account     *quota.Account         // what the role consumes, pinned in the ledger
-	clientCount int                    // above 0
+	clientCount int                    // number of its clients; above 0
 	activeCount int                    // active clients, without those skipped in this pass
 }
 

@@ -9,7 +9,7 @@ import (
 // visitors are made once, because closures made for each search took a third of a cycle.
 type search struct {
 	agent          *agent
-	parts          int // into which the agent is still to be split
+	parts          int // number of parts into which the agent is still to be split
 	guaranteedOnly bool
 
 	// overQuota are the clients found without an allowance; they are skipped for the

@@ -44,7 +44,7 @@ type view struct {
 	caps         Caps // the clients' capabilities among agent.relevantCaps
 
 	resources resources.Resources  // what these clients may use
-	amount    resources.Quantities // of resources, without shared volumes
+	amount    resources.Quantities // the quantities of resources, without shared volumes
 	enough    bool                 // amount reaches Config.MinAllocatableResources
 	refusals  []*refusal           // those of the agent that cover all of resources
 }

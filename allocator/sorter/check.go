@@ -36,7 +36,9 @@ func (s *DRF[T]) check(n *Node[T], charged func(T) resources.Quantities) error {
 			return fmt.Errorf("node %q is charged %v, those below it %v: %w", n.path, n.charged, sum, errs.Corrupt)
 		}
 	}
-	if n.active != active && n.parent != nil || n.leaf && len(n.children) > 0 || s.isSorted(n) && !slices.IsSortedFunc(n.order, func(a, b int32) int { return compare(n.slots.At(a), n.slots.At(b)) }) {
+	bySlot := func(a, b int32) int { return compare(n.slots.At(a), n.slots.At(b)) }
+	outOfOrder := s.isSorted(n) && !slices.IsSortedFunc(n.order, bySlot)
+	if n.active != active && n.parent != nil || n.leaf && len(n.children) > 0 || outOfOrder {
 		return fmt.Errorf("node %q: active: %t, should be %t; its children may be out of order: %w", n.path, n.active, active, errs.Corrupt)
 	}
 	return nil

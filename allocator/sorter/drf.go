@@ -83,7 +83,7 @@ func (s *DRF[T]) insertAbove(n *Node[T]) *Node[T] {
 	return &up
 }
 
-// Remove removes a client. What it is charged no longer counts for the nodes above it.
+// Remove removes a client, and subtracts its charge from the nodes above it.
 func (s *DRF[T]) Remove(n *Node[T]) {
 	s.SetActive(n, false)
 	for up := n.parent; up != nil; up = up.parent {
@@ -129,10 +129,10 @@ func (s *DRF[T]) SetWeight(path string, weight uint32) {
 	}
 }
 
-// Charge adds an amount to what a client and the nodes above it are charged.
+// Charge adds an amount to the charge of a client and of the nodes above it.
 func (s *DRF[T]) Charge(n *Node[T], q resources.Quantities) { s.charge(n, q, 1) }
 
-// Refund removes an amount that was charged.
+// Refund subtracts an amount that Charge added.
 func (s *DRF[T]) Refund(n *Node[T], q resources.Quantities) { s.charge(n, q, -1) }
 
 func (s *DRF[T]) charge(n *Node[T], q resources.Quantities, sign resources.Scalar) {

@@ -12,11 +12,11 @@ import (
 // Node is one component of a path. Only leaves are clients: a client whose path is above other clients' is a
 // child, with the name "", of the node at its path.
 type Node[T any] struct {
-	name     string
-	path     string // the parent's path if name is ""
-	parent   *Node[T]
-	depth    int // the root's is 0
-	children map[string]*Node[T]
+	name     string                // the last component of path
+	path     string                // the parent's path if name is ""
+	parent   *Node[T]              // nil for the root
+	depth    int                   // the root's is 0
+	children map[string]*Node[T]   // the nodes directly below this one
 	slots    slots.Slots[*Node[T]] // the same children, by their slot
 	slot     int32                 // this node's slot in the parent
 	leaf     bool                  // the node is a client
@@ -31,7 +31,7 @@ type Node[T any] struct {
 	version uint64
 
 	weight      uint32            // in thousandths
-	charged     resources.Amounts // in the dimensions of the Totals
+	charged     resources.Amounts // the node's charge, in the dimensions of the Totals
 	share       ratio.Ratio       // the largest fraction of charged by totals, without the weight
 	chargeCount uint64            // how often the node was charged
 }

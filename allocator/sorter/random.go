@@ -14,7 +14,7 @@ type Random[T any] struct {
 
 var _ Sorter[int] = (*Random[int])(nil)
 
-// NewRandom returns a sorter that takes chance from r. The caller keeps t up to date.
+// NewRandom returns a sorter that draws random numbers from r. The caller keeps t up to date.
 func NewRandom[T any](t *Totals, r *rand.Rand) *Random[T] {
 	s := &Random[T]{DRF: NewDRF[T](t), rand: r}
 	s.order = func(yield func(T) bool) { s.draw(s.root, yield) }

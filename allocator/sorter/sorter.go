@@ -6,14 +6,15 @@ import (
 	"mezzo/resources"
 )
 
-// WeightUnit is the weight 1: weights are given in thousandths.
+// WeightUnit stands for a weight of 1. Weights are given in thousandths, so 2500 is a weight of 2.5.
 const WeightUnit uint32 = 1000
 
-// Share is how much of its dominant resource a node is charged, and how much the cluster has. It is
-// zero if the node is charged nothing. Weights are not included.
+// Share describes a node's dominant resource: the one of which the node has the largest fraction. A
+// node with 2 of the cluster's 10 CPUs and 1% of its memory has the share "cpus", 2 of 10. The Share
+// of a node without resources is zero. Weights are not included.
 type Share struct {
-	Resource    string
-	Used, Total resources.Scalar
+	Resource    string           // name of the dominant resource
+	Used, Total resources.Scalar // how much of it the node has, and how much the cluster has
 }
 
 // Fraction returns the share as a number from 0 to 1.
@@ -24,29 +25,32 @@ func (s Share) Fraction() float64 {
 	return s.Used.Float() / s.Total.Float()
 }
 
-// Sorter keeps clients in the order in which they should be offered resources.
+// Sorter keeps clients in the order in which they should be offered resources. Each client has a path,
+// such as "eng/web", and the paths form a tree of nodes. A node's charge is the sum of the resources
+// that are allocated to the clients at and below it.
 //
-// Preconditions: Add gets a path that is not empty and has no client. The other methods get nodes that
-// are not removed. Refund returns no more than was charged.
+// Preconditions: the path given to Add is not empty, and no other client has it. Nodes given to the
+// other methods have not been removed. Refund subtracts no more than Charge added.
 type Sorter[T any] interface {
-	// Add adds a client, which is inactive and charged nothing.
+	// Add adds a client and returns its node. The client starts inactive, with a charge of zero.
 	Add(path string, client T) *Node[T]
-	// Remove removes a client. What it is charged no longer counts for the nodes above it.
+	// Remove removes a client, and subtracts its charge from the nodes above it.
 	Remove(*Node[T])
 	// SetActive determines whether Order visits a client.
 	SetActive(*Node[T], bool)
 	// SetWeight sets the weight of the node at path, which need not exist yet.
 	SetWeight(path string, weight uint32)
-	// Charge adds an amount to what a client and the nodes above it are charged.
+	// Charge adds an amount to the charge of a client and of the nodes above it.
 	Charge(*Node[T], resources.Quantities)
-	// Refund removes an amount that was charged.
+	// Refund subtracts an amount that Charge added.
 	Refund(*Node[T], resources.Quantities)
-	// Order iterates over the active clients. The sorter must not change meanwhile.
+	// Order iterates over the active clients, beginning with the one to serve next. The sorter must not
+	// change meanwhile.
 	Order() iter.Seq[T]
 	// Tied reports whether two active clients are equally entitled to the next offer.
 	Tied(a, b *Node[T]) bool
 	// Dominant returns the share of the node at path.
 	Dominant(path string) Share
-	// Check verifies the invariants, and that each client is charged what the function returns.
+	// Check verifies the invariants, and that each client's charge equals charged(client).
 	Check(charged func(T) resources.Quantities) error
 }
