@@ -26,9 +26,10 @@ func (c Conversion) Apply(r Resources) (Resources, error) {
 	return left.Add(c.To), nil
 }
 
-// Reserve returns the conversion that produces `to` by adding its innermost (dynamic) reservation
-// to otherwise identical resources, or to source if given. Source may be reserved already: this is
-// how reserved resources are moved to another role.
+// Reserve returns the conversion for RESERVE. The argument to is the result: the resources with their
+// new dynamic reservation as the innermost one. They are made from the same resources without that
+// reservation: "cpus:2" becomes "cpus(eng,alice):2". If source is not empty, they are made from source
+// instead, which moves reserved resources to another role.
 //
 // Errors: errs.Invalid, as for all conversions.
 func Reserve(to, source Resources) (Conversion, error) {
@@ -55,7 +56,7 @@ func Unreserve(r Resources) (Conversion, error) {
 	return Conversion{From: r, To: r.PopReservation()}, checkDynamic(r)
 }
 
-// checkDynamic returns an error unless all of r has a dynamic reservation that can be added or removed.
+// checkDynamic returns an error unless every item of r has a dynamic reservation that can be added or removed.
 func checkDynamic(r Resources) error {
 	if r.IsEmpty() {
 		return fmt.Errorf("the list of resources is empty: %w", errs.Invalid)
@@ -83,8 +84,8 @@ func Destroy(volumes Resources) (Conversion, error) {
 	return Conversion{From: volumes, To: volumes.withoutVolumes()}, checkVolumes(volumes, false)
 }
 
-// checkVolumes returns an error unless all of r are valid persistent volumes. For new ones it also
-// checks where containers will find them.
+// checkVolumes returns an error unless every item of r is a valid persistent volume. If isNew is set,
+// it also checks the path at which containers will mount each volume.
 func checkVolumes(r Resources, isNew bool) error {
 	if r.IsEmpty() {
 		return fmt.Errorf("the list of volumes is empty: %w", errs.Invalid)
@@ -122,10 +123,12 @@ func checkVolumes(r Resources, isNew bool) error {
 
 // validVolumeID reports whether a volume's ID can be the name of its directory.
 func validVolumeID(id string) bool {
-	return len(id) <= 255 && id != "." && id != ".." && !strings.ContainsFunc(id, func(r rune) bool { return r == '/' || r < ' ' || r == 0x7f })
+	forbidden := func(r rune) bool { return r == '/' || r < ' ' || r == 0x7f }
+	return len(id) <= 255 && id != "." && id != ".." && !strings.ContainsFunc(id, forbidden)
 }
 
-// Grow returns the conversion that enlarges a volume by free disk with the same reservations and source.
+// Grow returns the conversion that enlarges a volume. addition must be plain disk with the same
+// reservations and source as the volume.
 func Grow(volume, addition Resources) (Conversion, error) {
 	c := Conversion{From: volume.Add(addition)}
 	one, err := resizable(volume)
@@ -141,7 +144,7 @@ func Grow(volume, addition Resources) (Conversion, error) {
 	return c, err
 }
 
-// Shrink returns the conversion that makes a volume smaller, and the rest plain disk.
+// Shrink returns the conversion that makes a volume smaller. The freed space becomes plain disk.
 func Shrink(volume Resources, by Scalar) (Conversion, error) {
 	c := Conversion{From: volume}
 	one, err := resizable(volume)
@@ -157,7 +160,8 @@ func Shrink(volume Resources, by Scalar) (Conversion, error) {
 	return c, nil
 }
 
-// resizable returns the only volume in its argument, or an error if its size can't change.
+// resizable returns the single item of volume. It returns an error unless there is exactly one item,
+// and that is a persistent volume that can be resized.
 func resizable(volume Resources) (Resource, error) {
 	if err := checkVolumes(volume, false); err != nil {
 		return Resource{}, err
@@ -165,11 +169,11 @@ func resizable(volume Resources) (Resource, error) {
 	one := volume.items[0]
 	switch source := one.diskInfo().GetSource(); {
 	case volume.Len() != 1:
-		return one, fmt.Errorf("%v are several volumes: %w", volume, errs.Invalid)
+		return one, fmt.Errorf("%v is more than one volume: %w", volume, errs.Invalid)
 	case one.Shared():
-		return one, fmt.Errorf("%v is shared and keeps its size: %w", one, errs.Invalid)
+		return one, fmt.Errorf("%v is shared and can't be resized: %w", one, errs.Invalid)
 	case source != nil && source.GetType() != v1.Resource_DiskInfo_Source_PATH:
-		return one, fmt.Errorf("%v is a whole disk and keeps its size: %w", one, errs.Invalid)
+		return one, fmt.Errorf("%v is a whole disk and can't be resized: %w", one, errs.Invalid)
 	}
 	return one, nil
 }
@@ -194,7 +198,8 @@ func (r Resources) Volumes() Resources {
 	return r.Filter(func(i Resource) bool { return i.PersistenceID() != "" })
 }
 
-// Converted returns what exists because of operations: dynamically reserved resources and persistent volumes.
+// Converted returns the items that operations have produced: dynamically reserved resources and
+// persistent volumes.
 func (r Resources) Converted() Resources {
 	return r.Filter(func(i Resource) bool { return i.Dynamic() || i.PersistenceID() != "" })
 }

@@ -22,7 +22,7 @@
 // # Reservations
 //
 // An item can be reserved several times, each time for a role below the one before: first for eng, then
-// for eng/web. These reservations are a stack, the outermost first. The innermost one decides who may
+// for eng/web. These reservations are a stack, the outermost first. The innermost one decides which roles may
 // use the item, RESERVE adds one and UNRESERVE removes it. A reservation is static if it comes from the
 // agent's flags, and dynamic if it was made by RESERVE. Only the outermost one can be static.
 //

@@ -20,7 +20,8 @@ func (r Resources) Filter(keep func(Resource) bool) Resources {
 	return Resources{out}
 }
 
-// Reserved returns what is reserved to exactly this role, or to any role if it is "".
+// Reserved returns the items that are reserved to exactly this role. If role is "", it returns all
+// reserved items.
 func (r Resources) Reserved(role string) Resources {
 	return r.Filter(func(i Resource) bool {
 		to := i.ReservedTo()
@@ -28,20 +29,20 @@ func (r Resources) Reserved(role string) Resources {
 	})
 }
 
-// Unreserved returns what is not reserved.
+// Unreserved returns the items that are not reserved.
 func (r Resources) Unreserved() Resources {
 	return r.Filter(func(i Resource) bool { return i.ReservedTo() == "" })
 }
 
-// ForRole returns what role may use: what is unreserved, or reserved to it or to a role above it.
+// ForRole returns the items that role may use: unreserved ones, and those reserved to it or to a role above it.
 func (r Resources) ForRole(role string) Resources {
 	return r.Filter(func(i Resource) bool { return i.AllocatableTo(role) })
 }
 
-// Revocable returns what can be taken back at any time.
+// Revocable returns the items that the agent can take back at any time.
 func (r Resources) Revocable() Resources { return r.Filter(Resource.Revocable) }
 
-// NonRevocable returns what can't be taken back.
+// NonRevocable returns the items that the agent can't take back.
 func (r Resources) NonRevocable() Resources {
 	return r.Filter(func(i Resource) bool { return !i.Revocable() })
 }
@@ -49,7 +50,7 @@ func (r Resources) NonRevocable() Resources {
 // Shared returns the volumes that several tasks may use at once.
 func (r Resources) Shared() Resources { return r.Filter(Resource.Shared) }
 
-// NonShared returns what only one task can use at a time.
+// NonShared returns the items that only one task can use at a time.
 func (r Resources) NonShared() Resources {
 	return r.Filter(func(i Resource) bool { return !i.Shared() })
 }
@@ -59,16 +60,16 @@ func (r Resources) Named(name string) Resources {
 	return r.Filter(func(i Resource) bool { return i.name == name })
 }
 
-// Allocated returns r with all of it allocated to role.
+// Allocated returns a copy of r in which every item is allocated to role.
 func (r Resources) Allocated(role string) Resources {
 	return r.with(func(i *Resource) { i.allocatedTo = role })
 }
 
-// Unallocated returns r with all of it allocated to no role.
+// Unallocated returns a copy of r in which no item is allocated to a role.
 func (r Resources) Unallocated() Resources { return r.Allocated("") }
 
-// Allocations iterates over the roles that parts of r are allocated to, sorted by name, with these
-// parts. What is allocated to no role comes first, with "".
+// Allocations groups the items by the role that they are allocated to, and yields each role with its
+// items, sorted by role. Unallocated items come first, under the role "".
 func (r Resources) Allocations() iter.Seq2[string, Resources] {
 	return func(yield func(string, Resources) bool) {
 		for role, ok := r.firstRoleFrom(""); ok; role, ok = r.firstRoleFrom(role + "\x00") {
@@ -79,17 +80,18 @@ func (r Resources) Allocations() iter.Seq2[string, Resources] {
 	}
 }
 
-// AllocatedTo returns what is allocated to role.
+// AllocatedTo returns the items that are allocated to role.
 func (r Resources) AllocatedTo(role string) Resources {
 	return r.Filter(func(i Resource) bool { return i.allocatedTo == role })
 }
 
-// IsAllocatedTo reports whether something in r is allocated to role.
+// IsAllocatedTo reports whether any item of r is allocated to role.
 func (r Resources) IsAllocatedTo(role string) bool {
 	return slices.ContainsFunc(r.items, func(i Resource) bool { return i.allocatedTo == role })
 }
 
-// firstRoleFrom returns the first role by name, not before from, that something is allocated to.
+// firstRoleFrom returns the smallest role name ≥ from to which an item is allocated. ok is false if
+// there is none.
 func (r Resources) firstRoleFrom(from string) (role string, ok bool) {
 	for i := range r.items {
 		if a := r.items[i].allocatedTo; a >= from && (!ok || a < role) {
@@ -99,7 +101,7 @@ func (r Resources) firstRoleFrom(from string) (role string, ok bool) {
 	return role, ok
 }
 
-// PushReservation adds an innermost reservation to all of r.
+// PushReservation returns a copy of r in which every item has v as its new innermost reservation.
 //
 // Ownership: r keeps the labels of v.
 // Errors: errs.Invalid if v is not for a role below the one that r is reserved to.
@@ -112,7 +114,8 @@ func (r Resources) PushReservation(v Reservation) (Resources, error) {
 	return r.with(func(i *Resource) { i.attr = i.attr.reserved(append(i.Reservations(), v)) }), nil
 }
 
-// PopReservation removes the innermost reservation from all of r. Unreserved items stay as they are.
+// PopReservation returns a copy of r without the innermost reservation of each item. Unreserved items
+// stay as they are.
 func (r Resources) PopReservation() Resources {
 	return r.with(func(i *Resource) {
 		if stack := i.Reservations(); len(stack) > 0 {
@@ -121,7 +124,7 @@ func (r Resources) PopReservation() Resources {
 	})
 }
 
-// WithoutReservations returns r with all of it unreserved.
+// WithoutReservations returns a copy of r in which every item is unreserved.
 func (r Resources) WithoutReservations() Resources {
 	return r.with(func(i *Resource) {
 		if i.ReservedTo() != "" {
@@ -130,7 +133,8 @@ func (r Resources) WithoutReservations() Resources {
 	})
 }
 
-// with calls change for a copy of each item, and adds up the items whose identities became equal.
+// with returns a copy of r with change applied to each item. Items that then differ only in their
+// amount are merged.
 func (r Resources) with(change func(*Resource)) Resources {
 	out := slices.Clone(r.items)
 	for i := range out {

@@ -12,7 +12,7 @@ import (
 type Reservation struct {
 	Dynamic   bool // made by RESERVE; otherwise it is static, from the agent's flags
 	Role      string
-	Principal string // that made it; empty if unknown
+	Principal string // the principal that made it; empty if unknown
 	Labels    []Label
 }
 

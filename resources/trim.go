@@ -57,9 +57,9 @@ func (r Resource) Size() Scalar { return r.size() }
 // Indivisible reports whether the resource can only be used as a whole: volumes, whole disks and sets.
 func (r Resource) Indivisible() bool { return r.indivisible() || r.kind == KindSet }
 
-// Part returns the size of one part if r is divided into so many equal parts. Parts of more than 1
-// are rounded down to whole numbers, so that tasks fit into them: 10 CPUs in 3 parts are 3 CPUs
-// each. GPUs and ports are rounded up to at least 1. Indivisible and shared resources are not
+// Part returns the size of one part if r is divided into the given number of equal parts. Parts of
+// more than 1 are rounded down to whole numbers, so that tasks fit into them: 10 CPUs in 3 parts are 3
+// CPUs each. GPUs and ports are rounded up to at least 1. Indivisible and shared resources are not
 // divided.
 func (r *Resource) Part(parts int) Scalar {
 	size := r.size()

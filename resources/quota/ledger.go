@@ -23,7 +23,7 @@ type Ledger struct {
 type Account struct {
 	path     string
 	parent   *Account // nil for the root
-	depth    int      // of the role in the tree; the root has 0
+	depth    int      // depth of the role in the tree; the root has 0
 	children int      // accounts that have this one as their parent
 	pins     int      // callers that keep a pointer to the account
 	quota    *Quota   // nil: none
@@ -32,7 +32,7 @@ type Account struct {
 	limit resources.Amounts
 
 	guarantee resources.Amounts // quota.Guarantee
-	consumed  resources.Amounts // by the role and those below it
+	consumed  resources.Amounts // the amounts consumed by the role and those below it
 	// unsatisfied is what must be held back for the role and those below it, and
 	// unsatisfiedBelow the sum of it over the children. See the package comment.
 	unsatisfied, unsatisfiedBelow resources.Amounts
