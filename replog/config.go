@@ -15,15 +15,15 @@ import (
 	"mezzo/replog/wal"
 )
 
-// Config says what a replica is part of.
+// Config is the settings of a replica.
 type Config struct {
 	Dir   string   // the replica's directory; no other process may use it
 	Addr  string   // host:port where the other replicas reach this one
 	Peers []string // addresses of all replicas; Addr is added if it is missing
 	// Voters is how many replicas are to vote. Default: as many as there are Peers.
 	Voters int
-	// Quorum is the majority of Voters. Open refuses any other number but zero. It is for operators
-	// who know it from Mesos, and notices that one of the two numbers is wrong.
+	// Quorum is the majority of Voters. Open refuses any other number but zero. It exists for operators
+	// who know it from Mesos, and serves as a check of Voters.
 	Quorum int
 	// Bootstrap allows the replicas to begin a new log when all of them are empty.
 	Bootstrap bool

@@ -80,7 +80,7 @@ func records(r *paxos.Ready, version byte) []wal.Record {
 type disk struct {
 	*wal.WAL
 	member  wal.ID // the replica's ID
-	version byte   // of state records
+	version byte   // format version of state records
 }
 
 // restore opens the disk and returns a core that continues from what is on it.
@@ -108,21 +108,23 @@ func restore(cfg Config, d Deps) (_ *disk, _ *paxos.Core, err error) {
 	return &disk{w, report.Member, version}, core, err
 }
 
-// coreOf returns the core for what is on the disk.
+// coreOf returns the core for the state and the entries on the disk.
 func coreOf(cfg Config, d Deps, w *wal.WAL, report *wal.Report) (*paxos.Core, error) {
 	state, entries, err := accepted(w, report)
 	if err != nil {
 		return nil, err
 	}
 	if m := state.Members; len(m.Members) > cfg.Voters {
-		return nil, fmt.Errorf("this master was started for %d masters, of which %d decide, but its log has %d members, of which %d decide; name all of them, or remove some with `mezzo log remove`, or, if they are lost for good, use `mezzo log recover`: %w",
+		return nil, fmt.Errorf("this master was started for %d masters, of which %d decide, "+
+			"but its log has %d members, of which %d decide; name all of them, or remove some with `mezzo log remove`, or, if they are lost for good, use `mezzo log recover`: %w",
 			cfg.Voters, cfg.Voters/2+1, len(m.Members), m.Quorum(), errs.Conflict)
 	}
 	var random [24]byte
 	_, _ = rand.Read(random[:]) // never fails
 	_, initialized := report.State[kindInitialized]
 	if state.Ensemble == (paxos.ID{}) && !cfg.Bootstrap && !initialized {
-		d.Log.Warn("the log is empty, and this master may not create one: it waits for a master that has the log, or for `mezzo log initialize` on all masters",
+		d.Log.Warn("the log is empty, and this master may not create one: "+
+			"it waits for a master that has the log, or for `mezzo log initialize` on all masters",
 			"dir", cfg.Dir)
 	}
 	return paxos.New(paxos.Config{

@@ -23,16 +23,16 @@ var connect = grpc.ConnectParams{
 
 // Log is one replica of a log. All methods may be called by any goroutine.
 type Log struct {
-	cfg  Config
-	deps Deps
-	wal  *disk
+	cfg  Config // the settings; never changed after Open
+	deps Deps   // the parts that the process provides
+	wal  *disk  // the replica's open directory
 
-	inbox     chan paxos.Message // from other replicas
-	proposals chan proposal      // from callers of Append and Truncate
+	inbox     chan paxos.Message // messages from other replicas
+	proposals chan proposal      // proposals from callers of Append and Truncate
 	calls     chan func(*loop)   // functions to run in the loop; see do
 	ended     chan struct{}      // closed when the loop has ended
 	stop      context.CancelFunc // ends the loop
-	once      sync.Once          // of Close
+	once      sync.Once          // makes Close run only once
 	closed    error              // what Close returns
 
 	mu         sync.Mutex    // guards the following fields
@@ -40,7 +40,7 @@ type Log struct {
 	changed    chan struct{} // closed and replaced when begin, end or the lease of the term changes
 }
 
-// Entry is what was appended at a position.
+// Entry is the data that was appended at a position.
 type Entry struct {
 	Position uint64
 	Data     []byte // must not be modified
@@ -216,7 +216,7 @@ func (l *Log) Add(ctx context.Context, addr string) (err error) {
 	return err
 }
 
-// Remove takes the vote of the replica at an address. It returns when the change is proposed.
+// Remove takes the vote away from the replica at an address. It returns when the change is proposed.
 func (l *Log) Remove(ctx context.Context, addr string) (err error) {
 	if failed := l.do(ctx, func(lp *loop) { err = lp.core.Remove(addr) }); failed != nil {
 		err = failed

@@ -12,7 +12,7 @@ import (
 
 // proposal is an append or a truncation on its way into the log.
 type proposal struct {
-	ballot   paxos.Ballot // of the term in which it was made; it is refused in any other
+	ballot   paxos.Ballot // ballot of the term in which it was made; it is refused in any other
 	kind     paxos.Kind
 	data     []byte
 	done     func(position uint64, err error) // called exactly once
@@ -23,9 +23,9 @@ type proposal struct {
 // does what the core wants done. One goroutine runs it, and all methods but onSaved belong to that
 // one.
 type loop struct {
-	log     *Log
-	core    *paxos.Core
-	started time.Time // tick 0 of the core
+	log     *Log        // the replica that this loop runs
+	core    *paxos.Core // makes the decisions of the protocol
+	started time.Time   // tick 0 of the core
 
 	// toSelf are messages of the core to itself. They are delivered before handle returns.
 	toSelf  []paxos.Message
@@ -37,13 +37,13 @@ type loop struct {
 
 	// Saving: see save.go.
 
-	// saves are those that are not durable yet, in order. The first issued ones are with the WAL.
+	// saves are the saves that are not durable yet, in order.
 	saves  []save
-	issued int
+	issued int // how many of saves, from the first on, were handed to the WAL
 	// stalled is set when the disk is full. Nothing is issued until all issued saves have failed
 	// and retryAt has come.
 	stalled bool
-	retryAt time.Time
+	retryAt time.Time // when to write again after the disk was full
 
 	// Leading.
 
@@ -52,8 +52,8 @@ type loop struct {
 	// waiting are the proposals of term that are not chosen yet, by position.
 	waiting []proposal
 
-	mu         sync.Mutex
-	results    []error       // of issued saves, in order, from the WAL's goroutine; guarded by mu
+	mu         sync.Mutex    // guards results
+	results    []error       // results of issued saves, in order, from the WAL's goroutine; guarded by mu
 	hasResults chan struct{} // capacity 1; signalled when results was extended
 }
 
@@ -185,7 +185,8 @@ func (lp *loop) post(ctx context.Context, all []paxos.Message) {
 // refuse explains to the operator why a replica can't work together with this one.
 func (lp *loop) refuse(m paxos.Message) {
 	s := lp.core.State()
-	text := fmt.Sprintf("the replica at %q belongs to another log: ensemble %v, this one to %v; was one of them started with the wrong directory?",
+	text := fmt.Sprintf("the replica at %q belongs to another log: ensemble %v, this one to %v; "+
+		"was one of them started with the wrong directory?",
 		m.Addr, m.Ensemble, s.Ensemble)
 	switch {
 	case m.Ensemble.Replaces(s.Ensemble):

@@ -64,7 +64,8 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 			len(state.Members.Members), state.Members.Quorum(), errs.Conflict)
 	}
 	time.Sleep(lease) // an old leader may still rely on a lease that this replica granted before it was stopped
-	if err := w.Append(records(&paxos.Ready{State: &made.State, Entries: made.Entries}, version), true, func(err error) { failed <- err }); err != nil {
+	batch := records(&paxos.Ready{State: &made.State, Entries: made.Entries}, version)
+	if err := w.Append(batch, true, func(err error) { failed <- err }); err != nil {
 		return Recovered{}, err
 	}
 	return Recovered{made.Before, made.State.Members, made.State.Ensemble, made.State.Chosen}, <-failed

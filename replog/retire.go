@@ -11,9 +11,9 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// Retire takes the vote of the replica at an address, even if it runs and is one of the leader's
-// peers, and waits until that is chosen. This leader does not give a replica at that address a vote
-// before readmit is called, which the caller must do once it has disconnected the replica.
+// Retire takes the vote away from the replica at an address, even if it runs and is one of the
+// leader's peers, and waits until that is chosen. This leader does not give a replica at that address
+// a vote before readmit is called, which the caller must do once it has disconnected the replica.
 //
 // Errors: errs.Unavailable if this replica does not lead, or if too few voters agree until ctx ends.
 func (l *Log) Retire(ctx context.Context, addr string) (readmit func(), err error) {

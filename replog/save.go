@@ -19,7 +19,7 @@ type save struct {
 
 // afterSave is what the loop does when a save and all earlier ones are durable.
 type afterSave struct {
-	messages      []paxos.Message // to send: they rely on what was saved
+	messages      []paxos.Message // the messages to send; they rely on the saved records
 	begin, chosen uint64          // positions that can be read then
 }
 

@@ -49,7 +49,7 @@ func ReadDir(dir string) (paxos.State, []paxos.Entry, error) {
 	return state, all, nil
 }
 
-// Dump visits a line for each record of a directory at rest, as it lies there.
+// Dump describes each record of a stopped replica in one line, in the order on the disk.
 func Dump(dir string, visit func(line string)) error {
 	_, err := wal.Dump(wal.OS(dir), func(i wal.Item) {
 		what := i.Name

@@ -58,7 +58,7 @@ func (l *Log) Elect(ctx context.Context) (*Term, error) {
 	return nil, fmt.Errorf("contend for log: %w", err)
 }
 
-// settle tells callers what became of their appends, begins a Term when this replica was elected,
+// settle reports the outcome of appends to their callers, begins a Term when this replica was elected,
 // and ends it when it no longer leads.
 func (lp *loop) settle() {
 	ballot, start := lp.core.Elected()

@@ -55,7 +55,7 @@ func TestLog(t *testing.T) {
 	complain(t, "state get registry/role/none"+live, `there is no variable "registry/role/none"`)
 	complain(t, "log add 127.0.0.1:1"+live, "which never contacted the leader")
 	complain(t, "log remove "+addr+live, "the only member")
-	complain(t, "log remove h9"+live, "which is no member")
+	complain(t, "log remove h9"+live, "which is not a member")
 	complain(t, "log status --output=xml"+live, "want table or json")
 	complain(t, "log read --dir=/x"+live, "can't be combined with --master")
 	complain(t, "log read --master=127.0.0.1:1", "127.0.0.1:1")

@@ -36,9 +36,9 @@ func (c *Core) promise(m Message) {
 	c.sendAfterSave(m.Addr, Message{Type: Promise, Ballot: m.Ballot, Entries: c.accepted.sorted()})
 }
 
-// raise sets the promised ballot, which ends an own attempt at a lower one. The caller must make
-// sure that the promise is saved before anybody relies on it: as part of the state, or by an entry
-// of that ballot.
+// raise sets the promised ballot, which ends this replica's attempt at a lower one. The caller must
+// make sure that the promise is saved before anybody relies on it: as part of the state, or by an
+// entry of that ballot.
 func (c *Core) raise(b Ballot) {
 	c.state.Promised = b
 	c.highestBallot = max(c.highestBallot, b)
@@ -124,7 +124,7 @@ func (c *Core) extendRun(m Message) bool {
 // entrySet has at most one entry for each position.
 type entrySet struct {
 	entries map[uint64]Entry // by position
-	bytes   int              // of all Data
+	bytes   int              // total size of all Data
 }
 
 func newEntrySet() entrySet { return entrySet{entries: map[uint64]Entry{}} }

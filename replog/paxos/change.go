@@ -106,14 +106,14 @@ func (c *Core) mayVote(l learner) error {
 	return nil
 }
 
-// Remove proposes to take the vote of the member at an address.
+// Remove proposes to take the vote away from the member at an address.
 //
 // Errors: ErrNotLeading, ErrChanging, ErrUnknown, ErrLimit.
 func (c *Core) Remove(addr string) error {
 	m, ok := c.state.Members.At(addr)
 	switch {
 	case !ok:
-		return fmt.Errorf("remove %q, which is no member: %w", addr, ErrUnknown)
+		return fmt.Errorf("remove %q, which is not a member: %w", addr, ErrUnknown)
 	case len(c.state.Members.Members) == 1:
 		return fmt.Errorf("remove %q, the only member: %w", addr, ErrLimit)
 	case c.lives(m.ID) && slices.Contains(c.cfg.Peers, addr):
@@ -140,10 +140,10 @@ func (c *Core) change(m Membership) error {
 	return nil
 }
 
-// continueWithMembers lets a leader go on after a change of the members was chosen. It stops
-// leading if it is no voter any more, or if the change was proposed by an earlier leader: behind it
-// the new voters may have accepted entries that are not in the promises of the old ones, so there
-// has to be another election.
+// continueWithMembers lets a leader go on after a change of the members was chosen. It stops leading
+// if it is no longer a voter, or if the change was proposed by an earlier leader: behind it the new
+// voters may have accepted entries that are not in the promises of the old ones, so there has to be
+// another election.
 func (c *Core) continueWithMembers() {
 	c.changing = false
 	if _, ok := c.state.Members.Find(c.cfg.ID); !ok || c.state.Chosen <= c.start {

@@ -12,7 +12,7 @@ type Config struct {
 	// Bootstrap allows this replica to begin a new ensemble when all Peers are reachable and empty.
 	Bootstrap bool
 	Ensemble  ID     // the random ID for an ensemble that begins here
-	Seed      uint64 // for the random delays between elections
+	Seed      uint64 // seed for the random delays between elections
 
 	// LeaseTicks is how long a voter that received a message of the leader promises nothing to
 	// other candidates. Default 12.

@@ -21,10 +21,10 @@ const (
 // Core is one replica's part of the protocol. It is not safe for concurrent use: one goroutine owns
 // it, calls its methods, and does what Ready returns after each of them.
 type Core struct {
-	cfg Config
-	rng *rand.Rand
-	now uint64 // the tick of the last call of Tick; it never decreases
-	out Ready  // what the next Ready returns, but for the fields that are taken from state
+	cfg Config     // the settings; SetPeers can replace Peers
+	rng *rand.Rand // draws the delays between elections; seeded by Config.Seed
+	now uint64     // the tick of the last call of Tick; it never decreases
+	out Ready      // what the next Ready returns, but for the fields that are taken from state
 
 	// Acceptor: what this replica has promised and accepted.
 
@@ -153,7 +153,7 @@ type voter struct {
 // emptyPeer is a replica that has no ensemble yet.
 type emptyPeer struct {
 	id      ID
-	heardAt uint64 // tick
+	heardAt uint64 // tick of its last Hello
 }
 
 // learner is a replica that copies the log and has no vote, or a voter at a new address.
@@ -162,7 +162,7 @@ type learner struct {
 	addr    string
 	since   uint64 // tick since which it was never silent for more than staleTicks
 	heardAt uint64 // tick of its last message
-	chosen  uint64 // of that message
+	chosen  uint64 // the Chosen of that message
 }
 
 // New returns the core of a replica that continues from what is on its disk: its state, and the
@@ -315,7 +315,7 @@ func (c *Core) SetPeers(peers []string) {
 	}
 }
 
-// Peers returns Config.Peers, or what SetPeers made of it.
+// Peers returns Config.Peers, or the list that SetPeers replaced it with.
 func (c *Core) Peers() []string { return slices.Clone(c.cfg.Peers) }
 
 // State returns the newest state. It may not be saved yet.

@@ -11,8 +11,8 @@ func (c *Core) follow() {
 	c.electionAt = max(c.leaseEnd, c.now+c.cfg.LeaseTicks/2) + c.jitter()
 }
 
-// outbid takes note of a ballot that another replica has promised. An own attempt at a lower ballot
-// ends.
+// outbid takes note of a ballot that another replica has promised. This replica's attempt at a lower
+// ballot ends.
 func (c *Core) outbid(b Ballot) {
 	c.highestBallot = max(c.highestBallot, b)
 	if c.role != follower && b > c.ballot {

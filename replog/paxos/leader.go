@@ -87,8 +87,8 @@ func (c *Core) replicate() {
 	}
 }
 
-// acceptedBy handles Accepted: it records what the voter has on its disk, and finds out what is
-// chosen by it.
+// acceptedBy handles Accepted: it records what the voter has on its disk, and finds out which entries
+// are chosen now.
 func (c *Core) acceptedBy(m Message) {
 	if c.role != leading || m.Ballot != c.ballot {
 		return
@@ -120,8 +120,8 @@ func (c *Core) confirm() {
 	c.confirmed = c.confirmed || c.quorumTick(func(v *voter) uint64 { return v.answered }) >= c.since
 }
 
-// choose applies the positions that a quorum has accepted at this leader's ballot. Only those of
-// the own ballot count, as in Raft: an older entry on a quorum of disks may still be replaced.
+// choose applies the positions that a quorum has accepted at this leader's ballot. Only those of this
+// ballot count, as in Raft: an older entry on a quorum of disks may still be replaced.
 func (c *Core) choose() {
 	ends := make([]uint64, 0, MaxMembers)
 	for _, v := range c.voters {

@@ -14,7 +14,7 @@ const (
 // Entry is what a replica accepted at a position.
 type Entry struct {
 	Position uint64
-	Ballot   Ballot // at which it was proposed; the same value may be proposed again at a higher one
+	Ballot   Ballot // the ballot at which it was proposed; the same value may be proposed again at a higher one
 	Kind     Kind
 	Data     []byte // never modified
 }
@@ -59,22 +59,22 @@ const (
 
 // Message is what replicas send each other. It may be lost, repeated, reordered or late.
 type Message struct {
-	Type     Type
-	From     ID
+	Type     Type   // what the message is for
+	From     ID     // the sender
 	Addr, To string // addresses of the sender and the receiver
-	Ensemble ID     // of the sender; zero if it belongs to none yet
+	Ensemble ID     // the sender's ensemble; zero if it belongs to none yet
 	Chosen   uint64 // the sender knows that all positions below are chosen
 
 	// The other fields are used as the message's Type says.
 
-	Ballot    Ballot
-	Low, High uint64 // positions
-	Begin     uint64 // position
-	Stamp     uint64 // tick of the leader's clock
-	Voters    int    // Config.Voters of the sender
-	Gap       bool
-	Entries   []Entry
-	Members   Membership
+	Ballot    Ballot     // the ballot that the message is about
+	Low, High uint64     // a range of positions, [Low, High)
+	Begin     uint64     // the sender's first position that is not truncated
+	Stamp     uint64     // tick of the leader's clock
+	Voters    int        // Config.Voters of the sender
+	Gap       bool       // nothing was accepted, because earlier entries are missing
+	Entries   []Entry    // the entries that are proposed, reported or chosen
+	Members   Membership // the sender's newest membership
 }
 
 // State is what a replica must have on its disk beside its entries.
@@ -90,8 +90,8 @@ type State struct {
 	// Chosen is the position below which the replica knows everything to be chosen. On disk it may
 	// lag: the replica finds out again.
 	Chosen uint64
-	// Members is the newest membership that the replica knows. It can be from a position above
-	// Chosen while the replica catches up; the replica is no candidate until Chosen is above it.
+	// Members is the newest membership that the replica knows. It can be from a position above Chosen
+	// while the replica catches up; the replica is not a candidate until Chosen is above it.
 	Members Membership
 }
 
@@ -104,11 +104,11 @@ type State struct {
 //  3. When that and all of the earlier Readys are durable, send the messages in SendAfter, and
 //     let users read the positions below Chosen.
 type Ready struct {
-	State   *State  // to save; nil if it did not change
-	Entries []Entry // to save; a later entry for the same position replaces the earlier one
+	State   *State  // the state to save; nil if it did not change
+	Entries []Entry // the entries to save; a later entry for the same position replaces the earlier one
 
-	Send      []Message // to send at once
-	SendAfter []Message // to send after the save: each tells another replica what is on this disk
+	Send      []Message // messages to send at once
+	SendAfter []Message // messages to send after the save: each tells another replica what is on this disk
 	Serve     []Message // Fetch messages, to answer from the disk with Chosen, signed by Core.Sign
 
 	Chosen uint64 // positions below can be read after the save

@@ -50,8 +50,8 @@ type extent struct {
 // State is a replica's view of all variables. It follows the log, so on replicas that do not lead
 // it can be out of date. All methods may be called by any goroutine.
 type State struct {
-	log    Log
-	cfg    Config
+	log    Log                // the replica whose entries are applied
+	cfg    Config             // the settings; never changed after Open
 	cancel context.CancelFunc // ends follow
 	ended  chan struct{}      // closed when follow has ended
 
@@ -59,7 +59,7 @@ type State struct {
 	nodes   map[string]*node // all living variables, by name
 	ring    node             // ring.next is the node with the lowest position, ring.prev the one with the highest
 	live    int64            // bytes of all nodes
-	extents []extent         // of the applied entries that are not truncated, by position
+	extents []extent         // sizes of the applied entries that are not truncated, by position
 	sum     int64            // sum of the last extent; the log has sum - base bytes
 	base    int64            // sum of the last extent that was truncated
 	applied uint64           // everything below this position is applied
@@ -256,8 +256,8 @@ func (s *State) All(prefix string) []Variable {
 // Stats says how large the state is.
 type Stats struct {
 	Variables int
-	LiveBytes int64  // of all variables
-	LogBytes  int64  // of the entries that are not truncated
+	LiveBytes int64  // size of all variables
+	LogBytes  int64  // size of the entries that are not truncated
 	Applied   uint64 // everything below this position is applied
 }
 

@@ -3,7 +3,7 @@ package state
 import "context"
 
 // Store reads and changes variables. A Term implements it for the program that leads the log, and
-// mezzo/replog/state/remote for programs that are no replica.
+// mezzo/replog/state/remote for programs that are not replicas.
 type Store interface {
 	// Fetch returns the newest version of a variable, or New(name) if it does not exist.
 	Fetch(ctx context.Context, name string) (Variable, error)

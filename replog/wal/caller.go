@@ -12,9 +12,9 @@ import (
 // batch is one call of Append or Truncate on its way to the writer.
 type batch struct {
 	records []record
-	bytes   int64  // that the records take in a segment
+	bytes   int64  // the space that the records take in a segment
 	sync    bool   // done needs a sync
-	below   uint64 // of a Truncate; else 0
+	below   uint64 // the position given to Truncate; 0 for an Append
 	done    func(error)
 	err     error // why there was no room for it; set by the writer
 }
@@ -102,7 +102,7 @@ func (w *WAL) stop(err error) {
 // Stats says what the log has done since Open, and how large it is.
 type Stats struct {
 	Records, Syncs uint64
-	StoredBytes    uint64 // of payloads
+	StoredBytes    uint64 // total size of payloads
 	WrittenBytes   uint64 // written to files, with the zeros ahead of records
 	Created        uint64 // new files
 	Recycled       uint64 // segments that became spares

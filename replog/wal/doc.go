@@ -34,7 +34,7 @@
 // the name of the file and the offset. It never skips a record. To tell the two apart, each record
 // says up to which offset the segment was durable when the record was written: if a readable record
 // behind the bad place vouches for it, the place was durable and has been damaged since. Damage to
-// the very last group of writes can't be told from a torn write.
+// the very last group of writes can't be distinguished from a torn write.
 //
 // # Files
 //

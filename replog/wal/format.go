@@ -31,7 +31,7 @@ const (
 	LastKind   = 0x7f
 	FirstState = 0x80 // FirstState to LastState are state: the last record of a kind is kept for ever
 	LastState  = 0xef
-	MaxPayload = 64 << 20  // of an entry
+	MaxPayload = 64 << 20  // payload of an entry
 	MaxState   = 64 << 10  // payload of a state
 	MaxBatch   = 256 << 20 // all records of an Append, with their headers
 )

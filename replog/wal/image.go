@@ -16,12 +16,11 @@ import (
 // Meta describes an entry without its payload. The log has it in memory.
 type Meta struct {
 	Position, Ballot uint64
-	Length           uint32 // of the payload
+	Length           uint32 // length of the payload
 	Kind             uint8
 }
 
-// slot says where the record of a position is. It is 32 bytes small, since there is one for each
-// position.
+// slot says where the record of a position is. It takes only 32 bytes, since there is one for each position.
 type slot struct {
 	Meta
 	segment uint32 // the lower half of the sequence, which is enough to tell the existing segments apart
@@ -165,7 +164,7 @@ func missing(sequence uint64) error {
 	return fmt.Errorf("segment %q is missing: %w", segmentName(sequence), errs.Corrupt)
 }
 
-// Report says what is in a directory.
+// Report describes the content of a directory.
 type Report struct {
 	Ensemble, Member ID               // the owner
 	Begin            uint64           // positions below are truncated
@@ -175,7 +174,7 @@ type Report struct {
 	Segments         []SegmentReport
 }
 
-// SegmentReport says what is in one file.
+// SegmentReport describes the content of one file.
 type SegmentReport struct {
 	File    string
 	Records int   // all, with those that were replaced and the log's own

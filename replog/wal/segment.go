@@ -14,7 +14,7 @@ const (
 	segmentSuffix = ".seg"
 	spareSuffix   = ".spare"
 	newName       = "new" + spareSuffix // name of a new file until it is a segment
-	reservedBytes = 1 << 10             // at the end of a segment, for its seal and begin records only
+	reservedBytes = 1 << 10             // space at the end of a segment, for its seal and begin records only
 )
 
 // segment is one file of the log.

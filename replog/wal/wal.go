@@ -42,18 +42,18 @@ type Deps struct {
 
 // WAL is an open log. All methods may be called by any goroutine.
 type WAL struct {
-	cfg   Config
-	fs    FS
-	lock  io.Closer
+	cfg   Config        // the settings; never changed after Open
+	fs    FS            // the log's directory
+	lock  io.Closer     // keeps other writers out of the directory until it is closed
 	ended chan struct{} // closed when the writer has ended
 
 	// Only the writer uses the following fields.
 
-	tail   tail
-	staged []slot   // entries that are written to the tail and can't be read yet
-	spares []string // names of files to be used for the next segments
-	counts Stats    // newer than stats
-	fatal  func(error)
+	tail   tail        // the end of the last segment, where records are appended
+	staged []slot      // entries that are written to the tail and can't be read yet
+	spares []string    // names of files to be used for the next segments
+	counts Stats       // newer than stats
+	fatal  func(error) // Deps.Fatal, once the writer runs
 	// failure is the first error of the disk. Once it is set, nothing on the disk is changed any
 	// more.
 	failure error
@@ -62,11 +62,11 @@ type WAL struct {
 	// mu.
 
 	mu          sync.Mutex
-	image       // what can be read
-	stats       Stats
+	image                 // what can be read
+	stats       Stats     // the published copy of counts
 	stopped     error     // why appends and reads are refused; nil while the log is open
 	queue       []*batch  // waiting for the writer
-	queuedBytes int64     // of all batches in queue
+	queuedBytes int64     // size of all batches in queue
 	hasWork     sync.Cond // signalled when a batch is queued, or stopped is set
 	hasRoom     sync.Cond // signalled when the writer has taken the queue, or stopped is set
 }

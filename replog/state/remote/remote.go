@@ -30,8 +30,8 @@ import (
 
 // Config says where the masters are and how the program logs in.
 type Config struct {
-	Masters []string // "host:port" of all masters
-	Token   string
+	Masters []string          // "host:port" of all masters
+	Token   string            // gives access to some names; see the masters' --state_access
 	Dial    []grpc.DialOption // options for connections; default: no encryption
 }
 
@@ -93,7 +93,8 @@ func (c *Client) connect() (api.StateClient, string, error) {
 		if len(c.conns) >= maxConns {
 			return nil, "", fmt.Errorf("masters name more than %d others: %w", maxConns, errs.Invalid)
 		}
-		options := append([]grpc.DialOption{grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessageBytes), grpc.MaxCallSendMsgSize(api.MaxMessageBytes))}, c.cfg.Dial...)
+		limits := grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessageBytes), grpc.MaxCallSendMsgSize(api.MaxMessageBytes))
+		options := append([]grpc.DialOption{limits}, c.cfg.Dial...)
 		var err error
 		if conn, err = grpc.NewClient("passthrough:///"+c.leader, options...); err != nil {
 			return nil, "", fmt.Errorf("reach master %q: %w: %w", c.leader, err, errs.Invalid)

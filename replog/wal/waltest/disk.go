@@ -56,7 +56,7 @@ type change struct {
 type inode struct {
 	data   []byte  // as a process sees it
 	synced []byte  // as it was at the last Datasync
-	writes []write // since the last Datasync
+	writes []write // the writes since the last Datasync
 	sized  bool    // the length has changed since the last Datasync
 }
 
@@ -390,7 +390,7 @@ func (f *file) Datasync() error {
 	f.d.mu.Lock()
 	defer f.d.mu.Unlock()
 	if err := f.d.op(Datasync, f.name); err != nil {
-		// The kernel takes what it could not write for written.
+		// The kernel treats the data that it failed to write as written.
 		f.n.writes = nil
 		return err
 	}
