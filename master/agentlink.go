@@ -72,7 +72,9 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 }
 
 // read gives the agent's messages to the loop. It reads no faster than the loop takes them.
-func (s *agentLink) read(l *loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID, out *agentQueue) error {
+func (s *agentLink) read(
+	l *loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID, out *agentQueue,
+) error {
 	hello, err := s.receiveHello(stream, out)
 	if hello == nil {
 		return err
@@ -80,7 +82,8 @@ func (s *agentLink) read(l *loop, stream grpc.BidiStreamingServer[link.FromAgent
 	if err := s.m.mayRegister(stream.Context(), hello.GetAgent()); err != nil {
 		return err
 	}
-	err = l.send(request{event: core.AgentHello{Conn: conn, IP: peerIP(stream.Context()), Machine: machineOf(stream.Context()).ID, Hello: hello}, agent: out})
+	ctx := stream.Context()
+	err = l.send(request{event: core.AgentHello{Conn: conn, IP: peerIP(ctx), Machine: machineOf(ctx).ID, Hello: hello}, agent: out})
 	for err == nil {
 		var m *link.FromAgent
 		if m, err = stream.Recv(); err == nil && !s.m.isAnswer(m) {
@@ -102,8 +105,8 @@ func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent,
 	})
 	defer late.Stop()
 	var joined link.Joined
-	var held int64
-	defer func() { s.joining.Add(-held) }()
+	var receivedBytes int64 // this stream's part of s.joining
+	defer func() { s.joining.Add(-receivedBytes) }()
 	for {
 		m, err := stream.Recv()
 		if err != nil {
@@ -112,14 +115,14 @@ func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent,
 		if !late.Stop() {
 			return nil, nil
 		}
-		if m.GetHello() != nil && held == 0 {
+		if m.GetHello() != nil && receivedBytes == 0 {
 			return m.GetHello(), nil
 		}
 		if m.GetHelloPart() == nil {
 			return nil, status.Error(codes.InvalidArgument, "the first message is not Hello")
 		}
 		size := int64(proto.Size(m))
-		held += size
+		receivedBytes += size
 		if s.joining.Add(size) > maxJoiningBytes {
 			return nil, fmt.Errorf("other agents are sending large Hellos, try again: %w", errs.Exhausted)
 		}
@@ -151,7 +154,7 @@ func write(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out
 	return nil
 }
 
-// refused returns err as a gRPC error. What else a refusal says goes into the trailer.
+// refused returns err as a gRPC error. Further details of a refusal go into the trailer.
 func refused(stream grpc.ServerStream, err error) error {
 	var r refusal
 	if errors.As(err, &r) && r.leader != "" {

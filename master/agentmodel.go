@@ -66,10 +66,10 @@ func modelAgent(a *core.Agent) agentModel {
 		Unavailability:          raw(a.Unavailability),
 	}
 	if !a.Reregistered.IsZero() {
-		m.ReregisteredTime = seconds(a.Reregistered)
+		m.ReregisteredTime = optionalUnixSeconds(a.Reregistered)
 	}
 	if a.Drain != nil {
-		m.DrainInfo, m.DrainStart = raw(a.Drain), seconds(a.DrainStarted)
+		m.DrainInfo, m.DrainStart = raw(a.Drain), optionalUnixSeconds(a.DrainStarted)
 	}
 	for _, c := range a.Capabilities {
 		m.Capabilities = append(m.Capabilities, c.GetType().String())
@@ -103,7 +103,9 @@ func modelUnreachable(all []roster.Agent, id string) []unreachableModel {
 	out := []unreachableModel{}
 	for _, a := range all {
 		if id == "" || id == a.Info.GetId().GetValue() {
-			out = append(out, unreachableModel{a.Info.GetId().GetValue(), a.Info.GetHostname(), a.Info.GetPort(), core.Seconds(a.Since), a.Deactivated})
+			out = append(out, unreachableModel{
+				a.Info.GetId().GetValue(), a.Info.GetHostname(), a.Info.GetPort(), core.Seconds(a.Since), a.Deactivated,
+			})
 		}
 	}
 	return out

@@ -16,7 +16,7 @@ import (
 )
 
 // machineChanges are the operator's calls that change which machines belong to the cluster. Each
-// returns the response and what the audit log says.
+// returns the response and the text for the audit log.
 var machineChanges = map[master.Call_Type]func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, string, error){
 	master.Call_ROTATE_AUTHORITY:  rotateAuthority,
 	master.Call_REVOKE_MACHINE:    revokeMachine,

@@ -64,7 +64,9 @@ func fail(w http.ResponseWriter, err error) {
 // content type, its kind, the body. Before it decodes the body, it calls turn, unless that is nil,
 // which may delay the call or refuse it. If something is wrong, decode answers the request itself
 // and returns nil. The caller calls Done once it no longer uses call.
-func (m *Master) decode(w http.ResponseWriter, r *http.Request, call proto.Message, turn func(http.ResponseWriter, *http.Request) bool) *intake.Call {
+func (m *Master) decode(
+	w http.ResponseWriter, r *http.Request, call proto.Message, turn func(http.ResponseWriter, *http.Request) bool,
+) *intake.Call {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
 		refuse(w, http.StatusMethodNotAllowed, "expecting POST, not %s", r.Method)
@@ -72,7 +74,8 @@ func (m *Master) decode(w http.ResponseWriter, r *http.Request, call proto.Messa
 	}
 	header := r.Header.Get("Content-Type")
 	if header == "" {
-		refuse(w, http.StatusBadRequest, "the request needs a Content-Type header: %s or %s", codec.JSON.ContentType(), codec.Protobuf.ContentType())
+		refuse(w, http.StatusBadRequest, "the request needs a Content-Type header: %s or %s",
+			codec.JSON.ContentType(), codec.Protobuf.ContentType())
 		return nil
 	}
 	in, ok := codec.ForContentType(header)

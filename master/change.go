@@ -40,8 +40,9 @@ var changes = map[master.Call_Type]struct {
 	master.Call_STOP_MAINTENANCE:            {stopMaintenance, http.StatusOK},
 }
 
-// change does what an operator's call changes, and answers the request. Endpoints older than
-// the calls make a call of their own form; unread is what was wrong with it, if anything was.
+// change performs an operator's call that changes the state, and answers the request. The older
+// endpoints first translate their request into a call; unread is the error of that translation, or
+// nil.
 func (m *Master) change(w http.ResponseWriter, r *http.Request, call *master.Call, unread error) {
 	c, err := changes[call.GetType()], unread
 	var ev core.Event

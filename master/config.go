@@ -29,46 +29,46 @@ type Config struct {
 	Cluster       string // name of the cluster, for people
 	WorkDir       string // directory of the replicated log
 
-	AllocationInterval   time.Duration // between two cycles of the allocator over all agents
-	OfferTimeout         time.Duration // until an offer is rescinded; 0: never
-	AgentPingTimeout     time.Duration // between two pings, and until an answer counts as missing
+	AllocationInterval   time.Duration // time between two cycles of the allocator over all agents
+	OfferTimeout         time.Duration // how long an offer may stay unanswered; 0: for ever
+	AgentPingTimeout     time.Duration // time between two pings, and until an answer counts as missing
 	MaxAgentPingTimeouts int           // pings without an answer after which an agent is unreachable
 
 	RootSubmissions bool     // frameworks of user root may register
-	Roles           []string // that frameworks may use; empty: all
+	Roles           []string // the roles that frameworks may use; empty: all
 
-	Domain    *v1.DomainInfo // region and zone of this master; nil: unknown
-	Whitelist string         // file with the hosts whose agents are offered; empty: all are
-	Weights   map[string]policy.Weight
+	Domain    *v1.DomainInfo           // region and zone of this master; nil: unknown
+	Whitelist string                   // file with the hosts whose agents are offered; empty: all are
+	Weights   map[string]policy.Weight // the roles' weights, used only if the registry has none
 
 	WholeAgents                      bool                   // --offer_sizing=whole, as in Mesos; else shared
-	MinOfferShare                    resources.Quantities   // smallest part of an agent that is offered while others wait; nil: the allocator's default
+	MinOfferShare                    resources.Quantities   // smallest part that an agent is split into; nil: the allocator's default
 	MinAllocatableResources          resources.Alternatives // each offer has at least one of these; nil: the allocator's default
 	FilterGPUResources               bool                   // offer agents with GPUs only to frameworks with the capability GPU_RESOURCES
-	FairSharingExcludedResourceNames []string
-	RoleSorter, FrameworkSorter      string // drf or random; empty: drf
+	FairSharingExcludedResourceNames []string               // resources that don't count for shares
+	RoleSorter, FrameworkSorter      string                 // drf or random; empty: drf
 
-	AgentReregisterTimeout    time.Duration // in which agents must reregister after a failover
-	RecoveryAgentRemovalLimit float64       // share of the agents, 0 to 1, that may fail to; if more do, the master exits
-	AgentRemovalGap           time.Duration // between two removals of agents that don't answer; 0: none
+	AgentReregisterTimeout    time.Duration // how long agents may take to reregister after a failover
+	RecoveryAgentRemovalLimit float64       // if a larger fraction of them (0 to 1) stays away, the master exits
+	AgentRemovalGap           time.Duration // least time between two removals of agents that don't answer; 0: none
 
-	RegistryStoreTimeout  time.Duration // in which a change must be durable; if it is not, the term ends
-	RegistryGCInterval    time.Duration
-	RegistryMaxAgentAge   time.Duration // for which unreachable and gone agents are remembered
-	RegistryMaxAgentCount int           // of unreachable agents, and of gone ones, that are remembered
+	RegistryStoreTimeout  time.Duration // how long saving a change may take before the term ends
+	RegistryGCInterval    time.Duration // time between two searches for agents past RegistryMaxAgentAge
+	RegistryMaxAgentAge   time.Duration // how long unreachable and gone agents are remembered
+	RegistryMaxAgentCount int           // number of unreachable agents, and of gone ones, that are remembered
 
-	MaxCompletedFrameworks          int
-	MaxCompletedTasksPerFramework   int
-	MaxUnreachableTasksPerFramework int
+	MaxCompletedFrameworks          int // how many completed frameworks are remembered
+	MaxCompletedTasksPerFramework   int // how many completed tasks are remembered for each framework
+	MaxUnreachableTasksPerFramework int // how many unreachable tasks are remembered for each framework
 
-	MaxFrameworksPerPrincipal int           // that are registered; 0: any number
-	Limits                    limits.Config // of what else one principal may use
+	MaxFrameworksPerPrincipal int           // how many frameworks one principal may have registered; 0: any number
+	Limits                    limits.Config // the other limits for each principal
 
 	Guard   guard.Config // which callers may do what; its Hosts gets Hostname and AdvertiseIP too
 	Warning string       // shown on the web page; empty: none
 
 	MaxOperatorEventStreamSubscribers int // the oldest subscription ends when there are more
-	MaxUsageSamplesPerSecond          int // of tasks, from all agents together: with more tasks, agents report less often
+	MaxUsageSamplesPerSecond          int // limit for all agents together: with more tasks, agents report less often
 }
 
 // DefaultOfferTimeout is how long a framework may keep an offer without an answer. Mesos has no
@@ -142,7 +142,8 @@ func (c *Config) Validate() error {
 	check(c.OfferTimeout >= 0, "offer_timeout %v is negative", c.OfferTimeout)
 	check(c.AgentPingTimeout > 0, "agent_ping_timeout %v is not positive", c.AgentPingTimeout)
 	check(c.AgentReregisterTimeout > 0, "agent_reregister_timeout %v is not positive", c.AgentReregisterTimeout)
-	check(c.RecoveryAgentRemovalLimit > 0 && c.RecoveryAgentRemovalLimit <= 1, "recovery_agent_removal_limit %g%% is not above 0%% and at most 100%%", 100*c.RecoveryAgentRemovalLimit)
+	check(c.RecoveryAgentRemovalLimit > 0 && c.RecoveryAgentRemovalLimit <= 1,
+		"recovery_agent_removal_limit %g%% is not above 0%% and at most 100%%", 100*c.RecoveryAgentRemovalLimit)
 	check(c.AgentRemovalGap >= 0, "agent_removal_rate_limit is negative")
 	check(c.RegistryStoreTimeout > 0, "registry_store_timeout %v is not positive", c.RegistryStoreTimeout)
 	check(c.RegistryGCInterval > 0, "registry_gc_interval %v is not positive", c.RegistryGCInterval)
@@ -152,7 +153,8 @@ func (c *Config) Validate() error {
 	check(c.MaxCompletedFrameworks >= 0, "max_completed_frameworks %d is negative", c.MaxCompletedFrameworks)
 	check(c.MaxCompletedTasksPerFramework >= 0, "max_completed_tasks_per_framework %d is negative", c.MaxCompletedTasksPerFramework)
 	check(c.MaxUnreachableTasksPerFramework >= 0, "max_unreachable_tasks_per_framework %d is negative", c.MaxUnreachableTasksPerFramework)
-	check(c.MaxOperatorEventStreamSubscribers > 0, "max_operator_event_stream_subscribers %d is not positive", c.MaxOperatorEventStreamSubscribers)
+	check(c.MaxOperatorEventStreamSubscribers > 0,
+		"max_operator_event_stream_subscribers %d is not positive", c.MaxOperatorEventStreamSubscribers)
 	check(c.MaxUsageSamplesPerSecond > 0, "max_usage_samples_per_second %d is not positive", c.MaxUsageSamplesPerSecond)
 	check(c.MaxFrameworksPerPrincipal >= 0, "max_frameworks_per_principal %d is negative", c.MaxFrameworksPerPrincipal)
 	check(c.Limits.Streams >= 0, "max_streams_per_principal %d is negative", c.Limits.Streams)

@@ -98,5 +98,7 @@ func (m *Master) readFile(c *master.Call_ReadFile) (*master.Response, error) {
 		return nil, err
 	}
 	data, size, err := files.ReadCall(p, c.GetOffset(), c.Length)
-	return &master.Response{Type: master.Response_READ_FILE.Enum(), ReadFile: &master.Response_ReadFile{Size: proto.Uint64(uint64(size)), Data: data}}, err
+	return &master.Response{
+		Type: master.Response_READ_FILE.Enum(), ReadFile: &master.Response_ReadFile{Size: proto.Uint64(uint64(size)), Data: data},
+	}, err
 }

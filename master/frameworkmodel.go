@@ -101,7 +101,7 @@ func modelFramework(f *core.FrameworkView) *frameworkModel {
 		Resources:        amounts(used.Add(offered)),
 	}
 	if !f.Reregistered.Equal(f.Registered) {
-		m.ReregisteredTime = seconds(f.Reregistered)
+		m.ReregisteredTime = optionalUnixSeconds(f.Reregistered)
 	}
 	for _, c := range f.Info.GetCapabilities() {
 		m.Capabilities = append(m.Capabilities, c.GetType().String())
@@ -121,7 +121,7 @@ func modelFrameworkRest(f *core.FrameworkView) *frameworkRestModel {
 		m.Requests = append(m.Requests, requestModel{string(r.Agent), modelQuantities(r.Amount)})
 	}
 	if t := f.OldestOffer(); !t.IsZero() {
-		m.OldestOfferTime = seconds(t)
+		m.OldestOfferTime = optionalUnixSeconds(t)
 	}
 	return m
 }

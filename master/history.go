@@ -212,7 +212,7 @@ type gathered struct {
 
 	mu      sync.Mutex
 	records []*history.Record
-	sizes   int   // of records, in bytes
+	sizes   int   // total size of records, in bytes
 	floor   int64 // when the oldest record ended that may still be returned; 0: not known yet
 	more    bool
 	silent  []*master.Response_GetHistory_Unheard
@@ -255,7 +255,8 @@ func (g *gathered) narrow(q *history.Query) *history.Query {
 // trim keeps the newest records.
 func (g *gathered) trim() {
 	slices.SortFunc(g.records, func(a, b *history.Record) int {
-		return cmp.Or(cmp.Compare(b.GetEnded().GetNanoseconds(), a.GetEnded().GetNanoseconds()), cmp.Compare(a.GetContainerId(), b.GetContainerId()))
+		return cmp.Or(cmp.Compare(b.GetEnded().GetNanoseconds(), a.GetEnded().GetNanoseconds()),
+			cmp.Compare(a.GetContainerId(), b.GetContainerId()))
 	})
 	g.sizes = 0
 	for i, r := range g.records {

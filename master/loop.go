@@ -29,12 +29,12 @@ var (
 // or, with unwatch, to end a watcher's subscription.
 type request struct {
 	event     core.Event
-	values    launchValues      // of the secrets in the tasks that event launches
-	reply     chan<- core.Reply // of event; capacity 1; nil if nobody waits for it
-	framework *frameworkQueue   // of the stream that event opens, if it is a SUBSCRIBE
-	agent     *agentQueue       // of the stream that event opens, if it is an AgentHello
+	values    launchValues      // the values of the secrets in the tasks that event launches
+	reply     chan<- core.Reply // gets the reply to event; capacity 1; nil if nobody waits for it
+	framework *frameworkQueue   // the queue of the stream that event opens, if it is a SUBSCRIBE
+	agent     *agentQueue       // the queue of the stream that event opens, if it is an AgentHello
 
-	view    chan<- *view  // capacity 1
+	view    chan<- *view  // gets the view; capacity 1
 	watcher *watcherQueue // with view: gets the events that follow the view
 	unwatch bool
 
@@ -47,7 +47,7 @@ type request struct {
 // a view.
 type output struct {
 	effect core.Effect
-	reply  chan<- core.Reply // of the event that led to effect
+	reply  chan<- core.Reply // gets the reply to the event that led to effect
 
 	view    *view
 	viewer  chan<- *view // gets view; nil: this is an effect
@@ -59,13 +59,13 @@ type output struct {
 type loop struct {
 	info     *v1.MasterInfo // how this master introduces itself in the term
 	elected  time.Time      // when the term began; zero if this master is a follower
-	loadTime time.Duration  // of the registry
+	loadTime time.Duration  // how long it took to load the registry
 	term     Term           // nil if this master is a follower
 
-	core  *core.Core
-	vault *vault.Vault // secrets of tasks, which the core never sees
-	gate  *gate.Gate[output]
-	log   *slog.Logger
+	core  *core.Core         // makes all decisions of the term
+	vault *vault.Vault       // secrets of tasks, which the core never sees
+	gate  *gate.Gate[output] // delays outputs until the changes before them are saved
+	log   *slog.Logger       // the master's log
 
 	// Calls and readers are refused when their inbox is full. Agents have another one, and
 	// wait when it is full. So a flood from agents keeps no call out.
@@ -76,11 +76,11 @@ type loop struct {
 	steps   atomic.Uint64        // number of events that the core applied
 	cached  atomic.Pointer[view] // the last view that a reader got; nil if it is out of date
 	cycles  metrics.Timing       // duration of the steps in which the allocator made offers
-	delays  metrics.Timing       // of these steps: how late they began
-	commits metrics.Timing       // of changes of the registry
+	delays  metrics.Timing       // how late these steps began
+	commits metrics.Timing       // how long it took to save changes of the registry
 
-	streams  streams
-	watchers watchers
+	streams  streams      // the queues to frameworks and agents
+	watchers watchers     // the queues to operators that subscribed to events
 	later    []core.Event // events that follow from effects; applied before the next request
 	fatal    error        // ends the loop
 }
@@ -183,14 +183,14 @@ func (l *loop) step(r request) {
 	}
 }
 
-// pass does o now, or leaves it to the gate.
+// pass performs o now, or leaves it with the gate until it may be seen.
 func (l *loop) pass(o output) {
 	if l.gate.Pass(o) {
 		l.perform(o)
 	}
 }
 
-// free does what the gate no longer has to hold back.
+// free performs the outputs that the gate no longer has to hold back.
 func (l *loop) free() {
 	outputs, err := l.gate.Free()
 	for _, o := range outputs {

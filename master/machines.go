@@ -50,10 +50,11 @@ func (m machines) check(ctx context.Context, method string) error {
 	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	kind, known := callers[service]
 	if !known {
-		return status.Errorf(codes.PermissionDenied, "nobody may call %s: package master does not say who may", service)
+		return status.Errorf(codes.PermissionDenied, "nobody may call %s: package master lists no callers for it", service)
 	}
 	if n := machineOf(ctx); kind != "" && n.Kind != kind {
-		return status.Errorf(codes.PermissionDenied, "only a machine that joined this cluster as %s may do this: start it with --join=TOKEN", kind)
+		return status.Errorf(codes.PermissionDenied, "only a machine that joined this cluster as %s may do this: "+
+			"start it with --join=TOKEN", kind)
 	}
 	return nil
 }

@@ -91,14 +91,18 @@ func (m *Master) maintenanceStatus(w http.ResponseWriter, r *http.Request) {
 // machineDown serves POST /machine/down: a list of MachineID as JSON.
 func (m *Master) machineDown(w http.ResponseWriter, r *http.Request) {
 	if list, ok := readMachines(w, r); ok {
-		m.change(w, r, &master.Call{Type: master.Call_START_MAINTENANCE.Enum(), StartMaintenance: &master.Call_StartMaintenance{Machines: list}}, nil)
+		m.change(w, r, &master.Call{
+			Type: master.Call_START_MAINTENANCE.Enum(), StartMaintenance: &master.Call_StartMaintenance{Machines: list},
+		}, nil)
 	}
 }
 
 // machineUp serves POST /machine/up: a list of MachineID as JSON.
 func (m *Master) machineUp(w http.ResponseWriter, r *http.Request) {
 	if list, ok := readMachines(w, r); ok {
-		m.change(w, r, &master.Call{Type: master.Call_STOP_MAINTENANCE.Enum(), StopMaintenance: &master.Call_StopMaintenance{Machines: list}}, nil)
+		m.change(w, r, &master.Call{
+			Type: master.Call_STOP_MAINTENANCE.Enum(), StopMaintenance: &master.Call_StopMaintenance{Machines: list},
+		}, nil)
 	}
 }
 

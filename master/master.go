@@ -35,8 +35,8 @@ import (
 
 // Deps are what a master needs from its process. Only Log is required.
 type Deps struct {
-	Log       *slog.Logger
-	LogLevel  *loglevel.Level       // of Log; nil: clients can't change it
+	Log       *slog.Logger          // the master's log
+	LogLevel  *loglevel.Level       // the level of Log; nil: clients can't change it
 	LogFile   string                // the file of Log, which clients may read; empty: none
 	Audit     *slog.Logger          // gets a line for each change and each refusal; nil: Log does
 	Contender Contender             // decides when this master leads; nil: it always does, and saves nothing
@@ -53,47 +53,47 @@ type Deps struct {
 	// Local opens the socket for administrators of this machine, beside the port at an address; nil:
 	// there is none.
 	Local   func(net.Addr) (net.Listener, error)
-	Flags   map[string]string // for /flags
-	Version *v1.VersionInfo   // of the program; clients parse its version as "x.y.z"
+	Flags   map[string]string // the values that /flags shows
+	Version *v1.VersionInfo   // describes the program; clients parse its version as "x.y.z"
 }
 
 // Master is a master: one port, and everything behind it.
 type Master struct {
-	cfg        Config
-	deps       Deps
-	log        *slog.Logger
-	contender  Contender // nil: this master always leads
-	listener   net.Listener
+	cfg        Config         // the settings; never changed after New
+	deps       Deps           // the parts that the process provides
+	log        *slog.Logger   // the master's log
+	contender  Contender      // nil: this master always leads
+	listener   net.Listener   // the master's port
 	local      net.Listener   // see Deps.Local; nil: none
-	at         netip.AddrPort // by which others reach this master
+	at         netip.AddrPort // the address by which others reach this master
 	advertised string         // at, as "ip:port"
-	started    time.Time
+	started    time.Time      // when this master was created
 
-	current atomic.Pointer[loop] // of the term, or follower's; never nil
+	current atomic.Pointer[loop] // the loop of the current term, or an ended one in a follower; never nil
 	led     chan struct{}        // closed when the first term begins
 	ledOnce sync.Once            // closes led
 
 	// Requests.
-	guard     *guard.Guard   // decides which callers may use the HTTP API
-	intake    *intake.Intake // bounds the memory of calls under way
-	limiter   *limiter       // bounds what each principal uses
-	handlers  map[string]http.HandlerFunc
-	api       http.Handler     // the HTTP API: handlers, within time limits
-	documents *documents.Cache // large responses
-	queries   *queries         // that agents have not answered yet
-	whitelist *whitelist       // nil: the resources of all agents are offered
+	guard     *guard.Guard                // decides which callers may use the HTTP API
+	intake    *intake.Intake              // bounds the memory of calls under way
+	limiter   *limiter                    // bounds what each principal uses
+	handlers  map[string]http.HandlerFunc // the handlers of the HTTP API, by path
+	api       http.Handler                // the HTTP API: handlers, within time limits
+	documents *documents.Cache            // large responses
+	queries   *queries                    // history queries that agents have not answered yet
+	whitelist *whitelist                  // nil: the resources of all agents are offered
 
 	separateAudit bool // the audit log is not part of log
 
 	// Streams.
-	door         *door        // through which agents register, a few at a time
-	grpc         *grpc.Server // for agents, and for other programs that call a gRPC service
-	replicas     *grpc.Server // for the connections between replicas of the log
-	subscribers  sync.Map     // core.StreamID → subscriber, while the stream is open
-	toFrameworks *outbox.Group[*scheduler.Event]
-	toAgents     *outbox.Group[*link.FromMaster]
-	toWatchers   *outbox.Group[*watcherEvent]
-	streams      sync.WaitGroup // goroutines of gRPC
+	door         *door                           // lets agents register, a few at a time
+	grpc         *grpc.Server                    // the server for agents, and for other programs that call a gRPC service
+	replicas     *grpc.Server                    // the server for the connections between replicas of the log
+	subscribers  sync.Map                        // core.StreamID → subscriber, while the stream is open
+	toFrameworks *outbox.Group[*scheduler.Event] // bounds the queues to all frameworks together
+	toAgents     *outbox.Group[*link.FromMaster] // the same for agents
+	toWatchers   *outbox.Group[*watcherEvent]    // the same for operators that subscribed to events
+	streams      sync.WaitGroup                  // goroutines of gRPC
 }
 
 // New returns a master that listens on its port, and serves nothing before Run.

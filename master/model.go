@@ -29,7 +29,8 @@ func (n number) MarshalJSON() ([]byte, error) {
 	}
 }
 
-func seconds(t time.Time) *float64 {
+// optionalUnixSeconds converts a time to seconds since 1970, for a JSON field that may be left out.
+func optionalUnixSeconds(t time.Time) *float64 {
 	s := core.Seconds(t)
 	return &s
 }

@@ -59,7 +59,8 @@ func growVolume(call *master.Call) (core.Event, error) {
 func shrinkVolume(call *master.Call) (core.Event, error) {
 	c := call.GetShrinkVolume()
 	return operate(c != nil, "shrink_volume", c.GetAgentId(), &v1.Offer_Operation{
-		Type: v1.Offer_Operation_SHRINK_VOLUME.Enum(), ShrinkVolume: &v1.Offer_Operation_ShrinkVolume{Volume: c.GetVolume(), Subtract: c.GetSubtract()},
+		Type:         v1.Offer_Operation_SHRINK_VOLUME.Enum(),
+		ShrinkVolume: &v1.Offer_Operation_ShrinkVolume{Volume: c.GetVolume(), Subtract: c.GetSubtract()},
 	})
 }
 
@@ -137,11 +138,15 @@ func readResources(text string) ([]*v1.Resource, error) {
 }
 
 func reserveForm(on *v1.AgentID, list []*v1.Resource) *master.Call {
-	return &master.Call{Type: master.Call_RESERVE_RESOURCES.Enum(), ReserveResources: &master.Call_ReserveResources{AgentId: on, Resources: list}}
+	return &master.Call{
+		Type: master.Call_RESERVE_RESOURCES.Enum(), ReserveResources: &master.Call_ReserveResources{AgentId: on, Resources: list},
+	}
 }
 
 func unreserveForm(on *v1.AgentID, list []*v1.Resource) *master.Call {
-	return &master.Call{Type: master.Call_UNRESERVE_RESOURCES.Enum(), UnreserveResources: &master.Call_UnreserveResources{AgentId: on, Resources: list}}
+	return &master.Call{
+		Type: master.Call_UNRESERVE_RESOURCES.Enum(), UnreserveResources: &master.Call_UnreserveResources{AgentId: on, Resources: list},
+	}
 }
 
 func createForm(on *v1.AgentID, list []*v1.Resource) *master.Call {

@@ -289,18 +289,18 @@ func clusterUsage(s *core.Snapshot) *usage.Cluster {
 	}
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
-		var held map[*workload.Executor]resources.Resources
+		var allocated map[*workload.Executor]resources.Resources
 		for _, x := range f.Executors {
 			sample := used.OfExecutor(x)
 			if sample == nil {
 				continue // a task group's, which has no process, or one that has not started
 			}
-			if held == nil {
-				held = f.UsedByExecutors()
+			if allocated == nil {
+				allocated = f.UsedByExecutors()
 			}
 			out.Executors = append(out.Executors, &usage.ExecutorUsage{
 				FrameworkId: x.Framework.Proto(), ExecutorId: x.ID.Proto(), AgentId: x.Agent.Proto(), Name: x.Info.Name,
-				Allocated: operatorProto(held[x]), Used: sample,
+				Allocated: operatorProto(allocated[x]), Used: sample,
 			})
 		}
 	}

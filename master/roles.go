@@ -121,7 +121,7 @@ type quotaModel struct {
 	Role      string             `json:"role"`
 	Guarantee map[string]float64 `json:"guarantee"`
 	Limit     map[string]float64 `json:"limit"`
-	Consumed  map[string]float64 `json:"consumed"` // by the roles below it too
+	Consumed  map[string]float64 `json:"consumed"` // includes the roles below it
 }
 
 func modelRole(t *roleTally) roleModel {

@@ -64,9 +64,9 @@ func toWire(v secrets.Values) (list []*link.Secret) {
 
 // launched is one launch of an ACCEPT call, with the secrets in it.
 type launched struct {
-	key   proto.Message // in launchValues
+	key   proto.Message // the launch's key in launchValues
 	tasks []*v1.TaskInfo
-	parts []proto.Message // what names secrets
+	parts []proto.Message // the messages that can name secrets
 }
 
 // launchesIn returns all launches of a call. It moves the values that the framework sent out of them.
@@ -98,7 +98,9 @@ func launchesIn(accept *scheduler.Call_Accept, values launchValues) (all []launc
 
 // takeSecrets moves the values of all secrets out of the tasks that a call launches, and adds the values
 // of those that the tasks name. Tasks that can't have a secret are added to forbidden.
-func (m *Master) takeSecrets(r *http.Request, accept *scheduler.Call_Accept, forbidden map[proto.Message]string) (launchValues, map[proto.Message]string, error) {
+func (m *Master) takeSecrets(
+	r *http.Request, accept *scheduler.Call_Accept, forbidden map[proto.Message]string,
+) (launchValues, map[proto.Message]string, error) {
 	if accept == nil {
 		return nil, forbidden, nil
 	}
@@ -196,7 +198,8 @@ func sealedName(id vault.ID) string { return "secret " + id.String() }
 // Errors: errs.Unsupported without --tls.
 func (m *Master) lockKey() (authority.LockKey, error) {
 	if m.deps.Lock == nil {
-		return authority.LockKey{}, fmt.Errorf("this cluster has no key that encrypts secrets; restart its masters with --tls: %w", errs.Unsupported)
+		return authority.LockKey{}, fmt.Errorf("this cluster has no key that encrypts secrets; restart its masters with --tls: %w",
+			errs.Unsupported)
 	}
 	return *m.deps.Lock, nil
 }
@@ -253,7 +256,9 @@ func (m *Master) seal(id vault.ID, value []byte) (*stored.Secret, error) {
 		return nil, err
 	}
 	sealed, err := key.Seal(sealedName(id), value)
-	return &stored.Secret{Principal: id.Principal, Name: id.Name, Sealed: sealed, Bytes: uint32(len(value)), Updated: time.Now().UnixNano()}, err
+	return &stored.Secret{
+		Principal: id.Principal, Name: id.Name, Sealed: sealed, Bytes: uint32(len(value)), Updated: time.Now().UnixNano(),
+	}, err
 }
 
 // listSecrets answers GET_SECRETS with the secrets that the caller may see.

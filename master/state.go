@@ -80,7 +80,10 @@ func (m *Master) modelState(s *core.Snapshot, withFlags bool) *stateModel {
 		UnreachableAgents: len(s.Unreachable),
 		Domain:            raw(m.loop().info.GetDomain()),
 		Leader:            m.loop().info.GetPid(),
-		LeaderInfo:        masterModel{ID: m.loop().info.GetId(), PID: m.loop().info.GetPid(), Port: m.loop().info.GetPort(), Hostname: m.loop().info.GetHostname(), Domain: raw(m.loop().info.GetDomain())},
+		LeaderInfo: masterModel{
+			ID: m.loop().info.GetId(), PID: m.loop().info.GetPid(), Port: m.loop().info.GetPort(),
+			Hostname: m.loop().info.GetHostname(), Domain: raw(m.loop().info.GetDomain()),
+		},
 	}
 	if withFlags {
 		out.Cluster, out.Flags = m.cfg.Cluster, m.flagMap()

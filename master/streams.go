@@ -50,7 +50,7 @@ func newStreams() streams {
 	return streams{map[core.StreamID]*frameworkQueue{}, map[core.ConnID]*agentQueue{}}
 }
 
-// update follows an event on its way to the core.
+// update adds or removes a queue if r's event opens or closes a stream.
 func (s *streams) update(r request) {
 	switch ev := r.event.(type) {
 	case core.SchedulerCall:

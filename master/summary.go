@@ -84,7 +84,10 @@ func (m *Master) stateSummary(w http.ResponseWriter, r *http.Request) {
 }
 
 func summarize(s *core.Snapshot, hostname, cluster string) summaryModel {
-	out := summaryModel{Hostname: hostname, Cluster: cluster, Agents: make([]agentSummary, len(s.Agents)), Frameworks: make([]frameworkSummary, len(s.Frameworks))}
+	out := summaryModel{
+		Hostname: hostname, Cluster: cluster, Agents: make([]agentSummary, len(s.Agents)),
+		Frameworks: make([]frameworkSummary, len(s.Frameworks)),
+	}
 	at := make(map[ids.AgentID]*agentSummary, len(s.Agents))
 	for i := range s.Agents {
 		out.Agents[i] = agentSummary{agentModel: modelAgent(&s.Agents[i]), FrameworkIDs: []string{}}

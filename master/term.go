@@ -20,9 +20,9 @@ import (
 	"mezzo/master/vault"
 )
 
-// A master leads in terms. Each term has a loop of its own, with a new core that starts
-// from the registry, and a new ID, with which all IDs begin that the master assigns in
-// this term. Between terms the master is a follower: it redirects callers to the leader.
+// A master leads in terms. Each term has a new loop, a new core that starts from the registry, and a
+// new master ID. All IDs that the master assigns in the term begin with that ID. Between terms the
+// master is a follower: it redirects callers to the leader.
 
 // lead contends for a term, serves it to its end, and contends again, until ctx ends or
 // an error occurs that another try can't mend.

@@ -196,8 +196,8 @@ func newFilter(p *access.Policy, c access.Caller) *filter {
 	return &filter{p, c, map[access.Need]bool{}, map[*workload.Executor]bool{}}
 }
 
-// may reports whether the caller may do a to something in framework f. user is the one that it
-// runs as, or empty if that is the framework's.
+// may reports whether the caller may perform action a on something in framework f. user is the one
+// that it runs as, or empty if that is the framework's.
 func (x *filter) may(a access.Action, f *core.FrameworkView, user string) bool {
 	n := viewing(a, f.Info, user)
 	allowed, known := x.decided[n]

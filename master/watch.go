@@ -27,7 +27,7 @@ var errTooMany = fmt.Errorf("newer subscribers took the place; raise --max_opera
 // watcherQueue has the events that wait for one watcher.
 type watcherQueue struct {
 	*outbox.Queue[*watcherEvent]
-	principal string // of the watcher; empty if it did not log in
+	principal string // the principal of the watcher; empty if it did not log in
 }
 
 func watcherQueues() *outbox.Group[*watcherEvent] {
@@ -38,7 +38,7 @@ func watcherQueues() *outbox.Group[*watcherEvent] {
 // watcher that needs it.
 type watcherEvent struct {
 	change         core.Effect // what the event reports; nil for a heartbeat
-	size           int         // in protobuf
+	size           int         // the event's size in protobuf, in bytes
 	json, protobuf func() ([]byte, error)
 }
 
@@ -58,10 +58,10 @@ func (ev *watcherEvent) encoded(c codec.Codec) ([]byte, error) {
 
 // watchers are the queues to all watchers. The loop owns them, except for count.
 type watchers struct {
-	limit  int             // of queues
+	limit  int             // largest allowed number of queues
 	asked  int             // SUBSCRIBE calls that have not ended; the core reports changes while there are any
 	queues []*watcherQueue // oldest first
-	count  atomic.Int64    // of queues, for metrics
+	count  atomic.Int64    // number of queues, for metrics
 }
 
 // add sends the events from now on to q. If there are too many watchers, the principal that has the
@@ -133,9 +133,14 @@ func eventOf(e core.Effect) *master.Event {
 	case core.AgentRemoved:
 		return &master.Event{Type: master.Event_AGENT_REMOVED.Enum(), AgentRemoved: &master.Event_AgentRemoved{AgentId: e.Agent.ID.Proto()}}
 	case core.FrameworkAdded:
-		return &master.Event{Type: master.Event_FRAMEWORK_ADDED.Enum(), FrameworkAdded: &master.Event_FrameworkAdded{Framework: showFramework(&e.Framework)}}
+		return &master.Event{
+			Type: master.Event_FRAMEWORK_ADDED.Enum(), FrameworkAdded: &master.Event_FrameworkAdded{Framework: showFramework(&e.Framework)},
+		}
 	case core.FrameworkUpdated:
-		return &master.Event{Type: master.Event_FRAMEWORK_UPDATED.Enum(), FrameworkUpdated: &master.Event_FrameworkUpdated{Framework: showFramework(&e.Framework)}}
+		return &master.Event{
+			Type:             master.Event_FRAMEWORK_UPDATED.Enum(),
+			FrameworkUpdated: &master.Event_FrameworkUpdated{Framework: showFramework(&e.Framework)},
+		}
 	case core.FrameworkRemoved:
 		return &master.Event{Type: master.Event_FRAMEWORK_REMOVED.Enum(), FrameworkRemoved: &master.Event_FrameworkRemoved{FrameworkInfo: e.Info}}
 	}

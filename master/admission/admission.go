@@ -17,9 +17,9 @@ import "time"
 
 // Config bounds a Line.
 type Config struct {
-	Most     int           // agents that register at the same time. Default 128
+	Most     int           // number of agents that register at the same time. Default 128
 	Patience time.Duration // the longest wait in line. Default 12 s
-	Pace     time.Duration // between two agents, until it is measured. Default 1 ms
+	Pace     time.Duration // assumed time between two agents, until it is measured. Default 1 ms
 }
 
 const (
@@ -30,18 +30,18 @@ const (
 	between = 500 * time.Microsecond
 )
 
-// ID is an agent's attempt to register.
+// ID identifies an agent's attempt to register.
 type ID uint64
 
-// Line is the agents that come to one master. Each that entered ends with Done, each that
-// waits with Done of another or with Leave.
+// Line is the queue of agents that want to register with one master. The caller calls Done for each
+// agent that entered. An agent that waits leaves the queue when Done lets it in, or by Leave.
 type Line struct {
 	cfg     Config
 	inside  map[ID]bool
 	waiting []ID          // the oldest first; some may have left
-	left    map[ID]bool   // of waiting
-	pace    time.Duration // average time between two that are done, while others wait
-	done    time.Time     // when the last was, if others waited then; else zero
+	left    map[ID]bool   // the attempts in waiting that were given up
+	pace    time.Duration // average time between two calls of Done while agents wait
+	done    time.Time     // time of the last Done, if agents waited then; else zero
 	slot    time.Time     // the last time that an agent was asked to come back at
 }
 
@@ -59,8 +59,8 @@ func New(cfg Config) *Line {
 	return &Line{cfg: cfg, inside: map[ID]bool{}, left: map[ID]bool{}, pace: cfg.Pace}
 }
 
-// Arrive returns whether an agent may enter now. If not, it is to come back after the time
-// returned, or to wait in line if that is 0.
+// Arrive reports whether an agent may enter now. If not, the agent should come back after the returned
+// delay, or wait in line if the delay is 0.
 func (l *Line) Arrive(now time.Time, id ID) (enter bool, comeBack time.Duration) {
 	length := len(l.waiting) - len(l.left)
 	switch {
@@ -74,8 +74,8 @@ func (l *Line) Arrive(now time.Time, id ID) (enter bool, comeBack time.Duration)
 	return false, l.SendAway(now)
 }
 
-// SendAway returns the time after which an agent is to come back that can't be let in. It
-// is no other agent's.
+// SendAway returns the delay after which a refused agent should come back. No two agents are asked to
+// come back at the same time.
 func (l *Line) SendAway(now time.Time) time.Duration {
 	soonest := now.Add(minReturn)
 	if len(l.waiting) > 0 {

@@ -12,9 +12,9 @@ import (
 
 // Limits of regular expressions. Mesos allows 100 instructions of RE2, which Go's are not comparable to.
 const (
-	maxPattern  = 4096   // bytes of one
-	maxProgram  = 2000   // instructions of one
-	maxPrograms = 20_000 // instructions of all that a framework has
+	maxPattern  = 4096   // bytes of one expression
+	maxProgram  = 2000   // instructions of one expression
+	maxPrograms = 20_000 // instructions of all expressions of a framework
 )
 
 // kind is the condition of a predicate.

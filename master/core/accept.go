@@ -28,7 +28,7 @@ type acceptance struct {
 	rest      resources.Resources // what no operation used so far; allocated to role
 }
 
-// accept performs ACCEPT. forbidden is that of SchedulerCall.
+// accept performs ACCEPT. forbidden is SchedulerCall.Forbidden.
 func (c *Core) accept(f *framework.Member, call *scheduler.Call_Accept, forbidden map[proto.Message]string) {
 	for _, op := range call.GetOperations() {
 		if op.GetType() != v1.Offer_Operation_LAUNCH {
@@ -108,7 +108,8 @@ func (c *Core) operate(x *acceptance, op *v1.Offer_Operation) {
 	case !isLaunch(op):
 		c.convert(x, op)
 	case op.Id != nil:
-		c.refuseTasks(x.framework, tasksOf(op), taskError(v1.TaskStatus_REASON_TASK_INVALID, "operation "+op.GetType().String()+" can't have an id: its tasks have statuses"))
+		c.refuseTasks(x.framework, tasksOf(op),
+			taskError(v1.TaskStatus_REASON_TASK_INVALID, "operation "+op.GetType().String()+" can't have an id: its tasks have statuses"))
 	case op.GetType() == v1.Offer_Operation_LAUNCH_GROUP:
 		c.launchGroup(x, op.GetLaunchGroup())
 	default:

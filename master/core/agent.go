@@ -24,32 +24,32 @@ import (
 
 // Agent is a registered agent as others see it.
 type Agent struct {
-	ID           ids.AgentID
-	Info         *v1.AgentInfo // replaced, never changed; its id is set
-	Version      string
-	Address      string // of its HTTP API, as "host:port"
-	IP           string // of its machine; empty if unknown
-	Capabilities []*v1.AgentInfo_Capability
-	Connected    bool
-	Registered   time.Time
-	Reregistered time.Time // zero if it registered only once
+	ID           ids.AgentID                // assigned when the agent first registered
+	Info         *v1.AgentInfo              // replaced, never changed; its id is set
+	Version      string                     // the version that the agent reported
+	Address      string                     // address of its HTTP API, as "host:port"
+	IP           string                     // IP address of its machine; empty if unknown
+	Capabilities []*v1.AgentInfo_Capability // the capabilities that the agent reported
+	Connected    bool                       // the agent has a link to this master
+	Registered   time.Time                  // when it first registered, or returned after it was unreachable
+	Reregistered time.Time                  // zero if it registered only once
 
-	// What operators decided about it; see roster.Agent. Core.roster has the same.
+	// The operators' decisions about the agent, copied from Core.roster.
 
-	Deactivated  bool
-	Drain        *v1.DrainInfo
-	DrainStarted time.Time
+	Deactivated  bool          // its resources are not offered
+	Drain        *v1.DrainInfo // nil unless it is draining or drained
+	DrainStarted time.Time     // when an operator asked for the drain
 
-	Unavailability *v1.Unavailability // of its machine; nil unless maintenance is scheduled
+	Unavailability *v1.Unavailability // when its machine will be down; nil unless maintenance is scheduled
 
-	// Total contains what is offered and what tasks and executors use. Only if the agent
-	// takes revocable resources back, more can be used than there is.
+	// Total is all resources of the agent. It contains Offered and Used, except after the agent took
+	// revocable resources back: then more can be in use than there is.
 	Total   resources.Resources
-	Used    resources.Resources
-	Offered resources.Resources
+	Used    resources.Resources // the resources of its live tasks and executors
+	Offered resources.Resources // the resources in its outstanding offers
 
 	Usage   *usage.NodeUsage // the last sample of the machine
-	Sampled workload.Samples // those of its tasks and executors; see Usages
+	Sampled workload.Samples // the last samples of its tasks and executors; see Usages
 }
 
 // Active reports whether the agent's resources are offered.
@@ -58,7 +58,8 @@ func (a *Agent) Active() bool { return a.Connected && !a.Deactivated }
 // host returns the names of the agent's machine.
 func (a *Agent) host() maintenance.Host { return maintenance.NewHost(a.Info.GetHostname(), a.IP) }
 
-// agent is an Agent with what only the core needs. Used, Sampled and Offered of the Agent are set by view alone.
+// agent is an Agent with the fields that only the core needs. Used, Sampled and Offered are set only
+// in the copies that view returns.
 type agent struct {
 	Agent
 	// work is what runs on the agent.
@@ -66,8 +67,8 @@ type agent struct {
 
 	// conn is the connection while Connected is set.
 	conn     ConnID
-	features *features.Set // of its release, from its last Hello
-	url      *v1.URL       // of its HTTP API; replaced, never changed
+	features *features.Set // the features of its release, from its last Hello
+	url      *v1.URL       // URL of its HTTP API; replaced, never changed
 	// timer sends the next ping while the agent is connected, and makes it unreachable later
 	// while it is not. missed is the number of pings since its last message.
 	timer  *timers.Timer

@@ -14,7 +14,8 @@ import (
 // must asserts that the allocator knows the same frameworks and agents as the core.
 func must(err error) { assert.That(err == nil, "allocator: %v", err) }
 
-// addToAllocator adds agent a with all that runs there, and news, which it is about to get.
+// addToAllocator adds agent a to the allocator, with the resources of its tasks and executors. These
+// include the ones in news, which the agent has just reported.
 //
 // Errors: errs.Invalid if the agent has less than it says it uses.
 func (c *Core) addToAllocator(a *agent, info *v1.AgentInfo, total resources.Resources, news workload.News) error {

@@ -88,7 +88,8 @@ func (c *Core) checkMaintenance(a *agent) error {
 	case (m != nil) != (a.Unavailability != nil) || m != nil && !proto.Equal(m.Unavailability, a.Unavailability):
 		return fmt.Errorf("agent %s has another unavailability than its machine", a.ID)
 	case c.inverse.IsScheduled(a.ID) != (m != nil):
-		return fmt.Errorf("frameworks are asked to leave agent %s=%t, but its machine is scheduled=%t", a.ID, c.inverse.IsScheduled(a.ID), m != nil)
+		return fmt.Errorf("frameworks are asked to leave agent %s=%t, but its machine is scheduled=%t",
+			a.ID, c.inverse.IsScheduled(a.ID), m != nil)
 	}
 	for o := range a.offers.All() {
 		if u := o.Unavailability; u != a.Unavailability && !proto.Equal(u, a.Unavailability) {

@@ -11,39 +11,38 @@ import (
 // Config is the settings of a core. A field that has a flag is named like it: AgentPingTimeout is
 // --agent_ping_timeout.
 type Config struct {
-	Master    *v1.MasterInfo // this master; all ids that it makes begin with its id
-	Release   string         // of this program, for its features.Set
+	Master    *v1.MasterInfo // describes this master; every ID that the core assigns begins with this master's ID
+	Release   string         // the release of this program, recorded with the features that the registry uses
 	Heartbeat time.Duration  // the interval that SUBSCRIBED announces; the shell sends heartbeats
 
-	AllocationInterval       time.Duration // between two offer cycles over all agents
-	OfferTimeout             time.Duration // after which an offer is rescinded; 0: never
-	AgentPingTimeout         time.Duration // between two pings of an agent
-	MaxAgentPingTimeouts     int           // pings in a row that an agent may leave unanswered
-	MaxUsageSamplesPerSecond int           // samples of tasks per second, from all agents together; 0: any number
+	AllocationInterval       time.Duration // time between two offer cycles over all agents
+	OfferTimeout             time.Duration // how long an offer may stay unanswered before it is rescinded; 0: for ever
+	AgentPingTimeout         time.Duration // time between two pings of an agent
+	MaxAgentPingTimeouts     int           // how many pings in a row an agent may leave unanswered
+	MaxUsageSamplesPerSecond int           // how many task samples all agents together may send per second; 0: any number
 
 	RootSubmissions bool     // Frameworks may run as root.
 	Roles           []string // the only roles that may be used; empty: any role
 
-	Allocator allocator.Config
-	Weights   map[string]policy.Weight // of roles, unless the registry has weights
+	Allocator allocator.Config         // the allocator's settings
+	Weights   map[string]policy.Weight // the roles' weights, used only if the registry has none
 
-	AgentReregisterTimeout    time.Duration // that agents have to reregister after a failover
-	RecoveryAgentRemovalLimit float64       // the part of them that may be missing then, from 0 to 1
-	AgentRemovalGap           time.Duration // between two removals of silent agents; 0: none
-	RegistryGCInterval        time.Duration // between two searches for agents past RegistryMaxAgentAge
-	RegistryMaxAgentAge       time.Duration // after which an unreachable or gone agent is forgotten
+	AgentReregisterTimeout    time.Duration // how long agents may take to reregister after a failover
+	RecoveryAgentRemovalLimit float64       // if a larger fraction of them (0 to 1) stays away, the master stops leading
+	AgentRemovalGap           time.Duration // least time between two removals of silent agents; 0: none
+	RegistryGCInterval        time.Duration // time between two searches for agents past RegistryMaxAgentAge
+	RegistryMaxAgentAge       time.Duration // how long an unreachable or gone agent is remembered
 
-	MaxFrameworks                   int // that are registered; 0: DefaultFrameworks
-	MaxFrameworksPerPrincipal       int // that are registered; 0: any number. Frameworks without a principal don't count
-	MaxCompletedFrameworks          int
-	MaxCompletedTasksPerFramework   int // per framework
-	MaxUnreachableTasksPerFramework int // per framework
-	RegistryMaxAgentCount           int // and as many gone ones
-	MaxTaskMemory                   int // bytes of completed and unreachable tasks, of all frameworks; 0: workload.DefaultMaxMemory
+	MaxFrameworks                   int // how many frameworks may be registered; 0: DefaultFrameworks
+	MaxFrameworksPerPrincipal       int // the same for each principal; 0: any number. Frameworks without a principal don't count
+	MaxCompletedFrameworks          int // how many completed frameworks are remembered
+	MaxCompletedTasksPerFramework   int // how many completed tasks are remembered for each framework
+	MaxUnreachableTasksPerFramework int // how many unreachable tasks are remembered for each framework
+	RegistryMaxAgentCount           int // how many unreachable agents are remembered; gone agents have the same limit
+	MaxTaskMemory                   int // how many bytes all completed and unreachable tasks may take; 0: workload.DefaultMaxMemory
 }
 
-// usageInterval is the time between two usage reports of an agent while the cluster has this
-// many tasks.
+// usageInterval returns the time between two usage reports of an agent in a cluster with this many tasks.
 func (c *Config) usageInterval(tasks int) time.Duration {
 	if c.MaxUsageSamplesPerSecond == 0 {
 		return 0

@@ -20,10 +20,10 @@ import (
 
 // Core is the state of a leading master. Create one with New.
 type Core struct {
-	cfg Config
+	cfg Config // the settings; never changed after New
 
-	// Each of these has a concern of its own. The core tells them what happened, asks what follows from
-	// it, and sends that to frameworks and agents.
+	// Each of these owns one concern. The core passes events on to them, and sends the results to
+	// frameworks and agents.
 
 	alloc      *allocator.Allocator       // which framework is offered what; knows all frameworks and agents
 	policy     *policy.Policy             // quota and weights of roles
@@ -50,23 +50,26 @@ type Core struct {
 	// timers has what the core does later, such as the next ping of each agent.
 	timers timers.Queue
 
+	// newID assigns the IDs of frameworks, agents and offers.
 	newID idMaker
 	// start is what this master found when it began to lead.
 	start start
 	// removals keeps a gap between the removals of silent agents.
 	removals pacer
 
-	counts   Counts
+	// counts has the counters for the metrics. They start at zero in each term.
+	counts Counts
+	// taskEnds counts the tasks that ended in this term, by state, source and reason.
 	taskEnds map[TaskEnd]uint64
 
-	now time.Time // of this Step
-	output
+	now    time.Time // the time of the current Step
+	output           // the effects of the current Step so far
 }
 
 // DefaultFrameworks is Config.MaxFrameworks unless it is set.
 const DefaultFrameworks = 10_000
 
-// New returns a core that takes over from earlier masters, whose registry is before.
+// New returns a core that takes over from earlier masters. before is the registry as they left it.
 func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
 	alloc, err := allocator.New(cfg.Allocator)
 	if err != nil {

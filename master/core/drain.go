@@ -21,8 +21,7 @@ func (c *Core) checkExists(id ids.AgentID) error {
 	return nil
 }
 
-// applyDecisions gives agent a, and the allocator, what operators decided about the agent and
-// its host. The allocator knows itself whether the agent is connected.
+// applyDecisions copies the operators' decisions about an agent and its host to a and to the allocator.
 func (c *Core) applyDecisions(a *agent, hostname string) {
 	decided := c.roster.Get(a.ID)
 	a.Deactivated, a.Drain, a.DrainStarted = decided.Deactivated, decided.Drain, decided.DrainStarted
@@ -113,8 +112,8 @@ func (c *Core) setDrainState(a *agent, state v1.DrainState) {
 	c.applyDecisions(a, a.Info.GetHostname())
 }
 
-// endDrainedTasks kills the tasks of an agent, if that is drained: all of them, or only those
-// that were not asked to end yet.
+// endDrainedTasks kills the tasks of an agent, if it is draining or drained: all of them, or only
+// those that were not asked to end yet.
 func (c *Core) endDrainedTasks(a *agent, all bool) {
 	if a.Drain == nil {
 		return
@@ -156,8 +155,8 @@ func (c *Core) isDrained(a *agent) bool {
 	return a.Drain.GetState() == v1.DrainState_DRAINING && !a.work.HasTasks() && !c.operations.Has(a.ID)
 }
 
-// mayBeDrained is called when a lost a task or an operation. The end of its drain can remove
-// the agent, so that waits for the end of the Step, when nothing else uses it.
+// mayBeDrained is called when agent a lost a task or an operation. The end of a drain can remove the
+// agent, so it waits for the end of the Step, when nothing else uses the agent.
 func (c *Core) mayBeDrained(a *agent) {
 	if c.isDrained(a) {
 		c.maybeDrained = append(c.maybeDrained, a.ID)

@@ -35,10 +35,10 @@ type Explanation struct {
 type Holder struct {
 	Framework   ids.FrameworkID
 	Name        string
-	Agents      int       // the number of such agents,
-	OffersHeld  int       // its outstanding offers of them,
-	Tasks       int       // and its live tasks on them
-	OldestOffer time.Time // of these offers
+	Agents      int       // number of such agents
+	OffersHeld  int       // number of its outstanding offers on these agents
+	Tasks       int       // number of its live tasks on these agents
+	OldestOffer time.Time // when the oldest of these offers was made
 }
 
 // explain explains why a framework gets no offers.
@@ -78,8 +78,8 @@ func (c *Core) explain(ev Explain) (*Explanation, error) {
 	return out, nil
 }
 
-// holders returns the frameworks that use, or are offered, agents with nothing left to offer. With
-// only, it looks at that agent alone.
+// holders returns the frameworks that use, or are offered, agents with nothing left to offer. If only
+// is set, it looks at that agent alone.
 func (c *Core) holders(only ids.AgentID) []Holder {
 	found := map[ids.FrameworkID]*Holder{}
 	for _, id := range sorted.Keys(c.agents) {

@@ -27,7 +27,8 @@ func (c *Core) agentHello(ev AgentHello) {
 	id := h.agentID()
 	before := c.roster.Get(id)
 	if before.Machine != "" && h.machine != "" && before.Machine != h.machine {
-		c.refuseAgent(ev.Conn, ev.Hello, fmt.Errorf("agent %s is on another machine; to begin as a new agent here, remove meta/identity.json from the work_dir: %w", id, errs.Conflict))
+		c.refuseAgent(ev.Conn, ev.Hello, fmt.Errorf("agent %s is on another machine; "+
+			"to begin as a new agent here, remove meta/identity.json from the work_dir: %w", id, errs.Conflict))
 		return
 	}
 	if why := c.whyBanned(h, before); why != "" {

@@ -22,11 +22,11 @@ import (
 // hello is a valid link.Hello with its parts in the core's form.
 type hello struct {
 	*link.Hello
-	address    string // of the agent's HTTP API, as "host:port"
-	ip         string // of the machine; empty if unknown
-	machine    string // that of AgentHello
+	address    string // address of the agent's HTTP API, as "host:port"
+	ip         string // IP address of the machine; empty if unknown
+	machine    string // copied from AgentHello.Machine
 	total      resources.Resources
-	frameworks map[ids.FrameworkID]*v1.FrameworkInfo // of all that run on the agent
+	frameworks map[ids.FrameworkID]*v1.FrameworkInfo // the frameworks with tasks or executors on the agent
 	report     *workload.Report                      // the tasks and executors there
 }
 
@@ -77,8 +77,8 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 	return h, err
 }
 
-// parseAddress sets where the agent's API listens, and the address of its machine. An agent
-// that does not say it listens where it connected from.
+// parseAddress sets where the agent's API listens, and the address of its machine. If the agent does
+// not name an address, the one that it connected from is used.
 func (h *hello) parseAddress(from string) error {
 	h.address = h.GetAddress()
 	if h.address == "" {

@@ -24,10 +24,10 @@ type launch struct {
 
 	// checkLaunch sets these.
 
-	used        []resources.Resources // by each task
+	used        []resources.Resources // the resources of each task
 	runsIn      *workload.Executor    // nil for a command task
 	newExecutor bool                  // runsIn is not on the agent yet
-	need        resources.Resources   // used by the tasks, and by the executor if it is new
+	need        resources.Resources   // the resources of all tasks, and of the executor if it is new
 }
 
 // launchTask launches one task of a LAUNCH operation.
@@ -158,7 +158,8 @@ func (x *acceptance) checkSecrets(l *launch) error {
 		n += len(secrets.All(info))
 	}
 	if n > 0 {
-		return fmt.Errorf("it uses secrets, which agent %s of an older release can't give to tasks: upgrade the agent: %w", x.agent.Info.GetHostname(), errs.Unsupported)
+		return fmt.Errorf("it uses secrets, which agent %s of an older release can't give to tasks: upgrade the agent: %w",
+			x.agent.Info.GetHostname(), errs.Unsupported)
 	}
 	return nil
 }

@@ -28,7 +28,8 @@ func (c *Core) setSchedule(windows *api.Schedule) error {
 		return fmt.Errorf("update maintenance schedule: %w", err)
 	}
 	c.applyScheduleToAll()
-	c.trace(Info, "maintenance scheduled", "windows", fmt.Sprint(len(windows.GetWindows())), "machines", fmt.Sprint(len(c.schedule.Machines())))
+	c.trace(Info, "maintenance scheduled",
+		"windows", fmt.Sprint(len(windows.GetWindows())), "machines", fmt.Sprint(len(c.schedule.Machines())))
 	return nil
 }
 
@@ -38,8 +39,8 @@ func (c *Core) applyScheduleToAll() {
 	}
 }
 
-// applySchedule sets when a's machine will be unavailable. If that changed, it rescinds all
-// offers of a: they say something else. Frameworks that use a are asked to leave.
+// applySchedule sets when a's machine will be unavailable. If that changed, it rescinds all offers of
+// a: they carry the old time. Frameworks that use a are asked to leave.
 func (c *Core) applySchedule(a *agent) {
 	var unavailability *v1.Unavailability
 	if m := c.schedule.Of(a.host()); m != nil {
@@ -170,7 +171,9 @@ func (c *Core) rescindInverse(o *maintenance.InverseOffer) {
 
 // answerInverseOffers performs ACCEPT_INVERSE_OFFERS and DECLINE_INVERSE_OFFERS. An answer
 // moves no task: operators read it. Inverse offers that are no longer outstanding don't matter.
-func (c *Core) answerInverseOffers(f *framework.Member, answer allocator.InverseOfferStatus_Status, list []*v1.OfferID, filters *v1.Filters) {
+func (c *Core) answerInverseOffers(
+	f *framework.Member, answer allocator.InverseOfferStatus_Status, list []*v1.OfferID, filters *v1.Filters,
+) {
 	refuse := max(offer.RefusalTime(filters), c.cfg.AllocationInterval)
 	for _, id := range list {
 		o := c.inverse.Answer(c.now, f.ID, ids.OfferID(id.GetValue()), answer, refuse)

@@ -13,8 +13,8 @@ import (
 	"mezzo/resources"
 )
 
-// This file gives what the allocator decides to frameworks, as offers, and takes back what they don't
-// want or may not keep.
+// This file sends the allocator's decisions to frameworks as offers, and takes back the offers that
+// are declined or rescinded.
 
 // offerPeriodically offers all that is free, every AllocationInterval: a framework's refusal
 // may have ended.
@@ -60,21 +60,21 @@ func executorIDs(list []*workload.Executor) []*v1.ExecutorID {
 	return all
 }
 
-// LastCycle returns the number of the allocator's last run, and how long that was requested before it was
-// made.
+// LastCycle returns the number of the allocator's last run, and the time between the request for that
+// run and its start.
 func (c *Core) LastCycle() (number uint64, delay time.Duration) {
 	return c.counts[AllocationRuns], c.cycle.Delay()
 }
 
-// release returns resources that a framework was offered, or used, to the allocator. The framework is not
-// offered them again for the time refuse.
+// release returns resources that a framework was offered, or used, to the allocator. refuse is how
+// long the framework is not offered them again.
 func (c *Core) release(f ids.FrameworkID, a ids.AgentID, r resources.Resources, refuse time.Duration) {
 	must(c.alloc.Release(c.now, allocator.Release{Framework: f, Agent: a, Resources: r, Refuse: refuse}))
 }
 
-// returnOffer removes an offer that its framework does not want for the time refuse. Others
-// are offered the resources soon. But if refuse is 0, that waits for the next periodic cycle:
-// the framework would get the same offer again, and decline it, without pause.
+// returnOffer removes an offer that its framework does not want; refuse is how long it refuses the
+// resources. Others are offered the resources soon. But if refuse is 0, that waits for the next
+// periodic cycle: the framework would get the same offer again, and decline it, without pause.
 func (c *Core) returnOffer(o *offer.Offer, refuse time.Duration) {
 	c.offers.Remove(o)
 	c.release(o.Framework, o.Agent, o.Resources, refuse)

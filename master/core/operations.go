@@ -160,9 +160,8 @@ func (c *Core) removeOperation(o *operation.Operation) {
 // finishOperation acknowledges the newest status of an operation to its agent, and removes it.
 func (c *Core) finishOperation(o *operation.Operation) {
 	c.removeOperation(o)
-	c.sendAgent(c.agents[o.Agent], &link.FromMaster{Message: &link.FromMaster_AcknowledgeOperation{AcknowledgeOperation: &link.AcknowledgeOperation{
-		FrameworkId: o.Framework.Proto(), Uuid: []byte(o.UUID),
-	}}})
+	ack := &link.AcknowledgeOperation{FrameworkId: o.Framework.Proto(), Uuid: []byte(o.UUID)}
+	c.sendAgent(c.agents[o.Agent], &link.FromMaster{Message: &link.FromMaster_AcknowledgeOperation{AcknowledgeOperation: ack}})
 }
 
 // acknowledgeOperationStatus performs ACKNOWLEDGE_OPERATION_STATUS.

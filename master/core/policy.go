@@ -14,7 +14,7 @@ import (
 // QuotaView is the quota of a role, and what counts against it.
 type QuotaView struct {
 	policy.RoleQuota
-	Consumed resources.Quantities // by the role and those below it
+	Consumed resources.Quantities // the amounts consumed by the role and those below it
 }
 
 // quotaViews lists the roles with quota, by name.

@@ -23,8 +23,8 @@ type start struct {
 	recovered int
 }
 
-// restore takes over the registry of earlier masters. What else they knew comes from agents
-// that reregister, and frameworks that subscribe.
+// restore takes over the registry of earlier masters. The rest of their state comes from agents that
+// reregister, and frameworks that subscribe.
 func (c *Core) restore(s *registry.State) error {
 	c.roster.Restore(s.Agents)
 	c.start = start{c.now, len(s.Agents)+len(s.Frameworks) == 0, c.roster.CountRecovered()}

@@ -138,7 +138,8 @@ func (c *Core) removeMissing() {
 	}
 	if limit := c.cfg.RecoveryAgentRemovalLimit; float64(len(missing)) > limit*float64(c.start.recovered) {
 		c.emit(Fatal{fmt.Errorf("%d of %d agents did not come back within %v, more than --recovery_agent_removal_limit=%g%%: "+
-			"check whether they can reach this master: %w", len(missing), c.start.recovered, c.cfg.AgentReregisterTimeout, 100*limit, errs.Exhausted)})
+			"check whether they can reach this master: %w",
+			len(missing), c.start.recovered, c.cfg.AgentReregisterTimeout, 100*limit, errs.Exhausted)})
 		return
 	}
 	for _, id := range missing {

@@ -25,47 +25,47 @@ import (
 // Snapshot is everything the master knows at one moment, in the order of ids, for others to
 // read. Nothing in it changes.
 type Snapshot struct {
-	Frameworks  []FrameworkView
-	Completed   []FrameworkView // the frameworks that were removed last, the oldest first
-	Agents      []Agent         // the registered ones
-	Unreachable []roster.Agent  // in the order in which they were lost
-	Recovered   []*v1.AgentInfo // agents of an earlier master that have not reregistered
-	Executors   []*workload.Executor
-	Operations  []*operation.Operation
-	Schedule    *api.Schedule
-	Machines    []MachineView                   // those of Schedule, in its order
-	Quotas      []QuotaView                     // by role
+	Frameworks  []FrameworkView                 // the registered frameworks
+	Completed   []FrameworkView                 // the frameworks that were removed last, the oldest first
+	Agents      []Agent                         // the registered ones
+	Unreachable []roster.Agent                  // in the order in which they were lost
+	Recovered   []*v1.AgentInfo                 // agents of an earlier master that have not reregistered
+	Executors   []*workload.Executor            // the executors on all registered agents
+	Operations  []*operation.Operation          // the operations that are pending or not acknowledged
+	Schedule    *api.Schedule                   // the maintenance schedule
+	Machines    []MachineView                   // the machines of Schedule, in its order
+	Quotas      []QuotaView                     // the roles that have quota, sorted by name
 	Consumed    map[string]resources.Quantities // what counts against quota, by role; with the roles below it
-	Weights     map[string]policy.Weight        // by role, unless it is policy.DefaultWeight
-	Shares      []allocator.Share               // of the roles that have frameworks
-	Counts      Counts
-	TaskEnds    map[TaskEnd]uint64
+	Weights     map[string]policy.Weight        // each role's weight, unless it is policy.DefaultWeight
+	Shares      []allocator.Share               // the shares of the roles that have frameworks
+	Counts      Counts                          // the counters for the metrics
+	TaskEnds    map[TaskEnd]uint64              // how many tasks ended, by state, source and reason
 }
 
-// Framework is a framework without what belongs to it.
+// Framework is a framework without its tasks, executors and offers.
 type Framework = framework.Framework
 
-// FrameworkView is a framework with what belongs to it.
+// FrameworkView is a framework with its tasks, executors and offers.
 type FrameworkView struct {
 	Framework
-	Tasks       []*workload.Task // on registered agents
+	Tasks       []*workload.Task // its tasks on registered agents
 	Unreachable []*workload.Task
 	Completed   []*workload.Task // the oldest first
 	Executors   []*workload.Executor
 	Offers      []*offer.Offer
 	Inverse     []*maintenance.InverseOffer
-	Requests    []allocator.Request // that no offer answered yet
+	Requests    []allocator.Request // its requests that no offer answered yet
 }
 
 // Unsorted is a Snapshot before Sort.
 type Unsorted struct {
 	snapshot Snapshot
-	tasks    []*btree.Map[ids.TaskID, *workload.Task] // of each framework in snapshot
+	tasks    []*btree.Map[ids.TaskID, *workload.Task] // the tasks of each framework in snapshot
 }
 
-// Snapshot copies what changes and shares the rest. It costs some words for each agent and
-// nothing for a task, because the owner of the core waits for it. Sort does the other work; any
-// goroutine may call that.
+// Snapshot returns the current state. It copies the mutable parts and shares the rest. The core's
+// goroutine waits for it, so it does little work for each agent and none for a task. Sort does the
+// remaining work, in any goroutine.
 func (c *Core) Snapshot() *Unsorted {
 	u := &Unsorted{snapshot: Snapshot{
 		Frameworks:  make([]FrameworkView, 0, c.frameworks.Len()),

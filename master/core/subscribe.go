@@ -135,7 +135,9 @@ func (c *Core) resendUpdates(f *framework.Member) {
 		agents[o.Agent] = true
 	}
 	for _, id := range sorted.Keys(agents) {
-		c.sendAgent(c.agents[id], &link.FromMaster{Message: &link.FromMaster_ResendUpdates{ResendUpdates: &link.ResendUpdates{FrameworkId: f.ID.Proto()}}})
+		c.sendAgent(c.agents[id], &link.FromMaster{
+			Message: &link.FromMaster_ResendUpdates{ResendUpdates: &link.ResendUpdates{FrameworkId: f.ID.Proto()}},
+		})
 	}
 }
 
@@ -170,8 +172,8 @@ func (c *Core) streamClosed(s StreamID) {
 	c.trace(Info, "framework disconnected", "framework_id", string(f.ID), "dur", wait.String())
 }
 
-// awaitFramework removes f when its failover timeout has passed since it disconnected, but
-// not before the time least has passed from now on. It returns how long that is.
+// awaitFramework removes f when its failover timeout has passed since it disconnected. least is the
+// shortest time to wait, counted from now. It returns how long it waits.
 func (c *Core) awaitFramework(f *framework.Member, least time.Duration) time.Duration {
 	timeout := time.Duration(f.Info.GetFailoverTimeout() * float64(time.Second))
 	wait := max(least, timeout-c.now.Sub(f.Disconnected))

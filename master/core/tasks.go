@@ -16,8 +16,8 @@ import (
 	"mezzo/master/workload"
 )
 
-// This file takes what frameworks and agents say about tasks to package workload, and sends what
-// follows from it.
+// This file passes the calls and messages about tasks to package workload, and sends the results to
+// frameworks and agents.
 
 // taskChanged acts on a change of a task: it informs watchers, releases the resources of a task that
 // ended, and sends the status if that is the master's own.
@@ -69,7 +69,8 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	if newest == nil {
 		newest = status
 	}
-	if len(status.GetUuid()) != validation.UUIDBytes || !workload.IsReportable(status.GetState()) || !workload.IsReportable(newest.GetState()) {
+	if len(status.GetUuid()) != validation.UUIDBytes || !workload.IsReportable(status.GetState()) ||
+		!workload.IsReportable(newest.GetState()) {
 		c.counts[InvalidStatusUpdates]++
 		c.trace(Warn, "invalid status update ignored", "agent_id", string(a.ID), "task_id", status.GetTaskId().GetValue())
 		return

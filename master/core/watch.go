@@ -11,7 +11,7 @@ type (
 	// TaskAdded reports a task that is new, or came back with its agent.
 	TaskAdded struct {
 		Task      *workload.Task
-		Framework *v1.FrameworkInfo // of Task; decides who may see it
+		Framework *v1.FrameworkInfo // the task's framework; decides which watchers may see the task
 	}
 
 	// TaskUpdated reports a new state of a task, or news in its last status, such as its

@@ -33,10 +33,10 @@ type Format struct {
 type Writer struct {
 	texts  *texts
 	text   Text
-	size   int // of text, in bytes
+	size   int // length of text, in bytes
 	err    error
 	first  bool                          // JSON: the open object or list has nothing in it yet
-	fields protoreflect.FieldDescriptors // protobuf: those of the open message
+	fields protoreflect.FieldDescriptors // protobuf: the fields of the open message
 }
 
 func (w *Writer) format() *Format { return w.texts.format }

@@ -20,7 +20,7 @@ type term struct {
 	zk        election.Term // nil without ZooKeeper
 	log       *replog.Term
 	variables *state.Term
-	state     *state.State // what variables changes
+	state     *state.State // the state that the field variables writes to
 }
 
 var _ master.Term = (*term)(nil)

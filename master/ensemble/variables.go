@@ -62,7 +62,8 @@ func parseAccess(r io.Reader) (Access, error) {
 		case len(sum) != sha256.Size:
 			return nil, fmt.Errorf("line %d is not a prefix and the SHA-256 of a token (printf %%s TOKEN | sha256sum): %w", n, errs.Invalid)
 		case strings.HasPrefix(fields[0], registry.Prefix) || strings.HasPrefix(registry.Prefix, fields[0]):
-			return nil, fmt.Errorf("line %d: prefix %q gives access to the registry, which is the masters' own; choose another one: %w", n, fields[0], errs.Invalid)
+			return nil, fmt.Errorf("line %d: prefix %q gives access to the registry, which is the masters' own; choose another one: %w",
+				n, fields[0], errs.Invalid)
 		}
 		key := [sha256.Size]byte(sum)
 		a[key] = append(a[key], fields[0])
@@ -104,7 +105,8 @@ type variables struct {
 func (v *variables) admit(ctx context.Context, names ...string) (*state.Term, error) {
 	for _, name := range names {
 		if !v.access.allows(ctx, name) {
-			return nil, status.Errorf(codes.PermissionDenied, "no token of this call gives access to %q; add one to the file of --state_access", name)
+			return nil, status.Errorf(codes.PermissionDenied, "no token of this call gives access to %q; "+
+				"add one to the file of --state_access", name)
 		}
 	}
 	t := v.ensemble.variables.Load()

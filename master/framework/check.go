@@ -20,14 +20,14 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf(format+": %w", append(args, errs.Invalid)...)
 }
 
-// maxCapabilities is more than there are. The master searches them for each task that a
-// framework launches, and one call may launch 300,000.
+// maxCapabilities limits a framework's list of capabilities; it is more than the API defines. The
+// master searches them for each task that a framework launches, and one call may launch 300,000.
 const maxCapabilities = 100
 
 // Description is what a framework says about itself when it subscribes or updates its description.
 type Description struct {
 	Info        *v1.FrameworkInfo
-	Suppressed  []string // roles
+	Suppressed  []string // the roles for which it wants no offers
 	Constraints *scheduler.OfferConstraints
 }
 

@@ -7,7 +7,7 @@
 //	    ▼ or in the registry     ▼                               ▼
 //	recovered ──SUBSCRIBE──▶ connected                       completed
 //
-// The Tracker decides who may subscribe, and which record of a framework the registry stores. Its owner,
+// The Tracker decides which frameworks may subscribe, and which record of a framework the registry stores. Its owner,
 // the master's core, connects and removes frameworks, because that changes their tasks and offers too.
 //
 // # Invariants, verified by Check

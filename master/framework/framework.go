@@ -37,7 +37,7 @@ type Counts struct {
 // StreamID identifies a SUBSCRIBE stream: the UUID in its Mesos-Stream-Id header.
 type StreamID string
 
-// Member is a Framework with what only the master needs.
+// Member is a Framework with the fields that only the master needs.
 type Member struct {
 	Framework
 

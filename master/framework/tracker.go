@@ -22,7 +22,7 @@ type Config struct {
 	// MaxPerPrincipal is how many frameworks of one principal can be registered; 0: any number. Frameworks
 	// without a principal don't count.
 	MaxPerPrincipal int
-	MaxCompleted    int                    // that are remembered
+	MaxCompleted    int                    // how many completed frameworks are remembered
 	AllowsRole      func(role string) bool // reports whether a role may be used in this cluster
 	AllowsRoot      bool                   // Frameworks may run as root.
 }
@@ -118,7 +118,8 @@ func (t *Tracker) Removable(principal string) (*Member, error) {
 		if count >= most {
 			idle := t.idle(ofPrincipal)
 			if idle == nil {
-				return nil, invalid("%s has %d frameworks, and may have no more: end some, or ask the operator to raise --max_frameworks_per_principal", principal, count)
+				return nil, invalid("%s has %d frameworks, and may have no more: "+
+					"end some, or ask the operator to raise --max_frameworks_per_principal", principal, count)
 			}
 			return idle, nil
 		}

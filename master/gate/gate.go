@@ -36,9 +36,9 @@ type Term interface {
 type Gate[T any] struct {
 	term    Term
 	timeout time.Duration
-	held    []entry[T] // oldest first
-	stores  int        // entries in held that are stores
-	durable int        // of these stores, the oldest so many are durable
+	pending []entry[T] // the items and stores that wait, oldest first
+	stores  int        // number of stores in pending
+	durable int        // how many of these stores are durable; they are the oldest ones
 	since   time.Time  // when the oldest store that is not durable began to wait for its turn
 	commits commits
 }
@@ -64,10 +64,10 @@ func New[T any](t Term, timeout time.Duration, committed func(time.Duration)) *G
 
 // Pass reports whether item may be seen now. If not, the gate keeps it until Free returns it.
 func (g *Gate[T]) Pass(item T) bool {
-	if len(g.held) == 0 && g.leads() {
+	if len(g.pending) == 0 && g.leads() {
 		return true
 	}
-	g.held = append(g.held, entry[T]{item: item})
+	g.pending = append(g.pending, entry[T]{item: item})
 	return false
 }
 
@@ -76,7 +76,7 @@ func (g *Gate[T]) Store(changes []registry.Change) {
 	if g.stores == 0 {
 		g.since = time.Now()
 	}
-	g.held = append(g.held, entry[T]{store: true})
+	g.pending = append(g.pending, entry[T]{store: true})
 	g.stores++
 	g.commits.add(changes)
 }
@@ -85,7 +85,7 @@ func (g *Gate[T]) Store(changes []registry.Change) {
 func (g *Gate[T]) leads() bool { return time.Now().Before(g.term.Until()) }
 
 // Holds reports whether the gate keeps anything.
-func (g *Gate[T]) Holds() bool { return len(g.held) > 0 }
+func (g *Gate[T]) Holds() bool { return len(g.pending) > 0 }
 
 // Free removes and returns, in order, the items that may be seen now.
 //
@@ -101,8 +101,8 @@ func (g *Gate[T]) Free() (items []T, err error) {
 	if g.stores > g.durable && g.timeout > 0 && time.Since(g.since) > g.timeout {
 		return nil, fmt.Errorf("store registry: not durable within %v (--registry_store_timeout): %w", g.timeout, errs.Unavailable)
 	}
-	for len(g.held) > 0 && g.leads() {
-		e := g.held[0]
+	for len(g.pending) > 0 && g.leads() {
+		e := g.pending[0]
 		switch {
 		case !e.store:
 			items = append(items, e.item)
@@ -111,7 +111,7 @@ func (g *Gate[T]) Free() (items []T, err error) {
 		default:
 			g.durable, g.stores = g.durable-1, g.stores-1
 		}
-		g.held = g.held[1:]
+		g.pending = g.pending[1:]
 	}
 	return items, nil
 }
@@ -136,11 +136,11 @@ type commits struct {
 	signal    chan struct{} // holds a token while take has something new
 
 	mu      sync.Mutex
-	waiting []registry.Change // of the stores whose commit has not begun
+	waiting []registry.Change // the changes of the stores whose commit has not begun
 	stores  int               // number of these stores
 	queued  int               // number of all stores that are not durable
 	durable int               // stores that became durable since the last take
-	failure error             // of the first commit that failed
+	failure error             // the error of the first commit that failed
 }
 
 func signal(c chan struct{}) {

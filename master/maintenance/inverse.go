@@ -19,7 +19,7 @@ type InverseOffer struct {
 	ID             ids.OfferID
 	Framework      ids.FrameworkID
 	Agent          ids.AgentID
-	URL            *v1.URL // of the agent's HTTP API
+	URL            *v1.URL // URL of the agent's HTTP API
 	Unavailability *v1.Unavailability
 
 	number uint64 // inverse offers are ordered by when they were made
@@ -38,7 +38,7 @@ func (o *InverseOffer) Proto() *v1.InverseOffer {
 type Answer struct {
 	Framework ids.FrameworkID
 	Status    allocator.InverseOfferStatus_Status // UNKNOWN until the framework answers
-	At        time.Time                           // of the answer; of the first inverse offer until then
+	At        time.Time                           // when the framework answered; until then, when it was first asked
 
 	refusedUntil time.Time // the framework does not want to be asked before this time
 }
@@ -62,7 +62,7 @@ type InverseOffers struct {
 	made        uint64 // inverse offers so far
 }
 
-// requests is what was asked, and answered, about one agent.
+// requests has the inverse offers and the answers for one agent.
 //
 // Invariant: a framework with an inverse offer has an answer too.
 type requests struct {
@@ -134,9 +134,9 @@ func (i *InverseOffers) Remove(o *InverseOffer) bool {
 	return true
 }
 
-// Answer replaces an inverse offer of framework by its answer, and returns the offer. It
-// returns nil if there is none with this id: it may have been rescinded. The framework is
-// not asked again for the time refuse.
+// Answer replaces an inverse offer of framework by its answer, and returns the offer. It returns nil
+// if there is none with this id: it may have been rescinded. refuse is how long the framework is not
+// asked again.
 func (i *InverseOffers) Answer(
 	now time.Time, framework ids.FrameworkID, id ids.OfferID, status allocator.InverseOfferStatus_Status, refuse time.Duration,
 ) *InverseOffer {

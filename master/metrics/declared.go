@@ -19,16 +19,17 @@ type Metric struct {
 // tally is what the values of metrics are read from: Sources, with its snapshot counted once.
 type tally struct {
 	Sources
-	cycles, delays, commits timings
+	cycles, delays, commits timings // the runs in Sources.Cycles, Delays and Commits
 
-	agentsActive, agentsConnected, agentsDraining, agentsDrained int
-	connected, requesting                                        int // frameworks
-	offers, inverseOffers                                        int
-	oldestOffer                                                  time.Time // zero if there are no offers
-	machinesDown                                                 int
-	states                                                       map[v1.TaskState]int // of tasks that have not ended
-	total, used, offered                                         resources.Quantities // without revocable resources
-	revocableTotal, revocableUsed                                resources.Quantities
+	agentsActive, agentsConnected, agentsDraining, agentsDrained int                  // numbers of agents
+	connected, requesting                                        int                  // numbers of frameworks
+	offers, inverseOffers                                        int                  // numbers of outstanding offers of both kinds
+	oldestOffer                                                  time.Time            // zero if there are no offers
+	machinesDown                                                 int                  // number of machines in maintenance
+	states                                                       map[v1.TaskState]int // number of tasks in each state, without completed ones
+
+	total, used, offered          resources.Quantities // sums over all agents; only offered includes revocable ones
+	revocableTotal, revocableUsed resources.Quantities // sums of revocable resources over all agents
 }
 
 func newTally(from Sources) *tally {
@@ -94,22 +95,28 @@ func declare() []Metric {
 		gauge("master/elected", "1 if this master leads", func(t *tally) float64 { return one(t.Leads) }),
 		gauge("master/uptime_secs", "seconds since the start", func(t *tally) float64 { return t.Now.Sub(t.Started).Seconds() }),
 		gauge("master/slaves_active", "agents whose resources may be offered", func(t *tally) float64 { return float64(t.agentsActive) }),
-		gauge("master/slaves_inactive", "agents whose resources are not offered: disconnected, deactivated or draining", func(t *tally) float64 { return float64(len(t.Snapshot.Agents) - t.agentsActive) }),
+		gauge("master/slaves_inactive", "agents whose resources are not offered: disconnected, deactivated or draining",
+			func(t *tally) float64 { return float64(len(t.Snapshot.Agents) - t.agentsActive) }),
 		gauge("master/slaves_connected", "agents connected to this master", func(t *tally) float64 { return float64(t.agentsConnected) }),
-		gauge("master/slaves_disconnected", "agents that have lost their connection and are not unreachable yet", func(t *tally) float64 { return float64(len(t.Snapshot.Agents) - t.agentsConnected) }),
+		gauge("master/slaves_disconnected", "agents that have lost their connection and are not unreachable yet",
+			func(t *tally) float64 { return float64(len(t.Snapshot.Agents) - t.agentsConnected) }),
 		gauge("master/slaves_unreachable", "unreachable agents", func(t *tally) float64 { return float64(len(t.Snapshot.Unreachable)) }),
 		gauge("master/frameworks_active", "frameworks that get offers", func(t *tally) float64 { return float64(t.connected) }),
-		gauge("master/frameworks_inactive", "frameworks that get no offers", func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.connected) }),
+		gauge("master/frameworks_inactive", "frameworks that get no offers",
+			func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.connected) }),
 		gauge("master/frameworks_connected", "frameworks connected to this master", func(t *tally) float64 { return float64(t.connected) }),
-		gauge("master/frameworks_disconnected", "disconnected frameworks that may return", func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.connected) }),
+		gauge("master/frameworks_disconnected", "disconnected frameworks that may return",
+			func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.connected) }),
 		gauge("master/outstanding_offers", "outstanding offers", func(t *tally) float64 { return float64(t.offers) }),
 		gauge("master/slaves_draining", "agents that are draining", func(t *tally) float64 { return float64(t.agentsDraining) }),
 		gauge("master/slaves_drained", "agents that are drained", func(t *tally) float64 { return float64(t.agentsDrained) }),
-		gauge("master/machines_draining", "machines scheduled for maintenance", func(t *tally) float64 { return float64(len(t.Snapshot.Machines) - t.machinesDown) }),
+		gauge("master/machines_draining", "machines scheduled for maintenance",
+			func(t *tally) float64 { return float64(len(t.Snapshot.Machines) - t.machinesDown) }),
 		gauge("master/machines_down", "machines in maintenance", func(t *tally) float64 { return float64(t.machinesDown) }),
 		gauge("master/outstanding_inverse_offers", "outstanding inverse offers", func(t *tally) float64 { return float64(t.inverseOffers) }),
 		gauge("master/oldest_offer_secs", "age of the oldest outstanding offer", func(t *tally) float64 { return age(t.Now, t.oldestOffer) }),
-		gauge("master/frameworks_requesting", "frameworks that requested resources and have not been offered them yet", func(t *tally) float64 { return float64(t.requesting) }),
+		gauge("master/frameworks_requesting", "frameworks that requested resources and have not been offered them yet",
+			func(t *tally) float64 { return float64(t.requesting) }),
 		gauge("master/event_queue_messages", "events that wait for the master's loop", func(t *tally) float64 { return float64(t.Inbox) }),
 		counter("allocator/mesos/allocation_runs", "allocation cycles", core.AllocationRuns),
 	}
@@ -127,17 +134,28 @@ func declare() []Metric {
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_MASTER, Reason: v1.TaskStatus_REASON_AGENT_REMOVED},
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_AGENT, Reason: v1.TaskStatus_REASON_EXECUTOR_TERMINATED},
 	} {
-		list = append(list, Metric{endName(end), "counter", "tasks that ended with this state, source and reason", func(t *tally) float64 { return float64(t.Snapshot.TaskEnds[end]) }})
+		list = append(list, Metric{endName(end), "counter", "tasks that ended with this state, source and reason",
+			func(t *tally) float64 { return float64(t.Snapshot.TaskEnds[end]) }})
 	}
-	list = append(list, gauge("master/operator_event_stream_subscribers", "subscribers to the operator event stream", func(t *tally) float64 { return float64(t.Watchers) }))
-	list = append(list, gauge("registrar/queued_operations", "changes of the registry that are not saved yet", func(t *tally) float64 { return float64(t.QueuedStores) }))
-	list = append(list, gauge("registrar/log/ensemble_size", "voters of the replicated log", func(t *tally) float64 { return float64(t.Replicas) }))
-	list = append(list, gauge("registrar/log/recovered", "1 if this master's replica of the log works", func(t *tally) float64 { return one(t.Recovered) }))
-	list = append(list, gauge("registrar/registry_size_bytes", "size of the registry: names and values of its variables", func(t *tally) float64 { return float64(t.RegistryBytes) }))
-	list = append(list, gauge("registrar/state_fetch_ms", "how long this master took to load the registry when it was elected, in milliseconds", func(t *tally) float64 { return millis(t.LoadTime) }))
-	list = append(list, timingMetrics("registrar/state_store_ms", "time to save changes to the registry", func(t *tally) *timings { return &t.commits })...)
-	list = append(list, timingMetrics("allocator/mesos/allocation_run_ms", "allocation cycles", func(t *tally) *timings { return &t.cycles })...)
-	list = append(list, timingMetrics("allocator/mesos/allocation_run_latency_ms", "delay before allocation cycles start", func(t *tally) *timings { return &t.delays })...)
+	list = append(list, gauge("master/operator_event_stream_subscribers", "subscribers to the operator event stream",
+		func(t *tally) float64 { return float64(t.Watchers) }))
+	list = append(list, gauge("registrar/queued_operations", "changes of the registry that are not saved yet",
+		func(t *tally) float64 { return float64(t.QueuedStores) }))
+	list = append(list, gauge("registrar/log/ensemble_size", "voters of the replicated log",
+		func(t *tally) float64 { return float64(t.Replicas) }))
+	list = append(list, gauge("registrar/log/recovered", "1 if this master's replica of the log works",
+		func(t *tally) float64 { return one(t.Recovered) }))
+	list = append(list, gauge("registrar/registry_size_bytes", "size of the registry: names and values of its variables",
+		func(t *tally) float64 { return float64(t.RegistryBytes) }))
+	list = append(list, gauge("registrar/state_fetch_ms",
+		"how long this master took to load the registry when it was elected, in milliseconds",
+		func(t *tally) float64 { return millis(t.LoadTime) }))
+	list = append(list, timingMetrics("registrar/state_store_ms", "time to save changes to the registry",
+		func(t *tally) *timings { return &t.commits })...)
+	list = append(list, timingMetrics("allocator/mesos/allocation_run_ms", "allocation cycles",
+		func(t *tally) *timings { return &t.cycles })...)
+	list = append(list, timingMetrics("allocator/mesos/allocation_run_latency_ms", "delay before allocation cycles start",
+		func(t *tally) *timings { return &t.delays })...)
 	return append(append(list, counters...), alwaysZero()...)
 }
 
@@ -176,15 +194,19 @@ func resourceMetrics(name string) []Metric {
 		gauge("master/"+name+"_total", "total of all agents", func(t *tally) float64 { return t.total.Get(name).Float() }),
 		gauge("master/"+name+"_used", "allocated to tasks", func(t *tally) float64 { return t.used.Get(name).Float() }),
 		gauge("master/"+name+"_percent", "allocated part of the total, 0 to 1", func(t *tally) float64 { return share(t.used, t.total) }),
-		gauge("master/"+name+"_revocable_total", "total of all agents, revocable", func(t *tally) float64 { return t.revocableTotal.Get(name).Float() }),
-		gauge("master/"+name+"_revocable_used", "allocated to tasks, revocable", func(t *tally) float64 { return t.revocableUsed.Get(name).Float() }),
-		gauge("master/"+name+"_revocable_percent", "allocated part of the total, 0 to 1, revocable", func(t *tally) float64 { return share(t.revocableUsed, t.revocableTotal) }),
+		gauge("master/"+name+"_revocable_total", "total of all agents, revocable",
+			func(t *tally) float64 { return t.revocableTotal.Get(name).Float() }),
+		gauge("master/"+name+"_revocable_used", "allocated to tasks, revocable",
+			func(t *tally) float64 { return t.revocableUsed.Get(name).Float() }),
+		gauge("master/"+name+"_revocable_percent", "allocated part of the total, 0 to 1, revocable",
+			func(t *tally) float64 { return share(t.revocableUsed, t.revocableTotal) }),
 	}
 	if name == "gpus" {
 		return list
 	}
 	return append(list,
 		gauge("allocator/mesos/resources/"+name+"/total", "total of all agents", func(t *tally) float64 { return t.total.Get(name).Float() }),
-		gauge("allocator/mesos/resources/"+name+"/offered_or_allocated", "offered or allocated", func(t *tally) float64 { return t.used.Add(t.offered).Get(name).Float() }),
+		gauge("allocator/mesos/resources/"+name+"/offered_or_allocated", "offered or allocated",
+			func(t *tally) float64 { return t.used.Add(t.offered).Get(name).Float() }),
 	)
 }

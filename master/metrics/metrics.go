@@ -16,20 +16,20 @@ import (
 // Sources is what metrics are read from.
 type Sources struct {
 	Snapshot     *core.Snapshot // empty if this master is a follower
-	Started, Now time.Time      // of the master's process; the present
+	Started, Now time.Time      // when the master started, and the current time
 	Leads        bool           // this master leads
 	Inbox        int            // requests that wait for the loop
 	Watchers     int64          // operators that have subscribed
 
-	Cycles, Delays *Timing // of the allocator: duration of a cycle, and how late it began
-	Commits        *Timing // of changes of the registry
+	Cycles, Delays *Timing // how long the allocator's cycles took, and how late they began
+	Commits        *Timing // how long it took to save changes of the registry
 
-	Calls map[string]limits.Count // of frameworks, by principal
+	Calls map[string]limits.Count // the frameworks' calls, by principal
 
 	QueuedStores  int           // changes of the registry that are not durable
-	RegistryBytes int64         // names and values
-	LoadTime      time.Duration // of the registry, at the beginning of the term
-	Replicas      int           // of the log that vote
+	RegistryBytes int64         // size of the registry's names and values
+	LoadTime      time.Duration // how long it took to load the registry when the term began
+	Replicas      int           // number of the log's replicas that vote
 	Recovered     bool          // this master's replica is one of them
 }
 

@@ -14,7 +14,7 @@ const timingWindow = 1000
 // Timing remembers how long the last runs of something took. It is safe for concurrent use.
 type Timing struct {
 	mu    sync.Mutex
-	ring  []time.Duration // of the last runs, in no order
+	ring  []time.Duration // durations of the last runs, in no order
 	last  time.Duration
 	total uint64 // runs since the start
 }

@@ -16,11 +16,11 @@ type Cycle struct {
 	// agents has the agents that the next run looks at; if all is set, it looks at all.
 	agents map[ids.AgentID]bool
 	all    bool
-	// requestedAt is when the next run was first requested. It matters while one is.
+	// requestedAt is when the next run was first requested. It has a meaning only while a run is requested.
 	requestedAt time.Time
 	// last is when the last run was. It is zero if the next one need not wait.
 	last time.Time
-	// delay is how long the last run was requested before it was made.
+	// delay is the time between the request for the last run and its start.
 	delay    time.Duration
 	maxPause time.Duration
 }
@@ -63,7 +63,7 @@ func (c *Cycle) note(now time.Time) {
 // IsRequested reports whether anything asked for a run since the last one.
 func (c *Cycle) IsRequested() bool { return c.all || len(c.agents) > 0 }
 
-// Earliest returns the time before which a requested run must not start in a cluster of so many agents.
+// Earliest returns the time before which a requested run must not start in a cluster of this many agents.
 func (c *Cycle) Earliest(agents int) time.Time {
 	return c.last.Add(min(max(pausePerAgent*time.Duration(agents), minPause), c.maxPause))
 }
@@ -82,5 +82,5 @@ func (c *Cycle) Start(now time.Time) []ids.AgentID {
 	return agents
 }
 
-// Delay returns how long the last run was requested before it was made.
+// Delay returns the time between the request for the last run and its start.
 func (c *Cycle) Delay() time.Duration { return c.delay }

@@ -14,19 +14,19 @@ import (
 
 // Offer is free resources of one agent for one role of one framework. It is never changed.
 type Offer struct {
-	ID        ids.OfferID
-	Framework ids.FrameworkID
-	Agent     ids.AgentID
-	Role      string
+	ID        ids.OfferID         // no other offer has it
+	Framework ids.FrameworkID     // the framework that gets the offer
+	Agent     ids.AgentID         // the agent that has the resources
+	Role      string              // the role in which the framework may use them
 	Resources resources.Resources // allocated to Role
-	Made      time.Time
-	Executors []*v1.ExecutorID // of the framework on the agent, when the offer was made
+	Made      time.Time           // when the offer was made
+	Executors []*v1.ExecutorID    // the executors of the framework on the agent, when the offer was made
 
 	// These describe the agent, as of the time of the offer.
 
-	Info           *v1.AgentInfo
-	URL            *v1.URL
-	Unavailability *v1.Unavailability
+	Info           *v1.AgentInfo      // the agent's description
+	URL            *v1.URL            // URL of its HTTP API
+	Unavailability *v1.Unavailability // when its machine will be down; nil unless maintenance is scheduled
 
 	number uint64        // Offers are ordered by when they were made.
 	expiry *timers.Timer // nil if offers don't expire

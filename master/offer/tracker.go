@@ -15,12 +15,12 @@ type Tracker struct {
 	made uint64 // offers so far
 
 	timers  *timers.Queue
-	timeout time.Duration // after which an offer expires; 0: never
+	timeout time.Duration // time after which an offer expires; 0: never
 	expired func(*Offer)
 }
 
-// NewTracker returns a Tracker without offers. It calls expired for each offer that is outstanding for
-// the time timeout; 0 means that offers don't expire.
+// NewTracker returns a Tracker without offers. It calls expired for each offer that is still
+// outstanding after timeout; 0 means that offers don't expire.
 func NewTracker(queue *timers.Queue, timeout time.Duration, expired func(*Offer)) *Tracker {
 	return &Tracker{timers: queue, timeout: timeout, expired: expired}
 }
@@ -28,7 +28,7 @@ func NewTracker(queue *timers.Queue, timeout time.Duration, expired func(*Offer)
 // Agent is the outstanding offers of one agent. Its zero value has none. Only the Tracker changes it.
 type Agent struct {
 	List
-	// Resources is what is offered, together.
+	// Resources is the sum of the offers' resources.
 	Resources resources.Resources
 	last      encodedResources
 }

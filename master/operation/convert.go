@@ -39,7 +39,8 @@ func Parse(op *v1.Offer_Operation) (resources.Conversion, error) {
 		}
 		return resources.Shrink(operands[0], by)
 	default:
-		return resources.Conversion{}, fmt.Errorf("operation %v needs a resource provider, which no agent has: %w", op.GetType(), errs.Unsupported)
+		return resources.Conversion{}, fmt.Errorf("operation %v needs a resource provider, which no agent has: %w",
+			op.GetType(), errs.Unsupported)
 	}
 }
 
@@ -71,8 +72,8 @@ func listOf(r *v1.Resource) []*v1.Resource {
 
 // Caller is a framework that accepts offers with an operation.
 type Caller struct {
-	Role         string // of the offers
-	Principal    string // of the framework
+	Role         string // the role of the offers
+	Principal    string // the principal of the framework
 	SharesVolume bool   // The framework has the capability SHARED_RESOURCES.
 }
 
@@ -85,7 +86,8 @@ func ParseFor(caller Caller, op *v1.Offer_Operation) (resources.Conversion, erro
 	for _, list := range operandsOf(op) {
 		for _, r := range list {
 			if other := r.GetAllocationInfo().GetRole(); other != "" && other != caller.Role {
-				return resources.Conversion{}, invalid("resource %q is allocated to role %q, but the offers are for role %q", r.GetName(), other, caller.Role)
+				return resources.Conversion{}, invalid("resource %q is allocated to role %q, but the offers are for role %q",
+					r.GetName(), other, caller.Role)
 			}
 		}
 	}

@@ -70,7 +70,9 @@ func (o *Operation) end(notices []Notice, state v1.OperationState, why string) [
 // Reconcile answers RECONCILE_OPERATIONS with the newest status of each operation that the call names. If
 // it names none, these are all operations that the framework gave an id. find returns what the master
 // remembers about an agent.
-func (t *Tracker) Reconcile(framework ids.FrameworkID, call *scheduler.Call_ReconcileOperations, find func(ids.AgentID) roster.Agent) []Notice {
+func (t *Tracker) Reconcile(
+	framework ids.FrameworkID, call *scheduler.Call_ReconcileOperations, find func(ids.AgentID) roster.Agent,
+) []Notice {
 	var notices []Notice
 	known := make(map[string]*Operation)
 	for _, o := range t.Of(framework) {

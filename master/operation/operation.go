@@ -46,7 +46,7 @@ func (o *Operation) Proto() *v1.Operation {
 
 // Tracker knows the operations of all agents that are not over. Create one with NewTracker.
 type Tracker struct {
-	master  string // its id, from which UUIDs are made
+	master  string // this master's id, from which UUIDs are made
 	started uint64 // operations that this master asked for
 	// agents has the operations by agent and UUID. No agent in it is without operations.
 	agents map[ids.AgentID]map[string]*Operation

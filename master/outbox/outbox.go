@@ -33,20 +33,20 @@ const (
 type Group[M any] struct {
 	Size  func(M) int  // size of a message in bytes
 	Scale int          // multiplies the bounds; 0 means 1
-	bytes atomic.Int64 // in all queues of the group
+	bytes atomic.Int64 // size of the messages in all queues of the group
 }
 
 // Queue has the messages for one peer. All methods are safe for concurrent use.
 type Queue[M any] struct {
 	group *Group[M]
 	ready chan struct{} // holds one token while there is something to take
-	ended chan struct{} // closed when the queue is
+	ended chan struct{} // closed when the queue is closed
 
 	mu      sync.Mutex
 	waiting []entry[M] // oldest first
 	bytes   int        // size of waiting
 	closed  bool
-	reason  error // set when closed; nil if there is nothing to say
+	reason  error // why the queue was closed; may be nil
 }
 
 // entry is a message that waits, with its size, which takes time to find.
@@ -143,7 +143,7 @@ func (q *Queue[M]) Ready() <-chan struct{} { return q.ready }
 // Ended returns a channel that is closed when the queue is, though messages may still wait.
 func (q *Queue[M]) Ended() <-chan struct{} { return q.ended }
 
-// Reason returns why the queue was closed; nil if it is open, or if there is nothing to say.
+// Reason returns why the queue was closed; nil if it is open, or was closed without a reason.
 func (q *Queue[M]) Reason() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -14,16 +14,16 @@ import (
 	"strings"
 )
 
-// Page is what is shown. All of its texts are for people; the caller bounds the rows.
+// Page is the content of the page. All of its texts are for people; the caller bounds the rows.
 type Page struct {
 	Cluster string // its name; may be empty
 	Address string // "host:port" by which commands reach this master
-	Warning string // for operators; may be empty
+	Warning string // a warning for operators; may be empty
 	Agents  Table[Agent]
 	Tasks   Table[Task]
 }
 
-// Table has the first rows of All.
+// Table has the first rows of a list. All is the length of the whole list.
 type Table[Row any] struct {
 	Rows []Row
 	All  int

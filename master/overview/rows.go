@@ -22,7 +22,7 @@ const (
 	maxWaiting   = 50 // tasks that are not launched yet
 	maxActive    = 200
 	maxEnded     = 50
-	maxTextBytes = 300 // of a name or message
+	maxTextBytes = 300 // length of a name or message
 )
 
 // New returns the page of a cluster, without its name and address.
@@ -73,7 +73,8 @@ func waitingRows(f *core.FrameworkView, now time.Time) []Task {
 	var rows []Task
 	for _, t := range tasks[:min(len(tasks), maxWaiting)] {
 		rows = append(rows, Task{
-			ID: cut(t.TaskID), State: "WAITING", Age: readable.Age(now, f.Registered), Framework: cut(f.Info.GetName()), Message: "mezzo ps shows what it waits for",
+			ID: cut(t.TaskID), State: "WAITING", Age: readable.Age(now, f.Registered), Framework: cut(f.Info.GetName()),
+			Message: "mezzo ps shows what it waits for",
 		})
 	}
 	return rows
@@ -129,7 +130,10 @@ func agentRow(a *core.Agent, now time.Time) Agent {
 }
 
 func taskRow(t *workload.Task, used *usage.ContainerUsage, now time.Time) Task {
-	row := Task{ID: cut(string(t.ID)), State: strings.TrimPrefix(t.State.String(), "TASK_"), Message: cut(t.Latest().GetMessage()), Ended: t.Ended()}
+	row := Task{
+		ID: cut(string(t.ID)), State: strings.TrimPrefix(t.State.String(), "TASK_"),
+		Message: cut(t.Latest().GetMessage()), Ended: t.Ended(),
+	}
 	if len(t.Statuses) > 0 {
 		row.Age = readable.Age(now, time.UnixMicro(int64(startOf(t)*1e6)))
 	}

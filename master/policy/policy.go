@@ -23,7 +23,7 @@ type Policy struct {
 	changed map[string]bool
 }
 
-// Weight is how much a role is due compared with others, in thousandths.
+// Weight is how large a share a role gets compared with others, in thousandths.
 type Weight uint32
 
 // DefaultWeight is the weight of a role for which operators set none.

@@ -11,7 +11,7 @@ import (
 	"mezzo/internal/recent"
 )
 
-// State is how an agent stands with the masters.
+// State is the state of an agent, as the masters see it.
 type State int
 
 // States of an agent.
@@ -71,8 +71,8 @@ func New(limit int) *Roster {
 	}
 }
 
-// Get returns what is remembered about an agent. It is the zero Agent, whose State is
-// Unknown, if that is nothing.
+// Get returns the roster's entry for an agent. If there is none, it returns the zero Agent, whose
+// State is Unknown.
 func (r *Roster) Get(id ids.AgentID) Agent {
 	if a := r.agents[id]; a != nil {
 		return *a

@@ -8,9 +8,9 @@ import (
 	"mezzo/resources"
 )
 
-// Executor returns the resources that an executor uses beside its tasks, or an error if it
-// is not valid. With a role, they are allocated to it; without one they are as they are:
-// agents report executors whose resources were allocated before.
+// Executor returns the resources that an executor uses beside its tasks, or an error if it is not
+// valid. With a role, they are allocated to it; without one they are left unchanged: agents report
+// executors whose resources were allocated before.
 func Executor(info *v1.ExecutorInfo, role string) (resources.Resources, error) {
 	var none resources.Resources
 	id := info.GetExecutorId().GetValue()

@@ -8,11 +8,11 @@ import (
 
 // probe is the part that a check and a health check have in common.
 type probe struct {
-	name    string // of the field, for errors
+	name    string // name of the field, for errors
 	kind    string // COMMAND, HTTP or TCP
 	command *v1.CommandInfo
 	isSet   bool      // the field that kind needs is set
-	path    string    // for HTTP
+	path    string    // the path of an HTTP check
 	seconds []float64 // all its durations
 }
 

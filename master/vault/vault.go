@@ -31,8 +31,8 @@ func (i ID) String() string { return i.Principal + "/" + i.Name }
 // Vault has all secrets of a cluster.
 type Vault struct {
 	secrets map[ID]*registry.Secret
-	count   map[string]int // of a principal's secrets
-	bytes   int            // of all encrypted values
+	count   map[string]int // number of secrets, by principal
+	bytes   int            // size of all encrypted values
 }
 
 // New returns the vault with these secrets, which come from the registry.
@@ -75,9 +75,11 @@ func (v *Vault) Put(s *registry.Secret) (variables.Change, error) {
 	old := v.secrets[idOf(s)]
 	switch {
 	case old == nil && v.count[s.GetPrincipal()] >= MaxPerPrincipal:
-		return variables.Change{}, fmt.Errorf("there are %d secrets already, the most that one principal can have; remove some: %w", MaxPerPrincipal, errs.Exhausted)
+		return variables.Change{}, fmt.Errorf("there are %d secrets already, the most that one principal can have; remove some: %w",
+			MaxPerPrincipal, errs.Exhausted)
 	case v.bytes-len(old.GetSealed())+len(s.GetSealed()) > maxBytes:
-		return variables.Change{}, fmt.Errorf("the secrets of all principals have more than %d MiB; remove some: %w", maxBytes>>20, errs.Exhausted)
+		return variables.Change{}, fmt.Errorf("the secrets of all principals have more than %d MiB; remove some: %w",
+			maxBytes>>20, errs.Exhausted)
 	}
 	v.set(s)
 	return variables.Secret(s.GetPrincipal(), s.GetName(), s), nil

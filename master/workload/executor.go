@@ -23,7 +23,7 @@ type Executor struct {
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
 	Info      *v1.ExecutorInfo // its framework_id is set
-	Bytes     int              // of Info
+	Bytes     int              // size of Info
 	Resources resources.Resources
 	Usage     *usage.ContainerUsage // the last single sample, with its tasks; nil if there is none. See Usages.
 }

@@ -98,14 +98,14 @@ func (r *Report) HasExecutor(x *Executor) bool { return r.executors[x.key()] != 
 type News struct {
 	Tasks     []*Task
 	Executors []*Executor
-	// Elsewhere are tasks that run on another agent, for the master.
+	// Elsewhere are tasks that the master knows to run on another agent.
 	Elsewhere []*Task
 	// Completed are the frameworks that are over, and still have tasks or executors on the agent.
 	Completed []ids.FrameworkID
 }
 
-// News returns what a reports and the Tracker does not have there. id is that of the agent, which need
-// not have been added yet.
+// News returns the reported tasks and executors that the Tracker does not have on the agent. id is
+// that of the agent, which need not have been added yet.
 func (t *Tracker) News(id ids.AgentID, r *Report, isCompleted func(ids.FrameworkID) bool) News {
 	var news News
 	a, completed := t.agents[id], map[ids.FrameworkID]bool{}

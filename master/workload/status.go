@@ -19,7 +19,7 @@ func (f *Framework) NewStatus(now time.Time, id ids.TaskID, on ids.AgentID, o Ou
 		Source:    v1.TaskStatus_SOURCE_MASTER.Enum(),
 		Reason:    o.Reason.Enum(),
 		Message:   proto.String(o.Message),
-		Timestamp: proto.Float64(seconds(now)),
+		Timestamp: proto.Float64(unixSeconds(now)),
 	}
 	if on != "" {
 		s.AgentId = on.Proto()
@@ -34,8 +34,8 @@ func (f *Framework) statusOf(now time.Time, t *Task, o Outcome) *v1.TaskStatus {
 	return s
 }
 
-// seconds returns t as seconds since 1970.
-func seconds(t time.Time) float64 { return float64(t.UnixNano()) / 1e9 }
+// unixSeconds converts a time to seconds since 1970.
+func unixSeconds(t time.Time) float64 { return float64(t.UnixNano()) / 1e9 }
 
 // stateFor returns the state that the framework understands: frameworks without PARTITION_AWARE know
 // only TASK_LOST for tasks that are gone or out of reach.
@@ -75,7 +75,7 @@ func (t *Tracker) Forward(now time.Time, f *Framework, a *Agent, status *v1.Task
 	out.State = f.stateFor(status.GetState()).Enum()
 	out.AgentId = a.id.Proto()
 	if out.Timestamp == nil {
-		out.Timestamp = proto.Float64(seconds(now))
+		out.Timestamp = proto.Float64(unixSeconds(now))
 	}
 	return out
 }

@@ -16,7 +16,7 @@ type Task struct {
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
 	Info      *v1.Task // what never changes; without state and statuses
-	Bytes     int      // of its description, as far as the master knows it
+	Bytes     int      // size of its description, as far as the master knows it
 	Resources resources.Resources
 
 	// State is the newest state that the agent reported. It decides whether the task still

@@ -19,8 +19,8 @@ import (
 
 // Config limits the tasks that are remembered after they are over.
 type Config struct {
-	MaxCompleted   int // for each framework
-	MaxUnreachable int // for each framework
+	MaxCompleted   int // number of completed tasks for each framework
+	MaxUnreachable int // number of unreachable tasks for each framework
 	MaxMemory      int // bytes, for all frameworks; 0: DefaultMaxMemory
 }
 
@@ -115,7 +115,7 @@ func (f *Framework) Task(id ids.TaskID) *Task {
 // Tasks returns the tasks on registered agents, by id.
 func (f *Framework) Tasks() []*Task { return f.tasks.Values() }
 
-// Copy returns what Tasks does, but takes no time for each task. Any goroutine may read the copy.
+// Copy returns the same tasks as Tasks, in constant time. Any goroutine may read the copy.
 func (f *Framework) Copy() *btree.Map[ids.TaskID, *Task] { return f.tasks.Copy() }
 
 // HasTasks reports whether the framework has tasks on registered or unreachable agents.
