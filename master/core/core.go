@@ -43,7 +43,7 @@ type Core struct {
 	connections map[ConnID]*agent
 	addresses   map[string]map[ids.AgentID]bool
 	// whitelist has the hosts whose agents are offered; nil: all hosts.
-	whitelist map[string]bool
+	whitelist roster.Whitelist
 	// maybeDrained are agents that lost their last task or operation in this Step.
 	maybeDrained []ids.AgentID
 

@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"time"
 
 	"mezzo/allocator"
 	"mezzo/api/ids"
@@ -10,16 +9,7 @@ import (
 	"mezzo/internal/errs"
 	"mezzo/internal/sorted"
 	"mezzo/master/roster"
-	"mezzo/master/workload"
 )
-
-// checkExists returns an error if an agent is neither registered nor may come back.
-func (c *Core) checkExists(id ids.AgentID) error {
-	if state := c.roster.Get(id).State; state == roster.Unknown || state == roster.Gone {
-		return invalid("agent %.300q is not registered", id)
-	}
-	return nil
-}
 
 // applyDecisions copies the operators' decisions about an agent and its host to a and to the allocator.
 func (c *Core) applyDecisions(a *agent, hostname string) {
@@ -27,12 +17,12 @@ func (c *Core) applyDecisions(a *agent, hostname string) {
 	a.Deactivated, a.Drain, a.DrainStarted = decided.Deactivated, decided.Drain, decided.DrainStarted
 	must(c.alloc.SetHold(a.ID, allocator.HoldDeactivated, a.Deactivated))
 	must(c.alloc.SetHold(a.ID, allocator.HoldDraining, a.Drain != nil))
-	must(c.alloc.SetHold(a.ID, allocator.HoldUnlisted, !c.isListed(hostname)))
+	must(c.alloc.SetHold(a.ID, allocator.HoldUnlisted, !c.whitelist.Allows(hostname)))
 }
 
 // setDeactivated performs DEACTIVATE_AGENT and REACTIVATE_AGENT. Tasks run on.
 func (c *Core) setDeactivated(ev SetDeactivated) error {
-	if err := c.checkExists(ev.Agent); err != nil {
+	if err := c.roster.CheckExists(ev.Agent); err != nil {
 		return err
 	}
 	if !ev.On {
@@ -79,23 +69,18 @@ func (c *Core) setWhitelist(ev SetWhitelist) {
 		c.whitelist = setOf(ev.Hosts)
 	}
 	for _, id := range sorted.Keys(c.agents) {
-		must(c.alloc.SetHold(id, allocator.HoldUnlisted, !c.isListed(c.agents[id].Info.GetHostname())))
+		must(c.alloc.SetHold(id, allocator.HoldUnlisted, !c.whitelist.Allows(c.agents[id].Info.GetHostname())))
 	}
 	c.cycle.RequestAll(c.now)
 }
-
-func (c *Core) isListed(hostname string) bool { return c.whitelist == nil || c.whitelist[hostname] }
 
 // drainAgent performs DRAIN_AGENT: it deactivates an agent and kills its tasks. If the agent is
 // away, that goes on when it returns.
 //
 // Mesos differs: it refuses to drain agents on scheduled machines.
 func (c *Core) drainAgent(ev DrainAgent) error {
-	if err := c.checkExists(ev.Agent); err != nil {
-		return fmt.Errorf("drain agent: %w", err)
-	}
-	if grace := duration(ev.Config.GetMaxGracePeriod()); grace < 0 {
-		return invalid("drain agent %s: max_grace_period %v is negative", ev.Agent, grace)
+	if err := c.roster.CheckDrain(ev.Agent, ev.Config); err != nil {
+		return err
 	}
 	c.roster.StartDrain(c.now, ev.Agent, ev.Config)
 	c.withdrawOffers(ev.Agent)
@@ -123,30 +108,10 @@ func (c *Core) endDrainedTasks(a *agent, all bool) {
 	}
 	for _, t := range a.work.Tasks() {
 		if before, asked := a.work.Killed(t); t.Live() && (all || !asked) {
-			c.killTask(t, drainPolicy(t, before, a.Drain.GetConfig().GetMaxGracePeriod()))
+			c.killTask(t, roster.DrainPolicy(a.Drain.GetConfig(), t.Info.GetKillPolicy(), before))
 		}
 	}
 	c.mayBeDrained(a)
-}
-
-// defaultGrace is the grace period of a task that does not set one.
-// Source: Mesos, docs/high-availability-framework-guide.md, KillPolicy.
-const defaultGrace = 3 * time.Second
-
-// drainPolicy returns the policy with which a drain kills t. before is that of an earlier kill,
-// or nil. It stays in force, and nil means the task's own policy, unless the grace period would
-// exceed limit.
-func drainPolicy(t *workload.Task, before *v1.KillPolicy, limit *v1.DurationInfo) *v1.KillPolicy {
-	grace := defaultGrace
-	for _, p := range []*v1.KillPolicy{t.Info.GetKillPolicy(), before} {
-		if p.GetGracePeriod() != nil {
-			grace = duration(p.GetGracePeriod())
-		}
-	}
-	if limit == nil || grace <= duration(limit) {
-		return before
-	}
-	return &v1.KillPolicy{GracePeriod: limit}
 }
 
 // isDrained reports whether a draining agent has nothing left: all tasks have ended, and the
@@ -225,5 +190,3 @@ func (c *Core) whyDraining(a *agent) string {
 	}
 	return "no tasks left; an operation on its resources is under way"
 }
-
-func duration(d *v1.DurationInfo) time.Duration { return time.Duration(d.GetNanoseconds()) }

@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -42,10 +41,7 @@ func (c *Core) applyScheduleToAll() {
 // applySchedule sets when a's machine will be unavailable. If that changed, it rescinds all offers of
 // a: they carry the old time. Frameworks that use a are asked to leave.
 func (c *Core) applySchedule(a *agent) {
-	var unavailability *v1.Unavailability
-	if m := c.schedule.Of(a.host()); m != nil {
-		unavailability = m.Unavailability
-	}
+	unavailability := c.schedule.Unavailability(a.host())
 	if proto.Equal(unavailability, a.Unavailability) {
 		return
 	}
@@ -188,25 +184,4 @@ func (c *Core) answerInverseOffers(
 		}
 		c.trace(Info, "inverse offer answered", "framework_id", string(f.ID), "agent_id", string(o.Agent), "answer", answer.String())
 	}
-}
-
-// MachineView is a machine that is scheduled for maintenance.
-type MachineView struct {
-	*maintenance.Machine
-	Answers []*maintenance.Answer // of the frameworks on its agents
-}
-
-// machineViews returns the machines in the order of the schedule.
-func (c *Core) machineViews() []MachineView {
-	answers := map[*maintenance.Machine][]*maintenance.Answer{}
-	for _, id := range c.inverse.Agents() {
-		m := c.schedule.Of(c.agents[id].host())
-		answers[m] = slices.Concat(answers[m], c.inverse.Answers(id))
-	}
-	machines := c.schedule.Machines()
-	out := make([]MachineView, len(machines))
-	for i, m := range machines {
-		out[i] = MachineView{m, answers[m]}
-	}
-	return out
 }

@@ -108,11 +108,7 @@ func (c *Core) startOperation(f ids.FrameworkID, a *agent, op *v1.Offer_Operatio
 	must(err)
 	a.Total = total // Info keeps what the agent had when it registered.
 	o := c.operations.Start(f, a.ID, op)
-	m := &link.ApplyOperation{Uuid: []byte(o.UUID), OperationId: op.Id, From: conversion.From.Proto(), To: conversion.To.Proto()}
-	if f != "" {
-		m.FrameworkId = f.Proto()
-	}
-	c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_ApplyOperation{ApplyOperation: m}})
+	c.sendAgent(a, o.ApplyMessage(conversion))
 	c.trace(Info, "operation applied", "type", op.GetType().String(), "framework_id", string(f), "agent_id", string(a.ID),
 		"from", conversion.From.String(), "to", conversion.To.String())
 }
@@ -160,8 +156,7 @@ func (c *Core) removeOperation(o *operation.Operation) {
 // finishOperation acknowledges the newest status of an operation to its agent, and removes it.
 func (c *Core) finishOperation(o *operation.Operation) {
 	c.removeOperation(o)
-	ack := &link.AcknowledgeOperation{FrameworkId: o.Framework.Proto(), Uuid: []byte(o.UUID)}
-	c.sendAgent(c.agents[o.Agent], &link.FromMaster{Message: &link.FromMaster_AcknowledgeOperation{AcknowledgeOperation: ack}})
+	c.sendAgent(c.agents[o.Agent], o.AcknowledgeMessage())
 }
 
 // acknowledgeOperationStatus performs ACKNOWLEDGE_OPERATION_STATUS.

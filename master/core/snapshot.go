@@ -33,7 +33,7 @@ type Snapshot struct {
 	Executors   []*workload.Executor            // the executors on all registered agents
 	Operations  []*operation.Operation          // the operations that are pending or not acknowledged
 	Schedule    *api.Schedule                   // the maintenance schedule
-	Machines    []MachineView                   // the machines of Schedule, in its order
+	Machines    []maintenance.MachineView       // the machines of Schedule, in its order
 	Quotas      []QuotaView                     // the roles that have quota, sorted by name
 	Consumed    map[string]resources.Quantities // what counts against quota, by role; with the roles below it
 	Weights     map[string]policy.Weight        // each role's weight, unless it is policy.DefaultWeight
@@ -76,7 +76,7 @@ func (c *Core) Snapshot() *Unsorted {
 		Consumed:    c.alloc.Quotas().AllConsumed(),
 		Weights:     c.policy.Weights(),
 		Schedule:    c.schedule.Windows(),
-		Machines:    c.machineViews(),
+		Machines:    c.schedule.Views(c.inverse, func(id ids.AgentID) maintenance.Host { return c.agents[id].host() }),
 		Shares:      c.alloc.Shares(),
 		Counts:      c.counts,
 		TaskEnds:    maps.Clone(c.taskEnds),

@@ -77,6 +77,14 @@ func (s *Schedule) Of(h Host) *Machine {
 	return found
 }
 
+// Unavailability returns when machine h will be down; nil if it is not in the schedule.
+func (s *Schedule) Unavailability(h Host) *v1.Unavailability {
+	if m := s.Of(h); m != nil {
+		return m.Unavailability
+	}
+	return nil
+}
+
 // Replace replaces the whole schedule. Machines that are down stay down; they can't be left
 // out. agents has the registered agents, in the order of their ids.
 //

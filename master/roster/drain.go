@@ -1,11 +1,28 @@
 package roster
 
 import (
+	"fmt"
 	"time"
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/errs"
 )
+
+// Whitelist is the set of hosts whose agents are offered. A nil Whitelist allows all hosts.
+type Whitelist map[string]bool
+
+// Allows reports whether the agents on a host may be offered.
+func (w Whitelist) Allows(hostname string) bool { return w == nil || w[hostname] }
+
+// CheckExists returns errs.Invalid unless an agent is registered or may come back. Operators can
+// deactivate, reactivate and drain only such agents.
+func (r *Roster) CheckExists(id ids.AgentID) error {
+	if state := r.Get(id).State; state == Unknown || state == Gone {
+		return fmt.Errorf("agent %.300q is not registered: %w", id, errs.Invalid)
+	}
+	return nil
+}
 
 // Deactivate notes that an agent gets no offers until Reactivate.
 func (r *Roster) Deactivate(id ids.AgentID) { r.change(id).Deactivated = true }
@@ -14,6 +31,17 @@ func (r *Roster) Deactivate(id ids.AgentID) { r.change(id).Deactivated = true }
 func (r *Roster) Reactivate(id ids.AgentID) {
 	a := r.change(id)
 	a.Deactivated, a.Drain, a.DrainStarted = false, nil, time.Time{}
+}
+
+// CheckDrain returns errs.Invalid if an agent can't be drained with this configuration.
+func (r *Roster) CheckDrain(id ids.AgentID, config *v1.DrainConfig) error {
+	if err := r.CheckExists(id); err != nil {
+		return fmt.Errorf("drain agent: %w", err)
+	}
+	if grace := duration(config.GetMaxGracePeriod()); grace < 0 {
+		return fmt.Errorf("drain agent %s: max_grace_period %v is negative: %w", id, grace, errs.Invalid)
+	}
+	return nil
 }
 
 // StartDrain deactivates an agent and notes that its tasks are being ended as config says.
@@ -32,3 +60,26 @@ func (r *Roster) SetDrainState(id ids.AgentID, state v1.DrainState) {
 
 // Draining reports whether the tasks of an agent are being ended.
 func (a *Agent) Draining() bool { return a.Drain.GetState() == v1.DrainState_DRAINING }
+
+// defaultGrace is the grace period of a task that does not set one.
+// Source: Mesos, docs/high-availability-framework-guide.md, KillPolicy.
+const defaultGrace = 3 * time.Second
+
+// DrainPolicy returns the policy with which a drain kills a task; nil means the task's own policy.
+// own is that policy, and earlier the policy of an earlier kill; both may be nil. A drain only
+// shortens the grace period to its max_grace_period. Otherwise the earlier policy stays in force.
+func DrainPolicy(config *v1.DrainConfig, own, earlier *v1.KillPolicy) *v1.KillPolicy {
+	grace := defaultGrace
+	for _, p := range []*v1.KillPolicy{own, earlier} {
+		if p.GetGracePeriod() != nil {
+			grace = duration(p.GetGracePeriod())
+		}
+	}
+	limit := config.GetMaxGracePeriod()
+	if limit == nil || grace <= duration(limit) {
+		return earlier
+	}
+	return &v1.KillPolicy{GracePeriod: limit}
+}
+
+func duration(d *v1.DurationInfo) time.Duration { return time.Duration(d.GetNanoseconds()) }

@@ -1,0 +1,22 @@
+package operation
+
+import (
+	"mezzo/api/link"
+	"mezzo/resources"
+)
+
+// ApplyMessage returns the message that asks the agent to apply o. c is the operation's conversion,
+// as Unallocated returns it.
+func (o *Operation) ApplyMessage(c resources.Conversion) *link.FromMaster {
+	m := &link.ApplyOperation{Uuid: []byte(o.UUID), OperationId: o.Info.GetId(), From: c.From.Proto(), To: c.To.Proto()}
+	if o.Framework != "" {
+		m.FrameworkId = o.Framework.Proto()
+	}
+	return &link.FromMaster{Message: &link.FromMaster_ApplyOperation{ApplyOperation: m}}
+}
+
+// AcknowledgeMessage returns the message that acknowledges the newest status of o to its agent.
+func (o *Operation) AcknowledgeMessage() *link.FromMaster {
+	m := &link.AcknowledgeOperation{FrameworkId: o.Framework.Proto(), Uuid: []byte(o.UUID)}
+	return &link.FromMaster{Message: &link.FromMaster_AcknowledgeOperation{AcknowledgeOperation: m}}
+}
