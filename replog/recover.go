@@ -60,7 +60,9 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 	case err != nil:
 		return Recovered{}, err
 	case !made.Complete && !acceptLoss:
-		return Recovered{}, fmt.Errorf("the other members may have acknowledged entries that are not here (%d members, of which %d decide): start one of them if you can; to go on without these entries, use --accept-loss: %w",
+		return Recovered{}, fmt.Errorf("the other members may have acknowledged entries that are not here "+
+			"(%d members, of which %d decide): start one of them if you can; "+
+			"to go on without these entries, use --accept-loss: %w",
 			len(state.Members.Members), state.Members.Quorum(), errs.Conflict)
 	}
 	time.Sleep(lease) // an old leader may still rely on a lease that this replica granted before it was stopped

@@ -73,7 +73,10 @@ func Open(log Log, cfg Config) *State {
 		cfg.SpareBytes = 64 << 20
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &State{log: log, cfg: cfg, cancel: cancel, ended: make(chan struct{}), nodes: map[string]*node{}, applied: 1, changed: make(chan struct{})}
+	s := &State{
+		log: log, cfg: cfg, cancel: cancel, ended: make(chan struct{}),
+		nodes: map[string]*node{}, applied: 1, changed: make(chan struct{}),
+	}
 	s.ring.prev, s.ring.next = &s.ring, &s.ring
 	go s.follow(ctx)
 	return s

@@ -59,7 +59,8 @@ func Check(all map[string]*Quota) (resources.Quantities, error) {
 		below[above] = below[above].Add(needs)
 		for _, l := range q.Limit {
 			if n := needs.Get(l.Name); n > l.Amount {
-				return nil, fmt.Errorf("role %q and those below it are guaranteed %v %s, above its limit of %v: %w", role, n, l.Name, l.Amount, errs.Invalid)
+				return nil, fmt.Errorf("role %q and those below it are guaranteed %v %s, above its limit of %v: %w",
+					role, n, l.Name, l.Amount, errs.Invalid)
 			}
 			for up := above; up != ""; up = parentOf(up) {
 				if most, ok := all[up].LimitOf(l.Name); ok && l.Amount > most {

@@ -1,0 +1,38 @@
+package quota_test
+
+import (
+	"fmt"
+	"log"
+
+	"mezzo/resources"
+	"mezzo/resources/quota"
+)
+
+// A guarantee holds resources back from other roles. Of 10 CPUs, prod is guaranteed 6 and uses 2.
+// So 8 are free, but dev may have only 4 of them.
+func Example() {
+	ledger := quota.NewLedger()
+	total := resources.MustParse("cpus:10").Quantities()
+	quotas := map[string]quota.Quota{"prod": {Guarantee: resources.MustParse("cpus:6").Quantities()}}
+	if err := ledger.Replace(quotas, total, false); err != nil {
+		log.Fatal(err)
+	}
+
+	cpus := ledger.Names.Of("cpus")
+	ledger.Consume("prod", cpus, 2000) // amounts are in thousandths
+	fmt.Println("held back:", ledger.Unsatisfied("prod"))
+
+	var free resources.Amounts
+	free.Add(cpus, 8000)
+	for _, role := range []string{"prod", "dev"} {
+		account := ledger.Pin(role)
+		var allowance quota.Allowance
+		allowance.Measure(ledger, account, free, false)
+		fmt.Println(role, "may get", allowance.Left(cpus, 0), "CPUs")
+		ledger.Unpin(account)
+	}
+	// Output:
+	// held back: cpus:4
+	// prod may get 8 CPUs
+	// dev may get 4 CPUs
+}
