@@ -111,7 +111,8 @@ func (c *Core) operate(x *acceptance, op *v1.Offer_Operation) {
 	case !isLaunch(op):
 		c.convert(x, op)
 	case op.Id != nil:
-		c.refuseTasks(x.framework, tasksOf(op), taskError(v1.TaskStatus_REASON_TASK_INVALID, "operation "+op.GetType().String()+" can't have an id: its tasks have statuses"))
+		c.refuseTasks(x.framework, tasksOf(op),
+			taskError(v1.TaskStatus_REASON_TASK_INVALID, "operation "+op.GetType().String()+" can't have an id: its tasks have statuses"))
 	case op.GetType() == v1.Offer_Operation_LAUNCH_GROUP:
 		c.launchGroup(x, op.GetLaunchGroup())
 	default:

@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -28,7 +27,8 @@ func (c *Core) setSchedule(windows *api.Schedule) error {
 		return fmt.Errorf("update maintenance schedule: %w", err)
 	}
 	c.applyScheduleToAll()
-	c.trace(Info, "maintenance scheduled", "windows", fmt.Sprint(len(windows.GetWindows())), "machines", fmt.Sprint(len(c.schedule.Machines())))
+	c.trace(Info, "maintenance scheduled",
+		"windows", fmt.Sprint(len(windows.GetWindows())), "machines", fmt.Sprint(len(c.schedule.Machines())))
 	return nil
 }
 
@@ -38,13 +38,10 @@ func (c *Core) applyScheduleToAll() {
 	}
 }
 
-// applySchedule sets when a's machine will be unavailable. If that changed, it rescinds all
-// offers of a: they say something else. Frameworks that use a are asked to leave.
+// applySchedule sets when a's machine will be unavailable. If that changed, it rescinds all offers of
+// a: they carry the old time. Frameworks that use a are asked to leave.
 func (c *Core) applySchedule(a *agent) {
-	var unavailability *v1.Unavailability
-	if m := c.schedule.Of(a.host()); m != nil {
-		unavailability = m.Unavailability
-	}
+	unavailability := c.schedule.Unavailability(a.host())
 	if proto.Equal(unavailability, a.Unavailability) {
 		return
 	}
@@ -170,7 +167,9 @@ func (c *Core) rescindInverse(o *maintenance.InverseOffer) {
 
 // answerInverseOffers performs ACCEPT_INVERSE_OFFERS and DECLINE_INVERSE_OFFERS. An answer
 // moves no task: operators read it. Inverse offers that are no longer outstanding don't matter.
-func (c *Core) answerInverseOffers(f *framework.Member, answer allocator.InverseOfferStatus_Status, list []*v1.OfferID, filters *v1.Filters) {
+func (c *Core) answerInverseOffers(
+	f *framework.Member, answer allocator.InverseOfferStatus_Status, list []*v1.OfferID, filters *v1.Filters,
+) {
 	refuse := max(offer.RefusalTime(filters), c.cfg.AllocationInterval)
 	for _, id := range list {
 		o := c.inverse.Answer(c.now, f.ID, ids.OfferID(id.GetValue()), answer, refuse)
@@ -185,25 +184,4 @@ func (c *Core) answerInverseOffers(f *framework.Member, answer allocator.Inverse
 		}
 		c.trace(Info, "inverse offer answered", "framework_id", string(f.ID), "agent_id", string(o.Agent), "answer", answer.String())
 	}
-}
-
-// MachineView is a machine that is scheduled for maintenance.
-type MachineView struct {
-	*maintenance.Machine
-	Answers []*maintenance.Answer // of the frameworks on its agents
-}
-
-// machineViews returns the machines in the order of the schedule.
-func (c *Core) machineViews() []MachineView {
-	answers := map[*maintenance.Machine][]*maintenance.Answer{}
-	for _, id := range c.inverse.Agents() {
-		m := c.schedule.Of(c.agents[id].host())
-		answers[m] = slices.Concat(answers[m], c.inverse.Answers(id))
-	}
-	machines := c.schedule.Machines()
-	out := make([]MachineView, len(machines))
-	for i, m := range machines {
-		out[i] = MachineView{m, answers[m]}
-	}
-	return out
 }
