@@ -120,32 +120,45 @@ func (r *running) get(path string) (string, int) {
 	return string(body), resp.StatusCode
 }
 
+// wantEqual reports an error that names the value, unless got equals want.
+func wantEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: got %v, want %v", what, got, want)
+	}
+}
+
 func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
 	s := m.next()
 	h := s.welcome("a1")
-	if h.GetAgent().Id != nil || h.GetAgent().GetHostname() != "host" || h.GetAddress() != a.Addr() || h.GetVersion() != "1.2.3" ||
-		len(h.GetTasks()) > 0 || h.GetAgent().GetAttributes()[0].GetName() != "rack" || len(h.GetAgent().GetResources()) != 4 {
-		t.Errorf("hello %v", h)
-	}
+	wantEqual(t, "agent ID in the first Hello", h.GetAgent().GetId(), nil)
+	wantEqual(t, "host name", h.GetAgent().GetHostname(), "host")
+	wantEqual(t, "address", h.GetAddress(), a.Addr())
+	wantEqual(t, "version", h.GetVersion(), "1.2.3")
+	wantEqual(t, "number of tasks", len(h.GetTasks()), 0)
+	wantEqual(t, "first attribute", h.GetAgent().GetAttributes()[0].GetName(), "rack")
+	wantEqual(t, "number of resources", len(h.GetAgent().GetResources()), 4)
 	s.send(ping())
 	for within(t, "a Pong", s.in).GetPong() == nil {
 	}
 	s.run("t1", "sleep")
 	starting := s.expect(v1.TaskState_TASK_STARTING)
-	if starting.GetExecutorId().GetValue() != "t1" || starting.GetAgentId().GetValue() != "a1" || len(starting.GetUuid()) != 16 {
-		t.Errorf("status %v", starting)
-	}
+	wantEqual(t, "executor ID in the status", starting.GetExecutorId().GetValue(), "t1")
+	wantEqual(t, "agent ID in the status", starting.GetAgentId().GetValue(), "a1")
+	wantEqual(t, "length of the status's UUID", len(starting.GetUuid()), 16)
 	if got := s.expect(v1.TaskState_TASK_RUNNING); got.GetContainerStatus().GetExecutorPid() != 42 {
 		t.Errorf("status %v", got)
 	}
 	u := s.usage()
 	c := u.GetContainers()[0]
-	if c.GetTaskId().GetValue() != "t1" || c.GetFrameworkId().GetValue() != "f1" || c.GetCpu().GetLimitCpus() != 0.5 ||
-		c.GetMemory().GetLimitBytes() != 64<<20 || c.GetMemory().GetAnonBytes() != 1024 || u.GetNode().GetMemory().GetLimitBytes() == 0 {
-		t.Errorf("usage %v", u)
-	}
+	wantEqual(t, "task ID in the usage", c.GetTaskId().GetValue(), "t1")
+	wantEqual(t, "framework ID in the usage", c.GetFrameworkId().GetValue(), "f1")
+	wantEqual(t, "CPU limit", c.GetCpu().GetLimitCpus(), 0.5)
+	wantEqual(t, "memory limit", c.GetMemory().GetLimitBytes(), 64<<20)
+	wantEqual(t, "anonymous memory", c.GetMemory().GetAnonBytes(), 1024)
+	wantEqual(t, "the machine's memory is reported", u.GetNode().GetMemory().GetLimitBytes() != 0, true)
 	s.kill("t1", 3*time.Second)
 	if got := s.expect(v1.TaskState_TASK_KILLED); got.GetMessage() != "Command exited with status 143 (SIGTERM)" {
 		t.Errorf("status %v", got)
@@ -344,9 +357,9 @@ func TestNothingIsLostWithTheStream(t *testing.T) {
 
 	s = m.next()
 	h := s.welcome("a1")
-	if h.GetAgent().GetId().GetValue() != "a1" || len(h.GetTasks()) != 1 || len(h.GetFrameworks()) != 1 {
-		t.Errorf("hello %v", h)
-	}
+	wantEqual(t, "agent ID in the second Hello", h.GetAgent().GetId().GetValue(), "a1")
+	wantEqual(t, "number of tasks", len(h.GetTasks()), 1)
+	wantEqual(t, "number of frameworks", len(h.GetFrameworks()), 1)
 	again := s.update()
 	if !proto.Equal(again.GetStatus(), first.GetStatus()) {
 		t.Errorf("sent again as %v, was %v", again, first)

@@ -9,6 +9,7 @@ package core
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -33,7 +34,7 @@ type world struct {
 	running    []ids.ContainerID
 	destroying []ids.ContainerID
 	sent       []*link.StatusUpdate // all, in order
-	told       map[string][]v1.TaskState
+	received   map[string][]v1.TaskState
 	uuids      map[[16]byte]bool // acknowledged
 	tasks      int
 	exited     bool
@@ -55,7 +56,7 @@ type program struct {
 
 func newWorld() *world {
 	w := &world{
-		now: epoch, told: make(map[string][]v1.TaskState), uuids: make(map[[16]byte]bool),
+		now: epoch, received: make(map[string][]v1.TaskState), uuids: make(map[[16]byte]bool),
 		disk: make(map[Key]proto.Message), exists: make(map[ids.ContainerID]bool), everRan: make(map[ids.ContainerID]bool),
 		programs: make(map[ids.ContainerID]*program), nestedWorld: newNestedWorld(),
 	}
@@ -206,7 +207,7 @@ func (w *world) ack(t failer, u *link.StatusUpdate) {
 	key := u.GetFrameworkId().GetValue() + "/" + u.GetStatus().GetTaskId().GetValue()
 	if !w.uuids[id] {
 		w.uuids[id] = true
-		w.told[key] = append(w.told[key], u.GetStatus().GetState())
+		w.received[key] = append(w.received[key], u.GetStatus().GetState())
 	}
 	w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_Acknowledge{Acknowledge: &link.Acknowledge{
 		FrameworkId: u.GetFrameworkId(), TaskId: u.GetStatus().GetTaskId(), Uuid: id[:],
@@ -270,158 +271,200 @@ func TestRandomWorld(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
 		w.attach(t)
-		t.Repeat(map[string]func(*rapid.T){
-			"attach": func(t *rapid.T) { w.attach(t) },
-			"detach": func(t *rapid.T) { w.step(t, Detached{}) },
-			"run": func(t *rapid.T) {
-				if !w.core.attached {
-					t.Skip()
-				}
-				w.run(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
-			},
-			"run in executor": func(t *rapid.T) {
-				if !w.core.attached {
-					t.Skip()
-				}
-				w.runIn(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
-			},
-			"run group": func(t *rapid.T) {
-				if !w.core.attached {
-					t.Skip()
-				}
-				w.runGroup(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
-			},
-			"subscribe": func(t *rapid.T) {
-				if all := w.executorsThere(); len(all) > 0 {
-					w.subscribe(t, rapid.SampledFrom(all).Draw(t, "who"))
-				}
-			},
-			"detach executor": func(t *rapid.T) {
-				if all := w.executorsThere(); len(all) > 0 {
-					c := rapid.SampledFrom(all).Draw(t, "who")
-					w.programs[c].subscribed = false
-					w.step(t, ExecutorDetached{c})
-				}
-			},
-			"say": func(t *rapid.T) {
-				for _, c := range w.executorsThere() {
-					if p := w.programs[c]; len(p.has) > 0 {
-						state := rapid.SampledFrom([]v1.TaskState{v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FAILED}).Draw(t, "state")
-						w.says(t, c, rapid.SampledFrom(p.has).Draw(t, "task"), state)
-						return
-					}
-				}
-			},
-			"shut executor down": func(t *rapid.T) {
-				w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: &link.ShutdownExecutor{
-					FrameworkId: ids.FrameworkID(fmt.Sprint("f", rapid.IntRange(0, 1).Draw(t, "framework"))).Proto(),
-					ExecutorId:  ids.ExecutorID(rapid.SampledFrom([]string{"x", "g"}).Draw(t, "executor")).Proto(),
-				}}}})
-			},
-			"kill": func(t *rapid.T) {
-				n := rapid.IntRange(0, w.tasks+1).Draw(t, "task")
-				w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_KillTask{KillTask: &link.KillTask{
-					FrameworkId: &v1.FrameworkID{Value: proto.String(fmt.Sprint("f", n%2))},
-					TaskId:      &v1.TaskID{Value: proto.String(fmt.Sprint("t", n))},
-				}}}})
-			},
-			"launched": func(t *rapid.T) { w.launched(t, take(t, &w.launching)) },
-			"progressed": func(t *rapid.T) {
-				if len(w.launching) > 0 {
-					w.step(t, Progressed{Container: w.launching[0], What: "x"})
-				}
-			},
-			"launch failed": func(t *rapid.T) { w.step(t, LaunchFailed{Container: take(t, &w.launching), Err: errors.New("x")}) },
-			"exited": func(t *rapid.T) {
-				w.step(t, Exited{take(t, &w.running), task.Exited{Code: rapid.IntRange(0, 1).Draw(t, "code")}})
-			},
-			"evict": func(t *rapid.T) {
-				if len(w.running) > 0 {
-					w.step(t, Evict{rapid.SampledFrom(w.running).Draw(t, "who"), task.End{
-						State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum(),
-					}})
-				}
-			},
-			"destroyed": func(t *rapid.T) { w.destroyed(t, take(t, &w.destroying)) },
-			"crash": func(t *rapid.T) {
-				w.crash(t, rapid.IntRange(0, 4).Draw(t, "reboot") == 0, rapid.Bool().Draw(t, "started"))
-			},
-			"crash before acting": func(t *rapid.T) {
-				// The step is saved, and nothing is done about it.
-				var ev Event = Stop{}
-				switch {
-				case len(w.launching) > 0 && rapid.Bool().Draw(t, "launch"):
-					c := take(t, &w.launching)
-					w.exists[c], w.everRan[c] = true, true
-					ev = Launched{Container: c, PID: 1}
-				case len(w.running) > 0:
-					ev = Exited{Container: take(t, &w.running)}
-				default:
-					t.Skip()
-				}
-				for _, e := range w.core.Step(w.now, ev) {
-					if s, ok := e.(Save); ok {
-						w.perform(t, []Effect{s}, ev, true)
-					}
-				}
-				w.crash(t, false, false)
-			},
-			"launch container": func(t *rapid.T) { w.launchNested(t, w.drawParent(t)) },
-			"ask about container": func(t *rapid.T) {
-				if len(w.nested) > 0 {
-					w.askNested(t, rapid.SampledFrom(w.nested).Draw(t, "container"), rapid.IntRange(0, 2).Draw(t, "call"))
-				}
-			},
-			"hang up": func(t *rapid.T) { w.hangUp(t) },
-			"sandbox removed": func(t *rapid.T) {
-				ev := SandboxRemoved{Container: take(t, &w.cleaning)}
-				if rapid.IntRange(0, 3).Draw(t, "fails") == 0 {
-					ev.Err = errors.New("x")
-				}
-				w.step(t, ev)
-			},
-			"ack": func(t *rapid.T) {
-				if len(w.sent) == 0 {
-					t.Skip()
-				}
-				w.ack(t, rapid.SampledFrom(w.sent).Draw(t, "update"))
-			},
-			"clock jumps": func(t *rapid.T) { // as that of a machine does when it is set
-				w.now = w.now.Add(time.Duration(rapid.Int64Range(-int64(time.Hour), int64(time.Hour)).Draw(t, "by")))
-				w.step(t, Tick{})
-			},
-			"tick": func(t *rapid.T) {
-				w.now = w.now.Add(time.Duration(rapid.Int64Range(0, int64(time.Minute)).Draw(t, "later")))
-				w.step(t, Tick{})
-			},
-		})
+		all := w.masterActions()
+		maps.Copy(all, w.executorActions())
+		maps.Copy(all, w.containerActions())
+		maps.Copy(all, w.callerActions())
+		maps.Copy(all, w.machineActions())
+		t.Repeat(all)
 		w.heal(t)
-		for key, states := range w.told {
-			for i, s := range states {
-				if task.Terminal(s) != (i == len(states)-1) {
-					t.Fatalf("framework read %v of %s", states, key)
-				}
-			}
-		}
-		if len(w.told) != w.tasks {
-			t.Fatalf("%d tasks, %d of them ended at their frameworks", w.tasks, len(w.told))
-		}
-		if len(w.exists) > 0 || len(w.calls) > 0 {
-			t.Fatalf("containers are left: %v, calls without an answer: %v", w.exists, w.calls)
-		}
-		for key, r := range w.disk {
-			if life, ok := r.(*checkpoint.Life); ok && life.GetCompleted() == 0 {
-				t.Fatalf("record %v is of a task that is not complete: %v", key, life)
-			}
-		}
-		if n := len(w.disk); n > 2*2*2+2 { // completed tasks, twice; frameworks
-			t.Fatalf("%d records are kept: %v", n, w.disk)
-		}
+		w.checkAllEnded(t)
 		w.step(t, Stop{Why: "end"})
 		if !w.exited {
 			t.Fatalf("an idle agent did not exit: %v", w.core.View())
 		}
 	})
+}
+
+// actions are the things that can happen next in a world, by name.
+type actions = map[string]func(*rapid.T)
+
+// masterActions returns the master's messages, and the start and end of its stream.
+func (w *world) masterActions() actions {
+	return actions{
+		"attach": func(t *rapid.T) { w.attach(t) },
+		"detach": func(t *rapid.T) { w.step(t, Detached{}) },
+		"run": func(t *rapid.T) {
+			if !w.core.attached {
+				t.Skip()
+			}
+			w.run(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
+		},
+		"run in executor": func(t *rapid.T) {
+			if !w.core.attached {
+				t.Skip()
+			}
+			w.runIn(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
+		},
+		"run group": func(t *rapid.T) {
+			if !w.core.attached {
+				t.Skip()
+			}
+			w.runGroup(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
+		},
+		"shut executor down": func(t *rapid.T) {
+			w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: &link.ShutdownExecutor{
+				FrameworkId: ids.FrameworkID(fmt.Sprint("f", rapid.IntRange(0, 1).Draw(t, "framework"))).Proto(),
+				ExecutorId:  ids.ExecutorID(rapid.SampledFrom([]string{"x", "g"}).Draw(t, "executor")).Proto(),
+			}}}})
+		},
+		"kill": func(t *rapid.T) {
+			n := rapid.IntRange(0, w.tasks+1).Draw(t, "task")
+			w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_KillTask{KillTask: &link.KillTask{
+				FrameworkId: &v1.FrameworkID{Value: proto.String(fmt.Sprint("f", n%2))},
+				TaskId:      &v1.TaskID{Value: proto.String(fmt.Sprint("t", n))},
+			}}}})
+		},
+		"ack": func(t *rapid.T) {
+			if len(w.sent) == 0 {
+				t.Skip()
+			}
+			w.ack(t, rapid.SampledFrom(w.sent).Draw(t, "update"))
+		},
+	}
+}
+
+// executorActions returns the calls and disconnections of frameworks' own executors.
+func (w *world) executorActions() actions {
+	return actions{
+		"subscribe": func(t *rapid.T) {
+			if all := w.executorsThere(); len(all) > 0 {
+				w.subscribe(t, rapid.SampledFrom(all).Draw(t, "who"))
+			}
+		},
+		"detach executor": func(t *rapid.T) {
+			if all := w.executorsThere(); len(all) > 0 {
+				c := rapid.SampledFrom(all).Draw(t, "who")
+				w.programs[c].subscribed = false
+				w.step(t, ExecutorDetached{c})
+			}
+		},
+		"say": func(t *rapid.T) {
+			for _, c := range w.executorsThere() {
+				if p := w.programs[c]; len(p.has) > 0 {
+					state := rapid.SampledFrom([]v1.TaskState{v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FAILED}).Draw(t, "state")
+					w.says(t, c, rapid.SampledFrom(p.has).Draw(t, "task"), state)
+					return
+				}
+			}
+		},
+	}
+}
+
+// containerActions returns the shell's reports about containers.
+func (w *world) containerActions() actions {
+	return actions{
+		"launched": func(t *rapid.T) { w.launched(t, take(t, &w.launching)) },
+		"progressed": func(t *rapid.T) {
+			if len(w.launching) > 0 {
+				w.step(t, Progressed{Container: w.launching[0], What: "x"})
+			}
+		},
+		"launch failed": func(t *rapid.T) { w.step(t, LaunchFailed{Container: take(t, &w.launching), Err: errors.New("x")}) },
+		"exited": func(t *rapid.T) {
+			w.step(t, Exited{take(t, &w.running), task.Exited{Code: rapid.IntRange(0, 1).Draw(t, "code")}})
+		},
+		"evict": func(t *rapid.T) {
+			if len(w.running) > 0 {
+				w.step(t, Evict{rapid.SampledFrom(w.running).Draw(t, "who"), task.End{
+					State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum(),
+				}})
+			}
+		},
+		"destroyed": func(t *rapid.T) { w.destroyed(t, take(t, &w.destroying)) },
+	}
+}
+
+// callerActions returns the calls about nested and standalone containers, and their outcomes.
+func (w *world) callerActions() actions {
+	return actions{
+		"launch container": func(t *rapid.T) { w.launchNested(t, w.drawParent(t)) },
+		"ask about container": func(t *rapid.T) {
+			if len(w.nested) > 0 {
+				w.askNested(t, rapid.SampledFrom(w.nested).Draw(t, "container"), rapid.IntRange(0, 2).Draw(t, "call"))
+			}
+		},
+		"hang up": func(t *rapid.T) { w.hangUp(t) },
+		"sandbox removed": func(t *rapid.T) {
+			ev := SandboxRemoved{Container: take(t, &w.cleaning)}
+			if rapid.IntRange(0, 3).Draw(t, "fails") == 0 {
+				ev.Err = errors.New("x")
+			}
+			w.step(t, ev)
+		},
+	}
+}
+
+// machineActions returns crashes and changes of the time.
+func (w *world) machineActions() actions {
+	return actions{
+		"crash": func(t *rapid.T) {
+			w.crash(t, rapid.IntRange(0, 4).Draw(t, "reboot") == 0, rapid.Bool().Draw(t, "started"))
+		},
+		"crash before acting": func(t *rapid.T) {
+			// The step is saved, and nothing is done about it.
+			var ev Event = Stop{}
+			switch {
+			case len(w.launching) > 0 && rapid.Bool().Draw(t, "launch"):
+				c := take(t, &w.launching)
+				w.exists[c], w.everRan[c] = true, true
+				ev = Launched{Container: c, PID: 1}
+			case len(w.running) > 0:
+				ev = Exited{Container: take(t, &w.running)}
+			default:
+				t.Skip()
+			}
+			for _, e := range w.core.Step(w.now, ev) {
+				if s, ok := e.(Save); ok {
+					w.perform(t, []Effect{s}, ev, true)
+				}
+			}
+			w.crash(t, false, false)
+		},
+		"clock jumps": func(t *rapid.T) { // as that of a machine does when it is set
+			w.now = w.now.Add(time.Duration(rapid.Int64Range(-int64(time.Hour), int64(time.Hour)).Draw(t, "by")))
+			w.step(t, Tick{})
+		},
+		"tick": func(t *rapid.T) {
+			w.now = w.now.Add(time.Duration(rapid.Int64Range(0, int64(time.Minute)).Draw(t, "later")))
+			w.step(t, Tick{})
+		},
+	}
+}
+
+// checkAllEnded checks, after heal, that every task ended exactly once and that nothing is left over.
+func (w *world) checkAllEnded(t *rapid.T) {
+	for key, states := range w.received {
+		for i, s := range states {
+			if task.Terminal(s) != (i == len(states)-1) {
+				t.Fatalf("framework read %v of %s", states, key)
+			}
+		}
+	}
+	if len(w.received) != w.tasks {
+		t.Fatalf("%d tasks, %d of them ended at their frameworks", w.tasks, len(w.received))
+	}
+	if len(w.exists) > 0 || len(w.calls) > 0 {
+		t.Fatalf("containers are left: %v, calls without an answer: %v", w.exists, w.calls)
+	}
+	for key, r := range w.disk {
+		if life, ok := r.(*checkpoint.Life); ok && life.GetCompleted() == 0 {
+			t.Fatalf("record %v is of a task that is not complete: %v", key, life)
+		}
+	}
+	if n := len(w.disk); n > 2*2*2+2 { // completed tasks, twice; frameworks
+		t.Fatalf("%d records are kept: %v", n, w.disk)
+	}
 }
 
 // crash ends the process of the agent, or the machine, and starts it again.
