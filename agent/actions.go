@@ -81,7 +81,7 @@ func (s *containers) resize(e core.Resize) {
 	}
 }
 
-// wanted returns the limits that a container should have now.
+// wanted returns the current target for a container's limits.
 func (c *container) wanted() isolator.Limits {
 	l := c.Limits
 	if c.throttleMilli > 0 {
@@ -91,8 +91,8 @@ func (c *container) wanted() isolator.Limits {
 	return l
 }
 
-// applyLimits gives a container the limits that it should have, in a worker. Each worker asks
-// for them when its turn comes, so that the newest limits win in the end.
+// applyLimits updates a container's limits, in a worker. Each worker reads the target only when its turn
+// comes, so the newest limits win in the end.
 func (s *containers) applyLimits(id ids.ContainerID, c *container) {
 	s.workers.Go(func() {
 		c.resizing.Lock()
@@ -124,8 +124,8 @@ func (s *containers) destroy(id ids.ContainerID) {
 	})
 }
 
-// clean removes what a failed launch left, which is something only if containerd went away
-// during the launch.
+// clean removes the remains of a failed launch. There are some only if containerd went away during the
+// launch.
 func (s *containers) clean(id ids.ContainerID) {
 	if s.remove(s.ctx, id) != nil {
 		s.workers.Go(func() { s.removeLater(id) })
@@ -163,8 +163,8 @@ func (s *containers) removeLater(id ids.ContainerID) {
 	}
 }
 
-// removeOrphans removes containers that belong to nobody. One that resists does not keep the
-// agent from its work: it is removed later.
+// removeOrphans removes containers that have no owner. If one can't be removed, the agent starts anyway
+// and tries again later.
 func (s *containers) removeOrphans(ctx context.Context, orphans []ids.ContainerID) error {
 	var g errgroup.Group
 	g.SetLimit(maxLaunches)

@@ -50,9 +50,9 @@ type Containers interface {
 	Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error
 	Destroy(ctx context.Context, id ids.ContainerID) error
 	Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
-	// DiskUsage returns what a container wrote over its image.
+	// DiskUsage returns how much a container wrote to its image's file system.
 	DiskUsage(ctx context.Context, id ids.ContainerID) (bytes, files int64, err error)
-	// Exec starts a further process in a container that runs.
+	// Exec starts an extra process in a container that runs.
 	Exec(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 	// Terminal opens the terminal of a container that was launched with one.
 	Terminal(ctx context.Context, id ids.ContainerID) (containerizer.Terminal, error)
@@ -61,20 +61,20 @@ type Containers interface {
 
 // Deps are the things that an agent needs from outside.
 type Deps struct {
-	Log        *slog.Logger
-	LogLevel   *loglevel.Level // of Log; nil if it can't be changed
-	LogFile    string          // that Log writes to, for readers; empty if there is none
-	Containers Containers
-	Images     httpapi.Images // nil if there are none to prune
-	Projects   Projects       // nil if project quotas are off on the file system of the work_dir
-	Detector   election.Detector
+	Log        *slog.Logger      // the agent's log
+	LogLevel   *loglevel.Level   // changes the level of Log; nil if it can't be changed
+	LogFile    string            // the file that Log writes to, served by the API; empty if there is none
+	Containers Containers        // runs the containers
+	Images     httpapi.Images    // nil if there are none to prune
+	Projects   Projects          // nil if project quotas are off on the file system of the work_dir
+	Detector   election.Detector // finds the leading master
 	Flags      map[string]string // as shown by /flags
-	Version    *v1.VersionInfo   // of the program; version is "x.y.z"
+	Version    *v1.VersionInfo   // this program's build; its version is "x.y.z"
 
 	// Identity returns the agent's current certificate. With one, the agent uses TLS to reach masters,
 	// and serves it. If Identity is nil, it uses clear text.
 	Identity func() *authority.Identity
-	Site     *site.Certificates    // of the site's own authority; may be nil
+	Site     *site.Certificates    // certificates from the site's own authority; may be nil
 	Plain    channel.Networks      // clients that need no TLS; see channel.Config
 	User     func(net.Conn) string // see channel.Config
 	Token    func(net.Conn) string // see channel.Config
@@ -266,8 +266,8 @@ func random() func() float64 {
 	return rand.New(rand.NewChaCha8(seed)).Float64
 }
 
-// info returns the description with which the agent registers. It has the ID of an earlier process
-// on the same work_dir.
+// info returns the description with which the agent registers. If an earlier process used the same
+// work_dir, the description has its agent ID.
 func (a *Agent) info(port int) (*v1.AgentInfo, error) {
 	id, err := a.home.load()
 	if errors.Is(err, errs.Unsupported) && a.cfg.Recover == RecoverCleanup {

@@ -21,8 +21,8 @@ const (
 	defaultPorts    = "ports:[31000-32000]"
 )
 
-// capacity returns the resources that an agent offers: those in flag, and whichever of cpus, mem,
-// disk and ports is not in it as the machine has it.
+// capacity returns the resources that an agent offers: those in flag, plus defaults for this machine for
+// any of cpus, mem, disk and ports that flag leaves out.
 //
 // Errors: errs.Invalid if resources.Parse refuses flag.
 func capacity(flag string, m machine) (resources.Resources, error) {

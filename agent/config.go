@@ -18,32 +18,32 @@ import (
 type Config struct {
 	IP            string // address to listen on; all interfaces when empty
 	Port          int    // 0 takes a free port; the flag's default is DefaultPort
-	AdvertiseIP   string // address for masters and clients; found out if empty
+	AdvertiseIP   string // address for masters and clients; detected if empty
 	AdvertisePort int    // port for masters and clients; that of the listener if 0
 	Hostname      string // name for masters and clients; the machine's own if empty
-	WorkDir       string // for sandboxes and for what outlives the process
+	WorkDir       string // directory for sandboxes and for state that outlives the process
 
-	Guard guard.Config // who may call; its Hosts get Hostname and AdvertiseIP too
+	Guard guard.Config // access control of the API; Hostname and AdvertiseIP are added to its Hosts
 	// ContainerKeyFile has the secret that signs containers' tokens. If it is empty, the agent makes one.
 	ContainerKeyFile string
 
 	Resources  string // as in resources.Parse; the rest is measured
 	Attributes string // "rack:r1;zone:west"
 
-	UsageInterval             time.Duration // between two samples of usage
+	UsageInterval             time.Duration // time between two samples of usage
 	RegistrationBackoffFactor time.Duration // first wait before an attempt to register; it doubles
 	ExecutorShutdownGrace     time.Duration // longest grace period of tasks that end with the agent
 	GCDelay                   time.Duration // how long a sandbox is kept after its task's end, on an empty disk
 	GCDiskHeadroom            float64       // share of the disk that sandboxes should leave free
-	DiskWatchInterval         time.Duration // between two removals of old sandboxes
+	DiskWatchInterval         time.Duration // time between two removals of old sandboxes
 
 	ResourceEstimator               string        // EstimatorSlack; empty if unused resources are not offered again
 	OversubscribedResourcesInterval time.Duration // least time between two messages about them
-	SlackWindow                     time.Duration // time in which the highest use counts
+	SlackWindow                     time.Duration // how far back the estimator looks for peaks of usage
 	SlackMargin                     float64       // share of the machine's CPUs that is never offered again
 	QoSController                   string        // QoSPressure; empty if no task is throttled or evicted for others
 
-	ContainerDiskWatchInterval time.Duration // between two measurements of what containers use of the disk
+	ContainerDiskWatchInterval time.Duration // time between two measurements of what containers use of the disk
 	EnforceContainerDiskQuota  bool          // end tasks that use more than they asked for
 
 	// An executor must subscribe within these times after its container started, and after the
@@ -55,10 +55,10 @@ type Config struct {
 	Library string // path of libmesos.so, which executors and tasks on the JVM load; empty if there is none
 
 	HistoryMaxAge   time.Duration // how long the record of an ended task is kept
-	HistoryMaxBytes int64         // of all records together
+	HistoryMaxBytes int64         // size limit for all records together
 
-	MaxCompletedFrameworks        int
-	MaxCompletedTasksPerFramework int
+	MaxCompletedFrameworks        int // how many completed frameworks the agent remembers
+	MaxCompletedTasksPerFramework int // how many completed tasks it remembers for each framework
 
 	// AllowPrivileged permits settings that give a task the whole machine: see launch.Permit.
 	AllowPrivileged bool
@@ -141,14 +141,16 @@ func (c *Config) Validate() error {
 	check(c.AdvertisePort >= 0 && c.AdvertisePort <= math.MaxUint16, "advertise_port %d is not between 0 and 65535", c.AdvertisePort)
 	check(c.Hostname != "", "hostname is empty and the machine has none")
 	check(filepath.IsAbs(c.WorkDir), "work_dir %q is not an absolute path", c.WorkDir)
-	check(c.Recover == RecoverReconnect || c.Recover == RecoverCleanup, "recover %q is neither %s nor %s", c.Recover, RecoverReconnect, RecoverCleanup)
+	check(c.Recover == RecoverReconnect || c.Recover == RecoverCleanup,
+		"recover %q is neither %s nor %s", c.Recover, RecoverReconnect, RecoverCleanup)
 	check(c.UsageInterval > 0, "usage_interval %v is not positive", c.UsageInterval)
 	check(c.RegistrationBackoffFactor > 0, "registration_backoff_factor %v is not positive", c.RegistrationBackoffFactor)
 	check(c.ExecutorShutdownGrace > 0, "executor_shutdown_grace_period %v is not positive", c.ExecutorShutdownGrace)
 	check(c.GCDelay > 0, "gc_delay %v is not positive", c.GCDelay)
 	check(c.GCDiskHeadroom >= 0 && c.GCDiskHeadroom <= 1, "gc_disk_headroom %v is not between 0 and 1", c.GCDiskHeadroom)
 	check(c.DiskWatchInterval > 0, "disk_watch_interval %v is not positive", c.DiskWatchInterval)
-	check(c.ResourceEstimator == "" || c.ResourceEstimator == EstimatorSlack, "resource_estimator %q is not %s", c.ResourceEstimator, EstimatorSlack)
+	check(c.ResourceEstimator == "" || c.ResourceEstimator == EstimatorSlack,
+		"resource_estimator %q is not %s", c.ResourceEstimator, EstimatorSlack)
 	check(c.QoSController == "" || c.QoSController == QoSPressure, "qos_controller %q is not %s", c.QoSController, QoSPressure)
 	check(c.OversubscribedResourcesInterval > 0, "oversubscribed_resources_interval %v is not positive", c.OversubscribedResourcesInterval)
 	check(c.SlackWindow > 0, "slack_window %v is not positive", c.SlackWindow)
@@ -156,7 +158,8 @@ func (c *Config) Validate() error {
 	check(c.ContainerDiskWatchInterval > 0, "container_disk_watch_interval %v is not positive", c.ContainerDiskWatchInterval)
 	check(c.ExecutorRegistrationTimeout > 0, "executor_registration_timeout %v is not positive", c.ExecutorRegistrationTimeout)
 	check(c.ExecutorReregistrationTimeout > 0, "executor_reregistration_timeout %v is not positive", c.ExecutorReregistrationTimeout)
-	check(c.Library == "" || filepath.IsAbs(c.Library) && filepath.Clean(c.Library) == c.Library, "libmesos %q is not a clean absolute path", c.Library)
+	check(c.Library == "" || filepath.IsAbs(c.Library) && filepath.Clean(c.Library) == c.Library,
+		"libmesos %q is not a clean absolute path", c.Library)
 	check(c.HistoryMaxAge > 0, "history_max_age %v is not positive", c.HistoryMaxAge)
 	check(c.HistoryMaxBytes >= 1<<20 && c.HistoryMaxBytes <= 1<<30, "history_max_size %d bytes is not between 1MB and 1GB", c.HistoryMaxBytes)
 	check(c.MaxCompletedFrameworks >= 0, "max_completed_frameworks %d is negative", c.MaxCompletedFrameworks)

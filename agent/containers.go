@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// maxLaunches may be under way at once; images bound their pulls themselves.
+	// maxLaunches is how many launches may be under way at once. Package images has a separate limit for
+	// pulls.
 	maxLaunches = 32
 	// launchPatience is how long a launch waits for a containerd that is away.
 	launchPatience = 30 * time.Second
@@ -40,7 +41,7 @@ type containers struct {
 	disk    *diskMeter
 
 	step  func(core.Event)                                  // reports what happened to the core
-	ended func(ids.ContainerID, *container, isolator.Usage) // gets what a container used in all
+	ended func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
 	slots chan struct{}                                     // has a token for each launch under way
 	all   map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
 }
@@ -50,11 +51,11 @@ type container struct {
 	core.Owner
 	abort   context.CancelFunc // ends the launch
 	running bool               // from Launched until Exited
-	newest  *isolator.Usage    // sample; nil before the first. It never changes.
+	newest  *isolator.Usage    // the newest sample; nil before the first. It is replaced, never changed.
 
 	resizing sync.Mutex // held by the worker that changes the limits
-	// throttleMilli is the CPU limit, in 1/1000, while others suffer; 0 while the container has
-	// what its limits say.
+	// throttleMilli is the lowered CPU limit, in 1/1000, while the container is throttled to protect others; 0
+	// while its normal limits apply.
 	throttleMilli int64
 }
 

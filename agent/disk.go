@@ -28,12 +28,12 @@ type diskMeter struct {
 	log      *slog.Logger
 	workDir  string
 	enforce  bool       // containers that use too much are ended
-	daemon   Containers // knows what was written over images
+	daemon   Containers // measures how much a container wrote to its image's file system
 	projects Projects   // nil if the file system of the work_dir has no project quotas
 	step     func(core.Event)
 
 	busy bool                                // a measurement is under way
-	used map[ids.ContainerID]httpapi.DiskUse // as measured last. The map never changes, it is replaced.
+	used map[ids.ContainerID]httpapi.DiskUse // the last measurements. The map is replaced, never changed.
 }
 
 // over reports whether a container uses more than it may.
@@ -48,7 +48,7 @@ type onDisk struct {
 	// paths are its sandbox (first), its named volumes, and the sandboxes of the containers
 	// nested in it.
 	paths      []string
-	layers     []ids.ContainerID // containers whose writes over their images count: its own and those nested in it
+	layers     []ids.ContainerID // this container and those nested in it; their writes to their images count
 	limitBytes int64             // 0 if there is no limit
 }
 
@@ -65,7 +65,7 @@ func (d *diskMeter) measure(v *core.View) {
 			if d.ctx.Err() != nil {
 				break
 			}
-			d.limit(c.paths[0], c.limitBytes) // that of an executor changes with its tasks
+			d.limit(c.paths[0], c.limitBytes) // an executor's limit changes with its tasks
 			n, err := d.size(d.ctx, c)
 			if err != nil {
 				d.log.Warn("can't measure the disk usage of a container", "container_id", c.container, "err", err)
@@ -116,8 +116,8 @@ func (d *diskMeter) running(v *core.View) (all []onDisk) {
 	return all
 }
 
-// limit lets the file system refuse what a sandbox may not have, if it can. The measurements
-// decide in any case.
+// limit sets a project quota on a sandbox, if the file system has them. The periodic measurements apply
+// either way.
 func (d *diskMeter) limit(path string, limitBytes int64) {
 	if d.projects == nil || limitBytes <= 0 || !d.enforce {
 		return
@@ -127,7 +127,7 @@ func (d *diskMeter) limit(path string, limitBytes int64) {
 	}
 }
 
-// size returns what a container has in its directories and wrote over images.
+// size returns the disk space that a container uses in its directories and in its changes to images.
 func (d *diskMeter) size(ctx context.Context, c onDisk) (sum sandbox.Use, err error) {
 	for _, path := range c.paths {
 		use, err := sandbox.Size(path)
@@ -150,9 +150,11 @@ func (d *diskMeter) size(ctx context.Context, c onDisk) (sum sandbox.Use, err er
 func overDisk(d httpapi.DiskUse) task.End {
 	end := task.End{State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum()}
 	if limit := sandbox.Limit(d.LimitBytes); d.Used.Bytes > limit.Bytes {
-		end.Message = fmt.Sprintf("Disk limit exceeded: %d MiB used of %d MiB, by the sandbox, named volumes and changes to the image's files", (d.Used.Bytes+1<<20-1)>>20, limit.Bytes>>20)
+		end.Message = fmt.Sprintf("Disk limit exceeded: %d MiB used of %d MiB, by the sandbox, named volumes and changes to the image's files",
+			(d.Used.Bytes+1<<20-1)>>20, limit.Bytes>>20)
 	} else {
-		end.Message = fmt.Sprintf("Disk limit exceeded: %d files of the %d that go with a disk of %d MiB, in the sandbox, named volumes and changes to the image's files; ask for more disk to be allowed more files",
+		end.Message = fmt.Sprintf("Disk limit exceeded: %d files of the %d that go with a disk of %d MiB, "+
+			"in the sandbox, named volumes and changes to the image's files; ask for more disk to be allowed more files",
 			d.Used.Files, limit.Files, limit.Bytes>>20)
 	}
 	return end

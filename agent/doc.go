@@ -2,7 +2,7 @@
 // their sandboxes and the reports of usage, around the pure core (mezzo/agent/core) that decides
 // everything. Package httpapi is the API that it serves.
 //
-// # Who runs what
+// # Goroutines
 //
 //	link ── message ──▶ inbox (bounded) ──▶ loop ──▶ core.Step ──▶ journal (saves) ──▶ effects
 //	workers ─ result ─▶     ▲                                                            │

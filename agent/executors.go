@@ -24,7 +24,7 @@ type executors struct {
 	log     *slog.Logger
 	core    *core.Core
 	step    func(core.Event)
-	streams map[ids.ContainerID]chan *executor.Event // of those that are subscribed; closed when the stream is over
+	streams map[ids.ContainerID]chan *executor.Event // streams of subscribed executors; each is closed at its end
 }
 
 // find returns the container of the executor that makes a call.
@@ -39,7 +39,7 @@ func (x *executors) find(c *executor.Call) (id ids.ContainerID, subscribed bool,
 	return id, subscribed, nil
 }
 
-// Subscribe opens a stream for the executor that calls, which ends the executor's stream before.
+// Subscribe opens a stream for the executor that calls, and ends its previous stream.
 //
 // Errors: errs.Invalid if there is no such executor.
 func (x *executors) Subscribe(ctx context.Context, c *executor.Call) (<-chan *executor.Event, error) {

@@ -17,13 +17,13 @@ import (
 	"mezzo/internal/errs"
 )
 
-// identity is what makes the next process on the same work_dir the same agent.
+// identity is saved so that the next process on the same work_dir registers as the same agent.
 //
 // Layout: work_dir/meta/identity.json; version 1.
 type identity struct {
 	Version int         `json:"version"`
 	AgentID ids.AgentID `json:"agent_id"`
-	BootID  string      `json:"boot_id"` // of the kernel under which it was written
+	BootID  string      `json:"boot_id"` // boot ID of the kernel under which it was written
 }
 
 const identityVersion = 1
@@ -31,26 +31,26 @@ const identityVersion = 1
 // identityFile is the identity's file, without members that newer agents added.
 type identityFile struct {
 	identity
-	Features *features.Set `json:"features,omitempty"` // in use in this file
+	Features *features.Set `json:"features,omitempty"` // the features that this file uses
 }
 
 // home is the work_dir, which only this process uses, and the agent's identity in it.
 type home struct {
 	dir     string
 	lock    *os.File
-	release string // of this program, for the features.Set
-	bootID  string // of the kernel that runs now
+	release string // this program's release, recorded in the features.Set
+	bootID  string // boot ID of the kernel that runs now
 	newer   bool   // a newer release wrote the identity; this agent only cleans up
 
 	mu       sync.Mutex // guards what follows
-	saved    identity   // as it is on disk
+	saved    identity   // the identity as it is on disk
 	features *features.Set
-	members  map[string]json.RawMessage // all that the file has, also what newer agents added
+	members  map[string]json.RawMessage // all JSON members of the file, including those that newer agents added
 }
 
 // openHome creates workDir if necessary, and locks it.
 //
-// Errors: errs.Conflict if another process has it.
+// Errors: errs.Conflict if another process is using it.
 func openHome(workDir string) (*home, error) {
 	if err := os.MkdirAll(workDir, 0o711); err != nil { // tasks of any user have sandboxes in it
 		return nil, fmt.Errorf("open work_dir: %w", err)

@@ -21,7 +21,7 @@ type inbox struct {
 	jobs chan func()
 	done chan struct{} // closed once the loop takes no more jobs
 
-	ctx     context.Context // of the workers
+	ctx     context.Context // the workers' context
 	stop    context.CancelFunc
 	workers sync.WaitGroup
 }
@@ -76,7 +76,7 @@ func (i *inbox) drain() {
 	}
 }
 
-// ask returns what f returns in the loop.
+// ask runs f on the loop's goroutine and returns its result.
 //
 // Errors: errEnded; ctx's.
 func ask[T any](ctx context.Context, i *inbox, f func() T) (T, error) {

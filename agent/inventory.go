@@ -18,7 +18,7 @@ import (
 type inventory struct {
 	release string
 	users   map[string]map[string]bool // by feature: the keys of the records that use it
-	before  *features.Set              // that an earlier agent left
+	before  *features.Set              // the Set that an earlier agent left
 	unknown map[string][]byte          // by key: fields that this release does not know, encoded
 	stored  []byte                     // the Set as it is on disk, encoded; nil: there is none
 	next    []byte                     // the Set that the Commit under way stores
@@ -43,7 +43,7 @@ var featureOf = map[string]string{
 const (
 	// newerAgent is the advice in errors about files that this release can't use.
 	newerAgent = "start the release that wrote it, or a newer one; or end all its tasks and begin as a new agent with --recover=cleanup"
-	// tooOld is the text that agents print that are too old to know of features.
+	// tooOld is the error text that an agent prints if it is too old to know about features.
 	tooOld = "this file uses what this release does not know: start the newer release again, and not with --strict=false"
 )
 
@@ -96,7 +96,7 @@ func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 	}
 	var err error
 	if v.next, err = (proto.MarshalOptions{Deterministic: true}).Marshal(set); err != nil {
-		panic(fmt.Sprintf("encode a set of features: %v", err)) // of our own making
+		panic(fmt.Sprintf("encode a set of features: %v", err)) // a bug: this program built the message
 	}
 	if bytes.Equal(v.next, v.stored) {
 		return nil
@@ -118,7 +118,7 @@ func (v *inventory) keepUnknown(key string, record proto.Message) {
 func (v *inventory) encode(key string, record proto.Message) []byte {
 	b, err := proto.MarshalOptions{AllowPartial: true}.Marshal(record)
 	if err != nil {
-		panic(fmt.Sprintf("encode a record: %v", err)) // of our own making
+		panic(fmt.Sprintf("encode a record: %v", err)) // a bug: this program built the message
 	}
 	if len(record.ProtoReflect().GetUnknown()) == 0 {
 		b = append(b, v.unknown[key]...)

@@ -19,21 +19,21 @@ import (
 	"mezzo/internal/errs"
 )
 
-// journal saves what the core wants saved, and holds back the effects that rely on it: the agent
-// launches, sends and destroys nothing that its next process would not know of. What waits at
-// the same time is written together.
+// journal saves what the core wants saved, and holds back the effects that rely on it: the agent launches,
+// sends and destroys nothing that its next process would not know of. All pending changes are written in
+// one commit.
 type journal struct {
 	disk    disk
 	log     *slog.Logger
 	changes map[string][]byte // records to be written, by key; nil to remove one
-	waiting []core.Effect     // until changes are written, in order
-	failing bool              // the last write failed; retry comes
+	waiting []core.Effect     // effects that wait until changes are written, in order
+	failing bool              // the last write failed and will be retried
 
 	inventory *inventory
 	newer     bool // a newer release wrote the file; this agent only cleans up
 }
 
-// disk is where the journal is: a checkpoint.Store.
+// disk stores the journal's records. checkpoint.Store implements it.
 type disk interface {
 	Commit([]checkpoint.Change) error
 	Close() error
@@ -133,7 +133,7 @@ func forgetJournal(workDir string) error {
 // values as in api/checkpoint.
 func journalPath(workDir string) string { return filepath.Join(workDir, "meta", "tasks.db") }
 
-// decodeRecords decodes the records of an earlier process. It ignores a life without its task:
+// decodeRecords decodes the records of an earlier process. It ignores a LifeRecord without its TaskRecord:
 // a removal that was cut short may leave one.
 func decodeRecords(records map[string][]byte, known *inventory) (r recovery, problems []error) {
 	parse := func(key string, m proto.Message) bool {
@@ -182,8 +182,8 @@ func decodeRecords(records map[string][]byte, known *inventory) (r recovery, pro
 	return r, problems
 }
 
-// take takes an effect. It returns true if the effect can be performed at once; the others come
-// from commit.
+// take accepts an effect from the core. It returns true if the effect can be performed at once; otherwise
+// commit returns it later.
 func (j *journal) take(e core.Effect) (now bool) {
 	switch e := e.(type) {
 	case core.Save:
@@ -199,14 +199,14 @@ func (j *journal) take(e core.Effect) (now bool) {
 		return true
 	case core.Send:
 		if e.Message.GetPong() != nil {
-			return true // promises nothing
+			return true // it does not depend on saved state
 		}
 	}
 	j.waiting = append(j.waiting, e)
 	return false
 }
 
-// maxWaitingEffects bounds the effects that wait while the disk takes nothing.
+// maxWaitingEffects bounds the effects that wait while writes to the disk fail.
 const maxWaitingEffects = 4096
 
 // full reports whether so many effects wait for a failing disk that the agent must not accept

@@ -35,7 +35,7 @@ type stream interface {
 	Trailer() metadata.MD
 }
 
-// dialer opens a stream to the master at addr; closed by the function returned.
+// dialer opens a stream to the master at addr. The returned function closes it.
 type dialer func(ctx context.Context, addr string) (stream, func(), error)
 
 // linker keeps the agent attached to the leader. It decides nothing: for each stream it calls its
@@ -44,7 +44,7 @@ type linker struct {
 	detector election.Detector
 	dial     dialer
 	factor   time.Duration  // first wait before an attempt to attach, which doubles
-	random   func() float64 // in [0, 1)
+	random   func() float64 // returns a number in [0, 1)
 	log      *slog.Logger
 	owner    linkOwner
 }
@@ -91,7 +91,7 @@ func (l *linker) run(ctx context.Context) error {
 type ending struct {
 	route.Ending
 	err   error
-	fatal error // of the owner; the linker ends too
+	fatal error // an error from the owner, which also ends the linker
 }
 
 // attach opens a stream to the master at addr, and serves it until it ends.

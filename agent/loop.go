@@ -20,11 +20,11 @@ const exitTimeout = time.Minute
 // work and changes its own fields only there.
 type loop struct {
 	*inbox
-	cfg     Config
-	log     *slog.Logger
-	home    *home
-	core    *core.Core
-	journal *journal
+	cfg     Config       // the agent's configuration
+	log     *slog.Logger // the agent's log
+	home    *home        // the locked work_dir, and the agent's identity in it
+	core    *core.Core   // makes all decisions
+	journal *journal     // saves records, and delays the effects that rely on them
 
 	master     *uplink     // messages to the master
 	containers *containers // launches, watches and removes containers
@@ -124,7 +124,7 @@ func (l *loop) arm(t *time.Timer) {
 	t.Stop()
 }
 
-// step gives the core an event. Its effects are performed by settle, once they are saved.
+// step gives the core an event. Its effects are performed by settle, once the step's changes are saved.
 func (l *loop) step(ev core.Event) { l.take(l.core.Step(time.Now(), ev)) }
 
 func (l *loop) take(effects []core.Effect) {

@@ -23,7 +23,7 @@ var errSlow = errors.New("the master does not take what it is sent")
 // outbox has the messages that wait to be sent on one stream, in order. When too many wait, it ends
 // the stream. Executors can't cause that: their messages may be lost, and are dropped first.
 //
-// Concurrency: add and sendAll may be called from different goroutines.
+// Concurrency: send and sendAll may be called from different goroutines.
 type outbox struct {
 	fail context.CancelCauseFunc // ends the stream
 	wake chan struct{}           // has a token while something waits
@@ -31,7 +31,7 @@ type outbox struct {
 	mu       sync.Mutex
 	waiting  []*link.FromAgent
 	messages int // ExecutorMessages in waiting
-	bytes    int // of their data
+	bytes    int // size of their data
 }
 
 func newOutbox(fail context.CancelCauseFunc) *outbox {
@@ -60,7 +60,7 @@ func (o *outbox) send(m *link.FromAgent) {
 	}
 }
 
-// take returns all that waits.
+// take removes and returns all waiting messages.
 func (o *outbox) take() []*link.FromAgent {
 	o.mu.Lock()
 	defer o.mu.Unlock()

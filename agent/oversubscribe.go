@@ -17,8 +17,8 @@ import (
 	"mezzo/resources"
 )
 
-// oversubscription offers the CPUs that are allocated and not used again, as revocable
-// resources, and takes them back when other tasks suffer.
+// oversubscription offers CPUs that are allocated but unused a second time, as revocable resources. It
+// takes them back when other tasks suffer.
 type oversubscription struct {
 	estimator  *slack.Estimator // nil: nothing is offered again
 	controller *qos.Controller  // nil: nothing is taken back
@@ -94,8 +94,8 @@ func (o observed) memStalls() float64 {
 	return part(o.before, o.after, b.FullTotal-a.FullTotal)
 }
 
-// oversubscribe updates what is offered again, and takes back from revocable tasks what others
-// need. nodeBefore is the machine's sample before s, or nil.
+// oversubscribe updates the amount of revocable CPUs, and throttles or evicts revocable tasks if others
+// need their resources. nodeBefore is the machine's sample before s, or nil.
 func (m *usageMeter) oversubscribe(all []observed, nodeBefore *isolator.Usage, s samples) {
 	slices.SortFunc(all, func(a, b observed) int { return cmp.Compare(a.id, b.id) })
 	if m.over.estimator != nil && nodeBefore != nil && s.nodeErr == nil {
@@ -141,7 +141,7 @@ func revocableCPUs(milli int64) resources.Resources {
 // protect throttles or ends revocable tasks when others suffer.
 func (m *usageMeter) protect(all []observed) {
 	var tasks []qos.Task
-	var now time.Time // of the samples
+	var now time.Time // time of the samples
 	for _, o := range all {
 		if o.after.At.After(now) {
 			now = o.after.At

@@ -5,8 +5,8 @@ import "time"
 // pace says when to send the next report of usage, as often as the master wants one. The zero
 // pace lets every report through.
 type pace struct {
-	every time.Duration // between two reports, as the master asked
-	last  time.Time     // of the newest report; zero before the first
+	every time.Duration // time between two reports, as the master asked
+	last  time.Time     // time of the newest report; zero before the first
 }
 
 // due reports whether it is time for a report; period is the time between two calls. A report

@@ -18,8 +18,7 @@ var rlimitNumbers = map[string]int{
 	"RLIMIT_RTTIME": unix.RLIMIT_RTTIME, "RLIMIT_SIGPENDING": unix.RLIMIT_SIGPENDING, "RLIMIT_STACK": unix.RLIMIT_STACK,
 }
 
-// permitOf returns what tasks may ask for, given the configuration and the agent's own
-// limits.
+// container permitOf returns what tasks may ask for, given the configuration and the agent's own limits.
 func permitOf(c Config) launch.Permit {
 	p := launch.Permit{Privileged: c.AllowPrivileged, Rlimits: make(map[string]uint64)}
 	if own, err := cap.Current(); err == nil {

@@ -33,7 +33,7 @@ type recorder struct {
 
 	used    map[ids.ContainerID]*usage.ContainerUsage // last samples of tasks that are not recorded yet
 	writing map[ids.ContainerID]chan struct{}         // closed once the task's record is written
-	queries int                                       // being answered
+	queries int                                       // number of queries being answered
 }
 
 const (
@@ -42,7 +42,7 @@ const (
 	// recordPatience is how long the agent waits for a record before it forgets the task all the
 	// same.
 	recordPatience = 5 * time.Second
-	// maxQueries may be answered at the same time.
+	// maxQueries is how many queries may be answered at the same time.
 	maxQueries = 4
 )
 
@@ -119,9 +119,8 @@ func readTail(sandbox, name string, most int) (*pb.Output, error) {
 	return &pb.Output{Tail: tail, Cut: &cut}, nil
 }
 
-// await waits for the records of the tasks that the next save forgets: if the agent dies
-// before, the next agent still knows the tasks and records them. While the disk takes nothing,
-// only one save waits.
+// await waits for the records of the tasks that the next save forgets: if the agent dies before, the next
+// agent still knows the tasks and records them. While writes to the disk fail, only one save waits.
 func (r *recorder) await(changes map[string][]byte) {
 	var late <-chan time.Time
 	for key, value := range changes {

@@ -15,15 +15,15 @@ import (
 // recovery is what an earlier agent process on this work_dir left, and how taking it over went.
 type recovery struct {
 	core.Recovered                // nil slices once it is taken over
-	converted      []*v1.Resource // what operations made of the agent's resources
+	converted      []*v1.Resource // reservations and volumes that operations created
 
-	effects []core.Effect // of the core's recovery; performed once the loop runs
+	effects []core.Effect // effects of the core's recovery; performed once the loop runs
 	errors  int           // records that could not be read
-	took    time.Duration // until everything was taken over
+	took    time.Duration // how long the recovery took
 }
 
-// recover takes over what an earlier process left, before the loop runs. Containers that belong
-// to nobody any more are destroyed. After a reboot these are all.
+// recover takes over what an earlier process left, before the loop runs. It destroys the containers that
+// no longer have an owner; after a reboot, that is all of them.
 func (l *loop) recover(ctx context.Context) error {
 	start := time.Now()
 	defer func() { l.recovery.took = time.Since(start) }()
@@ -112,7 +112,7 @@ func markFound(r core.Recovered, taken []ids.ContainerID) {
 	}
 }
 
-// fits returns an error if what runs needs more than the agent has now.
+// fits returns an error if the running tasks need more than the agent has now.
 func (l *loop) fits() error {
 	total, err := resources.FromProto(l.core.View().Agent.GetResources())
 	if err != nil {
@@ -121,7 +121,7 @@ func (l *loop) fits() error {
 	return l.core.Fits(total)
 }
 
-// resume goes on with what was recovered, once the loop runs.
+// resume continues with what was recovered, once the loop runs.
 func (l *loop) resume() {
 	l.take(l.recovery.effects)
 	l.recovery.effects = nil

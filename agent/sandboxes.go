@@ -89,8 +89,8 @@ func sandboxesInUse(v *core.View, workDir string) map[string]bool {
 	return inUse
 }
 
-// maxSandboxAge returns how long a sandbox is kept after its task's end, when the share usage
-// of the disk is taken.
+// maxSandboxAge returns how long a sandbox is kept after its task's end. usage is the share of the disk
+// that is in use.
 func maxSandboxAge(delay time.Duration, headroom, usage float64) time.Duration {
 	return time.Duration(float64(delay) * max(0, 1-headroom-usage))
 }

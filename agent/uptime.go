@@ -14,7 +14,7 @@ import (
 func sinceBoot() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		return 0 // no kernel that runs containers is without
+		return 0 // every kernel that can run containers has this clock
 	}
 	return time.Duration(t.Nano())
 }

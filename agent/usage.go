@@ -18,23 +18,23 @@ import (
 	"mezzo/isolator/node"
 )
 
-// usageMeter samples what containers and the machine use, and reports it to the master. What is
-// allocated and not used it offers again, if the operator wants that.
+// usageMeter samples what containers and the machine use, and reports it to the master. With
+// oversubscription, it also offers allocated but unused CPUs as revocable resources.
 type usageMeter struct {
 	*inbox
-	log        *slog.Logger
-	interval   time.Duration // between two samples
-	daemon     Containers
-	containers *containers
-	master     *uplink
+	log        *slog.Logger                                 // the agent's log
+	interval   time.Duration                                // time between two samples
+	daemon     Containers                                   // takes the samples of containers
+	containers *containers                                  // the containers to sample
+	master     *uplink                                      // receives the reports
 	final      func(ids.ContainerID, *usage.ContainerUsage) // gets the last report about a task
-	step       func(core.Event)
+	step       func(core.Event)                             // gives an event, such as an eviction, to the core
 
 	busy    bool                                // samples are being taken
-	reports pace                                // of reports to the master
+	reports pace                                // decides when the next report to the master is due
 	node    *isolator.Usage                     // newest sample of the machine; nil before the first
 	groups  map[ids.ContainerID]*isolator.Usage // newest samples of task groups
-	over    oversubscription
+	over    oversubscription                    // offers unused CPUs as revocable, and takes them back
 }
 
 // sampleTimeout bounds the time for all samples together; the next ones wait until then.
@@ -42,7 +42,7 @@ const sampleTimeout = 30 * time.Second
 
 // samples are taken at about the same time.
 type samples struct {
-	containers map[ids.ContainerID]isolator.Usage // task groups too
+	containers map[ids.ContainerID]isolator.Usage // includes task groups
 	node       node.Sample
 	nodeErr    error
 }
@@ -128,7 +128,7 @@ func (m *usageMeter) take(s samples) {
 	m.oversubscribe(all, nodeBefore, s)
 }
 
-// ended reports what a container used in all, from a sample taken at its end.
+// ended reports a container's total usage, from a sample taken at its end.
 func (m *usageMeter) ended(id ids.ContainerID, c *container, u isolator.Usage) {
 	if u.At.IsZero() {
 		return
@@ -172,7 +172,7 @@ func (m *usageMeter) send(u *link.Usage) {
 	}
 }
 
-// usageParts splits u after each most containers.
+// usageParts splits u into messages. most is the largest number of containers in each.
 func usageParts(u *link.Usage, most int) []*link.Usage {
 	parts := []*link.Usage{u}
 	for rest := u.Containers; len(rest) > most; {

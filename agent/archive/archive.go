@@ -26,19 +26,19 @@ type Archive struct {
 	writing sync.Mutex // locked during a commit
 	mu      sync.Mutex // guards what follows; writing is locked before it
 	index   *history.Index
-	waiting []*pb.Record // for the next commit; at most maxWaiting after one that failed
+	waiting []*pb.Record // records for the next commit; at most maxWaiting after a failed one
 }
 
 // maxWaiting bounds the records that wait for a disk that can't be written.
 const maxWaiting = 1024
 
-// prefix begins the keys of records, before the container's id.
+// prefix is the beginning of a record's key. The container's ID follows it.
 const prefix = "ended/"
 
 // Open opens the archive at path, or creates it. If the file is damaged, Open renames
 // it and begins an empty one: an agent must not fail for lack of its history.
 //
-// Errors: errs.Conflict if another process has it.
+// Errors: errs.Conflict if another process is using it.
 func Open(path string, limits history.Limits, log *slog.Logger) (*Archive, error) {
 	a := &Archive{log: log, index: history.New(limits)}
 	err := a.load(path)
@@ -144,7 +144,7 @@ func (a *Archive) commit(batch []*pb.Record) error {
 	a.mu.Lock()
 	for _, r := range batch {
 		value, err := proto.Marshal(r)
-		if err != nil { // one invalid record must not prevent that the others are written
+		if err != nil { // one invalid record must not keep the others from being written
 			a.log.Error("can't save the record of an ended task", "container_id", r.GetContainerId(), "err", err)
 			continue
 		}
@@ -173,7 +173,7 @@ func (a *Archive) commit(batch []*pb.Record) error {
 // Missed reports whether a task that ended at this time has no record because the agent died before it
 // wrote one. If the task ended long before that of the newest record, its record was dropped instead.
 func (a *Archive) Missed(container string, ended time.Time) bool {
-	const late = time.Minute // by which a record may be later than that of a task that ended after it
+	const late = time.Minute // how far out of order records may be written
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return !a.index.Has(container) && ended.After(a.index.Newest().Add(-late))

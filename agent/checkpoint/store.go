@@ -47,8 +47,8 @@ func Barrier(text string, up bool) Change {
 	return Change{Key: barrier + text, Value: []byte{}}
 }
 
-// bucket has all records. Its name is the version of the format. The value of whole, 8 bytes, is the
-// exclusive or of the digests of all records, so that a missing one is noticed.
+// bucket contains all records; its name is the version of the format. The key whole stores the exclusive
+// or of all records' digests (8 bytes), so that a missing record is noticed.
 var (
 	bucket = []byte("records-1")
 	whole  = []byte("\x00whole")
@@ -63,7 +63,8 @@ const (
 
 // Open opens the file at path, or creates it.
 //
-// Errors: errs.Corrupt if the file is damaged or something else; errs.Conflict if another process has it.
+// Errors: errs.Corrupt if the file is damaged or something else; errs.Conflict if another process is using
+// it.
 func Open(path string) (*Store, error) {
 	_, err := os.Stat(path)
 	fresh := errors.Is(err, fs.ErrNotExist)
@@ -121,7 +122,8 @@ func (s *Store) Load() (records map[string][]byte, problems []error, err error) 
 				records[string(k)] = value
 				return nil
 			})
-			if want := b.Get(whole); err == nil && len(problems) == 0 && (len(records) > 0 || want != nil) && (len(want) != 8 || binary.BigEndian.Uint64(want) != s.total) {
+			if want := b.Get(whole); err == nil && len(problems) == 0 && (len(records) > 0 || want != nil) &&
+				(len(want) != 8 || binary.BigEndian.Uint64(want) != s.total) {
 				problems = append(problems, fmt.Errorf("checkpoint %q: records are missing from it: %w", s.path, errs.Corrupt))
 			}
 			return err

@@ -38,7 +38,7 @@ type (
 		ID   *v1.ContainerID
 	}
 
-	// HungUp says that a caller no longer waits. What the call asked for goes on.
+	// HungUp reports that a caller no longer waits. What the call asked for goes on.
 	HungUp struct{ Call CallID }
 
 	// SandboxRemoved answers RemoveSandbox.
@@ -55,7 +55,7 @@ func (RemoveContainer) isEvent() {}
 func (HungUp) isEvent()          {}
 func (SandboxRemoved) isEvent()  {}
 
-// Effects of calls. Package nested says what is in them.
+// These are the effects of calls. Package nested describes their fields.
 type (
 	// Answer answers a call.
 	Answer nested.Answer

@@ -7,15 +7,15 @@ import (
 	"mezzo/internal/recent"
 )
 
-// What an agent shows of completed tasks is bounded in number by Config, and in bytes: each is
-// shortened to completedTaskBytes, and all together take at most maxCompletedBytes. When there
-// is more, the framework that takes most of it loses its oldest task. The records of ended tasks
-// for `mezzo describe` are on disk, with limits of their own.
+// The agent remembers a limited number of completed tasks (see Config), and limits their size, too: each
+// is shortened to completedTaskBytes, and all together take at most maxCompletedBytes. Above that, the
+// framework that takes the most memory loses its oldest task. The history of ended tasks for `mezzo
+// describe` is separate: it is on disk and has other limits.
 
 const (
 	maxCompletedBytes     = 64 * bounds.MiB
 	completedTaskBytes    = 64 * bounds.KiB
-	completedTaskOverhead = 2 * bounds.KiB // of an entry beside its messages
+	completedTaskOverhead = 2 * bounds.KiB // size of an entry without its messages
 )
 
 // memoryShare is what a framework's completed tasks take in Core.memory.

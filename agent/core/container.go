@@ -10,12 +10,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// container is the container of a task, an executor or a task group. Package nested knows what is
-// nested in it, and destroys it after that.
+// container is the container of a task, an executor or a task group. Package nested tracks the containers
+// nested in it, and destroys them before this one.
 type container struct {
 	id    ids.ContainerID
-	agent ids.AgentID // whose directory has the sandbox: the agent's ID at the launch
-	pid   uint32      // of the first process; 0 if it never ran or the number is not known
+	agent ids.AgentID // the agent's ID at the launch, which is part of the sandbox's path
+	pid   uint32      // ID of the first process; 0 if it never ran or the number is not known
 
 	// exists is true from the decision to launch until LaunchFailed or Destroyed: in
 	// between, containerd may have the container. The container of a task group is only a
@@ -33,7 +33,7 @@ type owner interface {
 	attrs(more ...Attr) []Attr
 }
 
-// outer is a task, an executor or a task group: what has a container in which others can be nested.
+// outer is a task, an executor or a task group: an owner in whose container others can be nested.
 type outer interface {
 	owner
 	// fullID returns the container's ID with its parent, as callers name it; nil if the task is in
@@ -81,8 +81,8 @@ func (c *Core) act(b *container, a task.Action) {
 	c.emit(Act{b.id, a})
 }
 
-// destroyed lets a container go. One that could not be removed counts as destroyed too: the
-// shell goes on trying, and so does the next agent process.
+// destroyed records that a container no longer exists. One that could not be removed counts as destroyed
+// too: the shell goes on trying, and so does the next agent process.
 func (c *Core) destroyed(ev Destroyed) {
 	o := c.ownerOf(ev.Container, "destroyed")
 	if o == nil {

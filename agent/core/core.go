@@ -21,11 +21,11 @@ import (
 
 // Config is what a core needs to know of its agent.
 type Config struct {
-	Agent   *v1.AgentInfo // as it registers; with its ID once the agent has one
-	Version string
-	Address string // of the agent's HTTP API, "ip:port"
-	IP      string // of tasks, which are on the host's network
-	NewID   func() [16]byte
+	Agent   *v1.AgentInfo   // the description that the agent registers with; includes its ID once it has one
+	Version string          // the agent's version, sent in each Hello
+	Address string          // address of the agent's HTTP API, "ip:port"
+	IP      string          // address reported for tasks, which use the host's network
+	NewID   func() [16]byte // returns a unique ID for a container or a status update
 	// Token signs the token of a container, which gives access to its part of the agent's API. It is nil
 	// if there are no tokens.
 	Token func(access.Container) string
@@ -42,44 +42,44 @@ type Config struct {
 	Library     string                            // path of libmesos.so; empty if there is none
 	CheckURIs   func([]*v1.CommandInfo_URI) error // refuses URIs that can't be fetched
 
-	MaxCompletedFrameworks        int
-	MaxCompletedTasksPerFramework int
+	MaxCompletedFrameworks        int // how many completed frameworks the agent remembers
+	MaxCompletedTasksPerFramework int // how many completed tasks it remembers for each framework
 }
 
 // Core is the state of one agent. Step changes it, View and Hello read it.
 type Core struct {
-	cfg      Config
-	agent    *v1.AgentInfo  // with the resources that operations made of the agent's own; replaced, never changed
-	master   *v1.MasterInfo // the newest that welcomed the agent; nil before the first
+	cfg      Config         // the configuration given to New
+	agent    *v1.AgentInfo  // the agent's description, with operations applied to its resources; replaced, never changed
+	master   *v1.MasterInfo // the last master that welcomed the agent; nil before the first
 	attached bool           // there is a stream to the master. While false, nothing is sent.
 	stopping *stopping      // nil until all tasks must end
 
 	// Every framework is in exactly one of these lists.
-	frameworks []*framework // with live tasks or executors, in order of arrival
-	completed  []*framework // without, the oldest first; at most MaxCompletedFrameworks
+	frameworks []*framework // frameworks with live tasks or executors, in order of arrival
+	completed  []*framework // frameworks without any, the oldest first; at most MaxCompletedFrameworks
 
 	live       []*entry                   // all live tasks, in order of arrival
-	containers map[ids.ContainerID]outer  // of all live tasks, executors and task groups
+	containers map[ids.ContainerID]outer  // all live tasks, executors and task groups, by their container
 	nested     *nested.Tree               // containers that callers launched in these, and standalone ones
 	operations operation.Tracker          // statuses that the master has not acknowledged
 	memory     *recent.Memory[*framework] // bytes that completed tasks take, by framework
-	counters   Counters
+	counters   Counters                   // totals for the metrics, since this process started
 
 	lastArrived int64   // the newest number given to a task or an executor; see entry.arrived
-	unsaved     []saver // whose records on disk are out of date, each once; empty between steps
+	unsaved     []saver // objects whose records on disk are out of date, each once; empty between steps
 
-	now     time.Time // of the current Step
-	effects []Effect  // of the current Step, in order
+	now     time.Time // time of the current Step
+	effects []Effect  // effects of the current Step, in order
 }
 
 // acknowledgeTimeout is how long an agent that ends waits for the last acknowledgements once no
 // container is left. A framework that is connected answers at once.
 const acknowledgeTimeout = time.Second
 
-// stopping is the state of an agent that ends.
+// stopping is the state of an agent that is shutting down.
 type stopping struct {
-	exit     Exit      // to be emitted at the end
-	deadline time.Time // for the last acknowledgements; zero while a container exists
+	exit     Exit      // the effect to emit at the end
+	deadline time.Time // when to stop waiting for the last acknowledgements; zero while a container exists
 	exited   bool      // exit was emitted
 }
 
@@ -213,8 +213,8 @@ func (c *Core) Hello() *link.Hello {
 // helloSlack is room for the framing of a Hello's parts.
 const helloSlack = 1 << 20
 
-// shortenTasks shortens descriptions of tasks until h has at most most bytes, the
-// longest descriptions first.
+// shortenTasks shortens the descriptions of tasks, the longest first, until h fits into the given number
+// of bytes.
 func shortenTasks(h *link.Hello, most int) {
 	for each := bounds.MaxTaskReport; proto.Size(h) > most && each > bounds.KiB; each /= 2 {
 		for i, t := range h.Tasks {
@@ -223,7 +223,7 @@ func shortenTasks(h *link.Hello, most int) {
 	}
 }
 
-// capabilities returns what this agent can do, of Mesos's list.
+// capabilities returns the Mesos capabilities that this agent supports.
 func capabilities() []*v1.AgentInfo_Capability {
 	var all []*v1.AgentInfo_Capability
 	for _, t := range []v1.AgentInfo_Capability_Type{
@@ -279,8 +279,8 @@ func (c *Core) stop(x Exit) {
 	}
 }
 
-// leave emits Exit once an agent that ends has no container, and no update that the master could
-// still deliver.
+// leave emits Exit once a stopping agent has no container left, and no update that the master could still
+// deliver.
 func (c *Core) leave() {
 	s := c.stopping
 	if s == nil || s.exited {

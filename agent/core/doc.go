@@ -13,7 +13,7 @@
 //	   └─────▶ LaunchFailed
 //
 // The owner decides what an event means. For a task and an executor that is a table in
-// mezzo/agent/task; for a container of a caller it is nested.go.
+// mezzo/agent/task; for a container of a caller it is mezzo/agent/nested.
 //
 // # Tasks
 //
@@ -31,7 +31,7 @@
 //     every live task is sent at once.
 //  4. A container is destroyed after all containers that are nested in it.
 //  5. Every call gets one answer, unless its caller hangs up.
-//  6. Every list of what is over has a limit.
+//  6. Every list of completed tasks or frameworks has a limit.
 //
 // Messages in effects and views are shared and never changed.
 package core

@@ -22,32 +22,32 @@ import (
 // entry is one task. A live one is in Core.live, its framework's tasks and Core.containers; a
 // completed one is in its framework's completed only.
 type entry struct {
-	framework *framework
-	info      *v1.TaskInfo // as the master sent it, with the grace period of its docker options
-	arrived   int64        // orders tasks and executors; no two have the same
+	framework *framework   // the framework that launched the task
+	info      *v1.TaskInfo // the task as the master sent it, with the grace period of its docker options
+	arrived   int64        // arrival number, unique among all tasks and executors
 
-	life      *task.Task // what state it is in, and what may follow
-	container container  // does not exist if an executor of the framework runs the task
-	limits    isolator.Limits
-	plan      *launch.Plan  // of the container, from the arrival to the launch
-	grace     time.Duration // from SIGTERM to SIGKILL
-	probes    probe.Probes
+	life      *task.Task      // the task's state machine
+	container container       // does not exist if an executor of the framework runs the task
+	limits    isolator.Limits // the CPU and memory that the task is guaranteed and may use
+	plan      *launch.Plan    // the container's plan; set from the task's arrival until the launch
+	grace     time.Duration   // time from SIGTERM to SIGKILL
+	probes    probe.Probes    // its health check and general check, with their newest results
 
 	stream   updates.Stream   // status updates that the framework has not acknowledged
-	statuses []*v1.TaskStatus // the newest of each run of one state, as bounds.KeepStatus keeps them
-	report   *v1.Task         // the task as masters and readers see it; nil until someone asks, and after each change
+	statuses []*v1.TaskStatus // past statuses; of consecutive ones with the same state only the newest (bounds.KeepStatus)
+	report   *v1.Task         // cached result of proto; nil until it is needed, and after each change
 
-	executor    *executor // that runs the task, or of its task group; nil if the task is alone
+	executor    *executor // the executor that runs the task or its task group; nil for a command task
 	groupNumber int64     // tasks with the same number live and die together; 0 if it is in no group
 	killing     bool      // the executor was asked to kill it
 
-	secrets secrets.Values // for the framework's own executor, until it has the task; nil if there is none, or after a restart
+	secrets secrets.Values // values for a framework's own executor until it has the task; nil after a restart
 
 	completedAt time.Time // when the container was gone and the last update acknowledged; zero before
 	bytes       int       // what it adds to Core.memory once it is completed
 
-	unsaved    bool // in Core.unsaved
-	infoSaved  bool // the record of what never changes is on disk
+	unsaved    bool // it is listed in Core.unsaved
+	infoSaved  bool // the TaskRecord, which never changes, is on disk
 	forgotten  bool // its records are to be removed
 	endEmitted bool // Ended was emitted, by this process or an earlier one
 }
@@ -90,7 +90,7 @@ func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.
 	return task.Config{
 		What:          launch.Describe(i),
 		Grace:         graceOf(i),
-		MaxCompletion: nanoseconds(i.GetMaxCompletionTime().GetNanoseconds()),
+		MaxCompletion: durationFromNanos(i.GetMaxCompletionTime().GetNanoseconds()),
 		MemLimitBytes: l.MemLimitBytes,
 		DiskBytes:     diskBytes(i.GetResources()),
 		SendKilling:   f.has(v1.FrameworkInfo_Capability_TASK_KILLING_STATE),
@@ -99,7 +99,7 @@ func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.
 
 func graceOf(i *v1.TaskInfo) time.Duration {
 	if g := i.GetKillPolicy().GetGracePeriod(); g != nil {
-		return nanoseconds(g.GetNanoseconds())
+		return durationFromNanos(g.GetNanoseconds())
 	}
 	return task.DefaultGrace
 }
@@ -109,7 +109,7 @@ func containerID(b [16]byte) ids.ContainerID {
 	return ids.ContainerID(fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:]))
 }
 
-// step applies an event to the task's life and performs what follows.
+// step applies an event to the task's state machine and performs the resulting effects.
 func (c *Core) step(e *entry, ev task.Event) {
 	c.save(e)
 	from := e.life.State()
@@ -166,7 +166,7 @@ func (e *entry) owner() Owner {
 	return o
 }
 
-// update makes a status of u and adds it to the task's updates.
+// update converts u to a status and adds it to the task's updates.
 func (c *Core) update(e *entry, u task.Update) {
 	id := c.cfg.NewID()
 	s := c.status(e, u)
@@ -268,7 +268,7 @@ func (e *entry) executorID() ids.ExecutorID {
 	return ids.ExecutorID(e.id())
 }
 
-// changed must follow a change of the statuses or updates.
+// changed must be called after each change of the statuses or updates.
 func (e *entry) changed() { e.report = nil }
 
 // proto returns the task as masters and readers see it.
@@ -307,5 +307,5 @@ func (e *entry) proto() *v1.Task {
 	return e.report
 }
 
-// unixSeconds returns a time as messages have it.
+// unixSeconds converts a time to seconds since 1970, the form of timestamps in messages.
 func unixSeconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }

@@ -18,22 +18,21 @@ import (
 type Event interface{ isEvent() }
 
 type (
-	// Attached says that a master welcomed the agent on a new stream, which
-	// ends the one before.
+	// Attached reports that a master welcomed the agent on a new stream, which ends the one before.
 	Attached struct{ Welcome *link.Welcome }
 
-	// Detached says that the stream to the master ended.
+	// Detached reports that the stream to the master ended.
 	Detached struct{}
 
-	// ExecutorSubscribed says that an executor opened a stream. Tasks and Updates are those that
-	// it knows no acknowledgement for.
+	// ExecutorSubscribed reports that an executor opened a stream. Tasks and Updates are those for which the
+	// executor has seen no acknowledgement.
 	ExecutorSubscribed struct {
 		Container ids.ContainerID
 		Tasks     []*v1.TaskInfo
 		Updates   []*v1.TaskStatus
 	}
 
-	// ExecutorDetached says that the stream of an executor ended.
+	// ExecutorDetached reports that the stream of an executor ended.
 	ExecutorDetached struct{ Container ids.ContainerID }
 
 	// ExecutorUpdate is a status update from an executor. CheckUpdate has accepted it.
@@ -51,33 +50,33 @@ type (
 	// Message is what the master sends after its Welcome.
 	Message struct{ Message *link.FromMaster }
 
-	// Launched says that a container runs.
+	// Launched reports that a container runs.
 	Launched struct {
 		Container ids.ContainerID
 		PID       uint32
 	}
 
-	// Progressed says how far a launch has come, in words.
+	// Progressed reports how far a launch has come, in words.
 	Progressed struct {
 		Container ids.ContainerID
 		What      string
 	}
 
-	// LaunchFailed says that a container does not run and never will. ExitCode is the exit code a
-	// shell would report (126 or 127); nil if the command was not the cause.
+	// LaunchFailed reports that a container does not run and never will. ExitCode is the exit code a shell
+	// would report (126 or 127); nil if the command was not the cause.
 	LaunchFailed struct {
 		Container ids.ContainerID
 		Err       error
 		ExitCode  *int
 	}
 
-	// Exited says how the first process of a container ended.
+	// Exited reports how the first process of a container ended.
 	Exited struct {
 		Container ids.ContainerID
 		Exit      task.Exited
 	}
 
-	// Destroyed says that nothing is left of a container, or with Err, why something is.
+	// Destroyed reports that a container was removed. If Err is set, the removal failed.
 	Destroyed struct {
 		Container ids.ContainerID
 		Err       error
@@ -91,14 +90,14 @@ type (
 		Outcome   probe.Outcome
 	}
 
-	// Evict says that a container must end at once, because it uses more than it may or because
-	// others need its resources. End is what its task becomes.
+	// Evict reports that a container must end at once, because it uses more than it may or because others need
+	// its resources. End is what its task becomes.
 	Evict struct {
 		Container ids.ContainerID
 		End       task.End
 	}
 
-	// Tick says that the time of NextWake has come.
+	// Tick reports that the time of NextWake has come.
 	Tick struct{}
 
 	// Stop asks for the end of every task; Exit follows once they are gone.
@@ -123,12 +122,12 @@ func (Evict) isEvent()              {}
 func (Tick) isEvent()               {}
 func (Stop) isEvent()               {}
 
-// Owner says whose container one is, and what it may use.
+// Owner identifies the owner of a container, and has the container's limits.
 type Owner struct {
 	Framework ids.FrameworkID
-	Task      ids.TaskID      // empty if it is an executor's
-	Executor  ids.ExecutorID  // empty if it is a task's
-	Group     ids.ContainerID // of the task's group; empty if it is in none
+	Task      ids.TaskID      // empty for an executor's container
+	Executor  ids.ExecutorID  // empty for a task's container
+	Group     ids.ContainerID // container of the task's group; empty if it is in none
 	Nested    bool            // a call launched it, nested or standalone; the fields above are empty
 	Limits    isolator.Limits
 }
@@ -144,10 +143,10 @@ type (
 	Launch struct {
 		Container ids.ContainerID
 		Owner     Owner
-		Run       workdir.Run // its sandbox; or of a container nested in a task group, the group's
+		Run       workdir.Run // the sandbox; for a container nested in a task group, the group's sandbox
 		Dir       string      // sandbox of a nested or standalone container, below the work_dir; else empty
 		Plan      launch.Plan
-		DiskBytes int64 // that the sandbox may use; 0: no limit
+		DiskBytes int64 // disk space that the sandbox may use; 0: no limit
 	}
 
 	// Adopt asks to wait for the end of a container that an earlier process launched.
@@ -179,14 +178,14 @@ type (
 	// attempt's timeout.
 	Probe struct {
 		Container ids.ContainerID
-		PID       uint32 // of the container; 0: not known
+		PID       uint32 // ID of the container's first process; 0 if it is not known
 		Kind      probe.Kind
 		Attempt   probe.Attempt
 		Task      *v1.TaskInfo
 	}
 
-	// Ended says that a task has ended and its container is gone. It comes once for each task,
-	// after the task's last status.
+	// Ended reports that a task has ended and its container is gone. It comes once for each task, after the
+	// task's last status.
 	Ended struct {
 		Framework *v1.FrameworkInfo
 		Task      Task

@@ -10,7 +10,7 @@ import (
 func (c *Core) evict(ev Evict) {
 	if x := c.executorIn(ev.Container); x != nil {
 		if !x.usable() || x.group {
-			return // it ends already, or is a group, which has no process
+			return // it is already ending, or is a group, which has no process
 		}
 		c.counters.preempt(ev.End)
 		x.life.End = task.ExecutorEnd{Reason: ev.End.Reason, Message: ev.End.Message}
@@ -25,7 +25,7 @@ func (c *Core) evict(ev Evict) {
 	if isPreempted(ev.End.Reason) {
 		ev.End.State = e.framework.preempted()
 	}
-	none := nanoseconds(0)
+	none := durationFromNanos(0)
 	c.step(e, task.Kill{Grace: &none, End: ev.End})
 }
 
@@ -33,7 +33,7 @@ func isPreempted(r *v1.TaskStatus_Reason) bool {
 	return r != nil && *r == v1.TaskStatus_REASON_CONTAINER_PREEMPTED
 }
 
-// preempted returns the state of the framework's tasks that were ended for others.
+// preempted returns the state that this framework's tasks get when they are evicted in favor of others.
 //
 // Source: mesos slave/slave.cpp, qosCorrections.
 func (f *framework) preempted() v1.TaskState {
@@ -48,7 +48,7 @@ func diskBytes(list []*v1.Resource) int64 {
 	return resourcesOf(list).DiskBytes()
 }
 
-// resourcesOf reads resources; none for those that a task was refused for.
+// resourcesOf parses resources. It returns none if they are invalid; such a task was refused.
 func resourcesOf(list []*v1.Resource) resources.Resources {
 	r, err := resources.FromProto(list)
 	if err != nil {
@@ -57,7 +57,8 @@ func resourcesOf(list []*v1.Resource) resources.Resources {
 	return r
 }
 
-// diskBytes returns the disk of an executor and its tasks; 0, no limit, if a task asked for none.
+// diskBytes returns the disk space of an executor and its tasks together. If a task asked for none, it
+// returns 0, which means no limit.
 func (x *executor) diskBytes() int64 {
 	sum := diskBytes(x.info.GetResources())
 	for _, e := range x.tasks {

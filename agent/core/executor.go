@@ -24,23 +24,23 @@ import (
 // executor runs tasks: a framework's own executor in its container, or, for task groups, the agent
 // itself, which runs each task in a container of its own.
 type executor struct {
-	framework *framework
-	info      *v1.ExecutorInfo
-	arrived   int64 // orders executors and tasks; no two have the same
+	framework *framework       // the framework that the executor belongs to
+	info      *v1.ExecutorInfo // the executor's description from the master
+	arrived   int64            // arrival number, unique among all tasks and executors
 
-	group     bool            // it is the agent itself, for task groups
-	container container       // of a task group it is only a name, in which containers can be nested
-	limits    isolator.Limits // its own, without those of its tasks
-	plan      *launch.Plan    // of the container, from the arrival to the launch; nil for groups
+	group     bool            // the agent itself acts as this executor, to run task groups
+	container container       // its container; for a task group only a name, in which containers can be nested
+	limits    isolator.Limits // the executor's own limits, without those of its tasks
+	plan      *launch.Plan    // the container's plan; set from arrival until launch, nil for groups
 
-	life     *task.Executor      // what state it is in, and what may follow; nil for groups
+	life     *task.Executor      // the executor's state machine; nil for groups
 	attached bool                // it is subscribed
 	early    *ExecutorSubscribed // its subscription, if that came before Launched
-	tasks    []*entry            // that have not ended, or whose container exists, in order of arrival
+	tasks    []*entry            // tasks that have not ended, or whose container exists, in order of arrival
 	given    bool                // it was sent a task
-	exit     int32               // as wait(2) reports it; -1 if not known
+	exit     int32               // exit status as wait(2) reports it; -1 if not known
 
-	unsaved   bool // in Core.unsaved
+	unsaved   bool // it is listed in Core.unsaved
 	forgotten bool // its record is to be removed
 }
 
@@ -63,7 +63,7 @@ func (x *executor) usable() bool {
 
 func (x *executor) grace(of Config) time.Duration {
 	if g := x.info.GetShutdownGracePeriod(); g != nil {
-		return nanoseconds(g.GetNanoseconds())
+		return durationFromNanos(g.GetNanoseconds())
 	}
 	return of.ShutdownGrace
 }
@@ -172,7 +172,7 @@ func (c *Core) queueTask(e *entry, x *executor) {
 	}
 }
 
-// dropped returns the state of a task that never started, as the framework knows it.
+// dropped returns the state for a task that never started. It depends on the framework's capabilities.
 func (c *Core) dropped(f *framework) v1.TaskState {
 	if f.has(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
 		return v1.TaskState_TASK_DROPPED
@@ -231,7 +231,7 @@ func (c *Core) ExecutorContainer(f ids.FrameworkID, id ids.ExecutorID) (containe
 func (c *Core) subscribed(ev ExecutorSubscribed) {
 	x := c.executorIn(ev.Container)
 	if x == nil || x.group || x.life.State == task.ExecutorStarting || x.life.State == task.ExecutorAborting {
-		if x != nil && !x.group { // it is faster than Launched
+		if x != nil && !x.group { // the subscription arrived before Launched
 			x.early = &ev
 		}
 		return
@@ -303,8 +303,8 @@ func (c *Core) CheckUpdate(container ids.ContainerID, s *v1.TaskStatus) error {
 	return nil
 }
 
-// checkPending refuses an update that is too much together with all updates that the framework
-// has not acknowledged.
+// checkPending refuses an update if it would exceed the limit on updates that the framework has not
+// acknowledged.
 //
 // Errors: errs.Exhausted.
 func (e *entry) checkPending(s *v1.TaskStatus) error {
@@ -411,7 +411,7 @@ func (c *Core) endExecutor(x *executor, grace time.Duration, end task.End) {
 	}
 }
 
-// stepExecutor applies an event to the executor's life and performs what follows.
+// stepExecutor applies an event to the executor's state machine and performs the resulting effects.
 func (c *Core) stepExecutor(x *executor, kind task.ExecutorKind, grace time.Duration) {
 	c.save(x)
 	from := x.life.State

@@ -12,14 +12,14 @@ import (
 
 // framework is a framework that has or had tasks on this agent.
 type framework struct {
-	info      *v1.FrameworkInfo // as the master sent it last
-	executors []*executor       // that exist or have tasks, in order of arrival
-	tasks     []*entry          // live, in order of arrival
-	completed []*entry          // the oldest first; at most MaxCompletedTasksPerFramework
-	memory    *memoryShare      // what completed takes, in Core.memory
+	info      *v1.FrameworkInfo // the newest description from the master
+	executors []*executor       // executors that exist or have tasks, in order of arrival
+	tasks     []*entry          // live tasks, in order of arrival
+	completed []*entry          // completed tasks, the oldest first; at most MaxCompletedTasksPerFramework
+	memory    *memoryShare      // the share of Core.memory that the completed tasks take
 
 	removed   bool // the master shut it down: its tasks end, and nobody waits for their updates
-	unsaved   bool // in Core.unsaved
+	unsaved   bool // it is listed in Core.unsaved
 	forgotten bool // its record is to be removed
 }
 
@@ -66,8 +66,8 @@ func (c *Core) findTask(fid *v1.FrameworkID, tid *v1.TaskID) *entry {
 	return f.find(ids.TaskID(tid.GetValue()))
 }
 
-// frameworkOf returns the live framework of info, and updates what is known of it. A completed
-// framework becomes live again.
+// frameworkOf returns the live framework of info, and updates its description. A completed framework
+// becomes live again.
 func (c *Core) frameworkOf(info *v1.FrameworkInfo) *framework {
 	if f := c.findFramework(ids.FrameworkID(info.GetId().GetValue())); f != nil {
 		if !proto.Equal(f.info, info) {

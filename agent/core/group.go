@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// runGroup takes in tasks that live and die together.
+// runGroup accepts tasks that live and die together.
 func (c *Core) runGroup(m *link.RunTaskGroup) {
 	if m.GetFramework() == nil || m.GetExecutor() == nil || len(m.GetGroup().GetTasks()) == 0 {
 		c.trace(Warn, "ignored a task group without framework, executor or tasks")

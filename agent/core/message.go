@@ -51,8 +51,8 @@ func (c *Core) message(m *link.FromMaster) {
 	}
 }
 
-// runTask takes in a task that the agent or an executor of the framework runs. It also
-// takes in a task that can't run here, to report that to its framework.
+// runTask accepts a task that the agent or an executor of the framework runs. It also accepts a task that
+// can't run here, to report that to its framework.
 func (c *Core) runTask(m *link.RunTask) {
 	if m.GetFramework() == nil || m.GetTask() == nil {
 		c.trace(Warn, "ignored a task without framework or task")

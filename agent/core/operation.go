@@ -78,10 +78,10 @@ func withResources(a *v1.AgentInfo, total resources.Resources) *v1.AgentInfo {
 	return a
 }
 
-// Reserve converts the agent's own resources as operations did in an earlier process. It comes
-// before Recover.
+// Reserve restores the reservations and volumes that operations made in an earlier process. Call it before
+// Recover.
 //
-// Errors: errs.Conflict if there is not enough of them any more.
+// Errors: errs.Conflict if the agent no longer has enough resources for them.
 func (c *Core) Reserve(list []*v1.Resource) error {
 	total, err := operation.Reconvert(c.agent.GetResources(), list)
 	if err != nil {

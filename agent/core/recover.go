@@ -45,7 +45,7 @@ type RecoveredExecutor struct {
 // Recover takes over what an earlier process saved. It comes before the first Step. Frameworks
 // learn what was lost by the same updates as if this process had seen it happen.
 //
-// Errors: errs.Corrupt for each record that makes no sense; it is left out.
+// Errors: errs.Corrupt for each invalid record, which is skipped.
 func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems []error) {
 	c.now, c.effects = now, nil
 	for _, f := range r.Frameworks {
@@ -89,8 +89,8 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 		found[e] = t.Found
 	}
 	c.settleCompleted(all)
-	// Callers' containers come after the tasks and executors that they may be in, and before these
-	// resume: one that can't go on destroys what is inside.
+	// Recover nested containers after the tasks and executors that may contain them, but before those resume:
+	// a task or executor that can't resume destroys the containers nested in it.
 	following, damaged := c.nested.Recover(r.Nested, r.Rebooted, func(id ids.ContainerID) (nested.Place, bool) {
 		if o := c.containers[id]; o != nil && o.exists() {
 			return o.inside(), true
@@ -108,7 +108,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 	}
 	for _, e := range c.live {
 		if e.life.State() == task.Queued || e.life.State() == task.Given {
-			continue // its executor's matter
+			continue // its executor handles it
 		}
 		if r.Rebooted {
 			c.lose(e)
@@ -168,7 +168,7 @@ func (c *Core) recoverExecutor(t RecoveredExecutor) (*executor, error) {
 	return x, nil
 }
 
-// resumeExecutor goes on with an executor, depending on whether its container was found.
+// resumeExecutor continues with an executor, depending on whether its container was found.
 func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 	state := x.life.State
 	switch {
@@ -304,14 +304,14 @@ func (f *framework) lastEnd() time.Time {
 	return time.Time{}
 }
 
-// resume goes on with a task, depending on whether its container was found.
+// resume continues with a task, depending on whether its container was found.
 func (c *Core) resume(e *entry, found bool) {
 	if found && e.life.State() != task.Done {
 		c.emit(Adopt{e.container.id, e.owner()})
 	}
 	switch e.life.State() {
 	case task.Starting, task.Aborting:
-		// The container may run, or be half made; it was never said that it runs.
+		// The container may be running or half created; it was never reported as running.
 		switch {
 		case found:
 			c.step(e, task.Launched{})
@@ -394,7 +394,8 @@ func (c *Core) Fits(total resources.Resources) error {
 	if total = total.WithoutReservations(); total.Contains(used) {
 		return nil
 	}
-	return fmt.Errorf("what runs here needs %s, more than the %s this agent has now; start it with enough --resources, end these tasks, and change them then:%s\n%w",
+	return fmt.Errorf("what runs here needs %s, more than the %s this agent has now; "+
+		"start it with enough --resources, end these tasks, and only then reduce --resources:%s\n%w",
 		used, total, running, errs.Conflict)
 }
 
@@ -413,5 +414,6 @@ func fromNanos(n int64) time.Time {
 	return time.Unix(0, n)
 }
 
-// nanoseconds returns a duration of a message or record; a negative one counts as 0.
-func nanoseconds(n int64) time.Duration { return time.Duration(max(0, n)) }
+// durationFromNanos converts the nanoseconds in a message or record to a duration. A negative number
+// counts as 0.
+func durationFromNanos(n int64) time.Duration { return time.Duration(max(0, n)) }

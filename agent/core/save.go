@@ -15,7 +15,7 @@ import (
 // Key names a record on the agent's disk.
 type Key struct {
 	Kind RecordKind
-	ID   string // of a framework, a container or an operation
+	ID   string // ID of a framework, a container or an operation
 }
 
 // RecordKind is the type of a record.
@@ -24,8 +24,8 @@ type RecordKind int
 // Kinds of records, each a message of api/checkpoint. There is one ConvertedRecord.
 const (
 	FrameworkRecord RecordKind = iota
-	TaskRecord                 // what never changes of a task
-	LifeRecord                 // the rest
+	TaskRecord                 // the part of a task that never changes
+	LifeRecord                 // the part of a task that changes
 	ExecutorRecord
 	OperationRecord
 	ConvertedRecord
@@ -41,7 +41,7 @@ type Save struct {
 
 func (Save) isEffect() {}
 
-// saver is something that outlives the agent's process in records.
+// saver is an object whose state is saved in records, so that it outlives the agent's process.
 type saver interface {
 	// isUnsaved returns the flag that is set while the saver is in Core.unsaved.
 	isUnsaved() *bool
@@ -53,7 +53,7 @@ func (f *framework) isUnsaved() *bool { return &f.unsaved }
 func (x *executor) isUnsaved() *bool  { return &x.unsaved }
 func (e *entry) isUnsaved() *bool     { return &e.unsaved }
 
-// save has the records of s saved at the end of this step.
+// save marks s, so that its records are saved at the end of this step.
 func (c *Core) save(s saver) {
 	if flag := s.isUnsaved(); !*flag {
 		*flag = true
@@ -124,8 +124,8 @@ func (e *entry) records(now time.Time) (out []Save) {
 	return append(out, Save{life, e.lifeRecord(now)})
 }
 
-// left returns how much time a deadline leaves; nil if there is none. The shell adds since when,
-// because the clock may be set meanwhile.
+// left returns the time that remains until a deadline; nil if there is none. The shell saves the time
+// since boot with it, because the wall clock may be changed before the record is read.
 func left(now, deadline time.Time) *checkpoint.Left {
 	if deadline.IsZero() {
 		return nil
@@ -164,10 +164,10 @@ func (e *entry) lifeRecord(now time.Time) *checkpoint.Life {
 	return r
 }
 
-// restore restores what the task's LifeRecord has.
+// restore restores the task's state from its LifeRecord.
 func (e *entry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 	saved := task.Saved{
-		State: task.State(r.GetState()), Grace: nanoseconds(r.GetGrace()), Deadline: fromNanos(r.GetDeadline()),
+		State: task.State(r.GetState()), Grace: durationFromNanos(r.GetGrace()), Deadline: fromNanos(r.GetDeadline()),
 		End: task.End{State: v1.TaskState(r.GetEndState()), Message: r.GetEndMessage()},
 	}
 	if r.EndReason != nil {

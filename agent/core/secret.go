@@ -14,7 +14,7 @@ import (
 // its executor has it. They are in no record, message to a master or log. If the agent restarts in between,
 // they are gone: the task ends without having run, and its framework launches it again.
 
-// forgotten is the message of such a task.
+// forgotten is the status message of a task whose secrets were lost in a restart.
 const forgotten = "The agent restarted before the task started, and it saves no secrets. Launch the task again"
 
 // valuesOf returns the secrets that came with a task. It is never nil.

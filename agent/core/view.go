@@ -12,25 +12,25 @@ import (
 // changes them.
 type View struct {
 	Agent      *v1.AgentInfo
-	Master     *v1.MasterInfo // the last one that welcomed the agent
+	Master     *v1.MasterInfo // the last master that welcomed the agent; nil before the first
 	Registered bool
-	Frameworks []Framework // with live tasks or executors
-	Completed  []Framework // without, the oldest first
+	Frameworks []Framework // frameworks with live tasks or executors
+	Completed  []Framework // frameworks without any, the oldest first
 	Counters   Counters
-	Operations []*v1.Operation // whose status is not acknowledged
-	Nested     []Nested        // by path
+	Operations []*v1.Operation // operations whose status is not acknowledged
+	Nested     []Nested        // nested and standalone containers, sorted by path
 }
 
 // Nested is one nested or standalone container of a View, until a call removes it.
 type Nested struct {
-	ID        *v1.ContainerID // with its parents
+	ID        *v1.ContainerID // the ID with its parents
 	Container ids.ContainerID
 	Outermost ids.ContainerID // of the task, executor or group that it is in; its own if it is standalone
-	Framework ids.FrameworkID // of Outermost; empty if it is standalone
-	Executor  ids.ExecutorID  // likewise
+	Framework ids.FrameworkID // framework of Outermost; empty if it is standalone
+	Executor  ids.ExecutorID  // executor of Outermost; empty if it is standalone
 	Dir       string          // its sandbox, below the work_dir
 	Limits    isolator.Limits
-	PID       uint32 // 0: not launched
+	PID       uint32 // ID of the first process; 0 before the launch
 	Ended     bool
 }
 
@@ -38,7 +38,7 @@ type Nested struct {
 type Framework struct {
 	Info      *v1.FrameworkInfo
 	Executors []Executor
-	Tasks     []Task // live
+	Tasks     []Task // live tasks
 	Completed []Task
 }
 
@@ -49,9 +49,9 @@ type Executor struct {
 	Run        workdir.Run // its sandbox
 	Container  ids.ContainerID
 	Group      bool
-	Limits     isolator.Limits // of it and its tasks
-	DiskBytes  int64           // of it and its tasks; 0: no limit
-	PID        uint32          // 0: not launched
+	Limits     isolator.Limits // limits of the executor and its tasks together
+	DiskBytes  int64           // disk limit of the executor and its tasks together; 0: no limit
+	PID        uint32          // ID of the first process; 0 before the launch
 	Exists     bool            // a container exists, or a launch may still make one
 	State      task.ExecutorState
 	Subscribed bool
@@ -59,25 +59,25 @@ type Executor struct {
 
 // Task is one task of a View.
 type Task struct {
-	Info      *v1.TaskInfo
-	Task      *v1.Task
+	Info      *v1.TaskInfo    // the description that the task was launched with
+	Task      *v1.Task        // the task as the API shows it, with its statuses
 	Run       workdir.Run     // its sandbox, or that of the executor that has it
-	Container ids.ContainerID // of the task; means nothing if Custom
+	Container ids.ContainerID // the task's container; not valid if Custom is set
 	Executor  ids.ExecutorID  // the task's own id, if no executor has it
-	Parent    ids.ContainerID // of the executor that has it; empty: none
+	Parent    ids.ContainerID // container of the executor that has it; empty: none
 	Custom    bool            // the executor is the framework's own, and so is the container
-	Limits    isolator.Limits
-	DiskBytes int64  // 0: no limit
-	PID       uint32 // 0: not launched
-	Exists    bool   // a container exists, or a launch may still make one
-	State     task.State
+	Limits    isolator.Limits // the CPU and memory that it is guaranteed and may use
+	DiskBytes int64           // disk limit; 0: no limit
+	PID       uint32          // ID of the first process; 0 before the launch
+	Exists    bool            // a container exists, or a launch may still make one
+	State     task.State      // the state of its state machine
 }
 
 // Counters count what happened since the agent started.
 type Counters struct {
-	Finished, Failed, Killed, Error int // tasks, by their end
-	LaunchErrors, DestroyErrors     int
-	Preempted                       int // evicted for others
+	Finished, Failed, Killed, Error int // ended tasks, by terminal state
+	LaunchErrors, DestroyErrors     int // containers that could not be launched, or not be removed
+	Preempted                       int // evictions in favor of other tasks
 	ValidUpdates, InvalidUpdates    int // acknowledgements that were accepted and refused
 }
 

@@ -144,7 +144,7 @@ func TestTable(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, name := range names() {
 		if seen[name] {
-			t.Errorf("%s is there twice", name)
+			t.Errorf("%s is listed twice", name)
 		}
 		seen[name] = true
 	}

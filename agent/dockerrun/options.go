@@ -15,30 +15,30 @@ import (
 type Options struct {
 	containerizer.Settings
 
-	CPUMilli         int64 // most CPU, in 1/1000
-	CPUShares        int64 // 1024 for a whole CPU
-	MemoryBytes      int64
-	ReservationBytes int64
-	MemorySwapBytes  int64 // memory and swap together; Unlimited
-	Pids             int64 // or Unlimited
+	CPUMilli         int64 // CPU limit, in 1/1000
+	CPUShares        int64 // CPU weight; 1024 for a whole CPU
+	MemoryBytes      int64 // memory limit
+	ReservationBytes int64 // memory that is protected when the machine runs out
+	MemorySwapBytes  int64 // limit for memory and swap together, or Unlimited
+	Pids             int64 // limit on processes and threads, or Unlimited
 
-	AddedCapabilities []string // "CAP_NET_ADMIN"; "ALL"
+	AddedCapabilities []string // names such as "CAP_NET_ADMIN", or "ALL"
 	HostUsers         bool     // root in the container is root of the host
 
-	Hostname   string
-	User       string
-	WorkingDir string
-	Env        []string
-	Entrypoint *string // empty: the image's is not run
-	Labels     map[string]string
-	Volumes    []Volume
-	Network    string // "host" or "none"
+	Hostname   string            // the container's host name
+	User       string            // user[:group] that the command runs as
+	WorkingDir string            // directory that the command starts in
+	Env        []string          // variables, as NAME=value
+	Entrypoint *string           // replaces the image's entry point; "" removes it
+	Labels     map[string]string // the container's labels; each name begins with labelPrefix
+	Volumes    []Volume          // mounts from --volume and --mount
+	Network    string            // "host" or "none"
 
-	Terminal    bool
-	Stdin       bool
-	AlwaysPull  bool
-	StopSignal  int
-	StopTimeout *time.Duration
+	Terminal    bool           // --tty: the command gets a terminal
+	Stdin       bool           // --interactive: the command accepts input; needs a terminal
+	AlwaysPull  bool           // ask the registry even if the image is on this machine
+	StopSignal  int            // number of the signal that asks the task to end
+	StopTimeout *time.Duration // time between that signal and SIGKILL
 }
 
 // Unlimited is an amount without bound.
@@ -62,8 +62,8 @@ const (
 // Parameter is one option: its name, without dashes, and its value.
 type Parameter struct{ Key, Value string }
 
-// Parse reads parameters in their order: the last of several counts for options
-// that are single.
+// Parse reads parameters in order. If an option that takes a single value is repeated, the last value
+// counts.
 //
 // Errors name the option: errs.Invalid if docker refuses the value as well,
 // errs.Unsupported if mezzo lacks the option or the value.

@@ -33,17 +33,18 @@ func boolean(set func(*Options, bool) error) taker {
 	}
 }
 
-// oneOf accepts these values alone. They change nothing.
+// oneOf accepts only these values, which have no effect.
 func oneOf(values ...string) taker {
 	return func(_ *Options, value string) error {
 		if !slices.Contains(values, value) {
-			return unsupported("%.60q can't be had, only %s", value, strings.Join(slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" }), ", "))
+			return unsupported("%.60q is not supported, only %s", value,
+				strings.Join(slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" }), ", "))
 		}
 		return nil
 	}
 }
 
-// text accepts any value; its user checks it.
+// text accepts any value. The code that uses the value checks it.
 func text(field func(*Options) *string) taker {
 	return func(o *Options, value string) error {
 		*field(o) = value
@@ -88,7 +89,7 @@ func cpus(o *Options, value string) error {
 
 func cpuShares(o *Options, value string) error {
 	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil || n < 0 || n > 1<<18 { // the kernel's most
+	if err != nil || n < 0 || n > 1<<18 { // the kernel's maximum
 		return invalid("%.40q is not a number from 0 to 262144", value)
 	}
 	o.CPUShares = n
@@ -109,7 +110,7 @@ func ulimit(o *Options, value string) error {
 	if err != nil || u.Soft < -1 || u.Hard < -1 {
 		return invalid("%.60q is not name=soft[:hard] with soft ≤ hard, as nofile=1024:4096", value)
 	}
-	l := containerizer.Rlimit{Type: "RLIMIT_" + strings.ToUpper(u.Name), Soft: uint64(u.Soft), Hard: uint64(u.Hard)} // -1 is none for the kernel as well
+	l := containerizer.Rlimit{Type: "RLIMIT_" + strings.ToUpper(u.Name), Soft: uint64(u.Soft), Hard: uint64(u.Hard)} // -1: no limit
 	o.Rlimits = slices.DeleteFunc(o.Rlimits, func(had containerizer.Rlimit) bool { return had.Type == l.Type })
 	o.Rlimits = append(o.Rlimits, l)
 	return nil
@@ -121,7 +122,7 @@ func capability(value string) (string, error) {
 	if name == isolator.AllCapabilities {
 		return name, nil
 	}
-	newer := []string{"PERFMON", "BPF", "CHECKPOINT_RESTORE"} // than Mesos's list
+	newer := []string{"PERFMON", "BPF", "CHECKPOINT_RESTORE"} // missing from Mesos's list
 	if n := v1.CapabilityInfo_Capability_value[name]; n == 0 && !slices.Contains(newer, name) {
 		return "", invalid("there is no capability %.40q", value)
 	}
@@ -267,7 +268,7 @@ func label(o *Options, value string) error {
 
 func network(o *Options, value string) error {
 	if value != "host" && value != "none" {
-		return unsupported("%.60q can't be had, only host and none: %s", value, hostNetwork)
+		return unsupported("%.60q is not supported, only host and none: %s", value, hostNetwork)
 	}
 	o.Network = value
 	return nil
@@ -295,12 +296,13 @@ func securityOpt(o *Options, value string) error {
 		o.Unconfined, o.Seccomp = false, v
 		return nil
 	}
-	return unsupported("%.60q can't be had, only no-new-privileges, apparmor=unconfined, label=disable, seccomp=unconfined and seccomp=name", value)
+	return unsupported("%.60q is not supported, only no-new-privileges, apparmor=unconfined, "+
+		"label=disable, seccomp=unconfined and seccomp=name", value)
 }
 
 func userns(o *Options, value string) error {
 	if o.HostUsers = value == "host"; !o.HostUsers && value != "" {
-		return unsupported("%.40q can't be had, only host", value)
+		return unsupported("%.40q is not supported, only host", value)
 	}
 	return nil
 }
@@ -339,7 +341,7 @@ func sysctl(o *Options, value string) error {
 		return invalid("%.60q is not name=value", value)
 	}
 	if !namespaced(name) {
-		return unsupported("%.60s is the whole machine's: set it there, with sysctl -w", name)
+		return unsupported("%.60s affects the whole machine: set it on the host, with sysctl -w", name)
 	}
 	if o.Sysctls == nil {
 		o.Sysctls = make(map[string]string)

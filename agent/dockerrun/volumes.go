@@ -44,7 +44,7 @@ func volume(o *Options, value string) error {
 			case "nocopy":
 				v.NoCopy = true
 			default:
-				return unsupported("option %.40q of a volume can't be had, only ro, rw and nocopy", opt)
+				return unsupported("option %.40q of a volume is not supported, only ro, rw and nocopy", opt)
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func mount(o *Options, value string) error {
 			}
 		case "volume-driver":
 			if val != "local" {
-				return unsupported("volume-driver %.40q can't be had, only local", val)
+				return unsupported("volume-driver %.40q is not supported, only local", val)
 			}
 		case "tmpfs-size":
 			n, err := bytes(val)
@@ -113,11 +113,11 @@ func mount(o *Options, value string) error {
 			memory = append(memory, "mode="+val)
 		case "bind-propagation":
 			if val != "private" && val != "rprivate" {
-				return unsupported("bind-propagation %.40q can't be had, only rprivate", val)
+				return unsupported("bind-propagation %.40q is not supported, only rprivate", val)
 			}
 		case "consistency":
 		default:
-			return unsupported("%.40q can't be had", key)
+			return unsupported("%.40q is not supported", key)
 		}
 	}
 	switch kind {
@@ -138,7 +138,7 @@ func mount(o *Options, value string) error {
 		}
 		return o.memory(v.Target, memory)
 	default:
-		return unsupported("type=%.40s can't be had, only bind, volume and tmpfs", kind)
+		return unsupported("type=%.40s is not supported, only bind, volume and tmpfs", kind)
 	}
 	if err := v.from(source); err != nil {
 		return err
@@ -186,7 +186,7 @@ func tmpfs(o *Options, value string) error {
 			}
 			options = append(options, opt)
 		default:
-			return unsupported("option %.40q of tmpfs can't be had, only ro, exec, size, mode, uid and gid", opt)
+			return unsupported("option %.40q of tmpfs is not supported, only ro, exec, size, mode, uid and gid", opt)
 		}
 	}
 	return o.memory(target, options)

@@ -33,7 +33,7 @@ type cache struct {
 	mu      sync.Mutex        // guards what follows
 	used    int64             // bytes of all files, complete or not; at most max
 	names   int64             // number of the newest file, which is its name
-	entries map[string]*entry // by key
+	entries map[string]*entry // all files, by cacheKey
 	idle    *list.List        // complete entries that no caller uses, the last used first
 }
 

@@ -68,10 +68,10 @@ type extraction struct {
 	ctx     context.Context
 	sandbox sandbox
 	dir     string // below the sandbox, where members go
-	bytes   int64  // that may still be written
-	files   int    // that may still be made, also directories and links
+	bytes   int64  // bytes that may still be written
+	files   int    // files, directories and links that may still be created
 	meter   *meter
-	later   []directory // whose modes are set at the end
+	later   []directory // directories whose modes are set at the end
 }
 
 // directory is a directory of an archive. It gets its mode once everything is in it.
@@ -158,7 +158,7 @@ func (b *bounded) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// memberContent gives errors of a member's content a class.
+// memberContent adds a class of package errs to errors from reading a member's content.
 type memberContent struct{ io.Reader }
 
 func (c *memberContent) Read(p []byte) (int, error) {

@@ -34,7 +34,7 @@ type Fetcher struct {
 	web   http.RoundTripper
 	cache *cache // nil if there is none
 
-	succeeded, failed atomic.Uint64 // jobs with URIs
+	succeeded, failed atomic.Uint64 // numbers of jobs that had URIs
 	beat              time.Duration
 }
 
@@ -75,7 +75,7 @@ func New(c Config) (*Fetcher, error) {
 type Job struct {
 	Sandbox  string // path of a directory that exists
 	UID, GID uint32 // owner of the fetched files; local files are opened with their rights
-	User     string // with that UID, for the other groups and for the cache, which no users share
+	User     string // name of that UID; selects the supplementary groups and the user's own cache entries
 	URIs     []*v1.CommandInfo_URI
 	Progress func(string) // gets a short text about the progress, at most once a second for each URI; may be nil
 }
@@ -122,7 +122,7 @@ func (f *Fetcher) Fetch(ctx context.Context, j Job) (err error) {
 
 // Stats are a Fetcher's counters.
 type Stats struct {
-	Succeeded, Failed     uint64 // jobs with URIs
+	Succeeded, Failed     uint64 // numbers of jobs that had URIs
 	CacheBytes, CacheUsed int64  // size and content of the cache; 0 if there is none
 }
 
@@ -174,8 +174,8 @@ func (f *Fetcher) one(ctx context.Context, s sandbox, j Job, u uri) error {
 	return nil
 }
 
-// content returns the content of u, at its beginning. It is a file in the sandbox, unless it is an archive
-// in the cache.
+// content returns the content of u, positioned at its beginning. It is a file in the sandbox, unless it is
+// an archive in the cache.
 func (f *Fetcher) content(ctx context.Context, s sandbox, j Job, u uri, m *meter) (file *os.File, cached bool, err error) {
 	if u.cached && f.cache != nil {
 		e, err := f.cache.acquire(ctx, cacheKey(j, u), m, func(ctx context.Context, w io.Writer, m *meter) error {

@@ -91,7 +91,8 @@ func openAs(j Job, path string) (*os.File, error) {
 // for files changes, the kernel also drops the capabilities that would overrule these rights.
 func becomeForFiles(j Job) error {
 	groups := groupsOf(j)
-	if _, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(unsafe.SliceData(groups))), 0); errno != 0 {
+	_, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(unsafe.SliceData(groups))), 0)
+	if errno != 0 {
 		return fmt.Errorf("become user %s: %w", owner(j), errno)
 	}
 	// These system calls return the previous ID, and report no errors.

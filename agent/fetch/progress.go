@@ -27,8 +27,8 @@ func (m *meter) follow(other *meter) {
 	m.other.Store(other)
 }
 
-// report calls progress at once with what is being done, and then with each beat how far it has come. It
-// ends when the returned function is called.
+// report calls progress at once with the current activity, and then periodically with how far it has come.
+// It stops when the returned function is called.
 func (m *meter) report(tell func(string), beat time.Duration, what string) (stop func()) {
 	if tell == nil {
 		return func() {}

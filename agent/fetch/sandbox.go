@@ -26,8 +26,8 @@ type sandbox struct {
 	uid, gid int
 }
 
-// deliver makes the file of u with what fill writes, and returns it at its beginning. The file gets
-// its name once it is complete.
+// deliver creates the file for u, lets fill write it, and returns it positioned at its beginning. The file
+// gets its final name once it is complete.
 func (s sandbox) deliver(u uri, fill func(io.Writer) error) (_ *os.File, err error) {
 	if _, err := s.mkdirAll(path.Dir(u.lands)); err != nil {
 		return nil, err

@@ -37,7 +37,7 @@ func (x *extraction) tarMember(h *tar.Header, r io.Reader) error {
 		return x.symlink(h.Name, h.Linkname)
 	case tar.TypeLink:
 		return x.hardlink(h.Name, h.Linkname)
-	case tar.TypeXGlobalHeader: // what git writes its commit in
+	case tar.TypeXGlobalHeader: // git stores its commit ID here
 		return nil
 	case tar.TypeChar, tar.TypeBlock, tar.TypeFifo:
 		return invalid("%q is a device or a pipe", h.Name)

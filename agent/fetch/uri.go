@@ -32,8 +32,8 @@ type uri struct {
 	kind       kind
 	whole      string   // as the scheduler wrote it
 	value      string   // without its checksum
-	url        *url.URL // of web and ftpServer
-	path       string   // of absolute and relative
+	url        *url.URL // set for the kinds web and ftpServer
+	path       string   // set for the kinds absolute and relative
 	sum        checksum
 	lands      string // path of the file, below the sandbox
 	executable bool
@@ -134,7 +134,7 @@ func (u *uri) parseURL() (base string, err error) {
 	return lastOf(u.url.EscapedPath()), nil
 }
 
-// lastOf returns the part of a path after the last slash; "" if that is no name of a file.
+// lastOf returns the part of a path after the last slash; "" if that is not a valid file name.
 func lastOf(p string) string { return p[strings.LastIndexByte(p, '/')+1:] }
 
 // landing returns the path of the file below the sandbox.

@@ -14,7 +14,7 @@ import (
 const maxRedirects = 10
 
 // newTransport returns http.DefaultTransport's settings, with the proxies of the environment, but without
-// decompression: a .gz stays one.
+// decompression: a .gz file stays compressed.
 func newTransport() http.RoundTripper {
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.DisableCompression = true
@@ -88,7 +88,7 @@ func refusal(code int) error {
 	return fmt.Errorf("the server answers %d %s: %w", code, http.StatusText(code), class)
 }
 
-// webBody gives errors during the download a class.
+// webBody adds a class of package errs to errors during the download.
 type webBody struct{ io.ReadCloser }
 
 func (b webBody) Read(p []byte) (int, error) {

@@ -12,9 +12,9 @@ import (
 
 // Limits bound the age and size of all records.
 type Limits struct {
-	MaxAge         time.Duration // since the task's end
-	FrameworkBytes int           // of all records of one framework
-	TotalBytes     int           // of all records
+	MaxAge         time.Duration // how long a record is kept after its task's end
+	FrameworkBytes int           // size limit for the records of one framework
+	TotalBytes     int           // size limit for all records together
 }
 
 // Entry is one record in the index.
@@ -25,7 +25,7 @@ type Entry struct {
 	Framework string
 	Role      string
 	Ended     time.Time
-	Bytes     int // of the record
+	Bytes     int // size of the record
 }
 
 // Index lists all records and decides which of them to drop. The caller stores and deletes the records
@@ -35,13 +35,13 @@ type Index struct {
 	all        map[string]*Entry // by container
 	frameworks map[string]*shelf // all entries again, by framework
 	roles      map[string]*shelf // and by role
-	bytes      int               // of all entries
+	bytes      int               // size of all entries
 }
 
 // shelf contains the entries of one framework or role. A shelf without entries is removed.
 type shelf struct {
 	entries *btree.BTreeG[*Entry] // the oldest first
-	bytes   int                   // of entries
+	bytes   int                   // size of entries
 }
 
 // New makes an empty index.

@@ -33,7 +33,7 @@ type Ended struct {
 	Task      *v1.Task // with its statuses, the last of which is terminal
 	Container string
 	What      string // its command and image, for people
-	Hostname  string // of the agent
+	Hostname  string // host name of the agent
 	Sandbox   string // path of its directory
 	Used      *usage.ContainerUsage
 	Stdout    *pb.Output
@@ -76,7 +76,7 @@ func EntryOf(r *pb.Record, bytes int) Entry {
 	}
 }
 
-// slim is the part of a task that explains its end.
+// slim returns the part of a task that explains its end.
 func slim(t *v1.Task) *v1.Task {
 	s := &v1.Task{
 		Name:        proto.String(readable.Cut(t.GetName(), maxText)),
@@ -123,7 +123,7 @@ func slimStatus(s *v1.TaskStatus, last bool) *v1.TaskStatus {
 	return out
 }
 
-// scalars are the amounts among resources, without reservations and the like.
+// scalars returns the amounts among resources, without reservations and the like.
 func scalars(all []*v1.Resource) (out []*v1.Resource) {
 	for _, r := range all {
 		if r.Scalar != nil && len(out) < maxResources {
@@ -133,7 +133,7 @@ func scalars(all []*v1.Resource) (out []*v1.Resource) {
 	return out
 }
 
-// role is the role that the task's resources were allocated to.
+// role returns the role that the task's resources were allocated to.
 func role(t *v1.Task) string {
 	for _, r := range t.GetResources() {
 		if role := r.GetAllocationInfo().GetRole(); role != "" {

@@ -33,7 +33,7 @@ func (s *Server) guarded(handlers map[string]http.HandlerFunc) map[string]http.H
 	return out
 }
 
-// changing has the calls that change something.
+// changing lists the calls that change the agent's state.
 var changing = []agent.Call_Type{
 	agent.Call_SET_LOGGING_LEVEL, agent.Call_PRUNE_IMAGES, agent.Call_REMOVE_VOLUME,
 	agent.Call_LAUNCH_NESTED_CONTAINER, agent.Call_LAUNCH_CONTAINER, agent.Call_LAUNCH_NESTED_CONTAINER_SESSION,
@@ -196,10 +196,10 @@ func (s *Server) visible(ctx context.Context) (*Snapshot, error) {
 	return &some, nil
 }
 
-// nestedFor returns the containers inside those of s, the sandboxes only of those whose outermost
-// container has its own in s. The flags decide about standalone containers.
+// nestedFor returns the containers that are nested in those of s. A nested container shows its sandbox
+// only if its outermost container does so in s. For standalone containers, the boolean arguments decide.
 func (s *Snapshot) nestedFor(standalone, standaloneSandboxes bool) (out []core.Nested) {
-	sandbox := map[ids.ContainerID]bool{} // of the containers in s: whether the sandbox is in s too
+	sandbox := map[ids.ContainerID]bool{} // for each container in s, whether s shows its sandbox
 	for _, t := range s.tasks() {
 		sandbox[t.Container] = t.Run != workdir.Run{}
 	}

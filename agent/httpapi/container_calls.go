@@ -19,8 +19,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// containerCalls answers the calls about nested and standalone containers, and those about
-// sessions: further processes in a container, with their input and output.
+// containerCalls answers the calls about nested and standalone containers, and those about sessions: extra
+// processes in a container, with their input and output.
 //
 // To a caller, a session is a nested container like others. So WAIT, KILL and REMOVE look for
 // both.
@@ -28,8 +28,8 @@ type containerCalls struct {
 	core      Core
 	snapshot  func(context.Context) (*Snapshot, error)
 	sessions  *session.Sessions
-	terminals Processes                                                  // of containers' own processes
-	allowed   func(http.ResponseWriter, *http.Request, *agent.Call) bool // if not, it has answered
+	terminals Processes                                                  // opens the terminals of containers' first processes
+	allowed   func(http.ResponseWriter, *http.Request, *agent.Call) bool // if it returns false, it has answered
 	workDir   string
 	log       *slog.Logger
 }
@@ -40,8 +40,8 @@ type Core interface {
 	Call(ctx context.Context, event func(core.CallID) core.Event) (core.Answer, error)
 }
 
-// answer answers a call whose answer is no stream. It returns false if the call is about
-// something else. Calls of the older form ask for the same as those of the newer.
+// answer answers a call whose answer is not a stream. It returns false if the call is about something
+// else. Calls of the older form ask for the same as those of the newer.
 func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *agent.Call, out codec.Codec) (done bool, err error) {
 	ctx := r.Context()
 	switch call.GetType() {
@@ -159,6 +159,6 @@ func writeResponse(w http.ResponseWriter, out codec.Codec, response *agent.Respo
 		return err
 	}
 	w.Header().Set("Content-Type", out.ContentType())
-	_, _ = w.Write(body) // a reader that went away is no error of ours
+	_, _ = w.Write(body) // the client may be gone
 	return nil
 }

@@ -19,7 +19,7 @@ const (
 	// executorHeartbeat is how often an executor's stream shows that the agent lives
 	// (mesos slave/constants.hpp).
 	executorHeartbeat = 30 * time.Minute
-	// callRoom bounds the memory for the bodies of executors' calls, and again that for decoded
+	// callRoom bounds the memory for the bodies of executors' calls, and separately the memory for decoded
 	// calls. A SUBSCRIBE has all updates that are not acknowledged.
 	callRoom = 256 << 20
 )
@@ -142,9 +142,9 @@ func (s *Server) serveExecutor(w http.ResponseWriter, r *http.Request, call *exe
 	}
 	taken.Done()
 	defer s.Executors.Unsubscribe(events)
-	// The connection is read on, to see its end.
+	// Reading continues without a deadline, to notice the end of the connection.
 	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Time{}) // none is as good
+	_ = control.SetReadDeadline(time.Time{}) // an error can be ignored
 	w.Header().Set("Content-Type", out.ContentType())
 	w.WriteHeader(http.StatusOK)
 	_ = control.Flush() // the first write reports an error

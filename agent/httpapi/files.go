@@ -38,11 +38,11 @@ func (s *Server) attached(snap *Snapshot, _ *http.Request) (any, error) {
 	return all, nil
 }
 
-// place returns the file that a path of a reader names. The path begins with that of a sandbox:
-// the real one, or with "latest" for the container of the executor's newest run, and then also
-// without the part up to the agent's ID.
+// place returns the file that a path in a request refers to. The path must begin with a sandbox's path.
+// "latest" may stand for the container of the executor's newest run; in that form, the part up to the
+// agent's ID may be left out.
 //
-// Errors: errs.NotFound if it is in none.
+// Errors: errs.NotFound if the path is not in a sandbox.
 func (s *Server) place(snap *Snapshot, p string) (files.Place, error) {
 	clean := path.Clean(p)
 	if clean == logPath && (!snap.partial || snap.ownLog) {

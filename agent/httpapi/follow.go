@@ -60,7 +60,7 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, of liste
 				}
 			}
 		case <-poll.C:
-			// Before the files are read, so that all output before the end is in them.
+			// Take the snapshot before reading the files: if it shows the end, all output is already in them.
 			snap, err := s.snapshot(r.Context())
 			if err != nil {
 				return nil

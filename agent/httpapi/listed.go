@@ -20,10 +20,10 @@ import (
 // of a task group, or one that a call launched. It exists, or a launch may still make it.
 type listed struct {
 	id        ids.ContainerID
-	parent    ids.ContainerID // of the task's group; empty if it is in none
+	parent    ids.ContainerID // container of the task's group; empty if it is in none
 	framework ids.FrameworkID // empty for standalone containers
 	executor  ids.ExecutorID  // likewise; a command task is its own executor
-	name      string          // of the task or executor
+	name      string          // name of the task or executor
 	limits    isolator.Limits
 	status    *v1.ContainerStatus
 	run       workdir.Run  // its sandbox, unless nested is set
@@ -50,8 +50,8 @@ func (c listed) sandbox(workDir string) string {
 	return c.run.Path(workDir)
 }
 
-// shown reports whether a list has the container when its reader asks for nested or standalone
-// containers, or does not. Tasks of groups are always in it.
+// shown reports whether the container belongs in a list, given whether the caller asked for nested and for
+// standalone containers. Tasks of groups are always listed.
 func (c listed) shown(showNested, showStandalone bool) bool {
 	switch {
 	case c.nested == nil:

@@ -26,15 +26,15 @@ type reading struct {
 	snap   *Snapshot
 	uptime time.Duration
 	states map[task.State]int
-	total  resources.Resources // the agent's
-	used   resources.Resources // by tasks
+	total  resources.Resources // all resources of the agent
+	used   resources.Resources // resources that tasks use
 	system syscall.Sysinfo_t
 
-	projects, projectsFree int // ids of project quotas
+	projects, projectsFree int // numbers of IDs for project quotas: all, and unused ones
 }
 
-// metrics are all metrics but those of resources. Tools expect some that Mesos has and this agent
-// has no use for: they are "always 0".
+// metrics lists all metrics except those of resources. Some are "always 0": this agent has no use for
+// them, but tools for Mesos expect them.
 var metrics = []metric{
 	{"slave/registered", "1 if the agent is registered with a master", func(r *reading) float64 { return truth(r.snap.Registered) }},
 	{"slave/uptime_secs", "seconds since the start", func(r *reading) float64 { return r.uptime.Seconds() }},
@@ -56,38 +56,114 @@ var metrics = []metric{
 	{"slave/executors_terminating", "tasks that are being killed", inState(task.Killing)},
 	{"slave/executors_terminated", "tasks that ended", counter(func(c core.Counters) int { return c.Finished + c.Failed + c.Killed })},
 	{"slave/executors_preempted", "always 0", none},
-	{"slave/executor_directory_max_allowed_age_secs", "how long the sandboxes of ended tasks are kept, with the disk as full as it is now", func(r *reading) float64 { return r.snap.Sandboxes.MaxAge.Seconds() }},
+	{
+		"slave/executor_directory_max_allowed_age_secs",
+		"how long the sandboxes of ended tasks are kept, with the disk as full as it is now",
+		func(r *reading) float64 { return r.snap.Sandboxes.MaxAge.Seconds() },
+	},
 	{"gc/path_removals_succeeded", "old sandboxes that were removed", func(r *reading) float64 { return float64(r.snap.Sandboxes.Removed) }},
-	{"gc/path_removals_failed", "old sandboxes that could not be removed", func(r *reading) float64 { return float64(r.snap.Sandboxes.Failed) }},
-	{"gc/path_removals_pending", "sandboxes of ended tasks, to be removed later", func(r *reading) float64 { return float64(r.snap.Sandboxes.Pending) }},
+	{
+		"gc/path_removals_failed",
+		"old sandboxes that could not be removed",
+		func(r *reading) float64 { return float64(r.snap.Sandboxes.Failed) },
+	},
+	{
+		"gc/path_removals_pending",
+		"sandboxes of ended tasks, to be removed later",
+		func(r *reading) float64 { return float64(r.snap.Sandboxes.Pending) },
+	},
 
 	{"slave/valid_status_updates", "status updates that were acknowledged", counter(func(c core.Counters) int { return c.ValidUpdates })},
-	{"slave/invalid_status_updates", "acknowledgements that match no status update", counter(func(c core.Counters) int { return c.InvalidUpdates })},
+	{
+		"slave/invalid_status_updates",
+		"acknowledgements that match no status update",
+		counter(func(c core.Counters) int { return c.InvalidUpdates }),
+	},
 	{"slave/valid_framework_messages", "always 0", none},
 	{"slave/invalid_framework_messages", "always 0", none},
 
 	{"slave/container_launch_errors", "containers that failed to start", counter(func(c core.Counters) int { return c.LaunchErrors })},
-	{"containerizer/mesos/container_destroy_errors", "containers that could not be removed", counter(func(c core.Counters) int { return c.DestroyErrors })},
-	{"slave/containers_throttled", "containers on revocable resources that are throttled because they slowed down others", func(r *reading) float64 { return float64(r.snap.Throttled) }},
-	{"slave/containers_preempted", "containers on revocable resources that were evicted because they slowed down others", counter(func(c core.Counters) int { return c.Preempted })},
-	{"slave/recovery_time_secs", "how long the agent took at its start to take over the tasks of the earlier process", func(r *reading) float64 { return r.snap.RecoveryTook.Seconds() }},
-	{"containerizer/fetcher/task_fetches_succeeded", "tasks for which all URIs were fetched", func(r *reading) float64 { return float64(r.snap.Fetches.Succeeded) }},
-	{"containerizer/fetcher/task_fetches_failed", "tasks for which a URI could not be fetched", func(r *reading) float64 { return float64(r.snap.Fetches.Failed) }},
-	{"containerizer/fetcher/cache_size_total_bytes", "largest size of the cache of fetched files", func(r *reading) float64 { return float64(r.snap.Fetches.CacheBytes) }},
-	{"containerizer/fetcher/cache_size_used_bytes", "current size of the cache of fetched files", func(r *reading) float64 { return float64(r.snap.Fetches.CacheUsed) }},
-	{"containerizer/mesos/disk/project_ids_total", "IDs for project quotas; 0 if the file system has no active project quotas", func(r *reading) float64 { return float64(r.projects) }},
-	{"containerizer/mesos/disk/project_ids_free", "IDs for project quotas that no sandbox uses", func(r *reading) float64 { return float64(r.projectsFree) }},
-	{"containerizer/mesos/filesystem/containers_new_rootfs", "tasks and executors whose container has an image", func(r *reading) float64 { return float64(r.snap.withImage()) }},
-	{"containerizer/mesos/provisioner/remove_container_errors", "containers of which something could not be removed, such as the root file system", counter(func(c core.Counters) int { return c.DestroyErrors })},
+	{
+		"containerizer/mesos/container_destroy_errors",
+		"containers that could not be removed",
+		counter(func(c core.Counters) int { return c.DestroyErrors }),
+	},
+	{
+		"slave/containers_throttled",
+		"containers on revocable resources that are throttled because they slowed down others",
+		func(r *reading) float64 { return float64(r.snap.Throttled) },
+	},
+	{
+		"slave/containers_preempted",
+		"containers on revocable resources that were evicted because they slowed down others",
+		counter(func(c core.Counters) int { return c.Preempted }),
+	},
+	{
+		"slave/recovery_time_secs",
+		"how long the agent took at its start to take over the tasks of the earlier process",
+		func(r *reading) float64 { return r.snap.RecoveryTook.Seconds() },
+	},
+	{
+		"containerizer/fetcher/task_fetches_succeeded",
+		"tasks for which all URIs were fetched",
+		func(r *reading) float64 { return float64(r.snap.Fetches.Succeeded) },
+	},
+	{
+		"containerizer/fetcher/task_fetches_failed",
+		"tasks for which a URI could not be fetched",
+		func(r *reading) float64 { return float64(r.snap.Fetches.Failed) },
+	},
+	{
+		"containerizer/fetcher/cache_size_total_bytes",
+		"largest size of the cache of fetched files",
+		func(r *reading) float64 { return float64(r.snap.Fetches.CacheBytes) },
+	},
+	{
+		"containerizer/fetcher/cache_size_used_bytes",
+		"current size of the cache of fetched files",
+		func(r *reading) float64 { return float64(r.snap.Fetches.CacheUsed) },
+	},
+	{
+		"containerizer/mesos/disk/project_ids_total",
+		"IDs for project quotas; 0 if the file system has no active project quotas",
+		func(r *reading) float64 { return float64(r.projects) },
+	},
+	{
+		"containerizer/mesos/disk/project_ids_free",
+		"IDs for project quotas that no sandbox uses",
+		func(r *reading) float64 { return float64(r.projectsFree) },
+	},
+	{
+		"containerizer/mesos/filesystem/containers_new_rootfs",
+		"tasks and executors whose container has an image",
+		func(r *reading) float64 { return float64(r.snap.withImage()) },
+	},
+	{
+		"containerizer/mesos/provisioner/remove_container_errors",
+		"containers of which something could not be removed, such as the root file system",
+		counter(func(c core.Counters) int { return c.DestroyErrors }),
+	},
 	{"containerizer/mesos/provisioner/bind/remove_rootfs_errors", "always 0: root file systems are never bind mounts", none},
-	{"slave/recovery_errors", "records of the earlier agent process that could not be read", func(r *reading) float64 { return float64(r.snap.RecoveryErrors) }},
+	{
+		"slave/recovery_errors",
+		"records of the earlier agent process that could not be read",
+		func(r *reading) float64 { return float64(r.snap.RecoveryErrors) },
+	},
 
 	{"system/cpus_total", "logical processors of the machine", func(*reading) float64 { return float64(runtime.NumCPU()) }},
 	{"system/load_1min", "load average of one minute", load(0)},
 	{"system/load_5min", "load average of five minutes", load(1)},
 	{"system/load_15min", "load average of 15 minutes", load(2)},
-	{"system/mem_total_bytes", "memory of the machine", func(r *reading) float64 { return float64(r.system.Totalram) * float64(r.system.Unit) }},
-	{"system/mem_free_bytes", "unused memory, not counting caches as unused", func(r *reading) float64 { return float64(r.system.Freeram) * float64(r.system.Unit) }},
+	{
+		"system/mem_total_bytes",
+		"memory of the machine",
+		func(r *reading) float64 { return float64(r.system.Totalram) * float64(r.system.Unit) },
+	},
+	{
+		"system/mem_free_bytes",
+		"unused memory, not counting caches as unused",
+		func(r *reading) float64 { return float64(r.system.Freeram) * float64(r.system.Unit) },
+	},
 }
 
 func none(*reading) float64 { return 0 }

@@ -12,7 +12,7 @@ import (
 	"mezzo/resources"
 )
 
-// The older endpoints have JSON of their own, which differs from that of the v1 messages.
+// The older endpoints use a different JSON format than the v1 messages.
 //
 // Source: mesos common/http.cpp.
 
@@ -65,7 +65,7 @@ func sumUp(o object, r resources.Resources, suffix string) {
 	}
 }
 
-// resourcesOf reads resources; none for those that a task was refused for.
+// resourcesOf parses resources. It returns none if they are invalid; such a task was refused.
 func resourcesOf(list []*v1.Resource) resources.Resources {
 	r, err := resources.FromProto(list)
 	if err != nil {

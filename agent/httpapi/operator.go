@@ -108,7 +108,7 @@ func decodeCall(in codec.Codec, body []byte) (*agent.Call, error) {
 	return call, in.Unmarshal(body, call)
 }
 
-// withPart lists the calls that need the field with their own name.
+// withPart lists the types of calls that require the field named after the type.
 var withPart = []agent.Call_Type{
 	agent.Call_GET_METRICS,
 	agent.Call_SET_LOGGING_LEVEL,
@@ -147,7 +147,7 @@ func checkCall(c *agent.Call) error {
 	return nil
 }
 
-// answer answers a call whose answer is no stream.
+// answer answers a call whose answer is not a stream.
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call, out codec.Codec) error {
 	if done, err := s.containers.answer(w, r, call, out); done {
 		return err
@@ -250,7 +250,9 @@ var answers = map[agent.Call_Type]answer{
 			GetAgent: &agent.Response_GetAgent{AgentInfo: snap.Agent}}, nil
 	},
 	agent.Call_GET_OPERATIONS: func(_ *Server, snap *Snapshot, _ *agent.Call) (*agent.Response, error) {
-		return &agent.Response{Type: agent.Response_GET_OPERATIONS.Enum(), GetOperations: &agent.Response_GetOperations{Operations: snap.Operations}}, nil
+		return &agent.Response{
+			Type: agent.Response_GET_OPERATIONS.Enum(), GetOperations: &agent.Response_GetOperations{Operations: snap.Operations},
+		}, nil
 	},
 	agent.Call_GET_VOLUMES: func(s *Server, snap *Snapshot, _ *agent.Call) (*agent.Response, error) {
 		g, err := s.getVolumes(snap)

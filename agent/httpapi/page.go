@@ -25,7 +25,9 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	_, _ = fmt.Fprintf(w, "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>mezzo agent</title>\n<p>This is the mezzo agent on %s. %s</p>\n<p>For programs: <a href=\"/help\">the paths of the API</a>.</p>\n</html>\n",
+	_, _ = fmt.Fprintf(w, "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>mezzo agent</title>\n"+
+		"<p>This is the mezzo agent on %s. %s</p>\n"+
+		"<p>For programs: <a href=\"/help\">the paths of the API</a>.</p>\n</html>\n",
 		html.EscapeString(snap.Agent.GetHostname()), where) // the browser may be gone
 	return nil
 }
@@ -36,7 +38,6 @@ func addressOf(m *v1.MasterInfo) string {
 	if port == 0 {
 		port = int32(m.GetPort())
 	}
-	// By its IP: the host name may resolve to another address, on which the master does
-	// not listen.
+	// Use its IP address: the host name may resolve to another address, on which the master does not listen.
 	return net.JoinHostPort(cmp.Or(m.GetAddress().GetIp(), m.GetHostname()), strconv.Itoa(int(port)))
 }

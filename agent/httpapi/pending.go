@@ -25,7 +25,7 @@ func (s *Server) pending(snap *Snapshot, _ *http.Request) (any, error) {
 			list = append(list, operationModel{"launch", args})
 		case task.Aborting, task.Killing, task.Done: // it exists all the same
 			list = append(list, operationModel{"destroy", args})
-		default: // neither is made nor ended now
+		default: // it is neither being launched nor destroyed
 		}
 	}
 	return map[string]any{"pending": list}, nil

@@ -25,20 +25,20 @@ import (
 // Config is what the API needs of its agent.
 type Config struct {
 	Snapshot  func(context.Context) (*Snapshot, error) // returns the agent's current state
-	Core      Core
-	Executors Executors
-	Processes Processes
-	Guard     *guard.Guard // decides who may call
+	Core      Core                                     // answers calls about nested and standalone containers
+	Executors Executors                                // handles the calls of frameworks' own executors
+	Processes Processes                                // starts sessions and opens terminals in containers
+	Guard     *guard.Guard                             // authenticates and authorizes callers
 
-	Log      *slog.Logger
-	LogLevel *loglevel.Level // nil if it can't be changed
-	LogFile  string          // of the agent; empty if there is none
-	WorkDir  string
-	Endpoint string            // of this API, "ip:port"
+	Log      *slog.Logger      // the agent's log
+	LogLevel *loglevel.Level   // nil if it can't be changed
+	LogFile  string            // path of the agent's log; empty if there is none
+	WorkDir  string            // the agent's work_dir, which contains the sandboxes
+	Endpoint string            // address of this API, "ip:port"
 	Flags    map[string]string // as /flags shows them
-	Version  *v1.VersionInfo
-	Images   Images   // nil if there are none to prune
-	Projects Projects // nil if the file system of the work_dir has no project quotas
+	Version  *v1.VersionInfo   // the version that the API reports
+	Images   Images            // nil if there are none to prune
+	Projects Projects          // nil if the file system of the work_dir has no project quotas
 }
 
 // Projects counts the IDs of project quotas: a *projquota.Projects.
@@ -49,7 +49,7 @@ type Projects interface {
 // Server is the agent's HTTP API. It answers reads from a snapshot, in the request's own goroutine.
 type Server struct {
 	Config
-	start      time.Time // of the agent
+	start      time.Time // when the agent started
 	containers *containerCalls
 	intake     *intake.Intake // bounds the memory for executors' calls
 	volumes    sync.Mutex     // locked while named volumes are measured
@@ -71,7 +71,7 @@ func New(c Config) *Server {
 // Close ends all sessions.
 func (s *Server) Close(ctx context.Context) { s.containers.sessions.Close(ctx) }
 
-// view returns what is encoded as JSON.
+// view returns a value to encode as JSON.
 type view func(*Server, *Snapshot, *http.Request) (any, error)
 
 // views are endpoints of Mesos. Each is also served below /slave(1), and with .json.
@@ -198,7 +198,7 @@ func notOfJavaScript(r rune) bool {
 	return (r < 'a' || 'z' < r) && (r < 'A' || 'Z' < r) && (r < '0' || '9' < r) && !strings.ContainsRune("_$.[]", r)
 }
 
-// help answers /help: the paths there are.
+// help answers /help with the list of all paths.
 func (s *Server) help(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	// The reader may be gone.

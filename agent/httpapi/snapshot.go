@@ -22,14 +22,14 @@ type Snapshot struct {
 	*core.View
 	Usage     map[ids.ContainerID]*isolator.Usage // newest samples, also of task groups
 	Disk      map[ids.ContainerID]DiskUse         // newest measurements
-	Sandboxes Sandboxes
-	Fetches   fetch.Stats
+	Sandboxes Sandboxes                           // counters of the removal of old sandboxes
+	Fetches   fetch.Stats                         // counters of the fetcher and its cache
 
-	Revocable resources.Resources // offered again, as the master knows
+	Revocable resources.Resources // unused resources offered as revocable, as last sent to the master
 	Throttled int                 // containers that have less CPU for now, because others suffer
 
 	RecoveryErrors int           // records of an earlier agent process that could not be read
-	RecoveryTook   time.Duration // to take over what that process left
+	RecoveryTook   time.Duration // how long it took to take over what that process left
 
 	// partial is true if the reader may not see everything. The reader then can't read sandboxes of tasks
 	// that the agent has forgotten, and the agent's log only if ownLog is true.
@@ -52,9 +52,9 @@ type DiskUse struct {
 
 // Sandboxes counts old sandboxes.
 type Sandboxes struct {
-	Removed, Failed int           // since the agent started
-	Pending         int           // that are not old enough yet
-	MaxAge          time.Duration // as of the last collection
+	Removed, Failed int           // counts since the agent started
+	Pending         int           // sandboxes that are not old enough yet
+	MaxAge          time.Duration // how long sandboxes are kept, as of the last collection
 }
 
 // statistics returns what a container uses; nil before the first sample.

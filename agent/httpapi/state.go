@@ -168,7 +168,7 @@ type executorModel struct {
 	group     bool
 	live      bool
 	dir       string
-	total     resources.Resources // of the executor and its tasks
+	total     resources.Resources // resources of the executor and its tasks
 	role      string
 
 	tasks, queued, completed []any

@@ -109,11 +109,13 @@ type inputStream struct {
 func openInput(r *http.Request) (s *inputStream, first *agent.Call, status int, err error) {
 	header := r.Header.Get(messageContentType)
 	if header == "" {
-		return nil, nil, http.StatusBadRequest, fmt.Errorf("expecting '%s' to be present with %s: %w", messageContentType, recordioType, errs.Invalid)
+		return nil, nil, http.StatusBadRequest,
+			fmt.Errorf("expecting '%s' to be present with %s: %w", messageContentType, recordioType, errs.Invalid)
 	}
 	c, ok := codec.ForContentType(header)
 	if !ok {
-		return nil, nil, http.StatusUnsupportedMediaType, fmt.Errorf("expecting '%s' of application/json or application/x-protobuf: %w", messageContentType, errs.Invalid)
+		return nil, nil, http.StatusUnsupportedMediaType,
+			fmt.Errorf("expecting '%s' of application/json or application/x-protobuf: %w", messageContentType, errs.Invalid)
 	}
 	s = &inputStream{recordio.NewReader(r.Body, maxCall), c}
 	first, err = s.next()
@@ -121,7 +123,8 @@ func openInput(r *http.Request) (s *inputStream, first *agent.Call, status int, 
 		err = fmt.Errorf("the request has no record: %w", errs.Invalid)
 	}
 	if err == nil && first.GetType() != agent.Call_ATTACH_CONTAINER_INPUT {
-		return nil, nil, http.StatusUnsupportedMediaType, fmt.Errorf("streaming requests are for ATTACH_CONTAINER_INPUT, not %s: %w", first.GetType(), errs.Invalid)
+		return nil, nil, http.StatusUnsupportedMediaType,
+			fmt.Errorf("streaming requests are for ATTACH_CONTAINER_INPUT, not %s: %w", first.GetType(), errs.Invalid)
 	}
 	return s, first, http.StatusBadRequest, err
 }

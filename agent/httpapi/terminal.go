@@ -40,9 +40,9 @@ func (s *containerCalls) findKeyboard(ctx context.Context, id *v1.ContainerID) (
 	return openTerminal(ctx, s.terminals, of.id)
 }
 
-// Processes are those in containers: a *containerizer.Containerizer.
+// Processes gives access to the processes in containers. *containerizer.Containerizer implements it.
 type Processes interface {
-	// Exec starts a further process in a container that runs.
+	// Exec starts an extra process in a container that runs.
 	Exec(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 	// Terminal opens the terminal of a container that was launched with one.
 	Terminal(ctx context.Context, id ids.ContainerID) (containerizer.Terminal, error)

@@ -10,8 +10,8 @@ import (
 // writes reports writes to files, so that people who type on a terminal see its output
 // before the next poll.
 type writes struct {
-	inotify *os.File      // nil: the kernel has no more of them for us, and files are only polled
-	fd      int           // of inotify
+	inotify *os.File      // nil if no inotify instance was available; files are then only polled
+	fd      int           // file descriptor of inotify
 	seen    chan struct{} // has a token after a write
 }
 
@@ -42,7 +42,7 @@ func (w *writes) watch(f *os.File) {
 	if w.inotify == nil {
 		return
 	}
-	// By its number, because its name may lead to another file by now.
+	// Watch the file by its descriptor, because its name may refer to another file by now.
 	path := fmt.Sprintf("/proc/self/fd/%d", f.Fd())
 	_, _ = unix.InotifyAddWatch(w.fd, path, unix.IN_MODIFY)
 }

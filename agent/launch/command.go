@@ -101,7 +101,7 @@ func environment(s *containerizer.Spec, t Task) error {
 		}
 		switch name := v.GetName(); {
 		case name == "" || strings.ContainsAny(name, "=\x00"):
-			return invalid("command.environment: %q is no name of a variable", name)
+			return invalid("command.environment: %q is not a valid variable name", name)
 		case strings.ContainsRune(value, 0):
 			return invalid("command.environment: value of %q has a NUL", name)
 		default:

@@ -15,7 +15,7 @@ func container(p *Plan, c *v1.ContainerInfo) error {
 	if c == nil {
 		return nil
 	}
-	var named []*v1.Volume // that docker's options name
+	var named []*v1.Volume // volumes that docker's options name
 	switch c.GetType() {
 	case v1.ContainerInfo_MESOS:
 		if err := checkMesos(c); err != nil {
@@ -47,7 +47,7 @@ func container(p *Plan, c *v1.ContainerInfo) error {
 		p.Spec.Hostname = c.GetHostname()
 	}
 	if len(p.Spec.Hostname) > maxHostname || strings.ContainsAny(p.Spec.Hostname, "/\x00") {
-		return invalid("container.hostname %q is no host name", p.Spec.Hostname)
+		return invalid("container.hostname %q is not a valid host name", p.Spec.Hostname)
 	}
 	if c.GetTtyInfo() != nil {
 		w, err := Window(c.GetTtyInfo())

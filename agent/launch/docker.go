@@ -30,7 +30,7 @@ func docker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume, err
 		return nil, nil, err
 	}
 	if driver := d.GetVolumeDriver(); driver != "" && driver != "local" {
-		return nil, nil, unsupported("container.docker.volume_driver %.40q can't be had, only local", driver)
+		return nil, nil, unsupported("container.docker.volume_driver %.40q is not supported, only local", driver)
 	}
 	if d.GetPrivileged() {
 		o.Privileged = true
@@ -53,7 +53,8 @@ func docker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume, err
 		p.Spec.TTY = &w
 	}
 	if o.Stdin && !o.Terminal && c.GetTtyInfo() == nil {
-		return nil, nil, unsupported("container.docker.parameters: --interactive: input is typed into a terminal: add tty=true, or container.tty_info")
+		return nil, nil, unsupported("container.docker.parameters: --interactive: input is typed into a terminal: " +
+			"add tty=true, or container.tty_info")
 	}
 	return o, dockerVolumes(o.Volumes), nil
 }
@@ -86,7 +87,8 @@ func isolated(d *v1.ContainerInfo_DockerInfo, named string) (bool, error) {
 	}
 	for i, m := range d.GetPortMappings() {
 		if m.GetHostPort() != m.GetContainerPort() {
-			return false, unsupported("container.docker.port_mappings[%d]: port %d of the host can't lead to port %d of the container, %s", i, m.GetHostPort(), m.GetContainerPort(), fix)
+			return false, unsupported("container.docker.port_mappings[%d]: port %d of the host can't lead to port %d of the container, %s",
+				i, m.GetHostPort(), m.GetContainerPort(), fix)
 		}
 	}
 	return false, nil
@@ -115,7 +117,8 @@ func dockerPermitted(p Permit, o *dockerrun.Options) error {
 	}
 	for name := range o.Sysctls {
 		if strings.HasPrefix(name, "net.") && !o.NoNetwork {
-			return invalid(field+"--sysctl %.60s is the whole machine's, whose network the task uses: set it there, or ask for the network NONE", name)
+			return invalid(field+"--sysctl %.60s affects the whole machine, whose network the task uses: "+
+				"set it there, or ask for the network NONE", name)
 		}
 	}
 	return p.capabilities(field+"--cap-add", o.AddedCapabilities)
@@ -156,7 +159,8 @@ func amounts(l *isolator.Limits, o *dockerrun.Options, p Permit) error {
 	}
 	if o.Pids > defaultPids || o.Pids < 0 {
 		if !p.Privileged {
-			return invalid("--pids-limit %d: more than %d processes can bring the machine down, so the agent must run with --allow_privileged", o.Pids, defaultPids)
+			return invalid("--pids-limit %d: more than %d processes can bring the machine down, so the agent must run with --allow_privileged",
+				o.Pids, defaultPids)
 		}
 	}
 	l.PidsLimit = o.Pids
@@ -175,7 +179,8 @@ func swap(l *isolator.Limits, total int64, p Permit) error {
 		return invalid("--memory-swap: %d bytes are less than the task's memory, %d, which it includes", total, l.MemLimitBytes)
 	}
 	if (extra < 0 || extra > l.MemLimitBytes) && !p.Privileged {
-		return invalid("--memory-swap: more swap than memory, %d bytes, slows the machine down for all, so the agent must run with --allow_privileged", l.MemLimitBytes)
+		return invalid("--memory-swap: more swap than memory, %d bytes, slows the machine down for all, "+
+			"so the agent must run with --allow_privileged", l.MemLimitBytes)
 	}
 	l.SwapLimitBytes = extra
 	return nil
@@ -197,7 +202,7 @@ func dockerVolumes(vs []dockerrun.Volume) (all []*v1.Volume) {
 				out.Source.DockerVolume.DriverOptions = &v1.Parameters{Parameter: []*v1.Parameter{{Key: proto.String(noCopy), Value: proto.String("")}}}
 			}
 		default:
-			out.HostPath = proto.String(fmt.Sprintf("docker-volumes/%d", i)) // of the sandbox
+			out.HostPath = proto.String(fmt.Sprintf("docker-volumes/%d", i)) // relative to the sandbox
 		}
 		all = append(all, out)
 	}
@@ -210,12 +215,12 @@ const noCopy = "nocopy"
 // named returns the mount of a named volume: a directory of the agent that outlives the task.
 func named(p *Plan, m containerizer.Mount, v *v1.Volume_Source_DockerVolume) (_ containerizer.Mount, err error) {
 	if d := v.GetDriver(); d != "" && d != "local" {
-		return m, unsupported("source.docker_volume.driver %.40q can't be had, only local", d)
+		return m, unsupported("source.docker_volume.driver %.40q is not supported, only local", d)
 	}
 	m.Make, m.Fill = true, true
 	for _, o := range v.GetDriverOptions().GetParameter() {
 		if o.GetKey() != noCopy {
-			return m, unsupported("source.docker_volume.driver_options: %.40q can't be had", o.GetKey())
+			return m, unsupported("source.docker_volume.driver_options: %.40q is not supported", o.GetKey())
 		}
 		m.Fill = false
 	}
@@ -285,8 +290,8 @@ func dockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.CommandInf
 	return nil
 }
 
-// KillPolicy returns the task with the grace period of its docker options, unless it has one of its
-// own.
+// KillPolicy returns the task with the grace period of its docker options, unless the task sets one
+// itself.
 func (p Plan) KillPolicy(i *v1.TaskInfo) *v1.TaskInfo {
 	if p.StopTimeout == nil || i.GetKillPolicy().GetGracePeriod() != nil {
 		return i

@@ -31,7 +31,7 @@ func executorEnvironment(env []string, x Executor) []string {
 		return strings.HasPrefix(kv, "MESOS_TASK_ID=") && !scheduler["MESOS_TASK_ID"]
 	})
 	set("MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD", flags.FormatDuration(grace))
-	set("MESOS_CHECKPOINT", "1") // the agent always does
+	set("MESOS_CHECKPOINT", "1") // this agent always checkpoints
 	set("MESOS_RECOVERY_TIMEOUT", flags.FormatDuration(x.Times.Recovery))
 	set("MESOS_SUBSCRIPTION_BACKOFF_MAX", flags.FormatDuration(x.Times.SubscriptionBackoffMax))
 	set("MESOS_HTTP_COMMAND_EXECUTOR", "0")

@@ -15,26 +15,26 @@ import (
 // Nested describes a container that a call of the operator API launches: nested in another one, or
 // standalone.
 type Nested struct {
-	Name      ids.ContainerID // unique on the agent
-	Path      string          // the ID that the caller chose, with its parents
-	Agent     ids.AgentID
-	Endpoint  string            // of the agent's HTTP API, "ip:port"
-	Framework *v1.FrameworkInfo // of the container around it; nil if it is standalone
-	Role      string            // for which the container around it runs; empty if it is standalone
-	Executor  ids.ExecutorID    // of the container around it
-	Command   *v1.CommandInfo
-	Container *v1.ContainerInfo
-	Resources []*v1.Resource
-	Ceilings  map[string]*v1.Value_Scalar
-	Sandbox   string // on the host
+	Name      ids.ContainerID             // the container's name, unique on the agent
+	Path      string                      // the ID that the caller chose, with its parents
+	Agent     ids.AgentID                 // the ID of this agent
+	Endpoint  string                      // address of the agent's HTTP API, "ip:port"
+	Framework *v1.FrameworkInfo           // framework of the container around it; nil if it is standalone
+	Role      string                      // role for which the container around it runs; empty if it is standalone
+	Executor  ids.ExecutorID              // executor of the container around it
+	Command   *v1.CommandInfo             // the command from the call; nil to run the image's
+	Container *v1.ContainerInfo           // image, volumes and other settings from the call
+	Resources []*v1.Resource              // the resources that the caller asked for
+	Ceilings  map[string]*v1.Value_Scalar // the limits that the caller asked for, by resource name
+	Sandbox   string                      // path of the sandbox on the host
 
 	Within ids.ContainerID // the container around it; empty if it is standalone or in a task group
 	Group  ids.ContainerID // the task group around it; empty if it is in none
-	Own    isolator.Limits // of Group, without those of its tasks
+	Own    isolator.Limits // limits of Group, without those of its tasks
 	Parent string          // sandbox of Group
-	Permit Permit
+	Permit Permit          // what it may ask for beyond the defaults
 
-	Secrets secrets.Values // as a task's
+	Secrets secrets.Values // see Task.Secrets
 }
 
 // LabelNested is the label with Nested.Path.

@@ -49,11 +49,13 @@ func (p Permit) rlimit(field string, l containerizer.Rlimit) error {
 	case !known || l.Hard <= most:
 		return nil
 	case p.Fixed:
-		return invalid("%s: %s may be %d at most: the agent has this limit itself, and lacks the capability SYS_RESOURCE to raise it", field, strings.ToLower(name), most)
+		return invalid("%s: %s may be %d at most: the agent has this limit itself, and lacks the capability SYS_RESOURCE to raise it",
+			field, strings.ToLower(name), most)
 	case p.Privileged || slices.Contains(bounded, l.Type):
 		return nil
 	}
-	return invalid("%s: %s may be %d at most, the agent's own hard limit: raise that (systemd: Limit%s=), or run the agent with --allow_privileged",
+	return invalid("%s: %s may be %d at most, the agent's own hard limit: "+
+		"raise that (systemd: Limit%s=), or run the agent with --allow_privileged",
 		field, strings.ToLower(name), most, name)
 }
 
@@ -78,7 +80,7 @@ func rlimits(i *v1.RLimitInfo, p Permit) (all []containerizer.Rlimit, err error)
 			return nil, invalid("container.rlimit_info: %s: soft %d is above hard %d", name, l.Soft, l.Hard)
 		}
 		if slices.ContainsFunc(all, func(o containerizer.Rlimit) bool { return o.Type == l.Type }) {
-			return nil, invalid("container.rlimit_info: %s is there twice", name)
+			return nil, invalid("container.rlimit_info: %s is listed twice", name)
 		}
 		if err := p.rlimit("container.rlimit_info", l); err != nil {
 			return nil, err

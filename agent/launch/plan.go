@@ -16,25 +16,25 @@ import (
 
 // Task describes the container of a command task, or of a task in a group.
 type Task struct {
-	Container ids.ContainerID
-	Agent     ids.AgentID
-	Endpoint  string // of the agent's HTTP API, "ip:port"
-	Token     string // opens the container's own part of that API; empty: there is none
-	Framework *v1.FrameworkInfo
-	Info      *v1.TaskInfo
-	Sandbox   string // on the host
+	Container ids.ContainerID   // the ID of the new container
+	Agent     ids.AgentID       // the ID of this agent
+	Endpoint  string            // address of the agent's HTTP API, "ip:port"
+	Token     string            // opens the container's own part of that API; empty: there is none
+	Framework *v1.FrameworkInfo // the framework that launched the task
+	Info      *v1.TaskInfo      // the task as its framework described it
+	Sandbox   string            // path of the sandbox on the host
 
 	Environment map[string]string // set by the agent's operator; all other variables take precedence
 	Library     string            // path of libmesos.so on the host; empty if there is none
 
-	Role     string          // of the container around it; empty: that of Info's resources
-	Executor ids.ExecutorID  // of the task's group; empty if it is in none
+	Role     string          // role of the container around it; if empty, the role of Info's resources
+	Executor ids.ExecutorID  // executor of the task's group; empty if it is in none
 	Parent   string          // sandbox of the group
-	Group    *isolator.Group // whose limits the task shares
-	Volumes  []Volume        // persistent ones
+	Group    *isolator.Group // the group whose limits the task shares
+	Volumes  []Volume        // the task's persistent volumes
 	Named    string          // directory of its owner's named volumes
-	Permit   Permit
-	Secrets  secrets.Values // of the secrets in Info; nil if they are not known any more
+	Permit   Permit          // what it may ask for beyond the defaults
+	Secrets  secrets.Values  // values of the secrets in Info; nil if they are not known any more
 }
 
 // Volume is a persistent volume as a task has it.
@@ -47,34 +47,34 @@ type Volume struct {
 
 // Executor describes the container of a framework's own executor.
 type Executor struct {
-	Container   ids.ContainerID
-	Agent       ids.AgentID
-	Endpoint    string // of the agent's HTTP API, "ip:port"
-	Token       string // as a task's
-	Framework   *v1.FrameworkInfo
-	Info        *v1.ExecutorInfo
-	Sandbox     string // on the host
-	Times       Times
-	Volumes     []Volume
-	Named       string // as in Task
-	Permit      Permit
-	Environment map[string]string // as a task's
-	Library     string            // as a task's
-	Secrets     secrets.Values    // as a task's
+	Container   ids.ContainerID   // the ID of the new container
+	Agent       ids.AgentID       // the ID of this agent
+	Endpoint    string            // address of the agent's HTTP API, "ip:port"
+	Token       string            // see Task.Token
+	Framework   *v1.FrameworkInfo // the framework that the executor belongs to
+	Info        *v1.ExecutorInfo  // the executor as its framework described it
+	Sandbox     string            // path of the sandbox on the host
+	Times       Times             // timeouts, passed to the executor in its environment
+	Volumes     []Volume          // the executor's persistent volumes
+	Named       string            // see Task.Named
+	Permit      Permit            // what it may ask for beyond the defaults
+	Environment map[string]string // see Task.Environment
+	Library     string            // see Task.Library
+	Secrets     secrets.Values    // see Task.Secrets
 }
 
-// Times are times of the agent that an executor must know.
+// Times are the agent's timeouts that an executor must know.
 type Times struct {
 	Recovery, SubscriptionBackoffMax, ShutdownGrace time.Duration
 }
 
-// Plan is a container that can be launched, and what must be there before.
+// Plan describes a container to launch, and the files and directories that must exist first.
 type Plan struct {
-	Spec containerizer.Spec
-	Dirs []string              // to be made in the sandbox, relative to it
-	URIs []*v1.CommandInfo_URI // to be fetched into the sandbox. The caller checks them.
+	Spec containerizer.Spec    // the container, as the containerizer launches it
+	Dirs []string              // directories to create in the sandbox, relative to it
+	URIs []*v1.CommandInfo_URI // files to fetch into the sandbox. The caller checks them.
 
-	ParentDirs []string // to be made in the sandbox of the task's group
+	ParentDirs []string // directories to create in the sandbox of the task's group
 	Volumes    []Volume // persistent volumes whose directories must exist
 	Named      []string // named volumes that must exist before the launch
 	NamedDir   string   // directory of the owner's named volumes; empty if the container can have none
@@ -85,9 +85,9 @@ type Plan struct {
 
 	StopTimeout *time.Duration // grace period from docker's options
 
-	parent  string // sandbox of the task's group
-	permit  Permit
-	secrets secrets.Values
+	parent  string             // sandbox of the task's group
+	permit  Permit             // see Task.Permit
+	secrets secrets.Values     // see Task.Secrets
 	docker  *dockerrun.Options // nil unless it is a DOCKER container
 }
 

@@ -13,9 +13,10 @@ func checkProbes(i *v1.TaskInfo) error {
 			v1.HealthCheck_COMMAND: h.GetCommand().GetValue() != "", v1.HealthCheck_HTTP: h.Http != nil, v1.HealthCheck_TCP: h.Tcp != nil,
 		}[h.GetType()]
 		if !set {
-			return invalid("health_check: type %s is unknown, or what it needs is missing", h.GetType())
+			return invalid("health_check: type %s is unknown, or the field for that type is missing", h.GetType())
 		}
-		if err := checkTimes("health_check", h.GetDelaySeconds(), h.GetIntervalSeconds(), h.GetTimeoutSeconds(), h.GetGracePeriodSeconds()); err != nil {
+		err := checkTimes("health_check", h.GetDelaySeconds(), h.GetIntervalSeconds(), h.GetTimeoutSeconds(), h.GetGracePeriodSeconds())
+		if err != nil {
 			return err
 		}
 		if err := checkPorts("health_check", h.GetHttp().GetPort(), h.GetTcp().GetPort()); err != nil {
@@ -31,7 +32,7 @@ func checkProbes(i *v1.TaskInfo) error {
 			v1.CheckInfo_COMMAND: command.GetValue() != "", v1.CheckInfo_HTTP: c.Http != nil, v1.CheckInfo_TCP: c.Tcp != nil,
 		}[c.GetType()]
 		if !set {
-			return invalid("check: type %s is unknown, or what it needs is missing", c.GetType())
+			return invalid("check: type %s is unknown, or the field for that type is missing", c.GetType())
 		}
 		if err := checkTimes("check", c.GetDelaySeconds(), c.GetIntervalSeconds(), c.GetTimeoutSeconds()); err != nil {
 			return err
@@ -61,7 +62,7 @@ func checkTimes(field string, seconds ...float64) error {
 func checkPorts(field string, ports ...uint32) error {
 	for _, p := range ports {
 		if p > math.MaxUint16 {
-			return invalid("%s: there is no port %d", field, p)
+			return invalid("%s: %d is not a valid port", field, p)
 		}
 	}
 	return nil

@@ -10,8 +10,8 @@ import (
 // defaultWindow is the size of a terminal whose client names none.
 var defaultWindow = containerizer.Window{Rows: 24, Columns: 80}
 
-// Process returns a further process in a task's container, as a call describes it. It refuses settings
-// for which a container of its own would be needed.
+// Process returns an extra process in a task's container, as a call describes it. It refuses settings that
+// would need a separate container.
 func Process(c *v1.CommandInfo, box *v1.ContainerInfo) (containerizer.ExecSpec, error) {
 	switch {
 	case c.GetValue() == "":
@@ -19,7 +19,7 @@ func Process(c *v1.CommandInfo, box *v1.ContainerInfo) (containerizer.ExecSpec, 
 	case len(c.GetUris()) > 0:
 		return containerizer.ExecSpec{}, unsupported("command.uris: nothing is fetched for a command in a task's container")
 	case box.GetMesos().GetImage() != nil || box.GetDocker() != nil || len(box.GetVolumes()) > 0:
-		return containerizer.ExecSpec{}, unsupported("container: the command runs in the task's own")
+		return containerizer.ExecSpec{}, unsupported("container: the command runs in the task's own container")
 	}
 	env, err := checkCommand("command.environment", c)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// tenant names those for whom a container runs: the frameworks that have the principal and the role in common.
-// It is empty if root in the container must be root of the host.
+// tenant returns the name of a container's tenant. Frameworks with the same principal and role are one
+// tenant. The name is empty if root in the container must be root of the host.
 func tenant(p *Plan, f *v1.FrameworkInfo, role string) string {
 	s := &p.Spec
 	if s.Privileged || len(s.Devices) > 0 || slices.ContainsFunc(s.Capabilities, ofHost) || p.docker != nil && p.docker.HostUsers {
@@ -18,7 +18,8 @@ func tenant(p *Plan, f *v1.FrameworkInfo, role string) string {
 	return role + " " + f.GetPrincipal() // a role has no space in it
 }
 
-// inNamespace has the capabilities that are useful in a user namespace, but were dangerous without one.
+// inNamespace has the capabilities that are useful in a user namespace, but would be dangerous without
+// one.
 var inNamespace = []string{"CAP_DAC_READ_SEARCH", "CAP_SETFCAP", "CAP_SYS_ADMIN"}
 
 // ofHost reports whether a capability has no effect in a user namespace, because it is about the whole machine

@@ -44,14 +44,15 @@ func mount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err error)
 		m.Content, err = secret(src.GetSecret(), p.secrets)
 		return m, "", err
 	}
-	if src := v.GetSource(); src.GetType() == v1.Volume_Source_SANDBOX_PATH && src.GetSandboxPath().GetType() == v1.Volume_Source_SandboxPath_PARENT {
+	if src := v.GetSource(); src.GetType() == v1.Volume_Source_SANDBOX_PATH &&
+		src.GetSandboxPath().GetType() == v1.Volume_Source_SandboxPath_PARENT {
 		if p.parent == "" {
 			return m, "", unsupported("source.sandbox_path.type PARENT: the task has no parent")
 		}
 		inParent, err := relative("source.sandbox_path.path", src.GetSandboxPath().GetPath())
 		if err == nil && strings.Contains(inParent, "/") {
 			// A task could plant a link there and redirect the next task's mount.
-			return m, "", unsupported("source.sandbox_path.path %q: what tasks share is a directory right in the group's sandbox", inParent)
+			return m, "", unsupported("source.sandbox_path.path %q: tasks can share only a directory directly in the group's sandbox", inParent)
 		}
 		p.ParentDirs = append(p.ParentDirs, inParent)
 		m.Source = filepath.Join(p.parent, inParent)
@@ -152,7 +153,7 @@ func target(s *containerizer.Spec, p string) (string, error) {
 	}
 	for _, kernel := range []string{"/dev", "/proc", "/sys"} {
 		if abs == "/" || abs == kernel || strings.HasPrefix(abs, kernel+"/") {
-			return "", invalid("container_path %q is the kernel's or above it", p)
+			return "", invalid("container_path %q is in or above a directory of the kernel", p)
 		}
 	}
 	return abs, nil

@@ -14,7 +14,7 @@ import (
 // before; without one they are not set.
 func Container(before *isolator.Usage, now isolator.Usage, l isolator.Limits) *usage.ContainerUsage {
 	u := &usage.ContainerUsage{
-		Timestamp:  proto.Float64(seconds(now.At)),
+		Timestamp:  proto.Float64(unixSeconds(now.At)),
 		Cpu:        cpu(before, now),
 		Memory:     memory(now),
 		Pids:       &usage.Pids{Current: proto.Uint64(now.Pids)},
@@ -34,10 +34,10 @@ func Container(before *isolator.Usage, now isolator.Usage, l isolator.Limits) *u
 	return u
 }
 
-// Node returns the report about the whole machine. Its limits are what it has.
+// Node returns the report about the whole machine. Its limits are the machine's capacity.
 func Node(before *isolator.Usage, now node.Sample) *usage.NodeUsage {
 	u := &usage.NodeUsage{
-		Timestamp:  proto.Float64(seconds(now.Used.At)),
+		Timestamp:  proto.Float64(unixSeconds(now.Used.At)),
 		Cpu:        cpu(before, now.Used),
 		Memory:     memory(now.Used),
 		IoPressure: pressure(now.Used.IOPressure),
@@ -99,4 +99,5 @@ func pressure(p *isolator.Pressure) *usage.Pressure {
 
 func micros(d time.Duration) *uint64 { return proto.Uint64(uint64(max(0, d.Microseconds()))) }
 
-func seconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }
+// unixSeconds converts a time to seconds since 1970, the form of timestamps in messages.
+func unixSeconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }

@@ -15,7 +15,7 @@ import (
 // total are.
 func Statistics(now isolator.Usage, l isolator.Limits) *v1.ResourceStatistics {
 	s := &v1.ResourceStatistics{
-		Timestamp:             proto.Float64(seconds(now.At)),
+		Timestamp:             proto.Float64(unixSeconds(now.At)),
 		CpusUserTimeSecs:      proto.Float64(now.CPUUser.Seconds()),
 		CpusSystemTimeSecs:    proto.Float64(now.CPUSystem.Seconds()),
 		CpusSoftLimit:         proto.Float64(float64(l.CPURequestMilli) / 1000),

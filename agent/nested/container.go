@@ -25,17 +25,17 @@ const (
 
 // Container is a container that a caller launched.
 type Container struct {
-	ID   *v1.ContainerID // with its parents, as callers name it
-	Name ids.ContainerID // unique on the agent; the function Name makes it of ID
+	ID   *v1.ContainerID // the ID with its parents, as callers name it
+	Name ids.ContainerID // unique on the agent; the function Name derives it from ID
 	Place
 
-	Resources []*v1.Resource // its own; without any, it shares those of the container around it
-	Ceilings  map[string]*v1.Value_Scalar
-	Limits    isolator.Limits // made of Resources and Ceilings
-	PID       uint32          // of the first process; 0 if it never ran
+	Resources []*v1.Resource              // its own resources; without any, it shares those of the container around it
+	Ceilings  map[string]*v1.Value_Scalar // the limits that the caller asked for, by resource name
+	Limits    isolator.Limits             // computed from Resources and Ceilings
+	PID       uint32                      // ID of the first process; 0 if it never ran
 
-	state state
-	end   End // set once state is ended
+	state state // how far the container has come in its life
+	end   End   // set once state is ended
 	// exists is true from Add until LaunchFailed or Destroyed: in between, containerd may have
 	// the container.
 	exists bool
@@ -45,24 +45,23 @@ type Container struct {
 	// cleaning is true while the sandbox is being removed.
 	cleaning bool
 
-	// Calls that wait for something: that the container runs, that it has ended, that a
-	// signal can be sent, that it is removed.
-	launching        CallID // 0 if none waits
-	waiting, removal []CallID
-	signals          []Signal
+	// These calls wait for an Answer.
+	launching        CallID   // waits until the container runs; 0 if there is no such call
+	waiting, removal []CallID // wait until it has ended, and until it is removed
+	signals          []Signal // wait until it runs, to send it a signal
 
-	unsaved   bool // in Tree.unsaved
+	unsaved   bool // it is listed in Tree.unsaved
 	forgotten bool // no longer in the Tree; its record is to be removed
 }
 
-// Place says in which container another one is, and whose that is. It is empty for a standalone
-// container.
+// Place identifies the container that another one is nested in, and its owner. It is empty for a
+// standalone container.
 type Place struct {
 	Within    ids.ContainerID // the container right around it
 	InGroup   bool            // Within is the container of a task group, which is only a name
 	Outermost ids.ContainerID // the container of the task, executor or group that it is in
-	Framework ids.FrameworkID // of Outermost
-	Executor  ids.ExecutorID  // of Outermost
+	Framework ids.FrameworkID // framework of Outermost
+	Executor  ids.ExecutorID  // executor of Outermost
 }
 
 // inside returns the place of the containers that are nested in n.
@@ -100,7 +99,7 @@ func (n *Container) around() string {
 
 // End is how a container ended.
 type End struct {
-	Status  *int32 // as wait(2) reports it; nil if it is not known
+	Status  *int32 // exit status as wait(2) reports it; nil if it is not known
 	Reason  *v1.TaskStatus_Reason
 	Message string
 }
@@ -127,7 +126,7 @@ type (
 		Call    CallID
 		Err     error
 		Existed bool // the container that the call launches was launched before
-		End     *End // how the container ended that the call waits for
+		End     *End // for a call that waits for a container, how that container ended
 	}
 
 	// Signal sends a signal to the first process of a container, and answers the call with
@@ -155,8 +154,7 @@ type (
 	// Adopt asks to wait for the end of a container that an earlier process launched.
 	Adopt struct{ Container *Container }
 
-	// Emptied says that the container of a task, executor or group has no other one inside any
-	// more.
+	// Emptied reports that the container of a task, executor or group has no other one inside any more.
 	Emptied struct{ Container ids.ContainerID }
 )
 

@@ -14,7 +14,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// save has the record of a container saved: Unsaved returns it.
+// save marks a container as changed, so that Unsaved returns it.
 func (t *Tree) save(n *Container) {
 	if !n.unsaved {
 		n.unsaved = true
@@ -60,9 +60,9 @@ type Recovered struct {
 // Recover takes over containers of an earlier process. placeIn returns the place inside the container of
 // a task, executor or group, and false if nothing can be inside any more.
 //
-// Errors: errs.Corrupt for each record that makes no sense; it is left out.
+// Errors: errs.Corrupt for each invalid record, which is skipped.
 func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.ContainerID) (Place, bool)) (effects []Effect, problems []error) {
-	var orphans []*Container // nothing is around them any more
+	var orphans []*Container // containers whose parent no longer exists
 	// The outer ones first.
 	slices.SortFunc(list, func(a, b Recovered) int {
 		outer := cmp.Compare(Depth(a.Nested.GetContainerId()), Depth(b.Nested.GetContainerId()))
@@ -107,7 +107,7 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 	return t.take(), problems
 }
 
-// restore makes a container of its record, in state launching unless it had ended. The caller sets
+// restore rebuilds a container from its record, in state launching unless it had ended. The caller sets
 // what it is nested in.
 func restore(r *checkpoint.Nested) (*Container, error) {
 	id := r.GetContainerId()

@@ -17,8 +17,8 @@ import (
 type Tree struct {
 	// all has every container until it is forgotten.
 	all map[ids.ContainerID]*Container
-	// inside has the same containers by the one right around them, in the order of their launches.
-	// Standalone ones are under "". No list is empty.
+	// inside has the same containers by their parent, in the order of their launches. Standalone ones are
+	// under "". No list is empty.
 	inside map[ids.ContainerID][]*Container
 	// destroying are containers, also those of tasks and executors, that are to be destroyed once
 	// nothing is inside.
@@ -38,7 +38,7 @@ func New() *Tree {
 
 func (t *Tree) emit(e Effect) { t.effects = append(t.effects, e) }
 
-// answer answers a call without a result; 0 is no call.
+// answer answers a call without a result. It does nothing for the ID 0.
 func (t *Tree) answer(call CallID, err error) {
 	if call != 0 {
 		t.emit(Answer{Call: call, Err: err})
@@ -58,10 +58,11 @@ func (t *Tree) Has(name ids.ContainerID) bool { return t.all[name] != nil }
 // Find returns the container with this name; nil if no caller launched it.
 func (t *Tree) Find(name ids.ContainerID) *Container { return t.all[name] }
 
-// HasInside reports whether containers are nested in the one with this name; in none if it is empty.
+// HasInside reports whether containers are nested in the one with this name. The empty name asks for
+// standalone containers.
 func (t *Tree) HasInside(name ids.ContainerID) bool { return len(t.inside[name]) > 0 }
 
-// All returns the containers by their paths.
+// All returns the containers sorted by path.
 func (t *Tree) All() []*Container {
 	return slices.SortedFunc(maps.Values(t.all), func(a, b *Container) int { return strings.Compare(Path(a.ID), Path(b.ID)) })
 }
@@ -194,7 +195,7 @@ func (t *Tree) HungUp(call CallID) {
 	}
 }
 
-// Launched says that a container runs.
+// Launched reports that a container runs.
 func (t *Tree) Launched(name ids.ContainerID, pid uint32) []Effect {
 	n := t.all[name]
 	n.PID, n.state = pid, running
@@ -212,7 +213,7 @@ func (t *Tree) Launched(name ids.ContainerID, pid uint32) []Effect {
 	return t.take()
 }
 
-// LaunchFailed says that a container does not run and never will.
+// LaunchFailed reports that a container does not run and never will.
 func (t *Tree) LaunchFailed(name ids.ContainerID, err error) []Effect {
 	n := t.all[name]
 	n.exists = false
@@ -223,7 +224,7 @@ func (t *Tree) LaunchFailed(name ids.ContainerID, err error) []Effect {
 	return t.take()
 }
 
-// Exited says how the first process of a container ended.
+// Exited reports how the first process of a container ended.
 func (t *Tree) Exited(name ids.ContainerID, exit task.Exited) []Effect {
 	n := t.all[name]
 	if n.ending || n.state != running {
@@ -244,7 +245,7 @@ func (t *Tree) finish(n *Container, end End) {
 	n.waiting = nil
 }
 
-// Destroyed says that nothing is left of a container but its sandbox.
+// Destroyed reports that nothing is left of a container but its sandbox.
 func (t *Tree) Destroyed(name ids.ContainerID) []Effect {
 	n := t.all[name]
 	if n.exists = false; n.ending {

@@ -45,13 +45,13 @@ func Convert(total []*v1.Resource, m *link.ApplyOperation, userOf func(volume re
 	return c, nil
 }
 
-// volumesOnlyIn returns the volumes that are in a but not, of any size, in b.
+// volumesOnlyIn returns the volumes that are in a but not in b. It ignores their sizes.
 func volumesOnlyIn(a, b resources.Resources) resources.Resources {
 	return a.Volumes().Filter(func(v resources.Resource) bool { return !b.HasVolume(v) })
 }
 
-// Reconvert returns the resources of an agent that starts again: total, of which earlier operations had
-// made converted.
+// Reconvert returns the resources of a restarted agent: total, with the reservations and volumes in
+// converted applied again.
 //
 // Errors: errs.Corrupt; errs.Conflict if total is no longer enough.
 func Reconvert(total, converted []*v1.Resource) (resources.Resources, error) {
@@ -65,7 +65,8 @@ func Reconvert(total, converted []*v1.Resource) (resources.Resources, error) {
 	}
 	all, err = resources.Conversion{From: to.Base(), To: to}.Apply(all)
 	if err != nil {
-		return resources.Resources{}, fmt.Errorf("recover reservations and volumes: %w; start it with enough --resources, unreserve or destroy what is to go, and change them then", err)
+		return resources.Resources{}, fmt.Errorf("recover reservations and volumes: %w; "+
+			"start it with enough --resources, unreserve or destroy those that you don't need, and only then reduce --resources", err)
 	}
 	return all, nil
 }

@@ -16,11 +16,11 @@ import (
 // Operation is an operation that was applied or failed, and whose status is not yet acknowledged.
 type Operation struct {
 	Framework ids.FrameworkID // empty if an operator asked for it
-	UUID      []byte          // that the master gave it
+	UUID      []byte          // assigned by the master
 	Status    *v1.OperationStatus
 
 	due   time.Time     // when to send the status; zero for at once
-	retry time.Duration // between the last two times that it was due; 0 if it was not sent
+	retry time.Duration // time between the last two times that it was due; 0 if it was not sent
 }
 
 // Tracker has the operations of an agent whose statuses are not acknowledged. The zero value has none.

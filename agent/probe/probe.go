@@ -9,12 +9,12 @@ import (
 // Config says how a task is checked.
 type Config struct {
 	Delay, Interval time.Duration
-	Timeout         time.Duration // of one attempt; 0 for none
-	Grace           time.Duration // of a health check, from the start of the task
-	MaxFailures     int           // of a health check, in a row, before the task is killed; at least 1
+	Timeout         time.Duration // time limit of one attempt; 0 for none
+	Grace           time.Duration // time after the task's start in which a health check may still fail
+	MaxFailures     int           // failed health checks in a row after which the task is killed; at least 1
 }
 
-// fromSeconds converts a time of a message.
+// fromSeconds converts the seconds in a message to a duration.
 func fromSeconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
 // OfHealthCheck returns the Config of h, which must be valid.
@@ -27,7 +27,11 @@ func OfHealthCheck(h *v1.HealthCheck) Config {
 
 // OfCheck returns the Config of c, which must be valid.
 func OfCheck(c *v1.CheckInfo) Config {
-	return Config{Delay: fromSeconds(c.GetDelaySeconds()), Interval: fromSeconds(c.GetIntervalSeconds()), Timeout: fromSeconds(c.GetTimeoutSeconds())}
+	return Config{
+		Delay:    fromSeconds(c.GetDelaySeconds()),
+		Interval: fromSeconds(c.GetIntervalSeconds()),
+		Timeout:  fromSeconds(c.GetTimeoutSeconds()),
+	}
 }
 
 // Outcome is the result of one attempt.
@@ -48,7 +52,7 @@ type Attempt struct {
 type timer struct {
 	cfg    Config
 	next   time.Time // when the next attempt is due; zero before the start
-	number uint64    // of the newest attempt
+	number uint64    // number of the newest attempt
 	flying bool      // an attempt is under way
 }
 
@@ -81,7 +85,7 @@ type Health struct {
 	timer
 	started  time.Time // when the task, or this agent process, started
 	counted  bool      // there was a result that counted
-	failures int       // that counted, in a row
+	failures int       // consecutive failures that counted
 }
 
 // NewHealth makes a health check. Start or Resume must follow.
@@ -93,7 +97,7 @@ func (h *Health) Start(now time.Time) {
 	h.start(now.Add(h.cfg.Delay))
 }
 
-// Resume goes on with a task of an earlier agent process. reported is the health that the framework
+// Resume continues with a task of an earlier agent process. reported is the health that the framework
 // knows; nil if it knows none.
 func (h *Health) Resume(now time.Time, reported *bool) {
 	h.started, h.counted = now, reported != nil
@@ -103,14 +107,14 @@ func (h *Health) Resume(now time.Time, reported *bool) {
 	h.start(now.Add(h.cfg.Interval))
 }
 
-// Verdict is what follows from a result of a health check.
+// Verdict is the action that a result of a health check calls for.
 type Verdict struct {
 	Report  bool // the framework must learn it
 	Healthy bool
 	Kill    bool // the task has failed too often
 }
 
-// Result takes the outcome of an attempt. Nothing follows from that of an earlier attempt.
+// Result takes the outcome of an attempt. It ignores the outcome of an earlier attempt.
 func (h *Health) Result(now time.Time, number uint64, ok bool) Verdict {
 	if !h.landed(now, number) {
 		return Verdict{}
@@ -135,7 +139,7 @@ func (h *Health) Failures() int { return h.failures }
 type Check struct {
 	timer
 	kind v1.CheckInfo_Type
-	last Outcome // the newest
+	last Outcome // the newest outcome
 	any  bool    // there was an outcome
 }
 
@@ -147,7 +151,7 @@ func NewCheck(kind v1.CheckInfo_Type, c Config) *Check {
 // Start starts the check of a task that has just started.
 func (c *Check) Start(now time.Time) { c.start(now.Add(c.cfg.Delay)) }
 
-// Resume goes on with a task of an earlier agent process.
+// Resume continues with a task of an earlier agent process.
 func (c *Check) Resume(now time.Time) { c.start(now.Add(c.cfg.Interval)) }
 
 // Result takes the outcome of an attempt, and reports whether it differs from the one before.

@@ -63,7 +63,7 @@ func (p *Probes) Start(now time.Time) {
 	}
 }
 
-// Resume goes on with the checks of a task that an earlier process launched.
+// Resume continues with the checks of a task that an earlier process launched.
 func (p *Probes) Resume(now time.Time) {
 	if p.health != nil {
 		p.health.Resume(now, p.healthy)

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inNetns calls f in the network namespace of a process, on a thread of its own, which ends with f.
+// inNetns calls f in the network namespace of a process, on a dedicated thread, which ends with f.
 func inNetns(pid uint32, f func() error) error {
 	if pid == 0 {
 		return f()
@@ -27,7 +27,7 @@ func inNetns(pid uint32, f func() error) error {
 	}
 	result := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // and never unlocked
+		runtime.LockOSThread() // never unlocked, so that the thread ends with this goroutine
 		ns, err := os.Open(path)
 		if err != nil {
 			result <- fmt.Errorf("open the task's network: %w", err)

@@ -20,7 +20,7 @@ type Runner func(ctx context.Context, c *v1.CommandInfo) (code int, said string,
 
 // Target is the task that is checked.
 type Target struct {
-	PID uint32 // of a process in its network namespace; 0 for the agent's own
+	PID uint32 // ID of a process in its network namespace; 0 for the agent's own
 	Run Runner
 }
 
@@ -126,7 +126,7 @@ func loopback(p v1.NetworkInfo_Protocol) string {
 	return "127.0.0.1"
 }
 
-// late describes an error. After the context's deadline, that is the reason.
+// late describes an error. If the context's deadline has passed, it reports that instead.
 func late(ctx context.Context, err error) string {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return "it did not answer in time"

@@ -21,17 +21,18 @@ func Default() Config {
 	return Config{Patience: 3 * time.Second, Calm: 15 * time.Second, CPUWaits: 0.25, MemStalls: 0.2, MinMilli: 50}
 }
 
-// starved is the share of its allocated CPUs below which a task counts as using less than them.
+// starved is a share of a task's allocated CPUs. A task that uses less counts as not getting its
+// allocation.
 const starved = 0.9
 
 // Task is a sample of one task. CPUs are in 1/1000, waits are shares of the time.
 type Task struct {
 	ID         string
-	Name       string // for people
+	Name       string // the task's name in messages
 	Revocable  bool
-	GivenMilli int64 // allocated
+	GivenMilli int64 // allocated CPUs
 	UsedMilli  int64
-	CPUWaits   float64 // for a CPU, without waits for its own limit
+	CPUWaits   float64 // share of the time spent waiting for a CPU, not counting its own limit
 	MemStalls  float64
 	MemBytes   uint64
 }
@@ -43,7 +44,7 @@ type Decision struct {
 	// LimitMilli is the task's new CPU limit in 1/1000, unless it is evicted; 0 restores what it
 	// asked for.
 	LimitMilli int64
-	Why        string // for people
+	Why        string // the reason, for messages
 }
 
 // Controller decides which tasks are throttled or evicted.
@@ -121,7 +122,7 @@ func (c *Controller) suffering(tasks []Task) (why string, forMemory bool) {
 	return why, false
 }
 
-// throttle halves the limit of every task that has more than the least.
+// throttle halves the limit of every task that has more than MinMilli.
 func (c *Controller) throttle(revocable []Task, why string) (all []Decision) {
 	for _, t := range revocable {
 		had := c.limits[t.ID]
@@ -158,7 +159,7 @@ func (c *Controller) relax(now time.Time, revocable []Task) (all []Decision) {
 	return all
 }
 
-// most returns the first task for which of returns the most.
+// most returns the first task for which the given function returns the highest value.
 func most[N cmp.Ordered](tasks []Task, of func(Task) N) Task {
 	return slices.MaxFunc(tasks, func(a, b Task) int { return cmp.Compare(of(a), of(b)) })
 }

@@ -7,13 +7,13 @@ import "time"
 // Source: mesos slave/constants.hpp, REGISTER_RETRY_INTERVAL_MAX.
 const MaxWait = time.Minute
 
-// maxNamed masters in a row may name another one before the agent waits: each may think
+// maxNamed is how many redirects in a row the agent follows before it waits: two masters may each think
 // that the other leads.
 const maxNamed = 2
 
 // Route is what an agent knows of its latest attempts.
 type Route struct {
-	factor   time.Duration // of all waits
+	factor   time.Duration // the base from which all waits are computed
 	failures int           // attempts in a row that no master answered
 	named    int           // attempts in a row that ended with the name of another master
 	broken   string        // the master that did not answer last; "" after the next wait
@@ -27,7 +27,7 @@ func New(factor time.Duration) Route { return Route{factor: factor} }
 type Ending struct {
 	Welcomed bool          // the agent was attached
 	Leader   string        // the master that leads, if another one answered
-	ComeBack time.Duration // as the master asked; 0: it did not
+	ComeBack time.Duration // how long the master asked the agent to wait; 0 if it did not ask
 }
 
 // First returns the wait before the first attempt. random is in [0, 1).
@@ -36,8 +36,8 @@ func (r *Route) First(random float64) time.Duration { return Backoff(r.factor, 0
 // Next returns the wait before the next attempt, and the master to attach to; "" leaves
 // that to the detector. addr is the master of the attempt that ended, random is in [0, 1).
 //
-// Waits are spread, so that a master that begins to lead is not met by all its agents at
-// once. They grow only if no master answers: one that is busy says itself when it is free.
+// Waits are spread, so that a master that begins to lead is not met by all its agents at once. They grow
+// only if no master answers: a busy master tells the agent when to come back.
 func (r *Route) Next(addr string, e Ending, random float64) (time.Duration, string) {
 	switch {
 	case e.Welcomed:

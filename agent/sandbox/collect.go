@@ -12,9 +12,9 @@ import (
 
 // Collected is the result of a collection.
 type Collected struct {
-	Removed int // sandboxes
+	Removed int // sandboxes that were removed
 	Failed  int
-	Pending int           // that are not used, but not old enough
+	Pending int           // sandboxes that are not used, but not old enough
 	Oldest  time.Duration // age of the oldest pending one
 }
 

@@ -1,5 +1,5 @@
 // Package sandbox makes and removes the directories that containers run in, and the
-// directories of volumes. Where they are is package workdir's.
+// directories of volumes. Package workdir computes their paths.
 //
 // # Invariants
 //

@@ -23,9 +23,8 @@ const namedPattern = "@*/@*/*"
 // MaxNamed is how many named volumes an agent may have.
 const MaxNamed = 1000
 
-// EnsureNamed creates the directory of a named volume in its owner's directory dir,
-// unless it exists. For a new one, at least the share free of the disk, from 0 to 1,
-// must be free.
+// EnsureNamed creates the directory of a named volume in its owner's directory dir, unless it exists. The
+// argument free is the share of the disk, from 0 to 1, that must be free for a new volume.
 //
 // Errors: errs.Exhausted.
 func EnsureNamed(workDir, dir, name string, free float64) error {
@@ -61,7 +60,7 @@ func EnsureNamed(workDir, dir, name string, free float64) error {
 type NamedVolume struct {
 	workdir.Owner
 	Name string
-	Path string // of its data
+	Path string // directory of its data
 }
 
 // ListNamed returns all named volumes. A very long name of an owner is cut.
@@ -76,8 +75,8 @@ func ListNamed(workDir string) (all []NamedVolume, err error) {
 	return all, err
 }
 
-// RemoveNamed removes a named volume: it renames the volume at once, and rest deletes
-// the data.
+// RemoveNamed removes a named volume: it renames the volume at once, and the returned function rest
+// deletes the data.
 //
 // Errors: errs.NotFound.
 func RemoveNamed(workDir string, o workdir.Owner, name string) (rest func() error, err error) {

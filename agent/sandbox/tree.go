@@ -14,11 +14,11 @@ import (
 const (
 	// runMode is the mode of a sandbox. The launch makes the task's user its owner.
 	runMode = 0o750
-	// dirMode is the mode of the directories above closed ones.
+	// dirMode is the mode of the directories above those with closedMode.
 	dirMode = 0o711
-	// closedMode is the mode of the directories that hold sandboxes and volumes. Root in a container may
-	// leave a setuid file there, and open its sandbox to everybody: so users of the host must not get
-	// that far. Containers don't need the way, because the runtime mounts what they may see.
+	// closedMode is the mode of the directories that hold sandboxes and volumes. Root in a container may leave
+	// a setuid file there, and open its sandbox to everybody: so users of the host must not get that far.
+	// Containers don't need to pass through these directories, because the runtime mounts what they may see.
 	closedMode = 0o700
 	// sharedMode is the mode of directories that several users write in, such as /tmp: the tasks
 	// of a group may have different users.

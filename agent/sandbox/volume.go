@@ -70,8 +70,8 @@ func checkDir(path string) error {
 	return nil
 }
 
-// RemoveVolume removes a volume: it renames the directory at once, and rest deletes the
-// data.
+// RemoveVolume removes a volume: it renames the directory at once, and the returned function rest deletes
+// the data.
 func RemoveVolume(path string, whole bool, now time.Time) (rest func() error, err error) {
 	if whole {
 		entries, err := os.ReadDir(path)

@@ -27,7 +27,7 @@ type Chunk struct {
 	Data   []byte
 }
 
-// Runner starts a further process in a container, as containerizer.Exec does.
+// Runner starts an extra process in a container, as containerizer.Exec does.
 type Runner func(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 
 // maxEnded is how many sessions are remembered after their end.
@@ -38,11 +38,11 @@ type Sessions struct {
 	run Runner
 
 	mu    sync.Mutex          // guards what follows, and Session.proc
-	byID  map[string]*Session // that run, or ended not long ago
+	byID  map[string]*Session // sessions that run, or ended not long ago
 	ended []string            // IDs in the order of their ends, at most maxEnded
 }
 
-// New returns Sessions without any. They start their processes with run.
+// New returns an empty set of sessions, which start their processes with run.
 func New(run Runner) *Sessions { return &Sessions{run: run, byID: make(map[string]*Session)} }
 
 // Session is one process, with its input and the readers of its output.
@@ -52,7 +52,7 @@ type Session struct {
 
 	proc  containerizer.Process
 	stdin *io.PipeWriter
-	first *Reader       // of the caller that launched it
+	first *Reader       // the reader of the caller that launched it
 	done  chan struct{} // closed once code and unknown are set
 
 	mu      sync.Mutex
@@ -72,7 +72,9 @@ type Reader struct {
 // Launch starts a session, and returns it with its first reader. Close must follow.
 //
 // Errors: errs.Exists if a session has this ID; and those of the Runner.
-func (all *Sessions) Launch(ctx context.Context, id string, parent ids.ContainerID, spec containerizer.ExecSpec) (*Session, *Reader, error) {
+func (all *Sessions) Launch(
+	ctx context.Context, id string, parent ids.ContainerID, spec containerizer.ExecSpec,
+) (*Session, *Reader, error) {
 	in, stdin := io.Pipe()
 	s := &Session{ID: id, Parent: parent, stdin: stdin, done: make(chan struct{}), readers: make(map[*Reader]struct{})}
 	s.first = s.Read()

@@ -12,22 +12,22 @@ const stepMilli = 100
 
 // Config says how careful an Estimator is.
 type Config struct {
-	Window time.Duration // in which the highest use counts
+	Window time.Duration // how far back the estimator looks for peaks of usage
 	Margin float64       // share of the machine's CPUs that stays free, from 0 to 1
 }
 
 // Task is a task on guaranteed resources, in one sample. CPUs are in 1/1000.
 type Task struct {
 	ID         string
-	GivenMilli int64 // allocated
+	GivenMilli int64 // allocated CPUs
 	UsedMilli  int64
 }
 
 // Sample is what was used at one time. CPUs are in 1/1000.
 type Sample struct {
-	CPUsMilli     int64 // of the machine
-	UsedMilli     int64 // on the whole machine
-	RevocableUsed int64 // part of UsedMilli, by tasks on revocable resources
+	CPUsMilli     int64 // CPUs of the machine
+	UsedMilli     int64 // CPUs used on the whole machine
+	RevocableUsed int64 // the part of UsedMilli that tasks on revocable resources use
 	Tasks         []Task
 }
 
@@ -36,8 +36,8 @@ type Sample struct {
 // Concurrency: none; one owner.
 type Estimator struct {
 	cfg     Config
-	tasks   map[string]*history // by ID
-	machine *history            // without tasks on revocable resources; nil before the first sample
+	tasks   map[string]*history // peaks of each task, by ID
+	machine *history            // the machine's peaks without revocable tasks; nil before the first sample
 	milli   int64               // the newest estimate
 }
 
@@ -86,7 +86,7 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 
 // history has the peaks of the parts of a window, the newest first.
 type history struct {
-	since time.Time // of the first sample
+	since time.Time // time of the first sample
 	begun time.Time // beginning of the newest part
 	peaks [buckets + 1]int64
 }

@@ -8,7 +8,7 @@ import (
 	"mezzo/isolator"
 )
 
-// Kind is a column of the table.
+// Kind is the type of an event, and a column of the transition table in table.go.
 type Kind int
 
 // Kinds of events.
@@ -30,7 +30,10 @@ const (
 	numKinds
 )
 
-var kindNames = [numKinds]string{"start", "refuse", "progress", "launched", "launch failed", "kill", "exited", "expired", "grace over", "lost", "news", "queue", "give", "reported"}
+var kindNames = [numKinds]string{
+	"start", "refuse", "progress", "launched", "launch failed", "kill", "exited",
+	"expired", "grace over", "lost", "news", "queue", "give", "reported",
+}
 
 // String names k for messages.
 func (k Kind) String() string {
@@ -47,20 +50,20 @@ type (
 	// Start lets the task begin.
 	Start struct{}
 
-	// Refuse says why the task can never run here. Reason 0 stands for REASON_TASK_INVALID.
+	// Refuse reports why the task can never run here. Reason 0 stands for REASON_TASK_INVALID.
 	Refuse struct {
 		Why    string
 		Reason v1.TaskStatus_Reason
 	}
 
-	// Progress says how far the launch has come.
+	// Progress reports how far the launch has come.
 	Progress struct{ What string }
 
-	// Launched says that the task's container runs.
+	// Launched reports that the task's container runs.
 	Launched struct{}
 
-	// LaunchFailed says that no container runs or ever will, and why. ExitCode is the exit code a
-	// shell would report (126 or 127); nil if the command was not the cause.
+	// LaunchFailed reports that no container runs or ever will, and why. ExitCode is the exit code a shell
+	// would report (126 or 127); nil if the command was not the cause.
 	LaunchFailed struct {
 		Why      string
 		ExitCode *int
@@ -73,18 +76,18 @@ type (
 		End   End
 	}
 
-	// Exited says how the container's first process ended.
+	// Exited reports how the container's first process ended.
 	Exited struct {
-		Code       int  // exit code, or 128 and the number of the signal that killed it
+		Code       int  // exit code, or 128 plus the number of the signal that killed it
 		Unknown    bool // the exit code was lost; Code has no meaning
 		Unstarted  bool // containerd ended during the start; Code has no meaning
 		Limitation *isolator.Limitation
 	}
 
-	// Expired says that the task ran for its max_completion_time. Due returns it.
+	// Expired reports that the task ran for its max_completion_time. Due returns it.
 	Expired struct{}
 
-	// GraceOver says that the grace period of a killed task is over. Due returns it.
+	// GraceOver reports that the grace period of a killed task is over. Due returns it.
 	GraceOver struct{}
 
 	// News reports a change of a running task, such as its health.
@@ -93,18 +96,17 @@ type (
 		Message string
 	}
 
-	// Queue says that the task waits for its executor.
+	// Queue reports that the task waits for its executor.
 	Queue struct{}
 
-	// Give says that the task is sent to its executor.
+	// Give reports that the task is sent to its executor.
 	Give struct{}
 
-	// Reported says that the executor reported a state. The owner passes it on.
+	// Reported reports that the executor reported a state. The owner passes it on.
 	Reported struct{ State v1.TaskState }
 
-	// Lost says that the container is gone and nobody saw its end, because the machine was
-	// rebooted; or that the executor of the task has ended. End says what the task becomes, unless
-	// it was being killed.
+	// Lost reports that the container is gone and nobody saw its end, because the machine was rebooted; or
+	// that the executor of the task has ended. End says what the task becomes, unless it was being killed.
 	Lost struct{ End End }
 )
 
@@ -124,7 +126,7 @@ func (Queue) Kind() Kind        { return KindQueue }
 func (Give) Kind() Kind         { return KindGive }
 func (Reported) Kind() Kind     { return KindReported }
 
-// End is what a task becomes.
+// End is the terminal state that a task gets, with its reason and message.
 type End struct {
 	State   v1.TaskState // 0 (TASK_STARTING) stands for TASK_KILLED
 	Reason  *v1.TaskStatus_Reason
@@ -142,7 +144,7 @@ type (
 		Message    string
 		Source     v1.TaskStatus_Source
 		Limitation []*v1.Resource // resources whose limit ended the task
-		ExitCode   *int           // of the command, if it has one
+		ExitCode   *int           // exit code of the command, if it has one
 	}
 
 	// Launch asks for the container; Launched or LaunchFailed answers.

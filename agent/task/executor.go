@@ -8,7 +8,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// ExecutorState is a row in the table of executors.
+// ExecutorState is a stage in an executor's life, and a row of the transition table executorArrows.
 type ExecutorState int
 
 // States of an executor. In ExecutorAborting it was shut down before its container ran.
@@ -32,7 +32,7 @@ func (s ExecutorState) String() string {
 	return executorStateNames[s]
 }
 
-// ExecutorKind is a column in the table of executors.
+// ExecutorKind is the type of an event, and a column of the transition table executorArrows.
 type ExecutorKind int
 
 // Kinds of events.
@@ -40,7 +40,7 @@ const (
 	ExecutorLaunched ExecutorKind = iota
 	ExecutorLaunchFailed
 	ExecutorSubscribed
-	ExecutorShutdown // within a grace period
+	ExecutorShutdown // the executor must end within a grace period
 	ExecutorOverdue  // the deadline has passed; comes after Overdue
 	ExecutorExited
 	ExecutorLost // nobody saw its end, because the machine was rebooted
@@ -68,17 +68,17 @@ type ExecutorEnd struct {
 	Message string
 }
 
-// Executor is the life of a framework's own executor, as a table. It is not safe for concurrent use.
+// Executor is the state machine of a framework's own executor. It is not safe for concurrent use.
 type Executor struct {
 	State    ExecutorState
-	Deadline time.Time // for the subscription, or end of the grace period; zero if there is none
+	Deadline time.Time // when it must have subscribed, or its grace period ends; zero if there is none
 	End      ExecutorEnd
 	// Timeout is how long the executor may take to subscribe, once it runs.
 	Timeout       time.Duration
 	TimeoutReason v1.TaskStatus_Reason
 }
 
-// NewExecutor makes the life of an executor that is being launched.
+// NewExecutor makes the state machine of an executor that is being launched.
 func NewExecutor(timeout time.Duration) *Executor {
 	return &Executor{Timeout: timeout, TimeoutReason: v1.TaskStatus_REASON_EXECUTOR_REGISTRATION_TIMEOUT}
 }
@@ -93,7 +93,7 @@ type executorArrow struct {
 	do func(x *Executor, now time.Time, grace time.Duration) []Effect
 }
 
-// executorArrows is the table. Events that it does not list for a state are refused.
+// executorArrows is the transition table. Events that it does not list for a state are refused.
 var executorArrows = map[executorEdge]executorArrow{
 	{ExecutorStarting, ExecutorLaunched}:     {ExecutorRegistering, (*Executor).awaitSubscription},
 	{ExecutorStarting, ExecutorLaunchFailed}: {ExecutorGone, (*Executor).rest},

@@ -128,7 +128,8 @@ func (t *Task) lose(_ time.Time, ev Event) []Effect {
 	return []Effect{Update{State: end.State, Reason: end.Reason, Message: end.Message, Source: byAgent}, Destroy}
 }
 
-// loseKilled ends a task that was being killed as the kill wanted.
+// loseKilled ends a task that was lost while it was being killed. The task gets the state that the kill
+// asked for.
 func (t *Task) loseKilled(_ time.Time, ev Event) []Effect {
 	t.deadline = time.Time{}
 	u := t.killed()

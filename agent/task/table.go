@@ -22,8 +22,8 @@ func (t *Task) arrow(ev Event) (arrow, bool) {
 	return a, ok
 }
 
-// arrows is the table. Events that it does not list for a state are refused. Reported leads from
-// Given to Done if the reported state is terminal.
+// arrows is the transition table. Events that it does not list for a state are refused. Reported leads
+// from Given to Done if the reported state is terminal.
 var arrows = map[edge]arrow{
 	{Staging, KindStart}:  {Starting, (*Task).start},
 	{Staging, KindRefuse}: {Done, (*Task).refuse},

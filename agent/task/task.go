@@ -7,7 +7,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// State is a row in the table.
+// State is a stage in a task's life, and a row of the transition table in table.go.
 type State int
 
 // States. In Aborting the task was killed before its container ran. A task is Queued or Given if an
@@ -43,20 +43,20 @@ const killRetry = 10 * time.Second
 
 // Config is what the agent knows of a task before its life begins.
 type Config struct {
-	What          string        // for messages: `command "sleep 1" in image "busybox"`
-	Grace         time.Duration // from SIGTERM to SIGKILL
+	What          string        // describes the task in messages: `command "sleep 1" in image "busybox"`
+	Grace         time.Duration // time from SIGTERM to SIGKILL
 	MaxCompletion time.Duration // a task that runs longer is killed; 0 if it may run forever
-	MemLimitBytes int64         // for the update of a task that exceeded it
-	DiskBytes     int64         // for the update of a task that exceeded it
+	MemLimitBytes int64         // memory limit, quoted in the update of a task that exceeded it
+	DiskBytes     int64         // disk limit, quoted in the update of a task that exceeded it
 	SendKilling   bool          // the framework understands TASK_KILLING
 }
 
-// Task is the life of one task. New makes one. It is not safe for concurrent use.
+// Task is the state machine of one task. New makes one. It is not safe for concurrent use.
 type Task struct {
 	cfg      Config
 	state    State
 	end      End           // what the task becomes; set by a kill
-	grace    time.Duration // set by a kill
+	grace    time.Duration // grace period; set by a kill
 	deadline time.Time     // when Due returns Expired or GraceOver; zero for never
 }
 

@@ -124,8 +124,8 @@ func sentences(s ...string) string {
 	return strings.Join(said, "; ")
 }
 
-// signals has the signals that end a process by default (signal(7), generic numbers). An exit code is
-// 128 and the signal's number, as in a shell.
+// signals has the signals that end a process by default (signal(7), generic numbers). An exit code is 128
+// plus the signal's number, as in a shell.
 var signals = map[int]string{
 	1: "SIGHUP", 2: "SIGINT", 3: "SIGQUIT", 4: "SIGILL", 5: "SIGTRAP", 6: "SIGABRT", 7: "SIGBUS",
 	8: "SIGFPE", 9: "SIGKILL", 10: "SIGUSR1", 11: "SIGSEGV", 12: "SIGUSR2", 13: "SIGPIPE",

@@ -39,13 +39,13 @@ type Update struct {
 //
 // Concurrency: none; one owner.
 type Stream struct {
-	queue []Update          // not acknowledged, the oldest first; the first is the head
+	queue []Update          // updates that are not acknowledged, the oldest first; the first is the head
 	bytes int               // size of the statuses in queue
 	seen  map[UUID]struct{} // exactly the UUIDs in queue and acked
-	acked []UUID            // acknowledged, the oldest first; at most maxAcked
+	acked []UUID            // updates that were acknowledged, the oldest first; at most maxAcked
 	ended bool              // the terminal update was added
 
-	retry time.Duration // between the last two times that the head was due; 0 if it was not sent
+	retry time.Duration // time between the last two times that the head was due; 0 if it was not sent
 	due   time.Time     // when to send the head; zero for at once
 	shown v1.TaskState  // newest state that the master has; 0 if it has none
 }

@@ -34,8 +34,8 @@ func HoldsVolumes(dir string) bool {
 	return filepath.Base(roles) == "roles" && filepath.Base(filepath.Dir(roles)) == "volumes"
 }
 
-// Owner identifies the owner of a named volume. Frameworks that have both in common share
-// their named volumes.
+// Owner identifies the owner of a named volume. Frameworks with the same role and principal share their
+// named volumes.
 type Owner struct{ Role, Principal string }
 
 // OwnerOf returns the owner of the named volumes that a task or executor with these
