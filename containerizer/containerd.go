@@ -115,7 +115,7 @@ func (e *containerdEngine) create(ctx context.Context, n creation) (uint32, prog
 	if err != nil {
 		return 0, "", fmt.Errorf("encode spec: %w", err)
 	}
-	// The pipes of further processes belong to the container's root, so that they can be opened by name.
+	// The pipes of extra processes belong to the container's root, so that they can be opened by name.
 	runc, err := typeurl.MarshalAny(&options.Options{Root: e.runcRoot, IoUid: n.users.host(0), IoGid: n.users.host(0)})
 	if err != nil {
 		return 0, "", fmt.Errorf("encode runtime options: %w", err)
@@ -205,8 +205,7 @@ func (e *containerdEngine) halt(ctx context.Context, rec record, waiting program
 	return halt(ctx, rec.pid, waiting)
 }
 
-// defaultRuncRoot is where containerd's shim lets runc keep its state unless it is told
-// otherwise.
+// defaultRuncRoot is where containerd's shim lets runc keep its state by default.
 const defaultRuncRoot = "/run/containerd/runc"
 
 // startCut looks for the pipe on which a container's process waits for its start. runc removes it

@@ -23,9 +23,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// containerdProcess is a further process in a container, in containerd.
+// containerdProcess is an extra process in a container, in containerd.
 type containerdProcess struct {
-	e         *containerdEngine // that started it
+	e         *containerdEngine // the engine that started it
 	container ids.ContainerID
 	id        string        // containerd's ID of the process, unique in the container
 	io        cio.IO        // copies between the pipes and the caller's streams; nil before open
@@ -38,8 +38,8 @@ type containerdProcess struct {
 
 var _ process = (*containerdProcess)(nil)
 
-// execDir returns the directory for the pipes of further processes. The next agent process can't
-// use them, and Recover removes them.
+// execDir returns the directory for the pipes of extra processes. The next agent process can't use them,
+// and Recover removes them.
 func (e *containerdEngine) execDir() string { return filepath.Join(e.cfg.StateDir, "exec") }
 
 func (e *containerdEngine) exec(
@@ -103,7 +103,7 @@ func (e *containerdEngine) description(ctx context.Context, id ids.ContainerID) 
 	return spec, nil
 }
 
-// newExecID returns a random ID for a further process.
+// newExecID returns a random ID for an extra process.
 func newExecID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails (package crypto/rand)

@@ -56,8 +56,8 @@ func (e *containerdEngine) terminal(_ context.Context, id ids.ContainerID) (Term
 	return keyboard{f, func(ctx context.Context, w Window) error { return e.resizeTerminal(ctx, id, "", w) }}, nil
 }
 
-// resizeTerminal sets the size of a terminal: of the further process exec or, if exec is empty,
-// of the container's first process.
+// resizeTerminal sets the size of a terminal: of the extra process exec or, if exec is empty, of the
+// container's first process.
 func (e *containerdEngine) resizeTerminal(ctx context.Context, id ids.ContainerID, exec string, w Window) error {
 	_, err := e.client.TaskService().ResizePty(e.context(ctx), &tasks.ResizePtyRequest{
 		ContainerID: string(id), ExecID: exec, Width: uint32(w.Columns), Height: uint32(w.Rows),

@@ -69,7 +69,7 @@ func (c *Config) SetDefaults() error {
 	return nil
 }
 
-// Validate returns all that is wrong with c.
+// Validate returns all problems of c.
 func (c *Config) Validate() error {
 	var all error
 	for name, p := range map[string]string{"state directory": c.StateDir, "logger": c.Logger} {
@@ -106,8 +106,8 @@ type Deps struct {
 
 // Containerizer runs containers. See the package comment for the order of calls.
 //
-// Concurrency: all methods may be called at once. Launch and Destroy of one container run one after the
-// other; a Destroy ends the Launch under way.
+// Concurrency: all methods may be called concurrently. Launch and Destroy of one container run one after
+// the other; a Destroy ends the Launch under way.
 type Containerizer struct {
 	cfg       Config // never changes
 	engine    engine
@@ -118,7 +118,7 @@ type Containerizer struct {
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
 	turns     turns                                  // the calls under way
-	execs     execs                                  // how many further processes each container has
+	execs     execs                                  // how many extra processes each container has
 }
 
 // New returns a Containerizer. Call Recover before the first Launch.

@@ -92,7 +92,7 @@ func (c *Containerizer) drain(ctx context.Context, id ids.ContainerID) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	return drained(ctx, rec.labels[labelSandbox], rec.labels[labelTerminal] != "")
+	return awaitOutput(ctx, rec.labels[labelSandbox], rec.labels[labelTerminal] != "")
 }
 
 // stopSignal returns the signal that asks a container to end: the Spec's, or the image's
@@ -109,8 +109,8 @@ func stopSignal(s *Spec, c *ocispec.ImageConfig) syscall.Signal {
 	return syscall.SIGTERM
 }
 
-// Signal sends a signal to the container's first process. SIGTERM becomes the container's stop
-// signal (see Spec.StopSignal). A process that has ended is no error.
+// Signal sends a signal to the container's first process. SIGTERM becomes the container's stop signal (see
+// Spec.StopSignal). A process that has ended is not an error.
 //
 // The kernel drops signals to the first process of a container unless it handles them, so "sleep
 // 1000" would ignore SIGTERM. For SIGTERM, SIGINT, SIGHUP and SIGQUIT, Signal makes up for that:
@@ -129,10 +129,9 @@ func (c *Containerizer) Signal(ctx context.Context, id ids.ContainerID, sig sysc
 	return nil
 }
 
-// Destroy kills everything in a container and removes all that was made for it, except its
-// sandbox. It ends a Launch that is under way. It may be repeated; a container that does not
-// exist is no error. When ctx ends, Destroy still continues for up to a minute, so that little is
-// left half removed.
+// Destroy kills everything in a container and removes all that was made for it, except its sandbox. It
+// ends a Launch that is under way. It may be repeated; a container that does not exist is not an error.
+// When ctx ends, Destroy still continues for up to a minute, so that little is left half removed.
 func (c *Containerizer) Destroy(ctx context.Context, id ids.ContainerID) error {
 	t := c.turns.enter(id)
 	defer c.turns.leave(id, t)
@@ -170,7 +169,7 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, t *turn)
 	if err := c.engine.remove(ctx, id); err != nil {
 		return errors.Join(killed, err)
 	}
-	return errors.Join(killed, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretFiles(id).release(), os.RemoveAll(c.etc(id)))
+	return errors.Join(killed, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretFiles(id).release(), os.RemoveAll(c.etcDir(id)))
 }
 
 // finish kills the container's process and waits for its exit. If calls wait for the end, it

@@ -34,7 +34,7 @@ type engine interface {
 	// startCut reports whether the start of a container that has ended began but never finished.
 	startCut(id ids.ContainerID) bool
 	// kill signals the first process. If the kernel would drop the signal, kill does what the signal does by
-	// default. A process that has ended is no error.
+	// default. A process that has ended is not an error.
 	kill(ctx context.Context, id ids.ContainerID, sig int) error
 	// exec starts another process in a running container. describe receives the description of the first
 	// process and returns that of the new one.
@@ -71,8 +71,8 @@ type creation struct {
 	labels map[string]string
 	output string // URI that receives both streams, see logURI
 
-	users   *users  // of the container; nil: the host's
-	sources sources // of its mounts, opened
+	users   *users  // the container's user mapping; nil if it has the host's users
+	sources sources // the opened sources of its mounts
 	pins    pins    // where spec expects the sources
 }
 
@@ -81,7 +81,7 @@ type record struct {
 	id     ids.ContainerID
 	labels map[string]string // nil if the container was prepared but never created
 	state  state
-	pid    uint32 // of its first process on the host; 0 if absent
+	pid    uint32 // ID of its first process on the host; 0 if absent
 }
 
 // state is the state of a container's first process.

@@ -50,8 +50,8 @@ func classify(err error) error {
 // CommandError is the error of a launch that failed because the command can't be run.
 type CommandError struct {
 	Code  int    // the exit code that a shell would report: 126 or 127
-	text  string // for people, without the class
-	class error  // of package errs
+	text  string // the message, without the class
+	class error  // a class of package errs
 }
 
 func (e *CommandError) Error() string { return e.text + ": " + e.class.Error() }

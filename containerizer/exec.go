@@ -15,8 +15,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// ExecSpec describes a further process for a running container. The process has the namespaces, the cgroup,
-// the capabilities and the system calls of the first one. Fields that are empty are as for the first one, too.
+// ExecSpec describes an extra process to start in a running container, as `docker exec` does. The process
+// has the same namespaces, cgroup, capabilities and seccomp filter as the container's first process. Empty
+// fields take their values from the first process, too.
 type ExecSpec struct {
 	// Shell, Value and Args are the command, as in Spec. Value is required: the image's own command is not run
 	// again.
@@ -24,8 +25,8 @@ type ExecSpec struct {
 	Value string
 	Args  []string
 
-	Env        []string // KEY=VALUE; wins over the container's variables
-	User       string   // name or number, with :group or :gid
+	Env        []string // KEY=VALUE pairs that override the container's variables
+	User       string   // user name or UID, optionally followed by :group or :gid
 	WorkingDir string
 	TTY        *Window // size of the process's own terminal; nil: it has none
 }
@@ -36,48 +37,48 @@ type Window struct{ Rows, Columns uint16 }
 // Streams are the input and the output of a process. Without Stdin the input is empty; without a writer the
 // output is dropped. With a terminal, all output goes to Stdout.
 type Streams struct {
-	Stdin          io.Reader // Close waits for a blocked Read: end it first
+	Stdin          io.Reader // Process.Close waits for a Read in progress, so unblock the reader first
 	Stdout, Stderr io.Writer
 }
 
-// Process is a further process in a container. The caller must call Close in the end.
+// Process is an extra process that Exec started in a container. The caller must Close it.
 type Process interface {
-	// Wait waits until the process has ended and its output was delivered, and returns the exit code. If that
-	// was lost, unknown is true.
+	// Wait waits until the process has ended and its output was delivered, and returns the exit code. If the
+	// exit code was lost, unknown is true.
 	Wait(ctx context.Context) (code int, unknown bool, err error)
 	// Resize sets the size of the process's terminal, which may be 0×0.
 	Resize(ctx context.Context, w Window) error
-	// Signal signals the process. One that has ended is no error.
+	// Signal sends a signal to the process. It returns nil if the process has already ended.
 	Signal(ctx context.Context, sig syscall.Signal) error
-	// Close kills the process if it still runs, and removes what was made for it.
+	// Close kills the process if it still runs, and frees its resources.
 	Close(ctx context.Context) error
 }
 
-// process is a running further process, as an engine holds it.
+// process is the engine's handle for an extra process.
 type process interface {
 	// wait waits for the end of the process and of its output.
 	wait(ctx context.Context) (exit, error)
 	resize(ctx context.Context, w Window) error
 	signal(ctx context.Context, sig syscall.Signal) error
-	// remove kills the process if it still runs, and removes what was made for it. It may be repeated.
+	// remove kills the process if it still runs, and frees its resources. It may be repeated.
 	remove(ctx context.Context) error
 }
 
-// further is the Process that Exec returns. It counts against maxExecs until Close.
-type further struct {
+// countedProcess is the Process that Exec returns. It counts against maxExecs until Close.
+type countedProcess struct {
 	p       process
-	release func()    // uncounts it
-	once    sync.Once // for release
+	release func()    // subtracts the process from its container's count
+	once    sync.Once // makes sure that release is called only once
 }
 
-// maxExecs is the largest number of further processes in a container.
+// maxExecs is the largest number of extra processes in a container.
 const maxExecs = 64
 
-// Exec starts a further process in a running container.
+// Exec starts an extra process in a running container.
 //
-// Errors: errs.NotFound if there is no such container, errs.Conflict if it does not run,
-// errs.Exhausted if it has 64 further processes already, errs.Invalid if s is wrong. If the
-// command can't be run, the error is a *CommandError.
+// Errors: errs.NotFound if there is no such container, errs.Conflict if it does not run, errs.Exhausted if
+// it has 64 extra processes already, errs.Invalid if s is wrong. If the command can't be run, the error is
+// a *CommandError.
 func (c *Containerizer) Exec(ctx context.Context, id ids.ContainerID, s ExecSpec, io Streams) (Process, error) {
 	x, err := c.exec(ctx, id, &s, io)
 	if err != nil {
@@ -87,7 +88,7 @@ func (c *Containerizer) Exec(ctx context.Context, id ids.ContainerID, s ExecSpec
 }
 
 // exec does the work of Exec.
-func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpec, io Streams) (*further, error) {
+func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpec, io Streams) (*countedProcess, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
@@ -108,19 +109,21 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 		release()
 		return nil, err
 	}
-	return &further{p: p, release: release}, nil
+	return &countedProcess{p: p, release: release}, nil
 }
 
-func (x *further) Wait(ctx context.Context) (code int, unknown bool, err error) {
+func (x *countedProcess) Wait(ctx context.Context) (code int, unknown bool, err error) {
 	e, err := x.p.wait(ctx)
 	return e.code, e.unknown, err
 }
 
-func (x *further) Resize(ctx context.Context, w Window) error { return x.p.resize(ctx, w) }
+func (x *countedProcess) Resize(ctx context.Context, w Window) error { return x.p.resize(ctx, w) }
 
-func (x *further) Signal(ctx context.Context, sig syscall.Signal) error { return x.p.signal(ctx, sig) }
+func (x *countedProcess) Signal(ctx context.Context, sig syscall.Signal) error {
+	return x.p.signal(ctx, sig)
+}
 
-func (x *further) Close(ctx context.Context) error {
+func (x *countedProcess) Close(ctx context.Context) error {
 	err := x.p.remove(ctx)
 	x.once.Do(x.release)
 	return err
@@ -134,7 +137,7 @@ func (w Window) validate() error {
 	return nil
 }
 
-// validate refuses what can't be run, by the same rules as for a Spec.
+// validate checks s by the same rules as the command of a Spec.
 func (s *ExecSpec) validate() error {
 	if s.Value == "" {
 		return invalid("there is no command")
@@ -152,8 +155,8 @@ func (s *ExecSpec) validate() error {
 	return (&Spec{Value: s.Value, Args: s.Args, Env: s.Env, User: s.User}).validateCommand()
 }
 
-// process returns the OCI description of the new process. It starts from that of the first
-// process, whose pid is needed to look up users.
+// process returns the OCI description of the new process: a copy of the first process's description, with
+// s applied. pid is the first process's ID; user names are looked up in its root directory.
 func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, error) {
 	p := *first
 	p.Args = []string{s.Value}
@@ -163,7 +166,7 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 	case len(s.Args) > 0:
 		p.Args = append(p.Args, s.Args[1:]...)
 	}
-	p.Env = over(first.Env, s.Env)
+	p.Env = mergeEnv(first.Env, s.Env)
 	if s.WorkingDir != "" {
 		p.Cwd = path.Clean(s.WorkingDir)
 	}
@@ -187,8 +190,8 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 	return &p, nil
 }
 
-// over returns env with the variables of more, which win.
-func over(env, more []string) []string {
+// mergeEnv merges two lists of KEY=VALUE pairs. If a key is in both, the value in more wins.
+func mergeEnv(env, more []string) []string {
 	at := make(map[string]int)
 	var out []string
 	for _, kv := range append(env[:len(env):len(env)], more...) {
@@ -203,20 +206,20 @@ func over(env, more []string) []string {
 	return out
 }
 
-// execs counts the further processes of containers. The zero value has none.
+// execs counts the extra processes of each container. The zero value is ready to use.
 type execs struct {
 	mu   sync.Mutex
-	byID map[ids.ContainerID]int // never 0
+	byID map[ids.ContainerID]int // number of processes; a container without any has no entry
 }
 
-// enter counts one more process of a container until leave is called.
+// enter adds one process to a container's count. The returned function subtracts it again.
 //
-// Errors: errs.Exhausted.
+// Errors: errs.Exhausted if the container already has maxExecs extra processes.
 func (e *execs) enter(id ids.ContainerID) (leave func(), err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.byID[id] >= maxExecs {
-		return nil, fmt.Errorf("it has %d of them already, end one first: %w", maxExecs, errs.Exhausted)
+		return nil, fmt.Errorf("the container already has %d extra processes, end one first: %w", maxExecs, errs.Exhausted)
 	}
 	if e.byID == nil {
 		e.byID = make(map[ids.ContainerID]int)

@@ -13,12 +13,13 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/ids"
 	"mezzo/containerizer"
 	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 
-// TestExec: goal, that a further process does what it would do in a shell of the
+// TestExec: goal, that an extra process does what it would do in a shell of the
 // container, and leaves nothing; method, real processes in one container.
 func TestExec(t *testing.T) {
 	b := newBench(t)
@@ -29,23 +30,51 @@ func TestExec(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	sh := func(script string) containerizer.ExecSpec { return containerizer.ExecSpec{Shell: true, Value: script} }
-	run := func(t *testing.T, spec containerizer.ExecSpec, in io.Reader) (code int, stdout, stderr string) {
-		t.Helper()
-		var out, errOut testenv.Output
-		x, err := b.Exec(ctx, s.ID, spec, containerizer.Streams{Stdin: in, Stdout: &out, Stderr: &errOut})
-		if err != nil {
-			t.Fatal(err)
-		}
-		code, unknown, err := x.Wait(ctx)
-		if err != nil || unknown {
-			t.Fatal(unknown, err)
-		}
-		if err := x.Close(ctx); err != nil {
-			t.Error(err)
-		}
-		return code, out.String(), errOut.String()
+	e := execBench{bench: b, ctx: ctx, id: s.ID}
+	e.testCommands(t)
+	t.Run("no such command", e.testNoSuchCommand)
+	t.Run("terminal", e.testTerminal)
+	t.Run("signal and close", e.testSignalAndClose)
+	t.Run("many", e.testMany)
+	t.Run("the container ends", e.testContainerEnds) // last, because it kills the container
+	if left, err := os.ReadDir(filepath.Join(b.dir, "state", "exec")); err != nil || len(left) > 0 {
+		t.Errorf("left: %v, %v", left, err)
 	}
+	if err := b.Destroy(ctx, s.ID); err != nil {
+		t.Error(err)
+	}
+}
+
+// execBench is the running container that the parts of TestExec share.
+type execBench struct {
+	*bench
+	ctx context.Context // bounds the whole test
+	id  ids.ContainerID
+}
+
+func shellExec(script string) containerizer.ExecSpec {
+	return containerizer.ExecSpec{Shell: true, Value: script}
+}
+
+// run runs a process to its end, and returns its exit code and output.
+func (b execBench) run(t *testing.T, spec containerizer.ExecSpec, in io.Reader) (code int, stdout, stderr string) {
+	t.Helper()
+	var out, errOut testenv.Output
+	x, err := b.Exec(b.ctx, b.id, spec, containerizer.Streams{Stdin: in, Stdout: &out, Stderr: &errOut})
+	if err != nil {
+		t.Fatal(err)
+	}
+	code, unknown, err := x.Wait(b.ctx)
+	if err != nil || unknown {
+		t.Fatal(unknown, err)
+	}
+	if err := x.Close(b.ctx); err != nil {
+		t.Error(err)
+	}
+	return code, out.String(), errOut.String()
+}
+
+func (b execBench) testCommands(t *testing.T) {
 	big := strings.Repeat("0123456789abcde\n", 40_000)
 	for _, row := range []struct {
 		name           string
@@ -54,116 +83,115 @@ func TestExec(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		{"streams and code", sh("echo out; echo err >&2; exit 7"), nil, 7, "out\n", "err\n"},
-		{"no input", sh("cat; echo end"), nil, 0, "end\n", ""},
-		{"input", sh("cat"), strings.NewReader("a\nb\n"), 0, "a\nb\n", ""},
-		{"much of it", sh("cat"), strings.NewReader(big), 0, big, ""},
+		{"streams and code", shellExec("echo out; echo err >&2; exit 7"), nil, 7, "out\n", "err\n"},
+		{"no input", shellExec("cat; echo end"), nil, 0, "end\n", ""},
+		{"input", shellExec("cat"), strings.NewReader("a\nb\n"), 0, "a\nb\n", ""},
+		{"much of it", shellExec("cat"), strings.NewReader(big), 0, big, ""},
 		{"environment", containerizer.ExecSpec{
 			Shell: true, Value: "echo $COLOR $MORE; pwd; id -u", Env: []string{"MORE=x"}, WorkingDir: "/bin",
 			User: "app",
 		}, nil, 0, "blue x\n/bin\n1000\n", ""},
-		{"killed", sh("kill -9 $$"), nil, 137, "", ""},
-		{"what it left behind", sh("sleep 1000 & echo done"), nil, 0, "done\n", ""},
+		{"killed", shellExec("kill -9 $$"), nil, 137, "", ""},
+		{"what it left behind", shellExec("sleep 1000 & echo done"), nil, 0, "done\n", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			code, stdout, stderr := run(t, row.spec, row.in)
+			code, stdout, stderr := b.run(t, row.spec, row.in)
 			if code != row.code || stdout != row.stdout || stderr != row.stderr {
 				t.Errorf("code %d, stdout of %d bytes %.60q, stderr %.60q", code, len(stdout), stdout, stderr)
 			}
 		})
 	}
+}
 
-	t.Run("no such command", func(t *testing.T) {
-		_, err := b.Exec(ctx, s.ID, containerizer.ExecSpec{Value: "nonesuch"}, containerizer.Streams{})
-		if command := (*containerizer.CommandError)(nil); !errors.As(err, &command) || command.Code != 127 {
-			t.Errorf("got %v", err)
-		}
-	})
-	t.Run("terminal", func(t *testing.T) {
-		var out testenv.Output
-		in, keys := io.Pipe()
-		x, err := b.Exec(ctx, s.ID, containerizer.ExecSpec{
-			Value: "sh", TTY: &containerizer.Window{Rows: 33, Columns: 111},
-		}, containerizer.Streams{Stdin: in, Stdout: &out})
-		if err != nil {
-			t.Fatal(err)
-		}
-		fmt.Fprint(keys, "stty size\n")
-		testenv.Until(t, "the terminal has its size", func() bool { return strings.Contains(out.String(), "33 111") })
-		if err := x.Resize(ctx, containerizer.Window{Rows: 44, Columns: 122}); err != nil {
+func (b execBench) testNoSuchCommand(t *testing.T) {
+	_, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{Value: "nonesuch"}, containerizer.Streams{})
+	if command := (*containerizer.CommandError)(nil); !errors.As(err, &command) || command.Code != 127 {
+		t.Errorf("got %v", err)
+	}
+}
+
+func (b execBench) testTerminal(t *testing.T) {
+	var out testenv.Output
+	in, keys := io.Pipe()
+	x, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{
+		Value: "sh", TTY: &containerizer.Window{Rows: 33, Columns: 111},
+	}, containerizer.Streams{Stdin: in, Stdout: &out})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprint(keys, "stty size\n")
+	testenv.Until(t, "the terminal has its size", func() bool { return strings.Contains(out.String(), "33 111") })
+	if err := x.Resize(b.ctx, containerizer.Window{Rows: 44, Columns: 122}); err != nil {
+		t.Error(err)
+	}
+	fmt.Fprint(keys, "stty size; exit 4\n")
+	if code, _, err := x.Wait(b.ctx); code != 4 || err != nil || !strings.Contains(out.String(), "44 122") {
+		t.Errorf("code %d, %v, %q", code, err, out.String())
+	}
+	keys.Close()
+	if err := x.Close(b.ctx); err != nil {
+		t.Error(err)
+	}
+}
+
+func (b execBench) testSignalAndClose(t *testing.T) {
+	var out testenv.Output
+	x, err := b.Exec(b.ctx, b.id, shellExec("trap 'echo got it' USR1; echo up; while :; do sleep 0.1; done"),
+		containerizer.Streams{Stdout: &out})
+	if err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the shell is up", func() bool { return out.String() == "up\n" })
+	if err := x.Signal(b.ctx, syscall.SIGUSR1); err != nil {
+		t.Error(err)
+	}
+	testenv.Until(t, "the shell has its input", func() bool { return strings.Contains(out.String(), "got it") })
+	for range 2 {
+		if err := x.Close(b.ctx); err != nil {
 			t.Error(err)
 		}
-		fmt.Fprint(keys, "stty size; exit 4\n")
-		if code, _, err := x.Wait(ctx); code != 4 || err != nil || !strings.Contains(out.String(), "44 122") {
-			t.Errorf("code %d, %v, %q", code, err, out.String())
-		}
-		keys.Close()
-		if err := x.Close(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	t.Run("signal and close", func(t *testing.T) {
-		var out testenv.Output
-		x, err := b.Exec(ctx, s.ID, sh("trap 'echo got it' USR1; echo up; while :; do sleep 0.1; done"), containerizer.Streams{Stdout: &out})
-		if err != nil {
-			t.Fatal(err)
-		}
-		testenv.Until(t, "the shell is up", func() bool { return out.String() == "up\n" })
-		if err := x.Signal(ctx, syscall.SIGUSR1); err != nil {
-			t.Error(err)
-		}
-		testenv.Until(t, "the shell has its input", func() bool { return strings.Contains(out.String(), "got it") })
-		for range 2 {
-			if err := x.Close(ctx); err != nil {
+	}
+}
+
+func (b execBench) testMany(t *testing.T) {
+	var wg sync.WaitGroup
+	for i := range 8 {
+		wg.Go(func() {
+			var out testenv.Output
+			x, err := b.Exec(b.ctx, b.id, shellExec(fmt.Sprint("echo ", i)), containerizer.Streams{Stdout: &out})
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			if _, _, err := x.Wait(b.ctx); err != nil || out.String() != fmt.Sprintln(i) {
+				t.Errorf("process %d wrote %q, %v", i, out.String(), err)
+			}
+			if err := x.Close(b.ctx); err != nil {
 				t.Error(err)
 			}
-		}
-	})
-	t.Run("many", func(t *testing.T) {
-		var wg sync.WaitGroup
-		for i := range 8 {
-			wg.Go(func() {
-				var out testenv.Output
-				x, err := b.Exec(ctx, s.ID, sh(fmt.Sprint("echo ", i)), containerizer.Streams{Stdout: &out})
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				if _, _, err := x.Wait(ctx); err != nil || out.String() != fmt.Sprintln(i) {
-					t.Errorf("process %d wrote %q, %v", i, out.String(), err)
-				}
-				if err := x.Close(ctx); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		wg.Wait()
-	})
-	t.Run("the container ends", func(t *testing.T) {
-		x, err := b.Exec(ctx, s.ID, sh("sleep 1000"), containerizer.Streams{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := b.Signal(ctx, s.ID, syscall.SIGKILL); err != nil {
-			t.Error(err)
-		}
-		if code, unknown, err := x.Wait(ctx); err != nil || !unknown && code != 137 {
-			t.Errorf("code %d, %v, %v", code, unknown, err)
-		}
-		if err := x.Close(ctx); err != nil {
-			t.Error(err)
-		}
-		if _, err := b.Wait(ctx, s.ID); err != nil {
-			t.Error(err)
-		}
-		if _, err := b.Exec(ctx, s.ID, sh("true"), containerizer.Streams{}); !errors.Is(err, errs.Conflict) {
-			t.Errorf("in an ended container: %v", err)
-		}
-	})
-	if left, err := os.ReadDir(filepath.Join(b.dir, "state", "exec")); err != nil || len(left) > 0 {
-		t.Errorf("left: %v, %v", left, err)
+		})
 	}
-	if err := b.Destroy(ctx, s.ID); err != nil {
+	wg.Wait()
+}
+
+func (b execBench) testContainerEnds(t *testing.T) {
+	x, err := b.Exec(b.ctx, b.id, shellExec("sleep 1000"), containerizer.Streams{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Signal(b.ctx, b.id, syscall.SIGKILL); err != nil {
 		t.Error(err)
+	}
+	if code, unknown, err := x.Wait(b.ctx); err != nil || !unknown && code != 137 {
+		t.Errorf("code %d, %v, %v", code, unknown, err)
+	}
+	if err := x.Close(b.ctx); err != nil {
+		t.Error(err)
+	}
+	if _, err := b.Wait(b.ctx, b.id); err != nil {
+		t.Error(err)
+	}
+	if _, err := b.Exec(b.ctx, b.id, shellExec("true"), containerizer.Streams{}); !errors.Is(err, errs.Conflict) {
+		t.Errorf("in an ended container: %v", err)
 	}
 }

@@ -96,8 +96,8 @@ func hostMounts(hidden []string) ([]specs.Mount, error) {
 	return list, nil
 }
 
-// boundBelow reports whether a mount of the host is mounted in containers, too. The root's own
-// directories are not its concern: they are always bound.
+// boundBelow reports whether a mount of the host is mounted in containers, too. It is not meant for the
+// top-level directories, which are always bound.
 func boundBelow(i *mountinfo.Info, hidden []string) bool {
 	p := i.Mountpoint
 	return strings.Count(p, "/") >= 2 && !ofKernel(p) && !withinAny(p, hidden) && holdsFiles(i) && !passing(p)

@@ -109,9 +109,9 @@ func (c *Containerizer) relaunch(ctx context.Context, s *Spec) (l Launched, fres
 // settleTimeout is the longest time that settle may take.
 const settleTimeout = 10 * time.Second
 
-// settle makes sure whether a container's command has begun, if a start was asked for but not
-// seen to succeed. It returns the container's record. The state in it is created only if the
-// command has not begun and never will.
+// settle determines whether a container's command has begun, if a start was asked for but not seen to
+// succeed. It returns the container's record. The state in it is created only if the command has not begun
+// and never will.
 func (c *Containerizer) settle(ctx context.Context, rec record, m mark) (record, error) {
 	if !m.asked || m.done || rec.state != created && rec.state != running {
 		return rec, nil
@@ -173,7 +173,7 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	spec.Root = root.root()
-	if err := c.adjust(c.context(ctx), s, spec); err != nil {
+	if err := c.applySettings(c.context(ctx), s, spec); err != nil {
 		return Launched{}, err
 	}
 	c.coverSandboxes(s, spec)

@@ -122,8 +122,8 @@ func cloneDir(dir string, attr unix.MountAttr, u *users) (*os.File, error) {
 	return tree, nil
 }
 
-// openHostIDs decides whether this machine can run containers in user namespaces so that images work as
-// without, and logs the decision. The table is nil if containers have the host's users.
+// openHostIDs decides whether this machine can run containers in user namespaces without breaking images,
+// and logs the decision. The table is nil if containers have the host's users.
 func openHostIDs(cfg Config, v daemon.Version, log *slog.Logger) (*hostids.Table, error) {
 	if cfg.UserNamespaces == UsersOff {
 		return nil, nil

@@ -20,7 +20,7 @@ import (
 // The files are not synced to disk: after a crash of the machine, the processes are gone as well.
 type marks string
 
-// surely is the content of a mark after a start that succeeded.
+// surely is the content of a mark after a successful start.
 const surely = "surely"
 
 // mark is the recorded progress of a container's start. The zero value means: not asked.

@@ -113,7 +113,7 @@ func (c *Containerizer) coverSandboxes(s *Spec, o *specs.Spec) {
 	if s.Image != "" || at < 0 || !mounted { // not mounted by itself: it comes with the volume around it
 		return
 	}
-	beforeSandbox(s, o, specs.Mount{
+	mountBeforeSandbox(s, o, specs.Mount{
 		Destination: c.cfg.Sandboxes[at], Type: "tmpfs", Source: "tmpfs",
 		Options: []string{"nosuid", "nodev", "noexec", "mode=0711", "size=64k"},
 	})

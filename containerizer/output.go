@@ -17,15 +17,20 @@ import (
 	"mezzo/internal/errs"
 )
 
-// logURI returns the URI that makes the shim run "<program> logger <argument>" to receive output.
-// It can have only one key: with several, the shim would pass them in random order.
+// A container's output goes through pipes to a separate logger process, which writes it to files in the
+// sandbox. This file sets that up, and waits for the last output after the container's exit. The logger
+// shows its state by locking single bytes of those files: see package logger.
+
+// logURI returns the URI that makes containerd's shim start "<program> logger <argument>" and pipe the
+// container's output to it. The shim turns the URI's query into arguments. The query has only one key,
+// because the shim would pass several in random order.
 func logURI(program, argument string) string {
 	u := url.URL{Scheme: "binary", Path: program, RawQuery: url.Values{logger.Command: {argument}}.Encode()}
 	return u.String()
 }
 
-// createOutput creates the files that receive output, for the container's user. The logger would
-// do so as well, but could not report an error to the caller of Launch.
+// createOutput creates the files stdout and stderr in the sandbox, owned by the container's user. The
+// logger could create them too, but it has no way to report an error to the caller of Launch.
 func createOutput(sandbox string, uid, gid uint32) error {
 	for _, name := range []string{logger.Stdout, logger.Stderr} {
 		f, err := openOutput(filepath.Join(sandbox, name), os.O_CREATE)
@@ -39,7 +44,7 @@ func createOutput(sandbox string, uid, gid uint32) error {
 	return nil
 }
 
-// openOutput opens a file for output, which must be a regular one.
+// openOutput opens an output file. It refuses anything but a regular file.
 func openOutput(path string, flags int) (*os.File, error) {
 	f, err := os.OpenFile(path, logger.OpenFlags|flags, 0o644)
 	if err != nil {
@@ -55,10 +60,10 @@ func openOutput(path string, flags int) (*os.File, error) {
 	return f, nil
 }
 
-// drained waits until the logger has written all output of a container that has ended, or until
-// ctx ends. If the logger has ended, there is nothing to wait for. With a terminal, the shim may
-// still have output, and closes the logger's pipe after it.
-func drained(ctx context.Context, sandbox string, terminal bool) error {
+// awaitOutput waits until the logger has written all output of an ended container, or until ctx ends. It
+// returns at once if the logger has exited. If the container has a terminal, the shim may still have
+// buffered output, so awaitOutput also waits until the shim closes the pipe for stdout.
+func awaitOutput(ctx context.Context, sandbox string, terminal bool) error {
 	for name, fd := range map[string]int{logger.Stdout: logger.StdoutFD, logger.Stderr: logger.StderrFD} {
 		f, err := openOutput(filepath.Join(sandbox, name), 0)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -75,12 +80,13 @@ func drained(ctx context.Context, sandbox string, terminal bool) error {
 	return nil
 }
 
-// idlePoll is the time between two looks at a logger.
+// idlePoll is how often awaitIdle checks the logger.
 const idlePoll = 2 * time.Millisecond
 
-// awaitIdle waits until the logger has written everything to f that came through its descriptor
-// fd. If closed is set, it also waits until the shim has closed the pipe.
-func awaitIdle(ctx context.Context, f *os.File, fd int, closed bool) error {
+// awaitIdle waits until the logger has copied everything from a pipe to the file f. fd is the pipe's file
+// descriptor in the logger's process. If untilClosed is set, awaitIdle also waits until the shim has
+// closed the pipe.
+func awaitIdle(ctx context.Context, f *os.File, fd int, untilClosed bool) error {
 	pid, err := lockedBy(f, logger.Present)
 	if err != nil || pid <= 0 {
 		return err
@@ -96,11 +102,11 @@ func awaitIdle(ctx context.Context, f *os.File, fd int, closed bool) error {
 	tick := time.NewTicker(idlePoll)
 	defer tick.Stop()
 	for {
-		over := true
-		if closed {
-			over = isClosed(pipe) // look at this first: what was written before the close is found below
+		complete := true
+		if untilClosed {
+			complete = isClosed(pipe) // check this first, so that isIdle sees all data written before the close
 		}
-		if idle, err := isIdle(f, pipe); over && idle || err != nil {
+		if idle, err := isIdle(f, pipe); complete && idle || err != nil {
 			return err
 		}
 		select {
@@ -118,8 +124,9 @@ func isClosed(pipe *os.File) bool {
 	return err == nil && n == 1 && poll[0].Revents&unix.POLLHUP != 0
 }
 
-// isIdle reports whether the pipe is empty and the logger has written all that it read. It must
-// look at the pipe first: the logger sets its Busy mark before it reads.
+// isIdle reports whether the pipe is empty and the logger has written all that it read. The order of the
+// two checks matters: the logger takes its Busy lock before it reads, so data that has left the pipe is
+// either in the file or covered by the lock.
 func isIdle(f, pipe *os.File) (bool, error) {
 	waiting, err := unix.IoctlGetInt(int(pipe.Fd()), unix.TIOCINQ)
 	if err != nil || waiting > 0 {
@@ -129,7 +136,8 @@ func isIdle(f, pipe *os.File) (bool, error) {
 	return pid == 0, err
 }
 
-// lockedBy returns the process that has a lock on one byte of f; 0 if there is none.
+// lockedBy returns the ID of the process that has locked the byte at the given offset of f; 0 if it is not
+// locked.
 func lockedBy(f *os.File, at int64) (pid int32, err error) {
 	l := syscall.Flock_t{Type: syscall.F_WRLCK, Start: at, Len: 1}
 	if err := syscall.FcntlFlock(f.Fd(), syscall.F_GETLK, &l); err != nil {

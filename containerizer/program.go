@@ -119,7 +119,7 @@ func halt(ctx context.Context, pid uint32, waiting program) (halted bool, err er
 	return false, errors.Join(err, signal(unix.SIGCONT))
 }
 
-// stopPoll is the time between two looks at a process that is about to stop.
+// stopPoll is the time between two checks of a process that is about to stop.
 const stopPoll = time.Millisecond
 
 // awaitStopped waits until no thread of a process runs any more, or the process has ended.
@@ -140,7 +140,7 @@ func awaitStopped(ctx context.Context, pid uint32) error {
 
 // isStopped reports whether every thread of a process is stopped or has ended.
 func isStopped(pid uint32) (bool, error) {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid)) // the pattern is right
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid)) // fails only for an invalid pattern
 	for _, dir := range threads {
 		fields, err := statOf(dir)
 		if err != nil {

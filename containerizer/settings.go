@@ -17,29 +17,28 @@ import (
 	"mezzo/api/ids"
 )
 
-// Settings are options of a container that most do not need. The zero value of each is the
-// default.
+// Settings are the less common options of a container. The zero value of each field selects the default.
 type Settings struct {
-	Rlimits  []Rlimit `json:",omitempty"` // in place of the default limits of the same types
+	Rlimits  []Rlimit `json:",omitempty"` // process limits; each replaces the default of its type
 	ShmBytes int64    `json:",omitempty"` // size of /dev/shm; 0: 64 MiB
-	Tmpfs    []Tmpfs  `json:",omitempty"` // only for containers with an image
+	Tmpfs    []Tmpfs  `json:",omitempty"` // in-memory file systems to mount; only for containers with an image
 
-	ReadOnlyRoot bool              `json:",omitempty"` // only for containers with an image: others can't write there anyway
-	Sysctls      map[string]string `json:",omitempty"` // only those that a container has of its own; runc refuses others
-	NoNetwork    bool              `json:",omitempty"` // a network of its own, with the loopback device alone
+	ReadOnlyRoot bool              `json:",omitempty"` // mount the image read-only; without an image, the root always is
+	Sysctls      map[string]string `json:",omitempty"` // kernel parameters; runc refuses those that are not per namespace
+	NoNetwork    bool              `json:",omitempty"` // use a new network namespace that has only the loopback device
 
-	Groups []string `json:",omitempty"` // more groups of the container's user, by name or number
+	Groups []string `json:",omitempty"` // supplementary groups of the container's user, by name or number
 
 	Hosts []string `json:",omitempty"` // lines added to /etc/hosts
-	DNS   DNS      `json:",omitzero"`  // in place of the lines of the host's /etc/resolv.conf
+	DNS   DNS      `json:",omitzero"`  // overrides for the host's /etc/resolv.conf
 
 	// Each of these three lets root in the container take over the host. The caller decides which tasks may
 	// have them.
 	Devices    []Device `json:",omitempty"`
-	Privileged bool     `json:",omitempty"` // all capabilities, devices and files of the kernel
-	Unconfined bool     `json:",omitempty"` // no filter of system calls
+	Privileged bool     `json:",omitempty"` // grant all capabilities, all devices, and access to the kernel's files
+	Unconfined bool     `json:",omitempty"` // switch off the seccomp filter, which restricts system calls
 
-	Seccomp string   `json:",omitempty"` // name of the filter of system calls; empty: the machine's default
+	Seccomp string   `json:",omitempty"` // name of the seccomp profile; empty for the machine's default
 	Dropped []string `json:",omitempty"` // capabilities taken out of the default set; "ALL": all of them
 }
 
@@ -61,7 +60,7 @@ type Device struct {
 	Access         string // letters of "rwm": read, write, mknod
 }
 
-// DNS configures how the container looks up names. An empty list means the host's.
+// DNS has the values for the container's /etc/resolv.conf. For each empty list, the host's values apply.
 type DNS struct{ Servers, Search, Options []string }
 
 // validate checks the settings that would otherwise fail later, with an error that is hard to understand.
@@ -84,8 +83,8 @@ func (s *Settings) validate() error {
 
 const shmPath = "/dev/shm"
 
-// adjust edits the OCI spec by the Settings of s.
-func (c *Containerizer) adjust(ctx context.Context, s *Spec, o *specs.Spec) error {
+// applySettings writes the Settings of s into the OCI spec o.
+func (c *Containerizer) applySettings(ctx context.Context, s *Spec, o *specs.Spec) error {
 	// Drop the limits that containerd's library sets by default.
 	o.Process.Rlimits = nil
 	for _, l := range s.Rlimits {
@@ -101,7 +100,7 @@ func (c *Containerizer) adjust(ctx context.Context, s *Spec, o *specs.Spec) erro
 		}
 	}
 	for _, t := range s.Tmpfs {
-		beforeSandbox(s, o, specs.Mount{
+		mountBeforeSandbox(s, o, specs.Mount{
 			Destination: t.Target, Type: "tmpfs", Source: "tmpfs",
 			Options: append([]string{"nosuid", "nodev", "noexec"}, t.Options...),
 		})
@@ -115,7 +114,7 @@ func (c *Containerizer) adjust(ctx context.Context, s *Spec, o *specs.Spec) erro
 	if s.NoNetwork {
 		o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.NetworkNamespace})
 	}
-	if err := c.nameService(s, o); err != nil {
+	if err := c.setUpNameService(s, o); err != nil {
 		return err
 	}
 	var edits []oci.SpecOpts
@@ -133,14 +132,15 @@ func (c *Containerizer) adjust(ctx context.Context, s *Spec, o *specs.Spec) erro
 	return nil
 }
 
-// etc returns the directory with the container's own files for name resolution.
-func (c *Containerizer) etc(id ids.ContainerID) string {
+// etcDir returns the directory on the host that holds the container's versions of /etc/hosts and
+// /etc/resolv.conf.
+func (c *Containerizer) etcDir(id ids.ContainerID) string {
 	return filepath.Join(c.cfg.StateDir, "etc", string(id))
 }
 
-// nameService gives a container its own /etc/hosts and /etc/resolv.conf if they differ from the
-// host's. If it has a host name of its own, it can resolve that name.
-func (c *Containerizer) nameService(s *Spec, o *specs.Spec) error {
+// setUpNameService gives a container its own /etc/hosts and /etc/resolv.conf if they must differ from the
+// host's. If the Spec sets a host name, it is added to /etc/hosts so that the container can resolve it.
+func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec) error {
 	hosts := slices.Clone(s.Hosts)
 	if s.Hostname != "" {
 		short, _, _ := strings.Cut(s.Hostname, ".")
@@ -160,7 +160,7 @@ func (c *Containerizer) nameService(s *Spec, o *specs.Spec) error {
 		if err != nil {
 			return err
 		}
-		return c.replaceFile(s, o, "/etc/resolv.conf", s.DNS.over(text))
+		return c.replaceFile(s, o, "/etc/resolv.conf", s.DNS.applyTo(text))
 	}
 	return nil
 }
@@ -177,9 +177,9 @@ func readIfThere(path string) (string, error) {
 	return string(b) + "\n", nil
 }
 
-// over returns the text of a resolv.conf in which the lists of d replace the lines of the same
-// kind.
-func (d DNS) over(text string) string {
+// applyTo returns the text of a resolv.conf with d applied: each list that is not empty replaces the lines
+// of its kind.
+func (d DNS) applyTo(text string) string {
 	var out strings.Builder
 	for line := range strings.Lines(text) {
 		word, _, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -192,7 +192,7 @@ func (d DNS) over(text string) string {
 	for _, server := range d.Servers {
 		fmt.Fprintf(&out, "nameserver %s\n", server)
 	}
-	if len(d.Search) > 0 && !slices.Equal(d.Search, []string{"."}) { // docker's way to say none
+	if len(d.Search) > 0 && !slices.Equal(d.Search, []string{"."}) { // as in docker, "." means no search domains
 		fmt.Fprintf(&out, "search %s\n", strings.Join(d.Search, " "))
 	}
 	if len(d.Options) > 0 {
@@ -207,7 +207,7 @@ func (c *Containerizer) replaceFile(s *Spec, o *specs.Spec, path, text string) e
 	if slices.ContainsFunc(s.Mounts, func(m Mount) bool { return m.Target == path }) {
 		return nil
 	}
-	file := filepath.Join(c.etc(s.ID), filepath.Base(path))
+	file := filepath.Join(c.etcDir(s.ID), filepath.Base(path))
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return fmt.Errorf("name service: %w", err)
 	}
@@ -215,13 +215,13 @@ func (c *Containerizer) replaceFile(s *Spec, o *specs.Spec, path, text string) e
 		return fmt.Errorf("name service: %w", err)
 	}
 	o.Mounts = slices.DeleteFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == path })
-	beforeSandbox(s, o, bind(file, path, true))
+	mountBeforeSandbox(s, o, bind(file, path, true))
 	return nil
 }
 
-// beforeSandbox adds a mount before those of the sandbox and the volumes, since these may be
-// inside it.
-func beforeSandbox(s *Spec, o *specs.Spec, m specs.Mount) {
+// mountBeforeSandbox inserts m before the mounts of the sandbox and the volumes. Their targets may be
+// inside m's, and m would hide them if it came later.
+func mountBeforeSandbox(s *Spec, o *specs.Spec, m specs.Mount) {
 	at := slices.IndexFunc(o.Mounts, func(m specs.Mount) bool {
 		return m.Destination == SandboxPath && s.Image != "" || m.Destination == s.Sandbox && s.Image == ""
 	})

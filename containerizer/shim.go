@@ -14,7 +14,7 @@ import (
 // endShim kills the shim of a container that containerd does not know any more. If an agent dies while
 // containerd deletes a task for it, containerd forgets the task, but its shim lives on.
 func endShim(id ids.ContainerID, address string) {
-	lines, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is right
+	lines, _ := filepath.Glob("/proc/[0-9]*/cmdline") // fails only for an invalid pattern
 	for _, path := range lines {
 		line, err := os.ReadFile(path)
 		if err != nil || !isShim(line, id, address) {

@@ -27,12 +27,12 @@ type source struct {
 	// in is the index of the source inside which this one is mounted: the one with the longest Target above this
 	// one's. Negative if there is none; the runtime then mounts this source.
 	in    int
-	users *users // of the container, to whom its files belong there; nil: the host's
+	users *users // the user mapping for the source's files; nil if the container has the host's users
 	// mayMake allows creating a missing mount point inside the other source, because it is in the sandbox.
 	mayMake bool
 }
 
-// sources are the opened sources of a Spec's mounts, in the same order. The sandbox may follow them: if it is
+// sources are the opened sources of a Spec's mounts, in the same order. The sandbox follows them if it is
 // not mounted by its path.
 type sources []source
 
@@ -194,7 +194,7 @@ func (s source) clone() (*os.File, error) {
 		return nil, os.NewSyscallError("open_tree", err)
 	}
 	tree := os.NewFile(uintptr(fd), s.Source)
-	// Private, or an unmount below it would also unmount on the host.
+	// Make it private, or an unmount below it would also unmount on the host.
 	attr := unix.MountAttr{Propagation: unix.MS_PRIVATE, Attr_set: unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV}
 	if s.ReadOnly {
 		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY

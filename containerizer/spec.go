@@ -38,23 +38,24 @@ type Spec struct {
 	// and may change between two launches of the same Spec, so it is not part of the digest.
 	BaseEnv    []string `json:"-"`
 	Env        []string
-	User       string // name or number, with :group or :gid; empty: the image's, or root
-	WorkingDir string // empty: the image's, or the sandbox
-	Hostname   string // empty: the host's
+	User       string // user name or UID, optionally with :group or :gid; empty: the image's user, or root
+	WorkingDir string // where the command starts; empty: the image's directory, or the sandbox
+	Hostname   string // the container's host name; empty: the host's
 
 	// TTY gives the command a terminal of this size: all output goes to "stdout", and Terminal writes the
 	// input. nil: no terminal, and no input.
 	TTY *Window `json:",omitempty"`
 
 	// Sandbox is a directory on the host. The container sees it at SandboxPath or, without an image, at its
-	// own path. Launch makes the container's user its owner, as of the sources of Mounts in it, and creates
-	// "stdout" and "stderr" there.
+	// own path. Launch makes the container's user the owner of the sandbox and of the sources of Mounts in it,
+	// and creates "stdout" and "stderr" there.
 	Sandbox string
-	Mounts  []Mount
+	Mounts  []Mount // volumes and secrets to mount in the container
 
-	// Tenant is for whom the container runs. If it has an image, its users are ordinary users of the host, and
-	// others than those of other tenants (see users.go). Empty: root in the container is root of the host. It
-	// is not part of the digest, because earlier releases don't know it.
+	// Tenant names the party that the container runs for. If the container has an image, its users are mapped
+	// to unprivileged users of the host, different ones for each tenant (see users.go). If Tenant is empty,
+	// root in the container is root of the host. Tenant is not part of the digest, because earlier releases
+	// don't know it.
 	Tenant string `json:"-"`
 
 	// Fill puts what the command needs into the sandbox, for this user. Launch calls it when the image is
@@ -66,8 +67,8 @@ type Spec struct {
 
 	Settings
 
-	Capabilities []string // added to the default set, such as "CAP_NET_ADMIN"
-	Limits       isolator.Limits
+	Capabilities []string        // added to the default set, such as "CAP_NET_ADMIN"
+	Limits       isolator.Limits // the resources that it is guaranteed and may use
 	Group        *isolator.Group `json:",omitempty"` // the task group that the container belongs to; nil: none
 	Within       ids.ContainerID `json:",omitempty"` // the container in which this one is nested; empty: none
 }
@@ -80,7 +81,7 @@ type Mount struct {
 	Source   string // absolute path on the host
 	Target   string // absolute path in the container
 	ReadOnly bool
-	Own      bool `json:",omitempty"` // make the container's user the owner of the source, as of the sandbox
+	Own      bool `json:",omitempty"` // make the container's user the owner of the source
 
 	// Make creates the source, a directory, if it is missing. With Fill, it is a copy of the image's directory
 	// at Target; otherwise it is empty and belongs to the container's user.
@@ -94,14 +95,14 @@ type Mount struct {
 
 // Launched is the result of a Launch.
 type Launched struct {
-	PID         uint32 // of the first process, on the host
+	PID         uint32 // ID of the first process, on the host
 	ImageDigest string // empty without an image
 }
 
 // Termination is how a container ended.
 type Termination struct {
 	Code       int                  // exit code; 128 + the signal's number if a signal ended it
-	At         time.Time            // when, by the shim's clock
+	At         time.Time            // when it ended, by the shim's clock
 	Unknown    bool                 // the exit code was lost with the shim: ignore Code
 	Unstarted  bool                 // the start was interrupted before the command began; Code is the runtime's
 	Limitation *isolator.Limitation // the limit that ended it; nil if none did

@@ -19,9 +19,9 @@ import (
 // Source: ipc_namespaces(7).
 var ofIPC = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+)$`)
 
-// setIPC sets kernel parameters of the IPC namespace that a process is in. Before Linux 6.9 they belong to the
-// host's root, so that the runtime can't set them in a user namespace. Since then they belong to root there, whose
-// ID on the host is root.
+// setIPC sets kernel parameters of the IPC namespace that a process is in. Before Linux 6.9 only the
+// host's root may set them, so the runtime can't do it in a user namespace. Since 6.9 they belong to the
+// container's root; the argument root is that user's ID on the host.
 func setIPC(pid, root uint32, values map[string]string) error {
 	if len(values) == 0 {
 		return nil
@@ -33,7 +33,7 @@ func setIPC(pid, root uint32, values map[string]string) error {
 	defer namespace.Close() // nothing was written
 	result := make(chan error)
 	go func() {
-		runtime.LockOSThread() // for good: the thread ends with the goroutine
+		runtime.LockOSThread() // never unlocked, so that the thread ends with this goroutine
 		err := os.NewSyscallError("setns", unix.Setns(int(namespace.Fd()), unix.CLONE_NEWIPC))
 		for name, value := range values {
 			if err == nil {

@@ -59,7 +59,7 @@ func (t *terminal) Resize(ctx context.Context, w Window) error {
 // a writing end open as well, so the input does not end when the agent dies.
 type keyboard struct {
 	*os.File
-	resize func(ctx context.Context, w Window) error // of the terminal
+	resize func(ctx context.Context, w Window) error // resizes the terminal
 }
 
 func (k keyboard) Write(b []byte) (int, error) {

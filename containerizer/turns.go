@@ -23,8 +23,8 @@ type turn struct {
 	token   chan struct{}           // capacity 1; full while a call has the turn
 	users   int                     // calls that have entered; the last one to leave removes the turn
 	launch  context.CancelCauseFunc // ends the launch under way; nil if there is none
-	waiters int                     // calls of Wait
-	end     *Termination            // of a container that was destroyed while calls waited for its end; else nil
+	waiters int                     // number of Wait calls in progress
+	end     *Termination            // set if the container was destroyed while calls waited for its end
 }
 
 // enter returns the container's turn. The caller must call leave at its end.

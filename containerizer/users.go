@@ -23,15 +23,16 @@ import (
 
 // Values of Config.UserNamespaces.
 const (
-	UsersAuto     = "auto"     // if the machine, and the container's volumes, can do it
-	UsersRequired = "required" // or containers with an image don't start
+	UsersAuto     = "auto"     // use user namespaces if the machine and the container's volumes support them
+	UsersRequired = "required" // containers with an image don't start without a user namespace
 	UsersOff      = "off"
 )
 
-// users are those of a container in a user namespace. A nil *users stands for the host's users.
+// users maps the users of a container in a user namespace to those of the host. A nil *users stands for
+// the host's users.
 type users struct {
 	first     uint32   // ID on the host of the container's root; followed by those of the others
-	namespace *os.File // with this mapping, for mounts
+	namespace *os.File // a user namespace with this mapping, for mounts
 	// sysctls are the container's kernel parameters that the agent sets instead of the runtime.
 	sysctls map[string]string
 }
@@ -131,8 +132,8 @@ func (u *users) try(image snapshot, all sources) error {
 	return nil
 }
 
-// inPlace has limits that allow a process in a user namespace what a capability allows outside of one: there,
-// the capability has no effect.
+// inPlace maps capabilities that have no effect in a user namespace to the rlimits that permit the same
+// thing.
 //
 // Source: capabilities(7), mlock(2), setpriority(2), sched(7).
 var inPlace = map[string][]specs.POSIXRlimit{
@@ -140,7 +141,8 @@ var inPlace = map[string][]specs.POSIXRlimit{
 	"CAP_SYS_NICE": {{Type: "RLIMIT_NICE", Soft: 40, Hard: 40}, {Type: "RLIMIT_RTPRIO", Soft: 99, Hard: 99}},
 }
 
-// raise adds the limits in place of capabilities, unless the container has such a limit already.
+// raise adds the rlimits that stand in for capabilities (see inPlace), unless the container has such a
+// limit already.
 func raise(p *specs.Process, capabilities []string) {
 	for _, c := range capabilities {
 		for _, l := range inPlace[c] {
@@ -205,8 +207,9 @@ func keptOptions(path string) (options []string, err error) {
 	return options, nil
 }
 
-// adopt does for a process that waits for its start what the runtime can't do in a user namespace. It sets kernel
-// parameters, and makes the process's user the owner of its output: many images open /dev/stdout by name.
+// adopt finishes the setup of a process that waits for its start, with the steps that the runtime can't do
+// in a user namespace. It sets kernel parameters, and makes the process's user the owner of its output:
+// many images open /dev/stdout by name.
 func (u *users) adopt(pid uint32, p *specs.Process) error {
 	for fd := 1; fd <= 2 && !p.Terminal; fd++ {
 		pipe := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)

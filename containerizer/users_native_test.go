@@ -145,7 +145,7 @@ func TestMappedLayers(t *testing.T) {
 	}
 }
 
-// TestMappedExec: a further process has the container's users too, and can open its streams by name.
+// TestMappedExec: an extra process has the container's users too, and can open its streams by name.
 func TestMappedExec(t *testing.T) {
 	b := mapped(t)
 	defer b.wantNothingLeft(t)

@@ -47,20 +47,20 @@ const DefaultNamespace = "mezzo"
 type Daemon struct {
 	// These never change after Connect.
 	client   *containerd.Client
-	address  string   // of its socket
+	address  string   // path of containerd's socket
 	hidden   []string // see Hidden
 	runcRoot string   // see RuncRoot
-	version  Version
+	version  Version  // see Version
 
 	// The following are only set for a private containerd.
 	private bool
 	users   *os.File // keeps this process registered as a user, see places.enter
-	places  places
-	binary  string
+	places  places   // paths of its files and its socket
+	binary  string   // the program to run when it is restarted
 	proc    *process // nil if an earlier process started it
 
 	unkeep  context.CancelFunc // ends the goroutine that restarts containerd
-	keeping sync.WaitGroup     // that goroutine
+	keeping sync.WaitGroup     // waits for that goroutine
 }
 
 // Connect returns a connection to the containerd that cfg chooses, once it has answered. It logs

@@ -32,11 +32,11 @@ const (
 	Highest = 0x6fffffff
 )
 
-// Table is the ranges of all tenants. Its methods may be called at once.
+// Table is the ranges of all tenants. Its methods may be called concurrently.
 type Table struct {
 	path     string
-	proc     string // /proc, but for tests
-	reserved []span // of the host's users, from /etc/subuid and /etc/subgid
+	proc     string // "/proc", except in tests
+	reserved []span // ranges of the host's users, from /etc/subuid and /etc/subgid
 
 	mu     sync.Mutex
 	ranges map[string]uint32    // first ID by tenant; always as in the file
@@ -69,8 +69,8 @@ func Open(path string) (*Table, error) {
 	return t, nil
 }
 
-// First returns the first ID of a tenant's range. A new tenant gets a range that nobody has. If all are taken,
-// First forgets the tenants of which no process runs.
+// First returns the first ID of a tenant's range. A new tenant gets a range that nobody has. If all are
+// taken, First forgets the tenants that have no running process.
 //
 // Errors: errs.Exhausted if there is no range.
 func (t *Table) First(tenant string) (uint32, error) {
@@ -100,7 +100,7 @@ func (t *Table) First(tenant string) (uint32, error) {
 // launchTime is how long a new container of a tenant may take until it has a process.
 const launchTime = time.Hour
 
-// forget frees the ranges of tenants of which no process runs.
+// forget frees the ranges of tenants that have no running process.
 func (t *Table) forget() error {
 	used, err := inUse(t.proc)
 	if err != nil {

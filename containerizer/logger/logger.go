@@ -127,7 +127,7 @@ func copyAll(out *rotating, in *os.File) {
 type keeper struct {
 	out     interface{ Write([]byte) (int, error) }
 	dropped int   // bytes dropped since the last note
-	cause   error // of the last failed write
+	cause   error // error of the last failed write
 }
 
 // keep writes p, or drops what can't be written.
@@ -158,7 +158,7 @@ func (k *keeper) note() {
 func ignore(sig syscall.Signal) {
 	const ignored = 1 // SIG_IGN
 	action := [4]uintptr{ignored}
-	const setBytes = 8 // of a set of signals
+	const setBytes = 8 // size of a set of signals
 	syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, setBytes, 0, 0)
 }
 

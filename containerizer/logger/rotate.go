@@ -6,8 +6,8 @@ import (
 	"unsafe"
 )
 
-// rotating is an output file that starts again when it is full. The old file is renamed to name.1, what was
-// name.1 to name.2, and so on, up to keep.
+// rotating is an output file that starts again when it is full. The old file is renamed to name.1, the
+// previous name.1 to name.2, and so on, up to keep.
 //
 // The task may change these names at any time, and then loses its own output. So all operations are relative
 // to the sandbox's descriptor and follow no link: they can't affect files elsewhere.
