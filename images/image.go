@@ -21,7 +21,7 @@ import (
 // Image is an image on this machine whose layers are unpacked.
 type Image struct {
 	Ref     string        // the full reference
-	Digest  digest.Digest // of the index or manifest that Ref named at the time
+	Digest  digest.Digest // digest of the index or manifest that Ref named at the time
 	ChainID string        // name of the snapshot from which containerd makes a container's root file system
 	// Config is how the image's author wants it to be run. Check each value before use: the author may be an
 	// attacker. Ownership: shared, read only.
@@ -126,7 +126,7 @@ func (s *Store) Pin(ctx context.Context, owner string, labels map[string]string,
 	return nil
 }
 
-// Unpin ends what Pin began. An owner without a pin is no error.
+// Unpin releases the image that Pin kept for an owner. It succeeds even if the owner has no pin.
 func (s *Store) Unpin(ctx context.Context, owner string) error {
 	err := s.client.LeasesService().Delete(ctx, leases.Lease{ID: owner})
 	if err != nil && !errdefs.IsNotFound(err) {

@@ -11,9 +11,9 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Prune removes images and waits until their content is deleted. It keeps those that are pinned,
-// those that Ensure returned a short time ago, and those for which keep returns true. Images in
-// other namespaces of containerd are not its concern.
+// Prune removes images and waits until their content is deleted. It keeps those that are pinned, those
+// that Ensure returned a short time ago, and those for which keep returns true. It ignores images in other
+// namespaces of containerd.
 //
 // Errors: removed has the images that were removed all the same.
 func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []string, err error) {
@@ -66,11 +66,11 @@ func (s *Store) pinned(ctx context.Context) (map[string]bool, error) {
 	return pinned, nil
 }
 
-// lately remembers which images Ensure returned within the last life. They may not be pinned yet.
+// lately remembers which images Ensure returned recently (see the field life). They may not be pinned yet.
 type lately struct {
-	life  time.Duration // Config.PruneGrace
+	life  time.Duration // how long an image is remembered: Config.PruneGrace
 	mu    sync.Mutex
-	given map[string]time.Time // by full reference; entries older than life are removed by note
+	given map[string]time.Time // when each image was returned, by full reference; note removes old entries
 }
 
 // note records that an image is returned now.
@@ -89,7 +89,7 @@ func (l *lately) note(name string) {
 	l.given[name] = now
 }
 
-// has reports whether an image was returned within the last life.
+// has reports whether an image was returned recently.
 func (l *lately) has(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 
 // Ref is a reference to an image, in its full form.
 type Ref struct {
-	name    string // under which containerd keeps the image, "docker.io/library/busybox:latest"
+	name    string // the name under which containerd keeps the image, "docker.io/library/busybox:latest"
 	archive string // path of an archive; empty if the image is in a registry
 	member  string // name of the image in the archive; empty if it has only one
 }

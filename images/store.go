@@ -54,7 +54,7 @@ func (c *Config) SetDefaults() {
 	}
 }
 
-// Validate returns all that is wrong with c.
+// Validate returns all problems of c.
 func (c *Config) Validate() error {
 	if c.MaxPulls < 0 {
 		return fmt.Errorf("images: %d pulls at a time, want 0 (the default) or more: %w", c.MaxPulls, errs.Invalid)
@@ -70,16 +70,16 @@ type Deps struct {
 
 // Store holds the images of one containerd namespace. The images are in containerd; a Store has caches only.
 //
-// Concurrency: all methods may be called at once.
+// Concurrency: all methods may be called concurrently.
 type Store struct {
 	cfg      Config // never changes
 	client   *containerd.Client
 	log      *slog.Logger
-	platform platforms.MatchComparer // of this machine
+	platform platforms.MatchComparer // matches this machine's platform
 	flights  flights                 // fetches under way
 	known    known                   // images read before
 	lately   lately                  // images that Prune must keep for the moment
-	slots    chan struct{}           // capacity Config.MaxPulls; each running fetch has put one in
+	slots    chan struct{}           // has a token for each running fetch; its capacity is Config.MaxPulls
 }
 
 // New returns a Store.

@@ -37,7 +37,7 @@ type Container struct {
 // Group is several containers with a common limit: the sum of their limits and of Own. It exists from its
 // first member's Prepare to its last member's Cleanup.
 type Group struct {
-	ID  ids.ContainerID // no container has this ID
+	ID  ids.ContainerID // the group's ID, which no container may have
 	Own Limits          // added to the sum of the members' limits; 0 adds nothing
 	// Uncounted is set for a member whose limits are not part of the sum: it uses what the other members
 	// have.

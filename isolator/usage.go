@@ -9,23 +9,23 @@ type Usage struct {
 
 	CPU, CPUUser, CPUSystem time.Duration // CPU time of all processes: in total, in programs, in the kernel
 	Periods                 uint64        // periods in which the CPU limit was applied
-	ThrottledPeriods        uint64        // of Periods, those in which the container had to wait for the next
-	Throttled               time.Duration // time waited so, summed over CPUs
-	CPUPressure             *Pressure     // nil if the kernel has no PSI
+	ThrottledPeriods        uint64        // periods in which the container used up its CPU limit and had to wait
+	Throttled               time.Duration // total time of these waits, summed over CPUs
+	CPUPressure             *Pressure     // waits for a CPU; nil if the kernel has no PSI
 
-	MemCurrentBytes    uint64 // all memory charged to the container, page cache included
-	MemPeakBytes       uint64 // the highest MemCurrentBytes so far; 0 if the kernel does not report it
-	MemWorkingSetBytes uint64 // MemCurrentBytes without the page cache that the kernel can drop at once
-	MemAnonBytes       uint64 // memory of the programs themselves
-	MemFileBytes       uint64 // page cache
-	MemKernelBytes     uint64 // the kernel's own records for the container
-	OOMEvents          uint64 // how often an allocation met the limit and nothing could be reclaimed
-	OOMKills           uint64 // processes that the kernel killed for lack of memory
-	MemPressure        *Pressure
+	MemCurrentBytes    uint64    // all memory charged to the container, page cache included
+	MemPeakBytes       uint64    // the highest MemCurrentBytes so far; 0 if the kernel does not report it
+	MemWorkingSetBytes uint64    // MemCurrentBytes without the page cache that the kernel can drop at once
+	MemAnonBytes       uint64    // memory of the programs themselves
+	MemFileBytes       uint64    // page cache
+	MemKernelBytes     uint64    // the kernel's own records for the container
+	OOMEvents          uint64    // how often an allocation met the limit and nothing could be reclaimed
+	OOMKills           uint64    // processes that the kernel killed for lack of memory
+	MemPressure        *Pressure // waits for memory; nil if the kernel has no PSI
 
-	Pids       uint64 // processes and threads
-	PidsLimit  uint64 // 0 if there is none
-	IOPressure *Pressure
+	Pids       uint64    // processes and threads
+	PidsLimit  uint64    // 0 if there is none
+	IOPressure *Pressure // waits for I/O; nil if the kernel has no PSI
 }
 
 // Pressure is how long processes waited for a resource, as the kernel's PSI files report it: "some" counts

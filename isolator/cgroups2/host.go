@@ -14,12 +14,12 @@ import (
 // required are the controllers without which no container can be limited.
 var required = []string{"cpu", "memory", "pids"}
 
-// Host is what the settings of a container depend on beside its limits.
+// Host has the properties of the machine that a container's cgroup settings depend on.
 type Host struct {
-	CPUs        int      // online
+	CPUs        int      // number of online CPUs
 	PageBytes   int64    // the kernel rounds memory limits down to whole pages
 	SwapBytes   uint64   // size of all swap devices; 0 if there is no swap
-	Controllers []string // that the root cgroup offers, such as "memory"
+	Controllers []string // controllers that the root cgroup offers, such as "memory"
 	HugePages   []string // sizes that the kernel offers, as in names of files: "2MB"
 }
 

@@ -8,7 +8,7 @@ import (
 	"mezzo/isolator"
 )
 
-// evidence is what a container's domain shows after the exit.
+// evidence is the memory counters of a container's domain after the exit.
 type evidence struct {
 	limit   uint64 // memory.max in bytes, if limited is set
 	limited bool

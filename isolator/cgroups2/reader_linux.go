@@ -61,7 +61,7 @@ func fileName(file int) (name string, optional bool) {
 // Concurrency: safe. The lock is held during the reads, which do not block. Otherwise close could free a
 // descriptor whose number another file gets, and a read would return that file.
 type reader struct {
-	dir string // of the domain
+	dir string // directory of the domain
 
 	mu      sync.Mutex
 	fds     [fileCount]int // open descriptors; -1 if the kernel lacks the file, or after close

@@ -43,8 +43,8 @@ const (
 	memoryMaxFile = "memory.max"
 )
 
-// Settings returns the values for the files of a container's domain, in the order in which they
-// must be written. memory.max is always last, because a running container can be in its way.
+// Settings returns the values for the files of a container's domain, in the order in which they must be
+// written. memory.max is always last, because lowering it can fail while the container runs.
 //
 // Shape:  at most one Setting per file.
 //

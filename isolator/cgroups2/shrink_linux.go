@@ -93,9 +93,9 @@ func readUint(dir, file string) (uint64, error) {
 // writeSlow writes a value that may keep the kernel busy for minutes: it reclaims memory as long
 // as it makes progress, while the container may take pages as fast as they are freed.
 //
-// When ctx ends, writeSlow interrupts the write by a signal to the writing thread: SIGURG, which
-// the Go runtime itself uses for this purpose. That is no error. The value is in force then, and
-// the caller checks whether it had the effect.
+// When ctx ends, writeSlow interrupts the write by a signal to the writing thread: SIGURG, which the Go
+// runtime itself uses for this purpose. That is not an error. The value is in force then, and the caller
+// checks whether it had the effect.
 func writeSlow(ctx context.Context, path, value string) error {
 	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -73,8 +73,8 @@ func parseMemoryStat(data []byte, u *isolator.Usage) error {
 	return f.Err()
 }
 
-// parseMemoryEvents returns two counters of memory.events: how often a limit was hit in vain, and
-// how many processes were killed.
+// parseMemoryEvents returns two counters of memory.events: how often a limit was hit and nothing could be
+// reclaimed, and how many processes were killed.
 func parseMemoryEvents(data []byte) (oom, kills uint64, err error) {
 	f := kfile.NewFlat(data)
 	for f.Next() {

@@ -31,7 +31,7 @@ type Fake struct {
 
 // fakeContainer is a prepared container.
 type fakeContainer struct {
-	limits     isolator.Limits      // of the last Prepare or Update
+	limits     isolator.Limits      // limits of the last Prepare or Update
 	usage      isolator.Usage       // see SetUsage
 	limitation *isolator.Limitation // see SetLimitation
 }

@@ -16,7 +16,7 @@ import (
 
 // Sample is what a machine has, and what everything on it uses together.
 type Sample struct {
-	CPUs          int // online
+	CPUs          int // number of online CPUs
 	MemTotalBytes uint64
 	SwapUsedBytes uint64
 

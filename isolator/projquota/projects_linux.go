@@ -27,7 +27,7 @@ type Projects struct {
 	ids  Range
 
 	assigning sync.Mutex // held from the search for a free ID until a directory has it
-	next      uint32     // in ids; where the search begins
+	next      uint32     // where in ids the next search begins
 }
 
 // Constants of the kernel's interface: fs.h, quota.h, dqblk_xfs.h.

@@ -110,7 +110,7 @@ func openFiles(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
 	return append(limits, want)
 }
 
-// union returns have with those of want that it lacks.
+// union returns the list have, plus the elements of want that are not in it.
 func union(have, want []string) []string {
 	for _, p := range want {
 		if !slices.Contains(have, p) {

@@ -17,8 +17,8 @@ import (
 //
 // Ownership: Key points into the data.
 type Flat struct {
-	Key   []byte // of the current line
-	Value uint64 // of the current line
+	Key   []byte // key of the current line
+	Value uint64 // value of the current line
 
 	rest []byte // the lines after it
 	err  error  // why Next stopped before the end
