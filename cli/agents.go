@@ -72,14 +72,15 @@ func agentsTable(d Deps, all *master.Response_GetAgents) *table {
 		}
 		taken[fmt.Sprint(a.GetAgentInfo().GetHostname(), ":", a.GetAgentInfo().GetPort())] = true
 		add(a.GetAgentInfo().GetHostname(), agentID(a), agentAddress(a), agentState(a), of("cpus", cpus), of("mem", mib),
-			of("disk", mib), age(d.Now(), nanos(a.GetRegisteredTime())))
+			of("disk", mib), age(d.Now(), timeFromInfo(a.GetRegisteredTime())))
 	}
 	for _, a := range all.GetRecoveredAgents() {
 		add(a.GetHostname(), a.GetId().GetValue(), "", "RECONNECTING", "", "", "", "")
 	}
 	for _, a := range all.GetUnreachableAgents() {
 		if a.Hostname == nil || !taken[fmt.Sprint(a.GetHostname(), ":", a.GetPort())] { // otherwise a new agent has replaced it
-			add(a.GetHostname(), a.GetAgentId().GetValue(), "", "UNREACHABLE for "+age(d.Now(), nanos(a.GetUnreachableTime())), "", "", "", "")
+			state := "UNREACHABLE for " + age(d.Now(), timeFromInfo(a.GetUnreachableTime()))
+			add(a.GetHostname(), a.GetAgentId().GetValue(), "", state, "", "", "", "")
 		}
 	}
 	slices.SortFunc(rows, func(a, b row) int { return cmp.Or(cmp.Compare(a.host, b.host), cmp.Compare(a.id, b.id)) })

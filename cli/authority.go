@@ -46,7 +46,7 @@ func printAuthority(d Deps, a *master.Response_GetAuthority) error {
 		if x.GetSigns() {
 			signs = "yes"
 		}
-		w.row(x.GetName(), nanos(x.GetExpires()).UTC().Format(time.DateOnly), signs, x.GetFingerprint())
+		w.row(x.GetName(), timeFromInfo(x.GetExpires()).UTC().Format(time.DateOnly), signs, x.GetFingerprint())
 	}
 	if err := w.flush(); err != nil {
 		return err
@@ -63,7 +63,7 @@ func printAuthority(d Deps, a *master.Response_GetAuthority) error {
 			state, behind = "BEHIND", append(behind, cmp.Or(m.GetName(), m.GetId()))
 		}
 		if m.GetLastSeen() != nil {
-			seen = age(d.Now(), nanos(m.GetLastSeen()))
+			seen = age(d.Now(), timeFromInfo(m.GetLastSeen()))
 		}
 		w.row(m.GetName(), m.GetKind(), state, seen, m.GetId())
 	}
@@ -73,17 +73,19 @@ func printAuthority(d Deps, a *master.Response_GetAuthority) error {
 	fmt.Fprintf(d.Stdout, "\nThe authority is being rotated: %s.\n", map[string]string{
 		"introducing": "machines learn to trust the new one", "renewing": "machines get certificates from the new one",
 	}[a.GetStep()])
-	next := nanos(a.GetNextStep())
+	next := timeFromInfo(a.GetNextStep())
 	switch {
 	case next.After(d.Now()):
 		fmt.Fprintf(d.Stdout, "The next step is at %s, so that clients have time to get the new certificate.\n", next.Local().Format("Mon 15:04"))
 	case len(behind) > 0:
-		fmt.Fprintf(d.Stdout, "The next step waits for %s. If they never come back, leave them behind: mezzo authority rotate --skip-silent\n", strings.Join(behind[:min(len(behind), maxBehind)], ", "))
+		fmt.Fprintf(d.Stdout, "The next step waits for %s. "+
+			"If they never come back, leave them behind: mezzo authority rotate --skip-silent\n",
+			strings.Join(behind[:min(len(behind), maxBehind)], ", "))
 	}
 	return nil
 }
 
-// maxBehind bounds the machines that a sentence names. The table has all.
+// maxBehind is how many machines a sentence names at most. The table lists all of them.
 const maxBehind = 5
 
 const authorityRotateLong = `Replace the authority that signs the certificates of the cluster's machines. Nothing stops
@@ -104,7 +106,8 @@ func authorityRotateCommand(d Deps) *cobra.Command {
 	var skip bool
 	var notice time.Duration
 	cmd := &cobra.Command{
-		Use: "rotate", Short: "Replace the authority while the cluster runs", Long: authorityRotateLong, Example: authorityRotateExample, Args: none,
+		Use: "rotate", Short: "Replace the authority while the cluster runs",
+		Long: authorityRotateLong, Example: authorityRotateExample, Args: none,
 	}
 	cmd.Flags().DurationVar(&notice, "notice", 24*time.Hour, "least `time` that each of the two steps takes")
 	cmd.Flags().BoolVar(&skip, "skip-silent", false, "don't wait for machines that don't answer; they have to join again")
@@ -114,7 +117,8 @@ func authorityRotateCommand(d Deps) *cobra.Command {
 			return fmt.Errorf("--notice %v: can't be negative", notice)
 		}
 		_, err := op.call(ctx, &master.Call{
-			Type: master.Call_ROTATE_AUTHORITY.Enum(), RotateAuthority: &master.Call_RotateAuthority{SkipSilent: &skip, Notice: durationpb.New(notice)},
+			Type:            master.Call_ROTATE_AUTHORITY.Enum(),
+			RotateAuthority: &master.Call_RotateAuthority{SkipSilent: &skip, Notice: durationpb.New(notice)},
 		})
 		if err != nil || o.json() {
 			return err
@@ -145,7 +149,9 @@ MACHINE is the host name of an agent, the address of a master, or the ID that
 		ValidArgsFunction: completeArguments(d, 1, certifiedMachines),
 	}
 	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		resp, err := op.call(ctx, &master.Call{Type: master.Call_REVOKE_MACHINE.Enum(), RevokeMachine: &master.Call_RevokeMachine{Machine: &args[0]}})
+		resp, err := op.call(ctx, &master.Call{
+			Type: master.Call_REVOKE_MACHINE.Enum(), RevokeMachine: &master.Call_RevokeMachine{Machine: &args[0]},
+		})
 		if err != nil {
 			return err
 		}

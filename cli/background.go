@@ -70,7 +70,9 @@ func (f *runFramework) waitInBackground(ctx context.Context) {
 
 // text returns the stdin of the background process.
 func (f *runFramework) text() ([]byte, error) {
-	h := handover{Framework: f.client.FrameworkID().GetValue(), Name: f.req.name, Role: f.role, Revocable: f.req.revocable, Group: f.req.group()}
+	h := handover{
+		Framework: f.client.FrameworkID().GetValue(), Name: f.req.name, Role: f.role, Revocable: f.req.revocable, Group: f.req.group(),
+	}
 	for _, p := range f.req.parts {
 		info, err := proto.MarshalOptions{AllowPartial: true}.Marshal(p.task) // the agent and its resources come with the offer
 		if err != nil {
@@ -91,7 +93,9 @@ func (f *runFramework) handOver() error {
 		err = f.d.Background([]string{"run", "--continue", "--master=" + f.masters}, text)
 	}
 	if err != nil {
-		_, _ = f.op.call(ctx, &master.Call{Type: master.Call_TEARDOWN.Enum(), Teardown: &master.Call_Teardown{FrameworkId: f.client.FrameworkID()}}) // if this fails, the master removes the framework later
+		// If this fails, the master removes the framework later.
+		teardown := &master.Call_Teardown{FrameworkId: f.client.FrameworkID()}
+		_, _ = f.op.call(ctx, &master.Call{Type: master.Call_TEARDOWN.Enum(), Teardown: teardown})
 		return fmt.Errorf("start a background process that waits for resources: %w", err)
 	}
 	f.warn("waiting in the background: %s", cmp.Or(why, "no offer has come yet"))
@@ -117,7 +121,8 @@ func continueRun(ctx context.Context, d Deps, o *options) error {
 	}
 	var h handover
 	if err := json.Unmarshal(text, &h); err != nil || h.Framework == "" {
-		return fmt.Errorf("--continue is only for the background process of `mezzo run --detach`: %w", errors.Join(err, errors.New("no framework on stdin")))
+		return fmt.Errorf("--continue is only for the background process of `mezzo run --detach`: %w",
+			errors.Join(err, errors.New("no framework on stdin")))
 	}
 	req := &request{framework: &v1.FrameworkID{Value: &h.Framework}, name: h.Name, revocable: h.Revocable}
 	if h.Group {

@@ -18,13 +18,13 @@ import (
 
 // Deps is what the commands need from the process that runs them.
 type Deps struct {
-	Stdout, Stderr io.Writer
-	Stdin          io.Reader
-	Terminal       Terminal // Stdout; nil if it is no terminal
-	Keyboard       Keyboard // Stdin; nil unless Stdin and Stdout are a terminal
-	Env            func(string) string
-	Now            func() time.Time
-	HTTP           *http.Client // without an overall timeout
+	Stdout, Stderr io.Writer           // results go to Stdout, progress and errors to Stderr
+	Stdin          io.Reader           // input for tasks and for prompts
+	Terminal       Terminal            // Stdout; nil if it is not a terminal
+	Keyboard       Keyboard            // Stdin; nil unless Stdin and Stdout are a terminal
+	Env            func(string) string // returns the value of an environment variable
+	Now            func() time.Time    // returns the current time
+	HTTP           *http.Client        // client for all requests; it has no overall timeout
 	// Master checks that the server of a TLS connection is a master; see login.Transport.
 	Master     func(tls.ConnectionState) error
 	Interrupts <-chan os.Signal // SIGINT and SIGTERM
@@ -72,7 +72,10 @@ func (e *ExitError) Unwrap() error { return e.Err }
 
 // TaskCommands returns the commands about tasks.
 func TaskCommands(d Deps) []*cobra.Command {
-	return withAliases([]*cobra.Command{runCommand(d), mpirunCommand(d), psCommand(d), topCommand(d), describeCommand(d), logsCommand(d), attachCommand(d), execCommand(d), killCommand(d)})
+	return withAliases([]*cobra.Command{
+		runCommand(d), mpirunCommand(d), psCommand(d), topCommand(d), describeCommand(d),
+		logsCommand(d), attachCommand(d), execCommand(d), killCommand(d),
+	})
 }
 
 // ClusterCommands returns the commands about agents, machines, frameworks and roles.
@@ -94,7 +97,8 @@ func (o *options) add(cmd *cobra.Command, d Deps) {
 	if master == "" {
 		master = DefaultMaster
 	}
-	cmd.Flags().StringVar(&o.master, "master", master, "`address` of the master: host:port, several separated by commas, or zk://host:port/path (env MEZZO_MASTER)")
+	cmd.Flags().StringVar(&o.master, "master", master,
+		"`address` of the master: host:port, several separated by commas, or zk://host:port/path (env MEZZO_MASTER)")
 	cmd.Flags().StringVarP(&o.output, "output", "o", "table", "output `format`: table or json")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("master", cobra.NoFileCompletions)

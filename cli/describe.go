@@ -229,7 +229,7 @@ func describeTask(r *history.Record) *description {
 		}
 	}
 	for _, s := range t.GetStatuses() {
-		x.event(seconds(s.GetTimestamp()), stateName(s.GetState())+health(s), s.GetMessage())
+		x.event(timeFromSeconds(s.GetTimestamp()), stateName(s.GetState())+health(s), s.GetMessage())
 	}
 	return x
 }
@@ -269,7 +269,9 @@ func usedText(u *usage.ContainerUsage) string {
 const eventsShown = 20
 
 // taskEvents adds the tasks that ended last, from x.t and from the agents' history.
-func (x *describer) taskEvents(ctx context.Context, to *description, q *history.Query, of func(*v1.Task) bool, agents ...*v1.AgentID) error {
+func (x *describer) taskEvents(
+	ctx context.Context, to *description, q *history.Query, of func(*v1.Task) bool, agents ...*v1.AgentID,
+) error {
 	q.Limit = proto.Uint32(eventsShown)
 	h, err := x.op.history(ctx, q, agents...)
 	if err != nil {
@@ -280,7 +282,7 @@ func (x *describer) taskEvents(ctx context.Context, to *description, q *history.
 	ended := slices.DeleteFunc(slices.Clone(x.t.ended), func(t *v1.Task) bool { return !of(t) })
 	slices.SortStableFunc(ended, func(a, b *v1.Task) int { return cmp.Compare(last(a).GetTimestamp(), last(b).GetTimestamp()) })
 	for _, t := range ended[max(0, len(ended)-eventsShown):] {
-		to.event(seconds(last(t).GetTimestamp()), "task "+t.GetTaskId().GetValue()+" "+stateName(t.GetState()), last(t).GetMessage())
+		to.event(timeFromSeconds(last(t).GetTimestamp()), "task "+t.GetTaskId().GetValue()+" "+stateName(t.GetState()), last(t).GetMessage())
 	}
 	return nil
 }
@@ -335,9 +337,9 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 	out.fact("Allocated", amountsText(scalars(a.GetAllocatedResources())))
 	out.fact("Offered", amountsText(scalars(a.GetOfferedResources())))
 	out.fact("Tasks", x.running(here))
-	out.event(nanos(a.GetRegisteredTime()), "registered", "")
-	out.event(nanos(a.GetReregisteredTime()), "reregistered", "")
-	out.event(nanos(a.GetEstimatedDrainStartTime()), "drain started", "")
+	out.event(timeFromInfo(a.GetRegisteredTime()), "registered", "")
+	out.event(timeFromInfo(a.GetReregisteredTime()), "reregistered", "")
+	out.event(timeFromInfo(a.GetEstimatedDrainStartTime()), "drain started", "")
 	if err := x.taskEvents(ctx, out, &history.Query{}, here, id); err != nil {
 		return err
 	}
@@ -354,7 +356,7 @@ func (x *describer) unreachable(ctx context.Context, a *master.Response_GetAgent
 	out.fact("Host", a.GetHostname())
 	out.fact("State", "UNREACHABLE: its tasks may still run, and continue when it returns")
 	out.fact("Tasks", x.running(here))
-	out.event(nanos(a.GetUnreachableTime()), "unreachable", "")
+	out.event(timeFromInfo(a.GetUnreachableTime()), "unreachable", "")
 	if err := x.taskEvents(ctx, out, &history.Query{}, here, a.GetAgentId()); err != nil {
 		return err
 	}
@@ -395,11 +397,11 @@ func (x *describer) framework(ctx context.Context, ref string) error {
 	out.fact("Allocated", amountsText(scalars(f.GetAllocatedResources())))
 	out.fact("Offered", amountsText(scalars(f.GetOfferedResources())))
 	out.fact("Tasks", x.running(its))
-	out.event(nanos(f.GetRegisteredTime()), "registered", "")
-	if again := nanos(f.GetReregisteredTime()); !again.Equal(nanos(f.GetRegisteredTime())) {
+	out.event(timeFromInfo(f.GetRegisteredTime()), "registered", "")
+	if again := timeFromInfo(f.GetReregisteredTime()); !again.Equal(timeFromInfo(f.GetRegisteredTime())) {
 		out.event(again, "subscribed again", "")
 	}
-	out.event(nanos(f.GetUnregisteredTime()), "ended", "")
+	out.event(timeFromInfo(f.GetUnregisteredTime()), "ended", "")
 	if err := x.taskEvents(ctx, out, &history.Query{FrameworkId: info.GetId()}, its); err != nil {
 		return err
 	}

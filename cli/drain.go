@@ -55,7 +55,8 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 			if err != nil {
 				return err
 			}
-			if id := a.GetAgentInfo().GetId(); !slices.ContainsFunc(meant, func(other *v1.AgentID) bool { return other.GetValue() == id.GetValue() }) {
+			id := a.GetAgentInfo().GetId()
+			if !slices.ContainsFunc(meant, func(other *v1.AgentID) bool { return other.GetValue() == id.GetValue() }) {
 				meant = append(meant, id)
 			}
 		}
@@ -153,5 +154,6 @@ func (t *tasks) drainWaits(id *v1.AgentID) string {
 			owing[0], oneLine(t.frameworks[owing[0]].GetFrameworkInfo().GetName()), owing[0])
 	}
 	slices.Sort(owing)
-	return fmt.Sprintf("no tasks left; waiting for frameworks %s to acknowledge; start them, or end them with `mezzo frameworks teardown`", strings.Join(owing, ", "))
+	return fmt.Sprintf("no tasks left; waiting for frameworks %s to acknowledge; start them, or end them with `mezzo frameworks teardown`",
+		strings.Join(owing, ", "))
 }

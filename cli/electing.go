@@ -31,7 +31,7 @@ const (
 type round struct {
 	asked   []string
 	up      int   // how many of them answered
-	refused error // of the last one that did not answer
+	refused error // error of the last one that did not answer
 }
 
 // note takes the error of the master at addr. It returns false if another master

@@ -146,7 +146,8 @@ func runBeside(ctx context.Context, d Deps, op *operator, ref string, c *v1.Comm
 	case codeNotFound:
 		return 0, &ExitError{code, fmt.Errorf("%s: not found in task %s", c.GetValue(), ref)}
 	default:
-		return 0, &ExitError{code, fmt.Errorf("%s: can't be executed in task %s: it is not a program, or the user may not execute it", c.GetValue(), ref)}
+		return 0, &ExitError{code, fmt.Errorf("%s: can't be executed in task %s: "+
+			"it is not a program, or the user may not execute it", c.GetValue(), ref)}
 	}
 	if err != nil {
 		return 0, err
@@ -264,9 +265,10 @@ func (s *sideProcess) interrupts(ctx context.Context) {
 
 func attachCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:               "attach TASK",
-		Short:             "Print the new output of a task until it ends",
-		Long:              "Print the new output of a task until it ends. For earlier output, use mezzo logs.\n\nTASK is an ID, the beginning of an ID, or a name.",
+		Use:   "attach TASK",
+		Short: "Print the new output of a task until it ends",
+		Long: "Print the new output of a task until it ends. For earlier output, use mezzo logs.\n\n" +
+			"TASK is an ID, the beginning of an ID, or a name.",
 		Args:              arguments(aTask, 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(false)),
 	}

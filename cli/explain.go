@@ -158,7 +158,7 @@ func (x *explanation) holds() string {
 		return "holds no offers"
 	}
 	text := fmt.Sprintf("holds %s", counted(n, "offer"))
-	if since := age(x.now, nanos(x.answer.GetOldestOffer())); since != "" {
+	if since := age(x.now, timeFromInfo(x.answer.GetOldestOffer())); since != "" {
 		text += ", the oldest for " + since
 	}
 	if what := amountsText(scalars(x.framework.GetOfferedResources())); what != "" {
@@ -207,8 +207,8 @@ type kind struct {
 	why      string
 	agents   int
 	shown    []*master.Response_Explain_Reason // the first few
-	more     int                               // agents of all others,
-	examples []string                          // and some of these
+	more     int                               // number of agents with the reasons that are not shown
+	examples []string                          // some of those agents
 }
 
 // byKind groups reasons by kind, the most frequent kind first. There can be as many
@@ -239,25 +239,27 @@ func (x *explanation) byKind(reasons []*master.Response_Explain_Reason) []*kind 
 
 // advice is what an operator can do about each kind of reason.
 var advice = map[string]string{
-	"framework disconnected":  "start it, or look at its log",
-	"suppressed":              "the framework asked for no offers; it gets some again after it sends REVIVE",
-	"agent held":              "`mezzo agents` shows why; `mezzo agents reactivate` ends a deactivation or a drain",
-	"other region":            "the framework lacks the capability REGION_AWARE",
-	"agent with GPUs":         "the framework lacks the capability GPU_RESOURCES",
-	"offer constraints":       "the framework set them itself, and only the framework can change them",
-	"nothing left":            "add agents or end tasks; the master's --offer_timeout rescinds offers that a framework does not answer",
-	"reserved for others":     "`mezzo roles` shows the reservations of each role",
-	"capability missing":      "the remaining resources are revocable, shared or have refined reservations, which the framework does not support",
+	"framework disconnected": "start it, or look at its log",
+	"suppressed":             "the framework asked for no offers; it gets some again after it sends REVIVE",
+	"agent held":             "`mezzo agents` shows why; `mezzo agents reactivate` ends a deactivation or a drain",
+	"other region":           "the framework lacks the capability REGION_AWARE",
+	"agent with GPUs":        "the framework lacks the capability GPU_RESOURCES",
+	"offer constraints":      "the framework set them itself, and only the framework can change them",
+	"nothing left":           "add agents or end tasks; the master's --offer_timeout rescinds offers that a framework does not answer",
+	"reserved for others":    "`mezzo roles` shows the reservations of each role",
+	"capability missing": "the remaining resources are revocable, shared or have refined reservations, " +
+		"which the framework does not support",
 	"quota limit":             "`mezzo quota set ROLE --limit=…` raises it, `mezzo quota ls` shows all",
 	"headroom for guarantees": "`mezzo quota ls` shows the guarantees; `mezzo quota set ROLE --guarantee=…` lowers one",
 	"below minimum":           "too little is free for an offer: see the master's --min_allocatable_resources and the framework's own minimum",
-	"refused":                 "the framework declined an offer of this agent, usually because too little was free; it gets the next offer when the refusal ends",
-	"eligible":                "nothing prevents an offer: it comes with the next allocation cycle, unless another framework is served first",
+	"refused": "the framework declined an offer of this agent, usually because too little was free; " +
+		"it gets the next offer when the refusal ends",
+	"eligible": "nothing prevents an offer: it comes with the next allocation cycle, unless another framework is served first",
 }
 
 func (x *explanation) detail(r *master.Response_Explain_Reason) string {
 	text := r.GetDetail()
-	if until := nanos(r.GetUntil()); !until.IsZero() {
+	if until := timeFromInfo(r.GetUntil()); !until.IsZero() {
 		text += "; the first refusal ends in " + max(until.Sub(x.now), 0).Round(time.Second).String()
 	}
 	return text
@@ -270,7 +272,7 @@ func (x *explanation) holders(b *bytes.Buffer) error {
 		if h.GetFrameworkId().GetValue() == x.answer.GetFrameworkId().GetValue() {
 			name += " (itself)"
 		}
-		t.row(name, strconv.Itoa(int(h.GetAgents())), strconv.Itoa(int(h.GetOffersHeld())), age(x.now, nanos(h.GetOldestOffer())),
+		t.row(name, strconv.Itoa(int(h.GetAgents())), strconv.Itoa(int(h.GetOffersHeld())), age(x.now, timeFromInfo(h.GetOldestOffer())),
 			strconv.Itoa(int(h.GetTasks())), h.GetFrameworkId().GetValue())
 	}
 	return t.flush()

@@ -63,7 +63,8 @@ func (f *runFramework) copyInput(ctx context.Context, m *member) error {
 	return calls.stream(ctx, &agent.Call{
 		Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(),
 		LaunchNestedContainerSession: &agent.Call_LaunchNestedContainerSession{
-			ContainerId: id, Command: &v1.CommandInfo{Shell: proto.Bool(false), Value: proto.String("sh"), Arguments: []string{"sh", "-c", fillPipe}},
+			ContainerId: id,
+			Command:     &v1.CommandInfo{Shell: proto.Bool(false), Value: proto.String("sh"), Arguments: []string{"sh", "-c", fillPipe}},
 		},
 	}, io.Discard, io.Discard, func() { s.connect(ctx, true, nil) })
 }

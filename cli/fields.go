@@ -41,7 +41,7 @@ func checkFields(path string, value json.RawMessage, message protoreflect.Messag
 	}
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(value, &fields) != nil {
-		return nil // of the wrong type, which the reader of the message reports
+		return nil // the value has the wrong type, which the decoder reports
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		f := message.Fields().ByName(protoreflect.Name(name))

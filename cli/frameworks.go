@@ -50,7 +50,9 @@ If a framework gets no offers, mezzo explain shows why.`,
 			for _, f := range fs {
 				w.row(f.GetFrameworkInfo().GetName(), frameworkState(f, ended), frameworkRoles(f),
 					cpus(scalar(f.GetAllocatedResources(), "cpus")), mib(scalar(f.GetAllocatedResources(), "mem")),
-					strconv.Itoa(len(f.GetOffers())), amountsText(scalars(f.GetOfferedResources())), age(d.Now(), nanos(f.GetOldestOfferTime())), age(d.Now(), nanos(f.GetRegisteredTime())), f.GetFrameworkInfo().GetId().GetValue())
+					strconv.Itoa(len(f.GetOffers())), amountsText(scalars(f.GetOfferedResources())),
+					age(d.Now(), timeFromInfo(f.GetOldestOfferTime())), age(d.Now(), timeFromInfo(f.GetRegisteredTime())),
+					f.GetFrameworkInfo().GetId().GetValue())
 			}
 		}
 		rows(resp.GetGetFrameworks().GetFrameworks(), false)

@@ -82,7 +82,7 @@ func parseMember(i int, raw map[string]json.RawMessage) (part, error) {
 			raw[field] = json.RawMessage(missing)
 		}
 	}
-	raw["agent_id"] = json.RawMessage(`{"value":""}`) // the offer's
+	raw["agent_id"] = json.RawMessage(`{"value":""}`) // filled in from the offer
 	whole, err := json.Marshal(raw)
 	if err != nil {
 		return part{}, err

@@ -37,10 +37,12 @@ const (
 	listing    = "`mezzo ps` lists tasks, `mezzo agents` agents, `mezzo frameworks` frameworks"
 	removal    = "`mezzo kill TASK` ends a task; you don't need to remove ended tasks"
 	inDetail   = "`mezzo describe NAME` shows what happened to a task, an agent or a framework; `mezzo ps -a` lists how tasks ended"
-	cordons    = "`mezzo agents deactivate AGENT` keeps new tasks away from an agent, `mezzo agents reactivate AGENT` allows them again, `mezzo drain AGENT` also ends its tasks"
-	hostNet    = "tasks use the network of their agent: connect to the agent's host, which `mezzo ps` shows, and the port that the program listens on"
-	copying    = "`mezzo exec TASK -- cat FILE > FILE` copies a file out of a task, `mezzo exec -i TASK -- sh -c 'cat > FILE' < FILE` into it"
-	whichOne   = "--master or the variable MEZZO_MASTER names the cluster"
+	cordons    = "`mezzo agents deactivate AGENT` keeps new tasks away from an agent, " +
+		"`mezzo agents reactivate AGENT` allows them again, `mezzo drain AGENT` also ends its tasks"
+	hostNet = "tasks use the network of their agent: " +
+		"connect to the agent's host, which `mezzo ps` shows, and the port that the program listens on"
+	copying  = "`mezzo exec TASK -- cat FILE > FILE` copies a file out of a task, `mezzo exec -i TASK -- sh -c 'cat > FILE' < FILE` into it"
+	whichOne = "--master or the variable MEZZO_MASTER names the cluster"
 )
 
 // pointers has the advice for commands of other tools that mezzo lacks.
@@ -96,12 +98,16 @@ var flagPointers = map[string]string{
 	"rm": "leave it out: agents remove the files of ended tasks by themselves", "memory": "it is --mem", "m": "it is --mem",
 	"cpu": "it is --cpus", "cpu-shares": "it is --cpus", "command": "the command follows the flags, after --",
 	"entrypoint": "the command after -- replaces the image's entry point and command",
-	"publish":    hostNet, "p": hostNet, "publish-all": hostNet, "P": hostNet, "network": hostNet, "net": hostNet, "port": hostNet, "expose": hostNet,
+	"publish":    hostNet, "p": hostNet, "publish-all": hostNet, "P": hostNet,
+	"network": hostNet, "net": hostNet, "port": hostNet, "expose": hostNet,
 	"restart": noServices, "replicas": noServices, "count": noServices,
-	"mount":   "it is --volume=HOST:CONTAINER",
-	"workdir": "change the directory in the command: sh -c 'cd DIR && exec …'", "w": "change the directory in the command: sh -c 'cd DIR && exec …'",
-	"stop-timeout": "it is --kill-grace", "label": "`mezzo run` sets no labels yet; a task of --group can have them", "l": "`mezzo run` sets no labels yet; a task of --group can have them",
-	"env-file": "it is --env, once for each variable", "privileged": "tasks of `mezzo run` are never privileged",
+	"mount":        "it is --volume=HOST:CONTAINER",
+	"workdir":      "change the directory in the command: sh -c 'cd DIR && exec …'",
+	"w":            "change the directory in the command: sh -c 'cd DIR && exec …'",
+	"stop-timeout": "it is --kill-grace",
+	"label":        "`mezzo run` sets no labels yet; a task of --group can have them",
+	"l":            "`mezzo run` sets no labels yet; a task of --group can have them",
+	"env-file":     "it is --env, once for each variable", "privileged": "tasks of `mezzo run` are never privileged",
 }
 
 // FlagError returns the error for a flag that was not understood, with advice.

@@ -27,7 +27,8 @@ func (h *healthSpec) add(f *pflag.FlagSet) {
 	f.DurationVar(&h.delay, "health-delay", 0, "time from the start to the first check")
 	f.DurationVar(&h.interval, "health-interval", 10*time.Second, "time between checks")
 	f.DurationVar(&h.timeout, "health-timeout", 20*time.Second, "time after which a check fails; 0: never")
-	f.DurationVar(&h.mild, "health-grace", 10*time.Second, "time after the start in which failures don't count, unless the task was healthy before")
+	f.DurationVar(&h.mild, "health-grace", 10*time.Second,
+		"time after the start in which failures don't count, unless the task was healthy before")
 	f.Uint32Var(&h.failures, "health-failures", 3, "`number` of failures in a row after which the task is killed")
 }
 
@@ -37,7 +38,9 @@ func (h *healthSpec) check() (*v1.HealthCheck, error) {
 		return nil, errors.New("--health-delay, --health-interval, --health-timeout and --health-grace can't be negative times")
 	}
 	c := &v1.HealthCheck{
-		DelaySeconds: proto.Float64(h.delay.Seconds()), IntervalSeconds: proto.Float64(h.interval.Seconds()), TimeoutSeconds: proto.Float64(h.timeout.Seconds()),
+		DelaySeconds:       proto.Float64(h.delay.Seconds()),
+		IntervalSeconds:    proto.Float64(h.interval.Seconds()),
+		TimeoutSeconds:     proto.Float64(h.timeout.Seconds()),
 		GracePeriodSeconds: proto.Float64(h.mild.Seconds()), ConsecutiveFailures: &h.failures,
 	}
 	given := 0

@@ -19,8 +19,11 @@ import (
 // history returns records of ended tasks from the given agents, or from all. Masters of
 // earlier releases have none.
 func (o *operator) history(ctx context.Context, q *history.Query, agents ...*v1.AgentID) (*master.Response_GetHistory, error) {
-	resp, err := o.call(ctx, &master.Call{Type: master.Call_GET_HISTORY.Enum(), GetHistory: &master.Call_GetHistory{Query: q, AgentIds: agents}})
-	if code := (*statusError)(nil); errors.As(err, &code) && (code.status == http.StatusNotImplemented || code.status == http.StatusBadRequest) {
+	resp, err := o.call(ctx, &master.Call{
+		Type: master.Call_GET_HISTORY.Enum(), GetHistory: &master.Call_GetHistory{Query: q, AgentIds: agents},
+	})
+	if code := (*statusError)(nil); errors.As(err, &code) &&
+		(code.status == http.StatusNotImplemented || code.status == http.StatusBadRequest) {
 		return nil, nil
 	}
 	return resp.GetGetHistory(), err
@@ -101,7 +104,9 @@ func (t *tasks) mergeHistory(h *master.Response_GetHistory) (added []*v1.Task) {
 		known[keyOf(x)] = true
 		added = append(added, x)
 		if id := x.GetFrameworkId().GetValue(); t.frameworks[id] == nil {
-			t.frameworks[id] = &master.Response_GetFrameworks_Framework{FrameworkInfo: &v1.FrameworkInfo{Name: r.FrameworkName, Id: x.GetFrameworkId()}}
+			t.frameworks[id] = &master.Response_GetFrameworks_Framework{
+				FrameworkInfo: &v1.FrameworkInfo{Name: r.FrameworkName, Id: x.GetFrameworkId()},
+			}
 		}
 		if id := x.GetAgentId().GetValue(); t.agents[id] == nil && r.GetHostname() != "" {
 			t.past[id] = r.GetHostname()

@@ -82,7 +82,8 @@ const imageField = `"container": {"type": "MESOS", "mesos": {"image": {"type": "
 func checkGroupImages(file string, parts []part) error {
 	for i, p := range parts {
 		if !hasImage(p.task.GetContainer()) {
-			return fmt.Errorf("--group %s: task %d (%s) names no image: add %s to it, or give --host-files to run it on the agent's own files", file, i+1, p.task.GetName(), imageField)
+			return fmt.Errorf("--group %s: task %d (%s) names no image: add %s to it, or give --host-files to run it on the agent's own files",
+				file, i+1, p.task.GetName(), imageField)
 		}
 	}
 	return nil

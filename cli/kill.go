@@ -19,9 +19,11 @@ func killCommand(d Deps) *cobra.Command {
 	var grace time.Duration
 	var detach bool
 	cmd := &cobra.Command{
-		Use:               "kill TASK...",
-		Short:             "End tasks and wait until they have ended",
-		Long:              "End tasks of any framework, and wait until they have ended. Tasks get SIGTERM first, and SIGKILL after their grace period.\n\nTASK is an ID, the beginning of an ID, or a name.",
+		Use:   "kill TASK...",
+		Short: "End tasks and wait until they have ended",
+		Long: "End tasks of any framework, and wait until they have ended. " +
+			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
+			"TASK is an ID, the beginning of an ID, or a name.",
 		Args:              arguments(aTask, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, taskIDs(false)),
 	}

@@ -10,7 +10,7 @@ import (
 
 // lines is a writer that calls print for each line written to it.
 type lines struct {
-	print func(line []byte) error // without its newline
+	print func(line []byte) error // receives each line without its newline
 	rest  []byte                  // the last line, which has not ended yet
 }
 

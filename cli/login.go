@@ -46,7 +46,8 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 			return l.run(c.Context(), authority)
 		},
 	}
-	c.Flags().StringVar(&masters, "master", cmp.Or(d.Env("MEZZO_MASTER"), DefaultMaster), "the masters' `host:port`, separated by commas (env MEZZO_MASTER)")
+	c.Flags().StringVar(&masters, "master", cmp.Or(d.Env("MEZZO_MASTER"), DefaultMaster),
+		"the masters' `host:port`, separated by commas (env MEZZO_MASTER)")
 	c.Flags().StringVar(&authority, "ca_cert", "", "`file` with the certificate of the cluster's authority")
 	c.Flags().BoolVar(&l.insecure, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
 	c.Flags().BoolVar(&l.sso, "sso", false, "sign in with your organization's account, in a browser on any machine")
@@ -70,7 +71,8 @@ func logoutCommand(d Deps, store login.Store) *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().StringVar(&masters, "master", cmp.Or(d.Env("MEZZO_MASTER"), DefaultMaster), "the masters' `host:port`, separated by commas (env MEZZO_MASTER)")
+	c.Flags().StringVar(&masters, "master", cmp.Or(d.Env("MEZZO_MASTER"), DefaultMaster),
+		"the masters' `host:port`, separated by commas (env MEZZO_MASTER)")
 	return c
 }
 
@@ -94,7 +96,9 @@ func (l *loggingIn) run(ctx context.Context, authorityFile string) error {
 		return err
 	}
 	if authority == "" && !l.insecure && !loopback(l.masters) {
-		return fmt.Errorf("%s has no certificates, so that others on the network could read your secret: close the cluster as docs/closing.md says, or add --plaintext if you trust the network: %w", l.masters[0], errs.Invalid)
+		return fmt.Errorf("%s has no certificates, so that others on the network could read your secret: "+
+			"close the cluster as docs/closing.md says, or add --plaintext if you trust the network: %w",
+			l.masters[0], errs.Invalid)
 	}
 	stored := login.Login{Masters: l.masters, Principal: l.principal, Authority: authority}
 	switch {

@@ -16,7 +16,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Each method in this file proves to a master who the user is, and completes the login that is stored.
+// Each method in this file authenticates the user to a master, and completes the login that is stored.
 
 // withSecret asks the user for a principal and its secret.
 func (l *loggingIn) withSecret(ctx context.Context, stored *login.Login) (err error) {

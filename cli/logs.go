@@ -45,7 +45,8 @@ func logsCommand(d Deps) *cobra.Command {
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "print new output until the task ends")
 	cmd.Flags().IntVarP(&l.tail, "tail", "n", -1, "print only the last `lines` of each stream (default: all)")
 	cmd.Flags().BoolVarP(&previous, "previous", "p", false, "print the output of the task with the same name that ended before this one")
-	cmd.Flags().StringVar(&from, "since", "", "print the output of all tasks with that name that ran since a `time`, or in the last 90m, 24h or 7d")
+	cmd.Flags().StringVar(&from, "since", "",
+		"print the output of all tasks with that name that ran since a `time`, or in the last 90m, 24h or 7d")
 	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
 		if cmd.Flags().Changed("tail") && l.tail < 0 {
 			return fmt.Errorf("--tail %d: want a number of lines", l.tail)
@@ -134,7 +135,7 @@ func (l *logs) named(ctx context.Context, name string, begin time.Time) ([]*v1.T
 	sayMissing(l.d, h)
 	l.t.mergeHistory(h)
 	return slices.DeleteFunc(slices.Clone(l.t.ended), func(x *v1.Task) bool {
-		return x.GetName() != name || seconds(last(x).GetTimestamp()).Before(begin)
+		return x.GetName() != name || timeFromSeconds(last(x).GetTimestamp()).Before(begin)
 	}), nil
 }
 
@@ -208,7 +209,7 @@ func (l *logs) print(ctx context.Context, x *v1.Task, follow bool) error {
 	return nil
 }
 
-// read prints the files of a sandbox, to the task's end if it is to follow.
+// read prints the files of a sandbox. With --follow it continues until the task ends.
 func (l *logs) read(ctx context.Context, s *sandbox, x *v1.Task, follow bool) error {
 	stdout, stderr := l.limit(l.stdout), l.limit(l.stderr)
 	out := s.output(stdout, stderr)

@@ -31,7 +31,8 @@ const maintenanceLong = `1. schedule: frameworks see in their offers when the ma
    until maintenance is stopped.
 3. stop: agents can register again.`
 
-const machineLong = "MACHINE is a host name, an IP address, or both as HOST/IP. It can also be the ID of an\nagent on the machine, or the beginning of that ID."
+const machineLong = "MACHINE is a host name, an IP address, or both as HOST/IP. It can also be the ID of an\n" +
+	"agent on the machine, or the beginning of that ID."
 
 func maintenanceStatusCommand(d Deps) *cobra.Command {
 	return command(d, &cobra.Command{

@@ -111,22 +111,22 @@ func (s *mpiSpec) rank() (resources.Resources, error) {
 // mpiJob is the framework that runs one MPI program. It collects offers until all ranks fit,
 // and then launches one task per agent.
 type mpiJob struct {
-	d      Deps
-	s      *mpiSpec
-	op     *operator
-	each   resources.Resources
-	client *scheduler.Client
-	leave  context.CancelCauseFunc
-	offers []*v1.Offer // collected until all ranks fit; only the event handlers use it
-	outage outage      // only the event handlers use it
+	d      Deps                    // streams, clock and HTTP client of this process
+	s      *mpiSpec                // the command line
+	op     *operator               // client of the operator API
+	each   resources.Resources     // the resources of one rank
+	client *scheduler.Client       // client of the scheduler API
+	leave  context.CancelCauseFunc // ends the job, with the reason
+	offers []*v1.Offer             // collected until all ranks fit; only the event handlers use it
+	outage outage                  // tracks a time without a leader; only the event handlers use it
 
-	mu       sync.Mutex
-	launched bool
+	mu       sync.Mutex        // guards the fields below
+	launched bool              // the ranks were placed, so no more offers are needed
 	fitting  int               // ranks that fit into offers
 	running  map[string]string // tasks that have not ended: task ID → host name
 	ended    chan struct{}     // closed when running is empty
-	code     int
-	over     bool // the program has ended
+	code     int               // the program's exit code; valid once over is set
+	over     bool              // the program has ended
 }
 
 var errProgramEnded = errors.New("the program has ended")
@@ -156,7 +156,7 @@ func mpirun(ctx context.Context, d Deps, o *options, s *mpiSpec) (int, error) {
 }
 
 func (j *mpiJob) connect() (err error) {
-	hostname, _ := os.Hostname() // for people; empty will do
+	hostname, _ := os.Hostname() // only for display, so it may be empty
 	j.client, err = scheduler.New(scheduler.Config{
 		Master: j.op.masters,
 		HTTP:   j.d.HTTP,

@@ -55,7 +55,9 @@ remembers them. mezzo describe shows how a task ended.`,
 			}
 		}
 		if from != "" {
-			before := func(x *v1.Task) bool { return terminal(x.GetState()) && seconds(last(x).GetTimestamp()).Before(begin) }
+			before := func(x *v1.Task) bool {
+				return terminal(x.GetState()) && timeFromSeconds(last(x).GetTimestamp()).Before(begin)
+			}
 			t.ended, raw.CompletedTasks = slices.DeleteFunc(t.ended, before), slices.DeleteFunc(raw.CompletedTasks, before)
 		}
 		if o.json() {
@@ -78,10 +80,10 @@ func psTable(d Deps, t *tasks, shown []*v1.Task, why map[string]string, all bool
 	w := newTable(d.Stdout, columns...)
 	for _, x := range shown {
 		f := t.frameworks[x.GetFrameworkId().GetValue()]
-		state, since, message := stateName(x.GetState())+health(last(x)), seconds(started(x)), ""
+		state, since, message := stateName(x.GetState())+health(last(x)), timeFromSeconds(started(x)), ""
 		switch {
 		case isWaiting(x):
-			state, since, message = "WAITING", nanos(f.GetRegisteredTime()), why[x.GetFrameworkId().GetValue()]
+			state, since, message = "WAITING", timeFromInfo(f.GetRegisteredTime()), why[x.GetFrameworkId().GetValue()]
 		case all:
 			message = last(x).GetMessage()
 		}

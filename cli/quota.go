@@ -180,8 +180,8 @@ func quotaRemoveCommand(d Deps) *cobra.Command {
 	})
 }
 
-// printQuota prints the quota of a role. If it has none, it prints instead; if that is nil,
-// it returns an error.
+// printQuota prints the quota of a role. If the role has none, it prints the argument named instead, or
+// returns an error if that is nil.
 func printQuota(ctx context.Context, d Deps, op *operator, o *options, name string, instead *roleQuota) error {
 	known, err := loadQuotas(ctx, op)
 	if err != nil {

@@ -17,7 +17,7 @@ type runSpec struct {
 	taskSpec
 	role, group   string
 	quiet, detach bool
-	wait          time.Duration // for free resources, before a detached run continues in the background
+	wait          time.Duration // how long to wait for free resources, before a detached run continues in the background
 	hostFiles     bool          // run on the agent's own files if there is no image
 	revocable     bool          // use CPUs that the agent may take back
 }
@@ -26,7 +26,7 @@ type runSpec struct {
 type request struct {
 	framework *v1.FrameworkID // the framework that continues a detached run; nil: a new one
 	name      string
-	executor  *v1.ExecutorInfo // of a task group; nil for a single task
+	executor  *v1.ExecutorInfo // executor of a task group; nil for a single task
 	parts     []part
 	// revocable means that the agent may take the tasks' CPUs back.
 	revocable bool
@@ -74,7 +74,8 @@ func (r *request) take(o *v1.Offer) ([][]*v1.Resource, bool) {
 }
 
 // forOne lists the flags that describe a single task. The file of --group describes its own.
-var forOne = []string{"stdin", "tty", "image", "name", "cpus", "mem", "disk", "cpu-limit", "mem-limit", "env", "volume", "uri", "user", "kill-grace", "timeout",
+var forOne = []string{"stdin", "tty", "image", "name", "cpus", "mem", "disk", "cpu-limit", "mem-limit",
+	"env", "volume", "uri", "user", "kill-grace", "timeout",
 	"secret", "pull-secret",
 	"health-cmd", "health-http", "health-tcp", "health-delay", "health-interval", "health-timeout", "health-grace", "health-failures"}
 

@@ -74,7 +74,8 @@ roles below; ALLOCATED, OFFERED and RESERVED do not.`,
 				q = *r.Quota
 			}
 			w.row(r.Name, weightText(r.Weight), strconv.Itoa(len(r.Frameworks)), shareText(r.Share),
-				amountsText(q.Guarantee), amountsText(q.Limit), amountsText(q.Consumed), amountsText(r.Allocated), amountsText(r.Offered), amountsText(r.Reserved))
+				amountsText(q.Guarantee), amountsText(q.Limit), amountsText(q.Consumed),
+				amountsText(r.Allocated), amountsText(r.Offered), amountsText(r.Reserved))
 		}
 		return w.flush()
 	})

@@ -80,23 +80,30 @@ func runCommand(d Deps) *cobra.Command {
 	f.BoolVar(&s.hostFiles, "host-files", false, "run without an image, on the agent's own files")
 	f.StringVar(&s.name, "name", "", "`name` of the task (default: taken from the image or the command)")
 	f.StringVar(&s.cpus, "cpus", s.cpus, "`number` of CPUs reserved; also the limit unless --cpu-limit is set")
-	f.StringVar(&s.mem, "mem", s.mem, "`amount` of memory reserved, in MiB or with a unit (64, 64MiB, 1GiB); also the limit unless --mem-limit is set")
+	f.StringVar(&s.mem, "mem", s.mem,
+		"`amount` of memory reserved, in MiB or with a unit (64, 64MiB, 1GiB); also the limit unless --mem-limit is set")
 	f.StringVar(&s.disk, "disk", "", "`amount` of disk reserved, written like --mem")
 	f.StringVar(&s.cpuLimit, "cpu-limit", "", "most CPUs that the task may use: a `number`, or none for no limit")
 	f.StringVar(&s.memLimit, "mem-limit", "", "most memory that the task may use: an `amount` like --mem, or none for no limit")
 	f.StringArrayVarP(&s.env, "env", "e", nil, "set an environment variable, `KEY=VALUE`; KEY alone copies yours; can be repeated")
 	f.StringArrayVarP(&s.volumes, "volume", "v", nil, "mount a path of the agent into the container, `HOST:CONTAINER[:ro]`; can be repeated")
 	f.StringVar(&s.pullSecret, "pull-secret", "", "`NAME` of a secret with the login for the image's registry, as in docker's config.json")
-	f.StringArrayVar(&s.secrets, "secret", nil, "give the task a stored secret, as a file in memory or as a variable: `NAME[:PATH|=VARIABLE]`\n(default PATH: $MESOS_SANDBOX/secrets/NAME). Can be repeated")
-	f.StringArrayVar(&s.uris, "uri", nil, "`URI` to fetch into the sandbox before the command starts; archives are unpacked. Add #sha256:HEX to\ncheck the content. Can be repeated")
+	f.StringArrayVar(&s.secrets, "secret", nil,
+		"give the task a stored secret, as a file in memory or as a variable: `NAME[:PATH|=VARIABLE]`\n"+
+			"(default PATH: $MESOS_SANDBOX/secrets/NAME). Can be repeated")
+	f.StringArrayVar(&s.uris, "uri", nil,
+		"`URI` to fetch into the sandbox before the command starts; archives are unpacked. Add #sha256:HEX to\n"+
+			"check the content. Can be repeated")
 	f.StringVar(&s.user, "user", "", "user to run as, `name or uid[:gid]` (default: the image's)")
 	f.StringVar(&s.group, "group", "", "run the task group in this JSON `file` on one agent; if one task fails, the others end")
 	f.StringVar(&s.role, "role", "*", "`role` whose resources the task uses")
-	f.BoolVar(&s.revocable, "revocable", false, "use idle CPUs that are allocated to other tasks; the agent may end this task at any time to take them back")
+	f.BoolVar(&s.revocable, "revocable", false,
+		"use idle CPUs that are allocated to other tasks; the agent may end this task at any time to take them back")
 	f.DurationVar(&s.grace, "kill-grace", 0, "time between SIGTERM and SIGKILL when the task is killed (default 3s)")
 	f.DurationVar(&s.timeout, "timeout", 0, "kill the task after it has run for this long (default: never)")
 	s.health.add(f)
-	f.BoolVarP(&s.interactive, "stdin", "i", false, "connect your stdin to the command; without --tty, the image must contain sh, mkfifo and cat")
+	f.BoolVarP(&s.interactive, "stdin", "i", false,
+		"connect your stdin to the command; without --tty, the image must contain sh, mkfifo and cat")
 	f.BoolVarP(&s.tty, "tty", "t", false, "give the task a terminal and connect yours to it")
 	f.BoolVarP(&s.detach, "detach", "d", false, "print the task's ID and leave the task running")
 	f.DurationVar(&s.wait, "wait", defaultWait, "with --detach: `time` to wait for free resources before continuing in the background")
@@ -174,7 +181,8 @@ func checkImage(image string) error {
 
 // checkName refuses names that can't be part of a task ID.
 func checkName(what, name string) error {
-	if len(name) > 200 || name == "." || name == ".." || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == '/' || r == '\\' || r == 0x7f }) {
+	if len(name) > 200 || name == "." || name == ".." ||
+		strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == '/' || r == '\\' || r == 0x7f }) {
 		return fmt.Errorf("%s %q: want at most 200 characters, without spaces and slashes", what, name)
 	}
 	return nil

@@ -38,31 +38,31 @@ const (
 // offer to its end. The event handlers run one at a time; other goroutines copy output, pass
 // on input and handle interrupts.
 type runFramework struct {
-	d         Deps
-	json      bool          // print status updates as JSON
-	quiet     bool          // print only problems
-	detach    bool          // leave the tasks running once they have started
-	wait      time.Duration // for an offer, before the background process takes over
-	continued bool          // this is the background process
-	role      string
-	masters   string // the value of --master, for the background process
-	op        *operator
-	client    *scheduler.Client
-	req       *request
+	d         Deps                    // streams, clock and HTTP client of this process
+	json      bool                    // print status updates as JSON
+	quiet     bool                    // print only problems
+	detach    bool                    // leave the tasks running once they have started
+	wait      time.Duration           // how long to wait for an offer, before the background process takes over
+	continued bool                    // this is the background process
+	role      string                  // the role whose resources the tasks use
+	masters   string                  // the value of --master, for the background process
+	op        *operator               // client of the operator API
+	client    *scheduler.Client       // client of the scheduler API
+	req       *request                // the tasks to launch
 	leave     context.CancelCauseFunc // ends run
 
 	subscribed bool   // has been subscribed at least once
-	outage     outage // only the event handlers use it
+	outage     outage // tracks a time without a leader; only the event handlers use it
 
 	writing sync.Mutex  // held while a line of a group's output is written
 	typing  atomic.Bool // the terminal has been connected to the task, so print no progress
 
-	mu          sync.Mutex
-	members     []*member // the launched tasks; empty while there is no offer
-	handed      bool      // the background process launches the tasks instead
-	over        bool      // all members have ended
-	interrupted int       // number of interrupts so far
-	unwritten   error     // why output could not be written; nil if it could
+	mu          sync.Mutex // guards the fields below
+	members     []*member  // the launched tasks; empty while there is no offer
+	handed      bool       // the background process launches the tasks instead
+	over        bool       // all members have ended
+	interrupted int        // number of interrupts so far
+	unwritten   error      // why output could not be written; nil if it could
 }
 
 // errDetached ends run after the tasks of a detached run have started.
@@ -111,7 +111,7 @@ func newClient(masters election.Detector, d Deps, s *runSpec, req *request) (*sc
 	if s.detach {
 		failover, tags = detachedSeconds, labels.WithDetached()
 	}
-	hostname, _ := os.Hostname() // for people; empty will do
+	hostname, _ := os.Hostname() // only for display, so it may be empty
 	return scheduler.New(scheduler.Config{
 		Master: masters,
 		HTTP:   d.HTTP,

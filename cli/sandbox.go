@@ -24,7 +24,9 @@ type sandbox struct {
 }
 
 // findSandbox asks the agent where a task's sandbox is.
-func findSandbox(ctx context.Context, hc *http.Client, a *master.Response_GetAgents_Agent, framework *v1.FrameworkID, task *v1.TaskID) (*sandbox, error) {
+func findSandbox(
+	ctx context.Context, hc *http.Client, a *master.Response_GetAgents_Agent, framework *v1.FrameworkID, task *v1.TaskID,
+) (*sandbox, error) {
 	s := &sandbox{http: hc, agent: agentAddress(a)}
 	if s.agent == "" {
 		return nil, fmt.Errorf("agent %s: the master does not know its address", agentID(a))
@@ -67,7 +69,7 @@ type agentExecutor struct {
 	}
 }
 
-// UnmarshalJSON has the names that Go's don't fit.
+// UnmarshalJSON reads the members whose JSON names differ from the names of the Go fields.
 func (e *agentExecutor) UnmarshalJSON(b []byte) error {
 	type plain agentExecutor
 	var more struct {

@@ -172,11 +172,13 @@ func printSchedule(ctx context.Context, d Deps, op *operator, o *options) error 
 	return w.flush()
 }
 
-func startText(u *v1.Unavailability) string { return nanos(u.GetStart()).UTC().Format(time.RFC3339) }
+func startText(u *v1.Unavailability) string {
+	return timeFromInfo(u.GetStart()).UTC().Format(time.RFC3339)
+}
 
 // begins returns how far away the start is, such as "in 2h" or "5m ago".
 func begins(now time.Time, u *v1.Unavailability) string {
-	start := nanos(u.GetStart())
+	start := timeFromInfo(u.GetStart())
 	if start.After(now) {
 		return "in " + age(start, now)
 	}

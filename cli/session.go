@@ -148,7 +148,9 @@ func (in *input) io(p *agent.ProcessIO) error {
 
 // Write sends b to the process. An empty b ends its stdin.
 func (in *input) Write(b []byte) (int, error) {
-	return len(b), in.io(&agent.ProcessIO{Type: agent.ProcessIO_DATA.Enum(), Data: &agent.ProcessIO_Data{Type: agent.ProcessIO_Data_STDIN.Enum(), Data: b}})
+	return len(b), in.io(&agent.ProcessIO{
+		Type: agent.ProcessIO_DATA.Enum(), Data: &agent.ProcessIO_Data{Type: agent.ProcessIO_Data_STDIN.Enum(), Data: b},
+	})
 }
 
 // end ends the process's stdin. Errors don't matter: then the process has ended.

@@ -45,7 +45,10 @@ func shortage(want map[string]float64, role string, revocable bool, agents []*ma
 
 // scarcest returns the first resource of which no agent has enough, and the agent that has
 // the most of it; "" if there is no such resource.
-func scarcest(want map[string]float64, agents []*master.Response_GetAgents_Agent, has func(*master.Response_GetAgents_Agent) map[string]float64) (name, most, host string) {
+func scarcest(
+	want map[string]float64, agents []*master.Response_GetAgents_Agent,
+	has func(*master.Response_GetAgents_Agent) map[string]float64,
+) (name, most, host string) {
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		best := slices.MaxFunc(agents, func(a, b *master.Response_GetAgents_Agent) int {
 			switch d := has(a)[name] - has(b)[name]; {
@@ -71,7 +74,8 @@ func usable(rs []*v1.Resource, role string, revocable bool) []*v1.Resource {
 		if n := len(r.GetReservations()); n > 0 {
 			reserved = r.GetReservations()[n-1].GetRole()
 		}
-		return (r.Revocable != nil) != (revocable && r.GetName() == "cpus") || r.Disk != nil || reserved != "*" && reserved != "" && reserved != role
+		return (r.Revocable != nil) != (revocable && r.GetName() == "cpus") || r.Disk != nil ||
+			reserved != "*" && reserved != "" && reserved != role
 	})
 }
 

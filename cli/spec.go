@@ -18,21 +18,21 @@ import (
 
 // taskSpec is the task that the user described with flags, not parsed yet.
 type taskSpec struct {
-	name, image, user string
-	command           []string
+	name, image, user string   // --name, --image and --user
+	command           []string // the program and its arguments; empty to run the image's command
 
-	interactive, tty bool
+	interactive, tty bool        // --stdin and --tty
 	window           *v1.TTYInfo // size of the task's terminal; nil: it has none
 
-	cpus, mem, disk    string
-	cpuLimit, memLimit string
+	cpus, mem, disk    string // amounts to reserve, as the user typed them
+	cpuLimit, memLimit string // the most that the task may use; empty: as much as is reserved
 
-	env, volumes   []string
-	secrets        []string
-	pullSecret     string // name of the secret with the login for the registry
-	uris           []string
-	grace, timeout time.Duration
-	health         healthSpec
+	env, volumes   []string      // values of --env and --volume
+	secrets        []string      // values of --secret, NAME[:PATH] or NAME=VARIABLE
+	pullSecret     string        // name of the secret with the login for the registry
+	uris           []string      // files to fetch into the sandbox
+	grace, timeout time.Duration // --kill-grace and --timeout
+	health         healthSpec    // the --health-… flags
 }
 
 // part turns s into a task, or returns all problems at once. lookup returns environment

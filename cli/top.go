@@ -25,7 +25,13 @@ func topCommand(d Deps) *cobra.Command {
 	cmd.Flags().BoolVar(&once, "once", false, "print once and exit (default if stdout is not a terminal)")
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended")
 	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "time between refreshes")
-	cmd.Long = cmd.Short + ".\n\nIn a terminal, the table refreshes until you press q or Ctrl-C. Any other key refreshes it\nat once.\n\nLIMIT is the most that a task may use. THROTTLED is the part of the time in which a task\nwanted CPU time but was at its limit. OOM counts processes killed because the task used\nall its memory. PRESSURE is the part of the last 10 s in which processes waited for CPU\nor memory."
+	cmd.Long = cmd.Short + ".\n\n" +
+		"In a terminal, the table refreshes until you press q or Ctrl-C. Any other key refreshes it\n" +
+		"at once.\n\n" +
+		"LIMIT is the most that a task may use. THROTTLED is the part of the time in which a task\n" +
+		"wanted CPU time but was at its limit. OOM counts processes killed because the task used\n" +
+		"all its memory. PRESSURE is the part of the last 10 s in which processes waited for CPU\n" +
+		"or memory."
 	return command(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		if interval < 100*time.Millisecond {
 			return fmt.Errorf("--interval %v: want at least 100ms", interval)
@@ -57,8 +63,10 @@ func topTables(w io.Writer, c *usage.Cluster, all bool) error {
 	for _, a := range c.GetAgents() {
 		u := a.GetUsed()
 		agents.row(hosts[a.GetAgentId().GetValue()],
-			cpus(scalar(a.GetTotal(), "cpus")), cpus(scalar(a.GetAllocated(), "cpus")), given(u.GetCpu() != nil && u.Cpu.RateCpus != nil, cpus(u.GetCpu().GetRateCpus())),
-			mib(scalar(a.GetTotal(), "mem")), mib(scalar(a.GetAllocated(), "mem")), given(u.GetMemory() != nil, size(float64(u.GetMemory().GetWorkingSetBytes()))),
+			cpus(scalar(a.GetTotal(), "cpus")), cpus(scalar(a.GetAllocated(), "cpus")),
+			given(u.GetCpu() != nil && u.Cpu.RateCpus != nil, cpus(u.GetCpu().GetRateCpus())),
+			mib(scalar(a.GetTotal(), "mem")), mib(scalar(a.GetAllocated(), "mem")),
+			given(u.GetMemory() != nil, size(float64(u.GetMemory().GetWorkingSetBytes()))),
 			pressure(u.GetCpu().GetPressure()), pressure(u.GetMemory().GetPressure()))
 	}
 	if err := agents.flush(); err != nil {

@@ -45,7 +45,8 @@ remain after the tasks have ended, until you remove them.`,
 		}
 		w := newTable(d.Stdout, "HOST", "VOLUME", "ROLE", "PRINCIPAL", "SIZE", "USED BY")
 		for _, v := range all.GetVolumes() {
-			w.row(hosts[v.GetAgentId().GetValue()], v.GetName(), v.GetRole(), v.GetPrincipal(), mib(float64(v.GetSizeBytes())/(1<<20)), strings.Join(v.GetUsedBy(), ", "))
+			w.row(hosts[v.GetAgentId().GetValue()], v.GetName(), v.GetRole(), v.GetPrincipal(),
+				mib(float64(v.GetSizeBytes())/(1<<20)), strings.Join(v.GetUsedBy(), ", "))
 		}
 		return w.flush()
 	})

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// renewBefore is how long before its end a token is replaced that needs no password.
+	// renewBefore is how long before its expiry a token from a local socket is replaced.
 	renewBefore = time.Hour
 	// localTimeout bounds the request for such a token.
 	localTimeout = 10 * time.Second
@@ -23,7 +23,7 @@ type sockets struct {
 	transport *http.Transport
 
 	mu    sync.Mutex
-	paths map[string]string // by address, as find returned them
+	paths map[string]string // socket paths by address, as find returned them
 }
 
 // path returns the socket of the server at an address, or "".

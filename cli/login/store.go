@@ -21,7 +21,7 @@ type Login struct {
 	// TLS.
 	Authority string    `json:"authority,omitempty"`
 	Token     string    `json:"token,omitempty"`
-	Expires   time.Time `json:"expires,omitzero"` // of Token
+	Expires   time.Time `json:"expires,omitzero"` // when Token expires
 	// Secret is set if there is no token.
 	Secret string `json:"secret,omitempty"`
 }
@@ -70,7 +70,8 @@ func (s Store) Remove(masters []string) (found bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(before, func(l Login) bool { return l.shares(masters) }), s.change(masters, func(rest []Login) []Login { return rest })
+	found = slices.ContainsFunc(before, func(l Login) bool { return l.shares(masters) })
+	return found, s.change(masters, func(rest []Login) []Login { return rest })
 }
 
 func (s Store) change(masters []string, with func(rest []Login) []Login) error {

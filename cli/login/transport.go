@@ -31,12 +31,12 @@ type Transport struct {
 	// first is true for the requests with which a user logs in. They accept the certificate that the master
 	// shows to everybody, which may be of the site's own authority. Later requests ask for that of the cluster.
 	first        bool
-	certificates []tls.Certificate // with which the user logs in, if first is true
+	certificates []tls.Certificate // client certificates for the login, if first is true
 
 	mu      sync.Mutex
 	logins  []Login
-	read    bool     // Store was
-	cluster *session // the one that this process talks to; nil: none with a login so far
+	read    bool     // Store has been read
+	cluster *session // login for the cluster that this process talks to; nil until one is used
 }
 
 // session is a login in use.

@@ -96,7 +96,8 @@ func newAgent(p process, name string) *service {
 			return fmt.Errorf("configure agent: %w", err)
 		}
 		if _, err := os.Stat(identityDir(cfg.WorkDir, authority.Agent)); secure.on && !secure.canJoin(authority.Agent) && err != nil {
-			return fmt.Errorf("this machine has not joined the cluster: add the --join=… that `sudo mezzo token agent` prints on a master. If the masters run open, start it with --insecure: %w", errs.Invalid)
+			return fmt.Errorf("this machine has not joined the cluster: add the --join=… that `sudo mezzo token agent` prints on a master. "+
+				"If the masters run open, start it with --insecure: %w", errs.Invalid)
 		}
 		joined, err := secure.agent(ctx, cfg, detector, log)
 		if err != nil {
@@ -189,7 +190,8 @@ func environment(s *flags.Set, to *map[string]string) {
 			}
 			for name, value := range all {
 				if name == "" || strings.ContainsAny(name, "=\x00") || strings.ContainsRune(value, 0) {
-					return fmt.Errorf("variable %q: a name can't be empty or contain \"=\", and neither name nor value can contain a NUL byte: %w", name, errs.Invalid)
+					return fmt.Errorf("variable %q: a name can't be empty or contain \"=\", and neither name nor value can contain a NUL byte: %w",
+						name, errs.Invalid)
 				}
 			}
 			text, *to = v, all
@@ -234,11 +236,11 @@ func addFetcher(s *flags.Set, c *fetch.Config) {
 // as containerd, are in machine.
 type agentDeps struct {
 	detector election.Detector  // finds the leading master
-	flags    map[string]string  // for the API to show, without secrets
+	flags    map[string]string  // flag values for the API to show, without secrets
 	loud     *loglevel.Level    // lets operators change the log level while the agent runs
 	logFile  string             // served by the API; empty if there is none
 	joined   *enroll.Machine    // the machine's certificate; nil if the agent does not use TLS
-	site     *site.Certificates // of the site's own authority; may be nil
+	site     *site.Certificates // certificates from the site's own authority; may be nil
 	plain    channel.Networks   // clients that may connect without TLS
 	owner    int                // see forAdministrators
 	// user names the users of this machine that need no login; see channel.Config.
@@ -257,7 +259,10 @@ func (m *machine) agent(ctx context.Context, cfg agent.Config, d agentDeps) (*ag
 	if err != nil {
 		return nil, err
 	}
-	deps := agent.Deps{Log: m.log, LogLevel: d.loud, LogFile: d.logFile, Containers: containers, Images: m.images, Detector: d.detector, Flags: d.flags, Version: versionInfo(), Local: forAdministrators(d.owner)}
+	deps := agent.Deps{
+		Log: m.log, LogLevel: d.loud, LogFile: d.logFile, Containers: containers, Images: m.images,
+		Detector: d.detector, Flags: d.flags, Version: versionInfo(), Local: forAdministrators(d.owner),
+	}
 	if d.joined != nil {
 		deps.Identity, deps.Plain, deps.User, deps.TokenKeys = d.joined.Identity, d.plain, d.user, d.joined.TokenKeys
 		deps.Site = d.site

@@ -31,7 +31,8 @@ func (s *secureConfig) mayFound(ctx context.Context, c *master.Config, r *replic
 	}
 	if r.masters == "" {
 		if r.zk != "" && r.quorum != 1 {
-			return fmt.Errorf("add --masters with the addresses of all masters: the first of them makes the cluster's authority, and the others join it (docs/security.md). "+
+			return fmt.Errorf("add --masters with the addresses of all masters: "+
+				"the first of them makes the cluster's authority, and the others join it (docs/security.md). "+
 				"To let in everybody, as Mesos does, add --insecure: %w", errs.Invalid)
 		}
 		return nil
@@ -48,7 +49,8 @@ func (s *secureConfig) mayFound(ctx context.Context, c *master.Config, r *replic
 		case secure:
 			return fmt.Errorf("the cluster has an authority already: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
 		case answers && !open:
-			return fmt.Errorf("%s is open, so this master could not talk to it if it were closed: start it with --insecure, too, or close all masters as docs/closing.md says: %w", other, errs.Invalid)
+			return fmt.Errorf("%s is open, so this master could not talk to it if it were closed: "+
+				"start it with --insecure, too, or close all masters as docs/closing.md says: %w", other, errs.Invalid)
 		}
 	}
 	if own != all[0] {

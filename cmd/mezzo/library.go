@@ -32,7 +32,8 @@ func findLibrary(named string) (string, error) {
 		return "", err
 	}
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-		return "", fmt.Errorf("--libmesos=%s: no such file: build it with `make libmesos`, or run without it with --libmesos=: %w", named, errs.Invalid)
+		return "", fmt.Errorf("--libmesos=%s: no such file: build it with `make libmesos`, or run without it with --libmesos=: %w",
+			named, errs.Invalid)
 	}
 	return file, nil
 }

@@ -28,19 +28,19 @@ import (
 
 // local is the configuration of `mezzo local`: a master and agents in one process.
 type local struct {
-	loud    *loglevel.Level
-	logFile string
-	p       process
-	master  master.Config
-	agent   agent.Config // of every agent; agentConfig adds what differs
-	node    nodeConfig
-	agents  int
-	workDir string
+	loud    *loglevel.Level // the current log level; the API can change it
+	logFile string          // the log file that the API serves; empty if there is none
+	p       process         // streams and environment of this process
+	master  master.Config   // the master's settings
+	agent   agent.Config    // settings common to all agents; agentConfig adds the individual ones
+	node    nodeConfig      // settings for containers and images, shared by all agents
+	agents  int             // how many agents to start
+	workDir string          // directory for the files of the master and all agents
 	// hostname is the name that the user chose for master and agents; empty: see localHost.
 	hostname string
-	set      *flags.Set
-	open     openConfig
-	secure   secureConfig // of the master
+	set      *flags.Set   // all flags, for the API to show
+	open     openConfig   // whether the cluster is open or closed
+	secure   secureConfig // the master's TLS settings
 	// owner is the ID of the user who started this process with sudo; -1 if nobody did. Like root, that
 	// user needs no login.
 	owner int
@@ -48,7 +48,10 @@ type local struct {
 
 func newLocal(p process, name string) *service {
 	s := newService(p, name, "Run a master and agents in one process, to try mezzo. Its tasks end when it ends.")
-	l := &local{p: p, master: master.Default(), agent: agent.Default(), agents: 1, workDir: "/var/lib/mezzo/local", set: s.flags, owner: sudoer(p.environ)}
+	l := &local{
+		p: p, master: master.Default(), agent: agent.Default(), agents: 1,
+		workDir: "/var/lib/mezzo/local", set: s.flags, owner: sudoer(p.environ),
+	}
 	l.secure.plain = channel.Loopback
 	l.open.add(s.flags, name)
 	l.master.IP = "127.0.0.1"
@@ -97,7 +100,10 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	if l.master.Warning = l.open.warning(l.master.Guard); l.master.Warning != "" {
 		log.Warn(l.master.Warning)
 	}
-	deps := master.Deps{Log: log, LogLevel: l.loud, LogFile: l.logFile, Flags: l.set.Values(), Version: versionInfo(), Local: forAdministrators(l.owner)}
+	deps := master.Deps{
+		Log: log, LogLevel: l.loud, LogFile: l.logFile, Flags: l.set.Values(),
+		Version: versionInfo(), Local: forAdministrators(l.owner),
+	}
 	dial, err := l.secure.master(ctx, &l.master, "", &deps)
 	if err != nil {
 		return err
@@ -193,7 +199,8 @@ func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machi
 			return nil, err
 		}
 		a, err := machine.agent(ctx, c, agentDeps{
-			detector: detector, flags: l.set.Values(), loud: l.loud, logFile: l.logFile, joined: joined, plain: l.secure.plain, owner: l.owner, user: socket.Clients(l.owner),
+			detector: detector, flags: l.set.Values(), loud: l.loud, logFile: l.logFile, joined: joined,
+			plain: l.secure.plain, owner: l.owner, user: socket.Clients(l.owner),
 		})
 		if err != nil {
 			return nil, err
@@ -226,5 +233,6 @@ func (l *local) greet(addr string) {
 	if addr != cli.DefaultMaster {
 		fmt.Fprintf(l.p.stdout, "  export MEZZO_MASTER=%s\n", addr)
 	}
-	fmt.Fprint(l.p.stdout, "  mezzo run --image busybox -- echo hello\n  mezzo ps\n  mezzo top\n\nCtrl-C ends the cluster and all its tasks.\n")
+	fmt.Fprint(l.p.stdout, "  mezzo run --image busybox -- echo hello\n  mezzo ps\n  mezzo top\n\n"+
+		"Ctrl-C ends the cluster and all its tasks.\n")
 }

@@ -13,10 +13,10 @@ const lookupTimeout = 2 * time.Second
 
 // localHost returns where agent i of several listens, and the host name that it advertises.
 //
-// Frameworks tell agents apart by host name, and Spark's executors listen at it: the names
-// must differ and must resolve on this machine. Of several agents on a loopback address
-// each has an address of its own, which is also its name: 127.0.0.1, 127.0.0.2, …. On any
-// other address the agents share one name and differ in their ports.
+// Frameworks tell agents apart by host name, and Spark's executors listen at it: the names must differ and
+// must resolve on this machine. If several agents listen on loopback, each gets a separate address, which
+// is also its name: 127.0.0.1, 127.0.0.2, …. On any other address the agents share one name and differ in
+// their ports.
 func localHost(ctx context.Context, listen, chosen string, i, agents int) (ip, hostname string) {
 	if chosen != "" {
 		return listen, chosen

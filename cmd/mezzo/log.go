@@ -33,7 +33,8 @@ type logOptions struct {
 
 func (o *logOptions) add(c *cobra.Command, live, rest bool) {
 	if live {
-		c.Flags().StringVar(&o.masters, "master", "", "`address` of a master, host:port; separate several with commas (env MEZZO_MASTER; default "+cli.DefaultMaster+")")
+		c.Flags().StringVar(&o.masters, "master", "",
+			"`address` of a master, host:port; separate several with commas (env MEZZO_MASTER; default "+cli.DefaultMaster+")")
 	}
 	if rest {
 		c.Flags().StringVar(&o.dir, "dir", "", "work_dir of a master that does not run, or the `directory` log in it")
@@ -79,19 +80,19 @@ type logSource interface {
 
 // replicaStatus is what `mezzo log status` shows for a replica.
 type replicaStatus struct {
-	Addr     string   `json:"addr"`
-	Role     string   `json:"role"`
-	Ensemble string   `json:"ensemble,omitempty"`
-	Member   string   `json:"member,omitempty"`
-	Begin    uint64   `json:"begin"`
-	End      uint64   `json:"end"`
-	Promised uint64   `json:"promised"`
-	Bytes    int64    `json:"disk_bytes"`
-	Voters   []string `json:"voters,omitempty"`
-	Learners []string `json:"learners,omitempty"`
-	Quorum   int      `json:"quorum,omitempty"`
-	Release  string   `json:"release,omitempty"`
-	Problem  string   `json:"problem,omitempty"`
+	Addr     string   `json:"addr"`               // the replica's address, or its directory if it does not run
+	Role     string   `json:"role"`               // its role in the log, or "not running" or "unreachable"
+	Ensemble string   `json:"ensemble,omitempty"` // ID of its ensemble; empty if it has none yet
+	Member   string   `json:"member,omitempty"`   // its own ID in the ensemble
+	Begin    uint64   `json:"begin"`              // the first position of its log
+	End      uint64   `json:"end"`                // the position after the last readable one
+	Promised uint64   `json:"promised"`           // the highest ballot that it has promised
+	Bytes    int64    `json:"disk_bytes"`         // size of its log on disk
+	Voters   []string `json:"voters,omitempty"`   // the members that count for a quorum
+	Learners []string `json:"learners,omitempty"` // the members that do not vote yet
+	Quorum   int      `json:"quorum,omitempty"`   // how many voters make a quorum
+	Release  string   `json:"release,omitempty"`  // the release of mezzo that it runs
+	Problem  string   `json:"problem,omitempty"`  // what is wrong with it; empty if nothing is
 }
 
 func logCommand(p process) *cobra.Command {
@@ -160,7 +161,9 @@ func printStatus(out io.Writer, all []replicaStatus) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ADDR\tROLE\tMEMBER\tBEGIN\tEND\tDISK\tRELEASE\tPROBLEM")
 	for _, s := range all {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", s.Addr, s.Role, dash(shorten(s.Member)), s.Begin, s.End, bytesText(s.Bytes), dash(strings.TrimPrefix(s.Release, "mezzo ")), dash(s.Problem))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n",
+			s.Addr, s.Role, dash(shorten(s.Member)), s.Begin, s.End,
+			bytesText(s.Bytes), dash(strings.TrimPrefix(s.Release, "mezzo ")), dash(s.Problem))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -265,7 +268,8 @@ func logVerify(p process) *cobra.Command {
 			}
 			for _, s := range r.Segments {
 				if s.Torn > 0 {
-					fmt.Fprintf(p.stdout, "%s: a crash interrupted the write of the last %d bytes, from offset %d; the next start removes them\n", s.File, s.Torn, s.End)
+					fmt.Fprintf(p.stdout, "%s: a crash interrupted the write of the last %d bytes, from offset %d; the next start removes them\n",
+						s.File, s.Torn, s.End)
 				}
 			}
 			_, err = fmt.Fprintf(p.stdout, "sound: %d positions from %d to %d in %d segments\n", r.Positions, r.First, r.Last, len(r.Segments))
@@ -345,9 +349,11 @@ docs/replog.md shows all steps.`,
 					gone = append(gone, m.Addr)
 				}
 			}
-			fmt.Fprintf(p.stdout, "%s is now the only member of the log. It has all positions below %d. Start its master.\n", r.Now.Members[0].Addr, r.End)
+			fmt.Fprintf(p.stdout, "%s is now the only member of the log. It has all positions below %d. Start its master.\n",
+				r.Now.Members[0].Addr, r.End)
 			if len(gone) > 0 {
-				fmt.Fprintf(p.stdout, "These lost their vote: %s. Before you start one of them again, remove the directory log in its work_dir.\n", strings.Join(gone, ", "))
+				fmt.Fprintf(p.stdout, "These lost their vote: %s. Before you start one of them again, remove the directory log in its work_dir.\n",
+					strings.Join(gone, ", "))
 			}
 			return nil
 		},

@@ -13,7 +13,7 @@ import (
 // logFile is a copy of the log that GET /files/read can return: one that this process
 // writes, or one that another program writes from this process's stderr.
 type logFile struct {
-	dir      string // where this process writes its own; "": nowhere
+	dir      string // directory in which this process writes its log; "" if it writes none
 	external string // path of the file that another program writes
 }
 

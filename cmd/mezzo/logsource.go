@@ -103,7 +103,8 @@ func rpcText(addr string, err error) error {
 	case codes.Unimplemented:
 		return fmt.Errorf("%s is not a mezzo master: %w", addr, errs.Unsupported)
 	case codes.PermissionDenied:
-		return fmt.Errorf("replica %s is closed: run this as root on a master's machine. If that master's --work_dir is not /var/lib/mezzo/master, "+
+		return fmt.Errorf("replica %s is closed: run this as root on a master's machine. "+
+			"If that master's --work_dir is not /var/lib/mezzo/master, "+
 			"set MEZZO_IDENTITY to the directory \"identity\" in it: %w", addr, errs.Invalid)
 	case codes.Unavailable, codes.DeadlineExceeded:
 		class = errs.Unavailable
@@ -197,7 +198,9 @@ func readReplica(ctx context.Context, addr string, from, to uint64, visit func(p
 		case err != nil:
 			return rpcText(addr, err)
 		}
-		err = visit(paxos.Entry{Position: e.GetPosition(), Ballot: paxos.Ballot(e.GetBallot()), Kind: paxos.Kind(e.GetKind()), Data: e.GetData()}, true)
+		err = visit(paxos.Entry{
+			Position: e.GetPosition(), Ballot: paxos.Ballot(e.GetBallot()), Kind: paxos.Kind(e.GetKind()), Data: e.GetData(),
+		}, true)
 		if err != nil {
 			return err
 		}
@@ -209,7 +212,8 @@ func (l runningLog) change(ctx context.Context, addr string, add bool) error {
 	all, _ := l.status(ctx)
 	i := slices.IndexFunc(all, func(s replicaStatus) bool { return s.Role == "leads" })
 	if i < 0 {
-		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo log recover --help` if too many are lost for good: %w", strings.Join(l.addrs, ", "), errs.Unavailable)
+		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo log recover --help` if too many are lost for good: %w",
+			strings.Join(l.addrs, ", "), errs.Unavailable)
 	}
 	client, hangUp, err := dialReplica(all[i].Addr)
 	if err != nil {

@@ -62,7 +62,7 @@ type process struct {
 	args, environ  []string
 	stdin          io.Reader
 	stdout, stderr io.Writer
-	terminal       cli.Terminal // stdout; nil if it is no terminal
+	terminal       cli.Terminal // stdout; nil if it is not a terminal
 	keyboard       cli.Keyboard // stdin; nil unless stdin and stdout are a terminal
 	interrupts     <-chan os.Signal
 }
@@ -98,8 +98,8 @@ func run(p process) int {
 
 const codeUnread = 141 // 128 + SIGPIPE, the code of a shell
 
-// unread returns whether err means that the reader of our output has ended, as in `mezzo ps
-// | head`. That is no reason for an error message.
+// unread returns whether err means that the reader of our output has ended, as in `mezzo ps | head`. That
+// does not deserve an error message.
 func unread(err error) bool {
 	var file *fs.PathError // an error of a network connection is not a PathError
 	return errors.As(err, &file) && errors.Is(file, syscall.EPIPE)
@@ -125,7 +125,11 @@ Then run a task from another terminal:
 	root.SetOut(p.stdout)
 	root.SetErr(p.stderr)
 	root.SetVersionTemplate("mezzo {{.Version}}\n")
-	root.AddGroup(&cobra.Group{ID: "use", Title: "Tasks:"}, &cobra.Group{ID: "operate", Title: "Cluster:"}, &cobra.Group{ID: "daemon", Title: "Daemons:"})
+	root.AddGroup(
+		&cobra.Group{ID: "use", Title: "Tasks:"},
+		&cobra.Group{ID: "operate", Title: "Cluster:"},
+		&cobra.Group{ID: "daemon", Title: "Daemons:"},
+	)
 	env := func(name string) string { return lookup(p.environ, name) }
 	logins := login.Store{Path: login.DefaultPath(env)}
 	deps := cli.Deps{
@@ -133,14 +137,21 @@ Then run a task from another terminal:
 		Env:    env,
 		Now:    time.Now,
 		Master: authority.CheckMaster,
-		HTTP: &http.Client{Transport: &login.Transport{Store: logins, Master: authority.CheckMaster, Now: time.Now, Local: socket.Find, Base: &http.Transport{
-			DialContext:     (&net.Dialer{Timeout: 5 * time.Second}).DialContext, // short, because another master may answer
-			IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 4,
-		}}},
+		HTTP: &http.Client{Transport: &login.Transport{
+			Store: logins, Master: authority.CheckMaster, Now: time.Now, Local: socket.Find,
+			Base: &http.Transport{
+				DialContext:     (&net.Dialer{Timeout: 5 * time.Second}).DialContext, // short, because another master may answer
+				IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 4,
+			},
+		}},
 		Interrupts: p.interrupts,
 		Background: background,
 	}
-	for group, commands := range map[string][]*cobra.Command{"use": cli.TaskCommands(deps), "operate": append(cli.ClusterCommands(deps), cli.LoginCommands(deps, logins)...)} {
+	groups := map[string][]*cobra.Command{
+		"use":     cli.TaskCommands(deps),
+		"operate": append(cli.ClusterCommands(deps), cli.LoginCommands(deps, logins)...),
+	}
+	for group, commands := range groups {
 		for _, c := range commands {
 			c.GroupID = group
 			root.AddCommand(c)

@@ -81,7 +81,8 @@ func (c *nodeConfig) add(s *flags.Set) {
 
 func (c *nodeConfig) setIsolation(v string) error {
 	if v != isolationCgroups2 && v != isolationNone {
-		return fmt.Errorf("want cgroups2 or none; cgroups2 includes Mesos's cgroups/cpu, cgroups/mem, cgroups/pids, filesystem/linux and similar: %w", errs.Invalid)
+		return fmt.Errorf("want cgroups2 or none; "+
+			"cgroups2 includes Mesos's cgroups/cpu, cgroups/mem, cgroups/pids, filesystem/linux and similar: %w", errs.Invalid)
 	}
 	c.isolation = v
 	return nil
@@ -122,7 +123,8 @@ func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*ma
 	} else if m.place, err = cgroups2.Place(ctx); err != nil {
 		return nil, err
 	}
-	if m.daemon, err = daemon.Connect(ctx, daemon.Config{Address: c.containerd, Dir: filepath.Join(dir, "containerd"), Keep: true}, log); err != nil {
+	containerd := daemon.Config{Address: c.containerd, Dir: filepath.Join(dir, "containerd"), Keep: true}
+	if m.daemon, err = daemon.Connect(ctx, containerd, log); err != nil {
 		return nil, err
 	}
 	if m.images, err = images.New(c.images, images.Deps{Client: m.daemon.Client(), Log: log}); err != nil {

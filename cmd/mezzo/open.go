@@ -21,8 +21,9 @@ type openConfig struct {
 
 func (c *openConfig) add(f *flags.Set, name string) {
 	c.insecure = !closedByDefault(name)
-	f.Bool(&c.insecure, "insecure", "Let in everybody who reaches the port, as Mesos does: no logins, no certificates. --no-insecure closes a "+
-		"cluster that ran open; docs/closing.md says how to do that without ending tasks.")
+	f.Bool(&c.insecure, "insecure",
+		"Let in everybody who reaches the port, as Mesos does: no logins, no certificates. --no-insecure closes a "+
+			"cluster that ran open; docs/closing.md says how to do that without ending tasks.")
 }
 
 // closedByDefault reports whether a program with this name is closed in a new work_dir. The guides
@@ -32,8 +33,8 @@ func closedByDefault(name string) bool { return !strings.HasPrefix(name, "mesos-
 // stateDirs are the directories that a master and an agent make in their work_dir at their first start.
 var stateDirs = map[authority.Kind]string{authority.Master: "log", authority.Agent: "meta"}
 
-// settle decides how a server of this kind and work_dir starts, and sets what its flags leave open. A
-// server that ran open stays open until its operator closes it: an upgrade must cut nobody off.
+// settle decides how a server of this kind and work_dir starts, and fills in the settings that no flag has
+// set. A server that ran open stays open until its operator closes it: an upgrade must cut nobody off.
 func (c *openConfig) settle(f *flags.Set, kind authority.Kind, workDir string, s *secureConfig, g *guard.Config) {
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	switch {
@@ -69,7 +70,8 @@ func (c *openConfig) warning(g guard.Config) string {
 	case g.Login.Read && g.Login.Write && (g.Login.Schedulers || g.Login.Executors):
 		return "Any machine can join this cluster as an agent: --no-insecure closes it, and docs/closing.md says how to do that while it runs."
 	default:
-		return "Anyone who can reach this port can run programs as root on every agent: --no-insecure closes it, and docs/closing.md says how to do that while the cluster runs."
+		return "Anyone who can reach this port can run programs as root on every agent: " +
+			"--no-insecure closes it, and docs/closing.md says how to do that while the cluster runs."
 	}
 }
 

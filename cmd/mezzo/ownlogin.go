@@ -88,8 +88,7 @@ func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 	return s.PutOwn(port, login.Login{Principal: name, Authority: trust.Roots, Token: text, Expires: expires})
 }
 
-// asUser calls f, which may do to files what a user may, and no more. The files that it makes belong to
-// that user.
+// asUser calls f with a user's file permissions. The files that f creates belong to that user.
 func asUser(u *user.User, f func() error) error {
 	uid, err1 := strconv.Atoi(u.Uid)
 	gid, err2 := strconv.Atoi(u.Gid)
@@ -101,7 +100,7 @@ func asUser(u *user.User, f func() error) error {
 	}
 	done := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // for good: the thread ends with this goroutine
+		runtime.LockOSThread() // never unlocked, so that the thread ends with this goroutine
 		_, _ = unix.SetfsgidRetGid(gid)
 		_, _ = unix.SetfsuidRetUid(uid)
 		if now, err := unix.SetfsuidRetUid(-1); err != nil || now != uid { // -1 changes nothing

@@ -31,7 +31,7 @@ type replicaConfig struct {
 	sessionTimeout time.Duration
 	initialize     bool
 	access         string
-	dial           []grpc.DialOption // to reach the other masters; nil: without TLS
+	dial           []grpc.DialOption // options to reach the other masters; nil: without TLS
 }
 
 // replicaFlags adds the flags for clusters with several masters.
@@ -113,7 +113,8 @@ func (r *replicaConfig) open(ctx context.Context, c *master.Config, log *slog.Lo
 			return nil, nil, fmt.Errorf("--zk needs --quorum: the number of masters that form a majority, as 2 of 3: %w", errs.Invalid)
 		}
 	case r.quorum != 0:
-		return nil, nil, fmt.Errorf("--quorum is only for --zk: with --masters, mezzo counts the majority itself. Leave --quorum out: %w", errs.Invalid)
+		return nil, nil, fmt.Errorf("--quorum is only for --zk: with --masters, mezzo counts the majority itself. "+
+			"Leave --quorum out: %w", errs.Invalid)
 	}
 	if (zk != nil || r.masters != "") && c.Port == 0 {
 		return nil, nil, fmt.Errorf("--port=0 is only for a single master: the other masters must know the port: %w", errs.Invalid)
@@ -127,7 +128,8 @@ func (r *replicaConfig) open(ctx context.Context, c *master.Config, log *slog.Lo
 	if r.quorum > 0 {
 		cfg.Quorum, cfg.Voters = r.quorum, 2*r.quorum-1
 	}
-	l, err := replog.Open(cfg, replog.Deps{Log: log.With("component", "log"), Dial: r.dial, Release: versionInfo().GetGitTag(), Fatal: func(err error) {
+	gitTag := versionInfo().GetGitTag()
+	l, err := replog.Open(cfg, replog.Deps{Log: log.With("component", "log"), Dial: r.dial, Release: gitTag, Fatal: func(err error) {
 		log.Error("the log's disk failed; the process ends so that nothing is promised that was not kept", "err", err)
 		os.Exit(1)
 	}})
@@ -162,7 +164,9 @@ func peers(list string, c *master.Config) (all []string, own string, err error) 
 	case 1:
 		return all, mine[0], nil
 	case 0:
-		return nil, "", fmt.Errorf("--masters=%s does not contain this master, which listens on port %d: add its address, or set --ip, --advertise_ip or --hostname to the host in the list: %w", list, c.Port, errs.Invalid)
+		return nil, "", fmt.Errorf("--masters=%s does not contain this master, which listens on port %d: "+
+			"add its address, or set --ip, --advertise_ip or --hostname to the host in the list: %w",
+			list, c.Port, errs.Invalid)
 	default:
 		return nil, "", fmt.Errorf("--masters=%s contains this master more than once, as %s: %w", list, strings.Join(mine, " and "), errs.Invalid)
 	}

@@ -66,7 +66,11 @@ func (s *service) setFormat(v string) error {
 }
 
 func (s *service) usage() string {
-	return fmt.Sprintf("%s\n\nUsage: %s [--name=value]...\n\nYou can also set each flag in the environment, as MESOS_<NAME> or MEZZO_<NAME>.\nA value file:///path stands for the content of that file.\n\n  --help\n      Print this and exit.\n  --version\n      Print the version and exit.\n%s",
+	return fmt.Sprintf("%s\n\nUsage: %s [--name=value]...\n\n"+
+		"You can also set each flag in the environment, as MESOS_<NAME> or MEZZO_<NAME>.\n"+
+		"A value file:///path stands for the content of that file.\n\n"+
+		"  --help\n      Print this and exit.\n"+
+		"  --version\n      Print the version and exit.\n%s",
 		s.about, s.name, s.flags.Usage())
 }
 

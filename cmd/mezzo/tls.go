@@ -37,11 +37,11 @@ import (
 type secureConfig struct {
 	founded bool // this master made the cluster's authority just now
 	on      bool
-	join    string // token
+	join    string // the join token
 	plain   channel.Networks
 
 	files   site.Files
-	site    *site.Certificates // of files, after readSite; nil if there are none
+	site    *site.Certificates // certificates that readSite loaded from files; nil if there are none
 	joining *tls.Config        // see enroll.Config.Joining
 }
 
@@ -174,8 +174,8 @@ func (s *secureConfig) master(ctx context.Context, c *master.Config, masters str
 	return []grpc.DialOption{grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master))}, nil
 }
 
-// replicaCredentials are those with which commands reach the masters' log. Masters with
-// certificates show it to masters alone, so the commands use the certificate of the master on
+// replicaCredentials returns the credentials with which commands reach the masters' log. Masters with
+// certificates serve the log only to other masters, so the commands use the certificate of the master on
 // this machine, which root can read.
 func replicaCredentials() credentials.TransportCredentials {
 	dir := cmp.Or(os.Getenv("MEZZO_IDENTITY"), identityDir("/var/lib/mezzo/master", authority.Master))
@@ -197,8 +197,10 @@ func tokenCommand(p process, d cli.Deps) *cobra.Command {
 			"Run it as root on a master. Treat the token like a password:\n" +
 			"a machine that joins can read what the tasks on it use. If others may have seen a token,\n" +
 			"replace it with `mezzo token rotate`.",
-		Example: "  sudo mezzo token            # for agents\n  sudo mezzo token master     # for further masters\n  mezzo token rotate          # replaces the one for agents",
-		Args:    cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs), ValidArgs: []string{"agent", "master"},
+		Example: "  sudo mezzo token            # for agents\n" +
+			"  sudo mezzo token master     # for further masters\n" +
+			"  mezzo token rotate          # replaces the one for agents",
+		Args: cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs), ValidArgs: []string{"agent", "master"},
 		GroupID: "operate",
 		RunE: func(_ *cobra.Command, args []string) error {
 			kind := authority.Agent
@@ -236,7 +238,8 @@ func joinLine(kind authority.Kind, token string) string {
 func joinToken(dir string, kind authority.Kind) (string, error) {
 	m, err := enroll.Open(context.Background(), enroll.Config{Dir: identityDir(dir, authority.Master), Log: slog.New(slog.DiscardHandler)})
 	if errors.Is(err, errs.NotFound) || errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%s has no authority: run this on a master, and name its --work_dir. A master that runs open may have none; agents then join with --insecure: %w", dir, errs.NotFound)
+		return "", fmt.Errorf("%s has no authority: run this on a master, and name its --work_dir. "+
+			"A master that runs open may have none; agents then join with --insecure: %w", dir, errs.NotFound)
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return "", fmt.Errorf("only root can read the join tokens: use sudo: %w", errs.Invalid)
