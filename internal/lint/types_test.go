@@ -1,0 +1,124 @@
+package lint
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// typeSize counts the fields and methods that a type declares. An embedded type is one field.
+type typeSize struct{ fields, methods int }
+
+func (s typeSize) exceeds(limit typeSize) bool {
+	return s.fields > limit.fields || s.methods > limit.methods
+}
+
+// maxTypeSize is about as much as a reader can keep in mind: each method may change each field.
+var maxTypeSize = typeSize{fields: 24, methods: 50}
+
+// largeTypes lists the types that may exceed maxTypeSize. Each ceiling is a little above the type's
+// size, so that a small change fits but a new concern has to become a separate type.
+var largeTypes = map[string]struct {
+	ceiling typeSize
+	reason  string
+}{
+	"agent/core.Core":     {typeSize{20, 100}, "one step may change tasks, executors and their containers together"},
+	"allocator.Allocator": {typeSize{27, 82}, "each offer depends on agents, frameworks, roles and quota at once"},
+	"master.Master":       {typeSize{31, 106}, "the handlers of the HTTP API are its methods"},
+	"master/core.Core":    {typeSize{27, 146}, "one step may change frameworks, agents, offers and tasks together"},
+	"replog/paxos.Core":   {typeSize{26, 75}, "a replica plays all roles of Paxos over the same log"},
+}
+
+// TestTypeSizes: no type has so many fields or methods that it probably does several jobs.
+// Generated code and tests are not checked.
+func TestTypeSizes(t *testing.T) {
+	sizes := make(map[string]typeSize)
+	for _, p := range packages(t) {
+		for _, path := range p.files(p.GoFiles) {
+			f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			if err != nil {
+				t.Fatal(err)
+			}
+			addTypeSizes(sizes, p.room(), f)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(sizes)) {
+		size, limit, note := sizes[name], maxTypeSize, ""
+		if large, ok := largeTypes[name]; ok {
+			limit, note = large.ceiling, " (already an exception, because "+large.reason+")"
+		}
+		if size.exceeds(limit) {
+			t.Errorf("%s has %d fields and %d methods; at most %d and %d are allowed%s: "+
+				"move one of its jobs into a separate type, or give the reason in largeTypes",
+				name, size.fields, size.methods, limit.fields, limit.methods, note)
+		}
+	}
+	for name := range largeTypes {
+		if !sizes[name].exceeds(maxTypeSize) {
+			t.Errorf("%s no longer needs an exception: remove it from largeTypes", name)
+		}
+	}
+}
+
+// TestTypeSizesAreCounted: the rule counts all forms of fields and receivers, and skips plain data.
+func TestTypeSizesAreCounted(t *testing.T) {
+	const source = `package p
+		type queue[T any] struct { a, b T; embedded }
+		func (q *queue[T]) push() {}
+		func (queue[_]) size() {}
+		func free() {}
+		type nodeConfig struct { a, b int }
+		func (nodeConfig) validate() {}
+		type format struct { A int "json"; cache int }`
+	f, err := parser.ParseFile(token.NewFileSet(), "p.go", source, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := make(map[string]typeSize)
+	addTypeSizes(got, "p", f)
+	want := map[string]typeSize{"p.queue": {3, 2}, "p.nodeConfig": {0, 1}, "p.format": {1, 0}}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// addTypeSizes adds the fields and methods that a file declares to sizes, whose keys are "room.Type".
+func addTypeSizes(sizes map[string]typeSize, room string, f *ast.File) {
+	add := func(name string, fields, methods int) {
+		key := room + "." + name
+		sizes[key] = typeSize{sizes[key].fields + fields, sizes[key].methods + methods}
+	}
+	ast.Inspect(f, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.TypeSpec:
+			add(n.Name.Name, stateFields(n), 0)
+		case *ast.FuncDecl:
+			if n.Recv != nil {
+				name, _, _ := strings.Cut(types.ExprString(n.Recv.List[0].Type), "[")
+				add(strings.TrimPrefix(name, "*"), 0, 1)
+			}
+			return false // types inside functions may share a name
+		}
+		return true
+	})
+}
+
+// stateFields counts the fields of a struct. It leaves out those that are only a list of independent
+// values: all fields of a configuration (…Config, …Options), and fields with a tag, which belong to a format.
+func stateFields(spec *ast.TypeSpec) (n int) {
+	s, ok := spec.Type.(*ast.StructType)
+	if !ok || strings.HasSuffix(spec.Name.Name, "Config") || strings.HasSuffix(spec.Name.Name, "Options") {
+		return 0
+	}
+	for _, field := range s.Fields.List {
+		if field.Tag == nil {
+			n += max(1, len(field.Names))
+		}
+	}
+	return n
+}
