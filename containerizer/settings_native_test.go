@@ -52,6 +52,9 @@ func TestSettings(t *testing.T) {
 			if s.Settings = row.settings; row.name == "hosts" {
 				s.Hostname = "web.example"
 			}
+			if s.Privileged || len(s.Devices) > 0 {
+				s.Tenant = "" // as the agent plans them
+			}
 			if end, stdout, stderr := b.run(t, s); end.Code != 0 || !strings.HasSuffix(stdout, row.want) {
 				t.Errorf("end %+v, %q, %q", end, stdout, stderr)
 			}

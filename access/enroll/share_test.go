@@ -218,7 +218,7 @@ func TestShared(t *testing.T) {
 				known++
 			}
 		}
-		return err == nil && known == 4
+		return err == nil && known == 5 // two masters, three agents
 	})
 	if err := first.Rotate(t.Context(), 0, false); err != nil {
 		t.Fatal(err)
