@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/codec"
 	"mezzo/api/features"
 	"mezzo/api/history"
 	"mezzo/api/link"
@@ -86,6 +87,27 @@ func TestHistory(t *testing.T) {
 	} {
 		if _, status := operator(t, m, &masterapi.Call{Type: masterapi.Call_GET_HISTORY.Enum(), GetHistory: &masterapi.Call_GetHistory{Query: q}}); status != http.StatusBadRequest {
 			t.Errorf("a query without bounds: status %d", status)
+		}
+	}
+}
+
+// TestHistoryOfTenants: a tenant sees its ended tasks after the master has forgotten their framework, and another
+// tenant does not, even with that framework's ID. A viewer sees them without their output.
+func TestHistoryOfTenants(t *testing.T) {
+	m := start(t, closed(t, ""))
+	hello := helloOf(t, "one", "cpus:1;mem:64")
+	hello.Features = features.Link.Speaking("test")
+	a := attach(t, m, hello)
+	a.next()
+	record := ended("private", 1)
+	record.Principal, record.Stdout = new("web"), &history.Output{}
+	historian(a, record)
+	subscribe(t, m, codec.JSON, &v1.FrameworkInfo{Id: record.Task.FrameworkId}, "ads", "a")
+	for login, want := range map[string][2]bool{"web:w": {true, true}, "ann:x": {true, false}, "ads:a": {}} {
+		_, got := post(t, "http://"+login+"@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/json"},
+			[]byte(`{"type":"GET_HISTORY","get_history":{"query":{"output":true}}}`))
+		if [2]bool{strings.Contains(got, "private"), strings.Contains(got, "stdout")} != want {
+			t.Errorf("%s gets %s", login, got)
 		}
 	}
 }

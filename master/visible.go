@@ -137,10 +137,10 @@ func viewing(a access.Action, f *v1.FrameworkInfo, user string) access.Need {
 	return access.Need{Action: a, Object: access.Object{Value: cmp.Or(user, f.GetUser()), Owner: f.GetPrincipal()}}
 }
 
-// hideRecords removes the records of frameworks that the caller of ctx may not see, or that this
-// master has forgotten: it can't tell whose those were.
+// hideRecords removes the records of ended tasks that the caller of ctx may not see. A record names its owner,
+// because another tenant may have the framework's ID by now. If it names none, the framework with that ID decides.
 func (m *Master) hideRecords(ctx context.Context, h *master.Response_GetHistory) error {
-	if seesAll(m.guard.Policy(), guard.Caller(ctx)) {
+	if p, c := m.guard.Policy(), guard.Caller(ctx); seesAll(p, c) && p.AllowsAll(c, access.AccessSandboxes) {
 		return nil
 	}
 	s, err := m.read(ctx)
@@ -155,7 +155,13 @@ func (m *Master) hideRecords(ctx context.Context, h *master.Response_GetHistory)
 	}
 	h.Records = slices.DeleteFunc(h.Records, func(r *history.Record) bool {
 		of := shown[r.GetTask().GetFrameworkId().GetValue()]
-		return of == nil || !f.may(access.ViewTasks, of, r.GetTask().GetUser())
+		if r.GetPrincipal() != "" {
+			of = &core.FrameworkView{Framework: core.Framework{Info: &v1.FrameworkInfo{Principal: r.Principal, User: r.FrameworkUser}}}
+		}
+		if of != nil && !f.may(access.AccessSandboxes, of, r.GetTask().GetUser()) {
+			r.Stdout, r.Stderr = nil, nil // they are copies from the sandbox
+		}
+		return of == nil || !f.may(access.ViewFrameworks, of, "") || !f.may(access.ViewTasks, of, r.GetTask().GetUser())
 	})
 	return nil
 }

@@ -48,6 +48,8 @@ func Record(e Ended) *pb.Record {
 		Task:          slim(e.Task),
 		ContainerId:   text(e.Container),
 		FrameworkName: text(e.Framework.GetName()),
+		Principal:     text(e.Framework.GetPrincipal()),
+		FrameworkUser: text(e.Framework.GetUser()),
 		Role:          text(role(e.Task)),
 		Hostname:      text(e.Hostname),
 		What:          proto.String(readable.Cut(e.What, 2*maxText)),

@@ -35,8 +35,12 @@ type Record struct {
 	Task          *v1.Task `protobuf:"bytes,1,opt,name=task" json:"task,omitempty"`
 	ContainerId   *string  `protobuf:"bytes,2,opt,name=container_id,json=containerId" json:"container_id,omitempty"`
 	FrameworkName *string  `protobuf:"bytes,3,opt,name=framework_name,json=frameworkName" json:"framework_name,omitempty"`
-	Role          *string  `protobuf:"bytes,4,opt,name=role" json:"role,omitempty"`
-	Hostname      *string  `protobuf:"bytes,5,opt,name=hostname" json:"hostname,omitempty"`
+	// The framework's principal and user decide who may see the record. Older agents
+	// set neither.
+	Principal     *string `protobuf:"bytes,12,opt,name=principal" json:"principal,omitempty"`
+	FrameworkUser *string `protobuf:"bytes,13,opt,name=framework_user,json=frameworkUser" json:"framework_user,omitempty"`
+	Role          *string `protobuf:"bytes,4,opt,name=role" json:"role,omitempty"`
+	Hostname      *string `protobuf:"bytes,5,opt,name=hostname" json:"hostname,omitempty"`
 	// The task's command and image, worded as in status messages and truncated.
 	What  *string      `protobuf:"bytes,6,opt,name=what" json:"what,omitempty"`
 	Ended *v1.TimeInfo `protobuf:"bytes,7,opt,name=ended" json:"ended,omitempty"`
@@ -99,6 +103,20 @@ func (x *Record) GetContainerId() string {
 func (x *Record) GetFrameworkName() string {
 	if x != nil && x.FrameworkName != nil {
 		return *x.FrameworkName
+	}
+	return ""
+}
+
+func (x *Record) GetPrincipal() string {
+	if x != nil && x.Principal != nil {
+		return *x.Principal
+	}
+	return ""
+}
+
+func (x *Record) GetFrameworkUser() string {
+	if x != nil && x.FrameworkUser != nil {
+		return *x.FrameworkUser
 	}
 	return ""
 }
@@ -299,11 +317,13 @@ var File_history_history_proto protoreflect.FileDescriptor
 
 const file_history_history_proto_rawDesc = "" +
 	"\n" +
-	"\x15history/history.proto\x12\x10mezzo.history.v1\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\x96\x03\n" +
+	"\x15history/history.proto\x12\x10mezzo.history.v1\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\xdb\x03\n" +
 	"\x06Record\x12\"\n" +
 	"\x04task\x18\x01 \x01(\v2\x0e.mesos.v1.TaskR\x04task\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12%\n" +
-	"\x0eframework_name\x18\x03 \x01(\tR\rframeworkName\x12\x12\n" +
+	"\x0eframework_name\x18\x03 \x01(\tR\rframeworkName\x12\x1c\n" +
+	"\tprincipal\x18\f \x01(\tR\tprincipal\x12%\n" +
+	"\x0eframework_user\x18\r \x01(\tR\rframeworkUser\x12\x12\n" +
 	"\x04role\x18\x04 \x01(\tR\x04role\x12\x1a\n" +
 	"\bhostname\x18\x05 \x01(\tR\bhostname\x12\x12\n" +
 	"\x04what\x18\x06 \x01(\tR\x04what\x12(\n" +
