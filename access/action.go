@@ -107,7 +107,7 @@ const (
 
 // kind says what the objects of an action are.
 type kind struct {
-	field string // of the objects in a rule
+	field string // the name of the objects' field in a rule
 	roles bool   // an object "eng/%" stands for all roles below eng
 	// private is true if callers without a level may do the action only to what is their own,
 	// unless a rule allows more. They may do all other actions to everything, as in Mesos.

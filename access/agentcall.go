@@ -15,8 +15,8 @@ type Node interface {
 
 // Around is a container in which calls start others.
 type Around struct {
-	User          string // that it runs as
-	Principal     string // of its framework
+	User          string // the user that it runs as
+	Principal     string // its framework's principal
 	FrameworkUser string // containers in it run as this one if they name none
 	Image         bool   // Its processes see the files of an image. Others count as seeing the host's.
 }
@@ -133,17 +133,22 @@ var agentCalls = map[agent.Call_Type]agentCall{
 			return c.GetLaunchNestedContainerSession().GetCommand(), nil
 		}),
 
-	agent.Call_WAIT_NESTED_CONTAINER:   container(WaitNestedContainers, "", func(c *agent.Call) *v1.ContainerID { return c.GetWaitNestedContainer().GetContainerId() }),
-	agent.Call_KILL_NESTED_CONTAINER:   container(KillNestedContainers, "", func(c *agent.Call) *v1.ContainerID { return c.GetKillNestedContainer().GetContainerId() }),
-	agent.Call_REMOVE_NESTED_CONTAINER: container(RemoveNestedContainers, "", func(c *agent.Call) *v1.ContainerID { return c.GetRemoveNestedContainer().GetContainerId() }),
+	agent.Call_WAIT_NESTED_CONTAINER: container(WaitNestedContainers, "",
+		func(c *agent.Call) *v1.ContainerID { return c.GetWaitNestedContainer().GetContainerId() }),
+	agent.Call_KILL_NESTED_CONTAINER: container(KillNestedContainers, "",
+		func(c *agent.Call) *v1.ContainerID { return c.GetKillNestedContainer().GetContainerId() }),
+	agent.Call_REMOVE_NESTED_CONTAINER: container(RemoveNestedContainers, "",
+		func(c *agent.Call) *v1.ContainerID { return c.GetRemoveNestedContainer().GetContainerId() }),
 	agent.Call_WAIT_CONTAINER: container(WaitNestedContainers, WaitStandaloneContainers,
 		func(c *agent.Call) *v1.ContainerID { return c.GetWaitContainer().GetContainerId() }),
 	agent.Call_KILL_CONTAINER: container(KillNestedContainers, KillStandaloneContainers,
 		func(c *agent.Call) *v1.ContainerID { return c.GetKillContainer().GetContainerId() }),
 	agent.Call_REMOVE_CONTAINER: container(RemoveNestedContainers, RemoveStandaloneContainers,
 		func(c *agent.Call) *v1.ContainerID { return c.GetRemoveContainer().GetContainerId() }),
-	agent.Call_ATTACH_CONTAINER_INPUT:  container(AttachContainersInput, "", func(c *agent.Call) *v1.ContainerID { return c.GetAttachContainerInput().GetContainerId() }),
-	agent.Call_ATTACH_CONTAINER_OUTPUT: container(AttachContainersOutput, "", func(c *agent.Call) *v1.ContainerID { return c.GetAttachContainerOutput().GetContainerId() }),
+	agent.Call_ATTACH_CONTAINER_INPUT: container(AttachContainersInput, "",
+		func(c *agent.Call) *v1.ContainerID { return c.GetAttachContainerInput().GetContainerId() }),
+	agent.Call_ATTACH_CONTAINER_OUTPUT: container(AttachContainersOutput, "",
+		func(c *agent.Call) *v1.ContainerID { return c.GetAttachContainerOutput().GetContainerId() }),
 }
 
 // AgentCall returns what a call to an agent's operator API needs. It is false for calls that

@@ -23,7 +23,7 @@ type Caller struct {
 type Container struct {
 	Framework ids.FrameworkID
 	Executor  ids.ExecutorID
-	ID        ids.ContainerID // of the outermost container
+	ID        ids.ContainerID // names the outermost container
 }
 
 // String names the caller for logs and errors.

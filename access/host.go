@@ -29,7 +29,8 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 	}
 	for _, v := range container.GetVolumes() {
 		// For docker, a volume whose name is a path is that directory of the host.
-		if path.IsAbs(v.GetHostPath()) || path.IsAbs(v.GetSource().GetDockerVolume().GetName()) || v.GetSource().GetType() == v1.Volume_Source_HOST_PATH {
+		if path.IsAbs(v.GetHostPath()) || path.IsAbs(v.GetSource().GetDockerVolume().GetName()) ||
+			v.GetSource().GetType() == v1.Volume_Source_HOST_PATH {
 			features[HostPaths] = true
 		}
 	}

@@ -49,7 +49,7 @@ const (
 // adminOnly has the actions by which a caller could take over machines.
 var adminOnly = map[Action]bool{UseHost: true, RegisterAgents: true, ManageAuthority: true}
 
-// viewers and frameworks have what these levels may do; what is missing they may not.
+// viewers and frameworks list the permissions of these levels. Actions that are not listed are forbidden.
 var (
 	viewers = map[Action]grant{
 		GetEndpoints: all, GetQuotas: all, ViewRoles: all, ViewFlags: all,

@@ -18,7 +18,7 @@ type Cluster interface {
 // masterCall says what a call takes.
 type masterCall func(*master.Call, Cluster) []Need
 
-// open is for calls that anybody may make who got this far. Either they show nothing of the
+// open is for calls that need no permission. Either they show nothing of the
 // cluster's users, or their answer is filtered: it has what the caller may see.
 func open(*master.Call, Cluster) []Need { return nil }
 
@@ -141,12 +141,15 @@ var masterCalls = map[master.Call_Type]masterCall{
 		}
 		return names
 	}),
-	master.Call_SET_QUOTA:    roles(UpdateQuotas, func(c *master.Call) []string { return []string{c.GetSetQuota().GetQuotaRequest().GetRole()} }),
+	master.Call_SET_QUOTA: roles(UpdateQuotas,
+		func(c *master.Call) []string { return []string{c.GetSetQuota().GetQuotaRequest().GetRole()} }),
 	master.Call_REMOVE_QUOTA: roles(UpdateQuotas, func(c *master.Call) []string { return []string{c.GetRemoveQuota().GetRole()} }),
 
 	master.Call_UPDATE_MAINTENANCE_SCHEDULE: needs(UpdateMaintenanceSchedules, ""), // it replaces the whole schedule
-	master.Call_START_MAINTENANCE:           machines(StartMaintenances, func(c *master.Call) []*v1.MachineID { return c.GetStartMaintenance().GetMachines() }),
-	master.Call_STOP_MAINTENANCE:            machines(StopMaintenances, func(c *master.Call) []*v1.MachineID { return c.GetStopMaintenance().GetMachines() }),
+	master.Call_START_MAINTENANCE: machines(StartMaintenances,
+		func(c *master.Call) []*v1.MachineID { return c.GetStartMaintenance().GetMachines() }),
+	master.Call_STOP_MAINTENANCE: machines(StopMaintenances,
+		func(c *master.Call) []*v1.MachineID { return c.GetStopMaintenance().GetMachines() }),
 
 	master.Call_MARK_AGENT_GONE:  onAgent(MarkAgentsGone, func(c *master.Call) *v1.AgentID { return c.GetMarkAgentGone().GetAgentId() }),
 	master.Call_DRAIN_AGENT:      onAgent(DrainAgents, func(c *master.Call) *v1.AgentID { return c.GetDrainAgent().GetAgentId() }),
@@ -174,7 +177,8 @@ func OperationOf(c *master.Call) *v1.Offer_Operation {
 			Resources: c.GetReserveResources().GetResources(), Source: c.GetReserveResources().GetSource(),
 		}
 	case master.Call_UNRESERVE_RESOURCES:
-		op.Type, op.Unreserve = v1.Offer_Operation_UNRESERVE.Enum(), &v1.Offer_Operation_Unreserve{Resources: c.GetUnreserveResources().GetResources()}
+		op.Type = v1.Offer_Operation_UNRESERVE.Enum()
+		op.Unreserve = &v1.Offer_Operation_Unreserve{Resources: c.GetUnreserveResources().GetResources()}
 	case master.Call_CREATE_VOLUMES:
 		op.Type, op.Create = v1.Offer_Operation_CREATE.Enum(), &v1.Offer_Operation_Create{Volumes: c.GetCreateVolumes().GetVolumes()}
 	case master.Call_DESTROY_VOLUMES:
@@ -182,7 +186,8 @@ func OperationOf(c *master.Call) *v1.Offer_Operation {
 	case master.Call_GROW_VOLUME:
 		op.Type, op.GrowVolume = v1.Offer_Operation_GROW_VOLUME.Enum(), &v1.Offer_Operation_GrowVolume{Volume: c.GetGrowVolume().GetVolume()}
 	case master.Call_SHRINK_VOLUME:
-		op.Type, op.ShrinkVolume = v1.Offer_Operation_SHRINK_VOLUME.Enum(), &v1.Offer_Operation_ShrinkVolume{Volume: c.GetShrinkVolume().GetVolume()}
+		op.Type = v1.Offer_Operation_SHRINK_VOLUME.Enum()
+		op.ShrinkVolume = &v1.Offer_Operation_ShrinkVolume{Volume: c.GetShrinkVolume().GetVolume()}
 	default:
 		return nil
 	}

@@ -71,7 +71,8 @@ func taken(r *v1.Offer_Operation_Reserve) []*v1.Resource {
 		around := source.GetReservations()
 		ends := func(to *v1.Resource) bool {
 			inner := to.GetReservations()
-			return len(around) > len(inner) || !slices.EqualFunc(around, inner[:len(around)], func(a, b *v1.Resource_ReservationInfo) bool { return proto.Equal(a, b) })
+			return len(around) > len(inner) ||
+				!slices.EqualFunc(around, inner[:len(around)], func(a, b *v1.Resource_ReservationInfo) bool { return proto.Equal(a, b) })
 		}
 		if source.Reservation != nil || slices.ContainsFunc(r.GetResources(), ends) { // the first is how older clients say it
 			out = append(out, source)

@@ -29,7 +29,7 @@ type rule struct {
 // entity is a set of names in a rule.
 type entity struct {
 	is     which
-	values []string // if it is some
+	values []string // the names, unless it stands for ANY or NONE
 }
 
 type which string

@@ -30,7 +30,7 @@ type door struct {
 	// otherLeader returns the address of the master that leads, or "" if it is this one.
 	// It blocks until that is certain.
 	otherLeader func(context.Context) (addr string, err error)
-	lookups     singleflight.Group // of otherLeader: all agents that wait share one call
+	lookups     singleflight.Group // lets all agents that wait share one call of otherLeader
 	refusals    chan struct{}      // holds one token for each agent that is being refused
 	timeout     time.Duration      // registerTimeout, except in tests
 

@@ -71,7 +71,7 @@ type Authority struct {
 // root is a certificate that signs others, with its secrets.
 type root struct {
 	certificate *x509.Certificate
-	key         *ecdsa.PrivateKey // of certificate
+	key         *ecdsa.PrivateKey // the certificate's private key
 	// secret is what join tokens and the key for tokens of callers are computed from. It is
 	// independent of key.
 	secret [32]byte
@@ -123,7 +123,8 @@ func (a *Authority) Version() uint64 { return a.version }
 func (a *Authority) change() *Authority {
 	b := *a
 	b.version++
-	b.roots, b.masters, b.revoked, b.generations = slices.Clone(a.roots), slices.Clone(a.masters), slices.Clone(a.revoked), maps.Clone(a.generations)
+	b.roots, b.masters, b.revoked = slices.Clone(a.roots), slices.Clone(a.masters), slices.Clone(a.revoked)
+	b.generations = maps.Clone(a.generations)
 	return &b
 }
 
@@ -144,7 +145,7 @@ func encode(kind string, der []byte) []byte {
 
 // Request is what a machine sends to get a certificate.
 type Request struct {
-	PublicKey []byte   // a certificate request in PEM; of what is in it only the key counts
+	PublicKey []byte   // a certificate request in PEM; only its key is used
 	Names     []string // host names and addresses under which others reach the machine
 }
 
@@ -226,7 +227,8 @@ func (a *Authority) Token(k Kind) Token {
 func (a *Authority) Admit(t Token) (Kind, error) {
 	right := a.Token(t.Kind)
 	if t.fingerprint != right.fingerprint {
-		return "", fmt.Errorf("the join token is of another cluster, or from before its authority was rotated; get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
+		return "", fmt.Errorf("the join token is of another cluster, or from before its authority was rotated; "+
+			"get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
 	}
 	if subtle.ConstantTimeCompare(t.secret[:], right.secret[:]) != 1 {
 		return "", fmt.Errorf("the join token is not valid any more; get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
@@ -249,7 +251,7 @@ func (r root) tokenKey() (ed25519.PrivateKey, error) {
 // Token lets machines join. See the package comment.
 type Token struct {
 	Kind        Kind
-	fingerprint [16]byte // of the authority's certificate
+	fingerprint [16]byte // identifies the authority's certificate
 	secret      [16]byte
 }
 
@@ -257,7 +259,8 @@ var encoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
 // String is the token as operators copy it.
 func (t Token) String() string {
-	return strings.ToLower("mezzo-" + string(t.Kind) + "-" + encoding.EncodeToString(t.fingerprint[:]) + "-" + encoding.EncodeToString(t.secret[:]))
+	return strings.ToLower("mezzo-" + string(t.Kind) + "-" + encoding.EncodeToString(t.fingerprint[:]) + "-" +
+		encoding.EncodeToString(t.secret[:]))
 }
 
 // ParseToken reads what String wrote.

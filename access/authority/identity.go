@@ -21,7 +21,7 @@ type Identity struct {
 	Machine Machine
 	pair    tls.Certificate
 	trust   Trust
-	pool    *x509.CertPool      // of trust.Roots
+	pool    *x509.CertPool      // trust.Roots, parsed
 	revoked map[string]struct{} // the IDs in trust.Revoked
 	report  Report
 }

@@ -101,9 +101,9 @@ func (a *Authority) Advance(now time.Time) *Authority {
 
 // Report is what a machine says about itself, so that a rotation knows when to go on.
 type Report struct {
-	Signer  Fingerprint `json:"signer"`  // of the authority that signed the machine's certificate
-	Newest  Fingerprint `json:"newest"`  // of the newest authority that the machine trusts
-	Address string      `json:"address"` // of a master: "host:port" of its replica of the log
+	Signer  Fingerprint `json:"signer"`  // the authority that signed the machine's certificate
+	Newest  Fingerprint `json:"newest"`  // the newest authority that the machine trusts
+	Address string      `json:"address"` // masters only: "host:port" of their replica of the log
 }
 
 // Behind reports whether a rotation has to wait for the machine.
@@ -147,7 +147,7 @@ func (a *Authority) Roots() []Root {
 // Seat is a master's place among the replicas of the log.
 type Seat struct {
 	Address string `json:"address"` // "host:port" of the replica
-	ID      string `json:"id"`      // of the machine
+	ID      string `json:"id"`      // the machine's ID
 }
 
 // maxSeats bounds the masters that are remembered. Clusters have at most 7; addresses may change.
@@ -174,7 +174,7 @@ func (a *Authority) MasterAt(address string) string {
 
 // Revocation is a machine whose certificates are refused.
 type Revocation struct {
-	ID string    `json:"id"` // of the machine
+	ID string    `json:"id"` // the machine's ID
 	At time.Time `json:"at"`
 }
 
@@ -192,7 +192,8 @@ func (a *Authority) Revoke(id string, now time.Time) (*Authority, error) {
 	b := a.change()
 	if len(b.revoked) >= maxRevoked {
 		if now.Sub(b.revoked[0].At) <= machineLife {
-			return nil, fmt.Errorf("%d machines are revoked, and no more can be; rotate the join tokens and the authority instead: %w", len(b.revoked), errs.Exhausted)
+			return nil, fmt.Errorf("%d machines are revoked, and no more can be; "+
+				"rotate the join tokens and the authority instead: %w", len(b.revoked), errs.Exhausted)
 		}
 		b.revoked = b.revoked[1:]
 	}

@@ -21,7 +21,7 @@ type sealed struct {
 
 	// Until December 2026 the file of a master had these fields instead of Open.
 	Root       []byte `json:"root,omitempty"`       // certificate, DER
-	Generation uint64 `json:"generation,omitempty"` // of all join tokens
+	Generation uint64 `json:"generation,omitempty"` // counted rotations of both join tokens
 	Nonce      []byte `json:"nonce,omitempty"`
 }
 

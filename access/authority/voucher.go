@@ -12,7 +12,7 @@ import (
 // has expired. It lets no machine in: the machine also needs a join token.
 type Voucher struct {
 	Certificate []byte `json:"certificate"` // the earlier one, DER
-	Signature   []byte `json:"signature"`   // of the request, with the earlier key
+	Signature   []byte `json:"signature"`   // the request, signed with the earlier key
 }
 
 // Vouch returns the Voucher for a certificate request of this machine.

@@ -107,7 +107,8 @@ func Found(cfg Config, now time.Time) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply, err := g.sign(a, authority.Machine{Kind: authority.Master, ID: newID()}, request{Request: string(csr), Names: cfg.Names}, &http.Request{}, now)
+	reply, err := g.sign(a, authority.Machine{Kind: authority.Master, ID: newID()},
+		request{Request: string(csr), Names: cfg.Names}, &http.Request{}, now)
 	if err != nil {
 		return nil, err
 	}

@@ -76,7 +76,7 @@ type Registrar struct {
 
 	mu      sync.Mutex // guards the following fields
 	log     Log        // nil before Follow
-	version uint64     // of the variable in the log that was read last; 0: none
+	version uint64     // the version of the log's variable that was read last; 0: none
 	logged  uint64     // the authority.Version that the log has
 	roll    roll
 }

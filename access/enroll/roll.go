@@ -12,7 +12,7 @@ import (
 // Member is a machine that belongs to the cluster according to the replicated log.
 type Member struct {
 	Kind authority.Kind
-	ID   string // of an agent's machine, as in its certificate; empty for masters
+	ID   string // the ID in an agent's certificate; empty for masters
 	// Name is the host name of an agent, or the "host:port" of a master's replica of the log.
 	Name string
 }
@@ -61,7 +61,7 @@ func (l *roll) put(r reported) {
 	l.seen[r.ID] = r
 }
 
-// forgetAfter is how many intervals a machine that is no member is remembered after its last report.
+// forgetAfter is how many intervals a machine that is not a member is remembered after its last report.
 const forgetAfter = 30
 
 // states returns what is known about each machine: members, and others that reported lately.

@@ -89,7 +89,8 @@ func (g *Registrar) watch(ctx context.Context, l Log) {
 		version = now
 		g.changing.Lock()
 		if err := g.adopt(sealed, version); err != nil {
-			g.cfg.Log.Error("the authority in the log is not used; if this master has another key, remove its identity directory and join again", "err", err)
+			g.cfg.Log.Error("the authority in the log is not used; "+
+				"if this master has another key, remove its identity directory and join again", "err", err)
 		}
 		g.changing.Unlock()
 	}
@@ -337,7 +338,8 @@ func find(all []MachineState, name string) (MachineState, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return MachineState{}, fmt.Errorf("%d machines match %q; name one by its ID, which `mezzo authority` shows: %w", len(found), name, errs.Conflict)
+		return MachineState{}, fmt.Errorf("%d machines match %q; name one by its ID, which `mezzo authority` shows: %w",
+			len(found), name, errs.Conflict)
 	case slices.ContainsFunc(all, func(s MachineState) bool { return s.Revoked && (s.ID == name || s.Name == name) }):
 		return MachineState{}, fmt.Errorf("%s is revoked already: %w", name, errs.Conflict)
 	}
@@ -347,7 +349,7 @@ func find(all []MachineState, name string) (MachineState, error) {
 // bulletin is the answer to a machine's report: what it has to know.
 type bulletin struct {
 	authority.Trust
-	Signer         authority.Fingerprint `json:"signer"`          // of the authority that signs; the machine renews a certificate of another one
+	Signer         authority.Fingerprint `json:"signer"`          // the authority that signs; machines renew certificates of others
 	IntervalMillis int64                 `json:"interval_millis"` // until the next report
 }
 

@@ -27,7 +27,7 @@ type file[T any] struct {
 
 	mu     sync.Mutex  // guards the fields below
 	next   time.Time   // when to look at the file again
-	info   os.FileInfo // of the file as read last
+	info   os.FileInfo // describes the file as it was read last
 	failed string      // the last error that was logged
 }
 

@@ -75,10 +75,10 @@ type Guard struct {
 	browsers    browsers
 	credentials *file[*access.Credentials] // nil: there is no file
 	rules       *file[*access.Policy]      // nil: policy holds
-	policy      *access.Policy             // if rules is nil
+	policy      *access.Policy             // applies if rules is nil
 
 	mu      sync.Mutex       // guards guesses
-	guesses *guesses.Counter // of passwords
+	guesses *guesses.Counter // counts wrong passwords
 }
 
 // New checks the configuration and reads its files.
@@ -147,7 +147,8 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 		return nil
 	}
 	if !g.cfg.JSONP && r.URL.Query().Has("jsonp") {
-		g.refuse(w, r, access.Caller{}, http.StatusForbidden, "jsonp lets any web site read the answer; start this server with --allow_jsonp to permit it")
+		g.refuse(w, r, access.Caller{}, http.StatusForbidden,
+			"jsonp lets any web site read the answer; start this server with --allow_jsonp to permit it")
 		return nil
 	}
 	c, err := g.login(r)
@@ -169,7 +170,8 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 }
 
 var (
-	errNoLogin   = errors.New("you have to log in: send the header Authorization with a principal and its secret (curl -u), or run mezzo login")
+	errNoLogin = errors.New("you have to log in: send the header Authorization with a principal and its secret (curl -u), " +
+		"or run mezzo login")
 	errWrong     = errors.New("wrong principal or secret")
 	errNoTokens  = errors.New("this server takes no tokens")
 	errOtherKind = errors.New("expecting Basic or Bearer in the header Authorization")
@@ -275,7 +277,7 @@ func (g *Guard) password(r *http.Request, principal, secret string) (access.Call
 }
 
 // guessing is the error of a login from an address with too many wrong ones.
-type guessing struct{ seconds int } // to wait
+type guessing struct{ seconds int } // how long the caller has to wait
 
 func (e guessing) Error() string {
 	return fmt.Sprintf("too many wrong logins from your address: try again in %d s", e.seconds)

@@ -24,9 +24,9 @@ import (
 // Config has the limits of a master. They don't apply to callers without a principal, except for
 // the default rate.
 type Config struct {
-	Rates   *v1.RateLimits // of frameworks' calls; nil: unlimited
+	Rates   *v1.RateLimits // how many calls frameworks may send; nil: unlimited
 	Bytes   int64          // memory of one principal's calls that are under way; 0: unlimited
-	Streams int            // that one principal may have open; 0: unlimited
+	Streams int            // how many streams one principal may have open; 0: unlimited
 }
 
 // DefaultCapacity is how many calls may wait if the operator sets a rate without a capacity.
@@ -60,9 +60,9 @@ func CheckRates(rates *v1.RateLimits) error {
 // Tracker tracks what each principal uses. It is not safe for concurrent use.
 type Tracker struct {
 	cfg        Config
-	queues     map[string]*queue // of the principals that Rates names; nil: unlimited
-	others     *queue            // of all other frameworks together; nil: unlimited
-	principals map[string]*usage // of those that use something, or did
+	queues     map[string]*queue // one for each principal that Rates names; a nil queue is unlimited
+	others     *queue            // shared by all other frameworks; nil: unlimited
+	principals map[string]*usage // has the principals that use something, or did
 }
 
 // New returns a Tracker of principals that use nothing. The rates must have passed CheckRates.
@@ -106,8 +106,8 @@ func (t *Tracker) queueOf(principal string) *queue {
 // usage is what a principal uses.
 type usage struct {
 	received, processed uint64 // see Count
-	bytes               int64  // of its calls under way
-	streams             int    // that it has open
+	bytes               int64  // memory of its calls under way
+	streams             int    // number of its open streams
 }
 
 // maxIdle is the number of principals that are remembered although they use nothing.
@@ -140,7 +140,8 @@ func (t *Tracker) Arrive(now time.Time, principal string) (time.Duration, error)
 		if wait := turn.DelayFrom(now); wait > 0 {
 			if q.waiting >= q.capacity {
 				turn.CancelAt(now)
-				return 0, fmt.Errorf("%s may send %g calls per second, and %d calls wait already: send less, or ask the operator to raise --rate_limits: %w",
+				return 0, fmt.Errorf("%s may send %g calls per second, and %d calls wait already: "+
+					"send less, or ask the operator to raise --rate_limits: %w",
 					t.senders(principal), float64(q.turns.Limit()), q.waiting, errs.Exhausted)
 			}
 			q.waiting++
@@ -177,7 +178,8 @@ func (t *Tracker) Take(principal string, own, n int64) error {
 	}
 	u := t.of(principal)
 	if others := u.bytes - own; t.cfg.Bytes > 0 && others > 0 && u.bytes+n > t.cfg.Bytes {
-		return fmt.Errorf("%s has large calls under way, which use %d MB of the %d MB that it may use: wait for their answers, or raise --max_call_bytes_per_principal: %w",
+		return fmt.Errorf("%s has large calls under way, which use %d MB of the %d MB that it may use: "+
+			"wait for their answers, or raise --max_call_bytes_per_principal: %w",
 			principal, others>>20, t.cfg.Bytes>>20, errs.Exhausted)
 	}
 	u.bytes += n
@@ -200,7 +202,8 @@ func (t *Tracker) Open(principal string) error {
 	}
 	u := t.of(principal)
 	if t.cfg.Streams > 0 && u.streams >= t.cfg.Streams {
-		return fmt.Errorf("%s has %d open streams, and may have no more: close some, or raise --max_streams_per_principal: %w", principal, u.streams, errs.Exhausted)
+		return fmt.Errorf("%s has %d open streams, and may have no more: close some, or raise --max_streams_per_principal: %w",
+			principal, u.streams, errs.Exhausted)
 	}
 	u.streams++
 	return nil

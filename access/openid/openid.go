@@ -30,7 +30,7 @@ import (
 type Client struct {
 	Issuer string   `json:"issuer"`    // URL of the provider; empty: there is none
 	ID     string   `json:"client_id"` // under which the provider knows this cluster
-	Scopes []string `json:"scopes"`    // to ask for
+	Scopes []string `json:"scopes"`    // the scopes to ask for
 }
 
 // Config describes the provider, and which of its users may do what.
@@ -51,7 +51,7 @@ func Default() Config {
 // Provider checks ID tokens. It is safe for concurrent use.
 type Provider struct {
 	cfg    Config
-	host   string                  // of cfg.Issuer
+	host   string                  // the host in cfg.Issuer
 	levels map[string]access.Level // cfg.Access, by group
 	http   *http.Client
 

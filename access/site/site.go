@@ -28,8 +28,8 @@ import (
 // Files are the paths of PEM files. Each may be empty, but Certificate and Key only together.
 type Files struct {
 	Authority   string // certificates of the site's authority
-	Certificate string // of this machine, followed by those of intermediate authorities
-	Key         string // of Certificate
+	Certificate string // this machine's certificate, followed by those of intermediate authorities
+	Key         string // the private key of Certificate
 }
 
 // recheck is how long a change of the files may go unnoticed.

@@ -96,7 +96,7 @@ const (
 	inodeAt      = headerBytes + 68
 	answerBytes  = headerBytes + 72
 
-	stateListen = 10 // a listener is no connection
+	stateListen = 10 // the socket is a listener, not a connection
 )
 
 // ownerOf returns the user that opened the TCP socket with the address local and the peer remote, and

@@ -41,7 +41,7 @@ func Listen(addr net.Addr, owner int) (*Listener, error) {
 		_ = c.Close()
 		return nil, fmt.Errorf("another process listens at %s: %w", path, errs.Exists)
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // of a process that was killed
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // a killed process may have left one
 		return nil, fmt.Errorf("replace an old socket: %w", err)
 	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})

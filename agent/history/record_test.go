@@ -25,7 +25,7 @@ const secret = "hunter2"
 func TestRecord(t *testing.T) {
 	env := &v1.Environment{Variables: []*v1.Environment_Variable{{Name: proto.String("PASSWORD"), Value: proto.String(secret)}}}
 	r := history.Record(history.Ended{
-		Framework: &v1.FrameworkInfo{Name: proto.String("spark"), Principal: proto.String(secret)},
+		Framework: &v1.FrameworkInfo{Name: proto.String("spark"), WebuiUrl: proto.String(secret)},
 		Task: &v1.Task{
 			Name: proto.String("web"), TaskId: &v1.TaskID{Value: proto.String("web-1")}, State: v1.TaskState_TASK_FAILED.Enum(),
 			Labels:      &v1.Labels{Labels: []*v1.Label{{Key: proto.String("token"), Value: proto.String(secret)}}},

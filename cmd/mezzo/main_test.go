@@ -243,12 +243,12 @@ func TestLocalTwice(t *testing.T) {
 	dir := t.TempDir()
 	addr, port := freeAddr(t)
 	first := start(t, nil, "mezzo", "local", "--port="+port, "--agents=0", "--work_dir="+dir)
-	first.get(t, addr, "/flags", &struct{}{})
+	first.get(t, addr, "/version", &struct{}{})
 	second := start(t, nil, "mezzo", "local", "--port=0", "--agents=0", "--work_dir="+dir)
 	if code := second.wait(t); code != 1 || !strings.Contains(second.stderr.String(), dir+" is used by another process") {
 		t.Errorf("exit code %d; stderr:\n%s", code, second.stderr.String())
 	}
-	first.get(t, addr, "/flags", &struct{}{})
+	first.get(t, addr, "/version", &struct{}{})
 	first.end(t)
 }
 

@@ -14,13 +14,9 @@ import (
 	"unicode/utf8"
 )
 
-// Some code is older than these rules. Each has a number of exceptions that may only get
-// smaller: when you have mended some, lower it.
-const (
-	maxLongLines     = 400 // lines of code with more than maxColumns characters
-	maxLongTestLines = 660 // the same in tests, whose tables may need them
-	maxBareFields    = 160 // fields of large structs without a comment
-)
+// maxLongTestLines is how many lines of tests may be longer than maxColumns: rows of tables are often easier to
+// read in one piece. The number may only get smaller. Other code has no exceptions.
+const maxLongTestLines = 660
 
 const (
 	// maxColumns is the longest line that fits a screen beside another one. A longer line
@@ -48,7 +44,7 @@ func TestLongLines(t *testing.T) {
 			tests = append(tests, longLines(t, path)...)
 		}
 	}
-	ratchet(t, "lines of code are too long: break them, or name a part of them", code, maxLongLines)
+	ratchet(t, "lines of code are too long: break them, or name a part of them", code, 0)
 	ratchet(t, "lines of tests are too long: break them", tests, maxLongTestLines)
 }
 
@@ -63,7 +59,7 @@ func TestFieldComments(t *testing.T) {
 			all = append(all, unexplained(t, path)...)
 		}
 	}
-	ratchet(t, "fields of large structs have no comment", all, maxBareFields)
+	ratchet(t, "fields of large structs have no comment", all, 0)
 }
 
 // ratchet fails if there are more findings than most. It prints those in the files that

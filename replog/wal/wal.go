@@ -60,7 +60,6 @@ type WAL struct {
 
 	// mu guards the following fields. The writer alone uses image.first and image.state, without
 	// mu.
-
 	mu          sync.Mutex
 	image                 // what can be read
 	stats       Stats     // the published copy of counts

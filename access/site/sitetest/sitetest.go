@@ -20,7 +20,7 @@ import (
 
 // Authority has a root, and an intermediate authority that signs certificates, as at most sites.
 type Authority struct {
-	File string // with the root's certificate
+	File string // path of the root's certificate
 
 	tb     testing.TB
 	signer pair
