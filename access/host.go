@@ -35,7 +35,9 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 		}
 	}
 	for _, u := range command.GetUris() {
-		if !remoteURI.MatchString(u.GetValue()) || isFile(u.GetValue()) {
+		// Other schemes are fetched by Hadoop's client, which runs on the host with the ID of the task's user.
+		byHadoop := remoteURI.MatchString(u.GetValue()) && !isFile(u.GetValue())
+		if !webURI.MatchString(u.GetValue()) && (!byHadoop || hasImage(container)) {
 			features[HostURIs] = true
 		}
 	}
@@ -70,6 +72,9 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 // remoteURI matches URIs that begin with a scheme. An agent takes all others for paths, also "/a/b://../c".
 var remoteURI = regexp.MustCompile(`^[a-zA-Z0-9]+://`)
 
+// webURI matches the URIs that an agent downloads itself.
+var webURI = regexp.MustCompile(`^(?i:https?|ftp)://`)
+
 func isFile(uri string) bool { return strings.HasPrefix(strings.ToLower(uri), "file:") }
 
 // isRoot reports whether user, "user[:group]" by name or number, is root. An agent runs a command
@@ -92,8 +97,12 @@ func named(user string) string {
 // group that is named too can be as powerful as root: disk, docker.
 func rulesHost(user string) bool { return isRoot(user) || strings.Contains(user, ":") }
 
+// hasImage reports whether an agent would find an image in c.
 func hasImage(c *v1.ContainerInfo) bool {
-	return c.GetDocker().GetImage() != "" || c.GetMesos().GetImage() != nil
+	if c != nil && c.GetType() == v1.ContainerInfo_DOCKER {
+		return c.GetDocker().GetImage() != ""
+	}
+	return c.GetMesos().GetImage().GetDocker().GetName() != ""
 }
 
 // ofParameter returns the part of the host that an option of docker run gives; empty if none.

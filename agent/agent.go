@@ -253,7 +253,7 @@ func (a *Agent) parts(d Deps) error {
 	l.executors = &executors{
 		inbox: l.inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),
 	}
-	l.checks = &checks{inbox: l.inbox, log: a.log, daemon: d.Containers, step: l.step, slots: make(chan struct{}, maxProbes)}
+	l.checks = &checks{inbox: l.inbox, log: a.log, daemon: d.Containers, step: l.step, slots: lanes.New(maxProbes)}
 	return nil
 }
 

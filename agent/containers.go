@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// maxLaunches is how many launches of one tenant may be under way at once. Package images limits pulls.
+	// maxLaunches is how many launches of one principal may be under way at once. Package images limits pulls.
 	maxLaunches = 32
 	// launchPatience is how long a launch waits for a containerd that is away.
 	launchPatience = 30 * time.Second
@@ -42,7 +42,7 @@ type containers struct {
 
 	step  func(core.Event)                                  // reports what happened to the core
 	ended func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
-	slots *lanes.Lanes                                      // launches under way, by tenant: a slow download must not delay other tenants
+	slots *lanes.Lanes                                      // launches under way, by principal: slow ones must not delay others
 	all   map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
 }
 
@@ -92,7 +92,7 @@ func (s *containers) launch(e core.Launch) {
 
 // start makes the sandbox, the volumes and the container, in a worker.
 func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.Launched, error) {
-	leave, err := s.slots.Enter(ctx, e.Plan.Spec.Tenant)
+	leave, err := s.slots.Enter(ctx, e.Plan.Principal)
 	if err != nil {
 		return containerizer.Launched{}, err
 	}

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
+	"mezzo/internal/lanes"
 )
 
 const (
@@ -29,7 +30,7 @@ type checks struct {
 	log    *slog.Logger
 	daemon Containers
 	step   func(core.Event)
-	slots  chan struct{} // has a token for each attempt under way
+	slots  *lanes.Lanes // attempts under way, by principal: checks that hang must not delay those of others
 }
 
 // attempt makes one attempt, in a worker, and reports its outcome to the core.
@@ -43,12 +44,11 @@ func (c *checks) attempt(e core.Probe) {
 }
 
 func (c *checks) probe(e core.Probe) probe.Outcome {
-	select {
-	case c.slots <- struct{}{}:
-		defer func() { <-c.slots }()
-	case <-c.ctx.Done():
+	leave, err := c.slots.Enter(c.ctx, e.Principal)
+	if err != nil {
 		return probe.Outcome{Why: "the agent ends"}
 	}
+	defer leave()
 	timeout := e.Attempt.Timeout
 	if timeout <= 0 || timeout > maxProbe {
 		timeout = maxProbe

@@ -7,10 +7,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"syscall"
 
 	"github.com/containerd/containerd/v2/core/mount"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
+
+	"golang.org/x/sys/unix"
 
 	"mezzo/internal/errs"
 )
@@ -57,16 +58,26 @@ func readAccounts(dir string) (passwd, group []byte, err error) {
 // maxAccounts is the largest /etc/passwd that is read, in bytes.
 const maxAccounts = 4 << 20
 
-// readFile reads a file that the image's author may have made: it follows no link out of the root
-// and does not wait for a pipe. A missing file is empty.
+// readFile reads a file that the image's author may have made. It follows no link out of the root. It opens no pipe
+// or device, because that alone can have an effect: opening a watchdog reboots the machine. A missing file is empty.
 func readFile(root *os.Root, name string) ([]byte, error) {
-	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	dir, err := root.Open(".")
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS}
+	fd, err := openat2(int(dir.Fd()), name, &how)
+	if errors.Is(err, unix.EXDEV) {
+		return nil, invalid("/%s is a link that escapes from the root", name)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("open /%s: %w", name, err)
 	}
+	f := os.NewFile(uintptr(fd), name)
 	defer f.Close()
 	st, err := f.Stat()
 	if err != nil {
@@ -76,5 +87,10 @@ func readFile(root *os.Root, name string) ([]byte, error) {
 		return nil, fmt.Errorf("/%s (type %q, %d bytes) is not a regular file of at most %d bytes: %w",
 			name, st.Mode().Type(), st.Size(), maxAccounts, errs.Invalid)
 	}
-	return io.ReadAll(io.LimitReader(f, maxAccounts))
+	readable, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", fd), os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer readable.Close()
+	return io.ReadAll(io.LimitReader(readable, maxAccounts))
 }

@@ -205,3 +205,17 @@ func TestAuditOfFrameworks(t *testing.T) {
 		}
 	}
 }
+
+// TestUpdateOfAnotherAgent: an agent can't report the end of a task that runs elsewhere.
+func TestUpdateOfAnotherAgent(t *testing.T) {
+	m := start(t, nil)
+	register(t, m, "a1", "cpus:4;mem:4096")
+	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
+	s.launch(s.offer(), "t1", "cpus:1")
+	thief := register(t, m, "a2", "cpus:4;mem:4096")
+	thief.update(s.id, "t1", v1.TaskState_TASK_FAILED)
+	thief.update(s.id, "marker", v1.TaskState_TASK_FAILED)
+	if got := s.await(scheduler.Event_UPDATE).GetUpdate().GetStatus(); got.GetTaskId().GetValue() != "marker" {
+		t.Errorf("the framework gets %v", got)
+	}
+}

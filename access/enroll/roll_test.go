@@ -143,3 +143,11 @@ func TestInterval(t *testing.T) {
 		}
 	}
 }
+
+// TestFindByID: a stolen agent can't avoid its revocation by using another machine's ID as its name.
+func TestFindByID(t *testing.T) {
+	all := []MachineState{{Machine: authority.Machine{ID: "one"}, Name: "two"}, {Machine: authority.Machine{ID: "two"}, Name: "one"}}
+	if got, err := find(all, "two"); err != nil || got.ID != "two" {
+		t.Errorf("found %+v, %v", got, err)
+	}
+}

@@ -330,7 +330,10 @@ func (g *Registrar) report(ctx context.Context, own, leader string) (time.Durati
 func find(all []MachineState, name string) (MachineState, error) {
 	var found []MachineState
 	for _, s := range all {
-		if s.ID != "" && !s.Revoked && (s.ID == name || s.Name == name || len(name) >= minPrefix && strings.HasPrefix(s.ID, name)) {
+		if s.ID != "" && !s.Revoked && s.ID == name { // an agent chooses its name, and may have chosen this ID
+			return s, nil
+		}
+		if s.ID != "" && !s.Revoked && (s.Name == name || len(name) >= minPrefix && strings.HasPrefix(s.ID, name)) {
 			found = append(found, s)
 		}
 	}

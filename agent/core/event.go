@@ -181,6 +181,7 @@ type (
 		PID       uint32 // ID of the container's first process; 0 if it is not known
 		Kind      probe.Kind
 		Attempt   probe.Attempt
+		Principal string // the principal of the task's framework
 		Task      *v1.TaskInfo
 	}
 

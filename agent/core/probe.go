@@ -10,7 +10,9 @@ import (
 func (c *Core) fireProbes(e *entry) {
 	if e.life.State() == task.Running {
 		e.probes.Due(c.now, func(k probe.Kind, a probe.Attempt) {
-			c.emit(Probe{Container: e.container.id, PID: e.container.pid, Kind: k, Attempt: a, Task: e.info})
+			c.emit(Probe{
+				Container: e.container.id, PID: e.container.pid, Kind: k, Attempt: a, Task: e.info, Principal: e.framework.info.GetPrincipal(),
+			})
 		})
 	}
 }

@@ -3,6 +3,9 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"slices"
+
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/agent/core"
@@ -12,8 +15,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/executor"
-	"net/http"
-	"slices"
 )
 
 // guarded puts the guard before each handler. It refuses paths that package access does not know, so
@@ -69,18 +70,22 @@ func (o owners) Container(id *v1.ContainerID) access.Around {
 	if err != nil {
 		return access.Around{}
 	}
-	is := ids.ContainerID(id.GetValue())
+	// Callers choose the IDs of nested containers, and may choose that of a task. So the parents must match too.
+	is, in := ids.ContainerID(id.GetValue()), ids.ContainerID(id.GetParent().GetValue())
+	if id.GetParent().GetParent() != nil {
+		return access.Around{}
+	}
 	around := func(f core.Framework, c *v1.CommandInfo, image bool) access.Around {
 		return access.Around{User: userOf(f, c), Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image}
 	}
 	for _, f := range snap.all() {
 		for _, t := range f.Tasks {
-			if t.Container == is && !t.Custom { // a custom executor's tasks are in its container
+			if t.Container == is && t.Parent == in && !t.Custom { // a custom executor's tasks are in its container
 				return around(f, t.Info.GetCommand(), launch.HasImage(t.Info.GetContainer()))
 			}
 		}
 		for _, x := range f.Executors {
-			if x.Container == is {
+			if x.Container == is && in == "" {
 				return around(f, x.Info.GetCommand(), x.Group || launch.HasImage(x.Info.GetContainer())) // a group has no process
 			}
 		}

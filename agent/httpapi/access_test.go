@@ -152,3 +152,20 @@ func TestAccess(t *testing.T) {
 		}
 	}
 }
+
+// TestNamesake: a nested container that has the ID of a task does not have that task's access to the host.
+func TestNamesake(t *testing.T) {
+	node := owners{newTestServer(t), t.Context()}
+	snap, err := node.s.Snapshot(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := snap.Frameworks[0].Tasks[0].Container.Proto()
+	if node.Container(id) == (access.Around{}) {
+		t.Fatal("the task itself is not found")
+	}
+	id.Parent = &v1.ContainerID{Value: new("mine")}
+	if got := node.Container(id); got != (access.Around{}) {
+		t.Errorf("its namesake counts as %+v", got)
+	}
+}

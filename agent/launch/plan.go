@@ -79,6 +79,8 @@ type Plan struct {
 	Named      []string // named volumes that must exist before the launch
 	NamedDir   string   // directory of the owner's named volumes; empty if the container can have none
 
+	// Principal is that of the container's framework; empty if there is none.
+	Principal string
 	// Forgotten is true if the container needs secrets whose values are not known any more. It can't be
 	// launched.
 	Forgotten bool
@@ -124,6 +126,7 @@ func plan(t Task, limits isolator.Limits) (Plan, error) {
 		Limits:  limits,
 		Group:   t.Group,
 	}, NamedDir: t.Named, parent: t.Parent, permit: t.Permit, secrets: t.Secrets}
+	p.Principal = t.Framework.GetPrincipal()
 	p.Forgotten = t.Secrets == nil && len(secrets.All(t.Info)) > 0
 	if err := container(&p, t.Info.GetContainer()); err != nil {
 		return Plan{}, err

@@ -100,3 +100,17 @@ func TestMakeFollowsNoLinkOut(t *testing.T) {
 		t.Errorf("made %v, %v outside", left, err)
 	}
 }
+
+// TestLinkOfEarlierTask: a task leaves a link in its sandbox, and is launched again.
+func TestLinkOfEarlierTask(t *testing.T) {
+	work := t.TempDir()
+	dir, err := Make(work, run, nil, nil)
+	link := strings.Repeat("../", 8) + "meta"
+	if err = errors.Join(err, os.Mkdir(work+"/meta", 0o700), os.Symlink(link, filepath.Join(dir, workdir.Tmp))); err != nil {
+		t.Fatal(err)
+	}
+	_, err = Make(work, run, []string{workdir.Tmp}, nil)
+	if st, _ := os.Stat(work + "/meta"); err == nil || st.Mode().Perm() != 0o700 {
+		t.Errorf("the agent followed the link: %v, %v", st.Mode(), err)
+	}
+}

@@ -6,9 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"mezzo/agent/workdir"
 	"os"
 	"path/filepath"
+
+	"mezzo/agent/workdir"
 )
 
 const (
@@ -77,14 +78,23 @@ func Remove(workDir, dir string) (err error) {
 
 // makeDirs makes a sandbox and the directories in it.
 func makeDirs(root *os.Root, dir string, dirs []string) error {
-	for _, d := range append([]string{"."}, dirs...) {
-		if err := root.MkdirAll(filepath.Join(dir, d), runMode); err != nil {
+	if err := root.MkdirAll(dir, runMode); err != nil {
+		return err
+	}
+	// An earlier task with the same ID may have left links here. They must not lead to the rest of the work_dir.
+	inside, err := root.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer inside.Close()
+	for _, d := range dirs {
+		if err := inside.MkdirAll(d, runMode); err != nil {
 			return err
 		}
 		if d != workdir.Tmp {
 			continue
 		}
-		if err := root.Chmod(filepath.Join(dir, d), sharedMode); err != nil {
+		if err := inside.Chmod(d, sharedMode); err != nil {
 			return err
 		}
 	}

@@ -26,7 +26,7 @@ func (c *Core) agentHello(ev AgentHello) {
 	}
 	id := h.agentID()
 	before := c.roster.Get(id)
-	if before.Machine != "" && h.machine != "" && before.Machine != h.machine {
+	if h.isElsewhere(before) {
 		c.refuseAgent(ev.Conn, ev.Hello, fmt.Errorf("agent %s is on another machine; "+
 			"to begin as a new agent here, remove meta/identity.json from the work_dir: %w", id, errs.Conflict))
 		return
@@ -64,6 +64,11 @@ func (c *Core) agentHello(ev AgentHello) {
 	c.endDrainedTasks(c.agents[id], false)
 }
 
+// isElsewhere reports whether certificates prove that the Hello comes from another machine than agent a.
+func (h *hello) isElsewhere(a roster.Agent) bool {
+	return a.Machine != "" && h.machine != "" && a.Machine != h.machine
+}
+
 // refuseAgent closes the connection of an agent that may try again.
 func (c *Core) refuseAgent(conn ConnID, h *link.Hello, err error) {
 	c.emit(CloseAgent{conn, err})
@@ -84,7 +89,7 @@ func (c *Core) register(conn ConnID, h *hello) {
 	c.counts[MessagesRegisterAgent]++
 	for _, id := range sorted.Keys(c.addresses[h.address]) {
 		old := c.agents[id]
-		if machine := c.roster.Get(id).Machine; machine != "" && h.machine != "" && machine != h.machine {
+		if h.isElsewhere(c.roster.Get(id)) {
 			c.refuseAgent(conn, h.Hello, fmt.Errorf("agent %s on another machine already listens at %s: %w", id, h.address, errs.Conflict))
 			return
 		}
@@ -94,7 +99,7 @@ func (c *Core) register(conn ConnID, h *hello) {
 		c.counts[AgentRemovalsRegistered]++
 		c.removeAgent(old, "was replaced: a new agent registered at its address", v1.TaskState_TASK_GONE)
 	}
-	if old := c.roster.RecoveredAt(h.Agent); old != "" {
+	if old := c.roster.RecoveredAt(h.Agent); old != "" && !h.isElsewhere(c.roster.Get(old)) {
 		c.loseRecovered(old, "was replaced: a new agent registered where it was")
 	}
 	id := c.newID.agent()

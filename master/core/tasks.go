@@ -89,6 +89,9 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	t := a.work.Task(id, ids.TaskID(status.GetTaskId().GetValue()))
 	if t != nil {
 		c.taskChanged(c.workload.Update(t, status, newest))
+	} else if f.Work.Task(ids.TaskID(status.GetTaskId().GetValue())) != nil {
+		c.counts[InvalidStatusUpdates]++ // the task runs on another agent, and its framework would start it a second time
+		return
 	}
 	alreadySent := u.GetKnown()
 	switch {
