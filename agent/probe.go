@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxProbes is how many attempts may be under way at once.
+	// maxProbes is how many attempts of one principal may be under way at once.
 	maxProbes = 64
 	// maxProbe bounds an attempt that has no timeout of its own.
 	maxProbe = time.Hour

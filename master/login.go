@@ -73,7 +73,7 @@ const maxLoginBytes = 64 << 10
 // token of the cluster.
 func (m *Master) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	if m.deps.OpenID == nil {
-		refuse(w, http.StatusNotImplemented, "this cluster has no single sign-on: its masters run without --oidc_issuer")
+		refuse(w, http.StatusBadRequest, "this cluster has no single sign-on: its masters run without --oidc_issuer")
 		return
 	}
 	if r.Method != http.MethodPost {
