@@ -75,6 +75,12 @@ func (lp *loop) run(ctx context.Context) {
 	defer cancel()
 	ticker := time.NewTicker(lp.log.cfg.Tick)
 	defer ticker.Stop()
+	// Connect now: during an election, a new connection would wait behind those of all agents.
+	for _, m := range lp.core.State().Members.Members {
+		if m.Addr != lp.log.cfg.Addr {
+			lp.peerAt(sending, m.Addr)
+		}
+	}
 	for {
 		var proposals chan proposal // nil while the core can't take any: Append blocks then
 		if lp.term == nil || lp.core.CanPropose() {
@@ -169,17 +175,21 @@ func (lp *loop) post(ctx context.Context, all []paxos.Message) {
 			lp.toSelf = append(lp.toSelf, m)
 			continue
 		}
-		p := lp.peers[m.To]
-		if p == nil {
-			if len(lp.peers) >= maxPeers {
-				continue
-			}
-			p = &peer{addr: m.To, queue: make(chan paxos.Message, queueLength)}
-			lp.peers[m.To] = p
-			lp.senders.Go(func() { p.run(ctx, lp.log.deps) })
+		if p := lp.peerAt(ctx, m.To); p != nil {
+			p.post(m)
 		}
-		p.post(m)
 	}
+}
+
+// peerAt returns the sender to another replica, which it starts if needed. It returns nil if there are too many.
+func (lp *loop) peerAt(ctx context.Context, addr string) *peer {
+	p := lp.peers[addr]
+	if p == nil && len(lp.peers) < maxPeers {
+		p = &peer{addr: addr, queue: make(chan paxos.Message, queueLength)}
+		lp.peers[addr] = p
+		lp.senders.Go(func() { p.run(ctx, lp.log.deps) })
+	}
+	return p
 }
 
 // refuse explains to the operator why a replica can't work together with this one.

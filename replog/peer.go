@@ -106,24 +106,25 @@ func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release str
 	if err != nil {
 		return err
 	}
+	// Only a reader learns that a stream has ended. Followers send each other nothing until the leader dies: without
+	// one, the first message of an election would be lost if the receiver has restarted since.
+	ended := make(chan error, 1)
+	go func() { ended <- stream.RecvMsg(&api.Delivered{}) }()
 	introduction := features.Replicas.Speaking(release)
 	for {
 		select {
 		case m, ok := <-p.queue:
 			if !ok {
-				_, err := stream.CloseAndRecv() // waits until the receiver has taken everything
-				return errors.Join(ErrClosed, err)
+				return errors.Join(ErrClosed, stream.CloseSend(), <-ended) // waits until the receiver has taken everything
 			}
 			p.bytes.Add(-size(m))
 			sent := encode(m)
 			sent.Features, introduction = introduction, nil
 			if err := stream.Send(sent); err != nil {
-				_, err = stream.CloseAndRecv() // returns the reason
-				return err
+				return <-ended // the reason
 			}
 			*quiet = false
-		case <-stream.Context().Done():
-			_, err := stream.CloseAndRecv()
+		case err := <-ended:
 			return err
 		}
 	}

@@ -1,0 +1,43 @@
+package replog
+
+import (
+	"errors"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	api "mezzo/api/replog"
+	"mezzo/internal/testenv"
+	"mezzo/replog/paxos"
+)
+
+// restarting is a replica that ends each stream at once.
+type restarting struct {
+	api.UnimplementedReplicaServer
+	streams atomic.Int64
+}
+
+func (r *restarting) Deliver(grpc.ClientStreamingServer[api.Message, api.Delivered]) error {
+	r.streams.Add(1)
+	return errors.New("restarted")
+}
+
+// TestIdlePeerReconnects: a sender replaces a stream that has ended, before a message is lost on it.
+func TestIdlePeerReconnects(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, other := grpc.NewServer(), &restarting{}
+	api.RegisterReplicaServer(server, other)
+	go func() { _ = server.Serve(l) }()
+	defer server.Stop()
+	p := &peer{addr: l.Addr().String(), queue: make(chan paxos.Message)}
+	plain := grpc.WithTransportCredentials(insecure.NewCredentials())
+	go p.run(t.Context(), Deps{Log: slog.New(slog.DiscardHandler), Dial: []grpc.DialOption{plain}})
+	testenv.Until(t, "there is a second stream", func() bool { return other.streams.Load() > 1 })
+}
