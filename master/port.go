@@ -69,6 +69,8 @@ func (p *port) run(ctx context.Context) {
 
 // sort gives a connection to the server that it is for.
 func (p *port) sort(ctx context.Context, raw net.Conn) {
+	ctx, cancel := context.WithTimeoutCause(ctx, maxWait, refusal{reason: crowded}) // for the handshake and the door together
+	defer cancel()
 	accepted, err := channel.Accept(ctx, raw, p.channel)
 	if err != nil {
 		p.log.Debug("connection rejected", "from", raw.RemoteAddr().String(), "err", err)

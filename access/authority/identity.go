@@ -128,11 +128,19 @@ func Server(identity func() *Identity) *tls.Config {
 // Client returns the TLS configuration with which a machine calls one of another kind. What
 // counts is the kind in the certificate, not the host name: machines move.
 func Client(identity func() *Identity, peer Kind) *tls.Config {
+	protocols := preface.ClusterProtocols()
+	if identity().Machine.Kind == Agent {
+		protocols = preface.AgentProtocols()
+	}
 	return &tls.Config{
-		MinVersion:           tls.VersionTLS13,
-		NextProtos:           preface.ClusterProtocols(),
-		InsecureSkipVerify:   true, // VerifyConnection does it, without the host name
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &identity().pair, nil },
+		MinVersion:         tls.VersionTLS13,
+		NextProtos:         protocols,
+		InsecureSkipVerify: true, // VerifyConnection does it, without the host name
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			own := identity().pair
+			own.Certificate = own.Certificate[:1] // the server has the authority's, and would check it twice
+			return &own, nil
+		},
 		VerifyConnection: func(s tls.ConnectionState) error {
 			i := identity()
 			m, err := verify(s, i.pool, peer)

@@ -16,6 +16,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/site"
 	"mezzo/internal/errs"
+	"mezzo/internal/lanes"
 )
 
 // handshakeTimeout is how long a client may take to send its first byte and to complete the
@@ -42,6 +44,8 @@ type Config struct {
 	// Site returns the TLS configuration for clients that don't ask for the cluster's certificates; nil: they
 	// get these, too.
 	Site func() *tls.Config
+	// Handshakes bounds how many TLS handshakes use a processor at once; nil: any number.
+	Handshakes *lanes.Lanes
 	// Revoked reports whether a machine may not connect any more. Its open connections end; nil: no
 	// machine is revoked.
 	Revoked func(authority.Machine) bool
@@ -61,7 +65,7 @@ type Config struct {
 // authority, or nil.
 func Secure(identity func() *authority.Identity, own *site.Certificates, plain Networks) Config {
 	cfg := Config{
-		TLS: authority.Server(identity), Plain: plain,
+		TLS: authority.Server(identity), Plain: plain, Handshakes: lanes.New(max(1, runtime.GOMAXPROCS(0)/2)),
 		Revoked: func(m authority.Machine) bool { return identity().Revoked(m) },
 	}
 	if own != nil {
@@ -246,6 +250,7 @@ const (
 type begun struct {
 	net.Conn
 	first []byte // the byte that Read has yet to return; nil after that
+	leave func() // ends the turn of its handshake; nil unless it has one
 }
 
 // Read implements net.Conn.

@@ -4,6 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"time"
+
+	"mezzo/internal/lanes"
 
 	"mezzo/access/authority"
 	"mezzo/internal/preface"
@@ -15,7 +18,11 @@ import (
 // can't pass for one of a machine, whatever its subject says.
 func handshake(ctx context.Context, c *begun, cfg Config) (*Conn, error) {
 	ofSite := false
+	defer c.endTurn()
 	s := tls.Server(c, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (chosen *tls.Config, err error) {
+		if err := c.awaitTurn(ctx, cfg.Handshakes, hello); err != nil {
+			return nil, err
+		}
 		ofSite = cfg.Site != nil && !preface.WantsCluster(hello.SupportedProtos)
 		switch {
 		case ofSite:
@@ -45,4 +52,37 @@ func handshake(ctx context.Context, c *begun, cfg Config) (*Conn, error) {
 		}
 	}
 	return accepted, nil
+}
+
+// awaitTurn waits until the server may compute its answer to a client's hello.
+//
+// After a failover, ten thousand agents send theirs within a second. If all these goroutines were ready to run, the
+// one that renews the leader's lease would wait for seconds. A turn ends before the answer is written, so a slow or
+// hostile client can't keep it.
+func (b *begun) awaitTurn(ctx context.Context, turns *lanes.Lanes, hello *tls.ClientHelloInfo) (err error) {
+	if turns == nil {
+		return nil
+	}
+	lane := "others"
+	if preface.IsAgent(hello.SupportedProtos) {
+		lane = "agents"
+	}
+	if b.leave, err = turns.Enter(ctx, lane); err != nil {
+		return err
+	}
+	return b.SetDeadline(time.Now().Add(handshakeTimeout)) // the wait was not the client's fault
+}
+
+// endTurn lets the next handshake go on, if this connection has the turn.
+func (b *begun) endTurn() {
+	if b.leave != nil {
+		b.leave()
+		b.leave = nil
+	}
+}
+
+// Write implements net.Conn.
+func (b *begun) Write(p []byte) (int, error) {
+	b.endTurn()
+	return b.Conn.Write(p)
 }

@@ -12,3 +12,13 @@ func ClusterProtocols() []string { return []string{"http/1.1", cluster} }
 
 // WantsCluster reports whether a client offers ClusterProtocols.
 func WantsCluster(protocols []string) bool { return slices.Contains(protocols, cluster) }
+
+// agent is like cluster, and marks agents.
+const agent = "mezzo-agent"
+
+// AgentProtocols returns ClusterProtocols for an agent. Thousands of agents may connect at once, so servers let
+// other clients go first.
+func AgentProtocols() []string { return append(ClusterProtocols(), agent) }
+
+// IsAgent reports whether a client offers AgentProtocols. That proves nothing.
+func IsAgent(protocols []string) bool { return slices.Contains(protocols, agent) }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"syscall"
 	"text/tabwriter"
 	"time"
 
@@ -27,6 +28,10 @@ func security(ctx context.Context, o options, w *tabwriter.Writer) error {
 	fmt.Fprintln(w, "\topen\tclosed\tratio\t")
 	if err := compare(ctx, o, w, fmt.Sprintf("%d calls on %d connections", callers*callsEach, callers), calls); err != nil {
 		return err
+	}
+	var files syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
+		o.agents = min(o.agents, int(files.Cur/2)-50) // this process has the connections of both clusters
 	}
 	return compare(ctx, o, w, fmt.Sprintf("/state of %d agents, each task checked", o.agents), states)
 }
