@@ -220,7 +220,13 @@ func (x *filter) frameworks(list []core.FrameworkView) []core.FrameworkView {
 	out := make([]core.FrameworkView, 0, len(list))
 	for i := range list {
 		if f := list[i]; x.may(access.ViewFrameworks, &f, "") {
-			hidesTask := func(t *workload.Task) bool { return !x.may(access.ViewTasks, &f, t.Info.GetUser()) }
+			user, hidden := "", !x.may(access.ViewTasks, &f, "") // the last decision, which is cheaper than a lookup
+			hidesTask := func(t *workload.Task) bool {
+				if next := t.Info.GetUser(); next != user {
+					user, hidden = next, !x.may(access.ViewTasks, &f, next)
+				}
+				return hidden
+			}
 			f.Tasks, f.Unreachable, f.Completed = without(f.Tasks, hidesTask), without(f.Unreachable, hidesTask), without(f.Completed, hidesTask)
 			f.Executors = without(f.Executors, func(e *workload.Executor) bool {
 				hides := !x.may(access.ViewExecutors, &f, e.Info.GetCommand().GetUser())

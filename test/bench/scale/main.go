@@ -28,6 +28,8 @@ type options struct {
 	rounds     int
 	window     time.Duration
 	closed     bool
+
+	plainReader bool // not a flag: /state is read without TLS, to measure its filter alone
 }
 
 func main() {

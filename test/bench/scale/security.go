@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"mezzo/api/client"
 	wire "mezzo/api/mesos/v1/scheduler"
 )
 
@@ -33,7 +34,11 @@ func security(ctx context.Context, o options, w *tabwriter.Writer) error {
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		o.agents = min(o.agents, int(files.Cur/2)-50) // this process has the connections of both clusters
 	}
-	return compare(ctx, o, w, fmt.Sprintf("/state of %d agents, each task checked", o.agents), states)
+	if err := compare(ctx, o, w, fmt.Sprintf("/state of %d agents, each task checked", o.agents), states); err != nil {
+		return err
+	}
+	o.plainReader = true
+	return compare(ctx, o, w, "the same, read without TLS", states)
 }
 
 // workload prepares a master, and returns the work that is timed.
@@ -102,7 +107,11 @@ func calls(ctx context.Context, _ options, m *master) (func() error, error) {
 // before each read keeps an open master from returning the answer that it has made before.
 func states(ctx context.Context, o options, m *master) (func() error, error) {
 	_, err := attach(ctx, m.list, m, o.agents, shape{cpus: 12, tasks: 10, frameworks: o.frameworks})
-	client, nudge := m.client(), newConnection(m, "none")
+	secure, login := m.closed.Client()
+	if o.plainReader {
+		secure = nil
+	}
+	client, nudge := client.NewHTTP(secure, login), newConnection(m, "none")
 	return func() error {
 		if _, err := nudge.post(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), FrameworkId: frameworkInfo(0).Id}); err != nil {
 			return err
