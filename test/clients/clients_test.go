@@ -37,6 +37,7 @@ func deadline(t *testing.T) context.Context {
 // mesosGo builds a program in testdata on Debian's mesos-go.
 func mesosGo(t *testing.T, name string) string {
 	t.Helper()
+	testenv.NotShort(t, "builds mesos-go")
 	if _, err := os.Stat(filepath.Join(gocode, "src/github.com/mesos/mesos-go")); err != nil {
 		testenv.Skip(t, "Debian package golang-github-mesos-mesos-go-dev is not installed")
 	}
@@ -86,6 +87,7 @@ func TestMesosGoScheduler(t *testing.T) {
 }
 
 func TestNpmScheduler(t *testing.T) {
+	testenv.NotShort(t, "runs npm")
 	if _, err := exec.LookPath("npm"); err != nil {
 		testenv.Skip(t, "npm is not installed")
 	}
@@ -108,6 +110,7 @@ func TestNpmScheduler(t *testing.T) {
 // TestTelegraf has telegraf's mesos input read master and agent while a task
 // runs: every metric it knows by name must be there, and the numbers true.
 func TestTelegraf(t *testing.T) {
+	testenv.NotShort(t, "builds telegraf")
 	gobin := filepath.Join(native.Cache(t), "telegraf-1.37.2")
 	bin := filepath.Join(gobin, "telegraf")
 	if _, err := os.Stat(bin); err != nil {

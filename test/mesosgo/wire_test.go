@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"mezzo/api/codec"
+	"mezzo/internal/testenv"
 
 	_ "mezzo/api/mesos/v1"
 	_ "mezzo/api/mesos/v1/agent"
@@ -26,6 +27,7 @@ import (
 )
 
 func TestWire(t *testing.T) {
+	testenv.NotShort(t, "builds mesos-go, and takes half a minute")
 	p := startPeer(t)
 	s := compare(p.descriptors(t))
 

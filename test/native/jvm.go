@@ -29,6 +29,7 @@ func Libmesos(tb testing.TB) string {
 // a class path with them.
 func Jars(tb testing.TB, artifacts ...string) string {
 	tb.Helper()
+	testenv.NotShort(tb, "runs Maven")
 	MavenCentral(tb)
 	dir := tb.TempDir()
 	var deps strings.Builder
