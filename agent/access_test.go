@@ -1,10 +1,18 @@
 package agent
 
 import (
+	"bufio"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"mezzo/access"
+	"mezzo/api/ids"
+	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/resources"
 )
 
 func TestContainerKey(t *testing.T) {
@@ -25,5 +33,38 @@ func TestContainerKey(t *testing.T) {
 	}
 	if _, err := containerKey(short, dir); err == nil || !strings.Contains(err.Error(), "at least 32") {
 		t.Errorf("a short key: %v", err)
+	}
+}
+
+// TestTokenOfEarlierExecutor: a token opens nothing once its container is gone, even if a new executor has the same IDs.
+func TestTokenOfEarlierExecutor(t *testing.T) {
+	m := startMaster(t)
+	a := startAgent(t, m.addr, func(c *Config) { c.Guard.Login.Executors = true })
+	s := m.next()
+	s.welcome("a1")
+	s.send(&link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
+		Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto(), Name: new("n"), User: new("u")},
+		Task: &v1.TaskInfo{
+			Name: new("t"), TaskId: ids.TaskID("t").Proto(), AgentId: ids.AgentID("a1").Proto(),
+			Resources: resources.MustParse("cpus:1;mem:64").Proto(),
+			Executor:  &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: &v1.CommandInfo{Value: new("sleep")}},
+		},
+	}}})
+	a.until("/state", `"id":"e"`)
+	key, err := containerKey("", a.cfg.WorkDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const call = `{"type":"SUBSCRIBE","subscribe":{},"framework_id":{"value":"f"},"executor_id":{"value":"e"}}`
+	r, _ := http.NewRequest(http.MethodPost, "http://"+a.Addr()+"/api/v1/executor", strings.NewReader(call))
+	r.Header.Set("Content-Type", "application/json")
+	r.Header.Set("Authorization", "Bearer "+key.MustSign(access.Container{Framework: "f", Executor: "e", ID: "earlier"}))
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if line, _ := bufio.NewReader(resp.Body).ReadString('\n'); !strings.Contains(line, "the executor runs in another one") {
+		t.Errorf("%s: %s", resp.Status, line)
 	}
 }

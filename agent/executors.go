@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"mezzo/access/guard"
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi"
 	"mezzo/api/ids"
@@ -30,11 +31,15 @@ type executors struct {
 // find returns the container of the executor that makes a call.
 //
 // Errors: errs.Invalid if there is no such executor.
-func (x *executors) find(c *executor.Call) (id ids.ContainerID, subscribed bool, err error) {
+func (x *executors) find(ctx context.Context, c *executor.Call) (id ids.ContainerID, subscribed bool, err error) {
 	id, subscribed, err = x.core.ExecutorContainer(
 		ids.FrameworkID(c.GetFrameworkId().GetValue()), ids.ExecutorID(c.GetExecutorId().GetValue()))
 	if err != nil {
 		return "", false, fmt.Errorf("%s: %w", errs.Text(err), errs.Invalid)
+	}
+	// Tokens don't expire, and an earlier executor with the same IDs may have been another tenant's.
+	if own := guard.Caller(ctx).Container; own != nil && own.ID != id {
+		return "", false, fmt.Errorf("the token is that of container %s, but the executor runs in another one: %w", own.ID, errs.Invalid)
 	}
 	return id, subscribed, nil
 }
@@ -45,7 +50,7 @@ func (x *executors) find(c *executor.Call) (id ids.ContainerID, subscribed bool,
 func (x *executors) Subscribe(ctx context.Context, c *executor.Call) (<-chan *executor.Event, error) {
 	var stream chan *executor.Event
 	err, ended := ask(ctx, x.inbox, func() error {
-		id, _, err := x.find(c)
+		id, _, err := x.find(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -114,7 +119,7 @@ func (x *executors) Message(ctx context.Context, c *executor.Call) error {
 // from does what a subscribed executor asks for.
 func (x *executors) from(ctx context.Context, c *executor.Call, do func(ids.ContainerID) error) error {
 	err, ended := ask(ctx, x.inbox, func() error {
-		id, subscribed, err := x.find(c)
+		id, subscribed, err := x.find(ctx, c)
 		if err == nil && !subscribed {
 			err = httpapi.ErrNotSubscribed
 		}

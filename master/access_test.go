@@ -219,3 +219,21 @@ func TestUpdateOfAnotherAgent(t *testing.T) {
 		t.Errorf("the framework gets %v", got)
 	}
 }
+
+// TestReturningTasksOfAnother: an agent returns with a task of a forgotten framework, whose ID another tenant has taken.
+func TestReturningTasksOfAnother(t *testing.T) {
+	m := start(t, closed(t, ""))
+	ads := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "ads", "a")
+	hello := helloOf(t, "a1", "cpus:4;mem:4096")
+	hello.Agent.Id = &v1.AgentID{Value: new("old")}
+	hello.Frameworks = []*v1.FrameworkInfo{{Id: ads.id, Name: new("n"), User: new("u"), Principal: new("web")}}
+	used := parse(t, "cpus:1")
+	used[0].AllocationInfo = &v1.Resource_AllocationInfo{Role: new("*")}
+	hello.Tasks = []*v1.Task{{
+		Name: new("private"), TaskId: &v1.TaskID{Value: new("t")}, FrameworkId: ads.id, AgentId: hello.Agent.Id,
+		State: v1.TaskState_TASK_RUNNING.Enum(), Resources: used,
+	}}
+	if a := attach(t, m, hello); a.next().GetWelcome() == nil || a.next().GetShutdownFramework() == nil {
+		t.Errorf("the agent is not asked to end the task: %v", a.err)
+	}
+}

@@ -49,12 +49,12 @@ const maxEnvironBytes = 4 << 20
 //
 // An agent finds the tokens of executors this way that do not send them.
 func Variable(c net.Conn, name string) string {
-	_, inode, ok := clientOf(c)
+	uid, inode, ok := clientOf(c)
 	if !ok {
 		return ""
 	}
 	pid, ok := holder(inode)
-	if !ok {
+	if !ok || !runsAs(pid, uid) { // another tenant may have passed its socket to this process
 		return ""
 	}
 	f, err := os.Open(fmt.Sprintf("/proc/%d/environ", pid))
@@ -72,6 +72,14 @@ func Variable(c net.Conn, name string) string {
 		}
 	}
 	return ""
+}
+
+// runsAs reports whether uid is one of the user IDs of a process.
+func runsAs(pid, uid int) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // empty if the process has ended
+	_, rest, _ := strings.Cut(string(status), "\nUid:")
+	line, _, _ := strings.Cut(rest, "\n")
+	return slices.Contains(strings.Fields(line), strconv.Itoa(uid))
 }
 
 // clientOf returns the owner and the inode of the socket at the other end of a connection.

@@ -172,3 +172,16 @@ func failAndAcknowledge(c *Core, f *v1.FrameworkInfo, task *v1.TaskInfo) {
 		}
 	}
 }
+
+// TestIDOfLiveFramework: nor does it become the owner of tasks that are still there.
+func TestIDOfLiveFramework(t *testing.T) {
+	c := newTestCore()
+	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a1").Proto()}})
+	for _, principal := range []string{"web", "ads"} {
+		task := &v1.TaskInfo{TaskId: ids.TaskID(principal).Proto(), AgentId: ids.AgentID("a1").Proto()}
+		c.Step(epoch, runTask(&link.RunTask{Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto(), Principal: &principal}, Task: task}))
+	}
+	if owner := c.View().Frameworks[0].Info.GetPrincipal(); owner != "web" {
+		t.Errorf("the framework belongs to %s", owner)
+	}
+}

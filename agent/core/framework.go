@@ -67,9 +67,13 @@ func (c *Core) findTask(fid *v1.FrameworkID, tid *v1.TaskID) *entry {
 }
 
 // frameworkOf returns the live framework of info, and updates its description. A completed framework
-// becomes live again.
+// becomes live again. It returns nil if a live framework of another principal has the same ID.
 func (c *Core) frameworkOf(info *v1.FrameworkInfo) *framework {
 	if f := c.findFramework(ids.FrameworkID(info.GetId().GetValue())); f != nil {
+		if f.isOfAnother(info) {
+			c.trace(Warn, "ignored a launch: another principal's framework still has this ID", Attr{"framework_id", f.id()})
+			return nil
+		}
 		if !proto.Equal(f.info, info) {
 			f.info = info
 			c.save(f)
@@ -80,7 +84,7 @@ func (c *Core) frameworkOf(info *v1.FrameworkInfo) *framework {
 	for i, p := range c.completed {
 		if p.id() == info.GetId().GetValue() {
 			// A framework can choose the ID of one that the master has forgotten. It must not get that one's sandboxes.
-			for owner := p.info.GetPrincipal(); owner != "" && owner != info.GetPrincipal() && len(p.completed) > 0; {
+			for p.isOfAnother(info) && len(p.completed) > 0 {
 				c.forgetOldest(p)
 			}
 			f.completed, f.memory = p.completed, p.memory
@@ -96,6 +100,11 @@ func (c *Core) frameworkOf(info *v1.FrameworkInfo) *framework {
 	c.save(f)
 	c.frameworks = append(c.frameworks, f)
 	return f
+}
+
+// isOfAnother reports whether f belongs to another principal than the framework that info describes.
+func (f *framework) isOfAnother(info *v1.FrameworkInfo) bool {
+	return f.info.GetPrincipal() != "" && f.info.GetPrincipal() != info.GetPrincipal()
 }
 
 // retire moves a task to the completed ones, if its container is gone and its last update is

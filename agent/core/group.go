@@ -2,12 +2,13 @@ package core
 
 import (
 	"fmt"
+	"slices"
+
 	"mezzo/agent/task"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
-	"slices"
 )
 
 // runGroup accepts tasks that live and die together.
@@ -17,6 +18,9 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		return
 	}
 	f := c.frameworkOf(m.Framework)
+	if f == nil {
+		return
+	}
 	if f.removed {
 		c.trace(Warn, "ignored a task group whose framework is being removed", Attr{"framework_id", f.id()})
 		return

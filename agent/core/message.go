@@ -59,6 +59,9 @@ func (c *Core) runTask(m *link.RunTask) {
 		return
 	}
 	f := c.frameworkOf(m.Framework)
+	if f == nil {
+		return
+	}
 	id := ids.TaskID(m.Task.GetTaskId().GetValue())
 	if f.removed || f.find(id) != nil {
 		c.trace(Warn, "ignored a task that is here already or whose framework is being removed",

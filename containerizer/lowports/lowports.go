@@ -4,6 +4,9 @@
 // the host's user namespace, which root in such a container does not have: an nginx on port 80 would not
 // start. But a BPF program of the cgroups can permit a bind without the capability. This package attaches one
 // that does so for the users of containers. It stays when the agent ends, as the containers do.
+//
+// The same program keeps them from the default ports of masters and agents. Otherwise a task could take such a port
+// while the server restarts, and collect the tokens that other tenants' executors send there.
 package lowports
 
 import (
@@ -21,14 +24,21 @@ import (
 //
 // Source: linux, commit 772412176fb9 (5.12).
 const (
+	refuse        = 0
 	decideAsUsual = 1
 	permit        = 3
 )
 
+// The default ports of mezzo's servers.
+const masterPort, agentPort = 5050, 5051
+
+// portAt is the offset of user_port in the program's argument, struct bpf_sock_addr.
+const portAt = 24
+
 // calls are the kinds of bind that the program decides about.
 var calls = []ebpf.AttachType{ebpf.AttachCGroupInet4Bind, ebpf.AttachCGroupInet6Bind}
 
-// Permit lets processes of the host's users first to last listen on all ports. It may be repeated.
+// Permit lets processes of the host's users first to last listen on all ports but the servers'. It may be repeated.
 func Permit(first, last uint32) error {
 	root, err := openRoot()
 	if err != nil {
@@ -81,14 +91,19 @@ func program(call ebpf.AttachType, first, last uint32) (*ebpf.Program, error) {
 	return ebpf.NewProgram(&ebpf.ProgramSpec{
 		Name: "mezzo_ports", Type: ebpf.CGroupSockAddr, AttachType: call, License: "Apache-2.0",
 		Instructions: asm.Instructions{
+			asm.LoadMem(asm.R6, asm.R1, portAt, asm.Word),
+			asm.HostTo(asm.BE, asm.R6, asm.Half), // from network byte order
 			asm.FnGetCurrentUidGid.Call(),
 			asm.Mov.Reg32(asm.R0, asm.R0), // without the upper half, the group
 			asm.LoadImm(asm.R1, int64(first), asm.DWord),
 			asm.JLT.Reg(asm.R0, asm.R1, "other"),
 			asm.LoadImm(asm.R1, int64(last), asm.DWord),
 			asm.JGT.Reg(asm.R0, asm.R1, "other"),
+			asm.Mov.Imm(asm.R0, refuse),
+			asm.JEq.Imm(asm.R6, masterPort, "end"),
+			asm.JEq.Imm(asm.R6, agentPort, "end"),
 			asm.Mov.Imm(asm.R0, permit),
-			asm.Return(),
+			asm.Return().WithSymbol("end"),
 			asm.Mov.Imm(asm.R0, decideAsUsual).WithSymbol("other"),
 			asm.Return(),
 		},

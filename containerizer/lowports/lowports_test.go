@@ -42,9 +42,13 @@ func TestPermit(t *testing.T) {
 	}
 	for _, row := range []struct {
 		user uint32
+		port string
 		may  bool
-	}{{first, true}, {last, true}, {first - 1, false}, {last + 1, false}} {
-		for _, where := range []string{"127.0.0.1:1007", "[::1]:1007"} {
+	}{
+		{first, "1007", true}, {last, "1007", true}, {first - 1, "1007", false}, {last + 1, "1007", false},
+		{first, "5050", false}, {first, "5051", false},
+	} {
+		for _, where := range []string{"127.0.0.1:" + row.port, "[::1]:" + row.port} {
 			c := exec.Command("/proc/self/exe")
 			c.Env = []string{listener + "=" + where}
 			c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: row.user, Gid: row.user}}

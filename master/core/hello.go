@@ -157,7 +157,7 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 // not know, or that were unreachable. What belongs to a completed framework is ended. If the
 // agent's resources don't add up, attach refuses it, changes nothing, and returns false.
 func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
-	news := c.workload.News(a.ID, h.report, c.frameworks.IsCompleted)
+	news := c.workload.News(a.ID, h.report, func(id ids.FrameworkID) bool { return c.hasEnded(id, h.frameworks[id]) })
 	if err := c.addToAllocator(a, h.Agent, h.total, news); err != nil {
 		c.refuseAgent(conn, h.Hello, err)
 		return false
@@ -196,6 +196,16 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	}
 	c.cycle.Request(c.now, a.ID)
 	return true
+}
+
+// hasEnded reports whether a framework that an agent describes is over. That is also so if another principal has its
+// ID by now, who must not get its tasks.
+func (c *Core) hasEnded(id ids.FrameworkID, reported *v1.FrameworkInfo) bool {
+	if f := c.frameworks.Get(id); f != nil {
+		then, now := reported.GetPrincipal(), f.Info.GetPrincipal()
+		return then != "" && now != "" && then != now
+	}
+	return c.frameworks.IsCompleted(id)
 }
 
 // connectAgent makes conn the agent's connection, and welcomes the agent.
