@@ -21,8 +21,7 @@ var allocatorCaps = map[v1.FrameworkInfo_Capability_Type]allocator.Caps{
 	v1.FrameworkInfo_Capability_REGION_AWARE:           allocator.CapRegion,
 }
 
-// ForAllocator describes the framework as the allocator needs it. Its filters and constraints were
-// checked before.
+// ForAllocator converts the framework to the allocator's type. Its offer filters and constraints must be valid.
 func (f *Framework) ForAllocator() allocator.Framework {
 	out := allocator.Framework{
 		ID:                      f.ID,
@@ -47,8 +46,8 @@ func (f *Framework) ForAllocator() allocator.Framework {
 	return out
 }
 
-// minAllocatable returns the least amounts that a framework wants in an offer: one of the
-// alternatives must fit.
+// minAllocatable returns the minimum amounts that a framework wants in an offer. An offer must satisfy one of the
+// alternatives.
 func minAllocatable(filter *v1.OfferFilters) (resources.Alternatives, error) {
 	var out resources.Alternatives
 	for _, q := range filter.GetMinAllocatableResources().GetQuantities() {

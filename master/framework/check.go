@@ -20,8 +20,9 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf(format+": %w", append(args, errs.Invalid)...)
 }
 
-// maxCapabilities limits a framework's list of capabilities; it is more than the API defines. The
-// master searches them for each task that a framework launches, and one call may launch 300,000.
+// maxCapabilities limits the length of a framework's list of capabilities. The master scans the list for every
+// task that the framework launches, and one call can launch 300,000 tasks, so a long list would stall it. The API
+// defines far fewer capabilities than this.
 const maxCapabilities = 100
 
 // Description is what a framework says about itself when it subscribes or updates its description.
@@ -56,7 +57,7 @@ func (d Description) check(allowsRole func(string) bool, allowsRoot bool) error 
 	return nil
 }
 
-// CheckInfo checks what must be true for every framework, also if an agent reports it.
+// CheckInfo checks the rules that apply to every FrameworkInfo, whether it comes from a scheduler, an agent or the registry.
 //
 // Errors: errs.Invalid.
 func CheckInfo(info *v1.FrameworkInfo) error {
@@ -90,8 +91,8 @@ func CheckInfo(info *v1.FrameworkInfo) error {
 	return nil
 }
 
-// checkRoles checks that a framework's roles may be used, and that it suppresses and
-// constrains no others.
+// checkRoles checks that the cluster allows the framework's roles, and that the suppressed roles and the offer
+// constraints name only those roles.
 func (d Description) checkRoles(allows func(string) bool) error {
 	roles := rolesOf(d.Info)
 	for _, role := range roles {
@@ -114,7 +115,7 @@ func (d Description) checkRoles(allows func(string) bool) error {
 	return err
 }
 
-// checkFixed returns an error if info changes what UPDATE_FRAMEWORK can't change.
+// checkFixed returns an error if info changes the framework's principal, user or checkpoint setting.
 func (f *Framework) checkFixed(info *v1.FrameworkInfo) error {
 	for _, field := range []struct {
 		name    string

@@ -13,7 +13,7 @@ import (
 	"mezzo/resources"
 )
 
-// Framework is a framework as others see it.
+// Framework is the part of a framework's state that the master shows to readers. Member adds the rest.
 type Framework struct {
 	ID           ids.FrameworkID
 	Info         *v1.FrameworkInfo           // replaced, never changed
@@ -57,7 +57,7 @@ type Member struct {
 	Inherited bool
 }
 
-// New returns a framework that registers now. work is what it runs.
+// New returns a framework that registers at time now. work tracks its tasks and executors.
 func New(now time.Time, d Description, work *workload.Framework) *Member {
 	return &Member{
 		Framework: Framework{
@@ -103,11 +103,11 @@ func isMultiRole(info *v1.FrameworkInfo) bool {
 	return (&Framework{Info: info}).Has(v1.FrameworkInfo_Capability_MULTI_ROLE)
 }
 
-// IsUnattended reports whether the master acknowledges status updates for the framework.
+// IsUnattended reports whether the framework is detached and disconnected. The master then acknowledges status
+// updates on its behalf.
 func (f *Member) IsUnattended() bool { return !f.Connected && f.Work.IsDetached() }
 
-// Suppress notes for which roles the framework wants no offers; or wants them again, if on is false. No
-// roles mean all roles of the framework.
+// Suppress marks roles as suppressed if on is true, and as revived otherwise. An empty list means all roles of the framework.
 func (f *Member) Suppress(roles []string, on bool) {
 	if len(roles) == 0 {
 		roles = f.Roles()
@@ -120,8 +120,8 @@ func (f *Member) Suppress(roles []string, on bool) {
 	f.Suppressed = slices.DeleteFunc(slices.Clone(f.Suppressed), func(r string) bool { return revived[r] })
 }
 
-// setOf returns names as a set. A framework can have, and name in a call, so many roles that it
-// would take minutes to search a list for each of them.
+// setOf returns names as a set. A framework can have so many roles that a linear search for each role in a call
+// would take minutes.
 func setOf(names []string) map[string]bool {
 	set := make(map[string]bool)
 	for _, n := range names {

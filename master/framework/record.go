@@ -56,8 +56,9 @@ func (t *Tracker) record(id ids.FrameworkID) *pb.Framework {
 	return &pb.Framework{Info: f.Info, State: state, Since: since.UnixNano(), Registered: f.Registered.UnixNano()}
 }
 
-// Restore adds the frameworks of earlier masters, those whose state changed first before the others. addWork
-// returns what a framework runs. forgotten are completed frameworks that there is no room for.
+// Restore adds the frameworks that earlier masters saved, in the order of their last change of state. It calls
+// addWork to create the workload of each. It returns the frameworks that are now registered, and the completed
+// ones that it forgot because of Config.MaxCompleted.
 //
 // A framework that was connected counts as disconnected from now on: its failover timeout begins.
 func (t *Tracker) Restore(

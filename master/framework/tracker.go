@@ -63,7 +63,7 @@ func (t *Tracker) Len() int { return len(t.registered) }
 // All returns the registered frameworks, in no order.
 func (t *Tracker) All() iter.Seq[*Member] { return maps.Values(t.registered) }
 
-// Sorted returns the registered frameworks, by id.
+// Sorted returns the registered frameworks, sorted by id.
 func (t *Tracker) Sorted() []*Member {
 	return slices.SortedFunc(t.All(), func(a, b *Member) int { return cmp.Compare(a.ID, b.ID) })
 }
@@ -74,10 +74,10 @@ func (t *Tracker) IsCompleted(id ids.FrameworkID) bool { return t.completed.Has(
 // Completed returns the frameworks that are remembered as completed, the oldest first.
 func (t *Tracker) Completed() iter.Seq2[ids.FrameworkID, *Member] { return t.completed.All() }
 
-// Subscriber returns the registered framework that subscribes again, or nil for a new one.
+// Subscriber checks the description in a SUBSCRIBE call. It returns the registered framework with the same id, or
+// nil if the framework is new.
 //
-// Errors: errs.Invalid if it may not subscribe. Frameworks compare the text frameworkRemoved letter by
-// letter, for instance to ask for a new id.
+// Errors: errs.Invalid if the framework may not subscribe.
 func (t *Tracker) Subscriber(d Description) (*Member, error) {
 	if err := d.check(t.cfg.AllowsRole, t.cfg.AllowsRoot); err != nil {
 		return nil, err
@@ -93,19 +93,21 @@ func (t *Tracker) Subscriber(d Description) (*Member, error) {
 	return f, nil
 }
 
-// frameworkRemoved is the error for a completed framework.
+// frameworkRemoved is the error text for a completed framework that subscribes again. Don't change it: frameworks
+// look for this exact text, for instance to decide that they need a new id.
 //
 // Source: Mesos, master.cpp.
 const frameworkRemoved = "Framework has been removed"
 
-// awaitsPrincipal reports whether the framework may get a principal: it registered without one with
-// an earlier master. So frameworks stay when masters begin to ask for logins.
+// awaitsPrincipal reports whether the framework is recovered and has no principal. Only such a framework may
+// change its principal when it subscribes. This lets it keep its id and its tasks when an operator restarts the
+// masters with logins required.
 func (f *Member) awaitsPrincipal() bool { return f.Recovered && f.Info.GetPrincipal() == "" }
 
-// Removable returns the framework to remove before another one of a principal can register; nil if there is
-// room. It is the one that has been disconnected for longest, of those that have no tasks.
+// Removable returns the framework that must be removed to make room for a new framework of principal, or nil if
+// there is room already. See idle for how it is chosen.
 //
-// Errors: errs.Invalid if there are too many frameworks, and all are in use.
+// Errors: errs.Invalid if a limit is reached and no framework can be removed.
 func (t *Tracker) Removable(principal string) (*Member, error) {
 	ofPrincipal := func(f *Member) bool { return f.Info.GetPrincipal() == principal }
 	if most := t.cfg.MaxPerPrincipal; most > 0 && principal != "" {
@@ -134,8 +136,9 @@ func (t *Tracker) Removable(principal string) (*Member, error) {
 	return idle, nil
 }
 
-// idle returns the framework that has been disconnected for longest, of those without tasks that are
-// eligible; nil if there is none.
+// idle returns the framework that has been disconnected the longest, or nil if there is no candidate. A candidate
+// is disconnected, has no tasks or executors, and passes the filter eligible. An Inherited framework is never a
+// candidate, because it may have tasks on agents that have not reregistered yet.
 func (t *Tracker) idle(eligible func(*Member) bool) *Member {
 	var idle *Member
 	for f := range t.All() {
@@ -155,8 +158,8 @@ func (t *Tracker) Add(f *Member) {
 	t.changed[f.ID] = true
 }
 
-// Recover adds a framework that an earlier master or an agent knew. It has been disconnected since then,
-// and has to subscribe again.
+// Recover adds a framework that the registry or an agent reported. The framework has to subscribe again; since is
+// the time from which it counts as disconnected.
 func (t *Tracker) Recover(f *Member, since time.Time) {
 	f.Recovered, f.Inherited, f.Disconnected = true, true, since
 	t.Add(f)
@@ -185,8 +188,8 @@ func (t *Tracker) Describe(f *Member, d Description) {
 	t.changed[f.ID] = true
 }
 
-// CheckUpdate checks the description of an UPDATE_FRAMEWORK. Unlike with SUBSCRIBE it is an error to
-// change what can't change.
+// CheckUpdate checks the description in an UPDATE_FRAMEWORK call. A changed principal, user or checkpoint setting
+// is an error. (SUBSCRIBE ignores changes of the last two.)
 //
 // Errors: errs.Invalid.
 func (t *Tracker) CheckUpdate(f *Member, d Description) error {
@@ -196,8 +199,8 @@ func (t *Tracker) CheckUpdate(f *Member, d Description) error {
 	return f.checkFixed(d.Info)
 }
 
-// Complete moves a disconnected framework to the completed ones: it was removed now. If there are too many, it forgets the
-// oldest one, and returns it.
+// Complete marks a disconnected framework as completed, with now as the time of its removal. If that exceeds
+// Config.MaxCompleted, Complete forgets the oldest completed framework and returns it. Otherwise it returns nil.
 func (t *Tracker) Complete(now time.Time, f *Member) (forgotten *Member) {
 	f.Unregistered = now
 	delete(t.registered, f.ID)

@@ -26,14 +26,15 @@ type Cycle struct {
 }
 
 const (
-	// maxCycleAgents is the number of requested agents above which a run looks at all.
+	// maxCycleAgents is how many agents can be requested one by one. Beyond that, the next run looks at all agents.
 	maxCycleAgents = 256
-	// pausePerAgent is how long a run keeps the next one waiting, for each agent.
+	// pausePerAgent, times the number of agents, is the pause between two runs. The pause is kept between minPause
+	// and Cycle.maxPause.
 	pausePerAgent = 10 * time.Microsecond
 	minPause      = time.Millisecond
 )
 
-// NewCycle returns a Cycle in which no run keeps the next one waiting for longer than maxPause.
+// NewCycle returns a Cycle that pauses for at most maxPause between two runs.
 func NewCycle(maxPause time.Duration) *Cycle {
 	return &Cycle{agents: map[ids.AgentID]bool{}, maxPause: maxPause}
 }
@@ -63,7 +64,7 @@ func (c *Cycle) note(now time.Time) {
 // IsRequested reports whether anything asked for a run since the last one.
 func (c *Cycle) IsRequested() bool { return c.all || len(c.agents) > 0 }
 
-// Earliest returns the time before which a requested run must not start in a cluster of this many agents.
+// Earliest returns the earliest time at which the next run may start, given the number of agents in the cluster.
 func (c *Cycle) Earliest(agents int) time.Time {
 	return c.last.Add(min(max(pausePerAgent*time.Duration(agents), minPause), c.maxPause))
 }

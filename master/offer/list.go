@@ -14,8 +14,7 @@ import (
 	"mezzo/resources"
 )
 
-// List is outstanding offers, such as those of one framework. Its zero value is empty. Only the Tracker
-// changes it.
+// List is a set of outstanding offers, such as those of one framework. Its zero value is empty. Only the Tracker changes it.
 type List struct{ offers map[ids.OfferID]*Offer }
 
 func (l *List) add(o *Offer) {

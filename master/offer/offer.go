@@ -12,7 +12,7 @@ import (
 	"mezzo/resources"
 )
 
-// Offer is free resources of one agent for one role of one framework. It is never changed.
+// Offer presents free resources of one agent to one framework, for one of its roles. It does not change after Tracker.Add.
 type Offer struct {
 	ID        ids.OfferID         // no other offer has it
 	Framework ids.FrameworkID     // the framework that gets the offer

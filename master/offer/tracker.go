@@ -25,7 +25,7 @@ func NewTracker(queue *timers.Queue, timeout time.Duration, expired func(*Offer)
 	return &Tracker{timers: queue, timeout: timeout, expired: expired}
 }
 
-// Agent is the outstanding offers of one agent. Its zero value has none. Only the Tracker changes it.
+// Agent contains the outstanding offers of one agent. Its zero value is empty. Only the Tracker changes it.
 type Agent struct {
 	List
 	// Resources is the sum of the offers' resources.
@@ -33,7 +33,7 @@ type Agent struct {
 	last      encodedResources
 }
 
-// Add adds an offer of agent a to framework f. It is made now.
+// Add records o as outstanding from now on, and adds it to the offers of its framework (f) and of its agent (a).
 func (t *Tracker) Add(now time.Time, o *Offer, f *List, a *Agent) {
 	t.made++
 	o.Made, o.number, o.framework, o.agent = now, t.made, f, a

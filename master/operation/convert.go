@@ -11,7 +11,7 @@ import (
 	"mezzo/resources"
 )
 
-// Parse returns what an operation does: which resources it takes, and which it makes of them.
+// Parse returns an operation's conversion: the resources that it consumes, and those that it produces.
 func Parse(op *v1.Offer_Operation) (resources.Conversion, error) {
 	var operands []resources.Resources
 	for _, list := range operandsOf(op) {
@@ -77,8 +77,8 @@ type Caller struct {
 	SharesVolume bool   // The framework has the capability SHARED_RESOURCES.
 }
 
-// ParseFor returns what a framework's operation does, with the resources allocated to the
-// role of the offers.
+// ParseFor is like Parse for a framework's operation. It also checks the operation against the caller, and marks
+// the resources as allocated to the caller's role.
 //
 // Errors: errs.Invalid if the framework may not do that.
 // Source: Mesos, master/validation.cpp, operation::validate.
@@ -130,9 +130,9 @@ func (c Caller) checkVolume(v resources.Resource) error {
 	return nil
 }
 
-// CheckSize returns an error if op, or the reservations of an agent after it, are too large:
-// every offer and each registration of the agent repeat them. total is what the agent has
-// before the conversion.
+// CheckSize returns an error if op is too large, or would make the description of the agent's resources too large.
+// That description is repeated in offers and whenever the agent registers. total is the agent's resources before
+// the conversion.
 func CheckSize(op *v1.Offer_Operation, total resources.Resources, c resources.Conversion) error {
 	if err := bounds.Operation.Check(op); err != nil {
 		return err
@@ -147,7 +147,7 @@ func CheckSize(op *v1.Offer_Operation, total resources.Resources, c resources.Co
 	return nil
 }
 
-// Unallocated returns the conversion as the agent sees it, which knows no allocations.
+// Unallocated returns c without allocation info, which is the form that applies to an agent's total resources.
 func Unallocated(c resources.Conversion) resources.Conversion {
 	return resources.Conversion{From: c.From.Unallocated(), To: c.To.Unallocated()}
 }
@@ -156,9 +156,9 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf(format+": %w", append(args, errs.Invalid)...)
 }
 
-// CheckVolumes returns an error if CREATE uses the id of a volume that its role already has among total,
-// all that the agent has, or if DESTROY removes a volume that is in use. userOf describes what uses a
-// volume; it returns "" if nothing does.
+// CheckVolumes returns an error if CREATE reuses the id of a volume that the role has on the agent, if DESTROY
+// removes a volume that is in use, or if op names the wrong creator of a volume. total is all resources of the
+// agent. userOf names the task or executor that uses a volume, or returns "".
 //
 // Errors: errs.Invalid.
 func CheckVolumes(op *v1.Offer_Operation, total resources.Resources, c resources.Conversion, userOf func(resources.Resource) string) error {

@@ -5,13 +5,14 @@ import (
 	"mezzo/resources"
 )
 
-// A persistent volume belongs to the principal that created it. That name is not part of the volume's identity,
-// so a caller can write any name there. The functions in this file look at the one that the agent has.
+// A persistent volume belongs to the principal that created it. The creator is not part of the volume's identity,
+// so a caller could name a false one. The functions in this file therefore look the creator up in the agent's
+// total resources.
 
 // Creators is the set of principals whose volumes a framework may use. A nil set allows all.
 type Creators map[string]bool
 
-// Check returns an error if used has a volume of another principal. total are the resources of its agent.
+// Check returns an error if used contains a volume whose creator is not in c. total is all resources of the agent.
 //
 // Errors: errs.Invalid.
 func (c Creators) Check(used, total resources.Resources) error {
@@ -26,8 +27,9 @@ func (c Creators) Check(used, total resources.Resources) error {
 	return nil
 }
 
-// checkCreators returns an error if op changes a volume and names the wrong creator, because the caller's
-// permission was checked for that name. A DESTROY may name none: then it needed the permission for all volumes.
+// checkCreators returns an error if op changes a volume and names the wrong creator. This matters because the
+// caller was authorized for the creator that it named. A DESTROY may omit the creator, since that requires the
+// permission to destroy any volume.
 func checkCreators(op *v1.Offer_Operation, changed, total resources.Resources) error {
 	for v := range changed.Volumes().All() {
 		named, by := v.Disk().GetPersistence().GetPrincipal(), creatorOf(v, total)

@@ -10,16 +10,14 @@ import (
 	"mezzo/master/roster"
 )
 
-// Notice is a status that a framework gets from the master, in place of the agent. It needs no
-// acknowledgement.
+// Notice is an operation status that comes from the master instead of the agent. The framework need not acknowledge it.
 type Notice struct {
 	Framework ids.FrameworkID
 	Status    *v1.OperationStatus
 }
 
-// Missed removes the operations that an agent does not know when it reregisters with reported. They are
-// over: either the last status was acknowledged, or the operation never reached the agent. In the second
-// case its framework gets OPERATION_DROPPED.
+// Missed removes the operations that a reregistering agent does not list in reported. Either their last status was
+// acknowledged, or they never reached the agent. For the latter it returns notices with OPERATION_DROPPED.
 func (t *Tracker) Missed(agent ids.AgentID, reported []*link.OperationUpdate) []Notice {
 	known := make(map[string]bool)
 	for _, m := range reported {
@@ -38,8 +36,8 @@ func (t *Tracker) Missed(agent ids.AgentID, reported []*link.OperationUpdate) []
 	return notices
 }
 
-// RemoveAgent removes the operations of an agent that is removed itself. tasks is the state that the
-// agent's tasks get; the operations get the one that corresponds to it.
+// RemoveAgent removes all operations of an agent, and returns the notices for their frameworks. tasks is the state
+// that the agent's tasks get; the operations get the matching operation state.
 func (t *Tracker) RemoveAgent(agent ids.AgentID, tasks v1.TaskState, why string) []Notice {
 	state := v1.OperationState_OPERATION_DROPPED
 	switch tasks {
@@ -56,8 +54,8 @@ func (t *Tracker) RemoveAgent(agent ids.AgentID, tasks v1.TaskState, why string)
 	return notices
 }
 
-// end appends the last status of o to notices. Frameworks get statuses only for operations that they
-// gave an id.
+// end appends a notice that o ended in state. It appends nothing if o has no id, because frameworks get statuses
+// only for operations with an id.
 func (o *Operation) end(notices []Notice, state v1.OperationState, why string) []Notice {
 	if o.Info.Id == nil {
 		return notices
@@ -67,9 +65,9 @@ func (o *Operation) end(notices []Notice, state v1.OperationState, why string) [
 	}})
 }
 
-// Reconcile answers RECONCILE_OPERATIONS with the newest status of each operation that the call names. If
-// it names none, these are all operations that the framework gave an id. find returns what the master
-// remembers about an agent.
+// Reconcile answers RECONCILE_OPERATIONS with the newest status of each operation that the call names. If the call
+// names none, the answer covers all of the framework's operations that have an id. find looks an agent up in the
+// roster.
 func (t *Tracker) Reconcile(
 	framework ids.FrameworkID, call *scheduler.Call_ReconcileOperations, find func(ids.AgentID) roster.Agent,
 ) []Notice {

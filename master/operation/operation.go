@@ -52,7 +52,7 @@ type Tracker struct {
 	agents map[ids.AgentID]map[string]*Operation
 }
 
-// NewTracker returns a tracker for the master with this id, which no other master ever has.
+// NewTracker returns an empty Tracker. The UUIDs of operations are derived from the master's id, so that id must be unique.
 func NewTracker(master string) *Tracker {
 	return &Tracker{master: master, agents: map[ids.AgentID]map[string]*Operation{}}
 }
@@ -76,10 +76,9 @@ func (t *Tracker) put(o *Operation) {
 	t.agents[o.Agent][o.UUID] = o
 }
 
-// Update applies what an agent reports about an operation, and returns the operation with
-// its new status. An operation that is unknown, but awaits an acknowledgement, is one that
-// an earlier master asked for: it is added. For anything else that makes no sense, Update
-// returns nil.
+// Update applies an agent's status update, and returns the operation with its new status. If the operation is
+// unknown but the update needs an acknowledgement, Update assumes that an earlier master started it, and adds it.
+// It returns nil for other unknown operations and for malformed updates.
 func (t *Tracker) Update(agent ids.AgentID, m *link.OperationUpdate) *Operation {
 	status, uuid := m.GetStatus(), string(m.GetUuid())
 	before := t.agents[agent][uuid]
@@ -141,7 +140,7 @@ func (t *Tracker) On(agent ids.AgentID) []*Operation {
 	})
 }
 
-// All returns all operations, by agent and then as On does.
+// All returns all operations, sorted by agent. Those of one agent are in the order of On.
 func (t *Tracker) All() (all []*Operation) {
 	if len(t.agents) == 0 {
 		return nil

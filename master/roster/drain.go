@@ -24,7 +24,7 @@ func (r *Roster) CheckExists(id ids.AgentID) error {
 	return nil
 }
 
-// Deactivate notes that an agent gets no offers until Reactivate.
+// Deactivate records that an agent's resources must not be offered until Reactivate.
 func (r *Roster) Deactivate(id ids.AgentID) { r.change(id).Deactivated = true }
 
 // Reactivate ends the deactivation and the drain of an agent.
@@ -51,8 +51,8 @@ func (r *Roster) StartDrain(now time.Time, id ids.AgentID, config *v1.DrainConfi
 	a.Drain = &v1.DrainInfo{State: v1.DrainState_DRAINING.Enum(), Config: config}
 }
 
-// SetDrainState notes that a draining agent is DRAINED: it has no task left; or that it is
-// DRAINING again, because it returned with one.
+// SetDrainState sets the state of an agent's drain: DRAINED when no task is left, or DRAINING again if the agent
+// reregisters with a task.
 func (r *Roster) SetDrainState(id ids.AgentID, state v1.DrainState) {
 	a := r.change(id)
 	a.Drain = &v1.DrainInfo{State: state.Enum(), Config: a.Drain.GetConfig()}
@@ -65,9 +65,10 @@ func (a *Agent) Draining() bool { return a.Drain.GetState() == v1.DrainState_DRA
 // Source: Mesos, docs/high-availability-framework-guide.md, KillPolicy.
 const defaultGrace = 3 * time.Second
 
-// DrainPolicy returns the policy with which a drain kills a task; nil means the task's own policy.
-// own is that policy, and earlier the policy of an earlier kill; both may be nil. A drain only
-// shortens the grace period to its max_grace_period. Otherwise the earlier policy stays in force.
+// DrainPolicy returns the kill policy for a task on a draining agent; nil means the task's own policy. own is the
+// task's policy, and earlier is that of an earlier kill request; both may be nil. If the task's grace period
+// exceeds the drain's max_grace_period, the result shortens it to that limit. Otherwise the result is the policy
+// of the earlier request.
 func DrainPolicy(config *v1.DrainConfig, own, earlier *v1.KillPolicy) *v1.KillPolicy {
 	grace := defaultGrace
 	for _, p := range []*v1.KillPolicy{own, earlier} {

@@ -11,8 +11,8 @@ import (
 	"mezzo/master/registry"
 )
 
-// states translates the states that the registry stores. It has one for recovered and
-// registered agents: the difference matters only until the next master takes over.
+// states maps each State to the one that the registry stores. Recovered and Registered are stored alike, because
+// the next master treats both as recovered.
 var states = map[State]pb.Agent_State{
 	Recovered: pb.Agent_ADMITTED, Registered: pb.Agent_ADMITTED, Unreachable: pb.Agent_UNREACHABLE, Gone: pb.Agent_GONE,
 }

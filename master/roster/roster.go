@@ -44,7 +44,7 @@ type Agent struct {
 	DrainStarted time.Time
 }
 
-// Roster is the agents of the cluster. Create one with New.
+// Roster lists the agents of the cluster. Create one with New.
 type Roster struct {
 	// agents has every agent whose state is not Unknown.
 	agents map[ids.AgentID]*Agent
@@ -80,8 +80,8 @@ func (r *Roster) Get(id ids.AgentID) Agent {
 	return Agent{}
 }
 
-// Register notes that an agent registered or reregistered with this master, and returns
-// when it first did. For an agent that was unreachable that is now.
+// Register records that an agent registered or reregistered with this master, and returns the time of its first
+// registration. If the agent was unreachable, that time is reset to now.
 func (r *Roster) Register(now time.Time, id ids.AgentID, info *v1.AgentInfo) (first time.Time) {
 	a := r.change(id)
 	if a.State != Registered && a.State != Recovered {
@@ -92,7 +92,7 @@ func (r *Roster) Register(now time.Time, id ids.AgentID, info *v1.AgentInfo) (fi
 	return a.Since
 }
 
-// Bind notes the machine of an agent that has none yet.
+// Bind records which machine an agent runs on, unless one is recorded already; see Agent.Machine.
 func (r *Roster) Bind(id ids.AgentID, machine string) {
 	if a := r.agents[id]; a != nil && a.Machine == "" && machine != "" {
 		r.change(id).Machine = machine
@@ -106,8 +106,8 @@ func (r *Roster) Lose(now time.Time, id ids.AgentID) {
 	r.move(id, a, Unreachable)
 }
 
-// MarkGone notes that an agent will never return. What operators decided about it before
-// is forgotten.
+// MarkGone records that an agent will never return. It clears the rest of the agent's entry, including any
+// deactivation or drain.
 func (r *Roster) MarkGone(now time.Time, id ids.AgentID) {
 	a := r.change(id)
 	*a = Agent{State: a.State, Since: now}
@@ -122,7 +122,7 @@ func (r *Roster) Forget(id ids.AgentID) {
 	}
 }
 
-// ForgetBefore removes the agents that were unreachable or gone before t already.
+// ForgetBefore removes the agents that became unreachable or gone before t.
 func (r *Roster) ForgetBefore(t time.Time) {
 	for _, list := range []*recent.Map[ids.AgentID, *Agent]{r.unreachable, r.gone} {
 		for list.Len() > 0 {
@@ -135,7 +135,7 @@ func (r *Roster) ForgetBefore(t time.Time) {
 	}
 }
 
-// change returns the agent for a change that the registry must store.
+// change returns an agent's entry for modification, creating it if needed, and marks it to be saved in the registry.
 func (r *Roster) change(id ids.AgentID) *Agent {
 	r.changed[id] = true
 	a := r.agents[id]

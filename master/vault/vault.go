@@ -18,14 +18,14 @@ import (
 const (
 	// MaxPerPrincipal is how many secrets one principal can have.
 	MaxPerPrincipal = 500
-	// maxBytes bounds all encrypted values, which each master has in memory.
+	// maxBytes limits the total size of the encrypted values, because every master keeps them in memory.
 	maxBytes = 256 << 20
 )
 
 // ID identifies a secret.
 type ID struct{ Principal, Name string }
 
-// String is how tasks of other principals name the secret.
+// String returns "principal/name", the form in which tasks of other principals refer to the secret.
 func (i ID) String() string { return i.Principal + "/" + i.Name }
 
 // Vault has all secrets of a cluster.
@@ -99,7 +99,7 @@ func (v *Vault) Remove(id ID) (variables.Change, error) {
 // Get returns a secret, or nil if there is none with this ID.
 func (v *Vault) Get(id ID) *registry.Secret { return v.secrets[id] }
 
-// All returns all secrets, by principal and name.
+// All returns all secrets, sorted by principal and name.
 func (v *Vault) All() []*registry.Secret {
 	all := make([]*registry.Secret, 0, len(v.secrets))
 	for _, s := range v.secrets {

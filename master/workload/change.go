@@ -24,8 +24,8 @@ type Change struct {
 // Frees reports whether the task stopped using its resources.
 func (c Change) Frees() bool { return c.Before.Live() && !c.After.Live() }
 
-// IsNews reports whether watchers should know. They need not if the agent repeated its last update,
-// or if the task had ended before.
+// IsNews reports whether the change should be sent to watchers. It is false if the agent only repeated its last
+// update, or if a status without a UUID concerns a task that had already ended.
 func (c Change) IsNews() bool {
 	if c.Before.State != c.After.State {
 		return true
@@ -44,9 +44,9 @@ type Outcome struct {
 	Message string
 }
 
-// Update applies a status to a task on a registered agent. status is what was reported, newest the
-// newest status of the task. Once that is terminal, the resources are free, whether or not the
-// framework acknowledged it.
+// Update applies a status update to a task on a registered agent. newest is the task's latest status, which can be
+// ahead of status while updates wait for acknowledgement. The task's resources are freed as soon as either is
+// terminal, without waiting for the framework.
 func (t *Tracker) Update(task *Task, status, newest *v1.TaskStatus) Change {
 	a := t.agents[task.Agent]
 	if IsTerminal(status.GetState()) { // whatever the agent says, nothing follows
@@ -61,8 +61,7 @@ func (t *Tracker) Update(task *Task, status, newest *v1.TaskStatus) Change {
 	return c
 }
 
-// End ends a task by the master's own decision. It is completed: its framework need not acknowledge
-// anything.
+// End ends a task by the master's decision, and completes it at once: the framework need not acknowledge the status.
 func (t *Tracker) End(now time.Time, task *Task, end Outcome) Change {
 	status := t.frameworks[task.Framework].statusOf(now, task, end)
 	c := t.Update(task, status, status)
@@ -88,13 +87,14 @@ func (t *Tracker) EndMissing(now time.Time, task *Task) Change {
 // ReturnedWithout is the message for tasks that an agent no longer has when it reregisters.
 const ReturnedWithout = "the agent came back and does not know the task"
 
-// Complete moves a task that has ended to the completed ones of its framework: the end is acknowledged.
+// Complete moves an ended task to its framework's completed tasks. Call it when the terminal update is
+// acknowledged, or needs no acknowledgement.
 func (t *Tracker) Complete(task *Task) {
 	t.drop(task)
 	t.memory.addCompleted(t.frameworks[task.Framework], task)
 }
 
-// Lose moves a task to the unreachable ones of its framework: its agent is unreachable.
+// Lose marks a task as unreachable, because its agent has become unreachable.
 func (t *Tracker) Lose(now time.Time, task *Task, why string) Change {
 	f := t.frameworks[task.Framework]
 	status := f.statusOf(now, task, Outcome{v1.TaskState_TASK_UNREACHABLE, v1.TaskStatus_REASON_AGENT_REMOVED, why})
@@ -106,8 +106,8 @@ func (t *Tracker) Lose(now time.Time, task *Task, why string) Change {
 	return c
 }
 
-// EndUnreachable ends the unreachable tasks of an agent that will not bring them back. Frameworks
-// that got a terminal state for them, TASK_LOST, get no other.
+// EndUnreachable completes the unreachable tasks of an agent, once it is certain that they will not return. A
+// framework that already got TASK_LOST for them gets no further update, because that state is terminal.
 func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.TaskState, why string) (changes []Change) {
 	for _, id := range sorted.Keys(t.frameworks) {
 		f := t.frameworks[id]

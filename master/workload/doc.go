@@ -1,6 +1,6 @@
-// Package workload is what runs on the cluster: the tasks and executors of all frameworks on all
-// agents, and the tasks that ended. It is pure: the master's core tells it what happened, and gets a
-// Change for each task, from which follows what to send and which resources are free.
+// Package workload tracks the tasks and executors of all frameworks on all agents, and remembers tasks that ended.
+// It is pure: the master's core passes in what happened, and gets a Change for each affected task. The core
+// derives from it which messages to send and which resources are free.
 //
 // # A task's life
 //

@@ -63,8 +63,8 @@ func (a *Agent) Executor(f ids.FrameworkID, id ids.ExecutorID) *Executor {
 	return a.executors[executorKey{f, id}]
 }
 
-// SameExecutor returns the running executor that x describes; nil if there is none. It is an error if
-// one runs that was described differently.
+// SameExecutor returns the running executor with the same framework and id as x, or nil if there is none. It
+// returns an error if their descriptions differ.
 func (a *Agent) SameExecutor(x *Executor) (*Executor, error) {
 	running := a.executors[x.key()]
 	if running != nil && !proto.Equal(running.Info, x.Info) {
@@ -73,7 +73,7 @@ func (a *Agent) SameExecutor(x *Executor) (*Executor, error) {
 	return running, nil
 }
 
-// Executors returns the agent's executors, by framework and id.
+// Executors returns the agent's executors, sorted by framework and id.
 func (a *Agent) Executors() []*Executor {
 	if len(a.executors) == 0 {
 		return nil
@@ -81,7 +81,7 @@ func (a *Agent) Executors() []*Executor {
 	return slices.SortedFunc(maps.Values(a.executors), CompareExecutors)
 }
 
-// ExecutorsOf returns the executors of one framework on the agent, by id.
+// ExecutorsOf returns the executors of one framework on the agent, sorted by id.
 func (a *Agent) ExecutorsOf(f ids.FrameworkID) []*Executor {
 	return slices.DeleteFunc(a.Executors(), func(x *Executor) bool { return x.Framework != f })
 }
@@ -100,7 +100,7 @@ func (t *Tracker) AddExecutor(x *Executor) {
 	a.Used = a.Used.Add(x.Resources)
 }
 
-// RemoveExecutor removes an executor. Its resources are free.
+// RemoveExecutor removes an executor and subtracts its resources from Agent.Used.
 func (t *Tracker) RemoveExecutor(x *Executor) {
 	f, a := t.frameworks[x.Framework], t.agents[x.Agent]
 	delete(a.executors, x.key())

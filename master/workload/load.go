@@ -25,9 +25,9 @@ func (t *Tracker) addLoad(a *Agent, f *Framework, more load) {
 	f.load = f.load.add(more)
 }
 
-// CheckLoad returns an error if f would exceed a limit with these tasks on a, and with their
-// executor if that is not nil: a new one. The limits keep the Hello of an agent small enough
-// for a master.
+// CheckLoad returns an error if launching tasks on agent a would take framework f over a limit. x is the new
+// executor that is launched with them, or nil. The limits keep an agent's Hello message small enough for a master
+// to accept.
 //
 // Errors: errs.Exhausted.
 func CheckLoad(f *Framework, a *Agent, x *Executor, tasks ...*v1.TaskInfo) error {

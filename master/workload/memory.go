@@ -26,13 +26,13 @@ func newMemory(cfg Config) memory {
 const (
 	// DefaultMaxMemory is Config.MaxMemory unless it is set.
 	DefaultMaxMemory = 128 * bounds.MiB
-	// maxRemembered is how much of a task's description is remembered.
+	// maxRemembered limits the size of the description of a completed or unreachable task.
 	maxRemembered = 64 * bounds.KiB
-	// taskOverhead is about the memory of a Task without its messages.
+	// taskOverhead estimates how much memory a Task uses, not counting its protobuf messages.
 	taskOverhead = bounds.KiB
 )
 
-// shorten returns t with its description cut to maxRemembered, and its size in Bytes.
+// shorten returns a copy of t whose description is cut to maxRemembered. It sets Bytes to the size of the copy.
 func (t *Task) shorten() *Task {
 	u := *t
 	whole := t.Proto()
@@ -107,10 +107,11 @@ func (m *memory) removeOldestCompleted(f *Framework) {
 	f.completed = f.completed[1:]
 }
 
-// forget removes the bytes of a framework that is forgotten itself.
+// forget stops counting the remembered tasks of f against the memory limit.
 func (m *memory) forget(f *Framework) { m.bytes.Add(f.remembered, -f.remembered.Bytes()) }
 
-// fit removes tasks until the others fit into the memory.
+// fit removes remembered tasks until the rest fit the memory limit. It takes them from the framework that uses the
+// most memory, completed tasks before unreachable ones.
 func (m *memory) fit() {
 	for largest := m.bytes.Over(); largest != nil; largest = m.bytes.Over() {
 		if f := largest.Of; len(f.completed) > 0 {

@@ -11,13 +11,14 @@ import (
 	"mezzo/master/roster"
 )
 
-// FindAgent returns what the master knows about an agent, or about none if id is empty, and whether
-// tasks that the master does not know may still come with that agent, or with any.
+// FindAgent returns the roster's entry for an agent. mayReport is true if the agent may still reregister with
+// tasks that the master does not know. If id is empty, there is no entry, and mayReport is true if any agent may
+// do so.
 type FindAgent func(id ids.AgentID) (a roster.Agent, mayReport bool)
 
-// Reconcile returns the states of the tasks that a framework names; if it names none, of all its tasks.
-// There is none for a task that an agent may still report: frameworks ask again until they get an
-// answer. The statuses need no acknowledgement.
+// Reconcile returns a status for each task that the framework names, or for all its tasks if it names none. It
+// skips unknown tasks that an agent may still report; frameworks ask again until they get an answer. The statuses
+// need no acknowledgement.
 func (f *Framework) Reconcile(now time.Time, tasks []*scheduler.Call_Reconcile_Task, find FindAgent) []*v1.TaskStatus {
 	var statuses []*v1.TaskStatus
 	if len(tasks) == 0 {
@@ -39,8 +40,7 @@ func (f *Framework) reconciled(now time.Time, t *Task) *v1.TaskStatus {
 	return f.StateOf(now, t, v1.TaskStatus_REASON_RECONCILIATION, "reconciliation: latest task state")
 }
 
-// StateOf returns the state of a task as far as the framework may know it, as a status of the master's
-// own.
+// StateOf returns a status from the master with the newest state of t that the framework may know; see sentState.
 func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason, message string) *v1.TaskStatus {
 	s := f.statusOf(now, t, Outcome{t.sentState(), reason, message})
 	if last := t.Latest(); last != nil {
@@ -86,9 +86,9 @@ func (f *Framework) reconcile(now time.Time, id ids.TaskID, on ids.AgentID, ende
 	return s
 }
 
-// endedUnattended returns the tasks whose ends the master acknowledged for a detached framework; nil
-// for a framework that acknowledges for itself. A scheduler that reconnects asks for their last statuses
-// by reconciliation.
+// endedUnattended returns the completed tasks of a detached framework, or nil if the framework is not detached.
+// The master may have acknowledged their terminal updates itself, so a scheduler that reconnects needs
+// reconciliation to learn how they ended.
 func (f *Framework) endedUnattended() map[ids.TaskID]*Task {
 	if !f.detached {
 		return nil

@@ -15,14 +15,15 @@ import (
 	"mezzo/resources"
 )
 
-// Report is the tasks and executors that an agent has when it registers.
+// Report lists the tasks and executors that an agent has when it registers.
 type Report struct {
 	tasks     []*Task
 	reported  map[taskKey]bool // the keys of tasks
 	executors map[executorKey]*Executor
 }
 
-// ParseReport returns the tasks and executors in an agent's Hello. Their frameworks must be described.
+// ParseReport returns the tasks and executors in an agent's Hello. Each must belong to a framework for which
+// isDescribed returns true.
 //
 // Errors: errs.Invalid.
 func ParseReport(h *link.Hello, isDescribed func(ids.FrameworkID) bool) (*Report, error) {
@@ -88,13 +89,13 @@ func parseTask(info *v1.Task) (*Task, error) {
 	return t, nil
 }
 
-// HasTask reports whether the agent has a task.
+// HasTask reports whether the agent reported t.
 func (r *Report) HasTask(t *Task) bool { return r.reported[t.key()] }
 
-// HasExecutor reports whether the agent has an executor.
+// HasExecutor reports whether the agent reported x.
 func (r *Report) HasExecutor(x *Executor) bool { return r.executors[x.key()] != nil }
 
-// News is what an agent reports and the master did not know.
+// News is the part of an agent's Report that the master did not know.
 type News struct {
 	Tasks     []*Task
 	Executors []*Executor
@@ -104,8 +105,8 @@ type News struct {
 	Completed []ids.FrameworkID
 }
 
-// News returns the reported tasks and executors that the Tracker does not have on the agent. id is
-// that of the agent, which need not have been added yet.
+// News returns the tasks and executors in r that the Tracker does not know on the agent with this id. It may be
+// called before AddAgent.
 func (t *Tracker) News(id ids.AgentID, r *Report, isCompleted func(ids.FrameworkID) bool) News {
 	var news News
 	a, completed := t.agents[id], map[ids.FrameworkID]bool{}
@@ -134,10 +135,9 @@ func (t *Tracker) News(id ids.AgentID, r *Report, isCompleted func(ids.Framework
 	return news
 }
 
-// UsedBy returns what each framework uses on an agent, with the tasks and executors that the agent is
-// about to get.
+// UsedBy returns the resources that each framework will use on the agent once the tasks and executors in news are added.
 //
-// Errors: errs.Invalid if two use the same. Ports, for instance, can have one user only.
+// Errors: errs.Invalid if two tasks or executors use a resource that can't be shared, such as the same port.
 func (a *Agent) UsedBy(news News) (map[ids.FrameworkID]resources.Resources, error) {
 	var all resources.Resources
 	used := map[ids.FrameworkID]resources.Resources{}

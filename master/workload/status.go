@@ -10,8 +10,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// NewStatus returns a status of the master's own, which needs no acknowledgement. on is the task's
-// agent, if it is known.
+// NewStatus returns a task status whose source is the master. Such a status needs no acknowledgement. on is the
+// task's agent, or empty if that is unknown.
 func (f *Framework) NewStatus(now time.Time, id ids.TaskID, on ids.AgentID, o Outcome) *v1.TaskStatus {
 	s := &v1.TaskStatus{
 		TaskId:    id.Proto(),
@@ -27,7 +27,7 @@ func (f *Framework) NewStatus(now time.Time, id ids.TaskID, on ids.AgentID, o Ou
 	return s
 }
 
-// statusOf returns a status of the master's own about a task that it knows.
+// statusOf is like NewStatus for a task that the master knows. It also sets the executor's id.
 func (f *Framework) statusOf(now time.Time, t *Task, o Outcome) *v1.TaskStatus {
 	s := f.NewStatus(now, t.ID, t.Agent, o)
 	s.ExecutorId = t.Info.ExecutorId
@@ -50,8 +50,9 @@ func (f *Framework) stateFor(state v1.TaskState) v1.TaskState {
 	return state
 }
 
-// ReasonFor returns why a task is in a state because of its agent: REASON_AGENT_REMOVED, in the word
-// that the framework understands, if an operator removed the agent, and otherwise the given reason.
+// ReasonFor returns the reason to report with state. For TASK_GONE_BY_OPERATOR that is
+// REASON_AGENT_REMOVED_BY_OPERATOR, or REASON_AGENT_REMOVED if the framework lacks PARTITION_AWARE. For any other
+// state it is the last argument.
 func (f *Framework) ReasonFor(state v1.TaskState, otherwise v1.TaskStatus_Reason) v1.TaskStatus_Reason {
 	switch {
 	case state != v1.TaskState_TASK_GONE_BY_OPERATOR:
@@ -63,8 +64,8 @@ func (f *Framework) ReasonFor(state v1.TaskState, otherwise v1.TaskStatus_Reason
 	}
 }
 
-// Forward returns a status from an agent as the framework gets it, and notes that the framework has to
-// acknowledge it.
+// Forward converts an agent's status update to the form that the framework understands. It records the update in
+// the task as the one that awaits acknowledgement.
 func (t *Tracker) Forward(now time.Time, f *Framework, a *Agent, status *v1.TaskStatus) *v1.TaskStatus {
 	if task := a.Task(f.id, ids.TaskID(status.GetTaskId().GetValue())); task != nil {
 		sent := *task
@@ -80,9 +81,9 @@ func (t *Tracker) Forward(now time.Time, f *Framework, a *Agent, status *v1.Task
 	return out
 }
 
-// Acknowledge applies a framework's acknowledgement of a status update. If that was terminal, the task
-// is completed. Acknowledge returns false if no update of the task was sent. It returns true for a task
-// that the master forgot: its agent may wait for the acknowledgement.
+// Acknowledge applies a framework's acknowledgement of a status update, and completes the task if the update was
+// terminal. It returns false if no update of the task was sent. For an unknown task it returns true, because the
+// agent may still be waiting for the acknowledgement.
 func (t *Tracker) Acknowledge(a *Agent, f ids.FrameworkID, id ids.TaskID, uuid []byte) bool {
 	task := a.Task(f, id)
 	switch {

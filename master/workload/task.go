@@ -35,7 +35,7 @@ type Task struct {
 	Usage *usage.ContainerUsage
 }
 
-// NewTask returns the task that info describes, which passed all checks.
+// NewTask returns a task in TASK_STAGING. The caller must have validated info.
 func NewTask(f ids.FrameworkID, info *v1.TaskInfo, res resources.Resources) *Task {
 	return &Task{
 		ID:        ids.TaskID(info.GetTaskId().GetValue()),
@@ -61,7 +61,7 @@ func NewTask(f ids.FrameworkID, info *v1.TaskInfo, res resources.Resources) *Tas
 	}
 }
 
-// userOf returns the user as which a task asks to run; nil if it does not say.
+// userOf returns the user that the task's command or executor names, or nil if it names none.
 func userOf(info *v1.TaskInfo) *string {
 	if c := info.GetCommand(); c != nil {
 		return c.User
@@ -143,8 +143,8 @@ func IsTerminal(s v1.TaskState) bool {
 	}
 }
 
-// withStatus returns t after an update. status is what was reported; newest is the newest
-// state, which is ignored if t has ended.
+// withStatus returns a copy of t with status added to its Statuses. The copy gets the state newest, unless t is
+// already terminal.
 func (t *Task) withStatus(status *v1.TaskStatus, newest v1.TaskState) *Task {
 	u := *t
 	if !IsTerminal(t.State) {

@@ -49,7 +49,7 @@ func New(cfg Config) *Tracker {
 // Len returns the number of tasks on registered agents.
 func (t *Tracker) Len() int { return t.tasks }
 
-// Framework is what one framework runs and ran. Only its Tracker changes it.
+// Framework contains the current and the remembered tasks of one framework. Only its Tracker changes it.
 type Framework struct {
 	id ids.FrameworkID
 	// These follow from its description.
@@ -102,8 +102,8 @@ func (t *Tracker) RemoveFramework(now time.Time, f *Framework) []Change {
 // Forget forgets the completed tasks of a removed framework.
 func (t *Tracker) Forget(f *Framework) { t.memory.forget(f) }
 
-// IsDetached reports whether the framework never acknowledges status updates once it disconnected: it
-// launched its tasks for good, like `mezzo run --detach`.
+// IsDetached reports whether the framework leaves its tasks running when it disconnects, like `mezzo run
+// --detach`. Such a framework is not expected to return and acknowledge status updates.
 func (f *Framework) IsDetached() bool { return f.detached }
 
 // Task returns the task with this id on a registered agent; nil if there is none.
@@ -112,7 +112,7 @@ func (f *Framework) Task(id ids.TaskID) *Task {
 	return t
 }
 
-// Tasks returns the tasks on registered agents, by id.
+// Tasks returns the tasks on registered agents, sorted by id.
 func (f *Framework) Tasks() []*Task { return f.tasks.Values() }
 
 // Copy returns the same tasks as Tasks, in constant time. Any goroutine may read the copy.
@@ -124,11 +124,11 @@ func (f *Framework) HasTasks() bool { return f.tasks.Len() > 0 || f.unreachable.
 // IsIdle reports whether the framework has neither tasks nor executors.
 func (f *Framework) IsIdle() bool { return f.load.count == 0 && f.unreachable.Len() == 0 }
 
-// Agents returns the agents on which the framework ever had tasks or executors, by id. They need not
-// be registered.
+// Agents returns the sorted ids of the agents on which the framework ever had tasks or executors. Some of them may
+// no longer be registered.
 func (f *Framework) Agents() []ids.AgentID { return sorted.Keys(f.agents) }
 
-// Agent is what runs on one registered agent. Only its Tracker changes it.
+// Agent contains the tasks and executors of one registered agent. Only its Tracker changes it.
 type Agent struct {
 	// Used is what live tasks and executors use.
 	Used resources.Resources
@@ -145,7 +145,7 @@ type Agent struct {
 	kills map[taskKey]*v1.KillPolicy
 }
 
-// AddAgent adds an agent without tasks. From now on, a is what runs there.
+// AddAgent adds an agent without tasks. It initializes *a, which the caller provides, and keeps it up to date from then on.
 func (t *Tracker) AddAgent(id ids.AgentID, a *Agent) {
 	*a = Agent{
 		id:        id,
@@ -157,13 +157,13 @@ func (t *Tracker) AddAgent(id ids.AgentID, a *Agent) {
 	t.agents[id] = a
 }
 
-// RemoveAgent removes an agent, on which nothing may run any more.
+// RemoveAgent removes an agent. Its tasks and executors must have been removed first.
 func (t *Tracker) RemoveAgent(a *Agent) { delete(t.agents, a.id) }
 
 // Task returns one task; nil if the agent does not have it.
 func (a *Agent) Task(f ids.FrameworkID, id ids.TaskID) *Task { return a.tasks[taskKey{f, id}] }
 
-// Tasks returns the agent's tasks, by framework and id.
+// Tasks returns the agent's tasks, sorted by framework and id.
 func (a *Agent) Tasks() []*Task { return slices.SortedFunc(maps.Values(a.tasks), CompareTasks) }
 
 // HasTasks reports whether the agent has tasks that have not ended, or whose end is not acknowledged.
@@ -195,7 +195,7 @@ func (a *Agent) CountLive() map[ids.FrameworkID]int {
 	return n
 }
 
-// Kill notes that a task was asked to end. policy is nil for the task's own.
+// Kill records a request to kill t. A nil policy means that the task's own kill policy applies.
 func (a *Agent) Kill(t *Task, policy *v1.KillPolicy) { a.kills[t.key()] = policy }
 
 // Killed reports whether a task was asked to end, and with which policy.
@@ -212,8 +212,7 @@ type taskKey struct {
 
 func (t *Task) key() taskKey { return taskKey{t.Framework, t.ID} }
 
-// Add adds a task that its framework launched, or that its agent reported. It may have been
-// unreachable.
+// Add adds a task that its framework launched or its agent reported. An unreachable task with the same id is removed.
 func (t *Tracker) Add(task *Task) {
 	f, a := t.frameworks[task.Framework], t.agents[task.Agent]
 	t.memory.removeUnreachable(f, task.ID)
@@ -226,7 +225,7 @@ func (t *Tracker) Add(task *Task) {
 	}
 }
 
-// replace puts task in the place of the one that it was made from.
+// replace stores task in its agent and its framework, overwriting any earlier version.
 func (t *Tracker) replace(a *Agent, task *Task) {
 	a.tasks[task.key()] = task
 	t.frameworks[task.Framework].tasks.Set(task.ID, task)

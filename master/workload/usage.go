@@ -8,11 +8,12 @@ import (
 	"mezzo/api/usage"
 )
 
-// Samples is what the containers of one agent used when it reported last.
+// Samples is the usage of an agent's containers, as of its last full report.
 type Samples []*usage.ContainerUsage
 
-// Sample stores the samples that an agent reports. A report of all that runs is stored as it is,
-// because each agent sends one every second: Usages finds the samples of a task in it.
+// Sample stores an agent's usage report. A partial report is copied into the tasks and executors that it covers. A
+// full report is stored unprocessed, because every agent sends them all the time; readers look tasks up in it
+// through Usages.
 func (t *Tracker) Sample(a *Agent, u *link.Usage) {
 	if u.GetAll() {
 		a.Sampled = u.GetContainers()
@@ -33,7 +34,7 @@ func (t *Tracker) Sample(a *Agent, u *link.Usage) {
 	}
 }
 
-// taskOf returns the task of which s is a sample.
+// taskOf returns the key of the task that s measures.
 func taskOf(s *usage.ContainerUsage) taskKey {
 	return taskKey{ids.FrameworkID(s.GetFrameworkId().GetValue()), ids.TaskID(s.GetTaskId().GetValue())}
 }
