@@ -17,8 +17,8 @@ import (
 	"mezzo/api/mesos/v1/executor"
 )
 
-// guarded puts the guard before each handler. It refuses paths that package access does not know, so
-// that a new one can't be forgotten there.
+// guarded wraps each handler in the guard's checks. Requests to a path that access.AgentPaths does not list are
+// refused, so a new endpoint can't be left unprotected by mistake.
 func (s *Server) guarded(handlers map[string]http.HandlerFunc) map[string]http.HandlerFunc {
 	out := make(map[string]http.HandlerFunc, len(handlers))
 	for path, next := range handlers {
@@ -58,7 +58,7 @@ func (s *Server) mayCall(w http.ResponseWriter, r *http.Request, call *agent.Cal
 	return s.Guard.Allow(w, r, needs...)
 }
 
-// owners finds the owners of containers, for the rules.
+// owners implements access.Node: it looks up the user and the principal of a container, to authorize a call.
 type owners struct {
 	s   *Server
 	ctx context.Context
@@ -117,8 +117,8 @@ func (s *Server) mayBe(w http.ResponseWriter, r *http.Request, call *executor.Ca
 	return false
 }
 
-// visible returns a snapshot with what the caller of ctx may see. If the caller may see a task but not
-// its sandbox, the task has none in it.
+// visible returns a snapshot that contains only what the caller in ctx may see. If the caller may see a task or an
+// executor but not its sandbox, the field Run is cleared.
 func (s *Server) visible(ctx context.Context) (*Snapshot, error) {
 	snap, err := s.Snapshot(ctx)
 	if err != nil {
@@ -201,8 +201,9 @@ func (s *Server) visible(ctx context.Context) (*Snapshot, error) {
 	return &some, nil
 }
 
-// nestedFor returns the containers that are nested in those of s. A nested container shows its sandbox
-// only if its outermost container does so in s. For standalone containers, the boolean arguments decide.
+// nestedFor filters s.Nested for a reader, after the tasks and executors of s have been filtered. A nested
+// container is visible if its outermost container is, and the same goes for their sandboxes. The arguments say
+// whether standalone containers, and their sandboxes, are visible.
 func (s *Snapshot) nestedFor(standalone, standaloneSandboxes bool) (out []core.Nested) {
 	sandbox := map[ids.ContainerID]bool{} // for each container in s, whether s shows its sandbox
 	for _, t := range s.tasks() {

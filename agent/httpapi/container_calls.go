@@ -36,12 +36,12 @@ type containerCalls struct {
 
 // Core lets the agent's core answer a call.
 type Core interface {
-	// Call makes the core's event for the number that the call gets, and returns the answer.
+	// Call assigns a CallID, passes the result of event for that ID to the core, and waits for the core's answer.
 	Call(ctx context.Context, event func(core.CallID) core.Event) (core.Answer, error)
 }
 
-// answer answers a call whose answer is not a stream. It returns false if the call is about something
-// else. Calls of the older form ask for the same as those of the newer.
+// answer handles the calls that launch, wait for, kill or remove a container, and returns false for all other
+// calls. The older *_NESTED_CONTAINER calls share the code of their *_CONTAINER successors.
 func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *agent.Call, out codec.Codec) (done bool, err error) {
 	ctx := r.Context()
 	switch call.GetType() {
@@ -80,7 +80,7 @@ func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *ag
 	return false, nil
 }
 
-// stream returns how to answer a call whose answer is a stream; nil for all others.
+// stream returns the handler for a call whose response is a stream, or nil for any other call.
 func (s *containerCalls) stream(call *agent.Call) func(http.ResponseWriter, *http.Request) error {
 	switch call.GetType() {
 	case agent.Call_LAUNCH_NESTED_CONTAINER_SESSION:

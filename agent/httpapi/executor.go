@@ -16,11 +16,10 @@ import (
 )
 
 const (
-	// executorHeartbeat is how often an executor's stream shows that the agent lives
-	// (mesos slave/constants.hpp).
+	// executorHeartbeat is the time between two heartbeats on an executor's stream (mesos slave/constants.hpp).
 	executorHeartbeat = 30 * time.Minute
-	// callRoom bounds the memory for the bodies of executors' calls, and separately the memory for decoded
-	// calls. A SUBSCRIBE has all updates that are not acknowledged.
+	// callRoom limits the memory for the bodies of executors' calls, and separately the memory for decoded calls.
+	// It is large because a SUBSCRIBE contains all unacknowledged updates.
 	callRoom = 256 << 20
 )
 
@@ -32,9 +31,9 @@ type Executors interface {
 	Subscribe(ctx context.Context, c *executor.Call) (<-chan *executor.Event, error)
 	// Unsubscribe ends a stream whose connection has ended.
 	Unsubscribe(events <-chan *executor.Event)
-	// Update takes a status update.
+	// Update passes on an executor's status update.
 	//
-	// Errors: errs.Invalid with what is wrong with it; ErrNotSubscribed.
+	// Errors: errs.Invalid if the update is not valid; ErrNotSubscribed.
 	Update(ctx context.Context, c *executor.Call) error
 	// Message passes a message on to the executor's scheduler.
 	//

@@ -19,7 +19,7 @@ import (
 // logPath is where readers find the agent's own log.
 const logPath = "/slave/log"
 
-// attached returns the paths that readers can use, and the directories and files behind them.
+// attached answers /files/debug. It maps each path that readers can request to the directory or file on disk.
 func (s *Server) attached(snap *Snapshot, _ *http.Request) (any, error) {
 	all := map[string]string{}
 	if s.LogFile != "" {
@@ -38,9 +38,9 @@ func (s *Server) attached(snap *Snapshot, _ *http.Request) (any, error) {
 	return all, nil
 }
 
-// place returns the file that a path in a request refers to. The path must begin with a sandbox's path.
-// "latest" may stand for the container of the executor's newest run; in that form, the part up to the
-// agent's ID may be left out.
+// place resolves a requested path to a file in a sandbox, or to the agent's log. In a sandbox's path, "latest" can
+// replace the container ID to select the executor's newest run. A path with "latest" may also omit the prefix
+// WORK_DIR/slaves/AGENT_ID.
 //
 // Errors: errs.NotFound if the path is not in a sandbox.
 func (s *Server) place(snap *Snapshot, p string) (files.Place, error) {
@@ -123,7 +123,7 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request) error {
 	return files.Download(w, r, p)
 }
 
-// fileInfo returns i as the v1 API has it.
+// fileInfo converts i to the v1 API's message.
 func fileInfo(i files.Info) *v1.FileInfo {
 	return &v1.FileInfo{
 		Path: &i.Path, Nlink: proto.Int32(int32(i.Nlink)), Size: proto.Uint64(uint64(i.Size)), Mode: &i.Mode, Uid: &i.UID, Gid: &i.GID,

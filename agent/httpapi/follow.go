@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// followPoll is how often the output is checked for what the kernel does not report: a new
-	// file, the end of the process.
+	// followPoll is how often follow checks for the changes that inotify does not report: a new output file, or
+	// the end of the process.
 	followPoll = 100 * time.Millisecond
-	// followBytes is the size of the largest piece that is sent.
+	// followBytes is the maximum amount of output in one record.
 	followBytes = 64 << 10
 )
 
-// follow answers with what a container's process writes to its output files from now on, until it
-// ends. First come the last tail bytes of each file.
+// follow streams a container's stdout and stderr to the caller until the container ends. tail is how many bytes of
+// earlier output to send from each file first.
 func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, of listed, tail uint64) error {
 	root := of.sandbox(s.workDir)
 	changes := watchWrites()
@@ -82,7 +82,7 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, of liste
 	return nil
 }
 
-// followed is an output file. When it is full, the logger renames it and begins another one.
+// followed is an output file that follow reads. When the file is full, the logger renames it and starts a new one.
 type followed struct {
 	place files.Place
 	of    agent.ProcessIO_Data_Type
@@ -105,7 +105,7 @@ func (x *followed) begin(tail uint64) error {
 	return err
 }
 
-// open returns nil if there is no such file.
+// open opens the current output file. It returns nil and no error if the file does not exist.
 func (x *followed) open() (*os.File, error) {
 	f, err := files.Open(x.place)
 	if errors.Is(err, errs.NotFound) {
@@ -114,8 +114,8 @@ func (x *followed) open() (*os.File, error) {
 	return f, err
 }
 
-// advance sends what is new. If the logger has begun another file, the rest of the old one comes
-// first.
+// advance sends the output that was not sent yet. If the logger has started a new file, advance finishes the old
+// one and then switches to the new one.
 func (x *followed) advance(pass func(agent.ProcessIO_Data_Type, []byte) error) error {
 	f, err := x.open()
 	if err != nil {
@@ -133,7 +133,7 @@ func (x *followed) advance(pass func(agent.ProcessIO_Data_Type, []byte) error) e
 	return x.rest(pass)
 }
 
-// rest sends what is new in the open file. A file that became shorter is read from its beginning.
+// rest sends the unsent part of the open file. If the file was truncated, it starts again at the beginning.
 func (x *followed) rest(pass func(agent.ProcessIO_Data_Type, []byte) error) error {
 	if x.f == nil {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Images are the images on this machine: an *images.Store.
+// Images manages the images on this machine. *images.Store implements it.
 type Images interface {
 	// Prune removes the images that no container uses, except those for which keep returns true.
 	Prune(ctx context.Context, keep func(images.Ref) bool) (removed []string, err error)

@@ -16,8 +16,8 @@ import (
 	"mezzo/isolator"
 )
 
-// listed is a container as readers of the API find it: of a task, of a framework's own executor,
-// of a task group, or one that a call launched. It exists, or a launch may still make it.
+// listed describes a container for the API's lists and lookups. The container belongs to a task, a custom executor
+// or a task group, or an API call launched it. Its launch may still be under way.
 type listed struct {
 	id        ids.ContainerID
 	parent    ids.ContainerID // container of the task's group; empty if it is in none
@@ -120,7 +120,7 @@ func listedNested(n *core.Nested) listed {
 	return c
 }
 
-// find returns the container with this ID. That of a task in a group has the group's as parent.
+// find returns the container with this ID. For a task in a group, the ID must name the group's container as its parent.
 //
 // Errors: errs.NotFound.
 func (s *Snapshot) find(id *v1.ContainerID) (listed, error) {
@@ -132,7 +132,7 @@ func (s *Snapshot) find(id *v1.ContainerID) (listed, error) {
 	return listed{}, fmt.Errorf("container %q: %w", nested.Path(id), errs.NotFound)
 }
 
-// findProcess is find for containers that have a process, which those of task groups don't.
+// findProcess is like find, but returns errs.NotFound for the container of a task group, which has no process.
 func (s *Snapshot) findProcess(id *v1.ContainerID) (listed, error) {
 	c, err := s.find(id)
 	if err == nil && c.group {

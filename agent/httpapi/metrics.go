@@ -238,7 +238,7 @@ func (s *Server) metricValues(snap *Snapshot) map[string]float64 {
 	return values
 }
 
-// metrics answers /metrics/snapshot. It needs no timeout, but refuses one that is invalid.
+// metrics answers /metrics/snapshot. The query parameter timeout is validated, but has no effect.
 func (s *Server) metrics(snap *Snapshot, r *http.Request) (any, error) {
 	if t := r.URL.Query().Get("timeout"); t != "" {
 		if _, err := flags.ParseDuration(t); err != nil {

@@ -12,7 +12,7 @@ import (
 	"mezzo/resources"
 )
 
-// The older endpoints use a different JSON format than the v1 messages.
+// object is a JSON object of the older endpoints, such as /state. Their format differs from that of the v1 messages.
 //
 // Source: mesos common/http.cpp.
 
@@ -40,7 +40,7 @@ func messages[M proto.Message](list []M) ([]any, error) {
 	return out, nil
 }
 
-// resourcesModel returns the total of each resource. Revocable ones have names of their own.
+// resourcesModel returns the total of each resource by name. The names of revocable resources end in "_revocable".
 func resourcesModel(r resources.Resources) object {
 	o := object{"cpus": 0, "gpus": 0, "mem": 0, "disk": 0}
 	sumUp(o, r.NonRevocable(), "")
@@ -65,7 +65,7 @@ func sumUp(o object, r resources.Resources, suffix string) {
 	}
 }
 
-// resourcesOf parses resources. It returns none if they are invalid; such a task was refused.
+// resourcesOf parses resources. If they are invalid, as those of a refused task can be, the result is empty.
 func resourcesOf(list []*v1.Resource) resources.Resources {
 	r, err := resources.FromProto(list)
 	if err != nil {
@@ -148,7 +148,7 @@ func addMessages(o object, ms map[string]proto.Message) error {
 	return nil
 }
 
-// number returns a value for JSON, which has no infinity.
+// number returns v for encoding as JSON. Infinity and NaN become strings, because JSON has no such numbers.
 func number(v float64) any {
 	switch {
 	case math.IsInf(v, 0):

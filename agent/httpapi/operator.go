@@ -26,8 +26,8 @@ import (
 const (
 	// maxCall is the size of the largest call accepted, in bytes.
 	maxCall = 1 << 20
-	// maxCallElements is how many messages and strings a call may have. 500,000 empty ones fit
-	// into a call of 1 MiB, and take 50 times as much memory.
+	// maxCallElements limits the number of messages and strings in a call. maxCall alone is not enough: 500,000
+	// empty elements fit into 1 MiB, and take 50 times as much memory once decoded.
 	maxCallElements = 20_000
 )
 
@@ -108,7 +108,7 @@ func decodeCall(in codec.Codec, body []byte) (*agent.Call, error) {
 	return call, in.Unmarshal(body, call)
 }
 
-// withPart lists the types of calls that require the field named after the type.
+// withPart lists the call types that require a field of the same name. For example, READ_FILE requires read_file.
 var withPart = []agent.Call_Type{
 	agent.Call_GET_METRICS,
 	agent.Call_SET_LOGGING_LEVEL,
@@ -178,7 +178,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call
 
 type answer func(*Server, *Snapshot, *agent.Call) (*agent.Response, error)
 
-// answers has the calls that only read a snapshot.
+// answers has the handlers of the read-only calls.
 var answers = map[agent.Call_Type]answer{
 	agent.Call_GET_HEALTH: func(*Server, *Snapshot, *agent.Call) (*agent.Response, error) {
 		return &agent.Response{Type: agent.Response_GET_HEALTH.Enum(),
@@ -281,7 +281,8 @@ func getTasks(snap *Snapshot) *agent.Response_GetTasks {
 	return g
 }
 
-// executorInfo returns the executor that a command task has in Mesos.
+// executorInfo derives an ExecutorInfo from a task. The API needs one for command tasks, because they have an
+// executor in Mesos.
 func executorInfo(f core.Framework, t core.Task) *v1.ExecutorInfo {
 	return &v1.ExecutorInfo{
 		ExecutorId:  t.Executor.Proto(),

@@ -41,7 +41,7 @@ type Config struct {
 	Projects Projects          // nil if the file system of the work_dir has no project quotas
 }
 
-// Projects counts the IDs of project quotas: a *projquota.Projects.
+// Projects counts the IDs of project quotas. *projquota.Projects implements it.
 type Projects interface {
 	Count() (total, free int, err error)
 }
@@ -58,7 +58,7 @@ type Server struct {
 	handlers map[string]http.HandlerFunc // by path; made at the first request
 }
 
-// New makes a Server. Close must follow.
+// New returns a Server. The caller must call Close when it is done with it.
 func New(c Config) *Server {
 	s := &Server{Config: c, start: time.Now(), intake: intake.New(callRoom)}
 	s.containers = &containerCalls{
@@ -71,10 +71,10 @@ func New(c Config) *Server {
 // Close ends all sessions.
 func (s *Server) Close(ctx context.Context) { s.containers.sessions.Close(ctx) }
 
-// view returns a value to encode as JSON.
+// view computes the response of a read-only endpoint, as a value to encode as JSON.
 type view func(*Server, *Snapshot, *http.Request) (any, error)
 
-// views are endpoints of Mesos. Each is also served below /slave(1), and with .json.
+// views lists Mesos's JSON endpoints by path. Each is also served with the prefix /slave(1) and with the suffix .json.
 var views = map[string]view{
 	"/containerizer/debug": (*Server).pending,
 	"/containers":          (*Server).listContainers,
@@ -108,7 +108,8 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 	return table
 }
 
-// handler makes a handler of f. If f returns an error, it must not have written anything.
+// handler adapts f to an http.HandlerFunc that sends f's error to the caller. If f returns an error, it must not
+// have written anything.
 func (s *Server) handler(f func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := f(w, r); err != nil {
@@ -143,7 +144,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
 	http.Error(w, err.Error(), status)
 }
 
-// statusOf maps the classes of errors to HTTP.
+// statusOf returns the HTTP status for an error's class.
 func statusOf(err error) int {
 	switch {
 	case errors.Is(err, errs.Invalid):
@@ -165,7 +166,7 @@ func statusOf(err error) int {
 	}
 }
 
-// render writes what v shows as JSON, or as JSONP where that is asked for.
+// render calls v and writes the result as JSON, or as JSONP if the query has the parameter jsonp.
 func (s *Server) render(w http.ResponseWriter, r *http.Request, v view) error {
 	callback := r.URL.Query().Get("jsonp")
 	if strings.ContainsFunc(callback, notOfJavaScript) {
@@ -193,7 +194,7 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, v view) error {
 	return nil
 }
 
-// notOfJavaScript reports whether r can't be in the name of a function or its object.
+// notOfJavaScript reports whether r is forbidden in the name of a JSONP callback, such as "app.handlers[0]".
 func notOfJavaScript(r rune) bool {
 	return (r < 'a' || 'z' < r) && (r < 'A' || 'Z' < r) && (r < '0' || '9' < r) && !strings.ContainsRune("_$.[]", r)
 }

@@ -104,8 +104,8 @@ func (s *containerCalls) sendOutput(w http.ResponseWriter, r *http.Request, read
 	}
 }
 
-// attachInput feeds a session, or a container's terminal, until the request or the
-// process ends.
+// attachInput answers ATTACH_CONTAINER_INPUT. It passes the caller's input to a session or to a container's
+// terminal, until the request or the process ends.
 func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
 	// Otherwise an answer would wait for the end of the input, which may never come.
@@ -185,7 +185,7 @@ func feed(ctx context.Context, live keyboard, call *agent.Call) error {
 	return fmt.Errorf("expecting data of STDIN, TTY_INFO or HEARTBEAT: %w", errs.Invalid)
 }
 
-// waitSession returns how a session ended, once it has.
+// waitSession waits until a session ends, and returns its exit status.
 func (s *containerCalls) waitSession(ctx context.Context, id *v1.ContainerID) (*agent.Response_WaitContainer, error) {
 	live, err := s.sessions.Find(nested.Path(id))
 	if err != nil {

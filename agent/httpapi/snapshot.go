@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Snapshot is the agent at one moment, for readers. Nothing in it changes.
+// Snapshot is an immutable copy of the agent's state, from which the API answers reads.
 type Snapshot struct {
 	*core.View
 	Usage     map[ids.ContainerID]*isolator.Usage // newest samples, also of task groups
@@ -31,8 +31,9 @@ type Snapshot struct {
 	RecoveryErrors int           // records of an earlier agent process that could not be read
 	RecoveryTook   time.Duration // how long it took to take over what that process left
 
-	// partial is true if the reader may not see everything. The reader then can't read sandboxes of tasks
-	// that the agent has forgotten, and the agent's log only if ownLog is true.
+	// partial is true if Server.visible filtered this snapshot for a reader with limited permissions. Such a
+	// reader can't open the sandboxes of tasks that the agent has forgotten, because their owner can no longer be
+	// checked. ownLog is true if that reader may read the agent's log; it is ignored unless partial is true.
 	partial, ownLog bool
 	// hidesVolumesOf reports whether the reader may not see a principal's named volumes; nil: it may see all.
 	hidesVolumesOf func(principal string) bool
@@ -44,13 +45,13 @@ type Snapshot struct {
 	hidesFlags bool
 }
 
-// DiskUse is what a container used of the disk when it was measured, and what it may use.
+// DiskUse is a container's last measured disk usage, and its limit.
 type DiskUse struct {
 	Used       sandbox.Use
 	LimitBytes int64 // 0 if there is no limit
 }
 
-// Sandboxes counts old sandboxes.
+// Sandboxes contains statistics about the removal of old sandboxes.
 type Sandboxes struct {
 	Removed, Failed int           // counts since the agent started
 	Pending         int           // sandboxes that are not old enough yet
@@ -118,7 +119,7 @@ func (s *Snapshot) withImage() (n int) {
 	return n
 }
 
-// addTo adds the disk to a container's statistics.
+// addTo sets the disk usage and limit in a container's statistics.
 func (d DiskUse) addTo(s *v1.ResourceStatistics) {
 	s.DiskUsedBytes = proto.Uint64(uint64(d.Used.Bytes))
 	if d.LimitBytes > 0 {

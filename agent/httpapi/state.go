@@ -73,7 +73,7 @@ func (s *Snapshot) allocated() resources.Resources {
 	})
 }
 
-// byRole returns the reserved resources of each role, as show returns them.
+// byRole groups the reserved resources in r by role, and converts each group with show.
 func byRole[T any](r resources.Resources, show func(resources.Resources) T) map[string]T {
 	o := make(map[string]T)
 	for item := range r.All() {
@@ -119,30 +119,37 @@ func (s *Server) frameworks(list []core.Framework) ([]any, error) {
 	return out, nil
 }
 
-// frameworkExecutors returns a framework's executors, live and completed. A command task is its own executor,
-// with the same ID.
+// frameworkExecutors returns a framework's live and completed executors for /state, which lists every task under
+// an executor. Two kinds of tasks have no entry in f.Executors, so their executor is derived from the task:
+// command tasks, which appear as an executor with the task's ID, and tasks whose executor has ended.
 func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any, err error) {
 	live, completed = make([]any, 0), make([]any, 0)
+	// there finds an executor by its container, which its tasks name as Parent. order lists all executors in the
+	// order of the output.
 	there := make(map[ids.ContainerID]*executorModel)
 	var order []*executorModel
+	// Start with the executors that the agent still has.
 	for _, x := range f.Executors {
 		m := &executorModel{info: x.Info, container: x.Container, group: x.Group, dir: x.Run.Path(s.WorkDir), live: true}
 		m.total = resourcesOf(x.Info.GetResources())
 		there[x.Container] = m
 		order = append(order, m)
 	}
+	// Then add each task to its executor, deriving the executor if there is none.
 	for i, t := range append(slices.Clone(f.Tasks), f.Completed...) {
-		current := i < len(f.Tasks)
+		current := i < len(f.Tasks) // the task is from f.Tasks, not from f.Completed
 		m := there[t.Parent]
 		if t.Parent == "" || m == nil {
 			m = &executorModel{info: executorInfo(f, t), container: t.Container, dir: t.Run.Path(s.WorkDir)}
-			if t.Parent != "" { // the executor has ended
+			if t.Parent != "" {
+				// The executor has ended. Give it the parent's container and sandbox, and let its other tasks find it.
 				m.container, m.group = t.Parent, !t.Custom
 				run := t.Run
 				run.Task = ""
 				m.dir = run.Path(s.WorkDir)
 				there[t.Parent] = m
 			} else {
+				// A command task's executor is live until the task is completed.
 				m.live = current
 			}
 			order = append(order, m)
@@ -174,6 +181,7 @@ type executorModel struct {
 	tasks, queued, completed []any
 }
 
+// add lists a task under the executor. The task's resources count towards the total unless it has ended.
 func (m *executorModel) add(t core.Task) error {
 	o, err := taskModel(t.Task)
 	if err != nil {
@@ -222,6 +230,7 @@ func (s *Server) statistics(snap *Snapshot, _ *http.Request) (any, error) {
 	out := make([]any, 0)
 	for c := range snap.list() {
 		u := snap.statistics(c.id, c.limits)
+		// Skip containers without a sample, and the nested and standalone ones that API calls launched.
 		if u == nil || !c.shown(false, false) {
 			continue
 		}
@@ -273,7 +282,8 @@ func (c listed) model() object {
 	return o
 }
 
-// matches reports whether o has the values that the query has for these names.
+// matches reports whether o passes the filters in r's query. Each of the named parameters that is set must equal
+// o's field of that name.
 func matches(r *http.Request, o object, names ...string) bool {
 	for _, n := range names {
 		if want := r.URL.Query().Get(n); want != "" && o[n] != want {

@@ -17,8 +17,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// In calls and answers that are streams of records, Content-Type and Accept are recordioType. The
-// type of the records is in headers of their own.
+// Streaming requests and responses have recordioType in Content-Type and Accept. The two Message headers give the
+// media type of the records in the stream.
 //
 // Source: mesos slave/http.cpp.
 const (
@@ -34,14 +34,14 @@ const streamHeartbeat = 30 * time.Second
 // errNotAcceptable is the class of errors about the Accept headers of a stream.
 var errNotAcceptable = errors.New("not acceptable")
 
-// outputStream is an answer of ProcessIO records.
+// outputStream writes a response as a stream of ProcessIO records.
 type outputStream struct {
 	w       *recordio.Writer
 	codec   codec.Codec
 	flusher http.Flusher
 }
 
-// openOutput begins the answer, with a type that r accepts.
+// openOutput chooses a media type that r accepts, and sends the headers of a streaming response.
 func openOutput(w http.ResponseWriter, r *http.Request) (*outputStream, error) {
 	out, contentType := codec.Codec(nil), ""
 	accept := strings.Join(r.Header.Values("Accept"), ",")
@@ -99,13 +99,13 @@ func (s *outputStream) heartbeat() error {
 	}})
 }
 
-// inputStream is a request of calls, one in each record.
+// inputStream reads a streaming request, in which each record is one call.
 type inputStream struct {
 	r     *recordio.Reader
 	codec codec.Codec
 }
 
-// openInput reads the first call of a streaming request.
+// openInput reads the first call of a streaming request. If it returns an error, status is the HTTP status to answer with.
 func openInput(r *http.Request) (s *inputStream, first *agent.Call, status int, err error) {
 	header := r.Header.Get(messageContentType)
 	if header == "" {

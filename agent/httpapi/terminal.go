@@ -23,7 +23,8 @@ type keyboard interface {
 	Done() <-chan struct{}
 }
 
-// findKeyboard returns the keyboard that a call names. It works until ctx ends.
+// findKeyboard returns the session with this ID, or else opens the terminal of the container with this ID. The
+// terminal is closed when ctx ends.
 func (s *containerCalls) findKeyboard(ctx context.Context, id *v1.ContainerID) (keyboard, error) {
 	live, err := s.sessions.Find(nested.Path(id))
 	if !errors.Is(err, errs.NotFound) {
@@ -55,7 +56,7 @@ type taskTerminal struct {
 	done chan struct{}
 }
 
-// openTerminal opens a terminal until ctx ends.
+// openTerminal opens a container's terminal, and closes it when the container or ctx ends.
 func openTerminal(ctx context.Context, all Processes, id ids.ContainerID) (*taskTerminal, error) {
 	t, err := all.Terminal(ctx, id)
 	if err != nil {
@@ -70,8 +71,8 @@ func openTerminal(ctx context.Context, all Processes, id ids.ContainerID) (*task
 	return k, nil
 }
 
-// Input leaves the terminal open at the end of the data: a client that wants to end the
-// program's input sends Ctrl-D, as in Mesos.
+// Input writes data to the terminal. Empty data, which marks the end of the input, does not close the terminal: as
+// in Mesos, a client sends Ctrl-D to end the program's input.
 func (t *taskTerminal) Input(data []byte) error {
 	if len(data) == 0 {
 		return nil

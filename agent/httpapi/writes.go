@@ -7,8 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writes reports writes to files, so that people who type on a terminal see its output
-// before the next poll.
+// writes watches files with inotify, so that a user who types on a terminal sees the output without waiting for the next poll.
 type writes struct {
 	inotify *os.File      // nil if no inotify instance was available; files are then only polled
 	fd      int           // file descriptor of inotify
@@ -37,7 +36,7 @@ func watchWrites() *writes {
 	return w
 }
 
-// watch adds a file, until it is removed. One that can't be watched is polled.
+// watch starts to report writes to f. It ignores errors, because the caller also polls the file.
 func (w *writes) watch(f *os.File) {
 	if w.inotify == nil {
 		return

@@ -14,7 +14,7 @@ import (
 // them from 1; no two calls of one process have the same number.
 type CallID uint64
 
-// state is how far a container has come.
+// state is the stage of a container's life cycle.
 type state int
 
 const (
@@ -69,8 +69,7 @@ func (n *Container) inside() Place {
 	return Place{Within: n.Name, Outermost: n.OutermostOrSelf(), Framework: n.Framework, Executor: n.Executor}
 }
 
-// OutermostOrSelf returns the container of the task, executor or group that n is in, or n's own name if
-// it is standalone.
+// OutermostOrSelf returns the name of n's outermost ancestor, or n's own name if it has no parent.
 func (n *Container) OutermostOrSelf() ids.ContainerID {
 	if n.Within == "" {
 		return n.Name
@@ -81,7 +80,7 @@ func (n *Container) OutermostOrSelf() ids.ContainerID {
 // HasEnded reports whether the first process has ended.
 func (n *Container) HasEnded() bool { return n.state == ended }
 
-// Dir returns where the sandbox is below the work_dir.
+// Dir returns the path of the sandbox, relative to the work_dir.
 func (n *Container) Dir() string {
 	if n.ID.GetParent() == nil {
 		return workdir.Standalone(ids.ContainerID(n.ID.GetValue()))
@@ -89,7 +88,7 @@ func (n *Container) Dir() string {
 	return workdir.Nested(n.Name)
 }
 
-// around names, for messages, what the container ends with.
+// around describes what encloses the container, for use in messages: its parent, or the agent if it is standalone.
 func (n *Container) around() string {
 	if n.ID.GetParent() == nil {
 		return "the agent"
@@ -137,15 +136,15 @@ type (
 		Call      CallID
 	}
 
-	// RemoveSandbox removes the sandbox of a container; SandboxRemoved answers. Dir is its path
-	// below the work_dir.
+	// RemoveSandbox asks to remove the sandbox of a container. Dir is its path relative to the work_dir. The
+	// result must be passed to Tree.SandboxRemoved.
 	RemoveSandbox struct {
 		Container ids.ContainerID
 		Dir       string
 	}
 
-	// Act asks for an action on a container: one of a caller, or the one around it, which is
-	// destroyed once nothing is inside.
+	// Act asks to abort the launch of a container, or to destroy it. The container is either in the Tree, or was
+	// passed to Tree.Destroy.
 	Act struct {
 		Container ids.ContainerID
 		Do        task.Action
@@ -154,7 +153,7 @@ type (
 	// Adopt asks to wait for the end of a container that an earlier process launched.
 	Adopt struct{ Container *Container }
 
-	// Emptied reports that the container of a task, executor or group has no other one inside any more.
+	// Emptied reports that the last nested container of a task, an executor or a task group is gone.
 	Emptied struct{ Container ids.ContainerID }
 )
 

@@ -25,7 +25,7 @@ func Same(a, b *v1.ContainerID) bool {
 	return a == nil && b == nil
 }
 
-// Depth returns in how many containers the one of this ID is nested.
+// Depth returns the number of ancestors of id: 0 if the container is not nested.
 func Depth(id *v1.ContainerID) (n int) {
 	for at := id.GetParent(); at != nil; at = at.GetParent() {
 		n++
@@ -33,8 +33,8 @@ func Depth(id *v1.ContainerID) (n int) {
 	return n
 }
 
-// Path returns an ID with its parents, the outermost first, for people. Programs can't rely
-// on it, because an ID may have a dot in it.
+// Path joins an ID and its parents with dots, the outermost first. The result can be ambiguous, because an ID may
+// itself contain dots.
 func Path(id *v1.ContainerID) string {
 	if id.GetParent() == nil {
 		return id.GetValue()
@@ -42,8 +42,8 @@ func Path(id *v1.ContainerID) string {
 	return Path(id.GetParent()) + "." + id.GetValue()
 }
 
-// Name returns the name under which the agent has a container: callers choose IDs, which are
-// unique within one parent only, while names are unique on the agent.
+// Name derives a name that is unique on the agent from an ID and its parents. The ID alone is not enough: callers
+// choose it, and it is unique only within its parent.
 func Name(id *v1.ContainerID) ids.ContainerID {
 	kind := "nested-"
 	if id.GetParent() == nil {
@@ -56,7 +56,7 @@ func Name(id *v1.ContainerID) ids.ContainerID {
 	return ids.ContainerID(kind + hex.EncodeToString(h.Sum(nil))[:32])
 }
 
-// Check refuses IDs that no container can have.
+// Check returns an error if id is missing, malformed or nested too deeply.
 //
 // Errors: errs.Invalid.
 func Check(id *v1.ContainerID) error {

@@ -51,14 +51,14 @@ func (n *Container) Record() proto.Message {
 	return r
 }
 
-// Recovered is a container of an earlier process.
+// Recovered is a container that an earlier agent process saved.
 type Recovered struct {
 	Nested *checkpoint.Nested
 	Found  bool // it was started; whether it still runs is not known
 }
 
-// Recover takes over containers of an earlier process. placeIn returns the place inside the container of
-// a task, executor or group, and false if nothing can be inside any more.
+// Recover takes over the containers of an earlier agent process. placeIn returns the Place for a container nested
+// in a task, an executor or a task group, or false if that parent can no longer have nested containers.
 //
 // Errors: errs.Corrupt for each invalid record, which is skipped.
 func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.ContainerID) (Place, bool)) (effects []Effect, problems []error) {

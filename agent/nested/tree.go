@@ -38,14 +38,15 @@ func New() *Tree {
 
 func (t *Tree) emit(e Effect) { t.effects = append(t.effects, e) }
 
-// answer answers a call without a result. It does nothing for the ID 0.
+// answer emits an Answer that contains only err, which may be nil. It does nothing if call is 0, which means that
+// no caller waits.
 func (t *Tree) answer(call CallID, err error) {
 	if call != 0 {
 		t.emit(Answer{Call: call, Err: err})
 	}
 }
 
-// take returns the effects of the current call.
+// take returns the effects emitted so far, and clears the list.
 func (t *Tree) take() []Effect {
 	effects := t.effects
 	t.effects = nil
@@ -67,9 +68,9 @@ func (t *Tree) All() []*Container {
 	return slices.SortedFunc(maps.Values(t.all), func(a, b *Container) int { return strings.Compare(Path(a.ID), Path(b.ID)) })
 }
 
-// PlaceIn returns the place of a container that a caller wants to nest in another caller's.
+// PlaceIn returns the Place for a new container whose parent is the container id of this Tree.
 //
-// Errors: errs.NotFound if that was not launched by a caller; errs.Conflict if it does not run.
+// Errors: errs.NotFound if the parent is not in the Tree; errs.Conflict if it is not running.
 func (t *Tree) PlaceIn(id *v1.ContainerID) (Place, error) {
 	switch n := t.all[Name(id)]; {
 	case n == nil:
@@ -81,7 +82,7 @@ func (t *Tree) PlaceIn(id *v1.ContainerID) (Place, error) {
 	}
 }
 
-// Add adds a container that is being launched, for a call that waits until it runs.
+// Add adds a container that is being launched. The call is answered when the launch succeeds or fails.
 func (t *Tree) Add(n *Container, call CallID) {
 	n.exists, n.launching = true, call
 	t.put(n)
@@ -106,7 +107,7 @@ func (t *Tree) named(id *v1.ContainerID) (*Container, error) {
 	return nil, fmt.Errorf("container %q: %w", Path(id), errs.NotFound)
 }
 
-// Wait answers a call with the end of a container, once it has ended.
+// Wait answers a call with how a container ended. If it has not ended yet, the answer comes when it does.
 func (t *Tree) Wait(call CallID, id *v1.ContainerID) []Effect {
 	switch n, err := t.named(id); {
 	case err != nil:
@@ -119,7 +120,8 @@ func (t *Tree) Wait(call CallID, id *v1.ContainerID) []Effect {
 	return t.take()
 }
 
-// Kill sends a signal to the first process of a container, once that runs.
+// Kill sends a signal to the first process of a container. If the container is still launching, the signal is sent
+// once it runs.
 func (t *Tree) Kill(call CallID, id *v1.ContainerID, signal int) []Effect {
 	n, err := t.named(id)
 	if err != nil || n.state == ended {
@@ -152,8 +154,7 @@ func (t *Tree) Remove(call CallID, id *v1.ContainerID) []Effect {
 	return t.take()
 }
 
-// clean removes the sandbox of a container that a caller wants removed, once nothing else is left
-// of it.
+// clean asks for the removal of n's sandbox, if a caller has requested that and the container is destroyed.
 func (t *Tree) clean(n *Container) {
 	if len(n.removal) > 0 && !n.exists && !n.cleaning {
 		n.cleaning = true
@@ -161,7 +162,7 @@ func (t *Tree) clean(n *Container) {
 	}
 }
 
-// SandboxRemoved takes the outcome of RemoveSandbox.
+// SandboxRemoved handles the result of the effect RemoveSandbox, and answers the calls that wait for it.
 func (t *Tree) SandboxRemoved(name ids.ContainerID, err error) []Effect {
 	n := t.all[name]
 	if n == nil {
@@ -179,7 +180,7 @@ func (t *Tree) SandboxRemoved(name ids.ContainerID, err error) []Effect {
 	return t.take()
 }
 
-// HungUp forgets a call whose caller no longer waits. What the call asked for goes on.
+// HungUp forgets a call whose caller has disconnected. Work that has already started for the call continues.
 func (t *Tree) HungUp(call CallID) {
 	is := func(other CallID) bool { return other == call }
 	for _, n := range t.all {
@@ -195,7 +196,7 @@ func (t *Tree) HungUp(call CallID) {
 	}
 }
 
-// Launched reports that a container runs.
+// Launched records that a container has started, and answers the call that launched it.
 func (t *Tree) Launched(name ids.ContainerID, pid uint32) []Effect {
 	n := t.all[name]
 	n.PID, n.state = pid, running
@@ -213,7 +214,7 @@ func (t *Tree) Launched(name ids.ContainerID, pid uint32) []Effect {
 	return t.take()
 }
 
-// LaunchFailed reports that a container does not run and never will.
+// LaunchFailed records that a container could not be started, and forgets the container.
 func (t *Tree) LaunchFailed(name ids.ContainerID, err error) []Effect {
 	n := t.all[name]
 	n.exists = false
@@ -224,7 +225,7 @@ func (t *Tree) LaunchFailed(name ids.ContainerID, err error) []Effect {
 	return t.take()
 }
 
-// Exited reports how the first process of a container ended.
+// Exited records how the first process of a container ended, and starts to destroy the container.
 func (t *Tree) Exited(name ids.ContainerID, exit task.Exited) []Effect {
 	n := t.all[name]
 	if n.ending || n.state != running {
@@ -235,7 +236,7 @@ func (t *Tree) Exited(name ids.ContainerID, exit task.Exited) []Effect {
 	return t.take()
 }
 
-// finish keeps how a container ended, and answers the calls that wait for it.
+// finish records how a container ended, and answers the calls that wait for its end.
 func (t *Tree) finish(n *Container, end End) {
 	n.state, n.end = ended, end
 	t.save(n)
@@ -245,7 +246,7 @@ func (t *Tree) finish(n *Container, end End) {
 	n.waiting = nil
 }
 
-// Destroyed reports that nothing is left of a container but its sandbox.
+// Destroyed records that a container has been destroyed. Only its sandbox is left.
 func (t *Tree) Destroyed(name ids.ContainerID) []Effect {
 	n := t.all[name]
 	if n.exists = false; n.ending {
@@ -256,14 +257,14 @@ func (t *Tree) Destroyed(name ids.ContainerID) []Effect {
 	return t.take()
 }
 
-// Destroy destroys the container of a task or an executor, after all that are nested in it.
+// Destroy ends all containers nested in the container of a task or an executor, and then destroys that container.
 func (t *Tree) Destroy(name ids.ContainerID) []Effect {
 	t.destroy(name)
 	return t.take()
 }
 
-// EndInside ends the containers that are nested in the one with this name; if it is empty, the
-// standalone ones, because the agent ends.
+// EndInside ends the containers that are nested in the named one. An empty name ends the standalone containers,
+// for when the agent shuts down.
 func (t *Tree) EndInside(name ids.ContainerID) []Effect {
 	t.endInside(name)
 	return t.take()
@@ -275,7 +276,7 @@ func (t *Tree) destroy(name ids.ContainerID) {
 	t.destroyEmpty(name)
 }
 
-// destroyEmpty destroys a container that was waiting for the end of those inside.
+// destroyEmpty destroys a container if it is marked in t.destroying and no nested containers are left in it.
 func (t *Tree) destroyEmpty(name ids.ContainerID) {
 	if t.destroying[name] && !t.HasInside(name) {
 		delete(t.destroying, name)
@@ -289,7 +290,7 @@ func (t *Tree) endInside(name ids.ContainerID) {
 	}
 }
 
-// endWithOuter ends a container because the one around it ends, or the agent.
+// endWithOuter ends a container because its parent is ending or, for a standalone container, because the agent is.
 func (t *Tree) endWithOuter(n *Container) {
 	begun := n.ending
 	n.ending = true
@@ -304,8 +305,8 @@ func (t *Tree) endWithOuter(n *Container) {
 	}
 }
 
-// forget forgets a container of which nothing is left but perhaps its sandbox, and answers all
-// calls that still wait for something; err is for the caller that launched it.
+// forget removes a container that no longer exists from the Tree, and answers all calls that still wait for it. If
+// the launch call is among them, it gets err. The sandbox is not removed.
 func (t *Tree) forget(n *Container, err error) {
 	n.forgotten = true
 	t.save(n)
@@ -326,7 +327,8 @@ func (t *Tree) forget(n *Container, err error) {
 	t.drop(n)
 }
 
-// drop takes a container out of the one around it.
+// drop removes n from the Tree's maps. If n was the last container in its parent, a pending destruction of the
+// parent proceeds.
 func (t *Tree) drop(n *Container) {
 	delete(t.all, n.Name)
 	left := slices.DeleteFunc(t.inside[n.Within], func(o *Container) bool { return o == n })

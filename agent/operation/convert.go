@@ -17,9 +17,8 @@ type Change struct {
 	Made, Gone resources.Resources // persistent volumes that are new, and that are destroyed
 }
 
-// Convert returns what an operation changes on an agent that has the resources total. userOf describes
-// what uses a volume, and returns "" if nothing does. If there is an error, Conversion is set as far
-// as it could be read.
+// Convert computes how an operation changes total, the agent's resources. userOf names the user of a volume, or
+// returns "" if it is unused. Even after an error, c.Conversion contains the parts of m that could be parsed.
 //
 // Errors: errs.Conflict if the agent lacks the resources, or if the operation destroys a volume that is
 // in use.

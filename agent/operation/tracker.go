@@ -79,7 +79,7 @@ func (t *Tracker) RewindFramework(f ids.FrameworkID) {
 
 func (o *Operation) rewind() { o.due, o.retry = time.Time{}, 0 }
 
-// Due returns the operations whose status must be sent now, and expects that it is sent.
+// Due returns the operations whose status the caller must send now, and schedules the next retry of each.
 func (t *Tracker) Due(now time.Time) (due []*Operation) {
 	for _, o := range t.pending {
 		if now.Before(o.due) {
@@ -113,7 +113,7 @@ func (t *Tracker) Recover(records []*checkpoint.Operation) {
 	slices.SortFunc(t.pending, func(a, b *Operation) int { return slices.Compare(a.UUID, b.UUID) })
 }
 
-// Key names the operation's record.
+// Key returns the key under which the operation is saved.
 func (o *Operation) Key() string { return fmt.Sprintf("%x", o.UUID) }
 
 // Record returns the operation as it is saved.
@@ -121,7 +121,7 @@ func (o *Operation) Record() *checkpoint.Operation {
 	return &checkpoint.Operation{FrameworkId: o.Framework.Proto(), Uuid: o.UUID, Status: o.Status}
 }
 
-// Update returns the status as the master gets it.
+// Update returns the message that reports the operation's status to the master.
 func (o *Operation) Update() *link.OperationUpdate {
 	u := &link.OperationUpdate{Uuid: o.UUID, Status: o.Status}
 	if o.Framework != "" {
@@ -130,7 +130,7 @@ func (o *Operation) Update() *link.OperationUpdate {
 	return u
 }
 
-// Proto returns the operation as the v1 API has it. Only the master knows what was asked for.
+// Proto converts the operation to the v1 API's message. Its type is UNKNOWN, because only the master has the original request.
 func (o *Operation) Proto() *v1.Operation {
 	p := &v1.Operation{
 		AgentId:      o.Status.GetAgentId(),
