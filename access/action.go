@@ -75,18 +75,18 @@ const (
 	MarkResourceProvidersGone     Action = "mark_resource_providers_gone"
 )
 
-// ManageAuthority is mezzo's own: to see and change which machines belong to the cluster.
+// ManageAuthority allows a caller to see and change which machines belong to the cluster. Mesos has no such action.
 const ManageAuthority Action = "manage_authority"
 
-// UseVolumes is mezzo's own: to mount or resize persistent volumes. Its objects are their creators.
+// UseVolumes allows a framework to mount or resize persistent volumes. Its objects are the principals that created
+// them. Mesos has no such action.
 const UseVolumes Action = "use_volumes"
 
-// UseHost is mezzo's own: what a task may have of its agent's machine. Its objects are the
-// Host constants.
+// UseHost allows a task to access parts of its agent's machine. Its objects are the Host constants. Mesos has no such action.
 const UseHost Action = "use_host"
 
-// The secrets of tasks are mezzo's own, too. Their objects are PRINCIPAL/NAME; "ann/%" stands for all
-// secrets of ann.
+// Actions on the secrets of tasks; Mesos has none of them. Their objects are PRINCIPAL/NAME, and "ann/%" stands
+// for all secrets of ann.
 const (
 	PutSecrets    Action = "put_secrets"
 	ViewSecrets   Action = "view_secrets" // their names; no call returns a value

@@ -6,14 +6,14 @@ import (
 	"mezzo/api/mesos/v1/agent"
 )
 
-// Node answers for containers that calls to an agent name by their ID alone.
+// Node looks up the containers that calls to an agent name only by ID.
 type Node interface {
 	// Container describes the container of a task or executor. It returns the zero Around if
 	// there is none with this ID.
 	Container(*v1.ContainerID) Around
 }
 
-// Around is a container in which calls start others.
+// Around describes the container of a task or an executor, in which API calls can launch nested containers.
 type Around struct {
 	User          string // the user that it runs as
 	Principal     string // its framework's principal
@@ -21,7 +21,8 @@ type Around struct {
 	Image         bool   // Its processes see the files of an image. Others count as seeing the host's.
 }
 
-// has reports whether processes of the container have what n is about already.
+// has reports whether the container already has the access to the host that n asks for. A container nested in it
+// then needs no permission for that access.
 func (a Around) has(n Need) bool {
 	return a.User != "" && !a.Image && (n.Object.Value == HostFiles || n.Object.Value == HostRoot && isRoot(a.User))
 }
@@ -34,7 +35,8 @@ func agentNeeds(a Action, value string) agentCall {
 	return func(*agent.Call, Node) []Need { return []Need{{a, Object{Value: value}}} }
 }
 
-// container is a call about a container. Standalone containers have actions of their own.
+// container returns the agentCall for a call about an existing container. The call needs the action standalone if
+// that is set and the container has no parent; otherwise it needs the action nested.
 func container(nested, standalone Action, id func(*agent.Call) *v1.ContainerID) agentCall {
 	return func(c *agent.Call, node Node) []Need {
 		a := nested
@@ -45,7 +47,8 @@ func container(nested, standalone Action, id func(*agent.Call) *v1.ContainerID) 
 	}
 }
 
-// inside is the object of a call about a container: the outermost container around it.
+// inside returns the Object against which a call about a container is authorized: the container's outermost
+// ancestor, or the container itself if it has no parent.
 func inside(id *v1.ContainerID, node Node) Object {
 	for id.GetParent() != nil {
 		id = id.GetParent()
@@ -54,8 +57,9 @@ func inside(id *v1.ContainerID, node Node) Object {
 	return Object{Value: around.User, Owner: around.Principal, Container: ids.ContainerID(id.GetValue())}
 }
 
-// launch is a call that starts a container: the caller needs a right on the container around
-// it, and the right to run processes as the user that the command names.
+// launch returns the agentCall for a call that starts a container or a session. A nested launch needs the action
+// "under" on the outermost container, and also the action "as" if the command names a different user. A standalone
+// launch needs LaunchStandaloneContainers. Both need UseHost for any access to the host that they add.
 func launch(under, as Action, id func(*agent.Call) *v1.ContainerID, what func(*agent.Call) (*v1.CommandInfo, *v1.ContainerInfo)) agentCall {
 	return func(c *agent.Call, node Node) []Need {
 		command, container := what(c)
@@ -151,8 +155,8 @@ var agentCalls = map[agent.Call_Type]agentCall{
 		func(c *agent.Call) *v1.ContainerID { return c.GetAttachContainerOutput().GetContainerId() }),
 }
 
-// AgentCall returns what a call to an agent's operator API needs. It is false for calls that
-// nobody may make, because the table does not know them.
+// AgentCall returns the permissions that a call to an agent's operator API needs. It returns false if the call's
+// type is not in agentCalls; the server must not execute such a call.
 func AgentCall(c *agent.Call, node Node) ([]Need, bool) {
 	f, ok := agentCalls[c.GetType()]
 	if !ok {

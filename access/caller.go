@@ -19,7 +19,7 @@ type Caller struct {
 	Container *Container
 }
 
-// Container is what the token of a container says.
+// Container identifies the container that a token was issued for.
 type Container struct {
 	Framework ids.FrameworkID
 	Executor  ids.ExecutorID
@@ -39,7 +39,7 @@ func (c Caller) String() string {
 	return c.Principal
 }
 
-// Need is one action that a request takes, with its object.
+// Need is one permission that a request requires: an action on an object.
 type Need struct {
 	Action Action
 	Object Object

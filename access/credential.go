@@ -21,7 +21,7 @@ type login struct {
 	certificate bool // see Credential.Certificate
 }
 
-// Credential is one login as a file has it.
+// Credential is one entry of a credentials file.
 type Credential struct {
 	Principal string `json:"principal"`
 	Secret    string `json:"secret"`
@@ -36,7 +36,7 @@ type Credential struct {
 // list "credentials", or lines of a principal and a secret. Logins without a level get the
 // default one, which may be empty.
 //
-// Errors: errs.Invalid. They never repeat a secret.
+// Errors: errs.Invalid. The error text never contains a secret.
 func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
 	list, err := readCredentials(strings.TrimSpace(string(text)))
 	if err != nil {
@@ -123,8 +123,8 @@ func (c *Credentials) LoginByCertificate(name string) (Caller, bool) {
 	return Caller{}, false
 }
 
-// Login returns the caller who logs in with this secret; false if it is wrong or nobody has
-// this name. Both take the same time.
+// Login checks a principal's secret and returns the caller. It returns false if the secret is wrong or the
+// principal is unknown. Both cases take the same time, so that timing does not reveal which principals exist.
 func (c *Credentials) Login(principal, secret string) (Caller, bool) {
 	var l login
 	known := false

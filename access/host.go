@@ -11,11 +11,11 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// HostUse returns what a container would have of the agent's machine: a need of UseHost for
-// each. user is the one that the command runs as if it names none.
+// HostUse returns a Need of UseHost for each part of the agent's machine that a container could access. user is
+// the user that the command runs as if it names none.
 //
-// It goes by what the framework wrote. Where only the agent can tell what a setting comes to,
-// the setting counts as host access.
+// HostUse sees only the container's description. If the effect of a setting depends on the agent, the setting
+// counts as access to the host.
 func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) []Need {
 	features := map[string]bool{}
 	if !hasImage(container) {
@@ -69,7 +69,7 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 	return needs
 }
 
-// remoteURI matches URIs that begin with a scheme. An agent takes all others for paths, also "/a/b://../c".
+// remoteURI matches URIs that begin with a scheme. An agent treats all others as local paths, even "/a/b://../c".
 var remoteURI = regexp.MustCompile(`^[a-zA-Z0-9]+://`)
 
 // webURI matches the URIs that an agent downloads itself.
@@ -85,7 +85,7 @@ func isRoot(user string) bool {
 	return name == "" || name == "root" || err == nil && uid == 0
 }
 
-// named returns the name by which rules know a user: root has several spellings.
+// named returns the user name to compare with rules. It turns every spelling of root, such as "0" or "", into "root".
 func named(user string) string {
 	if isRoot(user) {
 		return "root"
@@ -93,8 +93,9 @@ func named(user string) string {
 	return user
 }
 
-// rulesHost reports whether a process of this user that sees the host's files may change the host. A
-// group that is named too can be as powerful as root: disk, docker.
+// rulesHost reports whether user ("user[:group]") could control the host, given access to its files. That is true
+// for root. It is also assumed whenever a group is named, because groups such as disk or docker are as powerful as
+// root.
 func rulesHost(user string) bool { return isRoot(user) || strings.Contains(user, ":") }
 
 // hasImage reports whether an agent would find an image in c.
@@ -105,7 +106,7 @@ func hasImage(c *v1.ContainerInfo) bool {
 	return c.GetMesos().GetImage().GetDocker().GetName() != ""
 }
 
-// ofParameter returns the part of the host that an option of docker run gives; empty if none.
+// ofParameter returns the Host constant for the access that an option of docker run grants, or "" if it grants none.
 func ofParameter(name, value string) string {
 	switch name {
 	case "volume", "v":

@@ -10,7 +10,7 @@ import (
 // Level is a ready-made set of permissions, for sites that don't write rules.
 type Level string
 
-// Levels. Each of Operator and Admin may do all that the levels before it may.
+// The access levels. Operator includes Viewer and Framework, and Admin includes Operator.
 const (
 	Viewer    Level = "viewer"    // sees everything but sandboxes, secrets and the masters' logs
 	Framework Level = "framework" // runs tasks; sees and ends what it owns
@@ -23,7 +23,7 @@ var Levels = []Level{Viewer, Framework, Operator, Admin}
 
 // ParseLevel returns the level of that name.
 //
-// Errors: errs.Invalid with the names there are.
+// Errors: errs.Invalid; the text lists the valid names.
 func ParseLevel(name string) (Level, error) {
 	names := make([]string, len(Levels))
 	for i, l := range Levels {
@@ -35,7 +35,7 @@ func ParseLevel(name string) (Level, error) {
 	return "", fmt.Errorf("access level %q is not one of %s: %w", name, strings.Join(names, ", "), errs.Invalid)
 }
 
-// grant says to which objects of an action a level extends.
+// grant is the set of objects on which a level allows an action.
 type grant uint8
 
 const (
@@ -73,7 +73,7 @@ var (
 	}
 )
 
-// operators returns what the level Operator may do.
+// operators returns the objects on which the level Operator allows action a.
 func operators(a Action) grant {
 	switch {
 	case adminOnly[a]:
@@ -84,7 +84,7 @@ func operators(a Action) grant {
 	return all
 }
 
-// allows reports whether a caller of this level, called principal, may do a to o.
+// allows reports whether a principal with this level may perform action a on object o.
 func (l Level) allows(principal string, a Action, o Object) bool {
 	var g grant
 	switch l {
@@ -111,7 +111,7 @@ func (l Level) allows(principal string, a Action, o Object) bool {
 	}
 }
 
-// May reports whether callers of this level may do a to any object at all.
+// May reports whether this level allows action a on at least some objects.
 func (l Level) May(a Action) bool {
 	return l.allows("p", a, Object{Value: "p", Owner: "p"})
 }

@@ -6,7 +6,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// Cluster answers for things that calls to the master name by their ID alone.
+// Cluster looks up the frameworks and agents that calls to the master name only by ID.
 type Cluster interface {
 	// Framework returns the user and the principal of a framework; both are empty if there
 	// is none.
@@ -15,19 +15,19 @@ type Cluster interface {
 	Hostname(ids.AgentID) string
 }
 
-// masterCall says what a call takes.
+// masterCall returns the permissions that a call to the master needs.
 type masterCall func(*master.Call, Cluster) []Need
 
-// open is for calls that need no permission. Either they show nothing of the
-// cluster's users, or their answer is filtered: it has what the caller may see.
+// open is the masterCall for calls that need no permission. Either they reveal nothing about the cluster's users,
+// or the server filters the answer down to what the caller may see.
 func open(*master.Call, Cluster) []Need { return nil }
 
 func needs(a Action, value string) masterCall {
 	return func(*master.Call, Cluster) []Need { return []Need{{a, Object{Value: value}}} }
 }
 
-// secret is for calls about one secret. The server has put the caller's principal into a call that
-// names none.
+// secret returns the masterCall for an action on one secret. If the call names no principal, the server must have
+// filled in the caller's.
 func secret[C interface {
 	GetPrincipal() string
 	GetName() string
@@ -157,8 +157,8 @@ var masterCalls = map[master.Call_Type]masterCall{
 	master.Call_REACTIVATE_AGENT: onAgent(ReactivateAgents, func(c *master.Call) *v1.AgentID { return c.GetReactivateAgent().GetAgentId() }),
 }
 
-// MasterCall returns what an operator's call to the master needs. It is false for calls that
-// nobody may make, because the table does not know them.
+// MasterCall returns the permissions that a call to the master's operator API needs. It returns false if the
+// call's type is not in masterCalls; the server must not execute such a call.
 func MasterCall(c *master.Call, state Cluster) ([]Need, bool) {
 	f, ok := masterCalls[c.GetType()]
 	if !ok {
@@ -167,8 +167,8 @@ func MasterCall(c *master.Call, state Cluster) ([]Need, bool) {
 	return f(c, state), true
 }
 
-// OperationOf returns the operation on an agent's resources that an operator calls for; nil
-// if the call is not about one.
+// OperationOf converts an operator's call, such as RESERVE_RESOURCES, to the matching offer operation. It returns
+// nil for calls that have none.
 func OperationOf(c *master.Call) *v1.Offer_Operation {
 	op := &v1.Offer_Operation{}
 	switch c.GetType() {

@@ -11,9 +11,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Operation returns what an operation on resources needs, whether a framework accepts an
-// offer with it or an operator calls for it. Launches are not operations on resources: see
-// Launch.
+// Operation returns the permissions that an operation on resources needs, whether a framework or an operator
+// requests it. For launches of tasks, see Launch.
 //
 // offeredTo is the principal of the framework that was offered the resources; empty for an
 // operator's call.
@@ -55,7 +54,8 @@ var (
 	}
 )
 
-// disk returns no need for types that Mesos doesn't create or destroy: the operation is invalid.
+// disk returns the Need for creating or destroying a disk of type t. It returns nil if actions lacks that type;
+// such an operation is invalid anyway.
 func disk(actions map[v1.Resource_DiskInfo_Source_Type]Action, t v1.Resource_DiskInfo_Source_Type, o Object) []Need {
 	if a, ok := actions[t]; ok {
 		return []Need{{a, o}}
@@ -63,8 +63,8 @@ func disk(actions map[v1.Resource_DiskInfo_Source_Type]Action, t v1.Resource_Dis
 	return nil
 }
 
-// taken returns the resources whose reservation ends when a RESERVE moves them to another role. A
-// reservation inside theirs ends none.
+// taken returns the source resources that lose a reservation through a RESERVE, because it moves them to another
+// role. Resources whose reservation is only refined are not included.
 func taken(r *v1.Offer_Operation_Reserve) []*v1.Resource {
 	var out []*v1.Resource
 	for _, source := range r.GetSource() {
@@ -81,7 +81,7 @@ func taken(r *v1.Offer_Operation_Reserve) []*v1.Resource {
 	return out
 }
 
-// of returns a need for each distinct object.
+// of maps each resource in list to its object, and returns one Need of action a for each distinct object.
 func of(a Action, list []*v1.Resource, object func(*v1.Resource) Object) []Need {
 	seen := map[Object]bool{}
 	var needs []Need
@@ -114,10 +114,10 @@ func reserverOf(r *v1.Resource) string {
 	return r.GetReservation().GetPrincipal()
 }
 
-// CheckClaims checks that reservations and volumes which op makes name the caller as their
-// maker, or nobody. What a caller made later decides who may remove it.
+// CheckClaims returns an error if op creates a reservation or a volume in the name of a principal other than the
+// caller. That name later decides who may remove it. If either principal is empty, the check passes.
 //
-// Errors: errs.Invalid with both principals.
+// Errors: errs.Invalid; the text names both principals.
 func CheckClaims(principal string, op *v1.Offer_Operation) error {
 	check := func(what, claimed string) error {
 		if principal == "" || claimed == "" || claimed == principal {
@@ -138,9 +138,9 @@ func CheckClaims(principal string, op *v1.Offer_Operation) error {
 	return nil
 }
 
-// Launch returns what a framework needs to launch a task: the right to run processes as the
-// users that the task and its checks name, and what they would have of the agent's machine. A task
-// without a user runs as its framework's, also in a group whose executor has another.
+// Launch returns the permissions that a framework needs to launch a task: RunTasks for each user that the task and
+// its checks run as, and UseHost for their access to the agent's machine. A task that names no user runs as the
+// framework's user, even in a task group whose executor names a different one.
 func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) []Need {
 	commands, container := []*v1.CommandInfo{t.GetCommand()}, t.GetContainer()
 	if own := t.GetExecutor(); own != nil {
@@ -173,7 +173,7 @@ func Registration(a *v1.AgentInfo) []Need {
 	return append([]Need{{RegisterAgents, Object{Value: a.GetHostname()}}}, reserved...)
 }
 
-// Subscription returns what a framework needs to subscribe: each of its roles.
+// Subscription returns the permissions that a framework needs to subscribe: RegisterFrameworks for each of its roles.
 func Subscription(f *v1.FrameworkInfo) []Need {
 	roles := f.GetRoles()
 	if len(roles) == 0 {

@@ -1,7 +1,7 @@
 package access
 
-// Area is a part of a server's API. Servers can ask for a login in some areas alone, as in
-// Mesos (--authenticate_http_readonly and its like).
+// Area is a part of a server's API. As in Mesos, each area can be set to require a login, with flags such as
+// --authenticate_http_readonly.
 type Area uint8
 
 // Areas.
@@ -21,7 +21,7 @@ type Path struct {
 	Need Need
 }
 
-// endpoint is a Path that Mesos's get_endpoints rules name.
+// endpoint returns a read-only Path that the get_endpoints rules protect.
 func endpoint(path string) Path { return Path{Read, Need{GetEndpoints, Object{Value: path}}} }
 
 func reading(a Action) Path { return Path{Read, Need{Action: a}} }

@@ -28,7 +28,7 @@ type Decision struct {
 	rule    int // the rule that decided, counted from 1; 0: none did
 }
 
-// Decide returns whether c may do what n needs.
+// Decide decides whether caller c has the permission n, and records why.
 func (p *Policy) Decide(c Caller, n Need) Decision {
 	d := Decision{caller: c, need: n}
 	if _, known := kinds[n.Action]; !known {
@@ -49,7 +49,7 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 	return d
 }
 
-// Allows reports whether c may do what n needs.
+// Allows reports whether caller c has the permission n.
 func (p *Policy) Allows(c Caller, n Need) bool { return p.Decide(c, n).Allowed }
 
 // AllowsEverything reports whether no rule and no level restricts c at all.
@@ -57,8 +57,8 @@ func (p *Policy) AllowsEverything(c Caller) bool {
 	return c.Container == nil && len(p.rules.lists) == 0 && (c.Level == Admin || c.Level == "" && p.rules.Permissive)
 }
 
-// AllowsAll reports whether c may do a to every object, now and later, so that an answer
-// need not be filtered. It may be false although no object is forbidden.
+// AllowsAll reports whether c may perform action a on every possible object, so that an answer need not be
+// filtered. It errs on the safe side: it can return false even though no object is forbidden.
 func (p *Policy) AllowsAll(c Caller, a Action) bool {
 	if c.Container != nil || kinds[a] == (kind{}) {
 		return false

@@ -8,8 +8,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// HideReserved returns an agent without the resources that are reserved for hidden roles. It returns a
-// itself if there are none.
+// HideReserved returns a copy of an agent's description without the resources that are reserved for hidden roles.
+// If there is nothing to hide, it returns the original.
 func HideReserved(a *v1.AgentInfo, hidden func(role string) bool) *v1.AgentInfo {
 	isHidden := func(r *v1.Resource) bool {
 		role := roleOf(r)

@@ -45,7 +45,7 @@ const MaxRulesBytes = 4 << 20
 
 // ParseRules reads Mesos's ACL JSON.
 //
-// Errors: errs.Invalid with the place and what is expected there.
+// Errors: errs.Invalid; the text says where the mistake is and what was expected.
 func ParseRules(text []byte) (*Rules, error) {
 	if len(text) > MaxRulesBytes {
 		return nil, fmt.Errorf("the rules have %d bytes, more than %d: %w", len(text), MaxRulesBytes, errs.Invalid)
@@ -159,8 +159,8 @@ func (e entity) has(value string, roles bool) bool {
 	return false
 }
 
-// matches reports whether a rule with e is about value; an empty value stands for any. A
-// rule for NONE is about everybody: it is how a file forbids.
+// matches reports whether a rule with e applies to value. Both ANY and NONE match every value: ANY then allows,
+// and NONE forbids. An empty value stands for all values, so a list of names never matches it.
 //
 // Source: mesos src/authorizer/local/authorizer.cpp, its matrix of matches.
 func (e entity) matches(value string, roles bool) bool {
@@ -172,8 +172,8 @@ func (e entity) allows(value string, roles bool) bool {
 	return e.is == anyOne || e.is == some && value != "" && e.has(value, roles)
 }
 
-// decide returns the number of the first rule that matches, counted from 1, and what it
-// says; 0 if none matches.
+// decide returns the number of the first matching rule, counted from 1, and whether that rule allows the action.
+// If no rule matches, it returns 0 and r.Permissive.
 func (r *Rules) decide(principal string, a Action, object string) (number int, allowed bool) {
 	roles := kinds[a].roles
 	for i, rule := range r.lists[a] {

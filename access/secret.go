@@ -12,9 +12,9 @@ func Secret(principal, name string) Object {
 	return Object{Value: principal + "/" + name, Owner: principal}
 }
 
-// Uses returns what a framework needs for the secrets that a task, an executor or a group names. caller
-// is the principal that the framework logged in with. Values that the framework sends itself need
-// nothing.
+// Uses returns a Need of UseSecrets for each stored secret that m refers to. m describes a task, an executor or a
+// task group, and caller is the principal that the framework logged in with. Secrets whose value is included in m
+// need no permission.
 func Uses(caller string, m proto.Message) (needs []Need) {
 	for _, s := range secrets.All(m) {
 		if s.GetType() == v1.Secret_REFERENCE {

@@ -9,8 +9,8 @@ import (
 // VolumeCreators returns the principals whose persistent volumes a framework may use in these operations; nil if
 // it may use all. Volumes without a creator are for everybody in their role.
 //
-// The operations only name the candidates. A framework can lie there, so the master's core compares the result
-// with the creators that it has stored.
+// The creators that the operations name only determine which principals are checked. A framework can name false
+// ones, so the master's core compares the result with the creators that it has stored.
 func (p *Policy) VolumeCreators(c Caller, operations []*v1.Offer_Operation) map[string]bool {
 	if len(operations) == 0 || p.AllowsAll(c, UseVolumes) || c.Level == "" && len(p.rules.lists[UseVolumes]) == 0 {
 		return nil // the last: rules that were written for Mesos, which has no such action

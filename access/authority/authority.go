@@ -35,16 +35,18 @@ const (
 )
 
 const (
-	// rootLife is long: operators rotate the authority when they have a reason to.
+	// rootLife is how long a root certificate is valid. It is long, so that operators need to rotate the authority
+	// only when they have a reason to.
 	rootLife = 20 * 365 * 24 * time.Hour
-	// machineLife bounds how long a stolen certificate works that nobody revokes.
+	// machineLife is how long a machine's certificate is valid. It limits the use of a stolen certificate that is
+	// never revoked.
 	machineLife = 90 * 24 * time.Hour
-	// skew lets machines in whose clocks are behind.
+	// skew is how far certificates are backdated, so that machines whose clocks are behind accept them.
 	skew = time.Hour
 )
 
-// Authority signs certificates for the machines of one cluster, and knows which certificates
-// count. It is immutable: methods that change something return a new Authority.
+// Authority signs certificates for the machines of one cluster, and records which machines are revoked. It is
+// immutable: methods that change something return a new Authority.
 type Authority struct {
 	// version increases with each change.
 	version uint64
@@ -155,7 +157,7 @@ const MaxNames = 20
 // Sign returns a certificate for a machine, in PEM. The caller has checked that the machine
 // belongs to the cluster, and that the names are its own.
 //
-// Errors: errs.Invalid for a request that is not one.
+// Errors: errs.Invalid if the request is malformed or the machine was revoked.
 func (a *Authority) Sign(n Machine, r Request, now time.Time) ([]byte, error) {
 	block, _ := pem.Decode(r.PublicKey)
 	if block == nil {
@@ -203,7 +205,8 @@ func (a *Authority) Sign(n Machine, r Request, now time.Time) ([]byte, error) {
 	return encode("CERTIFICATE", der), nil
 }
 
-// RotateToken makes the join tokens for machines of a kind worthless. Machines that joined stay.
+// RotateToken returns an authority that has a new join token for machines of kind k, and refuses the old one.
+// Machines that have already joined are not affected.
 func (a *Authority) RotateToken(k Kind) *Authority {
 	b := a.change()
 	b.generations[k]++
@@ -223,7 +226,7 @@ func (a *Authority) Token(k Kind) Token {
 
 // Admit returns the kind of machine that may join with a token.
 //
-// Errors: errs.Invalid with what to do.
+// Errors: errs.Invalid; the text explains how to get a valid token.
 func (a *Authority) Admit(t Token) (Kind, error) {
 	right := a.Token(t.Kind)
 	if t.fingerprint != right.fingerprint {
@@ -265,7 +268,7 @@ func (t Token) String() string {
 
 // ParseToken reads what String wrote.
 //
-// Errors: errs.Invalid. They don't repeat the token.
+// Errors: errs.Invalid. The error text never contains the token.
 func ParseToken(text string) (Token, error) {
 	parts := strings.Split(strings.ToUpper(strings.TrimSpace(text)), "-")
 	t := Token{}

@@ -43,8 +43,7 @@ func NewKey() (key, request []byte, err error) {
 	return encode("PRIVATE KEY", der), encode("CERTIFICATE REQUEST", csr), nil
 }
 
-// NewIdentity returns the identity that a certificate and its key make, both in PEM, for a machine
-// that trusts t.
+// NewIdentity returns the identity of a machine that trusts t. certificate and key are in PEM.
 //
 // Errors: errs.Invalid if certificate and key don't belong together.
 func NewIdentity(certificate, key []byte, t Trust) (*Identity, error) {
@@ -57,7 +56,7 @@ func NewIdentity(certificate, key []byte, t Trust) (*Identity, error) {
 	return i.Trusting(t)
 }
 
-// Trusting returns the same certificate for a machine that trusts t from now on.
+// Trusting returns a copy of the identity with its Trust replaced by t.
 //
 // Errors: errs.Invalid if t is malformed.
 func (i *Identity) Trusting(t Trust) (*Identity, error) {
@@ -82,7 +81,8 @@ func (i *Identity) Trusting(t Trust) (*Identity, error) {
 // Trust returns what the machine trusts.
 func (i *Identity) Trust() Trust { return i.trust }
 
-// Report returns what a master has to know of the machine while the authority is rotated.
+// Report returns which root signed the machine's certificate, and the newest root that it trusts. The leader needs
+// both to advance a rotation.
 func (i *Identity) Report() Report { return i.report }
 
 // Revoked reports whether a machine's certificates are refused.
@@ -98,14 +98,15 @@ func (i *Identity) Renew(now time.Time) bool {
 	return now.After(leaf.NotBefore.Add(leaf.NotAfter.Sub(leaf.NotBefore) * 2 / 3))
 }
 
-// HasName reports whether the certificate has a host name or address.
+// HasName reports whether the certificate is valid for this host name or address.
 func (i *Identity) HasName(name string) bool { return i.pair.Leaf.VerifyHostname(name) == nil }
 
 // Expires returns when the certificate ends.
 func (i *Identity) Expires() time.Time { return i.pair.Leaf.NotAfter }
 
-// Server returns the TLS configuration of a server. Callers need no certificate; one that
-// they show must be of this cluster. identity is asked for each connection.
+// Server returns the TLS configuration of a server. A client certificate is optional, but must be from this
+// cluster and not revoked. identity is called for each connection, so that a renewed certificate takes effect at
+// once.
 func Server(identity func() *Identity) *tls.Config {
 	config := func(i *Identity) *tls.Config {
 		return &tls.Config{
@@ -125,8 +126,8 @@ func Server(identity func() *Identity) *tls.Config {
 	return c
 }
 
-// Client returns the TLS configuration with which a machine calls one of another kind. What
-// counts is the kind in the certificate, not the host name: machines move.
+// Client returns the TLS configuration with which this machine calls a machine of kind peer. It verifies the kind
+// in the server's certificate instead of the host name, because machines can change their addresses.
 func Client(identity func() *Identity, peer Kind) *tls.Config {
 	protocols := preface.ClusterProtocols()
 	if identity().Machine.Kind == Agent {
@@ -173,8 +174,8 @@ func Joining(t Token) *tls.Config {
 	}
 }
 
-// JoiningWith is Joining for a machine that has a certificate of the site's own authority instead of a token.
-// The master must have one of the same authority.
+// JoiningWith is like Joining, for a machine that has a certificate from the site's authority instead of a token.
+// The master must present a certificate from that same authority.
 func JoiningWith(own *tls.Certificate, site *x509.CertPool) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
@@ -187,9 +188,9 @@ func JoiningWith(own *tls.Certificate, site *x509.CertPool) *tls.Config {
 	}
 }
 
-// CheckMaster checks that the server of a connection that a client verified is a master. Agents have
-// certificates of the same authority. Certificates of others, as that of a proxy which the user trusts,
-// are accepted.
+// CheckMaster returns an error if the server's verified certificate belongs to an agent. TLS alone would accept
+// it, because one authority signs for both agents and masters. A certificate that names no machine, such as that
+// of a proxy which the user trusts, is accepted.
 func CheckMaster(s tls.ConnectionState) error {
 	if m, ok := Peer(s); ok && m.Kind != Master {
 		return fmt.Errorf("the server has the certificate of %s, which is not a master", m)
@@ -197,7 +198,8 @@ func CheckMaster(s tls.ConnectionState) error {
 	return nil
 }
 
-// verify checks that the peer has a certificate of its kind, signed by an authority in pool.
+// verify checks that the server's certificate was signed by an authority in pool and names a machine of kind peer.
+// It returns that machine.
 func verify(s tls.ConnectionState, pool *x509.CertPool, peer Kind) (Machine, error) {
 	if len(s.PeerCertificates) == 0 {
 		return Machine{}, errors.New("the server showed no certificate")

@@ -9,9 +9,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// LockKey encrypts what masters store in the replicated log and nobody else may read: the
-// authority, and the secrets of tasks. Each master has the key in a file of its own, outside of the
-// log, so that the log can be copied without giving secrets away.
+// LockKey encrypts the confidential data in the replicated log: the authority, and the secrets of tasks. Each
+// master stores the key in a file outside the log, so that a copy of the log reveals no secrets.
 type LockKey [32]byte
 
 // NewLockKey returns a random key.
@@ -22,8 +21,8 @@ func NewLockKey() (k LockKey, err error) {
 	return k, err
 }
 
-// Seal returns text encrypted with AES-256-GCM, behind a random nonce. name says what the text is,
-// and Open needs the same name: so nobody can exchange two sealed texts.
+// Seal encrypts text with AES-256-GCM, and returns a random nonce followed by the ciphertext. name identifies the
+// text. Open requires the same name, so that an attacker can't swap one sealed text for another.
 func (k LockKey) Seal(name string, text []byte) ([]byte, error) {
 	lock, err := k.cipher()
 	if err != nil {
@@ -38,7 +37,7 @@ func (k LockKey) Seal(name string, text []byte) ([]byte, error) {
 
 // Open returns the text that Seal encrypted.
 //
-// Errors: errs.Corrupt if the key or the name is another one, or the text was changed.
+// Errors: errs.Corrupt if the key or the name is wrong, or the text was changed.
 func (k LockKey) Open(name string, sealed []byte) ([]byte, error) {
 	lock, err := k.cipher()
 	if err != nil {

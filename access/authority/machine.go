@@ -25,15 +25,15 @@ func (m Machine) check() error {
 	return ids.Validate("machine", m.ID)
 }
 
-// organization marks certificates of machines. A site's own authority may sign others, too.
+// organization is the subject's O field in certificates of machines. It distinguishes them from other certificates
+// that a site's authority signs.
 const organization = "mezzo"
 
 func (m Machine) subject() pkix.Name {
 	return pkix.Name{Organization: []string{organization}, OrganizationalUnit: []string{string(m.Kind)}, CommonName: m.ID}
 }
 
-// MachineOf returns the machine of a certificate that was verified; false if it is not one of a
-// machine.
+// MachineOf returns the machine that a certificate names, or false if it names none. It does not verify the certificate.
 func MachineOf(c *x509.Certificate) (Machine, bool) {
 	s := c.Subject
 	if len(s.Organization) != 1 || s.Organization[0] != organization || len(s.OrganizationalUnit) != 1 {

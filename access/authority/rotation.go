@@ -20,7 +20,7 @@ import (
 //	Renewing     new         old and new      every machine has a certificate of the new one
 //	Stable       new         new
 
-// Step is how far a rotation is.
+// Step is a stage of a rotation.
 type Step string
 
 // Steps of a rotation.
@@ -48,20 +48,20 @@ func (a *Authority) Stepped() time.Time { return a.stepped }
 // NextStep returns the earliest time of the next step.
 func (a *Authority) NextStep() time.Time { return a.stepped.Add(a.notice) }
 
-// Skipping reports whether the rotation does not wait for machines that are silent.
+// Skipping reports whether the rotation proceeds without the machines that have stopped reporting.
 func (a *Authority) Skipping() bool { return a.skipping }
 
-// maxNotice is the longest notice. Certificates of the old authority expire soon after it.
+// maxNotice is the longest notice that Rotate accepts: the lifetime of a machine's certificate.
 const maxNotice = machineLife
 
-// Rotate begins to replace the authority. notice is how long each step takes at least: meanwhile
-// logins stay valid, and people can give the new authority's certificate to programs outside of the
-// cluster. skip leaves machines behind that are silent; they have to join again.
+// Rotate begins to replace the authority. notice is the minimum duration of each step. During that time logins
+// stay valid, and operators can give the new root certificate to programs outside the cluster. If skip is true,
+// the rotation does not wait for machines that have stopped reporting; they have to join again.
 //
-// If a rotation runs already, Rotate can only make it faster.
+// If a rotation is already under way, Rotate can only speed it up, by shortening the notice or by setting skip.
 //
-// Errors: errs.Invalid for a notice that is negative or too long; errs.Conflict if a rotation runs that
-// is as fast.
+// Errors: errs.Invalid if notice is negative or too long; errs.Conflict if a rotation is under way and the call
+// would not speed it up.
 func (a *Authority) Rotate(now time.Time, notice time.Duration, skip bool) (*Authority, error) {
 	if notice < 0 || notice > maxNotice {
 		return nil, fmt.Errorf("the notice of a rotation is %v: it must be from 0 to %v: %w", notice, maxNotice, errs.Invalid)
@@ -83,8 +83,8 @@ func (a *Authority) Rotate(now time.Time, notice time.Duration, skip bool) (*Aut
 	return b, nil
 }
 
-// Advance returns the authority after the next step of its rotation. The caller has checked that
-// Behind is false for every machine that counts.
+// Advance returns the authority after the next step of its rotation. The caller must have checked that no machine
+// that the rotation waits for is Behind.
 func (a *Authority) Advance(now time.Time) *Authority {
 	b := a.change()
 	b.stepped = now
@@ -144,7 +144,7 @@ func (a *Authority) Roots() []Root {
 	return all
 }
 
-// Seat is a master's place among the replicas of the log.
+// Seat records which machine runs the master at one address of the replicated log.
 type Seat struct {
 	Address string `json:"address"` // "host:port" of the replica
 	ID      string `json:"id"`      // the machine's ID
@@ -153,7 +153,7 @@ type Seat struct {
 // maxSeats bounds the masters that are remembered. Clusters have at most 7; addresses may change.
 const maxSeats = 50
 
-// Seat remembers that a machine is the master at an address.
+// Seat returns an authority that records s, in place of any other machine at that address.
 func (a *Authority) Seat(s Seat) *Authority {
 	if a.MasterAt(s.Address) == s.ID {
 		return a
@@ -181,8 +181,8 @@ type Revocation struct {
 // maxRevoked bounds the list of revoked machines, which every machine stores.
 const maxRevoked = 10_000
 
-// Revoke makes all certificates of a machine worthless, and refuses new ones. If there are
-// 10,000 revoked machines already, the oldest is forgotten if its certificate has expired.
+// Revoke returns an authority that refuses a machine's certificates and signs no new ones for it. If the list of
+// revoked machines is full, the oldest entry is dropped, but only if that machine's certificates have expired.
 //
 // Errors: errs.Conflict if it is revoked already; errs.Exhausted if there are too many.
 func (a *Authority) Revoke(id string, now time.Time) (*Authority, error) {

@@ -76,9 +76,9 @@ func (a *Authority) Seal(k LockKey) ([]byte, error) {
 // nameOf returns the name under which the secrets of an authority are sealed.
 func nameOf(open []byte) string { return "the authority " + string(open) }
 
-// Open returns the authority that Seal made.
+// Open decrypts and decodes an authority that Seal encoded.
 //
-// Errors: errs.Corrupt if the key is another one or the text was changed.
+// Errors: errs.Corrupt if the key is wrong or the text was changed.
 func Open(text []byte, k LockKey) (*Authority, error) {
 	var s sealed
 	if err := json.Unmarshal(text, &s); err != nil {
@@ -140,7 +140,7 @@ func openRoot(certificate, secret, key []byte) (r root, err error) {
 	return r, nil
 }
 
-// openFirst opens an authority in the first format.
+// openFirst opens an authority in the format that was used until December 2026.
 func (s *sealed) openFirst(k LockKey) (*Authority, error) {
 	lock, err := k.cipher()
 	if err != nil {

@@ -19,7 +19,7 @@ type Trust struct {
 	Revoked   []string            `json:"revoked,omitempty"` // IDs of machines whose certificates are refused
 }
 
-// Trust returns what the machines of the cluster have to know.
+// Trust returns the authority's public part: its root certificates, the keys that verify tokens, and the revoked machines.
 func (a *Authority) Trust() (t Trust, err error) {
 	for _, r := range a.roots {
 		t.Roots += string(encode("CERTIFICATE", r.certificate.Raw))
@@ -39,7 +39,7 @@ func (a *Authority) Trust() (t Trust, err error) {
 // maxRoots bounds the certificates in a Trust.
 const maxRoots = 10
 
-// Equal reports whether both say the same.
+// Equal reports whether t and u have the same roots, token keys and revoked machines.
 func (t Trust) Equal(u Trust) bool {
 	return t.Roots == u.Roots && slices.Equal(t.Revoked, u.Revoked) &&
 		slices.EqualFunc(t.TokenKeys, u.TokenKeys, func(a, b ed25519.PublicKey) bool { return a.Equal(b) })

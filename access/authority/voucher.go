@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// Voucher proves that a certificate request comes from a machine that had a certificate before, even if that
-// has expired. It lets no machine in: the machine also needs a join token.
+// Voucher proves that a certificate request comes from the owner of an earlier certificate, even an expired one.
+// It lets a machine keep its ID when it joins again. The machine still needs a join token.
 type Voucher struct {
 	Certificate []byte `json:"certificate"` // the earlier one, DER
 	Signature   []byte `json:"signature"`   // the request, signed with the earlier key
@@ -24,7 +24,8 @@ func (i *Identity) Vouch(request []byte) (*Voucher, error) {
 	return &Voucher{Certificate: i.pair.Leaf.Raw, Signature: signature}, nil
 }
 
-// Recognize returns the machine that vouches for a request; false if v is nil or proves nothing.
+// Recognize verifies the voucher for a certificate request, and returns the machine that signed it. It returns
+// false if v is nil or not valid.
 func (a *Authority) Recognize(v *Voucher, request []byte) (Machine, bool) {
 	if v == nil {
 		return Machine{}, false

@@ -61,8 +61,8 @@ type Config struct {
 	Token func(net.Conn) string
 }
 
-// Secure returns the Config of a machine with a certificate. own are the certificates of the site's own
-// authority, or nil.
+// Secure returns the Config for a server that has a certificate of the cluster. own has the certificates from the
+// site's authority, and may be nil.
 func Secure(identity func() *authority.Identity, own *site.Certificates, plain Networks) Config {
 	cfg := Config{
 		TLS: authority.Server(identity), Plain: plain, Handshakes: lanes.New(max(1, runtime.GOMAXPROCS(0)/2)),

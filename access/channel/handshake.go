@@ -56,9 +56,9 @@ func handshake(ctx context.Context, c *begun, cfg Config) (*Conn, error) {
 
 // awaitTurn waits until the server may compute its answer to a client's hello.
 //
-// After a failover, ten thousand agents send theirs within a second. If all these goroutines were ready to run, the
-// one that renews the leader's lease would wait for seconds. A turn ends before the answer is written, so a slow or
-// hostile client can't keep it.
+// After a failover, ten thousand agents send a hello within a second. If all their handshakes competed for the
+// processors, the goroutine that renews the leader's lease would wait for seconds. So handshakes take turns. A
+// turn ends before the answer is written, so a slow or hostile client can't prolong it.
 func (b *begun) awaitTurn(ctx context.Context, turns *lanes.Lanes, hello *tls.ClientHelloInfo) (err error) {
 	if turns == nil {
 		return nil

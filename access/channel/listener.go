@@ -11,7 +11,8 @@ import (
 	"mezzo/internal/pause"
 )
 
-// Listener accepts connections as Accept does. One slow client does not keep others waiting.
+// Listener passes each new connection through the function Accept. It does so concurrently, so that a slow client
+// does not delay others.
 type Listener struct {
 	net.Listener
 	cfg   Config

@@ -47,8 +47,8 @@ func (c *watched) CloseWrite() error {
 	return nil
 }
 
-// Credentials are those with which a machine calls another one by gRPC. They are like authority.Client,
-// and end a connection when the other machine is revoked.
+// Credentials returns the gRPC credentials with which this machine calls a machine of kind peer. They use
+// authority.Client, and also make an open connection fail once the peer is revoked.
 func Credentials(identity func() *authority.Identity, peer authority.Kind) credentials.TransportCredentials {
 	return &clientCredentials{credentials.NewTLS(authority.Client(identity, peer)), identity}
 }

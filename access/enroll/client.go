@@ -22,8 +22,8 @@ const (
 	lastRetry  = 30 * time.Second
 )
 
-// Run keeps an agent's certificate valid until ctx ends, and what it trusts up to date. It reports to
-// the leader every few seconds, which says what to do.
+// Run keeps an agent's certificate and its authority.Trust up to date until ctx ends. It does so by reporting to
+// the leader at regular intervals.
 func (m *Machine) Run(ctx context.Context) {
 	for logged := ""; ctx.Err() == nil; {
 		wait, err := m.follow(ctx)
@@ -38,7 +38,8 @@ func (m *Machine) Run(ctx context.Context) {
 	}
 }
 
-// follow reports to the leader once and does what it says. It returns when to report again.
+// follow reports to the leader once, adopts the Trust in the answer, and renews the certificate if needed. If the
+// certificate has expired, it first joins again. It returns how long to wait before the next report.
 func (m *Machine) follow(ctx context.Context) (wait time.Duration, err error) {
 	if end := m.Identity().Expires(); time.Now().After(end) {
 		if err := m.join(ctx); err != nil {
@@ -70,8 +71,8 @@ func (m *Machine) follow(ctx context.Context) (wait time.Duration, err error) {
 	return b.interval(), nil
 }
 
-// interval returns when to report again. It is bounded, so that a mistake of a master can't silence
-// machines.
+// interval returns how long to wait before the next report. It is kept between a second and an hour, so that a
+// wrong value from a master can't stop machines from reporting.
 func (b *bulletin) interval() time.Duration {
 	return min(max(time.Duration(b.IntervalMillis)*time.Millisecond, time.Second), time.Hour)
 }
@@ -132,7 +133,7 @@ func (m *Machine) insist(ctx context.Context, path, token string, secure *tls.Co
 	}
 }
 
-// maxAnswerBytes bounds a master's answer: its longest part are the IDs of revoked machines.
+// maxAnswerBytes limits the size of a master's answer. It has to leave room for the list of revoked machines.
 const maxAnswerBytes = 4 << 20
 
 // ask sends one request to one master, and decodes the answer.

@@ -92,7 +92,7 @@ func (m *Machine) join(ctx context.Context) error {
 	return m.insist(ctx, "/join", m.cfg.Token, secure)
 }
 
-// Found founds a new cluster: it creates the cluster's authority, and the identity of this first master.
+// Found starts a new cluster: it creates the cluster's authority, and the identity of this first master.
 func Found(cfg Config, now time.Time) (*Machine, error) {
 	a, err := authority.New(now)
 	if err != nil {
@@ -175,8 +175,9 @@ func (m *Machine) load() error {
 	return nil
 }
 
-// keep saves an identity to disk and uses it from now on. It writes the certificate last: after a
-// crash before that, a new machine has no certificate and joins again, and others use pairFile.
+// keep saves an identity to disk and makes it the current one. It writes the certificate last, to be safe against
+// a crash: a new machine then finds no certificate and joins again, and a renewing machine whose key and
+// certificate don't match falls back to pairFile.
 func (m *Machine) keep(key []byte, a answer) error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
@@ -199,8 +200,8 @@ func (m *Machine) keep(key []byte, a answer) error {
 	return nil
 }
 
-// adopt uses what the machine has to trust from now on, if that has changed. On masters it also
-// stores the sealed authority that says so.
+// adopt replaces the machine's Trust with t and saves it, if it has changed. Masters also pass the sealed
+// authority to be saved; agents pass nil.
 func (m *Machine) adopt(t authority.Trust, sealed []byte) error {
 	m.writing.Lock()
 	defer m.writing.Unlock()

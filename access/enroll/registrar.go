@@ -140,7 +140,8 @@ func caller(r *http.Request) (authority.Machine, error) {
 	return m, nil
 }
 
-// decode reads the body of a POST request. If it is malformed, decode answers the request.
+// decode reads the JSON body of a POST request. If the request is malformed, decode writes the error response and
+// returns false.
 func decode(w http.ResponseWriter, r *http.Request, into any) bool {
 	if r.Method != http.MethodPost || json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(into) != nil {
 		http.Error(w, "expecting POST with a JSON object", http.StatusBadRequest)
@@ -184,8 +185,8 @@ func (g *Registrar) serve(w http.ResponseWriter, r *http.Request, identify func(
 	respond(w, reply)
 }
 
-// redirect sends the caller to the leader, and reports whether there is another one. A follower may not
-// know yet that a join token is new.
+// redirect sends the caller to the leader if another master leads, and reports whether it did. A follower
+// redirects instead of refusing a request, because it may not know the newest join token yet.
 func (g *Registrar) redirect(w http.ResponseWriter, r *http.Request) bool {
 	g.mu.Lock()
 	l := g.log
@@ -256,8 +257,8 @@ func plain(name string) string {
 
 func newID() string { return strings.ToLower(rand.Text()) }
 
-// isOwn reports whether an address is one of this machine. Debian's /etc/hosts has 127.0.1.1 for the
-// machine's own name, so looking up the name would not tell.
+// isOwn reports whether ip is an address of this machine. It checks the network interfaces, because resolving the
+// host name is not reliable: Debian's /etc/hosts maps it to 127.0.1.1.
 func isOwn(ip net.IP) bool {
 	own, err := net.InterfaceAddrs()
 	return ip.IsLoopback() || err == nil && slices.ContainsFunc(own, func(a net.Addr) bool {

@@ -27,7 +27,7 @@ type MachineState struct {
 	member  bool
 }
 
-// roll is the leader's list of machines. It has no clock and no lock of its own.
+// roll is the leader's record of the last report of each machine. Callers pass in the time, and hold Registrar.mu.
 type roll struct {
 	shortest time.Duration       // between two reports of a machine, in a small cluster
 	since    time.Time           // when this master began to lead; zero: it does not
@@ -61,10 +61,12 @@ func (l *roll) put(r reported) {
 	l.seen[r.ID] = r
 }
 
-// forgetAfter is how many intervals a machine that is not a member is remembered after its last report.
+// forgetAfter is the number of report intervals after which a machine's last report is forgotten. From then on,
+// the machine is listed only if it is a member or revoked.
 const forgetAfter = 30
 
-// states returns what is known about each machine: members, and others that reported lately.
+// states returns the state of all members, all revoked machines, and other machines that reported recently. It
+// also deletes outdated reports.
 func (l *roll) states(a *authority.Authority, members []Member, now time.Time) []MachineState {
 	byID := map[string]*MachineState{}
 	for id, r := range l.seen {
@@ -111,11 +113,11 @@ func (l *roll) states(a *authority.Authority, members []Member, now time.Time) [
 	return all
 }
 
-// silent reports whether a machine misses its reports.
+// silent reports whether a machine has sent no report for more than three intervals.
 func (l *roll) silent(s MachineState, now time.Time) bool { return now.Sub(s.Seen) > 3*l.interval() }
 
-// seats returns which master is at which address. Of two that reported the same address, as after one
-// got a new work_dir, the last one counts.
+// seats returns which master is at which address. If two machines reported the same address, the later report
+// wins. That happens when a master gets a new work_dir, and with it a new ID.
 func (l *roll) seats() []authority.Seat {
 	newest := map[string]reported{}
 	for _, r := range l.seen {
@@ -130,7 +132,7 @@ func (l *roll) seats() []authority.Seat {
 	return all
 }
 
-// due reports whether it is time for the next step of a rotation, if all machines are ready.
+// due reports whether enough time has passed for the next step of a rotation. Unlike ready, it does not check the machines.
 func (l *roll) due(a *authority.Authority, now time.Time) bool {
 	// Machines that joined a moment ago, and all of them after a failover, need time for a report.
 	settled := l.interval() * 3 / 2

@@ -13,10 +13,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Log is what a Registrar needs of the masters' replicated log, which has the sealed authority.
+// Log is a Registrar's interface to the masters' replicated log, which stores the sealed authority.
 type Log interface {
-	// Authority waits until the sealed authority has another version than the given one, and
-	// returns it as this master's replica knows it. Version 0 means that there is none.
+	// Authority waits until the sealed authority in this master's replica has a version other than the given one.
+	// It returns the authority and its current version. Version 0 means that none is stored.
 	Authority(ctx context.Context, version uint64) (sealed []byte, now uint64, err error)
 	// StoreAuthority replaces the sealed authority if it still has that version.
 	//
@@ -29,13 +29,12 @@ type Log interface {
 	Leader() (addr string, own bool)
 	// Members returns the machines that belong to the cluster.
 	Members(ctx context.Context) ([]Member, error)
-	// Retire takes the vote of a master's replica, and returns when that is certain. A replica at
-	// that address can get a vote again after readmit is called.
+	// Retire removes the replica at addr from the voters, and waits until that change is final. A replica at that
+	// address can become a voter again after readmit is called.
 	Retire(ctx context.Context, addr string) (readmit func(), err error)
 }
 
-// duties is how many times a registrar looks whether it has something to do, between two reports of a
-// machine.
+// duties is how many times per RegistrarConfig.Interval the loop in Follow checks for work.
 const duties = 10
 
 // Follow keeps the authority and this master's certificate up to date, until ctx ends. On the leader
@@ -96,8 +95,9 @@ func (g *Registrar) watch(ctx context.Context, l Log) {
 	}
 }
 
-// adopt uses the authority that the log has in a version, unless this master knows a newer one: while
-// a replica catches up, it sees old versions. The caller holds g.changing.
+// adopt decrypts an authority that was read from the log, and makes it the current one. It ignores one that is
+// older than the current one, because a replica sees old versions while it catches up. The caller holds
+// g.changing.
 func (g *Registrar) adopt(sealed []byte, version uint64) error {
 	if version == 0 {
 		return nil
@@ -115,7 +115,7 @@ func (g *Registrar) adopt(sealed []byte, version uint64) error {
 	return g.use(a, sealed)
 }
 
-// use makes a the current authority, also on disk.
+// use makes authority a the current one, and saves it to disk if its version has changed.
 func (g *Registrar) use(a *authority.Authority, sealed []byte) error {
 	before := g.current.Swap(a)
 	if g.cfg.Machine == nil || a.Version() == before.Version() {
@@ -128,8 +128,8 @@ func (g *Registrar) use(a *authority.Authority, sealed []byte) error {
 	return g.cfg.Machine.adopt(trust, sealed)
 }
 
-// lead does what only the leader does: it stores the authority in a log that has none, and advances
-// rotations.
+// lead performs the leader's duties: it stores the authority if the log lacks it, records the masters' addresses,
+// and advances a rotation. If leads is false, it only discards the machines' reports.
 func (g *Registrar) lead(ctx context.Context, l Log, leads bool, now time.Time) {
 	g.mu.Lock()
 	switch {
@@ -229,7 +229,7 @@ func (g *Registrar) change(ctx context.Context, f func(*authority.Authority) (*a
 	}
 }
 
-// RotateToken makes the join tokens for machines of a kind worthless, and returns the new one.
+// RotateToken replaces the join token for machines of kind k, and returns the new token.
 func (g *Registrar) RotateToken(ctx context.Context, k authority.Kind) (authority.Token, error) {
 	err := g.change(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.RotateToken(k), nil })
 	return g.Authority().Token(k), err
@@ -240,9 +240,9 @@ func (g *Registrar) Rotate(ctx context.Context, notice time.Duration, skip bool)
 	return g.change(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Rotate(time.Now(), notice, skip) })
 }
 
-// Machines returns what this master, which leads, knows about all machines.
+// Machines returns the state of all machines. Only the leader can answer.
 //
-// Errors: errs.Unavailable if it does not lead.
+// Errors: errs.Unavailable if this master does not lead.
 func (g *Registrar) Machines(ctx context.Context) ([]MachineState, error) {
 	g.mu.Lock()
 	l := g.log
@@ -259,9 +259,9 @@ func (g *Registrar) Machines(ctx context.Context) ([]MachineState, error) {
 	return g.roll.states(g.Authority(), members, time.Now()), nil
 }
 
-// Revoke refuses a machine from now on: its certificate, and new ones for it. name is the machine's ID
-// or the beginning of it, or its name if no other machine has it. A master loses its vote in the log
-// first, because without the machine the others may not be enough to take it.
+// Revoke makes the cluster refuse a machine's certificate and sign no new ones for it. name is the machine's ID, a
+// prefix of the ID, or its name, and must match only one machine. A master is first removed from the log's voters,
+// because once it is revoked, the others may lack the quorum to remove it.
 //
 // Errors: errs.NotFound; errs.Conflict if several machines match, or if it is this master.
 func (g *Registrar) Revoke(ctx context.Context, name string) (MachineState, error) {
@@ -286,7 +286,7 @@ func (g *Registrar) Revoke(ctx context.Context, name string) (MachineState, erro
 	return m, g.change(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Revoke(m.ID, time.Now()) })
 }
 
-// minPrefix is the least length of a part of a machine's ID that can stand for it.
+// minPrefix is the minimum length of an ID prefix that can name a machine.
 const minPrefix = 4
 
 // due reports whether this master needs a new certificate.
@@ -298,7 +298,7 @@ func (g *Registrar) due(now time.Time) bool {
 	return i.Renew(now) || i.Report().Signer != g.Authority().Signer()
 }
 
-// renewOwn signs a new certificate for this master, which needs no other master for it.
+// renewOwn renews this master's certificate. Every master has the authority, so it signs the certificate itself.
 func (g *Registrar) renewOwn(now time.Time) error {
 	m := g.cfg.Machine
 	key, csr, err := authority.NewKey()
@@ -349,7 +349,7 @@ func find(all []MachineState, name string) (MachineState, error) {
 	return MachineState{}, fmt.Errorf("no machine %q has a certificate; `mezzo authority` lists them: %w", name, errs.NotFound)
 }
 
-// bulletin is the answer to a machine's report: what it has to know.
+// bulletin is the leader's answer to a machine's report.
 type bulletin struct {
 	authority.Trust
 	Signer         authority.Fingerprint `json:"signer"`          // the authority that signs; machines renew certificates of others

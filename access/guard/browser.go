@@ -32,9 +32,9 @@ func fromBrowser(r *http.Request) bool {
 	return r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Origin") != "" || strings.HasPrefix(r.UserAgent(), "Mozilla/")
 }
 
-// ours reports whether host names this server. An attacker can make a name of his own
-// resolve to this server, and his page would then be of the same site. He can't do that with
-// an address or with localhost.
+// ours reports whether host names this server. The check prevents DNS rebinding: attackers can point their own
+// domain at this server, and a browser then treats their page as the same site. That is not possible with an IP
+// address or localhost.
 func (b *browsers) ours(host string) bool {
 	name := hostOf(host)
 	_, err := netip.ParseAddr(name)

@@ -16,8 +16,8 @@ import (
 // recheck is how long a change of a file may go unnoticed.
 const recheck = time.Second
 
-// file is a value read from a file, and again when the file changes. While the file can't be
-// used, the last value holds.
+// file caches a value parsed from a file, and reloads it when the file changes. If the file becomes unreadable or
+// invalid, the last good value stays in use.
 type file[T any] struct {
 	path  string
 	parse func([]byte) (T, error)
@@ -33,13 +33,13 @@ type file[T any] struct {
 
 // open reads the file for the first time.
 //
-// Errors: errs.Invalid if the content is wrong; those of reading a file.
+// Errors: errs.Invalid if the content is not valid; any error from reading the file.
 func open[T any](path string, parse func([]byte) (T, error), log *slog.Logger) (*file[T], error) {
 	f := &file[T]{path: path, parse: parse, log: log}
 	return f, f.read()
 }
 
-// get returns the value, as new as recheck allows.
+// get returns the current value. It checks the file for changes at most once per recheck interval.
 func (f *file[T]) get() T {
 	if now := time.Now(); f.mu.TryLock() {
 		if now.After(f.next) {

@@ -60,7 +60,7 @@ func (l Logins) needed(a access.Area) bool {
 	}
 }
 
-// Deps are what a guard is given.
+// Deps are the dependencies of a Guard.
 type Deps struct {
 	Log   *slog.Logger
 	Audit *slog.Logger // gets a line for each change and each refusal
@@ -68,7 +68,7 @@ type Deps struct {
 	Token func(text string) (access.Caller, error)
 }
 
-// Guard lets requests into a server. All methods are safe for concurrent use.
+// Guard authenticates and authorizes the requests to a server. All methods are safe for concurrent use.
 type Guard struct {
 	cfg         Config
 	deps        Deps
@@ -139,8 +139,8 @@ func Caller(ctx context.Context) access.Caller {
 	return c
 }
 
-// Enter lets a request to a path in. It returns the request with its caller, or nil if it
-// answered the request itself.
+// Enter authenticates a request and checks that the caller may use path p. It returns the request with the caller
+// in its context. If a check fails, Enter writes the error response and returns nil.
 func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *http.Request {
 	if err := g.browsers.check(r); err != nil {
 		g.refuse(w, r, access.Caller{}, http.StatusForbidden, err.Error())
@@ -177,11 +177,14 @@ var (
 	errOtherKind = errors.New("expecting Basic or Bearer in the header Authorization")
 )
 
-// login returns the caller that the request names, or the zero Caller if it has no login. Users that
-// the server trusts, such as root of this machine, need none where access is restricted. A
-// wrong login is an error, also where none is asked for; but a server without logins ignores
-// those that it does not know, as Mesos does. It ignores the tokens of containers too: executors
-// send them by themselves, and must not be able to do less than callers without a login.
+// login identifies the caller of r, or returns the zero Caller for an anonymous request. It uses the Authorization
+// header. Without that header, a server that restricts access also accepts a certificate from the site's
+// authority, or a trusted local user such as root.
+//
+// A wrong login is an error, even on paths that require none. The exception is a server that neither has
+// credentials nor requires logins: like Mesos, it treats such a caller as anonymous. It does the same for the
+// token of a container, because executors send that unasked, and must not end up with fewer permissions than
+// anonymous callers.
 func (g *Guard) login(r *http.Request) (access.Caller, error) {
 	header := r.Header.Get("Authorization")
 	open := g.credentials == nil && g.cfg.Login == (Logins{})
@@ -226,8 +229,9 @@ func User(r *http.Request) string {
 	return channel.From(r.Context()).User()
 }
 
-// executor returns the container of an executor that does not send its token, as pymesos's don't. The
-// token is in the environment of its process, so it could.
+// executor identifies an executor that does not send its token, such as one built on pymesos. It reads the token
+// from the environment of the calling process. This grants nothing extra, because the process could have sent that
+// token itself.
 func (g *Guard) executor(r *http.Request) access.Caller {
 	text := channel.From(r.Context()).Token()
 	if text == "" || g.deps.Token == nil {
@@ -257,10 +261,10 @@ func (g *Guard) check(r *http.Request, header string) (access.Caller, error) {
 	return g.password(r, principal, secret)
 }
 
-// password returns the caller that logs in with a secret, unless its address has to wait because
-// of wrong ones.
+// password checks a principal's secret and returns the caller. After too many wrong logins from the client's
+// address, it refuses even the right secret for a while.
 //
-// Errors: errWrong; a guessing.
+// Errors: errWrong; an error of type guessing if the client has to wait.
 func (g *Guard) password(r *http.Request, principal, secret string) (access.Caller, error) {
 	c, right := g.credentials.get().Login(principal, secret)
 	from, _ := netip.ParseAddr(address(r)) // clients without an address count as one
@@ -283,8 +287,8 @@ func (e guessing) Error() string {
 	return fmt.Sprintf("too many wrong logins from your address: try again in %d s", e.seconds)
 }
 
-// LoggedIn reports whether the caller of r logged in as far as an area asks for it. If not,
-// it answers r.
+// LoggedIn returns true if the caller of r has logged in, or if the area requires no login. Otherwise it writes
+// the error response.
 func (g *Guard) LoggedIn(w http.ResponseWriter, r *http.Request, a access.Area) bool {
 	if !g.cfg.Login.needed(a) || Caller(r.Context()) != (access.Caller{}) {
 		return true
@@ -293,7 +297,7 @@ func (g *Guard) LoggedIn(w http.ResponseWriter, r *http.Request, a access.Area) 
 	return false
 }
 
-// Allow reports whether the caller of r may do all that is needed. If not, it answers r.
+// Allow reports whether the caller of r has all the permissions in needs. If not, it writes the error response.
 func (g *Guard) Allow(w http.ResponseWriter, r *http.Request, needs ...access.Need) bool {
 	policy, c := g.Policy(), Caller(r.Context())
 	for _, n := range needs {
@@ -305,8 +309,8 @@ func (g *Guard) Allow(w http.ResponseWriter, r *http.Request, needs ...access.Ne
 	return true
 }
 
-// LogLevel serves /logging/toggle for callers that Enter let in. All of them may read the log level, and
-// those that may set it can change it.
+// LogLevel returns the handler for /logging/toggle. Any caller that passed Enter may read the log level; changing
+// it requires SetLogLevel.
 func (g *Guard) LogLevel(l *loglevel.Level) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if loglevel.Changes(r) && (!g.LoggedIn(w, r, access.Write) || !g.Allow(w, r, access.Need{Action: access.SetLogLevel})) {
@@ -321,7 +325,7 @@ func (g *Guard) Changed(r *http.Request, what string) {
 	g.deps.Audit.Info("changed", "caller", Caller(r.Context()).String(), "from", address(r), "what", what)
 }
 
-// Unauthorized answers a request whose caller has to log in, or did it wrongly.
+// Unauthorized answers a request whose login is missing or wrong. The status is 401, or 429 after too many wrong logins.
 func (g *Guard) Unauthorized(w http.ResponseWriter, r *http.Request, err error) {
 	if e := (guessing{}); errors.As(err, &e) {
 		w.Header().Set("Retry-After", strconv.Itoa(e.seconds))
@@ -348,7 +352,8 @@ func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, c access.Caller, 
 	http.Error(w, why, status)
 }
 
-// auditRefusal logs only the beginning of what the caller sent. Otherwise anybody could fill the disk.
+// auditRefusal writes the audit line of a refusal. It truncates the texts that the caller controls, because
+// otherwise anybody could fill the disk.
 func (g *Guard) auditRefusal(r *http.Request, c access.Caller, status int, why string) {
 	g.deps.Audit.Warn("refused", "caller", c.String(), "from", address(r), "method", fmt.Sprintf("%.20s", r.Method),
 		"path", fmt.Sprintf("%.200s", r.URL.Path), "status", status, "why", fmt.Sprintf("%.1000s", why))

@@ -26,7 +26,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// limit is how many wrong logins are free, and how long each further one takes.
+// limit describes a token bucket: how many wrong logins are allowed without delay, and how often one more is
+// allowed after that.
 type limit struct {
 	free  int
 	every time.Duration
@@ -38,8 +39,8 @@ var (
 	ofPrincipal = limit{100, 3 * time.Second}
 )
 
-// Counter counts wrong logins. Its memory is bounded: it forgets what it saw longest ago. It is
-// not safe for concurrent use.
+// Counter counts wrong logins. To bound its memory, it forgets the least recently used entries. It is not safe for
+// concurrent use.
 type Counter struct {
 	pairs, addresses, principals table
 }
@@ -51,15 +52,16 @@ func New() *Counter {
 	}
 }
 
-// Attempt is a login that a server has compared with the right one.
+// Attempt is a login whose secret the server has already checked. Right is the result.
 type Attempt struct {
 	From              netip.Addr
 	Principal, Secret string
 	Right             bool
 }
 
-// Try returns how long the caller has to wait before it may log in. If that is 0, the result of
-// the comparison applies. Otherwise the server must not reveal it.
+// Try records an attempt, and returns how long the client has to wait before it may try again. If that is 0, the
+// server accepts or refuses the login according to a.Right. Otherwise it must refuse the login without revealing
+// whether the secret was right.
 func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 	address, principal := network(a.From), hash(a.Principal)
 	pair := c.pairs.get(hash(address + a.Principal))
@@ -86,7 +88,8 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 	return 0
 }
 
-// network returns what one customer of a provider has: an IPv4 address, or 64 bits of IPv6.
+// network returns the address range that counts as one client: a single IPv4 address, or an IPv6 /64 network,
+// which is what one customer of an internet provider gets.
 func network(a netip.Addr) string {
 	a = a.Unmap().WithZone("")
 	if a.Is6() {
@@ -107,7 +110,7 @@ type entry struct {
 	wrong sum           // for a pair: the hash of the last wrong secret
 }
 
-// wait returns how long it takes until n wrong logins are free.
+// wait returns the time until n more wrong logins are allowed.
 func (e *entry) wait(now time.Time, n int) time.Duration {
 	missing := float64(n) - e.left.TokensAt(now)
 	if missing <= 0 {
@@ -119,8 +122,8 @@ func (e *entry) wait(now time.Time, n int) time.Duration {
 // maxEntries bounds a generation of a table.
 const maxEntries = 10_000
 
-// table has the entries that were used last, in two generations. When the younger one is full,
-// it becomes the older one, whose entries are forgotten unless they are used again.
+// table keeps recently used entries in two generations. When the young one is full, it replaces the older one,
+// which is dropped. Using an older entry copies it to the young generation.
 type table struct {
 	limit        limit
 	young, older map[sum]*entry
@@ -128,7 +131,7 @@ type table struct {
 
 func newTable(l limit) table { return table{limit: l, young: map[sum]*entry{}} }
 
-// get returns the entry of a key, which may be new.
+// get returns the entry for key, creating it if needed.
 func (t *table) get(key sum) *entry {
 	if e := t.young[key]; e != nil {
 		return e

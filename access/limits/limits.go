@@ -8,7 +8,7 @@
 //	  → of 4 calls that come at once, the first is served, two wait for 0.1 and 0.2 s,
 //	    and the last is refused
 //
-// Memory and streams are bounded at once: what exceeds the bound is refused.
+// Calls never wait for memory or streams: a call that would exceed those limits is refused at once.
 package limits
 
 import (
@@ -65,7 +65,7 @@ type Tracker struct {
 	principals map[string]*usage // has the principals that use something, or did
 }
 
-// New returns a Tracker of principals that use nothing. The rates must have passed CheckRates.
+// New returns an empty Tracker. The rates must have passed CheckRates.
 func New(cfg Config) *Tracker {
 	t := &Tracker{cfg: cfg, queues: map[string]*queue{}, principals: map[string]*usage{}}
 	if r := cfg.Rates; r != nil {
@@ -77,7 +77,7 @@ func New(cfg Config) *Tracker {
 	return t
 }
 
-// queue has the calls that wait because of one rate.
+// queue counts the calls that wait because of one rate limit.
 type queue struct {
 	turns    *rate.Limiter
 	capacity uint64 // most calls that may wait
@@ -110,7 +110,7 @@ type usage struct {
 	streams             int    // number of its open streams
 }
 
-// maxIdle is the number of principals that are remembered although they use nothing.
+// maxIdle is the number of tracked principals at which the Tracker forgets the idle ones.
 const maxIdle = 10_000
 
 func (t *Tracker) of(principal string) *usage {
@@ -154,7 +154,7 @@ func (t *Tracker) Arrive(now time.Time, principal string) (time.Duration, error)
 	return 0, nil
 }
 
-// senders names the principals that share a queue.
+// senders describes, for an error message, the principals that share this principal's queue.
 func (t *Tracker) senders(principal string) string {
 	if _, named := t.queues[principal]; named {
 		return principal
@@ -168,8 +168,8 @@ func (t *Tracker) Leave(principal string) {
 	t.of(principal).processed++
 }
 
-// Take adds n bytes to what a principal's calls use. own is what the same call took before: a
-// single call is never refused, however large.
+// Take adds n bytes to the memory that a principal's calls use. own is how many bytes this call has taken so far.
+// If no other call of the principal uses memory, Take succeeds however large the call is.
 //
 // Errors: errs.Exhausted if the principal's calls use too much.
 func (t *Tracker) Take(principal string, own, n int64) error {
@@ -186,7 +186,7 @@ func (t *Tracker) Take(principal string, own, n int64) error {
 	return nil
 }
 
-// Return ends the use of n bytes.
+// Return releases n bytes that Take added.
 func (t *Tracker) Return(principal string, n int64) {
 	if principal != "" {
 		t.of(principal).bytes -= n

@@ -58,8 +58,8 @@ type Provider struct {
 	verifier atomic.Pointer[oidc.IDTokenVerifier] // nil until the provider has answered once
 }
 
-// New checks cfg. It does not contact the provider, so that a master starts without it. It returns nil if cfg
-// names no provider.
+// New checks cfg and returns its Provider, or nil if cfg names none. It does not contact the provider, so that a
+// master can start while the provider is down.
 //
 // Errors: errs.Invalid, naming the flag.
 func New(cfg Config) (*Provider, error) {
@@ -89,7 +89,7 @@ func New(cfg Config) (*Provider, error) {
 	return p, nil
 }
 
-// Client returns how programs get ID tokens.
+// Client returns the settings that programs need to get an ID token.
 func (p *Provider) Client() Client { return p.cfg.Client }
 
 // Login returns the caller that an ID token was issued to.
@@ -125,8 +125,8 @@ func (p *Provider) Login(ctx context.Context, idToken string) (access.Caller, er
 // maxNameBytes is the length of the longest e-mail address.
 const maxNameBytes = 254
 
-// principal returns the principal of a person. It always contains an @, so that an account with the name root
-// or spark does not own what these principals have made.
+// principal derives a person's principal from the claims. It always contains an @, so that an account named root
+// or spark at the provider can't act as the cluster's principal of that name.
 func (p *Provider) principal(claims map[string]any) (string, error) {
 	name, _ := claims[p.cfg.PrincipalClaim].(string)
 	unusable := func(r rune) bool { return unicode.IsControl(r) || r == '/' } // the role of web/x would be below web's

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Bounds of the requests to the provider. Anybody can cause one: a token with an unknown key makes the master
-// ask for the provider's keys.
+// Limits on requests to the provider. They are needed because anybody can trigger a request: a token with an
+// unknown key makes the master fetch the provider's keys.
 const (
 	requestsPerSecond = 1
 	requestBurst      = 10
@@ -19,7 +19,7 @@ const (
 	maxAnswerBytes    = 1 << 20
 )
 
-// bounded sends requests to the provider within these bounds.
+// bounded is an HTTP transport that limits the rate of requests to the provider and the size of its answers.
 type bounded struct{ requests *rate.Limiter }
 
 // RoundTrip implements http.RoundTripper.
@@ -37,7 +37,7 @@ func (b bounded) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// private reports whether nobody on the network can change the answers from u.
+// private reports whether requests to u are safe from tampering on the network: u uses HTTPS, or points to this machine.
 func private(u *url.URL) bool {
 	return u.Scheme == "https" || u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
 }

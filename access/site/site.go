@@ -25,7 +25,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Files are the paths of PEM files. Each may be empty, but Certificate and Key only together.
+// Files are the paths of PEM files. All are optional, but Certificate and Key must be set together.
 type Files struct {
 	Authority   string // certificates of the site's authority
 	Certificate string // this machine's certificate, followed by those of intermediate authorities
@@ -47,13 +47,13 @@ type Certificates struct {
 	failing bool       // the last attempt to read them failed, and that was logged
 }
 
-// contents are the Files at one time. They are never changed.
+// contents is an immutable result of reading the Files.
 type contents struct {
 	roots *x509.CertPool   // the site's authority; nil: none
 	own   *tls.Certificate // nil: this machine has none
 }
 
-// Open reads the files. It returns nil if there are none.
+// Open reads the files. It returns nil if f names none.
 //
 // Errors: errs.Invalid, naming the flag.
 func Open(f Files, log *slog.Logger) (*Certificates, error) {
@@ -109,8 +109,8 @@ func (c *Certificates) get() contents {
 	return c.current
 }
 
-// Server returns the TLS configuration for a client that has no certificate of the cluster. cluster is the
-// server's certificate of the cluster, which it shows if it has none of the site.
+// Server returns the TLS configuration for clients that don't ask for the cluster's certificate. The server
+// presents its certificate from the site's authority, or falls back to cluster if it has none.
 func (c *Certificates) Server(cluster []tls.Certificate) *tls.Config {
 	now := c.get()
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: cluster, NextProtos: []string{"h2", "http/1.1"}}
@@ -123,7 +123,8 @@ func (c *Certificates) Server(cluster []tls.Certificate) *tls.Config {
 	return cfg
 }
 
-// Joins reports whether the site's certificate lets this machine join as a kind. c may be nil.
+// Joins reports whether this machine can use its certificate from the site's authority to join as a machine of
+// kind k. c may be nil.
 func (c *Certificates) Joins(k authority.Kind) bool {
 	now := c.get()
 	if now.own == nil || now.roots == nil {

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Clients returns a function that names the user at the other end of a TCP connection, if that is a
-// process of this machine whose user the server trusts: root, the user of this process, and owner,
-// if that is not negative. For all others it returns "".
+// Clients returns a function that names the user at the other end of a TCP connection. That function returns ""
+// unless the client is another process on this machine, outside of any task, and runs as a trusted user. The
+// trusted users are root, the user of this process, and the user ID owner unless it is negative.
 //
 // `mezzo local` uses it, so that browsers and frameworks of the user who started it need no login.
 func Clients(owner int) func(net.Conn) string {
@@ -47,7 +47,7 @@ const maxEnvironBytes = 4 << 20
 // Variable returns the value of an environment variable of the process at the other end of a TCP
 // connection, as the process was started with it. It returns "" if the process is on another machine.
 //
-// An agent finds the tokens of executors this way that do not send them.
+// An agent uses it to find the token of an executor that does not send its token.
 func Variable(c net.Conn, name string) string {
 	_, inode, ok := clientOf(c)
 	if !ok {

@@ -4,9 +4,9 @@
 // Problem: an address such as 127.0.0.1 proves nothing. Tasks share the network of their
 // machine, and many of them run as root of their container.
 //
-// Idea: each server also listens on a unix socket, which has only its owner's permissions and
-// lies in a directory that containers don't see (Dir). The kernel says which process connected.
-// One in another PID namespace, as each container has, is nobody here.
+// Idea: each server also listens on a unix socket that only its owner can open, in a directory that containers
+// don't see (Dir). The kernel reports which process connected. Processes in another PID namespace, such as those
+// of containers, are refused.
 //
 //	mezzo ps ──▶ /run/mezzo/api/127.0.0.1:5050 ──▶ the kernel says "root" ──▶ admin
 //
@@ -14,5 +14,5 @@
 // browsers and frameworks of the user who started it need no login either. Agents know executors that
 // don't send their token by the environment of their process (Variable).
 //
-// Find tells commands the socket of the server at an address of this machine.
+// Commands use Find to get the socket of a server on this machine.
 package socket

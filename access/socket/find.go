@@ -41,9 +41,9 @@ func Find(ctx context.Context, address string) string {
 	return ""
 }
 
-// listening returns the addresses on which a server may listen that callers reach at host: host
-// itself, or all addresses. A server that listens on another address of this machine counts as
-// reachable at localhost, so that commands find it without --master.
+// listening returns the IP addresses that a local server for host may be listening on: those of host, and the
+// wildcard addresses. It returns nil if host is not this machine. For localhost it adds all other addresses of
+// this machine, so that commands find the server without --master.
 func listening(ctx context.Context, host string) []string {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

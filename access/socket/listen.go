@@ -27,8 +27,8 @@ type Listener struct {
 	trusted []int // user IDs
 }
 
-// Listen opens the socket of the server that listens on the TCP address addr. Besides root and the
-// user of this process it trusts owner, if that is not negative. Then the socket is owner's.
+// Listen opens the unix socket for the server at the TCP address addr. The Listener trusts root and the user of
+// this process. Unless owner is negative, it also trusts that user ID, and makes it the owner of the socket file.
 //
 // Errors: errs.Unsupported if this user has no directory for it.
 func Listen(addr net.Addr, owner int) (*Listener, error) {
@@ -70,8 +70,8 @@ func ownDir() (string, error) {
 	}
 	err := os.MkdirAll(dir, 0o711)
 	if err == nil && os.Geteuid() == 0 {
-		// Whoever started a server with sudo must reach its socket. What else is in the parent has
-		// permissions of its own.
+		// A user who started the server with sudo must be able to reach its socket. The other files in the parent
+		// directory are protected by their own permissions.
 		err = errors.Join(os.Chmod(filepath.Dir(dir), 0o711), os.Chmod(dir, 0o711))
 	}
 	if err != nil {
@@ -117,8 +117,7 @@ func (l *Listener) caller(c *net.UnixConn) (string, bool) {
 	return nameOf(int(peer.Uid)), true
 }
 
-// sameProcesses reports whether a process is in this one's PID namespace. Those of containers are
-// not.
+// sameProcesses reports whether process pid is in the same PID namespace as this process. Processes in containers are not.
 func sameProcesses(pid int) bool {
 	own, err1 := os.Readlink("/proc/self/ns/pid")
 	other, err2 := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid))

@@ -19,16 +19,16 @@ import (
 	"mezzo/internal/errs"
 )
 
-// MaxBytes bounds a token. Longer ones are not looked at.
+// MaxBytes is the maximum length of a token. Longer ones are refused without being parsed.
 const MaxBytes = 8 << 10
 
-// MinKeyBytes is the least length of a ContainerKey: as long as the signature.
+// MinKeyBytes is the minimum length of a ContainerKey. It equals the length of the signature.
 const MinKeyBytes = 32
 
 // ContainerKey signs and checks the tokens of one agent's containers.
 type ContainerKey []byte
 
-// containerClaims are Mesos's.
+// containerClaims are the claims in a container's token. They have the same names as in Mesos.
 type containerClaims struct {
 	jwt.RegisteredClaims
 	Framework string `json:"fid"`
@@ -47,7 +47,7 @@ func (k ContainerKey) Sign(c access.Container) (string, error) {
 	return text, nil
 }
 
-// MustSign is Sign. Signing with a secret in memory can't fail.
+// MustSign is like Sign, but panics on an error. Signing with a key in memory is not expected to fail.
 func (k ContainerKey) MustSign(c access.Container) string {
 	text, err := k.Sign(c)
 	if err != nil {
@@ -72,14 +72,14 @@ func (k ContainerKey) Check(text string) (access.Container, error) {
 	}, nil
 }
 
-// callerClaims are those of a person or program that logged in.
+// callerClaims are the claims in the token of a person or program that logged in.
 type callerClaims struct {
 	jwt.RegisteredClaims
 	Level string `json:"access,omitempty"`
 }
 
-// Sign returns a token with which c can log in until expires. If agent is not empty, the token is only valid
-// at the agent with this host name or address, so that a stolen agent can't use it anywhere else.
+// Sign returns a token with which c can log in until expires. If agent is not empty, the token is valid only at
+// the agent with this host name or address, so that a compromised agent can't use it anywhere else.
 func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Time) (string, error) {
 	claims := callerClaims{
 		RegisteredClaims: jwt.RegisteredClaims{Subject: c.Principal, ExpiresAt: jwt.NewNumericDate(expires)},
@@ -95,9 +95,9 @@ func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Ti
 	return text, nil
 }
 
-// Check returns the caller that a token was made for. It accepts tokens signed by any of the
-// keys, so that a key can be replaced while tokens of the one before are in use. On agents, isOwn reports
-// whether a name is that of this machine; on masters it is nil.
+// Check verifies a token and returns the caller that it was issued to. It accepts any of the keys, so that old
+// tokens stay valid while a key is replaced. A token for one agent is accepted only if isOwn returns true for that
+// agent's name. Masters pass a nil isOwn, and so refuse all such tokens.
 //
 // Errors: errs.Invalid.
 func Check(keys []ed25519.PublicKey, text string, isOwn func(name string) bool, now time.Time) (access.Caller, error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// What the provider knows and shows.
+// The client ID that the provider accepts, and the code that it asks the user to enter.
 const (
 	ClientID = "mezzo"
 	UserCode = "WDJB-MJHT"
@@ -60,7 +60,7 @@ func Start(tb testing.TB) *Provider {
 	return p
 }
 
-// Token returns an ID token for ann@example.org in the group dev, in which some claims are replaced.
+// Token returns an ID token for ann@example.org in the group dev. The claims in replaced override the default ones.
 func (p *Provider) Token(replaced map[string]any) string {
 	claims := jwt.MapClaims{
 		"iss": p.URL, "aud": ClientID, "sub": "17", "exp": time.Now().Add(time.Hour).Unix(),
