@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// An agent may have been stolen, so it never gets the user's own token. It gets one that is valid nowhere else.
+// An agent may be compromised, so it never gets the user's own token. It gets one that is valid nowhere else.
 
 // agentToken is a token for one agent.
 type agentToken struct {
@@ -38,7 +38,7 @@ func (s *session) toAgent(r *http.Request, now time.Time) (*http.Response, error
 	return resp, err
 }
 
-// tokenFor returns a token for the agent at host. If it has none, it asks one master after the other.
+// tokenFor returns a token for the agent at host. If no fresh token is cached, it asks the masters in turn.
 func (s *session) tokenFor(ctx context.Context, host string, now time.Time) (text string, err error) {
 	if known, ok := s.agents.Load(host); ok && now.Before(known.(agentToken).renewAt) {
 		return known.(agentToken).text, nil

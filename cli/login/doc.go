@@ -1,7 +1,8 @@
 // Package login keeps the logins of a user on this machine, and sends the right one with each
 // request of the command line.
 //
-// A login belongs to a cluster. For a cluster with certificates it is a token that expires,
-// and the authority that signed the certificates; the token goes to masters and agents alike.
-// For a cluster without, it is the principal and its secret, which go to the masters alone.
+// A login belongs to a cluster. If the cluster has certificates, the login is a token that expires, plus the
+// certificate of the cluster's authority. Only masters get that token; each agent gets a separate one that is
+// valid nowhere else. If the cluster has no certificates, the login is a principal and its secret, which only
+// masters get.
 package login

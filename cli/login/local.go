@@ -38,9 +38,9 @@ func (s *sockets) path(ctx context.Context, address string) string {
 	return path
 }
 
-// trusted returns the session of a user whom the server at an address trusts, or nil. If that is a
-// master whose cluster has certificates, it gives out a token, with which the user can reach
-// the other machines of the cluster, too.
+// trusted returns a session that uses the unix socket of the server at address, or nil if this user can't use such
+// a socket. If the server is a master of a cluster with certificates, the session also gets a token for reaching
+// the other machines.
 func (t *Transport) trusted(ctx context.Context, address string) *session {
 	if t.Local == nil {
 		return nil

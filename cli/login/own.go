@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// PutOwn stores the login that `mezzo local` makes for the user who started it. It is for the server
-// that listens on a port of this machine, and has a file of its own, so that clusters that start at
-// the same time don't disturb each other. Commands use it if they find no socket of that server: a
-// proxy, a container or a VM may be between them.
+// PutOwn stores the login that `mezzo local` creates for the user who started it. Each port gets a separate file,
+// so that clusters that start at the same time don't overwrite each other's logins. Commands use this login if
+// they can't find the server's unix socket, for example because the server is behind a proxy or in a container or
+// VM.
 func (s Store) PutOwn(port string, l Login) error {
 	text, err := json.Marshal(l)
 	if err != nil {
@@ -45,8 +45,8 @@ func (s Store) ownPath(port string) string {
 	return filepath.Join(filepath.Dir(s.Path), "local", filepath.Base(port)+".json")
 }
 
-// own returns what PutOwn stored for an address of this machine; false if there is nothing that is
-// still valid.
+// own returns the login that PutOwn stored for the port of a loopback address. It returns false if there is none
+// or it has expired.
 func (s Store) own(address string, now time.Time) (l Login, ok bool) {
 	host, port, err := net.SplitHostPort(address)
 	if ip := net.ParseIP(host); err != nil || host != "localhost" && !ip.IsLoopback() {

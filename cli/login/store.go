@@ -29,7 +29,7 @@ type Login struct {
 // Store is the file with a user's logins. Nobody else can read it.
 type Store struct{ Path string }
 
-// DefaultPath returns the place of the file, as the environment says.
+// DefaultPath returns the path of the logins file: below $XDG_CONFIG_HOME if that is set, and otherwise below $HOME/.config.
 func DefaultPath(env func(string) string) string {
 	if dir := env("XDG_CONFIG_HOME"); dir != "" {
 		return filepath.Join(dir, "mezzo", "logins.json")
@@ -59,7 +59,7 @@ func (s Store) All() ([]Login, error) {
 	return f.Logins, nil
 }
 
-// Put stores a login in place of any other for one of the same masters.
+// Put stores a login. It replaces all stored logins that have a master in common with it.
 func (s Store) Put(l Login) error {
 	return s.change(l.Masters, func(rest []Login) []Login { return append(rest, l) })
 }

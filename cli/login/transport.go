@@ -50,13 +50,13 @@ type session struct {
 	agents   sync.Map               // host → agentToken
 }
 
-// secured are the transports to machines that have a certificate of the cluster.
+// secured has the TLS transports for a cluster's agents and masters.
 type secured struct{ agents, masters *http.Transport }
 
 type toMaster struct{}
 
-// ToMaster returns a context for requests that are meant for a master. Transport sends them to nobody
-// else.
+// ToMaster returns a context that marks requests as meant for a master. Over TLS, Transport then verifies the
+// server with Transport.Master.
 func ToMaster(ctx context.Context) context.Context { return context.WithValue(ctx, toMaster{}, true) }
 
 // RoundTrip implements http.RoundTripper.
@@ -106,9 +106,9 @@ func (s *session) toMaster(r *http.Request) (*http.Response, error) {
 	return s.secure.masters.RoundTrip(r)
 }
 
-// session returns the login for a host. A process talks to one cluster: once it spoke to a
-// master with a login, hosts that it does not know are agents and masters of the same cluster.
-// With TLS they have to prove that; without, they get no secret.
+// session returns the session to use for host, or nil if there is no login for it. A process talks to only one
+// cluster, so the first session is reused for all later hosts. With TLS, those hosts must have a certificate of
+// the cluster. Without TLS, only the masters that the login lists get the secret.
 func (t *Transport) session(ctx context.Context, host string) (*session, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -155,8 +155,8 @@ func (t *Transport) session(ctx context.Context, host string) (*session, error) 
 	return s, nil
 }
 
-// trusting returns transports that accept servers with a certificate of an authority; false if
-// the authority's own certificate is damaged.
+// trusting returns transports that accept servers whose certificate was signed by authority, a certificate in PEM.
+// It returns false if authority can't be parsed.
 func (t *Transport) trusting(authority string) (*secured, bool) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM([]byte(authority)) {
@@ -172,8 +172,8 @@ func (t *Transport) trusting(authority string) (*secured, bool) {
 	return s, true
 }
 
-// Once returns the transport with which a user logs in, with l or with a certificate. master is
-// Transport.Master.
+// Once returns a transport for the requests that log a user in. It authenticates with l or with the client
+// certificates, and ignores stored logins. For master, see Transport.Master.
 func Once(l Login, master func(tls.ConnectionState) error, certificates ...tls.Certificate) http.RoundTripper {
 	return &Transport{
 		Base: http.DefaultTransport.(*http.Transport).Clone(), Now: time.Now, Master: master,
