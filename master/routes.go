@@ -70,7 +70,7 @@ func (m *Master) routes() map[string]http.HandlerFunc {
 // ServeHTTP implements http.Handler: it serves the HTTP API, and gRPC.
 func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if isGRPC(r) {
-		if machinesOnly(m.deps).admit(w, r) {
+		if r.Method != http.MethodPost || machinesOnly(m.deps).admit(w, r) { // gRPC answers other methods with 405
 			m.grpc.ServeHTTP(w, r)
 		}
 		return
