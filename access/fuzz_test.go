@@ -24,3 +24,18 @@ func FuzzRules(f *testing.F) {
 		}
 	})
 }
+
+// FuzzCredentials: no file makes the parser panic, or lets somebody in without a principal and a secret.
+func FuzzCredentials(f *testing.F) {
+	f.Add("web w\nads a", "web", "w")
+	f.Add(`{"credentials": [{"principal": "ann", "certificate": true, "access": "admin"}]}`, "ann", "")
+	f.Fuzz(func(t *testing.T, text, principal, secret string) {
+		logins, err := access.ParseCredentials([]byte(text), access.Framework)
+		if err != nil {
+			return
+		}
+		if c, ok := logins.Login(principal, secret); ok && (principal == "" || secret == "" || c.Principal != principal || c.Level == "") {
+			t.Errorf("%q logs in with %q as %+v", principal, secret, c)
+		}
+	})
+}

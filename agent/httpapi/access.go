@@ -55,7 +55,17 @@ func (s *Server) mayCall(w http.ResponseWriter, r *http.Request, call *agent.Cal
 	if !known {
 		return true // the agent does not know it either, and says so
 	}
-	return s.Guard.Allow(w, r, needs...)
+	if !s.Guard.Allow(w, r, needs...) {
+		return false
+	}
+	if area == access.Write {
+		what := call.GetType().String()
+		if len(needs) > 0 && needs[0].Object.Container != "" {
+			what += fmt.Sprintf(" in container %.300s", needs[0].Object.Container)
+		}
+		s.Guard.Changed(r, what)
+	}
+	return true
 }
 
 // owners implements access.Node: it looks up the user and the principal of a container, to authorize a call.

@@ -69,13 +69,14 @@ func TestAccess(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := token.ContainerKey(strings.Repeat("k", token.MinKeyBytes))
+	var audit strings.Builder
 	quiet := slog.New(slog.DiscardHandler)
 	rules := `{"view_containers": [{"principals": {"values": ["half"]}, "users": {"type": "NONE"}}],
 		"view_flags": [{"principals": {"values": ["half"]}, "flags": {"type": "NONE"}}],
 		"view_roles": [{"principals": {"values": ["half"]}, "roles": {"type": "NONE"}}],
 		"get_endpoints": [{"principals": {"values": ["half"]}, "paths": {"values": ["/logging/toggle"]}}, {"principals": {"values": ["half"]}, "paths": {"type": "NONE"}}]}`
 	s.Guard, err = guard.New(guard.Config{Login: guard.Logins{Read: true, Write: true, Executors: true}, Credentials: path, Level: access.Framework, Rules: rules},
-		guard.Deps{Log: quiet, Audit: quiet, Token: func(text string) (access.Caller, error) {
+		guard.Deps{Log: quiet, Audit: slog.New(slog.NewTextHandler(&audit, nil)), Token: func(text string) (access.Caller, error) {
 			c, err := key.Check(text)
 			return access.Caller{Container: &c}, err
 		}})
@@ -150,6 +151,11 @@ func TestAccess(t *testing.T) {
 		if text := w.Body.String(); w.Code != row.status || !strings.Contains(text, row.says) || row.hides != "" && strings.Contains(text, row.hides) {
 			t.Errorf("%s: %d %.300s, want %d with %q and without %q", row.name, w.Code, text, row.status, row.says, row.hides)
 		}
+	}
+	remove := `{"type":"REMOVE_VOLUME","remove_volume":{"name":"none","role":"web","principal":"` + owner + `"}}`
+	do(s, http.MethodPost, "/api/v1", http.Header{"Content-Type": {"application/json"}, "Authorization": {own}}, []byte(remove))
+	if log := audit.String(); strings.Count(log, "msg=changed") != 1 || !strings.Contains(log, "what=REMOVE_VOLUME") {
+		t.Errorf("the audit log should have the one change that was allowed:\n%s", log)
 	}
 }
 
