@@ -111,11 +111,11 @@ func tryTerminal(t *testing.T, c *native.Cluster, args ...string) {
 	testenv.Until(t, "a prompt", func() bool { return strings.Contains(screen.String(), "# ") })
 	for _, step := range []struct{ typed, shows string }{
 		{"stty size\r", "30 99"},
-		// Not the echo of what is typed: until the shell has left its line editor, a
-		// Ctrl-C is a key like any other.
-		{"echo $((60+3)); sleep 1000\r", "63"},
-		{"\x03", "^C"},
-		{"echo $((40+2)); tty\r", "42"},
+		// The program itself reports that it runs: a Ctrl-C before that would not reach it. No text that
+		// is waited for may be part of the typed line, or of a random task ID.
+		{`awk 'BEGIN { print "now" "reading"; fflush(); while (getline > 0); }'` + "\r", "nowreading"},
+		{"\x03", "^C\r\n"},
+		{"echo sum$((40+2)); tty\r", "sum42"},
 		{"echo ${TERM}inal\r", "vt100inal"},
 	} {
 		if _, err := typed.Write([]byte(step.typed)); err != nil {
