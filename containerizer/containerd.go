@@ -107,8 +107,8 @@ func (e *containerdEngine) snapshots() snapshots.Snapshotter {
 	return e.client.SnapshotService(e.cfg.Snapshotter)
 }
 
-// create makes the container's record, and then its process by the shim and runc. The sources of mounts are
-// bound in n.pins only during that call, because runc accepts paths and no opened files.
+// create makes the container's record, and then its process by the shim and runc. runc takes paths, not
+// open files, so the sources of mounts are bind-mounted below n.pins during that call.
 func (e *containerdEngine) create(ctx context.Context, n creation) (uint32, program, error) {
 	ctx = e.context(ctx)
 	spec, err := typeurl.MarshalAny(n.spec)
@@ -176,9 +176,8 @@ func (e *containerdEngine) create(ctx context.Context, n creation) (uint32, prog
 // of the same container.
 const createPatience = time.Minute
 
-// createTask creates a container's process. If an agent is killed during a launch, containerd
-// still removes what that launch had made while the next agent launches the container again;
-// createTask then waits and repeats.
+// createTask creates a container's process. It retries while containerd cleans up the unfinished launch of
+// an agent that was killed.
 func (e *containerdEngine) createTask(ctx context.Context, req *tasks.CreateTaskRequest) (*tasks.CreateTaskResponse, error) {
 	for deadline := time.Now().Add(createPatience); ; {
 		r, err := e.client.TaskService().Create(ctx, req)

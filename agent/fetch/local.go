@@ -87,7 +87,7 @@ func openAs(j Job, path string) (*os.File, error) {
 	return o.file, o.err
 }
 
-// becomeForFiles gives this thread, and no other, the rights to files of the job's user. When its user ID
+// becomeForFiles sets only this thread's fsuid, fsgid and groups to those of the job's user. When its user ID
 // for files changes, the kernel also drops the capabilities that would overrule these rights.
 func becomeForFiles(j Job) error {
 	groups := groupsOf(j)

@@ -84,10 +84,10 @@ type (
 		Limitation *isolator.Limitation
 	}
 
-	// Expired reports that the task ran for its max_completion_time. Due returns it.
+	// Expired reports that the task ran for its max_completion_time. The method Due produces this event.
 	Expired struct{}
 
-	// GraceOver reports that the grace period of a killed task is over. Due returns it.
+	// GraceOver reports that the grace period of a killed task is over. The method Due produces this event.
 	GraceOver struct{}
 
 	// News reports a change of a running task, such as its health.
@@ -102,7 +102,7 @@ type (
 	// Give reports that the task is sent to its executor.
 	Give struct{}
 
-	// Reported reports that the executor reported a state. The owner passes it on.
+	// Reported carries a state from the executor. The agent's core forwards the update.
 	Reported struct{ State v1.TaskState }
 
 	// Lost reports that the container is gone and nobody saw its end, because the machine was rebooted; or

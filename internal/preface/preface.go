@@ -5,9 +5,9 @@
 // gRPC's own server costs fewer goroutines and less memory for each agent than net/http's,
 // but serves nothing else, and a client of the plain API may speak HTTP/2 too.
 //
-// Idea: an HTTP/2 client begins with fixed bytes and its settings. Mark adds a setting
-// that says nothing to other servers (how long a list of headers may be) with a value
-// that no other client has. A connection without the mark is still served, by net/http.
+// Idea: an HTTP/2 client begins with fixed bytes and its settings. Mark sets SETTINGS_MAX_HEADER_LIST_SIZE
+// to a value that no other client uses, and that is harmless to other servers. A connection without the
+// mark is still served, by net/http.
 //
 //	PRI * HTTP/2.0 SM   SETTINGS  max header list = 1 MiB + 21 → Agent
 //	PRI * HTTP/2.0 SM   SETTINGS  …                            → Other
@@ -35,7 +35,7 @@ const (
 // mark is added to a Kind to make the value of the setting.
 const mark = 1<<20 + 20
 
-// Setting returns the longest list of headers that makes a client's connections known as k.
+// Setting returns the value of SETTINGS_MAX_HEADER_LIST_SIZE that identifies k.
 func Setting(k Kind) uint32 { return mark + uint32(k) }
 
 // Mark returns the option with which a gRPC client sends that setting.

@@ -34,14 +34,14 @@ type Config struct {
 // node is a living variable. All nodes are in a ring, ordered by position.
 type node struct {
 	Variable
-	at         uint64 // position of the last entry that has it; above version if it was repeated
+	at         uint64 // position of its latest entry; above version if cleaning appended it again
 	prev, next *node
 }
 
 // bytes returns about how much a node takes in the log.
 func (n *node) bytes() int64 { return int64(len(n.name) + len(n.value) + 16) }
 
-// extent is the size of one entry that is not truncated, as a running sum.
+// extent records the log's cumulative size at one entry that is not truncated.
 type extent struct {
 	position uint64
 	sum      int64 // bytes of all entries up to this one, since Open
@@ -113,7 +113,7 @@ func (s *State) follow(ctx context.Context) {
 func (s *State) replay(end uint64) error {
 	s.mu.Lock()
 	from, begin := s.applied, s.log.Begin()
-	if from < begin { // what still lives of the truncated entries is repeated behind begin
+	if from < begin { // live variables of truncated entries were appended again, from begin on
 		for s.ring.next != &s.ring && s.ring.next.at < begin {
 			s.remove(s.ring.next.name)
 		}
