@@ -207,6 +207,7 @@ func (l *loggingIn) authority(ctx context.Context, path string) (string, error) 
 }
 
 // systemRoot returns the authority of a chain of certificates if this machine trusts it; otherwise nil.
+// It does not check the host name: the request that logs in does.
 func systemRoot(chain []*x509.Certificate) *x509.Certificate {
 	options := x509.VerifyOptions{Intermediates: x509.NewCertPool()}
 	for _, c := range chain[1:] {

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/internal/lanes"
-
 	"mezzo/access/authority"
+	"mezzo/internal/lanes"
 	"mezzo/internal/preface"
 )
 
