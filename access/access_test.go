@@ -1,10 +1,5 @@
 package access_test
 
-// Goal: rules mean what they mean in Mesos, levels mean what docs/security.md says, and no
-// call is forgotten.
-// Method: rows of callers, actions and objects with the decision and its reason; the tables
-// against the API's descriptors.
-
 import (
 	"errors"
 	"strings"
@@ -21,7 +16,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-const example = `{
+// exampleRules is a non-permissive ACL file that several tests share.
+const exampleRules = `{
   "register_frameworks": [
     {"principals": {"values": ["web"]}, "roles": {"values": ["www", "eng/%"]}},
     {"principals": {"values": ["web"]}, "roles": {"type": "NONE"}}
@@ -36,7 +32,8 @@ const example = `{
   "permissive": false
 }`
 
-func parse(t *testing.T, text string) *access.Policy {
+// parsePolicy returns the Policy for the ACL file text.
+func parsePolicy(t *testing.T, text string) *access.Policy {
 	t.Helper()
 	r, err := access.ParseRules([]byte(text))
 	if err != nil {
@@ -45,49 +42,74 @@ func parse(t *testing.T, text string) *access.Policy {
 	return access.NewPolicy(r)
 }
 
+// TestDecisions checks the outcome and the explanation of Policy.Decide. Rules must behave as in
+// Mesos, and access levels as docs/security.md describes.
 func TestDecisions(t *testing.T) {
-	strict, lax := parse(t, example), access.NewPolicy(nil)
-	web, ops, nobody := access.Caller{Principal: "web"}, access.Caller{Principal: "ops"}, access.Caller{}
+	strict, lax := parsePolicy(t, exampleRules), access.NewPolicy(nil)
+	web, ops, anonymous := access.Caller{Principal: "web"}, access.Caller{Principal: "ops"}, access.Caller{}
 	as := func(name string, l access.Level) access.Caller { return access.Caller{Principal: name, Level: l} }
-	inside := access.Caller{Container: &access.Container{ID: "c1"}}
+	container := access.Caller{Container: &access.Container{ID: "c1"}}
 	for _, row := range []struct {
 		policy *access.Policy
 		caller access.Caller
 		action access.Action
 		object access.Object
-		want   string // the decision in words
+		want   string // the expected Decision.String
 	}{
-		// Rules, in their order.
-		{strict, web, access.RegisterFrameworks, access.Object{Value: "www"}, `web may register_frameworks for roles "www": rule 1 of register_frameworks decides`},
-		{strict, web, access.RegisterFrameworks, access.Object{Value: "eng/ads"}, `web may register_frameworks for roles "eng/ads": rule 1 of register_frameworks decides`},
-		{strict, web, access.RegisterFrameworks, access.Object{Value: "eng"}, `web may not register_frameworks for roles "eng": rule 2 of register_frameworks decides`},
-		{strict, ops, access.RegisterFrameworks, access.Object{Value: "www"}, `ops may not register_frameworks for roles "www": no rule matches, and the rules are not permissive`},
+		// The first matching rule decides.
+		{strict, web, access.RegisterFrameworks, access.Object{Value: "www"},
+			`web may register_frameworks for roles "www": rule 1 of register_frameworks decides`},
+		{strict, web, access.RegisterFrameworks, access.Object{Value: "eng/ads"},
+			`web may register_frameworks for roles "eng/ads": rule 1 of register_frameworks decides`},
+		{strict, web, access.RegisterFrameworks, access.Object{Value: "eng"},
+			`web may not register_frameworks for roles "eng": rule 2 of register_frameworks decides`},
+		{strict, ops, access.RegisterFrameworks, access.Object{Value: "www"},
+			`ops may not register_frameworks for roles "www": no rule matches, and the rules are not permissive`},
 		{strict, web, access.RunTasks, access.Object{Value: "root"}, `web may not run_tasks for users "root": rule 1 of run_tasks decides`},
 		{strict, web, access.RunTasks, access.Object{Value: "nobody"}, `web may run_tasks for users "nobody": rule 2 of run_tasks decides`},
-		{strict, nobody, access.RunTasks, access.Object{Value: "nobody"}, `anonymous may run_tasks for users "nobody": rule 2 of run_tasks decides`},
+		{strict, anonymous, access.RunTasks, access.Object{Value: "nobody"},
+			`anonymous may run_tasks for users "nobody": rule 2 of run_tasks decides`},
 		{strict, ops, access.SetLogLevel, access.Object{}, `ops may set_log_level for any of the level: rule 1 of set_log_level decides`},
-		{strict, web, access.SetLogLevel, access.Object{}, `web may not set_log_level for any of the level: no rule matches, and the rules are not permissive`},
-		{lax, nobody, access.UpdateQuotas, access.Object{Value: "eng"}, `anonymous may update_quotas for roles "eng": no rule matches, and the rules are permissive`},
+		{strict, web, access.SetLogLevel, access.Object{},
+			`web may not set_log_level for any of the level: no rule matches, and the rules are not permissive`},
+		{lax, anonymous, access.UpdateQuotas, access.Object{Value: "eng"},
+			`anonymous may update_quotas for roles "eng": no rule matches, and the rules are permissive`},
 
 		// A rule wins over a level, a level over permissive.
-		{strict, as("web", access.Viewer), access.UseHost, access.Object{Value: access.HostPaths}, `web may use_host for features "paths": rule 1 of use_host decides`},
-		{strict, as("web", access.Viewer), access.UseHost, access.Object{Value: access.HostRoot}, `web may not use_host for features "root": no rule matches, and its access level is viewer`},
-		{strict, as("ann", access.Admin), access.UseHost, access.Object{Value: access.HostRoot}, `ann may use_host for features "root": no rule matches, and its access level is admin`},
-		{lax, as("ann", access.Operator), access.UseHost, access.Object{Value: access.HostRoot}, `ann may not use_host for features "root": no rule matches, and its access level is operator`},
-		{lax, as("ann", access.Operator), access.UpdateQuotas, access.Object{Value: "eng"}, `ann may update_quotas for roles "eng": no rule matches, and its access level is operator`},
-		{lax, as("ann", access.Viewer), access.ViewTasks, access.Object{Value: "root"}, `ann may view_tasks for users "root": no rule matches, and its access level is viewer`},
-		{lax, as("ann", access.Viewer), access.AccessSandboxes, access.Object{Value: "root", Owner: "ann"}, `ann may not access_sandboxes for users "root": no rule matches, and its access level is viewer`},
-		{lax, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "web", Owner: "web"}, `web may teardown_frameworks for framework_principals "web": no rule matches, and its access level is framework`},
-		{lax, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "ads", Owner: "ads"}, `web may not teardown_frameworks for framework_principals "ads": no rule matches, and its access level is framework`},
-		{lax, as("", access.Framework), access.TeardownFrameworks, access.Object{}, `anonymous may not teardown_frameworks for any of the framework_principals: no rule matches, and its access level is framework`},
+		{strict, as("web", access.Viewer), access.UseHost, access.Object{Value: access.HostPaths},
+			`web may use_host for features "paths": rule 1 of use_host decides`},
+		{strict, as("web", access.Viewer), access.UseHost, access.Object{Value: access.HostRoot},
+			`web may not use_host for features "root": no rule matches, and its access level is viewer`},
+		{strict, as("ann", access.Admin), access.UseHost, access.Object{Value: access.HostRoot},
+			`ann may use_host for features "root": no rule matches, and its access level is admin`},
+		{lax, as("ann", access.Operator), access.UseHost, access.Object{Value: access.HostRoot},
+			`ann may not use_host for features "root": no rule matches, and its access level is operator`},
+		{lax, as("ann", access.Operator), access.UpdateQuotas, access.Object{Value: "eng"},
+			`ann may update_quotas for roles "eng": no rule matches, and its access level is operator`},
+		{lax, as("ann", access.Viewer), access.ViewTasks, access.Object{Value: "root"},
+			`ann may view_tasks for users "root": no rule matches, and its access level is viewer`},
+		{lax, as("ann", access.Viewer), access.AccessSandboxes, access.Object{Value: "root", Owner: "ann"},
+			`ann may not access_sandboxes for users "root": no rule matches, and its access level is viewer`},
+		{lax, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "web", Owner: "web"},
+			`web may teardown_frameworks for framework_principals "web": no rule matches, and its access level is framework`},
+		{lax, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "ads", Owner: "ads"},
+			`web may not teardown_frameworks for framework_principals "ads": no rule matches, and its access level is framework`},
+		{lax, as("", access.Framework), access.TeardownFrameworks, access.Object{},
+			`anonymous may not teardown_frameworks for any of the framework_principals: no rule matches, and its access level is framework`},
 
-		// Containers.
-		{lax, inside, access.KillNestedContainers, access.Object{Container: "c1"}, `container c1 may kill_nested_containers for any of the users: a container's token opens that container alone`},
-		{lax, inside, access.KillNestedContainers, access.Object{Container: "c2"}, `container c1 may not kill_nested_containers for any of the users: a container's token opens that container alone`},
-		{lax, inside, access.ViewTasks, access.Object{Container: "c1"}, `container c1 may not view_tasks for any of the users: a container's token opens that container alone`},
-		{lax, access.Caller{Container: &access.Container{}}, access.KillNestedContainers, access.Object{}, `container  may not kill_nested_containers for any of the users: a container's token opens that container alone`},
+		// A container's token allows only container actions, and only on that container.
+		{lax, container, access.KillNestedContainers, access.Object{Container: "c1"},
+			`container c1 may kill_nested_containers for any of the users: a container's token opens that container alone`},
+		{lax, container, access.KillNestedContainers, access.Object{Container: "c2"},
+			`container c1 may not kill_nested_containers for any of the users: a container's token opens that container alone`},
+		{lax, container, access.ViewTasks, access.Object{Container: "c1"},
+			`container c1 may not view_tasks for any of the users: a container's token opens that container alone`},
+		{lax, access.Caller{Container: &access.Container{}}, access.KillNestedContainers, access.Object{},
+			`container  may not kill_nested_containers for any of the users: a container's token opens that container alone`},
 
-		{lax, as("ann", access.Admin), "fly", access.Object{}, `ann may not fly for any of the : no rule matches, and its access level is admin`},
+		// An unknown action is denied even to an admin.
+		{lax, as("ann", access.Admin), "fly", access.Object{},
+			`ann may not fly for any of the : no rule matches, and its access level is admin`},
 	} {
 		if got := row.policy.Decide(row.caller, access.Need{Action: row.action, Object: row.object}).String(); got != row.want {
 			t.Errorf("got  %s\nwant %s", got, row.want)
@@ -95,28 +117,35 @@ func TestDecisions(t *testing.T) {
 	}
 }
 
-// TestAllowsAll: an answer that is not filtered shows nothing that a filter would hide.
+// TestAllowsAll checks that AllowsAll, which lets a server skip filtering a response, returns true
+// only when the caller may see every object.
 func TestAllowsAll(t *testing.T) {
 	for name, row := range map[string]struct {
 		text   string
 		caller access.Caller
 		want   bool
 	}{
-		"no rules":                  {`{}`, access.Caller{Principal: "a"}, true},
-		"not permissive":            {`{"permissive": false}`, access.Caller{Principal: "a"}, false},
-		"viewer":                    {`{"permissive": false}`, access.Caller{Principal: "a", Level: access.Viewer}, true},
-		"framework":                 {`{}`, access.Caller{Principal: "a", Level: access.Framework}, false},
-		"any user":                  {`{"permissive": false, "view_tasks": [{"principals": {"values": ["a"]}, "users": {"type": "ANY"}}]}`, access.Caller{Principal: "a"}, true},
-		"one user forbidden before": {`{"view_tasks": [{"principals": {"values": ["a"]}, "users": {"values": ["u"]}}, {"principals": {"type": "ANY"}, "users": {"type": "ANY"}}]}`, access.Caller{Principal: "a"}, false},
-		"somebody else's rule":      {`{"view_tasks": [{"principals": {"values": ["b"]}, "users": {"type": "NONE"}}]}`, access.Caller{Principal: "a"}, true},
-		"forbidden":                 {`{"view_tasks": [{"principals": {"type": "NONE"}, "users": {"type": "ANY"}}]}`, access.Caller{Principal: "a"}, false},
+		"no rules":       {`{}`, access.Caller{Principal: "a"}, true},
+		"not permissive": {`{"permissive": false}`, access.Caller{Principal: "a"}, false},
+		"viewer":         {`{"permissive": false}`, access.Caller{Principal: "a", Level: access.Viewer}, true},
+		"framework":      {`{}`, access.Caller{Principal: "a", Level: access.Framework}, false},
+		"any user": {`{"permissive": false, "view_tasks": [{"principals": {"values": ["a"]}, "users": {"type": "ANY"}}]}`,
+			access.Caller{Principal: "a"}, true},
+		"first rule names one user": {`{"view_tasks": [{"principals": {"values": ["a"]}, "users": {"values": ["u"]}}, {"principals": {"type": "ANY"}, "users": {"type": "ANY"}}]}`,
+			access.Caller{Principal: "a"}, false},
+		"somebody else's rule": {`{"view_tasks": [{"principals": {"values": ["b"]}, "users": {"type": "NONE"}}]}`,
+			access.Caller{Principal: "a"}, true},
+		"forbidden": {`{"view_tasks": [{"principals": {"type": "NONE"}, "users": {"type": "ANY"}}]}`,
+			access.Caller{Principal: "a"}, false},
 	} {
-		if got := parse(t, row.text).AllowsAll(row.caller, access.ViewTasks); got != row.want {
+		if got := parsePolicy(t, row.text).AllowsAll(row.caller, access.ViewTasks); got != row.want {
 			t.Errorf("%s: %v, want %v", name, got, row.want)
 		}
 	}
 }
 
+// TestRuleErrors checks that ParseRules rejects malformed ACL files with an error that locates the
+// mistake.
 func TestRuleErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		`[]`:                   "the rules are not a JSON object",
@@ -124,10 +153,15 @@ func TestRuleErrors(t *testing.T) {
 		`{"permissive": "no"}`: "permissive is neither true nor false",
 		`{"run_task": []}`:     `"run_task" is not an action, did you mean "run_tasks"`,
 		`{"run_tasks": {}}`:    "run_tasks: expecting a list of rules",
-		`{"run_tasks": [{"principals": {"type": "ANY"}}]}`:                                                 "run_tasks: rule 1, expecting principals and users: one of them is missing",
-		`{"run_tasks": [{"principals": {"type": "ANY"}, "roles": {"type": "ANY"}}]}`:                       `run_tasks: rule 1 has "roles", expecting principals and users`,
-		`{"run_tasks": [{"principals": {"type": "ALL"}, "users": {"type": "ANY"}}]}`:                       `run_tasks: rule 1, expecting principals and users: type "ALL" is not SOME, ANY or NONE`,
-		`{"run_tasks": [{"principals": "a", "users": {"type": "ANY"}}]}`:                                   `run_tasks: rule 1, expecting principals and users: each is {"values": ["a", "b"]}, {"type": "ANY"} or {"type": "NONE"}`,
+
+		`{"run_tasks": [{"principals": {"type": "ANY"}}]}`: "run_tasks: rule 1, expecting principals and users: one of them is missing",
+
+		`{"run_tasks": [{"principals": {"type": "ANY"}, "roles": {"type": "ANY"}}]}`: `run_tasks: rule 1 has "roles", expecting principals and users`,
+
+		`{"run_tasks": [{"principals": {"type": "ALL"}, "users": {"type": "ANY"}}]}`: `run_tasks: rule 1, expecting principals and users: type "ALL" is not SOME, ANY or NONE`,
+
+		`{"run_tasks": [{"principals": "a", "users": {"type": "ANY"}}]}`: `run_tasks: rule 1, expecting principals and users: each is {"values": ["a", "b"]}, {"type": "ANY"} or {"type": "NONE"}`,
+
 		`{"run_tasks": [{"principals": {"type": "ANY"}, "users": {"type": "ANY"}}, {"principals": null}]}`: "run_tasks: rule 2, expecting",
 	} {
 		_, err := access.ParseRules([]byte(text))
@@ -137,24 +171,26 @@ func TestRuleErrors(t *testing.T) {
 	}
 }
 
-// state knows framework f, agent a and container c.
-type state struct{}
+// fakeState implements access.Cluster and access.Node. It contains framework "f", agent "a" and
+// three containers: "c" runs as joe on the host's file system, "image" runs in an image, and
+// "privileged" runs as root on the host's file system.
+type fakeState struct{}
 
-func (state) Framework(id ids.FrameworkID) (user, principal string) {
+func (fakeState) Framework(id ids.FrameworkID) (user, principal string) {
 	if id == "f" {
 		return "joe", "web"
 	}
 	return "", ""
 }
 
-func (state) Hostname(id ids.AgentID) string {
+func (fakeState) Hostname(id ids.AgentID) string {
 	if id == "a" {
 		return "n1"
 	}
 	return ""
 }
 
-func (state) Container(id *v1.ContainerID) access.Around {
+func (fakeState) Container(id *v1.ContainerID) access.Around {
 	switch id.GetValue() {
 	case "c":
 		return access.Around{User: "joe", Principal: "web", FrameworkUser: "root"}
@@ -166,11 +202,13 @@ func (state) Container(id *v1.ContainerID) access.Around {
 	return access.Around{}
 }
 
-// TestLaunchInside: a process gets from its agent what it has itself, and no more of the host.
+// TestLaunchInside checks that a container can use its token to launch nested containers and
+// sessions only if they gain no host access that the container lacks. The parent "nested" is unknown
+// to fakeState.
 func TestLaunchInside(t *testing.T) {
 	for _, row := range []struct {
-		in, call, command string
-		want              bool
+		parent, call, command string
+		want                  bool
 	}{
 		{"c", "session", `value: "id"`, true},
 		{"c", "session", `value: "id" user: "joe"`, true},
@@ -190,38 +228,42 @@ func TestLaunchInside(t *testing.T) {
 	} {
 		name := map[string]string{"session": "launch_nested_container_session", "container": "launch_nested_container"}[row.call]
 		call := &agent.Call{}
-		text := "type: " + strings.ToUpper(name) + " " + name + ` { container_id { value: "x" parent { value: "` + row.in + `" } } command { ` + row.command + ` } }`
+		text := "type: " + strings.ToUpper(name) + " " + name + ` { container_id { value: "x" parent { value: "` + row.parent +
+			`" } } command { ` + row.command + ` } }`
 		if err := prototext.Unmarshal([]byte(text), call); err != nil {
 			t.Fatal(err)
 		}
-		needs, _ := access.AgentCall(call, state{})
+		needs, _ := access.AgentCall(call, fakeState{})
 		got := true
 		for _, n := range needs {
-			got = got && access.NewPolicy(nil).Allows(access.Caller{Container: &access.Container{ID: ids.ContainerID(row.in)}}, n)
+			got = got && access.NewPolicy(nil).Allows(access.Caller{Container: &access.Container{ID: ids.ContainerID(row.parent)}}, n)
 		}
 		if got != row.want {
-			t.Errorf("%s in %s, %s: %v, want %v (%v)", row.call, row.in, row.command, got, row.want, needs)
+			t.Errorf("%s in %s, %s: %v, want %v (%v)", row.call, row.parent, row.command, got, row.want, needs)
 		}
 	}
 }
 
-// TestMoveReservation: a RESERVE that takes resources out of a reservation also needs the right to
-// end that one.
+// TestMoveReservation checks that a RESERVE that moves resources out of an existing reservation also
+// needs the permission to unreserve them, while refining a reservation does not.
 func TestMoveReservation(t *testing.T) {
-	const old, inner = `reservations { type: DYNAMIC role: "a" principal: "web" }`, `reservations { type: DYNAMIC role: "a/b" principal: "ads" }`
+	const old, inner = `reservations { type: DYNAMIC role: "a" principal: "web" }`,
+		`reservations { type: DYNAMIC role: "a/b" principal: "ads" }`
 	for _, row := range []struct{ source, to, want string }{
 		{``, inner, "reserve_resources a/b"},
 		{`source { name: "cpus" type: SCALAR }`, inner, "reserve_resources a/b"},
 		{`source { name: "cpus" type: SCALAR ` + old + `}`, old + inner, "reserve_resources a/b"},
 		{`source { name: "cpus" type: SCALAR ` + old + `}`, inner, "reserve_resources a/b, unreserve_resources web"},
-		{`source { name: "cpus" type: SCALAR role: "a" reservation { principal: "web" } }`, inner, "reserve_resources a/b, unreserve_resources web"},
+		{`source { name: "cpus" type: SCALAR role: "a" reservation { principal: "web" } }`,
+			inner, "reserve_resources a/b, unreserve_resources web"},
 	} {
 		call := &master.Call{}
-		text := `type: RESERVE_RESOURCES reserve_resources { agent_id { value: "a" } resources { name: "cpus" type: SCALAR ` + row.to + `}` + row.source + `}`
+		text := `type: RESERVE_RESOURCES reserve_resources { agent_id { value: "a" } resources { name: "cpus" type: SCALAR ` +
+			row.to + `}` + row.source + `}`
 		if err := prototext.Unmarshal([]byte(text), call); err != nil {
 			t.Fatal(err)
 		}
-		needs, _ := access.MasterCall(call, state{})
+		needs, _ := access.MasterCall(call, fakeState{})
 		var got []string
 		for _, n := range needs {
 			got = append(got, string(n.Action)+" "+n.Object.Value)
@@ -232,7 +274,8 @@ func TestMoveReservation(t *testing.T) {
 	}
 }
 
-// TestDisks: the operations on disks of resource providers have an action for each type of disk.
+// TestDisks checks that CREATE_DISK and DESTROY_DISK require the action that matches the disk's
+// type.
 func TestDisks(t *testing.T) {
 	for text, want := range map[string]access.Action{
 		`type: CREATE_DISK create_disk { source { name: "disk" type: SCALAR } target_type: MOUNT }`:                access.CreateMountDisks,
@@ -245,13 +288,15 @@ func TestDisks(t *testing.T) {
 		if err := prototext.Unmarshal([]byte(text), op); err != nil {
 			t.Fatal(err)
 		}
-		if needs := access.Operation(op, "web"); len(needs) != 1 || needs[0] != (access.Need{Action: want, Object: access.Object{Value: "*", Owner: "web"}}) {
+		if needs := access.Operation(op, "web"); len(needs) != 1 ||
+			needs[0] != (access.Need{Action: want, Object: access.Object{Value: "*", Owner: "web"}}) {
 			t.Errorf("%s: %v, want %s", text, needs, want)
 		}
 	}
 }
 
-// TestRegistration: an agent needs a right for each role that it reserves resources for by its flags.
+// TestRegistration checks that a registering agent needs ReserveResources once for each role with a
+// static reservation, and not for dynamic reservations.
 func TestRegistration(t *testing.T) {
 	a := &v1.AgentInfo{}
 	if err := prototext.Unmarshal([]byte(`hostname: "n1"
@@ -271,17 +316,18 @@ func TestRegistration(t *testing.T) {
 	}
 }
 
-// TestSecretDecisions: secrets are private. Without a rule, only an admin uses those of others.
+// TestSecretDecisions checks that secrets are private: unless a rule allows it, only an admin may
+// use another principal's secrets.
 func TestSecretDecisions(t *testing.T) {
-	strict, lax := parse(t, example), access.NewPolicy(nil)
+	strict, lax := parsePolicy(t, exampleRules), access.NewPolicy(nil)
 	as := func(name string, l access.Level) access.Caller { return access.Caller{Principal: name, Level: l} }
 	for _, row := range []struct {
-		p      *access.Policy
-		c      access.Caller
-		a      access.Action
-		owner  string
-		ok     bool
-		reason string
+		policy  *access.Policy
+		caller  access.Caller
+		action  access.Action
+		owner   string
+		allowed bool
+		reason  string
 	}{
 		{lax, as("web", ""), access.UseSecrets, "web", true, "the rules are permissive"},
 		{lax, as("web", ""), access.UseSecrets, "ann", false, "it belongs to ann"},
@@ -297,15 +343,15 @@ func TestSecretDecisions(t *testing.T) {
 		{lax, as("ops", access.Operator), access.UseSecrets, "ann", false, "its access level is operator"},
 		{lax, as("root", access.Admin), access.UseSecrets, "ann", true, "its access level is admin"},
 	} {
-		d := row.p.Decide(row.c, access.Need{Action: row.a, Object: access.Secret(row.owner, "db")})
-		if d.Allowed != row.ok || !strings.HasSuffix(d.String(), row.reason) {
-			t.Errorf("%s, want %v because %s", d, row.ok, row.reason)
+		d := row.policy.Decide(row.caller, access.Need{Action: row.action, Object: access.Secret(row.owner, "db")})
+		if d.Allowed != row.allowed || !strings.HasSuffix(d.String(), row.reason) {
+			t.Errorf("%s, want %v because %s", d, row.allowed, row.reason)
 		}
 	}
 }
 
-// TestUses: a task needs a permission for each secret that it names, wherever it does, and none for
-// values that its framework sends.
+// TestUses checks that a task needs a permission for each stored secret that it references in any
+// field, and none for secrets whose value is inline.
 func TestUses(t *testing.T) {
 	task := &v1.TaskInfo{}
 	err := (prototext.UnmarshalOptions{AllowPartial: true}).Unmarshal([]byte(`
@@ -322,27 +368,28 @@ func TestUses(t *testing.T) {
 		seen[n.Object.Value] = n.Object.Owner
 	}
 	if len(seen) != 3 || seen["web/db"] != "web" || seen["web/registry"] != "web" || seen["ann/key"] != "ann" {
-		t.Errorf("needs: %v", seen)
+		t.Errorf("got needs %v, want web/db, web/registry and ann/key", seen)
 	}
 }
 
-// TestEveryCallIsKnown: a call that somebody adds to the API is refused until the tables
-// have it, and this test says so.
+// TestEveryCallIsKnown checks that MasterCall and AgentCall recognize every call type except UNKNOWN
+// (0). If it fails after you add a call to the API, add the call to masterCalls or agentCalls;
+// servers reject it until then.
 func TestEveryCallIsKnown(t *testing.T) {
-	each := func(e protoreflect.EnumDescriptor, known func(protoreflect.EnumNumber) bool) {
+	checkEnum := func(e protoreflect.EnumDescriptor, known func(protoreflect.EnumNumber) bool) {
 		for i := range e.Values().Len() {
 			v := e.Values().Get(i)
 			if known(v.Number()) == (v.Number() == 0) {
-				t.Errorf("%s: in the table: %v", v.FullName(), v.Number() == 0)
+				t.Errorf("%s: listed = %v, want all calls but UNKNOWN listed", v.FullName(), v.Number() == 0)
 			}
 		}
 	}
-	each(master.Call_UNKNOWN.Descriptor(), func(n protoreflect.EnumNumber) bool {
-		_, ok := access.MasterCall(&master.Call{Type: master.Call_Type(n).Enum()}, state{})
+	checkEnum(master.Call_UNKNOWN.Descriptor(), func(n protoreflect.EnumNumber) bool {
+		_, ok := access.MasterCall(&master.Call{Type: master.Call_Type(n).Enum()}, fakeState{})
 		return ok
 	})
-	each(agent.Call_UNKNOWN.Descriptor(), func(n protoreflect.EnumNumber) bool {
-		_, ok := access.AgentCall(&agent.Call{Type: agent.Call_Type(n).Enum()}, state{})
+	checkEnum(agent.Call_UNKNOWN.Descriptor(), func(n protoreflect.EnumNumber) bool {
+		_, ok := access.AgentCall(&agent.Call{Type: agent.Call_Type(n).Enum()}, fakeState{})
 		return ok
 	})
 }

@@ -5,11 +5,12 @@ import (
 	"slices"
 )
 
-// Action is something that a caller may or may not do. Its text is the name of the list of
-// rules in an ACL file.
+// Action is an operation that a caller can be allowed or denied. Its value is the key under which an
+// ACL file lists the rules for it. A new Action must also be added to kinds, or Policy.Decide always
+// denies it.
 type Action string
 
-// Actions of Mesos, by the kind of their objects.
+// The actions that Mesos defines, grouped by the type of object that they apply to.
 const (
 	// Objects are roles.
 	RegisterFrameworks Action = "register_frameworks"
@@ -26,12 +27,12 @@ const (
 	DestroyMountDisks  Action = "destroy_mount_disks"
 	DestroyRawDisks    Action = "destroy_raw_disks"
 
-	// Objects are principals: those that made the thing.
+	// Objects are principals: the one that created the framework, reservation or volume.
 	TeardownFrameworks Action = "teardown_frameworks"
 	UnreserveResources Action = "unreserve_resources"
 	DestroyVolumes     Action = "destroy_volumes"
 
-	// Objects are users of the operating system: those that the processes run as.
+	// Objects are the operating system users that the processes run as.
 	RunTasks                          Action = "run_tasks"
 	ViewFrameworks                    Action = "view_frameworks"
 	ViewTasks                         Action = "view_tasks"
@@ -54,7 +55,7 @@ const (
 	ViewStandaloneContainers          Action = "view_standalone_containers"
 
 	// Objects are agents, machines and other parts of the cluster. Mesos looks only at the
-	// caller; here a rule may name them too.
+	// caller; in mezzo a rule may also name specific objects.
 	RegisterAgents                Action = "register_agents"
 	DrainAgents                   Action = "drain_agents"
 	DeactivateAgents              Action = "deactivate_agents"
@@ -89,46 +90,47 @@ const UseHost Action = "use_host"
 // for all secrets of ann.
 const (
 	PutSecrets    Action = "put_secrets"
-	ViewSecrets   Action = "view_secrets" // their names; no call returns a value
+	ViewSecrets   Action = "view_secrets" // list their names; no call returns a secret's value
 	RemoveSecrets Action = "remove_secrets"
-	UseSecrets    Action = "use_secrets" // in tasks
+	UseSecrets    Action = "use_secrets" // pass them to tasks
 )
 
-// Parts of a machine that tasks can ask for, objects of UseHost.
+// The objects of UseHost: the kinds of host access that a task can request. See HostUse.
 const (
-	HostRoot         = "root"         // processes of the host's user root
-	HostFiles        = "files"        // a task without an image: it sees the host's files
-	HostPaths        = "paths"        // volumes of directories of the host
-	HostURIs         = "uris"         // files of the host, copied into the sandbox
-	HostArchives     = "archives"     // images in files of the host
-	HostCapabilities = "capabilities" // capabilities that reach out of a container
+	HostRoot         = "root"         // running as the host's root user
+	HostFiles        = "files"        // running without an image, on the host's file system
+	HostPaths        = "paths"        // mounting host directories as volumes
+	HostURIs         = "uris"         // fetching host files into the sandbox
+	HostArchives     = "archives"     // loading an image from a file on the host
+	HostCapabilities = "capabilities" // Linux capabilities with effects outside the container
 	HostPrivileged   = "privileged"   // privileged containers and devices
 )
 
-// kind says what the objects of an action are.
+// kind describes the objects that an action applies to.
 type kind struct {
-	field string // the name of the objects' field in a rule
-	roles bool   // an object "eng/%" stands for all roles below eng
-	// private is true if callers without a level may do the action only to what is their own,
-	// unless a rule allows more. They may do all other actions to everything, as in Mesos.
+	field        string // the name of the objects' field in a rule
+	hierarchical bool   // objects form a tree, and "eng/%" in a rule matches everything below eng
+	// private restricts callers without an access level to the objects that they own, unless a rule
+	// allows more. For other actions, Rules.Permissive alone decides for such callers when no rule
+	// matches, as in Mesos.
 	private bool
 }
 
-// kinds has every action there is.
+// kinds lists every known action and describes its objects.
 var kinds = map[Action]kind{
-	RegisterFrameworks: {field: "roles", roles: true},
-	ReserveResources:   {field: "roles", roles: true},
-	CreateVolumes:      {field: "roles", roles: true},
-	ResizeVolumes:      {field: "roles", roles: true},
-	GetQuotas:          {field: "roles", roles: true},
-	UpdateQuotas:       {field: "roles", roles: true},
-	UpdateWeights:      {field: "roles", roles: true},
-	ViewRoles:          {field: "roles", roles: true},
-	CreateBlockDisks:   {field: "roles", roles: true},
-	DestroyBlockDisks:  {field: "roles", roles: true},
-	CreateMountDisks:   {field: "roles", roles: true},
-	DestroyMountDisks:  {field: "roles", roles: true},
-	DestroyRawDisks:    {field: "roles", roles: true},
+	RegisterFrameworks: {field: "roles", hierarchical: true},
+	ReserveResources:   {field: "roles", hierarchical: true},
+	CreateVolumes:      {field: "roles", hierarchical: true},
+	ResizeVolumes:      {field: "roles", hierarchical: true},
+	GetQuotas:          {field: "roles", hierarchical: true},
+	UpdateQuotas:       {field: "roles", hierarchical: true},
+	UpdateWeights:      {field: "roles", hierarchical: true},
+	ViewRoles:          {field: "roles", hierarchical: true},
+	CreateBlockDisks:   {field: "roles", hierarchical: true},
+	DestroyBlockDisks:  {field: "roles", hierarchical: true},
+	CreateMountDisks:   {field: "roles", hierarchical: true},
+	DestroyMountDisks:  {field: "roles", hierarchical: true},
+	DestroyRawDisks:    {field: "roles", hierarchical: true},
 
 	TeardownFrameworks: {field: "framework_principals"},
 	UnreserveResources: {field: "reserver_principals"},
@@ -178,13 +180,13 @@ var kinds = map[Action]kind{
 	UseHost:         {field: "features"},
 	ManageAuthority: {field: "machines"},
 
-	PutSecrets:    {field: "secrets", roles: true, private: true},
-	ViewSecrets:   {field: "secrets", roles: true, private: true},
-	RemoveSecrets: {field: "secrets", roles: true, private: true},
-	UseSecrets:    {field: "secrets", roles: true, private: true},
+	PutSecrets:    {field: "secrets", hierarchical: true, private: true},
+	ViewSecrets:   {field: "secrets", hierarchical: true, private: true},
+	RemoveSecrets: {field: "secrets", hierarchical: true, private: true},
+	UseSecrets:    {field: "secrets", hierarchical: true, private: true},
 }
 
-// Actions returns all actions in the order of their names.
+// Actions returns all actions sorted by name.
 func Actions() []Action { return slices.Sorted(maps.Keys(kinds)) }
 
 // Objects returns the name that rules give to the objects of an action, such as "roles".

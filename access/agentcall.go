@@ -6,7 +6,8 @@ import (
 	"mezzo/api/mesos/v1/agent"
 )
 
-// Node looks up the containers that calls to an agent name only by ID.
+// Node is the agent's state as AgentCall needs it. Calls name containers only by ID, but rules apply
+// to a container's user and owner.
 type Node interface {
 	// Container describes the container of a task or executor. It returns the zero Around if
 	// there is none with this ID.
@@ -17,39 +18,42 @@ type Node interface {
 type Around struct {
 	User          string // the user that it runs as
 	Principal     string // its framework's principal
-	FrameworkUser string // containers in it run as this one if they name none
-	Image         bool   // Its processes see the files of an image. Others count as seeing the host's.
+	FrameworkUser string // the default user of containers nested in it
+	Image         bool   // it runs in an image; if false, it is assumed to see the host's files
 }
 
-// has reports whether the container already has the access to the host that n asks for. A container nested in it
+// hasHostAccess reports whether the container already has the access to the host that n asks for. A container nested in it
 // then needs no permission for that access.
-func (a Around) has(n Need) bool {
+func (a Around) hasHostAccess(n Need) bool {
 	return a.User != "" && !a.Image && (n.Object.Value == HostFiles || n.Object.Value == HostRoot && isRoot(a.User))
 }
 
+// agentCall computes the permissions that one type of call to an agent needs.
 type agentCall func(*agent.Call, Node) []Need
 
-func openAgent(*agent.Call, Node) []Need { return nil }
+// agentNeedsNothing is the agentCall for calls that need no permission up front.
+func agentNeedsNothing(*agent.Call, Node) []Need { return nil }
 
+// agentNeeds returns an agentCall that always requires action a on the object named value.
 func agentNeeds(a Action, value string) agentCall {
 	return func(*agent.Call, Node) []Need { return []Need{{a, Object{Value: value}}} }
 }
 
-// container returns the agentCall for a call about an existing container. The call needs the action standalone if
+// onContainer returns the agentCall for a call about an existing container. The call needs the action standalone if
 // that is set and the container has no parent; otherwise it needs the action nested.
-func container(nested, standalone Action, id func(*agent.Call) *v1.ContainerID) agentCall {
+func onContainer(nested, standalone Action, id func(*agent.Call) *v1.ContainerID) agentCall {
 	return func(c *agent.Call, node Node) []Need {
 		a := nested
 		if standalone != "" && id(c).GetParent() == nil {
 			a = standalone
 		}
-		return []Need{{a, inside(id(c), node)}}
+		return []Need{{a, outermostObject(id(c), node)}}
 	}
 }
 
-// inside returns the Object against which a call about a container is authorized: the container's outermost
+// outermostObject returns the Object against which a call about a container is authorized: the container's outermost
 // ancestor, or the container itself if it has no parent.
-func inside(id *v1.ContainerID, node Node) Object {
+func outermostObject(id *v1.ContainerID, node Node) Object {
 	for id.GetParent() != nil {
 		id = id.GetParent()
 	}
@@ -57,54 +61,60 @@ func inside(id *v1.ContainerID, node Node) Object {
 	return Object{Value: around.User, Owner: around.Principal, Container: ids.ContainerID(id.GetValue())}
 }
 
-// launch returns the agentCall for a call that starts a container or a session. A nested launch needs the action
-// "under" on the outermost container, and also the action "as" if the command names a different user. A standalone
-// launch needs LaunchStandaloneContainers. Both need UseHost for any access to the host that they add.
-func launch(under, as Action, id func(*agent.Call) *v1.ContainerID, what func(*agent.Call) (*v1.CommandInfo, *v1.ContainerInfo)) agentCall {
+// onLaunch returns the agentCall for a call that starts a container or a session. id and spec
+// extract the new container's ID and description from the call.
+//
+// A nested launch needs the action underParent on the outermost container, and also the action
+// asUser if the command names a different user. A standalone launch needs
+// LaunchStandaloneContainers. Both need UseHost for any host access that they add.
+func onLaunch(
+	underParent, asUser Action, id func(*agent.Call) *v1.ContainerID, spec func(*agent.Call) (*v1.CommandInfo, *v1.ContainerInfo),
+) agentCall {
 	return func(c *agent.Call, node Node) []Need {
-		command, container := what(c)
+		command, info := spec(c)
 		user := command.GetUser()
 		if id(c).GetParent() == nil {
-			return append(HostUse("", command, container), Need{LaunchStandaloneContainers, Object{Value: user}})
+			return append(HostUse("", command, info), Need{LaunchStandaloneContainers, Object{Value: user}})
 		}
-		around, parent := inside(id(c), node), node.Container(id(c).GetParent())
-		needs := []Need{{under, around}}
-		var host []Need
+		outermost, parent := outermostObject(id(c), node), node.Container(id(c).GetParent())
+		needs := []Need{{underParent, outermost}}
+		var hostNeeds []Need
 		switch {
-		case under != LaunchNestedSessionsUnderParent:
-			host = HostUse(parent.FrameworkUser, command, container)
-		case !parent.Image && user != "" && user != parent.User && rulesHost(user): // a session sees what the container sees
-			host = []Need{{UseHost, Object{Value: HostRoot}}}
+		case underParent != LaunchNestedSessionsUnderParent:
+			hostNeeds = HostUse(parent.FrameworkUser, command, info)
+		case !parent.Image && user != "" && user != parent.User && controlsHost(user):
+			// A session shares its container's file system, so it can only gain access by changing the user.
+			hostNeeds = []Need{{UseHost, Object{Value: HostRoot}}}
 		}
-		for _, n := range host {
-			if !parent.has(n) {
+		for _, n := range hostNeeds {
+			if !parent.hasHostAccess(n) {
 				needs = append(needs, n)
 			}
 		}
-		if user != "" && user != around.Value {
-			needs = append(needs, Need{as, Object{Value: named(user), Owner: around.Owner, Container: around.Container}})
+		if user != "" && user != outermost.Value {
+			needs = append(needs, Need{asUser, Object{Value: canonicalUser(user), Owner: outermost.Owner, Container: outermost.Container}})
 		}
 		return needs
 	}
 }
 
-// agentCalls has every call of the agent's operator API.
+// agentCalls maps each call of the agent's operator API to the permissions that it needs.
 var agentCalls = map[agent.Call_Type]agentCall{
-	agent.Call_GET_HEALTH:  openAgent,
-	agent.Call_GET_VERSION: openAgent,
-	agent.Call_GET_AGENT:   openAgent,
+	agent.Call_GET_HEALTH:  agentNeedsNothing,
+	agent.Call_GET_VERSION: agentNeedsNothing,
+	agent.Call_GET_AGENT:   agentNeedsNothing,
 
-	// Filtered.
-	agent.Call_GET_STATE:      openAgent,
-	agent.Call_GET_CONTAINERS: openAgent,
-	agent.Call_GET_FRAMEWORKS: openAgent,
-	agent.Call_GET_EXECUTORS:  openAgent,
-	agent.Call_GET_TASKS:      openAgent,
-	agent.Call_GET_OPERATIONS: openAgent,
-	agent.Call_GET_VOLUMES:    openAgent,
-	// The server checks the sandbox that the path leads to.
-	agent.Call_LIST_FILES: openAgent,
-	agent.Call_READ_FILE:  openAgent,
+	// The server filters these responses down to what the caller may see.
+	agent.Call_GET_STATE:      agentNeedsNothing,
+	agent.Call_GET_CONTAINERS: agentNeedsNothing,
+	agent.Call_GET_FRAMEWORKS: agentNeedsNothing,
+	agent.Call_GET_EXECUTORS:  agentNeedsNothing,
+	agent.Call_GET_TASKS:      agentNeedsNothing,
+	agent.Call_GET_OPERATIONS: agentNeedsNothing,
+	agent.Call_GET_VOLUMES:    agentNeedsNothing,
+	// The server resolves the path and then authorizes access to that sandbox.
+	agent.Call_LIST_FILES: agentNeedsNothing,
+	agent.Call_READ_FILE:  agentNeedsNothing,
 
 	agent.Call_GET_FLAGS:              agentNeeds(ViewFlags, ""),
 	agent.Call_GET_METRICS:            agentNeeds(GetEndpoints, "/metrics/snapshot"),
@@ -118,40 +128,40 @@ var agentCalls = map[agent.Call_Type]agentCall{
 	agent.Call_REMOVE_RESOURCE_PROVIDER_CONFIG: agentNeeds(ModifyResourceProviderConfigs, ""),
 	agent.Call_MARK_RESOURCE_PROVIDER_GONE:     agentNeeds(MarkResourceProvidersGone, ""),
 	agent.Call_REMOVE_VOLUME: func(c *agent.Call, _ Node) []Need {
-		return []Need{{DestroyVolumes, made(c.GetRemoveVolume().GetPrincipal())}}
+		return []Need{{DestroyVolumes, createdBy(c.GetRemoveVolume().GetPrincipal())}}
 	},
 
-	agent.Call_LAUNCH_NESTED_CONTAINER: launch(LaunchNestedContainersUnderParent, LaunchNestedContainersAsUser,
+	agent.Call_LAUNCH_NESTED_CONTAINER: onLaunch(LaunchNestedContainersUnderParent, LaunchNestedContainersAsUser,
 		func(c *agent.Call) *v1.ContainerID { return c.GetLaunchNestedContainer().GetContainerId() },
 		func(c *agent.Call) (*v1.CommandInfo, *v1.ContainerInfo) {
 			return c.GetLaunchNestedContainer().GetCommand(), c.GetLaunchNestedContainer().GetContainer()
 		}),
-	agent.Call_LAUNCH_CONTAINER: launch(LaunchNestedContainersUnderParent, LaunchNestedContainersAsUser,
+	agent.Call_LAUNCH_CONTAINER: onLaunch(LaunchNestedContainersUnderParent, LaunchNestedContainersAsUser,
 		func(c *agent.Call) *v1.ContainerID { return c.GetLaunchContainer().GetContainerId() },
 		func(c *agent.Call) (*v1.CommandInfo, *v1.ContainerInfo) {
 			return c.GetLaunchContainer().GetCommand(), c.GetLaunchContainer().GetContainer()
 		}),
-	agent.Call_LAUNCH_NESTED_CONTAINER_SESSION: launch(LaunchNestedSessionsUnderParent, LaunchNestedSessionsAsUser,
+	agent.Call_LAUNCH_NESTED_CONTAINER_SESSION: onLaunch(LaunchNestedSessionsUnderParent, LaunchNestedSessionsAsUser,
 		func(c *agent.Call) *v1.ContainerID { return c.GetLaunchNestedContainerSession().GetContainerId() },
 		func(c *agent.Call) (*v1.CommandInfo, *v1.ContainerInfo) {
 			return c.GetLaunchNestedContainerSession().GetCommand(), nil
 		}),
 
-	agent.Call_WAIT_NESTED_CONTAINER: container(WaitNestedContainers, "",
+	agent.Call_WAIT_NESTED_CONTAINER: onContainer(WaitNestedContainers, "",
 		func(c *agent.Call) *v1.ContainerID { return c.GetWaitNestedContainer().GetContainerId() }),
-	agent.Call_KILL_NESTED_CONTAINER: container(KillNestedContainers, "",
+	agent.Call_KILL_NESTED_CONTAINER: onContainer(KillNestedContainers, "",
 		func(c *agent.Call) *v1.ContainerID { return c.GetKillNestedContainer().GetContainerId() }),
-	agent.Call_REMOVE_NESTED_CONTAINER: container(RemoveNestedContainers, "",
+	agent.Call_REMOVE_NESTED_CONTAINER: onContainer(RemoveNestedContainers, "",
 		func(c *agent.Call) *v1.ContainerID { return c.GetRemoveNestedContainer().GetContainerId() }),
-	agent.Call_WAIT_CONTAINER: container(WaitNestedContainers, WaitStandaloneContainers,
+	agent.Call_WAIT_CONTAINER: onContainer(WaitNestedContainers, WaitStandaloneContainers,
 		func(c *agent.Call) *v1.ContainerID { return c.GetWaitContainer().GetContainerId() }),
-	agent.Call_KILL_CONTAINER: container(KillNestedContainers, KillStandaloneContainers,
+	agent.Call_KILL_CONTAINER: onContainer(KillNestedContainers, KillStandaloneContainers,
 		func(c *agent.Call) *v1.ContainerID { return c.GetKillContainer().GetContainerId() }),
-	agent.Call_REMOVE_CONTAINER: container(RemoveNestedContainers, RemoveStandaloneContainers,
+	agent.Call_REMOVE_CONTAINER: onContainer(RemoveNestedContainers, RemoveStandaloneContainers,
 		func(c *agent.Call) *v1.ContainerID { return c.GetRemoveContainer().GetContainerId() }),
-	agent.Call_ATTACH_CONTAINER_INPUT: container(AttachContainersInput, "",
+	agent.Call_ATTACH_CONTAINER_INPUT: onContainer(AttachContainersInput, "",
 		func(c *agent.Call) *v1.ContainerID { return c.GetAttachContainerInput().GetContainerId() }),
-	agent.Call_ATTACH_CONTAINER_OUTPUT: container(AttachContainersOutput, "",
+	agent.Call_ATTACH_CONTAINER_OUTPUT: onContainer(AttachContainersOutput, "",
 		func(c *agent.Call) *v1.ContainerID { return c.GetAttachContainerOutput().GetContainerId() }),
 }
 

@@ -2,20 +2,20 @@ package access
 
 import "mezzo/api/ids"
 
-// Caller is the program or person that sent a request, as far as the server could check.
-// The zero Caller did not log in.
+// Caller is the authenticated identity of the program or person that sent a request. Package guard
+// determines it, and Policy decides what it may do. The zero Caller is anonymous.
 type Caller struct {
 	// Principal is the name that the caller logged in with. It is empty for callers that
 	// did not log in, and for containers.
 	Principal string
-	// Level decides what no rule decides. It is empty for callers that did not log in, and
-	// for logins without a level.
+	// Level is the caller's access level, which applies when no ACL rule matches. It is empty for
+	// anonymous callers and for logins without a level.
 	Level Level
 	// User is set if the caller did not log in, but runs as a user of the server's machine that
 	// the server trusts. Such a caller may act for any principal.
 	User string
-	// Container is set if the caller showed the token of a container. Rules and levels say
-	// nothing about such a caller: it may use its own container and those inside it.
+	// Container is set if the caller presented a container's token. Rules and levels do not apply to
+	// such a caller. It may act only on its own container and those nested in it.
 	Container *Container
 }
 
@@ -45,13 +45,13 @@ type Need struct {
 	Object Object
 }
 
-// Object is what an action is done to.
+// Object is the target of an action.
 type Object struct {
-	// Value is what rules compare: a role, user, principal, path or agent, depending on the
-	// action. It is empty if the request is about all objects, or about none in particular:
-	// only a rule for ANY object allows that.
+	// Value is the name that rules are matched against: a role, user, principal, path or agent,
+	// depending on the action. It is empty if the request concerns all objects or none in
+	// particular. A rule can allow such a request only if it applies to ANY object.
 	Value string
-	// Owner is the principal that made the object. It is empty if nobody in particular did.
+	// Owner is the principal that created the object, or empty if it has no owner.
 	Owner string
 	// Container is the outermost container that the request is about, if it is about one.
 	Container ids.ContainerID

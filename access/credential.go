@@ -10,13 +10,14 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Credentials are the logins that a server accepts. They are never changed.
+// Credentials is a parsed credentials file: the logins that a server accepts. It is immutable.
 type Credentials struct {
 	logins map[string]login // by principal
 }
 
+// login describes how one principal authenticates, and its access level.
 type login struct {
-	secret      [sha256.Size]byte // its hash, so that comparing takes the same time for all; zero: there is none
+	secretHash  [sha256.Size]byte // hashed for constant-time comparison; zero if there is no secret
 	level       Level
 	certificate bool // see Credential.Certificate
 }
@@ -28,7 +29,7 @@ type Credential struct {
 	// Certificate lets the principal log in with a certificate of the site's own authority that has the
 	// principal as its common name. Secret may then be empty.
 	Certificate bool `json:"certificate,omitempty"`
-	// Access is the login's level; empty: the server's default.
+	// Access is the login's access level. If it is empty, the server's default applies.
 	Access string `json:"access,omitempty"`
 }
 
@@ -44,14 +45,14 @@ func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
 	}
 	c := &Credentials{logins: make(map[string]login, len(list))}
 	for i, entry := range list {
-		switch _, twice := c.logins[entry.Principal]; {
+		switch _, duplicate := c.logins[entry.Principal]; {
 		case entry.Principal == "":
 			return nil, fmt.Errorf("credential %d has no principal: %w", i+1, errs.Invalid)
 		case strings.Contains(entry.Principal, ":"):
 			return nil, fmt.Errorf("credential %d: principal %q has a colon, so nobody could log in with it: %w", i+1, entry.Principal, errs.Invalid)
 		case entry.Secret == "" && !entry.Certificate:
 			return nil, fmt.Errorf("principal %q has no secret: %w", entry.Principal, errs.Invalid)
-		case twice:
+		case duplicate:
 			return nil, fmt.Errorf("principal %q is there twice: %w", entry.Principal, errs.Invalid)
 		}
 		level := defaultLevel
@@ -62,13 +63,14 @@ func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
 		}
 		l := login{level: level, certificate: entry.Certificate}
 		if entry.Secret != "" {
-			l.secret = sha256.Sum256([]byte(entry.Secret))
+			l.secretHash = sha256.Sum256([]byte(entry.Secret))
 		}
 		c.logins[entry.Principal] = l
 	}
 	return c, nil
 }
 
+// readCredentials decodes either file format without validating the entries.
 func readCredentials(text string) (list []Credential, err error) {
 	if strings.HasPrefix(text, "{") {
 		var file struct {
@@ -97,9 +99,9 @@ func readCredentials(text string) (list []Credential, err error) {
 // Errors: errs.Invalid.
 func ParseCredential(text []byte) (Credential, error) {
 	trimmed := strings.TrimSpace(string(text))
-	var one Credential
-	if strings.HasPrefix(trimmed, "{") && json.Unmarshal([]byte(trimmed), &one) == nil && one.Principal != "" && one.Secret != "" {
-		return one, nil
+	var single Credential
+	if strings.HasPrefix(trimmed, "{") && json.Unmarshal([]byte(trimmed), &single) == nil && single.Principal != "" && single.Secret != "" {
+		return single, nil
 	}
 	list, err := readCredentials(trimmed)
 	if err != nil || len(list) != 1 || list[0].Principal == "" || list[0].Secret == "" {
@@ -108,14 +110,14 @@ func ParseCredential(text []byte) (Credential, error) {
 	return list[0], nil
 }
 
-// Level returns the access level of a principal's login; false if it has none.
+// Level returns the access level of a principal, and whether the principal is known.
 func (c *Credentials) Level(principal string) (Level, bool) {
 	l, known := c.logins[principal]
 	return l.level, known
 }
 
-// LoginByCertificate returns the caller whose verified certificate has this common name; false if that
-// principal may not log in with a certificate.
+// LoginByCertificate returns the caller for the common name of a certificate, which must already be
+// verified. It returns false if that principal may not log in with a certificate.
 func (c *Credentials) LoginByCertificate(name string) (Caller, bool) {
 	if l := c.logins[name]; l.certificate {
 		return Caller{Principal: name, Level: l.level}, true
@@ -132,8 +134,8 @@ func (c *Credentials) Login(principal, secret string) (Caller, bool) {
 		l, known = c.logins[principal]
 	}
 	given := sha256.Sum256([]byte(secret))
-	right := subtle.ConstantTimeCompare(given[:], l.secret[:]) == 1
-	if !known || !right {
+	matches := subtle.ConstantTimeCompare(given[:], l.secretHash[:]) == 1
+	if !known || !matches {
 		return Caller{}, false
 	}
 	return Caller{Principal: principal, Level: l.level}, true

@@ -9,6 +9,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestCredentials checks that both file formats are parsed, that only the correct secret logs a
+// principal in, and that an entry's access level overrides the default.
 func TestCredentials(t *testing.T) {
 	for name, text := range map[string]string{
 		"JSON": `{"credentials": [{"principal": "web", "secret": "s3cret"}, {"principal": "ann", "secret": "x", "access": "admin"}]}`,
@@ -18,24 +20,26 @@ func TestCredentials(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if who, ok := c.Login("web", "s3cret"); !ok || who != (access.Caller{Principal: "web", Level: access.Framework}) {
-			t.Errorf("%s: web is %+v, %v", name, who, ok)
+		if caller, ok := c.Login("web", "s3cret"); !ok || caller != (access.Caller{Principal: "web", Level: access.Framework}) {
+			t.Errorf("%s: web is %+v, %v", name, caller, ok)
 		}
 		for _, wrong := range [][2]string{{"web", ""}, {"web", "x"}, {"nobody", ""}, {"", ""}} {
-			if who, ok := c.Login(wrong[0], wrong[1]); ok {
-				t.Errorf("%s: %q logs in as %+v", name, wrong, who)
+			if caller, ok := c.Login(wrong[0], wrong[1]); ok {
+				t.Errorf("%s: %q logs in as %+v", name, wrong, caller)
 			}
 		}
-		if who, _ := c.Login("ann", "x"); name == "JSON" && who.Level != access.Admin {
-			t.Errorf("%s: ann is %+v", name, who)
+		if caller, _ := c.Login("ann", "x"); name == "JSON" && caller.Level != access.Admin {
+			t.Errorf("%s: ann is %+v", name, caller)
 		}
 	}
 	var none *access.Credentials
 	if _, ok := none.Login("", ""); ok {
-		t.Error("somebody logs in without credentials")
+		t.Error("Login succeeded on nil Credentials")
 	}
 }
 
+// TestCredentialErrors checks that invalid files are rejected, and that the error never contains the
+// secret, which is "top" in these cases.
 func TestCredentialErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"credentials": "x"}`: "expecting",
@@ -44,7 +48,8 @@ func TestCredentialErrors(t *testing.T) {
 		`{"credentials": [{"principal": "a:b", "secret": "top"}]}`:                                    "colon",
 		`{"credentials": [{"principal": "a"}]}`:                                                       "no secret",
 		`{"credentials": [{"secret": "top"}]}`:                                                        "credential 1 has no principal",
-		`{"credentials": [{"principal": "a", "secret": "top", "access": "god"}]}`:                     `access level "god" is not one of viewer, framework, operator, admin`,
+
+		`{"credentials": [{"principal": "a", "secret": "top", "access": "god"}]}`: `access level "god" is not one of viewer, framework, operator, admin`,
 		"a b\nc top d": "line 2 is not a principal and a secret",
 	} {
 		_, err := access.ParseCredentials([]byte(text), "")
@@ -54,6 +59,7 @@ func TestCredentialErrors(t *testing.T) {
 	}
 }
 
+// TestCredential checks that ParseCredential accepts exactly one complete credential, in any format.
 func TestCredential(t *testing.T) {
 	want := access.Credential{Principal: "a", Secret: "b"}
 	for _, text := range []string{`{"principal": "a", "secret": "b"}`, `{"credentials": [{"principal": "a", "secret": "b"}]}`, "a b\n"} {

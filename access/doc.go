@@ -1,18 +1,19 @@
 // Package access decides what a caller may do.
 //
-// Problem: a cluster is shared by people and programs that do not trust each other. Every
-// call must be checked, by rules that Mesos's operators already have, and an operator must
-// be able to find out why a call was refused.
+// A cluster is shared by people and programs that do not trust each other, so every call must be
+// authorized. The rules use Mesos's ACL format, and each Decision records its reason so that an
+// operator can find out why a call was denied.
 //
-// Idea: a server turns each request into needs: the actions that the request takes, each
-// with its object. A Policy decides need by need. Calls that are not in the tables of this
-// package have no needs that could be granted: they are refused.
+// A server translates each request into a list of Needs, each of which is an action on an object
+// (see MasterCall, AgentCall and Launch). A Policy then decides each Need separately. Calls that are
+// missing from this package's tables are rejected.
 //
 //	UPDATE_QUOTA for role eng, sent by alice
 //	  → need: update_quotas on eng
 //	  → the first rule of update_quotas that matches alice and eng decides
 //	  → if none matches, alice's access level decides
-//	  → if she has none, the policy's permissive flag does
+//	  → if she has no level, the policy's permissive flag decides
 //
-// The package is pure. Servers read the files, check passwords and certificates, and log.
+// The package does no I/O. Package guard reads the files, authenticates requests and writes the
+// audit log.
 package access

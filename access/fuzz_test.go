@@ -6,9 +6,10 @@ import (
 	"mezzo/access"
 )
 
-// FuzzRules: no file makes the parser or a decision panic.
+// FuzzRules checks that no ACL file causes a panic, and that AllowsAll implies Allows for any
+// object.
 func FuzzRules(f *testing.F) {
-	f.Add(example, "web", "eng/ads")
+	f.Add(exampleRules, "web", "eng/ads")
 	f.Add(`{"view_roles": [{"principals": {"type": "ANY"}, "roles": {"values": ["%", "/%", ""]}}]}`, "", "")
 	f.Fuzz(func(t *testing.T, text, principal, object string) {
 		r, err := access.ParseRules([]byte(text))
@@ -19,13 +20,14 @@ func FuzzRules(f *testing.F) {
 		for _, a := range []access.Action{access.RegisterFrameworks, access.RunTasks, access.ViewRoles} {
 			c := access.Caller{Principal: principal}
 			if p.AllowsAll(c, a) && !p.Allows(c, access.Need{Action: a, Object: access.Object{Value: object}}) {
-				t.Errorf("%q may do %s to all, but not to %q", principal, a, object)
+				t.Errorf("AllowsAll(%q, %s) is true, but object %q is denied", principal, a, object)
 			}
 		}
 	})
 }
 
-// FuzzCredentials: no file makes the parser panic, or lets somebody in without a principal and a secret.
+// FuzzCredentials checks that no credentials file causes a panic or permits a login with an empty
+// principal or secret.
 func FuzzCredentials(f *testing.F) {
 	f.Add("web w\nads a", "web", "w")
 	f.Add(`{"credentials": [{"principal": "ann", "certificate": true, "access": "admin"}]}`, "ann", "")

@@ -23,25 +23,27 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 		if command.GetUser() != "" {
 			user = command.GetUser()
 		}
-		if rulesHost(user) {
+		if controlsHost(user) {
 			features[HostRoot] = true
 		}
 	}
 	for _, v := range container.GetVolumes() {
-		// For docker, a volume whose name is a path is that directory of the host.
+		// Docker treats a volume name that is an absolute path as a host directory.
 		if path.IsAbs(v.GetHostPath()) || path.IsAbs(v.GetSource().GetDockerVolume().GetName()) ||
 			v.GetSource().GetType() == v1.Volume_Source_HOST_PATH {
 			features[HostPaths] = true
 		}
 	}
 	for _, u := range command.GetUris() {
-		// Other schemes are fetched by Hadoop's client, which runs on the host with the ID of the task's user.
-		byHadoop := remoteURI.MatchString(u.GetValue()) && !isFile(u.GetValue())
+		// Local paths and file: URIs read host files. Schemes that the agent does not download itself
+		// go to the Hadoop client, which runs on the host as the task's user. That is additional access
+		// only for a task with an image, because other tasks already need HostFiles.
+		byHadoop := remoteURI.MatchString(u.GetValue()) && !isFileURI(u.GetValue())
 		if !webURI.MatchString(u.GetValue()) && (!byHadoop || hasImage(container)) {
 			features[HostURIs] = true
 		}
 	}
-	if isFile(container.GetDocker().GetImage()) || isFile(container.GetMesos().GetImage().GetDocker().GetName()) {
+	if isFileURI(container.GetDocker().GetImage()) || isFileURI(container.GetMesos().GetImage().GetDocker().GetName()) {
 		features[HostArchives] = true
 	}
 	linux := container.GetLinuxInfo()
@@ -56,7 +58,7 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 		features[HostPrivileged] = true
 	}
 	for _, p := range container.GetDocker().GetParameters() {
-		if f := ofParameter(strings.TrimLeft(p.GetKey(), "-"), p.GetValue()); f != "" {
+		if f := dockerOptionFeature(strings.TrimLeft(p.GetKey(), "-"), p.GetValue()); f != "" {
 			features[f] = true
 		}
 	}
@@ -75,28 +77,28 @@ var remoteURI = regexp.MustCompile(`^[a-zA-Z0-9]+://`)
 // webURI matches the URIs that an agent downloads itself.
 var webURI = regexp.MustCompile(`^(?i:https?|ftp)://`)
 
-func isFile(uri string) bool { return strings.HasPrefix(strings.ToLower(uri), "file:") }
+func isFileURI(uri string) bool { return strings.HasPrefix(strings.ToLower(uri), "file:") }
 
 // isRoot reports whether user, "user[:group]" by name or number, is root. An agent runs a command
 // without a user as root.
 func isRoot(user string) bool {
 	name, _, _ := strings.Cut(user, ":")
-	uid, err := strconv.Atoi(name) // as the agent reads it: "+0" is root
+	uid, err := strconv.Atoi(name) // parse it as the agent does, so that "+0" counts as root
 	return name == "" || name == "root" || err == nil && uid == 0
 }
 
-// named returns the user name to compare with rules. It turns every spelling of root, such as "0" or "", into "root".
-func named(user string) string {
+// canonicalUser returns the user name to compare with rules. It turns every spelling of root, such as "0" or "", into "root".
+func canonicalUser(user string) string {
 	if isRoot(user) {
 		return "root"
 	}
 	return user
 }
 
-// rulesHost reports whether user ("user[:group]") could control the host, given access to its files. That is true
+// controlsHost reports whether user ("user[:group]") could control the host, given access to its files. That is true
 // for root. It is also assumed whenever a group is named, because groups such as disk or docker are as powerful as
 // root.
-func rulesHost(user string) bool { return isRoot(user) || strings.Contains(user, ":") }
+func controlsHost(user string) bool { return isRoot(user) || strings.Contains(user, ":") }
 
 // hasImage reports whether an agent would find an image in c.
 func hasImage(c *v1.ContainerInfo) bool {
@@ -106,8 +108,8 @@ func hasImage(c *v1.ContainerInfo) bool {
 	return c.GetMesos().GetImage().GetDocker().GetName() != ""
 }
 
-// ofParameter returns the Host constant for the access that an option of docker run grants, or "" if it grants none.
-func ofParameter(name, value string) string {
+// dockerOptionFeature returns the Host constant for the access that an option of docker run grants, or "" if it grants none.
+func dockerOptionFeature(name, value string) string {
 	switch name {
 	case "volume", "v":
 		if path.IsAbs(value) && strings.Contains(value, ":") {
@@ -138,7 +140,7 @@ func isHostSource(field string) bool {
 	return slices.Contains([]string{"source", "src"}, strings.ToLower(key)) && path.IsAbs(value)
 }
 
-// ContainedCapabilities has the capabilities of Linux that only affect the container. With the
+// ContainedCapabilities lists the Linux capabilities that only affect the container. With the
 // others a task can change the machine, read data of other tasks (NET_RAW, on the host's
 // network), or leave files in the sandbox that give privileges to whichever user runs them
 // (MKNOD, SETFCAP).

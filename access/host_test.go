@@ -11,6 +11,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
+// TestHostUse checks which kinds of host access HostUse detects. Each row contains the default user,
+// a CommandInfo and a ContainerInfo in protobuf text format, and the expected Host constants.
 func TestHostUse(t *testing.T) {
 	for _, row := range []struct{ user, command, container, want string }{
 		{"joe", ``, `type: DOCKER docker { image: "x" }`, ""},
@@ -25,9 +27,15 @@ func TestHostUse(t *testing.T) {
 		{"root", `user: "joe"`, ``, "files"},
 		{"joe", ``, `type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" host_path: "/etc" }`, "paths"},
 		{"joe", ``, `type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" host_path: "mine" }`, ""},
-		{"joe", ``, `type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" source { type: HOST_PATH host_path { path: "/" } } }`, "paths"},
-		{"joe", ``, `type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" source { type: DOCKER_VOLUME docker_volume { name: "/" } } }`, "paths"},
-		{"joe", ``, `type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" source { type: DOCKER_VOLUME docker_volume { name: "data" } } }`, ""},
+		{"joe", ``,
+			`type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" source { type: HOST_PATH host_path { path: "/" } } }`,
+			"paths"},
+		{"joe", ``,
+			`type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" source { type: DOCKER_VOLUME docker_volume { name: "/" } } }`,
+			"paths"},
+		{"joe", ``,
+			`type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" source { type: DOCKER_VOLUME docker_volume { name: "data" } } }`,
+			""},
 		{"joe", `uris { value: "http://a/b" }`, `type: DOCKER docker { image: "x" }`, ""},
 		{"joe", `uris { value: "hdfs://a/b" }`, `type: DOCKER docker { image: "x" }`, "uris"},
 		{"joe", `uris { value: "hdfs://a/b" }`, ``, "files"},
@@ -37,18 +45,31 @@ func TestHostUse(t *testing.T) {
 		{"joe", ``, `type: MESOS mesos { image { type: DOCKER docker { name: "file:/root/a.tar" } } }`, "archives"},
 		{"joe", `uris { value: "/etc/shadow" }`, `type: DOCKER docker { image: "x" }`, "uris"},
 		{"joe", `uris { value: " FILE:///etc/shadow" }`, `type: DOCKER docker { image: "x" }`, "uris"},
-		{"joe", ``, `type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { effective_capabilities { capabilities: SYS_ADMIN } }`, "capabilities"},
-		{"joe", ``, `type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { effective_capabilities { capabilities: CHOWN } }`, ""},
+		{"joe", ``,
+			`type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { effective_capabilities { capabilities: SYS_ADMIN } }`,
+			"capabilities"},
+		{"joe", ``,
+			`type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { effective_capabilities { capabilities: CHOWN } }`,
+			""},
 		{"joe", ``, `type: DOCKER docker { image: "x" privileged: true }`, "privileged"},
-		{"joe", ``, `type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { seccomp { unconfined: true } }`, "privileged"},
-		{"joe", ``, `type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { seccomp { profile_name: "unconfined" } }`, ""},
+		{"joe", ``, `type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { seccomp { unconfined: true } }`,
+			"privileged"},
+		{"joe", ``,
+			`type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { seccomp { profile_name: "unconfined" } }`, ""},
 		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "seccomp:unconfined" } }`, "privileged"},
-		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "seccomp=strict" } parameters { key: "security-opt" value: "no-new-privileges" } }`, ""},
+		{"joe", ``,
+			`type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "seccomp=strict" } parameters { key: "security-opt" value: "no-new-privileges" } }`,
+			""},
 		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "userns" value: "host" } }`, "privileged"},
-		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "v" value: "/etc:/x" } parameters { key: "cap-add" value: "all" } parameters { key: "device" value: "/dev/kvm" } }`, "paths capabilities privileged"},
-		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "volume" value: "data:/x" } parameters { key: "mount" value: "type=tmpfs,target=/x" } }`, ""},
+		{"joe", ``,
+			`type: DOCKER docker { image: "x" parameters { key: "v" value: "/etc:/x" } parameters { key: "cap-add" value: "all" } parameters { key: "device" value: "/dev/kvm" } }`,
+			"paths capabilities privileged"},
+		{"joe", ``,
+			`type: DOCKER docker { image: "x" parameters { key: "volume" value: "data:/x" } parameters { key: "mount" value: "type=tmpfs,target=/x" } }`,
+			""},
 		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "mount" value: "type=bind,source=/etc,target=/x" } }`, "paths"},
-		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "mount" value: "TYPE=bind,SRC=/etc,target=/type=volume" } }`, "paths"},
+		{"joe", ``,
+			`type: DOCKER docker { image: "x" parameters { key: "mount" value: "TYPE=bind,SRC=/etc,target=/type=volume" } }`, "paths"},
 		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "mount" value: "type=volume,source=data,target=/x" } }`, ""},
 	} {
 		command, container := &v1.CommandInfo{}, &v1.ContainerInfo{}
@@ -68,7 +89,9 @@ func TestHostUse(t *testing.T) {
 	}
 }
 
-// TestLaunch: the commands of a task's checks run in its container too, as the user that they name.
+// TestLaunch checks that Launch authorizes every user that a task's command, executor or checks run
+// as. For each command, want lists its user followed by its host access. For example, "root root
+// files" means RunTasks as root, HostRoot and HostFiles.
 func TestLaunch(t *testing.T) {
 	const image = ` container { type: DOCKER docker { image: "x" } }`
 	for _, row := range []struct{ user, task, want string }{
@@ -96,8 +119,8 @@ func TestLaunch(t *testing.T) {
 	}
 }
 
-// TestDockerOptions: an option of docker run that needs the agent's --allow_privileged counts
-// as host access here too, also one that somebody adds later.
+// TestDockerOptions checks that docker run options that require the agent's --allow_privileged also
+// count as host access. It iterates over dockerrun.Table, so it covers options added later.
 func TestDockerOptions(t *testing.T) {
 	container := func(name, value string) *v1.ContainerInfo {
 		image := "x"
@@ -115,7 +138,7 @@ func TestDockerOptions(t *testing.T) {
 		}
 		for _, name := range o.Names {
 			if len(access.HostUse("joe", nil, container(name, value))) == 0 {
-				t.Errorf("docker run --%s is no host access", name)
+				t.Errorf("docker run --%s does not count as host access", name)
 			}
 		}
 	}

@@ -7,14 +7,15 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Level is a ready-made set of permissions, for sites that don't write rules.
+// Level is an access level: a predefined set of permissions that spares operators from writing ACL
+// rules. Policy consults a caller's level only when no rule matches.
 type Level string
 
 // The access levels. Operator includes Viewer and Framework, and Admin includes Operator.
 const (
 	Viewer    Level = "viewer"    // sees everything but sandboxes, secrets and the masters' logs
-	Framework Level = "framework" // runs tasks; sees and ends what it owns
-	Operator  Level = "operator"  // everything but adminOnly, and UseSecrets of others
+	Framework Level = "framework" // runs tasks; views and removes only its own objects
+	Operator  Level = "operator"  // everything except adminOnly actions and using others' secrets
 	Admin     Level = "admin"     // everything
 )
 
@@ -46,20 +47,21 @@ const (
 	all
 )
 
-// adminOnly has the actions by which a caller could take over machines.
+// adminOnly contains the actions with which a caller could take over machines.
 var adminOnly = map[Action]bool{UseHost: true, RegisterAgents: true, ManageAuthority: true}
 
-// viewers and frameworks list the permissions of these levels. Actions that are not listed are forbidden.
+// viewerGrants and frameworkGrants list the permissions of the Viewer and Framework levels.
+// Actions that are not listed are forbidden.
 var (
-	viewers = map[Action]grant{
+	viewerGrants = map[Action]grant{
 		GetEndpoints: all, GetQuotas: all, ViewRoles: all, ViewFlags: all,
 		ViewFrameworks: all, ViewTasks: all, ViewExecutors: all, ViewContainers: all,
 		ViewStandaloneContainers: all, ViewResourceProviders: all,
 		GetMaintenanceSchedules: all, GetMaintenanceStatuses: all,
 	}
-	frameworks = map[Action]grant{
+	frameworkGrants = map[Action]grant{
 		RegisterFrameworks: ownRoles, RunTasks: all, UseVolumes: own,
-		// Of resources that it was offered.
+		// A framework counts as the owner of the resources that it was offered; see Operation.
 		ReserveResources: own, CreateVolumes: own, ResizeVolumes: own,
 		CreateBlockDisks: own, DestroyBlockDisks: own, CreateMountDisks: own, DestroyMountDisks: own, DestroyRawDisks: own,
 		UnreserveResources: own, DestroyVolumes: own, TeardownFrameworks: own,
@@ -73,8 +75,8 @@ var (
 	}
 )
 
-// operators returns the objects on which the level Operator allows action a.
-func operators(a Action) grant {
+// operatorGrant returns the objects on which the level Operator allows action a.
+func operatorGrant(a Action) grant {
 	switch {
 	case adminOnly[a]:
 		return none
@@ -91,11 +93,11 @@ func (l Level) allows(principal string, a Action, o Object) bool {
 	case Admin:
 		g = all
 	case Operator:
-		g = operators(a)
+		g = operatorGrant(a)
 	case Framework:
-		g = frameworks[a]
+		g = frameworkGrants[a]
 	case Viewer:
-		g = viewers[a]
+		g = viewerGrants[a]
 	}
 	switch g {
 	case all:
@@ -113,5 +115,7 @@ func (l Level) allows(principal string, a Action, o Object) bool {
 
 // May reports whether this level allows action a on at least some objects.
 func (l Level) May(a Action) bool {
+	// Probe with an object that satisfies every grant except none: the principal "p" owns it, it is
+	// p's own role, and it is not the user root.
 	return l.allows("p", a, Object{Value: "p", Owner: "p"})
 }

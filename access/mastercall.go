@@ -9,57 +9,65 @@ import (
 // Cluster looks up the frameworks and agents that calls to the master name only by ID.
 type Cluster interface {
 	// Framework returns the user and the principal of a framework; both are empty if there
-	// is none.
+	// is no such framework.
 	Framework(ids.FrameworkID) (user, principal string)
-	// Hostname returns the host name of an agent, empty if there is none.
+	// Hostname returns the host name of an agent, or "" if there is no such agent.
 	Hostname(ids.AgentID) string
 }
 
-// masterCall returns the permissions that a call to the master needs.
+// masterCall computes the permissions that one type of call to the master needs. The functions below
+// build the entries of the masterCalls table.
 type masterCall func(*master.Call, Cluster) []Need
 
-// open is the masterCall for calls that need no permission. Either they reveal nothing about the cluster's users,
+// needsNothing is the masterCall for calls that need no permission. Either they reveal nothing about the cluster's users,
 // or the server filters the answer down to what the caller may see.
-func open(*master.Call, Cluster) []Need { return nil }
+func needsNothing(*master.Call, Cluster) []Need { return nil }
 
-func needs(a Action, value string) masterCall {
+// masterNeeds returns a masterCall that always requires action a on the object named value.
+func masterNeeds(a Action, value string) masterCall {
 	return func(*master.Call, Cluster) []Need { return []Need{{a, Object{Value: value}}} }
 }
 
-// secret returns the masterCall for an action on one secret. If the call names no principal, the server must have
+// onSecret returns the masterCall for an action on one secret. If the call names no principal, the server must have
 // filled in the caller's.
-func secret[C interface {
+func onSecret[C interface {
 	GetPrincipal() string
 	GetName() string
-}](a Action, of func(*master.Call) C) masterCall {
+}](a Action, payload func(*master.Call) C) masterCall {
 	return func(c *master.Call, _ Cluster) []Need {
-		return []Need{{a, Secret(of(c).GetPrincipal(), of(c).GetName())}}
+		return []Need{{a, Secret(payload(c).GetPrincipal(), payload(c).GetName())}}
 	}
 }
 
-func operation(c *master.Call, _ Cluster) []Need { return Operation(OperationOf(c), "") }
+// operationNeeds is the masterCall for calls that correspond to an offer operation.
+func operationNeeds(c *master.Call, _ Cluster) []Need { return Operation(OperationOf(c), "") }
 
+// onAgent returns a masterCall that requires action a on the host name of the call's agent.
 func onAgent(a Action, id func(*master.Call) *v1.AgentID) masterCall {
 	return func(c *master.Call, state Cluster) []Need {
 		return []Need{{a, Object{Value: state.Hostname(ids.AgentID(id(c).GetValue()))}}}
 	}
 }
 
-func machines(a Action, list func(*master.Call) []*v1.MachineID) masterCall {
+// onMachines returns a masterCall that requires action a on each machine in the call. A machine is
+// identified by its host name, or by its IP address if it has no host name.
+func onMachines(a Action, list func(*master.Call) []*v1.MachineID) masterCall {
 	return func(c *master.Call, _ Cluster) []Need {
-		needs := []Need{}
+		result := []Need{}
 		for _, m := range list(c) {
 			name := m.GetHostname()
 			if name == "" {
 				name = m.GetIp()
 			}
-			needs = append(needs, Need{a, Object{Value: name}})
+			result = append(result, Need{a, Object{Value: name}})
 		}
-		return needs
+		return result
 	}
 }
 
-func framework(a Action, id func(*master.Call) *v1.FrameworkID) masterCall {
+// onFramework returns a masterCall that requires action a on the call's framework. Rules for
+// TeardownFrameworks match the framework's principal; rules for other actions match its user.
+func onFramework(a Action, id func(*master.Call) *v1.FrameworkID) masterCall {
 	return func(c *master.Call, state Cluster) []Need {
 		user, principal := state.Framework(ids.FrameworkID(id(c).GetValue()))
 		value := user
@@ -70,85 +78,88 @@ func framework(a Action, id func(*master.Call) *v1.FrameworkID) masterCall {
 	}
 }
 
-func roles(a Action, list func(*master.Call) []string) masterCall {
+// onRoles returns a masterCall that requires action a on each role in the call.
+func onRoles(a Action, list func(*master.Call) []string) masterCall {
 	return func(c *master.Call, _ Cluster) []Need {
-		needs := []Need{}
+		result := []Need{}
 		for _, r := range list(c) {
-			needs = append(needs, Need{a, Object{Value: r}})
+			result = append(result, Need{a, Object{Value: r}})
 		}
-		return needs
+		return result
 	}
 }
 
-// masterCalls has every call of the master's operator API.
+// masterCalls maps each call of the master's operator API to the permissions that it needs.
 var masterCalls = map[master.Call_Type]masterCall{
-	master.Call_GET_HEALTH:  open,
-	master.Call_GET_VERSION: open,
-	master.Call_GET_MASTER:  open,
+	master.Call_GET_HEALTH:  needsNothing,
+	master.Call_GET_VERSION: needsNothing,
+	master.Call_GET_MASTER:  needsNothing,
 
-	// Filtered.
-	master.Call_GET_STATE:                open,
-	master.Call_GET_AGENTS:               open,
-	master.Call_GET_FRAMEWORKS:           open,
-	master.Call_GET_EXECUTORS:            open,
-	master.Call_GET_TASKS:                open,
-	master.Call_GET_OPERATIONS:           open,
-	master.Call_GET_ROLES:                open,
-	master.Call_GET_WEIGHTS:              open,
-	master.Call_GET_QUOTA:                open,
-	master.Call_GET_USAGE:                open,
-	master.Call_GET_HISTORY:              open,
-	master.Call_SUBSCRIBE:                open,
-	master.Call_GET_SECRETS:              open,
-	master.Call_GET_MAINTENANCE_SCHEDULE: needs(GetMaintenanceSchedules, ""),
-	master.Call_GET_MAINTENANCE_STATUS:   needs(GetMaintenanceStatuses, ""),
+	// The server filters these responses down to what the caller may see.
+	master.Call_GET_STATE:      needsNothing,
+	master.Call_GET_AGENTS:     needsNothing,
+	master.Call_GET_FRAMEWORKS: needsNothing,
+	master.Call_GET_EXECUTORS:  needsNothing,
+	master.Call_GET_TASKS:      needsNothing,
+	master.Call_GET_OPERATIONS: needsNothing,
+	master.Call_GET_ROLES:      needsNothing,
+	master.Call_GET_WEIGHTS:    needsNothing,
+	master.Call_GET_QUOTA:      needsNothing,
+	master.Call_GET_USAGE:      needsNothing,
+	master.Call_GET_HISTORY:    needsNothing,
+	master.Call_SUBSCRIBE:      needsNothing,
+	master.Call_GET_SECRETS:    needsNothing,
 
-	master.Call_GET_FLAGS:         needs(ViewFlags, ""),
-	master.Call_GET_METRICS:       needs(GetEndpoints, "/metrics/snapshot"),
-	master.Call_GET_LOGGING_LEVEL: needs(GetEndpoints, "/logging/toggle"),
-	master.Call_SET_LOGGING_LEVEL: needs(SetLogLevel, ""),
-	master.Call_LIST_FILES:        needs(AccessMesosLogs, ""),
-	master.Call_READ_FILE:         needs(AccessMesosLogs, ""),
-	master.Call_EXPLAIN:           framework(ViewFrameworks, func(c *master.Call) *v1.FrameworkID { return c.GetExplain().GetFrameworkId() }),
+	master.Call_GET_MAINTENANCE_SCHEDULE: masterNeeds(GetMaintenanceSchedules, ""),
+	master.Call_GET_MAINTENANCE_STATUS:   masterNeeds(GetMaintenanceStatuses, ""),
 
-	master.Call_GET_AUTHORITY:     needs(ManageAuthority, ""),
-	master.Call_ROTATE_AUTHORITY:  needs(ManageAuthority, ""),
-	master.Call_REVOKE_MACHINE:    needs(ManageAuthority, ""),
-	master.Call_ROTATE_JOIN_TOKEN: needs(ManageAuthority, ""),
+	master.Call_GET_FLAGS:         masterNeeds(ViewFlags, ""),
+	master.Call_GET_METRICS:       masterNeeds(GetEndpoints, "/metrics/snapshot"),
+	master.Call_GET_LOGGING_LEVEL: masterNeeds(GetEndpoints, "/logging/toggle"),
+	master.Call_SET_LOGGING_LEVEL: masterNeeds(SetLogLevel, ""),
+	master.Call_LIST_FILES:        masterNeeds(AccessMesosLogs, ""),
+	master.Call_READ_FILE:         masterNeeds(AccessMesosLogs, ""),
+	master.Call_EXPLAIN: onFramework(ViewFrameworks,
+		func(c *master.Call) *v1.FrameworkID { return c.GetExplain().GetFrameworkId() }),
 
-	master.Call_TEARDOWN:  framework(TeardownFrameworks, func(c *master.Call) *v1.FrameworkID { return c.GetTeardown().GetFrameworkId() }),
-	master.Call_KILL_TASK: framework(TeardownFrameworks, func(c *master.Call) *v1.FrameworkID { return c.GetKillTask().GetFrameworkId() }),
+	master.Call_GET_AUTHORITY:     masterNeeds(ManageAuthority, ""),
+	master.Call_ROTATE_AUTHORITY:  masterNeeds(ManageAuthority, ""),
+	master.Call_REVOKE_MACHINE:    masterNeeds(ManageAuthority, ""),
+	master.Call_ROTATE_JOIN_TOKEN: masterNeeds(ManageAuthority, ""),
 
-	master.Call_RESERVE_RESOURCES:   operation,
-	master.Call_UNRESERVE_RESOURCES: operation,
-	master.Call_CREATE_VOLUMES:      operation,
-	master.Call_DESTROY_VOLUMES:     operation,
-	master.Call_GROW_VOLUME:         operation,
-	master.Call_SHRINK_VOLUME:       operation,
+	master.Call_TEARDOWN:  onFramework(TeardownFrameworks, func(c *master.Call) *v1.FrameworkID { return c.GetTeardown().GetFrameworkId() }),
+	master.Call_KILL_TASK: onFramework(TeardownFrameworks, func(c *master.Call) *v1.FrameworkID { return c.GetKillTask().GetFrameworkId() }),
 
-	master.Call_PUT_SECRET:    secret(PutSecrets, (*master.Call).GetPutSecret),
-	master.Call_REMOVE_SECRET: secret(RemoveSecrets, (*master.Call).GetRemoveSecret),
+	master.Call_RESERVE_RESOURCES:   operationNeeds,
+	master.Call_UNRESERVE_RESOURCES: operationNeeds,
+	master.Call_CREATE_VOLUMES:      operationNeeds,
+	master.Call_DESTROY_VOLUMES:     operationNeeds,
+	master.Call_GROW_VOLUME:         operationNeeds,
+	master.Call_SHRINK_VOLUME:       operationNeeds,
 
-	master.Call_UPDATE_WEIGHTS: roles(UpdateWeights, func(c *master.Call) (names []string) {
+	master.Call_PUT_SECRET:    onSecret(PutSecrets, (*master.Call).GetPutSecret),
+	master.Call_REMOVE_SECRET: onSecret(RemoveSecrets, (*master.Call).GetRemoveSecret),
+
+	master.Call_UPDATE_WEIGHTS: onRoles(UpdateWeights, func(c *master.Call) (names []string) {
 		for _, w := range c.GetUpdateWeights().GetWeightInfos() {
 			names = append(names, w.GetRole())
 		}
 		return names
 	}),
-	master.Call_UPDATE_QUOTA: roles(UpdateQuotas, func(c *master.Call) (names []string) {
+	master.Call_UPDATE_QUOTA: onRoles(UpdateQuotas, func(c *master.Call) (names []string) {
 		for _, q := range c.GetUpdateQuota().GetQuotaConfigs() {
 			names = append(names, q.GetRole())
 		}
 		return names
 	}),
-	master.Call_SET_QUOTA: roles(UpdateQuotas,
+	master.Call_SET_QUOTA: onRoles(UpdateQuotas,
 		func(c *master.Call) []string { return []string{c.GetSetQuota().GetQuotaRequest().GetRole()} }),
-	master.Call_REMOVE_QUOTA: roles(UpdateQuotas, func(c *master.Call) []string { return []string{c.GetRemoveQuota().GetRole()} }),
+	master.Call_REMOVE_QUOTA: onRoles(UpdateQuotas, func(c *master.Call) []string { return []string{c.GetRemoveQuota().GetRole()} }),
 
-	master.Call_UPDATE_MAINTENANCE_SCHEDULE: needs(UpdateMaintenanceSchedules, ""), // it replaces the whole schedule
-	master.Call_START_MAINTENANCE: machines(StartMaintenances,
+	master.Call_UPDATE_MAINTENANCE_SCHEDULE: masterNeeds(UpdateMaintenanceSchedules, ""), // it replaces the whole schedule
+	master.Call_START_MAINTENANCE: onMachines(StartMaintenances,
 		func(c *master.Call) []*v1.MachineID { return c.GetStartMaintenance().GetMachines() }),
-	master.Call_STOP_MAINTENANCE: machines(StopMaintenances,
+	master.Call_STOP_MAINTENANCE: onMachines(StopMaintenances,
 		func(c *master.Call) []*v1.MachineID { return c.GetStopMaintenance().GetMachines() }),
 
 	master.Call_MARK_AGENT_GONE:  onAgent(MarkAgentsGone, func(c *master.Call) *v1.AgentID { return c.GetMarkAgentGone().GetAgentId() }),

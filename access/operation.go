@@ -20,69 +20,71 @@ func Operation(op *v1.Offer_Operation, offeredTo string) []Need {
 	role := func(r *v1.Resource) Object { return Object{Value: roleOf(r), Owner: offeredTo} }
 	switch op.GetType() {
 	case v1.Offer_Operation_RESERVE:
-		return append(of(ReserveResources, op.GetReserve().GetResources(), role),
-			of(UnreserveResources, taken(op.GetReserve()), reserver)...)
+		return append(resourceNeeds(ReserveResources, op.GetReserve().GetResources(), role),
+			resourceNeeds(UnreserveResources, unreservedSources(op.GetReserve()), reserver)...)
 	case v1.Offer_Operation_UNRESERVE:
-		return of(UnreserveResources, op.GetUnreserve().GetResources(), reserver)
+		return resourceNeeds(UnreserveResources, op.GetUnreserve().GetResources(), reserver)
 	case v1.Offer_Operation_CREATE:
-		return of(CreateVolumes, op.GetCreate().GetVolumes(), role)
+		return resourceNeeds(CreateVolumes, op.GetCreate().GetVolumes(), role)
 	case v1.Offer_Operation_DESTROY:
-		return of(DestroyVolumes, op.GetDestroy().GetVolumes(), creator)
+		return resourceNeeds(DestroyVolumes, op.GetDestroy().GetVolumes(), creator)
 	case v1.Offer_Operation_GROW_VOLUME:
-		return of(ResizeVolumes, []*v1.Resource{op.GetGrowVolume().GetVolume()}, role)
+		return resourceNeeds(ResizeVolumes, []*v1.Resource{op.GetGrowVolume().GetVolume()}, role)
 	case v1.Offer_Operation_SHRINK_VOLUME:
-		return of(ResizeVolumes, []*v1.Resource{op.GetShrinkVolume().GetVolume()}, role)
+		return resourceNeeds(ResizeVolumes, []*v1.Resource{op.GetShrinkVolume().GetVolume()}, role)
 	case v1.Offer_Operation_CREATE_DISK:
 		d := op.GetCreateDisk()
-		return disk(created, d.GetTargetType(), role(d.GetSource()))
+		return diskNeeds(createDiskActions, d.GetTargetType(), role(d.GetSource()))
 	case v1.Offer_Operation_DESTROY_DISK:
 		source := op.GetDestroyDisk().GetSource()
-		return disk(destroyed, source.GetDisk().GetSource().GetType(), role(source))
+		return diskNeeds(destroyDiskActions, source.GetDisk().GetSource().GetType(), role(source))
 	default:
 		return nil
 	}
 }
 
-// created and destroyed have the actions on disks of resource providers, by the disk's type.
+// createDiskActions and destroyDiskActions map the type of a resource provider's disk to the action
+// that CREATE_DISK and DESTROY_DISK require.
 var (
-	created = map[v1.Resource_DiskInfo_Source_Type]Action{
+	createDiskActions = map[v1.Resource_DiskInfo_Source_Type]Action{
 		v1.Resource_DiskInfo_Source_MOUNT: CreateMountDisks, v1.Resource_DiskInfo_Source_BLOCK: CreateBlockDisks,
 	}
-	destroyed = map[v1.Resource_DiskInfo_Source_Type]Action{
+	destroyDiskActions = map[v1.Resource_DiskInfo_Source_Type]Action{
 		v1.Resource_DiskInfo_Source_MOUNT: DestroyMountDisks, v1.Resource_DiskInfo_Source_BLOCK: DestroyBlockDisks,
 		v1.Resource_DiskInfo_Source_RAW: DestroyRawDisks,
 	}
 )
 
-// disk returns the Need for creating or destroying a disk of type t. It returns nil if actions lacks that type;
+// diskNeeds returns the Need for creating or destroying a disk of type t. It returns nil if actions lacks that type;
 // such an operation is invalid anyway.
-func disk(actions map[v1.Resource_DiskInfo_Source_Type]Action, t v1.Resource_DiskInfo_Source_Type, o Object) []Need {
+func diskNeeds(actions map[v1.Resource_DiskInfo_Source_Type]Action, t v1.Resource_DiskInfo_Source_Type, o Object) []Need {
 	if a, ok := actions[t]; ok {
 		return []Need{{a, o}}
 	}
 	return nil
 }
 
-// taken returns the source resources that lose a reservation through a RESERVE, because it moves them to another
+// unreservedSources returns the source resources that lose a reservation through a RESERVE, because it moves them to another
 // role. Resources whose reservation is only refined are not included.
-func taken(r *v1.Offer_Operation_Reserve) []*v1.Resource {
+func unreservedSources(r *v1.Offer_Operation_Reserve) []*v1.Resource {
 	var out []*v1.Resource
 	for _, source := range r.GetSource() {
-		around := source.GetReservations()
-		ends := func(to *v1.Resource) bool {
-			inner := to.GetReservations()
-			return len(around) > len(inner) ||
-				!slices.EqualFunc(around, inner[:len(around)], func(a, b *v1.Resource_ReservationInfo) bool { return proto.Equal(a, b) })
+		before := source.GetReservations()
+		// The source keeps its reservations only if they are a prefix of the target's.
+		unreserves := func(to *v1.Resource) bool {
+			after := to.GetReservations()
+			return len(before) > len(after) ||
+				!slices.EqualFunc(before, after[:len(before)], func(a, b *v1.Resource_ReservationInfo) bool { return proto.Equal(a, b) })
 		}
-		if source.Reservation != nil || slices.ContainsFunc(r.GetResources(), ends) { // the first is how older clients say it
+		if source.Reservation != nil || slices.ContainsFunc(r.GetResources(), unreserves) { // Reservation is the legacy format
 			out = append(out, source)
 		}
 	}
 	return out
 }
 
-// of maps each resource in list to its object, and returns one Need of action a for each distinct object.
-func of(a Action, list []*v1.Resource, object func(*v1.Resource) Object) []Need {
+// resourceNeeds maps each resource in list to its object, and returns one Need of action a for each distinct object.
+func resourceNeeds(a Action, list []*v1.Resource, object func(*v1.Resource) Object) []Need {
 	seen := map[Object]bool{}
 	var needs []Need
 	for _, r := range list {
@@ -96,20 +98,25 @@ func of(a Action, list []*v1.Resource, object func(*v1.Resource) Object) []Need 
 
 // roleOf returns the role of a resource: that of its innermost reservation.
 func roleOf(r *v1.Resource) string {
-	if all := r.GetReservations(); len(all) > 0 {
-		return all[len(all)-1].GetRole()
+	if stack := r.GetReservations(); len(stack) > 0 {
+		return stack[len(stack)-1].GetRole()
 	}
 	return cmp.Or(r.GetRole(), "*")
 }
 
-func reserver(r *v1.Resource) Object { return made(reserverOf(r)) }
-func creator(r *v1.Resource) Object  { return made(r.GetDisk().GetPersistence().GetPrincipal()) }
+// reserver returns the principal that reserved r, as an Object.
+func reserver(r *v1.Resource) Object { return createdBy(reserverOf(r)) }
 
-func made(by string) Object { return Object{Value: by, Owner: by} }
+// creator returns the principal that created the persistent volume r, as an Object.
+func creator(r *v1.Resource) Object { return createdBy(r.GetDisk().GetPersistence().GetPrincipal()) }
 
+// createdBy returns the Object for an action whose rules match the principal that created something.
+func createdBy(principal string) Object { return Object{Value: principal, Owner: principal} }
+
+// reserverOf returns the principal of r's innermost reservation, in either reservation format.
 func reserverOf(r *v1.Resource) string {
-	if all := r.GetReservations(); len(all) > 0 {
-		return all[len(all)-1].GetPrincipal()
+	if stack := r.GetReservations(); len(stack) > 0 {
+		return stack[len(stack)-1].GetPrincipal()
 	}
 	return r.GetReservation().GetPrincipal()
 }
@@ -143,33 +150,33 @@ func CheckClaims(principal string, op *v1.Offer_Operation) error {
 // framework's user, even in a task group whose executor names a different one.
 func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) []Need {
 	commands, container := []*v1.CommandInfo{t.GetCommand()}, t.GetContainer()
-	if own := t.GetExecutor(); own != nil {
-		commands, container = []*v1.CommandInfo{own.GetCommand()}, own.GetContainer()
+	if executor := t.GetExecutor(); executor != nil {
+		commands, container = []*v1.CommandInfo{executor.GetCommand()}, executor.GetContainer()
 	}
 	for _, check := range []*v1.CommandInfo{t.GetHealthCheck().GetCommand(), t.GetCheck().GetCommand().GetCommand()} {
-		if check.GetUser() != "" { // otherwise it runs as the task's
+		if check.GetUser() != "" { // otherwise the check runs as the task's user
 			commands = append(commands, check)
 		}
 	}
 	var needs []Need
 	for _, c := range commands {
 		user := cmp.Or(c.GetUser(), f.GetUser())
-		needs = append(needs, Need{RunTasks, Object{Value: named(user), Owner: f.GetPrincipal()}})
+		needs = append(needs, Need{RunTasks, Object{Value: canonicalUser(user), Owner: f.GetPrincipal()}})
 		needs = append(needs, HostUse(user, c, container)...)
 	}
 	return needs
 }
 
-// Registration returns what an agent needs to register: as in Mesos, it may offer resources that are
-// statically reserved for a role only if it may reserve resources for that role.
+// Registration returns the permissions that an agent needs to register. As in Mesos, an agent with
+// static reservations also needs ReserveResources for their roles.
 func Registration(a *v1.AgentInfo) []Need {
 	static := slices.DeleteFunc(slices.Clone(a.GetResources()), func(r *v1.Resource) bool {
-		if all := r.GetReservations(); len(all) > 0 {
-			return all[0].GetType() == v1.Resource_ReservationInfo_DYNAMIC
+		if stack := r.GetReservations(); len(stack) > 0 {
+			return stack[0].GetType() == v1.Resource_ReservationInfo_DYNAMIC
 		}
 		return roleOf(r) == "*" || r.GetReservation() != nil
 	})
-	reserved := of(ReserveResources, static, func(r *v1.Resource) Object { return Object{Value: roleOf(r)} })
+	reserved := resourceNeeds(ReserveResources, static, func(r *v1.Resource) Object { return Object{Value: roleOf(r)} })
 	return append([]Need{{RegisterAgents, Object{Value: a.GetHostname()}}}, reserved...)
 }
 

@@ -4,45 +4,47 @@ package access
 // --authenticate_http_readonly.
 type Area uint8
 
-// Areas.
+// The areas of the API.
 const (
-	Public     Area = iota // nobody has to log in: it shows only that the server lives
+	Public     Area = iota // needs no login, or the handler authenticates the caller itself
 	Read                   // endpoints and calls that change nothing
 	Write                  // those that change something
 	Schedulers             // the API of frameworks
 	Executors              // the API of executors
 )
 
-// Path is an endpoint of a server's HTTP API.
+// Path describes the access requirements of an HTTP endpoint. guard.Guard.Enter enforces them before
+// the endpoint's handler runs.
 type Path struct {
 	Area Area
-	// Need is what every request to the path needs. It is the zero Need if that depends on
-	// the request or the answer: then the handler checks it.
+	// Need is the permission that every request to the path requires. It is zero if the permission
+	// depends on the request or the response, in which case the handler must check it.
 	Need Need
 }
 
 // endpoint returns a read-only Path that the get_endpoints rules protect.
 func endpoint(path string) Path { return Path{Read, Need{GetEndpoints, Object{Value: path}}} }
 
-func reading(a Action) Path { return Path{Read, Need{Action: a}} }
+// readPath returns a read-only Path that requires action a.
+func readPath(a Action) Path { return Path{Read, Need{Action: a}} }
 
-// MasterPaths has every path of the master's HTTP API.
+// MasterPaths lists the access requirements of every path of the master's HTTP API.
 var MasterPaths = map[string]Path{
 	"/health":      {Area: Public},
 	"/version":     {Area: Public},
 	"/redirect":    {Area: Public},
 	"/help":        {Area: Public},
-	"/login":       {Area: Public}, // asks for a login
-	"/login/oidc":  {Area: Public}, // asks for an ID token
-	"/login/agent": {Area: Public}, // asks for a login
-	"/join":        {Area: Public}, // asks for a join token
-	"/renew":       {Area: Public}, // asks for a certificate
-	"/trust":       {Area: Public}, // asks for a certificate
+	"/login":       {Area: Public}, // the handler requires a login
+	"/login/oidc":  {Area: Public}, // the handler requires an ID token
+	"/login/agent": {Area: Public}, // the handler requires a login
+	"/join":        {Area: Public}, // the handler requires a join token
+	"/renew":       {Area: Public}, // the handler requires a certificate
+	"/trust":       {Area: Public}, // the handler requires a certificate
 
 	"/api/v1":           {Area: Read}, // Write for calls that change something
 	"/api/v1/scheduler": {Area: Schedulers},
 
-	// Their answers have what the caller may see.
+	// The handlers filter these responses down to what the caller may see.
 	"":               {Area: Read}, // the page for browsers
 	"/state":         {Area: Read},
 	"/state-summary": {Area: Read},
@@ -54,20 +56,20 @@ var MasterPaths = map[string]Path{
 	"/quota":         {Area: Read},
 	"/weights":       {Area: Read},
 
-	"/flags":            reading(ViewFlags),
+	"/flags":            readPath(ViewFlags),
 	"/metrics/snapshot": endpoint("/metrics/snapshot"),
 	"/metrics":          endpoint("/metrics"),
 	"/system/stats":     endpoint("/system/stats"),
-	"/logging/toggle":   endpoint("/logging/toggle"), // and SetLogLevel to change it
+	"/logging/toggle":   endpoint("/logging/toggle"), // changing the level also needs SetLogLevel
 	"/files/debug":      endpoint("/files/debug"),
-	"/files/browse":     reading(AccessMesosLogs),
-	"/files/read":       reading(AccessMesosLogs),
-	"/files/download":   reading(AccessMesosLogs),
+	"/files/browse":     readPath(AccessMesosLogs),
+	"/files/read":       readPath(AccessMesosLogs),
+	"/files/download":   readPath(AccessMesosLogs),
 
-	"/maintenance/schedule": reading(GetMaintenanceSchedules),
-	"/maintenance/status":   reading(GetMaintenanceStatuses),
+	"/maintenance/schedule": readPath(GetMaintenanceSchedules),
+	"/maintenance/status":   readPath(GetMaintenanceStatuses),
 
-	// What they change is checked as the call of the same meaning.
+	// These are authorized like the equivalent operator API calls; see MasterCall.
 	"/machine/down":    {Area: Write},
 	"/machine/up":      {Area: Write},
 	"/teardown":        {Area: Write},
@@ -77,7 +79,7 @@ var MasterPaths = map[string]Path{
 	"/destroy-volumes": {Area: Write},
 }
 
-// AgentPaths has every path of the agent's HTTP API.
+// AgentPaths lists the access requirements of every path of the agent's HTTP API.
 var AgentPaths = map[string]Path{
 	"/health":  {Area: Public},
 	"/version": {Area: Public},
@@ -88,19 +90,19 @@ var AgentPaths = map[string]Path{
 
 	"":                     {Area: Read},
 	"/state":               {Area: Read},
-	"/containers":          endpoint("/containers"), // and its answer has what the caller may see
+	"/containers":          endpoint("/containers"), // the response is also filtered
 	"/monitor/statistics":  endpoint("/monitor/statistics"),
 	"/containerizer/debug": endpoint("/containerizer/debug"),
 
-	// The handler checks the sandbox that the path leads to.
+	// The handler resolves the file's path and then authorizes access to that sandbox.
 	"/files/browse":   {Area: Read},
 	"/files/read":     {Area: Read},
 	"/files/download": {Area: Read},
 	"/files/debug":    endpoint("/files/debug"),
 
-	"/flags":            reading(ViewFlags),
+	"/flags":            readPath(ViewFlags),
 	"/metrics/snapshot": endpoint("/metrics/snapshot"),
 	"/metrics":          endpoint("/metrics"),
 	"/system/stats":     endpoint("/system/stats"),
-	"/logging/toggle":   endpoint("/logging/toggle"), // as on masters
+	"/logging/toggle":   endpoint("/logging/toggle"), // changing the level also needs SetLogLevel
 }

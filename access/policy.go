@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Policy decides what callers may do. It is never changed: a server that rereads its rules
-// makes a new one.
+// Policy authorizes callers by ACL rules and access levels. It is immutable; a server that reloads
+// its rules creates a new Policy.
 type Policy struct {
 	rules *Rules // never nil
 }
@@ -20,27 +20,31 @@ func NewPolicy(r *Rules) *Policy {
 	return &Policy{r}
 }
 
-// Decision is the answer to one need, with its reason.
+// Decision is the result of Policy.Decide. Its String method explains the reason.
 type Decision struct {
 	Allowed bool
 	caller  Caller
 	need    Need
-	rule    int // the rule that decided, counted from 1; 0: none did
+	rule    int // 1-based index of the matching rule, or 0 if none matched
 }
 
 // Decide decides whether caller c has the permission n, and records why.
+//
+// Unknown actions are denied, and a container may only perform containerActions within itself. For
+// other callers the first matching rule decides, then the caller's access level, and finally
+// Rules.Permissive, which for secrets covers only the caller's own.
 func (p *Policy) Decide(c Caller, n Need) Decision {
 	d := Decision{caller: c, need: n}
 	if _, known := kinds[n.Action]; !known {
 		return d
 	}
 	if c.Container != nil {
-		d.Allowed = slices.Contains(ofContainers, n.Action) && c.Container.ID != "" && n.Object.Container == c.Container.ID
+		d.Allowed = slices.Contains(containerActions, n.Action) && c.Container.ID != "" && n.Object.Container == c.Container.ID
 		return d
 	}
 	d.rule, d.Allowed = p.rules.decide(c.Principal, n.Action, n.Object.Value)
 	switch {
-	case d.rule > 0:
+	case d.rule > 0: // a matching rule is final
 	case c.Level != "":
 		d.Allowed = c.Level.allows(c.Principal, n.Action, n.Object)
 	case kinds[n.Action].private:
@@ -67,8 +71,8 @@ func (p *Policy) AllowsAll(c Caller, a Action) bool {
 		if !r.principals.matches(c.Principal, false) {
 			continue
 		}
-		if !r.principals.allows(c.Principal, false) || r.objects.is != anyOne {
-			return false // some object is forbidden, or has to be looked at
+		if !r.principals.allows(c.Principal, false) || r.objects.typ != entityAny {
+			return false // some object is forbidden, or the result depends on the object
 		}
 		return true
 	}
@@ -78,22 +82,22 @@ func (p *Policy) AllowsAll(c Caller, a Action) bool {
 	case Admin:
 		return true
 	case Operator:
-		return operators(a) == all
+		return operatorGrant(a) == all
 	case Framework:
-		return frameworks[a] == all
+		return frameworkGrants[a] == all
 	default:
-		return viewers[a] == all
+		return viewerGrants[a] == all
 	}
 }
 
-// ofContainers are the actions that a process may do to its own container and to those
-// inside it, if it shows the container's token.
-var ofContainers = []Action{
+// containerActions are the actions that the holder of a container's token may perform on that
+// container and on those nested in it.
+var containerActions = []Action{
 	LaunchNestedContainersAsUser, LaunchNestedContainersUnderParent, LaunchNestedSessionsAsUser, LaunchNestedSessionsUnderParent,
 	WaitNestedContainers, KillNestedContainers, RemoveNestedContainers, AttachContainersInput, AttachContainersOutput,
 }
 
-// String is the decision in a sentence, with its reason.
+// String describes the decision and its reason in one sentence.
 func (d Decision) String() string {
 	may := "may not"
 	if d.Allowed {

@@ -14,9 +14,10 @@ import (
 	"mezzo/internal/spell"
 )
 
-// Rules are the lists of an ACL file. The zero Rules have no rule and are not permissive.
+// Rules is a parsed ACL file: an ordered list of rules for each action, of which the first match
+// decides. The zero Rules contains no rules and is not permissive.
 type Rules struct {
-	// Permissive decides about callers without a level when no rule matches.
+	// Permissive is whether a caller without an access level is allowed when no rule matches.
 	Permissive bool
 	lists      map[Action][]rule
 }
@@ -26,24 +27,25 @@ type rule struct {
 	principals, objects entity
 }
 
-// entity is a set of names in a rule.
+// entity is the set of principals or of objects in a rule, like Mesos's ACL.Entity.
 type entity struct {
-	is     which
-	values []string // the names, unless it stands for ANY or NONE
+	typ    entityType
+	values []string // the names; used only with entitySome
 }
 
-type which string
+// entityType is the "type" field of an entity. See matches for the meaning of ANY and NONE.
+type entityType string
 
 const (
-	some   which = "SOME"
-	anyOne which = "ANY"
-	noOne  which = "NONE"
+	entitySome entityType = "SOME"
+	entityAny  entityType = "ANY"
+	entityNone entityType = "NONE"
 )
 
-// MaxRulesBytes bounds an ACL file.
+// MaxRulesBytes is the maximum size of an ACL file.
 const MaxRulesBytes = 4 << 20
 
-// ParseRules reads Mesos's ACL JSON.
+// ParseRules parses an ACL file in Mesos's JSON format. "permissive" defaults to true.
 //
 // Errors: errs.Invalid; the text says where the mistake is and what was expected.
 func ParseRules(text []byte) (*Rules, error) {
@@ -75,7 +77,7 @@ func ParseRules(text []byte) (*Rules, error) {
 	return r, nil
 }
 
-// suggestion names the action that was probably meant.
+// suggestion returns a "did you mean" hint for a misspelled action, or "" if no action is similar.
 func suggestion(name string) string {
 	var names []string
 	for a := range kinds {
@@ -88,6 +90,7 @@ func suggestion(name string) string {
 	return ""
 }
 
+// parseList parses the rules of one action, whose objects k describes.
 func parseList(text json.RawMessage, k kind) ([]rule, error) {
 	var list []map[string]json.RawMessage
 	if err := unmarshal(text, &list); err != nil {
@@ -113,8 +116,8 @@ func parseList(text json.RawMessage, k kind) ([]rule, error) {
 
 func parseEntity(text json.RawMessage) (entity, error) {
 	var e struct {
-		Type   *which   `json:"type"`
-		Values []string `json:"values"`
+		Type   *entityType `json:"type"`
+		Values []string    `json:"values"`
 	}
 	if text == nil {
 		return entity{}, fmt.Errorf("one of them is missing: %w", errs.Invalid)
@@ -122,14 +125,14 @@ func parseEntity(text json.RawMessage) (entity, error) {
 	if err := unmarshal(text, &e); err != nil {
 		return entity{}, fmt.Errorf(`each is {"values": ["a", "b"]}, {"type": "ANY"} or {"type": "NONE"}: %w`, errs.Invalid)
 	}
-	is := some
+	typ := entitySome
 	if e.Type != nil {
-		is = *e.Type
+		typ = *e.Type
 	}
-	if is != some && is != anyOne && is != noOne {
-		return entity{}, fmt.Errorf("type %q is not SOME, ANY or NONE: %w", is, errs.Invalid)
+	if typ != entitySome && typ != entityAny && typ != entityNone {
+		return entity{}, fmt.Errorf("type %q is not SOME, ANY or NONE: %w", typ, errs.Invalid)
 	}
-	return entity{is, e.Values}, nil
+	return entity{typ, e.Values}, nil
 }
 
 // unmarshal reads exactly one JSON value without unknown fields.
@@ -145,14 +148,14 @@ func unmarshal(text []byte, into any) error {
 	return nil
 }
 
-// has reports whether value is one of e's values. For roles, the value "eng/%" of a rule
-// stands for all roles below eng, without eng itself.
-func (e entity) has(value string, roles bool) bool {
+// contains reports whether value is one of e's values. If hierarchical is true, as for roles and
+// secrets but never for principals, "eng/%" matches everything below eng, excluding eng itself.
+func (e entity) contains(value string, hierarchical bool) bool {
 	for _, v := range e.values {
 		if v == value {
 			return true
 		}
-		if below, ok := strings.CutSuffix(v, "%"); ok && roles && strings.HasSuffix(below, "/") && strings.HasPrefix(value, below) {
+		if prefix, ok := strings.CutSuffix(v, "%"); ok && hierarchical && strings.HasSuffix(prefix, "/") && strings.HasPrefix(value, prefix) {
 			return true
 		}
 	}
@@ -163,22 +166,22 @@ func (e entity) has(value string, roles bool) bool {
 // and NONE forbids. An empty value stands for all values, so a list of names never matches it.
 //
 // Source: mesos src/authorizer/local/authorizer.cpp, its matrix of matches.
-func (e entity) matches(value string, roles bool) bool {
-	return e.is != some || value != "" && e.has(value, roles)
+func (e entity) matches(value string, hierarchical bool) bool {
+	return e.typ != entitySome || value != "" && e.contains(value, hierarchical)
 }
 
 // allows reports whether a rule with e that matches value also allows it.
-func (e entity) allows(value string, roles bool) bool {
-	return e.is == anyOne || e.is == some && value != "" && e.has(value, roles)
+func (e entity) allows(value string, hierarchical bool) bool {
+	return e.typ == entityAny || e.typ == entitySome && value != "" && e.contains(value, hierarchical)
 }
 
 // decide returns the number of the first matching rule, counted from 1, and whether that rule allows the action.
 // If no rule matches, it returns 0 and r.Permissive.
 func (r *Rules) decide(principal string, a Action, object string) (number int, allowed bool) {
-	roles := kinds[a].roles
+	hierarchical := kinds[a].hierarchical
 	for i, rule := range r.lists[a] {
-		if rule.principals.matches(principal, false) && rule.objects.matches(object, roles) {
-			return i + 1, rule.principals.allows(principal, false) && rule.objects.allows(object, roles)
+		if rule.principals.matches(principal, false) && rule.objects.matches(object, hierarchical) {
+			return i + 1, rule.principals.allows(principal, false) && rule.objects.allows(object, hierarchical)
 		}
 	}
 	return 0, r.Permissive

@@ -7,7 +7,7 @@ import (
 	"mezzo/api/secrets"
 )
 
-// Secret returns a secret as the object of an action.
+// Secret returns the Object that represents a principal's named secret in authorization checks.
 func Secret(principal, name string) Object {
 	return Object{Value: principal + "/" + name, Owner: principal}
 }

@@ -6,14 +6,17 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// VolumeCreators returns the principals whose persistent volumes a framework may use in these operations; nil if
-// it may use all. Volumes without a creator are for everybody in their role.
+// VolumeCreators returns the set of principals whose persistent volumes caller c may use in the
+// operations of an ACCEPT call, or nil if there is no restriction. The set always includes "",
+// because any framework in a volume's role may use a volume that has no creator.
 //
-// The creators that the operations name only determine which principals are checked. A framework can name false
-// ones, so the master's core compares the result with the creators that it has stored.
+// The creators named in the operations only determine which principals are checked. A framework can
+// lie about them, so the master's core compares the result with the creators that it has stored.
 func (p *Policy) VolumeCreators(c Caller, operations []*v1.Offer_Operation) map[string]bool {
+	// The last condition keeps ACL files written for Mesos working, as Mesos has no UseVolumes
+	// action.
 	if len(operations) == 0 || p.AllowsAll(c, UseVolumes) || c.Level == "" && len(p.rules.lists[UseVolumes]) == 0 {
-		return nil // the last: rules that were written for Mesos, which has no such action
+		return nil
 	}
 	allowed := map[string]bool{"": true, c.Principal: true}
 	consider := func(list ...*v1.Resource) {

@@ -41,8 +41,8 @@ const (
 	// machineLife is how long a machine's certificate is valid. It limits the use of a stolen certificate that is
 	// never revoked.
 	machineLife = 90 * 24 * time.Hour
-	// skew is how far certificates are backdated, so that machines whose clocks are behind accept them.
-	skew = time.Hour
+	// clockSkew is how far certificates are backdated, so that machines whose clocks are behind accept them.
+	clockSkew = time.Hour
 )
 
 // Authority signs certificates for the machines of one cluster, and records which machines are revoked. It is
@@ -50,36 +50,36 @@ const (
 type Authority struct {
 	// version increases with each change.
 	version uint64
-	// roots are trusted. There is one, or while the authority is rotated two: the old one first.
+	// roots holds the trusted root certificate. During a rotation it holds two, the old one first.
 	roots []root
-	// signer is the index in roots of the one that signs.
+	// signer is the index of the root that signs new certificates.
 	signer int
-	// stepped is when the rotation made its last step; see rotation.go.
+	// stepped is when the rotation last advanced to a new Step; see rotation.go.
 	stepped time.Time
-	// notice is how long each step of the rotation takes at least.
+	// notice is the minimum duration of each step of the rotation.
 	notice time.Duration
-	// skipping is true if the rotation does not wait for machines that are silent.
+	// skipping is true if the rotation does not wait for machines that have stopped reporting.
 	skipping bool
-	// generations counts, by kind of machine, rotations of the join tokens. Tokens of an earlier
-	// generation are refused.
+	// generations counts how often the join token of each kind of machine has been rotated. Tokens
+	// of earlier generations are rejected.
 	generations map[Kind]uint64
-	// masters has the machines that are masters, by the "host:port" of their replica of the log, the
-	// newest last. Operators revoke a master by its address, also if it is switched off.
+	// masters records which machine runs the log replica at each address, newest last. It lets
+	// operators revoke a master by its address even while that master is down.
 	masters []Seat
-	// revoked has the machines whose certificates are refused, oldest first.
+	// revoked lists the machines whose certificates are refused, oldest first.
 	revoked []Revocation
 }
 
-// root is a certificate that signs others, with its secrets.
+// root is a self-signed CA certificate together with its secrets.
 type root struct {
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey // the certificate's private key
-	// secret is what join tokens and the key for tokens of callers are computed from. It is
-	// independent of key.
+	// secret is the key material from which join tokens and TokenKey are derived. It is independent
+	// of key.
 	secret [32]byte
 }
 
-// New makes an authority.
+// New creates an authority with a freshly generated root certificate.
 func New(now time.Time) (*Authority, error) {
 	r, err := newRoot(now)
 	if err != nil {
@@ -103,7 +103,7 @@ func newRoot(now time.Time) (r root, err error) {
 		SerialNumber: serial,
 		// The number distinguishes the authorities of several clusters in a browser's list.
 		Subject:               pkix.Name{CommonName: "mezzo " + serial.Text(36)[:8]},
-		NotBefore:             now.Add(-skew),
+		NotBefore:             now.Add(-clockSkew),
 		NotAfter:              now.Add(rootLife),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
@@ -121,8 +121,8 @@ func newRoot(now time.Time) (r root, err error) {
 // Version returns a number that increases with each change.
 func (a *Authority) Version() uint64 { return a.version }
 
-// change returns a copy of the authority with the next version, for a method that changes it.
-func (a *Authority) change() *Authority {
+// nextVersion returns a copy of the authority with the next version, for a method that changes it.
+func (a *Authority) nextVersion() *Authority {
 	b := *a
 	b.version++
 	b.roots, b.masters, b.revoked = slices.Clone(a.roots), slices.Clone(a.masters), slices.Clone(a.revoked)
@@ -130,18 +130,19 @@ func (a *Authority) change() *Authority {
 	return &b
 }
 
+// newSerial returns a certificate serial number with 120 random bits.
 func newSerial() (*big.Int, error) {
 	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
 		return nil, fmt.Errorf("draw a serial number: %w", err)
 	}
-	return n.Add(n, new(big.Int).Lsh(big.NewInt(1), 121)), nil // always of the same length
+	return n.Add(n, new(big.Int).Lsh(big.NewInt(1), 121)), nil // the high bit gives all serials the same length
 }
 
-// Root returns the certificate that signs others, in PEM.
-func (a *Authority) Root() []byte { return encode("CERTIFICATE", a.roots[a.signer].certificate.Raw) }
+// Root returns the root certificate that currently signs, in PEM.
+func (a *Authority) Root() []byte { return encodePEM("CERTIFICATE", a.roots[a.signer].certificate.Raw) }
 
-func encode(kind string, der []byte) []byte {
+func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
@@ -154,11 +155,11 @@ type Request struct {
 // MaxNames bounds the names in a certificate.
 const MaxNames = 20
 
-// Sign returns a certificate for a machine, in PEM. The caller has checked that the machine
+// Sign returns a certificate for a machine, in PEM. The caller must have checked that the machine
 // belongs to the cluster, and that the names are its own.
 //
 // Errors: errs.Invalid if the request is malformed or the machine was revoked.
-func (a *Authority) Sign(n Machine, r Request, now time.Time) ([]byte, error) {
+func (a *Authority) Sign(machine Machine, r Request, now time.Time) ([]byte, error) {
 	block, _ := pem.Decode(r.PublicKey)
 	if block == nil {
 		return nil, fmt.Errorf("the certificate request is not PEM: %w", errs.Invalid)
@@ -173,11 +174,11 @@ func (a *Authority) Sign(n Machine, r Request, now time.Time) ([]byte, error) {
 	if len(r.Names) > MaxNames {
 		return nil, fmt.Errorf("the certificate request has %d names, more than %d: %w", len(r.Names), MaxNames, errs.Invalid)
 	}
-	if err := n.check(); err != nil {
+	if err := machine.validate(); err != nil {
 		return nil, err
 	}
-	if a.Revoked(n.ID) {
-		return nil, fmt.Errorf("%s was revoked: %w", n, errs.Invalid)
+	if a.Revoked(machine.ID) {
+		return nil, fmt.Errorf("%s was revoked: %w", machine, errs.Invalid)
 	}
 	serial, err := newSerial()
 	if err != nil {
@@ -185,8 +186,8 @@ func (a *Authority) Sign(n Machine, r Request, now time.Time) ([]byte, error) {
 	}
 	template := &x509.Certificate{
 		SerialNumber: serial,
-		Subject:      n.subject(),
-		NotBefore:    now.Add(-skew),
+		Subject:      machine.subject(),
+		NotBefore:    now.Add(-clockSkew),
 		NotAfter:     now.Add(machineLife),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -202,13 +203,13 @@ func (a *Authority) Sign(n Machine, r Request, now time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sign a certificate: %w: %w", err, errs.Invalid)
 	}
-	return encode("CERTIFICATE", der), nil
+	return encodePEM("CERTIFICATE", der), nil
 }
 
 // RotateToken returns an authority that has a new join token for machines of kind k, and refuses the old one.
 // Machines that have already joined are not affected.
 func (a *Authority) RotateToken(k Kind) *Authority {
-	b := a.change()
+	b := a.nextVersion()
 	b.generations[k]++
 	return b
 }
@@ -217,30 +218,30 @@ func (a *Authority) RotateToken(k Kind) *Authority {
 func (a *Authority) Token(k Kind) Token {
 	r := a.roots[a.signer]
 	mac := hmac.New(sha256.New, r.secret[:])
-	_ = binary.Write(mac, binary.BigEndian, a.generations[k]) // a hash takes everything
+	_ = binary.Write(mac, binary.BigEndian, a.generations[k]) // writing to a hash never fails
 	mac.Write([]byte(k))
 	t := Token{Kind: k, fingerprint: fingerprint(r.certificate)}
 	copy(t.secret[:], mac.Sum(nil))
 	return t
 }
 
-// Admit returns the kind of machine that may join with a token.
+// Admit verifies a join token and returns the kind of machine that may join with it.
 //
 // Errors: errs.Invalid; the text explains how to get a valid token.
 func (a *Authority) Admit(t Token) (Kind, error) {
-	right := a.Token(t.Kind)
-	if t.fingerprint != right.fingerprint {
+	want := a.Token(t.Kind)
+	if t.fingerprint != want.fingerprint {
 		return "", fmt.Errorf("the join token is of another cluster, or from before its authority was rotated; "+
 			"get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
 	}
-	if subtle.ConstantTimeCompare(t.secret[:], right.secret[:]) != 1 {
+	if subtle.ConstantTimeCompare(t.secret[:], want.secret[:]) != 1 {
 		return "", fmt.Errorf("the join token is not valid any more; get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
 	}
 	return t.Kind, nil
 }
 
 // TokenKey returns the key that signs the tokens of people and programs that logged in. All
-// masters of a cluster have the same.
+// masters of a cluster derive the same key.
 func (a *Authority) TokenKey() (ed25519.PrivateKey, error) { return a.roots[a.signer].tokenKey() }
 
 func (r root) tokenKey() (ed25519.PrivateKey, error) {
@@ -251,7 +252,7 @@ func (r root) tokenKey() (ed25519.PrivateKey, error) {
 	return ed25519.NewKeyFromSeed(seed), nil
 }
 
-// Token lets machines join. See the package comment.
+// Token is a join token, with which a new machine obtains its first certificate. See the package comment.
 type Token struct {
 	Kind        Kind
 	fingerprint [16]byte // identifies the authority's certificate
@@ -260,13 +261,13 @@ type Token struct {
 
 var encoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
-// String is the token as operators copy it.
+// String returns the text that operators copy. It includes the secret.
 func (t Token) String() string {
 	return strings.ToLower("mezzo-" + string(t.Kind) + "-" + encoding.EncodeToString(t.fingerprint[:]) + "-" +
 		encoding.EncodeToString(t.secret[:]))
 }
 
-// ParseToken reads what String wrote.
+// ParseToken parses the format that Token.String returns.
 //
 // Errors: errs.Invalid. The error text never contains the token.
 func ParseToken(text string) (Token, error) {
@@ -274,18 +275,19 @@ func ParseToken(text string) (Token, error) {
 	t := Token{}
 	if len(parts) == 4 && parts[0] == "MEZZO" {
 		t.Kind = Kind(strings.ToLower(parts[1]))
-		print, err1 := encoding.DecodeString(parts[2])
+		hash, err1 := encoding.DecodeString(parts[2])
 		secret, err2 := encoding.DecodeString(parts[3])
-		if err1 == nil && err2 == nil && copy(t.fingerprint[:], print) == len(print) && copy(t.secret[:], secret) == len(secret) &&
-			len(print) == 16 && len(secret) == 16 && (t.Kind == Master || t.Kind == Agent) {
+		if err1 == nil && err2 == nil && copy(t.fingerprint[:], hash) == len(hash) && copy(t.secret[:], secret) == len(secret) &&
+			len(hash) == 16 && len(secret) == 16 && (t.Kind == Master || t.Kind == Agent) {
 			return t, nil
 		}
 	}
 	return Token{}, fmt.Errorf("this is not a join token; a master prints them, and `mezzo token agent` does: %w", errs.Invalid)
 }
 
-func fingerprint(root *x509.Certificate) (print [16]byte) {
+// fingerprint returns the truncated SHA-256 hash that identifies a root certificate in a join token.
+func fingerprint(root *x509.Certificate) (hash [16]byte) {
 	sum := sha256.Sum256(root.Raw)
-	copy(print[:], sum[:])
-	return print
+	copy(hash[:], sum[:])
+	return hash
 }

@@ -1,8 +1,5 @@
 package authority_test
 
-// Goal: a machine gets in with a token, is known from then on, and nothing else gets in.
-// Method: the steps of joining over a real TLS connection, then each step with something wrong.
-
 import (
 	"crypto/tls"
 	"errors"
@@ -25,14 +22,14 @@ func newAuthority(t *testing.T) *authority.Authority {
 	return a
 }
 
-// join makes the identity of a machine.
-func join(t *testing.T, a *authority.Authority, n authority.Machine, at time.Time) *authority.Identity {
+// newIdentity returns an identity for machine m, with a certificate that a signed at the given time.
+func newIdentity(t *testing.T, a *authority.Authority, m authority.Machine, at time.Time) *authority.Identity {
 	t.Helper()
 	key, request, err := authority.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
-	certificate, err := a.Sign(n, authority.Request{PublicKey: request, Names: []string{"127.0.0.1", "host1"}}, at)
+	certificate, err := a.Sign(m, authority.Request{PublicKey: request, Names: []string{"127.0.0.1", "host1"}}, at)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,8 +44,9 @@ func join(t *testing.T, a *authority.Authority, n authority.Machine, at time.Tim
 	return i
 }
 
-// connect makes a connection and returns the identity that the server sees, and the error.
-func connect(t *testing.T, server, client *tls.Config) (seen authority.Machine, known bool, err error) {
+// connect performs a TLS handshake over loopback. It returns the client's identity as the server
+// sees it, whether the server identified the client at all, and the error of either side.
+func connect(t *testing.T, server, client *tls.Config) (peer authority.Machine, identified bool, err error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -65,7 +63,7 @@ func connect(t *testing.T, server, client *tls.Config) (seen authority.Machine, 
 		defer c.Close()
 		s := tls.Server(c, server)
 		if err = s.Handshake(); err == nil {
-			seen, known = authority.Peer(s.ConnectionState())
+			peer, identified = authority.Peer(s.ConnectionState())
 			_, err = s.Write([]byte("x"))
 		}
 		served <- err
@@ -75,43 +73,46 @@ func connect(t *testing.T, server, client *tls.Config) (seen authority.Machine, 
 		_, err = c.Read(make([]byte, 1)) // the client's certificate is checked after its handshake
 		c.Close()
 	}
-	if refused := <-served; err == nil {
-		err = refused
+	if serverErr := <-served; err == nil {
+		err = serverErr
 	}
-	return seen, known, err
+	return peer, identified, err
 }
 
+// TestMachinesKnowEachOther checks over real TLS connections that machines of one cluster
+// authenticate each other and reject certificates that are foreign, expired or of the wrong kind.
+// Clients without a certificate connect anonymously.
 func TestMachinesKnowEachOther(t *testing.T) {
 	ours, others := newAuthority(t), newAuthority(t)
 	fixed := func(i *authority.Identity) func() *authority.Identity {
 		return func() *authority.Identity { return i }
 	}
 	now := time.Now()
-	master := fixed(join(t, ours, authority.Machine{Kind: authority.Master, ID: "m1"}, now))
-	agent := fixed(join(t, ours, authority.Machine{Kind: authority.Agent, ID: "a1"}, now))
-	expired := fixed(join(t, ours, authority.Machine{Kind: authority.Agent, ID: "a2"}, now.Add(-365*24*time.Hour)))
-	stranger := fixed(join(t, others, authority.Machine{Kind: authority.Master, ID: "m1"}, now))
+	master := fixed(newIdentity(t, ours, authority.Machine{Kind: authority.Master, ID: "m1"}, now))
+	agent := fixed(newIdentity(t, ours, authority.Machine{Kind: authority.Agent, ID: "a1"}, now))
+	expired := fixed(newIdentity(t, ours, authority.Machine{Kind: authority.Agent, ID: "a2"}, now.Add(-365*24*time.Hour)))
+	stranger := fixed(newIdentity(t, others, authority.Machine{Kind: authority.Master, ID: "m1"}, now))
 
-	seen, known, err := connect(t, authority.Server(master), authority.Client(agent, authority.Master))
-	if err != nil || !known || seen != (authority.Machine{Kind: authority.Agent, ID: "a1"}) {
-		t.Errorf("the master sees %v, %v, %v", seen, known, err)
+	peer, identified, err := connect(t, authority.Server(master), authority.Client(agent, authority.Master))
+	if err != nil || !identified || peer != (authority.Machine{Kind: authority.Agent, ID: "a1"}) {
+		t.Errorf("the master sees %v, %v, %v", peer, identified, err)
 	}
 	for name, row := range map[string]struct {
 		server, client *tls.Config
-		want           string // error; empty: none
+		want           string // substring of the expected error, or "" for success
 	}{
-		"a new machine joins":                  {authority.Server(master), authority.Joining(ours.Token(authority.Agent)), ""},
-		"a new machine meets an impostor":      {authority.Server(stranger), authority.Joining(ours.Token(authority.Agent)), "not of the cluster"},
-		"a new machine meets an agent":         {authority.Server(agent), authority.Joining(ours.Token(authority.Agent)), "not a master"},
-		"an agent meets an impostor":           {authority.Server(stranger), authority.Client(agent, authority.Master), "not of this cluster"},
-		"an agent takes an agent for a master": {authority.Server(agent), authority.Client(agent, authority.Master), "not a master"},
-		"a stranger shows its certificate":     {authority.Server(master), strangerWith(stranger, master), "certificate"},
-		"a certificate has expired":            {authority.Server(master), authority.Client(expired, authority.Master), "certificate"},
-		"a client without a certificate":       {authority.Server(master), &tls.Config{InsecureSkipVerify: true}, ""},
+		"a new machine joins":          {authority.Server(master), authority.Joining(ours.Token(authority.Agent)), ""},
+		"joining a foreign master":     {authority.Server(stranger), authority.Joining(ours.Token(authority.Agent)), "not of the cluster"},
+		"joining through an agent":     {authority.Server(agent), authority.Joining(ours.Token(authority.Agent)), "not a master"},
+		"agent calls a foreign master": {authority.Server(stranger), authority.Client(agent, authority.Master), "not of this cluster"},
+		"agent poses as a master":      {authority.Server(agent), authority.Client(agent, authority.Master), "not a master"},
+		"foreign client certificate":   {authority.Server(master), foreignClient(stranger, master), "certificate"},
+		"a certificate has expired":    {authority.Server(master), authority.Client(expired, authority.Master), "certificate"},
+		"no client certificate":        {authority.Server(master), &tls.Config{InsecureSkipVerify: true}, ""},
 	} {
-		_, known, err := connect(t, row.server, row.client)
-		if row.want == "" && (err != nil || known) || row.want != "" && (err == nil || !strings.Contains(err.Error(), row.want)) {
-			t.Errorf("%s: known %v, error %v, want %q", name, known, err, row.want)
+		_, identified, err := connect(t, row.server, row.client)
+		if row.want == "" && (err != nil || identified) || row.want != "" && (err == nil || !strings.Contains(err.Error(), row.want)) {
+			t.Errorf("%s: known %v, error %v, want %q", name, identified, err, row.want)
 		}
 	}
 	if master().Renew(now) || !master().Renew(now.Add(61*24*time.Hour)) {
@@ -119,6 +120,8 @@ func TestMachinesKnowEachOther(t *testing.T) {
 	}
 }
 
+// TestTokens checks that a join token survives formatting and parsing, is valid only for its own
+// cluster and kind of machine, and is invalidated only by rotating that kind's token.
 func TestTokens(t *testing.T) {
 	a, other := newAuthority(t), newAuthority(t)
 	text := a.Token(authority.Agent).String()
@@ -127,14 +130,14 @@ func TestTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	if kind, err := a.Admit(got); err != nil || kind != authority.Agent {
-		t.Errorf("%v, %v", kind, err)
+		t.Errorf("Admit(agent token) = %v, %v, want agent", kind, err)
 	}
 	asMaster, err := authority.ParseToken(strings.Replace(text, "agent", "master", 1))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if kind, err := a.Admit(asMaster); !errors.Is(err, errs.Invalid) {
-		t.Errorf("an agent's token makes a %s: %v", kind, err)
+		t.Errorf("agent token relabeled as master: got %q, %v, want errs.Invalid", kind, err)
 	}
 	if _, err := other.Admit(got); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "another cluster") {
 		t.Errorf("another cluster: %v", err)
@@ -142,7 +145,7 @@ func TestTokens(t *testing.T) {
 	master := a.Token(authority.Master)
 	a = a.RotateToken(authority.Agent)
 	if _, err := a.Admit(master); err != nil {
-		t.Errorf("the other kind's token: %v", err)
+		t.Errorf("master token rejected after rotating the agent token: %v", err)
 	}
 	if _, err := a.Admit(got); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "mezzo token agent") {
 		t.Errorf("after a rotation: %v", err)
@@ -154,6 +157,8 @@ func TestTokens(t *testing.T) {
 	}
 }
 
+// TestSeal checks that an authority in mid-rotation survives Seal and Open, and that Open rejects a
+// wrong key and modified data.
 func TestSeal(t *testing.T) {
 	a, err := newAuthority(t).RotateToken(authority.Agent).Revoke("stolen", time.Now())
 	if err != nil {
@@ -170,14 +175,14 @@ func TestSeal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	back, err := authority.Open(text, key)
-	if err != nil || back.Token(authority.Master) != a.Token(authority.Master) ||
-		back.Advance(time.Now()).Token(authority.Agent) != a.Advance(time.Now()).Token(authority.Agent) ||
-		!back.Revoked("stolen") || back.Step() != authority.Introducing || !back.Skipping() || back.Version() != a.Version() {
-		t.Fatalf("it is another one, or %v", err)
+	reopened, err := authority.Open(text, key)
+	if err != nil || reopened.Token(authority.Master) != a.Token(authority.Master) ||
+		reopened.Advance(time.Now()).Token(authority.Agent) != a.Advance(time.Now()).Token(authority.Agent) ||
+		!reopened.Revoked("stolen") || reopened.Step() != authority.Introducing || !reopened.Skipping() || reopened.Version() != a.Version() {
+		t.Fatalf("Open failed or returned a different authority: err = %v", err)
 	}
-	if n := join(t, back, authority.Machine{Kind: authority.Agent, ID: "a"}, time.Now()); n.Machine.ID != "a" {
-		t.Errorf("it signs for %v", n.Machine)
+	if n := newIdentity(t, reopened, authority.Machine{Kind: authority.Agent, ID: "a"}, time.Now()); n.Machine.ID != "a" {
+		t.Errorf("the reopened authority signed for %v, want agent a", n.Machine)
 	}
 	other, err := authority.NewLockKey()
 	if err != nil {
@@ -187,10 +192,10 @@ func TestSeal(t *testing.T) {
 		text string
 		key  authority.LockKey
 	}{
-		"another key":        {string(text), other},
-		"a rotation undone":  {strings.Replace(string(text), `"agent":1`, `"agent":0`, 1), key},
-		"half of it is gone": {string(text[:len(text)/2]), key},
-		"nothing":            {"{}", key},
+		"another key":         {string(text), other},
+		"modified generation": {strings.Replace(string(text), `"agent":1`, `"agent":0`, 1), key},
+		"truncated":           {string(text[:len(text)/2]), key},
+		"empty object":        {"{}", key},
 	} {
 		if _, err := authority.Open([]byte(row.text), row.key); !errors.Is(err, errs.Corrupt) {
 			t.Errorf("%s: %v", name, err)
@@ -198,7 +203,7 @@ func TestSeal(t *testing.T) {
 	}
 }
 
-// TestLockKey: a sealed text opens with its key and under its name, and with nothing else.
+// TestLockKey checks that sealed data can be opened only unmodified, and with the same key and name.
 func TestLockKey(t *testing.T) {
 	var keys [2]authority.LockKey
 	for i := range keys {
@@ -218,12 +223,12 @@ func TestLockKey(t *testing.T) {
 		changed := slices.Clone(sealed)
 		changed[len(changed)-1] ^= 1
 		for name, open := range map[string]func() ([]byte, error){
-			"another key":      func() ([]byte, error) { return keys[1].Open("a", sealed) },
-			"another name":     func() ([]byte, error) { return keys[0].Open("b", sealed) },
-			"a changed text":   func() ([]byte, error) { return keys[0].Open("a", changed) },
-			"the end is gone":  func() ([]byte, error) { return keys[0].Open("a", sealed[:len(sealed)-1]) },
-			"almost all is":    func() ([]byte, error) { return keys[0].Open("a", sealed[:3]) },
-			"there is nothing": func() ([]byte, error) { return keys[0].Open("a", nil) },
+			"another key":       func() ([]byte, error) { return keys[1].Open("a", sealed) },
+			"another name":      func() ([]byte, error) { return keys[0].Open("b", sealed) },
+			"a changed text":    func() ([]byte, error) { return keys[0].Open("a", changed) },
+			"last byte missing": func() ([]byte, error) { return keys[0].Open("a", sealed[:len(sealed)-1]) },
+			"truncated nonce":   func() ([]byte, error) { return keys[0].Open("a", sealed[:3]) },
+			"empty":             func() ([]byte, error) { return keys[0].Open("a", nil) },
 		} {
 			if got, err := open(); !errors.Is(err, errs.Corrupt) {
 				t.Errorf("%s: %q, %v", name, got, err)
@@ -232,8 +237,8 @@ func TestLockKey(t *testing.T) {
 	}
 }
 
-// TestFirstFormat: masters read the file that the first release with --tls wrote, and its tokens are
-// still valid.
+// TestFirstFormat checks that Open still reads the legacy format, which the first release with --tls
+// wrote, derives the same join token from it, and detects tampering.
 func TestFirstFormat(t *testing.T) {
 	const text = `{"root":"MIIBdjCCARugAwIBAgIQAoix7G2jfv8BZWvg7bje3zAKBggqhkjOPQQDAjAZMRcwFQYDVQQDEw5tZXp6byA1ZWY2cGpnZTAeFw0yNjEyMTcyMzAwMDBaFw00NjEyMTMwMDAwMDBaMBkxFzAVBgNVBAMTDm1lenpvIDVlZjZwamdlMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEUbG3/rwLtgzWIBgBjEGPxIdVx2QkF0csEwqV+taQapY8SIa6xFV2IczLmFwVGXEs8tlYBFQWjI59UT9TIetEHaNFMEMwDgYDVR0PAQH/BAQDAgEGMBIGA1UdEwEB/wQIMAYBAf8CAQAwHQYDVR0OBBYEFA3mm7ubbc6ke/9N9MXA89hjZxsMMAoGCCqGSM49BAMCA0kAMEYCIQDc3oyxH+35PzDJBRQe6bxpmvDItSHHZNJb73OOfoyePQIhAPET3eMJ1pIZGloPMEMJA37KdyN6gmz3RhbTh6dXwFua","generation":1,"nonce":"JjeUEfa7iFDiDRdj","secrets":"PVfmgkYTWIEbqmEXoAIqKZkj5OJfB0rSkxg6CmSoLo2zl4D6+LpLI/K6ceq5STtllr9JG1ywHCv01Bryakpcs5UZrlxB8nPOeD8hQe5o/j5fDsH3a3G2gnTtfH/OJ7R5wDDX8+cFrtUqLLz9WFO/Nw+ShaotCehKiI00aejl6cmhO3d0MGNtSRe2J2DJFDi71hAj5J2O2fEyU29ne2s2kcFXdTR+2AD4yQ=="}`
 	a, err := authority.Open([]byte(text), authority.LockKey([]byte("0123456789abcdef0123456789abcdef")))
@@ -241,18 +246,19 @@ func TestFirstFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := a.Token(authority.Agent).String(); got != "mezzo-agent-5vei5df7lo5tkhwlwh7ti7ta7a-nqg3fcohkw4njkg5mss7vkihjq" {
-		t.Errorf("the token is %s", got)
+		t.Errorf("the join token changed to %s", got)
 	}
 	for _, bad := range []string{
 		strings.Replace(text, `"generation":1`, `"generation":0`, 1),
 		strings.Replace(text, `"nonce":"`, `"nonce":"AAAA`, 1),
 	} {
 		if _, err := authority.Open([]byte(bad), authority.LockKey([]byte("0123456789abcdef0123456789abcdef"))); !errors.Is(err, errs.Corrupt) {
-			t.Errorf("changed: %v", err)
+			t.Errorf("Open of modified data: got %v, want errs.Corrupt", err)
 		}
 	}
 }
 
+// TestBadRequests checks that Sign rejects malformed requests and invalid machines.
 func TestBadRequests(t *testing.T) {
 	a := newAuthority(t)
 	_, request, err := authority.NewKey()
@@ -276,9 +282,9 @@ func TestBadRequests(t *testing.T) {
 	}
 }
 
-// strangerWith is the client of a machine that trusts our masters and has a certificate of
-// another cluster.
-func strangerWith(own, trusted func() *authority.Identity) *tls.Config {
+// foreignClient returns a client configuration that verifies servers as the identity trusted does,
+// but presents the certificate of own, which belongs to another cluster.
+func foreignClient(own, trusted func() *authority.Identity) *tls.Config {
 	c := authority.Client(trusted, authority.Master)
 	c.GetClientCertificate = authority.Client(own, authority.Master).GetClientCertificate
 	return c

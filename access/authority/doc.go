@@ -1,26 +1,25 @@
-// Package authority lets the machines of a cluster know each other: it signs a certificate for
-// each master and agent, and it makes the tokens with which new machines join.
+// Package authority implements the cluster's certificate authority. It signs a certificate for each
+// master and agent, and issues the tokens with which new machines join.
 //
-// Problem: a new machine and the cluster have never met, on a network that nobody trusts. The
-// machine must not give its secrets to an impostor, and the cluster must not admit one. An
-// operator should have to copy one line, and nothing else.
+// A new machine and the cluster must authenticate each other over an untrusted network. The machine
+// must not give its secrets to an impostor, and the cluster must not admit one. The operator should
+// only have to copy one line.
 //
-// Idea: the line has a join token with two parts. The fingerprint of the authority lets the
-// machine check the master; the secret lets the master check the machine.
+// That line contains a join token with two parts. The fingerprint of the root certificate lets the
+// machine verify the master, and the secret lets the master verify the machine.
 //
 //	mezzo-agent-<fingerprint>-<secret>
 //
 //	agent                                          master
-//	  |--- TLS: "show me your certificate" ---------->|
+//	  |--- TLS handshake ---------------------------->|
 //	  |<-- certificate, signed by the authority ------|
-//	  | the authority has the token's fingerprint?
+//	  | checks the root against the fingerprint       |
 //	  |--- secret, and a public key to sign --------->|
-//	  |                            the secret is that of the token for agents?
+//	  |                             checks the secret |
 //	  |<-- a certificate for "agent 7f3a…" -----------|
 //
-// From then on both sides show their certificates in each connection. The agent's private key
-// never leaves its machine.
+// From then on, both sides use mutual TLS. The agent's private key never leaves its machine.
 //
-// The secret is computed from the authority's own secret, the kind of machine and a number
-// that rotation increases. So every master can check it, also while there is no leader.
+// The token's secret is an HMAC of the kind of machine and a generation number, keyed with the
+// authority's own secret. Every master can therefore verify it, even while there is no leader.
 package authority

@@ -12,8 +12,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// FuzzParseToken: a text is no token, or the same one after it is printed and read again. Errors don't
-// repeat it.
+// FuzzParseToken checks that every token that parses survives a round trip through String, and that
+// errors do not echo the input, which may be a secret.
 func FuzzParseToken(f *testing.F) {
 	a, err := authority.New(time.Now())
 	if err != nil {
@@ -26,7 +26,7 @@ func FuzzParseToken(f *testing.F) {
 		token, err := authority.ParseToken(text)
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) || len(text) > 20 && strings.Contains(err.Error(), text) {
-				t.Errorf("%v", err)
+				t.Errorf("got %v, want errs.Invalid without the input", err)
 			}
 			return
 		}
@@ -37,8 +37,8 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-// FuzzMachineOf: whatever names a certificate has, it is the certificate of a machine with a kind and an
-// ID that mezzo could have given it, or of none.
+// FuzzMachineOf checks that MachineOf accepts only subjects that mezzo could have issued: the
+// organization "mezzo", exactly one valid kind, and a valid ID.
 func FuzzMachineOf(f *testing.F) {
 	f.Add("mezzo", "agent", "7f3a", "")
 	f.Add("mezzo", "master", "a/../b", "master")
@@ -54,12 +54,12 @@ func FuzzMachineOf(f *testing.F) {
 		}
 		if organization != "mezzo" || second != "" || string(m.Kind) != unit || unit != "agent" && unit != "master" ||
 			m.ID != name || name == "" || strings.ContainsAny(name, "/\x00") {
-			t.Errorf("%v is %v", s, m)
+			t.Errorf("subject %v was accepted as %v", s, m)
 		}
 	})
 }
 
-// FuzzOpen: a sealed authority that was changed is refused, and never makes a master crash.
+// FuzzOpen checks that Open never panics and that all its errors are errs.Corrupt.
 func FuzzOpen(f *testing.F) {
 	a, err := authority.New(time.Now())
 	if err != nil {
@@ -73,7 +73,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add(`{"root":"","nonce":"AAAAAAAAAAAAAAAA","secrets":""}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		if _, err := authority.Open([]byte(text), authority.LockKey{}); err != nil && !errors.Is(err, errs.Corrupt) {
-			t.Errorf("%v", err)
+			t.Errorf("got %v, want errs.Corrupt", err)
 		}
 	})
 }

@@ -15,8 +15,9 @@ import (
 	"mezzo/internal/preface"
 )
 
-// Identity is a machine's certificate with its key, and what it trusts. It is never changed: a
-// renewed certificate makes a new one.
+// Identity holds a machine's certificate and private key, and the Trust with which it verifies its
+// peers. Server and Client build TLS configurations from it. An Identity is immutable; package
+// enroll replaces it when the certificate is renewed or the Trust changes.
 type Identity struct {
 	Machine Machine
 	pair    tls.Certificate
@@ -26,7 +27,7 @@ type Identity struct {
 	report  Report
 }
 
-// NewKey makes a private key and the request to have it signed, both in PEM.
+// NewKey generates a private key and a certificate signing request for it, both in PEM.
 func NewKey() (key, request []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -40,7 +41,7 @@ func NewKey() (key, request []byte, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("make a certificate request: %w", err)
 	}
-	return encode("PRIVATE KEY", der), encode("CERTIFICATE REQUEST", csr), nil
+	return encodePEM("PRIVATE KEY", der), encodePEM("CERTIFICATE REQUEST", csr), nil
 }
 
 // NewIdentity returns the identity of a machine that trusts t. certificate and key are in PEM.
@@ -64,21 +65,21 @@ func (i *Identity) Trusting(t Trust) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	j := &Identity{Machine: i.Machine, pair: i.pair, trust: t, pool: x509.NewCertPool(), revoked: map[string]struct{}{}}
+	updated := &Identity{Machine: i.Machine, pair: i.pair, trust: t, pool: x509.NewCertPool(), revoked: map[string]struct{}{}}
 	for _, r := range roots {
-		j.pool.AddCert(r)
-		if j.pair.Leaf.CheckSignatureFrom(r) == nil {
-			j.report.Signer = FingerprintOf(r)
+		updated.pool.AddCert(r)
+		if updated.pair.Leaf.CheckSignatureFrom(r) == nil {
+			updated.report.Signer = FingerprintOf(r)
 		}
-		j.report.Newest = FingerprintOf(r)
+		updated.report.Newest = FingerprintOf(r)
 	}
 	for _, id := range t.Revoked {
-		j.revoked[id] = struct{}{}
+		updated.revoked[id] = struct{}{}
 	}
-	return j, nil
+	return updated, nil
 }
 
-// Trust returns what the machine trusts.
+// Trust returns the root certificates, token keys and revocations that the machine knows.
 func (i *Identity) Trust() Trust { return i.trust }
 
 // Report returns which root signed the machine's certificate, and the newest root that it trusts. The leader needs
@@ -87,12 +88,12 @@ func (i *Identity) Report() Report { return i.report }
 
 // Revoked reports whether a machine's certificates are refused.
 func (i *Identity) Revoked(m Machine) bool {
-	_, yes := i.revoked[m.ID]
-	return yes
+	_, ok := i.revoked[m.ID]
+	return ok
 }
 
-// Renew reports whether it is time for a new certificate: two thirds of this one's life are
-// over.
+// Renew reports whether the certificate is due for renewal, which it is after two thirds of its
+// lifetime.
 func (i *Identity) Renew(now time.Time) bool {
 	leaf := i.pair.Leaf
 	return now.After(leaf.NotBefore.Add(leaf.NotAfter.Sub(leaf.NotBefore) * 2 / 3))
@@ -101,7 +102,7 @@ func (i *Identity) Renew(now time.Time) bool {
 // HasName reports whether the certificate is valid for this host name or address.
 func (i *Identity) HasName(name string) bool { return i.pair.Leaf.VerifyHostname(name) == nil }
 
-// Expires returns when the certificate ends.
+// Expires returns when the certificate expires.
 func (i *Identity) Expires() time.Time { return i.pair.Leaf.NotAfter }
 
 // Server returns the TLS configuration of a server. A client certificate is optional, but must be from this
@@ -112,7 +113,7 @@ func Server(identity func() *Identity) *tls.Config {
 		return &tls.Config{
 			MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{i.pair},
 			ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: i.pool,
-			NextProtos: []string{"h2", "http/1.1"}, // gRPC insists on the first
+			NextProtos: []string{"h2", "http/1.1"}, // gRPC requires h2
 			VerifyConnection: func(s tls.ConnectionState) error {
 				if m, ok := Peer(s); ok && i.Revoked(m) {
 					return fmt.Errorf("%s was revoked", m)
@@ -136,15 +137,15 @@ func Client(identity func() *Identity, peer Kind) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         protocols,
-		InsecureSkipVerify: true, // VerifyConnection does it, without the host name
+		InsecureSkipVerify: true, // VerifyConnection verifies the chain, ignoring the host name
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			own := identity().pair
-			own.Certificate = own.Certificate[:1] // the server has the authority's, and would check it twice
+			own.Certificate = own.Certificate[:1] // omit the root, which the server has and would verify twice
 			return &own, nil
 		},
 		VerifyConnection: func(s tls.ConnectionState) error {
 			i := identity()
-			m, err := verify(s, i.pool, peer)
+			m, err := verifyServer(s, i.pool, peer)
 			if err == nil && i.Revoked(m) {
 				err = fmt.Errorf("the server is %s, which was revoked", m)
 			}
@@ -154,18 +155,18 @@ func Client(identity func() *Identity, peer Kind) *tls.Config {
 }
 
 // Joining returns the TLS configuration with which a new machine calls a master. It accepts
-// the authority that its token names.
+// only a master whose root certificate matches the fingerprint in the join token.
 func Joining(t Token) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         preface.ClusterProtocols(),
-		InsecureSkipVerify: true, // VerifyConnection does it
+		InsecureSkipVerify: true, // VerifyConnection verifies the chain instead
 		VerifyConnection: func(s tls.ConnectionState) error {
 			for _, c := range s.PeerCertificates {
 				if fingerprint(c) == t.fingerprint {
 					pool := x509.NewCertPool()
 					pool.AddCert(c)
-					_, err := verify(s, pool, Master)
+					_, err := verifyServer(s, pool, Master)
 					return err
 				}
 			}
@@ -180,9 +181,9 @@ func JoiningWith(own *tls.Certificate, site *x509.CertPool) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		Certificates:       []tls.Certificate{*own},
-		InsecureSkipVerify: true, // VerifyConnection does it
+		InsecureSkipVerify: true, // VerifyConnection verifies the chain instead
 		VerifyConnection: func(s tls.ConnectionState) error {
-			_, err := verify(s, site, Master)
+			_, err := verifyServer(s, site, Master)
 			return err
 		},
 	}
@@ -198,16 +199,16 @@ func CheckMaster(s tls.ConnectionState) error {
 	return nil
 }
 
-// verify checks that the server's certificate was signed by an authority in pool and names a machine of kind peer.
+// verifyServer checks that the server's certificate was signed by an authority in pool and names a machine of kind peer.
 // It returns that machine.
-func verify(s tls.ConnectionState, pool *x509.CertPool, peer Kind) (Machine, error) {
+func verifyServer(s tls.ConnectionState, pool *x509.CertPool, peer Kind) (Machine, error) {
 	if len(s.PeerCertificates) == 0 {
 		return Machine{}, errors.New("the server showed no certificate")
 	}
 	leaf := s.PeerCertificates[0]
 	options := x509.VerifyOptions{Roots: pool, Intermediates: x509.NewCertPool()}
 	for _, c := range s.PeerCertificates[1:] {
-		if !bytes.Equal(c.RawIssuer, c.RawSubject) { // a root would only be checked twice
+		if !bytes.Equal(c.RawIssuer, c.RawSubject) { // skip self-signed roots, to avoid verifying them twice
 			options.Intermediates.AddCert(c)
 		}
 	}

@@ -24,27 +24,27 @@ func NewLockKey() (k LockKey, err error) {
 // Seal encrypts text with AES-256-GCM, and returns a random nonce followed by the ciphertext. name identifies the
 // text. Open requires the same name, so that an attacker can't swap one sealed text for another.
 func (k LockKey) Seal(name string, text []byte) ([]byte, error) {
-	lock, err := k.cipher()
+	aead, err := k.cipher()
 	if err != nil {
 		return nil, err
 	}
-	nonce := make([]byte, lock.NonceSize(), lock.NonceSize()+len(text)+lock.Overhead())
+	nonce := make([]byte, aead.NonceSize(), aead.NonceSize()+len(text)+aead.Overhead())
 	if _, err := rand.Read(nonce); err != nil {
 		return nil, fmt.Errorf("seal %s: %w", name, err)
 	}
-	return lock.Seal(nonce, nonce, text, []byte(name)), nil
+	return aead.Seal(nonce, nonce, text, []byte(name)), nil
 }
 
 // Open returns the text that Seal encrypted.
 //
 // Errors: errs.Corrupt if the key or the name is wrong, or the text was changed.
 func (k LockKey) Open(name string, sealed []byte) ([]byte, error) {
-	lock, err := k.cipher()
+	aead, err := k.cipher()
 	if err != nil {
 		return nil, err
 	}
-	if len(sealed) >= lock.NonceSize() {
-		text, err := lock.Open(nil, sealed[:lock.NonceSize()], sealed[lock.NonceSize():], []byte(name))
+	if len(sealed) >= aead.NonceSize() {
+		text, err := aead.Open(nil, sealed[:aead.NonceSize()], sealed[aead.NonceSize():], []byte(name))
 		if err == nil {
 			return text, nil
 		}

@@ -10,7 +10,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Machine is a machine as its certificate names it.
+// Machine identifies a master or agent. It is encoded in the subject of the machine's certificate as
+// O=mezzo, OU=Kind, CN=ID.
 type Machine struct {
 	Kind Kind
 	ID   string // chosen when the machine joined; it never changes
@@ -18,7 +19,7 @@ type Machine struct {
 
 func (m Machine) String() string { return string(m.Kind) + " " + m.ID }
 
-func (m Machine) check() error {
+func (m Machine) validate() error {
 	if m.Kind != Master && m.Kind != Agent {
 		return fmt.Errorf("a machine is a master or an agent, not %q: %w", m.Kind, errs.Invalid)
 	}
@@ -40,11 +41,11 @@ func MachineOf(c *x509.Certificate) (Machine, bool) {
 		return Machine{}, false
 	}
 	m := Machine{Kind(s.OrganizationalUnit[0]), s.CommonName}
-	return m, m.check() == nil
+	return m, m.validate() == nil
 }
 
-// Peer returns the machine at the other end of a connection; false if it showed no
-// certificate of this cluster.
+// Peer returns the machine at the other end of a connection. It returns false unless crypto/tls
+// verified a peer certificate that names a machine.
 func Peer(s tls.ConnectionState) (Machine, bool) {
 	if len(s.VerifiedChains) == 0 {
 		return Machine{}, false

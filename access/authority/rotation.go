@@ -11,13 +11,14 @@ import (
 	"mezzo/internal/errs"
 )
 
-// A rotation replaces the authority while the cluster runs. Machines must recognize each other all
-// the time, so it has steps, and each waits until all machines have followed the one before:
+// A rotation replaces the root certificate while the cluster runs. Machines must be able to verify
+// each other throughout, so it proceeds in steps, each of which lasts until all machines have caught
+// up. The leader's enroll.Registrar collects their Reports and calls Advance.
 //
-//	step         who signs   machines trust   ends when
+//	step         signer      machines trust   ends when
 //	Stable       old         old              an operator rotates the authority
-//	Introducing  old         old and new      every machine trusts the new one
-//	Renewing     new         old and new      every machine has a certificate of the new one
+//	Introducing  old         old and new      every machine trusts the new root
+//	Renewing     new         old and new      every machine has a certificate from the new root
 //	Stable       new         new
 
 // Step is a stage of a rotation.
@@ -30,7 +31,7 @@ const (
 	Renewing    Step = "renewing"
 )
 
-// Step returns how far the rotation is; Stable if there is none.
+// Step returns the current stage of the rotation, or Stable if none is in progress.
 func (a *Authority) Step() Step {
 	switch {
 	case len(a.roots) == 1:
@@ -42,7 +43,7 @@ func (a *Authority) Step() Step {
 	}
 }
 
-// Stepped returns when the rotation made its last step.
+// Stepped returns when the rotation last advanced to a new step.
 func (a *Authority) Stepped() time.Time { return a.stepped }
 
 // NextStep returns the earliest time of the next step.
@@ -66,47 +67,47 @@ func (a *Authority) Rotate(now time.Time, notice time.Duration, skip bool) (*Aut
 	if notice < 0 || notice > maxNotice {
 		return nil, fmt.Errorf("the notice of a rotation is %v: it must be from 0 to %v: %w", notice, maxNotice, errs.Invalid)
 	}
-	b := a.change()
-	b.notice, b.skipping = notice, skip
+	next := a.nextVersion()
+	next.notice, next.skipping = notice, skip
 	if a.Step() != Stable {
-		b.notice, b.skipping = min(notice, a.notice), skip || a.skipping
-		if b.notice == a.notice && b.skipping == a.skipping {
+		next.notice, next.skipping = min(notice, a.notice), skip || a.skipping
+		if next.notice == a.notice && next.skipping == a.skipping {
 			return nil, fmt.Errorf("the authority is being rotated already; `mezzo authority` shows what it waits for: %w", errs.Conflict)
 		}
-		return b, nil
+		return next, nil
 	}
 	r, err := newRoot(now)
 	if err != nil {
 		return nil, err
 	}
-	b.roots, b.stepped = append(b.roots, r), now
-	return b, nil
+	next.roots, next.stepped = append(next.roots, r), now
+	return next, nil
 }
 
 // Advance returns the authority after the next step of its rotation. The caller must have checked that no machine
 // that the rotation waits for is Behind.
 func (a *Authority) Advance(now time.Time) *Authority {
-	b := a.change()
-	b.stepped = now
+	next := a.nextVersion()
+	next.stepped = now
 	switch a.Step() {
 	case Stable:
 		return a
 	case Introducing:
-		b.signer = 1
+		next.signer = 1
 	case Renewing:
-		b.roots, b.signer, b.notice, b.skipping = b.roots[1:], 0, 0, false
+		next.roots, next.signer, next.notice, next.skipping = next.roots[1:], 0, 0, false
 	}
-	return b
+	return next
 }
 
-// Report is what a machine says about itself, so that a rotation knows when to go on.
+// Report describes a machine's progress in a rotation. Machines send it to the leader periodically.
 type Report struct {
 	Signer  Fingerprint `json:"signer"`  // the authority that signed the machine's certificate
 	Newest  Fingerprint `json:"newest"`  // the newest authority that the machine trusts
 	Address string      `json:"address"` // masters only: "host:port" of their replica of the log
 }
 
-// Behind reports whether a rotation has to wait for the machine.
+// Behind reports whether the machine that sent r has yet to catch up with the current step.
 func (a *Authority) Behind(r Report) bool {
 	newest := FingerprintOf(a.roots[len(a.roots)-1].certificate)
 	if a.Step() == Introducing {
@@ -124,7 +125,7 @@ func FingerprintOf(c *x509.Certificate) Fingerprint {
 	return Fingerprint(hex.EncodeToString(sum[:]))
 }
 
-// Signer returns the fingerprint of the certificate that signs others.
+// Signer returns the fingerprint of the root certificate that currently signs.
 func (a *Authority) Signer() Fingerprint { return FingerprintOf(a.roots[a.signer].certificate) }
 
 // Root describes a certificate that the machines of the cluster trust.
@@ -158,7 +159,7 @@ func (a *Authority) Seat(s Seat) *Authority {
 	if a.MasterAt(s.Address) == s.ID {
 		return a
 	}
-	b := a.change()
+	b := a.nextVersion()
 	b.masters = slices.DeleteFunc(b.masters, func(old Seat) bool { return old.Address == s.Address })
 	b.masters = append(b.masters[max(0, len(b.masters)-maxSeats+1):], s)
 	return b
@@ -172,7 +173,7 @@ func (a *Authority) MasterAt(address string) string {
 	return ""
 }
 
-// Revocation is a machine whose certificates are refused.
+// Revocation records that a machine was revoked, so that its certificates are rejected.
 type Revocation struct {
 	ID string    `json:"id"` // the machine's ID
 	At time.Time `json:"at"`
@@ -184,21 +185,21 @@ const maxRevoked = 10_000
 // Revoke returns an authority that refuses a machine's certificates and signs no new ones for it. If the list of
 // revoked machines is full, the oldest entry is dropped, but only if that machine's certificates have expired.
 //
-// Errors: errs.Conflict if it is revoked already; errs.Exhausted if there are too many.
+// Errors: errs.Conflict if the machine is already revoked; errs.Exhausted if the list is full.
 func (a *Authority) Revoke(id string, now time.Time) (*Authority, error) {
 	if a.Revoked(id) {
 		return nil, fmt.Errorf("machine %s is revoked already: %w", id, errs.Conflict)
 	}
-	b := a.change()
-	if len(b.revoked) >= maxRevoked {
-		if now.Sub(b.revoked[0].At) <= machineLife {
+	next := a.nextVersion()
+	if len(next.revoked) >= maxRevoked {
+		if now.Sub(next.revoked[0].At) <= machineLife {
 			return nil, fmt.Errorf("%d machines are revoked, and no more can be; "+
-				"rotate the join tokens and the authority instead: %w", len(b.revoked), errs.Exhausted)
+				"rotate the join tokens and the authority instead: %w", len(next.revoked), errs.Exhausted)
 		}
-		b.revoked = b.revoked[1:]
+		next.revoked = next.revoked[1:]
 	}
-	b.revoked = append(b.revoked, Revocation{id, now})
-	return b, nil
+	next.revoked = append(next.revoked, Revocation{id, now})
+	return next, nil
 }
 
 // Revoked reports whether the machine with an ID was revoked.

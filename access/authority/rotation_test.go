@@ -1,9 +1,5 @@
 package authority_test
 
-// Goal: while the authority is rotated, all machines know each other in each step, whether they have
-// followed it or not; afterwards the old certificates are worthless. Method: a master and an agent
-// for each state that a step allows, and a connection between each two of them.
-
 import (
 	"errors"
 	"fmt"
@@ -15,6 +11,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestRotation checks that masters and agents can connect during every step of a root rotation, even
+// if either lags one step behind, and that old identities and join tokens stop working afterwards.
 func TestRotation(t *testing.T) {
 	now := time.Now()
 	stable := newAuthority(t)
@@ -30,12 +28,12 @@ func TestRotation(t *testing.T) {
 			t.Errorf("step %d is %s, version %d", i, steps[i].Step(), steps[i].Version())
 		}
 	}
-	// The machines of step i have followed it, or only the one before.
+	// During step i, a machine is either still at step i-1 (index 0) or caught up (index 1).
 	for i := 1; i < len(steps); i++ {
 		var masters, agents []*authority.Identity
 		for _, a := range steps[i-1 : i+1] {
-			masters = append(masters, join(t, a, authority.Machine{Kind: authority.Master, ID: "m"}, now))
-			agents = append(agents, join(t, a, authority.Machine{Kind: authority.Agent, ID: "a"}, now))
+			masters = append(masters, newIdentity(t, a, authority.Machine{Kind: authority.Master, ID: "m"}, now))
+			agents = append(agents, newIdentity(t, a, authority.Machine{Kind: authority.Agent, ID: "a"}, now))
 		}
 		for m, master := range masters {
 			for a, agent := range agents {
@@ -45,30 +43,32 @@ func TestRotation(t *testing.T) {
 					t.Errorf("step %d, a master of %d and an agent of %d: %v, %v", i, i-1+m, i-1+a, known, err)
 				}
 			}
-			if followed := m == 1; steps[i].Step() != authority.Stable && steps[i].Behind(master.Report()) == followed {
-				t.Errorf("step %d waits for the machines of step %d: %v", i, i-1+m, followed)
+			if caughtUp := m == 1; steps[i].Step() != authority.Stable && steps[i].Behind(master.Report()) == caughtUp {
+				t.Errorf("step %d: Behind(machine at step %d) = %v, want the opposite", i, i-1+m, caughtUp)
 			}
 		}
 	}
-	first := join(t, stable, authority.Machine{Kind: authority.Agent, ID: "a"}, now)
-	last := join(t, done, authority.Machine{Kind: authority.Master, ID: "m"}, now)
-	server := authority.Server(func() *authority.Identity { return last })
-	_, _, err = connect(t, server, authority.Client(func() *authority.Identity { return first }, authority.Master))
+	oldAgent := newIdentity(t, stable, authority.Machine{Kind: authority.Agent, ID: "a"}, now)
+	newMaster := newIdentity(t, done, authority.Machine{Kind: authority.Master, ID: "m"}, now)
+	server := authority.Server(func() *authority.Identity { return newMaster })
+	_, _, err = connect(t, server, authority.Client(func() *authority.Identity { return oldAgent }, authority.Master))
 	if err == nil {
-		t.Error("an agent with a certificate of the old authority got in")
+		t.Error("an agent with a certificate of the old authority could connect")
 	}
 	if _, err := done.Admit(stable.Token(authority.Agent)); !errors.Is(err, errs.Invalid) ||
 		!strings.Contains(err.Error(), "mezzo token agent") {
-		t.Errorf("a token from before: %v", err)
+		t.Errorf("join token from before the rotation: got %v, want errs.Invalid", err)
 	}
 	if _, err := introducing.Rotate(now, 0, false); !errors.Is(err, errs.Conflict) {
 		t.Errorf("two rotations at once: %v", err)
 	}
 	if skipping, err := introducing.Rotate(now, 0, true); err != nil || !skipping.Skipping() || skipping.Step() != authority.Introducing {
-		t.Errorf("the rotation can't go on without silent machines: %v", err)
+		t.Errorf("Rotate did not enable skipping for the rotation in progress: %v", err)
 	}
 }
 
+// TestRevoked checks that a revoked machine is rejected both as client and as server, that it gets
+// no new certificate, and that the revocation list is bounded.
 func TestRevoked(t *testing.T) {
 	now := time.Now()
 	before := newAuthority(t)
@@ -76,8 +76,10 @@ func TestRevoked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// machine returns an identity issued before the revocation. All machines except the revoked one
+	// then learn of the revocation.
 	machine := func(k authority.Kind, id string) func() *authority.Identity {
-		i := join(t, before, authority.Machine{Kind: k, ID: id}, now)
+		i := newIdentity(t, before, authority.Machine{Kind: k, ID: id}, now)
 		if id != "stolen" {
 			trust, err := after.Trust()
 			if err == nil {
@@ -102,12 +104,12 @@ func TestRevoked(t *testing.T) {
 	}
 	_, err = after.Sign(authority.Machine{Kind: authority.Agent, ID: "stolen"}, authority.Request{PublicKey: request}, now)
 	if !errors.Is(err, errs.Invalid) {
-		t.Errorf("it gets a new certificate: %v", err)
+		t.Errorf("Sign for a revoked machine: got %v, want errs.Invalid", err)
 	}
 	if _, err := after.Revoke("stolen", now); !errors.Is(err, errs.Conflict) {
 		t.Errorf("revoked twice: %v", err)
 	}
-	// The list is bounded, and forgets only what has expired.
+	// A full list drops its oldest entry only after that machine's certificate has expired (90 days).
 	a := before
 	for i := range 10_000 {
 		if a, err = a.Revoke(fmt.Sprint("x", i), now); err != nil {
@@ -115,9 +117,9 @@ func TestRevoked(t *testing.T) {
 		}
 	}
 	if _, err := a.Revoke("y", now); !errors.Is(err, errs.Exhausted) {
-		t.Errorf("one more: %v", err)
+		t.Errorf("Revoke with a full list: got %v, want errs.Exhausted", err)
 	}
 	if a, err = a.Revoke("y", now.Add(91*24*time.Hour)); err != nil || !a.Revoked("y") || a.Revoked("x0") {
-		t.Errorf("one more, when the first has expired: %v", err)
+		t.Errorf("Revoke did not replace the expired entry: %v", err)
 	}
 }

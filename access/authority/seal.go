@@ -11,22 +11,23 @@ import (
 	"mezzo/internal/errs"
 )
 
-// sealed is an authority in its stored form: JSON, so that later versions can add fields.
+// sealed is the form in which masters store an Authority on disk and in the replicated log. It is
+// JSON, so that later releases can add fields.
 type sealed struct {
-	// Open is a description. It is not encrypted, but it is authenticated with Secrets, so that
-	// nobody can change it.
+	// Open is the JSON encoding of a publicState. It is not encrypted, but it is authenticated
+	// together with Secrets, so tampering is detected.
 	Open json.RawMessage `json:"open,omitempty"`
-	// Secrets are the private parts of the roots, in their order, encrypted.
+	// Secrets is the encrypted JSON list of rootSecrets, in the order of the roots.
 	Secrets []byte `json:"secrets"`
 
-	// Until December 2026 the file of a master had these fields instead of Open.
+	// The legacy format, used until December 2026, has these fields instead of Open.
 	Root       []byte `json:"root,omitempty"`       // certificate, DER
 	Generation uint64 `json:"generation,omitempty"` // counted rotations of both join tokens
 	Nonce      []byte `json:"nonce,omitempty"`
 }
 
-// description has the fields of Authority that are not secret.
-type description struct {
+// publicState holds the fields of Authority that are not secret.
+type publicState struct {
 	Version     uint64          `json:"version"`
 	Roots       [][]byte        `json:"roots"` // certificates, DER
 	Signer      int             `json:"signer"`
@@ -38,27 +39,27 @@ type description struct {
 	Revoked     []Revocation    `json:"revoked,omitempty"`
 }
 
-// private has the secrets of a root.
-type private struct {
+// rootSecrets holds the secrets of a root.
+type rootSecrets struct {
 	Secret []byte `json:"secret"`
 	Key    []byte `json:"key"` // SEC 1, DER
 }
 
-// Seal returns the authority with its secrets encrypted.
+// Seal encodes the authority for storage, and encrypts its secrets with k.
 func (a *Authority) Seal(k LockKey) ([]byte, error) {
-	d := description{
+	state := publicState{
 		Version: a.version, Signer: a.signer, Stepped: a.stepped, Notice: a.notice, Skipping: a.skipping,
 		Generations: a.generations, Masters: a.masters, Revoked: a.revoked,
 	}
-	var secrets []private
+	var secrets []rootSecrets
 	for _, r := range a.roots {
 		key, err := x509.MarshalECPrivateKey(r.key)
 		if err != nil {
 			return nil, fmt.Errorf("seal the authority: %w", err)
 		}
-		d.Roots, secrets = append(d.Roots, r.certificate.Raw), append(secrets, private{r.secret[:], key})
+		state.Roots, secrets = append(state.Roots, r.certificate.Raw), append(secrets, rootSecrets{r.secret[:], key})
 	}
-	open, err := json.Marshal(d)
+	public, err := json.Marshal(state)
 	if err != nil {
 		return nil, fmt.Errorf("seal the authority: %w", err)
 	}
@@ -66,15 +67,17 @@ func (a *Authority) Seal(k LockKey) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("seal the authority: %w", err)
 	}
-	s := sealed{Open: open}
-	if s.Secrets, err = k.Seal(nameOf(open), plain); err != nil {
+	s := sealed{Open: public}
+	if s.Secrets, err = k.Seal(sealName(public), plain); err != nil {
 		return nil, err
 	}
 	return json.Marshal(s)
 }
 
-// nameOf returns the name under which the secrets of an authority are sealed.
-func nameOf(open []byte) string { return "the authority " + string(open) }
+// sealName returns the name to pass to LockKey.Seal. The name is authenticated, so including the
+// public state in it protects that state from tampering. Changing the prefix would make stored
+// authorities unreadable.
+func sealName(public []byte) string { return "the authority " + string(public) }
 
 // Open decrypts and decodes an authority that Seal encoded.
 //
@@ -82,35 +85,35 @@ func nameOf(open []byte) string { return "the authority " + string(open) }
 func Open(text []byte, k LockKey) (*Authority, error) {
 	var s sealed
 	if err := json.Unmarshal(text, &s); err != nil {
-		return nil, damaged(err)
+		return nil, corruptError(err)
 	}
 	if s.Open == nil {
-		return s.openFirst(k)
+		return s.openLegacy(k)
 	}
-	plain, err := k.Open(nameOf(s.Open), s.Secrets)
+	plain, err := k.Open(sealName(s.Open), s.Secrets)
 	if err != nil {
-		return nil, damaged(errOtherKey)
+		return nil, corruptError(errWrongKey)
 	}
-	var d description
-	var secrets []private
-	if err := json.Unmarshal(s.Open, &d); err != nil {
-		return nil, damaged(err)
+	var state publicState
+	var secrets []rootSecrets
+	if err := json.Unmarshal(s.Open, &state); err != nil {
+		return nil, corruptError(err)
 	}
 	if err := json.Unmarshal(plain, &secrets); err != nil {
-		return nil, damaged(err)
+		return nil, corruptError(err)
 	}
-	if len(d.Roots) != len(secrets) || d.Signer < 0 || d.Signer >= len(d.Roots) {
-		return nil, damaged(errIncomplete)
+	if len(state.Roots) != len(secrets) || state.Signer < 0 || state.Signer >= len(state.Roots) {
+		return nil, corruptError(errIncomplete)
 	}
 	a := &Authority{
-		version: d.Version, signer: d.Signer, stepped: d.Stepped, notice: d.Notice, skipping: d.Skipping,
-		generations: d.Generations, masters: d.Masters, revoked: d.Revoked,
+		version: state.Version, signer: state.Signer, stepped: state.Stepped, notice: state.Notice, skipping: state.Skipping,
+		generations: state.Generations, masters: state.Masters, revoked: state.Revoked,
 	}
 	if a.generations == nil {
 		a.generations = map[Kind]uint64{}
 	}
 	for i, p := range secrets {
-		r, err := openRoot(d.Roots[i], p.Secret, p.Key)
+		r, err := parseRoot(state.Roots[i], p.Secret, p.Key)
 		if err != nil {
 			return nil, err
 		}
@@ -120,42 +123,46 @@ func Open(text []byte, k LockKey) (*Authority, error) {
 }
 
 var (
-	errOtherKey   = errors.New("this master has another key, or the record was changed")
+	errWrongKey   = errors.New("this master has another key, or the record was changed")
 	errIncomplete = errors.New("a part is missing")
 )
 
-func damaged(err error) error { return fmt.Errorf("open the authority: %w: %w", err, errs.Corrupt) }
+func corruptError(err error) error {
+	return fmt.Errorf("open the authority: %w: %w", err, errs.Corrupt)
+}
 
-func openRoot(certificate, secret, key []byte) (r root, err error) {
+func parseRoot(certificate, secret, key []byte) (r root, err error) {
 	if len(secret) != len(r.secret) {
-		return r, damaged(errIncomplete)
+		return r, corruptError(errIncomplete)
 	}
 	copy(r.secret[:], secret)
 	if r.key, err = x509.ParseECPrivateKey(key); err == nil {
 		r.certificate, err = x509.ParseCertificate(certificate)
 	}
 	if err != nil {
-		return r, damaged(err)
+		return r, corruptError(err)
 	}
 	return r, nil
 }
 
-// openFirst opens an authority in the format that was used until December 2026.
-func (s *sealed) openFirst(k LockKey) (*Authority, error) {
-	lock, err := k.cipher()
+// openLegacy opens an authority in the format that was used until December 2026.
+func (s *sealed) openLegacy(k LockKey) (*Authority, error) {
+	aead, err := k.cipher()
 	if err != nil {
 		return nil, err
 	}
-	if len(s.Nonce) != lock.NonceSize() {
-		return nil, damaged(errIncomplete)
+	if len(s.Nonce) != aead.NonceSize() {
+		return nil, corruptError(errIncomplete)
 	}
+	// The capacity limit forces a copy, so that the append cannot write into s.Root's array.
 	authenticated := binary.BigEndian.AppendUint64(s.Root[:len(s.Root):len(s.Root)], s.Generation)
-	secrets, err := lock.Open(nil, s.Nonce, s.Secrets, authenticated)
+	secrets, err := aead.Open(nil, s.Nonce, s.Secrets, authenticated)
 	if err != nil {
-		return nil, damaged(errOtherKey)
+		return nil, corruptError(errWrongKey)
 	}
+	// The plaintext is the root's secret followed by its private key.
 	const size = len(root{}.secret)
-	r, err := openRoot(s.Root, secrets[:min(size, len(secrets))], secrets[min(size, len(secrets)):])
+	r, err := parseRoot(s.Root, secrets[:min(size, len(secrets))], secrets[min(size, len(secrets)):])
 	if err != nil {
 		return nil, err
 	}

@@ -10,8 +10,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Trust is what a machine has to know to recognize the others of its cluster. Masters send it to
-// all machines, which store it. Nothing in it is secret.
+// Trust is the public information with which a machine verifies its peers and its callers' tokens.
+// Masters send it to all machines, which store it on disk.
 type Trust struct {
 	Roots string `json:"authority"` // the certificates of the authority, the oldest first, in PEM
 	// TokenKeys verify the tokens that masters issue to people and programs that log in.
@@ -22,7 +22,7 @@ type Trust struct {
 // Trust returns the authority's public part: its root certificates, the keys that verify tokens, and the revoked machines.
 func (a *Authority) Trust() (t Trust, err error) {
 	for _, r := range a.roots {
-		t.Roots += string(encode("CERTIFICATE", r.certificate.Raw))
+		t.Roots += string(encodePEM("CERTIFICATE", r.certificate.Raw))
 		key, err := r.tokenKey()
 		if err != nil {
 			return t, err
@@ -45,7 +45,7 @@ func (t Trust) Equal(u Trust) bool {
 		slices.EqualFunc(t.TokenKeys, u.TokenKeys, func(a, b ed25519.PublicKey) bool { return a.Equal(b) })
 }
 
-// parse returns the certificates in Roots.
+// parse validates t and returns the certificates in Roots.
 func (t Trust) parse() (roots []*x509.Certificate, err error) {
 	for rest := []byte(t.Roots); len(roots) < maxRoots; {
 		var block *pem.Block

@@ -11,7 +11,7 @@ import (
 // Voucher proves that a certificate request comes from the owner of an earlier certificate, even an expired one.
 // It lets a machine keep its ID when it joins again. The machine still needs a join token.
 type Voucher struct {
-	Certificate []byte `json:"certificate"` // the earlier one, DER
+	Certificate []byte `json:"certificate"` // the earlier certificate, in DER
 	Signature   []byte `json:"signature"`   // the request, signed with the earlier key
 }
 
@@ -31,8 +31,8 @@ func (a *Authority) Recognize(v *Voucher, request []byte) (Machine, bool) {
 		return Machine{}, false
 	}
 	c, err := x509.ParseCertificate(v.Certificate)
-	ours := func(r root) bool { return c.CheckSignatureFrom(r.certificate) == nil }
-	if err != nil || !slices.ContainsFunc(a.roots, ours) || c.CheckSignature(x509.ECDSAWithSHA256, request, v.Signature) != nil {
+	issuedBy := func(r root) bool { return c.CheckSignatureFrom(r.certificate) == nil }
+	if err != nil || !slices.ContainsFunc(a.roots, issuedBy) || c.CheckSignature(x509.ECDSAWithSHA256, request, v.Signature) != nil {
 		return Machine{}, false
 	}
 	return MachineOf(c)

@@ -41,20 +41,21 @@ const recordTypeHandshake = 22
 type Config struct {
 	// TLS is the server's TLS configuration. If it is nil, all connections are plain.
 	TLS *tls.Config
-	// Site returns the TLS configuration for clients that don't ask for the cluster's certificates; nil: they
-	// get these, too.
+	// Site returns the TLS configuration for clients that don't request the cluster's certificate
+	// through ALPN; see package site. If Site is nil, TLS is used for all clients.
 	Site func() *tls.Config
-	// Handshakes bounds how many TLS handshakes use a processor at once; nil: any number.
+	// Handshakes limits how many TLS handshakes use the CPU at once. If it is nil, there is no
+	// limit.
 	Handshakes *lanes.Lanes
-	// Revoked reports whether a machine may not connect any more. Its open connections end; nil: no
-	// machine is revoked.
+	// Revoked reports whether a machine has been revoked. Reads and writes on that machine's open
+	// connections then fail. Revoked may be nil.
 	Revoked func(authority.Machine) bool
 	// Plain lists the networks whose clients may connect without TLS. Clients on this machine
 	// always may. Plain is ignored if TLS is nil.
 	Plain Networks
-	// User names the user of this machine at the other end of a connection, if the server trusts that
-	// user like an administrator; otherwise it returns "". If it is nil, the server trusts nobody by the
-	// connection alone. It is called when a request needs to know, once for each connection.
+	// User returns the name of the local user at the other end of a connection if the server trusts
+	// that user as an administrator, and "" otherwise. It is called lazily, at most once per
+	// connection. If it is nil, no local user is trusted. See socket.Clients.
 	User func(net.Conn) string
 	// Token returns the token that the process at the other end of a connection was started with, if it
 	// is on this machine; otherwise "". It is called like User, and may be nil.
@@ -77,13 +78,13 @@ func Secure(identity func() *authority.Identity, own *site.Certificates, plain N
 // Networks are ranges of addresses.
 type Networks []netip.Prefix
 
-// Loopback has the addresses of the machine itself.
+// Loopback contains the addresses of the machine itself.
 var Loopback = Networks{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 
-// Everywhere has all addresses.
+// Everywhere contains all addresses.
 var Everywhere = Networks{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
 
-// ParseNetworks reads a list such as "127.0.0.1,10.0.0.0/8".
+// ParseNetworks parses a list such as "127.0.0.1,10.0.0.0/8".
 //
 // Errors: errs.Invalid; the text names the malformed part.
 func ParseNetworks(text string) (Networks, error) {
@@ -130,10 +131,10 @@ type Addr struct {
 	Certificate *x509.Certificate
 	// SiteCertificate is the client's certificate if the site's own authority signed it; otherwise nil.
 	SiteCertificate *x509.Certificate
-	// user returns the user of this machine that the client runs as; nil if nothing can say that.
-	// It is a pointer because addresses are compared.
+	// user returns the local user that the client runs as, and is nil if that can't be determined.
+	// It is a pointer because Addr must be comparable, and func values are not.
 	user *func() string
-	// token is like user: see Config.Token.
+	// token returns the result of Config.Token. It is a pointer for the same reason.
 	token *func() string
 }
 
@@ -180,10 +181,10 @@ func Accept(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
 	if cfg.TLS == nil {
 		return &Conn{c, cfg.address(c)}, nil
 	}
-	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) }) // ends a blocked read
+	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) }) // a past deadline interrupts blocked reads
 	defer stop()
 	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
-	accepted, err := accept(ctx, c, cfg)
+	accepted, err := negotiate(ctx, c, cfg)
 	if err != nil {
 		_ = c.Close()
 		return nil, err
@@ -192,31 +193,32 @@ func Accept(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
 	return accepted, nil
 }
 
-func accept(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
+// negotiate reads the first byte of c to distinguish TLS from plaintext, and proceeds accordingly.
+func negotiate(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
 	first := make([]byte, 1)
 	if _, err := io.ReadFull(c, first); err != nil {
 		return nil, fmt.Errorf("read the beginning of a connection: %w", err)
 	}
-	begun := &begun{Conn: c, first: first}
+	peeked := &peekedConn{Conn: c, first: first}
 	if first[0] == recordTypeHandshake {
-		return handshake(ctx, begun, cfg)
+		return handshake(ctx, peeked, cfg)
 	}
 	from, err := netip.ParseAddrPort(c.RemoteAddr().String())
 	if err != nil || !cfg.Plain.Has(from.Addr()) && !sameMachine(c) {
 		refusePlain(c)
 		return nil, errPlain
 	}
-	return &Conn{begun, cfg.address(c)}, nil
+	return &Conn{peeked, cfg.address(c)}, nil
 }
 
-// address returns the address of the client of a connection that the server accepted.
+// address returns the Addr of c's client. Its user and token are looked up on first use and cached.
 func (cfg *Config) address(c net.Conn) Addr {
-	once := func(ask func(net.Conn) string) *func() string {
-		if ask == nil {
+	once := func(lookup func(net.Conn) string) *func() string {
+		if lookup == nil {
 			return nil
 		}
-		answer := sync.OnceValue(func() string { return ask(c) })
-		return &answer
+		cached := sync.OnceValue(func() string { return lookup(c) })
+		return &cached
 	}
 	return Addr{Addr: c.RemoteAddr(), user: once(cfg.User), token: once(cfg.Token)}
 }
@@ -231,8 +233,8 @@ func sameMachine(c net.Conn) bool {
 
 var errPlain = errors.New("a client without TLS was refused")
 
-// refusePlain answers a plain request with the advice to use TLS. Then it reads for a moment what
-// the client still sends: closing a connection with unread data can destroy the answer on its way.
+// refusePlain responds to a plaintext request with the advice to use TLS. It then briefly drains the
+// connection, because closing with unread data sends a TCP reset, which can discard the response.
 func refusePlain(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(lingerTimeout))
 	_, _ = io.WriteString(c, plainRefused)
@@ -241,31 +243,33 @@ func refusePlain(c net.Conn) {
 	}
 }
 
+// Limits on how long and how much refusePlain drains.
 const (
 	lingerTimeout  = time.Second
 	maxLingerBytes = 64 << 10
 )
 
-// begun is a connection whose first byte accept has already read. Its Read returns that byte first.
-type begun struct {
+// peekedConn is a connection whose first byte negotiate has already read. Its Read returns that byte
+// first.
+type peekedConn struct {
 	net.Conn
-	first []byte // the byte that Read has yet to return; nil after that
-	leave func() // ends the turn of its handshake; nil unless it has one
+	first   []byte // the byte that Read has yet to return; nil after that
+	release func() // releases the handshake slot (see acquireSlot); nil if none is held
 }
 
 // Read implements net.Conn.
-func (b *begun) Read(p []byte) (int, error) {
-	if len(b.first) == 0 || len(p) == 0 {
-		return b.Conn.Read(p)
+func (c *peekedConn) Read(p []byte) (int, error) {
+	if len(c.first) == 0 || len(p) == 0 {
+		return c.Conn.Read(p)
 	}
-	n := copy(p, b.first)
-	b.first = nil
+	n := copy(p, c.first)
+	c.first = nil
 	return n, nil
 }
 
 // CloseWrite does the same as Conn.CloseWrite.
-func (b *begun) CloseWrite() error {
-	if half, ok := b.Conn.(interface{ CloseWrite() error }); ok {
+func (c *peekedConn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}
 	return nil

@@ -1,8 +1,5 @@
 package channel_test
 
-// Goal: a port answers clients with and without TLS, and knows machines by their certificates.
-// Method: an HTTP server that says what it sees, and clients of each kind.
-
 import (
 	"crypto/tls"
 	"errors"
@@ -45,6 +42,8 @@ func serve(t *testing.T, cfg channel.Config) string {
 	return l.Addr().String()
 }
 
+// TestPort checks that one port serves both TLS and plaintext, identifies machines by their
+// certificates, and accepts plaintext only from this machine or an allowed network.
 func TestPort(t *testing.T) {
 	ca, err := authority.New(time.Now())
 	if err != nil {
@@ -59,7 +58,8 @@ func TestPort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		certificate, err := ca.Sign(authority.Machine{Kind: k, ID: id}, authority.Request{PublicKey: request, Names: []string{"127.0.0.1"}}, time.Now())
+		certificate, err := ca.Sign(authority.Machine{Kind: k, ID: id},
+			authority.Request{PublicKey: request, Names: []string{"127.0.0.1"}}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,31 +69,31 @@ func TestPort(t *testing.T) {
 		}
 		return func() *authority.Identity { return i }
 	}
-	secure := authority.Server(machine(authority.Master, "m1"))
+	serverTLS := authority.Server(machine(authority.Master, "m1"))
 	asAgent := authority.Client(machine(authority.Agent, "a1"), authority.Master)
-	closed := serve(t, channel.Config{TLS: secure})
-	half := serve(t, channel.Config{TLS: secure, Plain: channel.Networks{netip.MustParsePrefix("127.0.0.2/32")}})
-	open := serve(t, channel.Config{})
+	tlsOnly := serve(t, channel.Config{TLS: serverTLS})
+	mixed := serve(t, channel.Config{TLS: serverTLS, Plain: channel.Networks{netip.MustParsePrefix("127.0.0.2/32")}})
+	plainOnly := serve(t, channel.Config{})
 	for _, row := range []struct {
 		name   string
 		url    string
 		client *tls.Config
 		http2  bool
-		want   string // in the answer
+		want   string // substring of the response
 	}{
-		{"an agent", "https://" + closed, asAgent, false, `HTTP/1.1 encrypted=true machine="a1"`},
-		{"an agent by HTTP/2", "https://" + closed, asAgent, true, `HTTP/2.0 encrypted=true machine="a1"`},
-		{"somebody with TLS", "https://" + closed, &tls.Config{InsecureSkipVerify: true}, false, `encrypted=true machine=""`},
-		{"somebody without", "http://" + closed, nil, false, "--allow_plaintext"},
-		{"somebody on this machine", "http://" + closed, nil, false, `encrypted=false`},
-		{"somebody without, from a network that may", "http://" + half, nil, false, `HTTP/1.1 encrypted=false machine=""`},
-		{"an open server", "http://" + open, nil, false, `encrypted=false machine=""`},
+		{"an agent", "https://" + tlsOnly, asAgent, false, `HTTP/1.1 encrypted=true machine="a1"`},
+		{"an agent by HTTP/2", "https://" + tlsOnly, asAgent, true, `HTTP/2.0 encrypted=true machine="a1"`},
+		{"TLS without a certificate", "https://" + tlsOnly, &tls.Config{InsecureSkipVerify: true}, false, `encrypted=true machine=""`},
+		{"remote plaintext", "http://" + tlsOnly, nil, false, "--allow_plaintext"},
+		{"plaintext from this machine", "http://" + tlsOnly, nil, false, `encrypted=false`},
+		{"plaintext from an allowed network", "http://" + mixed, nil, false, `HTTP/1.1 encrypted=false machine=""`},
+		{"server without TLS", "http://" + plainOnly, nil, false, `encrypted=false machine=""`},
 	} {
-		from := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}} // as if from another machine
+		dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}} // as if from another machine
 		if strings.Contains(row.name, "this machine") {
-			from.LocalAddr = nil
+			dialer.LocalAddr = nil
 		}
-		transport := &http.Transport{TLSClientConfig: row.client, ForceAttemptHTTP2: row.http2, DialContext: from.DialContext}
+		transport := &http.Transport{TLSClientConfig: row.client, ForceAttemptHTTP2: row.http2, DialContext: dialer.DialContext}
 		resp, err := (&http.Client{Transport: transport}).Get(row.url)
 		if err != nil {
 			t.Errorf("%s: %v", row.name, err)
@@ -108,6 +108,8 @@ func TestPort(t *testing.T) {
 	}
 }
 
+// TestNetworks checks that ParseNetworks accepts addresses and CIDR ranges, and that Has matches
+// IPv4, IPv6 and IPv4-mapped addresses.
 func TestNetworks(t *testing.T) {
 	n, err := channel.ParseNetworks("127.0.0.1, 10.1.2.3/8,fd00::/8")
 	if err != nil {
@@ -117,7 +119,7 @@ func TestNetworks(t *testing.T) {
 		"127.0.0.1": true, "127.0.0.2": false, "10.200.0.1": true, "11.0.0.1": false, "::ffff:10.0.0.1": true, "fd12::1": true, "::1": false,
 	} {
 		if got := n.Has(netip.MustParseAddr(text)); got != want {
-			t.Errorf("%s: %v", text, got)
+			t.Errorf("Has(%s) = %v, want the opposite", text, got)
 		}
 	}
 	if _, err := channel.ParseNetworks("10.0.0.0/40"); !errors.Is(err, errs.Invalid) {

@@ -11,20 +11,21 @@ import (
 	"mezzo/internal/preface"
 )
 
-// handshake begins TLS on a connection, and finds out who the client is.
+// handshake performs the server side of the TLS handshake and identifies the client.
 //
-// A connection uses either the cluster's authority or the site's, never both. So a certificate of the site
-// can't pass for one of a machine, whatever its subject says.
-func handshake(ctx context.Context, c *begun, cfg Config) (*Conn, error) {
-	ofSite := false
-	defer c.endTurn()
-	s := tls.Server(c, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (chosen *tls.Config, err error) {
-		if err := c.awaitTurn(ctx, cfg.Handshakes, hello); err != nil {
+// The client's ALPN protocols select either the cluster's certificate authority or the site's (see
+// package site), never both. A certificate from the site's authority therefore can't impersonate a
+// machine, whatever its subject is.
+func handshake(ctx context.Context, c *peekedConn, cfg Config) (*Conn, error) {
+	useSite := false
+	defer c.releaseSlot()
+	tlsConn := tls.Server(c, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (chosen *tls.Config, err error) {
+		if err := c.acquireSlot(ctx, cfg.Handshakes, hello); err != nil {
 			return nil, err
 		}
-		ofSite = cfg.Site != nil && !preface.WantsCluster(hello.SupportedProtos)
+		useSite = cfg.Site != nil && !preface.WantsCluster(hello.SupportedProtos)
 		switch {
-		case ofSite:
+		case useSite:
 			chosen = cfg.Site()
 		case cfg.TLS.GetConfigForClient == nil:
 			chosen = cfg.TLS.Clone()
@@ -33,55 +34,56 @@ func handshake(ctx context.Context, c *begun, cfg Config) (*Conn, error) {
 				return nil, err
 			}
 		}
-		chosen.SessionTicketsDisabled = true // each connection has its certificate checked
+		chosen.SessionTicketsDisabled = true // verify the certificate on every connection
 		return chosen, nil
 	}})
-	if err := s.HandshakeContext(ctx); err != nil {
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("TLS handshake with %s: %w", c.RemoteAddr(), err)
 	}
-	accepted := &Conn{s, cfg.address(c.Conn)}
+	accepted := &Conn{tlsConn, cfg.address(c.Conn)}
 	accepted.addr.Encrypted = true
-	state := s.ConnectionState()
-	if ofSite && len(state.VerifiedChains) > 0 {
+	state := tlsConn.ConnectionState()
+	if useSite && len(state.VerifiedChains) > 0 {
 		accepted.addr.SiteCertificate = state.VerifiedChains[0][0]
 	} else if machine, ok := authority.Peer(state); ok {
 		accepted.addr.Machine, accepted.addr.Certificate = machine, state.VerifiedChains[0][0]
 		if cfg.Revoked != nil {
-			accepted.Conn = &watched{s, machine, cfg.Revoked}
+			accepted.Conn = &revocableConn{tlsConn, machine, cfg.Revoked}
 		}
 	}
 	return accepted, nil
 }
 
-// awaitTurn waits until the server may compute its answer to a client's hello.
+// acquireSlot blocks until the server may compute its response to a ClientHello.
 //
-// After a failover, ten thousand agents send a hello within a second. If all their handshakes competed for the
-// processors, the goroutine that renews the leader's lease would wait for seconds. So handshakes take turns. A
-// turn ends before the answer is written, so a slow or hostile client can't prolong it.
-func (b *begun) awaitTurn(ctx context.Context, turns *lanes.Lanes, hello *tls.ClientHelloInfo) (err error) {
-	if turns == nil {
+// After a failover, ten thousand agents connect within a second. If all their handshakes competed
+// for the CPUs, the goroutine that renews the leader's lease would starve for seconds, so the number
+// of concurrent handshakes is limited. Agents queue separately from other clients. The slot is
+// released before the response is written, so a slow or hostile client can't hold on to it.
+func (c *peekedConn) acquireSlot(ctx context.Context, slots *lanes.Lanes, hello *tls.ClientHelloInfo) (err error) {
+	if slots == nil {
 		return nil
 	}
 	lane := "others"
 	if preface.IsAgent(hello.SupportedProtos) {
 		lane = "agents"
 	}
-	if b.leave, err = turns.Enter(ctx, lane); err != nil {
+	if c.release, err = slots.Enter(ctx, lane); err != nil {
 		return err
 	}
-	return b.SetDeadline(time.Now().Add(handshakeTimeout)) // the wait was not the client's fault
+	return c.SetDeadline(time.Now().Add(handshakeTimeout)) // time spent in the queue does not count
 }
 
-// endTurn lets the next handshake go on, if this connection has the turn.
-func (b *begun) endTurn() {
-	if b.leave != nil {
-		b.leave()
-		b.leave = nil
+// releaseSlot releases the handshake slot if this connection holds one.
+func (c *peekedConn) releaseSlot() {
+	if c.release != nil {
+		c.release()
+		c.release = nil
 	}
 }
 
-// Write implements net.Conn.
-func (b *begun) Write(p []byte) (int, error) {
-	b.endTurn()
-	return b.Conn.Write(p)
+// Write implements net.Conn. It first releases the handshake slot, because writing can block.
+func (c *peekedConn) Write(p []byte) (int, error) {
+	c.releaseSlot()
+	return c.Conn.Write(p)
 }

@@ -14,8 +14,8 @@ import (
 	"mezzo/internal/preface"
 )
 
-// TestHandshakesTakeTurns: while agents wait for their turn, a master gets through. A client that stops in the middle
-// of its handshake delays nobody.
+// TestHandshakesTakeTurns checks that a master can complete its handshake while agents are queued
+// for a slot, and that a client that stalls in mid-handshake does not hold a slot.
 func TestHandshakesTakeTurns(t *testing.T) {
 	m, err := enroll.Found(enroll.Config{Dir: t.TempDir()}, time.Now())
 	if err != nil {
@@ -25,27 +25,29 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		cfg := channel.Config{TLS: authority.Server(m.Identity), Handshakes: lanes.New(1)}
 		accepted := make(chan struct{}, 3)
 		connect := func(protocols []string, verify func(tls.ConnectionState) error) {
-			near, far := net.Pipe()
+			client, server := net.Pipe()
 			go func() {
-				_ = tls.Client(near, &tls.Config{InsecureSkipVerify: true, NextProtos: protocols, VerifyConnection: verify}).HandshakeContext(t.Context())
+				_ = tls.Client(client, &tls.Config{InsecureSkipVerify: true, NextProtos: protocols, VerifyConnection: verify}).
+					HandshakeContext(t.Context())
 			}()
 			go func() {
-				if _, err := channel.Accept(t.Context(), far, cfg); err == nil {
+				if _, err := channel.Accept(t.Context(), server, cfg); err == nil {
 					accepted <- struct{}{}
 				}
 			}()
 			synctest.Wait()
 		}
-		leave, _ := cfg.Handshakes.Enter(t.Context(), "agents")
+		// Occupy the agents' only slot. Then connect an agent, and a client that stalls.
+		release, _ := cfg.Handshakes.Enter(t.Context(), "agents")
 		connect(preface.AgentProtocols(), nil)
 		connect(nil, func(tls.ConnectionState) error { <-t.Context().Done(); return t.Context().Err() })
 		if len(accepted) != 0 {
 			t.Fatal("an agent did not wait for its turn")
 		}
 		if connect(preface.ClusterProtocols(), nil); len(accepted) != 1 {
-			t.Fatal("a master has to wait")
+			t.Fatal("the master's handshake was blocked")
 		}
-		leave()
+		release()
 		if synctest.Wait(); len(accepted) != 2 {
 			t.Fatal("the agent did not get its turn")
 		}

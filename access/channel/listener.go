@@ -11,16 +11,17 @@ import (
 	"mezzo/internal/pause"
 )
 
-// Listener passes each new connection through the function Accept. It does so concurrently, so that a slow client
-// does not delay others.
+// Listener is a net.Listener that serves TLS and plaintext on one port. It runs the package-level
+// Accept for each connection in a separate goroutine, so that a slow handshake does not delay
+// others.
 type Listener struct {
 	net.Listener
-	cfg   Config
-	log   *slog.Logger
-	conns chan *Conn
-	ctx   context.Context
-	stop  context.CancelFunc
-	begin sync.Once
+	cfg       Config
+	log       *slog.Logger
+	conns     chan *Conn // connections that are ready for Listener.Accept
+	ctx       context.Context
+	stop      context.CancelFunc
+	startOnce sync.Once // starts run at the first call of Accept
 }
 
 // NewListener returns a listener for the connections of l.
@@ -31,7 +32,7 @@ func NewListener(l net.Listener, cfg Config, log *slog.Logger) *Listener {
 
 // Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
-	l.begin.Do(func() { go l.run() })
+	l.startOnce.Do(func() { go l.run() })
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -40,26 +41,28 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// acceptPause is the wait after a connection could not be accepted.
-const acceptPause = 200 * time.Millisecond
+// acceptRetryDelay is the wait after a connection could not be accepted.
+const acceptRetryDelay = 200 * time.Millisecond
 
+// run accepts raw connections until the listener is closed.
 func (l *Listener) run() {
 	for {
 		c, err := l.Listener.Accept()
 		switch {
 		case err == nil:
-			go l.greet(c)
+			go l.setUp(c)
 		case l.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			l.stop()
 			return
 		default: // such as too many open files, which any client can cause for a while
 			l.log.Warn("can't accept a connection; retrying", "err", err)
-			_ = pause.For(l.ctx, acceptPause)
+			_ = pause.For(l.ctx, acceptRetryDelay)
 		}
 	}
 }
 
-func (l *Listener) greet(c net.Conn) {
+// setUp performs the TLS handshake on c, if any, and hands the connection to Listener.Accept.
+func (l *Listener) setUp(c net.Conn) {
 	accepted, err := Accept(l.ctx, c, l.cfg)
 	if err != nil {
 		l.log.Debug("connection rejected", "from", c.RemoteAddr().String(), "err", err)

@@ -9,13 +9,13 @@ import (
 	"mezzo/access/channel"
 )
 
-// exhausted is a listener whose process has too many open files, once.
-type exhausted struct {
+// flakyListener fails its first Accept with EMFILE (too many open files).
+type flakyListener struct {
 	net.Listener
 	recovered bool
 }
 
-func (l *exhausted) Accept() (net.Conn, error) {
+func (l *flakyListener) Accept() (net.Conn, error) {
 	if !l.recovered {
 		l.recovered = true
 		return nil, syscall.EMFILE
@@ -23,13 +23,14 @@ func (l *exhausted) Accept() (net.Conn, error) {
 	return l.Listener.Accept()
 }
 
-// TestListenerSurvivesFlood: a stranger who uses up all file descriptors does not end the server.
+// TestListenerSurvivesFlood checks that the Listener keeps accepting connections after the process
+// has temporarily run out of file descriptors, which any client can cause.
 func TestListenerSurvivesFlood(t *testing.T) {
 	raw, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := channel.NewListener(&exhausted{Listener: raw}, channel.Config{}, slog.New(slog.DiscardHandler))
+	l := channel.NewListener(&flakyListener{Listener: raw}, channel.Config{}, slog.New(slog.DiscardHandler))
 	defer l.Close()
 	client, err := net.Dial("tcp", raw.Addr().String())
 	if err != nil {

@@ -11,28 +11,28 @@ import (
 	"mezzo/access/authority"
 )
 
-// errRevoked ends connections of a machine that was revoked while they were open.
+// errRevoked is returned by reads and writes on a connection whose peer has since been revoked.
 var errRevoked = errors.New("the machine at the other end was revoked")
 
-// watched is a connection to another machine. It fails once the machine is revoked, so that nothing
+// revocableConn is a connection to another machine. It fails once the machine is revoked, so that nothing
 // more is received from it or sent to it.
-type watched struct {
+type revocableConn struct {
 	net.Conn
 	machine authority.Machine
 	revoked func(authority.Machine) bool
 }
 
 // Read implements net.Conn.
-func (c *watched) Read(p []byte) (int, error) {
+func (c *revocableConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.revoked(c.machine) { // perhaps while Read waited
+	if c.revoked(c.machine) { // checked afterwards, because Read may have blocked for a long time
 		return 0, errRevoked
 	}
 	return n, err
 }
 
 // Write implements net.Conn.
-func (c *watched) Write(p []byte) (int, error) {
+func (c *revocableConn) Write(p []byte) (int, error) {
 	if c.revoked(c.machine) {
 		return 0, errRevoked
 	}
@@ -40,7 +40,7 @@ func (c *watched) Write(p []byte) (int, error) {
 }
 
 // CloseWrite does the same as Conn.CloseWrite.
-func (c *watched) CloseWrite() error {
+func (c *revocableConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}
@@ -53,6 +53,7 @@ func Credentials(identity func() *authority.Identity, peer authority.Kind) crede
 	return &clientCredentials{credentials.NewTLS(authority.Client(identity, peer)), identity}
 }
 
+// clientCredentials wraps each connection of gRPC's TLS credentials in a revocableConn.
 type clientCredentials struct {
 	credentials.TransportCredentials
 	identity func() *authority.Identity
@@ -64,7 +65,7 @@ func (c *clientCredentials) ClientHandshake(ctx context.Context, name string, ra
 	if err != nil {
 		return nil, nil, err
 	}
-	w := &watched{Conn: conn, revoked: func(m authority.Machine) bool { return c.identity().Revoked(m) }}
+	w := &revocableConn{Conn: conn, revoked: func(m authority.Machine) bool { return c.identity().Revoked(m) }}
 	if state, ok := info.(credentials.TLSInfo); ok {
 		w.machine = machineOf(state.State)
 	}

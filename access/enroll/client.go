@@ -16,21 +16,21 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Waiting times between attempts to get a certificate.
+// Bounds of the exponential backoff between attempts to get a certificate.
 const (
-	firstRetry = time.Second
-	lastRetry  = 30 * time.Second
+	minBackoff = time.Second
+	maxBackoff = 30 * time.Second
 )
 
 // Run keeps an agent's certificate and its authority.Trust up to date until ctx ends. It does so by reporting to
 // the leader at regular intervals.
 func (m *Machine) Run(ctx context.Context) {
-	for logged := ""; ctx.Err() == nil; {
-		wait, err := m.follow(ctx)
-		if err != nil && err.Error() != logged && ctx.Err() == nil {
+	for lastErr := ""; ctx.Err() == nil; {
+		wait, err := m.refresh(ctx)
+		if err != nil && err.Error() != lastErr && ctx.Err() == nil {
 			m.cfg.Log.Warn("this machine can't report to the leading master; retrying", "err", err)
 		}
-		logged = fmt.Sprint(err)
+		lastErr = fmt.Sprint(err)
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
@@ -38,27 +38,28 @@ func (m *Machine) Run(ctx context.Context) {
 	}
 }
 
-// follow reports to the leader once, adopts the Trust in the answer, and renews the certificate if needed. If the
+// refresh reports to the leader once, adopts the Trust in the answer, and renews the certificate if needed. If the
 // certificate has expired, it first joins again. It returns how long to wait before the next report.
-func (m *Machine) follow(ctx context.Context) (wait time.Duration, err error) {
-	if end := m.Identity().Expires(); time.Now().After(end) {
+func (m *Machine) refresh(ctx context.Context) (wait time.Duration, err error) {
+	if expiry := m.Identity().Expires(); time.Now().After(expiry) {
 		if err := m.join(ctx); err != nil {
-			return lastRetry, fmt.Errorf("its certificate expired on %s; if the clock is right, %w", end.Format(time.DateOnly), err)
+			return maxBackoff, fmt.Errorf("its certificate expired on %s; if the clock is right, %w", expiry.Format(time.DateOnly), err)
 		}
 		m.cfg.Log.Info("this machine's certificate had expired, and it has joined again")
 	}
 	sent := m.Identity().Report()
-	var b bulletin
+	var resp trustResponse
 	err = fmt.Errorf("there is no master to ask: %w", errs.Unavailable)
 	for _, master := range m.cfg.Masters() {
-		if b, err = m.report(ctx, master, sent); err == nil {
-			err = m.adopt(b.Trust, nil)
+		if resp, err = m.report(ctx, master, sent); err == nil {
+			err = m.updateTrust(resp.Trust, nil)
 			break
 		}
 	}
-	if m.Identity().Renew(time.Now()) || err == nil && b.Signer != m.Identity().Report().Signer {
-		if failed := m.insist(ctx, "/renew", "", authority.Client(m.Identity, authority.Master)); failed != nil {
-			return lastRetry, fmt.Errorf("renew this machine's certificate: %w", failed)
+	// Renew if the certificate is old, or if a rotation has switched to another root.
+	if m.Identity().Renew(time.Now()) || err == nil && resp.Signer != m.Identity().Report().Signer {
+		if renewErr := m.obtainCertificate(ctx, "/renew", "", authority.Client(m.Identity, authority.Master)); renewErr != nil {
+			return maxBackoff, fmt.Errorf("renew this machine's certificate: %w", renewErr)
 		}
 		m.cfg.Log.Info("this machine has a new certificate")
 	}
@@ -66,59 +67,60 @@ func (m *Machine) follow(ctx context.Context) (wait time.Duration, err error) {
 	case err != nil:
 		return reportInterval, err
 	case m.Identity().Report() != sent:
-		return 0, nil // a rotation may wait for the news
+		return 0, nil // report the change at once, because a rotation may be waiting for it
 	}
-	return b.interval(), nil
+	return resp.interval(), nil
 }
 
 // interval returns how long to wait before the next report. It is kept between a second and an hour, so that a
 // wrong value from a master can't stop machines from reporting.
-func (b *bulletin) interval() time.Duration {
-	return min(max(time.Duration(b.IntervalMillis)*time.Millisecond, time.Second), time.Hour)
+func (resp *trustResponse) interval() time.Duration {
+	return min(max(time.Duration(resp.IntervalMillis)*time.Millisecond, time.Second), time.Hour)
 }
 
 // report sends a report to one master, which redirects it to the leader.
-func (m *Machine) report(ctx context.Context, master string, r authority.Report) (b bulletin, err error) {
+func (m *Machine) report(ctx context.Context, master string, r authority.Report) (resp trustResponse, err error) {
 	body, err := json.Marshal(r)
 	if err != nil {
-		return b, fmt.Errorf("report to %s: %w", master, err)
+		return resp, fmt.Errorf("report to %s: %w", master, err)
 	}
-	err = ask(ctx, m.client(authority.Client(m.Identity, authority.Master)), "https://"+master+"/trust", body, &b)
-	return b, err
+	err = postJSON(ctx, m.client(authority.Client(m.Identity, authority.Master)), "https://"+master+"/trust", body, &resp)
+	return resp, err
 }
 
 // client returns an HTTP client that opens a connection for each request, so that masters see the
 // current certificate.
-func (m *Machine) client(secure *tls.Config) *http.Client {
+func (m *Machine) client(tlsConfig *tls.Config) *http.Client {
 	return &http.Client{
-		Transport: &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true, DialContext: m.cfg.Dial}, Timeout: 30 * time.Second,
+		Transport: &http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true, DialContext: m.cfg.Dial}, Timeout: 30 * time.Second,
 	}
 }
 
-// insist requests a certificate from one master after the other and saves it. It returns when a
-// master has signed or refused the request, or when ctx ends.
-func (m *Machine) insist(ctx context.Context, path, token string, secure *tls.Config) error {
+// obtainCertificate generates a key, requests a certificate for it at path (/join or /renew), and
+// saves both. It tries the masters in turn, with backoff, until one of them signs or rejects the
+// request or ctx is done.
+func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tlsConfig *tls.Config) error {
 	key, csr, err := authority.NewKey()
 	if err != nil {
 		return err
 	}
-	q := request{Token: token, Request: string(csr), Names: m.cfg.Names}
-	if before := m.Identity(); before != nil && token != "" {
-		if q.Before, err = before.Vouch(csr); err != nil {
+	req := certRequest{Token: token, Request: string(csr), Names: m.cfg.Names}
+	if previous := m.Identity(); previous != nil && token != "" {
+		if req.Before, err = previous.Vouch(csr); err != nil {
 			return err
 		}
 	}
-	body, err := json.Marshal(q)
+	body, err := json.Marshal(req)
 	if err != nil {
 		return fmt.Errorf("ask for a certificate: %w", err)
 	}
-	client := m.client(secure)
-	for wait := firstRetry; ; wait = min(2*wait, lastRetry) {
+	client := m.client(tlsConfig)
+	for wait := minBackoff; ; wait = min(2*wait, maxBackoff) {
 		for _, master := range m.cfg.Masters() {
-			var a answer
-			err := ask(ctx, client, "https://"+master+path, body, &a)
+			var a certResponse
+			err := postJSON(ctx, client, "https://"+master+path, body, &a)
 			if err == nil {
-				return m.keep(key, a)
+				return m.saveIdentity(key, a)
 			}
 			if errors.Is(err, errs.Invalid) {
 				return err
@@ -133,13 +135,13 @@ func (m *Machine) insist(ctx context.Context, path, token string, secure *tls.Co
 	}
 }
 
-// maxAnswerBytes limits the size of a master's answer. It has to leave room for the list of revoked machines.
-const maxAnswerBytes = 4 << 20
+// maxResponseBytes limits the size of a master's answer. It has to leave room for the list of revoked machines.
+const maxResponseBytes = 4 << 20
 
-// ask sends one request to one master, and decodes the answer.
+// postJSON posts body to a master and decodes the JSON response.
 //
 // Errors: errs.Invalid if the master refuses it.
-func ask(ctx context.Context, c *http.Client, url string, body []byte, into any) error {
+func postJSON(ctx context.Context, c *http.Client, url string, body []byte, into any) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("ask a master: %w", err)
@@ -150,7 +152,7 @@ func ask(ctx context.Context, c *http.Client, url string, body []byte, into any)
 		return fmt.Errorf("ask a master: %w", err)
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	switch {
 	case err != nil:
 		return fmt.Errorf("ask a master: %w", err)

@@ -29,9 +29,10 @@ type Config struct {
 	// Masters returns the addresses, "host:port", of masters that can sign.
 	Masters func() []string
 	Token   string // join token; needed only while the machine has no valid certificate
-	// Joining has a certificate of the site's own authority, which replaces an empty Token; may be nil.
+	// Joining is used to join if Token is empty. It authenticates with a certificate from the site's
+	// own authority (see package site), and may be nil.
 	Joining *tls.Config
-	// Dial opens connections to masters; nil: over the network. Tests replace it.
+	// Dial opens connections to masters. If it is nil, the default dialer is used. Tests replace it.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	Log  *slog.Logger
 }
@@ -40,23 +41,25 @@ type Config struct {
 const (
 	keyFile         = "node.key"
 	certificateFile = "node.crt"
-	// pairFile has both, for a machine that crashed after it had replaced only one of them.
+	// pairFile contains both the certificate and the key. It is the fallback after a crash that
+	// replaced only one of the two files above.
 	pairFile      = "node.pem"
 	trustFile     = "trust.json"       // authority.Trust
 	authorityFile = "authority.crt"    // Trust.Roots, for curl and the like
 	tokenFile     = "token.pub"        // the newest of Trust.TokenKeys; read if there is no trustFile, as before December 2026
 	sealedFile    = "authority.sealed" // masters only: the authority, see authority.Seal
 	lockFile      = "authority.lock"   // masters only: the key that decrypts sealedFile
-	// firstSealedFile is what sealedFile was until December 2026. It is read if there is no sealedFile,
-	// and stays as it was, so that masters can go back to their earlier release.
-	firstSealedFile = "authority.json"
+	// legacySealedFile was used instead of sealedFile until December 2026. It is read if sealedFile
+	// does not exist, and is never modified, so that masters can be downgraded.
+	legacySealedFile = "authority.json"
 )
 
-// Machine is this machine's identity. It is safe for concurrent use.
+// Machine manages this machine's authority.Identity and its files on disk. On agents, Run keeps the
+// identity up to date; on masters, Registrar.Follow does. It is safe for concurrent use.
 type Machine struct {
 	cfg     Config
 	current atomic.Pointer[authority.Identity]
-	writing sync.Mutex // held while files and current are replaced
+	writeMu sync.Mutex // held while files and current are replaced
 }
 
 // Open returns the identity that is stored in cfg.Dir. If there is none, Open joins the cluster
@@ -75,21 +78,21 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 
 // join gets a certificate with Config.Token or Config.Joining. Its errors are those of Open.
 func (m *Machine) join(ctx context.Context) error {
-	secure := m.cfg.Joining
+	tlsConfig := m.cfg.Joining
 	if m.cfg.Token != "" {
 		token, err := authority.ParseToken(m.cfg.Token)
 		if err != nil {
 			return err
 		}
-		secure = authority.Joining(token)
+		tlsConfig = authority.Joining(token)
 	}
-	if secure == nil {
+	if tlsConfig == nil {
 		return fmt.Errorf("this machine has to join the cluster: give it --join=TOKEN; `mezzo token` on a master prints one: %w", errs.NotFound)
 	}
 	if err := os.MkdirAll(m.cfg.Dir, 0o700); err != nil {
 		return fmt.Errorf("join the cluster: %w", err)
 	}
-	return m.insist(ctx, "/join", m.cfg.Token, secure)
+	return m.obtainCertificate(ctx, "/join", m.cfg.Token, tlsConfig)
 }
 
 // Found starts a new cluster: it creates the cluster's authority, and the identity of this first master.
@@ -102,13 +105,13 @@ func Found(cfg Config, now time.Time) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := NewRegistrar(RegistrarConfig{Authority: a, Lock: lock})
+	registrar := NewRegistrar(RegistrarConfig{Authority: a, Lock: lock})
 	key, csr, err := authority.NewKey()
 	if err != nil {
 		return nil, err
 	}
-	reply, err := g.sign(a, authority.Machine{Kind: authority.Master, ID: newID()},
-		request{Request: string(csr), Names: cfg.Names}, &http.Request{}, now)
+	reply, err := registrar.sign(a, authority.Machine{Kind: authority.Master, ID: newID()},
+		certRequest{Request: string(csr), Names: cfg.Names}, &http.Request{}, now)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +119,7 @@ func Found(cfg Config, now time.Time) (*Machine, error) {
 		return nil, fmt.Errorf("found the cluster: %w", err)
 	}
 	m := &Machine{cfg: cfg}
-	return m, m.keep(key, reply)
+	return m, m.saveIdentity(key, reply)
 }
 
 // Identity returns the current identity. Run replaces it when it renews the certificate.
@@ -129,7 +132,7 @@ func (m *Machine) TokenKeys() []ed25519.PublicKey { return m.Identity().Trust().
 func (m *Machine) Authority() (a *authority.Authority, lock authority.LockKey, err error) {
 	sealed, err := os.ReadFile(filepath.Join(m.cfg.Dir, sealedFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		sealed, err = os.ReadFile(filepath.Join(m.cfg.Dir, firstSealedFile))
+		sealed, err = os.ReadFile(filepath.Join(m.cfg.Dir, legacySealedFile))
 	}
 	if err != nil {
 		return nil, lock, fmt.Errorf("read the authority: %w", err)
@@ -145,11 +148,13 @@ func (m *Machine) Authority() (a *authority.Authority, lock authority.LockKey, e
 	return a, lock, err
 }
 
+// load reads the identity from disk and makes it the current one. The error wraps fs.ErrNotExist if
+// a required file is missing, as on a machine that has not joined yet.
 func (m *Machine) load() error {
-	var failed error
+	var readErr error
 	read := func(name string) []byte {
 		b, err := os.ReadFile(filepath.Join(m.cfg.Dir, name))
-		failed = errors.Join(failed, err)
+		readErr = errors.Join(readErr, err)
 		return b
 	}
 	certificate, key := read(certificateFile), read(keyFile)
@@ -161,63 +166,64 @@ func (m *Machine) load() error {
 	case errors.Is(err, fs.ErrNotExist):
 		t, err = authority.Trust{Roots: string(read(authorityFile)), TokenKeys: []ed25519.PublicKey{read(tokenFile)}}, nil
 	}
-	if err = errors.Join(failed, err); err != nil {
+	if err = errors.Join(readErr, err); err != nil {
 		return fmt.Errorf("read this machine's identity: %w", err)
 	}
-	i, err := authority.NewIdentity(certificate, key, t)
-	if pair, missing := os.ReadFile(filepath.Join(m.cfg.Dir, pairFile)); err != nil && missing == nil {
-		i, err = authority.NewIdentity(pair, pair, t)
+	identity, err := authority.NewIdentity(certificate, key, t)
+	// The key and certificate don't match after a crash during renewal; see saveIdentity.
+	if pair, pairErr := os.ReadFile(filepath.Join(m.cfg.Dir, pairFile)); err != nil && pairErr == nil {
+		identity, err = authority.NewIdentity(pair, pair, t)
 	}
 	if err != nil {
 		return fmt.Errorf("read this machine's identity in %s: %w", m.cfg.Dir, err)
 	}
-	m.current.Store(i)
+	m.current.Store(identity)
 	return nil
 }
 
-// keep saves an identity to disk and makes it the current one. It writes the certificate last, to be safe against
+// saveIdentity saves an identity to disk and makes it the current one. It writes the certificate last, to be safe against
 // a crash: a new machine then finds no certificate and joins again, and a renewing machine whose key and
 // certificate don't match falls back to pairFile.
-func (m *Machine) keep(key []byte, a answer) error {
-	m.writing.Lock()
-	defer m.writing.Unlock()
-	if len(a.TokenKeys) == 0 { // a master of an older release signed it
-		a.TokenKeys = []ed25519.PublicKey{a.TokenKey}
+func (m *Machine) saveIdentity(key []byte, resp certResponse) error {
+	m.writeMu.Lock()
+	defer m.writeMu.Unlock()
+	if len(resp.TokenKeys) == 0 { // a master of an older release signed it
+		resp.TokenKeys = []ed25519.PublicKey{resp.TokenKey}
 	}
-	i, err := authority.NewIdentity([]byte(a.Certificate), key, a.Trust)
+	identity, err := authority.NewIdentity([]byte(resp.Certificate), key, resp.Trust)
 	if err != nil {
 		return fmt.Errorf("the master's answer: %w", err)
 	}
-	files, err := trustFiles(a.Trust)
+	files, err := trustFiles(resp.Trust)
 	if err == nil {
-		err = m.write(slices.Concat([]file{{sealedFile, a.Sealed}, {lockFile, a.Lock}}, files,
-			[]file{{pairFile, append([]byte(a.Certificate), key...)}, {keyFile, key}, {certificateFile, []byte(a.Certificate)}}))
+		err = m.writeFiles(slices.Concat([]file{{sealedFile, resp.Sealed}, {lockFile, resp.Lock}}, files,
+			[]file{{pairFile, append([]byte(resp.Certificate), key...)}, {keyFile, key}, {certificateFile, []byte(resp.Certificate)}}))
 	}
 	if err != nil {
 		return fmt.Errorf("keep this machine's identity: %w", err)
 	}
-	m.current.Store(i)
+	m.current.Store(identity)
 	return nil
 }
 
-// adopt replaces the machine's Trust with t and saves it, if it has changed. Masters also pass the sealed
+// updateTrust replaces the machine's Trust with t and saves it, if it has changed. Masters also pass the sealed
 // authority to be saved; agents pass nil.
-func (m *Machine) adopt(t authority.Trust, sealed []byte) error {
-	m.writing.Lock()
-	defer m.writing.Unlock()
-	i := m.Identity()
+func (m *Machine) updateTrust(t authority.Trust, sealed []byte) error {
+	m.writeMu.Lock()
+	defer m.writeMu.Unlock()
+	identity := m.Identity()
 	var files []file
-	if !t.Equal(i.Trust()) {
+	if !t.Equal(identity.Trust()) {
 		var err error
-		if i, err = i.Trusting(t); err != nil {
+		if identity, err = identity.Trusting(t); err != nil {
 			return err
 		}
-		m.current.Store(i) // at once, also if the disk is full: a machine may have been revoked
+		m.current.Store(identity) // before saving, so that revocations take effect even if the disk is full
 		if files, err = trustFiles(t); err != nil {
 			return err
 		}
 	}
-	if err := m.write(append(files, file{sealedFile, sealed})); err != nil {
+	if err := m.writeFiles(append(files, file{sealedFile, sealed})); err != nil {
 		return fmt.Errorf("keep what this machine trusts: %w", err)
 	}
 	return nil
@@ -235,20 +241,21 @@ func trustFiles(t authority.Trust) ([]file, error) {
 	return []file{{authorityFile, []byte(t.Roots)}, {tokenFile, t.TokenKeys[len(t.TokenKeys)-1]}, {trustFile, text}}, err
 }
 
-func (m *Machine) write(all []file) error {
-	for _, f := range all {
+// writeFiles writes the non-empty files in order, each atomically, and stops at the first error.
+func (m *Machine) writeFiles(files []file) error {
+	for _, f := range files {
 		if len(f.text) == 0 {
 			continue
 		}
-		if err := replace(filepath.Join(m.cfg.Dir, f.name), f.text); err != nil {
+		if err := writeAtomically(filepath.Join(m.cfg.Dir, f.name), f.text); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// replace replaces a file atomically: after a crash it has either the old or the new text.
-func replace(path string, text []byte) error {
+// writeAtomically replaces a file atomically: after a crash it has either the old or the new text.
+func writeAtomically(path string, text []byte) error {
 	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

@@ -1,8 +1,5 @@
 package enroll_test
 
-// Goal: a machine joins once, is the same one after a restart, renews itself, and learns why
-// if it may not. Method: a master's port with a Registrar behind it.
-
 import (
 	"bytes"
 	"context"
@@ -25,12 +22,12 @@ import (
 	"mezzo/internal/testenv"
 )
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// found starts the first master of a cluster and returns its address and its authority.
-func found(t *testing.T) (addr string, a *authority.Authority) {
+// startCluster starts the first master of a cluster and returns its address and its authority.
+func startCluster(t *testing.T) (addr string, a *authority.Authority) {
 	t.Helper()
-	first, err := enroll.Found(enroll.Config{Dir: t.TempDir(), Names: []string{"master1"}, Log: quiet()}, time.Now())
+	first, err := enroll.Found(enroll.Config{Dir: t.TempDir(), Names: []string{"master1"}, Log: discardLogger()}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,12 +35,12 @@ func found(t *testing.T) (addr string, a *authority.Authority) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, Lock: lock, Reserved: func() []string { return []string{"master1"} }, Log: quiet(),
+	registrar := enroll.NewRegistrar(enroll.RegistrarConfig{
+		Authority: a, Lock: lock, Reserved: func() []string { return []string{"master1"} }, Log: discardLogger(),
 	})
 	mux := http.NewServeMux()
-	mux.HandleFunc("/join", g.Join)
-	mux.HandleFunc("/renew", g.Renew)
+	mux.HandleFunc("/join", registrar.Join)
+	mux.HandleFunc("/renew", registrar.Renew)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -51,17 +48,19 @@ func found(t *testing.T) (addr string, a *authority.Authority) {
 	s := &http.Server{Handler: mux, ConnContext: channel.ConnContext}
 	done := make(chan error, 1)
 	go func() {
-		done <- s.Serve(channel.NewListener(l, channel.Config{TLS: authority.Server(first.Identity)}, quiet()))
+		done <- s.Serve(channel.NewListener(l, channel.Config{TLS: authority.Server(first.Identity)}, discardLogger()))
 	}()
 	t.Cleanup(func() { s.Close(); <-done })
 	return l.Addr().String(), a
 }
 
+// TestJoin checks that an agent joins with a token and keeps its identity across a restart, and that
+// only a joining master receives the authority. The master also has to skip an unreachable address.
 func TestJoin(t *testing.T) {
-	addr, a := found(t)
+	addr, a := startCluster(t)
 	cfg := enroll.Config{
 		Dir: filepath.Join(t.TempDir(), "identity"), Names: []string{"host1"}, Masters: func() []string { return []string{addr} },
-		Token: a.Token(authority.Agent).String(), Log: quiet(),
+		Token: a.Token(authority.Agent).String(), Log: discardLogger(),
 	}
 	joined, err := enroll.Open(t.Context(), cfg)
 	if err != nil {
@@ -69,22 +68,23 @@ func TestJoin(t *testing.T) {
 	}
 	machine := joined.Identity().Machine
 	if machine.Kind != authority.Agent || machine.ID == "" {
-		t.Fatalf("it is %v", machine)
+		t.Fatalf("joined as %v, want an agent with an ID", machine)
 	}
 	if _, _, err := joined.Authority(); err == nil {
 		t.Error("an agent got the authority")
 	}
 	cfg.Token, cfg.Masters = "", nil
-	again, err := enroll.Open(t.Context(), cfg)
-	if err != nil || again.Identity().Machine != machine {
-		t.Errorf("after a restart it is %v, %v", again.Identity().Machine, err)
+	restarted, err := enroll.Open(t.Context(), cfg)
+	if err != nil || restarted.Identity().Machine != machine {
+		t.Errorf("identity changed after a restart: %v, %v", restarted.Identity().Machine, err)
 	}
 	if info, err := os.Stat(filepath.Join(cfg.Dir, "node.key")); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the key's file: %v, %v", info.Mode(), err)
+		t.Errorf("key file mode = %v, %v, want 0600", info.Mode(), err)
 	}
 
 	second, err := enroll.Open(t.Context(), enroll.Config{
-		Dir: t.TempDir(), Masters: func() []string { return []string{"127.0.0.1:1", addr} }, Token: a.Token(authority.Master).String(), Log: quiet(),
+		Dir: t.TempDir(), Masters: func() []string { return []string{"127.0.0.1:1", addr} },
+		Token: a.Token(authority.Master).String(), Log: discardLogger(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -94,10 +94,12 @@ func TestJoin(t *testing.T) {
 	}
 }
 
+// TestRenew checks that Run renews a certificate that is 70 days into its 90-day lifetime, and that
+// the machine keeps its ID.
 func TestRenew(t *testing.T) {
-	addr, a := found(t)
-	dir := signedAgo(t, a, 70)
-	m, err := enroll.Open(t.Context(), enroll.Config{Dir: dir, Masters: func() []string { return []string{addr} }, Log: quiet()})
+	addr, a := startCluster(t)
+	dir := agedIdentityDir(t, a, 70)
+	m, err := enroll.Open(t.Context(), enroll.Config{Dir: dir, Masters: func() []string { return []string{addr} }, Log: discardLogger()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,13 +115,14 @@ func TestRenew(t *testing.T) {
 	cancel()
 	<-done
 	if m.Identity().Machine.ID != "a1" {
-		t.Errorf("it is %v now", m.Identity().Machine)
+		t.Errorf("machine after renewal = %v, want agent a1", m.Identity().Machine)
 	}
 }
 
+// TestRefused checks that Open fails with a helpful error if the join token is missing or wrong.
 func TestRefused(t *testing.T) {
-	addr, a := found(t)
-	_, other := found(t)
+	addr, a := startCluster(t)
+	_, other := startCluster(t)
 	agent := a.Token(authority.Agent).String()
 	for name, row := range map[string]struct {
 		token string
@@ -129,46 +132,47 @@ func TestRefused(t *testing.T) {
 		"no token":       {"", nil, "--join=TOKEN"},
 		"not a token":    {"x", nil, "not a join token"},
 		"a wrong secret": {agent[:len(agent)-4] + "aaaa", nil, "not valid any more"},
-		// The machine does not trust the master, and goes on looking.
+		// The machine does not trust the master, so it retries until the deadline.
 		"of another cluster": {other.Token(authority.Agent).String(), nil, "deadline"},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		_, err := enroll.Open(ctx, enroll.Config{
-			Dir: t.TempDir(), Names: row.names, Masters: func() []string { return []string{addr} }, Token: row.token, Log: quiet(),
+			Dir: t.TempDir(), Names: row.names, Masters: func() []string { return []string{addr} }, Token: row.token, Log: discardLogger(),
 		})
 		cancel()
 		if err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%s: %v, want %s", name, err, row.want)
 		}
 		if refused := errors.Is(err, errs.Invalid) || errors.Is(err, errs.NotFound); refused == strings.Contains(name, "another") {
-			t.Errorf("%s: the class of %v is wrong", name, err)
+			t.Errorf("%s: error %v wraps the wrong errs sentinel", name, err)
 		}
 	}
 }
 
-// TestMastersNames: an agent gets a certificate for a master's name on that master's machine
-// alone.
+// TestMastersNames checks that an agent gets a certificate for a master's name, however it is
+// spelled, only if it runs on that master's machine.
 func TestMastersNames(t *testing.T) {
 	a, err := authority.New(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, Reserved: func() []string { return []string{"master1.invalid", "192.0.2.9"} }, Own: []string{"master1.invalid"}, Log: quiet(),
+	registrar := enroll.NewRegistrar(enroll.RegistrarConfig{
+		Authority: a, Reserved: func() []string { return []string{"master1.invalid", "192.0.2.9"} },
+		Own: []string{"master1.invalid"}, Log: discardLogger(),
 	})
 	_, csr, err := authority.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
-	here := "127.0.0.1" // or another address of this machine
+	localIP := "127.0.0.1" // or another address of this machine
 	if own, err := net.InterfaceAddrs(); err == nil && len(own) > 0 {
-		here, _, _ = strings.Cut(own[len(own)-1].String(), "/")
+		localIP, _, _ = strings.Cut(own[len(own)-1].String(), "/")
 	}
 	for _, row := range []struct {
 		from, name string
 		want       int
 	}{
-		{net.JoinHostPort(here, "1"), "master1.invalid", http.StatusOK},
+		{net.JoinHostPort(localIP, "1"), "master1.invalid", http.StatusOK},
 		{"192.0.2.1:1", "Master1.invalid", http.StatusBadRequest},
 		{"192.0.2.1:1", "master1.invalid.", http.StatusBadRequest},
 		{"192.0.2.1:1", "*.invalid", http.StatusBadRequest},
@@ -183,14 +187,16 @@ func TestMastersNames(t *testing.T) {
 		r := httptest.NewRequest(http.MethodPost, "/join", bytes.NewReader(body))
 		r.RemoteAddr = row.from
 		w := httptest.NewRecorder()
-		if g.Join(w, r); w.Code != row.want {
+		if registrar.Join(w, r); w.Code != row.want {
 			t.Errorf("%s from %s: %d %s", row.name, row.from, w.Code, w.Body)
 		}
 	}
 }
 
-// signedAgo returns the directory of agent a1, whose certificate was signed some days ago.
-func signedAgo(t *testing.T, a *authority.Authority, days time.Duration) string {
+// agedIdentityDir creates an identity directory for agent a1, with a certificate for host1 that was
+// signed the given number of days ago. Certificates are due for renewal after 60 days and expire
+// after 90.
+func agedIdentityDir(t *testing.T, a *authority.Authority, days time.Duration) string {
 	t.Helper()
 	dir := t.TempDir()
 	key, csr, err := authority.NewKey()
@@ -210,35 +216,36 @@ func signedAgo(t *testing.T, a *authority.Authority, days time.Duration) string 
 	return dir
 }
 
-// TestExpired: with a join token, a machine whose certificate has expired gets a new one. It keeps its ID only if
-// this cluster signed the old one.
+// TestExpired checks that a machine whose certificate has expired rejoins with its join token, and
+// keeps its ID only if this cluster signed the old certificate.
 func TestExpired(t *testing.T) {
-	addr, ours := found(t)
-	_, other := found(t)
-	for signer, same := range map[*authority.Authority]bool{ours: true, other: false} {
+	addr, ours := startCluster(t)
+	_, other := startCluster(t)
+	for signer, keepsID := range map[*authority.Authority]bool{ours: true, other: false} {
 		m, err := enroll.Open(t.Context(), enroll.Config{
-			Dir: signedAgo(t, signer, 100), Token: ours.Token(authority.Agent).String(),
-			Masters: func() []string { return []string{addr} }, Log: quiet(),
+			Dir: agedIdentityDir(t, signer, 100), Token: ours.Token(authority.Agent).String(),
+			Masters: func() []string { return []string{addr} }, Log: discardLogger(),
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		stolen, _ := m.Identity().Vouch([]byte("one request"))
-		if _, ok := signer.Recognize(stolen, []byte("another request")); ok {
-			t.Error("a voucher counts for a request that the machine did not make")
+		voucher, _ := m.Identity().Vouch([]byte("one request"))
+		if _, ok := signer.Recognize(voucher, []byte("another request")); ok {
+			t.Error("a voucher was accepted for a request that the machine did not make")
 		}
 		go m.Run(t.Context())
-		testenv.Until(t, "it has a valid certificate", func() bool { return m.Identity().Expires().After(time.Now()) })
-		if id := m.Identity().Machine.ID; (id == "a1") != same {
-			t.Errorf("its ID is %s; the same as before: want %t", id, same)
+		testenv.Until(t, "the agent has a valid certificate", func() bool { return m.Identity().Expires().After(time.Now()) })
+		if id := m.Identity().Machine.ID; (id == "a1") != keepsID {
+			t.Errorf("ID after rejoining = %s; want the old ID a1: %t", id, keepsID)
 		}
 	}
 }
 
-// TestCrashInRenewal: a machine starts that had saved its new key, but not yet its new certificate.
+// TestCrashInRenewal checks that a machine can start after it crashed between saving its new key and
+// its new certificate. It simulates the crash by restoring the old certificate after a renewal.
 func TestCrashInRenewal(t *testing.T) {
-	addr, a := found(t)
-	cfg := enroll.Config{Dir: signedAgo(t, a, 70), Masters: func() []string { return []string{addr} }, Log: quiet()}
+	addr, a := startCluster(t)
+	cfg := enroll.Config{Dir: agedIdentityDir(t, a, 70), Masters: func() []string { return []string{addr} }, Log: discardLogger()}
 	path := filepath.Join(cfg.Dir, "node.crt")
 	old, _ := os.ReadFile(path)
 	m, err := enroll.Open(t.Context(), cfg)
@@ -246,7 +253,7 @@ func TestCrashInRenewal(t *testing.T) {
 		t.Fatal(err)
 	}
 	go m.Run(t.Context())
-	testenv.Until(t, "it is renewed", func() bool { return !m.Identity().Renew(time.Now()) })
+	testenv.Until(t, "the certificate is renewed", func() bool { return !m.Identity().Renew(time.Now()) })
 	if err := os.WriteFile(path, old, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -255,18 +262,19 @@ func TestCrashInRenewal(t *testing.T) {
 	}
 }
 
-// TestNamesInRenewal: an agent keeps its names, and does not get that of another machine.
+// TestNamesInRenewal checks that a renewing agent keeps its names but cannot add another machine's.
 func TestNamesInRenewal(t *testing.T) {
-	addr, a := found(t)
+	addr, a := startCluster(t)
 	m, err := enroll.Open(t.Context(), enroll.Config{
-		Dir: signedAgo(t, a, 70), Names: []string{"host1", "host2"}, Masters: func() []string { return []string{addr} }, Log: quiet(),
+		Dir: agedIdentityDir(t, a, 70), Names: []string{"host1", "host2"},
+		Masters: func() []string { return []string{addr} }, Log: discardLogger(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	go m.Run(t.Context())
-	testenv.Until(t, "it is renewed", func() bool { return !m.Identity().Renew(time.Now()) })
+	testenv.Until(t, "the certificate is renewed", func() bool { return !m.Identity().Renew(time.Now()) })
 	if own, other := m.Identity().HasName("host1"), m.Identity().HasName("host2"); !own || other {
-		t.Errorf("it has its own name: %t; that of another: %t", own, other)
+		t.Errorf("HasName(host1) = %t, HasName(host2) = %t, want true, false", own, other)
 	}
 }

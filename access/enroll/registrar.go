@@ -22,8 +22,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// request is the body of POST /join and POST /renew, with which a machine requests a certificate.
-type request struct {
+// certRequest is the body of POST /join and POST /renew, with which a machine requests a certificate.
+type certRequest struct {
 	Token   string   `json:"token,omitempty"` // the join token; empty in /renew
 	Request string   `json:"request"`         // the certificate signing request, in PEM
 	Names   []string `json:"names"`           // host names and addresses that the certificate is to contain
@@ -31,8 +31,8 @@ type request struct {
 	Before *authority.Voucher `json:"before,omitempty"`
 }
 
-// answer is the body of the response to a request.
-type answer struct {
+// certResponse is the body of the response to a certRequest.
+type certResponse struct {
 	Certificate string `json:"certificate"` // the machine's certificate, followed by the authority's, in PEM
 	authority.Trust
 	// TokenKey is the newest of TokenKeys, for agents of releases that know only one.
@@ -43,12 +43,12 @@ type answer struct {
 	Lock   []byte `json:"lock,omitempty"`
 }
 
-// maxRequestBytes bounds a request.
+// maxRequestBytes is the maximum size of a request body.
 const maxRequestBytes = 64 << 10
 
 // RegistrarConfig describes a Registrar.
 type RegistrarConfig struct {
-	// Authority is the one that this master knows at its start. Follow replaces it.
+	// Authority is the initial authority. Follow replaces it with newer versions from the log.
 	Authority *authority.Authority
 	Lock      authority.LockKey // encrypts the authority for the log, and for masters that join
 	Machine   *Machine          // this master's own identity, which the Registrar renews; nil in some tests
@@ -60,31 +60,32 @@ type RegistrarConfig struct {
 	Own []string
 	// SiteJoins lets machines join with a certificate of the site's own authority, instead of a token.
 	SiteJoins bool
-	// Interval is how often machines report to the leader; 0: every 10 s. Large clusters report less
+	// Interval is how often machines report to the leader; the default is 10 s. Large clusters report less
 	// often.
 	Interval time.Duration
 	Log      *slog.Logger
 }
 
-// Registrar signs the certificates of machines. Each master has one, and all of them have the same
-// authority. It is safe for concurrent use.
+// Registrar is the master's side of enrollment: its HTTP handlers sign certificates for machines
+// that join or renew. Each master has one, and they share one authority through the replicated log
+// (see Follow). It is safe for concurrent use.
 type Registrar struct {
 	cfg     RegistrarConfig
-	current atomic.Pointer[authority.Authority] // the newest that this master knows; never nil
+	current atomic.Pointer[authority.Authority] // the newest version that this master knows; never nil
 
-	changing sync.Mutex // held while the authority is changed, or replaced by the one in the log
+	changeMu sync.Mutex // held while the authority is changed, or replaced by the one in the log
 
-	mu      sync.Mutex // guards the following fields
-	log     Log        // nil before Follow
-	version uint64     // the version of the log's variable that was read last; 0: none
-	logged  uint64     // the authority.Version that the log has
-	roll    roll
+	mu            sync.Mutex    // guards the following fields
+	log           Log           // nil before Follow
+	logVersion    uint64        // the version of the log's variable that was read last; 0: none
+	storedVersion uint64        // the authority.Version that is stored in the log
+	reports       reportTracker // the machines' latest reports, while this master leads
 }
 
 // NewRegistrar returns the registrar of a master.
 func NewRegistrar(c RegistrarConfig) *Registrar {
 	c.Interval = cmp.Or(c.Interval, reportInterval)
-	g := &Registrar{cfg: c, roll: roll{shortest: c.Interval}}
+	g := &Registrar{cfg: c, reports: reportTracker{minInterval: c.Interval}}
 	g.current.Store(c.Authority)
 	return g
 }
@@ -94,27 +95,30 @@ func (g *Registrar) Authority() *authority.Authority { return g.current.Load() }
 
 // Join serves POST /join: a machine that has a join token gets its first certificate, and an ID.
 func (g *Registrar) Join(w http.ResponseWriter, r *http.Request) {
-	g.serve(w, r, func(a *authority.Authority, q request) (authority.Machine, error) {
-		if q.Token == "" {
-			return g.ofSite(r)
+	g.serve(w, r, func(a *authority.Authority, req certRequest) (authority.Machine, error) {
+		if req.Token == "" {
+			return g.machineFromSiteCert(r)
 		}
-		token, err := authority.ParseToken(q.Token)
+		token, err := authority.ParseToken(req.Token)
 		if err != nil {
 			return authority.Machine{}, err
 		}
 		kind, err := a.Admit(token)
-		if before, ok := a.Recognize(q.Before, []byte(q.Request)); ok && before.Kind == kind {
-			return before, err
+		// A machine that rejoins keeps its ID. Both paths must return err, because a voucher does
+		// not replace the token.
+		if previous, ok := a.Recognize(req.Before, []byte(req.Request)); ok && previous.Kind == kind {
+			return previous, err
 		}
 		return authority.Machine{Kind: kind, ID: newID()}, err
 	})
 }
 
-// ofSite returns the machine that joins with a certificate of the site's own authority. Its ID follows from
-// the name in the certificate, so a machine that was revoked can't come back as another one.
+// machineFromSiteCert identifies a machine that joins with a certificate from the site's own
+// authority instead of a token. The ID is derived from the certificate's subject, so that a revoked
+// machine can't rejoin under a new ID.
 //
 // Errors: errs.Invalid.
-func (g *Registrar) ofSite(r *http.Request) (authority.Machine, error) {
+func (g *Registrar) machineFromSiteCert(r *http.Request) (authority.Machine, error) {
 	if c := channel.From(r.Context()).SiteCertificate; c != nil && g.cfg.SiteJoins {
 		if m, ok := authority.MachineOf(c); ok {
 			return authority.Machine{Kind: m.Kind, ID: m.ID + "." + string(m.Kind)}, nil
@@ -126,13 +130,13 @@ func (g *Registrar) ofSite(r *http.Request) (authority.Machine, error) {
 // Renew serves POST /renew: a machine that connects with its certificate gets a new one for the
 // same ID.
 func (g *Registrar) Renew(w http.ResponseWriter, r *http.Request) {
-	g.serve(w, r, func(*authority.Authority, request) (authority.Machine, error) { return caller(r) })
+	g.serve(w, r, func(*authority.Authority, certRequest) (authority.Machine, error) { return peerMachine(r) })
 }
 
-// caller returns the machine that sent a request.
+// peerMachine returns the machine that sent a request.
 //
 // Errors: errs.Invalid if it has no certificate of this cluster.
-func caller(r *http.Request) (authority.Machine, error) {
+func peerMachine(r *http.Request) (authority.Machine, error) {
 	m := channel.From(r.Context()).Machine
 	if m == (authority.Machine{}) {
 		return m, fmt.Errorf("only machines with a certificate of this cluster may do this: %w", errs.Invalid)
@@ -157,13 +161,15 @@ func respond(w http.ResponseWriter, body any) {
 
 // serve answers a request for a certificate. identify returns the machine that sent it, or an error
 // if that machine may not have one.
-func (g *Registrar) serve(w http.ResponseWriter, r *http.Request, identify func(*authority.Authority, request) (authority.Machine, error)) {
-	var q request
-	if !decode(w, r, &q) {
+func (g *Registrar) serve(w http.ResponseWriter, r *http.Request,
+	identify func(*authority.Authority, certRequest) (authority.Machine, error),
+) {
+	var req certRequest
+	if !decode(w, r, &req) {
 		return
 	}
 	a := g.Authority()
-	m, err := identify(a, q)
+	m, err := identify(a, req)
 	if err != nil && g.redirect(w, r) {
 		return
 	}
@@ -172,7 +178,7 @@ func (g *Registrar) serve(w http.ResponseWriter, r *http.Request, identify func(
 		http.Error(w, errs.Text(err), http.StatusForbidden)
 		return
 	}
-	reply, err := g.sign(a, m, q, r, time.Now())
+	reply, err := g.sign(a, m, req, r, time.Now())
 	if err != nil {
 		status := http.StatusInternalServerError
 		if errors.Is(err, errs.Invalid) {
@@ -181,7 +187,7 @@ func (g *Registrar) serve(w http.ResponseWriter, r *http.Request, identify func(
 		http.Error(w, errs.Text(err), status)
 		return
 	}
-	g.cfg.Log.Info("certificate signed", "machine", m.String(), "from", r.RemoteAddr, "names", q.Names)
+	g.cfg.Log.Info("certificate signed", "machine", m.String(), "from", r.RemoteAddr, "names", req.Names)
 	respond(w, reply)
 }
 
@@ -194,8 +200,8 @@ func (g *Registrar) redirect(w http.ResponseWriter, r *http.Request) bool {
 	if l == nil {
 		return false
 	}
-	leader, own := l.Leader()
-	if own || leader == "" {
+	leader, isLeader := l.Leader()
+	if isLeader || leader == "" {
 		return false
 	}
 	w.Header().Set("Location", "//"+leader+r.URL.Path)
@@ -203,16 +209,20 @@ func (g *Registrar) redirect(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// sign returns a certificate for machine m. It contains the names in q and the address that r came from.
+// sign returns a certificate for machine m. It contains the names in req and the address that r came from.
 //
 // Errors: errs.Invalid if an agent may not have one of the names.
-func (g *Registrar) sign(a *authority.Authority, m authority.Machine, q request, r *http.Request, now time.Time) (answer, error) {
-	names := q.Names
+func (g *Registrar) sign(
+	a *authority.Authority, m authority.Machine, req certRequest, r *http.Request, now time.Time,
+) (certResponse, error) {
+	names := req.Names
 	from, _, err := net.SplitHostPort(r.RemoteAddr)
-	if before := channel.From(r.Context()).Certificate; before != nil && m.Kind == authority.Agent && len(names) <= authority.MaxNames {
-		// A stolen agent must not get the names of others.
+	if previous := channel.From(r.Context()).Certificate; previous != nil &&
+		m.Kind == authority.Agent && len(names) <= authority.MaxNames {
+		// On renewal, keep only names that the agent already had or that belong to its address, so
+		// that a compromised agent can't obtain the names of other machines.
 		names = slices.DeleteFunc(names, func(name string) bool {
-			return before.VerifyHostname(name) != nil && !g.runsOn(r.Context(), from, name)
+			return previous.VerifyHostname(name) != nil && !g.runsOn(r.Context(), from, name)
 		})
 	}
 	if err == nil && !slices.Contains(names, from) {
@@ -222,44 +232,47 @@ func (g *Registrar) sign(a *authority.Authority, m authority.Machine, q request,
 		reserved := g.cfg.Reserved()
 		for _, name := range names {
 			if strings.Contains(name, "*") {
-				return answer{}, fmt.Errorf("an agent can't have the name %q, which may stand for a master: %w", name, errs.Invalid)
+				return certResponse{}, fmt.Errorf("an agent can't have the name %q, which may stand for a master: %w", name, errs.Invalid)
 			}
-			if slices.ContainsFunc(reserved, func(m string) bool { return plain(m) == plain(name) }) && !g.runsOn(r.Context(), from, name) {
-				return answer{}, fmt.Errorf("an agent can't have the name %q, which is a master's: give it another --hostname: %w", name, errs.Invalid)
+			if slices.ContainsFunc(reserved, func(m string) bool { return normalizeHost(m) == normalizeHost(name) }) &&
+				!g.runsOn(r.Context(), from, name) {
+				return certResponse{}, fmt.Errorf("an agent can't have the name %q, which is a master's: give it another --hostname: %w",
+					name, errs.Invalid)
 			}
 		}
 	}
-	certificate, err := a.Sign(m, authority.Request{PublicKey: []byte(q.Request), Names: names}, now)
+	certificate, err := a.Sign(m, authority.Request{PublicKey: []byte(req.Request), Names: names}, now)
 	if err != nil {
-		return answer{}, err
+		return certResponse{}, err
 	}
-	reply := answer{Certificate: string(certificate) + string(a.Root())}
+	reply := certResponse{Certificate: string(certificate) + string(a.Root())}
 	if reply.Trust, err = a.Trust(); err != nil {
-		return answer{}, err
+		return certResponse{}, err
 	}
 	reply.TokenKey = reply.TokenKeys[len(reply.TokenKeys)-1]
 	if m.Kind == authority.Master {
 		if reply.Sealed, err = a.Seal(g.cfg.Lock); err != nil {
-			return answer{}, err
+			return certResponse{}, err
 		}
 		reply.Lock = g.cfg.Lock[:]
 	}
 	return reply, nil
 }
 
-// plain returns a host name or address in a normal form: equal names and addresses are then equal strings.
-func plain(name string) string {
+// normalizeHost returns a host name or address in a normal form: equal names and addresses are then equal strings.
+func normalizeHost(name string) string {
 	if ip := net.ParseIP(name); ip != nil {
-		return ip.String() // ::ffff:10.0.0.1 is 10.0.0.1, also in a certificate
+		return ip.String() // ::ffff:10.0.0.1 equals 10.0.0.1, in certificates too
 	}
 	return strings.ToLower(strings.TrimSuffix(name, "."))
 }
 
+// newID returns a random machine ID.
 func newID() string { return strings.ToLower(rand.Text()) }
 
-// isOwn reports whether ip is an address of this machine. It checks the network interfaces, because resolving the
+// isLocalIP reports whether ip is an address of this machine. It checks the network interfaces, because resolving the
 // host name is not reliable: Debian's /etc/hosts maps it to 127.0.1.1.
-func isOwn(ip net.IP) bool {
+func isLocalIP(ip net.IP) bool {
 	own, err := net.InterfaceAddrs()
 	return ip.IsLoopback() || err == nil && slices.ContainsFunc(own, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)
@@ -267,11 +280,12 @@ func isOwn(ip net.IP) bool {
 	})
 }
 
-// runsOn reports whether the client at an address is on the machine with that name.
+// runsOn reports whether the client at an IP address runs on the machine with the given name. It
+// consults RegistrarConfig.Own for local clients, and resolves the name for all others.
 func (g *Registrar) runsOn(ctx context.Context, address, name string) bool {
 	ip := net.ParseIP(address)
-	if ip == nil || isOwn(ip) {
-		return ip != nil && slices.ContainsFunc(g.cfg.Own, func(own string) bool { return plain(own) == plain(name) })
+	if ip == nil || isLocalIP(ip) {
+		return ip != nil && slices.ContainsFunc(g.cfg.Own, func(own string) bool { return normalizeHost(own) == normalizeHost(name) })
 	}
 	addresses, err := net.DefaultResolver.LookupHost(ctx, name)
 	return err == nil && slices.Contains(addresses, address)

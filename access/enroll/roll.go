@@ -24,18 +24,20 @@ type MachineState struct {
 	Seen    time.Time // when it last reported to this leader; zero: never
 	Behind  bool      // a rotation of the authority has to wait for it
 	Revoked bool
-	member  bool
+	member  bool // it is listed by Log.Members
 }
 
-// roll is the leader's record of the last report of each machine. Callers pass in the time, and hold Registrar.mu.
-type roll struct {
-	shortest time.Duration       // between two reports of a machine, in a small cluster
-	since    time.Time           // when this master began to lead; zero: it does not
-	seen     map[string]reported // by the ID of the machine
+// reportTracker holds the latest report of each machine. The leader uses it to list the machines and
+// to decide when a rotation of the root certificate may advance (see authority.Step). Callers pass
+// in the current time and must hold Registrar.mu.
+type reportTracker struct {
+	minInterval time.Duration            // the report interval in a small cluster
+	leaderSince time.Time                // when this master became the leader; zero on followers
+	latest      map[string]machineReport // keyed by machine ID
 }
 
-// reported is the last report of a machine.
-type reported struct {
+// machineReport is the last report of a machine.
+type machineReport struct {
 	authority.Machine
 	authority.Report
 	at time.Time
@@ -49,16 +51,16 @@ const (
 )
 
 // interval returns how often each machine reports.
-func (l *roll) interval() time.Duration {
-	return max(l.shortest, time.Duration(len(l.seen))*time.Second/maxReportsPerSecond)
+func (t *reportTracker) interval() time.Duration {
+	return max(t.minInterval, time.Duration(len(t.latest))*time.Second/maxReportsPerSecond)
 }
 
-// put notes a report.
-func (l *roll) put(r reported) {
-	if l.seen == nil {
-		l.seen = map[string]reported{}
+// put records a report, replacing the machine's previous one.
+func (t *reportTracker) put(r machineReport) {
+	if t.latest == nil {
+		t.latest = map[string]machineReport{}
 	}
-	l.seen[r.ID] = r
+	t.latest[r.ID] = r
 }
 
 // forgetAfter is the number of report intervals after which a machine's last report is forgotten. From then on,
@@ -67,26 +69,27 @@ const forgetAfter = 30
 
 // states returns the state of all members, all revoked machines, and other machines that reported recently. It
 // also deletes outdated reports.
-func (l *roll) states(a *authority.Authority, members []Member, now time.Time) []MachineState {
+func (t *reportTracker) states(a *authority.Authority, members []Member, now time.Time) []MachineState {
 	byID := map[string]*MachineState{}
-	for id, r := range l.seen {
-		if now.Sub(r.at) > forgetAfter*l.interval() {
-			delete(l.seen, id)
+	for id, r := range t.latest {
+		if now.Sub(r.at) > forgetAfter*t.interval() {
+			delete(t.latest, id)
 			continue
 		}
 		byID[id] = &MachineState{Machine: r.Machine, Seen: r.at, Behind: a.Behind(r.Report), Revoked: a.Revoked(id)}
 	}
-	seated := map[string]string{}
-	for _, s := range l.seats() {
-		seated[s.Address] = s.ID
+	// Members identify masters only by address, so their IDs have to be looked up.
+	masterIDs := map[string]string{}
+	for _, s := range t.seats() {
+		masterIDs[s.Address] = s.ID
 	}
 	var all []MachineState
 	for _, m := range members {
 		if m.Kind == authority.Master {
-			m.ID = cmp.Or(seated[m.Name], a.MasterAt(m.Name))
+			m.ID = cmp.Or(masterIDs[m.Name], a.MasterAt(m.Name))
 		}
 		s := byID[m.ID]
-		if s == nil {
+		if s == nil { // a member without a recent report counts as behind
 			s = &MachineState{Machine: authority.Machine{Kind: m.Kind, ID: m.ID}, Behind: true, Revoked: m.ID != "" && a.Revoked(m.ID)}
 			if m.ID != "" {
 				byID[m.ID] = s
@@ -107,20 +110,23 @@ func (l *roll) states(a *authority.Authority, members []Member, now time.Time) [
 			all = append(all, MachineState{Machine: authority.Machine{ID: r.ID}, Revoked: true})
 		}
 	}
+	// Kind is sorted in descending order so that masters come first.
 	slices.SortFunc(all, func(x, y MachineState) int {
 		return cmp.Or(-cmp.Compare(x.Kind, y.Kind), cmp.Compare(x.Name, y.Name), cmp.Compare(x.ID, y.ID))
 	})
 	return all
 }
 
-// silent reports whether a machine has sent no report for more than three intervals.
-func (l *roll) silent(s MachineState, now time.Time) bool { return now.Sub(s.Seen) > 3*l.interval() }
+// stale reports whether a machine has sent no report for more than three intervals.
+func (t *reportTracker) stale(s MachineState, now time.Time) bool {
+	return now.Sub(s.Seen) > 3*t.interval()
+}
 
 // seats returns which master is at which address. If two machines reported the same address, the later report
 // wins. That happens when a master gets a new work_dir, and with it a new ID.
-func (l *roll) seats() []authority.Seat {
-	newest := map[string]reported{}
-	for _, r := range l.seen {
+func (t *reportTracker) seats() []authority.Seat {
+	newest := map[string]machineReport{}
+	for _, r := range t.latest {
 		if r.Kind == authority.Master && r.Address != "" && !r.at.Before(newest[r.Address].at) {
 			newest[r.Address] = r
 		}
@@ -133,21 +139,23 @@ func (l *roll) seats() []authority.Seat {
 }
 
 // due reports whether enough time has passed for the next step of a rotation. Unlike ready, it does not check the machines.
-func (l *roll) due(a *authority.Authority, now time.Time) bool {
-	// Machines that joined a moment ago, and all of them after a failover, need time for a report.
-	settled := l.interval() * 3 / 2
+func (t *reportTracker) due(a *authority.Authority, now time.Time) bool {
+	// Give machines time to report: some may have just joined, and a new leader has no reports yet.
+	grace := t.interval() * 3 / 2
 	return a.Step() != authority.Stable && !now.Before(a.NextStep()) &&
-		!l.since.IsZero() && now.Sub(l.since) >= settled && now.Sub(a.Stepped()) >= settled
+		!t.leaderSince.IsZero() && now.Sub(t.leaderSince) >= grace && now.Sub(a.Stepped()) >= grace
 }
 
-// ready reports whether a rotation of the authority can make its next step.
-func (l *roll) ready(a *authority.Authority, members []Member, now time.Time) bool {
-	if !l.due(a, now) {
+// ready reports whether the rotation may advance: it is due, and no machine is behind. Revoked
+// machines are ignored. So are machines that have stopped reporting, if they are not members or if
+// the operator chose to skip them.
+func (t *reportTracker) ready(a *authority.Authority, members []Member, now time.Time) bool {
+	if !t.due(a, now) {
 		return false
 	}
-	return !slices.ContainsFunc(l.states(a, members, now), func(s MachineState) bool {
-		silent := l.silent(s, now)
-		skipped := silent && (a.Skipping() || !s.member)
+	return !slices.ContainsFunc(t.states(a, members, now), func(s MachineState) bool {
+		stale := t.stale(s, now)
+		skipped := stale && (a.Skipping() || !s.member)
 		return !s.Revoked && s.Behind && !skipped
 	})
 }

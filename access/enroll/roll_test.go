@@ -1,8 +1,5 @@
 package enroll
 
-// Goal: a rotation makes a step when all machines have followed, and neither before nor never. Method:
-// the leader's list with a simulated clock, and machines that report or don't.
-
 import (
 	"slices"
 	"testing"
@@ -14,8 +11,8 @@ import (
 // epoch is when the simulated clock starts.
 var epoch = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
 
-// rotating returns an authority whose rotation began at epoch.
-func rotating(t *testing.T, notice time.Duration, skip bool) *authority.Authority {
+// rotatingAuthority returns an authority whose rotation began at epoch.
+func rotatingAuthority(t *testing.T, notice time.Duration, skip bool) *authority.Authority {
 	t.Helper()
 	a, err := authority.New(epoch)
 	if err == nil {
@@ -27,74 +24,77 @@ func rotating(t *testing.T, notice time.Duration, skip bool) *authority.Authorit
 	return a
 }
 
-// following is the report of a machine that has followed the authority as far as it is.
-func following(t *testing.T, a *authority.Authority) authority.Report {
+// upToDateReport returns the report of a machine that has caught up with a's current rotation step.
+func upToDateReport(t *testing.T, a *authority.Authority) authority.Report {
 	t.Helper()
 	roots := a.Roots()
 	r := authority.Report{Signer: a.Signer(), Newest: roots[len(roots)-1].Fingerprint}
 	if a.Behind(r) {
-		t.Fatalf("a machine that has followed is behind: %+v", r)
+		t.Fatalf("an up-to-date machine counts as behind: %+v", r)
 	}
 	return r
 }
 
+// TestReady checks when the leader may advance a rotation of the root certificate. The cluster
+// consists of an up-to-date master and one agent, whose behavior varies by case.
 func TestReady(t *testing.T) {
 	const interval = 10 * time.Second
 	master, agent := authority.Machine{Kind: authority.Master, ID: "m"}, authority.Machine{Kind: authority.Agent, ID: "a"}
 	members := []Member{{Kind: authority.Master, Name: "h1:5050"}, {Kind: authority.Agent, ID: "a", Name: "h2"}}
 	for name, row := range map[string]struct {
-		notice time.Duration
-		skip   bool
-		led    time.Duration // how long this master leads
-		agent  string        // what the agent does
-		at     time.Duration // after epoch
-		want   bool
+		notice    time.Duration
+		skip      bool
+		leaderFor time.Duration // how long this master has been the leader
+		agent     string        // the agent's behavior; empty if it never reported
+		at        time.Duration // time since the rotation began
+		want      bool
 	}{
-		"all have followed":                    {0, false, time.Hour, "follows", time.Minute, true},
-		"a moment after the last step":         {0, false, time.Hour, "follows", time.Second, false},
-		"a moment after a failover":            {0, false, time.Second, "follows", time.Minute, false},
-		"clients have notice":                  {time.Hour, false, time.Hour, "follows", time.Minute, false},
-		"clients had notice":                   {time.Hour, false, time.Hour, "follows", time.Hour, true},
-		"one reports and does not follow":      {0, true, time.Hour, "lags", time.Minute, false},
-		"one is silent":                        {0, false, time.Hour, "is silent", time.Hour, false},
-		"one was never seen":                   {0, false, time.Hour, "", time.Hour, false},
-		"one is silent, and is left behind":    {0, true, time.Hour, "is silent", time.Hour, true},
-		"one was never seen, and is left, too": {0, true, time.Hour, "", time.Hour, true},
+		"all up to date":               {0, false, time.Hour, "follows", time.Minute, true},
+		"a moment after the last step": {0, false, time.Hour, "follows", time.Second, false},
+		"a moment after a failover":    {0, false, time.Second, "follows", time.Minute, false},
+		"during the notice period":     {time.Hour, false, time.Hour, "follows", time.Minute, false},
+		"after the notice period":      {time.Hour, false, time.Hour, "follows", time.Hour, true},
+		"lagging agent is not skipped": {0, true, time.Hour, "lags", time.Minute, false},
+		"agent stopped reporting":      {0, false, time.Hour, "is silent", time.Hour, false},
+		"agent never reported":         {0, false, time.Hour, "", time.Hour, false},
+		"stale agent is skipped":       {0, true, time.Hour, "is silent", time.Hour, true},
+		"unseen agent is skipped":      {0, true, time.Hour, "", time.Hour, true},
 	} {
-		a := rotating(t, row.notice, row.skip)
+		a := rotatingAuthority(t, row.notice, row.skip)
 		now := epoch.Add(row.at)
-		l := roll{shortest: interval, since: now.Add(-row.led)}
-		followed := following(t, a)
-		followed.Address = "h1:5050"
-		l.put(reported{master, followed, now})
+		tracker := reportTracker{minInterval: interval, leaderSince: now.Add(-row.leaderFor)}
+		masterReport := upToDateReport(t, a)
+		masterReport.Address = "h1:5050"
+		tracker.put(machineReport{master, masterReport, now})
 		switch row.agent {
 		case "follows":
-			l.put(reported{agent, following(t, a), now.Add(-interval)})
+			tracker.put(machineReport{agent, upToDateReport(t, a), now.Add(-interval)})
 		case "lags":
-			l.put(reported{agent, authority.Report{Signer: a.Signer(), Newest: a.Signer()}, now})
+			tracker.put(machineReport{agent, authority.Report{Signer: a.Signer(), Newest: a.Signer()}, now})
 		case "is silent":
-			l.put(reported{agent, authority.Report{Signer: a.Signer(), Newest: a.Signer()}, now.Add(-5 * interval)})
+			tracker.put(machineReport{agent, authority.Report{Signer: a.Signer(), Newest: a.Signer()}, now.Add(-5 * interval)})
 		}
-		if got := l.ready(a, members, now); got != row.want {
-			t.Errorf("%s: ready %v", name, got)
+		if got := tracker.ready(a, members, now); got != row.want {
+			t.Errorf("%s: ready = %v, want the opposite", name, got)
 		}
 	}
 }
 
-// TestRevokedIsNoObstacle: a rotation does not wait for a machine that was revoked.
+// TestRevokedIsNoObstacle checks that a rotation does not wait for a revoked machine.
 func TestRevokedIsNoObstacle(t *testing.T) {
-	a, err := rotating(t, 0, false).Revoke("a", epoch)
+	a, err := rotatingAuthority(t, 0, false).Revoke("a", epoch)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := roll{shortest: time.Second, since: epoch.Add(-time.Hour)}
-	if !l.ready(a, []Member{{Kind: authority.Agent, ID: "a", Name: "h2"}}, epoch.Add(time.Hour)) {
-		t.Error("it waits")
+	tracker := reportTracker{minInterval: time.Second, leaderSince: epoch.Add(-time.Hour)}
+	if !tracker.ready(a, []Member{{Kind: authority.Agent, ID: "a", Name: "h2"}}, epoch.Add(time.Hour)) {
+		t.Error("the rotation waits for a revoked agent")
 	}
 }
 
-// TestStates: the list has members that never reported, others that did, and all that were revoked; and
-// masters keep their IDs when they are switched off.
+// TestStates checks that states lists members that never reported, non-members that reported
+// recently, and revoked machines, and that a master keeps its ID while it is down. It then checks
+// which names findMachine resolves in that list.
 func TestStates(t *testing.T) {
 	a, err := authority.New(epoch)
 	if err != nil {
@@ -104,12 +104,13 @@ func TestStates(t *testing.T) {
 	if a, err = a.Revoke("stolen", epoch); err != nil {
 		t.Fatal(err)
 	}
-	l := roll{shortest: time.Second, since: epoch}
-	l.put(reported{authority.Machine{Kind: authority.Master, ID: "old"}, authority.Report{Address: "h2:5050"}, epoch.Add(-time.Second)})
-	l.put(reported{authority.Machine{Kind: authority.Master, ID: "new"}, authority.Report{Address: "h2:5050"}, epoch})
-	l.put(reported{authority.Machine{Kind: authority.Agent, ID: "joining"}, authority.Report{}, epoch})
-	l.put(reported{authority.Machine{Kind: authority.Agent, ID: "left"}, authority.Report{}, epoch.Add(-time.Hour)})
-	all := l.states(a, []Member{
+	tracker := reportTracker{minInterval: time.Second, leaderSince: epoch}
+	tracker.put(machineReport{authority.Machine{Kind: authority.Master, ID: "old"},
+		authority.Report{Address: "h2:5050"}, epoch.Add(-time.Second)})
+	tracker.put(machineReport{authority.Machine{Kind: authority.Master, ID: "new"}, authority.Report{Address: "h2:5050"}, epoch})
+	tracker.put(machineReport{authority.Machine{Kind: authority.Agent, ID: "joining"}, authority.Report{}, epoch})
+	tracker.put(machineReport{authority.Machine{Kind: authority.Agent, ID: "left"}, authority.Report{}, epoch.Add(-time.Hour)})
+	all := tracker.states(a, []Member{
 		{Kind: authority.Master, Name: "h1:5050"}, {Kind: authority.Master, Name: "h2:5050"},
 		{Kind: authority.Agent, ID: "a", Name: "h3"}, {Kind: authority.Agent, ID: "a", Name: "h3"},
 	}, epoch)
@@ -124,30 +125,31 @@ func TestStates(t *testing.T) {
 	for name, want := range map[string]string{
 		"h1:5050": "off", "h2:5050": "new", "h3": "a", "joi": "", "join": "joining", "stolen": "", "": "",
 	} {
-		if s, err := find(all, name); s.ID != want || (err == nil) != (want != "") {
-			t.Errorf("%q is %q, %v", name, s.ID, err)
+		if s, err := findMachine(all, name); s.ID != want || (err == nil) != (want != "") {
+			t.Errorf("unexpected result: findMachine(%q) = %q, %v", name, s.ID, err)
 		}
 	}
 }
 
-// TestInterval: machines of a large cluster report less often, so that the leader gets 100 reports per
-// second at most.
+// TestInterval checks that the report interval grows with the cluster, so that the leader receives
+// at most 100 reports per second.
 func TestInterval(t *testing.T) {
-	l := roll{shortest: 10 * time.Second}
+	tracker := reportTracker{minInterval: 10 * time.Second}
 	for _, n := range []int{0, 999, 5000} {
-		for i := len(l.seen); i < n; i++ {
-			l.put(reported{authority.Machine{Kind: authority.Agent, ID: time.Duration(i).String()}, authority.Report{}, epoch})
+		for i := len(tracker.latest); i < n; i++ {
+			tracker.put(machineReport{authority.Machine{Kind: authority.Agent, ID: time.Duration(i).String()}, authority.Report{}, epoch})
 		}
-		if got, want := l.interval(), max(10*time.Second, time.Duration(n)*time.Second/100); got != want {
+		if got, want := tracker.interval(), max(10*time.Second, time.Duration(n)*time.Second/100); got != want {
 			t.Errorf("%d machines report every %v, want %v", n, got, want)
 		}
 	}
 }
 
-// TestFindByID: a stolen agent can't avoid its revocation by using another machine's ID as its name.
+// TestFindByID checks that an exact ID takes precedence over a name, so that a compromised agent
+// can't obstruct a revocation by using a machine's ID as its host name.
 func TestFindByID(t *testing.T) {
 	all := []MachineState{{Machine: authority.Machine{ID: "one"}, Name: "two"}, {Machine: authority.Machine{ID: "two"}, Name: "one"}}
-	if got, err := find(all, "two"); err != nil || got.ID != "two" {
+	if got, err := findMachine(all, "two"); err != nil || got.ID != "two" {
 		t.Errorf("found %+v, %v", got, err)
 	}
 }

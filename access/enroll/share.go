@@ -17,16 +17,16 @@ import (
 type Log interface {
 	// Authority waits until the sealed authority in this master's replica has a version other than the given one.
 	// It returns the authority and its current version. Version 0 means that none is stored.
-	Authority(ctx context.Context, version uint64) (sealed []byte, now uint64, err error)
+	Authority(ctx context.Context, version uint64) (sealed []byte, current uint64, err error)
 	// StoreAuthority replaces the sealed authority if it still has that version.
 	//
-	// Errors: errs.Conflict if it has another one; errs.Unavailable if this master does not lead.
+	// Errors: errs.Conflict if the version differs; errs.Unavailable if this master does not lead.
 	StoreAuthority(ctx context.Context, version uint64, sealed []byte) error
 	// Address returns the "host:port" of this master's replica.
 	Address() string
 	// Leader returns the address of the master that leads, and whether it is this one. It is
 	// empty if none is known.
-	Leader() (addr string, own bool)
+	Leader() (addr string, isSelf bool)
 	// Members returns the machines that belong to the cluster.
 	Members(ctx context.Context) ([]Member, error)
 	// Retire removes the replica at addr from the voters, and waits until that change is final. A replica at that
@@ -34,33 +34,34 @@ type Log interface {
 	Retire(ctx context.Context, addr string) (readmit func(), err error)
 }
 
-// duties is how many times per RegistrarConfig.Interval the loop in Follow checks for work.
-const duties = 10
+// ticksPerInterval is how many times per RegistrarConfig.Interval the loop in Follow checks for work.
+const ticksPerInterval = 10
 
-// Follow keeps the authority and this master's certificate up to date, until ctx ends. On the leader
-// it also advances rotations.
+// Follow runs a master's background work until ctx is done. It applies changes of the authority from
+// the replicated log and renews this master's certificate. A follower also reports to the leader,
+// and the leader advances rotations of the root certificate (see authority.Step).
 func (g *Registrar) Follow(ctx context.Context, l Log) {
 	g.mu.Lock()
 	g.log = l
 	g.mu.Unlock()
-	ended := make(chan struct{})
+	watchDone := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(watchDone)
 		g.watch(ctx, l)
 	}()
-	defer func() { <-ended }()
+	defer func() { <-watchDone }()
 	var reportAt, renewAt time.Time
 	for {
 		now := time.Now()
-		if now.After(renewAt) && g.due(now) {
+		if now.After(renewAt) && g.needsRenewal(now) {
 			if err := g.renewOwn(now); err != nil {
 				g.cfg.Log.Error("this master's certificate can't be renewed", "err", err)
-				renewAt = now.Add(lastRetry)
+				renewAt = now.Add(maxBackoff)
 			}
 		}
-		leader, own := l.Leader()
-		g.lead(ctx, l, own, now)
-		if !own && leader != "" && now.After(reportAt) {
+		leader, isLeader := l.Leader()
+		g.leaderTick(ctx, l, isLeader, now)
+		if !isLeader && leader != "" && now.After(reportAt) {
 			wait, err := g.report(ctx, l.Address(), leader)
 			if err != nil {
 				g.cfg.Log.Debug("this master can't report to the leader", "leader", leader, "err", err)
@@ -68,37 +69,37 @@ func (g *Registrar) Follow(ctx context.Context, l Log) {
 			reportAt = now.Add(wait)
 		}
 		select {
-		case <-time.After(g.cfg.Interval / duties):
+		case <-time.After(g.cfg.Interval / ticksPerInterval):
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// watch adopts each version of the authority that appears in the log.
+// watch applies each version of the authority that appears in the log.
 func (g *Registrar) watch(ctx context.Context, l Log) {
 	for version := uint64(0); ; {
-		sealed, now, err := l.Authority(ctx, version)
+		sealed, latest, err := l.Authority(ctx, version)
 		if err != nil {
 			if ctx.Err() == nil {
 				g.cfg.Log.Error("changes of the authority can't be read", "err", err)
 			}
 			return
 		}
-		version = now
-		g.changing.Lock()
-		if err := g.adopt(sealed, version); err != nil {
+		version = latest
+		g.changeMu.Lock()
+		if err := g.applyFromLog(sealed, version); err != nil {
 			g.cfg.Log.Error("the authority in the log is not used; "+
 				"if this master has another key, remove its identity directory and join again", "err", err)
 		}
-		g.changing.Unlock()
+		g.changeMu.Unlock()
 	}
 }
 
-// adopt decrypts an authority that was read from the log, and makes it the current one. It ignores one that is
+// applyFromLog decrypts an authority that was read from the log, and makes it the current one. It ignores one that is
 // older than the current one, because a replica sees old versions while it catches up. The caller holds
-// g.changing.
-func (g *Registrar) adopt(sealed []byte, version uint64) error {
+// g.changeMu.
+func (g *Registrar) applyFromLog(sealed []byte, version uint64) error {
 	if version == 0 {
 		return nil
 	}
@@ -107,16 +108,16 @@ func (g *Registrar) adopt(sealed []byte, version uint64) error {
 		return err
 	}
 	g.mu.Lock()
-	g.version, g.logged = max(g.version, version), max(g.logged, a.Version())
+	g.logVersion, g.storedVersion = max(g.logVersion, version), max(g.storedVersion, a.Version())
 	g.mu.Unlock()
 	if a.Version() < g.Authority().Version() {
 		return nil
 	}
-	return g.use(a, sealed)
+	return g.setCurrent(a, sealed)
 }
 
-// use makes authority a the current one, and saves it to disk if its version has changed.
-func (g *Registrar) use(a *authority.Authority, sealed []byte) error {
+// setCurrent makes authority a the current one, and saves it to disk if its version has changed.
+func (g *Registrar) setCurrent(a *authority.Authority, sealed []byte) error {
 	before := g.current.Swap(a)
 	if g.cfg.Machine == nil || a.Version() == before.Version() {
 		return nil
@@ -125,31 +126,31 @@ func (g *Registrar) use(a *authority.Authority, sealed []byte) error {
 	if err != nil {
 		return err
 	}
-	return g.cfg.Machine.adopt(trust, sealed)
+	return g.cfg.Machine.updateTrust(trust, sealed)
 }
 
-// lead performs the leader's duties: it stores the authority if the log lacks it, records the masters' addresses,
-// and advances a rotation. If leads is false, it only discards the machines' reports.
-func (g *Registrar) lead(ctx context.Context, l Log, leads bool, now time.Time) {
+// leaderTick performs the leader's duties: it stores the authority if the log lacks it, records the masters' addresses,
+// and advances a rotation. If isLeader is false, it only discards the machines' reports.
+func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now time.Time) {
 	g.mu.Lock()
 	switch {
-	case !leads:
-		g.roll = roll{shortest: g.cfg.Interval}
-	case g.roll.since.IsZero():
-		g.roll.since = now
+	case !isLeader:
+		g.reports = reportTracker{minInterval: g.cfg.Interval}
+	case g.reports.leaderSince.IsZero():
+		g.reports.leaderSince = now
 	}
-	if leads && g.cfg.Machine != nil {
+	if isLeader && g.cfg.Machine != nil {
 		i := g.cfg.Machine.Identity()
 		r := i.Report()
 		r.Address = l.Address()
-		g.roll.put(reported{i.Machine, r, now})
+		g.reports.put(machineReport{i.Machine, r, now})
 	}
-	seats, due := g.roll.seats(), g.roll.due(g.Authority(), now)
+	seats, stepDue := g.reports.seats(), g.reports.due(g.Authority(), now)
 	g.mu.Unlock()
-	if !leads {
+	if !isLeader {
 		return
 	}
-	err := g.change(ctx, func(a *authority.Authority) (*authority.Authority, error) {
+	err := g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) {
 		for _, s := range seats {
 			a = a.Seat(s)
 		}
@@ -158,7 +159,7 @@ func (g *Registrar) lead(ctx context.Context, l Log, leads bool, now time.Time) 
 	if err != nil && !errors.Is(err, errs.Unavailable) {
 		g.cfg.Log.Warn("the authority can't be stored in the log; retrying", "err", err)
 	}
-	if err != nil || !due {
+	if err != nil || !stepDue {
 		return
 	}
 	members, err := l.Members(ctx)
@@ -166,12 +167,12 @@ func (g *Registrar) lead(ctx context.Context, l Log, leads bool, now time.Time) 
 		return // this master stopped leading
 	}
 	g.mu.Lock()
-	ready := g.roll.ready(g.Authority(), members, now)
+	ready := g.reports.ready(g.Authority(), members, now)
 	g.mu.Unlock()
 	if !ready {
 		return
 	}
-	err = g.change(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Advance(now), nil })
+	err = g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Advance(now), nil })
 	if err != nil {
 		g.cfg.Log.Warn("the authority can't be rotated further; retrying", "err", err)
 		return
@@ -179,15 +180,17 @@ func (g *Registrar) lead(ctx context.Context, l Log, leads bool, now time.Time) 
 	g.cfg.Log.Info("the rotation of the authority made a step", "now", string(g.Authority().Step()))
 }
 
-// maxConflicts is how often change tries again because the log had a newer version.
+// maxConflicts limits how often update retries after a version conflict.
 const maxConflicts = 5
 
-// change replaces the authority with what f returns, in the log and on this master.
+// update replaces the authority with the result of f, first in the log and then on this master. The
+// write is a compare-and-swap. After a conflict, update reloads the authority and calls f again. It
+// writes nothing if the log already contains the resulting version.
 //
 // Errors: errs.Unavailable if this master does not lead; errors of f.
-func (g *Registrar) change(ctx context.Context, f func(*authority.Authority) (*authority.Authority, error)) error {
-	g.changing.Lock()
-	defer g.changing.Unlock()
+func (g *Registrar) update(ctx context.Context, f func(*authority.Authority) (*authority.Authority, error)) error {
+	g.changeMu.Lock()
+	defer g.changeMu.Unlock()
 	g.mu.Lock()
 	l := g.log
 	g.mu.Unlock()
@@ -200,7 +203,7 @@ func (g *Registrar) change(ctx context.Context, f func(*authority.Authority) (*a
 			return err
 		}
 		g.mu.Lock()
-		version, stored := g.version, g.logged >= a.Version()
+		version, stored := g.logVersion, g.storedVersion >= a.Version()
 		g.mu.Unlock()
 		if stored {
 			return nil
@@ -212,16 +215,16 @@ func (g *Registrar) change(ctx context.Context, f func(*authority.Authority) (*a
 		err = l.StoreAuthority(ctx, version, sealed)
 		if err == nil {
 			g.mu.Lock()
-			g.logged = a.Version()
+			g.storedVersion = a.Version()
 			g.mu.Unlock()
-			return g.use(a, sealed)
+			return g.setCurrent(a, sealed)
 		}
 		if !errors.Is(err, errs.Conflict) || attempt == maxConflicts {
 			return fmt.Errorf("store the authority: %w", err)
 		}
 		sealed, version, err = l.Authority(ctx, version)
 		if err == nil {
-			err = g.adopt(sealed, version)
+			err = g.applyFromLog(sealed, version)
 		}
 		if err != nil {
 			return err
@@ -231,13 +234,13 @@ func (g *Registrar) change(ctx context.Context, f func(*authority.Authority) (*a
 
 // RotateToken replaces the join token for machines of kind k, and returns the new token.
 func (g *Registrar) RotateToken(ctx context.Context, k authority.Kind) (authority.Token, error) {
-	err := g.change(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.RotateToken(k), nil })
+	err := g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.RotateToken(k), nil })
 	return g.Authority().Token(k), err
 }
 
 // Rotate begins to replace the authority. See authority.Authority.Rotate.
 func (g *Registrar) Rotate(ctx context.Context, notice time.Duration, skip bool) error {
-	return g.change(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Rotate(time.Now(), notice, skip) })
+	return g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Rotate(time.Now(), notice, skip) })
 }
 
 // Machines returns the state of all machines. Only the leader can answer.
@@ -256,7 +259,7 @@ func (g *Registrar) Machines(ctx context.Context) ([]MachineState, error) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.roll.states(g.Authority(), members, time.Now()), nil
+	return g.reports.states(g.Authority(), members, time.Now()), nil
 }
 
 // Revoke makes the cluster refuse a machine's certificate and sign no new ones for it. name is the machine's ID, a
@@ -269,7 +272,7 @@ func (g *Registrar) Revoke(ctx context.Context, name string) (MachineState, erro
 	if err != nil {
 		return MachineState{}, err
 	}
-	m, err := find(all, name)
+	m, err := findMachine(all, name)
 	if err != nil {
 		return m, err
 	}
@@ -283,14 +286,14 @@ func (g *Registrar) Revoke(ctx context.Context, name string) (MachineState, erro
 		}
 		defer readmit()
 	}
-	return m, g.change(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Revoke(m.ID, time.Now()) })
+	return m, g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Revoke(m.ID, time.Now()) })
 }
 
 // minPrefix is the minimum length of an ID prefix that can name a machine.
 const minPrefix = 4
 
-// due reports whether this master needs a new certificate.
-func (g *Registrar) due(now time.Time) bool {
+// needsRenewal reports whether this master needs a new certificate.
+func (g *Registrar) needsRenewal(now time.Time) bool {
 	if g.cfg.Machine == nil {
 		return false
 	}
@@ -305,32 +308,33 @@ func (g *Registrar) renewOwn(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	reply, err := g.sign(g.Authority(), m.Identity().Machine, request{Request: string(csr), Names: m.cfg.Names}, &http.Request{}, now)
+	reply, err := g.sign(g.Authority(), m.Identity().Machine, certRequest{Request: string(csr), Names: m.cfg.Names}, &http.Request{}, now)
 	if err != nil {
 		return err
 	}
-	return m.keep(key, reply)
+	return m.saveIdentity(key, reply)
 }
 
-// report tells the leader which certificate this master has. It returns when to do so again.
-func (g *Registrar) report(ctx context.Context, own, leader string) (time.Duration, error) {
+// report sends this master's authority.Report to the leader, and returns how long to wait before the
+// next one. ownAddr is the address of this master's log replica.
+func (g *Registrar) report(ctx context.Context, ownAddr, leader string) (time.Duration, error) {
 	if g.cfg.Machine == nil {
 		return reportInterval, nil
 	}
 	r := g.cfg.Machine.Identity().Report()
-	r.Address = own
-	b, err := g.cfg.Machine.report(ctx, leader, r)
+	r.Address = ownAddr
+	resp, err := g.cfg.Machine.report(ctx, leader, r)
 	if err != nil {
 		return reportInterval, err
 	}
-	return b.interval(), nil
+	return resp.interval(), nil
 }
 
-// find returns the machine that an operator named.
-func find(all []MachineState, name string) (MachineState, error) {
+// findMachine returns the one unrevoked machine whose ID, ID prefix or name matches name.
+func findMachine(all []MachineState, name string) (MachineState, error) {
 	var found []MachineState
 	for _, s := range all {
-		if s.ID != "" && !s.Revoked && s.ID == name { // an agent chooses its name, and may have chosen this ID
+		if s.ID != "" && !s.Revoked && s.ID == name { // an exact ID wins, because agents choose their own names
 			return s, nil
 		}
 		if s.ID != "" && !s.Revoked && (s.Name == name || len(name) >= minPrefix && strings.HasPrefix(s.ID, name)) {
@@ -349,42 +353,42 @@ func find(all []MachineState, name string) (MachineState, error) {
 	return MachineState{}, fmt.Errorf("no machine %q has a certificate; `mezzo authority` lists them: %w", name, errs.NotFound)
 }
 
-// bulletin is the leader's answer to a machine's report.
-type bulletin struct {
+// trustResponse is the leader's answer to a machine's report.
+type trustResponse struct {
 	authority.Trust
-	Signer         authority.Fingerprint `json:"signer"`          // the authority that signs; machines renew certificates of others
-	IntervalMillis int64                 `json:"interval_millis"` // until the next report
+	Signer         authority.Fingerprint `json:"signer"`          // the current root; certificates from other roots must be renewed
+	IntervalMillis int64                 `json:"interval_millis"` // time until the next report
 }
 
-// maxReportBytes bounds the texts in a report, which the leader remembers.
+// maxReportBytes limits the total size of a report's strings, which the leader keeps in memory.
 const maxReportBytes = 1 << 10
 
-// Report serves POST /trust on the leader: a machine says which certificate it has, and learns which
-// others to trust.
+// Report serves POST /trust on the leader. It records the calling machine's authority.Report and
+// responds with the current authority.Trust.
 func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
-	var q authority.Report
-	if !decode(w, r, &q) {
+	var report authority.Report
+	if !decode(w, r, &report) {
 		return
 	}
-	m, err := caller(r)
+	m, err := peerMachine(r)
 	if err != nil {
 		http.Error(w, errs.Text(err), http.StatusForbidden)
 		return
 	}
-	if len(q.Signer)+len(q.Newest)+len(q.Address) > maxReportBytes {
+	if len(report.Signer)+len(report.Newest)+len(report.Address) > maxReportBytes {
 		http.Error(w, "the report is too long", http.StatusBadRequest)
 		return
 	}
 	a := g.Authority()
-	var b bulletin
-	if b.Trust, err = a.Trust(); err != nil {
+	var resp trustResponse
+	if resp.Trust, err = a.Trust(); err != nil {
 		http.Error(w, errs.Text(err), http.StatusInternalServerError)
 		return
 	}
-	b.Signer = a.Signer()
+	resp.Signer = a.Signer()
 	g.mu.Lock()
-	g.roll.put(reported{m, q, time.Now()})
-	b.IntervalMillis = g.roll.interval().Milliseconds()
+	g.reports.put(machineReport{m, report, time.Now()})
+	resp.IntervalMillis = g.reports.interval().Milliseconds()
 	g.mu.Unlock()
-	respond(w, b)
+	respond(w, resp)
 }

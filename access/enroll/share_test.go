@@ -1,9 +1,5 @@
 package enroll_test
 
-// Goal: all masters have the same authority, also the one that they had in files before an upgrade, and
-// changes of it survive the leader. Method: masters with their ports, an agent, and a log that a map
-// stands for.
-
 import (
 	"context"
 	"errors"
@@ -23,8 +19,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// agreed is a replicated log in which all replicas agree at once.
-type agreed struct {
+// fakeLog is an in-memory replicated log whose changes all replicas see immediately.
+type fakeLog struct {
 	mu      sync.Mutex
 	sealed  []byte
 	version uint64
@@ -34,19 +30,19 @@ type agreed struct {
 	retired []string // addresses of the replicas that lost their vote
 }
 
-// replica is one master's part of the log.
+// replica implements enroll.Log for the master at addr.
 type replica struct {
-	*agreed
+	*fakeLog
 	addr string
 }
 
 func (r replica) Authority(ctx context.Context, version uint64) ([]byte, uint64, error) {
 	for {
 		r.mu.Lock()
-		sealed, now, changed := r.sealed, r.version, r.changed
+		sealed, current, changed := r.sealed, r.version, r.changed
 		r.mu.Unlock()
-		if now != version {
-			return sealed, now, nil
+		if current != version {
+			return sealed, current, nil
 		}
 		select {
 		case <-changed:
@@ -93,7 +89,7 @@ func (r replica) Retire(_ context.Context, addr string) (func(), error) {
 }
 
 // elect makes another master the leader.
-func (l *agreed) elect(addr string) {
+func (l *fakeLog) elect(addr string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leader = addr
@@ -107,15 +103,16 @@ type server struct {
 	stop    func()
 }
 
-// serve starts a master that has an identity.
-func serve(t *testing.T, m *enroll.Machine, log *agreed) *server {
+// startMaster serves the enrollment endpoints with identity m, and runs Registrar.Follow on log.
+func startMaster(t *testing.T, m *enroll.Machine, log *fakeLog) *server {
 	t.Helper()
 	a, lock, err := m.Authority()
 	if err != nil {
 		t.Fatal(err)
 	}
 	g := enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, Lock: lock, Machine: m, Reserved: func() []string { return nil }, Interval: 100 * time.Millisecond, Log: quiet(),
+		Authority: a, Lock: lock, Machine: m, Reserved: func() []string { return nil },
+		Interval: 100 * time.Millisecond, Log: discardLogger(),
 	})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -135,18 +132,19 @@ func serve(t *testing.T, m *enroll.Machine, log *agreed) *server {
 	h := &http.Server{Handler: mux, ConnContext: channel.ConnContext}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { _ = h.Serve(channel.NewListener(l, channel.Secure(m.Identity, nil, nil), quiet())) })
+	running.Go(func() { _ = h.Serve(channel.NewListener(l, channel.Secure(m.Identity, nil, nil), discardLogger())) })
 	running.Go(func() { g.Follow(ctx, replica{log, s.addr}) })
 	s.stop = sync.OnceFunc(func() { cancel(); h.Close(); running.Wait() })
 	t.Cleanup(s.stop)
 	return s
 }
 
-// enlist joins a cluster with a token, and keeps the identity valid.
-func enlist(t *testing.T, token authority.Token, masters ...string) *enroll.Machine {
+// joinCluster joins a new machine with token. For an agent, it also runs Machine.Run until the test
+// ends.
+func joinCluster(t *testing.T, token authority.Token, masters ...string) *enroll.Machine {
 	t.Helper()
 	m, err := enroll.Open(t.Context(), enroll.Config{
-		Dir: t.TempDir(), Masters: func() []string { return masters }, Token: token.String(), Log: quiet(),
+		Dir: t.TempDir(), Masters: func() []string { return masters }, Token: token.String(), Log: discardLogger(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -160,25 +158,28 @@ func enlist(t *testing.T, token authority.Token, masters ...string) *enroll.Mach
 	return m
 }
 
+// TestShared checks that two masters share one authority through the log. It covers an upgrade from
+// an authority stored only in files, rotating a join token, revoking machines, and a root rotation
+// that continues after a failover.
 func TestShared(t *testing.T) {
 	dir := t.TempDir()
-	founder, err := enroll.Found(enroll.Config{Dir: dir, Log: quiet()}, time.Now())
+	founder, err := enroll.Found(enroll.Config{Dir: dir, Log: discardLogger()}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	// An upgrade: the log has no authority, and the masters have one in their files, which had another name.
+	// Simulate an upgrade: the log is empty, and the authority is stored under its legacy file name.
 	if err := os.Rename(filepath.Join(dir, "authority.sealed"), filepath.Join(dir, "authority.json")); err != nil {
 		t.Fatal(err)
 	}
-	log := &agreed{changed: make(chan struct{})}
-	first := serve(t, founder, log)
-	second := serve(t, enlist(t, first.Authority().Token(authority.Master), first.addr), log)
-	before := first.Authority().Token(authority.Agent)
+	log := &fakeLog{changed: make(chan struct{})}
+	first := startMaster(t, founder, log)
+	second := startMaster(t, joinCluster(t, first.Authority().Token(authority.Master), first.addr), log)
+	oldToken := first.Authority().Token(authority.Agent)
 	if _, err := first.RotateToken(t.Context(), authority.Agent); !errors.Is(err, errs.Unavailable) {
-		t.Errorf("there is no leader, and the authority changes: %v", err)
+		t.Errorf("RotateToken without a leader: got %v, want errs.Unavailable", err)
 	}
 	log.elect(first.addr)
-	agent, stolen := enlist(t, before, first.addr, second.addr), enlist(t, before, second.addr, first.addr)
+	agent, stolen := joinCluster(t, oldToken, first.addr, second.addr), joinCluster(t, oldToken, second.addr, first.addr)
 	log.mu.Lock()
 	log.members = []enroll.Member{
 		{Kind: authority.Master, Name: first.addr}, {Kind: authority.Master, Name: second.addr},
@@ -188,28 +189,28 @@ func TestShared(t *testing.T) {
 	log.mu.Unlock()
 
 	// Each change reaches the other master, and its files.
-	after, err := first.RotateToken(t.Context(), authority.Agent)
-	if err != nil || after == before {
-		t.Fatalf("the token is %v, %v", after, err)
+	newToken, err := first.RotateToken(t.Context(), authority.Agent)
+	if err != nil || newToken == oldToken {
+		t.Fatalf("RotateToken = %v, %v, want a new token", newToken, err)
 	}
-	enlist(t, after, second.addr) // it may not know the new token yet
+	joinCluster(t, newToken, second.addr) // must succeed even if the follower lacks the new token
 	testenv.Until(t, "the second master refuses the old join token", func() bool {
-		_, err := second.Authority().Admit(before)
+		_, err := second.Authority().Admit(oldToken)
 		return err != nil
 	})
-	testenv.Until(t, "its files have the new one", func() bool {
+	testenv.Until(t, "the second master has saved the new token", func() bool {
 		a, _, err := second.machine.Authority()
-		return err == nil && a.Token(authority.Agent) == after
+		return err == nil && a.Token(authority.Agent) == newToken
 	})
 	_, err = enroll.Open(t.Context(), enroll.Config{
-		Dir: t.TempDir(), Masters: func() []string { return []string{second.addr} }, Token: before.String(), Log: quiet(),
+		Dir: t.TempDir(), Masters: func() []string { return []string{second.addr} }, Token: oldToken.String(), Log: discardLogger(),
 	})
 	if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "not valid any more; get a new one with `mezzo token agent`") {
-		t.Errorf("a machine joins with a token that was replaced: %v", err)
+		t.Errorf("joining with the old token: got %v, want errs.Invalid", err)
 	}
 
 	// A rotation begins on one leader and ends on the next.
-	old := first.Authority().Signer()
+	oldRoot := first.Authority().Signer()
 	testenv.Until(t, "the leader knows all machines", func() bool {
 		all, err := first.Machines(t.Context())
 		known := 0
@@ -225,32 +226,32 @@ func TestShared(t *testing.T) {
 	}
 	first.stop()
 	log.elect(second.addr)
-	// The first master is switched off now, and the rotation waits for it. It was stolen.
+	// The first master is down, so it blocks the rotation until it is revoked.
 	testenv.Until(t, "the second master has the new authority", func() bool { return second.Authority().Step() != authority.Stable })
 	if m, err := second.Revoke(t.Context(), first.addr); err != nil || m.Machine != founder.Identity().Machine {
-		t.Errorf("revoked is %v, %v", m, err)
+		t.Errorf("Revoke = %v, %v, want the first master", m, err)
 	}
 	if _, err := second.Revoke(t.Context(), "host2"); err != nil {
 		t.Errorf("revoke an agent: %v", err)
 	}
 	log.mu.Lock()
 	if len(log.retired) != 1 || log.retired[0] != first.addr {
-		t.Errorf("replicas without a vote: %q", log.retired)
+		t.Errorf("retired replicas = %q, want only the first master", log.retired)
 	}
-	log.members = append(log.members[1:2:2], log.members[2:]...)
+	log.members = append(log.members[1:2:2], log.members[2:]...) // drop the first master
 	log.mu.Unlock()
 	if _, err := second.Revoke(t.Context(), second.addr); !errors.Is(err, errs.Conflict) {
-		t.Errorf("the leader revokes itself: %v", err)
+		t.Errorf("revoking the leader itself: got %v, want errs.Conflict", err)
 	}
 	testenv.Until(t, "the new authority is the only one, and the agent and the master have its certificates", func() bool {
 		a := second.Authority()
-		return a.Step() == authority.Stable && a.Signer() != old &&
+		return a.Step() == authority.Stable && a.Signer() != oldRoot &&
 			agent.Identity().Report().Signer == a.Signer() && second.machine.Identity().Report().Signer == a.Signer()
 	})
-	if stolen.Identity().Report().Signer != old {
+	if stolen.Identity().Report().Signer != oldRoot {
 		t.Error("a revoked agent got a new certificate")
 	}
 	if !agent.Identity().Revoked(stolen.Identity().Machine) || !agent.Identity().Revoked(founder.Identity().Machine) {
-		t.Error("the agent does not know who was revoked")
+		t.Error("the agent has not learned of both revocations")
 	}
 }

@@ -9,19 +9,19 @@ import (
 	"strings"
 )
 
-// browsers refuses requests that another web site makes a browser send. Clients that are
-// not browsers are not affected.
-type browsers struct {
-	cross http.CrossOriginProtection
-	hosts []string // names of this server, in lower case
+// browserCheck protects against cross-site request forgery and DNS rebinding. Guard.Enter applies it
+// to every request. Clients other than browsers are not affected.
+type browserCheck struct {
+	crossOrigin http.CrossOriginProtection
+	hosts       []string // names of this server, in lower case
 }
 
-// check returns an error if a browser sends r for another site.
-func (b *browsers) check(r *http.Request) error {
-	if err := b.cross.Check(r); err != nil {
+// check returns an error if a browser sent r on behalf of another site, or to an unknown host name.
+func (b *browserCheck) check(r *http.Request) error {
+	if err := b.crossOrigin.Check(r); err != nil {
 		return fmt.Errorf("another web site sent this request: %w", err)
 	}
-	if !fromBrowser(r) || b.ours(r.Host) {
+	if !fromBrowser(r) || b.isOwnHost(r.Host) {
 		return nil
 	}
 	return fmt.Errorf("%q is not a name of this server: use its address, or start it with --allowed_hosts=%[1]s", hostOf(r.Host))
@@ -32,10 +32,10 @@ func fromBrowser(r *http.Request) bool {
 	return r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Origin") != "" || strings.HasPrefix(r.UserAgent(), "Mozilla/")
 }
 
-// ours reports whether host names this server. The check prevents DNS rebinding: attackers can point their own
+// isOwnHost reports whether host names this server. The check prevents DNS rebinding: attackers can point their own
 // domain at this server, and a browser then treats their page as the same site. That is not possible with an IP
 // address or localhost.
-func (b *browsers) ours(host string) bool {
+func (b *browserCheck) isOwnHost(host string) bool {
 	name := hostOf(host)
 	_, err := netip.ParseAddr(name)
 	return err == nil || name == "localhost" || strings.HasSuffix(name, ".localhost") || slices.Contains(b.hosts, name)

@@ -4,7 +4,7 @@
 //
 // A request passes, in this order:
 //
-//  1. the checks against other web sites that make a browser send requests,
-//  2. the login, if there is one or if the path asks for one (Enter, LoggedIn),
-//  3. the need of its path, and later those of the call in its body (Allow).
+//  1. the checks against cross-site requests from browsers,
+//  2. authentication, if it carries a login or its path requires one (Enter, LoggedIn),
+//  3. authorization of its path, and later of the call in its body (Allow).
 package guard

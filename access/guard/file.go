@@ -13,37 +13,39 @@ import (
 	"mezzo/internal/errs"
 )
 
-// recheck is how long a change of a file may go unnoticed.
-const recheck = time.Second
+// recheckInterval is how long a change of a file may go unnoticed.
+const recheckInterval = time.Second
 
-// file caches a value parsed from a file, and reloads it when the file changes. If the file becomes unreadable or
-// invalid, the last good value stays in use.
-type file[T any] struct {
+// watchedFile caches a value parsed from a file, and reloads it when the file changes. Guard uses it
+// for credentials and ACLs. If the file becomes unreadable or invalid, the last good value stays in
+// use.
+type watchedFile[T any] struct {
 	path  string
 	parse func([]byte) (T, error)
 	log   *slog.Logger
 
 	value atomic.Pointer[T]
 
-	mu     sync.Mutex  // guards the fields below
-	next   time.Time   // when to look at the file again
-	info   os.FileInfo // describes the file as it was read last
-	failed string      // the last error that was logged
+	mu        sync.Mutex  // guards the fields below
+	nextCheck time.Time   // when to look at the file again
+	info      os.FileInfo // describes the file as it was read last
+	lastErr   string      // the last error that was logged
 }
 
-// open reads the file for the first time.
+// watchFile reads the file for the first time.
 //
 // Errors: errs.Invalid if the content is not valid; any error from reading the file.
-func open[T any](path string, parse func([]byte) (T, error), log *slog.Logger) (*file[T], error) {
-	f := &file[T]{path: path, parse: parse, log: log}
+func watchFile[T any](path string, parse func([]byte) (T, error), log *slog.Logger) (*watchedFile[T], error) {
+	f := &watchedFile[T]{path: path, parse: parse, log: log}
 	return f, f.read()
 }
 
-// get returns the current value. It checks the file for changes at most once per recheck interval.
-func (f *file[T]) get() T {
+// get returns the current value. It checks the file for changes at most once per recheckInterval.
+// While one goroutine reloads the file, others get the previous value instead of blocking.
+func (f *watchedFile[T]) get() T {
 	if now := time.Now(); f.mu.TryLock() {
-		if now.After(f.next) {
-			f.next = now.Add(recheck)
+		if now.After(f.nextCheck) {
+			f.nextCheck = now.Add(recheckInterval)
 			f.refresh()
 		}
 		f.mu.Unlock()
@@ -51,7 +53,9 @@ func (f *file[T]) get() T {
 	return *f.value.Load()
 }
 
-func (f *file[T]) refresh() {
+// refresh reloads the file if it was replaced or modified. It logs a recurring error only once. The
+// caller holds f.mu.
+func (f *watchedFile[T]) refresh() {
 	info, err := os.Stat(f.path)
 	if err == nil && f.info != nil && os.SameFile(info, f.info) && info.ModTime().Equal(f.info.ModTime()) && info.Size() == f.info.Size() {
 		return
@@ -61,18 +65,19 @@ func (f *file[T]) refresh() {
 	}
 	switch {
 	case err == nil:
-		f.failed = ""
+		f.lastErr = ""
 		f.log.Info("file read again", "path", f.path)
-	case err.Error() != f.failed:
-		f.failed = err.Error()
+	case err.Error() != f.lastErr:
+		f.lastErr = err.Error()
 		f.log.Error("can't use the file; its previous content still applies", "path", f.path, "err", err)
 	}
 }
 
-// maxFileBytes bounds a file.
+// maxFileBytes is the maximum size of a watchedFile.
 const maxFileBytes = 4 << 20
 
-func (f *file[T]) read() error {
+// read reads and parses the file, and stores the value if it is valid.
+func (f *watchedFile[T]) read() error {
 	in, err := os.Open(f.path)
 	if err != nil {
 		return err
@@ -89,7 +94,7 @@ func (f *file[T]) read() error {
 	if text.Len() > maxFileBytes {
 		return fmt.Errorf("%s has more than %d bytes: %w", f.path, maxFileBytes, errs.Invalid)
 	}
-	f.info = info
+	f.info = info // set before parsing, so that an invalid file is not reread until it changes
 	value, err := f.parse(text.Bytes())
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.path, err)

@@ -27,15 +27,15 @@ import (
 type Config struct {
 	// Login selects the areas in which callers must log in. In the other areas they may log in.
 	Login Logins
-	// Credentials is the file of logins; empty: nobody can log in with a password.
+	// Credentials is the path of the credentials file. If it is empty, password logins are disabled.
 	Credentials string
 	// Level is the access level of logins for which Credentials has no level. It may be empty.
 	Level access.Level
 	// Rules are the ACLs: JSON, or the path of a file, with or without "file://" before it.
-	// Empty: there are none.
+	// If it is empty, there are no rules.
 	Rules string
-	// Hosts are names of this server, besides those of the machine. Browsers may use only
-	// these, localhost and addresses.
+	// Hosts lists names of this server in addition to the machine's host name. Browsers may reach
+	// the server only by those names, by localhost or by an IP address.
 	Hosts []string
 	// JSONP allows answers that any web site can read through a script tag.
 	JSONP bool
@@ -44,8 +44,8 @@ type Config struct {
 // Logins are the areas of an API in which callers have to log in.
 type Logins struct{ Read, Write, Schedulers, Executors bool }
 
-// needed reports whether callers have to log in to use a.
-func (l Logins) needed(a access.Area) bool {
+// required reports whether callers have to log in to use a.
+func (l Logins) required(a access.Area) bool {
 	switch a {
 	case access.Read:
 		return l.Read
@@ -64,18 +64,20 @@ func (l Logins) needed(a access.Area) bool {
 type Deps struct {
 	Log   *slog.Logger
 	Audit *slog.Logger // gets a line for each change and each refusal
-	// Token returns the caller that a bearer token was made for; nil: there are no tokens.
+	// Token verifies a bearer token and returns its caller. If it is nil, tokens are not accepted.
 	Token func(text string) (access.Caller, error)
 }
 
-// Guard authenticates and authorizes the requests to a server. All methods are safe for concurrent use.
+// Guard authenticates and authorizes the HTTP requests to a master or agent. The server calls Enter
+// before each handler, and handlers call Allow for permissions that depend on the request's body.
+// All methods are safe for concurrent use.
 type Guard struct {
 	cfg         Config
 	deps        Deps
-	browsers    browsers
-	credentials *file[*access.Credentials] // nil: there is no file
-	rules       *file[*access.Policy]      // nil: policy holds
-	policy      *access.Policy             // applies if rules is nil
+	browsers    browserCheck
+	credentials *watchedFile[*access.Credentials] // nil if there is no credentials file
+	rules       *watchedFile[*access.Policy]      // nil unless the ACLs come from a file
+	policy      *access.Policy                    // applies if rules is nil
 
 	mu      sync.Mutex       // guards guesses
 	guesses *guesses.Counter // counts wrong passwords
@@ -96,7 +98,7 @@ func New(cfg Config, d Deps) (*Guard, error) {
 	var err error
 	if cfg.Credentials != "" {
 		parse := func(text []byte) (*access.Credentials, error) { return access.ParseCredentials(text, cfg.Level) }
-		if g.credentials, err = open(pathOf(cfg.Credentials), parse, d.Log); err != nil {
+		if g.credentials, err = watchFile(pathOf(cfg.Credentials), parse, d.Log); err != nil {
 			return nil, fmt.Errorf("credentials: %w", err)
 		}
 		if info, err := os.Stat(pathOf(cfg.Credentials)); err == nil && info.Mode().Perm()&0o077 != 0 {
@@ -113,7 +115,7 @@ func New(cfg Config, d Deps) (*Guard, error) {
 	case strings.HasPrefix(rules, "{"):
 		g.policy, err = parse([]byte(rules))
 	case rules != "":
-		g.rules, err = open(pathOf(rules), parse, d.Log)
+		g.rules, err = watchFile(pathOf(rules), parse, d.Log)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("acls: %w", err)
@@ -123,7 +125,7 @@ func New(cfg Config, d Deps) (*Guard, error) {
 
 func pathOf(flag string) string { return strings.TrimPrefix(flag, "file://") }
 
-// Policy returns the rules as they are now.
+// Policy returns the current policy, which follows changes of the ACL file.
 func (g *Guard) Policy() *access.Policy {
 	if g.rules != nil {
 		return g.rules.get()
@@ -133,7 +135,7 @@ func (g *Guard) Policy() *access.Policy {
 
 type callerKey struct{}
 
-// Caller returns the caller that sent the request with this context, if Enter let it in.
+// Caller returns the caller that Enter stored in a request's context, or the zero Caller.
 func Caller(ctx context.Context) access.Caller {
 	c, _ := ctx.Value(callerKey{}).(access.Caller)
 	return c
@@ -157,7 +159,7 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 		return nil
 	}
 	if c == (access.Caller{}) && p.Area == access.Executors && g.cfg.Login.Executors {
-		c = g.executor(r)
+		c = g.loginByEnvironment(r)
 	}
 	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, c))
 	if !g.LoggedIn(w, r, p.Area) {
@@ -172,9 +174,9 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 var (
 	errNoLogin = errors.New("you have to log in: send the header Authorization with a principal and its secret (curl -u), " +
 		"or run mezzo login")
-	errWrong     = errors.New("wrong principal or secret")
-	errNoTokens  = errors.New("this server takes no tokens")
-	errOtherKind = errors.New("expecting Basic or Bearer in the header Authorization")
+	errBadLogin      = errors.New("wrong principal or secret")
+	errNoTokens      = errors.New("this server takes no tokens")
+	errUnknownScheme = errors.New("expecting Basic or Bearer in the header Authorization")
 )
 
 // login identifies the caller of r, or returns the zero Caller for an anonymous request. It uses the Authorization
@@ -183,16 +185,16 @@ var (
 //
 // A wrong login is an error, even on paths that require none. The exception is a server that neither has
 // credentials nor requires logins: like Mesos, it treats such a caller as anonymous. It does the same for the
-// token of a container, because executors send that unasked, and must not end up with fewer permissions than
+// token of a container, because executors always send it, and must not end up with fewer permissions than
 // anonymous callers.
 func (g *Guard) login(r *http.Request) (access.Caller, error) {
 	header := r.Header.Get("Authorization")
-	open := g.credentials == nil && g.cfg.Login == (Logins{})
+	authDisabled := g.credentials == nil && g.cfg.Login == (Logins{})
 	if header == "" {
-		if open && g.rules == nil && g.cfg.Rules == "" {
+		if authDisabled && g.rules == nil && g.cfg.Rules == "" {
 			return access.Caller{}, nil
 		}
-		if c, ok := g.certificate(r); ok {
+		if c, ok := g.loginByCertificate(r); ok {
 			return c, nil
 		}
 		if user := User(r); user != "" {
@@ -200,16 +202,16 @@ func (g *Guard) login(r *http.Request) (access.Caller, error) {
 		}
 		return access.Caller{}, nil
 	}
-	c, err := g.check(r, header)
-	if (err != nil || c.Container != nil) && open {
+	c, err := g.loginByHeader(r, header)
+	if (err != nil || c.Container != nil) && authDisabled {
 		return access.Caller{}, nil
 	}
 	return c, err
 }
 
-// certificate returns the caller that logs in with a certificate of the site's own authority. A connection can
+// loginByCertificate returns the caller that logs in with a certificate of the site's own authority. A connection can
 // outlive its certificate, so each request checks the date.
-func (g *Guard) certificate(r *http.Request) (access.Caller, bool) {
+func (g *Guard) loginByCertificate(r *http.Request) (access.Caller, bool) {
 	c := channel.From(r.Context()).SiteCertificate
 	if c == nil || g.credentials == nil || time.Now().After(c.NotAfter) {
 		return access.Caller{}, false
@@ -217,9 +219,9 @@ func (g *Guard) certificate(r *http.Request) (access.Caller, bool) {
 	return g.credentials.get().LoginByCertificate(c.Subject.CommonName)
 }
 
-// User returns the name of the user of this machine that sent r, if the server trusts that user like an
-// administrator; otherwise "". If a proxy sent r for somebody else, the connection says nothing about
-// the caller.
+// User returns the name of the local user that sent r if the server trusts that user as an
+// administrator, and "" otherwise. It also returns "" for requests with proxy headers, because the
+// connection then identifies the proxy and not the real caller.
 func User(r *http.Request) string {
 	for _, name := range []string{"Forwarded", "Via", "X-Forwarded-For", "X-Real-Ip"} {
 		if r.Header.Get(name) != "" {
@@ -229,10 +231,10 @@ func User(r *http.Request) string {
 	return channel.From(r.Context()).User()
 }
 
-// executor identifies an executor that does not send its token, such as one built on pymesos. It reads the token
+// loginByEnvironment identifies an executor that does not send its token, such as one built on pymesos. It reads the token
 // from the environment of the calling process. This grants nothing extra, because the process could have sent that
 // token itself.
-func (g *Guard) executor(r *http.Request) access.Caller {
+func (g *Guard) loginByEnvironment(r *http.Request) access.Caller {
 	text := channel.From(r.Context()).Token()
 	if text == "" || g.deps.Token == nil {
 		return access.Caller{}
@@ -244,53 +246,54 @@ func (g *Guard) executor(r *http.Request) access.Caller {
 	return c
 }
 
-func (g *Guard) check(r *http.Request, header string) (access.Caller, error) {
-	kind, text, _ := strings.Cut(header, " ")
+// loginByHeader authenticates the value of an Authorization header, which is either Bearer or Basic.
+func (g *Guard) loginByHeader(r *http.Request, header string) (access.Caller, error) {
+	scheme, text, _ := strings.Cut(header, " ")
 	switch {
-	case strings.EqualFold(kind, "Bearer") && g.deps.Token != nil:
+	case strings.EqualFold(scheme, "Bearer") && g.deps.Token != nil:
 		return g.deps.Token(strings.TrimSpace(text))
-	case strings.EqualFold(kind, "Bearer"):
+	case strings.EqualFold(scheme, "Bearer"):
 		return access.Caller{}, errNoTokens
-	case !strings.EqualFold(kind, "Basic"):
-		return access.Caller{}, errOtherKind
+	case !strings.EqualFold(scheme, "Basic"):
+		return access.Caller{}, errUnknownScheme
 	}
 	principal, secret, ok := r.BasicAuth()
 	if !ok || g.credentials == nil {
-		return access.Caller{}, errWrong
+		return access.Caller{}, errBadLogin
 	}
-	return g.password(r, principal, secret)
+	return g.loginByPassword(r, principal, secret)
 }
 
-// password checks a principal's secret and returns the caller. After too many wrong logins from the client's
+// loginByPassword checks a principal's secret and returns the caller. After too many wrong logins from the client's
 // address, it refuses even the right secret for a while.
 //
-// Errors: errWrong; an error of type guessing if the client has to wait.
-func (g *Guard) password(r *http.Request, principal, secret string) (access.Caller, error) {
-	c, right := g.credentials.get().Login(principal, secret)
-	from, _ := netip.ParseAddr(address(r)) // clients without an address count as one
+// Errors: errBadLogin; a throttledError if the client has to wait.
+func (g *Guard) loginByPassword(r *http.Request, principal, secret string) (access.Caller, error) {
+	c, correct := g.credentials.get().Login(principal, secret)
+	from, _ := netip.ParseAddr(remoteHost(r)) // clients without an IP address share one counter
 	g.mu.Lock()
-	wait := g.guesses.Try(time.Now(), guesses.Attempt{From: from, Principal: principal, Secret: secret, Right: right})
+	wait := g.guesses.Try(time.Now(), guesses.Attempt{From: from, Principal: principal, Secret: secret, Right: correct})
 	g.mu.Unlock()
 	switch {
 	case wait > 0:
-		return access.Caller{}, guessing{seconds: int(math.Ceil(wait.Seconds()))}
-	case !right:
-		return access.Caller{}, errWrong
+		return access.Caller{}, throttledError{seconds: int(math.Ceil(wait.Seconds()))}
+	case !correct:
+		return access.Caller{}, errBadLogin
 	}
 	return c, nil
 }
 
-// guessing is the error of a login from an address with too many wrong ones.
-type guessing struct{ seconds int } // how long the caller has to wait
+// throttledError rejects a login because too many logins from its address have failed.
+type throttledError struct{ seconds int } // how long the caller has to wait
 
-func (e guessing) Error() string {
+func (e throttledError) Error() string {
 	return fmt.Sprintf("too many wrong logins from your address: try again in %d s", e.seconds)
 }
 
 // LoggedIn returns true if the caller of r has logged in, or if the area requires no login. Otherwise it writes
 // the error response.
 func (g *Guard) LoggedIn(w http.ResponseWriter, r *http.Request, a access.Area) bool {
-	if !g.cfg.Login.needed(a) || Caller(r.Context()) != (access.Caller{}) {
+	if !g.cfg.Login.required(a) || Caller(r.Context()) != (access.Caller{}) {
 		return true
 	}
 	g.Unauthorized(w, r, errNoLogin)
@@ -322,12 +325,12 @@ func (g *Guard) LogLevel(l *loglevel.Level) http.HandlerFunc {
 
 // Changed writes the audit line of a change that the caller of r made.
 func (g *Guard) Changed(r *http.Request, what string) {
-	g.deps.Audit.Info("changed", "caller", Caller(r.Context()).String(), "from", address(r), "what", what)
+	g.deps.Audit.Info("changed", "caller", Caller(r.Context()).String(), "from", remoteHost(r), "what", what)
 }
 
 // Unauthorized answers a request whose login is missing or wrong. The status is 401, or 429 after too many wrong logins.
 func (g *Guard) Unauthorized(w http.ResponseWriter, r *http.Request, err error) {
-	if e := (guessing{}); errors.As(err, &e) {
+	if e := (throttledError{}); errors.As(err, &e) {
 		w.Header().Set("Retry-After", strconv.Itoa(e.seconds))
 		g.refuse(w, r, access.Caller{}, http.StatusTooManyRequests, err.Error())
 		return
@@ -355,11 +358,12 @@ func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, c access.Caller, 
 // auditRefusal writes the audit line of a refusal. It truncates the texts that the caller controls, because
 // otherwise anybody could fill the disk.
 func (g *Guard) auditRefusal(r *http.Request, c access.Caller, status int, why string) {
-	g.deps.Audit.Warn("refused", "caller", c.String(), "from", address(r), "method", fmt.Sprintf("%.20s", r.Method),
+	g.deps.Audit.Warn("refused", "caller", c.String(), "from", remoteHost(r), "method", fmt.Sprintf("%.20s", r.Method),
 		"path", fmt.Sprintf("%.200s", r.URL.Path), "status", status, "why", fmt.Sprintf("%.1000s", why))
 }
 
-func address(r *http.Request) string {
+// remoteHost returns the client's address without the port.
+func remoteHost(r *http.Request) string {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
 		return r.RemoteAddr

@@ -1,21 +1,19 @@
-// Package guesses makes guessing passwords slow.
+// Package guesses rate-limits failed logins to slow down password guessing. Package guard consults
+// it for every password login.
 //
-// Problem: somebody who may try a thousand passwords in a second finds the weak ones. Locking the
-// login after a few wrong tries is worse: then anybody can lock out its owner, and a framework
-// whose login is locked loses its cluster.
+// Locking an account after a few failures would let anybody lock out its owner, and cut a framework
+// off from its cluster. Instead, failures are counted for each pair of client address and principal.
+// After a few, that address must wait before it tries that principal again. This applies even to the
+// correct password, because otherwise the response would still reveal which guess is right. Two more
+// counters stop attackers who vary the principal or the address:
 //
-// Idea: wrong logins are counted for each pair of an address and a principal. After a few, this
-// address has to wait before it can try this principal again, with the right password too:
-// otherwise the answer would still say which guess is right. Others are not affected. Two more
-// counters stop guessers who change the principal or the address:
+//   - An address with many failures must wait for all principals, except those that it has logged in
+//     as before.
+//   - While many addresses guess one principal's password, an address must wait after a single
+//     failure. An address without failures can still log in.
 //
-//   - An address with many wrong logins has to wait for all principals, except for those that it
-//     has logged in as before.
-//   - While many addresses guess the password of one principal, an address that was wrong once has
-//     to wait longer. An address that comes for the first time can still log in.
-//
-// A program that repeats the same wrong password learns nothing from it, so only the first time
-// counts. A framework with an outdated password doesn't lock out others on its machine.
+// Repeating the same wrong password reveals nothing, so only the first attempt counts. A framework
+// with an outdated password therefore doesn't lock out others on its machine.
 package guesses
 
 import (
@@ -29,14 +27,14 @@ import (
 // limit describes a token bucket: how many wrong logins are allowed without delay, and how often one more is
 // allowed after that.
 type limit struct {
-	free  int
+	burst int
 	every time.Duration
 }
 
 var (
-	ofPair      = limit{5, 30 * time.Second}
-	ofAddress   = limit{50, 3 * time.Second}
-	ofPrincipal = limit{100, 3 * time.Second}
+	pairLimit      = limit{5, 30 * time.Second}
+	addressLimit   = limit{50, 3 * time.Second}
+	principalLimit = limit{100, 3 * time.Second}
 )
 
 // Counter counts wrong logins. To bound its memory, it forgets the least recently used entries. It is not safe for
@@ -45,10 +43,10 @@ type Counter struct {
 	pairs, addresses, principals table
 }
 
-// New returns a Counter without wrong logins.
+// New returns an empty Counter.
 func New() *Counter {
 	return &Counter{
-		pairs: newTable(ofPair), addresses: newTable(ofAddress), principals: newTable(ofPrincipal),
+		pairs: newTable(pairLimit), addresses: newTable(addressLimit), principals: newTable(principalLimit),
 	}
 }
 
@@ -66,24 +64,27 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 	address, principal := network(a.From), hash(a.Principal)
 	pair := c.pairs.get(hash(address + a.Principal))
 	wait := pair.wait(now, 1)
-	if !pair.known {
+	if !pair.succeeded {
 		wait = max(wait, c.addresses.get(hash(address)).wait(now, 1))
 		if c.principals.get(principal).wait(now, 1) > 0 {
-			wait = max(wait, pair.wait(now, ofPair.free))
+			// The principal is under attack. Require a full bucket, that is, no recent failure from
+			// this address.
+			wait = max(wait, pair.wait(now, pairLimit.burst))
 		}
 	}
 	if wait > 0 {
 		return wait
 	}
 	if a.Right {
-		pair.known = true
+		pair.succeeded = true
 		return 0
 	}
-	if secret := hash(a.Secret); pair.wrong != secret {
-		pair.wrong = secret
-		pair.left.AllowN(now, 1)
-		c.addresses.get(hash(address)).left.AllowN(now, 1)
-		c.principals.get(principal).left.AllowN(now, 1)
+	// Take a token from each bucket, unless the client repeated its previous wrong secret.
+	if secret := hash(a.Secret); pair.lastWrong != secret {
+		pair.lastWrong = secret
+		pair.bucket.AllowN(now, 1)
+		c.addresses.get(hash(address)).bucket.AllowN(now, 1)
+		c.principals.get(principal).bucket.AllowN(now, 1)
 	}
 	return 0
 }
@@ -99,49 +100,50 @@ func network(a netip.Addr) string {
 	return a.String() + "/32"
 }
 
-type sum = [sha256.Size]byte
+type digest = [sha256.Size]byte
 
-func hash(text string) sum { return sha256.Sum256([]byte(text)) }
+func hash(text string) digest { return sha256.Sum256([]byte(text)) }
 
-// entry has the wrong logins of an address, a principal or a pair of both.
+// entry tracks the failed logins of an address, a principal or a pair of both.
 type entry struct {
-	left  *rate.Limiter // has a token for each wrong login that is still free
-	known bool          // for a pair: this address has logged in as this principal
-	wrong sum           // for a pair: the hash of the last wrong secret
+	bucket    *rate.Limiter // holds one token for each failure that is allowed without delay
+	succeeded bool          // for a pair: this address has logged in as this principal
+	lastWrong digest        // for a pair: the hash of the last wrong secret
 }
 
 // wait returns the time until n more wrong logins are allowed.
 func (e *entry) wait(now time.Time, n int) time.Duration {
-	missing := float64(n) - e.left.TokensAt(now)
+	missing := float64(n) - e.bucket.TokensAt(now)
 	if missing <= 0 {
 		return 0
 	}
-	return time.Duration(missing / float64(e.left.Limit()) * float64(time.Second))
+	return time.Duration(missing / float64(e.bucket.Limit()) * float64(time.Second))
 }
 
-// maxEntries bounds a generation of a table.
+// maxEntries is the maximum size of one generation of a table.
 const maxEntries = 10_000
 
-// table keeps recently used entries in two generations. When the young one is full, it replaces the older one,
-// which is dropped. Using an older entry copies it to the young generation.
+// table is an approximate LRU cache with two generations. When the young generation is full, it
+// replaces the older one, which is dropped. Looking up an older entry copies it to the young
+// generation.
 type table struct {
 	limit        limit
-	young, older map[sum]*entry
+	young, older map[digest]*entry
 }
 
-func newTable(l limit) table { return table{limit: l, young: map[sum]*entry{}} }
+func newTable(l limit) table { return table{limit: l, young: map[digest]*entry{}} }
 
 // get returns the entry for key, creating it if needed.
-func (t *table) get(key sum) *entry {
+func (t *table) get(key digest) *entry {
 	if e := t.young[key]; e != nil {
 		return e
 	}
 	e := t.older[key]
 	if e == nil {
-		e = &entry{left: rate.NewLimiter(rate.Every(t.limit.every), t.limit.free)}
+		e = &entry{bucket: rate.NewLimiter(rate.Every(t.limit.every), t.limit.burst)}
 	}
 	if len(t.young) >= maxEntries {
-		t.young, t.older = make(map[sum]*entry, maxEntries), t.young
+		t.young, t.older = make(map[digest]*entry, maxEntries), t.young
 	}
 	t.young[key] = e
 	return e

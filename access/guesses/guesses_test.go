@@ -1,8 +1,5 @@
 package guesses_test
 
-// Goal: guessing is slow, from one address and from many, and nobody else has to wait for it.
-// Method: stories of logins, at times that the test chooses.
-
 import (
 	"fmt"
 	"net/netip"
@@ -12,129 +9,139 @@ import (
 	"mezzo/access/guesses"
 )
 
-// story is a series of logins.
-type story struct {
-	t   *testing.T
-	c   *guesses.Counter
-	now time.Time
+// fixture drives a Counter with a simulated clock.
+type fixture struct {
+	t       *testing.T
+	counter *guesses.Counter
+	now     time.Time
 }
 
-func begin(t *testing.T) *story {
-	return &story{t, guesses.New(), time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)}
+func newFixture(t *testing.T) *fixture {
+	return &fixture{t, guesses.New(), time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)}
 }
 
-func (s *story) login(from, principal, secret string) time.Duration {
-	return s.c.Try(s.now, guesses.Attempt{From: netip.MustParseAddr(from), Principal: principal, Secret: secret, Right: secret == "right"})
+// login records an attempt and returns how long the client must wait. The correct secret is "right".
+func (f *fixture) login(from, principal, secret string) time.Duration {
+	return f.counter.Try(f.now,
+		guesses.Attempt{From: netip.MustParseAddr(from), Principal: principal, Secret: secret, Right: secret == "right"})
 }
 
 // guess tries different secrets until the caller has to wait, and returns how many it tried.
-func (s *story) guess(from, principal string) int {
+func (f *fixture) guess(from, principal string) int {
 	for n := range 1000 {
-		if s.login(from, principal, fmt.Sprint("guess ", n, s.now)) > 0 {
+		if f.login(from, principal, fmt.Sprint("guess ", n, f.now)) > 0 {
 			return n
 		}
 	}
 	return 1000
 }
 
-func (s *story) enters(from, principal string) {
-	s.t.Helper()
-	if wait := s.login(from, principal, "right"); wait != 0 {
-		s.t.Errorf("%s from %s has to wait %v", principal, from, wait)
+// wantAllowed checks that a login with the correct secret is not throttled.
+func (f *fixture) wantAllowed(from, principal string) {
+	f.t.Helper()
+	if wait := f.login(from, principal, "right"); wait != 0 {
+		f.t.Errorf("%s from %s has to wait %v", principal, from, wait)
 	}
 }
 
-func (s *story) waits(from, principal string) {
-	s.t.Helper()
-	if s.login(from, principal, "right") == 0 {
-		s.t.Errorf("%s from %s does not have to wait", principal, from)
+// wantThrottled checks that even a login with the correct secret is throttled.
+func (f *fixture) wantThrottled(from, principal string) {
+	f.t.Helper()
+	if f.login(from, principal, "right") == 0 {
+		f.t.Errorf("%s from %s does not have to wait", principal, from)
 	}
 }
 
+// TestGuessing checks that an address gets five guesses at a principal's password and then about one
+// every 30 seconds, without affecting other addresses or principals.
 func TestGuessing(t *testing.T) {
-	s := begin(t)
-	if n := s.guess("10.0.0.1", "ann"); n != 5 {
-		t.Errorf("%d guesses are free", n)
+	f := newFixture(t)
+	if n := f.guess("10.0.0.1", "ann"); n != 5 {
+		t.Errorf("%d guesses allowed without delay, want 5", n)
 	}
-	s.waits("10.0.0.1", "ann") // otherwise the guesser would know that this one is right
-	s.enters("10.0.0.2", "ann")
-	s.enters("10.0.0.1", "bob")
-	if wait := s.login("10.0.0.1", "ann", "right"); wait > 30*time.Second {
-		t.Errorf("the wait is %v", wait)
+	f.wantThrottled("10.0.0.1", "ann") // otherwise the guesser would know that this one is right
+	f.wantAllowed("10.0.0.2", "ann")
+	f.wantAllowed("10.0.0.1", "bob")
+	if wait := f.login("10.0.0.1", "ann", "right"); wait > 30*time.Second {
+		t.Errorf("wait = %v, want at most 30s", wait)
 	}
-	s.now = s.now.Add(30 * time.Second)
-	s.enters("10.0.0.1", "ann")
-	s.now = s.now.Add(24 * time.Hour)
+	f.now = f.now.Add(30 * time.Second)
+	f.wantAllowed("10.0.0.1", "ann")
+	f.now = f.now.Add(24 * time.Hour)
 	tried := 0
 	for range 24 * 60 {
-		s.now = s.now.Add(time.Minute)
-		tried += s.guess("10.0.0.1", "ann")
+		f.now = f.now.Add(time.Minute)
+		tried += f.guess("10.0.0.1", "ann")
 	}
 	if tried > 3000 {
-		t.Errorf("%d guesses in a day", tried)
+		t.Errorf("%d guesses in a day, want at most 3000", tried)
 	}
 }
 
-// TestOutdatedPassword: a program that repeats one wrong password doesn't lock out the others on
-// its machine.
+// TestOutdatedPassword checks that a program that repeats one wrong password doesn't lock out others
+// on its machine.
 func TestOutdatedPassword(t *testing.T) {
-	s := begin(t)
+	f := newFixture(t)
 	for range 1000 {
-		if s.login("10.0.0.1", "spark", "outdated") != 0 {
-			t.Fatal("the program has to wait")
+		if f.login("10.0.0.1", "spark", "outdated") != 0 {
+			t.Fatal("a repeated wrong password was throttled")
 		}
 	}
-	s.enters("10.0.0.1", "spark")
+	f.wantAllowed("10.0.0.1", "spark")
 }
 
-// TestManyPrincipals: one address tries a few passwords for each of many names.
+// TestManyPrincipals checks that an address is throttled after 50 guesses, even if it spreads them
+// over many principals.
 func TestManyPrincipals(t *testing.T) {
-	s := begin(t)
-	s.enters("10.0.0.1", "spark")
+	f := newFixture(t)
+	f.wantAllowed("10.0.0.1", "spark")
 	tried := 0
 	for n := range 100 {
-		tried += s.guess("10.0.0.1", fmt.Sprint("user ", n))
+		tried += f.guess("10.0.0.1", fmt.Sprint("user ", n))
 	}
 	if tried > 50 {
-		t.Errorf("%d guesses are free", tried)
+		t.Errorf("%d guesses allowed without delay, want at most 50", tried)
 	}
-	s.waits("10.0.0.1", "ann")
-	s.enters("10.0.0.1", "spark") // it did before
-	s.enters("10.0.0.2", "ann")
+	f.wantThrottled("10.0.0.1", "ann")
+	f.wantAllowed("10.0.0.1", "spark") // exempt, because it logged in before
+	f.wantAllowed("10.0.0.2", "ann")
 }
 
-// TestManyAddresses: many addresses guess the password of one principal.
+// TestManyAddresses checks that after 100 guesses at one principal's password, each further address
+// gets only one guess, and that the owner can still log in.
 func TestManyAddresses(t *testing.T) {
-	s := begin(t)
+	f := newFixture(t)
 	tried := 0
 	for n := range 250 {
-		tried += s.guess(fmt.Sprint("10.1.0.", n), "ann")
+		tried += f.guess(fmt.Sprint("10.1.0.", n), "ann")
 	}
 	if tried > 100+250 {
-		t.Errorf("%d guesses are free", tried)
+		t.Errorf("%d guesses allowed without delay, want at most 350", tried)
 	}
-	s.enters("10.0.0.2", "ann") // from a new address
-	s.enters("10.0.0.2", "ann")
+	f.wantAllowed("10.0.0.2", "ann") // from a new address
+	f.wantAllowed("10.0.0.2", "ann")
 }
 
-// TestNetworks: who has one IPv6 address has very many.
+// TestNetworks checks that an IPv6 /64 network counts as one client, and that an IPv4-mapped address
+// counts as its IPv4 address.
 func TestNetworks(t *testing.T) {
-	s := begin(t)
-	s.guess("2001:db8::1", "ann")
-	s.waits("2001:db8::2", "ann")
-	s.enters("2001:db8:0:1::1", "ann")
-	s.guess("::ffff:10.0.0.1", "ann")
-	s.waits("10.0.0.1", "ann")
+	f := newFixture(t)
+	f.guess("2001:db8::1", "ann")
+	f.wantThrottled("2001:db8::2", "ann")
+	f.wantAllowed("2001:db8:0:1::1", "ann")
+	f.guess("::ffff:10.0.0.1", "ann")
+	f.wantThrottled("10.0.0.1", "ann")
 }
 
-// TestForgetting: the memory is bounded, and what is in use is not forgotten.
+// TestForgetting checks that a recently used entry survives while 100,000 other addresses overflow
+// the Counter's tables.
 func TestForgetting(t *testing.T) {
-	s := begin(t)
-	s.guess("10.0.0.1", "ann")
+	f := newFixture(t)
+	f.guess("10.0.0.1", "ann")
 	for n := range 100_000 {
-		s.login(fmt.Sprintf("10.%d.%d.%d", 1+n>>16, n>>8&255, n&255), "bob", "x")
+		f.login(fmt.Sprintf("10.%d.%d.%d", 1+n>>16, n>>8&255, n&255), "bob", "x")
 		if n%5000 == 0 {
-			s.waits("10.0.0.1", "ann")
+			f.wantThrottled("10.0.0.1", "ann")
 		}
 	}
 }

@@ -1,8 +1,8 @@
 // Package limits bounds what one principal may use of a master, so that enough is left for the
-// others: calls per second, memory of the calls that are under way, and open streams.
+// others: calls per second, memory for in-flight calls, and open streams.
 //
-// Rates are Mesos's (--rate_limits). Calls beyond the rate wait for their turn, in the order in
-// which they came. If more of them wait than the operator allows, the next call is refused.
+// Rates are configured with --rate_limits, as in Mesos. Calls that exceed the rate wait in a FIFO
+// queue. If the queue is at capacity, further calls are rejected.
 //
 //	spark may send 10 calls per second, and 2 may wait
 //	  → of 4 calls that come at once, the first is served, two wait for 0.1 and 0.2 s,
@@ -21,18 +21,18 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Config has the limits of a master. They don't apply to callers without a principal, except for
+// Config holds the limits of a master. They don't apply to callers without a principal, except for
 // the default rate.
 type Config struct {
 	Rates   *v1.RateLimits // how many calls frameworks may send; nil: unlimited
-	Bytes   int64          // memory of one principal's calls that are under way; 0: unlimited
+	Bytes   int64          // memory for one principal's in-flight calls; 0: unlimited
 	Streams int            // how many streams one principal may have open; 0: unlimited
 }
 
 // DefaultCapacity is how many calls may wait if the operator sets a rate without a capacity.
 const DefaultCapacity = 1000
 
-// CheckRates returns an error if rates can't be used.
+// CheckRates validates the value of --rate_limits, which may be nil.
 //
 // Errors: errs.Invalid.
 func CheckRates(rates *v1.RateLimits) error {
@@ -41,13 +41,14 @@ func CheckRates(rates *v1.RateLimits) error {
 	}
 	seen := map[string]bool{}
 	for _, l := range rates.GetLimits() {
-		switch who := l.GetPrincipal(); {
-		case who == "":
+		switch principal := l.GetPrincipal(); {
+		case principal == "":
 			return fmt.Errorf("a limit has no principal: %w", errs.Invalid)
-		case seen[who]:
-			return fmt.Errorf("there are two limits for the principal %q: %w", who, errs.Invalid)
+		case seen[principal]:
+			return fmt.Errorf("there are two limits for the principal %q: %w", principal, errs.Invalid)
 		case l.Qps != nil && !(l.GetQps() > 0):
-			return fmt.Errorf("qps of the principal %q is %g, want a number above 0, or none for no limit: %w", who, l.GetQps(), errs.Invalid)
+			return fmt.Errorf("qps of the principal %q is %g, want a number above 0, or none for no limit: %w",
+				principal, l.GetQps(), errs.Invalid)
 		}
 		seen[l.GetPrincipal()] = true
 	}
@@ -57,12 +58,14 @@ func CheckRates(rates *v1.RateLimits) error {
 	return nil
 }
 
-// Tracker tracks what each principal uses. It is not safe for concurrent use.
+// Tracker accounts for each principal's usage and enforces a Config. Its methods come in pairs:
+// Arrive and Leave for the call rate, Take and Return for memory, Open and Close for streams. It
+// never blocks, and is not safe for concurrent use.
 type Tracker struct {
 	cfg        Config
 	queues     map[string]*queue // one for each principal that Rates names; a nil queue is unlimited
 	others     *queue            // shared by all other frameworks; nil: unlimited
-	principals map[string]*usage // has the principals that use something, or did
+	principals map[string]*usage // idle entries are kept until there are maxIdle entries
 }
 
 // New returns an empty Tracker. The rates must have passed CheckRates.
@@ -79,16 +82,16 @@ func New(cfg Config) *Tracker {
 
 // queue counts the calls that wait because of one rate limit.
 type queue struct {
-	turns    *rate.Limiter
-	capacity uint64 // most calls that may wait
-	waiting  uint64 // calls that wait
+	limiter  *rate.Limiter
+	capacity uint64 // maximum number of waiting calls
+	waiting  uint64 // current number of waiting calls
 }
 
 func newQueue(qps *float64, capacity *uint64) *queue {
 	if qps == nil {
 		return nil
 	}
-	q := &queue{turns: rate.NewLimiter(rate.Limit(*qps), 1), capacity: DefaultCapacity}
+	q := &queue{limiter: rate.NewLimiter(rate.Limit(*qps), 1), capacity: DefaultCapacity}
 	if capacity != nil {
 		q.capacity = *capacity
 	}
@@ -103,17 +106,18 @@ func (t *Tracker) queueOf(principal string) *queue {
 	return t.others
 }
 
-// usage is what a principal uses.
+// usage holds the counters of one principal.
 type usage struct {
 	received, processed uint64 // see Count
-	bytes               int64  // memory of its calls under way
+	bytes               int64  // memory used by its in-flight calls
 	streams             int    // number of its open streams
 }
 
 // maxIdle is the number of tracked principals at which the Tracker forgets the idle ones.
 const maxIdle = 10_000
 
-func (t *Tracker) of(principal string) *usage {
+// usageOf returns a principal's counters, creating them if needed.
+func (t *Tracker) usageOf(principal string) *usage {
 	u := t.principals[principal]
 	if u == nil {
 		if len(t.principals) >= maxIdle {
@@ -130,19 +134,19 @@ func (t *Tracker) of(principal string) *usage {
 }
 
 // Arrive counts a call of a principal's framework, and returns how long it has to wait for its
-// turn. If that is not 0, the caller calls Leave when the call no longer waits.
+// turn. If the delay is not 0, the caller must call Leave when the wait is over.
 //
 // Errors: errs.Exhausted if too many calls wait.
 func (t *Tracker) Arrive(now time.Time, principal string) (time.Duration, error) {
-	u, q := t.of(principal), t.queueOf(principal)
+	u, q := t.usageOf(principal), t.queueOf(principal)
 	if q != nil {
-		turn := q.turns.ReserveN(now, 1)
-		if wait := turn.DelayFrom(now); wait > 0 {
+		reservation := q.limiter.ReserveN(now, 1)
+		if wait := reservation.DelayFrom(now); wait > 0 {
 			if q.waiting >= q.capacity {
-				turn.CancelAt(now)
+				reservation.CancelAt(now)
 				return 0, fmt.Errorf("%s may send %g calls per second, and %d calls wait already: "+
 					"send less, or ask the operator to raise --rate_limits: %w",
-					t.senders(principal), float64(q.turns.Limit()), q.waiting, errs.Exhausted)
+					t.senders(principal), float64(q.limiter.Limit()), q.waiting, errs.Exhausted)
 			}
 			q.waiting++
 			u.received++
@@ -162,10 +166,10 @@ func (t *Tracker) senders(principal string) string {
 	return "all frameworks without a limit of their own together"
 }
 
-// Leave removes a call from those that wait: its turn has come, or its client is gone.
+// Leave removes a call from the queue, after its delay has passed or its client has disconnected.
 func (t *Tracker) Leave(principal string) {
 	t.queueOf(principal).waiting--
-	t.of(principal).processed++
+	t.usageOf(principal).processed++
 }
 
 // Take adds n bytes to the memory that a principal's calls use. own is how many bytes this call has taken so far.
@@ -176,7 +180,7 @@ func (t *Tracker) Take(principal string, own, n int64) error {
 	if principal == "" {
 		return nil
 	}
-	u := t.of(principal)
+	u := t.usageOf(principal)
 	if others := u.bytes - own; t.cfg.Bytes > 0 && others > 0 && u.bytes+n > t.cfg.Bytes {
 		return fmt.Errorf("%s has large calls under way, which use %d MB of the %d MB that it may use: "+
 			"wait for their answers, or raise --max_call_bytes_per_principal: %w",
@@ -189,18 +193,18 @@ func (t *Tracker) Take(principal string, own, n int64) error {
 // Return releases n bytes that Take added.
 func (t *Tracker) Return(principal string, n int64) {
 	if principal != "" {
-		t.of(principal).bytes -= n
+		t.usageOf(principal).bytes -= n
 	}
 }
 
-// Open adds an open stream. The caller calls Close when the stream ends.
+// Open adds an open stream. The caller must call Close when the stream ends.
 //
 // Errors: errs.Exhausted if the principal has too many.
 func (t *Tracker) Open(principal string) error {
 	if principal == "" {
 		return nil
 	}
-	u := t.of(principal)
+	u := t.usageOf(principal)
 	if t.cfg.Streams > 0 && u.streams >= t.cfg.Streams {
 		return fmt.Errorf("%s has %d open streams, and may have no more: close some, or raise --max_streams_per_principal: %w",
 			principal, u.streams, errs.Exhausted)
@@ -212,7 +216,7 @@ func (t *Tracker) Open(principal string) error {
 // Close removes an open stream.
 func (t *Tracker) Close(principal string) {
 	if principal != "" {
-		t.of(principal).streams--
+		t.usageOf(principal).streams--
 	}
 }
 
@@ -222,7 +226,7 @@ type Count struct {
 	Processed uint64 // those that no longer wait
 }
 
-// Counts returns the calls by principal. It has only principals whose frameworks sent calls lately.
+// Counts returns the call counts by principal. Idle principals may have been evicted; see maxIdle.
 func (t *Tracker) Counts() map[string]Count {
 	out := make(map[string]Count, len(t.principals))
 	for name, u := range t.principals {

@@ -1,8 +1,5 @@
 package limits_test
 
-// Goal: a principal that sends too much waits or is refused, and no other one notices. Method:
-// calls at given times.
-
 import (
 	"errors"
 	"strings"
@@ -16,6 +13,9 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestRates checks that calls beyond a principal's rate are delayed, and rejected once the queue is
+// full. "free" is listed without a rate and so is unlimited; unlisted principals share the default
+// queue. All calls in the table arrive at the same instant.
 func TestRates(t *testing.T) {
 	tracker := limits.New(limits.Config{Rates: &v1.RateLimits{
 		Limits: []*v1.RateLimit{
@@ -41,7 +41,8 @@ func TestRates(t *testing.T) {
 		{"two", 0, "all frameworks without a limit of their own"},
 	} {
 		wait, err := tracker.Arrive(now, row.principal)
-		if row.err == "" && err != nil || row.err != "" && (!errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), row.err)) || wait != row.wait {
+		if row.err == "" && err != nil ||
+			row.err != "" && (!errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), row.err)) || wait != row.wait {
 			t.Errorf("call %d, of %q: waits for %v, %v; want %v, %s", n+1, row.principal, wait, err, row.wait, row.err)
 		}
 	}
@@ -55,6 +56,8 @@ func TestRates(t *testing.T) {
 	}
 }
 
+// TestWrongRates checks that CheckRates rejects missing or duplicate principals and rates that are
+// not positive.
 func TestWrongRates(t *testing.T) {
 	if err := limits.CheckRates(nil); err != nil {
 		t.Error(err)
@@ -74,8 +77,12 @@ func TestWrongRates(t *testing.T) {
 	}
 }
 
+// TestBytes checks that a principal's concurrent calls share one memory limit, which a call may
+// exceed if it is the only one. Anonymous callers are exempt.
 func TestBytes(t *testing.T) {
 	tracker := limits.New(limits.Config{Bytes: 100 << 20})
+	// take requests n more MB for a call that already holds own MB. want is a substring of the
+	// expected error, or "" for success.
 	take := func(principal string, own, n int64, want string) {
 		t.Helper()
 		err := tracker.Take(principal, own<<20, n<<20)
@@ -94,13 +101,15 @@ func TestBytes(t *testing.T) {
 	take("ann", 50, 1, "use 50 MB")
 }
 
+// TestStreams checks that the stream limit applies per principal, that anonymous callers are exempt,
+// and that Close frees a slot.
 func TestStreams(t *testing.T) {
 	tracker := limits.New(limits.Config{Streams: 1})
 	if err := tracker.Open("ann"); err != nil {
 		t.Error(err)
 	}
 	if err := tracker.Open("ann"); !errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), "--max_streams_per_principal") {
-		t.Errorf("the second: %v", err)
+		t.Errorf("second stream: got %v, want errs.Exhausted", err)
 	}
 	for _, other := range []string{"bob", "", ""} {
 		if err := tracker.Open(other); err != nil {
@@ -109,6 +118,6 @@ func TestStreams(t *testing.T) {
 	}
 	tracker.Close("ann")
 	if err := tracker.Open("ann"); err != nil {
-		t.Errorf("in place of the first: %v", err)
+		t.Errorf("Open after Close: %v", err)
 	}
 }

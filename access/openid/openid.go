@@ -26,19 +26,19 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Client is what a program needs to get an ID token that the masters accept. Nothing in it is secret.
+// Client holds the public settings that a program needs to get an ID token that the masters accept.
 type Client struct {
-	Issuer string   `json:"issuer"`    // URL of the provider; empty: there is none
-	ID     string   `json:"client_id"` // under which the provider knows this cluster
+	Issuer string   `json:"issuer"`    // URL of the provider; empty if single sign-on is disabled
+	ID     string   `json:"client_id"` // this cluster's client ID at the provider
 	Scopes []string `json:"scopes"`    // the scopes to ask for
 }
 
-// Config describes the provider, and which of its users may do what.
+// Config describes the provider, and maps its users to principals and access levels.
 type Config struct {
 	Client
 	PrincipalClaim string // the claim that names the person
 	GroupsClaim    string // the claim that lists the person's groups
-	// Access has entries "GROUP=LEVEL". The group * has all users of the provider. A person gets the highest
+	// Access lists "GROUP=LEVEL" entries. The group * contains all users of the provider. A person gets the highest
 	// level of their groups, and can't log in without one.
 	Access []string
 }
@@ -55,7 +55,7 @@ type Provider struct {
 	levels map[string]access.Level // cfg.Access, by group
 	http   *http.Client
 
-	verifier atomic.Pointer[oidc.IDTokenVerifier] // nil until the provider has answered once
+	verifier atomic.Pointer[oidc.IDTokenVerifier] // nil until OIDC discovery has succeeded
 }
 
 // New checks cfg and returns its Provider, or nil if cfg names none. It does not contact the provider, so that a
@@ -67,7 +67,7 @@ func New(cfg Config) (*Provider, error) {
 		return nil, nil
 	}
 	u, err := url.Parse(cfg.Issuer)
-	if err != nil || u.Host == "" || !private(u) {
+	if err != nil || u.Host == "" || !isSecureURL(u) {
 		return nil, fmt.Errorf("--oidc_issuer is %q: want the provider's URL, which begins with https://: %w", cfg.Issuer, errs.Invalid)
 	}
 	if cfg.ID == "" || len(cfg.Access) == 0 {
@@ -75,7 +75,7 @@ func New(cfg Config) (*Provider, error) {
 	}
 	p := &Provider{
 		cfg: cfg, host: u.Hostname(), levels: map[string]access.Level{},
-		http: &http.Client{Timeout: requestTimeout, Transport: bounded{rate.NewLimiter(requestsPerSecond, requestBurst)}},
+		http: &http.Client{Timeout: requestTimeout, Transport: limitedTransport{rate.NewLimiter(requestsPerSecond, requestBurst)}},
 	}
 	for _, entry := range cfg.Access {
 		i := strings.LastIndexByte(entry, '=')
@@ -92,7 +92,7 @@ func New(cfg Config) (*Provider, error) {
 // Client returns the settings that programs need to get an ID token.
 func (p *Provider) Client() Client { return p.cfg.Client }
 
-// Login returns the caller that an ID token was issued to.
+// Login verifies an ID token and returns the caller that it was issued to.
 //
 // Errors: errs.Unavailable if the provider has never answered; errs.Invalid.
 func (p *Provider) Login(ctx context.Context, idToken string) (access.Caller, error) {
@@ -129,7 +129,9 @@ const maxNameBytes = 254
 // or spark at the provider can't act as the cluster's principal of that name.
 func (p *Provider) principal(claims map[string]any) (string, error) {
 	name, _ := claims[p.cfg.PrincipalClaim].(string)
-	unusable := func(r rune) bool { return unicode.IsControl(r) || r == '/' } // the role of web/x would be below web's
+	// A slash is forbidden because principals get the role of their name, and the role web/x belongs
+	// to the principal web.
+	unusable := func(r rune) bool { return unicode.IsControl(r) || r == '/' }
 	if name == "" || len(name) > maxNameBytes || strings.ContainsFunc(name, unusable) {
 		return "", fmt.Errorf("the ID token has no usable claim %q: check --oidc_principal_claim and --oidc_scopes: %w",
 			p.cfg.PrincipalClaim, errs.Invalid)

@@ -1,8 +1,5 @@
 package openid_test
 
-// Goal: only tokens that the provider issued for this cluster log somebody in, with the level of their groups.
-// Method: a provider in this process, and a second one that forges its tokens.
-
 import (
 	"fmt"
 	"strings"
@@ -13,6 +10,9 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestLogin checks that only ID tokens that the provider issued for this cluster are accepted, and
+// that the caller gets the highest level of their groups. A second provider forges a token. The last
+// rows check invalid configurations.
 func TestLogin(t *testing.T) {
 	type claims = map[string]any
 	ours, forger := openidtest.Start(t), openidtest.Start(t)
@@ -52,7 +52,7 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-// login returns who logs in with a token, or why nobody does.
+// login tries to log in with token, and returns "PRINCIPAL is LEVEL" or the text of the error.
 func login(t *testing.T, cfg openid.Config, token string) string {
 	p, err := openid.New(cfg)
 	if err != nil {

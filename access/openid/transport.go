@@ -16,28 +16,28 @@ const (
 	requestsPerSecond = 1
 	requestBurst      = 10
 	requestTimeout    = 10 * time.Second
-	maxAnswerBytes    = 1 << 20
+	maxResponseBytes  = 1 << 20
 )
 
-// bounded is an HTTP transport that limits the rate of requests to the provider and the size of its answers.
-type bounded struct{ requests *rate.Limiter }
+// limitedTransport is an HTTP transport that limits the rate of requests to the provider and the size of its answers.
+type limitedTransport struct{ requests *rate.Limiter }
 
 // RoundTrip implements http.RoundTripper.
-func (b bounded) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !private(r.URL) {
+func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !isSecureURL(r.URL) {
 		return nil, errors.New("the provider must use https")
 	}
-	if err := b.requests.Wait(r.Context()); err != nil {
+	if err := t.requests.Wait(r.Context()); err != nil {
 		return nil, err
 	}
 	resp, err := http.DefaultTransport.RoundTrip(r)
 	if err == nil {
-		resp.Body = http.MaxBytesReader(nil, resp.Body, maxAnswerBytes)
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxResponseBytes)
 	}
 	return resp, err
 }
 
-// private reports whether requests to u are safe from tampering on the network: u uses HTTPS, or points to this machine.
-func private(u *url.URL) bool {
+// isSecureURL reports whether requests to u are safe from tampering on the network: u uses HTTPS, or points to this machine.
+func isSecureURL(u *url.URL) bool {
 	return u.Scheme == "https" || u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
 }

@@ -1,13 +1,14 @@
-// Package site uses certificates that a site has from its own authority, beside those of the cluster.
+// Package site loads certificates issued by the certificate authority of the site, the organization
+// that runs the cluster. They are optional, and complement the cluster's own (see package authority).
 //
 // They serve three purposes:
 //
-//   - A server shows its certificate to people and frameworks, which trust the site's authority already.
+//   - A server presents its certificate to people and frameworks, which trust the site's authority already.
 //   - People and frameworks log in with theirs.
 //   - A machine joins the cluster with its certificate instead of a join token, if the subject is
-//     O=mezzo, OU=master or agent, CN=a name of its own.
+//     O=mezzo, OU=master or agent, CN=a unique name.
 //
-// After that, machines use the cluster's certificates among each other. So revocation, renewal and tokens
+// Once joined, machines use the cluster's certificates with each other, so revocation, renewal and tokens
 // work the same way at all sites.
 package site
 
@@ -32,19 +33,19 @@ type Files struct {
 	Key         string // the private key of Certificate
 }
 
-// recheck is how long a change of the files may go unnoticed.
-const recheck = time.Second
+// recheckInterval is how long a change of the files may go unnoticed.
+const recheckInterval = time.Second
 
-// Certificates are the contents of Files. They follow changes of the files, because the site renews
-// certificates while servers run. All methods are safe for concurrent use.
+// Certificates holds the parsed contents of Files. It reloads them periodically, because
+// certificates are renewed while servers run. All methods are safe for concurrent use.
 type Certificates struct {
 	files Files
 	log   *slog.Logger
 
-	mu      sync.Mutex // guards the fields below
-	current contents   // the last ones that were usable
-	next    time.Time  // when to read the files again
-	failing bool       // the last attempt to read them failed, and that was logged
+	mu        sync.Mutex // guards the fields below
+	current   contents   // the result of the last successful read
+	nextCheck time.Time  // when to read the files again
+	failing   bool       // the last attempt to read them failed, and that was logged
 }
 
 // contents is an immutable result of reading the Files.
@@ -90,21 +91,22 @@ func (f Files) read() (c contents, err error) {
 	return c, nil
 }
 
-// get returns the current contents. They are empty if c is nil.
+// get returns the current contents, rereading the files at most once per recheckInterval.
+// The result is empty if c is nil.
 func (c *Certificates) get() contents {
 	if c == nil {
 		return contents{}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := time.Now(); now.After(c.next) {
+	if now := time.Now(); now.After(c.nextCheck) {
 		newer, err := c.files.read()
 		if err == nil {
 			c.current = newer
 		} else if !c.failing {
 			c.log.Error("can't use the site's certificates; the previous ones still apply", "err", err)
 		}
-		c.next, c.failing = now.Add(recheck), err != nil
+		c.nextCheck, c.failing = now.Add(recheckInterval), err != nil
 	}
 	return c.current
 }
@@ -112,13 +114,13 @@ func (c *Certificates) get() contents {
 // Server returns the TLS configuration for clients that don't ask for the cluster's certificate. The server
 // presents its certificate from the site's authority, or falls back to cluster if it has none.
 func (c *Certificates) Server(cluster []tls.Certificate) *tls.Config {
-	now := c.get()
+	current := c.get()
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: cluster, NextProtos: []string{"h2", "http/1.1"}}
-	if now.own != nil {
-		cfg.Certificates = []tls.Certificate{*now.own}
+	if current.own != nil {
+		cfg.Certificates = []tls.Certificate{*current.own}
 	}
-	if now.roots != nil {
-		cfg.ClientAuth, cfg.ClientCAs = tls.VerifyClientCertIfGiven, now.roots
+	if current.roots != nil {
+		cfg.ClientAuth, cfg.ClientCAs = tls.VerifyClientCertIfGiven, current.roots
 	}
 	return cfg
 }
@@ -126,16 +128,16 @@ func (c *Certificates) Server(cluster []tls.Certificate) *tls.Config {
 // Joins reports whether this machine can use its certificate from the site's authority to join as a machine of
 // kind k. c may be nil.
 func (c *Certificates) Joins(k authority.Kind) bool {
-	now := c.get()
-	if now.own == nil || now.roots == nil {
+	current := c.get()
+	if current.own == nil || current.roots == nil {
 		return false
 	}
-	m, ok := authority.MachineOf(now.own.Leaf)
+	m, ok := authority.MachineOf(current.own.Leaf)
 	return ok && m.Kind == k
 }
 
 // Joining returns the TLS configuration with which this machine joins. Joins must be true.
 func (c *Certificates) Joining() *tls.Config {
-	now := c.get()
-	return authority.JoiningWith(now.own, now.roots)
+	current := c.get()
+	return authority.JoiningWith(current.own, current.roots)
 }

@@ -1,8 +1,5 @@
 package site_test
 
-// Goal: a server follows the renewal of its certificate, and survives the moment in which only one of the two
-// files is new.
-
 import (
 	"errors"
 	"log/slog"
@@ -17,6 +14,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestRenewal checks that a server picks up a renewed certificate, and keeps using the old one while
+// only the key file has been replaced.
 func TestRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := sitetest.New(t)
@@ -25,18 +24,23 @@ func TestRenewal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, step := range []struct{ from, to, shown string }{{renewed.Key, files.Key, "old"}, {renewed.Certificate, files.Certificate, "new"}} {
+		for _, step := range []struct{ from, to, want string }{
+			{renewed.Key, files.Key, "old"},
+			{renewed.Certificate, files.Certificate, "new"},
+		} {
 			if err := os.Rename(step.from, step.to); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(time.Minute) // of the simulated clock
-			if got := c.Server(nil).Certificates[0].Leaf.Subject.CommonName; got != step.shown {
-				t.Errorf("the server shows %q, want %q", got, step.shown)
+			<-time.After(time.Minute) // simulated by synctest
+			if got := c.Server(nil).Certificates[0].Leaf.Subject.CommonName; got != step.want {
+				t.Errorf("the server presents %q, want %q", got, step.want)
 			}
 		}
 	})
 }
 
+// TestWrongFiles checks that Open rejects a missing key, a mismatched key, and a CA file without a
+// certificate.
 func TestWrongFiles(t *testing.T) {
 	a := sitetest.New(t)
 	one, other := a.Issue("", "one"), a.Issue("", "other")

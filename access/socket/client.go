@@ -26,22 +26,23 @@ func Clients(owner int) func(net.Conn) string {
 		trusted = append(trusted, owner)
 	}
 	return func(c net.Conn) string {
-		uid, inode, ok := clientOf(c)
+		uid, inode, ok := peerSocket(c)
 		if !ok || !slices.Contains(trusted, uid) {
 			return ""
 		}
-		if holds(os.Getpid(), inode) { // the agents in this process fetch any URL that a task names
+		// Never trust this process itself, because the agents in it fetch any URL that a task names.
+		if hasSocketOpen(os.Getpid(), inode) {
 			return ""
 		}
-		// A task is in another PID namespace, also if it uses the machine's network and runs as root.
-		if pid, ok := holder(inode); !ok || !sameProcesses(pid) {
+		// Exclude tasks. A task has its own PID namespace, even if it uses the machine's network and runs as root.
+		if pid, ok := findProcess(inode); !ok || !samePIDNamespace(pid) {
 			return ""
 		}
-		return nameOf(uid)
+		return userName(uid)
 	}
 }
 
-// maxEnvironBytes bounds what is read of a process's environment.
+// maxEnvironBytes limits how much of a process's environment is read.
 const maxEnvironBytes = 4 << 20
 
 // Variable returns the value of an environment variable of the process at the other end of a TCP
@@ -49,11 +50,11 @@ const maxEnvironBytes = 4 << 20
 //
 // An agent uses it to find the token of an executor that does not send its token.
 func Variable(c net.Conn, name string) string {
-	uid, inode, ok := clientOf(c)
+	uid, inode, ok := peerSocket(c)
 	if !ok {
 		return ""
 	}
-	pid, ok := holder(inode)
+	pid, ok := findProcess(inode)
 	if !ok || !runsAs(pid, uid) { // another tenant may have passed its socket to this process
 		return ""
 	}
@@ -76,40 +77,42 @@ func Variable(c net.Conn, name string) string {
 
 // runsAs reports whether uid is one of the user IDs of a process.
 func runsAs(pid, uid int) bool {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // empty if the process has ended
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // empty if the process has exited
 	_, rest, _ := strings.Cut(string(status), "\nUid:")
 	line, _, _ := strings.Cut(rest, "\n")
 	return slices.Contains(strings.Fields(line), strconv.Itoa(uid))
 }
 
-// clientOf returns the owner and the inode of the socket at the other end of a connection.
-func clientOf(c net.Conn) (uid int, inode uint32, ok bool) {
+// peerSocket returns the owner and the inode of the socket at the other end of a connection.
+func peerSocket(c net.Conn) (uid int, inode uint32, ok bool) {
 	client, err1 := netip.ParseAddrPort(c.RemoteAddr().String())
 	server, err2 := netip.ParseAddrPort(c.LocalAddr().String())
 	if err1 != nil || err2 != nil {
 		return 0, 0, false
 	}
-	return ownerOf(client, server)
+	return lookupSocket(client, server)
 }
 
-// Sizes and offsets in the kernel's messages about a socket.
+// Sizes and offsets in sock_diag(7) messages. Each starts with a struct nlmsghdr, which is followed by
+// a struct inet_diag_req_v2 in the request and by a struct inet_diag_msg in the response.
 //
 // Source: linux/netlink.h, linux/inet_diag.h.
 const (
-	headerBytes  = 16
-	requestBytes = headerBytes + 56
-	idAt         = headerBytes + 8 // ports, addresses, interface and cookie, in a request
-	stateAt      = headerBytes + 1
-	uidAt        = headerBytes + 64
-	inodeAt      = headerBytes + 68
-	answerBytes  = headerBytes + 72
+	headerBytes   = 16
+	requestBytes  = headerBytes + 56
+	idOffset      = headerBytes + 8  // request: inet_diag_sockid (ports, addresses, interface, cookie)
+	stateOffset   = headerBytes + 1  // response: idiag_state
+	uidOffset     = headerBytes + 64 // response: idiag_uid
+	inodeOffset   = headerBytes + 68 // response: idiag_inode
+	responseBytes = headerBytes + 72
 
-	stateListen = 10 // the socket is a listener, not a connection
+	stateListen = 10 // TCP_LISTEN: the socket is a listener, not a connection
 )
 
-// ownerOf returns the user that opened the TCP socket with the address local and the peer remote, and
-// the socket's inode; false if this machine has no such socket, or its process closed it.
-func ownerOf(local, remote netip.AddrPort) (uid int, inode uint32, ok bool) {
+// lookupSocket asks the kernel, over netlink, for the owner and inode of the TCP socket with the
+// given local and remote addresses. ok is false if this machine has no such socket or its process
+// has closed it.
+func lookupSocket(local, remote netip.AddrPort) (uid int, inode uint32, ok bool) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return 0, 0, false
@@ -125,30 +128,31 @@ func ownerOf(local, remote netip.AddrPort) (uid int, inode uint32, ok bool) {
 		request[headerBytes] = unix.AF_INET
 	}
 	binary.NativeEndian.PutUint32(request[headerBytes+4:], ^uint32(0)) // any state
-	binary.BigEndian.PutUint16(request[idAt:], local.Port())
-	binary.BigEndian.PutUint16(request[idAt+2:], remote.Port())
-	copy(request[idAt+4:idAt+20], from.AsSlice())
-	copy(request[idAt+20:idAt+36], to.AsSlice())
-	binary.NativeEndian.PutUint64(request[idAt+40:], ^uint64(0)) // no cookie
+	binary.BigEndian.PutUint16(request[idOffset:], local.Port())
+	binary.BigEndian.PutUint16(request[idOffset+2:], remote.Port())
+	copy(request[idOffset+4:idOffset+20], from.AsSlice())
+	copy(request[idOffset+20:idOffset+36], to.AsSlice())
+	binary.NativeEndian.PutUint64(request[idOffset+40:], ^uint64(0)) // no cookie
 	if err := unix.Sendto(fd, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return 0, 0, false
 	}
-	answer := make([]byte, 4096)
-	n, _, err := unix.Recvfrom(fd, answer, 0) // the kernel has answered already
-	if err != nil || n < answerBytes || binary.NativeEndian.Uint16(answer[4:]) != unix.SOCK_DIAG_BY_FAMILY || answer[stateAt] == stateListen {
+	response := make([]byte, 4096)
+	n, _, err := unix.Recvfrom(fd, response, 0) // does not block: the kernel replied during Sendto
+	if err != nil || n < responseBytes || binary.NativeEndian.Uint16(response[4:]) != unix.SOCK_DIAG_BY_FAMILY ||
+		response[stateOffset] == stateListen {
 		return 0, 0, false
 	}
-	inode = binary.NativeEndian.Uint32(answer[inodeAt:])
-	return int(binary.NativeEndian.Uint32(answer[uidAt:])), inode, inode != 0
+	inode = binary.NativeEndian.Uint32(response[inodeOffset:])
+	return int(binary.NativeEndian.Uint32(response[uidOffset:])), inode, inode != 0
 }
 
-// searching is held while all processes are searched, so that clients can't keep more than one CPU busy.
-var searching sync.Mutex
+// scanMu serializes scans of /proc, so that clients can't keep more than one CPU busy.
+var scanMu sync.Mutex
 
-// holder returns the process that has a socket open.
-func holder(inode uint32) (pid int, ok bool) {
-	searching.Lock()
-	defer searching.Unlock()
+// findProcess scans /proc for a process that has the socket with this inode open.
+func findProcess(inode uint32) (pid int, ok bool) {
+	scanMu.Lock()
+	defer scanMu.Unlock()
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return 0, false
@@ -160,18 +164,18 @@ func holder(inode uint32) (pid int, ok bool) {
 		}
 	}
 	slices.Sort(processes)
-	for _, pid := range slices.Backward(processes) { // clients are mostly younger than servers
-		if holds(pid, inode) {
+	for _, pid := range slices.Backward(processes) { // highest PID first: clients usually started recently
+		if hasSocketOpen(pid, inode) {
 			return pid, true
 		}
 	}
 	return 0, false
 }
 
-// holds reports whether a process has a socket open.
-func holds(pid int, inode uint32) bool {
+// hasSocketOpen reports whether a process has a socket open.
+func hasSocketOpen(pid int, inode uint32) bool {
 	dir, want := fmt.Sprintf("/proc/%d/fd/", pid), fmt.Sprintf("socket:[%d]", inode)
-	files, _ := os.ReadDir(dir) // none if it has ended, or belongs to another user
+	files, _ := os.ReadDir(dir) // empty if the process has exited or belongs to another user
 	return slices.ContainsFunc(files, func(f os.DirEntry) bool {
 		to, err := os.Readlink(dir + f.Name())
 		return err == nil && to == want

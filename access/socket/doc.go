@@ -1,17 +1,17 @@
 // Package socket lets the administrators of a machine call its master or agent without a login:
 // root, and the user that runs the server.
 //
-// Problem: an address such as 127.0.0.1 proves nothing. Tasks share the network of their
+// A source address such as 127.0.0.1 proves nothing, because tasks share the network of their
 // machine, and many of them run as root of their container.
 //
-// Idea: each server also listens on a unix socket that only its owner can open, in a directory that containers
+// So each server also listens on a unix socket that only its owner can open, in a directory that containers
 // don't see (Dir). The kernel reports which process connected. Processes in another PID namespace, such as those
 // of containers, are refused.
 //
 //	mezzo ps ──▶ /run/mezzo/api/127.0.0.1:5050 ──▶ the kernel says "root" ──▶ admin
 //
 // `mezzo local` goes further: it also looks at the user behind each TCP connection (Clients), so that
-// browsers and frameworks of the user who started it need no login either. Agents know executors that
+// browsers and frameworks of the user who started it need no login either. Agents identify executors that
 // don't send their token by the environment of their process (Variable).
 //
 // Commands use Find to get the socket of a server on this machine.

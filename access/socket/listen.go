@@ -17,11 +17,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Dir has the sockets of servers that run as root. Agents hide its parent from all containers.
+// Dir contains the sockets of servers that run as root. Agents hide its parent from all containers.
 const Dir = "/run/mezzo/api"
 
-// Listener is a server's socket. It accepts connections of the users that it trusts, and closes
-// all others. The address of the client of a connection is a channel.Addr with the user's name.
+// Listener is the unix socket on which local administrators call a server without logging in. It
+// accepts connections from trusted users and closes all others. The RemoteAddr of an accepted
+// connection is a channel.Addr that carries the user's name.
 type Listener struct {
 	*net.UnixListener
 	trusted []int // user IDs
@@ -32,7 +33,7 @@ type Listener struct {
 //
 // Errors: errs.Unsupported if this user has no directory for it.
 func Listen(addr net.Addr, owner int) (*Listener, error) {
-	dir, err := ownDir()
+	dir, err := makeSocketDir()
 	if err != nil {
 		return nil, err
 	}
@@ -60,9 +61,9 @@ func Listen(addr net.Addr, owner int) (*Listener, error) {
 	return &Listener{l, trusted}, nil
 }
 
-// ownDir makes the directory for the sockets of this process's user.
-func ownDir() (string, error) {
-	dir := dirOf(os.Geteuid())
+// makeSocketDir creates and returns the directory for the sockets of this process's user.
+func makeSocketDir() (string, error) {
+	dir := socketDir(os.Geteuid())
 	if os.Geteuid() != 0 {
 		if _, err := os.Stat(filepath.Dir(dir)); err != nil {
 			return "", fmt.Errorf("this user has no directory %s for sockets: %w", filepath.Dir(dir), errs.Unsupported)
@@ -80,8 +81,8 @@ func ownDir() (string, error) {
 	return dir, nil
 }
 
-// dirOf returns the directory for the sockets of a user's servers.
-func dirOf(uid int) string {
+// socketDir returns the directory for the sockets of a user's servers.
+func socketDir(uid int) string {
 	if uid == 0 {
 		return Dir
 	}
@@ -95,36 +96,37 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if name, ok := l.caller(c); ok {
+		if name, ok := l.trustedPeer(c); ok {
 			return &conn{c, channel.LocalAddr(&net.UnixAddr{Name: "local", Net: "unix"}, func() string { return name })}, nil
 		}
 		_ = c.Close()
 	}
 }
 
-// caller returns the name of the user at the other end; false if the server does not trust it.
-func (l *Listener) caller(c *net.UnixConn) (string, bool) {
+// trustedPeer returns the name of the user at the other end of c. It returns false if that user is
+// not trusted or the process runs in another PID namespace.
+func (l *Listener) trustedPeer(c *net.UnixConn) (string, bool) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return "", false
 	}
 	var peer *unix.Ucred
-	var failed error
-	err = raw.Control(func(fd uintptr) { peer, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	if err != nil || failed != nil || !slices.Contains(l.trusted, int(peer.Uid)) || !sameProcesses(int(peer.Pid)) {
+	var credErr error
+	err = raw.Control(func(fd uintptr) { peer, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	if err != nil || credErr != nil || !slices.Contains(l.trusted, int(peer.Uid)) || !samePIDNamespace(int(peer.Pid)) {
 		return "", false
 	}
-	return nameOf(int(peer.Uid)), true
+	return userName(int(peer.Uid)), true
 }
 
-// sameProcesses reports whether process pid is in the same PID namespace as this process. Processes in containers are not.
-func sameProcesses(pid int) bool {
+// samePIDNamespace reports whether process pid is in the same PID namespace as this process. Processes in containers are not.
+func samePIDNamespace(pid int) bool {
 	own, err1 := os.Readlink("/proc/self/ns/pid")
 	other, err2 := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid))
 	return err1 == nil && err2 == nil && own == other
 }
 
-func nameOf(uid int) string {
+func userName(uid int) string {
 	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
 		return u.Username
 	}

@@ -1,8 +1,5 @@
 package socket_test
 
-// Goal: commands find the socket of a server on this machine, and the server knows who calls.
-// Method: a server with its socket, as the user that runs the test.
-
 import (
 	"context"
 	"errors"
@@ -20,14 +17,17 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// TestSocket checks that Find locates a local server's unix socket, that the server identifies the
+// calling user, that a second server can't take over the socket, and that closing it removes the
+// file.
 func TestSocket(t *testing.T) {
 	testenv.NeedRoot(t, "the sockets of servers are in a directory of root")
-	port, err := net.Listen("tcp", "127.0.0.1:0")
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer port.Close()
-	l, err := socket.Listen(port.Addr(), -1)
+	defer tcp.Close()
+	l, err := socket.Listen(tcp.Addr(), -1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,22 +36,22 @@ func TestSocket(t *testing.T) {
 	})}
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(l) }()
-	_, number, _ := net.SplitHostPort(port.Addr().String())
-	path := filepath.Join(socket.Dir, port.Addr().String())
+	_, portNumber, _ := net.SplitHostPort(tcp.Addr().String())
+	path := filepath.Join(socket.Dir, tcp.Addr().String())
 	for address, want := range map[string]string{
-		port.Addr().String():    path,
-		"localhost:" + number:   path,
-		"127.0.0.1:1":           "",
-		"192.0.2.1:" + number:   "", // another machine
-		"no-such-host.invalid:": "",
-		"127.0.0.1":             "",
+		tcp.Addr().String():       path,
+		"localhost:" + portNumber: path,
+		"127.0.0.1:1":             "",
+		"192.0.2.1:" + portNumber: "", // another machine
+		"no-such-host.invalid:":   "",
+		"127.0.0.1":               "",
 	} {
 		if got := socket.Find(t.Context(), address); got != want {
 			t.Errorf("the socket of %s is %q, want %q", address, got, want)
 		}
 	}
-	if _, err := socket.Listen(port.Addr(), -1); err == nil {
-		t.Error("a second server took the socket of one that runs")
+	if _, err := socket.Listen(tcp.Addr(), -1); err == nil {
+		t.Error("a second server took over the socket of a running server")
 	}
 	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", path)
@@ -61,22 +61,23 @@ func TestSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	own, err := user.Current()
+	currentUser, err := user.Current()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if body, err := io.ReadAll(resp.Body); err != nil || string(body) != own.Username {
+	if body, err := io.ReadAll(resp.Body); err != nil || string(body) != currentUser.Username {
 		t.Errorf("the server sees %q, %v", body, err)
 	}
 	client.CloseIdleConnections()
 	_ = srv.Close()
 	<-done
 	if _, err := os.Stat(path); err == nil {
-		t.Error("the socket is left behind")
+		t.Error("the socket file was not removed")
 	}
 }
 
-// TestClients: the server knows whose process connected, and how it was started.
+// TestClients checks that Clients and Variable find the user and the environment of the process
+// behind a local TCP connection, and that the server's own process is never trusted.
 func TestClients(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -92,37 +93,38 @@ func TestClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	own, err := user.Current()
+	currentUser, err := user.Current()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := socket.Clients(-1)(server); got != "" {
-		t.Errorf("the server's own process, which fetches URLs for tasks, is %q", got)
+		t.Errorf("the server's own process is trusted as %q", got)
 	}
+	// Pass the client's socket to a child process, and close it in this one.
 	file, err := client.(*net.TCPConn).File()
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := exec.CommandContext(t.Context(), "sh", "-c", "echo; read line")
-	other.Stdin, other.Stdout = file, file
-	if err := errors.Join(other.Start(), file.Close(), client.Close()); err != nil {
+	child := exec.CommandContext(t.Context(), "sh", "-c", "echo; read line")
+	child.Stdin, child.Stdout = file, file
+	if err := errors.Join(child.Start(), file.Close(), client.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := server.Read(make([]byte, 1)); err != nil { // the other process runs
+	if _, err := server.Read(make([]byte, 1)); err != nil { // wait until the child is running
 		t.Fatal(err)
 	}
-	if got := socket.Clients(-1)(server); got != own.Username {
-		t.Errorf("the client is %q, want %q", got, own.Username)
+	if got := socket.Clients(-1)(server); got != currentUser.Username {
+		t.Errorf("the client is %q, want %q", got, currentUser.Username)
 	}
 	if got := socket.Variable(server, "PATH"); got != os.Getenv("PATH") {
 		t.Errorf("the client's PATH is %q", got)
 	}
 	if got := socket.Variable(server, "PAT"); got != "" {
-		t.Errorf("a variable that is not there is %q", got)
+		t.Errorf("unset variable PAT = %q, want empty", got)
 	}
-	_ = other.Process.Kill()
-	_ = other.Wait()
+	_ = child.Process.Kill()
+	_ = child.Wait()
 	if got := socket.Clients(-1)(server); got != "" {
-		t.Errorf("a client that has closed its connection is %q", got)
+		t.Errorf("a client that has closed its connection is trusted as %q", got)
 	}
 }

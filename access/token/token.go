@@ -1,9 +1,9 @@
-// Package token makes and checks the tokens that callers show instead of a password. They
-// are JSON Web Tokens, so that programs written for Mesos can carry them.
+// Package token issues and verifies the bearer tokens that callers present instead of a password.
+// They are JSON Web Tokens, for compatibility with programs written for Mesos.
 //
-// There are two kinds. An agent gives each container one that opens this container alone; it
-// is signed with a secret of the agent. The masters give one to a person or program that
-// logged in; agents check it with the masters' public keys, without asking them.
+// There are two kinds. An agent gives each container a token that grants access to that container
+// only, signed with the agent's ContainerKey. Masters issue a token to each person or program that
+// logs in (see Sign). Agents verify it with the masters' public keys, without contacting a master.
 package token
 
 import (
@@ -56,7 +56,7 @@ func (k ContainerKey) MustSign(c access.Container) string {
 	return text
 }
 
-// Check returns the container that a token was made for.
+// Check verifies a token and returns the container that it was issued for.
 //
 // Errors: errs.Invalid.
 func (k ContainerKey) Check(text string) (access.Container, error) {
@@ -105,7 +105,7 @@ func Check(keys []ed25519.PublicKey, text string, isOwn func(name string) bool, 
 	for _, key := range keys {
 		var claims callerClaims
 		if err = parse(text, &claims, jwt.SigningMethodEdDSA, key, now); errors.Is(err, errExpired) {
-			return access.Caller{}, err // the key was the right one
+			return access.Caller{}, err // the signature matched, so don't try other keys
 		} else if err != nil {
 			continue
 		}
@@ -128,7 +128,8 @@ func Check(keys []ed25519.PublicKey, text string, isOwn func(name string) bool, 
 
 var errExpired = fmt.Errorf("the token has expired; log in again: %w", errs.Invalid)
 
-// parse checks the signature, the algorithm and, if now is set, the times of a token.
+// parse verifies a token's algorithm, signature and validity period, and decodes it into claims. now
+// is zero for container tokens, which do not expire.
 func parse(text string, claims jwt.Claims, method jwt.SigningMethod, key any, now time.Time) error {
 	if len(text) > MaxBytes {
 		return fmt.Errorf("the token has more than %d bytes: %w", MaxBytes, errs.Invalid)

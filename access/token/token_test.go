@@ -16,6 +16,8 @@ import (
 
 var now = time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 
+// TestContainer checks that a container's token is accepted only with the key that signed it, and
+// that malformed, unsigned and oversized tokens are rejected.
 func TestContainer(t *testing.T) {
 	key := token.ContainerKey(strings.Repeat("k", token.MinKeyBytes))
 	c := access.Container{Framework: "f", Executor: "e", ID: "c"}
@@ -24,11 +26,11 @@ func TestContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := key.Check(text); err != nil || got != c {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("Check = %+v, %v, want the signed container", got, err)
 	}
 	other := token.ContainerKey(strings.Repeat("x", token.MinKeyBytes))
 	if got, err := other.Check(text); !errors.Is(err, errs.Invalid) {
-		t.Errorf("another agent takes it: %+v, %v", got, err)
+		t.Errorf("Check with another key = %+v, %v, want errs.Invalid", got, err)
 	}
 	unsigned, err := jwt.NewWithClaims(jwt.SigningMethodNone, jwt.MapClaims{"cid": "c"}).SignedString(jwt.UnsafeAllowNoneSignatureType)
 	if err != nil {
@@ -41,23 +43,25 @@ func TestContainer(t *testing.T) {
 	}
 }
 
+// TestCaller checks that a login token is accepted if any trusted key signed it and it has not
+// expired.
 func TestCaller(t *testing.T) {
-	seed := func(b byte) ed25519.PrivateKey {
+	newKey := func(b byte) ed25519.PrivateKey {
 		return ed25519.NewKeyFromSeed([]byte(strings.Repeat(string(b), ed25519.SeedSize)))
 	}
 	public := func(k ed25519.PrivateKey) ed25519.PublicKey { return k.Public().(ed25519.PublicKey) }
-	before, key, stranger := seed('a'), seed('b'), seed('c')
-	keys := []ed25519.PublicKey{public(key), public(before)}
+	previous, key, unknown := newKey('a'), newKey('b'), newKey('c')
+	keys := []ed25519.PublicKey{public(key), public(previous)}
 	ann := access.Caller{Principal: "ann", Level: access.Operator}
 	for name, row := range map[string]struct {
 		key  ed25519.PrivateKey
 		at   time.Time
-		want string // error; empty: it is ann
+		want string // substring of the expected error, or "" for success
 	}{
-		"newest key": {key, now, ""},
-		"key before": {before, now, ""},
-		"expired":    {key, now.Add(2 * time.Hour), "expired"},
-		"stranger":   {stranger, now, "not valid"},
+		"newest key":   {key, now, ""},
+		"previous key": {previous, now, ""},
+		"expired":      {key, now.Add(2 * time.Hour), "expired"},
+		"unknown key":  {unknown, now, "not valid"},
 	} {
 		text, err := token.Sign(row.key, ann, "", now.Add(time.Hour))
 		if err != nil {
@@ -71,16 +75,19 @@ func TestCaller(t *testing.T) {
 			t.Errorf("%s: %+v, %v, want %s", name, got, err, row.want)
 		}
 	}
-	// A public key must not pass for the secret of a symmetric signature.
-	forged, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann", "exp": now.Add(time.Hour).Unix()}).SignedString([]byte(public(key)))
+	// Algorithm confusion: a token that uses the public key as an HMAC secret must be rejected.
+	forged, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann", "exp": now.Add(time.Hour).Unix()}).
+		SignedString([]byte(public(key)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got, err := token.Check(keys, forged, nil, now); !errors.Is(err, errs.Invalid) {
-		t.Errorf("a forged token is %+v, %v", got, err)
+		t.Errorf("Check(forged token) = %+v, %v, want errs.Invalid", got, err)
 	}
 }
 
+// FuzzCheck checks that mutating a container's token never yields a valid token for another
+// container.
 func FuzzCheck(f *testing.F) {
 	key := token.ContainerKey(strings.Repeat("k", token.MinKeyBytes))
 	good, err := key.Sign(access.Container{ID: "c"})
@@ -91,12 +98,13 @@ func FuzzCheck(f *testing.F) {
 	f.Add("eyJhbGciOiJub25lIn0.e30.")
 	f.Fuzz(func(t *testing.T, text string) {
 		if c, err := key.Check(text); err == nil && c.ID != "c" {
-			t.Errorf("%q opens %+v", text, c)
+			t.Errorf("%q was accepted for %+v", text, c)
 		}
 	})
 }
 
-// TestForOneAgent: an agent can't use the token that it receives, neither at masters nor at other agents.
+// TestForOneAgent checks that a token issued for one agent is valid only there, so that the agent
+// can't replay it to masters or other agents.
 func TestForOneAgent(t *testing.T) {
 	public, key, _ := ed25519.GenerateKey(nil)
 	now := time.Now()
@@ -104,8 +112,8 @@ func TestForOneAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	is := func(own string) func(string) bool { return func(name string) bool { return name == own } }
-	for at, isOwn := range map[string]func(string) bool{"h1": is("h1"), "h2": is("h2"), "a master": nil} {
+	agentNamed := func(own string) func(string) bool { return func(name string) bool { return name == own } }
+	for at, isOwn := range map[string]func(string) bool{"h1": agentNamed("h1"), "h2": agentNamed("h2"), "a master": nil} {
 		if _, err := token.Check([]ed25519.PublicKey{public}, text, isOwn, now); (err == nil) != (at == "h1") {
 			t.Errorf("at %s: %v", at, err)
 		}

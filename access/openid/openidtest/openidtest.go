@@ -1,4 +1,5 @@
-// Package openidtest is an OpenID Connect provider for tests. Everybody who signs in there is Ann.
+// Package openidtest provides a fake OpenID Connect provider for tests. It supports the device
+// authorization flow, and immediately approves every sign-in as ann@example.org.
 package openidtest
 
 import (
@@ -21,7 +22,7 @@ const (
 	UserCode = "WDJB-MJHT"
 )
 
-// Provider is a running provider.
+// Provider is a fake provider on a local HTTP server. URL is its issuer URL.
 type Provider struct {
 	URL string
 
@@ -41,7 +42,7 @@ func Start(tb testing.TB) *Provider {
 	tb.Cleanup(server.Close)
 	p := &Provider{URL: server.URL, tb: tb, key: key}
 	mux.Handle("/keys", &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), Algorithm: "RS256"}}})
-	for pattern, answer := range map[string]map[string]any{
+	for pattern, response := range map[string]map[string]any{
 		"GET /.well-known/openid-configuration": {
 			"issuer": p.URL, "jwks_uri": p.URL + "/keys", "token_endpoint": p.URL + "/token", "device_authorization_endpoint": p.URL + "/device",
 		},
@@ -54,19 +55,19 @@ func Start(tb testing.TB) *Provider {
 				return
 			}
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(answer) // the client reports what is missing
+			_ = json.NewEncoder(w).Encode(response) // a failed write surfaces as an error in the client
 		})
 	}
 	return p
 }
 
-// Token returns an ID token for ann@example.org in the group dev. The claims in replaced override the default ones.
-func (p *Provider) Token(replaced map[string]any) string {
+// Token returns an ID token for ann@example.org in the group dev. The claims in overrides replace the default ones.
+func (p *Provider) Token(overrides map[string]any) string {
 	claims := jwt.MapClaims{
 		"iss": p.URL, "aud": ClientID, "sub": "17", "exp": time.Now().Add(time.Hour).Unix(),
 		"email": "ann@example.org", "email_verified": true, "groups": []string{"dev"},
 	}
-	maps.Copy(claims, replaced)
+	maps.Copy(claims, overrides)
 	text, err := jwt.NewWithClaims(jwt.SigningMethodRS256, claims).SignedString(p.key)
 	if err != nil {
 		p.tb.Fatal(err)

@@ -1,4 +1,5 @@
-// Package sitetest is a site's own certificate authority, for tests.
+// Package sitetest provides a certificate authority for tests. It stands in for the CA of the
+// organization that runs a cluster; see package site.
 package sitetest
 
 import (
@@ -18,15 +19,16 @@ import (
 	"mezzo/access/site"
 )
 
-// Authority has a root, and an intermediate authority that signs certificates, as at most sites.
+// Authority consists of a root CA and an intermediate CA that signs the certificates, as is common
+// in organizations.
 type Authority struct {
 	File string // path of the root's certificate
 
 	tb     testing.TB
-	signer pair
+	signer keyPair
 }
 
-type pair struct {
+type keyPair struct {
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
 }
@@ -39,7 +41,7 @@ func New(tb testing.TB) *Authority {
 			Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 		})
 		if a.File == "" {
-			a.File = a.write("CERTIFICATE", a.signer.certificate.Raw)
+			a.File = a.writePEM("CERTIFICATE", a.signer.certificate.Raw)
 		}
 	}
 	return a
@@ -56,25 +58,27 @@ func (a *Authority) Issue(kind, name string) site.Files {
 	key, err := x509.MarshalPKCS8PrivateKey(p.key)
 	a.must(err)
 	return site.Files{
-		Authority: a.File, Certificate: a.write("CERTIFICATE", p.certificate.Raw, a.signer.certificate.Raw), Key: a.write("PRIVATE KEY", key),
+		Authority: a.File, Certificate: a.writePEM("CERTIFICATE", p.certificate.Raw, a.signer.certificate.Raw),
+		Key: a.writePEM("PRIVATE KEY", key),
 	}
 }
 
-// sign returns a certificate with a new key. The first one signs itself.
-func (a *Authority) sign(template *x509.Certificate) pair {
+// sign generates a key and a certificate for it. The certificate is self-signed if there is no
+// signer yet, which is how New creates the root.
+func (a *Authority) sign(template *x509.Certificate) keyPair {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	a.must(err)
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
-	signer := cmp.Or(a.signer, pair{template, key})
+	signer := cmp.Or(a.signer, keyPair{template, key})
 	der, err := x509.CreateCertificate(rand.Reader, template, signer.certificate, key.Public(), signer.key)
 	a.must(err)
 	certificate, err := x509.ParseCertificate(der)
 	a.must(err)
-	return pair{certificate, key}
+	return keyPair{certificate, key}
 }
 
-// write returns the path of a new PEM file.
-func (a *Authority) write(kind string, blocks ...[]byte) string {
+// writePEM writes the DER blocks to a temporary PEM file and returns its path.
+func (a *Authority) writePEM(kind string, blocks ...[]byte) string {
 	var text []byte
 	for _, der := range blocks {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})...)
