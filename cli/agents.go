@@ -14,6 +14,8 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
+// agentsCommand returns `mezzo agents`, which lists the agents, and its subcommands deactivate and
+// reactivate.
 func agentsCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agents",
@@ -26,17 +28,17 @@ Its tasks may still run, and reappear when the agent returns. After another mast
 the leader, agents are RECONNECTING until they have reregistered.`,
 		Example: `  mezzo agents
   mezzo agents deactivate host1`,
-		Args: none,
+		Args: noArgs,
 	}
 	cmd.AddCommand(
-		holdCommand(d, "deactivate", "Stop offering the resources of agents; running tasks continue", func(id *v1.AgentID) *master.Call {
+		activationCommand(d, "deactivate", "Stop offering the resources of agents; running tasks continue", func(id *v1.AgentID) *master.Call {
 			return &master.Call{Type: master.Call_DEACTIVATE_AGENT.Enum(), DeactivateAgent: &master.Call_DeactivateAgent{AgentId: id}}
 		}),
-		holdCommand(d, "reactivate", "Offer the resources of agents again", func(id *v1.AgentID) *master.Call {
+		activationCommand(d, "reactivate", "Offer the resources of agents again", func(id *v1.AgentID) *master.Call {
 			return &master.Call{Type: master.Call_REACTIVATE_AGENT.Enum(), ReactivateAgent: &master.Call_ReactivateAgent{AgentId: id}}
 		}),
 	)
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		resp, err := op.get(ctx, master.Call_GET_AGENTS)
 		if err != nil {
 			return err
@@ -64,21 +66,22 @@ func agentsTable(d Deps, all *master.Response_GetAgents) *table {
 	add := func(host, id string, cells ...string) {
 		rows = append(rows, row{host, id, append(append([]string{host}, cells...), id)})
 	}
-	taken := make(map[string]bool) // the host:port of each registered agent
+	registered := make(map[string]bool) // the host:port of each registered agent
 	for _, a := range all.GetAgents() {
-		given := slices.Concat(a.GetAllocatedResources(), a.GetOfferedResources())
-		of := func(name string, print func(float64) string) string {
-			return print(scalar(given, name)) + "/" + print(scalar(a.GetTotalResources(), name))
+		allocated := slices.Concat(a.GetAllocatedResources(), a.GetOfferedResources())
+		ofTotal := func(name string, format func(float64) string) string {
+			return format(sumScalar(allocated, name)) + "/" + format(sumScalar(a.GetTotalResources(), name))
 		}
-		taken[fmt.Sprint(a.GetAgentInfo().GetHostname(), ":", a.GetAgentInfo().GetPort())] = true
-		add(a.GetAgentInfo().GetHostname(), agentID(a), agentAddress(a), agentState(a), of("cpus", cpus), of("mem", mib),
-			of("disk", mib), age(d.Now(), timeFromInfo(a.GetRegisteredTime())))
+		registered[fmt.Sprint(a.GetAgentInfo().GetHostname(), ":", a.GetAgentInfo().GetPort())] = true
+		add(a.GetAgentInfo().GetHostname(), agentID(a), agentAddress(a), agentState(a), ofTotal("cpus", cpus), ofTotal("mem", mib),
+			ofTotal("disk", mib), age(d.Now(), timeFromInfo(a.GetRegisteredTime())))
 	}
 	for _, a := range all.GetRecoveredAgents() {
 		add(a.GetHostname(), a.GetId().GetValue(), "", "RECONNECTING", "", "", "", "")
 	}
 	for _, a := range all.GetUnreachableAgents() {
-		if a.Hostname == nil || !taken[fmt.Sprint(a.GetHostname(), ":", a.GetPort())] { // otherwise a new agent has replaced it
+		// Hide an unreachable agent if a new agent has registered with the same host and port.
+		if a.Hostname == nil || !registered[fmt.Sprint(a.GetHostname(), ":", a.GetPort())] {
 			state := "UNREACHABLE for " + age(d.Now(), timeFromInfo(a.GetUnreachableTime()))
 			add(a.GetHostname(), a.GetAgentId().GetValue(), "", state, "", "", "", "")
 		}
@@ -93,7 +96,7 @@ func agentsTable(d Deps, all *master.Response_GetAgents) *table {
 
 // explainDrains prints to stderr, for each draining agent, which frameworks its drain waits for.
 func explainDrains(ctx context.Context, d Deps, op *operator, agents []*master.Response_GetAgents_Agent) error {
-	var t *tasks
+	var t *snapshot
 	for _, a := range agents {
 		if a.GetDrainInfo().GetState() != v1.DrainState_DRAINING {
 			continue
@@ -104,37 +107,38 @@ func explainDrains(ctx context.Context, d Deps, op *operator, agents []*master.R
 				return err
 			}
 		}
-		if why := t.drainWaits(a.GetAgentInfo().GetId()); why != "" {
+		if why := t.drainBlockers(a.GetAgentInfo().GetId()); why != "" {
 			fmt.Fprintf(d.Stderr, "mezzo: %s: %s\n", a.GetAgentInfo().GetHostname(), why)
 		}
 	}
 	return nil
 }
 
-// holdCommand returns the command `mezzo agents VERB`, which sends call for each agent that the
+// activationCommand returns the command `mezzo agents VERB`, which sends call for each agent that the
 // user names, and then prints the agents' new states.
-func holdCommand(d Deps, verb, short string, call func(*v1.AgentID) *master.Call) *cobra.Command {
-	return command(d, &cobra.Command{
+func activationCommand(d Deps, verb, short string, call func(*v1.AgentID) *master.Call) *cobra.Command {
+	return operatorCommand(d, &cobra.Command{
 		Use:               verb + " AGENT...",
 		Short:             short,
 		Long:              short + ".\n\nAGENT is an ID, the beginning of an ID, or a host name.",
 		Example:           "  mezzo agents " + verb + " host1",
-		Args:              arguments(anAgent, 1, math.MaxInt),
+		Args:              argCount(missingAgent, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, agentIDs),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
 		agents, err := loadAgents(ctx, op)
 		if err != nil {
 			return err
 		}
-		var meant []*v1.AgentID
+		// Resolve all arguments first, so that nothing changes if one of them is wrong.
+		var targets []*v1.AgentID
 		for _, ref := range args {
-			a, err := pick("agent", ref, "`mezzo agents`", agents, agentNames)
+			a, err := resolveRef("agent", ref, "`mezzo agents`", agents, agentNames)
 			if err != nil {
 				return err
 			}
-			meant = append(meant, a.GetAgentInfo().GetId())
+			targets = append(targets, a.GetAgentInfo().GetId())
 		}
-		for _, id := range meant {
+		for _, id := range targets {
 			if _, err := op.call(ctx, call(id)); err != nil {
 				return fmt.Errorf("%s agent %s: %w", verb, id.GetValue(), err)
 			}
@@ -142,8 +146,8 @@ func holdCommand(d Deps, verb, short string, call func(*v1.AgentID) *master.Call
 		if agents, err = loadAgents(ctx, op); err != nil {
 			return err
 		}
-		for _, id := range meant {
-			a, err := pick("agent", id.GetValue(), "`mezzo agents`", agents, agentNames)
+		for _, id := range targets {
+			a, err := resolveRef("agent", id.GetValue(), "`mezzo agents`", agents, agentNames)
 			switch {
 			case err != nil:
 			case o.json():
@@ -164,13 +168,15 @@ func loadAgents(ctx context.Context, op *operator) ([]*master.Response_GetAgents
 	return resp.GetGetAgents().GetAgents(), err
 }
 
+// agentNames returns the ID and the name by which users can refer to an agent (see matchRef).
 func agentNames(a *master.Response_GetAgents_Agent) (id, name string) {
 	return agentID(a), a.GetAgentInfo().GetHostname()
 }
 
 func agentID(a *master.Response_GetAgents_Agent) string { return a.GetAgentInfo().GetId().GetValue() }
 
-// agentAddress returns the host:port of the agent's API.
+// agentAddress returns the host:port of the agent's API, taken from its Mesos PID, such as
+// "slave(1)@10.0.0.1:5051".
 func agentAddress(a *master.Response_GetAgents_Agent) string {
 	_, addr, _ := strings.Cut(a.GetPid(), "@")
 	return addr

@@ -13,8 +13,9 @@ import (
 	"mezzo/resources"
 )
 
-// parseAmounts parses "cpus:10;mem:1GiB". It keeps zeros, because a limit of 0 allows none.
-// Commas and spaces separate amounts, too, so that users can type what commands print.
+// parseAmounts parses a list of resource amounts such as "cpus:10;mem:1GiB". It keeps zeros, because
+// a quota limit of 0 differs from having no limit. Commas and spaces are also accepted as
+// separators, so that users can paste what commands print. flag is used only in errors.
 func parseAmounts(flag, text string) (map[string]*v1.Value_Scalar, error) {
 	out := map[string]*v1.Value_Scalar{}
 	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ';' || r == ',' || r == ' ' }) {
@@ -34,6 +35,8 @@ func parseAmounts(flag, text string) (map[string]*v1.Value_Scalar, error) {
 	return out, nil
 }
 
+// parseAmount parses an amount of the named resource. Amounts of mem and disk may have a unit, and
+// are returned in MiB.
 func parseAmount(name, text string) (float64, error) {
 	unit := 1.0
 	if inMiB(name) {
@@ -50,7 +53,7 @@ func parseAmount(name, text string) (float64, error) {
 	return exact.Float(), err
 }
 
-// inMiB returns whether the API counts a resource in MiB.
+// inMiB reports whether the API counts a resource in MiB.
 func inMiB(name string) bool { return name == "mem" || name == "disk" }
 
 // amountsText returns, for example, "cpus:10 mem:1GiB". It does not round, because users
@@ -63,6 +66,8 @@ func amountsText(q map[string]float64) string {
 	return strings.Join(parts, " ")
 }
 
+// amountText formats an amount without rounding. For mem and disk it uses GiB or TiB if that gives a
+// whole number, and MiB otherwise: 2048 is "2GiB", but 1536 is "1536MiB".
 func amountText(name string, v float64) string {
 	unit := ""
 	if inMiB(name) && v != 0 {
@@ -77,12 +82,12 @@ func amountText(name string, v float64) string {
 	return strconv.FormatFloat(v, 'f', -1, 64) + unit
 }
 
-// scalars returns the sum of the scalar resources of each name.
-func scalars(rs []*v1.Resource) map[string]float64 {
+// sumScalars returns the sum of the scalar resources of each name.
+func sumScalars(rs []*v1.Resource) map[string]float64 {
 	out := map[string]float64{}
 	for _, r := range rs {
 		if r.Scalar != nil {
-			out[r.GetName()] = scalar(rs, r.GetName())
+			out[r.GetName()] = sumScalar(rs, r.GetName())
 		}
 	}
 	return out

@@ -14,6 +14,8 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
+// authorityCommand returns `mezzo authority` and its subcommands. The authority is the cluster's
+// certificate authority (CA), which signs the certificates of masters and agents.
 func authorityCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "authority",
@@ -24,10 +26,10 @@ that have one. Only admins may use these commands.
 STATE is VALID, or REVOKED if masters and agents refuse the machine. While the authority is
 rotated, it is BEHIND for machines that the rotation waits for.`,
 		Example: "  mezzo authority\n" + authorityRevokeExample + "\n" + authorityRotateExample,
-		Args:    none,
+		Args:    noArgs,
 	}
 	cmd.AddCommand(authorityRotateCommand(d), authorityRevokeCommand(d))
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		resp, err := op.get(ctx, master.Call_GET_AUTHORITY)
 		if err != nil {
 			return err
@@ -39,6 +41,9 @@ rotated, it is BEHIND for machines that the rotation waits for.`,
 	})
 }
 
+// printAuthority prints a table of CA certificates and a table of machines. During a CA rotation,
+// whose steps are "introducing", "renewing" and finally "stable", it also prints what the next step
+// is waiting for.
 func printAuthority(d Deps, a *master.Response_GetAuthority) error {
 	w := newTable(d.Stdout, "AUTHORITY", "EXPIRES", "SIGNS", "FINGERPRINT")
 	for _, x := range a.GetAuthorities() {
@@ -85,7 +90,8 @@ func printAuthority(d Deps, a *master.Response_GetAuthority) error {
 	return nil
 }
 
-// maxBehind is how many machines a sentence names at most. The table lists all of them.
+// maxBehind limits how many lagging machines the message below the table names. The table itself
+// lists all of them.
 const maxBehind = 5
 
 const authorityRotateLong = `Replace the authority that signs the certificates of the cluster's machines. Nothing stops
@@ -107,12 +113,12 @@ func authorityRotateCommand(d Deps) *cobra.Command {
 	var notice time.Duration
 	cmd := &cobra.Command{
 		Use: "rotate", Short: "Replace the authority while the cluster runs",
-		Long: authorityRotateLong, Example: authorityRotateExample, Args: none,
+		Long: authorityRotateLong, Example: authorityRotateExample, Args: noArgs,
 	}
 	cmd.Flags().DurationVar(&notice, "notice", 24*time.Hour, "least `time` that each of the two steps takes")
 	cmd.Flags().BoolVar(&skip, "skip-silent", false, "don't wait for machines that don't answer; they have to join again")
 	_ = cmd.RegisterFlagCompletionFunc("notice", cobra.NoFileCompletions)
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		if notice < 0 {
 			return fmt.Errorf("--notice %v: can't be negative", notice)
 		}
@@ -145,10 +151,10 @@ master, use ` + "`mezzo authority rotate --notice=0s`" + `.
 MACHINE is the host name of an agent, the address of a master, or the ID that
 ` + "`mezzo authority`" + ` shows, or its beginning.`,
 		Example:           authorityRevokeExample,
-		Args:              arguments("MACHINE is given: `mezzo authority` lists them", 1, 1),
+		Args:              argCount("MACHINE is given: `mezzo authority` lists them", 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, certifiedMachines),
 	}
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		resp, err := op.call(ctx, &master.Call{
 			Type: master.Call_REVOKE_MACHINE.Enum(), RevokeMachine: &master.Call_RevokeMachine{Machine: &args[0]},
 		})
@@ -182,9 +188,9 @@ func certifiedMachines(ctx context.Context, op *operator) ([]cobra.Completion, e
 	return out, nil
 }
 
-// TokenRotateCommand returns the command that replaces join tokens. line returns the command with which
-// a machine of a kind joins with a token.
-func TokenRotateCommand(d Deps, line func(kind, token string) string) *cobra.Command {
+// TokenRotateCommand returns `mezzo token rotate`, which replaces a join token. joinCommand formats
+// the command line with which a new machine joins, where kind is "agent" or "master".
+func TokenRotateCommand(d Deps, joinCommand func(kind, token string) string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate [agent|master]",
 		Short: "Replace the join token, so that the old one is worthless",
@@ -193,7 +199,7 @@ func TokenRotateCommand(d Deps, line func(kind, token string) string) *cobra.Com
 		Example: "  mezzo token rotate\n  mezzo token rotate master",
 		Args:    cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs), ValidArgs: []string{"agent", "master"},
 	}
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		kind := "agent"
 		if len(args) > 0 {
 			kind = args[0]
@@ -207,7 +213,7 @@ func TokenRotateCommand(d Deps, line func(kind, token string) string) *cobra.Com
 		if o.json() {
 			return op.print(resp.GetRotateJoinToken())
 		}
-		fmt.Fprintln(d.Stdout, line(kind, resp.GetRotateJoinToken().GetToken()))
+		fmt.Fprintln(d.Stdout, joinCommand(kind, resp.GetRotateJoinToken().GetToken()))
 		return nil
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
+// rotatingAuthority describes a cluster in the first step of a CA rotation. The notice period has
+// passed, host4 has not caught up yet, and host5 is revoked.
 const rotatingAuthority = `{"type":"GET_AUTHORITY","get_authority":{"step":"introducing",
  "next_step":{"nanoseconds":1799999000000000000},"authorities":[
  {"name":"mezzo a","fingerprint":"3f0c","expires":{"nanoseconds":2400000000000000000},"signs":true},
@@ -14,6 +16,8 @@ const rotatingAuthority = `{"type":"GET_AUTHORITY","get_authority":{"step":"intr
  "machines":[{"id":"u7","kind":"master","name":"h1:5050","last_seen":{"nanoseconds":1799999998000000000},"behind":false},
  {"id":"kx","kind":"agent","name":"host4","behind":true},{"id":"zz","kind":"agent","name":"host5","behind":true,"revoked":true}]}}`
 
+// TestAuthority checks the output of `mezzo authority` while a rotation waits for a machine, while
+// it waits for the notice period, and when there is no rotation.
 func TestAuthority(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AUTHORITY, rotatingAuthority)
@@ -43,6 +47,8 @@ The next step waits for host4. If they never come back, leave them behind: mezzo
 	}
 }
 
+// TestAuthorityChanges checks the calls that `mezzo authority revoke` and `rotate` send, and that
+// invalid arguments send none.
 func TestAuthorityChanges(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_REVOKE_MACHINE, `{"type":"REVOKE_MACHINE","revoke_machine":{"machine":{"id":"u7","kind":"master","name":"h1:5050"}}}`)
@@ -50,22 +56,22 @@ func TestAuthorityChanges(t *testing.T) {
 		!strings.Contains(got.stdout, "mezzo authority rotate --notice=0s") {
 		t.Errorf("revoke: %+v", got)
 	}
-	c.calls(`type: REVOKE_MACHINE revoke_machine { machine: "h1:5050" }`)
+	c.wantCalls(`type: REVOKE_MACHINE revoke_machine { machine: "h1:5050" }`)
 	if got := c.run("authority", "rotate"); !strings.Contains(got.stdout, "the rotation has begun") {
 		t.Errorf("rotate: %+v", got)
 	}
-	c.calls(`type: ROTATE_AUTHORITY rotate_authority { skip_silent: false notice { seconds: 86400 } }`)
+	c.wantCalls(`type: ROTATE_AUTHORITY rotate_authority { skip_silent: false notice { seconds: 86400 } }`)
 	c.refuse[master.Call_ROTATE_AUTHORITY] = "409 the authority is being rotated already"
 	if got := c.run("authority", "rotate", "--notice=0s", "--skip-silent"); got.err == nil ||
 		!strings.Contains(got.err.Error(), "rotated already") {
 		t.Errorf("rotate twice: %+v", got)
 	}
-	c.calls(`type: ROTATE_AUTHORITY rotate_authority { skip_silent: true notice {} }`)
+	c.wantCalls(`type: ROTATE_AUTHORITY rotate_authority { skip_silent: true notice {} }`)
 	if got := c.run("authority", "rotate", "--notice=-1s"); got.err == nil || !strings.Contains(got.err.Error(), "can't be negative") {
 		t.Errorf("a negative notice: %+v", got)
 	}
 	if got := c.run("authority", "revoke"); got.err == nil || !strings.Contains(got.err.Error(), "no MACHINE is given") {
-		t.Errorf("revoke nothing: %+v", got)
+		t.Errorf("revoke without an argument: %+v", got)
 	}
-	c.calls()
+	c.wantCalls()
 }

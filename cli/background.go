@@ -16,30 +16,33 @@ import (
 	"mezzo/internal/pause"
 )
 
-// `mezzo run --detach` returns even if no agent has enough free resources. Some process has
-// to accept a later offer, so the same program continues in the background as the same
-// framework. If that process ends early, for example because the machine restarts, the
-// master removes the framework and the task is no longer listed as waiting. So a listed
-// task always has a process that will launch it.
+// `mezzo run --detach` returns even if no agent has enough free resources yet. The master has no
+// task queue, so some process must stay subscribed to accept a later offer. The command therefore
+// hands over to a background copy of itself (`mezzo run --continue`), which resubscribes with the
+// same framework ID. If that process dies, for example because the machine reboots, the master
+// removes the framework and the task is no longer listed as waiting. A task that is listed as
+// waiting thus always has a process that will launch it.
 
 // defaultWait is how long a detached run waits for an offer before it continues in the
 // background.
 const defaultWait = 3 * time.Second
 
+// errHandedOver is the cause with which runFramework.run is stopped when it should call handOver.
 var errHandedOver = errors.New("continues in the background")
 
-// handover is the input of the background process: JSON on its stdin, because every user of
-// the machine can read a process's arguments.
+// handover describes the run that the background process takes over. It is passed as JSON on stdin,
+// because command-line arguments are visible to every user of the machine.
 type handover struct {
 	Framework string
 	Name      string
 	Role      string
 	Revocable bool
 	Group     bool
-	Tasks     []handedTask
+	Tasks     []handoverTask
 }
 
-type handedTask struct {
+// handoverTask is the serialized form of a taskRequest.
+type handoverTask struct {
 	Info []byte // a mesos.v1.TaskInfo
 	Want map[string]float64
 }
@@ -50,35 +53,37 @@ const maxHandoverBytes = 4 * maxGroupBytes
 // StartedLine is what the background process prints once it has subscribed.
 const StartedLine = "started"
 
-// waitInBackground ends run with errHandedOver if the tasks were not launched in time.
-func (f *runFramework) waitInBackground(ctx context.Context) {
-	if !f.detach || f.continued || f.d.Background == nil || pause.For(ctx, f.wait) != nil {
+// handOverAfterWait stops a detached run with errHandedOver if its tasks have not been launched
+// after --wait. It decides under f.mu, where launch checks f.handedOver, so that the two processes
+// never both launch the tasks.
+func (f *runFramework) handOverAfterWait(ctx context.Context) {
+	if !f.detach || f.inBackground || f.d.Background == nil || pause.For(ctx, f.wait) != nil {
 		return
 	}
 	for ctx.Err() == nil {
 		f.mu.Lock()
-		f.handed = f.client.FrameworkID() != nil && len(f.members) == 0 && f.interrupted == 0
-		handed := f.handed
+		f.handedOver = f.client.FrameworkID() != nil && len(f.members) == 0 && f.interrupted == 0
+		handed := f.handedOver
 		f.mu.Unlock()
 		if handed {
-			f.leave(errHandedOver)
+			f.stop(errHandedOver)
 			return
 		}
-		_ = pause.For(ctx, followInterval) // the master may still rescind the offer that was accepted
+		_ = pause.For(ctx, followInterval) // keep polling, because an accepted offer may turn out to be rescinded
 	}
 }
 
-// text returns the stdin of the background process.
-func (f *runFramework) text() ([]byte, error) {
+// encodeHandover encodes the handover for the background process.
+func (f *runFramework) encodeHandover() ([]byte, error) {
 	h := handover{
 		Framework: f.client.FrameworkID().GetValue(), Name: f.req.name, Role: f.role, Revocable: f.req.revocable, Group: f.req.group(),
 	}
 	for _, p := range f.req.parts {
-		info, err := proto.MarshalOptions{AllowPartial: true}.Marshal(p.task) // the agent and its resources come with the offer
+		info, err := proto.MarshalOptions{AllowPartial: true}.Marshal(p.task) // the required agent_id is not known yet
 		if err != nil {
 			return nil, err
 		}
-		h.Tasks = append(h.Tasks, handedTask{info, p.want})
+		h.Tasks = append(h.Tasks, handoverTask{info, p.want})
 	}
 	return json.Marshal(h)
 }
@@ -88,7 +93,7 @@ func (f *runFramework) handOver() error {
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	defer cancel()
 	why := f.whyWaiting(ctx)
-	text, err := f.text()
+	text, err := f.encodeHandover()
 	if err == nil {
 		err = f.d.Background([]string{"run", "--continue", "--master=" + f.masters}, text)
 	}
@@ -129,7 +134,7 @@ func continueRun(ctx context.Context, d Deps, o *options) error {
 		req.executor = groupExecutor()
 	}
 	for _, t := range h.Tasks {
-		p := part{task: &v1.TaskInfo{}, want: t.Want}
+		p := taskRequest{task: &v1.TaskInfo{}, want: t.Want}
 		if err := (proto.UnmarshalOptions{AllowPartial: true}).Unmarshal(t.Info, p.task); err != nil {
 			return err
 		}
@@ -139,7 +144,7 @@ func continueRun(ctx context.Context, d Deps, o *options) error {
 	if err != nil {
 		return err
 	}
-	f.continued = true
+	f.inBackground = true
 	_, err = f.run(ctx)
 	return err
 }

@@ -18,6 +18,8 @@ import (
 	"mezzo/cli"
 )
 
+// TestRunInBackground checks that the background process resubscribes as the same framework and
+// launches the original task. The fake master sends an offer only on the second subscription.
 func TestRunInBackground(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AGENTS, oneAgent)
@@ -36,43 +38,47 @@ func TestRunInBackground(t *testing.T) {
 	}
 	launched := make(chan *v1.TaskInfo, 2)
 	subscriptions := 0
-	c.play = func(s *stage) {
+	c.script = func(s *subscription) {
 		if subscriptions++; subscriptions == 1 {
-			return // the agents have too little free
+			return // the foreground process gets no offer
 		}
 		if id := s.framework.GetId().GetValue(); id != "fw" {
-			t.Errorf("subscribed as framework %q, not as the one that waits", id)
+			t.Errorf("subscribed as framework %q, want fw", id)
 		}
 		task := s.launch()
 		launched <- task
 		s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-		s.next(wire.Call_ACKNOWLEDGE)
+		s.expect(wire.Call_ACKNOWLEDGE)
 	}
-	r := executeWith(t, cli.Deps{Background: background}, "run", "-d", "--wait=1ms", "--cpus=3", "--name=web", "--image=x", "--env=SECRET=s", "--master="+c.addr(), "--", "serve")
-	if r.code != 0 || !strings.HasPrefix(r.stdout, "web-") || r.stderr != "mezzo: waiting in the background: no agent fits cpus:3: the largest is host1 with cpus:2\n" {
+	r := executeWith(t, cli.Deps{Background: background}, "run", "-d", "--wait=1ms", "--cpus=3",
+		"--name=web", "--image=x", "--env=SECRET=s", "--master="+c.addr(), "--", "serve")
+	if r.code != 0 || !strings.HasPrefix(r.stdout, "web-") ||
+		r.stderr != "mezzo: waiting in the background: no agent fits cpus:3: the largest is host1 with cpus:2\n" {
 		t.Errorf("code %d, %v, stdout %q, stderr %q", r.code, r.err, r.stdout, r.stderr)
 	}
 	if r := <-ended; r.code != 0 {
 		t.Errorf("in the background: %v\n%s", r.err, r.stderr)
 	}
 	task := <-launched
-	if task.GetTaskId().GetValue()+"\n" != r.stdout || task.GetCommand().GetValue() != "serve" || task.GetCommand().GetEnvironment().GetVariables()[0].GetValue() != "s" {
+	if task.GetTaskId().GetValue()+"\n" != r.stdout || task.GetCommand().GetValue() != "serve" ||
+		task.GetCommand().GetEnvironment().GetVariables()[0].GetValue() != "s" {
 		t.Errorf("launched %v", task)
 	}
 }
 
-// TestRunNoBackground: if the background process can't start, the run fails and its
-// framework ends.
+// TestRunNoBackground checks that the run fails and tears down its framework if the background
+// process can't be started.
 func TestRunNoBackground(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AGENTS, oneAgent)
-	c.play = func(*stage) {}
-	none := func([]string, []byte) error { return errors.New("no more processes") }
-	r := executeWith(t, cli.Deps{Background: none}, "run", "-d", "--wait=0s", "--image=x", "--master="+c.addr())
-	if r.code != 125 || r.stdout != "" || !strings.Contains(r.err.Error(), "start a background process that waits for resources: no more processes") {
+	c.script = func(*subscription) {}
+	cannotStart := func([]string, []byte) error { return errors.New("no more processes") }
+	r := executeWith(t, cli.Deps{Background: cannotStart}, "run", "-d", "--wait=0s", "--image=x", "--master="+c.addr())
+	if r.code != 125 || r.stdout != "" ||
+		!strings.Contains(r.err.Error(), "start a background process that waits for resources: no more processes") {
 		t.Errorf("code %d, %v, stdout %q", r.code, r.err, r.stdout)
 	}
 	if last := c.got[len(c.got)-1]; last.GetTeardown().GetFrameworkId().GetValue() != "fw" {
-		t.Errorf("last call %v, want the framework's end", last)
+		t.Errorf("last call %v, want TEARDOWN of framework fw", last)
 	}
 }

@@ -16,7 +16,8 @@ import (
 	"mezzo/internal/spell"
 )
 
-// Deps is what the commands need from the process that runs them.
+// Deps holds the process-level dependencies of the commands. cmd/mezzo supplies the real ones, and
+// tests supply fakes.
 type Deps struct {
 	Stdout, Stderr io.Writer           // results go to Stdout, progress and errors to Stderr
 	Stdin          io.Reader           // input for tasks and for prompts
@@ -28,9 +29,9 @@ type Deps struct {
 	// Master checks that the server of a TLS connection is a master; see login.Transport.
 	Master     func(tls.ConnectionState) error
 	Interrupts <-chan os.Signal // SIGINT and SIGTERM
-	// Background starts this program again with args and stdin, in a session of its
-	// own. It returns once that process has printed StartedLine, or an error with what
-	// it printed instead. If nil, tasks can't wait in the background.
+	// Background re-executes this program with args and stdin, in a new session. It returns nil
+	// once the child has printed StartedLine, or an error that contains what the child printed
+	// instead. If Background is nil, tasks can't wait in the background.
 	Background func(args []string, stdin []byte) error
 	Patience   time.Duration // how long to wait for masters to elect a leader; 0 is DefaultPatience
 }
@@ -43,10 +44,12 @@ type Terminal interface {
 	Watch() (keys <-chan byte, stop func())
 }
 
-// Keyboard is a terminal whose keys can all go to another program.
+// Keyboard is an interactive terminal. Commands use it to forward keystrokes to a container and to
+// read secrets without echo.
 type Keyboard interface {
 	Size() (columns, rows int)
-	// Raw lets every key through, Ctrl-C too, until restore is called.
+	// Raw puts the terminal into raw mode, where even Ctrl-C is ordinary input, until restore is
+	// called.
 	Raw() (restore func(), err error)
 	// Resized sends a value after each change of the size, until stop is called.
 	Resized() (changes <-chan struct{}, stop func())
@@ -92,7 +95,7 @@ type options struct {
 	output string
 }
 
-func (o *options) add(cmd *cobra.Command, d Deps) {
+func (o *options) addFlags(cmd *cobra.Command, d Deps) {
 	master := d.Env("MEZZO_MASTER")
 	if master == "" {
 		master = DefaultMaster
@@ -104,38 +107,39 @@ func (o *options) add(cmd *cobra.Command, d Deps) {
 	_ = cmd.RegisterFlagCompletionFunc("master", cobra.NoFileCompletions)
 }
 
-// Errors for missing arguments, with the command that lists the possible ones.
+// Messages for missing arguments. argCount prefixes them with "no ", which gives "no TASK is given:
+// …".
 const (
-	aTask      = "TASK is given: `mezzo ps` lists them"
-	anAgent    = "AGENT is given: `mezzo agents` lists them"
-	aFramework = "FRAMEWORK is given: `mezzo frameworks` lists them"
-	aRole      = "ROLE is given: `mezzo roles` lists them"
-	aMachine   = "MACHINE is given: `mezzo maintenance status` lists them"
-	aWeight    = "ROLE=WEIGHT is given: `mezzo weights ls` lists them"
+	missingTask      = "TASK is given: `mezzo ps` lists them"
+	missingAgent     = "AGENT is given: `mezzo agents` lists them"
+	missingFramework = "FRAMEWORK is given: `mezzo frameworks` lists them"
+	missingRole      = "ROLE is given: `mezzo roles` lists them"
+	missingMachine   = "MACHINE is given: `mezzo maintenance status` lists them"
+	missingWeight    = "ROLE=WEIGHT is given: `mezzo weights ls` lists them"
 )
 
-// arguments returns a check for the number of arguments. each is the end of the error for
-// too few.
-func arguments(each string, least, most int) cobra.PositionalArgs {
+// argCount returns a validator that accepts between minArgs and maxArgs arguments. If there are too
+// few, its error begins with "no " followed by missing.
+func argCount(missing string, minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		switch {
-		case len(args) < least:
-			return fmt.Errorf("no %s; usage: %s", each, c.UseLine())
-		case len(args) > most:
-			return fmt.Errorf("unexpected argument %q; usage: %s", args[most], c.UseLine())
+		case len(args) < minArgs:
+			return fmt.Errorf("no %s; usage: %s", missing, c.UseLine())
+		case len(args) > maxArgs:
+			return fmt.Errorf("unexpected argument %q; usage: %s", args[maxArgs], c.UseLine())
 		}
 		return nil
 	}
 }
 
-// none refuses arguments. If c has subcommands, the error assumes that the argument was
-// meant as one.
-func none(c *cobra.Command, args []string) error {
+// noArgs is a validator that rejects any argument. If c has subcommands, it reports the argument as
+// a mistyped subcommand.
+func noArgs(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	if !c.HasSubCommands() {
-		return arguments("", 0, 0)(c, args)
+		return argCount("", 0, 0)(c, args)
 	}
 	var verbs []string
 	for _, v := range c.Commands() {
@@ -147,12 +151,12 @@ func none(c *cobra.Command, args []string) error {
 	return fmt.Errorf("no command `%s %s`; it has %s: see `%s --help`", c.CommandPath(), args[0], strings.Join(verbs, ", "), c.CommandPath())
 }
 
-// family adds subcommands to c. Without one, c prints its help.
-func family(c *cobra.Command, members ...*cobra.Command) *cobra.Command {
-	c.Args = none
+// commandGroup adds subcommands to c, and makes c print its help when it is run on its own.
+func commandGroup(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	c.Args = noArgs
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 	c.FParseErrWhitelist.UnknownFlags = true // the error is about the unknown subcommand, not about its flags
-	c.AddCommand(members...)
+	c.AddCommand(subcommands...)
 	return c
 }
 
@@ -165,11 +169,14 @@ func (o *options) check() error {
 	return nil
 }
 
-// command completes cmd with the common flags and with run. The first interrupt ends run's
-// context.
-func command(d Deps, cmd *cobra.Command, run func(ctx context.Context, op *operator, o *options, args []string) error) *cobra.Command {
+// operatorCommand adds the common flags to cmd and makes it call run with a client for the masters
+// in --master. An interrupt cancels run's context, and the command then exits with codeInterrupted
+// regardless of what run returns.
+func operatorCommand(
+	d Deps, cmd *cobra.Command, run func(ctx context.Context, op *operator, o *options, args []string) error,
+) *cobra.Command {
 	var o options
-	o.add(cmd, d)
+	o.addFlags(cmd, d)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := o.check(); err != nil {
 			return err
@@ -196,6 +203,6 @@ func command(d Deps, cmd *cobra.Command, run func(ctx context.Context, op *opera
 	return cmd
 }
 
-const codeInterrupted = 130 // 128 + SIGINT, the code of a shell
+const codeInterrupted = 130 // 128 + SIGINT, as a shell reports it
 
 var errInterrupted = errors.New("interrupted")

@@ -11,16 +11,17 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// choices asks the master for the possible values of an argument.
-type choices func(ctx context.Context, op *operator) ([]cobra.Completion, error)
+// completer asks the master for the possible values of an argument or flag, for shell completion.
+type completer func(ctx context.Context, op *operator) ([]cobra.Completion, error)
 
-// completeArguments completes up to most arguments, each value once.
-func completeArguments(d Deps, most int, list choices) cobra.CompletionFunc {
+// completeArguments returns a completion function for a command with up to maxArgs arguments. It
+// omits values that are already on the command line.
+func completeArguments(d Deps, maxArgs int, list completer) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) >= most {
+		if len(args) >= maxArgs {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		found := slices.DeleteFunc(ask(cmd, d, list), func(c cobra.Completion) bool {
+		found := slices.DeleteFunc(fetchCompletions(cmd, d, list), func(c cobra.Completion) bool {
 			word, _, _ := strings.Cut(c, "\t")
 			return slices.Contains(args, word)
 		})
@@ -29,14 +30,15 @@ func completeArguments(d Deps, most int, list choices) cobra.CompletionFunc {
 }
 
 // completeFlag completes the values of a flag.
-func completeFlag(cmd *cobra.Command, d Deps, flag string, list choices) {
+func completeFlag(cmd *cobra.Command, d Deps, flag string, list completer) {
 	_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return ask(cmd, d, list), cobra.ShellCompDirectiveNoFileComp
+		return fetchCompletions(cmd, d, list), cobra.ShellCompDirectiveNoFileComp
 	})
 }
 
-// ask returns the values that exist now, or none if no master answers.
-func ask(cmd *cobra.Command, d Deps, list choices) []cobra.Completion {
+// fetchCompletions runs list against the masters in --master. It ignores errors and gives up after
+// one second, so that the user's shell does not hang.
+func fetchCompletions(cmd *cobra.Command, d Deps, list completer) []cobra.Completion {
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
 	defer cancel()
 	master, _ := cmd.Flags().GetString("master")
@@ -48,14 +50,15 @@ func ask(cmd *cobra.Command, d Deps, list choices) []cobra.Completion {
 	return found
 }
 
-func taskIDs(ended bool) choices {
+// taskIDs returns a completer for the IDs of active tasks and, optionally, ended ones.
+func taskIDs(includeEnded bool) completer {
 	return func(ctx context.Context, op *operator) ([]cobra.Completion, error) {
 		t, _, err := loadTasks(ctx, op)
 		if err != nil {
 			return nil, err
 		}
 		shown := t.active
-		if ended {
+		if includeEnded {
 			shown = t.all()
 		}
 		var out []cobra.Completion

@@ -33,8 +33,8 @@ const describeExample = `  mezzo describe web
   mezzo describe agent host1
   mezzo describe framework spark`
 
-// kinds are what the command can describe, in the order in which it searches for a name.
-var kinds = []string{"task", "agent", "framework"}
+// describeKinds are what the command can describe, in the order in which it searches for a name.
+var describeKinds = []string{"task", "agent", "framework"}
 
 func describeCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
@@ -43,20 +43,20 @@ func describeCommand(d Deps) *cobra.Command {
 		Long:    describeLong,
 		Example: describeExample,
 		Args: func(c *cobra.Command, args []string) error {
-			if len(args) == 2 && !slices.Contains(kinds, args[0]) {
-				return fmt.Errorf("%q: want one of %s; usage: %s", args[0], strings.Join(kinds, ", "), c.UseLine())
+			if len(args) == 2 && !slices.Contains(describeKinds, args[0]) {
+				return fmt.Errorf("%q: want one of %s; usage: %s", args[0], strings.Join(describeKinds, ", "), c.UseLine())
 			}
-			return arguments("NAME is given: `mezzo ps`, `mezzo agents` and `mezzo frameworks` list them", 1, 2)(c, args)
+			return argCount("NAME is given: `mezzo ps`, `mezzo agents` and `mezzo frameworks` list them", 1, 2)(c, args)
 		},
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(true)),
 	}
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		x := describer{d: d, op: op, json: o.json()}
 		var err error
-		if x.t, _, err = loadTasks(ctx, op); err != nil {
+		if x.tasks, _, err = loadTasks(ctx, op); err != nil {
 			return err
 		}
-		wanted, ref := kinds, args[len(args)-1]
+		wanted, ref := describeKinds, args[len(args)-1]
 		if len(args) == 2 {
 			wanted = args[:1]
 		}
@@ -82,28 +82,31 @@ func describeCommand(d Deps) *cobra.Command {
 	})
 }
 
-// describer finds and prints descriptions.
+// describer implements `mezzo describe`. Its methods task, agent and framework each look up the name
+// that the user typed and print a description. They return errUnknown if nothing matches, and the
+// command then tries the next kind.
 type describer struct {
-	d    Deps
-	op   *operator
-	t    *tasks
-	json bool
+	d     Deps
+	op    *operator
+	tasks *snapshot
+	json  bool
 }
 
-// description is the output: facts in two columns, texts, and events.
+// description is the output of `mezzo describe`: a list of "Name: value" facts, then blocks of text,
+// then a timeline of events. Empty facts and events without a time are omitted.
 type description struct {
 	facts  [][2]string
 	texts  [][2]string // heading and text
 	events []event
 }
 
-// event is something that happened.
+// event is a row in the timeline of a description.
 type event struct {
 	at            time.Time
 	what, message string
 }
 
-func (x *description) fact(name, value string) {
+func (x *description) addFact(name, value string) {
 	if value != "" {
 		x.facts = append(x.facts, [2]string{name, oneLine(value)})
 	}
@@ -135,7 +138,7 @@ func (x *description) print(d Deps) error {
 		slices.SortStableFunc(x.events, func(a, b event) int { return a.at.Compare(b.at) })
 		t := newTable(&b, "TIME", "AGO", "EVENT", "MESSAGE")
 		for _, e := range x.events {
-			t.row(moment(e.at), age(d.Now(), e.at), e.what, e.message)
+			t.row(timestampText(e.at), age(d.Now(), e.at), e.what, e.message)
 		}
 		if err := t.flush(); err != nil {
 			return err
@@ -145,27 +148,29 @@ func (x *description) print(d Deps) error {
 	return err
 }
 
-// printable returns a line of a task's output without characters that control the terminal.
+// printable replaces the control characters in a line of task output. It temporarily turns spaces
+// into no-break spaces to preserve them, but oneLine currently collapses runs of those too.
 func printable(line string) string {
 	return strings.ReplaceAll(oneLine(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), " ", "\u00a0")), "\u00a0", " ")
 }
 
-func moment(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func timestampText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// task describes the task that ref identifies.
+// task describes the task that ref identifies. For an ended task it prefers the agent's history
+// record, which includes the last output. Otherwise it builds a record from the master's state.
 func (x *describer) task(ctx context.Context, ref string) error {
-	known, err := x.t.find(ref, true)
+	known, err := x.tasks.find(ref, true)
 	if err != nil && !errors.Is(err, errUnknown) {
 		return err
 	}
 	var r *history.Record
-	if known == nil || terminal(known.GetState()) {
-		found, h, problem := findEnded(ctx, x.op, x.t, ref, known)
-		if problem != nil {
-			return problem
+	if known == nil || isTerminal(known.GetState()) {
+		found, h, historyErr := findEnded(ctx, x.op, x.tasks, ref, known)
+		if historyErr != nil {
+			return historyErr
 		}
 		if found == nil {
-			sayMissing(x.d, h)
+			warnMissingHistory(x.d, h)
 		}
 		if r = found; r == nil && known == nil {
 			return err
@@ -173,8 +178,8 @@ func (x *describer) task(ctx context.Context, ref string) error {
 	}
 	if r == nil {
 		r = &history.Record{
-			Task: known, Hostname: proto.String(x.t.hostname(known.GetAgentId())), Used: x.used(ctx, known),
-			FrameworkName: proto.String(x.t.frameworks[known.GetFrameworkId().GetValue()].GetFrameworkInfo().GetName()),
+			Task: known, Hostname: proto.String(x.tasks.hostname(known.GetAgentId())), Used: x.currentUsage(ctx, known),
+			FrameworkName: proto.String(x.tasks.frameworks[known.GetFrameworkId().GetValue()].GetFrameworkInfo().GetName()),
 		}
 	}
 	if x.json {
@@ -183,8 +188,8 @@ func (x *describer) task(ctx context.Context, ref string) error {
 	return describeTask(r).print(x.d)
 }
 
-// used returns the latest usage of a running task; nil if there is none.
-func (x *describer) used(ctx context.Context, t *v1.Task) *usage.ContainerUsage {
+// currentUsage returns the latest usage of a running task; nil if there is none.
+func (x *describer) currentUsage(ctx context.Context, t *v1.Task) *usage.ContainerUsage {
 	resp, err := x.op.get(ctx, master.Call_GET_USAGE)
 	if err != nil {
 		return nil
@@ -198,47 +203,47 @@ func (x *describer) used(ctx context.Context, t *v1.Task) *usage.ContainerUsage 
 }
 
 func describeTask(r *history.Record) *description {
-	t, end := r.GetTask(), last(r.GetTask())
+	t, end := r.GetTask(), lastStatus(r.GetTask())
 	x := &description{}
-	x.fact("Task", t.GetTaskId().GetValue())
-	x.fact("Name", t.GetName())
-	state := stateName(t.GetState()) + health(end)
+	x.addFact("Task", t.GetTaskId().GetValue())
+	x.addFact("Name", t.GetName())
+	state := stateName(t.GetState()) + healthSuffix(end)
 	if code, ok := labels.ExitCodeOf(end.GetLabels()); ok {
 		state += fmt.Sprintf(", exit code %d", code)
 	}
-	x.fact("State", state)
-	if terminal(t.GetState()) {
+	x.addFact("State", state)
+	if isTerminal(t.GetState()) {
 		if end.GetReason() != v1.TaskStatus_REASON_COMMAND_EXECUTOR_FAILED && end.Reason != nil {
-			x.fact("Reason", strings.TrimPrefix(end.GetReason().String(), "REASON_"))
+			x.addFact("Reason", strings.TrimPrefix(end.GetReason().String(), "REASON_"))
 		}
-		x.fact("Message", end.GetMessage())
+		x.addFact("Message", end.GetMessage())
 	}
-	x.fact("Runs", r.GetWhat())
-	x.fact("User", t.GetUser())
-	x.fact("Agent", nameAndID(r.GetHostname(), t.GetAgentId().GetValue()))
-	x.fact("Framework", nameAndID(r.GetFrameworkName(), t.GetFrameworkId().GetValue()))
-	x.fact("Role", r.GetRole())
-	x.fact("Allocated", amountsText(scalars(t.GetResources())))
-	x.fact("Used", usedText(r.GetUsed()))
+	x.addFact("Runs", r.GetWhat())
+	x.addFact("User", t.GetUser())
+	x.addFact("Agent", nameAndID(r.GetHostname(), t.GetAgentId().GetValue()))
+	x.addFact("Framework", nameAndID(r.GetFrameworkName(), t.GetFrameworkId().GetValue()))
+	x.addFact("Role", r.GetRole())
+	x.addFact("Allocated", amountsText(sumScalars(t.GetResources())))
+	x.addFact("Used", usedText(r.GetUsed()))
 	for _, stream := range []struct {
-		name string
-		kept *history.Output
+		name   string
+		output *history.Output
 	}{{"stdout", r.GetStdout()}, {"stderr", r.GetStderr()}} {
-		if len(stream.kept.GetTail()) > 0 {
-			x.texts = append(x.texts, [2]string{"Last output on " + stream.name, lastOf(stream.kept.GetTail())})
+		if len(stream.output.GetTail()) > 0 {
+			x.texts = append(x.texts, [2]string{"Last output on " + stream.name, lastOutputLines(stream.output.GetTail())})
 		}
 	}
 	for _, s := range t.GetStatuses() {
-		x.event(timeFromSeconds(s.GetTimestamp()), stateName(s.GetState())+health(s), s.GetMessage())
+		x.event(timeFromSeconds(s.GetTimestamp()), stateName(s.GetState())+healthSuffix(s), s.GetMessage())
 	}
 	return x
 }
 
-// lastOf returns the last few lines of a task's output.
-func lastOf(tail []byte) string {
+// lastOutputLines returns the last few lines of a task's output.
+func lastOutputLines(tail []byte) string {
 	const lines = 10
 	var b bytes.Buffer
-	_ = (&lastLines{w: &b, most: lines}).writeAll(tail) // writes to a Buffer never fail
+	_ = (&lastLines{w: &b, maxLines: lines}).writeAll(tail) // writes to a Buffer never fail
 	return b.String()
 }
 
@@ -268,36 +273,42 @@ func usedText(u *usage.ContainerUsage) string {
 // eventsShown is the number of ended tasks in the description of an agent or framework.
 const eventsShown = 20
 
-// taskEvents adds the tasks that ended last, from x.t and from the agents' history.
-func (x *describer) taskEvents(
-	ctx context.Context, to *description, q *history.Query, of func(*v1.Task) bool, agents ...*v1.AgentID,
+// addTaskEvents adds an event to the description for each of the most recently ended tasks that
+// match. It considers the tasks that the master remembers and the history records that q selects on
+// the given agents (on all agents if none is given).
+func (x *describer) addTaskEvents(
+	ctx context.Context, to *description, q *history.Query, match func(*v1.Task) bool, agents ...*v1.AgentID,
 ) error {
 	q.Limit = proto.Uint32(eventsShown)
 	h, err := x.op.history(ctx, q, agents...)
 	if err != nil {
 		return err
 	}
-	sayMissing(x.d, h)
-	x.t.mergeHistory(h)
-	ended := slices.DeleteFunc(slices.Clone(x.t.ended), func(t *v1.Task) bool { return !of(t) })
-	slices.SortStableFunc(ended, func(a, b *v1.Task) int { return cmp.Compare(last(a).GetTimestamp(), last(b).GetTimestamp()) })
+	warnMissingHistory(x.d, h)
+	x.tasks.mergeHistory(h)
+	ended := slices.DeleteFunc(slices.Clone(x.tasks.ended), func(t *v1.Task) bool { return !match(t) })
+	slices.SortStableFunc(ended, func(a, b *v1.Task) int {
+		return cmp.Compare(lastStatus(a).GetTimestamp(), lastStatus(b).GetTimestamp())
+	})
 	for _, t := range ended[max(0, len(ended)-eventsShown):] {
-		to.event(timeFromSeconds(last(t).GetTimestamp()), "task "+t.GetTaskId().GetValue()+" "+stateName(t.GetState()), last(t).GetMessage())
+		to.event(timeFromSeconds(lastStatus(t).GetTimestamp()),
+			"task "+t.GetTaskId().GetValue()+" "+stateName(t.GetState()), lastStatus(t).GetMessage())
 	}
 	return nil
 }
 
-// running returns the IDs of running tasks, the oldest first.
-func (x *describer) running(of func(*v1.Task) bool) string {
-	const few = 10
+// activeTaskIDs returns a comma-separated list of the active tasks that match, oldest first. A long
+// list is truncated.
+func (x *describer) activeTaskIDs(match func(*v1.Task) bool) string {
+	const maxShown = 10
 	var names []string
-	for _, t := range x.t.active {
-		if of(t) {
+	for _, t := range x.tasks.active {
+		if match(t) {
 			names = append(names, t.GetTaskId().GetValue())
 		}
 	}
-	if more := len(names) - few; more > 0 {
-		names = append(names[:few], fmt.Sprintf("%d more", more))
+	if more := len(names) - maxShown; more > 0 {
+		names = append(names[:maxShown], fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(names, ", ")
 }
@@ -309,9 +320,9 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 		return err
 	}
 	all := resp.GetGetAgents()
-	a, err := pick("agent", ref, "`mezzo agents`", all.GetAgents(), agentNames)
+	a, err := resolveRef("agent", ref, "`mezzo agents`", all.GetAgents(), agentNames)
 	if err != nil {
-		lost := meant(ref, all.GetUnreachableAgents(), func(u *master.Response_GetAgents_UnreachableAgent) (id, name string) {
+		lost := matchRef(ref, all.GetUnreachableAgents(), func(u *master.Response_GetAgents_UnreachableAgent) (id, name string) {
 			return u.GetAgentId().GetValue(), u.GetHostname()
 		})
 		if len(lost) == 0 {
@@ -323,24 +334,24 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 		return x.op.print(a)
 	}
 	id := a.GetAgentInfo().GetId()
-	here := func(t *v1.Task) bool { return t.GetAgentId().GetValue() == id.GetValue() }
+	onAgent := func(t *v1.Task) bool { return t.GetAgentId().GetValue() == id.GetValue() }
 	out := &description{}
-	out.fact("Agent", id.GetValue())
-	out.fact("Host", a.GetAgentInfo().GetHostname())
-	out.fact("Address", agentAddress(a))
-	out.fact("State", agentState(a))
+	out.addFact("Agent", id.GetValue())
+	out.addFact("Host", a.GetAgentInfo().GetHostname())
+	out.addFact("Address", agentAddress(a))
+	out.addFact("State", agentState(a))
 	if a.GetDrainInfo().GetState() == v1.DrainState_DRAINING {
-		out.fact("Draining", x.t.drainWaits(id))
+		out.addFact("Draining", x.tasks.drainBlockers(id))
 	}
-	out.fact("Version", a.GetVersion())
-	out.fact("Total", amountsText(scalars(a.GetTotalResources())))
-	out.fact("Allocated", amountsText(scalars(a.GetAllocatedResources())))
-	out.fact("Offered", amountsText(scalars(a.GetOfferedResources())))
-	out.fact("Tasks", x.running(here))
+	out.addFact("Version", a.GetVersion())
+	out.addFact("Total", amountsText(sumScalars(a.GetTotalResources())))
+	out.addFact("Allocated", amountsText(sumScalars(a.GetAllocatedResources())))
+	out.addFact("Offered", amountsText(sumScalars(a.GetOfferedResources())))
+	out.addFact("Tasks", x.activeTaskIDs(onAgent))
 	out.event(timeFromInfo(a.GetRegisteredTime()), "registered", "")
 	out.event(timeFromInfo(a.GetReregisteredTime()), "reregistered", "")
 	out.event(timeFromInfo(a.GetEstimatedDrainStartTime()), "drain started", "")
-	if err := x.taskEvents(ctx, out, &history.Query{}, here, id); err != nil {
+	if err := x.addTaskEvents(ctx, out, &history.Query{}, onAgent, id); err != nil {
 		return err
 	}
 	return out.print(x.d)
@@ -350,14 +361,14 @@ func (x *describer) unreachable(ctx context.Context, a *master.Response_GetAgent
 	if x.json {
 		return x.op.print(a)
 	}
-	here := func(t *v1.Task) bool { return t.GetAgentId().GetValue() == a.GetAgentId().GetValue() }
+	onAgent := func(t *v1.Task) bool { return t.GetAgentId().GetValue() == a.GetAgentId().GetValue() }
 	out := &description{}
-	out.fact("Agent", a.GetAgentId().GetValue())
-	out.fact("Host", a.GetHostname())
-	out.fact("State", "UNREACHABLE: its tasks may still run, and continue when it returns")
-	out.fact("Tasks", x.running(here))
+	out.addFact("Agent", a.GetAgentId().GetValue())
+	out.addFact("Host", a.GetHostname())
+	out.addFact("State", "UNREACHABLE: its tasks may still run, and continue when it returns")
+	out.addFact("Tasks", x.activeTaskIDs(onAgent))
 	out.event(timeFromInfo(a.GetUnreachableTime()), "unreachable", "")
-	if err := x.taskEvents(ctx, out, &history.Query{}, here, a.GetAgentId()); err != nil {
+	if err := x.addTaskEvents(ctx, out, &history.Query{}, onAgent, a.GetAgentId()); err != nil {
 		return err
 	}
 	return out.print(x.d)
@@ -370,10 +381,10 @@ func (x *describer) framework(ctx context.Context, ref string) error {
 		return err
 	}
 	live, ended := resp.GetGetFrameworks().GetFrameworks(), resp.GetGetFrameworks().GetCompletedFrameworks()
-	f, err := pick("framework", ref, "`mezzo frameworks --all`", live, frameworkNames)
-	over := errors.Is(err, errUnknown)
-	if over {
-		found := meant(ref, ended, frameworkNames)
+	f, err := resolveRef("framework", ref, "`mezzo frameworks --all`", live, frameworkNames)
+	completed := errors.Is(err, errUnknown)
+	if completed {
+		found := matchRef(ref, ended, frameworkNames)
 		if len(found) == 0 {
 			return err
 		}
@@ -386,23 +397,23 @@ func (x *describer) framework(ctx context.Context, ref string) error {
 		return x.op.print(f)
 	}
 	info := f.GetFrameworkInfo()
-	its := func(t *v1.Task) bool { return t.GetFrameworkId().GetValue() == info.GetId().GetValue() }
+	ofFramework := func(t *v1.Task) bool { return t.GetFrameworkId().GetValue() == info.GetId().GetValue() }
 	out := &description{}
-	out.fact("Framework", info.GetId().GetValue())
-	out.fact("Name", info.GetName())
-	out.fact("State", frameworkState(f, over))
-	out.fact("Roles", frameworkRoles(f))
-	out.fact("Principal", info.GetPrincipal())
-	out.fact("Host", info.GetHostname())
-	out.fact("Allocated", amountsText(scalars(f.GetAllocatedResources())))
-	out.fact("Offered", amountsText(scalars(f.GetOfferedResources())))
-	out.fact("Tasks", x.running(its))
+	out.addFact("Framework", info.GetId().GetValue())
+	out.addFact("Name", info.GetName())
+	out.addFact("State", frameworkState(f, completed))
+	out.addFact("Roles", frameworkRoles(f))
+	out.addFact("Principal", info.GetPrincipal())
+	out.addFact("Host", info.GetHostname())
+	out.addFact("Allocated", amountsText(sumScalars(f.GetAllocatedResources())))
+	out.addFact("Offered", amountsText(sumScalars(f.GetOfferedResources())))
+	out.addFact("Tasks", x.activeTaskIDs(ofFramework))
 	out.event(timeFromInfo(f.GetRegisteredTime()), "registered", "")
 	if again := timeFromInfo(f.GetReregisteredTime()); !again.Equal(timeFromInfo(f.GetRegisteredTime())) {
 		out.event(again, "subscribed again", "")
 	}
 	out.event(timeFromInfo(f.GetUnregisteredTime()), "ended", "")
-	if err := x.taskEvents(ctx, out, &history.Query{FrameworkId: info.GetId()}, its); err != nil {
+	if err := x.addTaskEvents(ctx, out, &history.Query{FrameworkId: info.GetId()}, ofFramework); err != nil {
 		return err
 	}
 	return out.print(x.d)

@@ -2,15 +2,15 @@
 // drain. They use only the public HTTP API, so any program can do what they do.
 //
 // Results go to stdout. Progress and errors go to stderr, and each such line begins with
-// "mezzo: ". -o json prints the answer of the API, in the JSON of Mesos, so that scripts and
-// tools for Mesos can read it. Three commands differ: quota prints the part that it shows,
-// logs an object per line of output, and run the status updates of its task, to stderr.
+// "mezzo: ". With -o json, a command prints the API's response as Mesos JSON, so that scripts and
+// tools for Mesos can read it. Three commands differ: quota prints only the quotas, logs prints
+// one object per line of output, and run prints its task's status updates to stderr.
 //
 // Exit codes:
 //
 //	0    success
 //	1    an error
-//	141  the reader of the output has ended, as in `mezzo ps | head`
+//	141  stdout is a broken pipe, as in `mezzo ps | head`
 //
 // `mezzo run` and `mezzo exec` return the exit code of their command instead, or:
 //
@@ -19,7 +19,11 @@
 //	127  the command does not exist
 //	130  the user interrupted it
 //
-// Which calls the commands make:
+// Most commands are built with operatorCommand and reach the leading master through an operator.
+// run and mpirun subscribe as frameworks instead (runFramework, mpiJob). Throughout the package,
+// a "ref" is what the user typed to name an object: an ID, an ID prefix or a name (see matchRef).
+//
+// The commands make these calls:
 //
 //	ps, logs, kill, drain   GET_STATE             master /api/v1
 //	ps -a, describe         GET_HISTORY           master /api/v1   (only in mezzo)

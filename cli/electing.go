@@ -14,37 +14,39 @@ import (
 	"mezzo/internal/pause"
 )
 
-// A master that does not lead sends callers to the leader, or answers 503 while
-// there is none: for half a second after a leader died. Commands wait for the next
-// leader. If no master is up there is nothing to wait for.
+// This file finds the leading master. A follower redirects requests to the leader, or responds with
+// 503 while there is no leader, which lasts about half a second after a leader dies. Commands retry
+// until the next leader is elected. They fail immediately if no master is up, unless they use
+// ZooKeeper, which may yet announce another master.
 
 const (
 	// electionPause is the time between two rounds of asking all masters.
 	electionPause = 200 * time.Millisecond
-	// silentRounds is how many rounds pass before a command prints what it waits for.
-	silentRounds = 5
+	// quietRounds is how many rounds pass before a command prints what it waits for.
+	quietRounds = 5
 	// DefaultPatience is how long a command waits for a leader.
 	DefaultPatience = 10 * time.Second
 )
 
-// round is the result of asking each master once, none of which led.
+// round records one unsuccessful pass over all masters in search of the leader.
 type round struct {
 	asked   []string
 	up      int   // how many of them answered
-	refused error // error of the last one that did not answer
+	dialErr error // error of the last one that did not answer
 }
 
-// note takes the error of the master at addr. It returns false if another master
-// would answer the same.
-func (r *round) note(addr string, err error) bool {
+// record records the error from the master at addr and reports whether to try another master. That
+// is the case after a network error, a redirect to a dead leader, or a 503 with Retry-After. Any
+// other error is final.
+func (r *round) record(addr string, err error) bool {
 	var status *statusError
-	var toDead *redirectError
+	var redirect *redirectError
 	var dial *net.OpError
 	switch {
-	case errors.As(err, &toDead), errors.As(err, &status) && status.status == http.StatusServiceUnavailable && status.retry:
+	case errors.As(err, &redirect), errors.As(err, &status) && status.status == http.StatusServiceUnavailable && status.retry:
 		r.up++
 	case errors.As(err, &dial):
-		r.refused = dial.Err
+		r.dialErr = dial.Err
 	default:
 		return false
 	}
@@ -60,25 +62,26 @@ func (r *round) String() string {
 	return fmt.Sprintf("%d of %d masters up", r.up, len(r.asked))
 }
 
-// ask calls at for one master after the other until the leader answers.
-func (o *operator) ask(ctx context.Context, at func(ctx context.Context, addr string) error) error {
+// withLeader calls send with the address of one master after another until the leader responds, and
+// returns the result of that call. While there is no leader, it retries for about o.leaderTimeout.
+func (o *operator) withLeader(ctx context.Context, send func(ctx context.Context, addr string) error) error {
 	ctx, cancel := context.WithTimeoutCause(login.ToMaster(ctx), answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
 	defer cancel()
 	for i := 0; ; i++ {
 		r := &round{}
-		if err := o.askEach(ctx, r, at); !errors.Is(err, errNoneLeads) {
+		if err := o.tryEachMaster(ctx, r, send); !errors.Is(err, errNoLeader) {
 			return err
 		}
-		lasts := i >= int(o.patience/electionPause)
+		timedOut := i >= int(o.leaderTimeout/electionPause)
 		switch {
-		case r.up == 0 && (lasts || !o.elected):
-			return fmt.Errorf("no master answers at %s (%w): start one with `mezzo local` or pass --master", strings.Join(r.asked, ", "), r.refused)
-		case lasts:
+		case r.up == 0 && (timedOut || !o.zooKeeper):
+			return fmt.Errorf("no master answers at %s (%w): start one with `mezzo local` or pass --master", strings.Join(r.asked, ", "), r.dialErr)
+		case timedOut:
 			return fmt.Errorf("%v, but none leads: more than half of the masters must run; `mezzo log status` shows their states", r)
-		case i == silentRounds && r.up > 0:
-			o.say("%v, electing a leader; retrying", r)
-		case i == silentRounds:
-			o.say("ZooKeeper names %s as the leader, but it does not answer; retrying", r.asked[0])
+		case i == quietRounds && r.up > 0:
+			o.progress("%v, electing a leader; retrying", r)
+		case i == quietRounds:
+			o.progress("ZooKeeper names %s as the leader, but it does not answer; retrying", r.asked[0])
 		}
 		if err := pause.For(ctx, electionPause); err != nil {
 			return err
@@ -86,26 +89,27 @@ func (o *operator) ask(ctx context.Context, at func(ctx context.Context, addr st
 	}
 }
 
-var errNoneLeads = errors.New("no master leads")
+var errNoLeader = errors.New("no master leads")
 
-// askEach asks each master once, until one gives a final answer.
-func (o *operator) askEach(ctx context.Context, r *round, at func(ctx context.Context, addr string) error) error {
+// tryEachMaster calls send for each master until it succeeds or returns a final error. It returns
+// errNoLeader once the detector comes back to a master that was already tried.
+func (o *operator) tryEachMaster(ctx context.Context, r *round, send func(ctx context.Context, addr string) error) error {
 	for addr := ""; ; {
 		next, err := o.masters.Detect(ctx, addr)
 		if err != nil {
 			return err
 		}
 		if addr = next; slices.Contains(r.asked, addr) {
-			return errNoneLeads
+			return errNoLeader
 		}
-		if err := at(ctx, addr); err == nil || !r.note(addr, err) {
+		if err := send(ctx, addr); err == nil || !r.record(addr, err) {
 			return err
 		}
 	}
 }
 
-// redirectError is a redirection to a master that does not answer: the leader
-// that died.
+// redirectError means that a request was redirected to a master that could not be reached, typically
+// a leader that has just died.
 type redirectError struct {
 	to  string
 	err error
@@ -115,23 +119,24 @@ func (e *redirectError) Error() string { return fmt.Sprintf("redirected to %s: %
 
 func (e *redirectError) Unwrap() error { return e.err }
 
-// outage is a time without a leading master. It is reported to the user only if it
-// lasts longer than an election. Not safe for concurrent use.
-type outage struct{ notice *time.Timer } // nil: there is a leader
+// outage tracks a period in which `mezzo run` or `mezzo mpirun` is disconnected from the leader. The
+// user is notified only if it lasts longer than a normal election. It is not safe for concurrent
+// use.
+type outage struct{ timer *time.Timer } // nil: there is a leader
 
 const electionTime = 3 * time.Second
 
-// begin calls report in the background unless over is called within electionTime.
+// begin calls report in the background unless end is called within electionTime.
 func (o *outage) begin(report func()) {
-	if o.notice == nil {
-		o.notice = time.AfterFunc(electionTime, report)
+	if o.timer == nil {
+		o.timer = time.AfterFunc(electionTime, report)
 	}
 }
 
-// over ends the outage, and calls report if begin has reported it.
-func (o *outage) over(report func()) {
-	if o.notice != nil && !o.notice.Stop() {
+// end ends the outage. It calls report only if the start of the outage was reported.
+func (o *outage) end(report func()) {
+	if o.timer != nil && !o.timer.Stop() {
 		report()
 	}
-	o.notice = nil
+	o.timer = nil
 }

@@ -28,14 +28,14 @@ func closedAddr(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// follower starts a master that does not lead. It knows no leader for the first requests, and
-// then redirects callers to leader.
-func follower(t *testing.T, unknown int, leader string) string {
+// follower starts a fake non-leading master and returns its address. leaderless is the number of
+// requests that it answers with 503, as during an election. It redirects later requests to leader.
+func follower(t *testing.T, leaderless int, leader string) string {
 	t.Helper()
-	var asked atomic.Int64
+	var requests atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // the test's own client wrote it
-		if asked.Add(1) <= int64(unknown) {
+		_, _ = io.Copy(io.Discard, r.Body) // the body is irrelevant
+		if requests.Add(1) <= int64(leaderless) {
 			w.Header().Set("Retry-After", "1")
 			http.Error(w, "no master leads at this moment", http.StatusServiceUnavailable)
 			return
@@ -47,9 +47,11 @@ func follower(t *testing.T, unknown int, leader string) string {
 	return s.Listener.Addr().String()
 }
 
+// TestWhileElecting checks that a command waits out an election, silently if the election is short
+// and with one progress message if it is long.
 func TestWhileElecting(t *testing.T) {
 	c := newCluster(t)
-	c.set(master.Call_GET_STATE, state)
+	c.set(master.Call_GET_STATE, clusterState)
 	dead := closedAddr(t)
 	masters := strings.Join([]string{dead, follower(t, 2, c.addr()), follower(t, 2, c.addr())}, ",")
 	r := execute(t, nil, "ps", "--master="+masters)
@@ -64,16 +66,17 @@ func TestWhileElecting(t *testing.T) {
 	}
 }
 
-// TestNoneLeads: the wait for a leader ends.
+// TestNoneLeads checks that a command gives up after Deps.Patience if masters are up but no leader
+// is elected.
 func TestNoneLeads(t *testing.T) {
 	dead := closedAddr(t)
-	for _, tc := range []struct{ masters, says string }{
+	for _, tc := range []struct{ masters, want string }{
 		{dead + "," + closedAddr(t) + "," + follower(t, 1<<30, ""), "1 of 3 masters up, but none leads: more than half of the masters must run"},
 		{follower(t, 0, dead), " up, but none leads"}, // redirected to the leader that died
 	} {
 		r := executeWith(t, cli.Deps{Patience: time.Millisecond}, "ps", "--master="+tc.masters)
-		if r.err == nil || !strings.Contains(r.err.Error(), tc.says) {
-			t.Errorf("error %v, want one that says %q", r.err, tc.says)
+		if r.err == nil || !strings.Contains(r.err.Error(), tc.want) {
+			t.Errorf("error %v, want an error containing %q", r.err, tc.want)
 		}
 	}
 }

@@ -34,6 +34,7 @@ const execExample = `  mezzo exec web -- cat /etc/hosts
   mezzo exec -it web sh
   mezzo exec -i web -- tar xf - < files.tar`
 
+// execCommand returns `mezzo exec`, which runs a command in the container of a running task.
 func execCommand(d Deps) *cobra.Command {
 	var interactive, tty bool
 	var user string
@@ -43,7 +44,7 @@ func execCommand(d Deps) *cobra.Command {
 		Short:             "Run a command inside a running task",
 		Long:              execLong,
 		Example:           execExample,
-		Args:              arguments(aTask, 1, math.MaxInt),
+		Args:              argCount(missingTask, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(false)),
 	}
 	f := cmd.Flags()
@@ -53,9 +54,10 @@ func execCommand(d Deps) *cobra.Command {
 	f.StringVar(&user, "user", "", "user to run as, `name or uid[:gid]` (default: the task's)")
 	f.StringArrayVarP(&env, "env", "e", nil, "set an environment variable, `KEY=VALUE`; KEY alone copies yours; can be repeated")
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return &ExitError{Code: codeNotRun, Err: FlagError(c, err)} })
-	// This does not use the function command: interrupts go to the session.
+	// Don't use operatorCommand here, because interrupts must be forwarded to the remote process
+	// instead of cancelling the context.
 	var o options
-	o.add(cmd, d)
+	o.addFlags(cmd, d)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		op, err := newOperator(o.master, d)
 		if err != nil {
@@ -78,7 +80,7 @@ func execCommand(d Deps) *cobra.Command {
 		if user != "" {
 			c.User = &user
 		}
-		code, err := runBeside(cmd.Context(), d, op, args[0], c, interactive, tty)
+		code, err := execInTask(cmd.Context(), d, op, args[0], c, interactive, tty)
 		var exit *ExitError
 		switch {
 		case errors.As(err, &exit):
@@ -94,11 +96,11 @@ func execCommand(d Deps) *cobra.Command {
 	return cmd
 }
 
-// terminalType returns the variable TERM: it tells programs what this terminal can do.
+// terminalType returns the "TERM=…" environment entry that describes the user's terminal.
 func terminalType(d Deps) string { return "TERM=" + cmp.Or(d.Env("TERM"), "xterm") }
 
 // runningContainer returns the container of a running task and a client of its agent.
-func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*agentCalls, *v1.ContainerID, error) {
+func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*agentClient, *v1.ContainerID, error) {
 	t, _, err := loadTasks(ctx, op)
 	if err != nil {
 		return nil, nil, err
@@ -113,15 +115,15 @@ func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*a
 	}
 	for i := len(x.GetStatuses()) - 1; i >= 0; i-- {
 		if id := x.GetStatuses()[i].GetContainerStatus().GetContainerId(); id != nil {
-			return &agentCalls{http: d.HTTP, addr: agentAddress(a)}, id, nil
+			return &agentClient{http: d.HTTP, addr: agentAddress(a)}, id, nil
 		}
 	}
 	return nil, nil, fmt.Errorf("task %s has no container yet: it is %s", x.GetTaskId().GetValue(), x.GetState())
 }
 
-// runBeside runs a command in a task's container and returns its exit code.
-func runBeside(ctx context.Context, d Deps, op *operator, ref string, c *v1.CommandInfo, interactive, tty bool) (int, error) {
-	calls, parent, err := runningContainer(ctx, d, op, ref)
+// execInTask runs a command in a task's container and returns its exit code.
+func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.CommandInfo, interactive, tty bool) (int, error) {
+	client, parent, err := runningContainer(ctx, d, op, ref)
 	if err != nil {
 		return 0, err
 	}
@@ -137,11 +139,11 @@ func runBeside(ctx context.Context, d Deps, op *operator, ref string, c *v1.Comm
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := &sideProcess{d: d, calls: calls, id: id, cancel: cancel, stop: make(chan struct{})}
+	s := &attachment{d: d, client: client, id: id, cancel: cancel, stop: make(chan struct{})}
 	defer s.end()
-	err = calls.stream(ctx, &agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: launch},
+	err = client.stream(ctx, &agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: launch},
 		d.Stdout, d.Stderr, func() { s.begin(ctx, interactive, keyboard) })
-	switch code := notRun(err); code {
+	switch code := launchFailureCode(err); code {
 	case 0:
 	case codeNotFound:
 		return 0, &ExitError{code, fmt.Errorf("%s: not found in task %s", c.GetValue(), ref)}
@@ -152,7 +154,7 @@ func runBeside(ctx context.Context, d Deps, op *operator, ref string, c *v1.Comm
 	if err != nil {
 		return 0, err
 	}
-	return calls.wait(ctx, id)
+	return client.wait(ctx, id)
 }
 
 const (
@@ -160,9 +162,10 @@ const (
 	codeNotExecutable = 126
 )
 
-// notRun returns the exit code of a shell for a command that can't run: 126 or 127. It
-// returns 0 if err has another cause.
-func notRun(err error) int {
+// launchFailureCode maps the agent's error for a command that could not be started to a shell's exit
+// code, 126 or 127. It returns 0 for any other error and for nil. The strings that it matches must
+// stay in sync with containerizer/errors.go.
+func launchFailureCode(err error) int {
 	var status *statusError
 	switch {
 	case !errors.As(err, &status):
@@ -174,42 +177,47 @@ func notRun(err error) int {
 	return 0
 }
 
-// sideProcess is a process that runs beside a task, connected to this terminal or stdin.
-type sideProcess struct {
-	d      Deps
-	calls  *agentCalls
-	id     *v1.ContainerID
-	cancel context.CancelFunc
-	stop   chan struct{}
-	undo   []func()
+// attachment forwards local input (stdin, terminal resizes and interrupts) to a process in a
+// container. `mezzo exec` and `mezzo run -i` use it. The process's output is handled separately, by
+// agentClient.stream.
+type attachment struct {
+	d        Deps
+	client   *agentClient
+	id       *v1.ContainerID
+	cancel   context.CancelFunc // aborts the session; required only if begin is called
+	stop     chan struct{}      // closed by end
+	cleanups []func()
 }
 
-func (s *sideProcess) end() {
+// end stops forwarding interrupts and resizes, and restores the terminal.
+func (s *attachment) end() {
 	close(s.stop)
-	for _, f := range s.undo {
+	for _, f := range s.cleanups {
 		f()
 	}
 }
 
-// begin connects the keyboard, or stdin, and signals.
-func (s *sideProcess) begin(ctx context.Context, interactive bool, keyboard Keyboard) {
-	go s.interrupts(ctx)
+// begin starts forwarding both interrupts and input.
+func (s *attachment) begin(ctx context.Context, interactive bool, keyboard Keyboard) {
+	go s.forwardInterrupts(ctx)
 	s.connect(ctx, interactive, keyboard)
 }
 
-// connect connects the keyboard, or stdin.
-func (s *sideProcess) connect(ctx context.Context, interactive bool, keyboard Keyboard) {
-	in, err := s.calls.attachInput(ctx, s.id, func(error) {})
+// connect opens the process's stdin. If keyboard is not nil, it switches the terminal to raw mode
+// and forwards resizes. If interactive is true, it forwards the local stdin. If neither applies, the
+// process gets EOF immediately.
+func (s *attachment) connect(ctx context.Context, interactive bool, keyboard Keyboard) {
+	in, err := s.client.attachInput(ctx, s.id, func(error) {})
 	if err != nil {
 		return // the process has ended
 	}
 	if keyboard != nil {
 		restore, err := keyboard.Raw()
 		if err == nil {
-			s.undo = append(s.undo, restore)
+			s.cleanups = append(s.cleanups, restore)
 		}
 		resized, stop := keyboard.Resized()
-		s.undo = append(s.undo, stop)
+		s.cleanups = append(s.cleanups, stop)
 		go func() {
 			for range resized {
 				if columns, rows := keyboard.Size(); in.resize(columns, rows) != nil {
@@ -220,15 +228,15 @@ func (s *sideProcess) connect(ctx context.Context, interactive bool, keyboard Ke
 	}
 	switch {
 	case interactive && s.d.Stdin != nil:
-		go s.copy(in)
+		go s.copyStdin(in)
 	case keyboard == nil:
-		in.end()
+		in.sendEOF()
 	}
 }
 
-// copy sends stdin to the process until stdin ends, and then ends the process's stdin. It
-// may outlive the session: a read from a terminal can't be cancelled.
-func (s *sideProcess) copy(in *input) {
+// copyStdin copies the local stdin to the process and then sends EOF. It may outlive the session,
+// because a read from a terminal can't be cancelled.
+func (s *attachment) copyStdin(in *stdinStream) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := s.d.Stdin.Read(buf)
@@ -238,14 +246,14 @@ func (s *sideProcess) copy(in *input) {
 			}
 		}
 		if err != nil {
-			in.end()
+			in.sendEOF()
 			return
 		}
 	}
 }
 
-// interrupts sends the first interrupt to the process, and ends the session at the second.
-func (s *sideProcess) interrupts(ctx context.Context) {
+// forwardInterrupts sends the first interrupt to the process, and ends the session at the second.
+func (s *attachment) forwardInterrupts(ctx context.Context) {
 	for n := 0; ; n++ {
 		select {
 		case <-s.d.Interrupts:
@@ -256,7 +264,7 @@ func (s *sideProcess) interrupts(ctx context.Context) {
 			s.cancel()
 			return
 		}
-		if err := s.calls.signal(ctx, s.id, int32(syscall.SIGINT)); err != nil {
+		if err := s.client.signal(ctx, s.id, int32(syscall.SIGINT)); err != nil {
 			s.cancel()
 			return
 		}
@@ -269,15 +277,15 @@ func attachCommand(d Deps) *cobra.Command {
 		Short: "Print the new output of a task until it ends",
 		Long: "Print the new output of a task until it ends. For earlier output, use mezzo logs.\n\n" +
 			"TASK is an ID, the beginning of an ID, or a name.",
-		Args:              arguments(aTask, 1, 1),
+		Args:              argCount(missingTask, 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(false)),
 	}
-	return command(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
-		calls, id, err := runningContainer(ctx, d, op, args[0])
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
+		client, id, err := runningContainer(ctx, d, op, args[0])
 		if err != nil {
 			return err
 		}
-		return calls.stream(ctx, &agent.Call{
+		return client.stream(ctx, &agent.Call{
 			Type: agent.Call_ATTACH_CONTAINER_OUTPUT.Enum(), AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: id},
 		}, d.Stdout, d.Stderr, nil)
 	})

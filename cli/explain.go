@@ -32,6 +32,8 @@ const explainExample = `  mezzo explain spark
   mezzo explain spark --role=eng/web
   mezzo explain 4f2c81d0 --agent=host1`
 
+// explainCommand returns `mezzo explain`. The master works out why a framework gets no offers
+// (EXPLAIN, a mezzo extension of the operator API), and the command formats the result.
 func explainCommand(d Deps) *cobra.Command {
 	var role, agent string
 	cmd := &cobra.Command{
@@ -39,14 +41,14 @@ func explainCommand(d Deps) *cobra.Command {
 		Short:             "Show why a framework gets no offers",
 		Long:              explainLong,
 		Example:           explainExample,
-		Args:              arguments(aFramework, 1, 1),
+		Args:              argCount(missingFramework, 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, frameworkIDs),
 	}
 	cmd.Flags().StringVar(&role, "role", "", "only for this `role` (default: all roles of the framework)")
 	cmd.Flags().StringVar(&agent, "agent", "", "only for this `agent` (default: all agents)")
 	completeFlag(cmd, d, "role", roleNames)
 	completeFlag(cmd, d, "agent", agentIDs)
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		f, waiting, err := findWaiting(ctx, op, args[0])
 		if err != nil {
 			return err
@@ -63,7 +65,7 @@ func explainCommand(d Deps) *cobra.Command {
 			return err
 		}
 		if agent != "" {
-			a, err := pick("agent", agent, "`mezzo agents`", agents, agentNames)
+			a, err := resolveRef("agent", agent, "`mezzo agents`", agents, agentNames)
 			if err != nil {
 				return err
 			}
@@ -77,8 +79,8 @@ func explainCommand(d Deps) *cobra.Command {
 			return op.print(resp.GetExplain())
 		}
 		x := explanation{now: d.Now(), framework: f, answer: resp.GetExplain(), hosts: make(map[string]string, len(agents))}
-		if w := wishOf(f, waiting); w.tasks > 0 {
-			x.waits = fmt.Sprintf("It waits for %s: %s.", amountsText(w.want), w.unmet(ctx, op, agents))
+		if w := demandOf(f, waiting); w.tasks > 0 {
+			x.waitReason = fmt.Sprintf("It waits for %s: %s.", amountsText(w.want), w.whyUnmet(ctx, op, agents))
 		}
 		for _, a := range agents {
 			id, host := agentNames(a)
@@ -100,41 +102,41 @@ func checkSubscribed(f *master.Response_GetFrameworks_Framework, ref, role strin
 	return fmt.Errorf("framework %q: is not subscribed in role %q; it is in %s", ref, role, strings.Join(roles, ", "))
 }
 
-// explanation is the answer to EXPLAIN, for people to read.
+// explanation formats an EXPLAIN response for the user.
 type explanation struct {
-	now       time.Time
-	framework *master.Response_GetFrameworks_Framework
-	answer    *master.Response_Explain
-	hosts     map[string]string // host names by agent
-	waits     string            // what its tasks wait for, and why; "" if none waits
+	now        time.Time
+	framework  *master.Response_GetFrameworks_Framework
+	answer     *master.Response_Explain
+	hosts      map[string]string // host names by agent
+	waitReason string            // what its tasks wait for, and why; "" if none waits
 }
 
 func (x *explanation) print(w io.Writer) error {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "%s (%s) is %s and %s.\n", oneLine(x.answer.GetName()), x.answer.GetFrameworkId().GetValue(),
-		frameworkState(x.framework, false), x.holds())
-	if x.waits != "" {
-		fmt.Fprintln(&b, x.waits)
+		frameworkState(x.framework, false), x.offersText())
+	if x.waitReason != "" {
+		fmt.Fprintln(&b, x.waitReason)
 	}
 	for _, s := range x.answer.GetStandings() {
 		b.WriteByte('\n')
-		if err := x.standing(&b, s); err != nil {
+		if err := x.printRole(&b, s); err != nil {
 			return err
 		}
 	}
 	if len(x.answer.GetHolders()) > 0 {
 		b.WriteString("\nThese frameworks use the agents that have nothing left:\n")
-		if err := x.holders(&b); err != nil {
+		if err := x.printHolders(&b); err != nil {
 			return err
 		}
 	}
-	x.advise(&b)
+	x.printAdvice(&b)
 	_, err := b.WriteTo(w)
 	return err
 }
 
-// advise prints what to do about each kind of reason in the answer.
-func (x *explanation) advise(b *bytes.Buffer) {
+// printAdvice prints what to do about each kind of reason in the answer.
+func (x *explanation) printAdvice(b *bytes.Buffer) {
 	var printed []string
 	for _, s := range x.answer.GetStandings() {
 		for _, r := range s.GetReasons() {
@@ -151,23 +153,25 @@ func (x *explanation) advise(b *bytes.Buffer) {
 	}
 }
 
-// holds describes the outstanding offers of the framework.
-func (x *explanation) holds() string {
+// offersText describes the outstanding offers of the framework.
+func (x *explanation) offersText() string {
 	n := x.answer.GetOffersHeld()
 	if n == 0 {
 		return "holds no offers"
 	}
-	text := fmt.Sprintf("holds %s", counted(n, "offer"))
+	text := fmt.Sprintf("holds %s", pluralize(n, "offer"))
 	if since := age(x.now, timeFromInfo(x.answer.GetOldestOffer())); since != "" {
 		text += ", the oldest for " + since
 	}
-	if what := amountsText(scalars(x.framework.GetOfferedResources())); what != "" {
+	if what := amountsText(sumScalars(x.framework.GetOfferedResources())); what != "" {
 		text += ": " + what
 	}
 	return text
 }
 
-func (x *explanation) standing(b *bytes.Buffer, s *master.Response_Explain_Standing) error {
+// printRole prints the section for one of the framework's roles: the role's dominant share, the
+// framework's resource requests, and the reasons why agents are not offered.
+func (x *explanation) printRole(b *bytes.Buffer, s *master.Response_Explain_Standing) error {
 	share := "has nothing"
 	if s.GetTotal() > 0 {
 		name := s.GetDominant()
@@ -184,7 +188,7 @@ func (x *explanation) standing(b *bytes.Buffer, s *master.Response_Explain_Stand
 		if r.AgentId != nil {
 			where = "of " + x.host(r.GetAgentId())
 		}
-		fmt.Fprintf(b, "It asks for %s %s.\n", amountsText(scalars(r.GetResources())), where)
+		fmt.Fprintf(b, "It asks for %s %s.\n", amountsText(sumScalars(r.GetResources())), where)
 	}
 	if len(s.GetReasons()) == 0 {
 		fmt.Fprintf(b, "It gets nothing: %s\n", noAgent)
@@ -202,8 +206,9 @@ func (x *explanation) standing(b *bytes.Buffer, s *master.Response_Explain_Stand
 	return t.flush()
 }
 
-// kind is all reasons of one kind, with different details.
-type kind struct {
+// reasonGroup collects the reasons that have the same kind (their Why field, such as "quota limit")
+// and differ only in their details.
+type reasonGroup struct {
 	why      string
 	agents   int
 	shown    []*master.Response_Explain_Reason // the first few
@@ -213,31 +218,32 @@ type kind struct {
 
 // byKind groups reasons by kind, the most frequent kind first. There can be as many
 // different details as agents, so it keeps only a few of each kind.
-func (x *explanation) byKind(reasons []*master.Response_Explain_Reason) []*kind {
-	const few = 3
-	var out []*kind
+func (x *explanation) byKind(reasons []*master.Response_Explain_Reason) []*reasonGroup {
+	const maxShown = 3
+	var out []*reasonGroup
 	for _, r := range reasons {
-		i := slices.IndexFunc(out, func(k *kind) bool { return k.why == r.GetWhy() })
+		i := slices.IndexFunc(out, func(k *reasonGroup) bool { return k.why == r.GetWhy() })
 		if i < 0 {
 			i = len(out)
-			out = append(out, &kind{why: r.GetWhy()})
+			out = append(out, &reasonGroup{why: r.GetWhy()})
 		}
 		k := out[i]
 		k.agents += int(r.GetAgents())
-		if len(k.shown) < few {
+		if len(k.shown) < maxShown {
 			k.shown = append(k.shown, r)
 			continue
 		}
 		k.more += int(r.GetAgents())
-		if len(k.examples) < few {
+		if len(k.examples) < maxShown {
 			k.examples = append(k.examples, x.host(r.GetExample()))
 		}
 	}
-	slices.SortStableFunc(out, func(a, b *kind) int { return cmp.Compare(b.agents, a.agents) })
+	slices.SortStableFunc(out, func(a, b *reasonGroup) int { return cmp.Compare(b.agents, a.agents) })
 	return out
 }
 
-// advice is what an operator can do about each kind of reason.
+// advice maps each kind of reason to what an operator can do about it. The keys must match the Why
+// strings that the master sends.
 var advice = map[string]string{
 	"framework disconnected": "start it, or look at its log",
 	"suppressed":             "the framework asked for no offers; it gets some again after it sends REVIVE",
@@ -265,7 +271,9 @@ func (x *explanation) detail(r *master.Response_Explain_Reason) string {
 	return text
 }
 
-func (x *explanation) holders(b *bytes.Buffer) error {
+// printHolders prints the frameworks whose tasks or offers occupy the agents that have no free
+// resources.
+func (x *explanation) printHolders(b *bytes.Buffer) error {
 	t := newTable(b, "NAME", "AGENTS", "OFFERS", "OLDEST", "TASKS", "FRAMEWORK")
 	for _, h := range x.answer.GetHolders() {
 		name := h.GetName()
@@ -278,13 +286,13 @@ func (x *explanation) holders(b *bytes.Buffer) error {
 	return t.flush()
 }
 
-// host returns the name of an agent for people to read.
+// host returns an agent's host name, or its ID if the host name is unknown.
 func (x *explanation) host(id *v1.AgentID) string {
 	return cmp.Or(x.hosts[id.GetValue()], id.GetValue())
 }
 
-// counted returns, for example, "1 offer" or "2 offers".
-func counted(n uint32, what string) string {
+// pluralize returns, for example, "1 offer" or "2 offers".
+func pluralize(n uint32, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}

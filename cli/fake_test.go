@@ -30,39 +30,42 @@ import (
 // now is the time at which commands run in tests, in seconds since the epoch.
 const now = 1_800_000_000
 
-// cluster is a fake master and a fake agent.
+// cluster is a single HTTP server that acts as both master and agent for the tests of this package.
+// A test installs canned responses with set and executes a command with run. Tests of `mezzo run`
+// also set script, which plays the master's side of the scheduler API.
 type cluster struct {
 	t      *testing.T
 	server *httptest.Server
 
-	mu      sync.Mutex
-	answers map[master.Call_Type]string // operator calls: the response in JSON
-	refuse  map[master.Call_Type]string // operator calls that fail: the message of a 404, or of a 409 if it begins with that
-	other   master.Response_Type        // the type of all answers instead of the right one, if set
-	got     []*master.Call
-	roles   string            // the master's /roles
-	state   string            // the agent's /state
-	files   map[string]string // the agent's files, by path
+	mu        sync.Mutex
+	answers   map[master.Call_Type]string // canned JSON responses to operator calls
+	refuse    map[master.Call_Type]string // error messages of calls that fail with 404, or with 409 if prefixed by "409 "
+	wrongType master.Response_Type        // if set, overrides the type of every response
+	got       []*master.Call              // operator calls received so far
+	roles     string                      // the master's /roles
+	state     string                      // the agent's /state
+	files     map[string]string           // the agent's files, by path
 
-	// play is what the master does after a scheduler has subscribed.
-	play   func(*stage)
-	called chan *wire.Call // the scheduler's calls
+	// script runs in the HTTP handler of each SUBSCRIBE call, after SUBSCRIBED has been sent.
+	script         func(*subscription)
+	schedulerCalls chan *wire.Call // the scheduler's calls
 }
 
-// stage is the connection to one scheduler.
-type stage struct {
+// subscription is the fake master's side of a scheduler's event stream. Scripts use it to send
+// events and to wait for calls.
+type subscription struct {
 	c   *cluster
 	w   *recordio.Writer
 	f   http.Flusher
 	ctx context.Context
 
-	framework *v1.FrameworkInfo // as it subscribed
+	framework *v1.FrameworkInfo // from the SUBSCRIBE call
 }
 
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{
 		t: t, answers: make(map[master.Call_Type]string), refuse: make(map[master.Call_Type]string),
-		files: make(map[string]string), called: make(chan *wire.Call, 100),
+		files: make(map[string]string), schedulerCalls: make(chan *wire.Call, 100),
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /api/v1", c.operator)
@@ -87,6 +90,8 @@ func (c *cluster) set(t master.Call_Type, text string) {
 	c.answers[t] = strings.ReplaceAll(text, "AGENT", c.addr())
 }
 
+// operator serves the operator API. It records each call and replies with the canned error or
+// response, or with an empty response if there is neither.
 func (c *cluster) operator(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	call := &master.Call{}
@@ -114,8 +119,8 @@ func (c *cluster) operator(w http.ResponseWriter, r *http.Request) {
 		c.t.Errorf("canned answer: %v", err)
 	}
 	resp.Type = master.Response_Type(master.Response_Type_value[call.GetType().String()]).Enum()
-	if c.other != master.Response_UNKNOWN {
-		resp.Type = c.other.Enum()
+	if c.wrongType != master.Response_UNKNOWN {
+		resp.Type = c.wrongType.Enum()
 	}
 	b, _ := codec.Protobuf.Marshal(resp)
 	_, _ = w.Write(b)
@@ -132,12 +137,14 @@ func (c *cluster) download(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Time{}, strings.NewReader(text))
 }
 
+// write appends text to a file on the fake agent, creating the file if necessary.
 func (c *cluster) write(path, text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.files[path] += text
 }
 
+// scheduler serves the scheduler API. It runs c.script for SUBSCRIBE and queues all other calls.
 func (c *cluster) scheduler(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	call := &wire.Call{}
@@ -146,18 +153,22 @@ func (c *cluster) scheduler(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if call.GetType() != wire.Call_SUBSCRIBE {
-		c.called <- call // before the answer, so that calls stay in order
+		c.schedulerCalls <- call // before the answer, so that calls stay in order
 		w.WriteHeader(http.StatusAccepted)
 		return
 	}
 	w.Header().Set("Mesos-Stream-Id", "s")
-	s := &stage{c: c, w: recordio.NewWriter(w), f: w.(http.Flusher), ctx: r.Context(), framework: call.GetSubscribe().GetFrameworkInfo()}
-	s.send(&wire.Event{Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{FrameworkId: &v1.FrameworkID{Value: proto.String("fw")}}})
-	c.play(s)
+	s := &subscription{
+		c: c, w: recordio.NewWriter(w), f: w.(http.Flusher), ctx: r.Context(), framework: call.GetSubscribe().GetFrameworkInfo(),
+	}
+	s.send(&wire.Event{
+		Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{FrameworkId: &v1.FrameworkID{Value: proto.String("fw")}},
+	})
+	c.script(s)
 	<-s.ctx.Done()
 }
 
-func (s *stage) send(ev *wire.Event) {
+func (s *subscription) send(ev *wire.Event) {
 	b, err := codec.Protobuf.Marshal(ev)
 	if err != nil {
 		s.c.t.Error(err)
@@ -167,7 +178,7 @@ func (s *stage) send(ev *wire.Event) {
 }
 
 // offer offers resources of the agent a1 on host1.
-func (s *stage) offer(id string, cpus, mem float64) {
+func (s *subscription) offer(id string, cpus, mem float64) {
 	scalar := func(name string, v float64) *v1.Resource {
 		return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &v}}
 	}
@@ -178,9 +189,10 @@ func (s *stage) offer(id string, cpus, mem float64) {
 	}}}})
 }
 
-// next waits for a call of a type. It skips SUPPRESS.
-func (s *stage) next(want wire.Call_Type) *wire.Call {
-	for call := s.any(); ; call = s.any() {
+// expect waits for a call of the given type and returns it, or nil if the client disconnects. Any
+// other call except SUPPRESS fails the test.
+func (s *subscription) expect(want wire.Call_Type) *wire.Call {
+	for call := s.nextCall(); ; call = s.nextCall() {
 		if call.GetType() == want || call == nil {
 			return call
 		}
@@ -190,15 +202,15 @@ func (s *stage) next(want wire.Call_Type) *wire.Call {
 	}
 }
 
-// any returns the next call; nil after the client has disconnected.
-func (s *stage) any() *wire.Call {
+// nextCall returns the next call; nil after the client has disconnected.
+func (s *subscription) nextCall() *wire.Call {
 	select {
-	case call := <-s.c.called:
+	case call := <-s.c.schedulerCalls:
 		return call
 	case <-s.ctx.Done():
 	}
 	select {
-	case call := <-s.c.called:
+	case call := <-s.c.schedulerCalls:
 		return call
 	default:
 		return nil
@@ -206,7 +218,7 @@ func (s *stage) any() *wire.Call {
 }
 
 // update sends a status update. change, if not nil, edits it first.
-func (s *stage) update(task *v1.TaskID, state v1.TaskState, change func(*v1.TaskStatus)) {
+func (s *subscription) update(task *v1.TaskID, state v1.TaskState, change func(*v1.TaskStatus)) {
 	status := &v1.TaskStatus{TaskId: task, State: state.Enum(), AgentId: &v1.AgentID{Value: proto.String("a1")}, Uuid: []byte(state.String())}
 	if change != nil {
 		change(status)
@@ -215,9 +227,9 @@ func (s *stage) update(task *v1.TaskID, state v1.TaskState, change func(*v1.Task
 }
 
 // launch sends an offer, waits for ACCEPT, and creates the task's sandbox on the agent.
-func (s *stage) launch() *v1.TaskInfo {
+func (s *subscription) launch() *v1.TaskInfo {
 	s.offer("o1", 4, 1024)
-	ops := s.next(wire.Call_ACCEPT).GetAccept().GetOperations()
+	ops := s.expect(wire.Call_ACCEPT).GetAccept().GetOperations()
 	if len(ops) == 0 {
 		return &v1.TaskInfo{}
 	}
@@ -285,7 +297,7 @@ func executeWith(t *testing.T, d cli.Deps, args ...string) result {
 		r.code = 1
 	}
 	if ctx.Err() != nil {
-		t.Fatalf("mezzo %s does not end; stderr:\n%s", strings.Join(args, " "), r.stderr)
+		t.Fatalf("mezzo %s timed out; stderr:\n%s", strings.Join(args, " "), r.stderr)
 	}
 	return r
 }

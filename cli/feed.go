@@ -14,15 +14,18 @@ import (
 	"mezzo/api/mesos/v1/agent"
 )
 
-// Tasks of the Mesos API have no stdin unless they have a terminal. That does not suit
-// data: it ends at a Ctrl-D and mixes stdout with stderr. So `mezzo run -i` makes the
-// task's command read a named pipe in its sandbox, and a second process beside it
-// copies this stdin into that pipe. The image has to have sh, mkfifo and cat.
+// This file implements `mezzo run -i` without --tty. In the Mesos API, a task has a stdin only if
+// it has a terminal, and a terminal is unsuitable for piping data because it treats Ctrl-D as EOF
+// and merges stdout and stderr. The task's command therefore reads from a named pipe in its
+// sandbox, and a second process in its container copies the local stdin into that pipe. The image
+// must contain sh, mkfifo and cat.
 
 const (
-	// readPipe runs "$0" with its arguments.
+	// readPipe is the script that wraps the task's command. It creates the pipe and executes the
+	// command ("$0" "$@") with the pipe as stdin.
 	readPipe = `mkfifo -m 600 "$MESOS_SANDBOX/.stdin" && exec "$0" "$@" < "$MESOS_SANDBOX/.stdin"`
-	// fillPipe waits until the pipe exists.
+	// fillPipe is the script of the second process. It waits for the pipe to appear, copies its own
+	// stdin into it, and removes it.
 	fillPipe = `until [ -p "$MESOS_SANDBOX/.stdin" ]; do sleep 0.1; done; cat > "$MESOS_SANDBOX/.stdin"; rm -f "$MESOS_SANDBOX/.stdin"`
 )
 
@@ -31,10 +34,10 @@ func fromPipe(command []string) []string {
 	return append([]string{"sh", "-c", readPipe}, command...)
 }
 
-// feed copies this process's stdin to the task until one of them ends. If the connection
-// breaks, it kills the task, which would otherwise take that for the end of the data.
-func (f *runFramework) feed(ctx context.Context, m *member) {
-	ctx, cancel := m.whileDraining(ctx)
+// feedStdin copies the local stdin to the task until EOF or until the task exits. If the connection
+// breaks, it kills the task, which would otherwise mistake the truncated input for complete.
+func (f *runFramework) feedStdin(ctx context.Context, m *member) {
+	ctx, cancel := m.drainContext(ctx)
 	defer cancel()
 	err := f.copyInput(ctx, m)
 	if err == nil {
@@ -43,24 +46,26 @@ func (f *runFramework) feed(ctx context.Context, m *member) {
 	select {
 	case <-m.ended: // then the input failed because the task ended
 	case <-ctx.Done():
-	case <-time.After(endNotice):
-		f.giveUp(ctx, fmt.Errorf("send stdin to task %s: %w", m.id(), err))
+	case <-time.After(statusTimeout):
+		f.abort(ctx, fmt.Errorf("send stdin to task %s: %w", m.id(), err))
 	}
 }
 
-// endNotice is how long the status update may take after a task's processes have ended.
-const endNotice = 5 * time.Second
+// statusTimeout is how long feedStdin waits after an error for a terminal status update, which would
+// show that the task has simply exited.
+const statusTimeout = 5 * time.Second
 
+// copyInput runs fillPipe in m's container, connected to the local stdin.
 func (f *runFramework) copyInput(ctx context.Context, m *member) error {
 	a, err := f.agentOf(ctx, m)
 	if err != nil {
 		return err
 	}
-	calls := &agentCalls{http: f.d.HTTP, addr: agentAddress(a)}
+	client := &agentClient{http: f.d.HTTP, addr: agentAddress(a)}
 	id := newSessionID(m.container)
-	s := &sideProcess{d: f.d, calls: calls, id: id, stop: make(chan struct{})}
+	s := &attachment{d: f.d, client: client, id: id, stop: make(chan struct{})}
 	defer s.end()
-	return calls.stream(ctx, &agent.Call{
+	return client.stream(ctx, &agent.Call{
 		Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(),
 		LaunchNestedContainerSession: &agent.Call_LaunchNestedContainerSession{
 			ContainerId: id,

@@ -12,12 +12,12 @@ import (
 	"mezzo/internal/spell"
 )
 
-// Readers of the API's JSON skip unknown fields, as in Mesos: programs rely on it. In a
-// file that a person wrote that is dangerous: a task with "image" at the wrong place
-// would run without an image.
+// This file checks the file of `mezzo run --group` for unknown fields. The API's JSON decoder
+// ignores them, as Mesos does, and programs rely on that. In a hand-written file, however, it would
+// hide mistakes: a task with "image" in the wrong place would run without an image.
 
-// elsewhere maps field names of other tools to the way the API writes them.
-var elsewhere = map[string]string{
+// fieldHints maps field names that users know from other tools to their equivalent in a TaskInfo.
+var fieldHints = map[string]string{
 	"image":       imageField,
 	"cpus":        `"resources": [{"name": "cpus", "type": "SCALAR", "scalar": {"value": 0.5}}]`,
 	"mem":         `"resources": [{"name": "mem", "type": "SCALAR", "scalar": {"value": 64}}] (MiB)`,
@@ -27,12 +27,13 @@ var elsewhere = map[string]string{
 	"args":        `"command": {"shell": false, "value": "ls", "arguments": ["ls", "-l"]}`,
 }
 
-// checkFields returns an error for the first field of value, the JSON of a message,
-// that the message does not have. path is where value stands in the file.
+// checkFields recursively compares value, a JSON object or an array of objects, with the message
+// descriptor, and returns an error for the first unknown field. path is the location of value in the
+// file, such as "tasks[0].command".
 func checkFields(path string, value json.RawMessage, message protoreflect.MessageDescriptor) error {
-	var many []json.RawMessage
-	if json.Unmarshal(value, &many) == nil {
-		for i, v := range many {
+	var elements []json.RawMessage
+	if json.Unmarshal(value, &elements) == nil {
+		for i, v := range elements {
 			if err := checkFields(fmt.Sprintf("%s[%d]", path, i), v, message); err != nil {
 				return err
 			}
@@ -63,8 +64,8 @@ func unknownField(path, name string, message protoreflect.MessageDescriptor) err
 	if path == "" {
 		where = "the file"
 	}
-	if right := elsewhere[name]; right != "" && message.Name() == "TaskInfo" {
-		return fmt.Errorf("%s has no field %q; write %s", where, name, right)
+	if hint := fieldHints[name]; hint != "" && message.Name() == "TaskInfo" {
+		return fmt.Errorf("%s has no field %q; write %s", where, name, hint)
 	}
 	var known []string
 	for i := range message.Fields().Len() {

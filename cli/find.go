@@ -10,9 +10,10 @@ import (
 	"mezzo/internal/spell"
 )
 
-// meant returns the elements of pool that ref identifies: the one with that ID, else all
-// with that name, else all whose IDs begin with ref.
-func meant[T any](ref string, pool []T, names func(T) (id, name string)) []T {
+// matchRef returns the elements of pool that match ref, which is what the user typed to name a task,
+// an agent or a framework. It tries an exact ID, then an exact name, then an ID prefix, and returns
+// the matches of the first rule that has any. names returns an element's ID and name.
+func matchRef[T any](ref string, pool []T, names func(T) (id, name string)) []T {
 	for _, rule := range []func(id, name string) bool{
 		func(id, _ string) bool { return id == ref },
 		func(_, name string) bool { return name == ref },
@@ -31,30 +32,31 @@ func meant[T any](ref string, pool []T, names func(T) (id, name string)) []T {
 	return nil
 }
 
-// one returns the only element of found, or the zero T if there is none. If there are
+// atMostOne returns the only element of found, or the zero T if there is none. If there are
 // several, it returns an error that lists them.
-func one[T any](kind, ref string, found []T, names func(T) (id, name string)) (x T, err error) {
+func atMostOne[T any](kind, ref string, found []T, names func(T) (id, name string)) (x T, err error) {
 	switch len(found) {
 	case 0:
 		return x, nil
 	case 1:
 		return found[0], nil
 	}
-	const few = 8
+	const maxShown = 8
 	var ids []string
-	for _, x := range found[:min(len(found), few)] {
+	for _, x := range found[:min(len(found), maxShown)] {
 		id, _ := names(x)
 		ids = append(ids, id)
 	}
-	if more := len(found) - few; more > 0 {
+	if more := len(found) - maxShown; more > 0 {
 		ids = append(ids, fmt.Sprintf("%d more", more))
 	}
 	return x, fmt.Errorf("%s %q: matches several: %s; use one of these", kind, ref, strings.Join(ids, ", "))
 }
 
-// unknown returns the error for a ref that identifies nothing in pool. list is the command
-// that lists what exists.
-func unknown[T any](kind, ref, list string, pool []T, names func(T) (id, name string)) error {
+// unknownRefError returns the error for a ref that matches nothing in pool, with a "did you mean"
+// suggestion if possible. kind is a noun such as "agent", and listCmd is the command that lists
+// objects of that kind.
+func unknownRefError[T any](kind, ref, listCmd string, pool []T, names func(T) (id, name string)) error {
 	var known []string
 	for _, x := range pool {
 		id, name := names(x)
@@ -68,12 +70,12 @@ func unknown[T any](kind, ref, list string, pool []T, names func(T) (id, name st
 		guess = strconv.Quote(guess)
 	}
 	if guess != "" {
-		return &unknownError{fmt.Sprintf("%s %q: no such %s; did you mean %s? %s lists all", kind, ref, kind, guess, list)}
+		return &unknownError{fmt.Sprintf("%s %q: no such %s; did you mean %s? %s lists all", kind, ref, kind, guess, listCmd)}
 	}
-	return &unknownError{fmt.Sprintf("%s %q: no such %s; %s lists them", kind, ref, kind, list)}
+	return &unknownError{fmt.Sprintf("%s %q: no such %s; %s lists them", kind, ref, kind, listCmd)}
 }
 
-// unknownError is errUnknown with advice.
+// unknownError carries a message for the user and matches errUnknown in errors.Is.
 type unknownError struct{ text string }
 
 func (e *unknownError) Error() string { return e.text }
@@ -83,11 +85,12 @@ func (e *unknownError) Is(target error) bool { return target == errUnknown }
 // errUnknown is the class of errors for a ref that identifies nothing.
 var errUnknown = errors.New("unknown")
 
-// pick returns the one element of pool that ref identifies.
-func pick[T any](kind, ref, list string, pool []T, names func(T) (id, name string)) (x T, err error) {
-	found := meant(ref, pool, names)
+// resolveRef returns the element of pool that ref identifies. It fails if ref is unknown or
+// ambiguous. See matchRef and unknownRefError for the parameters.
+func resolveRef[T any](kind, ref, listCmd string, pool []T, names func(T) (id, name string)) (x T, err error) {
+	found := matchRef(ref, pool, names)
 	if len(found) == 0 {
-		return x, unknown(kind, ref, list, pool, names)
+		return x, unknownRefError(kind, ref, listCmd, pool, names)
 	}
-	return one(kind, ref, found, names)
+	return atMostOne(kind, ref, found, names)
 }

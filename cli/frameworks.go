@@ -16,6 +16,8 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
+// frameworksCommand returns `mezzo frameworks`, which lists the frameworks, and its subcommand
+// teardown.
 func frameworksCommand(d Deps) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
@@ -30,11 +32,11 @@ framework can use them meanwhile. OLDEST is the age of the oldest such offer.
 If a framework gets no offers, mezzo explain shows why.`,
 		Example: `  mezzo frameworks --all
   mezzo frameworks teardown spark`,
-		Args: none,
+		Args: noArgs,
 	}
 	cmd.AddCommand(teardownCommand(d))
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include frameworks that have ended")
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		resp, err := op.get(ctx, master.Call_GET_FRAMEWORKS)
 		if err != nil {
 			return err
@@ -43,21 +45,21 @@ If a framework gets no offers, mezzo explain shows why.`,
 			return op.print(resp.GetGetFrameworks())
 		}
 		w := newTable(d.Stdout, "NAME", "STATE", "ROLES", "CPUS", "MEM", "OFFERS", "OFFERED", "OLDEST", "AGE", "FRAMEWORK")
-		rows := func(fs []*master.Response_GetFrameworks_Framework, ended bool) {
+		addRows := func(fs []*master.Response_GetFrameworks_Framework, ended bool) {
 			slices.SortFunc(fs, func(a, b *master.Response_GetFrameworks_Framework) int {
 				return cmp.Compare(a.GetFrameworkInfo().GetId().GetValue(), b.GetFrameworkInfo().GetId().GetValue())
 			})
 			for _, f := range fs {
 				w.row(f.GetFrameworkInfo().GetName(), frameworkState(f, ended), frameworkRoles(f),
-					cpus(scalar(f.GetAllocatedResources(), "cpus")), mib(scalar(f.GetAllocatedResources(), "mem")),
-					strconv.Itoa(len(f.GetOffers())), amountsText(scalars(f.GetOfferedResources())),
+					cpus(sumScalar(f.GetAllocatedResources(), "cpus")), mib(sumScalar(f.GetAllocatedResources(), "mem")),
+					strconv.Itoa(len(f.GetOffers())), amountsText(sumScalars(f.GetOfferedResources())),
 					age(d.Now(), timeFromInfo(f.GetOldestOfferTime())), age(d.Now(), timeFromInfo(f.GetRegisteredTime())),
 					f.GetFrameworkInfo().GetId().GetValue())
 			}
 		}
-		rows(resp.GetGetFrameworks().GetFrameworks(), false)
+		addRows(resp.GetGetFrameworks().GetFrameworks(), false)
 		if all {
-			rows(resp.GetGetFrameworks().GetCompletedFrameworks(), true)
+			addRows(resp.GetGetFrameworks().GetCompletedFrameworks(), true)
 		}
 		return w.flush()
 	})
@@ -65,7 +67,7 @@ If a framework gets no offers, mezzo explain shows why.`,
 
 func teardownCommand(d Deps) *cobra.Command {
 	const short = "End frameworks and kill all their tasks"
-	return command(d, &cobra.Command{
+	return operatorCommand(d, &cobra.Command{
 		Use:   "teardown FRAMEWORK...",
 		Short: short,
 		Long: short + `. The framework can't subscribe
@@ -73,18 +75,18 @@ again with the same ID.
 
 FRAMEWORK is an ID, the beginning of an ID, or a name.`,
 		Example:           "  mezzo frameworks teardown spark",
-		Args:              arguments(aFramework, 1, math.MaxInt),
+		Args:              argCount(missingFramework, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, frameworkIDs),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
-		var meant []*v1.FrameworkID
+		var targets []*v1.FrameworkID
 		for _, ref := range args {
 			f, err := findFramework(ctx, op, ref)
 			if err != nil {
 				return err
 			}
-			meant = append(meant, f.GetFrameworkInfo().GetId())
+			targets = append(targets, f.GetFrameworkInfo().GetId())
 		}
-		for _, id := range meant {
+		for _, id := range targets {
 			_, err := op.call(ctx, &master.Call{Type: master.Call_TEARDOWN.Enum(), Teardown: &master.Call_Teardown{FrameworkId: id}})
 			switch {
 			case err != nil:
@@ -102,6 +104,7 @@ FRAMEWORK is an ID, the beginning of an ID, or a name.`,
 	})
 }
 
+// frameworkNames returns the ID and the name by which users can refer to a framework (see matchRef).
 func frameworkNames(f *master.Response_GetFrameworks_Framework) (id, name string) {
 	return f.GetFrameworkInfo().GetId().GetValue(), f.GetFrameworkInfo().GetName()
 }
@@ -113,15 +116,15 @@ func findFramework(ctx context.Context, op *operator, ref string) (*master.Respo
 		return nil, err
 	}
 	live, ended := resp.GetGetFrameworks().GetFrameworks(), resp.GetGetFrameworks().GetCompletedFrameworks()
-	if len(meant(ref, live, frameworkNames)) == 0 && len(meant(ref, ended, frameworkNames)) > 0 {
+	if len(matchRef(ref, live, frameworkNames)) == 0 && len(matchRef(ref, ended, frameworkNames)) > 0 {
 		return nil, fmt.Errorf("framework %q: has ended", ref)
 	}
-	return pick("framework", ref, "`mezzo frameworks`", live, frameworkNames)
+	return resolveRef("framework", ref, "`mezzo frameworks`", live, frameworkNames)
 }
 
-// left returns whether f launched its tasks and then disconnected on purpose, as `mezzo run
+// isDetached reports whether f launched its tasks and then disconnected on purpose, as `mezzo run
 // --detach` does.
-func left(f *master.Response_GetFrameworks_Framework) bool {
+func isDetached(f *master.Response_GetFrameworks_Framework) bool {
 	return f != nil && !f.GetConnected() && labels.IsDetached(f.GetFrameworkInfo().GetLabels())
 }
 
@@ -129,7 +132,7 @@ func frameworkState(f *master.Response_GetFrameworks_Framework, ended bool) stri
 	switch {
 	case ended:
 		return "ENDED"
-	case left(f):
+	case isDetached(f):
 		return "DETACHED"
 	case !f.GetConnected():
 		return "DISCONNECTED"
@@ -139,6 +142,7 @@ func frameworkState(f *master.Response_GetFrameworks_Framework, ended bool) stri
 	return "ACTIVE"
 }
 
+// frameworkRoles returns f's roles separated by commas, falling back to the legacy single role.
 func frameworkRoles(f *master.Response_GetFrameworks_Framework) string {
 	info := f.GetFrameworkInfo()
 	if len(info.GetRoles()) > 0 {

@@ -15,11 +15,11 @@ import (
 
 const (
 	maxGroupBytes = 4 << 20
-	// Resources of a task in a group that asks for none.
+	// Default resources of a task in a group.
 	groupCPUs, groupMiB = 0.1, 32
 )
 
-// readGroup reads a task group from a file: a TaskGroupInfo, as for mesos-execute. The file
+// readGroup reads the file of `mezzo run --group`, a JSON TaskGroupInfo as for mesos-execute. The file
 // may leave out agent_id, which the offer determines, and task_id, name and resources, which
 // have defaults.
 func readGroup(file string) (*request, error) {
@@ -39,6 +39,7 @@ func readGroup(file string) (*request, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--group %s: %w", file, err)
 	}
+	// Name the group after the file. Passing the name as an image makes taskName sanitize it.
 	base := filepath.Base(file)
 	r.name = taskName(&taskSpec{image: strings.TrimSuffix(base, filepath.Ext(base))})
 	return r, nil
@@ -73,10 +74,13 @@ func parseGroup(data []byte) (*request, error) {
 	return r, nil
 }
 
-// groupExecutor is the agent's own executor, which runs task groups.
+// groupExecutor returns the ExecutorInfo of the default executor, which is built into the agent and
+// runs task groups.
 func groupExecutor() *v1.ExecutorInfo { return &v1.ExecutorInfo{Type: v1.ExecutorInfo_DEFAULT.Enum()} }
 
-func parseMember(i int, raw map[string]json.RawMessage) (part, error) {
+// parseMember parses the task at index i of a group and applies the defaults. It first adds
+// placeholders to raw for missing required fields, so that the decoder accepts the task.
+func parseMember(i int, raw map[string]json.RawMessage) (taskRequest, error) {
 	for field, missing := range map[string]string{"task_id": `{"value":""}`, "name": `""`} {
 		if _, ok := raw[field]; !ok {
 			raw[field] = json.RawMessage(missing)
@@ -85,11 +89,11 @@ func parseMember(i int, raw map[string]json.RawMessage) (part, error) {
 	raw["agent_id"] = json.RawMessage(`{"value":""}`) // filled in from the offer
 	whole, err := json.Marshal(raw)
 	if err != nil {
-		return part{}, err
+		return taskRequest{}, err
 	}
 	t := &v1.TaskInfo{}
 	if err := mesosjson.Unmarshal(whole, t); err != nil {
-		return part{}, err
+		return taskRequest{}, err
 	}
 	if t.GetName() == "" {
 		name := t.GetTaskId().GetValue()
@@ -99,18 +103,18 @@ func parseMember(i int, raw map[string]json.RawMessage) (part, error) {
 		t.Name = &name
 	}
 	if err := errors.Join(checkName("name", t.GetName()), checkName("task_id", t.GetTaskId().GetValue())); err != nil {
-		return part{}, err
+		return taskRequest{}, err
 	}
 	want := map[string]float64{"cpus": groupCPUs, "mem": groupMiB}
 	for _, r := range t.GetResources() {
 		if r.Scalar == nil {
-			return part{}, fmt.Errorf("resource %s: a task group can only ask for scalars like cpus and mem", r.GetName())
+			return taskRequest{}, fmt.Errorf("resource %s: a task group can only ask for scalars like cpus and mem", r.GetName())
 		}
 		v := r.GetScalar().GetValue()
-		if !(v >= least && v <= mostMiB) {
-			return part{}, fmt.Errorf("resource %s: %v is not positive", r.GetName(), v)
+		if !(v >= minAmount && v <= maxMiB) {
+			return taskRequest{}, fmt.Errorf("resource %s: %v is not positive", r.GetName(), v)
 		}
 		want[r.GetName()] = v
 	}
-	return part{task: t, want: want}, nil
+	return taskRequest{task: t, want: want}, nil
 }

@@ -1,7 +1,7 @@
 package cli_test
 
 // `mezzo run --group` launches the tasks of a file, prints their output, and returns the exit
-// code of the group. The fake master is that of run_test.go.
+// code of the group. The fake master is in fake_test.go.
 
 import (
 	"encoding/json"
@@ -18,10 +18,13 @@ import (
 	"mezzo/api/mesosjson"
 )
 
+// pod is a group of two tasks that rely on defaults. The first has no ID, and the second has no name
+// or resources.
 const pod = `{"tasks":[
  {"name":"web","command":{"value":"serve"},"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":1}}]},
  {"task_id":{"value":"log-1"},"command":{"value":"log"}}]}`
 
+// writeGroup writes text to a temporary pod.json and returns its path.
 func writeGroup(t *testing.T, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "pod.json")
@@ -31,12 +34,13 @@ func writeGroup(t *testing.T, text string) string {
 	return file
 }
 
-// launchGroup sends an offer and waits for ACCEPT.
-func (s *stage) launchGroup() *v1.Offer_Operation_LaunchGroup {
+// launchGroup sends an offer, waits for an ACCEPT with a group of two tasks, and creates their
+// sandboxes on the fake agent. It returns nil if the ACCEPT contains anything else.
+func (s *subscription) launchGroup() *v1.Offer_Operation_LaunchGroup {
 	s.offer("o1", 4, 1024)
-	ops := s.next(wire.Call_ACCEPT).GetAccept().GetOperations()
+	ops := s.expect(wire.Call_ACCEPT).GetAccept().GetOperations()
 	if len(ops) != 1 || len(ops[0].GetLaunchGroup().GetTaskGroup().GetTasks()) != 2 {
-		s.c.t.Errorf("operations %v", ops)
+		s.c.t.Errorf("got operations %v, want one LAUNCH_GROUP with two tasks", ops)
 		return nil
 	}
 	g := ops[0].GetLaunchGroup()
@@ -54,6 +58,8 @@ func (s *stage) launchGroup() *v1.Offer_Operation_LaunchGroup {
 	return g
 }
 
+// TestRunGroup checks that a group declines an offer that is too small for all its tasks, gets
+// default IDs, names and resources, labels each output line, and exits with the right code.
 func TestRunGroup(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
@@ -62,21 +68,21 @@ func TestRunGroup(t *testing.T) {
 		want   int
 	}{
 		{"all finish", [2]v1.TaskState{v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FINISHED}, [2]int{0, 0}, 0},
-		{"one fails, one is killed for it", [2]v1.TaskState{v1.TaskState_TASK_KILLED, v1.TaskState_TASK_FAILED}, [2]int{143, 5}, 5},
+		{"one fails and the other is killed", [2]v1.TaskState{v1.TaskState_TASK_KILLED, v1.TaskState_TASK_FAILED}, [2]int{143, 5}, 5},
 		{"killed", [2]v1.TaskState{v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_KILLED}, [2]int{0, 137}, 137},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t)
 			c.set(master.Call_GET_AGENTS, oneAgent)
-			c.play = func(s *stage) {
+			c.script = func(s *subscription) {
 				s.offer("small", 1, 1024)
-				s.next(wire.Call_DECLINE)
+				s.expect(wire.Call_DECLINE)
 				g := s.launchGroup()
 				if g == nil {
 					return
 				}
 				if x := g.GetExecutor(); x.GetType() != v1.ExecutorInfo_DEFAULT || !strings.HasPrefix(x.GetExecutorId().GetValue(), "pod-") {
-					t.Errorf("executor %v", x)
+					t.Errorf("got executor %v, want type DEFAULT and ID pod-*", x)
 				}
 				tasks := g.GetTaskGroup().GetTasks()
 				for i, want := range []string{
@@ -93,18 +99,18 @@ func TestRunGroup(t *testing.T) {
 					}
 				}
 				if !strings.HasPrefix(tasks[0].GetTaskId().GetValue(), "web-") || tasks[1].GetTaskId().GetValue() != "log-1" {
-					t.Errorf("ids %v and %v", tasks[0].TaskId, tasks[1].TaskId)
+					t.Errorf("got task IDs %v and %v, want web-* and log-1", tasks[0].TaskId, tasks[1].TaskId)
 				}
 				for i, task := range tasks {
 					s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-					s.next(wire.Call_ACKNOWLEDGE)
+					s.expect(wire.Call_ACKNOWLEDGE)
 					c.write("/pod/tasks/"+task.GetTaskId().GetValue()+"/stdout", "out\nof "+[]string{"a", "b"}[i])
 				}
 				for i, task := range tasks {
 					s.update(task.GetTaskId(), tc.states[i], exited(tc.codes[i]))
-					s.next(wire.Call_ACKNOWLEDGE)
+					s.expect(wire.Call_ACKNOWLEDGE)
 				}
-				s.next(wire.Call_TEARDOWN)
+				s.expect(wire.Call_TEARDOWN)
 			}
 			r := c.run("run", "--host-files", "--group="+writeGroup(t, pod))
 			if r.code != tc.want {
@@ -119,20 +125,22 @@ func TestRunGroup(t *testing.T) {
 	}
 }
 
+// TestRunGroupDetached checks that --detach waits until all tasks are running, prints their IDs in
+// file order, and leaves them running.
 func TestRunGroupDetached(t *testing.T) {
 	c := newCluster(t)
-	c.play = func(s *stage) {
+	c.script = func(s *subscription) {
 		g := s.launchGroup()
 		if g == nil {
 			return
 		}
 		tasks := g.GetTaskGroup().GetTasks()
 		s.update(tasks[1].GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-		s.next(wire.Call_ACKNOWLEDGE)
+		s.expect(wire.Call_ACKNOWLEDGE)
 		s.update(tasks[0].GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-		s.next(wire.Call_ACKNOWLEDGE)
-		if call := s.any(); call != nil && call.GetType() != wire.Call_SUPPRESS {
-			t.Errorf("call %v", call)
+		s.expect(wire.Call_ACKNOWLEDGE)
+		if call := s.nextCall(); call != nil && call.GetType() != wire.Call_SUPPRESS {
+			t.Errorf("unexpected call after detaching: %v", call)
 		}
 	}
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{}}`)
@@ -142,9 +150,11 @@ func TestRunGroupDetached(t *testing.T) {
 	}
 }
 
+// TestRunGroupRefused checks the errors for invalid group files and for arguments that conflict with
+// --group.
 func TestRunGroupRefused(t *testing.T) {
 	c := newCluster(t)
-	for text, says := range map[string]string{
+	for text, wantErr := range map[string]string{
 		``:                          "want a task group",
 		`[]`:                        "want a task group",
 		`{}`:                        "the file has no tasks",
@@ -156,19 +166,20 @@ func TestRunGroupRefused(t *testing.T) {
 		`{"tasks":[{"resources":[{"name":"ports","type":"RANGES","ranges":{"range":[{"begin":1,"end":2}]}}]}]}`: "resource ports: a task group can only ask for scalars",
 		`{"tasks":[{"resources":[{"name":"mem","type":"SCALAR","scalar":{"value":-1}}]}]}`:                      "resource mem: -1 is not",
 	} {
-		if r := c.run("run", "--host-files", "--group="+writeGroup(t, text)); r.code != 125 || r.err == nil || !strings.Contains(r.err.Error(), says) {
-			t.Errorf("%s: code %d, %v, want one that says %q", text, r.code, r.err, says)
+		if r := c.run("run", "--host-files", "--group="+writeGroup(t, text)); r.code != 125 || r.err == nil ||
+			!strings.Contains(r.err.Error(), wantErr) {
+			t.Errorf("%s: code %d, %v, want an error containing %q", text, r.code, r.err, wantErr)
 		}
 	}
 	for _, tc := range []struct {
-		args []string
-		says string
+		args    []string
+		wantErr string
 	}{
 		{[]string{"--group=/none"}, "/none: no such file"},
 		{[]string{"--group=" + writeGroup(t, pod), "--cpus=1"}, "--cpus can't be combined with --group: "},
 		{[]string{"--group=" + writeGroup(t, pod), "--", "true"}, `unexpected argument "true": the commands of a group are in`},
 	} {
-		if r := c.run(append([]string{"run"}, tc.args...)...); r.code != 125 || r.err == nil || !strings.Contains(r.err.Error(), tc.says) {
+		if r := c.run(append([]string{"run"}, tc.args...)...); r.code != 125 || r.err == nil || !strings.Contains(r.err.Error(), tc.wantErr) {
 			t.Errorf("%v: code %d, %v", tc.args, r.code, r.err)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"mezzo/internal/spell"
 )
 
-// New users try the commands of docker, kubectl and nomad. Where mezzo has the same
-// thing, the word is an alias. Otherwise the error says what to do instead. If the word
-// is none of those, the error suggests the command that it may be a typing error for.
+// This file helps users who type docker, kubectl or nomad commands out of habit. If mezzo has an
+// equivalent command, the familiar name is an alias for it. Otherwise the error explains what to do
+// instead. Any other unknown command is treated as a possible typo.
 
-// aliases are other tools' names for a command that does the same, by its name here.
+// aliases maps a mezzo command to the names that other tools use for it.
 var aliases = map[string][]string{
 	"ps":       {"tasks"},
 	"kill":     {"stop"},
@@ -32,47 +32,47 @@ func withAliases(commands []*cobra.Command) []*cobra.Command {
 }
 
 const (
-	noServices = "there are no services yet: `mezzo run -d` starts one task; to keep tasks running, use a framework (docs/frameworks.md)"
-	ownImages  = "agents fetch an image when a task needs it: `mezzo run --image=IMAGE`"
-	listing    = "`mezzo ps` lists tasks, `mezzo agents` agents, `mezzo frameworks` frameworks"
-	removal    = "`mezzo kill TASK` ends a task; you don't need to remove ended tasks"
-	inDetail   = "`mezzo describe NAME` shows what happened to a task, an agent or a framework; `mezzo ps -a` lists how tasks ended"
-	cordons    = "`mezzo agents deactivate AGENT` keeps new tasks away from an agent, " +
+	noServices   = "there are no services yet: `mezzo run -d` starts one task; to keep tasks running, use a framework (docs/frameworks.md)"
+	imageHint    = "agents fetch an image when a task needs it: `mezzo run --image=IMAGE`"
+	listHint     = "`mezzo ps` lists tasks, `mezzo agents` agents, `mezzo frameworks` frameworks"
+	removeHint   = "`mezzo kill TASK` ends a task; you don't need to remove ended tasks"
+	describeHint = "`mezzo describe NAME` shows what happened to a task, an agent or a framework; `mezzo ps -a` lists how tasks ended"
+	cordonHint   = "`mezzo agents deactivate AGENT` keeps new tasks away from an agent, " +
 		"`mezzo agents reactivate AGENT` allows them again, `mezzo drain AGENT` also ends its tasks"
 	hostNet = "tasks use the network of their agent: " +
 		"connect to the agent's host, which `mezzo ps` shows, and the port that the program listens on"
-	copying  = "`mezzo exec TASK -- cat FILE > FILE` copies a file out of a task, `mezzo exec -i TASK -- sh -c 'cat > FILE' < FILE` into it"
-	whichOne = "--master or the variable MEZZO_MASTER names the cluster"
+	copyHint    = "`mezzo exec TASK -- cat FILE > FILE` copies a file out of a task, `mezzo exec -i TASK -- sh -c 'cat > FILE' < FILE` into it"
+	clusterHint = "--master or the variable MEZZO_MASTER names the cluster"
 )
 
-// pointers has the advice for commands of other tools that mezzo lacks.
-var pointers = map[string]string{
-	"status": "`mezzo ps` lists tasks, `mezzo agents` agents, `mezzo top` shows what they use", "info": listing, "cluster-info": listing,
-	"get": listing, "ls": listing, "list": listing, "pods": listing, "pod": listing, "container": listing, "containers": listing,
-	"task": listing, "alloc": listing, "node": "`mezzo agents` lists agents, `mezzo drain AGENT` empties one", "machines": listing,
+// commandHints maps commands that exist only in other tools to advice on what to use instead.
+var commandHints = map[string]string{
+	"status": "`mezzo ps` lists tasks, `mezzo agents` agents, `mezzo top` shows what they use", "info": listHint, "cluster-info": listHint,
+	"get": listHint, "ls": listHint, "list": listHint, "pods": listHint, "pod": listHint, "container": listHint, "containers": listHint,
+	"task": listHint, "alloc": listHint, "node": "`mezzo agents` lists agents, `mezzo drain AGENT` empties one", "machines": listHint,
 	"server": "`mezzo log status` shows the masters", "masters": "`mezzo log status` shows the masters",
-	"events": inDetail, "history": inDetail,
-	"pull": ownImages, "push": ownImages, "build": ownImages, "image": ownImages, "images": ownImages,
-	"rm": removal, "delete": removal, "remove": removal, "prune": removal, "system": removal, "purge": removal,
+	"events": describeHint, "history": describeHint,
+	"pull": imageHint, "push": imageHint, "build": imageHint, "image": imageHint, "images": imageHint,
+	"rm": removeHint, "delete": removeHint, "remove": removeHint, "prune": removeHint, "system": removeHint, "purge": removeHint,
 	"start": noServices, "restart": noServices, "create": noServices, "apply": noServices, "deploy": noServices, "deployment": noServices,
 	"scale": noServices, "rollout": noServices, "service": noServices, "services": noServices, "job": noServices, "jobs": noServices,
 	"up": noServices, "update": noServices, "plan": noServices, "compose": noServices, "stack": noServices,
-	"cordon": cordons, "uncordon": cordons, "taint": cordons,
+	"cordon": cordonHint, "uncordon": cordonHint, "taint": cordonHint,
 	"port": hostNet, "port-forward": hostNet, "expose": hostNet, "network": hostNet, "proxy": hostNet,
-	"cp": copying, "config": whichOne, "context": whichOne,
+	"cp": copyHint, "config": clusterHint, "context": clusterHint,
 	"sh": "`mezzo exec -it TASK sh` opens a shell in a task", "ssh": "`mezzo exec -it TASK sh` opens a shell in a task",
 	"volume":    "`mezzo volumes` lists docker's volumes; `mezzo run --volume=HOST:CONTAINER` shows a task a directory of its agent",
 	"namespace": "`mezzo roles` lists the roles that share the cluster", "namespaces": "`mezzo roles` lists the roles that share the cluster",
 }
 
-// Root makes c answer unknown commands with advice. All commands have been added to c;
-// typed is the command line without the program's name.
+// Root configures the root command c to respond to unknown commands with advice. Call it after
+// adding all subcommands. typed is the command line without the program name.
 func Root(c *cobra.Command, typed []string) {
 	c.Args = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return nil
 		}
-		if text := pointers[args[0]]; text != "" {
+		if text := commandHints[args[0]]; text != "" {
 			return fmt.Errorf("there is no command %q: %s", args[0], text)
 		}
 		var known []string
@@ -92,9 +92,9 @@ func Root(c *cobra.Command, typed []string) {
 	c.FParseErrWhitelist.UnknownFlags = len(typed) > 0 && !strings.HasPrefix(typed[0], "-")
 }
 
-// flagPointers has the advice for flags of `docker run` and `kubectl run` that `mezzo
+// flagHints has the advice for flags of `docker run` and `kubectl run` that `mezzo
 // run` lacks.
-var flagPointers = map[string]string{
+var flagHints = map[string]string{
 	"rm": "leave it out: agents remove the files of ended tasks by themselves", "memory": "it is --mem", "m": "it is --mem",
 	"cpu": "it is --cpus", "cpu-shares": "it is --cpus", "command": "the command follows the flags, after --",
 	"entrypoint": "the command after -- replaces the image's entry point and command",
@@ -115,8 +115,8 @@ func FlagError(c *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	switch {
 	case !errors.As(err, &unknown):
-	case c.Name() == "run" && flagPointers[unknown.GetSpecifiedName()] != "":
-		return fmt.Errorf("%w; %s", err, flagPointers[unknown.GetSpecifiedName()])
+	case c.Name() == "run" && flagHints[unknown.GetSpecifiedName()] != "":
+		return fmt.Errorf("%w; %s", err, flagHints[unknown.GetSpecifiedName()])
 	}
 	return fmt.Errorf("%w; see `%s --help`", err, c.CommandPath())
 }

@@ -13,35 +13,36 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// healthSpec is the health check that the user described with flags.
+// healthSpec holds the values of the --health-… flags of `mezzo run`.
 type healthSpec struct {
-	command, http, tcp             string
-	delay, interval, timeout, mild time.Duration
-	failures                       uint32
+	command, http, tcp              string
+	delay, interval, timeout, grace time.Duration
+	failures                        uint32
 }
 
-func (h *healthSpec) add(f *pflag.FlagSet) {
+func (h *healthSpec) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&h.command, "health-cmd", "", "shell `command` to run in the container; exit code 0 means that the task is healthy")
 	f.StringVar(&h.http, "health-http", "", "`PORT[/PATH]` to request; a status from 200 to 399 means that the task is healthy")
 	f.StringVar(&h.tcp, "health-tcp", "", "`PORT` to connect to; if it accepts, the task is healthy")
 	f.DurationVar(&h.delay, "health-delay", 0, "time from the start to the first check")
 	f.DurationVar(&h.interval, "health-interval", 10*time.Second, "time between checks")
 	f.DurationVar(&h.timeout, "health-timeout", 20*time.Second, "time after which a check fails; 0: never")
-	f.DurationVar(&h.mild, "health-grace", 10*time.Second,
+	f.DurationVar(&h.grace, "health-grace", 10*time.Second,
 		"time after the start in which failures don't count, unless the task was healthy before")
 	f.Uint32Var(&h.failures, "health-failures", 3, "`number` of failures in a row after which the task is killed")
 }
 
-// check returns the health check, nil if the user set none.
-func (h *healthSpec) check() (*v1.HealthCheck, error) {
-	if h.delay < 0 || h.interval < 0 || h.timeout < 0 || h.mild < 0 {
+// healthCheck validates the flags and builds the task's health check. It returns nil if the user
+// asked for none.
+func (h *healthSpec) healthCheck() (*v1.HealthCheck, error) {
+	if h.delay < 0 || h.interval < 0 || h.timeout < 0 || h.grace < 0 {
 		return nil, errors.New("--health-delay, --health-interval, --health-timeout and --health-grace can't be negative times")
 	}
 	c := &v1.HealthCheck{
 		DelaySeconds:       proto.Float64(h.delay.Seconds()),
 		IntervalSeconds:    proto.Float64(h.interval.Seconds()),
 		TimeoutSeconds:     proto.Float64(h.timeout.Seconds()),
-		GracePeriodSeconds: proto.Float64(h.mild.Seconds()), ConsecutiveFailures: &h.failures,
+		GracePeriodSeconds: proto.Float64(h.grace.Seconds()), ConsecutiveFailures: &h.failures,
 	}
 	given := 0
 	if h.command != "" {
@@ -82,10 +83,10 @@ func parsePort(flag, text string) (uint32, error) {
 	return uint32(port), nil
 }
 
-// health returns the suffix for a task's state, such as " (healthy)". s may be nil.
-func health(s *v1.TaskStatus) string {
+// healthSuffix returns the suffix for a task's state, such as " (healthy)". s may be nil.
+func healthSuffix(s *v1.TaskStatus) string {
 	switch {
-	case s == nil || s.Healthy == nil || terminal(s.GetState()):
+	case s == nil || s.Healthy == nil || isTerminal(s.GetState()):
 		return ""
 	case s.GetHealthy():
 		return " (healthy)"

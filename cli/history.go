@@ -16,8 +16,10 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// history returns records of ended tasks from the given agents, or from all. Masters of
-// earlier releases have none.
+// history queries the task history: the records of ended tasks that agents keep for some days, even
+// after the master has forgotten the tasks. The master collects them from the given agents, or from
+// all agents if none is given. history returns nil, nil if the master is too old to support
+// GET_HISTORY.
 func (o *operator) history(ctx context.Context, q *history.Query, agents ...*v1.AgentID) (*master.Response_GetHistory, error) {
 	resp, err := o.call(ctx, &master.Call{
 		Type: master.Call_GET_HISTORY.Enum(), GetHistory: &master.Call_GetHistory{Query: q, AgentIds: agents},
@@ -29,14 +31,15 @@ func (o *operator) history(ctx context.Context, q *history.Query, agents ...*v1.
 	return resp.GetGetHistory(), err
 }
 
-// missingHistory returns which agents did not send their records; "" if all did.
+// missingHistory returns a warning that names the agents that did not send their records, or "" if
+// all did.
 func missingHistory(h *master.Response_GetHistory) string {
 	if h.GetUnheardCount() == 0 {
 		return ""
 	}
-	const few = 3
+	const maxShown = 3
 	var names []string
-	for _, u := range h.GetUnheard()[:min(few, len(h.GetUnheard()))] {
+	for _, u := range h.GetUnheard()[:min(maxShown, len(h.GetUnheard()))] {
 		name := u.GetHostname()
 		if name == "" {
 			name = u.GetAgentId().GetValue()
@@ -49,8 +52,8 @@ func missingHistory(h *master.Response_GetHistory) string {
 	return "this list may be incomplete; some agents did not send their records of ended tasks: " + strings.Join(names, ", ")
 }
 
-// sayMissing prints what missingHistory returns to stderr.
-func sayMissing(d Deps, h *master.Response_GetHistory) {
+// warnMissingHistory prints a warning to stderr if some agents did not send their records.
+func warnMissingHistory(d Deps, h *master.Response_GetHistory) {
 	if text := missingHistory(h); text != "" {
 		fmt.Fprintf(d.Stderr, "mezzo: %s\n", text)
 	}
@@ -59,29 +62,34 @@ func sayMissing(d Deps, h *master.Response_GetHistory) {
 // recordNames returns the ID and the name of a record's task.
 func recordNames(r *history.Record) (id, name string) { return taskNames(r.GetTask()) }
 
-// findEnded returns the record of the newest ended task that ref identifies, with its
-// output. x is the task if the master still knows it: then only its agent is asked.
-func findEnded(ctx context.Context, op *operator, t *tasks, ref string, x *v1.Task) (*history.Record, *master.Response_GetHistory, error) {
+// findEnded returns the history record, including the output, of the newest ended task that ref
+// identifies, or nil if there is none. It also returns the whole response, for warnMissingHistory.
+//
+// If the caller already has the task, it passes it as x. In that case ref is ignored, and only the
+// task's agent is queried, provided that it is still registered.
+func findEnded(
+	ctx context.Context, op *operator, t *snapshot, ref string, x *v1.Task,
+) (*history.Record, *master.Response_GetHistory, error) {
 	q := &history.Query{Task: &ref, Output: proto.Bool(true), Limit: proto.Uint32(100)}
-	var at []*v1.AgentID
+	var agents []*v1.AgentID
 	if x != nil {
 		q.Task, q.FrameworkId = proto.String(x.GetTaskId().GetValue()), x.GetFrameworkId()
 		ref = x.GetTaskId().GetValue()
 		if t.agents[x.GetAgentId().GetValue()] != nil {
-			at = append(at, x.GetAgentId())
+			agents = append(agents, x.GetAgentId())
 		}
 	}
-	h, err := op.history(ctx, q, at...)
+	h, err := op.history(ctx, q, agents...)
 	if err != nil {
 		return nil, nil, err
 	}
-	found := meant(ref, h.GetRecords(), recordNames)
+	found := matchRef(ref, h.GetRecords(), recordNames)
 	if len(found) == 0 {
 		return nil, h, nil
 	}
 	if found[0].GetTask().GetName() != ref {
-		// An ambiguous beginning of an id is an error.
-		r, err := one("task", ref, found, recordNames)
+		// An ambiguous ID prefix is an error.
+		r, err := atMostOne("task", ref, found, recordNames)
 		return r, h, err
 	}
 	return found[0], h, nil // the newest task with that name
@@ -89,7 +97,7 @@ func findEnded(ctx context.Context, op *operator, t *tasks, ref string, x *v1.Ta
 
 // mergeHistory adds to t the ended tasks of h that the master has forgotten, and returns
 // them.
-func (t *tasks) mergeHistory(h *master.Response_GetHistory) (added []*v1.Task) {
+func (t *snapshot) mergeHistory(h *master.Response_GetHistory) (added []*v1.Task) {
 	type key struct{ framework, task string }
 	keyOf := func(x *v1.Task) key { return key{x.GetFrameworkId().GetValue(), x.GetTaskId().GetValue()} }
 	known := make(map[key]bool)
@@ -109,7 +117,7 @@ func (t *tasks) mergeHistory(h *master.Response_GetHistory) (added []*v1.Task) {
 			}
 		}
 		if id := x.GetAgentId().GetValue(); t.agents[id] == nil && r.GetHostname() != "" {
-			t.past[id] = r.GetHostname()
+			t.formerHosts[id] = r.GetHostname()
 		}
 	}
 	t.ended = append(t.ended, added...)
@@ -120,6 +128,7 @@ func (t *tasks) mergeHistory(h *master.Response_GetHistory) (added []*v1.Task) {
 // parseSince parses the value of --since: a time, or a duration like 90m, 24h or 7d before
 // now.
 func parseSince(text string, now time.Time) (time.Time, error) {
+	// time.ParseDuration has no unit for days, so parse "7d" as "7h" and multiply by 24.
 	span := text
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		span = days + "h"
@@ -139,8 +148,8 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("--since %q: want a duration like 90m, 24h or 7d, or a time like '2026-01-31 22:00'", text)
 }
 
-// since returns a time for a history.Query.
-func since(at time.Time) *v1.TimeInfo {
+// timeInfo converts at for use in a history.Query. The zero time becomes nil.
+func timeInfo(at time.Time) *v1.TimeInfo {
 	if at.IsZero() {
 		return nil
 	}

@@ -1,7 +1,7 @@
 package cli_test
 
-// Commands show how a task ended even after the master has forgotten it, and say if agents
-// did not answer. The answers of the API are fixed.
+// These tests cover the commands that use the task history, the agents' records of ended tasks. The
+// fake master returns canned responses.
 
 import (
 	"strings"
@@ -10,8 +10,9 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// past has three ended tasks. The master has forgotten two of them.
-const past = `{"type":"GET_HISTORY","get_history":{"records":[
+// historyResponse contains three ended tasks, of which only greedy-4444 is also in clusterState. It
+// reports that two agents did not respond.
+const historyResponse = `{"type":"GET_HISTORY","get_history":{"records":[
  {"container_id":"c2","framework_name":"mezzo run web","role":"*","hostname":"host1","what":"command \"httpd\" in image \"web:1\"",
   "sandbox":"/gone","ended":{"nanoseconds":1799999400000000000},
   "task":{"name":"web","task_id":{"value":"web-0002"},"framework_id":{"value":"f2"},"agent_id":{"value":"a1"},"state":"TASK_FAILED",
@@ -31,21 +32,24 @@ const past = `{"type":"GET_HISTORY","get_history":{"records":[
    "statuses":[{"task_id":{"value":"greedy-4444"},"state":"TASK_FAILED","timestamp":1799740800}]}}],
  "unheard":[{"agent_id":{"value":"a9"},"hostname":"host9","why":"it is unreachable"}],"unheard_count":2}}`
 
-const silent = "mezzo: this list may be incomplete; some agents did not send their records of ended tasks: host9 (it is unreachable), 1 more\n"
+const incompleteWarning = "mezzo: this list may be incomplete; some agents did not send their records of ended tasks: host9 (it is unreachable), 1 more\n"
 
-func remembered(t *testing.T) *cluster {
+// historyCluster returns a fake cluster that serves clusterState and historyResponse.
+func historyCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := newCluster(t)
-	c.set(master.Call_GET_STATE, state)
-	c.set(master.Call_GET_HISTORY, past)
+	c.set(master.Call_GET_STATE, clusterState)
+	c.set(master.Call_GET_HISTORY, historyResponse)
 	c.state = `{}` // the agent knows no sandbox
 	return c
 }
 
+// TestPsSince checks that `ps --since` includes tasks from the history, omits tasks that ended
+// earlier, and warns about agents that did not respond.
 func TestPsSince(t *testing.T) {
-	c := remembered(t)
+	c := historyCluster(t)
 	r := c.run("ps", "--since=24h")
-	check(t, r, `
+	wantOutput(t, r, `
 TASK       STATE     AGE   CPUS  MEM     AGENT  FRAMEWORK      MESSAGE
 web-1111   STAGING   -     0.3   1.5GiB  gone   mezzo run web  -
 web-2222   RUNNING   99s   0.5   64MiB   host1  mezzo run web  -
@@ -53,18 +57,22 @@ done-3333  FINISHED  2h0m  0     0B      host1  mezzo run web  -
 web-0001   FINISHED  2h0m  0     0B      host7  mezzo run web  -
 web-0002   FAILED    11m   0     32MiB   host1  mezzo run web  Memory limit exceeded
 `)
-	if r.stderr != silent {
+	if r.stderr != incompleteWarning {
 		t.Errorf("stderr: %q", r.stderr)
 	}
 	if r := c.run("ps", "--since=24h", "-o", "json"); strings.Count(r.stdout, `"web-0002"`) == 0 || strings.Contains(r.stdout, "greedy-4444") {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	c.refuses([][2]string{{"ps|--since=soon", `--since "soon": want a duration like 90m, 24h or 7d`}, {"ps|--since=-1h", "want a duration"}})
+	c.wantErrors([][2]string{
+		{"ps|--since=soon", `--since "soon": want a duration like 90m, 24h or 7d`}, {"ps|--since=-1h", "want a duration"},
+	})
 }
 
+// TestDescribe checks the descriptions of ended and running tasks, of registered and unreachable
+// agents, and of a completed framework.
 func TestDescribe(t *testing.T) {
-	c := remembered(t)
-	check(t, c.run("describe", "web-0002"), `
+	c := historyCluster(t)
+	wantOutput(t, c.run("describe", "web-0002"), `
 Task:       web-0002
 Name:       web
 State:      FAILED, exit code 137
@@ -94,45 +102,48 @@ TIME                  AGO  EVENT    MESSAGE
 	c.set(master.Call_GET_AGENTS, `{"type":"GET_AGENTS","get_agents":{"agents":[
 	 {"agent_info":{"hostname":"host1","id":{"value":"a1"}},"active":true,"version":"0.1.0","pid":"slave(1)@10.0.0.1:5051","registered_time":{"nanoseconds":1799999000000000000}}],
 	 "unreachable_agents":[{"agent_id":{"value":"a7"},"hostname":"host7","unreachable_time":{"nanoseconds":1799999400000000000}}]}}`)
-	for _, row := range []struct{ args, says string }{
+	for _, row := range []struct{ args, want string }{
 		{"host1", "2027-01-15T07:43:20Z  16m   registered "},
 		{"agent|host1", "task greedy-4444 FAILED"},
 		{"host7", "State:  UNREACHABLE"},
 		{"host7", "task web-0001 FINISHED"},
 	} {
-		if r := c.run(append([]string{"describe"}, strings.Split(row.args, "|")...)...); r.err != nil || !strings.Contains(r.stdout, row.says) {
-			t.Errorf("%s: %v, want %q in\n%s", row.args, r.err, row.says, r.stdout)
+		if r := c.run(append([]string{"describe"}, strings.Split(row.args, "|")...)...); r.err != nil || !strings.Contains(r.stdout, row.want) {
+			t.Errorf("%s: %v, want %q in\n%s", row.args, r.err, row.want, r.stdout)
 		}
 	}
 	c.set(master.Call_GET_FRAMEWORKS, `{"type":"GET_FRAMEWORKS","get_frameworks":{
 	 "completed_frameworks":[{"framework_info":{"user":"","name":"batch","id":{"value":"old"}},"active":false,"connected":false,"recovered":false,"unregistered_time":{"nanoseconds":1799999000000000000}}]}}`)
-	if r := c.run("describe", "framework", "batch"); r.err != nil || !strings.Contains(r.stdout, "ENDED") || !strings.Contains(r.stdout, "task greedy-4444 FAILED") {
+	if r := c.run("describe", "framework", "batch"); r.err != nil || !strings.Contains(r.stdout, "ENDED") ||
+		!strings.Contains(r.stdout, "task greedy-4444 FAILED") {
 		t.Errorf("framework: %v\n%s", r.err, r.stdout)
 	}
-	c.refuses([][2]string{
+	c.wantErrors([][2]string{
 		{"describe|nothing", `"nothing": no task, agent or framework of that name`},
 		{"describe|role|x", `"role": want one of task, agent, framework`},
 		{"describe", "no NAME is given"},
 	})
 }
 
+// TestLogsOfThePast checks `mezzo logs` for a task that exists only in the history. It must print
+// the sandbox files if they still exist, and the last output from the record otherwise.
 func TestLogsOfThePast(t *testing.T) {
-	c := remembered(t)
+	c := historyCluster(t)
 	const gone = "mezzo: the sandbox of task web-0002 was removed; this is its last output\n"
 	r := c.run("logs", "web-0002")
-	check(t, r, "one\ntwo\n")
+	wantOutput(t, r, "one\ntwo\n")
 	if r.stderr != gone+"\x1b[31moops\n" {
 		t.Errorf("stderr: %q", r.stderr)
 	}
-	check(t, c.run("logs", "--tail=1", "web-0002"), "two\n")
-	check(t, c.run("logs", "--tail=0", "web-0002"), "")
-	check(t, c.run("logs", "--previous", "web-0002"), "first\n")
+	wantOutput(t, c.run("logs", "--tail=1", "web-0002"), "two\n")
+	wantOutput(t, c.run("logs", "--tail=0", "web-0002"), "")
+	wantOutput(t, c.run("logs", "--previous", "web-0002"), "first\n")
 	// The files are still there, although the agent has forgotten the task.
 	c.write("/gone/stdout", "zero\none\ntwo\n")
 	c.write("/gone/stderr", "")
-	check(t, c.run("logs", "web-0002"), "zero\none\ntwo\n")
-	check(t, c.run("logs", "-n2", "web-0002"), "one\ntwo\n")
-	c.refuses([][2]string{
+	wantOutput(t, c.run("logs", "web-0002"), "zero\none\ntwo\n")
+	wantOutput(t, c.run("logs", "-n2", "web-0002"), "one\ntwo\n")
+	c.wantErrors([][2]string{
 		{"logs|--previous|web-0001", "task web-0001: no task with the name web ended before it"},
 		{"logs|--previous|-f|web", "--previous can't be combined with --follow"},
 		{"logs|--tail=-3|web", "--tail -3: want a number of lines"},

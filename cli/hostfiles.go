@@ -15,15 +15,15 @@ import (
 // commands match too.
 var imageLike = regexp.MustCompile(`^[a-z0-9][A-Za-z0-9._:@/-]*$`)
 
-// checkImageGiven refuses a command that names no image, unless the user asked for
-// the agent's own files: `docker run` takes the image as its first word, and that
-// word would run here as a program, as root, on those files.
+// checkImageGiven requires either --image or --host-files for a command. This guards against a
+// docker habit: `docker run` takes the image as its first argument, but `mezzo run busybox rm …`
+// would execute "busybox" as root on the agent's own file system.
 func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
 	switch {
 	case s.image != "" && s.hostFiles:
 		return fmt.Errorf("--host-files can't be combined with --image: the task would see the files of %s", s.image)
 	case s.image != "" || s.hostFiles || len(s.command) == 0:
-		return nil // without a command, part returns the error
+		return nil // parseTask rejects a run with neither an image nor a command
 	}
 	onHost := commandLine(flags, "--host-files", s.command)
 	if !imageLike.MatchString(s.command[0]) {
@@ -33,9 +33,9 @@ func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
 		s.command[0], commandLine(flags, "--image="+quoteWord(s.command[0]), s.command[1:]), s.command[0], onHost)
 }
 
-// commandLine returns the command line of `mezzo run` with the flags that were
-// given, one more, and this command.
-func commandLine(flags *pflag.FlagSet, more string, command []string) string {
+// commandLine builds a corrected `mezzo run` command line to suggest in an error. It consists of the
+// flags that the user set, extraFlag and command.
+func commandLine(flags *pflag.FlagSet, extraFlag string, command []string) string {
 	words := []string{"mezzo run"}
 	flags.Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
@@ -54,7 +54,7 @@ func commandLine(flags *pflag.FlagSet, more string, command []string) string {
 			words = append(words, "--"+f.Name+"="+quoteWord(v))
 		}
 	})
-	words = append(words, more)
+	words = append(words, extraFlag)
 	if len(command) > 0 {
 		words = append(words, "--")
 	}
@@ -67,7 +67,7 @@ func commandLine(flags *pflag.FlagSet, more string, command []string) string {
 // plainWord matches words that need no quotes in a shell.
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@%+,=-]+$`)
 
-// quoteWord returns w as a shell reads it.
+// quoteWord quotes w for a POSIX shell, if necessary.
 func quoteWord(w string) string {
 	if plainWord.MatchString(w) {
 		return w
@@ -75,11 +75,11 @@ func quoteWord(w string) string {
 	return "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
 }
 
-// imageField is the part of a TaskInfo that sets the image.
+// imageField is an example, for error messages, of the JSON that sets a TaskInfo's image.
 const imageField = `"container": {"type": "MESOS", "mesos": {"image": {"type": "DOCKER", "docker": {"name": "busybox:1.36"}}}}`
 
 // checkGroupImages is checkImageGiven for the tasks of a group.
-func checkGroupImages(file string, parts []part) error {
+func checkGroupImages(file string, parts []taskRequest) error {
 	for i, p := range parts {
 		if !hasImage(p.task.GetContainer()) {
 			return fmt.Errorf("--group %s: task %d (%s) names no image: add %s to it, or give --host-files to run it on the agent's own files",

@@ -9,10 +9,12 @@ import (
 	"testing"
 )
 
+// TestRunWithoutImage checks that `mezzo run` requires exactly one of --image and --host-files, and
+// that the command lines it suggests keep the user's flags and are quoted correctly.
 func TestRunWithoutImage(t *testing.T) {
 	for _, tc := range []struct {
 		args []string
-		says []string
+		want []string
 	}{
 		{[]string{"busybox", "touch", "/root/oops"}, []string{
 			"no image is given. To run in the image busybox: `mezzo run --image=busybox -- touch /root/oops`.",
@@ -32,17 +34,18 @@ func TestRunWithoutImage(t *testing.T) {
 		}},
 	} {
 		r := execute(t, nil, append([]string{"run", "--master=127.0.0.1:1"}, tc.args...)...)
-		for _, says := range tc.says {
-			if r.code != 125 || !strings.Contains(strings.ReplaceAll(r.err.Error(), " --master=127.0.0.1:1", ""), says) {
-				t.Errorf("%v: code %d, %v; want one that says %s", tc.args, r.code, r.err, says)
+		for _, want := range tc.want {
+			if r.code != 125 || !strings.Contains(strings.ReplaceAll(r.err.Error(), " --master=127.0.0.1:1", ""), want) {
+				t.Errorf("%v: code %d, %v; want an error containing %s", tc.args, r.code, r.err, want)
 			}
 		}
 	}
 }
 
-// TestRunGroupFields: a field in the wrong place is an error. It is not ignored.
+// TestRunGroupFields checks that a misplaced or misspelled field in a group file is reported with
+// its path and a hint, rather than ignored.
 func TestRunGroupFields(t *testing.T) {
-	for text, says := range map[string]string{
+	for text, want := range map[string]string{
 		`{"tasks":[{"name":"a"},{"name":"web","image":"nginx"}]}`: `tasks[1] has no field "image"; write "container": {"type": "MESOS", "mesos": {"image":`,
 		`{"tasks":{"cpus":1}}`:                                                               `want a task group`,
 		`{"tasks":[{"cpus":1}]}`:                                                             `tasks[0] has no field "cpus"; write "resources"`,
@@ -54,8 +57,8 @@ func TestRunGroupFields(t *testing.T) {
 		`{"tasks":[{"name":"a","command":{"environment":{"variables":{"key":"A"}}}}],"x":1}`: `tasks[0].command.environment.variables has no field "key"`,
 	} {
 		r := execute(t, nil, "run", "--master=127.0.0.1:1", "--group="+writeGroup(t, text))
-		if r.code != 125 || !strings.Contains(r.err.Error(), says) {
-			t.Errorf("%s: code %d, %v; want one that says %s", text, r.code, r.err, says)
+		if r.code != 125 || !strings.Contains(r.err.Error(), want) {
+			t.Errorf("%s: code %d, %v; want an error containing %s", text, r.code, r.err, want)
 		}
 	}
 }

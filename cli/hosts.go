@@ -2,15 +2,15 @@ package cli
 
 import "strings"
 
-// tellApart changes the host names of agents, by agent ID, so that no two are the same:
-// agents that share a name get the end of their ID, too, as in "host1 (S7)".
-func tellApart(hosts map[string]string) {
-	agents := make(map[string]int, len(hosts)) // by host name
+// disambiguateHosts makes the display names in hosts, a map from agent ID to host name, distinct. If
+// several agents share a host name, it appends the last part of each ID, as in "host1 (S7)".
+func disambiguateHosts(hosts map[string]string) {
+	count := make(map[string]int, len(hosts)) // by host name
 	for _, host := range hosts {
-		agents[host]++
+		count[host]++
 	}
 	for id, host := range hosts {
-		if agents[host] > 1 {
+		if count[host] > 1 {
 			hosts[id] = host + " (" + id[strings.LastIndexByte(id, '-')+1:] + ")"
 		}
 	}

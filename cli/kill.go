@@ -15,6 +15,8 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
+// killCommand returns `mezzo kill`. It uses KILL_TASK, a mezzo extension of the operator API, so it
+// works for the tasks of any framework.
 func killCommand(d Deps) *cobra.Command {
 	var grace time.Duration
 	var detach bool
@@ -24,12 +26,12 @@ func killCommand(d Deps) *cobra.Command {
 		Long: "End tasks of any framework, and wait until they have ended. " +
 			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
 			"TASK is an ID, the beginning of an ID, or a name.",
-		Args:              arguments(aTask, 1, math.MaxInt),
+		Args:              argCount(missingTask, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, taskIDs(false)),
 	}
 	cmd.Flags().DurationVar(&grace, "grace", 0, "time between SIGTERM and SIGKILL (default: the task's own grace period, or 3s)")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return at once instead of waiting until the tasks have ended")
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		t, _, err := loadTasks(ctx, op)
 		if err != nil {
 			return err
@@ -41,17 +43,17 @@ func killCommand(d Deps) *cobra.Command {
 			}
 			policy = killPolicy(grace)
 		}
-		// End all at the same time, because each may take as long as its grace period.
-		ends := make([]*v1.Task, len(args))
+		// Kill the tasks concurrently, because each may take as long as its grace period.
+		results := make([]*v1.Task, len(args))
 		problems := make([]error, len(args))
-		var all sync.WaitGroup
+		var wg sync.WaitGroup
 		for i, ref := range args {
-			all.Go(func() {
-				ends[i], problems[i] = endTask(ctx, op, t, ref, policy, detach)
+			wg.Go(func() {
+				results[i], problems[i] = endTask(ctx, op, t, ref, policy, detach)
 			})
 		}
-		all.Wait()
-		for i, x := range ends {
+		wg.Wait()
+		for i, x := range results {
 			switch {
 			case problems[i] != nil:
 			case o.json():
@@ -64,14 +66,15 @@ func killCommand(d Deps) *cobra.Command {
 	})
 }
 
-// endTask ends the task that ref identifies. Unless detach is set, it waits until the task
-// has ended. It returns the task in its new state.
-func endTask(ctx context.Context, op *operator, t *tasks, ref string, policy *v1.KillPolicy, detach bool) (*v1.Task, error) {
+// endTask kills the task that ref identifies, waits for it to terminate, and returns it in its final
+// state. With detach, it returns the task's previous state without waiting. A task that `mezzo run`
+// has not launched yet is cancelled instead.
+func endTask(ctx context.Context, op *operator, t *snapshot, ref string, policy *v1.KillPolicy, detach bool) (*v1.Task, error) {
 	x, err := t.find(ref, false)
-	var waits *waitingError
+	var waiting *waitingError
 	switch {
-	case errors.As(err, &waits):
-		return waits.task, cancelWaiting(ctx, op, waits.task)
+	case errors.As(err, &waiting):
+		return waiting.task, cancelWaiting(ctx, op, waiting.task)
 	case err != nil:
 		return nil, err
 	}
@@ -81,7 +84,7 @@ func endTask(ctx context.Context, op *operator, t *tasks, ref string, policy *v1
 	return awaitEnd(ctx, op, x)
 }
 
-// killTask asks the master to end a task.
+// killTask asks the master to kill a task.
 func killTask(ctx context.Context, op *operator, x *v1.Task, policy *v1.KillPolicy) error {
 	_, err := op.call(ctx, &master.Call{
 		Type: master.Call_KILL_TASK.Enum(),

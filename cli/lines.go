@@ -8,15 +8,17 @@ import (
 	"sync"
 )
 
-// lines is a writer that calls print for each line written to it.
-type lines struct {
+// lineWriter is an io.Writer that splits a task's output into lines and calls print for each. Call
+// flush at the end to print an unterminated last line.
+type lineWriter struct {
 	print func(line []byte) error // receives each line without its newline
 	rest  []byte                  // the last line, which has not ended yet
 }
 
-// jsonLines prints each line as a JSON object. Bytes that are not UTF-8 are replaced.
-func jsonLines(stream string, w io.Writer) *lines {
-	return &lines{print: func(line []byte) error {
+// jsonLines returns a writer that prints each line as a JSON object, for `mezzo logs -o json`.
+// Invalid UTF-8 is replaced.
+func jsonLines(stream string, w io.Writer) *lineWriter {
+	return &lineWriter{print: func(line []byte) error {
 		e := json.NewEncoder(w)
 		e.SetEscapeHTML(false)
 		return e.Encode(struct {
@@ -26,10 +28,10 @@ func jsonLines(stream string, w io.Writer) *lines {
 	}}
 }
 
-// labelledLines prints each line after a label. mu is shared by all writers to w, so that
-// lines don't mix.
-func labelledLines(label string, mu *sync.Mutex, w io.Writer) *lines {
-	return &lines{print: func(line []byte) error {
+// labelledLines returns a writer that prefixes each line with label. All writers to w must share mu,
+// so that their lines don't interleave.
+func labelledLines(label string, mu *sync.Mutex, w io.Writer) *lineWriter {
+	return &lineWriter{print: func(line []byte) error {
 		mu.Lock()
 		defer mu.Unlock()
 		_, err := fmt.Fprintf(w, "%s | %s\n", label, line)
@@ -37,10 +39,11 @@ func labelledLines(label string, mu *sync.Mutex, w io.Writer) *lines {
 	}}
 }
 
-// maxLineBytes is the longest line. Longer ones are split.
+// maxLineBytes is the size at which lineWriter prints a buffered line without waiting for its
+// newline.
 const maxLineBytes = 1 << 20
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *lineWriter) Write(p []byte) (int, error) {
 	l.rest = append(l.rest, p...)
 	for {
 		line, rest, whole := bytes.Cut(l.rest, []byte("\n"))
@@ -55,7 +58,7 @@ func (l *lines) Write(p []byte) (int, error) {
 }
 
 // flush prints what was written after the last newline.
-func (l *lines) flush() error {
+func (l *lineWriter) flush() error {
 	if len(l.rest) == 0 {
 		return nil
 	}
@@ -64,52 +67,53 @@ func (l *lines) flush() error {
 	return l.print(line)
 }
 
-// lastLines buffers what is written to it and keeps only the last lines. release writes
-// these to w; after that, everything goes to w at once.
+// lastLines is an io.Writer that works like `tail -n`. It buffers the last maxLines lines until
+// release writes them to w. After that, it passes writes straight through, as --follow requires.
 type lastLines struct {
-	w       io.Writer
-	most    int    // number of lines to keep
-	through bool   // everything goes to w
-	buffer  []byte // the last lines, and what was written since the last cut
-	counted int    // length of buffer after the last cut
+	w           io.Writer
+	maxLines    int    // number of lines to keep
+	passThrough bool   // everything goes to w
+	buffer      []byte // the last lines, and what was written since the last trim
+	trimmedLen  int    // length of buffer after the last trim
 }
 
 func (l *lastLines) Write(p []byte) (int, error) {
-	if l.through {
+	if l.passThrough {
 		return l.w.Write(p)
 	}
 	l.buffer = append(l.buffer, p...)
-	if len(l.buffer) > 2*l.counted+maxLineBytes {
-		l.cut()
+	// Trim only after the buffer has doubled, to amortize the cost of copying.
+	if len(l.buffer) > 2*l.trimmedLen+maxLineBytes {
+		l.trim()
 	}
 	return len(p), nil
 }
 
-// cut removes all but the last lines from the buffer.
-func (l *lastLines) cut() {
+// trim removes all but the last lines from the buffer.
+func (l *lastLines) trim() {
 	at := len(l.buffer)
 	if at > 0 && l.buffer[at-1] == '\n' {
-		at-- // it ends the last line
+		at-- // a trailing newline does not start another line
 	}
-	for range l.most {
+	for range l.maxLines {
 		if at = bytes.LastIndexByte(l.buffer[:max(at, 0)], '\n'); at < 0 {
 			break
 		}
 	}
-	if l.most == 0 {
+	if l.maxLines == 0 {
 		at = len(l.buffer) - 1
 	}
 	l.buffer = append([]byte{}, l.buffer[at+1:]...)
-	l.counted = len(l.buffer)
+	l.trimmedLen = len(l.buffer)
 }
 
-// release writes the last lines.
+// release writes the buffered lines to w and stops buffering.
 func (l *lastLines) release() error {
-	if l.through {
+	if l.passThrough {
 		return nil
 	}
-	l.cut()
-	l.through = true
+	l.trim()
+	l.passThrough = true
 	_, err := l.w.Write(l.buffer)
 	l.buffer = nil
 	return err

@@ -20,14 +20,14 @@ import (
 	"mezzo/internal/errs"
 )
 
-// LoginCommands returns the commands about the user's own logins.
+// LoginCommands returns `mezzo login` and `mezzo logout`, which add and remove credentials in s.
 func LoginCommands(d Deps, s login.Store) []*cobra.Command {
 	return []*cobra.Command{loginCommand(d, s), logoutCommand(d, s)}
 }
 
 func loginCommand(d Deps, store login.Store) *cobra.Command {
 	var masters, authority string
-	l := &loggingIn{d: d, store: store}
+	l := &loginFlow{d: d, store: store}
 	c := &cobra.Command{
 		Use:   "login [PRINCIPAL]",
 		Short: "Log in to a cluster",
@@ -37,7 +37,7 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 			"fingerprint that is shown with `openssl x509 -fingerprint -sha256 -in authority.crt` on a master.",
 		Example: "  mezzo login --master=master:5050 ann\n  mezzo login --master=master:5050 --ca_cert=authority.crt ci < secret\n" +
 			"  mezzo login --master=master:5050 --sso\n  mezzo login --master=master:5050 --cert=ann.crt --key=ann.key",
-		Args: arguments("PRINCIPAL is given", 0, 1),
+		Args: argCount("PRINCIPAL is given", 0, 1),
 		RunE: func(c *cobra.Command, args []string) error {
 			l.masters, l.stdin = strings.Split(masters, ","), bufio.NewReader(d.Stdin)
 			if len(args) > 0 {
@@ -62,7 +62,7 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 func logoutCommand(d Deps, store login.Store) *cobra.Command {
 	var masters string
 	c := &cobra.Command{
-		Use: "logout", Short: "Forget the login to a cluster", Args: none,
+		Use: "logout", Short: "Forget the login to a cluster", Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			found, err := store.Remove(strings.Split(masters, ","))
 			if err == nil && !found {
@@ -76,26 +76,28 @@ func logoutCommand(d Deps, store login.Store) *cobra.Command {
 	return c
 }
 
-// loggingIn is one run of `mezzo login`.
-type loggingIn struct {
+// loginFlow holds the state of one `mezzo login`.
+type loginFlow struct {
 	d         Deps
 	store     login.Store
 	masters   []string
 	principal string
-	insecure  bool
+	insecure  bool // --plaintext
 	stdin     *bufio.Reader
 
-	// Flags that replace a principal and its secret.
+	// Flags that select an alternative to logging in with a principal and a secret.
 	sso                bool
 	idToken, cert, key string // paths
 }
 
-func (l *loggingIn) run(ctx context.Context, authorityFile string) error {
+// run determines which certificate authority (CA) to trust, authenticates with one of the methods in
+// loginmethod.go, and stores the login.
+func (l *loginFlow) run(ctx context.Context, authorityFile string) error {
 	authority, err := l.authority(ctx, authorityFile)
 	if err != nil {
 		return err
 	}
-	if authority == "" && !l.insecure && !loopback(l.masters) {
+	if authority == "" && !l.insecure && !allLoopback(l.masters) {
 		return fmt.Errorf("%s has no certificates, so that others on the network could read your secret: "+
 			"close the cluster as docs/closing.md says, or add --plaintext if you trust the network: %w",
 			l.masters[0], errs.Invalid)
@@ -125,8 +127,9 @@ func (l *loggingIn) run(ctx context.Context, authorityFile string) error {
 	return nil
 }
 
-// ask reads a line, from the terminal without showing it if it is secret.
-func (l *loggingIn) ask(prompt string, secret bool) (string, error) {
+// prompt reads a line from stdin. On a terminal it prints the prompt first, and turns off echo if
+// secret is true.
+func (l *loginFlow) prompt(prompt string, secret bool) (string, error) {
 	if l.d.Keyboard != nil {
 		fmt.Fprint(l.d.Stderr, prompt)
 		if secret {
@@ -148,15 +151,16 @@ func (l *loggingIn) ask(prompt string, secret bool) (string, error) {
 	return line, err
 }
 
-// Keys that a terminal sends when nothing handles them.
+// Control characters that a terminal in raw mode delivers as input.
 const (
-	keyInterrupt = 3
-	keyEnd       = 4
+	keyInterrupt = 3 // Ctrl-C
+	keyEOF       = 4 // Ctrl-D
 	keyBackspace = 8
 	keyDelete    = 127
 )
 
-// readHidden reads a line from a terminal that shows and handles nothing.
+// readHidden reads a line from a terminal in raw mode, so it has to handle backspace, Ctrl-C and
+// Ctrl-D itself.
 func readHidden(in io.ByteReader) (string, error) {
 	var line []byte
 	for {
@@ -164,7 +168,7 @@ func readHidden(in io.ByteReader) (string, error) {
 		switch {
 		case err != nil:
 			return "", fmt.Errorf("read the secret: %w", err)
-		case key == keyInterrupt || key == keyEnd:
+		case key == keyInterrupt || key == keyEOF:
 			return "", &ExitError{Code: 130}
 		case key == '\r' || key == '\n':
 			return string(line), nil
@@ -176,9 +180,10 @@ func readHidden(in io.ByteReader) (string, error) {
 	}
 }
 
-// authority returns the certificate of the cluster's authority in PEM, empty if the cluster
-// has none.
-func (l *loggingIn) authority(ctx context.Context, path string) (string, error) {
+// authority returns the cluster's CA certificate in PEM, or "" if the master does not speak TLS. It
+// reads the certificate from path if that is set. Otherwise it takes the root of the first master's
+// certificate chain, which the user must confirm unless the system already trusts it.
+func (l *loginFlow) authority(ctx context.Context, path string) (string, error) {
 	if path != "" {
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -187,9 +192,9 @@ func (l *loggingIn) authority(ctx context.Context, path string) (string, error) 
 		return string(text), nil
 	}
 	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // nothing secret is sent
-	dialing, cancel := context.WithTimeout(ctx, answerTimeout)
+	dialCtx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	conn, err := dialer.DialContext(dialing, "tcp", l.masters[0])
+	conn, err := dialer.DialContext(dialCtx, "tcp", l.masters[0])
 	if err != nil {
 		if notTLS := (tls.RecordHeaderError{}); errors.As(err, &notTLS) {
 			return "", nil
@@ -201,13 +206,13 @@ func (l *loggingIn) authority(ctx context.Context, path string) (string, error) 
 	root := systemRoot(chain)
 	if root == nil {
 		root = chain[len(chain)-1]
-		err = l.trust(root)
+		err = l.confirmAuthority(root)
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})), err
 }
 
-// systemRoot returns the authority of a chain of certificates if this machine trusts it; otherwise nil.
-// It does not check the host name: the request that logs in does.
+// systemRoot verifies chain against the system's trust store and returns its root, or nil if
+// verification fails. The host name is verified later, by the login request.
 func systemRoot(chain []*x509.Certificate) *x509.Certificate {
 	options := x509.VerifyOptions{Intermediates: x509.NewCertPool()}
 	for _, c := range chain[1:] {
@@ -220,21 +225,22 @@ func systemRoot(chain []*x509.Certificate) *x509.Certificate {
 	return verified[0][len(verified[0])-1]
 }
 
-// trust asks the user whether an authority is the right one.
-func (l *loggingIn) trust(root *x509.Certificate) error {
+// confirmAuthority prints the fingerprint of a CA certificate and asks the user to confirm it. It
+// fails if there is no terminal.
+func (l *loginFlow) confirmAuthority(root *x509.Certificate) error {
 	fingerprint := strings.ToUpper(fmt.Sprintf("% x", sha256.Sum256(root.Raw)))
 	fmt.Fprintf(l.d.Stderr, "The authority of %s has the fingerprint\n  %s\n", l.masters[0], strings.ReplaceAll(fingerprint, " ", ":"))
 	if l.d.Keyboard == nil {
 		return fmt.Errorf("nobody is there to confirm it: give the authority's certificate with --ca_cert: %w", errs.Invalid)
 	}
-	if answer, err := l.ask("Is that right? (yes/no) ", false); err != nil || !strings.EqualFold(answer, "yes") {
+	if answer, err := l.prompt("Is that right? (yes/no) ", false); err != nil || !strings.EqualFold(answer, "yes") {
 		return fmt.Errorf("not logged in: %w", errors.Join(err, errs.Invalid))
 	}
 	return nil
 }
 
-// loopback reports whether all masters are on this machine.
-func loopback(masters []string) bool {
+// allLoopback reports whether all masters are on this machine.
+func allLoopback(masters []string) bool {
 	for _, m := range masters {
 		if !strings.HasPrefix(m, "127.") && !strings.HasPrefix(m, "localhost:") && !strings.HasPrefix(m, "[::1]:") {
 			return false

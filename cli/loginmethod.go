@@ -16,27 +16,28 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Each method in this file authenticates the user to a master, and completes the login that is stored.
+// This file contains the authentication methods of `mezzo login`. Each with… method authenticates
+// the user to a master and fills in stored, which loginFlow.run then saves.
 
 // withSecret asks the user for a principal and its secret.
-func (l *loggingIn) withSecret(ctx context.Context, stored *login.Login) (err error) {
+func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err error) {
 	if stored.Principal == "" {
-		if stored.Principal, err = l.ask("Principal: ", false); err != nil {
+		if stored.Principal, err = l.prompt("Principal: ", false); err != nil {
 			return err
 		}
 	}
-	if stored.Secret, err = l.ask("Secret: ", true); err != nil {
+	if stored.Secret, err = l.prompt("Secret: ", true); err != nil {
 		return err
 	}
 	status, err := l.getToken(ctx, stored, "/login", url.Values{})
-	if status == http.StatusBadRequest { // the secret is right, and the cluster has no tokens
+	if status == http.StatusBadRequest { // the secret is valid, but the cluster issues no tokens, so keep the secret
 		return nil
 	}
 	return err
 }
 
-// withCertificate shows the user's certificate.
-func (l *loggingIn) withCertificate(ctx context.Context, stored *login.Login) error {
+// withCertificate authenticates with the TLS client certificate in --cert and --key.
+func (l *loginFlow) withCertificate(ctx context.Context, stored *login.Login) error {
 	pair, err := tls.LoadX509KeyPair(l.cert, l.key)
 	if err != nil {
 		return fmt.Errorf("--cert and --key: %w", err)
@@ -45,8 +46,8 @@ func (l *loggingIn) withCertificate(ctx context.Context, stored *login.Login) er
 	return err
 }
 
-// withProvider shows an ID token of the cluster's OpenID Connect provider.
-func (l *loggingIn) withProvider(ctx context.Context, stored *login.Login) error {
+// withProvider authenticates with an ID token from the cluster's OpenID Connect provider.
+func (l *loginFlow) withProvider(ctx context.Context, stored *login.Login) error {
 	id, err := l.getIDToken(ctx, stored)
 	if err == nil {
 		_, err = l.getToken(ctx, stored, "/login/oidc", url.Values{"id_token": {id}})
@@ -55,7 +56,7 @@ func (l *loggingIn) withProvider(ctx context.Context, stored *login.Login) error
 }
 
 // getIDToken reads the file of --id_token, or lets the user sign in.
-func (l *loggingIn) getIDToken(ctx context.Context, stored *login.Login) (string, error) {
+func (l *loginFlow) getIDToken(ctx context.Context, stored *login.Login) (string, error) {
 	if l.idToken != "" {
 		text, err := os.ReadFile(l.idToken)
 		return strings.TrimSpace(string(text)), err
@@ -73,15 +74,17 @@ func (l *loggingIn) getIDToken(ctx context.Context, stored *login.Login) (string
 	return id, nil
 }
 
-// getToken posts a form to a master, and puts the token that it returns into stored, in place of a secret.
-func (l *loggingIn) getToken(ctx context.Context, stored *login.Login, path string, form url.Values, own ...tls.Certificate) (int, error) {
+// getToken posts form to a master, optionally with a client certificate, and replaces the secret in
+// stored with the token from the response. It returns the HTTP status, or 0 if there was no
+// response.
+func (l *loginFlow) getToken(ctx context.Context, stored *login.Login, path string, form url.Values, cert ...tls.Certificate) (int, error) {
 	var answer struct {
 		Principal string `json:"principal"`
 		Token     string `json:"token"`
 		Expires   int64  `json:"expires"`
-		Authority string `json:"authority"` // all that the cluster trusts: two while the authority is rotated
+		Authority string `json:"authority"` // the cluster's CA certificates; there are two during a rotation
 	}
-	status, err := l.request(ctx, login.Once(*stored, l.d.Master, own...), path, form, &answer)
+	status, err := l.request(ctx, login.Once(*stored, l.d.Master, cert...), path, form, &answer)
 	if err != nil {
 		return status, err
 	}
@@ -92,8 +95,9 @@ func (l *loggingIn) getToken(ctx context.Context, stored *login.Login, path stri
 	return status, nil
 }
 
-// request posts a form to the first master, or sends GET if form is nil. It decodes the answer into into.
-func (l *loggingIn) request(ctx context.Context, t http.RoundTripper, path string, form url.Values, into any) (status int, err error) {
+// request posts form to the first master, or sends a GET if form is nil. It decodes the JSON
+// response into the value that into points to.
+func (l *loginFlow) request(ctx context.Context, t http.RoundTripper, path string, form url.Values, into any) (status int, err error) {
 	method := http.MethodPost
 	if form == nil {
 		method = http.MethodGet

@@ -31,7 +31,7 @@ const logsExample = `  mezzo logs web
   mezzo logs --since 2h web      # all tasks with that name in the last two hours`
 
 func logsCommand(d Deps) *cobra.Command {
-	l := logs{d: d, tail: -1}
+	l := logPrinter{d: d, tail: -1}
 	var follow, previous bool
 	var from string
 	cmd := &cobra.Command{
@@ -39,7 +39,7 @@ func logsCommand(d Deps) *cobra.Command {
 		Short:             "Print the output of a task",
 		Long:              logsLong,
 		Example:           logsExample,
-		Args:              arguments(aTask, 1, 1),
+		Args:              argCount(missingTask, 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(true)),
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "print new output until the task ends")
@@ -47,7 +47,7 @@ func logsCommand(d Deps) *cobra.Command {
 	cmd.Flags().BoolVarP(&previous, "previous", "p", false, "print the output of the task with the same name that ended before this one")
 	cmd.Flags().StringVar(&from, "since", "",
 		"print the output of all tasks with that name that ran since a `time`, or in the last 90m, 24h or 7d")
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
 		if cmd.Flags().Changed("tail") && l.tail < 0 {
 			return fmt.Errorf("--tail %d: want a number of lines", l.tail)
 		}
@@ -99,54 +99,55 @@ func logsCommand(d Deps) *cobra.Command {
 	})
 }
 
-// logs prints the output of tasks.
-type logs struct {
+// logPrinter implements `mezzo logs`. It looks up tasks in the master's state and in the agents'
+// history (see operator.history), and reads their output directly from their agents.
+type logPrinter struct {
 	d              Deps
 	op             *operator
-	t              *tasks
+	t              *snapshot
 	tail           int // number of lines of each stream to print; negative: all
 	stdout, stderr io.Writer
 }
 
 // find returns the task that ref identifies, even if the master has forgotten it.
-func (l *logs) find(ctx context.Context, ref string) (*v1.Task, error) {
+func (l *logPrinter) find(ctx context.Context, ref string) (*v1.Task, error) {
 	x, err := l.t.find(ref, true)
 	if !errors.Is(err, errUnknown) {
 		return x, err
 	}
-	r, h, problem := findEnded(ctx, l.op, l.t, ref, nil)
-	if problem != nil {
-		return nil, problem
+	r, h, historyErr := findEnded(ctx, l.op, l.t, ref, nil)
+	if historyErr != nil {
+		return nil, historyErr
 	}
 	if r == nil {
-		sayMissing(l.d, h)
+		warnMissingHistory(l.d, h)
 		return nil, err
 	}
 	l.t.mergeHistory(&master.Response_GetHistory{Records: []*history.Record{r}})
 	return r.GetTask(), nil
 }
 
-// named returns the tasks with a name that ended since begin, the oldest first.
-func (l *logs) named(ctx context.Context, name string, begin time.Time) ([]*v1.Task, error) {
-	h, err := l.op.history(ctx, &history.Query{Task: &name, Since: since(begin)})
+// endedWithName returns the tasks with a name that ended since begin, the oldest first.
+func (l *logPrinter) endedWithName(ctx context.Context, name string, begin time.Time) ([]*v1.Task, error) {
+	h, err := l.op.history(ctx, &history.Query{Task: &name, Since: timeInfo(begin)})
 	if err != nil {
 		return nil, err
 	}
-	sayMissing(l.d, h)
+	warnMissingHistory(l.d, h)
 	l.t.mergeHistory(h)
 	return slices.DeleteFunc(slices.Clone(l.t.ended), func(x *v1.Task) bool {
-		return x.GetName() != name || timeFromSeconds(last(x).GetTimestamp()).Before(begin)
+		return x.GetName() != name || timeFromSeconds(lastStatus(x).GetTimestamp()).Before(begin)
 	}), nil
 }
 
 // before returns the last task with x's name that ended before x.
-func (l *logs) before(ctx context.Context, x *v1.Task) (*v1.Task, error) {
-	all, err := l.named(ctx, x.GetName(), time.Time{})
+func (l *logPrinter) before(ctx context.Context, x *v1.Task) (*v1.Task, error) {
+	all, err := l.endedWithName(ctx, x.GetName(), time.Time{})
 	if err != nil {
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(y *v1.Task) bool {
-		return y.GetTaskId().GetValue() == x.GetTaskId().GetValue() || terminal(x.GetState()) && started(y) > started(x)
+		return y.GetTaskId().GetValue() == x.GetTaskId().GetValue() || isTerminal(x.GetState()) && startTime(y) > startTime(x)
 	})
 	if len(all) == 0 {
 		return nil, fmt.Errorf("task %s: no task with the name %s ended before it", x.GetTaskId().GetValue(), x.GetName())
@@ -155,8 +156,8 @@ func (l *logs) before(ctx context.Context, x *v1.Task) (*v1.Task, error) {
 }
 
 // since returns the tasks with a name that ran since begin, the oldest first.
-func (l *logs) since(ctx context.Context, name string, begin time.Time) ([]*v1.Task, error) {
-	all, err := l.named(ctx, name, begin)
+func (l *logPrinter) since(ctx context.Context, name string, begin time.Time) ([]*v1.Task, error) {
+	all, err := l.endedWithName(ctx, name, begin)
 	if err != nil {
 		return nil, err
 	}
@@ -171,38 +172,39 @@ func (l *logs) since(ctx context.Context, name string, begin time.Time) ([]*v1.T
 	return all, nil
 }
 
-// print prints the output files in a task's sandbox. If they have been removed, it prints
-// the last output that the agent keeps.
-func (l *logs) print(ctx context.Context, x *v1.Task, follow bool) error {
+// print prints a task's output from the first source that is available: the sandbox listed in the
+// agent's /state, the sandbox named in the task's history record, or the last output saved in that
+// record.
+func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
 	a, registered := l.t.agents[x.GetAgentId().GetValue()]
 	err := fmt.Errorf("task %s: its agent %s is not registered", x.GetTaskId().GetValue(), x.GetAgentId().GetValue())
 	if registered {
 		var s *sandbox
 		if s, err = findSandbox(ctx, l.d.HTTP, a, x.GetFrameworkId(), x.GetTaskId()); err == nil {
-			if err = l.read(ctx, s, x, follow); !missing(err) {
+			if err = l.read(ctx, s, x, follow); !isNotFound(err) {
 				return err
 			}
 		}
 	}
-	if !terminal(x.GetState()) || ctx.Err() != nil {
+	if !isTerminal(x.GetState()) || ctx.Err() != nil {
 		return err
 	}
-	r, h, problem := findEnded(ctx, l.op, l.t, "", x)
-	if problem != nil || r == nil {
-		sayMissing(l.d, h)
-		return errors.Join(err, problem)
+	r, h, historyErr := findEnded(ctx, l.op, l.t, "", x)
+	if historyErr != nil || r == nil {
+		warnMissingHistory(l.d, h)
+		return errors.Join(err, historyErr)
 	}
 	if registered && r.GetSandbox() != "" {
-		if err := l.read(ctx, &sandbox{http: l.d.HTTP, agent: agentAddress(a), dir: r.GetSandbox()}, x, false); !missing(err) {
+		if err := l.read(ctx, &sandbox{http: l.d.HTTP, agent: agentAddress(a), dir: r.GetSandbox()}, x, false); !isNotFound(err) {
 			return err
 		}
 	}
 	fmt.Fprintf(l.d.Stderr, "mezzo: the sandbox of task %s was removed; this is its last output\n", x.GetTaskId().GetValue())
 	for _, stream := range []struct {
-		w    io.Writer
-		kept *history.Output
+		w      io.Writer
+		output *history.Output
 	}{{l.stdout, r.GetStdout()}, {l.stderr, r.GetStderr()}} {
-		if err := l.limit(stream.w).writeAll(stream.kept.GetTail()); err != nil {
+		if err := l.limit(stream.w).writeAll(stream.output.GetTail()); err != nil {
 			return err
 		}
 	}
@@ -210,29 +212,30 @@ func (l *logs) print(ctx context.Context, x *v1.Task, follow bool) error {
 }
 
 // read prints the files of a sandbox. With --follow it continues until the task ends.
-func (l *logs) read(ctx context.Context, s *sandbox, x *v1.Task, follow bool) error {
+func (l *logPrinter) read(ctx context.Context, s *sandbox, x *v1.Task, follow bool) error {
 	stdout, stderr := l.limit(l.stdout), l.limit(l.stderr)
 	out := s.output(stdout, stderr)
 	if err := out.drain(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(stdout.release(), stderr.release()); err != nil || !follow || terminal(x.GetState()) {
+	if err := errors.Join(stdout.release(), stderr.release()); err != nil || !follow || isTerminal(x.GetState()) {
 		return err
 	}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = awaitEnd(ctx, l.op, x) // fails only if ctx ends
+		_, _ = awaitEnd(ctx, l.op, x) // an error also stops following
 	}()
 	return out.follow(ctx, ended)
 }
 
-func (l *logs) limit(w io.Writer) *lastLines {
-	return &lastLines{w: w, most: l.tail, through: l.tail < 0}
+// limit wraps w in a writer that applies --tail.
+func (l *logPrinter) limit(w io.Writer) *lastLines {
+	return &lastLines{w: w, maxLines: l.tail, passThrough: l.tail < 0}
 }
 
-// awaitInterval is the longest time between two checks whether a task has ended. Each check
-// fetches the state of the whole cluster.
+// awaitInterval caps the backoff of commands that poll for the end of a task or a drain. They back
+// off because each poll fetches the state of the whole cluster.
 const awaitInterval = 2 * time.Second
 
 // awaitEnd waits until the task has ended and returns it in its last state.

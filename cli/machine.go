@@ -20,13 +20,14 @@ import (
 
 // machine is a machine in the maintenance schedule.
 type machine struct {
-	id      *v1.MachineID
-	away    *v1.Unavailability              // when the machine is planned to be unavailable
-	down    bool                            // its maintenance has started
-	answers []*allocator.InverseOfferStatus // how frameworks answered the requests to leave the machine
+	id             *v1.MachineID
+	unavailability *v1.Unavailability              // when the machine is planned to be unavailable
+	down           bool                            // its maintenance has started
+	answers        []*allocator.InverseOfferStatus // the frameworks' responses to inverse offers
 }
 
-// machines contains the maintenance schedule and the registered agents of the cluster.
+// machines is a snapshot of the maintenance schedule and the registered agents. The `mezzo
+// maintenance` commands use it to resolve their MACHINE arguments.
 type machines struct {
 	windows   []*maintenance.Window
 	scheduled []machine // in the order of the windows
@@ -50,7 +51,7 @@ func loadMachines(ctx context.Context, op *operator) (*machines, error) {
 	known := status.GetGetMaintenanceStatus().GetStatus()
 	for _, w := range m.windows {
 		for _, id := range w.GetMachineIds() {
-			x := machine{id: id, away: w.GetUnavailability()}
+			x := machine{id: id, unavailability: w.GetUnavailability()}
 			x.down = slices.ContainsFunc(known.GetDownMachines(), func(down *v1.MachineID) bool { return machineName(down) == machineName(id) })
 			for _, draining := range known.GetDrainingMachines() {
 				if machineName(draining.GetId()) == machineName(id) {
@@ -97,13 +98,14 @@ func sameIP(a, b string) bool {
 	return a == b || err1 == nil && err2 == nil && x.Unmap() == y.Unmap()
 }
 
-// named reports whether ref is the full name of a machine, its host name or its address.
-func named(ref string, id *v1.MachineID) bool {
+// matchesMachine reports whether ref is the full name of a machine, its host name or its address.
+func matchesMachine(ref string, id *v1.MachineID) bool {
 	return ref != "" && (strings.EqualFold(ref, machineName(id)) || strings.EqualFold(ref, id.GetHostname()) || sameIP(ref, id.GetIp()))
 }
 
 // find returns the machine that ref identifies: one in the schedule, or else one on which an agent
-// runs. For a scheduled machine it returns the pointer that is in m.scheduled.
+// runs. For a scheduled machine it returns the pointer that is in m.scheduled, which
+// findScheduled relies on.
 func (m *machines) find(ref string) (*v1.MachineID, error) {
 	var found []*v1.MachineID
 	add := func(id *v1.MachineID) {
@@ -118,14 +120,14 @@ func (m *machines) find(ref string) (*v1.MachineID, error) {
 		}
 	}
 	for _, x := range m.scheduled {
-		if named(ref, x.id) {
+		if matchesMachine(ref, x.id) {
 			add(x.id)
 		}
 	}
 	if len(found) == 0 {
-		agents := meant(ref, m.agents, agentNames)
+		agents := matchRef(ref, m.agents, agentNames)
 		for _, a := range m.agents {
-			if named(ref, machineOf(a)) {
+			if matchesMachine(ref, machineOf(a)) {
 				agents = append(agents, a)
 			}
 		}
@@ -133,9 +135,9 @@ func (m *machines) find(ref string) (*v1.MachineID, error) {
 			add(machineOf(a))
 		}
 	}
-	id, err := one("machine", ref, found, func(id *v1.MachineID) (string, string) { return machineName(id), "" })
+	id, err := atMostOne("machine", ref, found, func(id *v1.MachineID) (string, string) { return machineName(id), "" })
 	if err == nil && id == nil {
-		return nil, m.unknown(ref, "`mezzo agents` and `mezzo maintenance status` list machines")
+		return nil, m.unknownError(ref, "`mezzo agents` and `mezzo maintenance status` list machines")
 	}
 	return id, err
 }
@@ -143,8 +145,8 @@ func (m *machines) find(ref string) (*v1.MachineID, error) {
 // errNoMachine is the class of errors for names that identify no machine.
 var errNoMachine = errors.New("no agent runs on it, and it is not scheduled")
 
-// unknown returns the error for a ref that identifies no machine. next advises the user what to do.
-func (m *machines) unknown(ref, next string) error {
+// unknownError returns the error for a ref that identifies no machine. hint advises the user what to do.
+func (m *machines) unknownError(ref, hint string) error {
 	var known []string
 	for _, x := range m.scheduled {
 		known = append(known, x.id.GetHostname(), x.id.GetIp())
@@ -154,13 +156,13 @@ func (m *machines) unknown(ref, next string) error {
 		known = append(known, id, host)
 	}
 	if guess := spell.Closest(ref, known); guess != "" {
-		return fmt.Errorf("machine %q: %w; did you mean %s? %s", ref, errNoMachine, guess, next)
+		return fmt.Errorf("machine %q: %w; did you mean %s? %s", ref, errNoMachine, guess, hint)
 	}
-	return fmt.Errorf("machine %q: %w; %s", ref, errNoMachine, next)
+	return fmt.Errorf("machine %q: %w; %s", ref, errNoMachine, hint)
 }
 
-// planned returns the scheduled machines that refs identify, each once.
-func (m *machines) planned(refs []string) ([]*machine, error) {
+// findScheduled returns the scheduled machines that refs identify, each once.
+func (m *machines) findScheduled(refs []string) ([]*machine, error) {
 	var out []*machine
 	for _, ref := range refs {
 		id, err := m.find(ref)
@@ -226,9 +228,9 @@ func machineHosts(ctx context.Context, op *operator) ([]cobra.Completion, error)
 	return out, nil
 }
 
-// plannedMachines returns completions for the scheduled machines that are down, or for those
+// scheduledMachines returns completions for the scheduled machines that are down, or for those
 // that are not.
-func plannedMachines(down bool) choices {
+func scheduledMachines(down bool) completer {
 	return func(ctx context.Context, op *operator) ([]cobra.Completion, error) {
 		m, err := loadMachines(ctx, op)
 		if err != nil {

@@ -13,8 +13,10 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
+// maintenanceCommand returns `mezzo maintenance`. Its subcommands schedule and clear are in
+// schedule.go.
 func maintenanceCommand(d Deps) *cobra.Command {
-	return family(&cobra.Command{
+	return commandGroup(&cobra.Command{
 		Use:   "maintenance",
 		Short: "Take machines out of service for a while",
 		Long:  "Take machines out of service for a while.\n\n" + maintenanceLong,
@@ -35,7 +37,7 @@ const machineLong = "MACHINE is a host name, an IP address, or both as HOST/IP. 
 	"agent on the machine, or the beginning of that ID."
 
 func maintenanceStatusCommand(d Deps) *cobra.Command {
-	return command(d, &cobra.Command{
+	return operatorCommand(d, &cobra.Command{
 		Use:   "status",
 		Short: "Show scheduled machines, the tasks on them, and what frameworks answered",
 		Long: `Show the machines in the maintenance schedule.
@@ -43,7 +45,7 @@ func maintenanceStatusCommand(d Deps) *cobra.Command {
 STATE is DRAINING while frameworks are asked to move their tasks, and DOWN during
 maintenance. ANSWERS shows whether each framework accepted or declined to move, or none
 if it has not answered.`,
-		Args: none,
+		Args: noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		if o.json() {
 			return printMaintenance(ctx, op)
@@ -70,14 +72,16 @@ if it has not answered.`,
 					running++
 				}
 			}
-			w.row(machineName(x.id), machineState(x), startText(x.away), begins(d.Now(), x.away), lastsText(x.away),
+			w.row(machineName(x.id), machineState(x), startText(x.unavailability), relativeStartText(d.Now(),
+				x.unavailability), durationText(x.unavailability),
 				fmt.Sprint(len(agents)), fmt.Sprint(running), answersText(t, x.answers))
 		}
 		return w.flush()
 	})
 }
 
-func answersText(t *tasks, list []*allocator.InverseOfferStatus) string {
+// answersText formats the frameworks' responses to inverse offers, as in "spark: ACCEPT, web: none".
+func answersText(t *snapshot, list []*allocator.InverseOfferStatus) string {
 	var out []string
 	for _, s := range list {
 		name := s.GetFrameworkId().GetValue()
@@ -103,8 +107,8 @@ func printMaintenance(ctx context.Context, op *operator) error {
 }
 
 func startCommand(d Deps) *cobra.Command {
-	return moveCommand(d, move{
-		verb: "start", down: false, done: "DOWN",
+	return transitionCommand(d, transition{
+		verb: "start", requireDown: false, newState: "DOWN",
 		short: "Start maintenance: shut down the agents on machines, with all their tasks",
 		long:  "The machines must be in the schedule. To end their tasks with a grace period, run\n`mezzo drain` first.",
 		call: func(ids []*v1.MachineID) *master.Call {
@@ -114,8 +118,8 @@ func startCommand(d Deps) *cobra.Command {
 }
 
 func stopCommand(d Deps) *cobra.Command {
-	return moveCommand(d, move{
-		verb: "stop", down: true, done: "UP",
+	return transitionCommand(d, transition{
+		verb: "stop", requireDown: true, newState: "UP",
 		short: "End maintenance: let the agents on machines register again",
 		long:  "The machines leave the schedule. Start their agents if nothing starts them automatically.",
 		call: func(ids []*v1.MachineID) *master.Call {
@@ -124,54 +128,58 @@ func stopCommand(d Deps) *cobra.Command {
 	})
 }
 
-// move is a command that starts or stops maintenance.
-type move struct {
-	verb, done  string
-	down        bool // whether the machines must be down before
-	short, long string
-	call        func([]*v1.MachineID) *master.Call
+// transition holds what differs between `mezzo maintenance start` and `mezzo maintenance stop`.
+type transition struct {
+	verb, newState string // name of the subcommand, and the state to print on success
+	requireDown    bool   // true if the machines must be down beforehand, false if they must not be
+	short, long    string
+	call           func([]*v1.MachineID) *master.Call
 }
 
-func moveCommand(d Deps, v move) *cobra.Command {
-	return command(d, &cobra.Command{
-		Use:               v.verb + " MACHINE...",
-		Short:             v.short,
-		Long:              v.short + ".\nIf the command fails for one machine, it changes none.\n\n" + v.long + "\n\n" + machineLong,
-		Example:           "  mezzo maintenance " + v.verb + " host1",
-		Args:              arguments(aMachine, 1, math.MaxInt),
-		ValidArgsFunction: completeArguments(d, math.MaxInt, plannedMachines(v.down)),
+// transitionCommand returns the subcommand that tr describes. It validates all machines first and
+// then changes them in a single call.
+func transitionCommand(d Deps, tr transition) *cobra.Command {
+	return operatorCommand(d, &cobra.Command{
+		Use:               tr.verb + " MACHINE...",
+		Short:             tr.short,
+		Long:              tr.short + ".\nIf the command fails for one machine, it changes none.\n\n" + tr.long + "\n\n" + machineLong,
+		Example:           "  mezzo maintenance " + tr.verb + " host1",
+		Args:              argCount(missingMachine, 1, math.MaxInt),
+		ValidArgsFunction: completeArguments(d, math.MaxInt, scheduledMachines(tr.requireDown)),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
 		m, err := loadMachines(ctx, op)
 		if err != nil {
 			return err
 		}
-		meant, err := m.planned(args)
+		targets, err := m.findScheduled(args)
 		if err != nil {
 			return err
 		}
 		var ids []*v1.MachineID
-		for _, x := range meant {
+		for _, x := range targets {
 			switch {
-			case x.down && !v.down:
+			case x.down && !tr.requireDown:
 				return fmt.Errorf("machine %s: is already down; `mezzo maintenance stop` ends maintenance", machineName(x.id))
-			case !x.down && v.down:
+			case !x.down && tr.requireDown:
 				return fmt.Errorf("machine %s: is not down; `mezzo maintenance clear` removes it from the schedule", machineName(x.id))
 			}
 			ids = append(ids, x.id)
 		}
-		if _, err := op.call(ctx, v.call(ids)); err != nil {
-			return fmt.Errorf("%s maintenance of %s: %w", v.verb, namesOf(ids), err)
+		if _, err := op.call(ctx, tr.call(ids)); err != nil {
+			return fmt.Errorf("%s maintenance of %s: %w", tr.verb, machineNames(ids), err)
 		}
-		return printMoved(ctx, d, op, o, ids, v.done)
+		return printMachineStates(ctx, d, op, o, ids, tr.newState)
 	})
 }
 
-func printMoved(ctx context.Context, d Deps, op *operator, o *options, ids []*v1.MachineID, done string) error {
+// printMachineStates prints each machine with its new state, or the whole maintenance status with -o
+// json.
+func printMachineStates(ctx context.Context, d Deps, op *operator, o *options, ids []*v1.MachineID, newState string) error {
 	if o.json() {
 		return printMaintenance(ctx, op)
 	}
 	for _, id := range ids {
-		if _, err := fmt.Fprintf(d.Stdout, "%s\t%s\n", machineName(id), done); err != nil {
+		if _, err := fmt.Fprintf(d.Stdout, "%s\t%s\n", machineName(id), newState); err != nil {
 			return err
 		}
 	}

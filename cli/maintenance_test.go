@@ -1,6 +1,7 @@
 package cli_test
 
-// The commands about maintenance and drains, tested as in policy_test.go.
+// These tests run the maintenance, drain and teardown commands against a fake master, and check
+// their output and the calls that they send. In the tables, "|" separates arguments.
 
 import (
 	"strings"
@@ -12,13 +13,14 @@ import (
 
 const (
 	// host1 is scheduled by host name only, and has an agent and a task. down1 is down. The
-	// third machine is scheduled by address, and has no agent.
+	// third machine is scheduled by address, and has no agent. window1 and window2 repeat the
+	// contents of windows in protobuf text format, for use in expected calls.
 	window1 = `machine_ids { hostname: "host1" } unavailability { start { nanoseconds: 1800007200000000000 } duration { nanoseconds: 5400000000000 } }`
 	window2 = `machine_ids { hostname: "down1" ip: "10.0.0.7" } machine_ids { ip: "10.0.0.9" } unavailability { start { nanoseconds: 1799999940000000000 } }`
 	windows = `{"type":"GET_MAINTENANCE_SCHEDULE","get_maintenance_schedule":{"schedule":{"windows":[
  {"machine_ids":[{"hostname":"host1"}],"unavailability":{"start":{"nanoseconds":1800007200000000000},"duration":{"nanoseconds":5400000000000}}},
  {"machine_ids":[{"hostname":"down1","ip":"10.0.0.7"},{"ip":"10.0.0.9"}],"unavailability":{"start":{"nanoseconds":1799999940000000000}}}]}}}`
-	standing = `{"type":"GET_MAINTENANCE_STATUS","get_maintenance_status":{"status":{
+	maintenanceStatus = `{"type":"GET_MAINTENANCE_STATUS","get_maintenance_status":{"status":{
  "draining_machines":[{"id":{"hostname":"host1"},"statuses":[
    {"status":"ACCEPT","framework_id":{"value":"m-0001"},"timestamp":{"nanoseconds":1}},
    {"status":"UNKNOWN","framework_id":{"value":"m-0005"},"timestamp":{"nanoseconds":1}}]},
@@ -26,17 +28,18 @@ const (
  "down_machines":[{"hostname":"down1","ip":"10.0.0.7"}]}}}`
 )
 
-func maintained(t *testing.T) *cluster {
+// maintenanceCluster returns a policyCluster with the maintenance schedule above.
+func maintenanceCluster(t *testing.T) *cluster {
 	t.Helper()
-	c := operated(t)
+	c := policyCluster(t)
 	c.set(master.Call_GET_MAINTENANCE_SCHEDULE, windows)
-	c.set(master.Call_GET_MAINTENANCE_STATUS, standing)
+	c.set(master.Call_GET_MAINTENANCE_STATUS, maintenanceStatus)
 	c.set(master.Call_GET_STATE, drainState("DRAINED"))
 	return c
 }
 
-// drainState returns the answer to GET_STATE with the agent of host1 in a drain state; "" for
-// none.
+// drainState returns a GET_STATE response in which host1's agent has the given drain state, or no
+// drain if that is "".
 func drainState(drain string) string {
 	if drain != "" {
 		drain = `"drain_info":{"state":"` + drain + `","config":{}},`
@@ -47,41 +50,45 @@ func drainState(drain string) string {
  "get_tasks":{"tasks":[{"name":"web","task_id":{"value":"web-1"},"framework_id":{"value":"m-0001"},"agent_id":{"value":"m-S0"},"state":"TASK_RUNNING"}]}}}`
 }
 
+// TestMaintenanceShown checks how the maintenance schedule and status are printed, and that printing
+// them changes nothing.
 func TestMaintenanceShown(t *testing.T) {
-	c := maintained(t)
+	c := maintenanceCluster(t)
 	const schedule = `
 START                 BEGINS   LASTS    MACHINES
 2027-01-15T07:59:00Z  60s ago  -        down1/10.0.0.7, 10.0.0.9
 2027-01-15T10:00:00Z  in 2h0m  1h30m0s  host1
 `
-	check(t, c.run("maintenance", "schedule"), schedule)
-	check(t, c.run("maintenance", "status"), `
+	wantOutput(t, c.run("maintenance", "schedule"), schedule)
+	wantOutput(t, c.run("maintenance", "status"), `
 MACHINE         STATE     START                 BEGINS   LASTS    AGENTS  TASKS  ANSWERS
 host1           DRAINING  2027-01-15T10:00:00Z  in 2h0m  1h30m0s  1       1      spark: ACCEPT, m-0005: none
 down1/10.0.0.7  DOWN      2027-01-15T07:59:00Z  60s ago  -        0       0      -
 10.0.0.9        DRAINING  2027-01-15T07:59:00Z  60s ago  -        0       0      -
 `)
 	if r := c.run("maintenance", "schedule", "-o", "json"); !strings.HasPrefix(r.stdout, "{\n  \"windows\": [") {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	if r := c.run("maintenance", "status", "-o", "json"); !strings.HasPrefix(r.stdout, "{\n  \"draining_machines\": [") {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	if r := c.run("maintenance"); r.err != nil || !strings.Contains(r.stdout, "mezzo maintenance start host1") {
-		t.Errorf("alone: %v\n%s", r.err, r.stdout)
+		t.Errorf("without a subcommand: %v\n%s", r.err, r.stdout)
 	}
-	c.calls()
+	c.wantCalls()
 }
 
+// TestSchedule checks the schedules that `maintenance schedule` and `maintenance clear` send for
+// each way of naming a machine, and that invalid arguments send nothing.
 func TestSchedule(t *testing.T) {
-	c := maintained(t)
-	schedules := func(windows ...string) {
+	c := maintenanceCluster(t)
+	wantSchedule := func(windows ...string) {
 		t.Helper()
 		text := "type: UPDATE_MAINTENANCE_SCHEDULE update_maintenance_schedule { schedule { "
 		for _, w := range windows {
 			text += "windows { " + w + " } "
 		}
-		c.calls(text + "} }")
+		c.wantCalls(text + "} }")
 	}
 	for _, row := range []struct {
 		typed string
@@ -90,7 +97,8 @@ func TestSchedule(t *testing.T) {
 		// The schedule of other machines stays, and a machine keeps its name in the schedule.
 		{"host2|--start=90m|--duration=30m", []string{window1, window2,
 			`machine_ids { hostname: "host2" ip: "10.0.0.2" } unavailability { start { nanoseconds: 1800005400000000000 } duration { nanoseconds: 1800000000000 } }`}},
-		{"m-S0|HOST1|10.0.0.1", []string{window2, `machine_ids { hostname: "host1" } unavailability { start { nanoseconds: 1800000000000000000 } }`}},
+		{"m-S0|HOST1|10.0.0.1", []string{window2,
+			`machine_ids { hostname: "host1" } unavailability { start { nanoseconds: 1800000000000000000 } }`}},
 		{"twin|10.0.0.9|--start=2027-01-15T08:00:01Z", []string{window1,
 			`machine_ids { hostname: "down1" ip: "10.0.0.7" } unavailability { start { nanoseconds: 1799999940000000000 } }`,
 			`machine_ids { hostname: "twin" } machine_ids { ip: "10.0.0.9" } unavailability { start { nanoseconds: 1800000001000000000 } }`}},
@@ -101,14 +109,14 @@ func TestSchedule(t *testing.T) {
 		if r.err != nil || !strings.HasPrefix(r.stdout, "START ") {
 			t.Errorf("%s: %v\n%s", row.typed, r.err, r.stdout)
 		}
-		schedules(row.want...)
+		wantSchedule(row.want...)
 	}
-	check(t, c.run("maintenance", "clear", "host1"), "host1\tCLEARED\n")
-	schedules(window2)
-	check(t, c.run("maintenance", "clear", "--all"), "host1\tCLEARED\n10.0.0.9\tCLEARED\n")
-	schedules(`machine_ids { hostname: "down1" ip: "10.0.0.7" } unavailability { start { nanoseconds: 1799999940000000000 } }`)
+	wantOutput(t, c.run("maintenance", "clear", "host1"), "host1\tCLEARED\n")
+	wantSchedule(window2)
+	wantOutput(t, c.run("maintenance", "clear", "--all"), "host1\tCLEARED\n10.0.0.9\tCLEARED\n")
+	wantSchedule(`machine_ids { hostname: "down1" ip: "10.0.0.7" } unavailability { start { nanoseconds: 1799999940000000000 } }`)
 
-	c.refuses([][2]string{
+	c.wantErrors([][2]string{
 		{"maintenance|schedule|--start=2h", "no MACHINE is given: `mezzo agents` lists where agents run"},
 		{"maintenance|schedule|host1|--start=soon", `--start "soon": want a time, as in '2026-01-31 22:00'`},
 		{"maintenance|schedule|host1|--start=2300-01-01", `--start "2300-01-01": year 2300: want one from 1970 to 2261`},
@@ -117,7 +125,8 @@ func TestSchedule(t *testing.T) {
 		{"maintenance|schedule|host1|--start=-2500000h", "want one from 1970 to 2261"},
 		{"maintenance|schedule|host1|--duration=0s", "--duration 0s: want a positive time"},
 		{"maintenance|schedule|host1|--duration=-1h", "--duration -1h0m0s: want a positive time"},
-		{"maintenance|schedule|host1|hots2", `machine "hots2": no agent runs on it, and it is not scheduled; did you mean host2? to schedule it anyway, add --force`},
+		{"maintenance|schedule|host1|hots2",
+			`machine "hots2": no agent runs on it, and it is not scheduled; did you mean host2? to schedule it anyway, add --force`},
 		{"maintenance|schedule|", `machine "": no agent runs on it`},
 		{"maintenance|schedule||--force", `machine "": want HOST, IP or HOST/IP`},
 		{"maintenance|schedule|/|--force", `"" is not an address`},
@@ -129,27 +138,30 @@ func TestSchedule(t *testing.T) {
 		{"maintenance|clear|host2", "machine host2/10.0.0.2: is not scheduled; schedule it with `mezzo maintenance schedule host2`"},
 		{"maintenance|x", "no command `mezzo maintenance x`; it has clear, schedule, start, status, stop"},
 	})
-	c.calls()
+	c.wantCalls()
 	c.refuse[master.Call_UPDATE_MAINTENANCE_SCHEDULE] = "no"
-	c.refuses([][2]string{
-		{"maintenance|schedule|host2", "schedule maintenance of host2/10.0.0.2: call UPDATE_MAINTENANCE_SCHEDULE at " + c.addr() + ": 404 Not Found: no"},
+	c.wantErrors([][2]string{
+		{"maintenance|schedule|host2",
+			"schedule maintenance of host2/10.0.0.2: call UPDATE_MAINTENANCE_SCHEDULE at " + c.addr() + ": 404 Not Found: no"},
 		{"maintenance|clear|host1", "clear maintenance of host1: call UPDATE_MAINTENANCE_SCHEDULE"},
 	})
 }
 
+// TestStartStop checks the calls of `maintenance start` and `stop`, and that both reject machines
+// that are unknown or in the wrong state.
 func TestStartStop(t *testing.T) {
-	c := maintained(t)
-	check(t, c.run("maintenance", "start", "host1", "10.0.0.9", "m-S0"), "host1\tDOWN\n10.0.0.9\tDOWN\n")
-	c.calls(`type: START_MAINTENANCE start_maintenance { machines { hostname: "host1" } machines { ip: "10.0.0.9" } }`)
+	c := maintenanceCluster(t)
+	wantOutput(t, c.run("maintenance", "start", "host1", "10.0.0.9", "m-S0"), "host1\tDOWN\n10.0.0.9\tDOWN\n")
+	c.wantCalls(`type: START_MAINTENANCE start_maintenance { machines { hostname: "host1" } machines { ip: "10.0.0.9" } }`)
 	for _, name := range []string{"down1", "DOWN1/10.0.0.7", "::ffff:10.0.0.7"} {
-		check(t, c.run("maintenance", "stop", name), "down1/10.0.0.7\tUP\n")
-		c.calls(`type: STOP_MAINTENANCE stop_maintenance { machines { hostname: "down1" ip: "10.0.0.7" } }`)
+		wantOutput(t, c.run("maintenance", "stop", name), "down1/10.0.0.7\tUP\n")
+		c.wantCalls(`type: STOP_MAINTENANCE stop_maintenance { machines { hostname: "down1" ip: "10.0.0.7" } }`)
 	}
 	if r := c.run("maintenance", "stop", "down1", "-o", "json"); !strings.Contains(r.stdout, `"down_machines": [`) {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.got = nil
-	c.refuses([][2]string{
+	c.wantErrors([][2]string{
 		{"maintenance|start", "no MACHINE is given: `mezzo maintenance status` lists them"},
 		{"maintenance|start|host1|host2", "machine host2/10.0.0.2: is not scheduled; schedule it with `mezzo maintenance schedule host2`"},
 		{"maintenance|start|down1", "machine down1/10.0.0.7: is already down; `mezzo maintenance stop` ends maintenance"},
@@ -157,45 +169,51 @@ func TestStartStop(t *testing.T) {
 		{"maintenance|stop|donw1", `machine "donw1": no agent runs on it, and it is not scheduled; did you mean down1?`},
 		{"maintenance|stop|zebra", "`mezzo agents` and `mezzo maintenance status` list machines"},
 	})
-	c.calls()
+	c.wantCalls()
 	c.refuse[master.Call_START_MAINTENANCE] = "no"
-	c.refuses([][2]string{{"maintenance|start|host1", "start maintenance of host1: call START_MAINTENANCE at " + c.addr() + ": 404 Not Found: no"}})
+	c.wantErrors([][2]string{
+		{"maintenance|start|host1", "start maintenance of host1: call START_MAINTENANCE at " + c.addr() + ": 404 Not Found: no"},
+	})
 }
 
+// TestDrain checks the call that `mezzo drain` sends and each possible outcome: the agent is
+// drained, still draining, gone, unreachable or reactivated.
 func TestDrain(t *testing.T) {
-	c := maintained(t)
-	check(t, c.run("drain", "host1", "m-S0"), "m-S0\tDRAINED\n")
-	c.calls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } mark_gone: false }`)
+	c := maintenanceCluster(t)
+	wantOutput(t, c.run("drain", "host1", "m-S0"), "m-S0\tDRAINED\n")
+	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } mark_gone: false }`)
 	if r := c.run("drain", "host1", "-o", "json"); !strings.Contains(r.stdout, `"state": "DRAINED"`) {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.got = nil
 	c.set(master.Call_GET_STATE, drainState("DRAINING"))
-	check(t, c.run("drain", "host1", "--detach", "--grace=1500ms", "--mark-gone"), "m-S0\tDRAINING\n")
-	c.calls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 } mark_gone: true }`)
+	wantOutput(t, c.run("drain", "host1", "--detach", "--grace=1500ms", "--mark-gone"), "m-S0\tDRAINING\n")
+	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 } mark_gone: true }`)
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE"}`)
-	check(t, c.run("drain", "host1", "--mark-gone"), "m-S0\tGONE\n")
+	wantOutput(t, c.run("drain", "host1", "--mark-gone"), "m-S0\tGONE\n")
 	if r := c.run("drain", "host1", "--mark-gone", "-o", "json"); !strings.Contains(r.stdout, `"value": "m-S0"`) {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	c.refuses([][2]string{{"drain|host1", "agent m-S0: became unreachable; the drain continues when it returns"}})
+	c.wantErrors([][2]string{{"drain|host1", "agent m-S0: became unreachable; the drain continues when it returns"}})
 	c.set(master.Call_GET_STATE, drainState(""))
-	c.refuses([][2]string{{"drain|host1", "agent m-S0: was reactivated, which ended the drain"}})
+	c.wantErrors([][2]string{{"drain|host1", "agent m-S0: was reactivated, which ended the drain"}})
 	c.got = nil
-	c.refuses([][2]string{
+	c.wantErrors([][2]string{
 		{"drain", "no AGENT is given: `mezzo agents` lists them"},
 		{"drain|host1|hots2", `agent "hots2": no such agent; did you mean host2?`},
 		{"drain|twin", `agent "twin": matches several: n-S2, n-S3`},
 		{"drain|host1|--grace=-1s", "--grace -1s: can't be negative"},
 		{"drain|host1|--grace=1", `invalid argument "1" for "--grace"`},
 	})
-	c.calls()
+	c.wantCalls()
 	c.refuse[master.Call_DRAIN_AGENT] = "no"
-	c.refuses([][2]string{{"drain|host1", "drain agent m-S0: call DRAIN_AGENT at " + c.addr() + ": 404 Not Found: no"}})
+	c.wantErrors([][2]string{{"drain|host1", "drain agent m-S0: call DRAIN_AGENT at " + c.addr() + ": 404 Not Found: no"}})
 }
 
+// TestMachineCompletion checks shell completion for maintenance and drain. HERE stands for the
+// --master flag, and ":4" is cobra's directive not to complete file names.
 func TestMachineCompletion(t *testing.T) {
-	c := maintained(t)
+	c := maintenanceCluster(t)
 	for typed, want := range map[string]string{
 		"maintenance|schedule|HERE|":           "host2/10.0.0.2\tagent m-S1\ntwin\tagent n-S2\nhost1\tDRAINING\ndown1/10.0.0.7\tDOWN\n10.0.0.9\tDRAINING\n:4\n",
 		"maintenance|start|HERE|host1|":        "10.0.0.9\tDRAINING\n:4\n",
@@ -208,49 +226,51 @@ func TestMachineCompletion(t *testing.T) {
 	} {
 		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(typed, "HERE", "--master="+c.addr()), "|")...)
 		if r := execute(t, nil, args...); r.stdout != want {
-			t.Errorf("%s offers\n%swant\n%s", typed, r.stdout, want)
+			t.Errorf("completions for %s:\n%swant\n%s", typed, r.stdout, want)
 		}
 	}
 }
 
-// TestDrainWaits: if a drain waits only for a framework to acknowledge, the commands name the
-// framework and say what to do.
+// TestDrainWaits checks that `mezzo agents` and `mezzo drain` name the framework whose missing
+// acknowledgement blocks a drain, and suggest what to do.
 func TestDrainWaits(t *testing.T) {
-	c := maintained(t)
-	owed := strings.Replace(drainState("DRAINING"), "TASK_RUNNING", "TASK_KILLED", 1)
-	c.set(master.Call_GET_STATE, owed)
+	c := maintenanceCluster(t)
+	unacked := strings.Replace(drainState("DRAINING"), "TASK_RUNNING", "TASK_KILLED", 1)
+	c.set(master.Call_GET_STATE, unacked)
 	c.set(master.Call_GET_AGENTS, `{"type":"GET_AGENTS","get_agents":{"agents":[
 	 {"agent_info":{"hostname":"host1","id":{"value":"m-S0"}},"active":false,"version":"1","drain_info":{"state":"DRAINING","config":{}}}]}}`)
-	const says = "mezzo: host1: no tasks left; waiting for framework m-0001 (spark) to acknowledge; start it, or end it with `mezzo frameworks teardown m-0001`\n"
-	if r := c.run("agents"); r.err != nil || r.stderr != says {
+	const want = "mezzo: host1: no tasks left; waiting for framework m-0001 (spark) to acknowledge; start it, or end it with `mezzo frameworks teardown m-0001`\n"
+	if r := c.run("agents"); r.err != nil || r.stderr != want {
 		t.Errorf("agents: %v, stderr:\n%s", r.err, r.stderr)
 	}
-	said := make(chan struct{})
+	printed := make(chan struct{})
 	stderr := writerFunc(func(p []byte) (int, error) {
-		if string(p) != says {
+		if string(p) != want {
 			t.Errorf("stderr: %q", p)
 		}
-		close(said) // panics if the line is printed twice
+		close(printed) // panics if the line is printed twice
 		return len(p), nil
 	})
 	go func() {
-		<-said
+		<-printed
 		c.set(master.Call_GET_STATE, drainState("DRAINED"))
 	}()
-	check(t, executeWith(t, cli.Deps{Stderr: stderr}, "drain", "host1", "--master="+c.addr()), "m-S0\tDRAINED\n")
+	wantOutput(t, executeWith(t, cli.Deps{Stderr: stderr}, "drain", "host1", "--master="+c.addr()), "m-S0\tDRAINED\n")
 }
 
 type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
+// TestTeardown checks that `frameworks teardown` resolves a name to an ID, and rejects a missing or
+// unknown name.
 func TestTeardown(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_FRAMEWORKS, `{"type":"GET_FRAMEWORKS","get_frameworks":{
 	 "frameworks":[{"framework_info":{"user":"","name":"spark","id":{"value":"m-0001"}},"active":false,"connected":false,"recovered":false}]}}`)
-	check(t, c.run("frameworks", "teardown", "spark"), "m-0001\tENDED\n")
-	c.calls(`type: TEARDOWN teardown { framework_id { value: "m-0001" } }`)
-	c.refuses([][2]string{
+	wantOutput(t, c.run("frameworks", "teardown", "spark"), "m-0001\tENDED\n")
+	c.wantCalls(`type: TEARDOWN teardown { framework_id { value: "m-0001" } }`)
+	c.wantErrors([][2]string{
 		{"frameworks|teardown", "no FRAMEWORK is given"},
 		{"frameworks|teardown|sparc", `framework "sparc": no such framework; did you mean spark?`},
 	})

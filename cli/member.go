@@ -8,9 +8,9 @@ import (
 	"mezzo/internal/pause"
 )
 
-// member is a task that `mezzo run` has launched, alone or in a group. Only the event
-// handlers use its fields. Exceptions: the channels, and final, which they write while they
-// hold runFramework.mu.
+// member is a task that `mezzo run` has launched, alone or as a member of a task group. Only the
+// event handlers of runFramework write its fields. They write final under runFramework.mu, so that
+// other goroutines can read it under that lock.
 type member struct {
 	task      *v1.TaskInfo
 	running   bool            // it has been in the state RUNNING
@@ -25,9 +25,9 @@ func newMember(t *v1.TaskInfo) *member {
 	return &member{task: t, ended: make(chan struct{}), drained: make(chan struct{})}
 }
 
-// whileDraining returns a context that ends drainTimeout after m has ended, so that the last
-// of its output still arrives.
-func (m *member) whileDraining(ctx context.Context) (context.Context, context.CancelFunc) {
+// drainContext returns a context that is cancelled drainTimeout after m has ended, which leaves time
+// to copy the task's remaining output.
+func (m *member) drainContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		select {
@@ -42,17 +42,19 @@ func (m *member) whileDraining(ctx context.Context) (context.Context, context.Ca
 
 func (m *member) id() string { return m.task.GetTaskId().GetValue() }
 
-// ran returns whether a task that ended before RUNNING was seen may have written output.
-func ran(s *v1.TaskStatus) bool {
+// commandRan reports whether the terminal status s shows that the task's command was started. If so,
+// there may be output even though TASK_RUNNING was never received.
+func commandRan(s *v1.TaskStatus) bool {
 	_, exited := labels.ExitCodeOf(s.GetLabels())
 	return exited && s.GetReason() != v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED
 }
 
-// isProblem returns whether a task ended for another reason than its command's own
-// exit, which the exit code of `mezzo run` reports already.
+// isProblem reports whether s should be printed even with --quiet, because the task ended for a
+// reason other than its command exiting. An ordinary exit is already conveyed by the exit code of
+// `mezzo run`.
 func isProblem(s *v1.TaskStatus) bool {
 	_, exited := labels.ExitCodeOf(s.GetLabels())
-	return terminal(s.GetState()) && s.GetState() != v1.TaskState_TASK_FINISHED && (!exited || s.Reason != nil)
+	return isTerminal(s.GetState()) && s.GetState() != v1.TaskState_TASK_FINISHED && (!exited || s.Reason != nil)
 }
 
 // exitCode returns the exit code of `mezzo run` for a terminal status.
@@ -73,8 +75,8 @@ func exitCode(s *v1.TaskStatus) int {
 }
 
 // groupExitCode returns the exit code of the first task that failed, in the order of the
-// group. A killed task counts only if none failed: when one fails, the agent kills the
-// others.
+// group. A killed task counts only if none failed, because the agent kills the rest of a group
+// when one task fails.
 func groupExitCode(members []*member) int {
 	code := 0
 	for _, m := range members {

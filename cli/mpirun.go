@@ -58,7 +58,7 @@ func mpirunCommand(d Deps) *cobra.Command {
 		Long:    mpirunLong,
 		Example: mpirunExample,
 	}
-	o.add(cmd, d)
+	o.addFlags(cmd, d)
 	f := cmd.Flags()
 	f.SetInterspersed(false) // flags after the program belong to the program
 	f.IntVarP(&s.ranks, "ranks", "n", 1, "`number` of ranks")
@@ -87,8 +87,8 @@ func mpirunCommand(d Deps) *cobra.Command {
 	return cmd
 }
 
-// rank checks s and returns the resources of one rank.
-func (s *mpiSpec) rank() (resources.Resources, error) {
+// rankResources checks s and returns the resources of one rank.
+func (s *mpiSpec) rankResources() (resources.Resources, error) {
 	cpus, cpusErr := parseCPUs("--cpus", s.cpus)
 	mem, memErr := parseMiB("--mem", s.mem)
 	problems := []error{cpusErr, memErr}
@@ -108,25 +108,27 @@ func (s *mpiSpec) rank() (resources.Resources, error) {
 	return resources.Parse("cpus:"+number(cpus)+";mem:"+number(mem), resources.DefaultRole)
 }
 
-// mpiJob is the framework that runs one MPI program. It collects offers until all ranks fit,
-// and then launches one task per agent.
+// mpiJob is the framework behind `mezzo mpirun`. It holds on to offers until all ranks (the
+// processes of the MPI program) fit. It then starts MPICH's mpiexec locally and launches one task
+// per agent. Each task runs a proxy that connects back to mpiexec and starts that agent's ranks (see
+// package mpich).
 type mpiJob struct {
-	d      Deps                    // streams, clock and HTTP client of this process
-	s      *mpiSpec                // the command line
-	op     *operator               // client of the operator API
-	each   resources.Resources     // the resources of one rank
-	client *scheduler.Client       // client of the scheduler API
-	leave  context.CancelCauseFunc // ends the job, with the reason
-	offers []*v1.Offer             // collected until all ranks fit; only the event handlers use it
-	outage outage                  // tracks a time without a leader; only the event handlers use it
+	d       Deps                    // streams, clock and HTTP client of this process
+	spec    *mpiSpec                // the command line
+	op      *operator               // client of the operator API
+	perRank resources.Resources     // the resources of one rank
+	client  *scheduler.Client       // client of the scheduler API
+	stop    context.CancelCauseFunc // makes run return; the cause determines its result
+	offers  []*v1.Offer             // collected until all ranks fit; only the event handlers use it
+	outage  outage                  // tracks a time without a leader; only the event handlers use it
 
 	mu       sync.Mutex        // guards the fields below
 	launched bool              // the ranks were placed, so no more offers are needed
 	fitting  int               // ranks that fit into offers
 	running  map[string]string // tasks that have not ended: task ID → host name
 	ended    chan struct{}     // closed when running is empty
-	code     int               // the program's exit code; valid once over is set
-	over     bool              // the program has ended
+	code     int               // the program's exit code; valid once exited is set
+	exited   bool              // the program has ended
 }
 
 var errProgramEnded = errors.New("the program has ended")
@@ -135,7 +137,7 @@ func mpirun(ctx context.Context, d Deps, o *options, s *mpiSpec) (int, error) {
 	if err := o.check(); err != nil {
 		return 0, err
 	}
-	each, err := s.rank()
+	perRank, err := s.rankResources()
 	if err != nil {
 		return 0, err
 	}
@@ -148,21 +150,21 @@ func mpirun(ctx context.Context, d Deps, o *options, s *mpiSpec) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	j := &mpiJob{d: d, s: s, op: op, each: each, running: map[string]string{}, ended: make(chan struct{})}
-	if err := j.connect(); err != nil {
+	j := &mpiJob{d: d, spec: s, op: op, perRank: perRank, running: map[string]string{}, ended: make(chan struct{})}
+	if err := j.initClient(); err != nil {
 		return 0, err
 	}
 	return j.run(ctx)
 }
 
-func (j *mpiJob) connect() (err error) {
+func (j *mpiJob) initClient() (err error) {
 	hostname, _ := os.Hostname() // only for display, so it may be empty
 	j.client, err = scheduler.New(scheduler.Config{
 		Master: j.op.masters,
 		HTTP:   j.d.HTTP,
 		Framework: &v1.FrameworkInfo{
-			User: proto.String(""), Name: proto.String("mezzo mpirun " + filepath.Base(j.s.program[0])), Hostname: &hostname,
-			Roles: []string{j.s.role},
+			User: proto.String(""), Name: proto.String("mezzo mpirun " + filepath.Base(j.spec.program[0])), Hostname: &hostname,
+			Roles: []string{j.spec.role},
 			Capabilities: []*v1.FrameworkInfo_Capability{
 				{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()},
 				{Type: v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT.Enum()},
@@ -173,15 +175,17 @@ func (j *mpiJob) connect() (err error) {
 	return err
 }
 
+// run subscribes, handles events until the job is stopped, and tears the framework down. It returns
+// the exit code for `mezzo mpirun`.
 func (j *mpiJob) run(ctx context.Context) (int, error) {
-	ctx, leave := context.WithCancelCause(ctx)
-	defer leave(nil)
-	j.leave = leave
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	j.stop = stop
 	var helpers sync.WaitGroup
 	helpers.Go(func() {
 		select {
 		case <-j.d.Interrupts:
-			leave(errInterrupted)
+			stop(errInterrupted)
 		case <-ctx.Done():
 		}
 	})
@@ -190,15 +194,15 @@ func (j *mpiJob) run(ctx context.Context) (int, error) {
 		Subscribed: j.onSubscribed, Disconnected: j.onDisconnected, Offers: j.onOffers, Rescind: j.onRescind, Update: j.onUpdate,
 	})
 	cause := context.Cause(ctx)
-	j.outage.over(func() {})
-	leave(err)
+	j.outage.end(func() {})
+	stop(err)
 	helpers.Wait()
 	// The teardown ends all remaining tasks. If it fails, the master ends them because the
 	// framework has disconnected.
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
+	teardownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
 	defer cancel()
 	if j.client.FrameworkID() != nil {
-		_ = j.client.Teardown(last)
+		_ = j.client.Teardown(teardownCtx)
 	}
 	switch {
 	case errors.Is(cause, errInterrupted):
@@ -212,16 +216,16 @@ func (j *mpiJob) run(ctx context.Context) (int, error) {
 }
 
 func (j *mpiJob) onDisconnected(ctx context.Context, err error) error {
-	if _, away := j.op.get(ctx, master.Call_GET_HEALTH); away != nil && j.client.FrameworkID() == nil {
-		return away // no master answers; the error says what to do
+	if _, healthErr := j.op.get(ctx, master.Call_GET_HEALTH); healthErr != nil && j.client.FrameworkID() == nil {
+		return healthErr // no master answers; the error says what to do
 	}
 	j.offers = nil // the master has rescinded them
-	j.outage.begin(func() { j.say("no master leads for now, trying again: %s", errs.Text(err)) })
+	j.outage.begin(func() { j.progress("no master leads for now, trying again: %s", errs.Text(err)) })
 	return nil
 }
 
 func (j *mpiJob) onSubscribed(context.Context, *wire.Event_Subscribed) error {
-	j.outage.over(func() { j.say("found the master again") })
+	j.outage.end(func() { j.progress("found the master again") })
 	return nil
 }
 
@@ -231,18 +235,17 @@ func (j *mpiJob) onOffers(ctx context.Context, offers []*v1.Offer) error {
 		return j.client.Decline(ctx, nil, offers...)
 	}
 	for _, o := range offers {
-		if err := j.hold(ctx, o); err != nil {
+		if err := j.keepOrDecline(ctx, o); err != nil {
 			return err
 		}
 	}
 	return j.launch(ctx)
 }
 
-// hold keeps an offer if a rank fits into it, and declines it otherwise: memory without a CPU
-// is useless here, and would keep other frameworks from using the agent. If it already has an
-// offer of the same agent, it declines both, so that the master offers their resources
-// together.
-func (j *mpiJob) hold(ctx context.Context, o *v1.Offer) error {
+// keepOrDecline keeps an offer if at least one rank fits into it. It declines smaller offers,
+// because holding them would only block other frameworks. If the job already holds an offer for the
+// same agent, it declines both, so that the master merges them into one offer.
+func (j *mpiJob) keepOrDecline(ctx context.Context, o *v1.Offer) error {
 	free, err := resources.FromProto(o.GetResources())
 	if err != nil {
 		return err
@@ -253,7 +256,7 @@ func (j *mpiJob) hold(ctx context.Context, o *v1.Offer) error {
 			return j.client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(0)}, h, o)
 		}
 	}
-	if _, ok := free.Unallocated().Find(j.each, j.s.role); !ok {
+	if _, ok := free.Unallocated().Find(j.perRank, j.spec.role); !ok {
 		return j.client.Decline(ctx, nil, o)
 	}
 	j.offers = append(j.offers, o)
@@ -276,31 +279,32 @@ func (j *mpiJob) isLaunched() bool {
 	return j.launched
 }
 
-// share is the part of an offer that ranks use.
-type share struct {
+// placement is the number of ranks assigned to one offer, and the resources that they use.
+type placement struct {
 	offer *v1.Offer
 	ranks int
 	res   resources.Resources
 }
 
-// shares places the ranks on the collected offers, and returns how many fit.
-func (j *mpiJob) shares() (list []share, fitting int, err error) {
+// placeRanks fills the collected offers with ranks, in order and up to --ppn per agent. It returns
+// the placements and the total number of ranks that fit.
+func (j *mpiJob) placeRanks() (list []placement, fitting int, err error) {
 	perAgent := map[string]int{}
 	for _, o := range j.offers {
 		free, err := resources.FromProto(o.GetResources())
 		if err != nil {
 			return nil, 0, err
 		}
-		s := share{offer: o}
-		for free = free.Unallocated(); fitting < j.s.ranks; fitting++ {
-			on := o.GetAgentId().GetValue()
-			part, ok := free.Find(j.each, j.s.role)
-			if !ok || j.s.perAgent > 0 && perAgent[on] == j.s.perAgent {
+		s := placement{offer: o}
+		for free = free.Unallocated(); fitting < j.spec.ranks; fitting++ {
+			agent := o.GetAgentId().GetValue()
+			part, ok := free.Find(j.perRank, j.spec.role)
+			if !ok || j.spec.perAgent > 0 && perAgent[agent] == j.spec.perAgent {
 				break
 			}
 			free, _ = free.Sub(part)
 			s.ranks, s.res = s.ranks+1, s.res.Add(part)
-			perAgent[on]++
+			perAgent[agent]++
 		}
 		if s.ranks > 0 {
 			list = append(list, s)
@@ -311,14 +315,14 @@ func (j *mpiJob) shares() (list []share, fitting int, err error) {
 
 // launch starts the program if all ranks fit.
 func (j *mpiJob) launch(ctx context.Context) error {
-	list, fitting, err := j.shares()
+	list, fitting, err := j.placeRanks()
 	if err != nil {
 		return err
 	}
 	j.mu.Lock()
 	j.fitting = fitting
 	j.mu.Unlock()
-	if fitting < j.s.ranks {
+	if fitting < j.spec.ranks {
 		return nil
 	}
 	ranks := make([]int, len(list))
@@ -327,7 +331,8 @@ func (j *mpiJob) launch(ctx context.Context) error {
 		ranks[i], used[s.offer] = s.ranks, true
 	}
 	job, err := mpich.Start(ctx, mpich.Config{
-		Mpiexec: j.s.mpiexec, Ranks: ranks, Address: j.s.address, WorkDir: j.s.wdir, Program: j.s.program, Stdout: j.d.Stdout, Stderr: j.d.Stderr,
+		Mpiexec: j.spec.mpiexec, Ranks: ranks, Address: j.spec.address, WorkDir: j.spec.wdir,
+		Program: j.spec.program, Stdout: j.d.Stdout, Stderr: j.d.Stderr,
 	})
 	if err != nil {
 		return err
@@ -345,7 +350,7 @@ func (j *mpiJob) launch(ctx context.Context) error {
 		if err := j.client.Launch(ctx, s.offer, tasks[i]); err != nil {
 			return err
 		}
-		j.say("%d ranks sent to %s", s.ranks, s.offer.GetHostname())
+		j.progress("%d ranks sent to %s", s.ranks, s.offer.GetHostname())
 	}
 	for _, o := range j.offers {
 		if !used[o] {
@@ -358,14 +363,14 @@ func (j *mpiJob) launch(ctx context.Context) error {
 	return j.client.Suppress(ctx)
 }
 
-func (j *mpiJob) task(s share, command string) *v1.TaskInfo {
+func (j *mpiJob) task(s placement, command string) *v1.TaskInfo {
 	id := newTaskID("mpi")
 	t := &v1.TaskInfo{
-		Name: proto.String(filepath.Base(j.s.program[0])), TaskId: &v1.TaskID{Value: &id}, AgentId: s.offer.GetAgentId(),
+		Name: proto.String(filepath.Base(j.spec.program[0])), TaskId: &v1.TaskID{Value: &id}, AgentId: s.offer.GetAgentId(),
 		Command: &v1.CommandInfo{Value: proto.String("exec " + command)}, Resources: s.res.Proto(), Container: sharedTmp(),
 	}
-	if j.s.user != "" {
-		t.Command.User = &j.s.user
+	if j.spec.user != "" {
+		t.Command.User = &j.spec.user
 	}
 	return t
 }
@@ -378,28 +383,29 @@ func sharedTmp() *v1.ContainerInfo {
 	}}}
 }
 
-// await waits until the program has ended, and then until its tasks have ended.
+// await waits for mpiexec to exit, gives the tasks up to drainTimeout to terminate, and then stops
+// the job.
 func (j *mpiJob) await(ctx context.Context, job *mpich.Job) {
 	code, err := job.Wait()
 	if err != nil {
-		j.leave(err)
+		j.stop(err)
 		return
 	}
 	j.mu.Lock()
-	j.over, j.code = true, code
+	j.exited, j.code = true, code
 	j.mu.Unlock()
 	select {
 	case <-j.ended:
 	case <-time.After(drainTimeout):
 	case <-ctx.Done():
 	}
-	j.leave(errProgramEnded)
+	j.stop(errProgramEnded)
 }
 
 // onUpdate handles the end of tasks. If a task fails, the program usually ends, too. If it
 // does not, mpiexec would wait forever, so mpirun ends with an error after drainTimeout.
 func (j *mpiJob) onUpdate(_ context.Context, s *v1.TaskStatus) error {
-	if !terminal(s.GetState()) {
+	if !isTerminal(s.GetState()) {
 		return nil
 	}
 	j.mu.Lock()
@@ -411,9 +417,9 @@ func (j *mpiJob) onUpdate(_ context.Context, s *v1.TaskStatus) error {
 	if delete(j.running, s.GetTaskId().GetValue()); len(j.running) == 0 {
 		close(j.ended)
 	}
-	if s.GetState() != v1.TaskState_TASK_FINISHED && !j.over {
+	if s.GetState() != v1.TaskState_TASK_FINISHED && !j.exited {
 		failed := fmt.Errorf("the ranks on %s: %s: %s", host, stateName(s.GetState()), oneLine(s.GetMessage()))
-		time.AfterFunc(drainTimeout, func() { j.leave(failed) })
+		time.AfterFunc(drainTimeout, func() { j.stop(failed) })
 	}
 	return nil
 }
@@ -429,15 +435,15 @@ func (j *mpiJob) explainWaiting(ctx context.Context) {
 			return
 		}
 		if fitting != printed {
-			j.say("waiting for free resources: %d of %d ranks fit, each with %s", fitting, j.s.ranks, j.each)
+			j.progress("waiting for free resources: %d of %d ranks fit, each with %s", fitting, j.spec.ranks, j.perRank)
 			printed = fitting
 		}
 	}
 }
 
-// say prints a progress message, unless --quiet is set.
-func (j *mpiJob) say(format string, args ...any) {
-	if !j.s.quiet {
+// progress prints a progress message, unless --quiet is set.
+func (j *mpiJob) progress(format string, args ...any) {
+	if !j.spec.quiet {
 		fmt.Fprintf(j.d.Stderr, "mezzo: "+format+"\n", args...)
 	}
 }

@@ -22,20 +22,22 @@ import (
 )
 
 const (
-	// The largest answer: GET_STATE of a very large cluster.
+	// maxAnswerBytes limits the size of a response. It allows for GET_STATE of a very large
+	// cluster.
 	maxAnswerBytes = 512 << 20
-	// How long a master may take to answer.
+	// answerTimeout is how long a master or an agent may take to respond.
 	answerTimeout = 30 * time.Second
 )
 
-// operator makes operator calls to the leading master.
+// operator is the client that commands use for the master's operator API. It finds the leader and
+// retries during an election (see withLeader). It also prints responses for -o json.
 type operator struct {
-	masters  election.Detector
-	elected  bool          // ZooKeeper names the leader, and will name the next one if it dies
-	patience time.Duration // how long to wait for a leader
-	http     *http.Client
-	out      io.Writer
-	say      func(format string, args ...any) // prints a line to stderr while a call takes long
+	masters       election.Detector
+	zooKeeper     bool          // --master is a zk:// address, so a dead leader's successor can be discovered
+	leaderTimeout time.Duration // how long to wait for a leader
+	http          *http.Client
+	out           io.Writer
+	progress      func(format string, args ...any) // prints a progress line to stderr
 }
 
 func newOperator(masters string, d Deps) (*operator, error) {
@@ -44,15 +46,15 @@ func newOperator(masters string, d Deps) (*operator, error) {
 		return nil, fmt.Errorf("--master: %w", err)
 	}
 	return &operator{
-		masters: detector, elected: strings.HasPrefix(masters, "zk://"), patience: cmp.Or(d.Patience, DefaultPatience),
+		masters: detector, zooKeeper: strings.HasPrefix(masters, "zk://"), leaderTimeout: cmp.Or(d.Patience, DefaultPatience),
 		http: d.HTTP, out: d.Stdout,
-		say: func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },
+		progress: func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },
 	}, nil
 }
 
-// call makes one operator call.
+// call sends a call to the leader and returns its response.
 func (o *operator) call(ctx context.Context, call *master.Call) (resp *master.Response, err error) {
-	return resp, o.ask(ctx, func(ctx context.Context, addr string) error {
+	return resp, o.withLeader(ctx, func(ctx context.Context, addr string) error {
 		resp, err = o.callAt(ctx, addr, call)
 		return err
 	})
@@ -60,7 +62,7 @@ func (o *operator) call(ctx context.Context, call *master.Call) (resp *master.Re
 
 // read returns the JSON document at a path of the master.
 func (o *operator) read(ctx context.Context, path string) (body []byte, err error) {
-	return body, o.ask(ctx, func(ctx context.Context, addr string) error {
+	return body, o.withLeader(ctx, func(ctx context.Context, addr string) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
 		if err == nil {
 			body, err = fetch(o.http, req)
@@ -72,6 +74,7 @@ func (o *operator) read(ctx context.Context, path string) (body []byte, err erro
 	})
 }
 
+// callAt sends a call to the master at addr, without retrying.
 func (o *operator) callAt(ctx context.Context, addr string, call *master.Call) (*master.Response, error) {
 	name := call.GetType().String()
 	body, err := codec.Protobuf.Marshal(call)
@@ -95,10 +98,11 @@ func (o *operator) callAt(ctx context.Context, addr string, call *master.Call) (
 	return resp, nil
 }
 
-// get makes a call that consists only of its type.
+// get makes a call that has no parameters, such as GET_AGENTS.
 func (o *operator) get(ctx context.Context, t master.Call_Type) (*master.Response, error) {
 	resp, err := o.call(ctx, &master.Call{Type: t.Enum()})
-	// An agent has other calls with the same numbers.
+	// If --master points to an agent by mistake, the call may still succeed, because the agent API
+	// uses the same enum numbers for different calls.
 	if got := resp.GetType().String(); err == nil && got != t.String() {
 		return nil, fmt.Errorf("call %s: the answer is %s, so this program is not a master", t, got)
 	}
@@ -133,7 +137,7 @@ func (o *operator) printJSON(b []byte) error {
 	return err
 }
 
-// statusError is an HTTP answer that reports an error.
+// statusError is the error for an HTTP response with an unsuccessful status code.
 type statusError struct {
 	status  int
 	message string
@@ -148,14 +152,15 @@ func (e *statusError) Error() string {
 	return s
 }
 
-// fetch returns the body of a 2xx answer.
+// fetch sends req and returns the response body. A status other than 2xx results in a *statusError.
 func fetch(hc *http.Client, req *http.Request) ([]byte, error) {
-	body, _, err := exchange(hc, req)
+	body, _, err := fetchWithHeader(hc, req)
 	return body, err
 }
 
-// exchange is fetch that also returns the header, even if the answer reports an error.
-func exchange(hc *http.Client, req *http.Request) ([]byte, http.Header, error) {
+// fetchWithHeader is like fetch but also returns the response header, even along with a
+// *statusError.
+func fetchWithHeader(hc *http.Client, req *http.Request) ([]byte, http.Header, error) {
 	resp, err := hc.Do(req)
 	if err != nil {
 		// http.Client adds the method and the URL to the error. The cause is enough.

@@ -1,8 +1,7 @@
 package cli_test
 
-// The commands about roles, quota, weights, deactivated agents and frameworks without offers.
-// Output is tested as in read_test.go. For commands that change something, the tests also
-// compare the calls that they make.
+// These tests run the roles, quota, weights, agents and explain commands against a fake master, and
+// check their output and the calls that they send.
 
 import (
 	"fmt"
@@ -37,7 +36,8 @@ const (
  "completed_frameworks":[{"framework_info":{"user":"","name":"batch","id":{"value":"m-0009"}},"active":false,"connected":false,"recovered":false}]}}`
 )
 
-func operated(t *testing.T) *cluster {
+// policyCluster returns a fake cluster with the roles, agents and frameworks above.
+func policyCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := newCluster(t)
 	c.roles = roleList
@@ -46,8 +46,9 @@ func operated(t *testing.T) *cluster {
 	return c
 }
 
-// calls compares the calls that commands made since the last check, without GET_… calls.
-func (c *cluster) calls(want ...string) {
+// wantCalls checks that the operator calls received since the last check, ignoring GET_… calls, are
+// exactly want, given in protobuf text format. Without arguments, it checks that there were none.
+func (c *cluster) wantCalls(want ...string) {
 	c.t.Helper()
 	var got []*master.Call
 	for _, call := range c.got {
@@ -69,41 +70,46 @@ func (c *cluster) calls(want ...string) {
 	}
 }
 
-// refuses runs commands that must fail, each with an error that contains a text.
-func (c *cluster) refuses(rows [][2]string) {
+// wantErrors runs commands that must exit with code 1. Each row holds the arguments, separated by
+// "|", and a substring of the expected error.
+func (c *cluster) wantErrors(rows [][2]string) {
 	c.t.Helper()
 	for _, row := range rows {
 		if r := c.run(strings.Split(row[0], "|")...); r.code != 1 || !strings.Contains(r.err.Error(), row[1]) {
-			c.t.Errorf("%s: code %d, %v, want one that says %q", row[0], r.code, r.err, row[1])
+			c.t.Errorf("%s: code %d, %v, want an error containing %q", row[0], r.code, r.err, row[1])
 		}
 	}
 }
 
+// TestRoles checks the table and JSON output of `mezzo roles`, and the error for a response that is
+// not JSON.
 func TestRoles(t *testing.T) {
-	c := operated(t)
-	check(t, c.run("roles"), `
+	c := policyCluster(t)
+	wantOutput(t, c.run("roles"), `
 ROLE  WEIGHT  FRAMEWORKS  SHARE       GUARANTEE  LIMIT                   CONSUMED               ALLOCATED          OFFERED     RESERVED
 *     1       0           -           -          -                       -                      -                  -           -
 eng   2.5     2           26.6% cpus  cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB  cpus:2 mem:512MiB  cpus:0.125  disk:10000MiB
 ops   1       0           -           -          mem:0                   -                      -                  -           -
 `)
 	if r := c.run("roles", "-o", "json"); !strings.Contains(r.stdout, `"resource": "cpus"`) {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.roles = "<html>"
-	c.refuses([][2]string{{"roles", "is not a master"}})
+	c.wantErrors([][2]string{{"roles", "is not a master"}})
 }
 
+// TestQuota checks the output, calls and errors of the quota subcommands. The fake master does not
+// apply updates, so `quota set` prints the old quota.
 func TestQuota(t *testing.T) {
-	c := operated(t)
+	c := policyCluster(t)
 	const eng = `
 ROLE  GUARANTEE  LIMIT                   CONSUMED
 eng   cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB
 `
-	check(t, c.run("quota", "ls"), eng+`ops   -          mem:0                   -
+	wantOutput(t, c.run("quota", "ls"), eng+`ops   -          mem:0                   -
 `)
-	check(t, c.run("quota", "get", "eng"), eng)
-	check(t, c.run("quota", "get", "ops", "-o", "json"), `
+	wantOutput(t, c.run("quota", "get", "eng"), eng)
+	wantOutput(t, c.run("quota", "get", "ops", "-o", "json"), `
 {
   "role": "ops",
   "guarantee": {},
@@ -114,34 +120,34 @@ eng   cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB
 }
 `)
 	if r := c.run("quota", "ls", "-o", "json"); !strings.HasPrefix(r.stdout, "[\n") {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	if r := c.run("quota"); r.err != nil || !strings.Contains(r.stdout, "mezzo quota set eng --limit=") {
-		t.Errorf("alone: %v\n%s", r.err, r.stdout)
+		t.Errorf("without a subcommand: %v\n%s", r.err, r.stdout)
 	}
-	c.calls()
+	c.wantCalls()
 
 	// A guarantee or limit that is left out stays; an empty one is removed.
-	check(t, c.run("quota", "set", "eng", "--limit=cpus:20; mem:1.5GiB,gpus:0"), eng)
-	c.calls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng"
+	wantOutput(t, c.run("quota", "set", "eng", "--limit=cpus:20; mem:1.5GiB,gpus:0"), eng)
+	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng"
 		guarantees { key: "cpus" value { value: 2 } }
 		limits { key: "cpus" value { value: 20 } } limits { key: "mem" value { value: 1536 } } limits { key: "gpus" value { value: 0 } } } }`)
-	check(t, c.run("quota", "set", "eng", "--guarantee=", "--force"), eng)
-	c.calls(`type: UPDATE_QUOTA update_quota { force: true quota_configs { role: "eng"
+	wantOutput(t, c.run("quota", "set", "eng", "--guarantee=", "--force"), eng)
+	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: true quota_configs { role: "eng"
 		limits { key: "cpus" value { value: 4 } } limits { key: "mem" value { value: 2048 } } limits { key: "gpus" value { value: 0 } } } }`)
-	check(t, c.run("quota", "set", "new", "--guarantee=cpus:1", "--limit="), `
+	wantOutput(t, c.run("quota", "set", "new", "--guarantee=cpus:1", "--limit="), `
 ROLE  GUARANTEE  LIMIT  CONSUMED
 new   -          -      -
 `)
-	c.calls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "new" guarantees { key: "cpus" value { value: 1 } } } }`)
-	check(t, c.run("quota", "rm", "eng", "ops"), "eng\tREMOVED\nops\tREMOVED\n")
-	c.calls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng" } quota_configs { role: "ops" } }`)
+	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "new" guarantees { key: "cpus" value { value: 1 } } } }`)
+	wantOutput(t, c.run("quota", "rm", "eng", "ops"), "eng\tREMOVED\nops\tREMOVED\n")
+	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng" } quota_configs { role: "ops" } }`)
 	if r := c.run("quota", "rm", "eng", "-o", "json"); !strings.Contains(r.stdout, `"limit": {}`) {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	c.calls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng" } }`)
+	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng" } }`)
 
-	c.refuses([][2]string{
+	c.wantErrors([][2]string{
 		{"quota|set|eng", "set --guarantee, --limit or both; see `mezzo quota set --help`"},
 		{"quota|set|--limit=cpus:1", "no ROLE is given: `mezzo roles` lists them"},
 		{"quota|set|eng|ops|--limit=cpus:1", `unexpected argument "ops"`},
@@ -158,9 +164,9 @@ new   -          -      -
 		{"quota|sett", "no command `mezzo quota sett`; did you mean `mezzo quota set`?"},
 		{"quota|x", "no command `mezzo quota x`; it has get, ls, rm, set: see `mezzo quota --help`"},
 	})
-	c.calls()
+	c.wantCalls()
 	c.refuse[master.Call_UPDATE_QUOTA] = "409 9 cpus would be guaranteed in all, the agents have 4"
-	c.refuses([][2]string{
+	c.wantErrors([][2]string{
 		{"quota|set|eng|--guarantee=cpus:9", "409 Conflict: 9 cpus would be guaranteed in all, the agents have 4; to set it anyway, add --force"},
 	})
 	c.refuse[master.Call_UPDATE_QUOTA] = "no such role"
@@ -170,23 +176,25 @@ new   -          -      -
 	}
 }
 
+// TestWeights checks listing and setting weights, including for a role whose name contains "=".
 func TestWeights(t *testing.T) {
-	c := operated(t)
-	c.set(master.Call_GET_WEIGHTS, `{"type":"GET_WEIGHTS","get_weights":{"weight_infos":[{"role":"eng","weight":2.5},{"role":"a=b","weight":0.001}]}}`)
+	c := policyCluster(t)
+	c.set(master.Call_GET_WEIGHTS,
+		`{"type":"GET_WEIGHTS","get_weights":{"weight_infos":[{"role":"eng","weight":2.5},{"role":"a=b","weight":0.001}]}}`)
 	const set = `
 ROLE  WEIGHT
 a=b   0.001
 eng   2.5
 `
-	check(t, c.run("weights", "ls"), set)
-	check(t, c.run("weights", "set", "eng=2.5", "ops=1", "a=b=0.001"), set+"ops   1\n")
-	c.calls(`type: UPDATE_WEIGHTS update_weights {
+	wantOutput(t, c.run("weights", "ls"), set)
+	wantOutput(t, c.run("weights", "set", "eng=2.5", "ops=1", "a=b=0.001"), set+"ops   1\n")
+	c.wantCalls(`type: UPDATE_WEIGHTS update_weights {
 		weight_infos { role: "eng" weight: 2.5 } weight_infos { role: "ops" weight: 1 } weight_infos { role: "a=b" weight: 0.001 } }`)
 	if r := c.run("weights", "ls", "-o", "json"); !strings.Contains(r.stdout, `"weight": 2.5`) {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.refuse[master.Call_UPDATE_WEIGHTS] = "it is 0"
-	c.refuses([][2]string{
+	c.wantErrors([][2]string{
 		{"weights|set", "no ROLE=WEIGHT is given: `mezzo weights ls` lists them"},
 		{"weights|set|eng", `set weight: "eng": want ROLE=WEIGHT, as in eng=2.5`},
 		{"weights|set|eng=much", `set weight: "eng=much": want ROLE=WEIGHT`},
@@ -194,17 +202,20 @@ eng   2.5
 	})
 }
 
+// TestHoldAgents checks the calls and errors of `agents deactivate` and `reactivate`. The fake
+// master does not apply them, so the printed states are those in agentList.
 func TestHoldAgents(t *testing.T) {
-	c := operated(t)
-	check(t, c.run("agents", "deactivate", "host2", "m-S0"), "m-S1\tDEACTIVATED\nm-S0\tACTIVE\n")
-	c.calls(`type: DEACTIVATE_AGENT deactivate_agent { agent_id { value: "m-S1" } }`, `type: DEACTIVATE_AGENT deactivate_agent { agent_id { value: "m-S0" } }`)
-	check(t, c.run("agents", "reactivate", "host1"), "m-S0\tACTIVE\n")
-	c.calls(`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } }`)
+	c := policyCluster(t)
+	wantOutput(t, c.run("agents", "deactivate", "host2", "m-S0"), "m-S1\tDEACTIVATED\nm-S0\tACTIVE\n")
+	c.wantCalls(`type: DEACTIVATE_AGENT deactivate_agent { agent_id { value: "m-S1" } }`,
+		`type: DEACTIVATE_AGENT deactivate_agent { agent_id { value: "m-S0" } }`)
+	wantOutput(t, c.run("agents", "reactivate", "host1"), "m-S0\tACTIVE\n")
+	c.wantCalls(`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } }`)
 	if r := c.run("agents", "reactivate", "host1", "-o", "json"); !strings.Contains(r.stdout, `"hostname": "host1"`) {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	c.calls(`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } }`)
-	c.refuses([][2]string{
+	c.wantCalls(`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } }`)
+	c.wantErrors([][2]string{
 		{"agents|deactivate", "no AGENT is given: `mezzo agents` lists them"},
 		{"agents|deactivate|host1|host4", `agent "host4": no such agent; did you mean host1? ` + "`mezzo agents` lists all"},
 		{"agents|deactivate|twin", `agent "twin": matches several: n-S2, n-S3`},
@@ -212,22 +223,27 @@ func TestHoldAgents(t *testing.T) {
 		{"agents|deactivate|", `agent "": no such agent`},
 		{"agents|drop", "no command `mezzo agents drop`; it has deactivate, reactivate"},
 	})
-	c.calls() // a wrong name prevents all changes
+	c.wantCalls() // a wrong name prevents all changes
 	c.refuse[master.Call_DEACTIVATE_AGENT] = "gone"
-	c.refuses([][2]string{{"agents|deactivate|host1", "deactivate agent m-S0: call DEACTIVATE_AGENT at " + c.addr() + ": 404 Not Found: gone"}})
+	c.wantErrors([][2]string{
+		{"agents|deactivate|host1", "deactivate agent m-S0: call DEACTIVATE_AGENT at " + c.addr() + ": 404 Not Found: gone"},
+	})
 }
 
-// TestHoarding: frameworks shows outstanding offers and their age.
+// TestHoarding checks that `mezzo frameworks` shows each framework's outstanding offers and their
+// age.
 func TestHoarding(t *testing.T) {
-	check(t, operated(t).run("frameworks"), `
+	wantOutput(t, policyCluster(t).run("frameworks"), `
 NAME           STATE   ROLES    CPUS  MEM  OFFERS  OFFERED             OLDEST  AGE  FRAMEWORK
 spark          ACTIVE  eng,ops  0     0B   1       cpus:2 mem:1536MiB  60s     -    m-0001
 mezzo run web  ACTIVE  *        0     0B   0       -                   -       -    m-0002
 `)
 }
 
+// TestExplain checks how `mezzo explain` groups, sorts and truncates reasons, that it tolerates an
+// unknown kind of reason, and how it resolves its arguments.
 func TestExplain(t *testing.T) {
-	c := operated(t)
+	c := policyCluster(t)
 	reason := func(why, detail string, agents int, example, more string) string {
 		return fmt.Sprintf(`{"why":%q,"detail":%q,"agents":%d,"example":{"value":%q}%s}`, why, detail, agents, example, more)
 	}
@@ -248,7 +264,7 @@ func TestExplain(t *testing.T) {
 	  {"role":"ops","used":0,"total":0,"reasons":[`+reason("nothing left", "all is used or offered", 1, "m-S0", "")+`,`+reason("new kind", "who knows", 1, "m-S1", "")+`]}],
 	 "holders":[{"framework_id":{"value":"m-0007"},"name":"hog","agents":3,"offers_held":3,"tasks":0,"oldest_offer":{"nanoseconds":1799999000000000000}},
 	  {"framework_id":{"value":"m-0001"},"name":"spark","agents":1,"offers_held":0,"tasks":2}]}}`)
-	check(t, c.run("explain", "spark"), `
+	wantOutput(t, c.run("explain", "spark"), `
 spark (m-0001) is ACTIVE and holds 1 offer, the oldest for 60s: cpus:2 mem:1536MiB.
 
 Role eng has 512MiB of 2GiB mem (25%), offers included; served before it: ops, web.
@@ -278,13 +294,13 @@ What to do:
   refused: the framework declined an offer of this agent, usually because too little was free; it gets the next offer when the refusal ends
   nothing left: add agents or end tasks; the master's --offer_timeout rescinds offers that a framework does not answer
 `)
-	c.calls(`type: EXPLAIN explain { framework_id { value: "m-0001" } }`)
+	c.wantCalls(`type: EXPLAIN explain { framework_id { value: "m-0001" } }`)
 	if r := c.run("explain", "m-0001", "--role=ops", "--agent=host2", "-o", "json"); !strings.Contains(r.stdout, `"dominant": "mem"`) {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	c.calls(`type: EXPLAIN explain { framework_id { value: "m-0001" } role: "ops" agent_id { value: "m-S1" } }`)
+	c.wantCalls(`type: EXPLAIN explain { framework_id { value: "m-0001" } role: "ops" agent_id { value: "m-S1" } }`)
 
-	c.refuses([][2]string{
+	c.wantErrors([][2]string{
 		{"explain", "no FRAMEWORK is given: `mezzo frameworks` lists them"},
 		{"explain|sprak", `framework "sprak": no such framework; did you mean spark? ` + "`mezzo frameworks` lists all"},
 		{"explain|web", `framework "web": no such framework; did you mean "mezzo run web"?`},
@@ -295,16 +311,17 @@ What to do:
 		{"explain|spark|--role=web", `framework "spark": is not subscribed in role "web"; it is in eng, ops`},
 		{"explain|spark|--agent=host3", `agent "host3": no such agent; did you mean host1?`},
 	})
-	c.calls()
+	c.wantCalls()
 	c.refuse[master.Call_EXPLAIN] = "gone"
-	c.refuses([][2]string{{"explain|spark", "explain framework m-0001: call EXPLAIN at " + c.addr() + ": 404 Not Found: gone"}})
+	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: call EXPLAIN at " + c.addr() + ": 404 Not Found: gone"}})
 }
 
-// TestExplainEmpty: a cluster without agents.
+// TestExplainEmpty checks that, in a cluster without agents, `mezzo explain` shows how to add one.
 func TestExplainEmpty(t *testing.T) {
-	c := operated(t)
-	c.set(master.Call_EXPLAIN, `{"type":"EXPLAIN","explain":{"framework_id":{"value":"m-0002"},"name":"mezzo run web","offers_held":0,"standings":[{"role":"*"}]}}`)
-	check(t, c.run("explain", "m-0002"), `
+	c := policyCluster(t)
+	c.set(master.Call_EXPLAIN,
+		`{"type":"EXPLAIN","explain":{"framework_id":{"value":"m-0002"},"name":"mezzo run web","offers_held":0,"standings":[{"role":"*"}]}}`)
+	wantOutput(t, c.run("explain", "m-0002"), `
 mezzo run web (m-0002) is ACTIVE and holds no offers.
 
 Role * has nothing; no role is served before it.
@@ -312,8 +329,11 @@ It gets nothing: no agent is registered: `+"`sudo mezzo token agent`"+` on a mas
 `)
 }
 
+// TestCompletionOfNames checks shell completion of frameworks, agents and roles. HERE stands for the
+// --master flag. The last line is cobra's directive: ":4" disables file completion, and ":6" also
+// suppresses the trailing space.
 func TestCompletionOfNames(t *testing.T) {
-	c := operated(t)
+	c := policyCluster(t)
 	for _, tc := range []struct{ typed, want string }{
 		{"explain|HERE|", "m-0001\tspark\nm-0002\tmezzo run web\n:4\n"},
 		{"explain|HERE|m-0001|", ":4\n"},
@@ -331,7 +351,7 @@ func TestCompletionOfNames(t *testing.T) {
 	} {
 		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(tc.typed, "HERE", "--master="+c.addr()), "|")...)
 		if r := execute(t, nil, args...); r.stdout != tc.want {
-			t.Errorf("%s offers\n%swant\n%s", tc.typed, r.stdout, tc.want)
+			t.Errorf("completions for %s:\n%swant\n%s", tc.typed, r.stdout, tc.want)
 		}
 	}
 }

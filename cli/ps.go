@@ -12,6 +12,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
+// psCommand returns `mezzo ps`. It lists the tasks that the master knows, the tasks that `mezzo run`
+// has yet to launch (see waiting.go) and, with --all or --since, ended tasks from the agents'
+// history.
 func psCommand(d Deps) *cobra.Command {
 	var all bool
 	var from string
@@ -26,11 +29,11 @@ remembers them. mezzo describe shows how a task ended.`,
 		Example: `  mezzo ps
   mezzo ps --all
   mezzo ps --since 7d`,
-		Args: none,
+		Args: noArgs,
 	}
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended")
 	cmd.Flags().StringVar(&from, "since", "", "include tasks that ended since a `time`, or in the last 90m, 24h or 7d")
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		begin := d.Now().Add(-24 * time.Hour)
 		if from != "" {
 			var err error
@@ -44,11 +47,12 @@ remembers them. mezzo describe shows how a task ended.`,
 			return err
 		}
 		if all {
-			h, err := op.history(ctx, &history.Query{Since: since(begin)})
+			h, err := op.history(ctx, &history.Query{Since: timeInfo(begin)})
 			if err != nil {
 				return err
 			}
-			defer sayMissing(d, h)
+			// The warnings are deferred so that they appear below the table.
+			defer warnMissingHistory(d, h)
 			raw.CompletedTasks = append(raw.CompletedTasks, t.mergeHistory(h)...)
 			if h.GetMore() {
 				defer fmt.Fprintln(d.Stderr, "mezzo: this list is not complete; use a later --since to see all tasks since then")
@@ -56,7 +60,7 @@ remembers them. mezzo describe shows how a task ended.`,
 		}
 		if from != "" {
 			before := func(x *v1.Task) bool {
-				return terminal(x.GetState()) && timeFromSeconds(last(x).GetTimestamp()).Before(begin)
+				return isTerminal(x.GetState()) && timeFromSeconds(lastStatus(x).GetTimestamp()).Before(begin)
 			}
 			t.ended, raw.CompletedTasks = slices.DeleteFunc(t.ended, before), slices.DeleteFunc(raw.CompletedTasks, before)
 		}
@@ -71,8 +75,9 @@ remembers them. mezzo describe shows how a task ended.`,
 	})
 }
 
-// psTable prints tasks. why has the reason why tasks wait, by framework.
-func psTable(d Deps, t *tasks, shown []*v1.Task, why map[string]string, all bool) error {
+// psTable prints the tasks in shown. why maps a framework ID to the reason why its tasks are
+// waiting. If all is true, the table includes each task's latest status message.
+func psTable(d Deps, t *snapshot, shown []*v1.Task, why map[string]string, all bool) error {
 	columns := []string{"TASK", "STATE", "AGE", "CPUS", "MEM", "AGENT", "FRAMEWORK"}
 	if all || len(t.waiting) > 0 {
 		columns = append(columns, "MESSAGE")
@@ -80,17 +85,17 @@ func psTable(d Deps, t *tasks, shown []*v1.Task, why map[string]string, all bool
 	w := newTable(d.Stdout, columns...)
 	for _, x := range shown {
 		f := t.frameworks[x.GetFrameworkId().GetValue()]
-		state, since, message := stateName(x.GetState())+health(last(x)), timeFromSeconds(started(x)), ""
+		state, since, message := stateName(x.GetState())+healthSuffix(lastStatus(x)), timeFromSeconds(startTime(x)), ""
 		switch {
 		case isWaiting(x):
 			state, since, message = "WAITING", timeFromInfo(f.GetRegisteredTime()), why[x.GetFrameworkId().GetValue()]
 		case all:
-			message = last(x).GetMessage()
+			message = lastStatus(x).GetMessage()
 		}
 		cells := []string{
 			x.GetTaskId().GetValue(), state, age(d.Now(), since),
-			cpus(scalar(x.GetResources(), "cpus")),
-			mib(scalar(x.GetResources(), "mem")),
+			cpus(sumScalar(x.GetResources(), "cpus")),
+			mib(sumScalar(x.GetResources(), "mem")),
 			t.hostname(x.GetAgentId()),
 			f.GetFrameworkInfo().GetName(),
 			oneLine(message),

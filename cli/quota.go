@@ -17,8 +17,10 @@ import (
 	"mezzo/internal/spell"
 )
 
+// quotaCommand returns `mezzo quota`. Its subcommands read quotas from the master's /roles endpoint
+// and change them with UPDATE_QUOTA.
 func quotaCommand(d Deps) *cobra.Command {
-	return family(&cobra.Command{
+	return commandGroup(&cobra.Command{
 		Use:     "quota",
 		Short:   "Show and change the guarantees and limits of roles",
 		Long:    "Show and change the guarantees and limits of roles. They apply to a role together with all\nroles below it.",
@@ -51,7 +53,7 @@ func quotaSetCommand(d Deps) *cobra.Command {
 		Short:             "Set the guarantee or the limit of a role, or both",
 		Long:              quotaSetLong,
 		Example:           quotaSetExample,
-		Args:              arguments(aRole, 1, 1),
+		Args:              argCount(missingRole, 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, roleNames),
 	}
 	cmd.Flags().StringVar(&guarantee, "guarantee", "", "`amounts` to keep free for the role; '' removes the guarantee")
@@ -60,9 +62,11 @@ func quotaSetCommand(d Deps) *cobra.Command {
 	for _, flag := range []string{"guarantee", "limit"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.NoFileCompletions)
 	}
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		config := &quota.QuotaConfig{Role: &args[0]}
-		part := func(flag, text string, into *map[string]*v1.Value_Scalar, old func(*roleQuota) map[string]float64) (err error) {
+		// UPDATE_QUOTA replaces both the guarantee and the limit, so fill takes each from its flag
+		// if that is set, and from the current quota otherwise.
+		fill := func(flag, text string, into *map[string]*v1.Value_Scalar, old func(*roleQuota) map[string]float64) (err error) {
 			if cmd.Flags().Changed(flag) {
 				*into, err = parseAmounts(flag, text)
 				return err
@@ -80,19 +84,20 @@ func quotaSetCommand(d Deps) *cobra.Command {
 			return fmt.Errorf("quota of role %q: set --guarantee, --limit or both; see `%s --help`", args[0], cmd.CommandPath())
 		}
 		if err := errors.Join(
-			part("guarantee", guarantee, &config.Guarantees, func(q *roleQuota) map[string]float64 { return q.Guarantee }),
-			part("limit", limit, &config.Limits, func(q *roleQuota) map[string]float64 { return q.Limit }),
+			fill("guarantee", guarantee, &config.Guarantees, func(q *roleQuota) map[string]float64 { return q.Guarantee }),
+			fill("limit", limit, &config.Limits, func(q *roleQuota) map[string]float64 { return q.Limit }),
 		); err != nil {
 			return err
 		}
 		if err := updateQuota(ctx, op, force, config); err != nil {
 			return fmt.Errorf("set quota of role %q: %w", args[0], err)
 		}
-		return printQuota(ctx, d, op, o, args[0], withoutQuota(args[0]))
+		return printQuota(ctx, d, op, o, args[0], emptyQuota(args[0]))
 	})
 }
 
-// updateQuota replaces the quota of all given roles, or of none if there is an error.
+// updateQuota atomically replaces the quotas of the given roles. A config without guarantees and
+// limits removes the role's quota.
 func updateQuota(ctx context.Context, op *operator, force bool, configs ...*quota.QuotaConfig) error {
 	_, err := op.call(ctx, &master.Call{
 		Type:        master.Call_UPDATE_QUOTA.Enum(),
@@ -114,11 +119,11 @@ func wireAmounts(q map[string]float64) map[string]*v1.Value_Scalar {
 }
 
 func quotaGetCommand(d Deps) *cobra.Command {
-	return command(d, &cobra.Command{
+	return operatorCommand(d, &cobra.Command{
 		Use:               "get ROLE",
 		Short:             "Show the quota of a role and how much it uses",
 		Example:           "  mezzo quota get eng",
-		Args:              arguments(aRole, 1, 1),
+		Args:              argCount(missingRole, 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, quotaRoles),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
 		return printQuota(ctx, d, op, o, args[0], nil)
@@ -126,11 +131,11 @@ func quotaGetCommand(d Deps) *cobra.Command {
 }
 
 func quotaListCommand(d Deps) *cobra.Command {
-	return command(d, &cobra.Command{
+	return operatorCommand(d, &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List all roles with a quota, and how much they use",
-		Args:    none,
+		Args:    noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		known, err := loadQuotas(ctx, op)
 		if err != nil {
@@ -144,12 +149,12 @@ func quotaListCommand(d Deps) *cobra.Command {
 }
 
 func quotaRemoveCommand(d Deps) *cobra.Command {
-	return command(d, &cobra.Command{
+	return operatorCommand(d, &cobra.Command{
 		Use:               "rm ROLE...",
 		Aliases:           []string{"remove"},
 		Short:             "Remove the quota of roles",
 		Example:           "  mezzo quota rm eng",
-		Args:              arguments(aRole, 1, math.MaxInt),
+		Args:              argCount(missingRole, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, quotaRoles),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
 		known, err := loadQuotas(ctx, op)
@@ -159,7 +164,7 @@ func quotaRemoveCommand(d Deps) *cobra.Command {
 		var configs []*quota.QuotaConfig
 		for _, name := range args {
 			if quotaOf(known, name) == nil {
-				return noQuota(name, known)
+				return noQuotaError(name, known)
 			}
 			configs = append(configs, &quota.QuotaConfig{Role: &name})
 		}
@@ -168,7 +173,7 @@ func quotaRemoveCommand(d Deps) *cobra.Command {
 		}
 		for _, name := range args {
 			if o.json() {
-				err = op.printAny(withoutQuota(name))
+				err = op.printAny(emptyQuota(name))
 			} else {
 				_, err = fmt.Fprintf(d.Stdout, "%s\tREMOVED\n", name)
 			}
@@ -180,20 +185,20 @@ func quotaRemoveCommand(d Deps) *cobra.Command {
 	})
 }
 
-// printQuota prints the quota of a role. If the role has none, it prints the argument named instead, or
-// returns an error if that is nil.
-func printQuota(ctx context.Context, d Deps, op *operator, o *options, name string, instead *roleQuota) error {
+// printQuota prints the quota of a role. If the role has no quota, it prints fallback, or returns an
+// error if fallback is nil.
+func printQuota(ctx context.Context, d Deps, op *operator, o *options, name string, fallback *roleQuota) error {
 	known, err := loadQuotas(ctx, op)
 	if err != nil {
 		return err
 	}
 	q := quotaOf(known, name)
 	if q == nil {
-		q = instead
+		q = fallback
 	}
 	switch {
 	case q == nil:
-		return noQuota(name, known)
+		return noQuotaError(name, known)
 	case o.json():
 		return op.printAny(q)
 	}
@@ -213,7 +218,8 @@ func loadQuotas(ctx context.Context, op *operator) ([]*roleQuota, error) {
 	list, _, err := loadRoles(ctx, op)
 	known := []*roleQuota{}
 	for i := range list {
-		// Masters describe the quota of every role; older ones leave out empty ones.
+		// For a role without a quota, current masters send an empty quota and older masters omit
+		// it.
 		if q := list[i].Quota; q != nil && len(q.Guarantee)+len(q.Limit) > 0 {
 			known = append(known, q)
 		}
@@ -228,12 +234,12 @@ func quotaOf(known []*roleQuota, name string) *roleQuota {
 	return nil
 }
 
-func withoutQuota(name string) *roleQuota {
+func emptyQuota(name string) *roleQuota {
 	return &roleQuota{name, map[string]float64{}, map[string]float64{}, map[string]float64{}}
 }
 
-// noQuota is the error for a role without quota.
-func noQuota(name string, known []*roleQuota) error {
+// noQuotaError is the error for a role without quota.
+func noQuotaError(name string, known []*roleQuota) error {
 	var names []string
 	for _, q := range known {
 		names = append(names, q.Role)

@@ -1,7 +1,7 @@
 package cli_test
 
-// The output of commands that only read. The answers of the API are fixed, and tables are
-// compared completely.
+// These tests run commands, mostly read-only ones, against a fake master with canned responses (see
+// fake_test.go) and compare their output.
 
 import (
 	"net"
@@ -15,7 +15,9 @@ import (
 	"mezzo/cli"
 )
 
-const state = `{"type":"GET_STATE","get_state":{
+// clusterState is a GET_STATE response with two active tasks named "web", one of them on an
+// unregistered agent, and two ended tasks.
+const clusterState = `{"type":"GET_STATE","get_state":{
  "get_frameworks":{"frameworks":[{"framework_info":{"user":"","name":"mezzo run web","id":{"value":"fw"}},"active":true,"connected":true,"recovered":false}],
    "completed_frameworks":[{"framework_info":{"user":"","name":"batch","id":{"value":"old"}},"active":false,"connected":false,"recovered":false}]},
  "get_agents":{"agents":[{"agent_info":{"hostname":"host1","id":{"value":"a1"}},"active":true,"version":"0.1.0","pid":"slave(1)@AGENT"}]},
@@ -32,7 +34,9 @@ const state = `{"type":"GET_STATE","get_state":{
    {"name":"greedy","task_id":{"value":"greedy-4444"},"framework_id":{"value":"old"},"agent_id":{"value":"a1"},"state":"TASK_FAILED",
     "statuses":[{"task_id":{"value":"greedy-4444"},"state":"TASK_FAILED","timestamp":1799740800,"message":"Memory limit exceeded:\n limit 32 MiB"}]}]}}}`
 
-func check(t *testing.T, r result, want string) {
+// wantOutput checks that a command succeeded and wrote exactly want to stdout. A leading newline in
+// want is ignored.
+func wantOutput(t *testing.T, r result, want string) {
 	t.Helper()
 	if r.err != nil {
 		t.Fatalf("error: %v", r.err)
@@ -42,15 +46,16 @@ func check(t *testing.T, r result, want string) {
 	}
 }
 
+// TestPs checks the output of `mezzo ps` by default, with -a and with -o json.
 func TestPs(t *testing.T) {
 	c := newCluster(t)
-	c.set(master.Call_GET_STATE, state)
-	check(t, c.run("ps"), `
+	c.set(master.Call_GET_STATE, clusterState)
+	wantOutput(t, c.run("ps"), `
 TASK      STATE    AGE  CPUS  MEM     AGENT  FRAMEWORK
 web-1111  STAGING  -    0.3   1.5GiB  gone   mezzo run web
 web-2222  RUNNING  99s  0.5   64MiB   host1  mezzo run web
 `)
-	check(t, c.run("ps", "-a"), `
+	wantOutput(t, c.run("ps", "-a"), `
 TASK         STATE     AGE   CPUS  MEM     AGENT  FRAMEWORK      MESSAGE
 web-1111     STAGING   -     0.3   1.5GiB  gone   mezzo run web  -
 web-2222     RUNNING   99s   0.5   64MiB   host1  mezzo run web  -
@@ -58,10 +63,12 @@ greedy-4444  FAILED    3d    0     0B      host1  batch          Memory limit ex
 done-3333    FINISHED  2h0m  0     0B      host1  mezzo run web  -
 `)
 	if r := c.run("ps", "-o", "json"); !strings.Contains(r.stdout, `"value": "web-2222"`) || strings.Contains(r.stdout, "get_agents") {
-		t.Errorf("json is no GetTasks: %v\n%s", r.err, r.stdout)
+		t.Errorf("JSON output is not a GetTasks message: %v\n%s", r.err, r.stdout)
 	}
 }
 
+// TestAgents checks how agents in different states are listed. The unreachable agent m-S5 must be
+// hidden, because m-S0 has taken over its host and port.
 func TestAgents(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AGENTS, `{"type":"GET_AGENTS","get_agents":{"agents":[
@@ -76,7 +83,7 @@ func TestAgents(t *testing.T) {
 	 "unreachable_agents":[
 	  {"agent_id":{"value":"m-S4"},"hostname":"dead","port":5051,"unreachable_time":{"nanoseconds":1799999400000000000}},
 	  {"agent_id":{"value":"m-S5"},"hostname":"host1","port":5051,"unreachable_time":{"nanoseconds":1799999400000000000}}]}}`)
-	check(t, c.run("agents"), `
+	wantOutput(t, c.run("agents"), `
 HOST   ADDRESS        STATE                CPUS   MEM         DISK      AGE  AGENT
 dead   -              UNREACHABLE for 10m  -      -           -         -    m-S4
 host1  10.0.0.1:5051  ACTIVE               1.5/4  64MiB/2GiB  0B/10GiB  16m  m-S0
@@ -86,6 +93,8 @@ host4  -              RECONNECTING         -      -           -         -    m-S
 `)
 }
 
+// TestFrameworks checks how frameworks in different states are listed, and that ended ones appear
+// only with --all.
 func TestFrameworks(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_FRAMEWORKS, `{"type":"GET_FRAMEWORKS","get_frameworks":{
@@ -94,7 +103,7 @@ func TestFrameworks(t *testing.T) {
 	  {"framework_info":{"user":"","name":"lost","id":{"value":"m-0000"}},"active":false,"connected":false,"recovered":false},
 	  {"framework_info":{"user":"","name":"left","id":{"value":"m-0003"},"labels":{"labels":[{"key":"mezzo.detached"}]}},"active":false,"connected":false,"recovered":false}],
 	 "completed_frameworks":[{"framework_info":{"user":"","name":"old","id":{"value":"m-0002"}},"active":false,"connected":false,"recovered":false}]}}`)
-	check(t, c.run("frameworks", "--all"), `
+	wantOutput(t, c.run("frameworks", "--all"), `
 NAME  STATE         ROLES  CPUS  MEM    OFFERS  OFFERED  OLDEST  AGE  FRAMEWORK
 lost  DISCONNECTED  *      0     0B     0       -        -       -    m-0000
 web   ACTIVE        a,b/c  0.5   64MiB  0       -        -       16m  m-0001
@@ -121,10 +130,12 @@ const clusterUsage = `{"type":"GET_USAGE","get_usage":{
    "allocated":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.5}},{"name":"mem","type":"SCALAR","scalar":{"value":64}}],
    "used":{"cpu":{"limit_cpus":0.5,"rate_cpus":0.5004,"throttled_share":0.987},"memory":{"working_set_bytes":1258291,"peak_bytes":2097152}}}]}}`
 
+// TestTop checks the tables of `mezzo top`, including missing measurements, executors, and agents
+// that share a host name.
 func TestTop(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_USAGE, clusterUsage)
-	check(t, c.run("top", "--once", "--all"), `
+	wantOutput(t, c.run("top", "--once", "--all"), `
 AGENT  CPUS  ALLOCATED  USED  MEM   ALLOCATED  USED    CPU PRESSURE  MEM PRESSURE
 host1  2     0.5        0.73  2GiB  64MiB      1.1GiB  12.3%         -
 host2  0     0          -     0B    0B         -       -             -
@@ -134,7 +145,8 @@ new-1     STAGING  1     -      -     -          0B     -      -       -      - 
 spin-1    RUNNING  0.5   0.5    0.5   98.7%      64MiB  none   1.2MiB  2MiB   0    host1
 greedy-1  FAILED   0.2   0.2    -     -          32MiB  32MiB  -       32MiB  1    host1
 `)
-	withExecutor := strings.Replace(clusterUsage, `"get_usage":{`, `"get_usage":{"executors":[{"executor_id":{"value":"own"},"agent_id":{"value":"a1"},
+	withExecutor := strings.Replace(clusterUsage, `"get_usage":{`,
+		`"get_usage":{"executors":[{"executor_id":{"value":"own"},"agent_id":{"value":"a1"},
   "allocated":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.7}},{"name":"mem","type":"SCALAR","scalar":{"value":96}}],
   "used":{"cpu":{"limit_cpus":0.7,"rate_cpus":0.4},"memory":{"limit_bytes":100663296,"working_set_bytes":1258291,"peak_bytes":2097152}}}],`, 1)
 	c.set(master.Call_GET_USAGE, withExecutor)
@@ -151,24 +163,26 @@ own                       0.7   0.7    0.4   96MiB  96MiB  1.2MiB  2MiB  0    ho
 	}
 	c.set(master.Call_GET_USAGE, clusterUsage)
 	if r := c.run("top"); strings.Contains(r.stdout, "greedy") || strings.Contains(r.stdout, "\x1b") {
-		t.Errorf("not a terminal, not --all:\n%q", r.stdout)
+		t.Errorf("want no ended tasks without --all, and no escape sequences without a terminal:\n%q", r.stdout)
 	}
 	if r := c.run("top", "-o", "json"); !strings.Contains(r.stdout, `"throttled_share": 0.987`) {
-		t.Errorf("json: %v\n%s", r.err, r.stdout)
+		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 }
 
-// screen is a fake terminal.
-type screen struct{ keys chan byte }
+// fakeTerminal is a cli.Terminal with 30 columns and 6 rows. It closes keys when the watch is
+// stopped.
+type fakeTerminal struct{ keys chan byte }
 
-func (screen) Size() (columns, rows int)      { return 30, 6 }
-func (s screen) Watch() (<-chan byte, func()) { return s.keys, func() { close(s.keys) } }
+func (fakeTerminal) Size() (columns, rows int)      { return 30, 6 }
+func (s fakeTerminal) Watch() (<-chan byte, func()) { return s.keys, func() { close(s.keys) } }
 
-// TestTopInTerminal: in a terminal, top fits the screen, refreshes, and ends with q.
+// TestTopInTerminal checks that top clips its output to the terminal, redraws after a resize (key
+// 0), and exits on q.
 func TestTopInTerminal(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_USAGE, clusterUsage)
-	s := screen{make(chan byte, 2)}
+	s := fakeTerminal{make(chan byte, 2)}
 	s.keys <- 0
 	s.keys <- 'q'
 	r := executeWith(t, cli.Deps{Terminal: s}, "top", "--all", "--interval=1h", "--master="+c.addr())
@@ -178,24 +192,26 @@ func TestTopInTerminal(t *testing.T) {
 		"host2  0     0          -     \x1b[K\n" +
 		"\x1b[K\n" +
 		"and 4 more; mezzo top --once s\x1b[K\n\x1b[J"
-	check(t, r, once+once)
+	wantOutput(t, r, once+once)
 	if _, open := <-s.keys; open {
-		t.Error("the terminal is still watched")
+		t.Error("top did not stop watching the terminal")
 	}
 }
 
-// TestNoMaster: the error says so if the program at the address is not a master.
+// TestNoMaster checks the error for a server that responds but is not a master.
 func TestNoMaster(t *testing.T) {
 	c := newCluster(t)
-	c.other = master.Response_GET_HEALTH
+	c.wrongType = master.Response_GET_HEALTH
 	if r := c.run("agents"); r.err == nil || !strings.Contains(r.err.Error(), "is not a master") {
-		t.Errorf("error %v", r.err)
+		t.Errorf("got error %v, want 'is not a master'", r.err)
 	}
 }
 
+// TestLogs checks that `mezzo logs` copies both streams byte for byte, and that it explains why a
+// task or its sandbox can't be found.
 func TestLogs(t *testing.T) {
 	c := newCluster(t)
-	c.set(master.Call_GET_STATE, state)
+	c.set(master.Call_GET_STATE, clusterState)
 	c.state = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}],
 	 "completed_frameworks":[{"id":"old","completed_executors":[{"id":"greedy-4444","directory":"/oldbox"}]}]}`
 	c.write("/box/stdout", "bytes \xff\x00 as they are\n")
@@ -207,9 +223,9 @@ func TestLogs(t *testing.T) {
 			t.Errorf("logs %s = %+v", ref, r)
 		}
 	}
-	check(t, c.run("logs", "-f", "greedy"), "eating\n")
-	check(t, c.run("logs", "-o", "json", "greedy"), `{"stream":"stdout","line":"eating"}`+"\n")
-	for ref, says := range map[string]string{
+	wantOutput(t, c.run("logs", "-f", "greedy"), "eating\n")
+	wantOutput(t, c.run("logs", "-o", "json", "greedy"), `{"stream":"stdout","line":"eating"}`+"\n")
+	for ref, wantErr := range map[string]string{
 		"web":      `task "web": matches several: web-1111, web-2222`,
 		"nobody":   `task "nobody": no such task; ` + "`mezzo ps -a` lists them",
 		"greeedy":  "did you mean greedy?",
@@ -217,13 +233,14 @@ func TestLogs(t *testing.T) {
 		"web-1111": "task web-1111: its agent gone is not registered",
 		"done":     "agent host1 has no sandbox of task done-3333",
 	} {
-		if r := c.run("logs", ref); r.err == nil || !strings.Contains(r.err.Error(), says) {
-			t.Errorf("logs %q: error %v, want one that says %q", ref, r.err, says)
+		if r := c.run("logs", ref); r.err == nil || !strings.Contains(r.err.Error(), wantErr) {
+			t.Errorf("logs %q: error %v, want an error containing %q", ref, r.err, wantErr)
 		}
 	}
 }
 
-// TestLogsNewest: if several ended tasks have the same name, logs prints the newest.
+// TestLogsNewest checks that logs picks the newest of several ended tasks with the same name, but
+// rejects an ambiguous ID prefix.
 func TestLogsNewest(t *testing.T) {
 	c := newCluster(t)
 	ended := func(id string, at string) string {
@@ -235,17 +252,19 @@ func TestLogsNewest(t *testing.T) {
 	c.state = `{"frameworks":[{"id":"fw","completed_executors":[{"id":"job-3","directory":"/box"}]}]}`
 	c.write("/box/stdout", "the third\n")
 	c.write("/box/stderr", "")
-	check(t, c.run("logs", "job"), "the third\n")
+	wantOutput(t, c.run("logs", "job"), "the third\n")
 	if r := c.run("logs", "job-"); r.err == nil || !strings.Contains(r.err.Error(), "matches several: job-1, job-2, job-3") {
-		t.Errorf("the beginning of several ids: %v", r.err)
+		t.Errorf("ambiguous ID prefix: %v", r.err)
 	}
 }
 
+// TestKill checks the KILL_TASK calls of `mezzo kill`, and its errors for ended tasks, unknown tasks
+// and rejected calls.
 func TestKill(t *testing.T) {
 	c := newCluster(t)
-	c.set(master.Call_GET_STATE, state)
+	c.set(master.Call_GET_STATE, clusterState)
 	r := c.run("kill", "-d", "--grace=1.5s", "web-2", "web-1111")
-	check(t, r, "web-2222\tRUNNING\nweb-1111\tSTAGING\n")
+	wantOutput(t, r, "web-2222\tRUNNING\nweb-1111\tSTAGING\n")
 	var kills []*master.Call_KillTask
 	for _, call := range c.got {
 		if call.GetType() == master.Call_KILL_TASK {
@@ -257,37 +276,47 @@ func TestKill(t *testing.T) {
 	})
 	if len(kills) != 2 || kills[0].GetTaskId().GetValue() != "web-2222" || kills[0].GetFrameworkId().GetValue() != "fw" ||
 		kills[0].GetKillPolicy().GetGracePeriod().GetNanoseconds() != 1.5e9 {
-		t.Errorf("calls %v", kills)
+		t.Errorf("got KILL_TASK calls %v, want two, including fw/web-2222 with a grace period of 1.5s", kills)
 	}
-	for ref, says := range map[string]string{"done": "has ended", "greedy-4444": "has ended", "": "no such task", "wbe": "did you mean web? `mezzo ps` lists all", "greed": "has ended"} {
-		if r := c.run("kill", ref); r.code != 1 || !strings.Contains(r.err.Error(), says) {
+	for ref, wantErr := range map[string]string{
+		"done": "has ended", "greedy-4444": "has ended", "": "no such task",
+		"wbe": "did you mean web? `mezzo ps` lists all", "greed": "has ended",
+	} {
+		if r := c.run("kill", ref); r.code != 1 || !strings.Contains(r.err.Error(), wantErr) {
 			t.Errorf("kill %s: %v", ref, r.err)
 		}
 	}
 	c.refuse[master.Call_KILL_TASK] = "framework fw has no task web-2222"
-	if r := c.run("kill", "web-2222"); r.err == nil || r.err.Error() != "kill task web-2222: call KILL_TASK at "+c.addr()+": 404 Not Found: framework fw has no task web-2222" {
+	if r := c.run("kill", "web-2222"); r.err == nil ||
+		r.err.Error() != "kill task web-2222: call KILL_TASK at "+c.addr()+": 404 Not Found: framework fw has no task web-2222" {
 		t.Errorf("refused kill: %v", r.err)
 	}
 }
 
+// TestCompletion checks shell completion of task IDs. kill suggests active tasks that are not given
+// yet, whereas logs includes ended tasks and takes only one.
 func TestCompletion(t *testing.T) {
 	c := newCluster(t)
-	c.set(master.Call_GET_STATE, state)
+	c.set(master.Call_GET_STATE, clusterState)
 	master := "--master=" + c.addr()
-	if r := execute(t, nil, "__complete", "kill", master, ""); !strings.Contains(r.stdout, "web-1111\tSTAGING\nweb-2222\tRUNNING\n") || strings.Contains(r.stdout, "done") {
-		t.Errorf("kill offers:\n%s", r.stdout)
+	if r := execute(t, nil, "__complete", "kill", master, ""); !strings.Contains(r.stdout, "web-1111\tSTAGING\nweb-2222\tRUNNING\n") ||
+		strings.Contains(r.stdout, "done") {
+		t.Errorf("completions for kill:\n%s", r.stdout)
 	}
-	if r := execute(t, nil, "__complete", "kill", master, "web-1111", ""); strings.Contains(r.stdout, "web-1111") || !strings.Contains(r.stdout, "web-2222") {
-		t.Errorf("kill offers after web-1111:\n%s", r.stdout)
+	if r := execute(t, nil, "__complete", "kill", master, "web-1111", ""); strings.Contains(r.stdout, "web-1111") ||
+		!strings.Contains(r.stdout, "web-2222") {
+		t.Errorf("completions for kill after web-1111:\n%s", r.stdout)
 	}
 	if r := execute(t, nil, "__complete", "logs", master, "web-1111", ""); strings.Contains(r.stdout, "web") {
-		t.Errorf("logs offers a second:\n%s", r.stdout)
+		t.Errorf("logs completes a second task:\n%s", r.stdout)
 	}
 	if r := execute(t, nil, "__complete", "logs", master, ""); !strings.Contains(r.stdout, "done-3333\tFINISHED\n") {
-		t.Errorf("logs offers:\n%s", r.stdout)
+		t.Errorf("completions for logs:\n%s", r.stdout)
 	}
 }
 
+// TestNobodyThere checks the commands' error message and exit code when nothing listens at the
+// master's address.
 func TestNobodyThere(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -295,7 +324,10 @@ func TestNobodyThere(t *testing.T) {
 	}
 	addr := l.Addr().String()
 	l.Close()
-	for _, args := range [][]string{{"ps"}, {"top", "--once"}, {"agents"}, {"frameworks"}, {"roles"}, {"quota", "ls"}, {"explain", "x"}, {"weights", "set", "a=1"}, {"logs", "x"}, {"kill", "x"}, {"run", "--image=x"}} {
+	for _, args := range [][]string{
+		{"ps"}, {"top", "--once"}, {"agents"}, {"frameworks"}, {"roles"}, {"quota", "ls"}, {"explain", "x"},
+		{"weights", "set", "a=1"}, {"logs", "x"}, {"kill", "x"}, {"run", "--image=x"},
+	} {
 		r := execute(t, nil, append(args, "--master="+addr)...)
 		if r.err == nil || !strings.Contains(r.err.Error(), "no master answers at "+addr+" (connect: connection refused): start one with `mezzo local` or pass --master") {
 			t.Errorf("%v: %v", args, r.err)
@@ -306,10 +338,11 @@ func TestNobodyThere(t *testing.T) {
 	}
 }
 
+// TestBadFlags checks the errors for invalid flags and for a wrong number of arguments.
 func TestBadFlags(t *testing.T) {
 	for _, tc := range []struct {
-		args []string
-		says string
+		args    []string
+		wantErr string
 	}{
 		{[]string{"ps", "--master=:1"}, "bad host"},
 		{[]string{"ps", "--master=zk://user:secret@h:x/mesos"}, `"zk://***@h:x/mesos": server 1: port must be`},
@@ -322,8 +355,8 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"run"}, "nothing to run"},
 		{[]string{"run", "-o", "x", "--image=i"}, "want table or json"},
 	} {
-		if r := execute(t, nil, tc.args...); r.err == nil || !strings.Contains(r.err.Error(), tc.says) {
-			t.Errorf("%v: %v, want one that says %q", tc.args, r.err, tc.says)
+		if r := execute(t, nil, tc.args...); r.err == nil || !strings.Contains(r.err.Error(), tc.wantErr) {
+			t.Errorf("%v: %v, want an error containing %q", tc.args, r.err, tc.wantErr)
 		}
 	}
 }

@@ -22,22 +22,23 @@ type runSpec struct {
 	revocable     bool          // use CPUs that the agent may take back
 }
 
-// request is a parsed runSpec: the tasks to launch.
+// request describes what `mezzo run` launches: a single task or a task group. It is built from a
+// runSpec, and runFramework matches it against offers.
 type request struct {
-	framework *v1.FrameworkID // the framework that continues a detached run; nil: a new one
+	framework *v1.FrameworkID // set in the background process, which resubscribes with this ID
 	name      string
 	executor  *v1.ExecutorInfo // executor of a task group; nil for a single task
-	parts     []part
+	parts     []taskRequest    // one per task
 	// revocable means that the agent may take the tasks' CPUs back.
 	revocable bool
 	// interactive means that this process's stdin goes to the task.
 	interactive bool
 }
 
-// part is a task that has no agent yet, and the resources that it needs from an offer.
-type part struct {
+// taskRequest is a task that has no agent yet, and the resources that it needs from an offer.
+type taskRequest struct {
 	task *v1.TaskInfo
-	want map[string]float64 // CPUs, MiB
+	want map[string]float64 // amounts by resource name; mem and disk are in MiB
 }
 
 // request parses s. lookup returns environment variables.
@@ -53,19 +54,20 @@ func (s *runSpec) request(lookup func(string) string) (*request, error) {
 			}
 		}
 		r.revocable = s.revocable
-		r.nameTasks()
+		r.assignTaskIDs()
 		return r, nil
 	}
-	p, err := s.part(lookup)
+	p, err := s.parseTask(lookup)
 	if err != nil {
 		return nil, err
 	}
-	r := &request{name: p.task.GetName(), parts: []part{p}, revocable: s.revocable, interactive: s.interactive}
-	r.nameTasks()
+	r := &request{name: p.task.GetName(), parts: []taskRequest{p}, revocable: s.revocable, interactive: s.interactive}
+	r.assignTaskIDs()
 	return r, nil
 }
 
-// take returns the resources of o for each part, and whether o has enough for all.
+// take selects resources from o for each task, and reports whether o is large enough for all of
+// them.
 func (r *request) take(o *v1.Offer) ([][]*v1.Resource, bool) {
 	if r.revocable {
 		return scheduler.TakeRevocable(o, r.wants()...)
@@ -73,13 +75,13 @@ func (r *request) take(o *v1.Offer) ([][]*v1.Resource, bool) {
 	return scheduler.TakeAll(o, r.wants()...)
 }
 
-// forOne lists the flags that describe a single task. The file of --group describes its own.
-var forOne = []string{"stdin", "tty", "image", "name", "cpus", "mem", "disk", "cpu-limit", "mem-limit",
+// singleTaskFlags lists the flags that describe a single task and therefore conflict with --group.
+var singleTaskFlags = []string{"stdin", "tty", "image", "name", "cpus", "mem", "disk", "cpu-limit", "mem-limit",
 	"env", "volume", "uri", "user", "kill-grace", "timeout",
 	"secret", "pull-secret",
 	"health-cmd", "health-http", "health-tcp", "health-delay", "health-interval", "health-timeout", "health-grace", "health-failures"}
 
-// check refuses flags that contradict each other, and a command without an image.
+// check rejects flags that contradict each other, and a command without an image.
 func (s *runSpec) check(flags *pflag.FlagSet) error {
 	if flags.Changed("wait") && (!s.detach || s.wait < 0) {
 		return errors.New("--wait needs --detach and a time that is not negative; without --detach, mezzo run waits until you interrupt it")
@@ -87,7 +89,7 @@ func (s *runSpec) check(flags *pflag.FlagSet) error {
 	if s.group == "" {
 		return s.checkImageGiven(flags)
 	}
-	for _, name := range forOne {
+	for _, name := range singleTaskFlags {
 		if flags.Changed(name) {
 			return fmt.Errorf("--%s can't be combined with --group: %s describes the tasks", name, s.group)
 		}
@@ -98,7 +100,7 @@ func (s *runSpec) check(flags *pflag.FlagSet) error {
 	return nil
 }
 
-// hasTerminal returns whether the task of r has a terminal.
+// hasTerminal reports whether the task of r has a terminal.
 func (r *request) hasTerminal() bool {
 	return !r.group() && r.parts[0].task.GetContainer().GetTtyInfo() != nil
 }
@@ -124,7 +126,8 @@ func (r *request) total() map[string]float64 {
 	return sum
 }
 
-// operation launches the parts with resources of an offer, and returns their tasks.
+// operation builds the LAUNCH or LAUNCH_GROUP operation for offer o, and also returns the tasks in
+// it. res holds each task's resources, as returned by take.
 func (r *request) operation(o *v1.Offer, res [][]*v1.Resource) (*v1.Offer_Operation, []*v1.TaskInfo) {
 	tasks := make([]*v1.TaskInfo, len(r.parts))
 	for i, p := range r.parts {

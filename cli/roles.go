@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// role is an element of GET /roles, with the fields that the commands use. The keys of
-// amounts are names of resources.
+// role is an entry in the response of the master's /roles endpoint, reduced to the fields that the
+// commands use. The maps are keyed by resource name.
 type role struct {
 	Name       string
 	Weight     float64
@@ -18,8 +18,8 @@ type role struct {
 	Allocated  map[string]float64
 	Offered    map[string]float64
 	Reserved   map[string]float64
-	Quota      *roleQuota // nil: none
-	Share      *roleShare // nil: it uses nothing
+	Quota      *roleQuota // nil or empty if the role has no quota
+	Share      *roleShare // nil if the role uses no resources
 }
 
 // roleQuota is the quota of a role together with the roles below it.
@@ -36,7 +36,7 @@ type roleShare struct {
 	Used, Total float64
 }
 
-// loadRoles returns all roles, sorted by name, and the master's answer.
+// loadRoles returns all roles, sorted by name, and the raw JSON response.
 func loadRoles(ctx context.Context, op *operator) (list []role, raw []byte, err error) {
 	if raw, err = op.read(ctx, "/roles"); err != nil {
 		return nil, nil, err
@@ -49,7 +49,7 @@ func loadRoles(ctx context.Context, op *operator) (list []role, raw []byte, err 
 }
 
 func rolesCommand(d Deps) *cobra.Command {
-	return command(d, &cobra.Command{
+	return operatorCommand(d, &cobra.Command{
 		Use:   "roles",
 		Short: "List roles with their weight, share, quota and resources",
 		Long: `List roles with their weight, share, quota and resources.
@@ -58,7 +58,7 @@ SHARE is the role's largest share of any resource of the cluster. Among roles wi
 same parent, the one with the smallest share for its weight gets the next offer. CONSUMED
 is what counts against the role's guarantee and limit. SHARE and CONSUMED include the
 roles below; ALLOCATED, OFFERED and RESERVED do not.`,
-		Args: none,
+		Args: noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		list, raw, err := loadRoles(ctx, op)
 		if err != nil {

@@ -63,6 +63,8 @@ const runExample = `  mezzo run --image docker.io/library/busybox:1.36 -- echo h
   mezzo run --secret db-password --image mysql:8 -- sh -c 'use "$MESOS_SANDBOX/secrets/db-password"'
   mezzo run --group pod.json`
 
+// runCommand returns `mezzo run`. The flags are collected in a runSpec and parsed into a request,
+// which a runFramework then launches.
 func runCommand(d Deps) *cobra.Command {
 	s := runSpec{taskSpec: taskSpec{cpus: "0.1", mem: "32"}}
 	var o options
@@ -73,7 +75,7 @@ func runCommand(d Deps) *cobra.Command {
 		Long:    runLong,
 		Example: runExample,
 	}
-	o.add(cmd, d)
+	o.addFlags(cmd, d)
 	f := cmd.Flags()
 	f.SetInterspersed(false) // flags after the command belong to the command
 	f.StringVar(&s.image, "image", "", "image to run: a `reference` like busybox:1.36, or file:///path of an archive on the agent")
@@ -101,7 +103,7 @@ func runCommand(d Deps) *cobra.Command {
 		"use idle CPUs that are allocated to other tasks; the agent may end this task at any time to take them back")
 	f.DurationVar(&s.grace, "kill-grace", 0, "time between SIGTERM and SIGKILL when the task is killed (default 3s)")
 	f.DurationVar(&s.timeout, "timeout", 0, "kill the task after it has run for this long (default: never)")
-	s.health.add(f)
+	s.health.addFlags(f)
 	f.BoolVarP(&s.interactive, "stdin", "i", false,
 		"connect your stdin to the command; without --tty, the image must contain sh, mkfifo and cat")
 	f.BoolVarP(&s.tty, "tty", "t", false, "give the task a terminal and connect yours to it")
@@ -170,8 +172,8 @@ func taskName(s *taskSpec) string {
 // noOfferAfter is how long a command waits for an offer before it prints why none came.
 const noOfferAfter = 3 * time.Second
 
-// checkImage refuses a path where a reference is expected. The agent would refuse it, too,
-// but later.
+// checkImage rejects a file path given in place of an image reference. The agent would reject it
+// too, but only after the launch.
 func checkImage(image string) error {
 	if strings.HasPrefix(image, "/") || strings.HasPrefix(image, ".") {
 		return fmt.Errorf("--image %q: want a reference like busybox:1.36, or file:///path of an archive on the agent", image)
@@ -179,7 +181,7 @@ func checkImage(image string) error {
 	return nil
 }
 
-// checkName refuses names that can't be part of a task ID.
+// checkName rejects names that can't be part of a task ID.
 func checkName(what, name string) error {
 	if len(name) > 200 || name == "." || name == ".." ||
 		strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == '/' || r == '\\' || r == 0x7f }) {

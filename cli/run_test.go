@@ -1,7 +1,7 @@
 package cli_test
 
-// `mezzo run` launches its task, prints its output and returns its exit code, also when
-// something goes wrong. A fake master plays the other side, and a fake agent has the files.
+// These tests run `mezzo run` against the fake cluster in fake_test.go. In each test, c.script
+// plays the master: it sends offers and status updates, and checks the framework's calls.
 
 import (
 	"errors"
@@ -25,33 +25,35 @@ import (
 const oneAgent = `{"type":"GET_AGENTS","get_agents":{"agents":[{"agent_info":{"hostname":"host1","id":{"value":"a1"}},"active":true,"version":"1","pid":"slave(1)@AGENT",
  "total_resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":2}},{"name":"mem","type":"SCALAR","scalar":{"value":1024}}]}]}}`
 
-// exited adds an exit code to a status, as the agent does.
+// exited returns a function that adds an exit code to a status, as the agent does.
 func exited(code int) func(*v1.TaskStatus) {
 	return func(s *v1.TaskStatus) { s.Labels = labels.WithExitCode(code) }
 }
 
+// TestRun checks a complete run. The command declines an offer that is too small, launches the task,
+// prints its states and all its output, and exits with the task's exit code.
 func TestRun(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AGENTS, oneAgent)
-	c.play = func(s *stage) {
+	c.script = func(s *subscription) {
 		s.offer("small", 0.1, 1024)
-		if d := s.next(wire.Call_DECLINE).GetDecline(); d.GetOfferIds()[0].GetValue() != "small" {
-			t.Errorf("declined %v", d)
+		if d := s.expect(wire.Call_DECLINE).GetDecline(); d.GetOfferIds()[0].GetValue() != "small" {
+			t.Errorf("declined %v, want the small offer", d)
 		}
 		task := s.launch()
 		s.update(task.GetTaskId(), v1.TaskState_TASK_STARTING, func(u *v1.TaskStatus) { u.Message = proto.String("pulling app") })
-		s.next(wire.Call_ACKNOWLEDGE)
+		s.expect(wire.Call_ACKNOWLEDGE)
 		c.write("/sandbox/stdout", "early ")
 		s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-		s.next(wire.Call_ACKNOWLEDGE)
+		s.expect(wire.Call_ACKNOWLEDGE)
 		c.write("/sandbox/stdout", "late\n")
 		c.write("/sandbox/stderr", "oops\n")
 		s.update(task.GetTaskId(), v1.TaskState_TASK_FAILED, func(u *v1.TaskStatus) {
 			exited(3)(u)
 			u.Message = proto.String("Command exited with status 3")
 		})
-		s.next(wire.Call_ACKNOWLEDGE)
-		s.next(wire.Call_TEARDOWN)
+		s.expect(wire.Call_ACKNOWLEDGE)
+		s.expect(wire.Call_TEARDOWN)
 	}
 	r := c.run("run", "--image=registry:5000/team/app:1", "--cpus=0.5", "--mem=64", "--", "sh", "-c", "exit 3")
 	if r.code != 3 || r.stdout != "early late\n" || !strings.Contains(r.stderr, "oops\n") {
@@ -66,11 +68,11 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// TestRunTaskInfo: all flags end up in the task.
+// TestRunTaskInfo checks how flags are translated into the launched TaskInfo.
 func TestRunTaskInfo(t *testing.T) {
 	c := newCluster(t)
 	launched := make(chan *v1.TaskInfo, 1)
-	c.play = func(s *stage) {
+	c.script = func(s *subscription) {
 		task := s.launch()
 		launched <- task
 		s.update(task.GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
@@ -104,6 +106,7 @@ func TestRunTaskInfo(t *testing.T) {
 	}
 }
 
+// TestRunExitCodes checks the exit code of `mezzo run` for each kind of terminal status.
 func TestRunExitCodes(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
@@ -112,13 +115,15 @@ func TestRunExitCodes(t *testing.T) {
 		want   int
 	}{
 		{"finished", v1.TaskState_TASK_FINISHED, exited(0), 0},
-		{"its own", v1.TaskState_TASK_FAILED, exited(7), 7},
-		{"by a signal", v1.TaskState_TASK_FAILED, exited(139), 139},
-		{"killed by somebody", v1.TaskState_TASK_KILLED, nil, 137},
-		{"killed, ended kindly", v1.TaskState_TASK_KILLED, exited(143), 143},
-		{"over its memory", v1.TaskState_TASK_FAILED, func(s *v1.TaskStatus) { s.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum() }, 137},
-		{"killed, ended well", v1.TaskState_TASK_KILLED, exited(0), 137},
-		{"failed, ended well", v1.TaskState_TASK_FAILED, exited(0), 1},
+		{"non-zero exit", v1.TaskState_TASK_FAILED, exited(7), 7},
+		{"terminated by a signal", v1.TaskState_TASK_FAILED, exited(139), 139},
+		{"killed without an exit code", v1.TaskState_TASK_KILLED, nil, 137},
+		{"killed by SIGTERM", v1.TaskState_TASK_KILLED, exited(143), 143},
+		{"memory limit exceeded", v1.TaskState_TASK_FAILED, func(s *v1.TaskStatus) {
+			s.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum()
+		}, 137},
+		{"killed but exited with 0", v1.TaskState_TASK_KILLED, exited(0), 137},
+		{"failed but exited with 0", v1.TaskState_TASK_FAILED, exited(0), 1},
 		{"never ran", v1.TaskState_TASK_FAILED, func(s *v1.TaskStatus) { s.Reason = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum() }, 125},
 		{"no such command", v1.TaskState_TASK_FAILED, func(s *v1.TaskStatus) {
 			exited(127)(s)
@@ -131,7 +136,7 @@ func TestRunExitCodes(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t)
 			c.set(master.Call_GET_AGENTS, oneAgent)
-			c.play = func(s *stage) { s.update(s.launch().GetTaskId(), tc.state, tc.change) }
+			c.script = func(s *subscription) { s.update(s.launch().GetTaskId(), tc.state, tc.change) }
 			if r := c.run("run", "--host-files", "--", "true"); r.code != tc.want {
 				t.Errorf("exit code %d, want %d: %v\n%s", r.code, tc.want, r.err, r.stderr)
 			}
@@ -139,19 +144,20 @@ func TestRunExitCodes(t *testing.T) {
 	}
 }
 
-// TestRunQuiet: --quiet hides progress, but not problems.
+// TestRunQuiet checks that --quiet hides progress and an ordinary non-zero exit, but still reports
+// other failures.
 func TestRunQuiet(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		change func(*v1.TaskStatus)
 		stderr string
 	}{
-		{"its own exit code", exited(3), ""},
+		{"non-zero exit", exited(3), ""},
 		{"no such command", func(s *v1.TaskStatus) {
 			exited(127)(s)
 			s.Reason, s.Message = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum(), proto.String("command \"x\" is not in the container")
 		}, ": FAILED: command \"x\" is not in the container\n"},
-		{"over its memory", func(s *v1.TaskStatus) {
+		{"memory limit exceeded", func(s *v1.TaskStatus) {
 			exited(137)(s)
 			s.Reason, s.Message = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum(), proto.String("Memory limit exceeded")
 		}, ": FAILED: Memory limit exceeded\n"},
@@ -159,7 +165,7 @@ func TestRunQuiet(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t)
 			c.set(master.Call_GET_AGENTS, oneAgent)
-			c.play = func(s *stage) { s.update(s.launch().GetTaskId(), v1.TaskState_TASK_FAILED, tc.change) }
+			c.script = func(s *subscription) { s.update(s.launch().GetTaskId(), v1.TaskState_TASK_FAILED, tc.change) }
 			r := c.run("run", "-q", "--image=x", "--", "x")
 			if lines := strings.Count(r.stderr, "\n"); !strings.HasSuffix(r.stderr, tc.stderr) || lines != strings.Count(tc.stderr, "\n") {
 				t.Errorf("stderr %q, want one line that ends with %q", r.stderr, tc.stderr)
@@ -168,15 +174,15 @@ func TestRunQuiet(t *testing.T) {
 	}
 }
 
-// TestRunTriesAgain: if the master rescinds the offer before it gets ACCEPT, run waits for the
-// next offer.
+// TestRunTriesAgain checks that run revives offers and launches again if the master rescinded the
+// offer before it received the ACCEPT.
 func TestRunTriesAgain(t *testing.T) {
 	c := newCluster(t)
-	c.play = func(s *stage) {
+	c.script = func(s *subscription) {
 		s.update(s.launch().GetTaskId(), v1.TaskState_TASK_DROPPED, func(u *v1.TaskStatus) {
 			u.Reason, u.Uuid = v1.TaskStatus_REASON_INVALID_OFFERS.Enum(), nil
 		})
-		s.next(wire.Call_REVIVE)
+		s.expect(wire.Call_REVIVE)
 		s.update(s.launch().GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
 	}
 	if r := c.run("run", "--host-files", "--", "true"); r.code != 0 {
@@ -184,20 +190,21 @@ func TestRunTriesAgain(t *testing.T) {
 	}
 }
 
-// TestRunUnread: if the output can't be written, run kills the task and returns the reason.
+// TestRunUnread checks that run kills the task and returns the write error if stdout can't be
+// written.
 func TestRunUnread(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AGENTS, oneAgent)
-	c.play = func(s *stage) {
+	c.script = func(s *subscription) {
 		task := s.launch()
 		c.write("/sandbox/stdout", "first\n")
 		s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-		call := s.any()
+		call := s.nextCall()
 		for call != nil && call.GetType() != wire.Call_KILL {
-			call = s.any() // skips the acknowledgement
+			call = s.nextCall() // skips the acknowledgement
 		}
 		if call.GetKill().GetTaskId().GetValue() != task.GetTaskId().GetValue() {
-			t.Errorf("killed %v", call)
+			t.Errorf("got %v, want KILL of the launched task", call)
 		}
 		s.update(task.GetTaskId(), v1.TaskState_TASK_KILLED, exited(143))
 	}
@@ -208,38 +215,43 @@ func TestRunUnread(t *testing.T) {
 	}
 }
 
+// TestRunDetached checks that --detach prints the task's ID, or its status with -o json, and leaves
+// the task running.
 func TestRunDetached(t *testing.T) {
 	c := newCluster(t)
-	c.play = func(s *stage) {
+	c.script = func(s *subscription) {
 		s.update(s.launch().GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
 	}
 	r := c.run("run", "--detach", "--name=web", "--host-files", "--", "sleep", "1000")
 	if r.code != 0 || !strings.HasPrefix(r.stdout, "web-") {
 		t.Errorf("code %d, stdout %q\n%s", r.code, r.stdout, r.stderr)
 	}
-	close(c.called)
-	for call := range c.called {
+	close(c.schedulerCalls)
+	for call := range c.schedulerCalls {
 		if call.GetType() == wire.Call_TEARDOWN || call.GetType() == wire.Call_KILL {
-			t.Errorf("the task is not left alone: %v", call)
+			t.Errorf("unexpected call in a detached run: %v", call)
 		}
 	}
 
-	play := c.play
+	play := c.script
 	c = newCluster(t)
-	c.play = play
+	c.script = play
 	r = c.run("run", "--detach", "-o", "json", "--host-files", "--", "sleep", "1000")
 	if status := (&v1.TaskStatus{}); mesosjson.Unmarshal([]byte(r.stdout), status) != nil || status.GetState() != v1.TaskState_TASK_RUNNING {
-		t.Errorf("json: code %d, stdout %q\n%s", r.code, r.stdout, r.stderr)
+		t.Errorf("unexpected result with -o json: code %d, stdout %q\n%s", r.code, r.stdout, r.stderr)
 	}
 }
 
+// TestRunInterrupted checks that Ctrl-C results in exit code 130. Before the launch it tears the
+// framework down. After the launch, the first Ctrl-C kills the task and the second tears the
+// framework down.
 func TestRunInterrupted(t *testing.T) {
 	t.Run("while waiting", func(t *testing.T) {
 		c := newCluster(t)
 		interrupts := make(chan os.Signal, 1)
-		c.play = func(s *stage) {
+		c.script = func(s *subscription) {
 			interrupts <- interrupt
-			s.next(wire.Call_TEARDOWN)
+			s.expect(wire.Call_TEARDOWN)
 		}
 		if r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr()); r.code != 130 {
 			t.Errorf("exit code %d: %v\n%s", r.code, r.err, r.stderr)
@@ -249,13 +261,13 @@ func TestRunInterrupted(t *testing.T) {
 		c := newCluster(t)
 		c.set(master.Call_GET_AGENTS, oneAgent)
 		interrupts := make(chan os.Signal, 1)
-		c.play = func(s *stage) {
+		c.script = func(s *subscription) {
 			task := s.launch()
 			s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-			s.next(wire.Call_ACKNOWLEDGE)
+			s.expect(wire.Call_ACKNOWLEDGE)
 			interrupts <- interrupt
-			if k := s.next(wire.Call_KILL).GetKill(); k.GetTaskId().GetValue() != task.GetTaskId().GetValue() {
-				t.Errorf("killed %v", k)
+			if k := s.expect(wire.Call_KILL).GetKill(); k.GetTaskId().GetValue() != task.GetTaskId().GetValue() {
+				t.Errorf("got %v, want KILL of the launched task", k)
 			}
 			c.write("/sandbox/stdout", "bye\n")
 			s.update(task.GetTaskId(), v1.TaskState_TASK_KILLED, exited(143))
@@ -268,12 +280,12 @@ func TestRunInterrupted(t *testing.T) {
 	t.Run("twice", func(t *testing.T) {
 		c := newCluster(t)
 		interrupts := make(chan os.Signal, 1)
-		c.play = func(s *stage) {
+		c.script = func(s *subscription) {
 			s.launch()
 			interrupts <- interrupt
-			s.next(wire.Call_KILL)
+			s.expect(wire.Call_KILL)
 			interrupts <- interrupt
-			s.next(wire.Call_TEARDOWN)
+			s.expect(wire.Call_TEARDOWN)
 		}
 		if r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr()); r.code != 130 {
 			t.Errorf("exit code %d: %v\n%s", r.code, r.err, r.stderr)
@@ -281,9 +293,10 @@ func TestRunInterrupted(t *testing.T) {
 	})
 }
 
+// TestRunRefused checks that an ERROR event from the master is reported, with exit code 125.
 func TestRunRefused(t *testing.T) {
 	c := newCluster(t)
-	c.play = func(s *stage) {
+	c.script = func(s *subscription) {
 		s.send(&wire.Event{Type: wire.Event_ERROR.Enum(), Error: &wire.Event_Error{Message: proto.String("role \"x y\" has a blank")}})
 	}
 	r := c.run("run", "--role=x y", "--host-files", "--", "true")
@@ -292,8 +305,10 @@ func TestRunRefused(t *testing.T) {
 	}
 }
 
+// TestRunBadFlags checks the error for each invalid flag value, and that several errors are reported
+// together.
 func TestRunBadFlags(t *testing.T) {
-	for _, tc := range []struct{ flag, says string }{
+	for _, tc := range []struct{ flag, want string }{
 		{"--cpus=0", `--cpus "0": want a number of CPUs, at least 0.001`},
 		{"--cpus=0.0004", "at least 0.001"},
 		{"--cpus=many", `--cpus "many": want a number of CPUs`},
@@ -321,12 +336,13 @@ func TestRunBadFlags(t *testing.T) {
 		{"--health-http=x/y", `--health-http "x": want a port`},
 	} {
 		r := execute(t, nil, "run", "--host-files="+strconv.FormatBool(!strings.HasPrefix(tc.flag, "--image")), tc.flag, "--", "true")
-		if r.code != 125 || !strings.Contains(r.err.Error(), tc.says) {
-			t.Errorf("%s: code %d, %v; want one that says %q", tc.flag, r.code, r.err, tc.says)
+		if r.code != 125 || !strings.Contains(r.err.Error(), tc.want) {
+			t.Errorf("%s: code %d, %v; want an error containing %q", tc.flag, r.code, r.err, tc.want)
 		}
 	}
 	r := execute(t, nil, "run", "--host-files", "--cpus=0", "--env==", "--", "true")
-	if lines := strings.Split(r.err.Error(), "\n"); len(lines) != 2 || !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, "--env") }) {
-		t.Errorf("not all problems told: %q", lines)
+	if lines := strings.Split(r.err.Error(), "\n"); len(lines) != 2 ||
+		!slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, "--env") }) {
+		t.Errorf("got errors %q, want one for --cpus and one for --env", lines)
 	}
 }

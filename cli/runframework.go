@@ -24,45 +24,50 @@ import (
 )
 
 const (
-	// If `mezzo run` dies, its task is kept for this long. A detached task is kept to
-	// its end: the master acknowledges the task's updates, and removes the framework.
+	// Failover timeouts of the framework. If `mezzo run` dies, its tasks survive for
+	// failoverSeconds. A detached run uses a practically infinite timeout, so that its tasks run to
+	// completion. The master then acknowledges their updates and removes the framework itself.
 	failoverSeconds = 60
 	detachedSeconds = 100 * 365 * 24 * 3600
-	// Time after which the master may offer the same resources again if they were too few.
+	// refuseSeconds is how long the master waits before it offers declined resources again.
 	refuseSeconds = 1
-	// How long the last output may take to arrive after a task has ended.
+	// drainTimeout is how long to wait for remaining output after a task has ended.
 	drainTimeout = 10 * time.Second
 )
 
-// runFramework is the framework of `mezzo run`. It runs a task, or a task group, from the
-// offer to its end. The event handlers run one at a time; other goroutines copy output, pass
-// on input and handle interrupts.
+// runFramework is the Mesos framework behind `mezzo run`. It subscribes, launches a task or task
+// group on the first offer that is large enough, copies the output from the agent, and tears itself
+// down when all tasks have ended. With --detach, it disconnects once the tasks have started, or
+// hands over to a background process if no offer fits (see background.go).
+//
+// The event handlers (the on… methods) run one at a time. Other goroutines copy output, forward
+// input and handle interrupts.
 type runFramework struct {
-	d         Deps                    // streams, clock and HTTP client of this process
-	json      bool                    // print status updates as JSON
-	quiet     bool                    // print only problems
-	detach    bool                    // leave the tasks running once they have started
-	wait      time.Duration           // how long to wait for an offer, before the background process takes over
-	continued bool                    // this is the background process
-	role      string                  // the role whose resources the tasks use
-	masters   string                  // the value of --master, for the background process
-	op        *operator               // client of the operator API
-	client    *scheduler.Client       // client of the scheduler API
-	req       *request                // the tasks to launch
-	leave     context.CancelCauseFunc // ends run
+	d            Deps                    // streams, clock and HTTP client of this process
+	json         bool                    // print status updates as JSON
+	quiet        bool                    // print only problems
+	detach       bool                    // leave the tasks running once they have started
+	wait         time.Duration           // how long to wait for an offer, before the background process takes over
+	inBackground bool                    // this is the background process
+	role         string                  // the role whose resources the tasks use
+	masters      string                  // the value of --master, for the background process
+	op           *operator               // client of the operator API
+	client       *scheduler.Client       // client of the scheduler API
+	req          *request                // the tasks to launch
+	stop         context.CancelCauseFunc // makes run return
 
 	subscribed bool   // has been subscribed at least once
 	outage     outage // tracks a time without a leader; only the event handlers use it
 
-	writing sync.Mutex  // held while a line of a group's output is written
-	typing  atomic.Bool // the terminal has been connected to the task, so print no progress
+	outputMu sync.Mutex  // held while a line of a group's output is written
+	attached atomic.Bool // the terminal has been connected to the task, so print no progress
 
 	mu          sync.Mutex // guards the fields below
 	members     []*member  // the launched tasks; empty while there is no offer
-	handed      bool       // the background process launches the tasks instead
-	over        bool       // all members have ended
+	handedOver  bool       // the background process launches the tasks instead
+	allEnded    bool       // all members have ended
 	interrupted int        // number of interrupts so far
-	unwritten   error      // why output could not be written; nil if it could
+	ioErr       error      // the error passed to abort, if any
 }
 
 // errDetached ends run after the tasks of a detached run have started.
@@ -94,6 +99,8 @@ func newRunFramework(d Deps, o *options, s *runSpec, req *request) (*runFramewor
 	return f, err
 }
 
+// newClient returns a scheduler API client with the FrameworkInfo for req. It does not subscribe
+// yet.
 func newClient(masters election.Detector, d Deps, s *runSpec, req *request) (*scheduler.Client, error) {
 	capability := func(t v1.FrameworkInfo_Capability_Type) *v1.FrameworkInfo_Capability {
 		return &v1.FrameworkInfo_Capability{Type: t.Enum()}
@@ -129,21 +136,23 @@ func newClient(masters election.Detector, d Deps, s *runSpec, req *request) (*sc
 	})
 }
 
+// run subscribes and handles events until the tasks have ended or the run is detached, handed over
+// or interrupted. It returns the exit code for `mezzo run`.
 func (f *runFramework) run(ctx context.Context) (int, error) {
-	ctx, f.leave = context.WithCancelCause(ctx)
+	ctx, f.stop = context.WithCancelCause(ctx)
 	var helpers sync.WaitGroup
 	helpers.Go(func() { f.handleInterrupts(ctx) })
 	helpers.Go(func() { f.explainWaiting(ctx) })
-	helpers.Go(func() { f.waitInBackground(ctx) })
+	helpers.Go(func() { f.handOverAfterWait(ctx) })
 	err := f.client.Run(ctx, scheduler.Handler{
 		Subscribed:   f.onSubscribed,
 		Disconnected: f.onDisconnected,
 		Offers:       f.onOffers,
 		Update:       f.onUpdate,
 	})
-	f.leave(nil)
+	f.stop(nil)
 	helpers.Wait()
-	f.outage.over(func() {})
+	f.outage.end(func() {})
 	if errors.Is(err, errHandedOver) {
 		return 0, f.handOver()
 	}
@@ -152,9 +161,9 @@ func (f *runFramework) run(ctx context.Context) (int, error) {
 	switch {
 	case f.interrupted > 0:
 		return codeInterrupted, nil
-	case f.unwritten != nil:
-		return 0, f.unwritten
-	case f.over:
+	case f.ioErr != nil:
+		return 0, f.ioErr
+	case f.allEnded:
 		return groupExitCode(f.members), nil
 	case errors.Is(err, errDetached):
 		return 0, nil
@@ -163,11 +172,11 @@ func (f *runFramework) run(ctx context.Context) (int, error) {
 }
 
 func (f *runFramework) onSubscribed(ctx context.Context, _ *wire.Event_Subscribed) error {
-	if f.continued && !f.subscribed {
+	if f.inBackground && !f.subscribed {
 		fmt.Fprintln(f.d.Stdout, StartedLine) // the parent process stops reading here
 	}
 	f.subscribed = true
-	f.outage.over(func() { f.warn("connected to a master again") })
+	f.outage.end(func() { f.warn("connected to a master again") })
 	var tasks []*wire.Call_Reconcile_Task
 	for _, m := range f.launched() {
 		tasks = append(tasks, &wire.Call_Reconcile_Task{TaskId: m.task.GetTaskId(), AgentId: m.task.GetAgentId()})
@@ -205,6 +214,8 @@ func (f *runFramework) onOffers(ctx context.Context, offers []*v1.Offer) error {
 	return nil
 }
 
+// launch accepts offer o, using res as the tasks' resources, and suppresses further offers. It does
+// nothing if the run has been handed over to the background process.
 func (f *runFramework) launch(ctx context.Context, o *v1.Offer, res [][]*v1.Resource) error {
 	op, tasks := f.req.operation(o, res)
 	members := make([]*member, len(tasks))
@@ -212,19 +223,19 @@ func (f *runFramework) launch(ctx context.Context, o *v1.Offer, res [][]*v1.Reso
 		members[i] = newMember(t)
 	}
 	f.mu.Lock()
-	handed := f.handed
-	if !handed {
+	handedOver := f.handedOver
+	if !handedOver {
 		f.members = members
 	}
 	f.mu.Unlock()
-	if handed {
+	if handedOver {
 		return nil // the master rescinds the offer when this framework disconnects
 	}
 	if err := f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{op}, nil); err != nil {
 		return err
 	}
 	for i, m := range members {
-		f.say("task %s: sent to %s with %s", m.id(), o.GetHostname(), quantities(f.req.parts[i].want))
+		f.progress("task %s: sent to %s with %s", m.id(), o.GetHostname(), quantities(f.req.parts[i].want))
 	}
 	return f.client.Suppress(ctx)
 }
@@ -245,6 +256,8 @@ func (f *runFramework) member(s *v1.TaskStatus) *member {
 	return nil
 }
 
+// onUpdate prints a status update and acts on it. It starts copying output once a task is running,
+// and finishes the run once all tasks have ended or, with --detach, started.
 func (f *runFramework) onUpdate(ctx context.Context, s *v1.TaskStatus) error {
 	m := f.member(s)
 	if m == nil {
@@ -266,15 +279,15 @@ func (f *runFramework) onUpdate(ctx context.Context, s *v1.TaskStatus) error {
 		if !f.detach && !m.followed {
 			f.follow(ctx, m)
 			if f.req.interactive && !f.req.hasTerminal() {
-				go f.feed(ctx, m)
+				go f.feedStdin(ctx, m)
 			}
 		}
 	}
-	if terminal(s.GetState()) {
-		if !m.followed && ran(s) {
+	if isTerminal(s.GetState()) {
+		if !m.followed && commandRan(s) {
 			f.follow(ctx, m)
 		}
-		if f.end(m, s) {
+		if f.markEnded(m, s) {
 			f.finish(ctx, s)
 			return nil
 		}
@@ -300,7 +313,7 @@ func (f *runFramework) detachFrom(ctx context.Context, s *v1.TaskStatus) error {
 		return err
 	}
 	switch {
-	case f.continued: // nothing reads the output
+	case f.inBackground: // nothing reads the output
 	case f.json:
 		if err := f.op.print(s); err != nil {
 			return err
@@ -315,18 +328,18 @@ func (f *runFramework) detachFrom(ctx context.Context, s *v1.TaskStatus) error {
 	return errDetached
 }
 
-// end records the terminal status of m, and returns whether all members have ended.
-func (f *runFramework) end(m *member, s *v1.TaskStatus) bool {
+// markEnded records the terminal status of m, and returns whether all members have ended.
+func (f *runFramework) markEnded(m *member, s *v1.TaskStatus) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	m.final = s
 	close(m.ended)
-	f.over = !slices.ContainsFunc(f.members, func(m *member) bool { return m.final == nil })
-	return f.over
+	f.allEnded = !slices.ContainsFunc(f.members, func(m *member) bool { return m.final == nil })
+	return f.allEnded
 }
 
-// finish waits for the rest of the output, and ends the framework. If that fails, the master
-// removes the framework after its failover timeout.
+// finish waits for the remaining output, acknowledges the last update s, and tears the framework
+// down. If that fails, the master removes the framework after its failover timeout.
 func (f *runFramework) finish(ctx context.Context, s *v1.TaskStatus) {
 	for _, m := range f.launched() {
 		if m.followed {
@@ -338,11 +351,12 @@ func (f *runFramework) finish(ctx context.Context, s *v1.TaskStatus) {
 		err = f.client.Teardown(ctx)
 	}
 	if err != nil {
-		f.leave(err)
+		f.stop(err)
 	}
 }
 
-// follow starts to copy the output of m.
+// follow starts a goroutine that copies m's output, from its terminal if possible and otherwise from
+// its sandbox. The goroutine closes m.drained when it is done.
 func (f *runFramework) follow(ctx context.Context, m *member) {
 	m.followed = true
 	go func() {
@@ -354,42 +368,43 @@ func (f *runFramework) follow(ctx context.Context, m *member) {
 		if errors.Is(err, errNotAttached) {
 			err = f.copyOutput(ctx, m)
 		}
-		var unwritten *writeError
+		var writeErr *writeError
 		switch {
-		case errors.As(err, &unwritten):
-			f.giveUp(ctx, unwritten)
+		case errors.As(err, &writeErr):
+			f.abort(ctx, writeErr)
 		case err != nil && ctx.Err() == nil:
 			f.warn("can't read the output of task %s: %v", m.id(), err)
 		}
 	}()
 }
 
-// giveUp kills the tasks because their output can't be written, or their input can't be read.
-func (f *runFramework) giveUp(ctx context.Context, err error) {
+// abort kills the tasks after an error in writing their output or forwarding their input. run later
+// returns err.
+func (f *runFramework) abort(ctx context.Context, err error) {
 	f.mu.Lock()
-	f.unwritten = err
-	over := f.over
+	f.ioErr = err
+	allEnded := f.allEnded
 	f.mu.Unlock()
-	if over {
+	if allEnded {
 		return
 	}
 	if err := f.kill(ctx, ": "+err.Error()); err != nil {
-		f.leave(err)
+		f.stop(err)
 	}
 }
 
-// kill kills all tasks that have not ended.
+// kill kills all tasks that have not ended. why is appended verbatim to the progress message.
 func (f *runFramework) kill(ctx context.Context, why string) error {
 	f.mu.Lock()
-	var left []*member
+	var active []*member
 	for _, m := range f.members {
 		if m.final == nil {
-			left = append(left, m)
+			active = append(active, m)
 		}
 	}
 	f.mu.Unlock()
-	for _, m := range left {
-		f.say("killing task %s%s", m.id(), why)
+	for _, m := range active {
+		f.progress("killing task %s%s", m.id(), why)
 		if err := f.client.Kill(ctx, m.task.GetTaskId(), m.task.GetAgentId(), nil); err != nil {
 			return err
 		}
@@ -398,7 +413,7 @@ func (f *runFramework) kill(ctx context.Context, why string) error {
 }
 
 func (f *runFramework) copyOutput(ctx context.Context, m *member) error {
-	ctx, cancel := m.whileDraining(ctx)
+	ctx, cancel := m.drainContext(ctx)
 	defer cancel()
 	a, err := f.agentOf(ctx, m)
 	if err != nil {
@@ -412,7 +427,7 @@ func (f *runFramework) copyOutput(ctx context.Context, m *member) error {
 		return s.output(f.d.Stdout, f.d.Stderr).follow(ctx, m.ended)
 	}
 	name := m.task.GetName()
-	stdout, stderr := labelledLines(name, &f.writing, f.d.Stdout), labelledLines(name, &f.writing, f.d.Stderr)
+	stdout, stderr := labelledLines(name, &f.outputMu, f.d.Stdout), labelledLines(name, &f.outputMu, f.d.Stderr)
 	err = s.output(stdout, stderr).follow(ctx, m.ended)
 	return errors.Join(err, stdout.flush(), stderr.flush())
 }
@@ -443,21 +458,22 @@ func (f *runFramework) printStatus(s *v1.TaskStatus) {
 	if s.GetMessage() != "" {
 		text = ": " + oneLine(s.GetMessage())
 	}
-	print := f.say
+	print := f.progress
 	if isProblem(s) {
 		print = f.warn
 	}
-	print("task %s: %s%s%s", s.GetTaskId().GetValue(), stateName(s.GetState()), health(s), text)
+	print("task %s: %s%s%s", s.GetTaskId().GetValue(), stateName(s.GetState()), healthSuffix(s), text)
 }
 
-// say prints a progress message.
-func (f *runFramework) say(format string, args ...any) {
-	if !f.quiet && !f.typing.Load() {
+// progress prints a progress message.
+func (f *runFramework) progress(format string, args ...any) {
+	if !f.quiet && !f.attached.Load() {
 		f.warn(format, args...)
 	}
 }
 
-// warn prints a message that the user needs even with --quiet.
+// warn prints a message even with --quiet. It prints nothing with -o json, where stderr carries JSON
+// status updates.
 func (f *runFramework) warn(format string, args ...any) {
 	if !f.json {
 		fmt.Fprintf(f.d.Stderr, "mezzo: "+format+"\n", args...)
@@ -468,8 +484,8 @@ func (f *runFramework) warn(format string, args ...any) {
 func (f *runFramework) explainWaiting(ctx context.Context) {
 	printed := ""
 	for pause.For(ctx, noOfferAfter) == nil {
-		if f.continued || f.launched() != nil {
-			continue // not return: the tasks wait again if the offer is rescinded
+		if f.inBackground || f.launched() != nil {
+			continue // keep going, because the tasks wait again if the offer is rescinded
 		}
 		if why := f.whyWaiting(ctx); why != "" && why != printed && f.launched() == nil && ctx.Err() == nil {
 			f.warn("waiting: %s", why)
@@ -484,12 +500,13 @@ func (f *runFramework) whyWaiting(ctx context.Context) string {
 	if err != nil {
 		return ""
 	}
-	w := wish{framework: f.client.FrameworkID(), role: f.role, revocable: f.req.revocable, want: f.req.total(), tasks: len(f.req.parts)}
-	return w.unmet(ctx, f.op, resp.GetGetAgents().GetAgents())
+	w := demand{framework: f.client.FrameworkID(), role: f.role, revocable: f.req.revocable, want: f.req.total(), tasks: len(f.req.parts)}
+	return w.whyUnmet(ctx, f.op, resp.GetGetAgents().GetAgents())
 }
 
-// handleInterrupts handles Ctrl-C. The first interrupt kills the tasks with their grace period,
-// the second ends the framework and with it the tasks at once, the third ends this process.
+// handleInterrupts escalates with each Ctrl-C. The first kills the tasks with their grace period.
+// The second tears the framework down, which kills them immediately. The third exits without
+// waiting. If nothing has been launched yet, the first already tears the framework down.
 func (f *runFramework) handleInterrupts(ctx context.Context) {
 	for {
 		select {
@@ -509,7 +526,7 @@ func (f *runFramework) handleInterrupts(ctx context.Context) {
 			err = f.client.Teardown(ctx)
 		}
 		if err != nil || n > 2 {
-			f.leave(errInterrupted)
+			f.stop(errInterrupted)
 		}
 	}
 }

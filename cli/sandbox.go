@@ -13,10 +13,11 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// chunkBytes is the most that one request reads from a file.
+// chunkBytes is the maximum number of bytes that one request reads from a file.
 const chunkBytes = 1 << 20
 
-// sandbox is a task's directory, read through its agent.
+// sandbox reads the files in a task's sandbox directory through the agent's HTTP API. `mezzo logs`
+// and `mezzo run` use it to get a task's stdout and stderr (see tail).
 type sandbox struct {
 	http  *http.Client
 	agent string // "host:port"
@@ -62,14 +63,14 @@ type agentFramework struct {
 type agentExecutor struct {
 	ID        string `json:"id"`
 	Directory string `json:"directory"`
-	Type      string `json:"type"` // DEFAULT: each task has a sandbox below
+	Type      string `json:"type"` // if "DEFAULT", each task has its own sandbox in Directory/tasks
 
 	Tasks, Completed []struct {
 		ID string `json:"id"`
 	}
 }
 
-// UnmarshalJSON reads the members whose JSON names differ from the names of the Go fields.
+// UnmarshalJSON decodes e as usual, and additionally decodes "completed_tasks" into Completed.
 func (e *agentExecutor) UnmarshalJSON(b []byte) error {
 	type plain agentExecutor
 	var more struct {
@@ -84,8 +85,8 @@ func (e *agentExecutor) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// has returns whether the executor runs or has run a task.
-func (e *agentExecutor) has(task string) bool {
+// hasTask reports whether the executor runs or has run a task.
+func (e *agentExecutor) hasTask(task string) bool {
 	for _, t := range slices.Concat(e.Tasks, e.Completed) {
 		if t.ID == task {
 			return true
@@ -105,9 +106,9 @@ func (s agentReport) directory(framework, task string) string {
 		}
 		for _, e := range slices.Concat(f.CompletedExecutors, f.Executors) {
 			switch {
-			case e.Type == "DEFAULT" && e.has(task):
+			case e.Type == "DEFAULT" && e.hasTask(task):
 				dir = e.Directory + "/tasks/" + task
-			case e.ID == task || e.has(task):
+			case e.ID == task || e.hasTask(task):
 				dir = e.Directory
 			}
 		}
@@ -115,11 +116,12 @@ func (s agentReport) directory(framework, task string) string {
 	return dir
 }
 
-// fileHeader identifies the file that an answer is from, even if it has been renamed.
+// fileHeader is the response header in which the agent sends a file's identity, an opaque string
+// that stays the same when log rotation renames the file.
 const fileHeader = "Mezzo-File"
 
-// read returns up to length bytes of a file from offset on, none at its end. It also returns
-// the identity of the file, "" from agents that don't send one.
+// read returns up to length bytes of the named file, starting at offset. At EOF it returns no data
+// and no error. It also returns the file's identity (see fileHeader), or "" if the agent sends none.
 func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (data []byte, file string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
 	defer cancel()
@@ -133,7 +135,8 @@ func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (
 	return b, h.Get(fileHeader), nil
 }
 
-// get requests a path from the agent. With a query, it requests length bytes from offset on.
+// get sends a GET request to the agent. If query is not nil, it requests only the byte range given
+// by offset and length.
 func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset, length int64) ([]byte, http.Header, error) {
 	u := url.URL{Scheme: "http", Host: s.agent, Path: path, RawQuery: query.Encode()}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
@@ -143,5 +146,5 @@ func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset
 	if query != nil {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))
 	}
-	return exchange(s.http, req)
+	return fetchWithHeader(s.http, req)
 }

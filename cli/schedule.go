@@ -20,9 +20,11 @@ import (
 
 const scheduleExample = `  mezzo maintenance schedule host1 host2 --start=2h --duration=30m`
 
+// scheduleCommand returns `mezzo maintenance schedule`. The API can only replace the schedule as a
+// whole, so the command reads it, moves the machines into a new window, and writes it back.
 func scheduleCommand(d Deps) *cobra.Command {
 	var start string
-	var lasts time.Duration
+	var duration time.Duration
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "schedule [MACHINE...]",
@@ -37,16 +39,16 @@ If two operators change the schedule at the same moment, one of the changes can 
 		Example: scheduleExample + `
   mezzo maintenance schedule host1 --start='2026-01-31 22:00'
   mezzo maintenance schedule`,
-		Args:              arguments("", 0, math.MaxInt),
+		Args:              argCount("", 0, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, machineHosts),
 	}
 	cmd.Flags().StringVar(&start, "start", "0s", "`when` maintenance begins: a time, or a duration from now")
-	cmd.Flags().DurationVar(&lasts, "duration", 0, "how long maintenance takes (default: unknown)")
+	cmd.Flags().DurationVar(&duration, "duration", 0, "how long maintenance takes (default: unknown)")
 	cmd.Flags().BoolVar(&force, "force", false, "schedule machines even if no agent runs on them")
 	for _, flag := range []string{"start", "duration"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.NoFileCompletions)
 	}
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		if len(args) == 0 {
 			if cmd.Flags().Changed("start") || cmd.Flags().Changed("duration") || force {
 				return fmt.Errorf("no MACHINE is given: `mezzo agents` lists where agents run; usage: %s", cmd.UseLine())
@@ -59,10 +61,10 @@ If two operators change the schedule at the same moment, one of the changes can 
 		}
 		w := &maintenance.Window{Unavailability: &v1.Unavailability{Start: &v1.TimeInfo{Nanoseconds: proto.Int64(from.UnixNano())}}}
 		if cmd.Flags().Changed("duration") {
-			if lasts <= 0 {
-				return fmt.Errorf("--duration %v: want a positive time", lasts)
+			if duration <= 0 {
+				return fmt.Errorf("--duration %v: want a positive time", duration)
 			}
-			w.Unavailability.Duration = &v1.DurationInfo{Nanoseconds: proto.Int64(lasts.Nanoseconds())}
+			w.Unavailability.Duration = &v1.DurationInfo{Nanoseconds: proto.Int64(duration.Nanoseconds())}
 		}
 		m, err := loadMachines(ctx, op)
 		if err != nil {
@@ -71,8 +73,8 @@ If two operators change the schedule at the same moment, one of the changes can 
 		if w.MachineIds, err = m.toSchedule(args, force); err != nil {
 			return err
 		}
-		if err := updateSchedule(ctx, op, append(without(m.windows, w.MachineIds), w)); err != nil {
-			return fmt.Errorf("schedule maintenance of %s: %w", namesOf(w.MachineIds), err)
+		if err := updateSchedule(ctx, op, append(withoutMachines(m.windows, w.MachineIds), w)); err != nil {
+			return fmt.Errorf("schedule maintenance of %s: %w", machineNames(w.MachineIds), err)
 		}
 		return printSchedule(ctx, d, op, o)
 	})
@@ -86,7 +88,7 @@ func (m *machines) toSchedule(refs []string, force bool) ([]*v1.MachineID, error
 		id, err := m.find(ref)
 		if errors.Is(err, errNoMachine) {
 			if !force {
-				return nil, m.unknown(ref, "to schedule it anyway, add --force")
+				return nil, m.unknownError(ref, "to schedule it anyway, add --force")
 			}
 			id, err = parseMachine(ref)
 		}
@@ -118,18 +120,19 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-// without returns windows without some machines.
-func without(windows []*maintenance.Window, ids []*v1.MachineID) []*maintenance.Window {
+// withoutMachines returns a copy of windows with the given machines removed. It drops windows that
+// become empty.
+func withoutMachines(windows []*maintenance.Window, ids []*v1.MachineID) []*maintenance.Window {
 	var out []*maintenance.Window
 	for _, w := range windows {
-		left := &maintenance.Window{Unavailability: w.GetUnavailability()}
+		rest := &maintenance.Window{Unavailability: w.GetUnavailability()}
 		for _, id := range w.GetMachineIds() {
 			if !slices.ContainsFunc(ids, func(other *v1.MachineID) bool { return machineName(other) == machineName(id) }) {
-				left.MachineIds = append(left.MachineIds, id)
+				rest.MachineIds = append(rest.MachineIds, id)
 			}
 		}
-		if len(left.GetMachineIds()) > 0 {
-			out = append(out, left)
+		if len(rest.GetMachineIds()) > 0 {
+			out = append(out, rest)
 		}
 	}
 	return out
@@ -143,7 +146,7 @@ func updateSchedule(ctx context.Context, op *operator, windows []*maintenance.Wi
 	return err
 }
 
-func namesOf(ids []*v1.MachineID) string {
+func machineNames(ids []*v1.MachineID) string {
 	var names []string
 	for _, id := range ids {
 		names = append(names, machineName(id))
@@ -166,8 +169,8 @@ func printSchedule(ctx context.Context, d Deps, op *operator, o *options) error 
 	})
 	w := newTable(d.Stdout, "START", "BEGINS", "LASTS", "MACHINES")
 	for _, win := range windows {
-		away := win.GetUnavailability()
-		w.row(startText(away), begins(d.Now(), away), lastsText(away), namesOf(win.GetMachineIds()))
+		when := win.GetUnavailability()
+		w.row(startText(when), relativeStartText(d.Now(), when), durationText(when), machineNames(win.GetMachineIds()))
 	}
 	return w.flush()
 }
@@ -176,8 +179,8 @@ func startText(u *v1.Unavailability) string {
 	return timeFromInfo(u.GetStart()).UTC().Format(time.RFC3339)
 }
 
-// begins returns how far away the start is, such as "in 2h" or "5m ago".
-func begins(now time.Time, u *v1.Unavailability) string {
+// relativeStartText returns how far away the start is, such as "in 2h" or "5m ago".
+func relativeStartText(now time.Time, u *v1.Unavailability) string {
 	start := timeFromInfo(u.GetStart())
 	if start.After(now) {
 		return "in " + age(start, now)
@@ -185,7 +188,7 @@ func begins(now time.Time, u *v1.Unavailability) string {
 	return strings.Replace(age(now, start)+" ago", "now ago", "now", 1)
 }
 
-func lastsText(u *v1.Unavailability) string {
+func durationText(u *v1.Unavailability) string {
 	if u.GetDuration() == nil {
 		return ""
 	}
@@ -203,16 +206,16 @@ removes none. For machines that are DOWN, use ` + "`mezzo maintenance stop`" + `
 ` + machineLong,
 		Example: `  mezzo maintenance clear host1
   mezzo maintenance clear --all`,
-		Args:              arguments(aMachine, 0, math.MaxInt),
-		ValidArgsFunction: completeArguments(d, math.MaxInt, plannedMachines(false)),
+		Args:              argCount(missingMachine, 0, math.MaxInt),
+		ValidArgsFunction: completeArguments(d, math.MaxInt, scheduledMachines(false)),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "remove all machines that are not down")
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		switch {
 		case all && len(args) > 0:
 			return fmt.Errorf("clear: use MACHINE or --all, not both; see `%s --help`", cmd.CommandPath())
 		case !all && len(args) == 0:
-			return fmt.Errorf("no %s; --all removes all; usage: %s", aMachine, cmd.UseLine())
+			return fmt.Errorf("no %s; --all removes all; usage: %s", missingMachine, cmd.UseLine())
 		}
 		m, err := loadMachines(ctx, op)
 		if err != nil {
@@ -224,21 +227,21 @@ removes none. For machines that are DOWN, use ` + "`mezzo maintenance stop`" + `
 				ids = append(ids, x.id)
 			}
 		}
-		meant, err := m.planned(args)
+		targets, err := m.findScheduled(args)
 		if err != nil {
 			return err
 		}
-		for _, x := range meant {
+		for _, x := range targets {
 			if x.down {
 				return fmt.Errorf("machine %s: is down; `mezzo maintenance stop` ends maintenance and removes it from the schedule", machineName(x.id))
 			}
 			ids = append(ids, x.id)
 		}
 		if len(ids) > 0 {
-			if err := updateSchedule(ctx, op, without(m.windows, ids)); err != nil {
-				return fmt.Errorf("clear maintenance of %s: %w", namesOf(ids), err)
+			if err := updateSchedule(ctx, op, withoutMachines(m.windows, ids)); err != nil {
+				return fmt.Errorf("clear maintenance of %s: %w", machineNames(ids), err)
 			}
 		}
-		return printMoved(ctx, d, op, o, ids, "CLEARED")
+		return printMachineStates(ctx, d, op, o, ids, "CLEARED")
 	})
 }

@@ -18,10 +18,12 @@ import (
 	"mezzo/api/secrets"
 )
 
-const aSecret = "NAME is given: `mezzo secret ls` lists them"
+const missingSecret = "NAME is given: `mezzo secret ls` lists them"
 
+// secretCommand returns `mezzo secret`, whose subcommands manage the secrets that the masters store
+// for tasks.
 func secretCommand(d Deps) *cobra.Command {
-	return family(&cobra.Command{
+	return commandGroup(&cobra.Command{
 		Use:   "secret",
 		Short: "Store secrets for tasks, such as passwords",
 		Long: `Store secrets for tasks, such as passwords. The masters encrypt them, and only the agent that
@@ -38,7 +40,8 @@ const secretExample = `  mezzo secret put db-password
   mezzo secret put tls.key < server.key
   mezzo secret put tls.key --file server.key`
 
-// ownerFlag adds the flag for the secrets of other principals. The result is nil if it is not set.
+// ownerFlag adds --principal to cmd. The returned function yields the flag's value after parsing, or
+// nil if the flag was not set, which selects the caller's own secrets.
 func ownerFlag(cmd *cobra.Command) func() *string {
 	owner := cmd.Flags().String("principal", "", "`principal` that the secret belongs to (default: you)")
 	return func() *string {
@@ -59,11 +62,11 @@ The value is typed at the terminal, or read from stdin or a file with every byte
 the end. It can't be an argument, because all users of a machine can see those. It has at most
 64 KiB.`,
 		Example: secretExample,
-		Args:    arguments("NAME is given", 1, 1),
+		Args:    argCount("NAME is given", 1, 1),
 	}
 	owner := ownerFlag(cmd)
 	file := cmd.Flags().StringP("file", "f", "", "read the value from this `file`")
-	return command(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
 		value, err := readSecret(d, *file)
 		if err == nil {
 			_, err = op.call(ctx, &master.Call{Type: master.Call_PUT_SECRET.Enum(), PutSecret: &master.Call_PutSecret{
@@ -80,7 +83,7 @@ the end. It can't be an argument, because all users of a machine can see those. 
 // readSecret returns a value from a file, the terminal or stdin.
 func readSecret(d Deps, file string) ([]byte, error) {
 	if file == "" && d.Keyboard != nil {
-		typed, err := (&loggingIn{d: d, stdin: bufio.NewReader(d.Stdin)}).ask("Value: ", true)
+		typed, err := (&loginFlow{d: d, stdin: bufio.NewReader(d.Stdin)}).prompt("Value: ", true)
 		return []byte(typed), err
 	}
 	in := d.Stdin
@@ -103,8 +106,8 @@ func readSecret(d Deps, file string) ([]byte, error) {
 }
 
 func secretListCommand(d Deps) *cobra.Command {
-	return command(d, &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List secrets, without their values", Args: none,
+	return operatorCommand(d, &cobra.Command{
+		Use: "ls", Aliases: []string{"list"}, Short: "List secrets, without their values", Args: noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		resp, err := op.get(ctx, master.Call_GET_SECRETS)
 		if err != nil {
@@ -124,10 +127,10 @@ func secretListCommand(d Deps) *cobra.Command {
 func secretRemoveCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm NAME", Aliases: []string{"remove"}, Short: "Remove a secret; running tasks keep it",
-		Example: "  mezzo secret rm db-password", Args: arguments(aSecret, 1, 1),
+		Example: "  mezzo secret rm db-password", Args: argCount(missingSecret, 1, 1),
 	}
 	owner := ownerFlag(cmd)
-	return command(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
 		_, err := op.call(ctx, &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: &master.Call_RemoveSecret{
 			Principal: owner(), Name: &args[0],
 		}})
@@ -138,16 +141,17 @@ func secretRemoveCommand(d Deps) *cobra.Command {
 	})
 }
 
-// secretsOf returns the variables and volumes of the --secret flags.
-func (s *taskSpec) secretsOf() (variables []*v1.Environment_Variable, volumes []*v1.Volume, err error) {
+// parseSecrets converts the --secret flags of `mezzo run`. NAME=VARIABLE becomes an environment
+// variable, and NAME or NAME:PATH becomes a read-only volume. Both only refer to the secret by name.
+func (s *taskSpec) parseSecrets() (variables []*v1.Environment_Variable, volumes []*v1.Volume, err error) {
 	for _, flag := range s.secrets {
 		name, variable, isVariable := strings.Cut(flag, "=")
-		at := ""
+		mountPath := ""
 		if !isVariable {
-			name, at, _ = strings.Cut(flag, ":")
+			name, mountPath, _ = strings.Cut(flag, ":")
 		}
 		base := name[strings.LastIndexByte(name, '/')+1:]
-		if secrets.CheckName(base) != nil || isVariable && variable == "" || at != "" && !path.IsAbs(at) {
+		if secrets.CheckName(base) != nil || isVariable && variable == "" || mountPath != "" && !path.IsAbs(mountPath) {
 			return nil, nil, fmt.Errorf("--secret %q: want NAME, NAME:/path/in/container or NAME=VARIABLE", flag)
 		}
 		secret := &v1.Secret{Type: v1.Secret_REFERENCE.Enum(), Reference: &v1.Secret_Reference{Name: &name}}
@@ -155,11 +159,11 @@ func (s *taskSpec) secretsOf() (variables []*v1.Environment_Variable, volumes []
 			variables = append(variables, &v1.Environment_Variable{Name: &variable, Type: v1.Environment_Variable_SECRET.Enum(), Secret: secret})
 			continue
 		}
-		if at == "" {
-			at = "secrets/" + base // in the sandbox, which tasks without an image have, too
+		if mountPath == "" {
+			mountPath = "secrets/" + base // relative to the sandbox, so it also works without an image
 		}
 		volumes = append(volumes, &v1.Volume{
-			ContainerPath: proto.String(at), Mode: v1.Volume_RO.Enum(),
+			ContainerPath: proto.String(mountPath), Mode: v1.Volume_RO.Enum(),
 			Source: &v1.Volume_Source{Type: v1.Volume_Source_SECRET.Enum(), Secret: secret},
 		})
 	}

@@ -18,18 +18,19 @@ import (
 	"mezzo/api/recordio"
 )
 
-// agentCalls makes calls to an agent's API.
-type agentCalls struct {
+// agentClient is a client for one agent's operator API. Commands mainly use it to start processes in
+// a task's container and to stream their input and output.
+type agentClient struct {
 	http *http.Client
 	addr string // "host:port"
 }
 
-const recordsOf = "application/recordio"
+const recordIOType = "application/recordio"
 
-// maxRecord bounds one record of a stream.
-const maxRecord = 16 << 20
+// maxRecordBytes bounds one record of a stream.
+const maxRecordBytes = 16 << 20
 
-func (a *agentCalls) request(ctx context.Context, contentType string, body io.Reader) (*http.Request, error) {
+func (a *agentClient) newRequest(ctx context.Context, contentType string, body io.Reader) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.addr+"/api/v1", body)
 	if err != nil {
 		return nil, err
@@ -38,13 +39,13 @@ func (a *agentCalls) request(ctx context.Context, contentType string, body io.Re
 	return req, nil
 }
 
-// call makes a call that has a single answer.
-func (a *agentCalls) call(ctx context.Context, c *agent.Call) (*agent.Response, error) {
+// call makes a non-streaming call and returns its response.
+func (a *agentClient) call(ctx context.Context, c *agent.Call) (*agent.Response, error) {
 	body, err := codec.Protobuf.Marshal(c)
 	if err != nil {
 		return nil, err
 	}
-	req, err := a.request(ctx, codec.Protobuf.ContentType(), bytes.NewReader(body))
+	req, err := a.newRequest(ctx, codec.Protobuf.ContentType(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -60,18 +61,19 @@ func (a *agentCalls) call(ctx context.Context, c *agent.Call) (*agent.Response, 
 	return resp, codec.Protobuf.Unmarshal(answer, resp)
 }
 
-// stream makes a call whose answer is the output of a process, and copies that output until
-// it ends. It calls begun, unless that is nil, when the answer has started.
-func (a *agentCalls) stream(ctx context.Context, c *agent.Call, stdout, stderr io.Writer, begun func()) error {
+// stream makes a call that streams the output of a process, and copies that output to stdout and
+// stderr until EOF. If onStart is not nil, stream calls it as soon as the agent has accepted the
+// call, before copying any output.
+func (a *agentClient) stream(ctx context.Context, c *agent.Call, stdout, stderr io.Writer, onStart func()) error {
 	body, err := codec.Protobuf.Marshal(c)
 	if err != nil {
 		return err
 	}
-	req, err := a.request(ctx, codec.Protobuf.ContentType(), bytes.NewReader(body))
+	req, err := a.newRequest(ctx, codec.Protobuf.ContentType(), bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
-	req.Header.Set("Accept", recordsOf)
+	req.Header.Set("Accept", recordIOType)
 	req.Header.Set("Message-Accept", codec.Protobuf.ContentType())
 	resp, err := a.http.Do(req)
 	if err != nil {
@@ -79,13 +81,13 @@ func (a *agentCalls) stream(ctx context.Context, c *agent.Call, stdout, stderr i
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // the beginning is enough
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // a truncated message is good enough
 		return &statusError{status: resp.StatusCode, message: strings.TrimSpace(string(text))}
 	}
-	if begun != nil {
-		begun()
+	if onStart != nil {
+		onStart()
 	}
-	records := recordio.NewReader(resp.Body, maxRecord)
+	records := recordio.NewReader(resp.Body, maxRecordBytes)
 	for {
 		rec, err := records.Next()
 		if errors.Is(err, io.EOF) {
@@ -110,22 +112,23 @@ func (a *agentCalls) stream(ctx context.Context, c *agent.Call, stdout, stderr i
 	}
 }
 
-// input is the open request that carries a process's stdin.
-type input struct {
+// stdinStream writes to the body of a long-running ATTACH_CONTAINER_INPUT request, which carries a
+// process's stdin and changes of its terminal size.
+type stdinStream struct {
 	w *recordio.Writer
 	c io.Closer
 }
 
-// attachInput connects to the stdin of a process. It calls done when the connection has
-// ended.
-func (a *agentCalls) attachInput(ctx context.Context, id *v1.ContainerID, done func(error)) (*input, error) {
+// attachInput connects to the stdin of the process in container id. The request runs in a goroutine,
+// which calls done with the result.
+func (a *agentClient) attachInput(ctx context.Context, id *v1.ContainerID, done func(error)) (*stdinStream, error) {
 	r, w := io.Pipe()
-	req, err := a.request(ctx, recordsOf, r)
+	req, err := a.newRequest(ctx, recordIOType, r)
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Message-Content-Type", codec.Protobuf.ContentType())
-	in := &input{recordio.NewWriter(w), w}
+	in := &stdinStream{recordio.NewWriter(w), w}
 	go func() {
 		_, err := fetch(a.http, req)
 		_ = r.CloseWithError(io.ErrClosedPipe) // never fails (package io)
@@ -134,7 +137,7 @@ func (a *agentCalls) attachInput(ctx context.Context, id *v1.ContainerID, done f
 	return in, in.send(&agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID.Enum(), ContainerId: id})
 }
 
-func (in *input) send(c *agent.Call_AttachContainerInput) error {
+func (in *stdinStream) send(c *agent.Call_AttachContainerInput) error {
 	rec, err := codec.Protobuf.Marshal(&agent.Call{Type: agent.Call_ATTACH_CONTAINER_INPUT.Enum(), AttachContainerInput: c})
 	if err != nil {
 		return err
@@ -142,25 +145,26 @@ func (in *input) send(c *agent.Call_AttachContainerInput) error {
 	return in.w.Write(rec)
 }
 
-func (in *input) io(p *agent.ProcessIO) error {
+func (in *stdinStream) io(p *agent.ProcessIO) error {
 	return in.send(&agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_PROCESS_IO.Enum(), ProcessIo: p})
 }
 
-// Write sends b to the process. An empty b ends its stdin.
-func (in *input) Write(b []byte) (int, error) {
+// Write sends b to the process. An empty b means EOF.
+func (in *stdinStream) Write(b []byte) (int, error) {
 	return len(b), in.io(&agent.ProcessIO{
 		Type: agent.ProcessIO_DATA.Enum(), Data: &agent.ProcessIO_Data{Type: agent.ProcessIO_Data_STDIN.Enum(), Data: b},
 	})
 }
 
-// end ends the process's stdin. Errors don't matter: then the process has ended.
-func (in *input) end() {
+// sendEOF closes the process's stdin. It ignores errors, because the process may have exited
+// already.
+func (in *stdinStream) sendEOF() {
 	if _, err := in.Write(nil); err == nil {
 		_ = in.c.Close() // never fails (package io)
 	}
 }
 
-func (in *input) resize(columns, rows int) error {
+func (in *stdinStream) resize(columns, rows int) error {
 	return in.io(&agent.ProcessIO{Type: agent.ProcessIO_CONTROL.Enum(), Control: &agent.ProcessIO_Control{
 		Type: agent.ProcessIO_Control_TTY_INFO.Enum(), TtyInfo: ttyInfo(columns, rows),
 	}})
@@ -170,8 +174,8 @@ func ttyInfo(columns, rows int) *v1.TTYInfo {
 	return &v1.TTYInfo{WindowSize: &v1.TTYInfo_WindowSize{Rows: proto.Uint32(uint32(rows)), Columns: proto.Uint32(uint32(columns))}}
 }
 
-// wait returns the exit code of a process, as a shell reports it.
-func (a *agentCalls) wait(ctx context.Context, id *v1.ContainerID) (code int, err error) {
+// wait waits for a process to exit and returns its exit code as a shell would report it.
+func (a *agentClient) wait(ctx context.Context, id *v1.ContainerID) (code int, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
 	defer cancel()
 	resp, err := a.call(ctx, &agent.Call{
@@ -185,6 +189,7 @@ func (a *agentCalls) wait(ctx context.Context, id *v1.ContainerID) (code int, er
 	if w.ExitStatus == nil {
 		return 0, errors.New("the agent lost its exit status")
 	}
+	// Decode the wait(2) status: the low 7 bits are the signal, and the next byte is the exit code.
 	status := int(w.GetExitStatus())
 	if sig := status & 0x7f; sig != 0 {
 		return 128 + sig, nil
@@ -193,7 +198,7 @@ func (a *agentCalls) wait(ctx context.Context, id *v1.ContainerID) (code int, er
 }
 
 // signal sends a signal to a process.
-func (a *agentCalls) signal(ctx context.Context, id *v1.ContainerID, sig int32) error {
+func (a *agentClient) signal(ctx context.Context, id *v1.ContainerID, sig int32) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	_, err := a.call(ctx, &agent.Call{

@@ -12,8 +12,9 @@ import (
 
 const noAgent = "no agent is registered: `sudo mezzo token agent` on a master prints the command that adds one"
 
-// shortage returns why no offer satisfies want: there are no agents, none is large enough,
-// or each has too little free. known is false if the agents are not the reason.
+// shortage explains to the user why a waiting task gets no offer with the resources in want: no
+// agent is available, none is large enough, or none has enough free. It checks each resource
+// separately. If that reveals no cause, known is false and why is only a guess.
 func shortage(want map[string]float64, role string, revocable bool, agents []*master.Response_GetAgents_Agent) (why string, known bool) {
 	if len(agents) == 0 {
 		return noAgent, true
@@ -34,24 +35,25 @@ func shortage(want map[string]float64, role string, revocable bool, agents []*ma
 		}
 		return left
 	}
-	if lacking, most, host := scarcest(want, agents, total); lacking != "" {
-		return fmt.Sprintf("no agent fits %s: the largest is %s with %s", quantity(lacking, want), host, most), true
+	if lacking, largest, host := scarcest(want, agents, total); lacking != "" {
+		return fmt.Sprintf("no agent fits %s: the largest is %s with %s", quantity(lacking, want), host, largest), true
 	}
-	if lacking, most, host := scarcest(want, agents, free); lacking != "" {
-		return fmt.Sprintf("no agent has %s free: the most is %s on %s", quantity(lacking, want), most, host), true
+	if lacking, largest, host := scarcest(want, agents, free); lacking != "" {
+		return fmt.Sprintf("no agent has %s free: the most is %s on %s", quantity(lacking, want), largest, host), true
 	}
 	return fmt.Sprintf("no agent has %s free at the same time, or other frameworks are served first", quantities(want)), false
 }
 
-// scarcest returns the first resource of which no agent has enough, and the agent that has
-// the most of it; "" if there is no such resource.
+// scarcest returns the name of the first resource in want of which no agent has enough, according to
+// amountsOf. It also returns the largest amount on any agent, formatted, and that agent's host name.
+// All results are empty if there is no such resource.
 func scarcest(
 	want map[string]float64, agents []*master.Response_GetAgents_Agent,
-	has func(*master.Response_GetAgents_Agent) map[string]float64,
-) (name, most, host string) {
+	amountsOf func(*master.Response_GetAgents_Agent) map[string]float64,
+) (name, largest, host string) {
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		best := slices.MaxFunc(agents, func(a, b *master.Response_GetAgents_Agent) int {
-			switch d := has(a)[name] - has(b)[name]; {
+			switch d := amountsOf(a)[name] - amountsOf(b)[name]; {
 			case d < 0:
 				return -1
 			case d > 0:
@@ -59,15 +61,16 @@ func scarcest(
 			}
 			return 0
 		})
-		if have := has(best); have[name] < want[name] {
+		if have := amountsOf(best); have[name] < want[name] {
 			return name, quantity(name, have), best.GetAgentInfo().GetHostname()
 		}
 	}
 	return "", "", ""
 }
 
-// usable returns the resources that a task in role can use: no persistent volumes, nothing
-// reserved for other roles, and revocable CPUs exactly if revocable is set.
+// usable returns the resources in rs that a task in role can use. It excludes persistent volumes and
+// other roles' reservations. If revocable is true, only revocable CPUs count. All other resources
+// must be non-revocable.
 func usable(rs []*v1.Resource, role string, revocable bool) []*v1.Resource {
 	return slices.DeleteFunc(slices.Clone(rs), func(r *v1.Resource) bool {
 		reserved := r.GetRole()
@@ -79,11 +82,11 @@ func usable(rs []*v1.Resource, role string, revocable bool) []*v1.Resource {
 	})
 }
 
-// amounts returns how much of the resources in want rs contains.
+// amounts returns the total amount in rs of each resource that is named in want.
 func amounts(want map[string]float64, rs []*v1.Resource) map[string]float64 {
 	m := make(map[string]float64, len(want))
 	for name := range want {
-		m[name] = scalar(rs, name)
+		m[name] = sumScalar(rs, name)
 	}
 	return m
 }

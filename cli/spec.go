@@ -16,7 +16,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// taskSpec is the task that the user described with flags, not parsed yet.
+// taskSpec holds the unparsed flags and arguments of `mezzo run` that describe a single task.
 type taskSpec struct {
 	name, image, user string   // --name, --image and --user
 	command           []string // the program and its arguments; empty to run the image's command
@@ -35,43 +35,43 @@ type taskSpec struct {
 	health         healthSpec    // the --health-… flags
 }
 
-// part turns s into a task, or returns all problems at once. lookup returns environment
-// variables.
-func (s *taskSpec) part(lookup func(string) string) (part, error) {
+// parseTask validates s and builds the task. It joins the errors of several invalid flags, so that
+// the user sees them together. lookup reads the local environment, for `--env KEY`.
+func (s *taskSpec) parseTask(lookup func(string) string) (taskRequest, error) {
 	var problems []error
-	note := func(err error) {
+	collect := func(err error) {
 		if err != nil {
 			problems = append(problems, err)
 		}
 	}
 	if s.image == "" && len(s.command) == 0 {
-		return part{}, errors.New("nothing to run: set --image, or add a command after --")
+		return taskRequest{}, errors.New("nothing to run: set --image, or add a command after --")
 	}
 	if s.name == "" {
 		s.name = taskName(s)
 	}
-	note(checkName("--name", s.name))
-	note(checkImage(s.image))
-	want, err := s.wanted()
-	note(err)
+	collect(checkName("--name", s.name))
+	collect(checkImage(s.image))
+	want, err := s.parseResources()
+	collect(err)
 	limits, err := s.limits(want)
-	note(err)
+	collect(err)
 	env, err := s.environment(lookup)
-	note(err)
+	collect(err)
 	volumes, err := s.mounts()
-	note(err)
-	variables, files, err := s.secretsOf()
-	note(err)
+	collect(err)
+	variables, files, err := s.parseSecrets()
+	collect(err)
 	if volumes = append(volumes, files...); len(variables) > 0 {
 		env = &v1.Environment{Variables: append(env.GetVariables(), variables...)}
 	}
-	check, err := s.health.check()
-	note(err)
+	check, err := s.health.healthCheck()
+	collect(err)
 	if s.grace < 0 || s.timeout < 0 {
-		note(errors.New("--kill-grace and --timeout can't be negative times"))
+		collect(errors.New("--kill-grace and --timeout can't be negative times"))
 	}
 	if len(problems) > 0 {
-		return part{}, errors.Join(problems...)
+		return taskRequest{}, errors.Join(problems...)
 	}
 	t := &v1.TaskInfo{Name: &s.name, Command: s.commandInfo(env), Container: s.container(volumes), Limits: limits, HealthCheck: check}
 	if s.grace > 0 {
@@ -80,10 +80,10 @@ func (s *taskSpec) part(lookup func(string) string) (part, error) {
 	if s.timeout > 0 {
 		t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(s.timeout.Nanoseconds())}
 	}
-	return part{task: t, want: want}, nil
+	return taskRequest{task: t, want: want}, nil
 }
 
-func (s *taskSpec) wanted() (map[string]float64, error) {
+func (s *taskSpec) parseResources() (map[string]float64, error) {
 	cpus, err := parseCPUs("--cpus", s.cpus)
 	if err != nil {
 		return nil, err
@@ -101,7 +101,8 @@ func (s *taskSpec) wanted() (map[string]float64, error) {
 	return want, nil
 }
 
-// limits returns the limits that the user set. The others are equal to want.
+// limits parses --cpu-limit and --mem-limit, where "none" becomes +Inf. It omits a limit that is not
+// set, in which case the task is limited to the amount in want.
 func (s *taskSpec) limits(want map[string]float64) (map[string]*v1.Value_Scalar, error) {
 	limits := make(map[string]*v1.Value_Scalar)
 	set := func(flag, name, text string, parse func() (float64, error)) error {
@@ -127,18 +128,19 @@ func (s *taskSpec) limits(want map[string]float64) (map[string]*v1.Value_Scalar,
 	)
 }
 
-// The Mesos API counts in thousandths of a CPU and of a MiB. The smallest request is one.
-const least, mostCPUs, mostMiB = 0.001, 1e6, 1e12
+// Bounds of resource amounts. minAmount is the resolution of the Mesos API: a thousandth of a CPU
+// or of a MiB.
+const minAmount, maxCPUs, maxMiB = 0.001, 1e6, 1e12
 
 func parseCPUs(flag, text string) (float64, error) {
 	v, err := strconv.ParseFloat(text, 64)
-	if err != nil || !(v >= least && v <= mostCPUs) {
+	if err != nil || !(v >= minAmount && v <= maxCPUs) {
 		return 0, fmt.Errorf("%s %q: want a number of CPUs, at least 0.001", flag, text)
 	}
 	return v, nil
 }
 
-// units maps units to MiB. All are powers of 1024, also KB and MB.
+// units maps each unit suffix to its size in MiB. All units are binary, even KB and MB.
 var units = map[string]float64{
 	"": 1, "B": 1.0 / (1 << 20),
 	"K": 1.0 / (1 << 10), "KB": 1.0 / (1 << 10), "KIB": 1.0 / (1 << 10),
@@ -152,7 +154,7 @@ func parseMiB(flag, text string) (float64, error) {
 	digits := strings.TrimRight(text, "bBiIkKmMgGtT")
 	unit, ok := units[strings.ToUpper(text[len(digits):])]
 	v, err := strconv.ParseFloat(digits, 64)
-	if err != nil || !ok || !(v*unit >= least && v*unit <= mostMiB) {
+	if err != nil || !ok || !(v*unit >= minAmount && v*unit <= maxMiB) {
 		return 0, fmt.Errorf("%s %q: want a positive amount like 64 (MiB), 64MiB or 1.5GiB", flag, text)
 	}
 	return v * unit, nil

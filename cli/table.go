@@ -10,8 +10,8 @@ import (
 	"golang.org/x/text/width"
 )
 
-// table writes rows with aligned columns. It knows that some letters are two columns wide on
-// a terminal and others none.
+// table buffers rows until flush writes them with aligned columns. Unlike text/tabwriter, it
+// accounts for double-width and zero-width characters.
 type table struct {
 	w    io.Writer
 	rows [][]string
@@ -23,6 +23,7 @@ func newTable(w io.Writer, columns ...string) *table {
 	return t
 }
 
+// row adds a row. It sanitizes the cells in place with oneLine, and replaces empty cells with "-".
 func (t *table) row(cells ...string) {
 	for i, c := range cells {
 		if cells[i] = oneLine(c); cells[i] == "" {
@@ -75,11 +76,11 @@ func runeColumns(r rune) int {
 	}
 }
 
-// clip returns the beginning of s that fits into most columns.
-func clip(s string, most int) string {
+// clip truncates s to at most maxColumns terminal columns.
+func clip(s string, maxColumns int) string {
 	n := 0
 	for i, r := range s {
-		if n += runeColumns(r); n > most {
+		if n += runeColumns(r); n > maxColumns {
 			return s[:i]
 		}
 	}
@@ -87,7 +88,7 @@ func clip(s string, most int) string {
 }
 
 // oneLine returns s on one line and without control characters, so that it can't break a
-// table or change the terminal.
+// table or inject terminal escape sequences.
 func oneLine(s string) string {
 	s = strings.Join(strings.Fields(s), " ")
 	return strings.Map(func(r rune) rune {

@@ -16,16 +16,19 @@ const followInterval = 200 * time.Millisecond
 // maxRotated bounds the number of files of one stream.
 const maxRotated = 1000
 
-// tail copies stdout or stderr of a task while it grows. The agent rotates the files: when
-// stdout is full, it becomes stdout.1, stdout.1 becomes stdout.2, and so on. So a tail
-// starts with the oldest file, and remembers files by identity, because names change.
+// tail copies a task's stdout or stderr from its sandbox as it grows, like `tail -F`.
+//
+// The agent rotates the files: when stdout is full, it becomes stdout.1, stdout.1 becomes stdout.2,
+// and so on. A tail starts with the oldest file, which has the highest number, and works down to
+// number 0, the file without a suffix. Because a rotation can happen between any two requests, it
+// tracks the current file by its identity (see fileHeader) rather than by name.
 type tail struct {
-	s      *sandbox
-	name   string
-	w      io.Writer
-	begun  bool   // file and offset are set
-	file   string // identity of the file that is being copied
-	offset int64  // how much of it has been copied
+	s       *sandbox
+	name    string
+	w       io.Writer
+	started bool   // file and offset are set
+	file    string // identity of the file that is being copied
+	offset  int64  // how much of it has been copied
 }
 
 // writeError means that this process's output can't be written. Retrying does not help.
@@ -38,15 +41,15 @@ func (e *writeError) Unwrap() error { return e.err }
 // drain copies everything up to the end of the newest file.
 func (t *tail) drain(ctx context.Context) error {
 	i, err := 0, error(nil) // usually the newest file is being copied
-	if !t.begun {
+	if !t.started {
 		i, err = t.locate(ctx, i)
 	}
 	for err == nil {
 		var b []byte
 		var file string
-		b, file, err = t.s.read(ctx, t.numbered(i), t.offset, chunkBytes)
+		b, file, err = t.s.read(ctx, t.fileName(i), t.offset, chunkBytes)
 		switch {
-		case missing(err) && i > 0, err == nil && file != t.file:
+		case isNotFound(err) && i > 0, err == nil && file != t.file: // the files were rotated
 			i, err = t.locate(ctx, i)
 		case err != nil:
 		case len(b) > 0:
@@ -54,33 +57,34 @@ func (t *tail) drain(ctx context.Context) error {
 			if _, err := t.w.Write(b); err != nil {
 				return &writeError{err}
 			}
-		case i == 0:
+		case i == 0: // EOF of the newest file
 			return nil
-		default:
+		default: // EOF of an older file
 			i, err = t.next(ctx, i)
 		}
 	}
 	return err
 }
 
-// locate returns the current number of the file that is being copied. It starts at from,
-// because numbers only grow. If the file has been removed, it continues with the oldest one.
+// locate returns the current number of the file that is being copied. It searches upwards from the
+// given number, because rotation only increases a file's number. If the file has been removed, or
+// copying has not started, it moves t to the start of the oldest file and returns that number.
 func (t *tail) locate(ctx context.Context, from int) (int, error) {
 	var oldest string
 	for i := from; i < maxRotated; i++ {
 		file, err := t.identity(ctx, i)
 		switch {
-		case missing(err) && i > 0 && i == from:
+		case isNotFound(err) && i > 0 && i == from:
 			return t.locate(ctx, 0)
-		case missing(err) && i > 0:
+		case isNotFound(err) && i > 0:
 			if _, err := t.identity(ctx, i+1); err == nil {
 				continue // the agent is renaming this file
 			}
-			t.begun, t.file, t.offset = true, oldest, 0
+			t.started, t.file, t.offset = true, oldest, 0
 			return i - 1, nil
 		case err != nil:
 			return 0, err
-		case t.begun && file == t.file:
+		case t.started && file == t.file:
 			return i, nil
 		}
 		oldest = file
@@ -88,7 +92,9 @@ func (t *tail) locate(ctx context.Context, from int) (int, error) {
 	return 0, fmt.Errorf("read %s of sandbox: more than %d files", t.name, maxRotated)
 }
 
-// next starts with the file after number i, which has been copied.
+// next advances from file i, which has been copied completely, to the next newer file and returns
+// its number. If a rotation interferes, it stays on the current file and returns that file's new
+// number.
 func (t *tail) next(ctx context.Context, i int) (int, error) {
 	file, err := t.identity(ctx, i-1)
 	if err != nil {
@@ -102,19 +108,19 @@ func (t *tail) next(ctx context.Context, i int) (int, error) {
 }
 
 func (t *tail) identity(ctx context.Context, i int) (string, error) {
-	_, file, err := t.s.read(ctx, t.numbered(i), 0, 1)
+	_, file, err := t.s.read(ctx, t.fileName(i), 0, 1)
 	return file, err
 }
 
-func (t *tail) numbered(i int) string {
+func (t *tail) fileName(i int) string {
 	if i == 0 {
 		return t.name
 	}
 	return t.name + "." + strconv.Itoa(i)
 }
 
-// missing returns whether err means that the file does not exist.
-func missing(err error) bool {
+// isNotFound reports whether err means that the file does not exist.
+func isNotFound(err error) bool {
 	code := (*statusError)(nil)
 	return errors.As(err, &code) && code.status == http.StatusNotFound
 }
@@ -146,7 +152,7 @@ func (o output) follow(ctx context.Context, ended <-chan struct{}) error {
 		default:
 		}
 		err := o.drain(ctx)
-		if unwritten := (*writeError)(nil); last || ctx.Err() != nil || errors.As(err, &unwritten) {
+		if writeErr := (*writeError)(nil); last || ctx.Err() != nil || errors.As(err, &writeErr) {
 			return err
 		}
 		t := time.NewTimer(followInterval)

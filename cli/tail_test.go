@@ -14,10 +14,11 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// rotated has the files of one stream, the newest first.
-type rotated struct {
-	files []rotatedFile
-	next  int
+// rotatingLog is a fake agent that serves a task's rotated stdout files. files[0] is stdout,
+// files[1] is stdout.1, and so on.
+type rotatingLog struct {
+	files  []rotatedFile
+	nextID int
 }
 
 type rotatedFile struct {
@@ -25,12 +26,13 @@ type rotatedFile struct {
 	text []byte
 }
 
-func (r *rotated) begin() {
-	r.files = append([]rotatedFile{{id: fmt.Sprint("file", r.next)}}, r.files...)
-	r.next++
+// rotate starts a new, empty stdout and shifts the existing files up by one number.
+func (r *rotatingLog) rotate() {
+	r.files = append([]rotatedFile{{id: fmt.Sprint("file", r.nextID)}}, r.files...)
+	r.nextID++
 }
 
-func (r *rotated) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+func (r *rotatingLog) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	for i, f := range r.files {
 		name := "/box/stdout"
 		if i > 0 {
@@ -45,18 +47,19 @@ func (r *rotated) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	http.Error(w, "no such file", http.StatusNotFound)
 }
 
-// TestTail: a reader gets all output, once and in order, while the files are rotated. Before
-// each request of the reader, the writer writes or rotates, by a seeded random choice.
+// TestTail checks that a tail copies all output exactly once and in order while the files are being
+// rotated. Before each request, the server randomly appends lines or rotates. It pauses for the last
+// drain, so that the tail can catch up.
 func TestTail(t *testing.T) {
 	for seed := range uint64(testenv.Rounds(300)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var all bytes.Buffer
-		files := &rotated{}
-		files.begin()
+		files := &rotatingLog{}
+		files.rotate()
 		write := func(p float64) {
 			for rng.Float64() < p {
 				if rng.IntN(2) == 0 {
-					files.begin()
+					files.rotate()
 					continue
 				}
 				line := fmt.Appendf(nil, "%d\n", all.Len())
@@ -65,9 +68,9 @@ func TestTail(t *testing.T) {
 			}
 		}
 		write(0.9)
-		still := false
+		paused := false
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-			if !still {
+			if !paused {
 				write(0.2)
 			}
 			files.ServeHTTP(w, req)
@@ -75,27 +78,28 @@ func TestTail(t *testing.T) {
 		var got bytes.Buffer
 		x := &tail{s: &sandbox{http: server.Client(), agent: strings.TrimPrefix(server.URL, "http://"), dir: "/box"}, name: "stdout", w: &got}
 		for i := range 8 {
-			still = i == 7
+			paused = i == 7
 			if err := x.drain(context.Background()); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 		}
 		server.Close()
 		if got.String() != all.String() {
-			t.Fatalf("seed %d: %d files; got %q of %q", seed, len(files.files), got.String(), all.String())
+			t.Fatalf("seed %d: %d files; got %q, want %q", seed, len(files.files), got.String(), all.String())
 		}
 	}
 }
 
-// TestTailLoses: if the reader's file has been removed, it continues with the oldest one.
+// TestTailLoses checks that a tail continues with the oldest remaining file if its current file has
+// been removed.
 func TestTailLoses(t *testing.T) {
-	files := &rotated{}
+	files := &rotatingLog{}
 	server := httptest.NewServer(files)
 	defer server.Close()
 	var got strings.Builder
 	x := &tail{s: &sandbox{http: server.Client(), agent: strings.TrimPrefix(server.URL, "http://"), dir: "/box"}, name: "stdout", w: &got}
 	for i := range 4 {
-		files.begin()
+		files.rotate()
 		files.files[0].text = fmt.Appendf(nil, "%d\n", i)
 		files.files = files.files[:min(len(files.files), 2)]
 		if i == 1 {
@@ -110,7 +114,7 @@ func TestTailLoses(t *testing.T) {
 	}
 	files.files = nil
 	for range 3 {
-		files.begin()
+		files.rotate()
 		files.files[0].text = []byte("x\n")
 	}
 	if err := x.drain(t.Context()); err != nil || got.String() != "0\n1\n2\n3\nx\nx\nx\n" {

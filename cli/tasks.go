@@ -10,35 +10,38 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// tasks is a snapshot of the master's tasks, agents and frameworks.
-type tasks struct {
-	active, ended []*v1.Task
+// snapshot is the master's GET_STATE response, indexed for the commands that look up tasks. The maps
+// are keyed by agent ID or framework ID.
+type snapshot struct {
+	active, ended []*v1.Task // non-terminal and terminal tasks, oldest first
 	waiting       []*v1.Task // tasks that `mezzo run` has not launched yet
-	owed          []*v1.Task // the part of ended whose frameworks have not acknowledged the end
+	unacked       []*v1.Task // the subset of ended whose terminal status update is unacknowledged
 	agents        map[string]*master.Response_GetAgents_Agent
 	frameworks    map[string]*master.Response_GetFrameworks_Framework // ended ones too
 	completed     map[string]bool                                     // IDs of frameworks that have ended
 	hosts         map[string]string                                   // names to show for registered agents; no two are equal
-	past          map[string]string                                   // host names of agents that are not registered
+	formerHosts   map[string]string                                   // host names of agents that are not registered
 }
 
-func loadTasks(ctx context.Context, op *operator) (*tasks, *master.Response_GetTasks, error) {
+// loadTasks fetches a snapshot from the master. It also returns the raw task lists, for -o json.
+func loadTasks(ctx context.Context, op *operator) (*snapshot, *master.Response_GetTasks, error) {
 	resp, err := op.get(ctx, master.Call_GET_STATE)
 	if err != nil {
 		return nil, nil, err
 	}
 	state := resp.GetGetState()
-	t := &tasks{
-		agents:     make(map[string]*master.Response_GetAgents_Agent),
-		frameworks: make(map[string]*master.Response_GetFrameworks_Framework),
-		completed:  make(map[string]bool),
-		hosts:      make(map[string]string),
-		past:       make(map[string]string),
+	t := &snapshot{
+		agents:      make(map[string]*master.Response_GetAgents_Agent),
+		frameworks:  make(map[string]*master.Response_GetFrameworks_Framework),
+		completed:   make(map[string]bool),
+		hosts:       make(map[string]string),
+		formerHosts: make(map[string]string),
 	}
 	known := state.GetGetTasks()
 	for _, x := range slices.Concat(known.GetTasks(), known.GetUnreachableTasks(), known.GetCompletedTasks()) {
-		// GetTasks also has ended tasks whose framework has not acknowledged the end.
-		if terminal(x.GetState()) {
+		// Go by state, because GetTasks includes terminal tasks until their last update is
+		// acknowledged.
+		if isTerminal(x.GetState()) {
 			t.ended = append(t.ended, x)
 		} else {
 			t.active = append(t.active, x)
@@ -48,9 +51,9 @@ func loadTasks(ctx context.Context, op *operator) (*tasks, *master.Response_GetT
 		id, host := agentNames(a)
 		t.agents[id], t.hosts[id] = a, host
 	}
-	tellApart(t.hosts)
+	disambiguateHosts(t.hosts)
 	for _, a := range state.GetGetAgents().GetUnreachableAgents() {
-		t.past[a.GetAgentId().GetValue()] = a.GetHostname()
+		t.formerHosts[a.GetAgentId().GetValue()] = a.GetHostname()
 	}
 	for _, f := range state.GetGetFrameworks().GetCompletedFrameworks() {
 		t.completed[f.GetFrameworkInfo().GetId().GetValue()] = true
@@ -59,8 +62,8 @@ func loadTasks(ctx context.Context, op *operator) (*tasks, *master.Response_GetT
 		t.frameworks[f.GetFrameworkInfo().GetId().GetValue()] = f
 	}
 	for _, x := range known.GetTasks() {
-		if terminal(x.GetState()) {
-			t.owed = append(t.owed, x)
+		if isTerminal(x.GetState()) {
+			t.unacked = append(t.unacked, x)
 		}
 	}
 	t.waiting = waitingTasks(state.GetGetFrameworks().GetFrameworks(), t.active, t.ended)
@@ -69,23 +72,23 @@ func loadTasks(ctx context.Context, op *operator) (*tasks, *master.Response_GetT
 	return t, state.GetGetTasks(), nil
 }
 
-func (t *tasks) all() []*v1.Task { return slices.Concat(t.active, t.ended) }
+func (t *snapshot) all() []*v1.Task { return slices.Concat(t.active, t.ended) }
 
 // byStart sorts tasks by their start, the oldest first.
 func byStart(a, b *v1.Task) int {
-	return cmp.Or(cmp.Compare(started(a), started(b)), cmp.Compare(a.GetTaskId().GetValue(), b.GetTaskId().GetValue()))
+	return cmp.Or(cmp.Compare(startTime(a), startTime(b)), cmp.Compare(a.GetTaskId().GetValue(), b.GetTaskId().GetValue()))
 }
 
-// started returns the time of a task's first status, in seconds since the epoch.
-func started(t *v1.Task) float64 {
+// startTime returns the time of a task's first status, in seconds since the epoch.
+func startTime(t *v1.Task) float64 {
 	if len(t.GetStatuses()) == 0 {
 		return 0
 	}
 	return t.GetStatuses()[0].GetTimestamp()
 }
 
-// last returns the newest status of a task, nil if it has none.
-func last(t *v1.Task) *v1.TaskStatus {
+// lastStatus returns the newest status of a task, nil if it has none.
+func lastStatus(t *v1.Task) *v1.TaskStatus {
 	if n := len(t.GetStatuses()); n > 0 {
 		return t.GetStatuses()[n-1]
 	}
@@ -94,35 +97,36 @@ func last(t *v1.Task) *v1.TaskStatus {
 
 // find returns the task that ref identifies: an ID, a name, or the beginning of an ID. It
 // prefers active tasks to ended ones, and among ended tasks with the same name the newest.
-// Ended tasks are found only if ended is set.
-func (t *tasks) find(ref string, ended bool) (*v1.Task, error) {
+// Ended tasks are found only if includeEnded is set. For a task that has not been launched yet,
+// find returns a *waitingError.
+func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
 	pools, list := [][]*v1.Task{t.active}, "`mezzo ps`"
-	if ended {
+	if includeEnded {
 		pools, list = append(pools, t.ended), "`mezzo ps -a`"
 	}
 	for i, pool := range pools {
-		found := meant(ref, pool, taskNames)
+		found := matchRef(ref, pool, taskNames)
 		if n := len(found); i > 0 && n > 1 && found[0].GetName() == ref {
 			return found[n-1], nil
 		}
-		if x, err := one("task", ref, found, taskNames); x != nil || err != nil {
+		if x, err := atMostOne("task", ref, found, taskNames); x != nil || err != nil {
 			return x, err
 		}
 	}
-	if x, err := one("task", ref, meant(ref, t.waiting, taskNames), taskNames); x != nil {
+	if x, err := atMostOne("task", ref, matchRef(ref, t.waiting, taskNames), taskNames); x != nil {
 		return nil, &waitingError{x}
 	} else if err != nil {
 		return nil, err
 	}
-	if !ended && len(meant(ref, t.ended, taskNames)) > 0 {
+	if !includeEnded && len(matchRef(ref, t.ended, taskNames)) > 0 {
 		return nil, fmt.Errorf("task %q: has ended", ref)
 	}
-	return nil, unknown("task", ref, list, slices.Concat(pools...), taskNames)
+	return nil, unknownRefError("task", ref, list, slices.Concat(pools...), taskNames)
 }
 
 func taskNames(t *v1.Task) (id, name string) { return t.GetTaskId().GetValue(), t.GetName() }
 
 // hostname returns the name to show for an agent.
-func (t *tasks) hostname(id *v1.AgentID) string {
-	return cmp.Or(t.hosts[id.GetValue()], t.past[id.GetValue()], id.GetValue())
+func (t *snapshot) hostname(id *v1.AgentID) string {
+	return cmp.Or(t.hosts[id.GetValue()], t.formerHosts[id.GetValue()], id.GetValue())
 }

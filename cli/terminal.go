@@ -9,12 +9,13 @@ import (
 	"mezzo/api/mesos/v1/agent"
 )
 
-// attachedBytes is how much earlier output is shown when a terminal is attached: the prompt
-// or the screen of a program that started before.
-const attachedBytes = 1 << 20
+// replayBytes limits how much earlier output the agent replays when a terminal attaches. The task
+// starts first, so without a replay the user would miss its prompt or first screen.
+const replayBytes = 1 << 20
 
-// checkTerminal checks --stdin and --tty, and gives the task a terminal of the same size as
-// this one. A detached task has a terminal without input, which keeps shells running.
+// checkTerminal validates --stdin and --tty of `mezzo run`. With --tty, it also sets the task's TERM
+// and window size to match the local terminal. A detached task gets an 80x24 terminal that receives
+// no input, which keeps a shell from exiting.
 func (s *runSpec) checkTerminal(d Deps) error {
 	switch {
 	case !s.tty && s.interactive && s.detach:
@@ -39,9 +40,9 @@ func (s *runSpec) checkTerminal(d Deps) error {
 // ended, and its output is in the sandbox.
 var errNotAttached = errors.New("not attached")
 
-// attachTerminal connects this terminal to the task's until the task ends.
+// attachTerminal connects the local terminal to the task's terminal until the task ends.
 func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
-	ctx, cancel := m.whileDraining(ctx)
+	ctx, cancel := m.drainContext(ctx)
 	defer cancel()
 	a, err := f.agentOf(ctx, m)
 	if err != nil {
@@ -50,17 +51,17 @@ func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
 	if m.container == nil {
 		return errNotAttached
 	}
-	calls := &agentCalls{http: f.d.HTTP, addr: agentAddress(a)}
-	s := &sideProcess{d: f.d, calls: calls, id: m.container, stop: make(chan struct{})}
+	client := &agentClient{http: f.d.HTTP, addr: agentAddress(a)}
+	s := &attachment{d: f.d, client: client, id: m.container, stop: make(chan struct{})}
 	defer s.end()
 	attached := false
-	err = calls.stream(ctx, &agent.Call{
+	err = client.stream(ctx, &agent.Call{
 		Type:                  agent.Call_ATTACH_CONTAINER_OUTPUT.Enum(),
-		AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: m.container, TailBytes: proto.Uint64(attachedBytes)},
+		AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: m.container, TailBytes: proto.Uint64(replayBytes)},
 	}, f.d.Stdout, f.d.Stderr, func() {
 		attached = true
 		if f.req.interactive { // otherwise Ctrl-C interrupts this process
-			f.typing.Store(true)
+			f.attached.Store(true)
 			s.connect(ctx, true, f.d.Keyboard)
 		}
 	})

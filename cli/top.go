@@ -14,13 +14,15 @@ import (
 	"mezzo/api/usage"
 )
 
+// topCommand returns `mezzo top`, which shows measured usage next to allocated resources. It polls
+// GET_USAGE, a mezzo extension of the operator API.
 func topCommand(d Deps) *cobra.Command {
 	var once, all bool
 	var interval time.Duration
 	cmd := &cobra.Command{
 		Use:   "top",
 		Short: "Show allocated and used CPU and memory, by agent and by task",
-		Args:  none,
+		Args:  noArgs,
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "print once and exit (default if stdout is not a terminal)")
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended")
@@ -32,7 +34,7 @@ func topCommand(d Deps) *cobra.Command {
 		"wanted CPU time but was at its limit. OOM counts processes killed because the task used\n" +
 		"all its memory. PRESSURE is the part of the last 10 s in which processes waited for CPU\n" +
 		"or memory."
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		if interval < 100*time.Millisecond {
 			return fmt.Errorf("--interval %v: want at least 100ms", interval)
 		}
@@ -53,20 +55,22 @@ func topCommand(d Deps) *cobra.Command {
 	})
 }
 
+// topTables prints one table each for agents, tasks and, if there are any, executors. It includes
+// ended tasks only if all is true.
 func topTables(w io.Writer, c *usage.Cluster, all bool) error {
 	hosts := make(map[string]string)
 	agents := newTable(w, "AGENT", "CPUS", "ALLOCATED", "USED", "MEM", "ALLOCATED", "USED", "CPU PRESSURE", "MEM PRESSURE")
 	for _, a := range c.GetAgents() {
 		hosts[a.GetAgentId().GetValue()] = a.GetHostname()
 	}
-	tellApart(hosts)
+	disambiguateHosts(hosts)
 	for _, a := range c.GetAgents() {
 		u := a.GetUsed()
 		agents.row(hosts[a.GetAgentId().GetValue()],
-			cpus(scalar(a.GetTotal(), "cpus")), cpus(scalar(a.GetAllocated(), "cpus")),
-			given(u.GetCpu() != nil && u.Cpu.RateCpus != nil, cpus(u.GetCpu().GetRateCpus())),
-			mib(scalar(a.GetTotal(), "mem")), mib(scalar(a.GetAllocated(), "mem")),
-			given(u.GetMemory() != nil, size(float64(u.GetMemory().GetWorkingSetBytes()))),
+			cpus(sumScalar(a.GetTotal(), "cpus")), cpus(sumScalar(a.GetAllocated(), "cpus")),
+			orEmpty(u.GetCpu() != nil && u.Cpu.RateCpus != nil, cpus(u.GetCpu().GetRateCpus())),
+			mib(sumScalar(a.GetTotal(), "mem")), mib(sumScalar(a.GetAllocated(), "mem")),
+			orEmpty(u.GetMemory() != nil, size(float64(u.GetMemory().GetWorkingSetBytes()))),
 			pressure(u.GetCpu().GetPressure()), pressure(u.GetMemory().GetPressure()))
 	}
 	if err := agents.flush(); err != nil {
@@ -76,25 +80,25 @@ func topTables(w io.Writer, c *usage.Cluster, all bool) error {
 
 	list := slices.Clone(c.GetTasks())
 	slices.SortStableFunc(list, func(a, b *usage.TaskUsage) int {
-		return cmp.Compare(rank(a), rank(b)) // equal ones keep the master's order
+		return cmp.Compare(sortKey(a), sortKey(b)) // equal ones keep the master's order
 	})
 	tasks := newTable(w, "TASK", "STATE", "CPUS", "LIMIT", "USED", "THROTTLED", "MEM", "LIMIT", "USED", "PEAK", "OOM", "AGENT")
 	for _, t := range list {
 		cpu, mem := t.GetUsed().GetCpu(), t.GetUsed().GetMemory()
-		running := !terminal(t.GetState())
+		running := !isTerminal(t.GetState())
 		if !running && !all {
 			continue
 		}
 		tasks.row(t.GetTaskId().GetValue(), stateName(t.GetState()),
-			cpus(scalar(t.GetAllocated(), "cpus")),
-			given(cpu != nil, ceiling(cpu != nil && cpu.LimitCpus != nil, cpus(cpu.GetLimitCpus()))),
-			given(running && cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())),
-			given(running && cpu != nil && cpu.ThrottledShare != nil, percent(cpu.GetThrottledShare())),
-			mib(scalar(t.GetAllocated(), "mem")),
-			given(mem != nil, ceiling(mem != nil && mem.LimitBytes != nil, size(float64(mem.GetLimitBytes())))),
-			given(running && mem != nil, size(float64(mem.GetWorkingSetBytes()))),
-			given(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),
-			given(mem != nil, fmt.Sprint(mem.GetOomKills())),
+			cpus(sumScalar(t.GetAllocated(), "cpus")),
+			orEmpty(cpu != nil, orNone(cpu != nil && cpu.LimitCpus != nil, cpus(cpu.GetLimitCpus()))),
+			orEmpty(running && cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())),
+			orEmpty(running && cpu != nil && cpu.ThrottledShare != nil, percent(cpu.GetThrottledShare())),
+			mib(sumScalar(t.GetAllocated(), "mem")),
+			orEmpty(mem != nil, orNone(mem != nil && mem.LimitBytes != nil, size(float64(mem.GetLimitBytes())))),
+			orEmpty(running && mem != nil, size(float64(mem.GetWorkingSetBytes()))),
+			orEmpty(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),
+			orEmpty(mem != nil, fmt.Sprint(mem.GetOomKills())),
 			cmp.Or(hosts[t.GetAgentId().GetValue()], t.GetAgentId().GetValue()))
 	}
 	if err := tasks.flush(); err != nil || len(c.GetExecutors()) == 0 {
@@ -105,43 +109,45 @@ func topTables(w io.Writer, c *usage.Cluster, all bool) error {
 	for _, x := range c.GetExecutors() {
 		cpu, mem := x.GetUsed().GetCpu(), x.GetUsed().GetMemory()
 		executors.row(x.GetExecutorId().GetValue(),
-			cpus(scalar(x.GetAllocated(), "cpus")),
-			ceiling(cpu.GetLimitCpus() > 0, cpus(cpu.GetLimitCpus())),
-			given(cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())),
-			mib(scalar(x.GetAllocated(), "mem")),
-			ceiling(mem.GetLimitBytes() > 0, size(float64(mem.GetLimitBytes()))),
+			cpus(sumScalar(x.GetAllocated(), "cpus")),
+			orNone(cpu.GetLimitCpus() > 0, cpus(cpu.GetLimitCpus())),
+			orEmpty(cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())),
+			mib(sumScalar(x.GetAllocated(), "mem")),
+			orNone(mem.GetLimitBytes() > 0, size(float64(mem.GetLimitBytes()))),
 			size(float64(mem.GetWorkingSetBytes())),
-			given(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),
+			orEmpty(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),
 			fmt.Sprint(mem.GetOomKills()),
 			cmp.Or(hosts[x.GetAgentId().GetValue()], x.GetAgentId().GetValue()))
 	}
 	return executors.flush()
 }
 
-// rank sorts running tasks before ended ones.
-func rank(t *usage.TaskUsage) int {
-	if terminal(t.GetState()) {
+// sortKey sorts running tasks before ended ones.
+func sortKey(t *usage.TaskUsage) int {
+	if isTerminal(t.GetState()) {
 		return 1
 	}
 	return 0
 }
 
-// given returns s, or "" if ok is false because there was nothing to measure.
-func given(ok bool, s string) string {
+// orEmpty returns s if a measurement is available (ok), and otherwise "", which a table shows as
+// "-".
+func orEmpty(ok bool, s string) string {
 	if !ok {
 		return ""
 	}
 	return s
 }
 
-// ceiling returns s, or "none" if ok is false because there is no limit.
-func ceiling(ok bool, s string) string {
+// orNone returns s if a limit is set (ok), and otherwise "none".
+func orNone(ok bool, s string) string {
 	if !ok {
 		return "none"
 	}
 	return s
 }
 
+// pressure formats the "some avg10" value of Linux pressure stall information (PSI).
 func pressure(p *usage.Pressure) string {
-	return given(p != nil, percent(p.GetSomeAvg10()/100))
+	return orEmpty(p != nil, percent(p.GetSomeAvg10()/100))
 }

@@ -12,6 +12,8 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
+// volumesCommand returns `mezzo volumes`, which asks each agent directly for its named Docker
+// volumes. If an agent fails to respond, the command prints a warning and continues.
 func volumesCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "volumes",
@@ -22,10 +24,10 @@ Tasks select a volume by its name (docker_volume, or Docker's --volume name:/pat
 remain after the tasks have ended, until you remove them.`,
 		Example: `  mezzo volumes
   mezzo volumes rm host1 mysql --role=web`,
-		Args: none,
+		Args: noArgs,
 	}
 	cmd.AddCommand(removeVolumeCommand(d))
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		agents, err := loadAgents(ctx, op)
 		if err != nil {
 			return err
@@ -53,7 +55,7 @@ remain after the tasks have ended, until you remove them.`,
 }
 
 func callAgent(ctx context.Context, d Deps, a *master.Response_GetAgents_Agent, c *agent.Call) (*agent.Response, error) {
-	return (&agentCalls{http: d.HTTP, addr: agentAddress(a)}).call(ctx, c)
+	return (&agentClient{http: d.HTTP, addr: agentAddress(a)}).call(ctx, c)
 }
 
 func removeVolumeCommand(d Deps) *cobra.Command {
@@ -63,16 +65,16 @@ func removeVolumeCommand(d Deps) *cobra.Command {
 		Short:   "Remove an unused volume and its data",
 		Long:    "Remove a volume and its data. No task may use it.\n\nAGENT is an ID, the beginning of an ID, or a host name.",
 		Example: "  mezzo volumes rm host1 mysql --role=web --principal=me",
-		Args:    arguments("AGENT and VOLUME are given: `mezzo volumes` lists them", 2, 2),
+		Args:    argCount("AGENT and VOLUME are given: `mezzo volumes` lists them", 2, 2),
 	}
 	cmd.Flags().StringVar(&role, "role", role, "`role` that the volume belongs to")
 	cmd.Flags().StringVar(&principal, "principal", principal, "`principal` that the volume belongs to")
-	return command(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
 		agents, err := loadAgents(ctx, op)
 		if err != nil {
 			return err
 		}
-		a, err := pick("agent", args[0], "`mezzo agents`", agents, agentNames)
+		a, err := resolveRef("agent", args[0], "`mezzo agents`", agents, agentNames)
 		if err != nil {
 			return err
 		}

@@ -15,10 +15,10 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// The master has no queue: it knows a task only after a framework has launched it. To show
-// other users the tasks that `mezzo run` has not launched yet, its framework has a label for
-// each. A task is waiting while its framework is connected and the master does not know the
-// task.
+// The master has no task queue, and learns of a task only when a framework launches it. To make
+// tasks visible before that, `mezzo run` adds a label to its FrameworkInfo for each task, with the
+// task's ID and resources. Commands such as ps, explain and kill read these labels. A task counts
+// as waiting while its framework is connected and the master does not know the task.
 
 // maxWaiting bounds the number of labels per framework, both written and read.
 const maxWaiting = 100
@@ -44,22 +44,27 @@ func waitingTasks(frameworks []*master.Response_GetFrameworks_Framework, known .
 	})
 	var out []*v1.Task
 	for _, f := range frameworks {
-		if !f.GetConnected() || len(f.GetAllocatedResources()) > 0 { // it launches all its tasks together, so it has launched them
+		// `mezzo run` launches all its tasks at once, so none is waiting if it has allocated
+		// resources.
+		if !f.GetConnected() || len(f.GetAllocatedResources()) > 0 {
 			continue
 		}
 		id := f.GetFrameworkInfo().GetId()
 		waiting := labels.WaitingOf(f.GetFrameworkInfo().GetLabels())
 		for _, w := range waiting[:min(len(waiting), maxWaiting)] {
 			if !launched[id.GetValue()+" "+w.TaskID] {
-				out = append(out, &v1.Task{Name: &w.TaskID, TaskId: &v1.TaskID{Value: &w.TaskID}, FrameworkId: id, Resources: askedFor(w.Resources)})
+				out = append(out, &v1.Task{
+					Name: &w.TaskID, TaskId: &v1.TaskID{Value: &w.TaskID}, FrameworkId: id, Resources: parseWaitingLabel(w.Resources),
+				})
 			}
 		}
 	}
 	return out
 }
 
-// askedFor parses the value of a waiting label; nil if `mezzo run` did not write it.
-func askedFor(text string) []*v1.Resource {
+// parseWaitingLabel parses the resources in the value of a waiting label. It returns nil if the
+// value is malformed.
+func parseWaitingLabel(text string) []*v1.Resource {
 	amounts, err := parseAmounts("", text)
 	if err != nil {
 		return nil
@@ -80,14 +85,14 @@ func findWaiting(ctx context.Context, op *operator, ref string) (*master.Respons
 	}
 	frameworks := resp.GetGetFrameworks().GetFrameworks()
 	waiting := waitingTasks(frameworks)
-	if found := meant(ref, waiting, taskNames); len(found) == 1 {
+	if found := matchRef(ref, waiting, taskNames); len(found) == 1 {
 		ref = found[0].GetFrameworkId().GetValue()
 	}
 	f, err := findFramework(ctx, op, ref)
 	return f, waiting, err
 }
 
-// isWaiting returns whether waitingTasks made x.
+// isWaiting reports whether x is a placeholder created by waitingTasks.
 func isWaiting(x *v1.Task) bool { return x.AgentId == nil }
 
 // maxExplained bounds the frameworks for which `mezzo ps` finds out why they wait, because
@@ -95,21 +100,21 @@ func isWaiting(x *v1.Task) bool { return x.AgentId == nil }
 const maxExplained = 20
 
 // whyWaiting returns why tasks wait, by framework.
-func (t *tasks) whyWaiting(ctx context.Context, op *operator) map[string]string {
+func (t *snapshot) whyWaiting(ctx context.Context, op *operator) map[string]string {
 	why := make(map[string]string)
 	for _, x := range t.waiting {
 		id := x.GetFrameworkId().GetValue()
 		if _, known := why[id]; known || len(why) == maxExplained {
 			continue
 		}
-		w := wishOf(t.frameworks[id], t.waiting)
-		why[id] = w.unmet(ctx, op, slices.Collect(maps.Values(t.agents)))
+		w := demandOf(t.frameworks[id], t.waiting)
+		why[id] = w.whyUnmet(ctx, op, slices.Collect(maps.Values(t.agents)))
 	}
 	return why
 }
 
-// wish is the resources that one framework waits for.
-type wish struct {
+// demand is the sum of the resources that one framework's waiting tasks need.
+type demand struct {
 	framework *v1.FrameworkID
 	role      string
 	revocable bool
@@ -117,16 +122,16 @@ type wish struct {
 	tasks     int
 }
 
-// wishOf returns what f needs for its own tasks among the waiting ones.
-func wishOf(f *master.Response_GetFrameworks_Framework, waiting []*v1.Task) wish {
-	w := wish{framework: f.GetFrameworkInfo().GetId(), role: frameworkRoles(f), want: make(map[string]float64)}
+// demandOf sums up the tasks in waiting that belong to f.
+func demandOf(f *master.Response_GetFrameworks_Framework, waiting []*v1.Task) demand {
+	w := demand{framework: f.GetFrameworkInfo().GetId(), role: frameworkRoles(f), want: make(map[string]float64)}
 	for _, c := range f.GetFrameworkInfo().GetCapabilities() {
 		w.revocable = w.revocable || c.GetType() == v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES
 	}
 	for _, x := range waiting {
 		if x.GetFrameworkId().GetValue() == w.framework.GetValue() {
 			w.tasks++
-			for name, v := range scalars(x.GetResources()) {
+			for name, v := range sumScalars(x.GetResources()) {
 				w.want[name] += v
 			}
 		}
@@ -134,9 +139,9 @@ func wishOf(f *master.Response_GetFrameworks_Framework, waiting []*v1.Task) wish
 	return w
 }
 
-// unmet returns why w is not satisfied: a quota, too few or too small agents, or the reason
-// from the allocator.
-func (w *wish) unmet(ctx context.Context, op *operator, agents []*master.Response_GetAgents_Agent) string {
+// whyUnmet explains to the user why the tasks are still waiting. It checks quota limits first, then
+// the agents' capacity, and finally asks the allocator through EXPLAIN.
+func (w *demand) whyUnmet(ctx context.Context, op *operator, agents []*master.Response_GetAgents_Agent) string {
 	if roles, _, err := loadRoles(ctx, op); err == nil {
 		if why := w.overQuota(roles); why != "" {
 			return why
@@ -160,9 +165,9 @@ func (w *wish) unmet(ctx context.Context, op *operator, agents []*master.Respons
 	return why
 }
 
-// overQuota returns which limit of the role, or of a role above it, prevents w; "" if none
-// does.
-func (w *wish) overQuota(roles []role) string {
+// overQuota returns a message if w would exceed a quota limit of its role or of an ancestor role,
+// and "" otherwise.
+func (w *demand) overQuota(roles []role) string {
 	subject := "this task wants"
 	if w.tasks > 1 {
 		subject = "these tasks want"
@@ -177,7 +182,8 @@ func (w *wish) overQuota(roles []role) string {
 			limit, limited := q.Limit[res]
 			// Offers count as consumed, but w may get what is offered now.
 			used := max(q.Consumed[res]-roles[i].Offered[res], 0)
-			if !limited || w.revocable && res == "cpus" || w.want[res] <= limit-used+least/2 {
+			// minAmount/2 is a tolerance for floating-point error.
+			if !limited || w.revocable && res == "cpus" || w.want[res] <= limit-used+minAmount/2 {
 				continue
 			}
 			uses := ""
@@ -221,8 +227,8 @@ func cancelWaiting(ctx context.Context, op *operator, x *v1.Task) error {
 	return nil
 }
 
-// nameTasks sets the task IDs of r that are not set yet.
-func (r *request) nameTasks() {
+// assignTaskIDs sets the task IDs of r that are not set yet.
+func (r *request) assignTaskIDs() {
 	for _, p := range r.parts {
 		if p.task.GetTaskId().GetValue() == "" {
 			p.task.TaskId = &v1.TaskID{Value: proto.String(newTaskID(p.task.GetName()))}

@@ -1,7 +1,7 @@
 package cli_test
 
-// All users see a task that can't start yet, with the exact reason, and can cancel it. The
-// answers of the API are fixed: one `mezzo run` waits.
+// These tests cover tasks that `mezzo run` has not launched yet because no offer fits (see
+// waiting.go).
 
 import (
 	"strings"
@@ -21,6 +21,8 @@ const (
 	memQuota   = `{"roles":[{"name":"eng/web","weight":1,"quota":{"role":"eng/web","limit":{"mem":16},"consumed":{}}}]}`
 )
 
+// waitingCluster returns a fake cluster in which task web-aaaaaa, in role eng/web, waits for 1 CPU
+// and 32 MiB.
 func waitingCluster(t *testing.T) *cluster {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_frameworks":{"frameworks":[`+waitingFramework+`]},
@@ -32,19 +34,21 @@ func waitingCluster(t *testing.T) *cluster {
 	return c
 }
 
+// TestWaitingTasks checks that ps and explain show why a task is waiting, that logs and attach
+// report that it has not started, and that kill cancels it by tearing down its framework.
 func TestWaitingTasks(t *testing.T) {
 	c := waitingCluster(t)
-	for _, tc := range []struct{ roles, says string }{
+	for _, tc := range []struct{ roles, want string }{
 		{smallQuota, "role eng may use 0.5 CPUs; this task wants 1"},
 		{fullQuota, "role eng may use 4 CPUs and uses 3.5; this task wants 1"},
 		{memQuota, "role eng/web may use 16MiB of memory; this task wants 32MiB"},
 		{noQuota, "headroom for guarantees: 2 CPUs are kept for ops"},
 	} {
 		c.roles = tc.roles
-		check(t, c.run("ps"), `
+		wantOutput(t, c.run("ps"), `
 TASK        STATE    AGE  CPUS  MEM    AGENT  FRAMEWORK      MESSAGE
-web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+tc.says+"\n")
-		if r := c.run("explain", "web"); !strings.Contains(r.stdout, "\nIt waits for cpus:1 mem:32MiB: "+tc.says+".\n") {
+web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+tc.want+"\n")
+		if r := c.run("explain", "web"); !strings.Contains(r.stdout, "\nIt waits for cpus:1 mem:32MiB: "+tc.want+".\n") {
 			t.Errorf("explain: %v\n%s", r.err, r.stdout)
 		}
 	}
@@ -53,29 +57,29 @@ web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+tc.says+"\n")
 			t.Errorf("%s: %v", verb, r.err)
 		}
 	}
-	check(t, c.run("kill", "web"), "web-aaaaaa\tKILLED\n")
+	wantOutput(t, c.run("kill", "web"), "web-aaaaaa\tKILLED\n")
 	if last := c.got[len(c.got)-1]; last.GetTeardown().GetFrameworkId().GetValue() != "fw-1" {
-		t.Errorf("last call %v, want the framework's end", last)
+		t.Errorf("last call %v, want TEARDOWN of framework fw-1", last)
 	}
 }
 
-// TestRunWaits: run prints which quota the task exceeds, and labels its framework so that
-// others can find the task.
+// TestRunWaits checks that run prints which quota its task exceeds, and announces the task in a
+// framework label with the ID that it later launches.
 func TestRunWaits(t *testing.T) {
 	c := waitingCluster(t)
 	c.roles = smallQuota
-	said := make(chan string, 10)
+	printed := make(chan string, 10)
 	stderr := writerFunc(func(p []byte) (int, error) {
-		said <- string(p)
+		printed <- string(p)
 		return len(p), nil
 	})
-	c.play = func(s *stage) {
+	c.script = func(s *subscription) {
 		labels := s.framework.GetLabels().GetLabels()
 		if len(labels) != 1 || !strings.HasPrefix(labels[0].GetKey(), "mezzo.waiting.web-") || labels[0].GetValue() != "cpus:1 mem:32MiB" {
-			t.Errorf("labels %v", labels)
+			t.Errorf("got labels %v, want one waiting label for task web", labels)
 		}
-		if got := <-said; got != "mezzo: waiting: role eng may use 0.5 CPUs; this task wants 1\n" {
-			t.Errorf("said %q", got)
+		if got := <-printed; got != "mezzo: waiting: role eng may use 0.5 CPUs; this task wants 1\n" {
+			t.Errorf("got stderr %q, want the quota message", got)
 		}
 		task := s.launch()
 		if id := "mezzo.waiting." + task.GetTaskId().GetValue(); id != labels[0].GetKey() {
@@ -83,7 +87,8 @@ func TestRunWaits(t *testing.T) {
 		}
 		s.update(task.GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
 	}
-	r := executeWith(t, cli.Deps{Stderr: stderr}, "run", "-q", "--role=eng/web", "--cpus=1", "--image=nginx", "--name=web", "--master="+c.addr())
+	r := executeWith(t, cli.Deps{Stderr: stderr}, "run", "-q", "--role=eng/web", "--cpus=1",
+		"--image=nginx", "--name=web", "--master="+c.addr())
 	if r.code != 0 {
 		t.Errorf("exit code %d: %v\n%s", r.code, r.err, r.stderr)
 	}

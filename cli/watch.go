@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// watch refreshes the terminal with the output of show until ctx ends or the user presses q.
+// watch implements the live view of `mezzo top`. It redraws the terminal with the output of show at
+// each interval, key press and resize, until ctx is done or the user presses q.
 func watch(ctx context.Context, t Terminal, w io.Writer, interval time.Duration, show func(io.Writer) error) error {
 	keys, stop := t.Watch()
 	defer stop()
@@ -20,8 +21,8 @@ func watch(ctx context.Context, t Terminal, w io.Writer, interval time.Duration,
 		if err := show(&text); err != nil {
 			return err
 		}
-		wide, high := t.Size()
-		if _, err := io.WriteString(w, frame(text.String(), wide, high)); err != nil {
+		width, height := t.Size()
+		if _, err := io.WriteString(w, frame(text.String(), width, height)); err != nil {
 			return err
 		}
 		select {
@@ -38,16 +39,16 @@ func watch(ctx context.Context, t Terminal, w io.Writer, interval time.Duration,
 
 // frame returns the control sequences that show text on a screen of that size. The last line
 // stays free for the cursor. It overwrites the old text, because clearing first flickers.
-func frame(text string, wide, high int) string {
+func frame(text string, width, height int) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	if most := max(high-1, 1); len(lines) > most {
-		more := len(lines) - most + 1
-		lines = append(lines[:most-1:most-1], fmt.Sprintf("and %d more; mezzo top --once shows all", more))
+	if maxLines := max(height-1, 1); len(lines) > maxLines {
+		more := len(lines) - maxLines + 1
+		lines = append(lines[:maxLines-1:maxLines-1], fmt.Sprintf("and %d more; mezzo top --once shows all", more))
 	}
 	var b strings.Builder
 	b.WriteString("\x1b[H") // move to the top left
 	for _, l := range lines {
-		b.WriteString(clip(l, wide) + "\x1b[K\n") // clear the rest of the line
+		b.WriteString(clip(l, width) + "\x1b[K\n") // clear the rest of the line
 	}
 	b.WriteString("\x1b[J") // clear the lines below
 	return b.String()

@@ -15,8 +15,10 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
+// weightsCommand returns `mezzo weights`, whose subcommands list and set the fair-share weights of
+// roles.
 func weightsCommand(d Deps) *cobra.Command {
-	return family(&cobra.Command{
+	return commandGroup(&cobra.Command{
 		Use:     "weights",
 		Short:   "Show and change the weights of roles",
 		Long:    weightsLong,
@@ -36,8 +38,10 @@ func weightsSetCommand(d Deps) *cobra.Command {
 		Short:   "Set the weights of roles",
 		Long:    "Set the weights of roles.\n\n" + weightsLong,
 		Example: weightsExample,
-		Args:    arguments(aWeight, 1, math.MaxInt),
+		Args:    argCount(missingWeight, 1, math.MaxInt),
 	}
+	// Complete role names as "ROLE=", without a trailing space, and skip roles that are already
+	// given.
 	complete := completeArguments(d, math.MaxInt, roleNames)
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		named := make([]string, len(args))
@@ -50,11 +54,11 @@ func weightsSetCommand(d Deps) *cobra.Command {
 		}
 		return found, directive | cobra.ShellCompDirectiveNoSpace
 	}
-	return command(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		call := &master.Call_UpdateWeights{}
 		var named []string
 		for _, a := range args {
-			at := strings.LastIndexByte(a, '=') // the name of a role may contain one
+			at := strings.LastIndexByte(a, '=') // a role name may itself contain '='
 			name := a[:max(at, 0)]
 			v, err := strconv.ParseFloat(a[at+1:], 64)
 			if at < 0 || err != nil {
@@ -72,11 +76,11 @@ func weightsSetCommand(d Deps) *cobra.Command {
 }
 
 func weightsListCommand(d Deps) *cobra.Command {
-	return command(d, &cobra.Command{
+	return operatorCommand(d, &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List the weights that are not 1",
-		Args:    none,
+		Args:    noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		return printWeights(ctx, d, op, o, nil)
 	})

@@ -9,8 +9,8 @@ import (
 	"mezzo/internal/readable"
 )
 
-// scalar returns the sum of the scalar resources with a name.
-func scalar(rs []*v1.Resource, name string) float64 {
+// sumScalar returns the sum of the scalar resources in rs that have the given name.
+func sumScalar(rs []*v1.Resource, name string) float64 {
 	var milli int64 // the API counts in thousandths; integers keep the sum exact
 	for _, r := range rs {
 		if r.GetName() == name && r.Scalar != nil {
@@ -48,8 +48,8 @@ func timeFromInfo(t *v1.TimeInfo) time.Time {
 // stateName returns, for example, "RUNNING" for TASK_RUNNING.
 func stateName(s v1.TaskState) string { return strings.TrimPrefix(s.String(), "TASK_") }
 
-// terminal returns whether a state is a task's last.
-func terminal(s v1.TaskState) bool {
+// isTerminal reports whether s is a terminal task state.
+func isTerminal(s v1.TaskState) bool {
 	switch s {
 	case v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FAILED, v1.TaskState_TASK_KILLED, v1.TaskState_TASK_ERROR,
 		v1.TaskState_TASK_LOST, v1.TaskState_TASK_DROPPED, v1.TaskState_TASK_GONE, v1.TaskState_TASK_GONE_BY_OPERATOR:

@@ -1,6 +1,6 @@
 package cli
 
-// How numbers, names and reasons are written for people.
+// Unit tests for the helpers that format and parse user-facing text.
 
 import (
 	"strings"
@@ -10,6 +10,8 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
+// TestShortage checks the explanations for why no agent fits a task. Inactive agents and other
+// roles' reservations must not count.
 func TestShortage(t *testing.T) {
 	scalarOf := func(name string, v float64, role string) *v1.Resource {
 		return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &v}, Role: &role}
@@ -24,19 +26,20 @@ func TestShortage(t *testing.T) {
 		}
 	}
 	small, large := agent("small", 2, 1024, 0, 0), agent("large", 8, 16384, 7.5, 1024)
-	away := agent("away", 64, 65536, 0, 0)
-	away.Active = new(bool)
+	inactive := agent("away", 64, 65536, 0, 0)
+	inactive.Active = new(bool)
 	for _, tc := range []struct {
 		cpus, mem float64
 		agents    []*master.Response_GetAgents_Agent
 		want      string
 	}{
 		{1, 64, nil, "no agent is registered: `sudo mezzo token agent` on a master prints the command that adds one"},
-		{1, 64, []*master.Response_GetAgents_Agent{away}, "no agent is available for offers: `mezzo agents` shows their states"},
-		{64, 64, []*master.Response_GetAgents_Agent{small, large, away}, "no agent fits cpus:64: the largest is large with cpus:8"},
+		{1, 64, []*master.Response_GetAgents_Agent{inactive}, "no agent is available for offers: `mezzo agents` shows their states"},
+		{64, 64, []*master.Response_GetAgents_Agent{small, large, inactive}, "no agent fits cpus:64: the largest is large with cpus:8"},
 		{1, 99999, []*master.Response_GetAgents_Agent{small, large}, "no agent fits mem:97.7GiB: the largest is large with mem:16GiB"},
 		{4, 64, []*master.Response_GetAgents_Agent{small, large}, "no agent has cpus:4 free: the most is cpus:2 on small"},
-		{2, 2048, []*master.Response_GetAgents_Agent{small, large}, "no agent has cpus:2 mem:2GiB free at the same time, or other frameworks are served first"},
+		{2, 2048, []*master.Response_GetAgents_Agent{small, large},
+			"no agent has cpus:2 mem:2GiB free at the same time, or other frameworks are served first"},
 	} {
 		if got, _ := shortage(map[string]float64{"cpus": tc.cpus, "mem": tc.mem}, "*", false, tc.agents); got != tc.want {
 			t.Errorf("cpus %v, mem %v:\n got %s\nwant %s", tc.cpus, tc.mem, got, tc.want)
@@ -44,6 +47,7 @@ func TestShortage(t *testing.T) {
 	}
 }
 
+// TestTaskName checks the default task name that is derived from an image or a command.
 func TestTaskName(t *testing.T) {
 	for _, tc := range []struct{ image, command, want string }{
 		{"busybox", "", "busybox"},
@@ -62,6 +66,8 @@ func TestTaskName(t *testing.T) {
 	}
 }
 
+// TestTable checks that tables align wide and combining characters and replace control characters,
+// and that clip counts terminal columns.
 func TestTable(t *testing.T) {
 	var b strings.Builder
 	w := newTable(&b, "TASK", "STATE", "AGE")
@@ -74,13 +80,15 @@ func TestTable(t *testing.T) {
 	if got := b.String(); got != want {
 		t.Errorf("table\n%q, want\n%q", got, want)
 	}
-	for most, want := range map[int]string{9: "名前ab", 5: "名前a", 3: "名", 0: ""} {
-		if got := clip("名前ab", most); got != want {
-			t.Errorf("clip to %d = %q, want %q", most, got, want)
+	for limit, want := range map[int]string{9: "名前ab", 5: "名前a", 3: "名", 0: ""} {
+		if got := clip("名前ab", limit); got != want {
+			t.Errorf("clip to %d = %q, want %q", limit, got, want)
 		}
 	}
 }
 
+// TestLines checks that jsonLines handles lines that span writes, empty lines, invalid UTF-8,
+// overlong lines and a missing final newline.
 func TestLines(t *testing.T) {
 	var b strings.Builder
 	l := jsonLines("stdout", &b)
@@ -99,8 +107,11 @@ func TestLines(t *testing.T) {
 	}
 }
 
+// TestUnits checks that parseMiB converts unit suffixes to MiB.
 func TestUnits(t *testing.T) {
-	for text, want := range map[string]float64{"64": 64, "64MiB": 64, "64m": 64, "1.5GiB": 1536, "1g": 1024, "512K": 0.5, "1T": 1 << 20, "1048576B": 1} {
+	for text, want := range map[string]float64{
+		"64": 64, "64MiB": 64, "64m": 64, "1.5GiB": 1536, "1g": 1024, "512K": 0.5, "1T": 1 << 20, "1048576B": 1,
+	} {
 		if got, err := parseMiB("--mem", text); err != nil || got != want {
 			t.Errorf("parseMiB(%q) = %v, %v", text, got, err)
 		}

@@ -10,16 +10,18 @@ import (
 	"time"
 )
 
-// An agent may be compromised, so it never gets the user's own token. It gets one that is valid nowhere else.
+// An agent could be compromised, so it never receives the user's own token. Instead, the session
+// asks a master for a token that is valid only on that agent.
 
 // agentToken is a token for one agent.
 type agentToken struct {
 	text    string
-	renewAt time.Time // half way to its end
+	renewAt time.Time // halfway through the token's lifetime
 }
 
-// toAgent sends a request to an agent of a cluster with certificates.
-func (s *session) toAgent(r *http.Request, now time.Time) (*http.Response, error) {
+// sendToAgent sends r to an agent of a TLS cluster, through the agent's local socket if possible,
+// and otherwise over TLS with an agent token. It modifies r.
+func (s *session) sendToAgent(r *http.Request, now time.Time) (*http.Response, error) {
 	if s.hasSocket(r) {
 		return s.local.transport.RoundTrip(r)
 	}
@@ -33,31 +35,31 @@ func (s *session) toAgent(r *http.Request, now time.Time) (*http.Response, error
 	r.URL.Scheme = "https"
 	resp, err := s.secure.agents.RoundTrip(r)
 	if err == nil {
-		resp.Header.Del("Location") // or the agent could make this user send the request to a master
+		resp.Header.Del("Location") // otherwise the agent could redirect the request to a master, with the user's token
 	}
 	return resp, err
 }
 
 // tokenFor returns a token for the agent at host. If no fresh token is cached, it asks the masters in turn.
 func (s *session) tokenFor(ctx context.Context, host string, now time.Time) (text string, err error) {
-	if known, ok := s.agents.Load(host); ok && now.Before(known.(agentToken).renewAt) {
-		return known.(agentToken).text, nil
+	if cached, ok := s.agentTokens.Load(host); ok && now.Before(cached.(agentToken).renewAt) {
+		return cached.(agentToken).text, nil
 	}
 	masters := s.Masters
-	if last := s.answered.Load(); last != nil {
+	if last := s.lastMaster.Load(); last != nil {
 		masters = append([]string{*last}, masters...)
 	}
 	for _, master := range masters {
 		var expires time.Time
-		if text, expires, err = s.askToken(ctx, master, host); err == nil {
-			s.agents.Store(host, agentToken{text, now.Add(expires.Sub(now) / 2)})
+		if text, expires, err = s.requestToken(ctx, master, host); err == nil {
+			s.agentTokens.Store(host, agentToken{text, now.Add(expires.Sub(now) / 2)})
 			break
 		}
 	}
 	return text, err
 }
 
-func (s *session) askToken(ctx context.Context, master, host string) (text string, expires time.Time, err error) {
+func (s *session) requestToken(ctx context.Context, master, host string) (text string, expires time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+master+"/login/agent?host="+url.QueryEscape(host), nil)

@@ -1,5 +1,5 @@
-// Package login keeps the logins of a user on this machine, and sends the right one with each
-// request of the command line.
+// Package login stores a user's credentials on the local machine (Store), and adds the right ones
+// to each request that a mezzo command sends (Transport).
 //
 // A login belongs to a cluster. If the cluster has certificates, the login is a token that expires, plus the
 // certificate of the cluster's authority. Only masters get that token; each agent gets a separate one that is

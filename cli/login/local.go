@@ -13,17 +13,18 @@ import (
 const (
 	// renewBefore is how long before its expiry a token from a local socket is replaced.
 	renewBefore = time.Hour
-	// localTimeout bounds the request for such a token.
+	// localTimeout bounds a request for such a token, or for an agent token.
 	localTimeout = 10 * time.Second
 )
 
-// sockets connect to servers on this machine that trust this user.
+// sockets connects to masters and agents on this machine through their unix sockets, where a trusted
+// user such as root needs no login (see package access/socket).
 type sockets struct {
 	find      func(ctx context.Context, address string) string
 	transport *http.Transport
 
 	mu    sync.Mutex
-	paths map[string]string // socket paths by address, as find returned them
+	paths map[string]string // cached results of find, by address
 }
 
 // path returns the socket of the server at an address, or "".
@@ -38,10 +39,10 @@ func (s *sockets) path(ctx context.Context, address string) string {
 	return path
 }
 
-// trusted returns a session that uses the unix socket of the server at address, or nil if this user can't use such
+// localSession returns a session that uses the unix socket of the server at address, or nil if this user can't use such
 // a socket. If the server is a master of a cluster with certificates, the session also gets a token for reaching
 // the other machines.
-func (t *Transport) trusted(ctx context.Context, address string) *session {
+func (t *Transport) localSession(ctx context.Context, address string) *session {
 	if t.Local == nil {
 		return nil
 	}
@@ -61,7 +62,7 @@ func (t *Transport) trusted(ctx context.Context, address string) *session {
 	}
 	resp, err := local.transport.RoundTrip(r)
 	if err != nil {
-		return nil // the server has ended, and left its socket
+		return nil // the socket is stale
 	}
 	defer resp.Body.Close()
 	var answer struct {
@@ -73,7 +74,7 @@ func (t *Transport) trusted(ctx context.Context, address string) *session {
 	if resp.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&answer) != nil {
 		return s // an agent, or a cluster without tokens
 	}
-	if secure, ok := t.trusting(answer.Authority); ok {
+	if secure, ok := t.newTLSTransports(answer.Authority); ok {
 		s.secure, s.Principal, s.Token, s.Expires = secure, answer.Principal, answer.Token, time.Unix(answer.Expires, 0)
 	}
 	return s

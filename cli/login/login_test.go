@@ -1,7 +1,7 @@
 package login_test
 
-// Goal: a stored login goes to its own cluster and to nobody else. Method: servers that tell
-// what they got, with and without TLS.
+// These tests check that credentials are sent only to the cluster that they belong to. They use
+// servers, with and without TLS, that echo the Authorization header.
 
 import (
 	"context"
@@ -22,6 +22,8 @@ import (
 	"mezzo/cli/login"
 )
 
+// echo returns a handler that responds with the request's Authorization header. It also issues agent
+// tokens of the form "TOKEN for HOST" at /login/agent, and redirects to a master at /redirect.
 func echo() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch header := r.Header.Get("Authorization"); r.URL.Path {
@@ -41,8 +43,11 @@ func address(s *httptest.Server) string {
 	return host
 }
 
+// TestTransport checks which credentials each kind of server receives, that the logins file is
+// private, and that logins can be replaced and removed.
 func TestTransport(t *testing.T) {
-	plain, agent, other, secure := httptest.NewServer(echo()), httptest.NewServer(echo()), httptest.NewServer(echo()), httptest.NewTLSServer(echo())
+	plain, agent, other, secure := httptest.NewServer(echo()), httptest.NewServer(echo()),
+		httptest.NewServer(echo()), httptest.NewTLSServer(echo())
 	for _, s := range []*httptest.Server{plain, agent, other, secure} {
 		t.Cleanup(s.Close)
 	}
@@ -59,19 +64,19 @@ func TestTransport(t *testing.T) {
 		}
 	}
 	if info, err := os.Stat(store.Path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the file is %v, %v", info.Mode(), err)
+		t.Errorf("logins file: mode %v, error %v; want mode 0600", info.Mode(), err)
 	}
 	for name, row := range map[string]struct {
 		at   time.Time
-		to   []string // one after the other
-		want string   // of the last answer, or of its error
+		to   []string // hosts to send requests to, in order
+		want string   // substring of the last response or error
 	}{
-		"a master gets the secret":            {now, []string{address(plain)}, "Basic YW5uOnM="},
-		"its agents don't":                    {now, []string{address(plain), address(agent)}, ""},
-		"another cluster gets nothing":        {now, []string{address(other)}, ""},
-		"a master with TLS gets the token":    {now, []string{address(secure)}, "Bearer t"},
-		"a server without our authority":      {now, []string{address(secure), address(other)}, "http: server gave HTTP response to HTTPS client"},
-		"a token that has expired is no help": {now.Add(2 * time.Hour), []string{address(secure)}, "run mezzo login again"},
+		"a master gets the secret":         {now, []string{address(plain)}, "Basic YW5uOnM="},
+		"an agent gets no secret":          {now, []string{address(plain), address(agent)}, ""},
+		"another cluster gets nothing":     {now, []string{address(other)}, ""},
+		"a master with TLS gets the token": {now, []string{address(secure)}, "Bearer t"},
+		"no fallback to plain HTTP":        {now, []string{address(secure), address(other)}, "http: server gave HTTP response to HTTPS client"},
+		"an expired token is an error":     {now.Add(2 * time.Hour), []string{address(secure)}, "run mezzo login again"},
 	} {
 		base := &http.Transport{TLSClientConfig: &tls.Config{}}
 		client := &http.Client{Transport: &login.Transport{Base: base, Store: store, Now: func() time.Time { return row.at }}}
@@ -94,15 +99,16 @@ func TestTransport(t *testing.T) {
 		}
 	}
 	if found, err := store.Remove([]string{address(plain)}); !found || err != nil {
-		t.Errorf("logged out: %v, %v", found, err)
+		t.Errorf("Remove() = %v, %v; want true, nil", found, err)
 	}
 	if all, err := store.All(); err != nil || len(all) != 1 {
-		t.Errorf("left are %d logins, %v", len(all), err)
+		t.Errorf("after Remove: %d logins, error %v; want 1", len(all), err)
 	}
 }
 
-// TestLocal: a user whom a master on this machine trusts needs no login, there and at the other
-// machines of the cluster.
+// TestLocal checks that a user with access to a local master's unix socket needs no stored login.
+// The transport gets a token through the socket, exchanges it for agent tokens, and renews it before
+// it expires.
 func TestLocal(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", path)
@@ -113,14 +119,16 @@ func TestLocal(t *testing.T) {
 	t.Cleanup(other.Close)
 	root := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: other.Certificate().Raw})
 	now := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
-	given := 0
+	issued := 0
 	master := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/login" {
 			echo().ServeHTTP(w, r)
 			return
 		}
-		given++
-		_ = json.NewEncoder(w).Encode(map[string]any{"principal": "root", "token": fmt.Sprint("t", given), "expires": now.Add(12 * time.Hour).Unix(), "authority": string(root)})
+		issued++
+		_ = json.NewEncoder(w).Encode(map[string]any{
+			"principal": "root", "token": fmt.Sprint("t", issued), "expires": now.Add(12 * time.Hour).Unix(), "authority": string(root),
+		})
 	})}
 	done := make(chan error, 1)
 	go func() { done <- master.Serve(l) }()
@@ -141,7 +149,7 @@ func TestLocal(t *testing.T) {
 		{0, "127.0.0.1:5050", "Bearer t1"},
 		{0, address(other), "Bearer t1 for 127.0.0.1"},
 		{0, address(other) + "/redirect", ""},                                   // an agent can't send the user to a master
-		{11*time.Hour + time.Minute, address(other), "Bearer t2 for 127.0.0.1"}, // the first ends soon
+		{11*time.Hour + time.Minute, address(other), "Bearer t2 for 127.0.0.1"}, // t1 is about to expire
 	} {
 		now = now.Add(row.after)
 		resp, err := client.Get("http://" + row.host)

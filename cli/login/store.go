@@ -13,7 +13,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Login is how a user logs in to one cluster.
+// Login holds a user's credentials for one cluster.
 type Login struct {
 	Masters   []string `json:"masters"` // "host:port", as the user named them
 	Principal string   `json:"principal"`
@@ -26,7 +26,7 @@ type Login struct {
 	Secret string `json:"secret,omitempty"`
 }
 
-// Store is the file with a user's logins. Nobody else can read it.
+// Store is the JSON file in which `mezzo login` saves a user's logins. Only its owner can read it.
 type Store struct{ Path string }
 
 // DefaultPath returns the path of the logins file: below $XDG_CONFIG_HOME if that is set, and otherwise below $HOME/.config.
@@ -61,7 +61,7 @@ func (s Store) All() ([]Login, error) {
 
 // Put stores a login. It replaces all stored logins that have a master in common with it.
 func (s Store) Put(l Login) error {
-	return s.change(l.Masters, func(rest []Login) []Login { return append(rest, l) })
+	return s.update(l.Masters, func(rest []Login) []Login { return append(rest, l) })
 }
 
 // Remove forgets the logins for these masters. It reports whether there was one.
@@ -70,16 +70,18 @@ func (s Store) Remove(masters []string) (found bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	found = slices.ContainsFunc(before, func(l Login) bool { return l.shares(masters) })
-	return found, s.change(masters, func(rest []Login) []Login { return rest })
+	found = slices.ContainsFunc(before, func(l Login) bool { return l.sharesMaster(masters) })
+	return found, s.update(masters, func(rest []Login) []Login { return rest })
 }
 
-func (s Store) change(masters []string, with func(rest []Login) []Login) error {
+// update removes the logins for the given masters, passes the remaining ones to edit, and replaces
+// the file with the result by renaming a temporary file.
+func (s Store) update(masters []string, edit func(rest []Login) []Login) error {
 	all, err := s.All()
 	if err != nil {
 		return err
 	}
-	text, err := json.MarshalIndent(file{with(slices.DeleteFunc(all, func(l Login) bool { return l.shares(masters) }))}, "", "  ")
+	text, err := json.MarshalIndent(file{edit(slices.DeleteFunc(all, func(l Login) bool { return l.sharesMaster(masters) }))}, "", "  ")
 	if err != nil {
 		return fmt.Errorf("store logins: %w", err)
 	}
@@ -95,6 +97,6 @@ func (s Store) change(masters []string, with func(rest []Login) []Login) error {
 	return nil
 }
 
-func (l *Login) shares(masters []string) bool {
+func (l *Login) sharesMaster(masters []string) bool {
 	return slices.ContainsFunc(l.Masters, func(m string) bool { return slices.Contains(masters, m) })
 }

@@ -15,8 +15,9 @@ import (
 	"mezzo/internal/preface"
 )
 
-// Transport sends requests with the stored login of their cluster, and by TLS if the cluster
-// has certificates. Requests to clusters without a login go out as they are.
+// Transport is the http.RoundTripper of the mezzo commands. Callers use plain http:// URLs.
+// Transport adds the user's credentials for the cluster, and switches to TLS if the cluster has
+// certificates. If there is no login for the cluster, it sends requests unchanged.
 type Transport struct {
 	Base  *http.Transport
 	Store Store
@@ -24,35 +25,38 @@ type Transport struct {
 	// Local returns the socket of the server at an address, "host:port", if that server runs on this
 	// machine and trusts this user; otherwise "". If Local is nil, there are no such sockets.
 	Local func(ctx context.Context, address string) string
-	// Master checks that the server of a TLS connection is a master. Agents have certificates of the
-	// same authority, and one that was taken over must not get what is meant for a master. If Master is
-	// nil, there is no such check.
+	// Master verifies that the server of a TLS connection is a master. Agents have certificates
+	// from the same authority, so without this check a compromised agent could pose as a master and
+	// obtain the user's token. If Master is nil, the check is skipped.
 	Master func(tls.ConnectionState) error
 
-	// first is true for the requests with which a user logs in. They accept the certificate that the master
-	// shows to everybody, which may be of the site's own authority. Later requests ask for that of the cluster.
-	first        bool
-	certificates []tls.Certificate // client certificates for the login, if first is true
+	// loggingIn is true for a transport created by Once. Such a transport accepts the master's
+	// default certificate, which may come from the organization's own CA. Other transports use ALPN
+	// to request the certificate from the cluster's CA.
+	loggingIn    bool
+	certificates []tls.Certificate // client certificates for the login, if loggingIn is true
 
 	mu      sync.Mutex
 	logins  []Login
-	read    bool     // Store has been read
+	loaded  bool     // Store has been read
 	cluster *session // login for the cluster that this process talks to; nil until one is used
 }
 
-// session is a login in use.
+// session is the login that a Transport is using, together with its connections and cached agent
+// tokens.
 type session struct {
 	Login
-	secure *secured // nil: plain HTTP
-	local  *sockets // set if a server on this machine trusts this user, who needs no login
+	secure *tlsTransports // nil: plain HTTP
+	local  *sockets       // set if a server on this machine trusts this user, who needs no login
 
-	answered atomic.Pointer[string] // address of the master that answered last; nil: none has
-	agents   sync.Map               // host → agentToken
+	lastMaster  atomic.Pointer[string] // address of the master that answered last; nil: none has
+	agentTokens sync.Map               // host → agentToken
 }
 
-// secured has the TLS transports for a cluster's agents and masters.
-type secured struct{ agents, masters *http.Transport }
+// tlsTransports has the TLS transports for a cluster's agents and masters.
+type tlsTransports struct{ agents, masters *http.Transport }
 
+// toMaster is the context key that ToMaster sets.
 type toMaster struct{}
 
 // ToMaster returns a context that marks requests as meant for a master. Over TLS, Transport then verifies the
@@ -68,18 +72,19 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if s == nil {
 		return t.Base.RoundTrip(r)
 	}
-	named := slices.Contains(s.Masters, r.URL.Host)
-	// Only masters redirect, and only to the one that leads.
-	master := named || r.Response != nil || r.Context().Value(toMaster{}) != nil || r.URL.Path == "/api/v1/scheduler"
+	listed := slices.Contains(s.Masters, r.URL.Host)
+	// r.Response is set after a redirect. Only masters redirect, and only to the leader
+	// (sendToAgent drops redirects from agents).
+	master := listed || r.Response != nil || r.Context().Value(toMaster{}) != nil || r.URL.Path == "/api/v1/scheduler"
 	r = r.Clone(r.Context())
 	if s.secure != nil && !master {
-		return s.toAgent(r, t.Now())
+		return s.sendToAgent(r, t.Now())
 	}
 	switch {
 	case r.Header.Get("Authorization") != "":
 	case s.Token != "" && s.secure != nil:
 		r.Header.Set("Authorization", "Bearer "+s.Token)
-	case s.Secret != "" && named:
+	case s.Secret != "" && listed:
 		r.SetBasicAuth(s.Principal, s.Secret)
 	}
 	if s.secure == nil && !s.hasSocket(r) {
@@ -87,7 +92,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	resp, err := s.toMaster(r)
 	if err == nil {
-		s.answered.Store(&r.URL.Host)
+		s.lastMaster.Store(&r.URL.Host)
 	}
 	return resp, err
 }
@@ -106,22 +111,25 @@ func (s *session) toMaster(r *http.Request) (*http.Response, error) {
 	return s.secure.masters.RoundTrip(r)
 }
 
-// session returns the session to use for host, or nil if there is no login for it. A process talks to only one
-// cluster, so the first session is reused for all later hosts. With TLS, those hosts must have a certificate of
-// the cluster. Without TLS, only the masters that the login lists get the secret.
+// session returns the session to use for host, or nil if there is no login for it. It prefers a
+// stored login, then a local socket, then the login that `mezzo local` created.
+//
+// A process talks to only one cluster, so the first session is reused for all later hosts. With TLS,
+// those hosts must have a certificate from the cluster's CA. Without TLS, only the masters that the
+// login lists get the secret.
 func (t *Transport) session(ctx context.Context, host string) (*session, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.read {
+	if !t.loaded {
 		var err error
 		if t.logins, err = t.Store.All(); err != nil {
 			return nil, err
 		}
-		t.read = true
+		t.loaded = true
 	}
 	if s := t.cluster; s != nil {
 		if s.local != nil && s.Token != "" && t.Now().After(s.Expires.Add(-renewBefore)) {
-			if next := t.trusted(ctx, s.Masters[0]); next != nil {
+			if next := t.localSession(ctx, s.Masters[0]); next != nil {
 				t.cluster = next
 			}
 		}
@@ -130,7 +138,7 @@ func (t *Transport) session(ctx context.Context, host string) (*session, error) 
 	i := slices.IndexFunc(t.logins, func(l Login) bool { return slices.Contains(l.Masters, host) })
 	expired := i >= 0 && t.logins[i].Token != "" && t.Now().After(t.logins[i].Expires)
 	if i < 0 || expired {
-		if t.cluster = t.trusted(ctx, host); t.cluster != nil {
+		if t.cluster = t.localSession(ctx, host); t.cluster != nil {
 			return t.cluster, nil
 		}
 	}
@@ -147,7 +155,7 @@ func (t *Transport) session(ctx context.Context, host string) (*session, error) 
 	s := &session{Login: t.logins[i]}
 	if s.Authority != "" {
 		var ok bool
-		if s.secure, ok = t.trusting(s.Authority); !ok {
+		if s.secure, ok = t.newTLSTransports(s.Authority); !ok {
 			return nil, fmt.Errorf("%s has a damaged certificate; log in again: %w", t.Store.Path, errs.Corrupt)
 		}
 	}
@@ -155,16 +163,16 @@ func (t *Transport) session(ctx context.Context, host string) (*session, error) 
 	return s, nil
 }
 
-// trusting returns transports that accept servers whose certificate was signed by authority, a certificate in PEM.
+// newTLSTransports returns transports that accept servers whose certificate was signed by authority, a certificate in PEM.
 // It returns false if authority can't be parsed.
-func (t *Transport) trusting(authority string) (*secured, bool) {
+func (t *Transport) newTLSTransports(authority string) (*tlsTransports, bool) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM([]byte(authority)) {
 		return nil, false
 	}
-	s := &secured{t.Base.Clone(), t.Base.Clone()}
+	s := &tlsTransports{t.Base.Clone(), t.Base.Clone()}
 	s.agents.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12, Certificates: t.certificates}
-	if !t.first {
+	if !t.loggingIn {
 		s.agents.TLSClientConfig.NextProtos = preface.ClusterProtocols()
 	}
 	s.masters.TLSClientConfig = s.agents.TLSClientConfig.Clone()
@@ -177,6 +185,6 @@ func (t *Transport) trusting(authority string) (*secured, bool) {
 func Once(l Login, master func(tls.ConnectionState) error, certificates ...tls.Certificate) http.RoundTripper {
 	return &Transport{
 		Base: http.DefaultTransport.(*http.Transport).Clone(), Now: time.Now, Master: master,
-		first: true, certificates: certificates, logins: []Login{l}, read: true,
+		loggingIn: true, certificates: certificates, logins: []Login{l}, loaded: true,
 	}
 }
