@@ -1,14 +1,16 @@
 package paxos
 
+// This file implements the acceptor's side of Paxos: how a replica answers Prepare and Accept.
+
 import (
 	"cmp"
 	"maps"
 	"slices"
 )
 
-// mayPromise reports whether this replica may promise a ballot to the sender of m. It may not while
-// another replica may hold a lease from it: that one relies on being the only leader until then. A
-// leader itself refuses others as long as it can still be certain to lead.
+// mayPromise reports whether this replica may promise a ballot to the sender of m. It must not while
+// another replica may hold a lease from it, because the lease holder relies on being the only
+// leader. A leader refuses other candidates as long as it is in contact with a quorum.
 func (c *Core) mayPromise(m Message) bool {
 	if c.role == leading && m.From != c.cfg.ID {
 		return c.now >= c.contactEnd()
@@ -16,9 +18,10 @@ func (c *Core) mayPromise(m Message) bool {
 	return c.now >= c.leaseEnd || m.From == c.leader
 }
 
-// promise answers Prepare. After the promise this replica ignores all lower ballots, so the entries
-// in the answer are all that lower ballots can ever have got accepted here.
-func (c *Core) promise(m Message) {
+// handlePrepare answers a Prepare with a Promise or a Nack, or ignores it during another replica's
+// lease. After the promise this replica rejects all lower ballots, so no lower ballot can add to the
+// accepted entries that the Promise reports.
+func (c *Core) handlePrepare(m Message) {
 	if m.Ballot < c.state.Promised {
 		c.send(m.Addr, Message{Type: Nack, Ballot: c.state.Promised})
 		return
@@ -27,7 +30,7 @@ func (c *Core) promise(m Message) {
 		return
 	}
 	if m.Ballot > c.state.Promised {
-		c.raise(m.Ballot)
+		c.raisePromise(m.Ballot)
 		c.unsaved = true
 		// Give the candidate time to win, as Raft does. A competitor with a higher ballot would end its
 		// term as soon as it begins.
@@ -36,38 +39,38 @@ func (c *Core) promise(m Message) {
 	c.sendAfterSave(m.Addr, Message{Type: Promise, Ballot: m.Ballot, Entries: c.accepted.sorted()})
 }
 
-// raise sets the promised ballot, which ends this replica's attempt at a lower one. The caller must
-// make sure that the promise is saved before anybody relies on it: as part of the state, or by an
-// entry of that ballot.
-func (c *Core) raise(b Ballot) {
+// raisePromise sets the promised ballot to b, and aborts this replica's attempt to lead at a lower
+// ballot. The caller must make sure that the promise is saved before another replica relies on it,
+// either as part of the state or implicitly, by saving an entry with that ballot.
+func (c *Core) raisePromise(b Ballot) {
 	c.state.Promised = b
 	c.highestBallot = max(c.highestBallot, b)
 	if c.role != follower && c.ballot < b {
-		c.follow()
+		c.becomeFollower()
 	}
 }
 
-// accept answers Accept: it stores the entries, if there are any, follows the sender as the leader,
-// and renews the lease.
-func (c *Core) accept(m Message) {
+// handleAccept stores the entries of an Accept, if there are any, follows the sender as the leader,
+// renews its lease and replies.
+func (c *Core) handleAccept(m Message) {
 	if m.Ballot < c.state.Promised {
 		c.send(m.Addr, Message{Type: Nack, Ballot: c.state.Promised})
 		return
 	}
-	// The promise is not saved for itself. An entry saves it too, and a heartbeat's answer promises
-	// nothing.
+	// The state need not be saved here: a saved entry implies the promise, and the answer to a
+	// heartbeat promises nothing.
 	if m.Ballot > c.state.Promised {
-		c.raise(m.Ballot)
+		c.raisePromise(m.Ballot)
 	}
 	if c.run.ballot != m.Ballot {
 		c.run.ballot, c.run.low, c.run.high = m.Ballot, 0, 0
 	}
 	if c.role == preVoting {
-		c.follow()
+		c.becomeFollower()
 	}
-	c.leader, c.leaderAddr, c.elections, c.graced = m.From, m.Addr, 0, false
-	c.leaseEnd, c.early = c.now+c.cfg.LeaseTicks, candidacy{}
-	c.electionAt = c.leaseEnd + c.turn()
+	c.leader, c.leaderAddr, c.elections, c.graceUsed = m.From, m.Addr, 0, false
+	c.leaseEnd, c.deferredPreVote = c.now+c.cfg.LeaseTicks, candidacy{}
+	c.electionAt = c.leaseEnd + c.electionDelay()
 	reply := Message{Type: Accepted, Ballot: m.Ballot, Stamp: m.Stamp}
 	if len(m.Entries) == 0 {
 		c.send(m.Addr, reply)
@@ -78,6 +81,7 @@ func (c *Core) accept(m Message) {
 		reply.Gap, reply.High = true, c.run.high
 		c.send(m.Addr, reply)
 	}
+	// The leader's Chosen applies only to entries that were received from this leader.
 	if c.run.low <= c.state.Chosen {
 		for end := min(m.Chosen, c.run.high); c.state.Chosen < end; {
 			c.apply(c.accepted.entries[c.state.Chosen])
@@ -86,17 +90,18 @@ func (c *Core) accept(m Message) {
 	c.fetchIfBehind(m)
 }
 
-// extendRun stores the entries of an Accept and adds them to the run. It returns false, and the
-// leader has to send again, if entries between the run and these are missing, or if this replica is
-// so far behind that it must not take more.
+// extendRun stores the entries of an Accept and adds them to c.run, the contiguous range of
+// positions received from the current leader. It returns false if there is a gap between the run and
+// the new entries, or if this replica is too far behind to buffer more. The leader must then resend
+// them.
 //
-// A run may start again behind a gap if the leader knows everything in the gap to be chosen. That is
-// how a replica that was away accepts new entries at once, and fetches the old ones meanwhile.
+// The run may restart after a gap if the leader knows that every position in the gap is chosen. This
+// lets a replica that was offline accept new entries at once while it fetches the old ones.
 func (c *Core) extendRun(m Message) bool {
 	switch {
 	case m.Low <= c.run.high && c.run.high > 0:
 		if m.Low < c.run.low {
-			return true // an old message, from before the run started again
+			return true // a stale message, from before the run restarted
 		}
 	case m.Low > m.Chosen:
 		return false
@@ -106,7 +111,7 @@ func (c *Core) extendRun(m Message) bool {
 	for i, e := range m.Entries {
 		switch {
 		case e.Position != m.Low+uint64(i) || e.Ballot != m.Ballot:
-			return false // no replica sends that
+			return false // malformed message
 		case e.Position < c.run.high:
 			continue
 		case c.accepted.bytes > 2*c.cfg.WindowBytes, e.Position >= c.state.Chosen+maxAhead:
@@ -121,7 +126,7 @@ func (c *Core) extendRun(m Message) bool {
 	return true
 }
 
-// entrySet has at most one entry for each position.
+// entrySet contains at most one entry for each position.
 type entrySet struct {
 	entries map[uint64]Entry // by position
 	bytes   int              // total size of all Data
@@ -129,7 +134,7 @@ type entrySet struct {
 
 func newEntrySet() entrySet { return entrySet{entries: map[uint64]Entry{}} }
 
-// put adds an entry, in place of the one at its position.
+// put adds e, replacing any entry at the same position.
 func (s *entrySet) put(e Entry) {
 	s.bytes += len(e.Data) - len(s.entries[e.Position].Data)
 	s.entries[e.Position] = e
@@ -140,7 +145,7 @@ func (s *entrySet) remove(position uint64) {
 	delete(s.entries, position)
 }
 
-// sorted returns the entries by position.
+// sorted returns the entries ordered by position.
 func (s *entrySet) sorted() []Entry {
 	return slices.SortedFunc(maps.Values(s.entries), func(a, b Entry) int { return cmp.Compare(a.Position, b.Position) })
 }

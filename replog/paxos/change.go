@@ -1,5 +1,8 @@
 package paxos
 
+// This file implements membership changes. The leader tracks learners (replicas that copy the log
+// but do not vote), promotes them to voters, and removes voters.
+
 import (
 	"errors"
 	"fmt"
@@ -7,9 +10,9 @@ import (
 	"strings"
 )
 
-// heardLearner registers the sender of m as a learner, if this replica leads and the sender has no
-// vote at its address.
-func (c *Core) heardLearner(m Message) {
+// recordLearner adds or refreshes the sender of m as a learner. It does nothing if this replica is
+// not the leader, or if the sender is already a voter at that address.
+func (c *Core) recordLearner(m Message) {
 	if n, _ := c.state.Members.Find(m.From); c.role != leading || n.Addr == m.Addr {
 		return
 	}
@@ -25,19 +28,20 @@ func (c *Core) heardLearner(m Message) {
 	l.addr, l.heardAt, l.chosen = m.Addr, c.now, m.Chosen
 }
 
-// tendLearners sends learners the end of the log, and gives them a vote when they may have one.
+// manageLearners sends heartbeats to the learners, promotes those that are ready to vote, and
+// updates the addresses of voters that have moved. The leader calls it every heartbeatTicks.
 //
-// If a new replica answers at the address of a silent voter, that voter has lost its disk. The old
-// vote is removed first: otherwise a quorum from before and one from after the change might have no
-// replica in common.
+// If a new replica answers at the address of an unresponsive voter, that voter has lost its disk.
+// The old voter is removed first, because otherwise a quorum from before the change and a quorum
+// from after it might have no replica in common.
 //
-// Four voters survive no more losses than three, and two survive none. So an odd number of voters
-// grows by two at once, unless the configuration asks for an even one. A lone master never depends
-// on a second one that came and left.
-func (c *Core) tendLearners() {
+// Four voters tolerate no more failures than three, and two tolerate none. So an odd number of
+// voters grows only when two learners are ready, or when one more voter completes Config.Voters.
+// This keeps a lone master from depending on a second master that joined briefly and left.
+func (c *Core) manageLearners() {
 	c.learners = slices.DeleteFunc(c.learners, func(l learner) bool { return l.heardAt+staleTicks < c.now })
 	if me, _ := c.state.Members.Find(c.cfg.ID); me.Addr != c.cfg.Addr {
-		_ = c.change(c.state.Members.moved(c.cfg.ID, c.cfg.Addr))
+		_ = c.proposeMembership(c.state.Members.withAddr(c.cfg.ID, c.cfg.Addr))
 	}
 	ready := 0
 	for _, l := range c.learners {
@@ -49,21 +53,21 @@ func (c *Core) tendLearners() {
 	grow := members%2 == 0 || members+1 == c.cfg.Voters || ready > 1
 	for _, l := range c.learners {
 		c.heartbeat(l.addr)
-		at, taken := c.state.Members.At(l.addr)
+		occupant, taken := c.state.Members.At(l.addr)
 		_, member := c.state.Members.Find(l.id)
 		switch { // a change that is refused now is tried again at the next heartbeat
-		case taken && at.ID != l.id && c.lives(at.ID): // a late message of the disk that was there before
-		case taken && at.ID != l.id:
-			_ = c.change(c.state.Members.without(at.ID))
+		case taken && occupant.ID != l.id && c.isAlive(occupant.ID): // a stale message from the previous disk at this address
+		case taken && occupant.ID != l.id:
+			_ = c.proposeMembership(c.state.Members.without(occupant.ID))
 		case member && !taken:
-			_ = c.change(c.state.Members.moved(l.id, l.addr))
+			_ = c.proposeMembership(c.state.Members.withAddr(l.id, l.addr))
 		case !member && grow:
 			_ = c.Add(l.addr)
 		}
 	}
 }
 
-// Errors of changes of the members.
+// Errors returned by membership changes.
 var (
 	ErrNotLeading = errors.New("this replica does not lead")
 	ErrChanging   = errors.New("another change is under way")
@@ -71,8 +75,8 @@ var (
 	ErrLimit      = errors.New("not possible with so many members")
 )
 
-// Add proposes to give the learner at an address a vote. The leader's Config.Peers must name it,
-// and it must have stayed for a while and know nearly all chosen entries.
+// Add proposes to promote the learner at addr to a voter. The learner must be in the leader's
+// Config.Peers, must have been in contact for trialTicks, and must have nearly caught up.
 //
 // Errors: ErrNotLeading, ErrChanging, ErrUnknown, ErrLimit.
 func (c *Core) Add(addr string) error {
@@ -83,7 +87,7 @@ func (c *Core) Add(addr string) error {
 	if err := c.mayVote(c.learners[i]); err != nil {
 		return err
 	}
-	return c.change(c.state.Members.with(c.learners[i].id, addr))
+	return c.proposeMembership(c.state.Members.with(c.learners[i].id, addr))
 }
 
 // mayVote returns nil if a learner can get a vote now, or else the reason why not. Any program that
@@ -116,21 +120,21 @@ func (c *Core) Remove(addr string) error {
 		return fmt.Errorf("remove %q, which is not a member: %w", addr, ErrUnknown)
 	case len(c.state.Members.Members) == 1:
 		return fmt.Errorf("remove %q, the only member: %w", addr, ErrLimit)
-	case c.lives(m.ID) && slices.Contains(c.cfg.Peers, addr):
+	case c.isAlive(m.ID) && slices.Contains(c.cfg.Peers, addr):
 		return fmt.Errorf("remove %q, which runs and is one of the leader's peers, so it would be added again: %w",
 			addr, ErrLimit)
 	}
-	return c.change(c.state.Members.without(m.ID))
+	return c.proposeMembership(c.state.Members.without(m.ID))
 }
 
-// lives reports whether a voter has answered not long ago.
-func (c *Core) lives(id ID) bool {
-	return slices.ContainsFunc(c.voters, func(v *voter) bool { return v.ID == id && v.answered+staleTicks >= c.now })
+// isAlive reports whether the voter has answered within the last staleTicks.
+func (c *Core) isAlive(id ID) bool {
+	return slices.ContainsFunc(c.voters, func(v *voter) bool { return v.ID == id && v.ackedTick+staleTicks >= c.now })
 }
 
-// change proposes a membership. It must differ from the current one in one voter at most, so that
-// each quorum of the one has a voter in common with each quorum of the other.
-func (c *Core) change(m Membership) error {
+// proposeMembership proposes m as the new membership. It must differ from the current membership by
+// at most one voter, so that every old quorum overlaps every new quorum.
+func (c *Core) proposeMembership(m Membership) error {
 	if b, _ := c.Elected(); b == 0 {
 		return ErrNotLeading
 	}
@@ -140,17 +144,17 @@ func (c *Core) change(m Membership) error {
 	return nil
 }
 
-// continueWithMembers lets a leader go on after a change of the members was chosen. It stops leading
-// if it is no longer a voter, or if the change was proposed by an earlier leader: behind it the new
-// voters may have accepted entries that are not in the promises of the old ones, so there has to be
-// another election.
+// continueWithMembers updates the leader's voters after a membership change was chosen. The leader
+// steps down if it is no longer a voter. It also steps down if an earlier leader proposed the
+// change: the new voters may have accepted later entries that the old voters' promises did not
+// report, so a new election is needed.
 func (c *Core) continueWithMembers() {
 	c.changing = false
 	if _, ok := c.state.Members.Find(c.cfg.ID); !ok || c.state.Chosen <= c.start {
 		for _, v := range c.voters {
 			c.send(v.Addr, Message{Type: Resign, Ballot: c.ballot})
 		}
-		c.follow()
+		c.becomeFollower()
 		if ok {
 			c.electionAt = c.now + 1
 		}
@@ -158,7 +162,7 @@ func (c *Core) continueWithMembers() {
 	}
 	var voters []*voter
 	for _, m := range c.state.Members.Members {
-		m = c.located(m)
+		m = c.withCurrentAddr(m)
 		i := slices.IndexFunc(c.voters, func(v *voter) bool { return v.ID == m.ID })
 		if i >= 0 {
 			c.voters[i].Member = m

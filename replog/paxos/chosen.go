@@ -1,5 +1,8 @@
 package paxos
 
+// This file applies chosen entries to the replica's state, and lets a replica that has fallen
+// behind fetch them from another replica.
+
 import "encoding/binary"
 
 // apply records that e is chosen. It must be the entry at state.Chosen: entries take effect in
@@ -24,7 +27,7 @@ func (c *Core) apply(e Entry) {
 // TruncateTo returns the Data of a Truncate entry that removes all positions below the given one.
 func TruncateTo(position uint64) []byte { return binary.BigEndian.AppendUint64(nil, position) }
 
-// ParseTruncate reads what TruncateTo wrote.
+// ParseTruncate decodes the result of TruncateTo. It returns false if b is malformed.
 func ParseTruncate(b []byte) (uint64, bool) {
 	if len(b) != 8 {
 		return 0, false
@@ -32,8 +35,8 @@ func ParseTruncate(b []byte) (uint64, bool) {
 	return binary.BigEndian.Uint64(b), true
 }
 
-// adopt replaces the voters, unless m is older than what this replica knows. A leader goes on with
-// the new voters if it can; a candidate starts again, since its promises came from the old ones.
+// adopt switches to membership m if it is newer than the current one. A leader continues with the
+// new voters if it can. A candidate starts over, because its promises came from the old voters.
 func (c *Core) adopt(m Membership) {
 	if m.Since <= c.state.Members.Since && len(c.state.Members.Members) > 0 {
 		return
@@ -42,7 +45,7 @@ func (c *Core) adopt(m Membership) {
 	if c.role == leading {
 		c.continueWithMembers()
 	} else if c.role != follower {
-		c.follow()
+		c.becomeFollower()
 	}
 }
 
@@ -55,11 +58,13 @@ func (c *Core) fetchIfBehind(m Message) {
 	c.sendAfterSave(m.Addr, Message{Type: Fetch, Low: c.state.Chosen})
 }
 
-// learn handles Chosen, the answer to Fetch. Chosen entries are stored as they are, with the ballot
-// at which they were chosen. That may be lower than the ballot of the entry that they replace on
-// disk and that implied a promise, so the state, which contains the promise, is saved with them.
-func (c *Core) learn(m Message) {
-	if m.Begin > c.state.Chosen { // the positions between are truncated on the sender, so they were chosen
+// handleChosen handles Chosen, the answer to Fetch.
+//
+// A fetched entry is stored with its original ballot. It may overwrite an entry with a higher ballot
+// that was the only record of a promise on disk. So the state, which contains the promise, is saved
+// together with the entries.
+func (c *Core) handleChosen(m Message) {
+	if m.Begin > c.state.Chosen { // the sender truncated the positions in between, so they were chosen
 		for p := range c.accepted.entries {
 			if p < m.Begin {
 				c.accepted.remove(p)
@@ -72,7 +77,7 @@ func (c *Core) learn(m Message) {
 	}
 	for i, e := range m.Entries {
 		if e.Position != m.Low+uint64(i) {
-			return // no replica sends that
+			return // malformed message
 		}
 		if e.Position == c.state.Chosen {
 			c.out.Entries = append(c.out.Entries, e)
@@ -83,10 +88,10 @@ func (c *Core) learn(m Message) {
 	c.fetchDeadline = c.now
 	c.fetchIfBehind(m)
 	switch {
-	case c.role == preparing: // it may have waited for these entries
+	case c.role == preparing: // the candidate may have been waiting for these entries
 		c.electionAt = max(c.electionAt, c.now+resendTicks)
 		c.leadIfPromised()
-	case c.role == leading && c.state.Chosen > c.end: // another leader has gone on
-		c.follow()
+	case c.role == leading && c.state.Chosen > c.end: // another leader has extended the log
+		c.becomeFollower()
 	}
 }

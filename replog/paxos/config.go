@@ -1,20 +1,20 @@
 package paxos
 
-// Config is what a replica is started with. All times are in ticks, the unit of Core.Tick.
+// Config configures a replica's Core. All times are in ticks, the unit of Core.Tick.
 type Config struct {
 	ID   ID     // identifies the replica's disk; a new disk needs a new ID
 	Addr string // where other replicas reach this one
 	// Peers are the addresses of all replicas, including this one. Only they can get a vote.
 	Peers []string
-	// Voters is how many voters the ensemble is to have in the end. It must be the same on all
+	// Voters is the target number of voters in the ensemble. It must be the same on all
 	// replicas. Default: as many as there are Peers.
 	Voters int
-	// Bootstrap allows this replica to begin a new ensemble when all Peers are reachable and empty.
+	// Bootstrap allows this replica to create a new ensemble when all Peers are reachable and empty.
 	Bootstrap bool
-	Ensemble  ID     // the random ID for an ensemble that begins here
+	Ensemble  ID     // the random ID for an ensemble that this replica creates
 	Seed      uint64 // seed for the random delays between elections
 
-	// LeaseTicks is how long a voter that received a message of the leader promises nothing to
+	// LeaseTicks is how long a voter that received a message from the leader promises nothing to
 	// other candidates. Default 12.
 	LeaseTicks uint64
 	// BatchBytes is the size above which the leader splits entries over several messages. A single
@@ -40,12 +40,12 @@ func setDefault[T int | uint64](v *T, d T) {
 	}
 }
 
-// Times in ticks, beside Config.LeaseTicks.
+// Timing constants. The length of a lease is set in Config.LeaseTicks.
 const (
 	// skewTicks is how much earlier the leader's lease ends by its own clock than by the voters'
 	// clocks, because theirs may run faster.
 	skewTicks = 2
-	// heartbeatTicks is the longest time between two messages of the leader to a voter.
+	// heartbeatTicks is the longest time between two messages from the leader to a voter.
 	heartbeatTicks = 2
 	// turnTicks is the head start of each candidate over the next one, when the leader is gone.
 	turnTicks = 4
@@ -55,15 +55,15 @@ const (
 	helloTicks = 4
 	// staleTicks is the time after which a replica that sent nothing counts as gone.
 	staleTicks = 4 * helloTicks
-	// trialTicks is how long a learner must have stayed before it gets a vote.
+	// trialTicks is how long a learner must have been in contact before it gets a vote.
 	trialTicks = 2 * staleTicks
-	// graceTicks is the time that a replica which did not run for a while has to read what arrived
-	// meanwhile, before it concludes that the leader is silent.
+	// graceTicks is how long a replica that was paused gets to read its queued messages before it
+	// concludes that the leader has failed.
 	graceTicks = 4
-	// abandonLeases is how many further leases a leader stays one without an answer from a quorum,
-	// because the others may only be slow. It has no valid lease during that time.
+	// abandonLeases is how many further lease periods a leader waits for a quorum to answer before
+	// it steps down, in case the others are only slow. It has no valid lease during that time.
 	abandonLeases = 2
-	// maxDoublings limits how often the timeout of an election doubles after failed ones.
+	// maxDoublings caps the exponential backoff of the election timeout.
 	maxDoublings = 3
 )
 

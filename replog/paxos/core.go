@@ -8,7 +8,7 @@ import (
 	"mezzo/internal/assert"
 )
 
-// role is what a replica does beside accepting and learning.
+// role is a replica's stage on the way to leadership. Replicas accept entries in every role.
 type role uint8
 
 const (
@@ -19,17 +19,17 @@ const (
 )
 
 // Core is one replica's part of the protocol. It is not safe for concurrent use: one goroutine owns
-// it, calls its methods, and does what Ready returns after each of them.
+// it, calls its methods, and performs the work that Ready returns after each of them.
 type Core struct {
 	cfg Config     // the settings; SetPeers can replace Peers
 	rng *rand.Rand // draws the delays between elections; seeded by Config.Seed
 	now uint64     // the tick of the last call of Tick; it never decreases
-	out Ready      // what the next Ready returns, but for the fields that are taken from state
+	out Ready      // output for the next Ready, except for the fields that are taken from state
 
 	// Acceptor: what this replica has promised and accepted.
 
-	// state is the newest state. What is on disk may be older until the shell has saved the last
-	// Ready, and then only in ways that State allows.
+	// state is the newest state. The copy on disk may lag until the shell has saved the last Ready.
+	// After that it lags only as documented in State.
 	state State
 	// unsaved is set when the next Ready must contain state.
 	unsaved bool
@@ -50,23 +50,24 @@ type Core struct {
 
 	// Lease that this replica has granted as a voter.
 
-	// leader and leaderAddr are those of the replica that sent the last Accept, or of this one if it
-	// led after that.
+	// leader and leaderAddr identify the sender of the last Accept, or this replica if it has led
+	// since then.
 	leader     ID
 	leaderAddr string
 	// leaseEnd is the tick before which this replica promises nothing to anybody but leader.
 	leaseEnd uint64
-	// early is a PreVote that arrived shortly before leaseEnd, and is answered then. It is zero if there
-	// is none, or if the leader has renewed its lease since.
-	early candidacy
-	// graced is set when the election was delayed by graceTicks because this replica had not run.
-	// Only the next Accept resets it, so that a replica that is always slow still elects somebody.
-	graced bool
+	// deferredPreVote is a PreVote that arrived shortly before leaseEnd and will be answered at
+	// leaseEnd. It is zero if there is none, or if the leader has renewed its lease since.
+	deferredPreVote candidacy
+	// graceUsed is set when the election was delayed by graceTicks because this replica had been
+	// paused. Only the next Accept resets it, so that a replica that is always slow does not
+	// postpone elections forever.
+	graceUsed bool
 
 	// Catching up.
 
-	// fetchDeadline is the tick until which the answer to the last Fetch is awaited. No other Fetch
-	// is sent before.
+	// fetchDeadline is the tick at which the last Fetch times out. No other Fetch is sent until
+	// then.
 	fetchDeadline uint64
 
 	// Candidate and leader.
@@ -79,12 +80,12 @@ type Core struct {
 	// electionAt is the tick at which a replica that does not lead starts the next election, or
 	// gives up the current one and starts again.
 	electionAt uint64
-	// elections counts how often this replica sent Prepare since it last followed or became a
-	// leader. Each election has twice the time of the one before, so that slow replicas elect a
-	// leader in the end.
+	// elections counts the elections in which this replica sent Prepare since it last followed or
+	// became a leader. The timeout doubles with each one, so that slow replicas eventually elect a
+	// leader.
 	elections uint64
-	// endedBallot is the ballot of this replica's last term that has ended. What it proposed in
-	// that term below endedChosen was chosen by then. The fate of the rest is unknown.
+	// endedBallot is the ballot of this replica's last finished term. The entries that it proposed
+	// below endedChosen were chosen during that term. The outcome of the rest is unknown.
 	endedBallot Ballot
 	endedChosen uint64
 	// attempt is the current attempt to lead, or the term if it has succeeded. Followers have the zero
@@ -93,19 +94,19 @@ type Core struct {
 
 	// Joining an ensemble.
 
-	// emptyPeers are replicas that said Hello and belong to no ensemble, by address. If all Peers
-	// are among them, the first Peer begins an ensemble.
+	// emptyPeers are replicas that sent Hello and belong to no ensemble, by address. If all Peers
+	// are among them, the first Peer creates an ensemble.
 	emptyPeers map[string]emptyPeer
-	// foreignPeers has the tick at which each of Peers was last heard as part of an unrelated
-	// ensemble. If that is true for half of the voters, this replica has the wrong disk.
+	// foreignPeers maps the address of a peer to the tick at which it last sent a message as part of
+	// an unrelated ensemble. See inWrongEnsemble.
 	foreignPeers map[string]uint64
-	// replaced is set for ever when this replica learns that its ensemble was recovered without it.
-	// It then takes part in nothing any more.
+	// replaced is set permanently when this replica learns that its ensemble was recovered without
+	// it. The replica then stops taking part in the protocol.
 	replaced bool
 }
 
-// attempt is what a replica knows while it has one role at one ballot. Each new role begins with an
-// empty one, so that no answer to an earlier question can count for a later one.
+// attempt is the state of a replica in one role at one ballot. It is reset whenever the role
+// changes, so that a reply from an earlier phase cannot count for a later phase.
 type attempt struct {
 	role   role
 	ballot Ballot // of PreVote, Prepare and Accept; 0 for a follower
@@ -113,8 +114,8 @@ type attempt struct {
 
 	// voters are the current members, as this replica sees them.
 	voters []*voter
-	// reported has, while preparing, the entry with the highest ballot of each position that the
-	// promises contained.
+	// reported holds, for each position, the entry with the highest ballot in the promises received
+	// so far. It is used while preparing.
 	reported map[uint64]Entry
 
 	// The rest is used while leading.
@@ -124,33 +125,33 @@ type attempt struct {
 	confirmed bool
 	// end is the position of the next proposal.
 	end uint64
-	// start is the position at which the term begins: what is below was proposed by earlier
-	// leaders. The replica counts as elected once all of that is chosen and the term is confirmed.
+	// start is the position at which the term begins. Lower positions were inherited from earlier
+	// leaders. The replica counts as elected once they are all chosen and the term is confirmed.
 	// start ≤ end.
 	start uint64
-	// changing is set while a change of the members is proposed and not chosen. Nothing may be
-	// proposed behind it meanwhile, since other voters decide there.
+	// changing is set while a membership change is proposed but not yet chosen. Nothing may be
+	// proposed meanwhile, because later positions are decided by the new voters.
 	changing bool
-	// learners are the replicas without a vote that say Hello, and voters that moved to another
+	// learners are the replicas without a vote that send Hello, and voters that moved to another
 	// address.
 	learners []learner
 }
 
-// voter is what a candidate or leader knows of a voter, itself included.
+// voter tracks the progress of one voter for a candidate or leader, which also tracks itself.
 type voter struct {
 	Member
 	granted bool   // it answered the current PreVote or Prepare
 	chosen  uint64 // the Chosen of its last message
-	// [low, high) are the positions at which it has what this leader proposed on its disk. If low
-	// is not above Chosen, it counts for the positions up to high.
+	// [low, high) are the positions at which the voter has saved this leader's entries. If low
+	// is not above Chosen, the voter counts toward the quorum for the positions up to high.
 	low, high uint64
 	next      uint64 // first position that has yet to be sent, or sent again
 	movedAt   uint64 // tick at which high last grew, or next was set back to send again
 	sentAt    uint64 // tick of the last Accept
-	// answered is the tick at which the newest message was sent that it has answered. The leader's
-	// lease from this voter counts from there.
-	answered uint64
-	joinedAt uint64 // tick at which it became one of voters
+	// ackedTick is the tick at which the leader sent the newest message that this voter has
+	// answered. The lease from this voter is measured from that tick.
+	ackedTick uint64
+	joinedAt  uint64 // tick at which it became one of voters
 }
 
 // emptyPeer is a replica that has no ensemble yet.
@@ -163,15 +164,15 @@ type emptyPeer struct {
 type learner struct {
 	id      ID
 	addr    string
-	since   uint64 // tick since which it was never silent for more than staleTicks
+	since   uint64 // tick of its first message; starts over after a gap of more than staleTicks
 	heardAt uint64 // tick of its last message
 	chosen  uint64 // the Chosen of that message
 }
 
-// New returns the core of a replica that continues from what is on its disk: its state, and the
+// New returns the core of a replica, restored from the contents of its disk: the state, and the
 // entries from State.Chosen on. Both are zero for an empty disk.
 //
-// Errors: ErrMalformed if the state or the configuration is not possible.
+// Errors: ErrMalformed if the state or the configuration is invalid.
 func New(cfg Config, state State, entries []Entry) (*Core, error) {
 	cfg.setDefaults()
 	if cfg.ID == (ID{}) || !slices.Contains(cfg.Peers, cfg.Addr) || cfg.LeaseTicks <= skewTicks {
@@ -195,7 +196,7 @@ func New(cfg Config, state State, entries []Entry) (*Core, error) {
 	if !c.alone() { // before the restart it may have granted a lease that is still valid
 		c.leaseEnd = cfg.LeaseTicks
 	}
-	c.electionAt = c.leaseEnd + c.turn()
+	c.electionAt = c.leaseEnd + c.electionDelay()
 	if state.Ensemble == (ID{}) && cfg.Voters == 1 {
 		c.bootstrap()
 	}
@@ -208,21 +209,21 @@ func (c *Core) Tick(now uint64) {
 	if now <= c.now {
 		return
 	}
-	if now-c.now >= graceTicks && !c.graced {
-		c.electionAt, c.graced = max(c.electionAt, now+graceTicks), true
+	if now-c.now >= graceTicks && !c.graceUsed {
+		c.electionAt, c.graceUsed = max(c.electionAt, now+graceTicks), true
 	}
 	c.now = now
 	if c.state.Ensemble == (ID{}) {
 		c.bootstrap()
 	}
 	c.sayHello()
-	if c.early.addr != "" && c.now >= c.leaseEnd {
-		c.send(c.early.addr, Message{Type: PreVoteOK, Ballot: c.early.ballot})
-		c.early = candidacy{}
+	if c.deferredPreVote.addr != "" && c.now >= c.leaseEnd {
+		c.send(c.deferredPreVote.addr, Message{Type: PreVoteOK, Ballot: c.deferredPreVote.ballot})
+		c.deferredPreVote = candidacy{}
 	}
 	switch c.role {
 	case leading:
-		c.lead()
+		c.tickLeader()
 	case preparing:
 		c.prepare() // again, in case messages were lost
 		fallthrough
@@ -249,35 +250,36 @@ func (c *Core) Step(m Message) {
 	}
 	switch m.Type {
 	case Hello:
-		c.hello(m)
+		c.handleHello(m)
 	case Welcome:
-		c.welcome(m)
+		c.handleWelcome(m)
 	case PreVote:
-		c.preVote(m)
+		c.handlePreVote(m)
 	case PreVoteOK:
-		c.preVoted(m)
+		c.handlePreVoteOK(m)
 	case Prepare:
-		c.promise(m)
+		c.handlePrepare(m)
 	case Promise:
-		c.promised(m)
+		c.handlePromise(m)
 	case Accept:
-		c.accept(m)
+		c.handleAccept(m)
 	case Accepted:
-		c.acceptedBy(m)
+		c.handleAccepted(m)
 	case Nack:
-		c.outbid(m.Ballot)
+		c.handleNack(m.Ballot)
 	case Fetch:
 		c.out.Serve = append(c.out.Serve, m)
 	case Chosen:
-		c.learn(m)
+		c.handleChosen(m)
 	case Resign:
 		if m.Ballot == c.run.ballot && m.From == c.leader {
-			c.leaseEnd, c.electionAt = c.now, c.now+c.turn()
+			c.leaseEnd, c.electionAt = c.now, c.now+c.electionDelay()
 		}
 	}
 }
 
-// Ready returns what the shell must do now, and forgets it. See Ready for the order.
+// Ready returns and clears the work that has accumulated for the shell. The Ready type documents
+// the order in which it must be done.
 func (c *Core) Ready() Ready {
 	if c.role == leading {
 		c.replicate()
@@ -295,19 +297,19 @@ func (c *Core) Ready() Ready {
 	return r
 }
 
-// Contend tells the core whether this replica should try to lead. With false it withdraws from an
-// election, so that it can't depose the leader that others elect meanwhile. A replica that leads
-// already goes on; see Resign.
-func (c *Core) Contend(would bool) {
-	c.contending = would
+// Contend sets whether this replica should try to lead. With false it withdraws from an election, so
+// that it can't depose a leader that the others elect meanwhile. A replica that is already the
+// leader keeps leading; see Resign.
+func (c *Core) Contend(contend bool) {
+	c.contending = contend
 	switch {
-	case would:
-		c.electionAt = min(c.electionAt, max(c.leaseEnd, c.now)+c.turn())
+	case contend:
+		c.electionAt = min(c.electionAt, max(c.leaseEnd, c.now)+c.electionDelay())
 		if c.alone() && c.role == follower {
 			c.elect() // there is nobody to wait for
 		}
 	case c.role == preVoting || c.role == preparing:
-		c.follow()
+		c.becomeFollower()
 	}
 }
 
@@ -349,8 +351,8 @@ func (c *Core) Elected() (Ballot, uint64) {
 	return c.ballot, c.start
 }
 
-// Ended returns the ballot of this replica's last term that has ended, and the position below which
-// what it had proposed was chosen by then. Nobody knows yet what becomes of the rest.
+// Ended returns the ballot of this replica's last finished term, and the position below which its
+// proposals were chosen when the term ended. The outcome of later proposals is unknown.
 func (c *Core) Ended() (Ballot, uint64) { return c.endedBallot, c.endedChosen }
 
 // Progress returns the position below which each voter and learner knows everything to be chosen,
@@ -372,16 +374,17 @@ func (c *Core) send(to string, m Message) {
 	c.out.Send = append(c.out.Send, c.Sign(to, m))
 }
 
-// sendAfterSave sends a message when all that this replica has promised and accepted is on its
-// disk.
+// sendAfterSave queues a message to be sent once everything that this replica has promised and
+// accepted is on disk.
 func (c *Core) sendAfterSave(to string, m Message) {
 	c.out.SendAfter = append(c.out.SendAfter, c.Sign(to, m))
 }
 
-// Post sends a message of the shell: an answer to a Fetch, which Sign has completed.
+// Post queues a message that the shell has built and passed through Sign: the answer to a Fetch.
 func (c *Core) Post(m Message) { c.out.Send = append(c.out.Send, m) }
 
-// Sign returns the message with the fields that all messages have.
+// Sign returns m with the header fields filled in: sender, receiver, ensemble and Chosen. It has
+// nothing to do with cryptography.
 func (c *Core) Sign(to string, m Message) Message {
 	m.From, m.Addr, m.To, m.Ensemble, m.Chosen = c.cfg.ID, c.cfg.Addr, to, c.state.Ensemble, c.state.Chosen
 	return m

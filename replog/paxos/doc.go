@@ -90,9 +90,9 @@
 //
 // # Changes of the membership
 //
-// The set of voters is itself an entry of kind Members, and applies to the positions behind it. Two
+// The set of voters is itself an entry of kind Members, and applies to the positions after it. Two
 // rules make this safe. Only one voter is added or removed at a time, so that a quorum before and a
-// quorum after the change share a replica. And the leader proposes nothing behind the change until
+// quorum after the change share a replica. And the leader proposes nothing after the change until
 // it is chosen. A candidate that finds such a change among the entries of its promises stops there,
 // gets it chosen, and is elected again by the new voters.
 //
@@ -117,7 +117,7 @@
 //
 // # Assumptions
 //
-//  1. What a disk reported as durable stays there, or the disk comes back empty with a new ID.
+//  1. Data that a disk reported as durable is not lost, or the disk comes back empty with a new ID.
 //  2. Replicas do not lie. Messages may be lost, repeated, reordered and late.
 //  3. For leases only: during a lease, no clock gains more than skewTicks on another. Which
 //     entries are chosen never depends on time.

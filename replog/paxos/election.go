@@ -1,9 +1,13 @@
 package paxos
 
+// This file implements elections. A candidate goes from follower through preVoting and preparing to
+// leading; see "How a leader is elected" in the package documentation.
+
 import "slices"
 
-// follow ends the current attempt to lead, or the term. Its ballot is never used again.
-func (c *Core) follow() {
+// becomeFollower ends the current election or term, and schedules the next election. A ballot that
+// has been used for Prepare is never used again.
+func (c *Core) becomeFollower() {
 	if c.role == leading {
 		c.endedBallot, c.endedChosen = c.ballot, c.state.Chosen
 	}
@@ -11,12 +15,12 @@ func (c *Core) follow() {
 	c.electionAt = max(c.leaseEnd, c.now+c.cfg.LeaseTicks/2) + c.jitter()
 }
 
-// outbid takes note of a ballot that another replica has promised. This replica's attempt at a lower
-// ballot ends.
-func (c *Core) outbid(b Ballot) {
+// handleNack records that another replica has promised ballot b, and aborts this replica's attempt
+// to lead at a lower ballot.
+func (c *Core) handleNack(b Ballot) {
 	c.highestBallot = max(c.highestBallot, b)
 	if c.role != follower && b > c.ballot {
-		c.follow()
+		c.becomeFollower()
 	}
 }
 
@@ -24,13 +28,13 @@ func (c *Core) outbid(b Ballot) {
 func (c *Core) become(r role, b Ballot) {
 	c.attempt = attempt{role: r, ballot: b, since: c.now}
 	for _, m := range c.state.Members.Members {
-		c.voters = append(c.voters, &voter{Member: c.located(m), joinedAt: c.now})
+		c.voters = append(c.voters, &voter{Member: c.withCurrentAddr(m), joinedAt: c.now})
 	}
 }
 
-// located returns a member with its current address. This replica may have moved since the
-// membership was chosen.
-func (c *Core) located(m Member) Member {
+// withCurrentAddr returns m, with the configured address if m is this replica, which may have moved
+// since the membership was chosen.
+func (c *Core) withCurrentAddr(m Member) Member {
 	if m.ID == c.cfg.ID {
 		m.Addr = c.cfg.Addr
 	}
@@ -41,8 +45,8 @@ func (c *Core) located(m Member) Member {
 // lease. It begins with PreVote, so that a replica that can't win does not disturb the current
 // leader.
 func (c *Core) elect() {
-	c.follow()
-	if !c.contending || !c.isVoter() || c.misplaced() || c.now < c.leaseEnd {
+	c.becomeFollower()
+	if !c.contending || !c.isVoter() || c.inWrongEnsemble() || c.now < c.leaseEnd {
 		return
 	}
 	me, _ := c.state.Members.Find(c.cfg.ID)
@@ -58,24 +62,25 @@ type candidacy struct {
 	ballot Ballot
 }
 
-// preVote answers PreVote. Leases end at slightly different times, so the candidate with the first turn often asks
-// a tick too early. Then Tick answers it: otherwise the candidate would lose its turn.
-func (c *Core) preVote(m Message) {
+// handlePreVote answers a PreVote. Leases expire at slightly different times, so the first candidate
+// often asks a tick too early. In that case the answer is deferred to Tick, because the candidate
+// would otherwise lose its turn (see electionDelay).
+func (c *Core) handlePreVote(m Message) {
 	if c.mayPromise(m) {
 		c.send(m.Addr, Message{Type: PreVoteOK, Ballot: m.Ballot})
 		return
 	}
-	if m.Chosen < c.state.Chosen { // it may have lost its vote without knowing
+	if m.Chosen < c.state.Chosen { // make the sender catch up: it may not know that it was removed
 		c.send(m.Addr, Message{Type: Chosen})
 	}
 	if c.role == follower && c.now+turnTicks >= c.leaseEnd {
-		c.early = candidacy{m.Addr, m.Ballot}
+		c.deferredPreVote = candidacy{m.Addr, m.Ballot}
 	}
 }
 
-// preVoted handles PreVoteOK. With a quorum of them this replica asks for promises.
-func (c *Core) preVoted(m Message) {
-	v := c.answering(m, preVoting)
+// handlePreVoteOK counts a pre-vote. Once it has a quorum, this replica asks for promises.
+func (c *Core) handlePreVoteOK(m Message) {
+	v := c.pendingVoter(m, preVoting)
 	if v == nil {
 		return
 	}
@@ -86,7 +91,7 @@ func (c *Core) preVoted(m Message) {
 	c.become(preparing, c.ballot)
 	c.electionAt = c.now + c.cfg.LeaseTicks/2<<min(c.elections, maxDoublings) + c.jitter()
 	c.elections++
-	c.raise(c.ballot)
+	c.raisePromise(c.ballot)
 	c.unsaved, c.reported = true, map[uint64]Entry{}
 	c.prepare()
 }
@@ -105,11 +110,11 @@ func (c *Core) prepare() {
 	}
 }
 
-// promised handles Promise: it remembers the entry with the highest ballot for each position.
-func (c *Core) promised(m Message) {
-	v := c.answering(m, preparing)
+// handlePromise counts a promise and records the entry with the highest ballot for each position.
+func (c *Core) handlePromise(m Message) {
+	v := c.pendingVoter(m, preparing)
 	if v == nil || slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.Position >= m.Chosen+maxAhead }) {
-		return // not expected, or nothing that a replica sends
+		return // unexpected or malformed
 	}
 	v.granted, v.chosen = true, m.Chosen
 	for _, e := range m.Entries {
@@ -121,9 +126,9 @@ func (c *Core) promised(m Message) {
 	c.leadIfPromised()
 }
 
-// answering returns the voter that sent m, if m is its first answer to the current step of the
-// attempt.
-func (c *Core) answering(m Message, step role) *voter {
+// pendingVoter returns the voter that sent m if m is its first answer to the current step of the
+// attempt, and nil otherwise.
+func (c *Core) pendingVoter(m Message, step role) *voter {
 	i := slices.IndexFunc(c.voters, func(v *voter) bool { return v.ID == m.From })
 	if i < 0 || c.role != step || m.Ballot != c.ballot || c.voters[i].granted {
 		return nil
@@ -142,34 +147,34 @@ func (c *Core) grants() int {
 	return n
 }
 
-// leadIfPromised begins to lead once a quorum has promised and this replica has fetched all entries
-// that one of them knows to be chosen.
+// leadIfPromised makes this replica the leader once a quorum has promised and it has fetched all
+// entries that any of those voters knows to be chosen.
 //
-// Any entry beyond those may have been chosen too, if a quorum has it. So the leader proposes the
-// entry with the highest ballot again for each position, and Nop for the holes between: nothing can
-// have been chosen there, or a promise would contain it. Behind a change of the members other
-// voters may have decided. The leader stops there, and continueWithMembers has the new voters elect
-// somebody.
+// Later entries may have been chosen too. So for each position the leader proposes the reported
+// entry with the highest ballot again. It fills holes with Nop: nothing can have been chosen there,
+// or a promise would have reported it. The leader stops at a membership change, because different
+// voters may have decided the positions after it. continueWithMembers then forces an election among
+// the new voters.
 func (c *Core) leadIfPromised() {
 	behind := slices.ContainsFunc(c.voters, func(v *voter) bool { return v.granted && v.chosen > c.state.Chosen })
 	if behind || c.grants() < c.state.Members.Quorum() {
 		return
 	}
 	reported := c.reported
-	last, any := uint64(0), false
+	last, found := uint64(0), false
 	for p := range reported {
 		if p >= c.state.Chosen {
-			last, any = max(last, p), true
+			last, found = max(last, p), true
 		}
 	}
 	c.become(leading, c.ballot)
 	c.elections = 0
-	c.leader, c.leaderAddr = c.cfg.ID, c.cfg.Addr // so that turn lets the others go first afterwards
+	c.leader, c.leaderAddr = c.cfg.ID, c.cfg.Addr // so that electionDelay lets the others go first afterwards
 	c.end = c.state.Chosen
 	for _, v := range c.voters {
 		v.next, v.low, v.high, v.movedAt = c.end, c.end, c.end, c.now
 	}
-	for any && c.end <= last && !c.changing {
+	for found && c.end <= last && !c.changing {
 		e, ok := reported[c.end]
 		if !ok {
 			e.Kind = Nop
@@ -177,14 +182,15 @@ func (c *Core) leadIfPromised() {
 		c.propose(e.Kind, e.Data)
 	}
 	c.start = c.end
-	c.lead()
+	c.tickLeader()
 }
 
-// turn returns how many ticks this replica waits for others to be elected when the leader is gone.
-// The voters take turns in the order of their addresses, beginning behind the old leader. So they rarely
-// compete, and clients can guess the next leader.
-func (c *Core) turn() uint64 {
-	at := func(id ID) (place int) {
+// electionDelay returns how many ticks this replica waits before it starts an election when the
+// leader is gone. The voters take turns in address order, starting after the old leader, so they
+// rarely compete and clients can guess the next leader. For example, with voters a, b and c and old
+// leader b, c waits 0 ticks, a waits turnTicks and b waits 2*turnTicks.
+func (c *Core) electionDelay() uint64 {
+	rank := func(id ID) (place int) {
 		own, ok := c.state.Members.Find(id)
 		if !ok {
 			return -1
@@ -197,7 +203,7 @@ func (c *Core) turn() uint64 {
 		return place
 	}
 	n := max(1, len(c.state.Members.Members))
-	return turnTicks * uint64((at(c.cfg.ID)-at(c.leader)-1+2*n)%n)
+	return turnTicks * uint64((rank(c.cfg.ID)-rank(c.leader)-1+2*n)%n)
 }
 
 // jitter returns a random number of ticks to wait after an election that failed, so that the same

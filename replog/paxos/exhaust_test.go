@@ -10,25 +10,26 @@ import (
 	"testing"
 )
 
-var statesFlag = flag.Int("states", 15_000, "how many states TestExhaust looks at")
+var statesFlag = flag.Int("states", 15_000, "how many states TestExhaust explores")
 
-// TestExhaust: goal, that nothing chosen ever changes, whatever the order in which
-// two of three replicas contend and append, messages arrive or don't, and one
-// replica restarts; method, all states of the real core that can be reached, the
-// nearest first. Without clocks: a lease may end at any moment, since what is
-// chosen must not depend on it. Disks are fast here: TestSim loses what was not
-// durable. 500,000 states were looked at (-states), in 100 s: none breaks a rule.
+// TestExhaust checks that a chosen entry never changes. It is a small model checker: it explores the
+// reachable states of the real Core breadth-first, for every order in which two of three replicas
+// contend and append, messages arrive or don't, and one replica restarts.
+//
+// There are no clocks. A lease may expire at any moment, because the choice of entries must not
+// depend on time. Writes are durable at once; TestSim covers the loss of unsynced writes. A run with
+// -states=500000 took 100 s and found no violation.
 func TestExhaust(t *testing.T) { exhaust(t, newWorld(t, 3)) }
 
-// TestExhaustRecovery: goal, that nothing acknowledged is lost when one of two
-// replicas is recovered as the only member, whatever the other one still does;
-// method, as TestExhaust.
+// TestExhaustRecovery checks that no acknowledged entry is lost when one of two replicas is
+// recovered as the only member, whatever the other replica does. It works like TestExhaust.
 func TestExhaustRecovery(t *testing.T) {
 	w := newWorld(t, 2)
 	w.recoveries = 1
 	exhaust(t, w)
 }
 
+// exhaust checks the states reachable from first, breadth-first, up to about -states of them.
 func exhaust(t *testing.T, first *world) {
 	t.Helper()
 	seed := maphash.MakeSeed()
@@ -60,29 +61,30 @@ func exhaust(t *testing.T, first *world) {
 	}
 	t.Logf("%d states, up to %d steps away, %d with something acknowledged, %d after a crash", len(seen), depth, acked, crashed)
 	if acked == 0 || crashed == 0 {
-		t.Error("nothing was acknowledged, or nobody crashed: look at more states")
+		t.Error("nothing was acknowledged, or no replica crashed: increase -states")
 	}
 }
 
-// machine is a replica of a world.
+// machine is one replica in a world. The state and entries fields are its disk.
 type machine struct {
 	core    *Core
 	state   State
 	entries map[uint64]Entry
-	own     []Message // to itself
+	own     []Message // undelivered messages to itself
 	term    Ballot
 	waiting []proposal
 }
 
-// world is everything at one moment.
+// world is one state of the model: all replicas and the network.
 type world struct {
-	machines [3]machine
-	flights  []Message // each once
-	chosen   map[uint64]string
-	acked    map[uint64]string
-	broken   string
+	machines  [3]machine
+	inFlight  []Message // messages in flight, without duplicates
+	chosen    map[uint64]string
+	acked     map[uint64]string
+	violation string // describes a safety violation, if one was found
 
-	elections  [3]int // that may yet be
+	// The remaining budget for each kind of action. The arrays are indexed by replica.
+	elections  [3]int
 	proposals  [3]int
 	crashes    int
 	recoveries int
@@ -92,7 +94,7 @@ func machineConfig(i int) Config {
 	return Config{ID: ID{byte(i + 1)}, Addr: string(rune('a' + i)), Peers: []string{"a", "b", "c"}, WindowLength: 4}
 }
 
-// newWorld is an ensemble of the first replicas.
+// newWorld returns the initial state, in which the given number of the three replicas are voters.
 func newWorld(t *testing.T, members int) *world {
 	w := &world{chosen: map[uint64]string{}, acked: map[uint64]string{}, elections: [3]int{1, 1, 0}, proposals: [3]int{1, 1, 0}, crashes: 1}
 	m := Membership{}
@@ -113,7 +115,7 @@ func newWorld(t *testing.T, members int) *world {
 
 func (w *world) clone() *world {
 	n := *w
-	n.flights, n.chosen, n.acked = slices.Clone(w.flights), maps.Clone(w.chosen), maps.Clone(w.acked)
+	n.inFlight, n.chosen, n.acked = slices.Clone(w.inFlight), maps.Clone(w.chosen), maps.Clone(w.acked)
 	for i := range n.machines {
 		m := &n.machines[i]
 		c := *m.core
@@ -129,7 +131,7 @@ func (w *world) clone() *world {
 	return &n
 }
 
-// actions are all that may happen next.
+// actions returns every transition that is possible in this state.
 func (w *world) actions() (all []func(*world)) {
 	for i := range w.machines {
 		if w.elections[i] > 0 {
@@ -145,20 +147,20 @@ func (w *world) actions() (all []func(*world)) {
 			all = append(all, func(w *world) { w.recoveries--; w.recover(i) })
 		}
 	}
-	for k := range w.flights {
+	for k := range w.inFlight {
 		all = append(all, func(w *world) { w.deliver(k) })
 	}
 	return all
 }
 
-// elect contends without asking first whether that disturbs anybody.
+// elect makes replica i start an election, skipping the PreVote phase.
 func (w *world) elect(i int) {
 	c := w.machines[i].core
 	c.leaseEnd = 0
-	c.follow()
+	c.becomeFollower()
 	me, _ := c.state.Members.Find(c.cfg.ID)
 	c.become(preparing, max(c.highestBallot, c.state.Promised).after(me.Slot))
-	c.raise(c.ballot)
+	c.raisePromise(c.ballot)
 	c.unsaved, c.reported = true, map[uint64]Entry{}
 	c.prepare()
 	w.handle(i)
@@ -168,38 +170,38 @@ func (w *world) propose(i int) {
 	m := &w.machines[i]
 	data := fmt.Sprint(m.core.cfg.Addr, w.proposals[i])
 	p, _ := m.core.Propose(Data, []byte(data))
-	m.waiting = append(m.waiting, proposal{p, word(Entry{Kind: Data, Data: []byte(data)})})
+	m.waiting = append(m.waiting, proposal{p, entryValue(Entry{Kind: Data, Data: []byte(data)})})
 	w.handle(i)
 }
 
 func (w *world) deliver(k int) {
-	msg := w.flights[k]
-	w.flights = slices.Delete(w.flights, k, k+1)
+	msg := w.inFlight[k]
+	w.inFlight = slices.Delete(w.inFlight, k, k+1)
 	i := int(msg.To[0] - 'a')
 	w.machines[i].core.leaseEnd = 0
 	w.machines[i].core.Step(msg)
 	w.handle(i)
 }
 
-// post sends what goes to others. Heartbeats are left out when the term is confirmed: they only renew
-// leases then.
+// post queues the messages that replica i sends. Heartbeats of a confirmed term are dropped, because
+// they only renew leases.
 func (w *world) post(i int, all []Message) {
 	for _, m := range all {
 		switch {
 		case m.To == w.machines[i].core.cfg.Addr:
 			w.machines[i].own = append(w.machines[i].own, m)
 		case m.Type == Accept && len(m.Entries) == 0 && w.machines[i].core.confirmed:
-		case !slices.ContainsFunc(w.flights, func(f Message) bool { return key(f) == key(m) }):
-			w.flights = append(w.flights, m)
+		case !slices.ContainsFunc(w.inFlight, func(f Message) bool { return messageKey(f) == messageKey(m) }):
+			w.inFlight = append(w.inFlight, m)
 		}
 	}
 }
 
-func key(m Message) string {
+func messageKey(m Message) string {
 	return fmt.Sprint(m.Type, m.Ensemble, m.Addr, m.To, m.Ballot, m.Chosen, m.Low, m.High, m.Begin, m.Gap, m.Entries)
 }
 
-// handle does what a replica wants done, until it wants nothing more.
+// handle processes replica i's Ready and its messages to itself, until none are left.
 func (w *world) handle(i int) {
 	m := &w.machines[i]
 	for again := true; again; again = len(m.own) > 0 {
@@ -214,10 +216,11 @@ func (w *world) handle(i int) {
 		for _, f := range r.Serve {
 			w.post(i, []Message{w.serve(i, f)})
 		}
-		w.keep(i, r)
+		w.save(i, r)
 	}
 }
 
+// serve returns replica i's answer to the Fetch f.
 func (w *world) serve(i int, f Message) Message {
 	m := &w.machines[i]
 	reply := m.core.Sign(f.Addr, Message{Type: Chosen, Low: f.Low, Begin: 1, Members: m.core.State().Members})
@@ -229,6 +232,7 @@ func (w *world) serve(i int, f Message) Message {
 	return reply
 }
 
+// settle acknowledges replica i's chosen proposals, and drops the others if it no longer leads.
 func (w *world) settle(i int) {
 	m := &w.machines[i]
 	b, _ := m.core.Elected()
@@ -250,14 +254,16 @@ func (w *world) settle(i int) {
 	}
 }
 
+// record notes that value is chosen at position p. A different earlier value is a violation.
 func (w *world) record(p uint64, value string) {
 	if old, ok := w.chosen[p]; ok && old != value {
-		w.broken = fmt.Sprintf("position %d is %q and %q", p, old, value)
+		w.violation = fmt.Sprintf("position %d is %q and %q", p, old, value)
 	}
 	w.chosen[p] = value
 }
 
-func (w *world) keep(i int, r Ready) {
+// save writes r to replica i's disk, and sends the messages that were waiting for the write.
+func (w *world) save(i int, r Ready) {
 	m := &w.machines[i]
 	if r.State != nil {
 		m.state = *r.State
@@ -266,17 +272,17 @@ func (w *world) keep(i int, r Ready) {
 		m.entries[e.Position] = e
 	}
 	for p := uint64(1); p < r.Chosen; p++ {
-		w.record(p, word(m.entries[p]))
+		w.record(p, entryValue(m.entries[p]))
 	}
 	w.post(i, r.SendAfter)
 }
 
-// restart is a loss of power: what is in memory is gone.
+// restart simulates a power failure: replica i keeps only its disk.
 func (w *world) restart(i int) {
 	m := &w.machines[i]
 	core, err := New(machineConfig(i), m.state, slices.Collect(maps.Values(m.entries)))
 	if err != nil {
-		w.broken = err.Error()
+		w.violation = err.Error()
 		return
 	}
 	core.contending, core.now = true, 1
@@ -288,13 +294,13 @@ func (w *world) recover(i int) {
 	m := &w.machines[i]
 	r, err := Recover(machineConfig(i).ID, ID{7}, m.state, slices.Collect(maps.Values(m.entries)))
 	if err != nil || !r.Complete {
-		w.broken = fmt.Sprintf("recovery of %v is not complete: %v", m.state, err)
+		w.violation = fmt.Sprintf("recovery of %v is not complete: %v", m.state, err)
 		return
 	}
 	m.state = r.State
 	for _, e := range r.Entries {
 		m.entries[e.Position] = e
-		w.record(e.Position, word(e))
+		w.record(e.Position, entryValue(e))
 	}
 	w.elections[i], w.proposals[i] = w.elections[i]+1, w.proposals[i]+1
 	w.restart(i)
@@ -304,30 +310,31 @@ func (w *world) check(t *testing.T) {
 	for i := range w.machines {
 		w.machines[i].core.Check()
 	}
-	if w.broken != "" {
-		t.Fatal(w.broken)
+	if w.violation != "" {
+		t.Fatal(w.violation)
 	}
 }
 
-// hash is of all that matters for what may come.
+// hash returns a hash of the fields that affect future transitions, to detect visited states.
 func (w *world) hash(seed maphash.Seed) uint64 {
 	var h maphash.Hash
 	h.SetSeed(seed)
 	for i := range w.machines {
 		m := &w.machines[i]
 		c := m.core
-		fmt.Fprint(&h, c.role, c.ballot, c.highestBallot, c.state.Promised, c.state.Chosen, c.run, c.end, c.start, c.confirmed, c.endedBallot, c.endedChosen, c.fetchDeadline, m.term, m.waiting)
+		fmt.Fprint(&h, c.role, c.ballot, c.highestBallot, c.state.Promised, c.state.Chosen, c.run, c.end, c.start, c.confirmed,
+			c.endedBallot, c.endedChosen, c.fetchDeadline, m.term, m.waiting)
 		for _, p := range c.voters {
-			fmt.Fprint(&h, p.granted, p.chosen, p.low, p.high, p.next, p.answered)
+			fmt.Fprint(&h, p.granted, p.chosen, p.low, p.high, p.next, p.ackedTick)
 		}
 		for _, all := range []map[uint64]Entry{c.accepted.entries, c.reported, m.entries} {
 			fmt.Fprint(&h, len(all), slices.SortedFunc(maps.Values(all), func(a, b Entry) int { return cmp.Compare(a.Position, b.Position) }))
 		}
 		fmt.Fprint(&h, m.state.Promised, m.state.Chosen, m.state.Ensemble, c.replaced)
 	}
-	keys := make([]string, len(w.flights))
-	for i, f := range w.flights {
-		keys[i] = key(f)
+	keys := make([]string, len(w.inFlight))
+	for i, f := range w.inFlight {
+		keys[i] = messageKey(f)
 	}
 	slices.Sort(keys)
 	fmt.Fprint(&h, keys, w.elections, w.proposals, w.crashes, w.recoveries, len(w.acked))

@@ -2,9 +2,9 @@ package paxos
 
 import "testing"
 
-// FuzzStep: goal, that no message, from whomever, crashes a replica or breaks what
-// must hold; method, bytes as messages with fields of all sizes, to a member that
-// follows, contends and leads in turn.
+// FuzzStep checks that no message can make a replica panic, violate an invariant or move its state
+// backwards. It decodes the input into a sequence of messages and feeds them to a voter that
+// contends for leadership.
 func FuzzStep(f *testing.F) {
 	f.Add([]byte{7, 1, 1, 1, 1, 1, 0, 2, 1, 2, 9, 9, 9, 9, 9, 9})
 	f.Add([]byte{5, 2, 1, 40, 0, 0, 0, 0, 0, 0, 6, 2, 1, 40, 1, 1, 1, 1, 1, 1})
@@ -17,13 +17,14 @@ func FuzzStep(f *testing.F) {
 			t.Fatal(err)
 		}
 		c.Contend(true)
+		// next consumes one byte of the input and returns it as a field value.
 		next := func() uint64 {
 			if len(b) == 0 {
 				return 0
 			}
 			v := uint64(b[0])
 			if b = b[1:]; v >= 200 {
-				return 1 << (v - 192) // far away, up to the last bit
+				return 1 << (v - 192) // large values, from 1<<8 to 1<<63
 			}
 			return v
 		}
@@ -57,7 +58,7 @@ func FuzzStep(f *testing.F) {
 				c.Propose(Data, []byte("x"))
 			}
 			c.Check()
-			for range 3 { // what it says to itself
+			for range 3 { // deliver the replica's messages to itself
 				r := c.Ready()
 				for _, own := range append(r.Send, r.SendAfter...) {
 					if own.To == "a" {
@@ -67,7 +68,7 @@ func FuzzStep(f *testing.F) {
 			}
 			c.Check()
 			if after := c.State(); after.Chosen < before.Chosen || after.Begin < before.Begin || after.Promised < before.Promised {
-				t.Fatalf("%+v became %+v by %+v", before, after, msg)
+				t.Fatalf("state moved backwards from %+v to %+v after message %+v", before, after, msg)
 			}
 		}
 	})

@@ -1,10 +1,13 @@
 package paxos
 
+// This file implements how a replica with an empty disk creates or joins an ensemble (the group of
+// replicas that share one log), and how replicas of different ensembles detect each other.
+
 import "slices"
 
-// bootstrap begins a new ensemble if it is certain that there is none: all Peers are reachable and
-// empty. Only the first of them by address does it, so that two can't begin different ensembles.
-// The first voters are all Peers.
+// bootstrap creates a new ensemble if it is certain that none exists, which is when all Peers are
+// reachable and empty. Only the peer with the lowest address does this, so that two peers can't
+// create different ensembles. All Peers become the initial voters.
 func (c *Core) bootstrap() {
 	peers := slices.Compact(slices.Sorted(slices.Values(c.cfg.Peers)))
 	if !c.cfg.Bootstrap || len(peers) != c.cfg.Voters || peers[0] != c.cfg.Addr {
@@ -28,32 +31,33 @@ func (c *Core) bootstrap() {
 	}
 }
 
-// join makes this empty replica part of an ensemble. It knows nothing of the log yet but position
-// 0, which stands for the first membership.
+// join makes this empty replica part of an ensemble. Its log starts at position 1, because position
+// 0 stands for the initial membership.
 func (c *Core) join(ensemble ID, m Membership) {
 	c.state = State{Ensemble: ensemble, Begin: 1, Chosen: 1, Members: m}
 	c.unsaved = true
 	c.leaseEnd = c.now // an empty replica has granted no lease
-	c.electionAt = c.now + c.turn()
+	c.electionAt = c.now + c.electionDelay()
 }
 
-// refuse reports a message of a replica that can't work together with this one, and finds out which
-// of the two is in the wrong ensemble.
+// refuse reports a message from an incompatible replica to the shell, and records any evidence that
+// it is this replica, rather than the sender, that is in the wrong ensemble.
 func (c *Core) refuse(m Message) {
 	c.out.Refused = append(c.out.Refused, m)
 	switch {
 	case m.Ensemble == c.state.Ensemble, c.state.Ensemble.Replaces(m.Ensemble):
 	case m.Ensemble.Replaces(c.state.Ensemble):
 		c.replaced = true
-		c.follow()
+		c.becomeFollower()
 	case slices.Contains(c.cfg.Peers, m.Addr):
 		c.foreignPeers[m.Addr] = c.now
 	}
 }
 
-// misplaced reports whether at least half of the voters belong to an unrelated ensemble. Then this
-// replica has probably been started with the wrong directory, and must not lead.
-func (c *Core) misplaced() bool {
+// inWrongEnsemble reports whether at least half of the expected voters were recently seen in an
+// unrelated ensemble. If so, this replica was probably started with the wrong directory, and must
+// not lead.
+func (c *Core) inWrongEnsemble() bool {
 	n := 0
 	for _, heardAt := range c.foreignPeers {
 		if heardAt+4*staleTicks >= c.now {
@@ -82,9 +86,9 @@ func (c *Core) sayHello() {
 	}
 }
 
-// hello handles Hello. Two empty replicas get to know each other, a replica with an ensemble
-// invites an empty one, and the leader registers a learner.
-func (c *Core) hello(m Message) {
+// handleHello handles Hello. An empty replica records other empty replicas for bootstrap, a replica
+// in an ensemble invites an empty sender to join, and the leader registers a learner.
+func (c *Core) handleHello(m Message) {
 	switch {
 	case m.Ensemble == c.state.Ensemble && m.Ensemble == (ID{}):
 		if m.Voters != c.cfg.Voters {
@@ -101,13 +105,13 @@ func (c *Core) hello(m Message) {
 		c.refuse(m)
 		c.send(m.Addr, Message{Type: Welcome, Members: c.state.Members}) // so that the sender notices too
 	default:
-		c.heardLearner(m)
+		c.recordLearner(m)
 	}
 }
 
-// welcome handles Welcome: an empty replica joins the sender's ensemble. It is a voter if it is one
-// of the members already, which happens at the bootstrap only; otherwise it is a learner.
-func (c *Core) welcome(m Message) {
+// handleWelcome makes an empty replica join the sender's ensemble. The replica is a voter if the
+// membership already lists it, which only happens at bootstrap. Otherwise it is a learner.
+func (c *Core) handleWelcome(m Message) {
 	if c.state.Ensemble != (ID{}) {
 		if m.Ensemble != c.state.Ensemble {
 			c.refuse(m)

@@ -1,5 +1,8 @@
 package paxos
 
+// This file implements the leader: it proposes and replicates entries, determines when they are
+// chosen, and tracks its lease.
+
 import "slices"
 
 // propose proposes an entry at the next position and returns the position. The leader accepts it
@@ -32,11 +35,11 @@ func (c *Core) Propose(k Kind, data []byte) (uint64, bool) {
 	return c.propose(k, data), true
 }
 
-// lead does what a leader has to do as time passes: it gives up if it should, sends heartbeats, and
-// sends again what was not answered.
-func (c *Core) lead() {
-	if c.now >= c.abandonAt() || c.misplaced() {
-		c.follow()
+// tickLeader does the leader's periodic work. It steps down if it has lost its quorum or is in the
+// wrong ensemble, sends heartbeats, and schedules unacknowledged entries to be resent.
+func (c *Core) tickLeader() {
+	if c.now >= c.abandonAt() || c.inWrongEnsemble() {
+		c.becomeFollower()
 		return
 	}
 	for _, v := range c.voters {
@@ -44,7 +47,7 @@ func (c *Core) lead() {
 			v.next, v.movedAt = max(v.high, c.state.Chosen), c.now
 		}
 		if v.ID == c.cfg.ID {
-			v.answered = c.now
+			v.ackedTick = c.now
 			c.confirm()
 		} else if c.now == c.since || c.now-v.sentAt >= heartbeatTicks {
 			c.heartbeat(v.Addr)
@@ -52,7 +55,7 @@ func (c *Core) lead() {
 		}
 	}
 	if c.now%heartbeatTicks == 0 {
-		c.tendLearners()
+		c.manageLearners()
 	}
 }
 
@@ -87,22 +90,22 @@ func (c *Core) replicate() {
 	}
 }
 
-// acceptedBy handles Accepted: it records what the voter has on its disk, and finds out which entries
-// are chosen now.
-func (c *Core) acceptedBy(m Message) {
+// handleAccepted records which positions the voter has saved, and applies the entries that are now
+// chosen.
+func (c *Core) handleAccepted(m Message) {
 	if c.role != leading || m.Ballot != c.ballot {
 		return
 	}
 	i := slices.IndexFunc(c.voters, func(v *voter) bool { return v.ID == m.From })
 	if i < 0 {
-		c.heardLearner(m)
+		c.recordLearner(m)
 		return
 	}
 	v := c.voters[i]
-	v.answered, v.chosen = max(v.answered, min(m.Stamp, c.now)), max(v.chosen, m.Chosen)
+	v.ackedTick, v.chosen = max(v.ackedTick, min(m.Stamp, c.now)), max(v.chosen, m.Chosen)
 	c.confirm()
 	switch {
-	case m.Gap: // send again from there, but only once for each tick: many answers may report the same gap
+	case m.Gap: // resend from the gap, but at most once per tick, because many answers may report the same gap
 		if back := max(m.High, c.state.Chosen); back < v.next && c.now > v.movedAt {
 			v.next, v.movedAt = back, c.now
 		}
@@ -114,10 +117,10 @@ func (c *Core) acceptedBy(m Message) {
 	c.choose()
 }
 
-// confirm records that a quorum has answered this term. None of these voters had promised a higher
-// ballot by then, so no later leader can have been elected before.
+// confirm marks the term as confirmed once a quorum has answered one of its Accepts. None of those
+// voters had promised a higher ballot when it answered, so no later leader had been elected yet.
 func (c *Core) confirm() {
-	c.confirmed = c.confirmed || c.quorumTick(func(v *voter) uint64 { return v.answered }) >= c.since
+	c.confirmed = c.confirmed || c.quorumTick(func(v *voter) uint64 { return v.ackedTick }) >= c.since
 }
 
 // choose applies the positions that a quorum has accepted at this leader's ballot. Only those of this
@@ -134,13 +137,13 @@ func (c *Core) choose() {
 		return
 	}
 	slices.Sort(ends)
-	// A chosen entry may change the members or end the term, so role is looked at each time.
+	// A chosen entry may change the members or end the term, so role is checked in each iteration.
 	for end := min(ends[len(ends)-quorum], c.end); c.state.Chosen < end && c.role == leading; {
 		c.apply(c.accepted.entries[c.state.Chosen])
 	}
 }
 
-// LeaseEnd returns the tick before which certainly no other replica leads, or 0 if this replica
+// LeaseEnd returns the tick before which no other replica can be the leader, or 0 if this replica
 // does not lead or was not answered by a quorum yet.
 //
 // A quorum of voters has received a message that was sent at some tick s or later, and promises
@@ -153,20 +156,20 @@ func (c *Core) LeaseEnd() uint64 {
 	if c.alone() {
 		return c.now + c.cfg.LeaseTicks - skewTicks
 	}
-	if s := c.quorumTick(func(v *voter) uint64 { return v.answered }); s > 0 {
+	if s := c.quorumTick(func(v *voter) uint64 { return v.ackedTick }); s > 0 {
 		return s + c.cfg.LeaseTicks - skewTicks
 	}
 	return 0
 }
 
-// contactEnd returns the tick from which on a leader that hears nothing more answers the PreVote
-// and Prepare of others, since they may elect somebody by then. Voters that were just added count
-// as if they had answered.
+// contactEnd returns the tick at which the leader loses contact with its quorum unless more answers
+// arrive. From then on it answers other candidates' PreVote and Prepare, since the voters may elect
+// a new leader anyway. Voters that were just added count as if they had answered.
 func (c *Core) contactEnd() uint64 {
 	if c.alone() {
 		return c.now + 1
 	}
-	return c.quorumTick(func(v *voter) uint64 { return max(v.answered, v.joinedAt) }) + c.cfg.LeaseTicks - skewTicks
+	return c.quorumTick(func(v *voter) uint64 { return max(v.ackedTick, v.joinedAt) }) + c.cfg.LeaseTicks - skewTicks
 }
 
 // quorumTick returns the latest tick that a quorum of voters has reached.
@@ -179,9 +182,9 @@ func (c *Core) quorumTick(tick func(*voter) uint64) uint64 {
 	return ticks[len(ticks)-c.state.Members.Quorum()]
 }
 
-// abandonAt returns the tick at which a leader that hears nothing more gives up. One that is not
-// elected yet gives up as soon as others may be elected, because what the promises reported is out
-// of date then.
+// abandonAt returns the tick at which the leader steps down unless more answers arrive. A leader
+// whose term has not begun yet (see Elected) steps down as soon as another replica could be elected,
+// because the entries reported in its promises may then be stale.
 func (c *Core) abandonAt() uint64 {
 	if b, _ := c.Elected(); b == 0 {
 		return c.contactEnd()
@@ -199,5 +202,5 @@ func (c *Core) Resign() {
 			c.send(v.Addr, Message{Type: Resign, Ballot: c.ballot})
 		}
 	}
-	c.follow()
+	c.becomeFollower()
 }

@@ -21,7 +21,7 @@ type Member struct {
 }
 
 // Membership is the set of voters. It is itself an entry of the log, and applies to the positions
-// behind that entry.
+// after that entry.
 type Membership struct {
 	Since   uint64   // position of the entry; 0 for the voters that the ensemble began with
 	Slots   uint16   // highest slot given so far; it never decreases, so no slot is given twice
@@ -62,8 +62,8 @@ func (m Membership) without(id ID) Membership {
 	return m
 }
 
-// moved returns a copy in which a member has another address.
-func (m Membership) moved(id ID, addr string) Membership {
+// withAddr returns a copy in which a member has a new address.
+func (m Membership) withAddr(id ID, addr string) Membership {
 	m.Members = slices.Clone(m.Members)
 	for i := range m.Members {
 		if m.Members[i].ID == id {
@@ -73,8 +73,8 @@ func (m Membership) moved(id ID, addr string) Membership {
 	return m
 }
 
-// Encode returns the membership as it is in entries and in a replica's state, with numbers in
-// big-endian order:
+// Encode serializes the membership for log entries and for a replica's state. Sizes are in bytes,
+// and numbers are big-endian:
 //
 //	since 8 | slots 2 | for each member: ID 16 | slot 2 | length of the address 1 | address
 func (m Membership) Encode() []byte {
@@ -89,37 +89,37 @@ func (m Membership) Encode() []byte {
 	return b
 }
 
-// ErrMalformed is in errors about bytes and settings that can't be valid.
+// ErrMalformed is wrapped by errors about invalid encodings and invalid settings.
 var ErrMalformed = errors.New("malformed")
 
-// ParseMembership reads what Encode wrote.
+// ParseMembership decodes the result of Encode.
 //
 // Errors: ErrMalformed.
 func ParseMembership(b []byte) (Membership, error) {
-	const head, each = 10, 19
-	if len(b) < head {
+	const headerSize, memberSize = 10, 19 // memberSize excludes the address
+	if len(b) < headerSize {
 		return Membership{}, fmt.Errorf("membership of %d bytes is too short: %w", len(b), ErrMalformed)
 	}
 	m := Membership{Since: binary.BigEndian.Uint64(b), Slots: binary.BigEndian.Uint16(b[8:])}
-	for b = b[head:]; len(b) > 0; {
-		if len(b) < each || len(b) < each+int(b[each-1]) {
+	for b = b[headerSize:]; len(b) > 0; {
+		if len(b) < memberSize || len(b) < memberSize+int(b[memberSize-1]) {
 			return Membership{}, fmt.Errorf("membership ends within member %d: %w", len(m.Members), ErrMalformed)
 		}
-		end := each + int(b[each-1])
-		m.Members = append(m.Members, Member{ID(b[:16]), binary.BigEndian.Uint16(b[16:]), string(b[each:end])})
+		end := memberSize + int(b[memberSize-1])
+		m.Members = append(m.Members, Member{ID(b[:16]), binary.BigEndian.Uint16(b[16:]), string(b[memberSize:end])})
 		b = b[end:]
 	}
 	return m, m.check()
 }
 
-// check returns an error unless IDs and slots are valid and unique, and the order is right.
+// check returns an error unless IDs and slots are valid and unique, and members are ordered by slot.
 func (m Membership) check() error {
 	if len(m.Members) > MaxMembers {
 		return fmt.Errorf("membership of %d is larger than %d: %w", len(m.Members), MaxMembers, ErrMalformed)
 	}
 	for i, n := range m.Members {
-		before := i == 0 || m.Members[i-1].Slot < n.Slot
-		if n.ID == (ID{}) || n.Slot == 0 || n.Slot > m.Slots || !before || n.Addr == "" {
+		ordered := i == 0 || m.Members[i-1].Slot < n.Slot
+		if n.ID == (ID{}) || n.Slot == 0 || n.Slot > m.Slots || !ordered || n.Addr == "" {
 			return fmt.Errorf("member %d (%v in slot %d of %d at %q) is not possible: %w",
 				i, n.ID, n.Slot, m.Slots, n.Addr, ErrMalformed)
 		}

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// FuzzMembership: goal, that no bytes crash the parser, and what it takes it
-// gives back; method, fuzzing against Encode.
+// FuzzMembership checks that ParseMembership never panics, and that every membership it accepts
+// survives a round trip through Encode.
 func FuzzMembership(f *testing.F) {
 	m := Membership{}.with(ID{1}, "a:5050").with(ID{2}, "b:5050")
 	f.Add(m.Encode())
@@ -28,6 +28,7 @@ func FuzzMembership(f *testing.F) {
 	})
 }
 
+// TestMembershipRefuses checks that ParseMembership rejects truncated and invalid memberships.
 func TestMembershipRefuses(t *testing.T) {
 	long := Membership{}
 	for i := range MaxMembers + 1 {
@@ -35,8 +36,8 @@ func TestMembershipRefuses(t *testing.T) {
 	}
 	one := Membership{}.with(ID{1}, "a")
 	for name, b := range map[string][]byte{
-		"nothing":    nil,
-		"half":       one.Encode()[:20],
+		"empty":      nil,
+		"truncated":  one.Encode()[:20],
 		"no address": Membership{Slots: 1, Members: []Member{{ID{1}, 1, ""}}}.Encode(),
 		"no id":      Membership{Slots: 1, Members: []Member{{ID{}, 1, "a"}}}.Encode(),
 		"slot 0":     Membership{Slots: 1, Members: []Member{{ID{1}, 0, "a"}}}.Encode(),
@@ -45,7 +46,7 @@ func TestMembershipRefuses(t *testing.T) {
 		"too many":   long.Encode(),
 	} {
 		if m, err := ParseMembership(b); !errors.Is(err, ErrMalformed) {
-			t.Errorf("%s: %+v, %v", name, m, err)
+			t.Errorf("%s: got %+v, %v; want ErrMalformed", name, m, err)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 package paxos
 
-// Kind says what an entry is for. The numbers are on disks and on the wire.
+// Kind is the type of an entry. The values are stored on disk and sent to peers: do not renumber.
 type Kind uint8
 
 // Kinds of entries.
@@ -11,7 +11,7 @@ const (
 	Members                  // replaces the set of voters; Data is an encoded Membership
 )
 
-// Entry is what a replica accepted at a position.
+// Entry is a value that was proposed for a position of the log.
 type Entry struct {
 	Position uint64
 	Ballot   Ballot // the ballot at which it was proposed; the same value may be proposed again at a higher one
@@ -19,12 +19,12 @@ type Entry struct {
 	Data     []byte // never modified
 }
 
-// Type says what a message is for. The numbers are on the wire.
+// Type is the type of a message. The values are sent to peers: do not renumber.
 type Type uint8
 
-// Types of messages, with the fields that they use beside those that all messages have.
+// Message types. Each comment names the fields that the type uses in addition to the common ones.
 const (
-	// Hello asks the replicas at the configured addresses who is there. A replica sends it while it
+	// Hello announces the sender to the other configured replicas. A replica sends it while it
 	// has no ensemble, no vote, or a new address, or while voters are missing. Uses Voters.
 	Hello Type = iota + 1
 	// Welcome tells an empty replica which ensemble to join. Uses Members.
@@ -35,8 +35,8 @@ const (
 	PreVoteOK
 	// Prepare asks the receiver to promise Ballot: to ignore all lower ones from now on.
 	Prepare
-	// Promise says that Ballot is promised. Entries are all that the sender accepted and does not
-	// know to be chosen.
+	// Promise says that Ballot is promised. Entries contains every entry that the sender has
+	// accepted and does not know to be chosen.
 	Promise
 	// Accept asks the receiver to accept Entries, which are consecutive from Low on and were all
 	// proposed at Ballot. Without Entries it is a heartbeat. Stamp is the leader's tick.
@@ -50,7 +50,7 @@ const (
 	Nack
 	// Fetch asks for the chosen entries from Low on.
 	Fetch
-	// Chosen has the chosen Entries from Low on. Positions below Begin are truncated. Members is
+	// Chosen carries the chosen Entries from Low on. Positions below Begin are truncated. Members is
 	// the sender's newest membership.
 	Chosen
 	// Resign says that the leader of Ballot has given up, so its lease need not be waited for.
@@ -65,7 +65,7 @@ type Message struct {
 	Ensemble ID     // the sender's ensemble; zero if it belongs to none yet
 	Chosen   uint64 // the sender knows that all positions below are chosen
 
-	// The other fields are used as the message's Type says.
+	// Which of the remaining fields are used depends on Type.
 
 	Ballot    Ballot     // the ballot that the message is about
 	Low, High uint64     // a range of positions, [Low, High)
@@ -77,7 +77,7 @@ type Message struct {
 	Members   Membership // the sender's newest membership
 }
 
-// State is what a replica must have on its disk beside its entries.
+// State is the data that a replica must persist in addition to its entries.
 type State struct {
 	// Ensemble is the group of replicas that this one belongs to. It is zero while the replica is
 	// empty, and then the other fields are too.
@@ -88,20 +88,20 @@ type State struct {
 	// Begin is the first position that is not truncated. Begin ≤ Chosen.
 	Begin uint64
 	// Chosen is the position below which the replica knows everything to be chosen. On disk it may
-	// lag: the replica finds out again.
+	// lag, because the replica can learn it again after a restart.
 	Chosen uint64
 	// Members is the newest membership that the replica knows. It can be from a position above Chosen
 	// while the replica catches up; the replica is not a candidate until Chosen is above it.
 	Members Membership
 }
 
-// Ready is what the shell must do after it called Core's methods. Several may be in progress at the
-// same time, but their State and Entries must be saved in the order in which Core.Ready returned
-// them.
+// Ready is a batch of work that the shell (the code that owns the Core) must do. Several batches may
+// be in progress at once, but their State and Entries must be saved in the order in which Core.Ready
+// returned them.
 //
 //  1. Send the messages in Send. They promise nothing, so they need not wait.
 //  2. Save State and Entries.
-//  3. When that and all of the earlier Readys are durable, send the messages in SendAfter, and
+//  3. When this batch and all earlier ones are durable, send the messages in SendAfter, and
 //     let users read the positions below Chosen.
 type Ready struct {
 	State   *State  // the state to save; nil if it did not change
@@ -109,12 +109,12 @@ type Ready struct {
 
 	Send      []Message // messages to send at once
 	SendAfter []Message // messages to send after the save: each tells another replica what is on this disk
-	Serve     []Message // Fetch messages, to answer from the disk with Chosen, signed by Core.Sign
+	Serve     []Message // Fetch messages, to answer from the disk with Chosen, using Core.Sign and Core.Post
 
 	Chosen uint64 // positions below can be read after the save
 	Begin  uint64 // positions below can be deleted after the save
 
-	// Refused are messages of replicas that can't work together with this one, for the log and the
-	// operator: they belong to another ensemble, or have another Config.Voters.
+	// Refused are messages from incompatible replicas, which belong to another ensemble or have a
+	// different Config.Voters. The shell reports them to the operator.
 	Refused []Message
 }

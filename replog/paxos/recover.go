@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// Recovery is what has to be saved on a disk to make its replica the only voter.
+// Recovery is the result of Recover. Saving State and Entries makes the replica the only voter.
 type Recovery struct {
 	State   State
-	Entries []Entry // ordered by position; all of them count as chosen from now on
-	Before  Membership
+	Entries []Entry    // ordered by position; all of them count as chosen from now on
+	Before  Membership // the voters before the recovery
 	// Complete is set if this disk has every entry that was ever acknowledged, because the other
 	// voters could not decide without it.
 	Complete bool
@@ -57,7 +57,7 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 			if to, ok := ParseTruncate(e.Data); ok && to <= p {
 				r.State.Begin = max(r.State.Begin, to)
 			}
-		case Members: // it is dropped, but these members may have decided about later entries
+		case Members: // becomes a Nop, but these members may have chosen later entries
 			m, err := ParseMembership(e.Data)
 			r.Complete = r.Complete && err == nil && neededBy(m, self)
 			ok = false

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestRecoverComplete: goal, that a recovery says that it has everything only if no
-// entry can have been acknowledged without the replica.
+// TestRecoverComplete checks that Recover sets Complete only if no entry can have been acknowledged
+// without the recovered replica, and that the replica becomes the only voter of a new ensemble.
 func TestRecoverComplete(t *testing.T) {
 	a, b, c := ID{1}, ID{2}, ID{3}
 	one := Membership{Since: 3}.with(a, "a")
@@ -21,15 +21,15 @@ func TestRecoverComplete(t *testing.T) {
 		entries  []Entry
 		complete bool
 	}{
-		"alone":                             {one, 9, nil, true},
-		"one of two":                        {two, 9, []Entry{{Position: 9, Ballot: 5, Kind: Data}}, true},
-		"one of three":                      {three, 9, nil, false},
-		"no member":                         {two.without(a), 9, nil, false},
-		"members from beyond what it knows": {two, 3, nil, false},
-		"a second one may have come":        {one, 9, []Entry{members(9, two)}, true},
-		"a third one may have come":         {two, 9, []Entry{members(9, three)}, false},
-		"it may have been removed":          {two, 9, []Entry{members(9, two.without(a))}, false},
-		"a hole":                            {two, 9, []Entry{{Position: 11, Ballot: 5, Kind: Data}}, true},
+		"alone":                         {one, 9, nil, true},
+		"one of two":                    {two, 9, []Entry{{Position: 9, Ballot: 5, Kind: Data}}, true},
+		"one of three":                  {three, 9, nil, false},
+		"not a member":                  {two.without(a), 9, nil, false},
+		"membership newer than its log": {two, 3, nil, false},
+		"second voter being added":      {one, 9, []Entry{members(9, two)}, true},
+		"third voter being added":       {two, 9, []Entry{members(9, three)}, false},
+		"replica being removed":         {two, 9, []Entry{members(9, two.without(a))}, false},
+		"hole in the log":               {two, 9, []Entry{{Position: 11, Ballot: 5, Kind: Data}}, true},
 	} {
 		r, err := Recover(a, ID{9}, State{Ensemble: ID{8}, Begin: 1, Chosen: test.chosen, Members: test.members}, test.entries)
 		if err != nil || r.Complete != test.complete {
@@ -46,6 +46,6 @@ func TestRecoverComplete(t *testing.T) {
 		}
 	}
 	if _, err := Recover(a, ID{9}, State{}, nil); !errors.Is(err, ErrUnknown) {
-		t.Errorf("an empty disk: %v", err)
+		t.Errorf("empty disk: got %v, want ErrUnknown", err)
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestScripts: goal, that people can read what replicas do when messages, disks
-// and replicas are lost, in the order that matters; method, testdata/*.txt: each
-// command is something that happens, what follows from it is printed, nothing else
-// happens. -rewrite makes them anew.
+// TestScripts checks the histories in testdata/scripts, which show step by step how replicas react
+// to lost messages, lost disks and crashes. Each command is an event (see script.run), and its
+// expected output lists the consequences. Time passes, messages arrive and disks sync only on
+// command. Run with -rewrite to regenerate the output.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		var s *script
@@ -33,12 +33,13 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// script drives a sim by hand.
+// script drives the simulator of sim_test.go with explicit commands instead of random events.
 type script struct {
 	*sim
 	out *strings.Builder
 }
 
+// run executes one command. Commands that take a list of replicas default to all of them.
 func (s *script) run(d *datadriven.TestData) {
 	args := make([]string, len(d.CmdArgs))
 	for i, a := range d.CmdArgs {
@@ -61,43 +62,43 @@ func (s *script) run(d *datadriven.TestData) {
 	case "contend":
 		for _, n := range nodes {
 			n.core.Contend(true)
-			s.did(n)
+			s.process(n)
 		}
 	case "withdraw":
 		for _, n := range nodes {
 			n.core.Contend(false)
-			s.did(n)
+			s.process(n)
 		}
 	case "tick": // [replicas…] N
 		for range must(strconv.Atoi(args[len(args)-1])) {
 			for _, n := range nodes {
 				if n.core != nil {
 					n.core.Tick(n.core.now + 1)
-					s.did(n)
+					s.process(n)
 				}
 			}
 		}
-	case "sleep": // replica N: it does not run for N ticks
+	case "sleep": // replica N: the replica is paused for N ticks
 		nodes[0].core.Tick(nodes[0].core.now + uint64(must(strconv.Atoi(args[1]))))
-		s.did(nodes[0])
-	case "deliver", "drop": // [a→b] [type]: what is in flight now
+		s.process(nodes[0])
+	case "deliver", "drop": // [a→b] [type]: applies to the messages now in flight
 		s.deliverAll(d.Cmd == "drop", args)
 	case "sync":
 		for _, n := range nodes {
 			s.syncAll(n)
 		}
-	case "calm": // all that follows happens, but time
+	case "calm": // deliver and sync until no messages are left; no time passes
 		for n := 0; n < 100 && s.deliverAll(false, nil); n++ {
 			for _, n := range s.nodes {
 				s.syncAll(n)
 			}
 		}
-	case "live": // N ticks with all that follows, unseen
+	case "live": // [replicas…] N: N rounds of "tick" and "calm", without output
 		for range must(strconv.Atoi(args[len(args)-1])) {
 			for _, n := range nodes {
 				if n.core != nil {
 					n.core.Tick(n.core.now + 1)
-					s.did(n)
+					s.process(n)
 				}
 			}
 			for n := 0; n < 100 && s.deliverAll(false, nil); n++ {
@@ -107,7 +108,7 @@ func (s *script) run(d *datadriven.TestData) {
 			}
 		}
 		s.out.Reset()
-	case "recover": // replica: it is down
+	case "recover": // replica, which must be down
 		n := nodes[0]
 		r, err := Recover(n.disk.id, s.id(), n.disk.state, slices.Collect(maps.Values(n.disk.entries)))
 		if err != nil {
@@ -124,13 +125,13 @@ func (s *script) run(d *datadriven.TestData) {
 			fmt.Fprintf(s.out, "%s can't\n", n.addr)
 			return
 		}
-		n.waiting = append(n.waiting, proposal{p, word(Entry{Kind: Data, Data: []byte(args[1])})})
-		s.did(n)
+		n.waiting = append(n.waiting, proposal{p, entryValue(Entry{Kind: Data, Data: []byte(args[1])})})
+		s.process(n)
 	case "truncate": // replica position
 		n := nodes[0]
 		p, _ := n.core.Propose(Truncate, TruncateTo(uint64(must(strconv.Atoi(args[1])))))
-		n.waiting = append(n.waiting, proposal{p, word(Entry{Kind: Truncate, Data: TruncateTo(uint64(must(strconv.Atoi(args[1]))))})})
-		s.did(n)
+		n.waiting = append(n.waiting, proposal{p, entryValue(Entry{Kind: Truncate, Data: TruncateTo(uint64(must(strconv.Atoi(args[1]))))})})
+		s.process(n)
 	case "add", "remove":
 		change := nodes[0].core.Add
 		if d.Cmd == "remove" {
@@ -139,10 +140,10 @@ func (s *script) run(d *datadriven.TestData) {
 		if err := change(args[1]); err != nil {
 			fmt.Fprintln(s.out, err)
 		}
-		s.did(nodes[0])
+		s.process(nodes[0])
 	case "resign":
 		nodes[0].core.Resign()
-		s.did(nodes[0])
+		s.process(nodes[0])
 	case "crash":
 		for _, n := range nodes {
 			n.disk.pending, n.core, n.waiting, n.term = nil, nil, nil, 0
@@ -155,7 +156,7 @@ func (s *script) run(d *datadriven.TestData) {
 		nodes[0].core.Contend(slices.Contains(args, "contend"))
 	case "state":
 		for _, n := range nodes {
-			s.show(n)
+			s.printState(n)
 		}
 	case "acked":
 		for p := uint64(1); p < 100; p++ {
@@ -168,14 +169,14 @@ func (s *script) run(d *datadriven.TestData) {
 	}
 }
 
-// syncAll makes all durable that n wrote, and prints what it says then.
+// syncAll makes all of n's pending writes durable, and prints the messages that this releases.
 func (s *script) syncAll(n *node) {
 	before := len(s.flights)
 	for n.core != nil && len(n.disk.pending) > 0 {
 		s.sync(n)
 	}
 	for _, f := range s.flights[before:] {
-		s.tell(f.m)
+		s.printMessage(f.m)
 	}
 }
 
@@ -186,8 +187,9 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// did prints what an event led to, and lets it happen but for what takes time.
-func (s *script) did(n *node) {
+// process handles n's Ready after an event and prints the consequences. It neither delivers messages
+// nor syncs the disk.
+func (s *script) process(n *node) {
 	before, acked, term := len(s.flights), len(s.acked), n.term
 	waiting := len(n.waiting)
 	s.handle(n)
@@ -201,20 +203,23 @@ func (s *script) did(n *node) {
 		fmt.Fprintf(s.out, "%s: %d acknowledged\n", n.addr, len(s.acked)-acked)
 	}
 	for _, f := range s.flights[before:] {
-		s.tell(f.m)
+		s.printMessage(f.m)
 	}
 }
 
-var typeNames = []string{"", "Hello", "Welcome", "PreVote", "PreVoteOK", "Prepare", "Promise", "Accept", "Accepted", "Nack", "Fetch", "Chosen", "Resign"}
+var typeNames = []string{
+	"", "Hello", "Welcome", "PreVote", "PreVoteOK", "Prepare", "Promise", "Accept", "Accepted", "Nack", "Fetch", "Chosen", "Resign",
+}
 
-// tell prints a message; heartbeats and their answers are too many.
-func (s *script) tell(m Message) {
+// printMessage prints m. It skips Hellos, heartbeats and their answers, which would flood the
+// output.
+func (s *script) printMessage(m Message) {
 	if m.Type == Accept && len(m.Entries) == 0 || m.Type == Accepted && m.High == 0 || m.Type == Hello {
 		return
 	}
 	fmt.Fprintf(s.out, "  %s→%s %s", m.Addr, m.To, typeNames[m.Type])
 	if m.Ballot != 0 {
-		fmt.Fprintf(s.out, " %s", ballot(m.Ballot))
+		fmt.Fprintf(s.out, " %s", ballotText(m.Ballot))
 	}
 	if m.Type == Accepted {
 		fmt.Fprintf(s.out, " [%d,%d)", m.Low, m.High)
@@ -231,7 +236,7 @@ func (s *script) tell(m Message) {
 	s.out.WriteString("\n")
 }
 
-func ballot(b Ballot) string { return fmt.Sprintf("%d.%d", b>>slotBits, b&(1<<slotBits-1)) }
+func ballotText(b Ballot) string { return fmt.Sprintf("%d.%d", b>>slotBits, b&(1<<slotBits-1)) }
 
 func entryText(e Entry) string {
 	switch e.Kind {
@@ -246,47 +251,49 @@ func entryText(e Entry) string {
 	return string(e.Data)
 }
 
-// deliverAll delivers or loses what is in flight and matches, in order, and tells
-// whether there was anything.
-func (s *script) deliverAll(lose bool, args []string) bool {
-	var rest, now []flight
+// deliverAll delivers, in order, the messages in flight that match all filters in args ("a→b" or a
+// message type). If drop is set it discards them instead. It reports whether any matched.
+func (s *script) deliverAll(drop bool, args []string) bool {
+	var rest, matched []flight
 	for _, f := range s.flights {
-		fits := true
+		matches := true
 		for _, a := range args {
 			from, to, path := strings.Cut(a, "→")
 			switch {
 			case path && (from != f.m.Addr || to != f.m.To):
-				fits = false
+				matches = false
 			case !path && a != typeNames[f.m.Type]:
-				fits = false
+				matches = false
 			}
 		}
-		if fits {
-			now = append(now, f)
+		if matches {
+			matched = append(matched, f)
 		} else {
 			rest = append(rest, f)
 		}
 	}
 	s.flights = rest
-	for _, f := range now {
+	for _, f := range matched {
 		to := s.at(f.m.To)
-		if lose || to == nil || to.core == nil {
+		if drop || to == nil || to.core == nil {
 			continue
 		}
 		to.core.Step(f.m)
-		s.did(to)
+		s.process(to)
 	}
-	return len(now) > 0
+	return len(matched) > 0
 }
 
-func (s *script) show(n *node) {
+// printState prints n's role, promise, log and members. Entries not known to be chosen appear as
+// (position:value@ballot). A member whose disk was wiped is marked "(gone)".
+func (s *script) printState(n *node) {
 	if n.core == nil {
 		fmt.Fprintf(s.out, "%s is down\n", n.addr)
 		return
 	}
 	st := n.core.State()
 	role := []string{"follows", "asks", "prepares", "leads"}[n.core.role]
-	fmt.Fprintf(s.out, "%s %s, promised %s, log [%d,%d)", n.addr, role, ballot(st.Promised), st.Begin, st.Chosen)
+	fmt.Fprintf(s.out, "%s %s, promised %s, log [%d,%d)", n.addr, role, ballotText(st.Promised), st.Begin, st.Chosen)
 	for p := st.Begin; p < st.Chosen; p++ {
 		if e, ok := n.disk.entries[p]; ok {
 			fmt.Fprintf(s.out, " %s", entryText(e))
@@ -295,7 +302,7 @@ func (s *script) show(n *node) {
 		}
 	}
 	for _, e := range n.core.accepted.sorted() {
-		fmt.Fprintf(s.out, " (%d:%s@%s)", e.Position, entryText(e), ballot(e.Ballot))
+		fmt.Fprintf(s.out, " (%d:%s@%s)", e.Position, entryText(e), ballotText(e.Ballot))
 	}
 	var members []string
 	for _, m := range st.Members.Members {

@@ -1,5 +1,8 @@
 package paxos
 
+// This file contains a deterministic simulator for a whole ensemble. TestSim, at the end, drives it
+// with random faults; TestScripts drives it with explicit commands.
+
 import (
 	"bytes"
 	"flag"
@@ -11,12 +14,12 @@ import (
 )
 
 var (
-	seedFlag  = flag.Uint64("seed", 0, "the one seed to simulate, with its trace")
+	seedFlag  = flag.Uint64("seed", 0, "simulate only this seed, and print its trace")
 	seedsFlag = flag.Uint64("seeds", 300, "how many seeds to simulate")
-	firstFlag = flag.Uint64("first", 1, "the first of them")
+	firstFlag = flag.Uint64("first", 1, "the first seed to simulate")
 )
 
-// disk is what a replica keeps: durable, and on the way there.
+// disk is a replica's simulated disk. Writes wait in pending until they are synced.
 type disk struct {
 	id      ID
 	state   State
@@ -24,6 +27,7 @@ type disk struct {
 	pending []Ready
 }
 
+// sync makes the n oldest pending writes durable.
 func (d *disk) sync(n int) {
 	for _, r := range d.pending[:n] {
 		if r.State != nil {
@@ -47,23 +51,25 @@ type proposal struct {
 	data     string
 }
 
+// node is a simulated replica with its own disk and clock.
 type node struct {
-	addr   string
-	disk   disk
-	core   *Core // nil while it is down
-	rate   float64
-	born   float64 // time of its tick 0
-	paused float64 // until then
-	died   float64 // when it went down
+	addr        string
+	disk        disk
+	core        *Core   // nil while it is down
+	rate        float64 // speed of its clock relative to sim.now
+	startedAt   float64 // time of its tick 0
+	pausedUntil float64 // it does not run before this time
+	crashedAt   float64 // when it went down
 
-	term    Ballot
+	term    Ballot // the ballot at which it leads, or 0
 	waiting []proposal
-	read    uint64 // below it was read
+	read    uint64 // positions below this one were read from the disk and checked
 }
 
+// flight is a message in flight.
 type flight struct {
 	m  Message
-	at float64 // not before
+	at float64 // earliest time of delivery
 }
 
 // sim is a whole ensemble on a fake network, disk and clock.
@@ -75,14 +81,14 @@ type sim struct {
 	nodes   []*node
 	peers   []string
 	flights []flight
-	loss    float64
-	cut     map[[2]string]bool
-	serial  int
+	loss    float64            // probability that a message is dropped
+	cut     map[[2]string]bool // broken links, as {from, to}
+	serial  int                // counter for unique IDs and values
 
 	chosen  map[uint64]string // position → kind and data
-	acked   map[uint64]string
-	ballots map[Ballot]string // who was elected at it
-	faults  bool
+	acked   map[uint64]string // the chosen entries that were acknowledged to a client
+	ballots map[Ballot]string // ballot → address of the replica elected with it
+	faults  bool              // whether the network drops, duplicates and holds back messages
 	begin   uint64
 
 	recoveries int
@@ -108,6 +114,7 @@ func (s *sim) id() ID {
 	return ID{byte(s.serial >> 8), byte(s.serial), 1}
 }
 
+// wipe gives n an empty disk, and with it a new ID.
 func (s *sim) wipe(n *node) {
 	n.disk = disk{id: s.id(), entries: map[uint64]Entry{}}
 	n.read = 0
@@ -121,21 +128,22 @@ func (s *sim) start(n *node) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	n.core, n.born, n.rate, n.term, n.waiting = core, s.now, 0.96+0.08*s.rng.Float64(), 0, nil
+	n.core, n.startedAt, n.rate, n.term, n.waiting = core, s.now, 0.96+0.08*s.rng.Float64(), 0, nil
 	core.Contend(true)
 }
 
+// crash stops n. A random prefix of its pending writes survives.
 func (s *sim) crash(n *node) {
 	n.disk.sync(s.rng.IntN(len(n.disk.pending) + 1))
-	n.disk.pending, n.core, n.died = nil, nil, s.now
+	n.disk.pending, n.core, n.crashedAt = nil, nil, s.now
 	n.read = min(n.read, n.disk.state.Chosen)
 }
 
-// recover makes n the only member of a new ensemble, if its disk has all that was
-// acknowledged and no old lease is left. The others stay as they are: those that run
-// must notice, and what is down comes back with an old view.
+// recover makes n the only member of a new ensemble, provided that its disk has every acknowledged
+// entry and it has been down for longer than a lease (12 ticks). The other replicas are left alone:
+// running ones must notice the recovery, and stopped ones restart with a stale membership.
 func (s *sim) recover(n *node) {
-	if n.core != nil || s.now < n.died+15 || s.replaced(n) {
+	if n.core != nil || s.now < n.crashedAt+15 || s.replaced(n) {
 		return
 	}
 	r, err := Recover(n.disk.id, s.id(), n.disk.state, slices.Collect(maps.Values(n.disk.entries)))
@@ -151,21 +159,22 @@ func (s *sim) recover(n *node) {
 	s.start(n)
 }
 
-// replaced returns whether an ensemble was recovered without n.
+// replaced reports whether an ensemble was recovered without n.
 func (s *sim) replaced(n *node) bool {
 	return slices.ContainsFunc(s.nodes, func(o *node) bool { return o.disk.state.Ensemble.Replaces(n.disk.state.Ensemble) })
 }
 
-func (n *node) tick(now float64) uint64 { return uint64((now - n.born) * n.rate) }
+func (n *node) tick(now float64) uint64 { return uint64((now - n.startedAt) * n.rate) }
 
 func (s *sim) failf(format string, args ...any) {
 	s.t.Helper()
 	s.t.Fatalf("at %.1f: "+format, append([]any{s.now}, args...)...)
 }
 
-func word(e Entry) string { return fmt.Sprint(e.Kind, " ", string(e.Data)) }
+// entryValue returns the kind and data of e as a string, for comparisons.
+func entryValue(e Entry) string { return fmt.Sprint(e.Kind, " ", string(e.Data)) }
 
-// record notes that a value is chosen: for ever the same.
+// record notes that value is chosen at position p, and fails if a different value was chosen before.
 func (s *sim) record(n *node, p uint64, value string) {
 	if old, ok := s.chosen[p]; ok && old != value {
 		s.failf("%s has %q chosen at position %d, which was %q", n.addr, value, p, old)
@@ -173,7 +182,7 @@ func (s *sim) record(n *node, p uint64, value string) {
 	s.chosen[p] = value
 }
 
-// handle does what n's core wants done, but for what waits for the disk.
+// handle processes the Ready of n's core. The parts that must wait for the disk are left to sync.
 func (s *sim) handle(n *node) {
 	n.core.Check()
 	r := n.core.Ready()
@@ -185,8 +194,8 @@ func (s *sim) handle(n *node) {
 	s.settle(n)
 }
 
-// settle tells clients what became of their appends, and holds elections to
-// their promise.
+// settle acknowledges n's chosen proposals. If n has just been elected, it checks that the ballot is
+// new and that the term begins after all acknowledged entries.
 func (s *sim) settle(n *node) {
 	b, start := n.core.Elected()
 	if n.term != 0 && b != n.term {
@@ -224,6 +233,7 @@ func (s *sim) ack(n *node, below uint64) {
 	}
 }
 
+// post puts n's messages on the network, which may drop, duplicate and delay them.
 func (s *sim) post(n *node, all []Message) {
 	for _, m := range all {
 		copies := 1
@@ -231,7 +241,7 @@ func (s *sim) post(n *node, all []Message) {
 			if s.rng.Float64() < s.loss {
 				continue
 			}
-			copies += s.rng.IntN(20) / 19
+			copies += s.rng.IntN(20) / 19 // duplicate one message in 20
 		}
 		for range copies {
 			delay := 0.0
@@ -257,7 +267,8 @@ func (s *sim) serve(n *node, m Message) {
 	s.post(n, []Message{reply})
 }
 
-// sync makes the oldest of what waits durable.
+// sync makes n's oldest pending Ready durable, sends the messages that were waiting for it, and
+// checks the entries that have become readable.
 func (s *sim) sync(n *node) {
 	r := n.disk.pending[0]
 	n.disk.sync(1)
@@ -271,7 +282,7 @@ func (s *sim) sync(n *node) {
 			}
 			s.failf("%s has nothing at position %d, below %d chosen", n.addr, n.read, r.Chosen)
 		}
-		s.record(n, n.read, word(e))
+		s.record(n, n.read, entryValue(e))
 	}
 }
 
@@ -282,16 +293,17 @@ func (s *sim) deliver(i int) {
 	if to == nil || to.core == nil || s.cut[[2]string{f.m.Addr, f.m.To}] {
 		return
 	}
-	s.trace("%.1f %s", s.now, show(f.m))
+	s.trace("%.1f %s", s.now, formatMessage(f.m))
 	to.core.Step(f.m)
 	s.handle(to)
 }
 
-func show(m Message) string {
+func formatMessage(m Message) string {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s→%s type %d ballot %x [%d,%d) chosen %d begin %d gap %v", m.Addr, m.To, m.Type, m.Ballot, m.Low, m.High, m.Chosen, m.Begin, m.Gap)
+	fmt.Fprintf(&b, "%s→%s type %d ballot %x [%d,%d) chosen %d begin %d gap %v",
+		m.Addr, m.To, m.Type, m.Ballot, m.Low, m.High, m.Chosen, m.Begin, m.Gap)
 	for _, e := range m.Entries {
-		fmt.Fprintf(&b, " %d@%x=%q", e.Position, e.Ballot, word(e))
+		fmt.Fprintf(&b, " %d@%x=%q", e.Position, e.Ballot, entryValue(e))
 	}
 	return b.String()
 }
@@ -324,16 +336,17 @@ func (s *sim) propose(n *node) {
 		k, data = Truncate, string(TruncateTo(n.core.State().Chosen-min(n.core.State().Chosen-1, s.rng.Uint64N(8))))
 	}
 	p, _ := n.core.Propose(k, []byte(data))
-	n.waiting = append(n.waiting, proposal{p, word(Entry{Kind: k, Data: []byte(data)})})
+	n.waiting = append(n.waiting, proposal{p, entryValue(Entry{Kind: k, Data: []byte(data)})})
 	s.trace("%.1f %s proposes %q at %d", s.now, n.addr, data, p)
 	s.handle(n)
 }
 
-// step lets a little time pass, in which anything may happen.
+// step advances time by a twentieth of a tick, and randomly syncs disks, proposes entries and
+// delivers messages.
 func (s *sim) step() {
 	s.now += 0.05
 	for _, n := range s.nodes {
-		if n.core == nil || n.paused > s.now {
+		if n.core == nil || n.pausedUntil > s.now {
 			continue
 		}
 		n.core.Tick(n.tick(s.now))
@@ -349,7 +362,7 @@ func (s *sim) step() {
 	}
 	for i := 0; i < len(s.flights); {
 		to := s.at(s.flights[i].m.To)
-		if s.flights[i].at <= s.now && (to == nil || to.paused <= s.now) && s.rng.IntN(3) > 0 {
+		if s.flights[i].at <= s.now && (to == nil || to.pausedUntil <= s.now) && s.rng.IntN(3) > 0 {
 			s.deliver(i)
 		} else {
 			i++
@@ -358,20 +371,20 @@ func (s *sim) step() {
 	s.checkLeases()
 }
 
-// checkLeases checks that a replica which is sure to lead alone does lead alone.
+// checkLeases checks that at most one replica has a valid lease.
 func (s *sim) checkLeases() {
-	var sure []*node
+	var leaseHolders []*node
 	for _, n := range s.nodes {
 		if n.core != nil && n.tick(s.now) < n.core.LeaseEnd() {
-			sure = append(sure, n)
+			leaseHolders = append(leaseHolders, n)
 		}
 	}
-	if len(sure) > 1 {
-		s.failf("%s and %s are both sure to lead", sure[0].addr, sure[1].addr)
+	if len(leaseHolders) > 1 {
+		s.failf("%s and %s both have a valid lease", leaseHolders[0].addr, leaseHolders[1].addr)
 	}
 }
 
-// members is the newest membership that anybody knows to be chosen.
+// members returns the newest membership that any replica knows to be chosen.
 func (s *sim) members() (m Membership) {
 	for _, n := range s.nodes {
 		if s.replaced(n) {
@@ -393,10 +406,10 @@ func (n *node) state() State {
 	return n.core.State()
 }
 
-// mayWipe: as many members keep their disk as decide; those of the newest
-// membership, and those of each that a replica still goes by. A replacement that
-// one replica alone knows to be chosen is not complete: with that one it would be
-// lost, and the others wait for members that are no more.
+// mayWipe reports whether the ensemble can survive the loss of victim's disk: a quorum must keep its
+// disks, and at most one member may be missing. This must hold for the newest membership and for
+// every membership that a replica still uses. If only the victim knew that a change was chosen, the
+// others would wait for members that no longer exist.
 func (s *sim) mayWipe(victim *node) bool {
 	views := []Membership{s.members()}
 	for _, n := range s.nodes {
@@ -418,7 +431,7 @@ func (s *sim) mayWipe(victim *node) bool {
 	return true
 }
 
-// disturb does something bad, or heals it.
+// disturb injects a random fault, or repairs one.
 func (s *sim) disturb() {
 	n := s.nodes[s.rng.IntN(len(s.nodes))]
 	switch s.rng.IntN(13) {
@@ -433,7 +446,7 @@ func (s *sim) disturb() {
 			s.start(n)
 		}
 	case 5:
-		n.paused = s.now + 40*s.rng.Float64()
+		n.pausedUntil = s.now + 40*s.rng.Float64()
 	case 6:
 		s.loss = 0.3 * s.rng.Float64()
 	case 7:
@@ -459,13 +472,13 @@ func (s *sim) disturb() {
 	}
 }
 
-// heal ends all faults; then the ensemble must come to life.
+// heal repairs all faults, and checks that the ensemble then elects a leader and accepts appends.
 func (s *sim) heal() {
 	clear(s.cut)
 	s.faults = false
 	for _, n := range s.nodes {
-		n.paused = 0
-		if s.replaced(n) { // an operator empties it
+		n.pausedUntil = 0
+		if s.replaced(n) { // an operator would wipe its disk
 			n.disk.pending, n.core = nil, nil
 			s.wipe(n)
 		}
@@ -473,7 +486,7 @@ func (s *sim) heal() {
 			s.start(n)
 		}
 	}
-	s.until("all to follow one leader", func() bool {
+	s.runUntil("all to follow one leader", func() bool {
 		l := s.leader()
 		if l == nil {
 			return false
@@ -487,10 +500,11 @@ func (s *sim) heal() {
 		return len(m.Members) == len(s.nodes)
 	})
 	before := len(s.acked)
-	s.until("appends to be acknowledged", func() bool { return len(s.acked) > before+10 })
+	s.runUntil("appends to be acknowledged", func() bool { return len(s.acked) > before+10 })
 }
 
-func (s *sim) until(what string, done func() bool) {
+// runUntil steps the simulation until done returns true. It fails after 600 ticks.
+func (s *sim) runUntil(what string, done func() bool) {
 	for end := s.now + 600; !done(); s.step() {
 		if s.now > end {
 			s.failf("waited too long for %s: %v", what, s)
@@ -505,17 +519,21 @@ func (s *sim) String() string {
 			fmt.Fprintf(&b, "\n%s down", n.addr)
 			continue
 		}
-		fmt.Fprintf(&b, "\n%s %v role %d ballot %x contend %v tick %d electAt %d lease %d end %d run %+v learners %+v %+v", n.addr, n.disk.id, n.core.role, n.core.ballot, n.core.contending, n.core.now, n.core.electionAt, n.core.leaseEnd, n.core.end, n.core.run, n.core.learners, n.core.state)
+		fmt.Fprintf(&b, "\n%s %v role %d ballot %x contend %v tick %d electAt %d lease %d end %d run %+v learners %+v %+v",
+			n.addr, n.disk.id, n.core.role, n.core.ballot, n.core.contending, n.core.now, n.core.electionAt,
+			n.core.leaseEnd, n.core.end, n.core.run, n.core.learners, n.core.state)
 	}
 	return b.String()
 }
 
-// TestSim: goal, that nothing acknowledged is lost or changed, that nobody is
-// elected twice and nobody leads beside another, and that an ensemble that is left
-// alone comes to life; method, thousands of histories with lost, doubled, late
-// messages, partitions, crashes, pauses, skewed clocks, lost disks, and replicas that
-// are recovered as the only member while the others are down or cut off.
-// One seed again, with its trace: go test ./replog/paxos -run TestSim -seed N
+// TestSim checks that no acknowledged entry is lost or changed, that no ballot wins two elections,
+// that leases never overlap, and that the ensemble makes progress once the faults stop.
+//
+// It runs one random history per seed, with lost, duplicated and late messages, partitions, crashes,
+// pauses, clock skew, lost disks, and replicas that are recovered as the only member while the
+// others are down or cut off. To replay one seed with its trace:
+//
+//	go test ./replog/paxos -run TestSim -seed N
 func TestSim(t *testing.T) {
 	if *seedFlag != 0 {
 		simulate(t, *seedFlag, func(format string, args ...any) { fmt.Printf(format+"\n", args...) })
@@ -530,12 +548,14 @@ func TestSim(t *testing.T) {
 	}
 }
 
+// simulate runs the history of one seed. It returns how often an ensemble of several members was
+// recovered.
 func simulate(t testing.TB, seed uint64, trace func(string, ...any)) (recoveries int) {
 	s := newSim(t, seed, []int{3, 3, 5, 1, 2}[seed%5])
 	if trace != nil {
 		s.trace = trace
 	}
-	s.until("an ensemble to begin", func() bool { return s.leader() != nil })
+	s.runUntil("an ensemble to begin", func() bool { return s.leader() != nil })
 	for range 2 {
 		s.faults = true
 		for range 3000 {
