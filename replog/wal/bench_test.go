@@ -11,9 +11,8 @@ import (
 	"mezzo/replog/wal"
 )
 
-// Both write where blocks were written before: the log's second round of
-// segments, the bare file's second pass.
-
+// BenchmarkAppend measures synced appends. It first warms up the log until segments are recycled, so
+// that, like BenchmarkBareFdatasync, it overwrites blocks that were written before.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{100, 4 << 10, 1 << 20} {
 		for _, appenders := range []int{1, 4, 16, 64, 256} {
@@ -26,19 +25,19 @@ func BenchmarkAppend(b *testing.B) {
 				p := payload(1, 1, size)
 				next := uint64(0)
 				for w.Stats().Recycled < 2 {
-					must(b, await(w, true, slices.Repeat([]wal.Record{entry(next, 1, make([]byte, 1<<20))}, 4)...))
+					must(b, appendWait(w, true, slices.Repeat([]wal.Record{entry(next, 1, make([]byte, 1<<20))}, 4)...))
 					next++
 					must(b, truncate(w, next))
 				}
 				before := w.Stats()
-				took := make([]time.Duration, b.N)
+				latencies := make([]time.Duration, b.N)
 				keep := min(16<<20/size, 1000)
 				var mu sync.Mutex
-				var all sync.WaitGroup
+				var wg sync.WaitGroup
 				i := 0
 				b.ResetTimer()
 				for range appenders {
-					all.Go(func() {
+					wg.Go(func() {
 						for {
 							mu.Lock()
 							n := i
@@ -48,11 +47,11 @@ func BenchmarkAppend(b *testing.B) {
 								return
 							}
 							start := time.Now()
-							if err := await(w, true, entry(next+uint64(n), 1, p)); err != nil {
+							if err := appendWait(w, true, entry(next+uint64(n), 1, p)); err != nil {
 								b.Error(err)
 							}
-							took[n] = time.Since(start)
-							// As a log that is cleaned all along.
+							latencies[n] = time.Since(start)
+							// Truncate regularly, as log cleaning does.
 							if n%keep == keep-1 {
 								if err := w.Truncate(next+uint64(n-keep+1), func(error) {}); err != nil {
 									b.Error(err)
@@ -61,10 +60,10 @@ func BenchmarkAppend(b *testing.B) {
 						}
 					})
 				}
-				all.Wait()
+				wg.Wait()
 				b.StopTimer()
 				s := w.Stats()
-				report(b, took)
+				report(b, latencies)
 				b.ReportMetric(float64(s.WrittenBytes-before.WrittenBytes)/float64(s.StoredBytes-before.StoredBytes), "written/stored")
 				b.ReportMetric(float64(s.Syncs-before.Syncs)/float64(b.N), "syncs/op")
 			})
@@ -72,24 +71,24 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkBareFdatasync is what the disk can do for one appender.
+// BenchmarkBareFdatasync is the baseline for one appender: a write and an fdatasync on a plain file.
 func BenchmarkBareFdatasync(b *testing.B) {
 	for _, size := range []int{100, 4 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("size=%d", size), func(b *testing.B) {
-			const room = 96 << 20
-			f, err := wal.OS(b.TempDir()).Create("bare", room)
+			const fileBytes = 96 << 20
+			f, err := wal.OS(b.TempDir()).Create("bare", fileBytes)
 			must(b, err)
 			defer f.Close()
 			chunk := payload(1, 1, 1<<20)
-			for at := int64(0); at < room; at += 1 << 20 {
+			for at := int64(0); at < fileBytes; at += 1 << 20 {
 				_, err := f.WriteAt(chunk, at)
 				must(b, err)
 			}
 			must(b, f.Datasync())
-			took := make([]time.Duration, b.N)
+			latencies := make([]time.Duration, b.N)
 			at := int64(0)
 			b.ResetTimer()
-			for i := range took {
+			for i := range latencies {
 				start := time.Now()
 				if _, err := f.WriteAt(chunk[:size], at); err != nil {
 					b.Fatal(err)
@@ -97,25 +96,25 @@ func BenchmarkBareFdatasync(b *testing.B) {
 				if err := f.Datasync(); err != nil {
 					b.Fatal(err)
 				}
-				took[i] = time.Since(start)
-				if at += int64(size); at+int64(size) > room {
+				latencies[i] = time.Since(start)
+				if at += int64(size); at+int64(size) > fileBytes {
 					at = 0
 				}
 			}
 			b.StopTimer()
-			report(b, took)
+			report(b, latencies)
 		})
 	}
 }
 
-func report(b *testing.B, took []time.Duration) {
-	slices.Sort(took)
+func report(b *testing.B, latencies []time.Duration) {
+	slices.Sort(latencies)
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "appends/s")
-	b.ReportMetric(float64(took[len(took)/2].Microseconds()), "p50-µs")
-	b.ReportMetric(float64(took[len(took)*99/100].Microseconds()), "p99-µs")
+	b.ReportMetric(float64(latencies[len(latencies)/2].Microseconds()), "p50-µs")
+	b.ReportMetric(float64(latencies[len(latencies)*99/100].Microseconds()), "p99-µs")
 }
 
-// BenchmarkCreate makes a log where there is none.
+// BenchmarkCreate measures creating a new log.
 func BenchmarkCreate(b *testing.B) {
 	for b.Loop() {
 		w, _ := open(b, wal.OS(filepath.Join(b.TempDir(), "log")), wal.Config{Ensemble: ensemble})
@@ -123,7 +122,7 @@ func BenchmarkCreate(b *testing.B) {
 	}
 }
 
-// BenchmarkOpen recovers 50,000 positions of 200 bytes.
+// BenchmarkOpen measures opening a log with 50,000 entries of 200 bytes.
 func BenchmarkOpen(b *testing.B) {
 	cfg := wal.Config{Dir: b.TempDir(), Ensemble: ensemble}
 	w, _ := open(b, wal.OS(cfg.Dir), cfg)
@@ -132,7 +131,7 @@ func BenchmarkOpen(b *testing.B) {
 		for i := range uint64(100) {
 			batch = append(batch, entry(p*100+i, 1, payload(p, i, 200)))
 		}
-		must(b, await(w, false, batch...))
+		must(b, appendWait(w, false, batch...))
 	}
 	must(b, w.Close())
 	for b.Loop() {

@@ -1,5 +1,8 @@
 package wal
 
+// This file contains the methods that callers use on an open WAL. Writes are queued for the writer
+// goroutine (see writer.go); reads run in the caller's goroutine.
+
 import (
 	"cmp"
 	"errors"
@@ -13,15 +16,15 @@ import (
 type batch struct {
 	records []record
 	bytes   int64  // the space that the records take in a segment
-	sync    bool   // done needs a sync
+	sync    bool   // sync the file before calling done
 	below   uint64 // the position given to Truncate; 0 for an Append
 	done    func(error)
-	err     error // why there was no room for it; set by the writer
+	err     error // set by the writer if the batch could not be staged, e.g. on a full disk
 }
 
-// Append queues records to be written together, behind everything that was appended before. The
+// Append queues records to be written together, after everything that was appended before. The
 // writer calls done once they are written. With sync that means durable, and all earlier records
-// are durable too. Without sync they survive the end of the process, but not the loss of power. An
+// are durable too. Without sync they survive a process crash, but not a power failure. An
 // Append without records waits for the earlier ones.
 //
 // The writer calls done once for each Append that returned nil, in the order of the calls. done
@@ -30,8 +33,8 @@ type batch struct {
 // Ownership: payloads belong to the log until done is called.
 // Concurrency: blocks only while Config.QueueBytes are queued.
 // Errors: errs.Invalid if a record or the batch is over a limit; errs.Exhausted, from done, if the
-// disk is full: nothing of the batch is written, but later batches may be. Any other error says
-// that the log has ended.
+// disk is full: nothing of the batch is written, but later batches may be. Any other error means
+// that the log is closed or has failed.
 func (w *WAL) Append(records []Record, sync bool, done func(error)) error {
 	b := &batch{records: make([]record, 0, len(records)), sync: sync, done: done}
 	for _, r := range records {
@@ -53,7 +56,7 @@ func (w *WAL) Append(records []Record, sync bool, done func(error)) error {
 	return w.enqueue(b)
 }
 
-// Truncate forgets the entries below a position, and frees the oldest segments that are not needed
+// Truncate discards the entries below a position, and frees the oldest segments that are not needed
 // any more. The writer calls done as for Append.
 func (w *WAL) Truncate(below uint64, done func(error)) error {
 	return w.enqueue(&batch{below: below, done: done})
@@ -99,11 +102,11 @@ func (w *WAL) stop(err error) {
 	w.hasRoom.Broadcast()
 }
 
-// Stats says what the log has done since Open, and how large it is.
+// Stats contains counters of the log's activity since Open, and its current size.
 type Stats struct {
 	Records, Syncs uint64
 	StoredBytes    uint64 // total size of payloads
-	WrittenBytes   uint64 // written to files, with the zeros ahead of records
+	WrittenBytes   uint64 // written to files, including the zeros written ahead of records
 	Created        uint64 // new files
 	Recycled       uint64 // segments that became spares
 
@@ -112,7 +115,7 @@ type Stats struct {
 	DiskBytes           int64 // size of all segments, without spares
 }
 
-// Stats returns the current numbers.
+// Stats returns a snapshot of the statistics.
 func (w *WAL) Stats() Stats {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -144,7 +147,7 @@ func (w *WAL) Read(position uint64) (Record, error) {
 		var r Record
 		if err == nil {
 			if r, err = s.read(at); s.retired.Load() {
-				continue // the file may be used for another segment by now; the position has moved or is truncated
+				continue // the file may have been reused during the read, so look the position up again
 			}
 		}
 		if err != nil {
@@ -154,7 +157,7 @@ func (w *WAL) Read(position uint64) (Record, error) {
 	}
 }
 
-// locate returns where the entry of a position is.
+// locate returns the index slot and the segment of the entry at position.
 func (w *WAL) locate(position uint64) (slot, *segment, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -165,7 +168,7 @@ func (w *WAL) locate(position uint64) (slot, *segment, error) {
 	if !ok {
 		return slot{}, nil, fmt.Errorf("it has none, and begins at %d: %w", w.begin, errs.NotFound)
 	}
-	return w.index[i], w.at(w.index[i]), nil
+	return w.index[i], w.segmentOf(w.index[i]), nil
 }
 
 // Records yields the entries from one position to another, both included, in order. It leaves out

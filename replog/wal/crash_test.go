@@ -1,5 +1,5 @@
-// Goal: what was acknowledged survives, and nothing else does harm. Method:
-// power failures, torn writes, failing operations and flipped bits, everywhere.
+// These tests check that acknowledged records survive power failures, torn writes and I/O errors,
+// and that corruption is detected. They use the simulated disk of package waltest.
 package wal_test
 
 import (
@@ -20,23 +20,23 @@ import (
 	"mezzo/replog/wal/waltest"
 )
 
-// TestTornAnywhere: the last group of writes, cut at every byte, over zeros and
-// over what the file had in its life before.
+// TestTornAnywhere tears the last write at every byte, and checks that Open recovers a prefix of its
+// records. It runs on a new log and on a log that has recycled a segment.
 func TestTornAnywhere(t *testing.T) {
 	testenv.NotShort(t, "tears a write at every byte")
 	for _, reused := range []bool{false, true} {
 		t.Run(fmt.Sprintf("reused=%v", reused), func(t *testing.T) {
 			disk := newDisk()
-			w, _ := open(t, disk, small())
+			w, _ := open(t, disk, smallConfig())
 			from := uint64(1)
-			if reused { // the file that comes next had the same records before
+			if reused { // append and truncate until a segment has become a spare
 				for ; w.Stats().Recycled == 0 || w.Stats().Segments > 1; from++ {
-					must(t, await(w, true, entry(from, 1, payload(from, 1, 50))))
+					must(t, appendWait(w, true, entry(from, 1, payload(from, 1, 50))))
 					must(t, truncate(w, from))
 				}
 			}
 			for p := from; p < from+3; p++ {
-				must(t, await(w, true, entry(p, 1, payload(p, 1, 50))))
+				must(t, appendWait(w, true, entry(p, 1, payload(p, 1, 50))))
 			}
 			want := contents(t, w)
 			r, err := wal.Verify(disk)
@@ -44,7 +44,7 @@ func TestTornAnywhere(t *testing.T) {
 			last := r.Segments[len(r.Segments)-1]
 			before := disk.Bytes(last.File)
 			group := []wal.Record{entry(from+3, 2, payload(from+3, 2, 30)), entry(from+1, 2, payload(from+1, 2, 61)), entry(from+4, 2, nil)}
-			must(t, await(w, true, group...))
+			must(t, appendWait(w, true, group...))
 			after := disk.Bytes(last.File)
 			r, err = wal.Verify(disk)
 			must(t, err)
@@ -62,8 +62,8 @@ func TestTornAnywhere(t *testing.T) {
 	}
 }
 
-// checkPrefix opens a disk that has base and a first part of the group, appends,
-// and sees that nothing of the rest comes back.
+// checkPrefix checks that the log on disk contains base plus a prefix of group. It then appends a
+// record and reopens the log, to check that the rest of group does not reappear.
 func checkPrefix(t *testing.T, disk *waltest.Disk, base map[uint64]wal.Record, group []wal.Record, what string) {
 	t.Helper()
 	var last error
@@ -73,93 +73,95 @@ func checkPrefix(t *testing.T, disk *waltest.Disk, base map[uint64]wal.Record, g
 			want[r.Position] = r
 		}
 		trial := disk.Clone()
-		w, _, err := wal.Open(small(), wal.Deps{FS: trial, Fatal: func(err error) { t.Error(err) }})
+		w, _, err := wal.Open(smallConfig(), wal.Deps{FS: trial, Fatal: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
-		if last = differ(contents(t, w), want); last != nil {
+		if last = diffRecords(contents(t, w), want); last != nil {
 			must(t, w.Close())
 			continue
 		}
-		// As long as the first record of the group, so that the second would fit behind.
+		// Use the size of the group's first record, so that a leftover second record would follow
+		// directly.
 		next := entry(1000, 3, payload(1000, 3, len(group[0].Payload)))
-		must(t, await(w, true, next))
+		must(t, appendWait(w, true, next))
 		want[1000] = next
 		killed := trial.Clone()
 		must(t, w.Close())
 		for _, d := range []*waltest.Disk{trial, killed} {
-			w, r := open(t, d, small())
-			if err := differ(contents(t, w), want); err != nil || torn(r) != 0 {
-				t.Fatalf("%s: after an append: %v, torn %v", what, err, torn(r))
+			w, r := open(t, d, smallConfig())
+			if err := diffRecords(contents(t, w), want); err != nil || tornBytes(r) != 0 {
+				t.Fatalf("%s: after an append: %v, torn %v", what, err, tornBytes(r))
 			}
 			must(t, w.Close())
 		}
 		return
 	}
-	t.Fatalf("%s: no part of the group: %v", what, last)
+	t.Fatalf("%s: the log matches no prefix of the group: %v", what, last)
 }
 
-// TestTornReported says where, and how much.
+// TestTornReported checks that Verify and Open report the offset and size of a torn write, and that
+// Open removes it.
 func TestTornReported(t *testing.T) {
 	disk := newDisk()
-	w, _ := open(t, disk, small())
-	must(t, await(w, true, entry(1, 1, []byte("kept"))))
+	w, _ := open(t, disk, smallConfig())
+	must(t, appendWait(w, true, entry(1, 1, []byte("kept"))))
 	before, err := wal.Verify(disk)
 	must(t, err)
-	must(t, await(w, true, entry(2, 1, payload(2, 1, 100))))
+	must(t, appendWait(w, true, entry(2, 1, payload(2, 1, 100))))
 	name, end := before.Segments[0].File, before.Segments[0].End
 	disk = disk.Clone()
 	disk.SetBytes(name, slices.Concat(disk.Bytes(name)[:end+60], make([]byte, 16<<10-end-60)))
-	const want = 144
-	if r, err := wal.Verify(disk); err != nil || r.Segments[0].End != end || torn(r) != want {
+	const want = 144 // 40 bytes of header and 100 of payload, padded to a multiple of 8
+	if r, err := wal.Verify(disk); err != nil || r.Segments[0].End != end || tornBytes(r) != want {
 		t.Errorf("verify: got %+v, %v, want %d bytes torn at %d", r, err, want, end)
 	}
-	w, r := open(t, disk, small())
-	if r.Segments[0].End != end || torn(r) != want {
+	w, r := open(t, disk, smallConfig())
+	if r.Segments[0].End != end || tornBytes(r) != want {
 		t.Errorf("open: got %+v, want %d bytes torn at %d", r, want, end)
 	}
 	must(t, w.Close())
-	if r, err := wal.Verify(disk); err != nil || torn(r) != 0 || r.Last != 1 {
+	if r, err := wal.Verify(disk); err != nil || tornBytes(r) != 0 || r.Last != 1 {
 		t.Errorf("afterwards: got %+v, %v", r, err)
 	}
 }
 
-// history is a log's disk with some of everything: several segments, state,
-// overwrites, truncation, reuse.
-func history(t testing.TB) (*waltest.Disk, map[uint64]wal.Record, *wal.WAL) {
+// sampleLog builds a log with several segments, state, an overwritten entry, a truncation and a
+// reused file. It returns the disk, the entries and the open log.
+func sampleLog(t testing.TB) (*waltest.Disk, map[uint64]wal.Record, *wal.WAL) {
 	disk := newDisk()
-	w, _ := open(t, disk, small())
+	w, _ := open(t, disk, smallConfig())
 	for p := uint64(1); p < 40; p++ {
-		must(t, await(w, true, entry(p, 1, payload(p, 1, 1500)), wal.Record{Kind: wal.FirstState, Position: p}))
+		must(t, appendWait(w, true, entry(p, 1, payload(p, 1, 1500)), wal.Record{Kind: wal.FirstState, Position: p}))
 		if p == 25 {
 			must(t, truncate(w, 12))
 		}
 	}
-	must(t, await(w, true, entry(33, 2, payload(33, 2, 10))))
+	must(t, appendWait(w, true, entry(33, 2, payload(33, 2, 10))))
 	return disk, contents(t, w), w
 }
 
-// TestDamage: each bit of a closed log's segments, flipped (some of the bits in
-// payloads and unused room), is refused with file and offset, or does no harm.
+// TestDamage checks that a flipped bit in a closed log is either detected or harmless. It flips one
+// bit in every header byte, and in a sample of the payload bytes and unused bytes.
 func TestDamage(t *testing.T) {
 	testenv.NotShort(t, "damages every part of a log")
-	disk, want, w := history(t)
+	disk, want, w := sampleLog(t)
 	must(t, w.Close())
 	clean, err := wal.Verify(disk)
 	must(t, err)
 	refused, harmless := 0, 0
 	for _, s := range clean.Segments {
-		edges := map[int64]bool{}
+		inHeader := map[int64]bool{}
 		_, err := wal.Dump(disk, func(i wal.Item) {
 			if i.File == s.File {
 				for at := i.Offset; at < i.Offset+44; at++ {
-					edges[at] = true
+					inHeader[at] = true
 				}
 			}
 		})
 		must(t, err)
 		for at := range s.Size {
-			if at >= 128 && !edges[at] && at%61 != 0 {
+			if at >= 128 && !inHeader[at] && at%61 != 0 {
 				continue
 			}
 			disk.FlipBit(s.File, at*8+at%8)
@@ -174,8 +176,8 @@ func TestDamage(t *testing.T) {
 			default:
 				harmless++
 				clone := disk.Clone()
-				w, _ := open(t, clone, small())
-				if err := differ(contents(t, w), want); err != nil {
+				w, _ := open(t, clone, smallConfig())
+				if err := diffRecords(contents(t, w), want); err != nil {
 					t.Fatalf("%s, byte %d: %v", s.File, at, err)
 				}
 				must(t, w.Close())
@@ -185,13 +187,14 @@ func TestDamage(t *testing.T) {
 	}
 	t.Logf("%d refused, %d harmless", refused, harmless)
 	if refused == 0 || harmless == 0 {
-		t.Error("one of both is missing")
+		t.Error("want both detected and harmless bit flips")
 	}
 }
 
-// TestDamageNamed: the error tells file and offset, also of a read in place.
+// TestDamageNamed checks that the errors of Read and Open name the file and offset of a corrupt
+// record.
 func TestDamageNamed(t *testing.T) {
-	disk, _, w := history(t)
+	disk, _, w := sampleLog(t)
 	var at wal.Item
 	_, err := wal.Dump(disk, func(i wal.Item) {
 		if i.Position == 30 && i.Kind == 1 {
@@ -205,7 +208,8 @@ func TestDamageNamed(t *testing.T) {
 		t.Errorf("read: got %v, want %q in it", err, want)
 	}
 	must(t, w.Close())
-	if _, _, err := wal.Open(small(), wal.Deps{FS: disk, Fatal: func(error) {}}); !errors.Is(err, errs.Corrupt) || !containsAll(err, want) {
+	if _, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(error) {}}); !errors.Is(err, errs.Corrupt) ||
+		!containsAll(err, want) {
 		t.Errorf("open: got %v, want %q in it", err, want)
 	}
 }
@@ -219,9 +223,10 @@ func containsAll(err error, words []string) bool {
 	return true
 }
 
-// TestMissing: no segment can go unnoticed, and none of another log be slipped in.
+// TestMissing checks that Verify detects a segment that is missing, is cut short, or was replaced by
+// a file from another log.
 func TestMissing(t *testing.T) {
-	disk, _, w := history(t)
+	disk, _, w := sampleLog(t)
 	must(t, w.Close())
 	r, err := wal.Verify(disk)
 	must(t, err)
@@ -240,10 +245,10 @@ func TestMissing(t *testing.T) {
 			t.Errorf("%s, cut: got %v", s.File, err)
 		}
 	}
-	other, _, w := history(t)
+	other, _, w := sampleLog(t)
 	must(t, w.Close())
 	first := r.Segments[0].File
-	cfg := small()
+	cfg := smallConfig()
 	cfg.Member = wal.ID{77}
 	foreign := newDisk()
 	w, _ = open(t, foreign, cfg)
@@ -254,16 +259,17 @@ func TestMissing(t *testing.T) {
 	}
 }
 
-// script appends until something fails, and returns what was acknowledged and,
-// of each position, all that was ever tried.
-func script(w *wal.WAL, from uint64) (acked map[uint64]wal.Record, tried map[uint64][]wal.Record, begin uint64, err error) {
+// runWorkload appends, overwrites and truncates for 60 rounds, or until an operation fails. It
+// returns the acknowledged records, all records attempted at each position, and the position of the
+// last attempted truncation.
+func runWorkload(w *wal.WAL, from uint64) (acked map[uint64]wal.Record, tried map[uint64][]wal.Record, begin uint64, err error) {
 	acked, tried = map[uint64]wal.Record{}, map[uint64][]wal.Record{}
 	for p := from; p < from+60; p++ {
 		batch := []wal.Record{entry(p, 1, payload(p, 1, 1000)), entry(p-min(p-from, 3), p, payload(p, p, 20))}
 		for _, r := range batch {
 			tried[r.Position] = append(tried[r.Position], r)
 		}
-		if err := await(w, true, batch...); err != nil {
+		if err := appendWait(w, true, batch...); err != nil {
 			return acked, tried, begin, err
 		}
 		for _, r := range batch {
@@ -279,8 +285,9 @@ func script(w *wal.WAL, from uint64) (acked map[uint64]wal.Record, tried map[uin
 	return acked, tried, begin, nil
 }
 
-// consistent checks a reopened log against a script.
-func consistent(got, acked map[uint64]wal.Record, tried map[uint64][]wal.Record, begin uint64) error {
+// checkRecovered returns an error if got, the entries of a reopened log, lacks an acknowledged
+// record or contains one that was never written. The other arguments are the results of runWorkload.
+func checkRecovered(got, acked map[uint64]wal.Record, tried map[uint64][]wal.Record, begin uint64) error {
 	for p, r := range acked {
 		if g, ok := got[p]; p >= begin && !ok {
 			return fmt.Errorf("position %d was acknowledged and is lost", p)
@@ -289,18 +296,18 @@ func consistent(got, acked map[uint64]wal.Record, tried map[uint64][]wal.Record,
 		}
 	}
 	for p, g := range got {
-		if !slices.ContainsFunc(tried[p], func(r wal.Record) bool { return same(r, g) }) {
-			return fmt.Errorf("position %d has what nobody wrote", p)
+		if !slices.ContainsFunc(tried[p], func(r wal.Record) bool { return equalRecords(r, g) }) {
+			return fmt.Errorf("position %d has a record that was never written", p)
 		}
 	}
 	return nil
 }
 
-// TestFailEverywhere: the k-th operation fails, for every k: a failure of
-// storage ends the log at once and for good; what was acknowledged is there,
-// whether the machine goes down too or not.
+// TestFailEverywhere makes the k-th disk operation fail, for every k. It checks that the failure
+// stops the log at once and permanently, unless it is reported as a full disk, and that acknowledged
+// records survive both a kill and a power failure.
 func TestFailEverywhere(t *testing.T) {
-	rng := seeded(7)
+	rng := newRand(7)
 	for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
 		fatals, exhausted, k := 0, 0, 0
 		for done := false; !done; k++ {
@@ -312,31 +319,31 @@ func TestFailEverywhere(t *testing.T) {
 				return nil
 			})
 			var fatal []error
-			w, _, err := wal.Open(small(), wal.Deps{FS: disk, Fatal: func(err error) { fatal = append(fatal, err) }})
+			w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(err error) { fatal = append(fatal, err) }})
 			acked, tried, begin := map[uint64]wal.Record{}, map[uint64][]wal.Record{}, uint64(0)
 			if err == nil {
-				acked, tried, begin, err = script(w, 1)
+				acked, tried, begin, err = runWorkload(w, 1)
 				done = err == nil && disk.Ops() < k+1
-				var after error
+				var laterErr error
 				if err != nil && !errors.Is(err, errs.Exhausted) {
-					after = await(w, true, entry(9999, 1, nil))
+					laterErr = appendWait(w, true, entry(9999, 1, nil))
 					if _, err := w.Read(1); !errors.Is(err, cause) {
 						t.Fatalf("operation %d: read afterwards: %v", k, err)
 					}
 				}
-				closing := w.Close()
+				closeErr := w.Close()
 				switch {
 				case len(fatal) > 1:
-					t.Fatalf("operation %d: told %d times", k, len(fatal))
-				case len(fatal) == 1 && (!errors.Is(fatal[0], cause) || !errors.Is(closing, cause)):
-					t.Fatalf("operation %d: told %v, close %v", k, fatal[0], closing)
+					t.Fatalf("operation %d: Fatal was called %d times", k, len(fatal))
+				case len(fatal) == 1 && (!errors.Is(fatal[0], cause) || !errors.Is(closeErr, cause)):
+					t.Fatalf("operation %d: Fatal got %v, Close returned %v", k, fatal[0], closeErr)
 				case errors.Is(err, errs.Exhausted) && len(fatal) == 0:
 					exhausted++
 					if !errors.Is(err, syscall.ENOSPC) {
 						t.Fatalf("operation %d: %v", k, err)
 					}
-				case err != nil && (len(fatal) == 0 || after == nil):
-					t.Fatalf("operation %d: %v was not told, or not for good", k, err)
+				case err != nil && (len(fatal) == 0 || laterErr == nil):
+					t.Fatalf("operation %d: after %v, Fatal was not called or a later append succeeded", k, err)
 				}
 				fatals += len(fatal)
 			} else if !errors.Is(err, cause) {
@@ -344,48 +351,48 @@ func TestFailEverywhere(t *testing.T) {
 			}
 			disk.SetFault(nil)
 			for i, d := range []*waltest.Disk{disk.Clone(), disk.Crash(rng), disk.Crash(rng)} {
-				w, _, err := wal.Open(small(), wal.Deps{FS: d, Fatal: func(err error) { t.Error(err) }})
+				w, _, err := wal.Open(smallConfig(), wal.Deps{FS: d, Fatal: func(err error) { t.Error(err) }})
 				if err != nil {
 					t.Fatalf("%v at operation %d, disk %d: %v", cause, k, i, err)
 				}
-				if err := consistent(contents(t, w), acked, tried, begin); err != nil {
+				if err := checkRecovered(contents(t, w), acked, tried, begin); err != nil {
 					t.Fatalf("%v at operation %d, disk %d: %v", cause, k, i, err)
 				}
-				must(t, await(w, true, entry(5000, 1, nil)))
+				must(t, appendWait(w, true, entry(5000, 1, nil)))
 				acked[5000], tried[5000] = entry(5000, 1, nil), []wal.Record{entry(5000, 1, nil)}
-				// What the killed process had not made durable must be by now.
-				lost := d.Crash(rng)
+				// Data that the killed process had not synced must be durable by now.
+				crashed := d.Crash(rng)
 				must(t, w.Close())
-				w, _, err = wal.Open(small(), wal.Deps{FS: lost, Fatal: func(err error) { t.Error(err) }})
+				w, _, err = wal.Open(smallConfig(), wal.Deps{FS: crashed, Fatal: func(err error) { t.Error(err) }})
 				if err != nil {
 					t.Fatalf("%v at operation %d, disk %d, then a crash: %v", cause, k, i, err)
 				}
-				if err := consistent(contents(t, w), acked, tried, begin); err != nil {
+				if err := checkRecovered(contents(t, w), acked, tried, begin); err != nil {
 					t.Fatalf("%v at operation %d, disk %d, then a crash: %v", cause, k, i, err)
 				}
 				must(t, w.Close())
 				delete(acked, 5000)
 			}
 		}
-		t.Logf("%v: %d operations, %d ended the log, %d were for want of room", cause, k, fatals, exhausted)
+		t.Logf("%v: %d operations, %d were fatal, %d reported a full disk", cause, k, fatals, exhausted)
 		if fatals == 0 || errors.Is(cause, syscall.ENOSPC) != (exhausted > 0) {
 			t.Errorf("%v: %d fatal, %d exhausted", cause, fatals, exhausted)
 		}
 	}
 }
 
-// TestFailInRecovery: opening after a crash fails at the k-th operation, and
-// the next try has it all.
+// TestFailInRecovery makes the Open after a crash fail at the k-th disk operation, for every k, and
+// checks that the next Open still finds all acknowledged records.
 func TestFailInRecovery(t *testing.T) {
-	rng := seeded(11)
+	rng := newRand(11)
 	for round := range 20 {
 		disk := newDisk()
-		w, _ := open(t, disk, small())
-		acked, tried, begin, err := script(w, 1)
+		w, _ := open(t, disk, smallConfig())
+		acked, tried, begin, err := runWorkload(w, 1)
 		must(t, err)
 		last := entry(70, 1, payload(70, 1, 5000))
 		must(t, w.Append([]wal.Record{last}, false, func(error) {}))
-		must(t, await(w, false))
+		must(t, appendWait(w, false))
 		tried[70] = []wal.Record{last}
 		crashed := disk.Crash(rng)
 		must(t, w.Close())
@@ -397,7 +404,7 @@ func TestFailInRecovery(t *testing.T) {
 				}
 				return nil
 			})
-			w, _, err := wal.Open(small(), wal.Deps{FS: d, Fatal: func(error) {}})
+			w, _, err := wal.Open(smallConfig(), wal.Deps{FS: d, Fatal: func(error) {}})
 			if err == nil {
 				w.Close()
 				break
@@ -406,8 +413,8 @@ func TestFailInRecovery(t *testing.T) {
 				t.Fatalf("round %d, operation %d: %v", round, k, err)
 			}
 			d.SetFault(nil)
-			w, _ = open(t, d.Crash(rng), small())
-			if err := consistent(contents(t, w), acked, tried, begin); err != nil {
+			w, _ = open(t, d.Crash(rng), smallConfig())
+			if err := checkRecovered(contents(t, w), acked, tried, begin); err != nil {
 				t.Fatalf("round %d, operation %d: %v", round, k, err)
 			}
 			must(t, w.Close())
@@ -415,17 +422,17 @@ func TestFailInRecovery(t *testing.T) {
 	}
 }
 
-// TestFull: a full disk refuses entries first, state later, reads nothing less,
-// and truncation gives room again.
+// TestFull checks that a log on a full disk rejects entries before it rejects state records, stays
+// readable, and accepts entries again after a truncation.
 func TestFull(t *testing.T) {
 	disk := newDisk()
-	w, _ := open(t, disk, small())
+	w, _ := open(t, disk, smallConfig())
 	disk.SetCapacity(5 * 16 << 10)
 	var p uint64
 	var err error
 	for err == nil {
 		p++
-		err = await(w, true, entry(p, 1, payload(p, 1, 500)))
+		err = appendWait(w, true, entry(p, 1, payload(p, 1, 500)))
 	}
 	if !errors.Is(err, errs.Exhausted) || !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("full: got %v", err)
@@ -433,7 +440,7 @@ func TestFull(t *testing.T) {
 	last := p - 1
 	states := uint64(0)
 	for ; err == nil || states == 0; states++ {
-		if err = await(w, true, wal.Record{Kind: wal.FirstState, Ballot: states + 1}); err != nil && states == 0 {
+		if err = appendWait(w, true, wal.Record{Kind: wal.FirstState, Ballot: states + 1}); err != nil && states == 0 {
 			t.Fatalf("state: got %v", err)
 		}
 	}
@@ -443,16 +450,16 @@ func TestFull(t *testing.T) {
 	if got := contents(t, w); len(got) != int(last) {
 		t.Errorf("%d positions of %d", len(got), last)
 	}
-	crashed := disk.Crash(seeded(1))
+	crashed := disk.Crash(newRand(1))
 	crashed.SetCapacity(5 * 16 << 10)
-	if again, r := open(t, crashed, small()); r.Positions != int(last) {
+	if again, r := open(t, crashed, smallConfig()); r.Positions != int(last) {
 		t.Errorf("reopened: %d positions of %d", r.Positions, last)
 	} else {
 		must(t, again.Close())
 	}
 	must(t, truncate(w, last-1))
 	for p := last + 1; p < 3*last; p++ {
-		must(t, await(w, true, entry(p, 1, payload(p, 1, 500))))
+		must(t, appendWait(w, true, entry(p, 1, payload(p, 1, 500))))
 		must(t, truncate(w, p-1))
 	}
 	if got := w.Stats().DiskBytes; got > 2*16<<10 {
@@ -460,16 +467,16 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// TestFullInstall: a spare that a segment was to be made of, and for which there
-// was no room, is a spare as before: used once, and never lost.
+// TestFullInstall checks that a spare file remains a spare if ENOSPC prevents turning it into a
+// segment. It must be neither leaked nor used twice.
 func TestFullInstall(t *testing.T) {
 	for _, op := range []waltest.Op{waltest.Write, waltest.Rename} {
 		t.Run(string(op), func(t *testing.T) {
 			disk := newDisk()
-			w, _ := open(t, disk, small())
+			w, _ := open(t, disk, smallConfig())
 			p := uint64(1)
-			for ; w.Stats().Recycled < 2; p++ { // as many as are kept
-				must(t, await(w, true, entry(p, 1, payload(p, 1, 5000))))
+			for ; w.Stats().Recycled < 2; p++ { // the default Config.Spares
+				must(t, appendWait(w, true, entry(p, 1, payload(p, 1, 5000))))
 				must(t, truncate(w, p))
 			}
 			created, used := w.Stats().Created, disk.Used()
@@ -484,7 +491,7 @@ func TestFullInstall(t *testing.T) {
 				return nil
 			})
 			for range 20 {
-				err := await(w, true, entry(p, 1, payload(p, 1, 5000)))
+				err := appendWait(w, true, entry(p, 1, payload(p, 1, 5000)))
 				if err != nil && !errors.Is(err, errs.Exhausted) {
 					t.Fatal(err)
 				} else if err != nil {
@@ -500,8 +507,8 @@ func TestFullInstall(t *testing.T) {
 			want := contents(t, w)
 			for range 10 {
 				want[p] = entry(p, 1, payload(p, 1, 5000))
-				must(t, await(w, true, want[p]))
-				if err := differ(contents(t, w), want); err != nil {
+				must(t, appendWait(w, true, want[p]))
+				if err := diffRecords(contents(t, w), want); err != nil {
 					t.Fatal(err)
 				}
 				for at := range want {
@@ -513,65 +520,66 @@ func TestFullInstall(t *testing.T) {
 				p++
 			}
 			if got := w.Stats().Created; got != created || disk.Used() != used {
-				t.Errorf("%d files made and %d bytes used, %d and %d before", got, disk.Used(), created, used)
+				t.Errorf("%d files created and %d bytes used, %d and %d before", got, disk.Used(), created, used)
 			}
 			must(t, w.Close())
-			w, _ = open(t, disk, small())
-			if err := differ(contents(t, w), want); err != nil {
+			w, _ = open(t, disk, smallConfig())
+			if err := diffRecords(contents(t, w), want); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// TestStaleBirth: a spare that was to be a segment already, before a crash, has
-// state in it that parses there. None of it may come back, however the records
-// that are written over it end.
+// TestStaleBirth checks that a stale preamble is ignored. A failed attempt to create a segment
+// leaves state records with valid checksums in a spare file. The old state must not reappear when
+// the file is reused for that segment, even if the new records end exactly where a stale one begins.
 func TestStaleBirth(t *testing.T) {
 	disk := newDisk()
-	cfg := small()
+	cfg := smallConfig()
 	w, _, err := wal.Open(cfg, wal.Deps{FS: disk, Fatal: func(error) {}})
 	must(t, err)
 	state := func(kind uint8, ballot uint64, size int) wal.Record {
 		return wal.Record{Kind: kind, Ballot: ballot, Payload: make([]byte, size)}
 	}
 	const wide, promise = wal.FirstState, wal.FirstState + 1
-	// The second segment is born with the promise at offset 4096, a block's start.
-	must(t, await(w, true, state(wide, 1, 4096-128-40-40), state(promise, 1, 0)))
-	must(t, await(w, true, entry(1, 1, make([]byte, 6000))))
+	// Put the promise at offset 4096, a block boundary, in the second segment's preamble. A segment
+	// header has 128 bytes, a record header 40.
+	must(t, appendWait(w, true, state(wide, 1, 4096-128-40-40), state(promise, 1, 0)))
+	must(t, appendWait(w, true, entry(1, 1, make([]byte, 6000))))
 	disk.SetFault(func(_ int, op waltest.Op, name string) error {
 		if op == waltest.Rename && strings.HasSuffix(name, ".spare") {
 			return syscall.EIO
 		}
 		return nil
 	})
-	if err := await(w, true, entry(2, 1, make([]byte, 6000))); !errors.Is(err, syscall.EIO) {
+	if err := appendWait(w, true, entry(2, 1, make([]byte, 6000))); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("got %v", err)
 	}
 	killed := disk.Clone()
 	w.Close()
 	w, _ = open(t, killed, cfg)
-	must(t, await(w, true, state(wide, 2, 0), state(promise, 2, 0)))
+	must(t, appendWait(w, true, state(wide, 2, 0), state(promise, 2, 0)))
 	// Begin and both states end at 128+3*40; fill the block to its end.
-	must(t, await(w, true, entry(2, 2, make([]byte, 4096-128-4*40))))
+	must(t, appendWait(w, true, entry(2, 2, make([]byte, 4096-128-4*40))))
 	if s := w.Stats(); s.Segments != 2 {
 		t.Fatalf("%d segments", s.Segments)
 	}
 	again := killed.Clone()
 	must(t, w.Close())
 	w, r := open(t, again, cfg)
-	if got := r.State[promise].Ballot; got != 2 || torn(r) != 0 {
-		t.Errorf("promise is %d, torn %v, want 2 and none", got, torn(r))
+	if got := r.State[promise].Ballot; got != 2 || tornBytes(r) != 0 {
+		t.Errorf("promise is %d, torn %v, want 2 and none", got, tornBytes(r))
 	}
 	must(t, w.Close())
 }
 
-// TestModel: random appends, overwrites, truncations, kills, power failures and
-// restarts against a map.
+// TestModel checks the log against a map, under random appends, overwrites, truncations, kills,
+// power failures and restarts.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		rng := seeded(rapid.Uint64().Draw(rt, "seed"))
-		cfg := small()
+		rng := newRand(rapid.Uint64().Draw(rt, "seed"))
+		cfg := smallConfig()
 		cfg.Spares = rapid.IntRange(-1, 3).Draw(rt, "spares")
 		disk := newDisk()
 		var w *wal.WAL
@@ -585,13 +593,14 @@ func TestModel(t *testing.T) {
 			return r
 		}
 		open()
-		// Histories: what is durable, then one more state for each append since.
+		// A model is a snapshot of the log's contents. possible lists the snapshots that a crash may
+		// leave: the last durable one, and one more for each record appended since.
 		type model struct {
 			entries map[uint64]wal.Record
 			state   map[uint8]wal.Record
 		}
-		now := model{map[uint64]wal.Record{}, map[uint8]wal.Record{}}
-		after := []model{now}
+		current := model{map[uint64]wal.Record{}, map[uint8]wal.Record{}}
+		possible := []model{current}
 		var begin, ballot uint64
 		sizes := rapid.SampledFrom([]int{0, 1, 7, 8, 100, 3000, 20_000})
 		check := func(r *wal.Report) {
@@ -605,27 +614,27 @@ func TestModel(t *testing.T) {
 			if r.Begin > begin {
 				rt.Fatalf("begin is %d, want at most %d", r.Begin, begin)
 			}
-			for p := range got { // an older begin may come back
+			for p := range got { // truncated entries may reappear
 				if p < begin {
 					delete(got, p)
 				}
 			}
 			var last error
-			for i := len(after) - 1; i >= 0; i-- {
-				want := maps.Clone(after[i].entries)
+			for i := len(possible) - 1; i >= 0; i-- {
+				want := maps.Clone(possible[i].entries)
 				maps.DeleteFunc(want, func(p uint64, _ wal.Record) bool { return p < begin })
-				if last = differ(got, want); last == nil && maps.EqualFunc(r.State, after[i].state, same) {
-					now = after[i]
-					after = []model{now}
+				if last = diffRecords(got, want); last == nil && maps.EqualFunc(r.State, possible[i].state, equalRecords) {
+					current = possible[i]
+					possible = []model{current}
 					return
 				}
 			}
-			rt.Fatalf("is none of %d states: %v", len(after), last)
+			rt.Fatalf("the log matches none of %d possible states: %v", len(possible), last)
 		}
 		rt.Repeat(map[string]func(*rapid.T){
 			"append": func(rt *rapid.T) {
 				var batch []wal.Record
-				next := model{maps.Clone(now.entries), maps.Clone(now.state)}
+				next := model{maps.Clone(current.entries), maps.Clone(current.state)}
 				ballot++
 				for range rapid.IntRange(1, 4).Draw(rt, "records") {
 					p := begin + rapid.Uint64Range(0, 60).Draw(rt, "position")
@@ -641,7 +650,7 @@ func TestModel(t *testing.T) {
 				sync := rapid.Bool().Draw(rt, "sync")
 				// A torn batch may keep its first records.
 				for i := range batch {
-					part := model{maps.Clone(now.entries), maps.Clone(now.state)}
+					part := model{maps.Clone(current.entries), maps.Clone(current.state)}
 					for _, r := range batch[:i] {
 						if r.Kind >= wal.FirstState {
 							part.state[r.Kind] = r
@@ -649,14 +658,14 @@ func TestModel(t *testing.T) {
 							part.entries[r.Position] = r
 						}
 					}
-					after = append(after, part)
+					possible = append(possible, part)
 				}
-				if err := await(w, sync, batch...); err != nil {
+				if err := appendWait(w, sync, batch...); err != nil {
 					rt.Fatal(err)
 				}
-				now = next
-				if after = append(after, now); sync {
-					after = []model{now}
+				current = next
+				if possible = append(possible, current); sync {
+					possible = []model{current}
 				}
 			},
 			"truncate": func(rt *rapid.T) {
@@ -669,13 +678,13 @@ func TestModel(t *testing.T) {
 				if err := w.Close(); err != nil {
 					rt.Fatal(err)
 				}
-				after = []model{now}
+				possible = []model{current}
 				check(open())
 			},
 			"kill": func(rt *rapid.T) {
 				killed := disk.Clone()
 				w.Close()
-				disk, after = killed, []model{now}
+				disk, possible = killed, []model{current}
 				check(open())
 			},
 			"crash": func(rt *rapid.T) {
@@ -688,7 +697,7 @@ func TestModel(t *testing.T) {
 				for range 3 {
 					p := begin + rapid.Uint64Range(0, 60).Draw(rt, "read")
 					r, err := w.Read(p)
-					if want, ok := now.entries[p]; ok && (err != nil || !same(r, want)) || !ok && !errors.Is(err, errs.NotFound) {
+					if want, ok := current.entries[p]; ok && (err != nil || !equalRecords(r, want)) || !ok && !errors.Is(err, errs.NotFound) {
 						rt.Fatalf("position %d: %v, want %v", p, err, ok)
 					}
 				}

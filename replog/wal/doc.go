@@ -2,39 +2,40 @@
 // below a replica of the replicated log, and does not know what the records mean.
 //
 //	w, found, err := wal.Open(cfg, wal.Deps{Fatal: …})
-//	for r, err := range w.Records(found.First, found.Last) { … }                    // what was there
+//	for r, err := range w.Records(found.First, found.Last) { … }                    // existing entries
 //	w.Append([]wal.Record{{Kind: entry, Position: 7, Ballot: 3, Payload: p}}, true, done)
-//	w.Truncate(5, done)                                                             // forget 1 to 4
+//	w.Truncate(5, done)                                                             // discard 1 to 4
 //
 // There are two sorts of records. An entry belongs to a position, and the last one written for a
-// position counts. A state belongs to its kind alone: the last one of each kind is kept for ever.
+// position wins. A state record is identified by its kind alone, and the last one of each kind is
+// never truncated.
 //
 // # What is durable when
 //
 //  1. When Append reports success for a batch with sync, the batch and everything appended before
 //     it survive any crash and loss of power.
-//  2. A batch that was not acknowledged may or may not survive a crash, but never partially, and
-//     never without all earlier batches.
-//  3. What Open reports is durable, even if the process before died while it wrote.
-//  4. After a write or a sync has failed, the log accepts, acknowledges and reads nothing any more,
-//     and calls Deps.Fatal. There is no second try, because nobody knows what the disk has.
-//  5. A full disk is noticed before anything of a batch is written. That is an error of this batch
-//     (errs.Exhausted) and not a failure. Some room is reserved, so that the caller can still save
+//  2. A batch that was not acknowledged may survive a crash in full, in part or not at all. Each
+//     record is atomic, and survives only if all records written before it do.
+//  3. Everything that Open reports is durable, even if the previous process died during a write.
+//  4. After a write or a sync has failed, the log calls Deps.Fatal and fails all further appends
+//     and reads. It does not retry, because the contents of the disk are unknown.
+//  5. A full disk is noticed before anything of a batch is written. Only that batch fails, with
+//     errs.Exhausted; the log stays open. Some room is reserved, so that the caller can still save
 //     state and truncate.
 //  6. A truncation is durable when it has freed a segment. After a crash before that, positions may
-//     be back.
+//     reappear.
 //
-// # What a crash leaves, and what damage is
+// # Torn writes and corruption
 //
 // A crash in the middle of a write can leave any part of it on the disk: a torn write. It can only
-// be at the end of the log, behind everything that was acknowledged. Open removes it and reports
+// be at the end of the log, after everything that was acknowledged. Open removes it and reports
 // how many bytes it removed.
 //
-// An unreadable record anywhere else is damage by the disk. Open then fails with errs.Corrupt and
+// An unreadable record anywhere else is disk corruption. Open then fails with errs.Corrupt and
 // the name of the file and the offset. It never skips a record. To tell the two apart, each record
-// says up to which offset the segment was durable when the record was written: if a readable record
-// behind the bad place vouches for it, the place was durable and has been damaged since. Damage to
-// the very last group of writes can't be distinguished from a torn write.
+// says up to which offset the segment was durable when the record was written: if a later, readable
+// record shows that the bad offset was durable, it has been corrupted since. Corruption of the very
+// last group of writes can't be distinguished from a torn write.
 //
 // # Files
 //
@@ -45,7 +46,7 @@
 //	0000000000000005.seg.spare   truncated, to be used again as segment 9
 //	lock                         held by the process that writes
 //
-// A segment whose positions were all truncated or written again becomes a spare, beginning with the
+// A segment whose positions were all truncated or overwritten becomes a spare, beginning with the
 // oldest. Writing to blocks that were written before is about twice as fast to sync, since only
 // their content has to become durable. In a new file, the log writes zeros ahead of the records for
 // the same reason. A batch is never split, and one that is larger than a segment gets a segment of
@@ -65,12 +66,14 @@
 //	                  12      kind 1 | zeros 3 | position 8 | ballot 8 | synced 8
 //	                  40      payload | zeros up to a multiple of 8
 //
-// The records below base repeat what must outlive older segments: the begin, which is the position
-// below which everything is truncated, and the state. Synced is the offset up to which the segment
-// was durable when the record was written; it is 0 in the records below base.
+// The records below base are the preamble. They repeat the data that must outlive older segments:
+// the begin, which is the position below which everything is truncated, and the state.
+//
+// Synced is the offset up to which the segment was durable when the record was written. It is 0 in
+// the preamble.
 //
 // A record's checksum also covers its offset, the segment's sequence, and the salt, a random number
-// of the directory. So what a reused file contained before never looks like a record.
+// chosen per directory. So the old contents of a reused file never parse as valid records.
 //
 // For example, this is a log with one record of state and three entries. The entry of position 1 at
 // offset 216 was replaced by the one at 312 (from the package's Example):
@@ -87,17 +90,17 @@
 //  1. All segments but the last are sealed. A new segment is durable, with the begin and all state,
 //     before the old one is sealed, and gets further records only when the seal is durable. So a
 //     missing segment is always noticed.
-//  2. A segment is given up durably before its file changes, and the file is renamed durably before
-//     it is written to again. A reader that has found a record in it before looks again.
+//  2. A segment is durably marked obsolete before its file changes, and the file is durably
+//     renamed before it is reused. A read that races with this is retried.
 //  3. The last 64 KiB of a segment (an eighth of a small one) are for state only, and the last 1 KiB
 //     for the seal and truncation. So on a full disk entries stop first, and space can be freed.
 //
 // # Limits
 //
 // A position that is never truncated keeps its segment and all that follow. Where a file system
-// copies on write or reserves no space, a full disk may be noticed late, and then it ends the log
-// as any other failure. Sectors that are written again with partly new content must keep the bytes
+// copies on write or reserves no space, a full disk may be noticed late, and then it is fatal
+// like any other failure. Sectors that are rewritten with partly new content must keep the bytes
 // that did not change.
 //
-// One goroutine, the writer, does all writing. Close ends it.
+// One goroutine, the writer, does all writing. Close stops it.
 package wal

@@ -8,8 +8,8 @@ import (
 	"mezzo/replog/wal/waltest"
 )
 
-// What lies in a segment after a few appends. Position 1 was written twice, and the second record
-// counts. The log's own begin records say what is truncated.
+// This example prints the contents of a segment after a few appends. Position 1 is written twice,
+// and the second record wins. The begin records are internal, and store the truncation point.
 func Example() {
 	disk := waltest.New() // or nil in Deps for the directory Config.Dir
 	w, _, err := wal.Open(wal.Config{Ensemble: wal.ID{1}}, wal.Deps{FS: disk, Fatal: func(err error) { log.Fatal(err) }})

@@ -9,15 +9,15 @@ import (
 	"mezzo/internal/errs"
 )
 
-// The format on the disk, which doc.go describes. A change of any of these needs another version.
+// Constants of the on-disk format, which doc.go describes. Changing one requires a new version.
 const (
-	version     = 1
-	headerBytes = 128
-	recordBytes = 40 // header of a record, before its payload
-	alignBytes  = 8  // records start at multiples of it
-	blockBytes  = 4096
-	minSegment  = 16 << 10 // room for the log's own records and a few others
-	maxSegment  = 1 << 30
+	version           = 1
+	headerBytes       = 128
+	recordHeaderBytes = 40 // header of a record, before its payload
+	alignBytes        = 8  // records start at multiples of it
+	blockBytes        = 4096
+	minSegment        = 16 << 10 // room for the log's own records and a few others
+	maxSegment        = 1 << 30
 
 	// Kinds of the log's own records. Their Position is the begin, below which all positions are
 	// truncated. Their Ballot is the sequence of the first segment that is still needed.
@@ -27,7 +27,7 @@ const (
 
 // Kinds of records that callers can use, and limits of sizes in bytes.
 const (
-	FirstKind  = 0x01 // FirstKind to LastKind are entries: the last record of a position counts
+	FirstKind  = 0x01 // FirstKind to LastKind are entries: the last record of a position wins
 	LastKind   = 0x7f
 	FirstState = 0x80 // FirstState to LastState are state: the last record of a kind is kept for ever
 	LastState  = 0xef
@@ -37,10 +37,10 @@ const (
 )
 
 var (
-	le         = binary.LittleEndian
-	magic      = [8]byte([]byte("mezzolog"))
-	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	ownNames   = map[uint8]string{kindBegin: "begin", kindSeal: "seal"}
+	le            = binary.LittleEndian
+	magic         = [8]byte([]byte("mezzolog"))
+	castagnoli    = crc32.MakeTable(crc32.Castagnoli)
+	internalNames = map[uint8]string{kindBegin: "begin", kindSeal: "seal"}
 )
 
 // ID identifies an ensemble or one of its members.
@@ -70,7 +70,7 @@ type header struct {
 	Sequence         uint64 // 1 for the first segment; also the name of the file
 	Salt             uint64 // random, the same in all segments of a directory
 	Bytes            int64  // size of the file
-	Base             int64  // offset behind the preamble
+	Base             int64  // offset of the end of the preamble (see WAL.preamble)
 	_                [48]byte
 }
 
@@ -82,7 +82,7 @@ func (h header) encode() []byte {
 	return b
 }
 
-// parseHeader reads the header of a segment, of which b is the whole file.
+// parseHeader decodes and validates a segment's header. b must contain the whole file.
 func parseHeader(b []byte) (h header, err error) {
 	size := int64(len(b))
 	if _, err := binary.Decode(b, le, &h); err != nil || h.Magic != magic {
@@ -104,7 +104,7 @@ func parseHeader(b []byte) (h header, err error) {
 // seed returns the start value for the checksums of the segment's records. Segments of one
 // directory always have different seeds, because a CRC notices every difference within 32 bits.
 // Different start values then give different CRCs of the same bytes. So a record from an earlier
-// use of the file never has a valid checksum: not just rarely.
+// use of the file is guaranteed, not just likely, to have an invalid checksum.
 func (h header) seed() uint32 {
 	return checksum(le.AppendUint64(le.AppendUint64(nil, h.Salt), h.Sequence))
 }
@@ -117,12 +117,12 @@ type record struct {
 }
 
 // slotBytes returns how many bytes a record with a payload of this length takes in a segment.
-func slotBytes(payload int) int64 { return roundUp(recordBytes+int64(payload), alignBytes) }
+func slotBytes(payload int) int64 { return roundUp(recordHeaderBytes+int64(payload), alignBytes) }
 
 // append appends the record to b, encoded for this offset of a segment.
 func (r record) append(b []byte, seed uint32, offset int64) []byte {
 	at := len(b)
-	b = append(b, zeros[:recordBytes]...)
+	b = append(b, zeros[:recordHeaderBytes]...)
 	h := b[at:]
 	le.PutUint32(h[4:], r.sum)
 	le.PutUint32(h[8:], uint32(len(r.Payload)))
@@ -130,30 +130,30 @@ func (r record) append(b []byte, seed uint32, offset int64) []byte {
 	le.PutUint64(h[16:], r.Position)
 	le.PutUint64(h[24:], r.Ballot)
 	le.PutUint64(h[32:], uint64(r.synced))
-	le.PutUint32(h, headSum(h, seed, offset))
+	le.PutUint32(h, headerSum(h, seed, offset))
 	b = append(b, r.Payload...)
-	return append(b, zeros[:slotBytes(len(r.Payload))-recordBytes-int64(len(r.Payload))]...)
+	return append(b, zeros[:slotBytes(len(r.Payload))-recordHeaderBytes-int64(len(r.Payload))]...)
 }
 
 // parseRecord reads the record at the start of b, which is at this offset of a segment. It returns
 // false if there is none. The payload is a part of b, and its checksum is not verified yet.
 func parseRecord(b []byte, seed uint32, offset int64) (record, bool) {
-	if len(b) < recordBytes || b[12] == 0 || b[13]|b[14]|b[15] != 0 {
+	if len(b) < recordHeaderBytes || b[12] == 0 || b[13]|b[14]|b[15] != 0 {
 		return record{}, false
 	}
 	length, synced := int(le.Uint32(b[8:])), int64(le.Uint64(b[32:]))
-	if slotBytes(length) > int64(len(b)) || synced < 0 || synced > offset || headSum(b, seed, offset) != le.Uint32(b) {
+	if slotBytes(length) > int64(len(b)) || synced < 0 || synced > offset || headerSum(b, seed, offset) != le.Uint32(b) {
 		return record{}, false
 	}
-	r := Record{Kind: b[12], Position: le.Uint64(b[16:]), Ballot: le.Uint64(b[24:]), Payload: b[recordBytes:][:length:length]}
+	r := Record{Kind: b[12], Position: le.Uint64(b[16:]), Ballot: le.Uint64(b[24:]), Payload: b[recordHeaderBytes:][:length:length]}
 	return record{r, synced, le.Uint32(b[4:])}, true
 }
 
-// headSum returns the checksum of a record's header. It covers the offset, so that a copy of the
+// headerSum returns the checksum of a record's header. It covers the offset, so that a copy of the
 // record elsewhere is not valid.
-func headSum(b []byte, seed uint32, offset int64) uint32 {
+func headerSum(b []byte, seed uint32, offset int64) uint32 {
 	sum := crc32.Update(seed, castagnoli, le.AppendUint64(nil, uint64(offset)))
-	return crc32.Update(sum, castagnoli, b[4:recordBytes])
+	return crc32.Update(sum, castagnoli, b[4:recordHeaderBytes])
 }
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }

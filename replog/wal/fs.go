@@ -9,7 +9,8 @@ import (
 	"mezzo/internal/dirlock"
 )
 
-// FS is the directory of a log. Names are those of files in it.
+// FS abstracts the directory of a log, so that tests can substitute a simulated disk (see package
+// waltest). File names are relative to the directory.
 type FS interface {
 	// Lock creates the directory if it does not exist, and keeps other writers out until the lock
 	// is closed.
@@ -31,7 +32,7 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// Datasync makes everything that was written durable, and the file's length.
+	// Datasync makes the file's contents and length durable, like fdatasync(2).
 	Datasync() error
 }
 
@@ -39,7 +40,7 @@ type osFS struct{ dir string }
 
 type osFile struct{ *os.File }
 
-// OS returns a directory of this machine.
+// OS returns an FS for a directory in the real file system.
 func OS(dir string) FS { return osFS{dir} }
 
 func (d osFS) path(name string) string { return filepath.Join(d.dir, name) }

@@ -6,9 +6,8 @@ import (
 	"syscall"
 )
 
-// again repeats a system call that a signal has interrupted, because that says nothing about the
-// disk.
-func again(name string, call func() error) error {
+// retryEINTR runs a system call and retries it on EINTR, which does not indicate a disk failure.
+func retryEINTR(name string, call func() error) error {
 	err := call()
 	for errors.Is(err, syscall.EINTR) {
 		err = call()
@@ -16,9 +15,9 @@ func again(name string, call func() error) error {
 	return os.NewSyscallError(name, err)
 }
 
-// allocate reserves disk space for a file, where the file system can.
+// allocate reserves disk space for a file. If fallocate is not supported, it only sets the size.
 func allocate(f *os.File, size int64) error {
-	err := again("fallocate", func() error { return syscall.Fallocate(int(f.Fd()), 0, 0, size) })
+	err := retryEINTR("fallocate", func() error { return syscall.Fallocate(int(f.Fd()), 0, 0, size) })
 	if errors.Is(err, syscall.EOPNOTSUPP) {
 		return f.Truncate(size)
 	}
@@ -26,5 +25,5 @@ func allocate(f *os.File, size int64) error {
 }
 
 func (f osFile) Datasync() error {
-	return again("fdatasync", func() error { return syscall.Fdatasync(int(f.Fd())) })
+	return retryEINTR("fdatasync", func() error { return syscall.Fdatasync(int(f.Fd())) })
 }

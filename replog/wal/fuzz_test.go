@@ -9,9 +9,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// FuzzScan: whatever a segment's file holds, reading it ends, in bounds and
-// with records that were in it. Inputs are mended so that they get past the
-// header's sum.
+// FuzzScan checks that scanning an arbitrary segment file terminates, stays in bounds, and yields
+// only records that are in the file. An invalid segment header is replaced with a valid one, so that
+// every input reaches scan.
 func FuzzScan(f *testing.F) {
 	h := header{Ensemble: ID{1}, Member: ID{2}, Sequence: 1, Salt: 3, Bytes: 2 * blockBytes, Base: headerBytes}
 	data := make([]byte, h.Bytes)
@@ -44,7 +44,7 @@ func FuzzScan(f *testing.F) {
 			if offset != end || checksum(r.Payload) != r.sum {
 				t.Fatalf("record %+v at %d, want at %d", r, offset, end)
 			}
-			if !bytes.Equal(r.append(nil, h.seed(), offset)[:recordBytes], data[offset:offset+recordBytes]) {
+			if !bytes.Equal(r.append(nil, h.seed(), offset)[:recordHeaderBytes], data[offset:offset+recordHeaderBytes]) {
 				t.Fatalf("record %+v at %d encodes to other bytes", r, offset)
 			}
 			end = offset + slotBytes(len(r.Payload))

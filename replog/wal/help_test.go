@@ -16,14 +16,14 @@ var (
 	member   = wal.ID{4, 5, 6}
 )
 
-func seeded(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 1)) }
+func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 1)) }
 
-// small segments, so that there are many.
-func small() wal.Config {
+// smallConfig returns a configuration with the smallest segments, so that tests fill many of them.
+func smallConfig() wal.Config {
 	return wal.Config{Dir: "disk", Ensemble: ensemble, Member: member, SegmentBytes: 16 << 10}
 }
 
-// open fails the test if the disk does.
+// open opens a log that is closed at the end of the test. A disk failure fails the test.
 func open(t testing.TB, disk wal.FS, cfg wal.Config) (*wal.WAL, *wal.Report) {
 	t.Helper()
 	w, r, err := wal.Open(cfg, wal.Deps{FS: disk, Fatal: func(err error) { t.Errorf("fatal: %v", err) }})
@@ -38,7 +38,7 @@ func entry(position, ballot uint64, payload []byte) wal.Record {
 	return wal.Record{Kind: 1, Position: position, Ballot: ballot, Payload: payload}
 }
 
-// payload of a position is told from every other.
+// payload returns size bytes derived from position and ballot, so that tests can tell records apart.
 func payload(position, ballot uint64, size int) []byte {
 	b := make([]byte, size)
 	var word [16]byte
@@ -50,8 +50,8 @@ func payload(position, ballot uint64, size int) []byte {
 	return b
 }
 
-// await appends and waits until it is told.
-func await(w *wal.WAL, sync bool, records ...wal.Record) error {
+// appendWait appends the records and waits for the result. With sync, they are durable on success.
+func appendWait(w *wal.WAL, sync bool, records ...wal.Record) error {
 	done := make(chan error, 1)
 	if err := w.Append(records, sync, func(err error) { done <- err }); err != nil {
 		return err
@@ -74,7 +74,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// contents reads all that the log has.
+// contents returns all entries of the log, by position.
 func contents(t testing.TB, w *wal.WAL) map[uint64]wal.Record {
 	t.Helper()
 	out := map[uint64]wal.Record{}
@@ -87,26 +87,28 @@ func contents(t testing.TB, w *wal.WAL) map[uint64]wal.Record {
 	return out
 }
 
-func same(a, b wal.Record) bool {
+func equalRecords(a, b wal.Record) bool {
 	return a.Kind == b.Kind && a.Position == b.Position && a.Ballot == b.Ballot && bytes.Equal(a.Payload, b.Payload)
 }
 
-func differ(got, want map[uint64]wal.Record) error {
+// diffRecords returns an error that describes a difference between got and want, or nil.
+func diffRecords(got, want map[uint64]wal.Record) error {
 	for p, r := range want {
-		if g, ok := got[p]; !ok || !same(g, r) {
-			return fmt.Errorf("position %d is ballot %d with %d bytes (there: %v), want ballot %d with %d bytes", p, g.Ballot, len(g.Payload), ok, r.Ballot, len(r.Payload))
+		if g, ok := got[p]; !ok || !equalRecords(g, r) {
+			return fmt.Errorf("position %d is ballot %d with %d bytes (exists: %v), want ballot %d with %d bytes",
+				p, g.Ballot, len(g.Payload), ok, r.Ballot, len(r.Payload))
 		}
 	}
 	for p := range got {
 		if _, ok := want[p]; !ok {
-			return fmt.Errorf("position %d is there, want none", p)
+			return fmt.Errorf("position %d exists, want none", p)
 		}
 	}
 	return nil
 }
 
-// torn is the bytes in all segments of what a crash left unfinished.
-func torn(r *wal.Report) int64 {
+// tornBytes returns the total size of the torn writes in all segments.
+func tornBytes(r *wal.Report) int64 {
 	n := int64(0)
 	for _, s := range r.Segments {
 		n += s.Torn

@@ -13,28 +13,30 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Meta describes an entry without its payload. The log has it in memory.
+// Meta describes an entry without its payload. The log keeps it in memory.
 type Meta struct {
 	Position, Ballot uint64
 	Length           uint32 // length of the payload
 	Kind             uint8
 }
 
-// slot says where the record of a position is. It takes only 32 bytes, since there is one for each position.
+// slot is an index entry: it locates the record of a position. It is packed into 32 bytes, because
+// there is one for each position.
 type slot struct {
 	Meta
-	segment uint32 // the lower half of the sequence, which is enough to tell the existing segments apart
+	segment uint32 // the low 32 bits of the sequence, which is enough to tell the existing segments apart
 	block   uint32 // offset in the segment, in units of alignBytes
 }
 
-// image is what a directory contains, as far as it is kept in memory.
+// image is the in-memory view of a log directory: its segments, an index of the entries, and the
+// state records. Open and Dump build it with load, and an open WAL keeps it up to date.
 type image struct {
 	segments []*segment // ordered by sequence, without gaps; records are appended to the last one
 	// index has one slot for each position that has an entry, ordered by position. Entries come
 	// nearly in order, so that inserting one rarely moves many others.
 	index []slot
 	begin uint64           // positions below are truncated; no slot is below
-	first uint64           // sequence of the first segment that is needed; older ones are being given up
+	first uint64           // sequence of the first segment that is needed; older ones are obsolete
 	state map[uint8]Record // the last one of each kind
 }
 
@@ -47,19 +49,21 @@ func (m *image) find(position uint64) (int, bool) {
 	return slices.BinarySearchFunc(m.index, position, func(s slot, p uint64) int { return cmp.Compare(s.Position, p) })
 }
 
-// at returns the segment in which a slot's record is.
-func (m *image) at(s slot) *segment { return m.segments[s.segment-uint32(m.segments[0].Sequence)] }
+// segmentOf returns the segment that contains the slot's record.
+func (m *image) segmentOf(s slot) *segment {
+	return m.segments[s.segment-uint32(m.segments[0].Sequence)]
+}
 
 // insert adds a slot, in place of an older one for the same position.
 func (m *image) insert(s slot) {
-	i, had := m.find(s.Position)
-	if had {
-		m.at(m.index[i]).Live--
+	i, found := m.find(s.Position)
+	if found {
+		m.segmentOf(m.index[i]).Live--
 		m.index[i] = s
 	} else {
 		m.index = slices.Insert(m.index, i, s)
 	}
-	m.at(s).Live++
+	m.segmentOf(s).Live++
 }
 
 // setState remembers a copy of a state record.
@@ -68,12 +72,12 @@ func (m *image) setState(r Record) {
 	m.state[r.Kind] = r
 }
 
-// forget removes the slots below a position, which becomes the begin.
-func (m *image) forget(below uint64) {
+// dropBelow advances m.begin to the given position and removes the slots below it.
+func (m *image) dropBelow(below uint64) {
 	m.begin = max(m.begin, below)
 	n, _ := m.find(m.begin)
 	for _, s := range m.index[:n] {
-		m.at(s).Live--
+		m.segmentOf(s).Live--
 	}
 	m.index = m.index[n:]
 }
@@ -110,16 +114,16 @@ func (m *image) load(dir FS, write bool, visit func(Item)) (files map[string]int
 			return nil, fmt.Errorf("read segment %q: %w", name, err)
 		}
 	}
-	m.forget(m.begin)
+	m.dropBelow(m.begin)
 	n := len(m.segments)
 	switch i := slices.IndexFunc(m.segments, func(s *segment) bool { return !s.Sealed }); {
 	case n == 0:
 	case m.segments[0].Sequence > m.first:
-		err = missing(m.first)
+		err = missingSegmentError(m.first)
 	case i < 0:
-		err = missing(m.segments[n-1].Sequence + 1)
-	// The segment before the last one may lack its seal if a crash came between. The last one has
-	// no records behind its preamble then.
+		err = missingSegmentError(m.segments[n-1].Sequence + 1)
+	// The second-to-last segment may lack its seal after a crash during WAL.roll, but only if the
+	// last segment has no records after its preamble.
 	case i < n-2, i == n-2 && m.segments[n-1].End > m.segments[n-1].Base:
 		err = fmt.Errorf("segment %q ends without a seal at offset %d: %w",
 			m.segments[i].File, m.segments[i].End, errs.Corrupt)
@@ -127,7 +131,8 @@ func (m *image) load(dir FS, write bool, visit func(Item)) (files map[string]int
 	return files, err
 }
 
-// read reads the segment that was just added, into data, which has the size of the file.
+// read parses the last of m.segments and adds its records to the image. data is a scratch buffer
+// with the size of the file.
 func (m *image) read(name string, data []byte, visit func(Item)) (err error) {
 	n := len(m.segments)
 	s := m.segments[n-1]
@@ -137,30 +142,30 @@ func (m *image) read(name string, data []byte, visit func(Item)) (err error) {
 	if s.header, err = parseHeader(data); err != nil {
 		return err
 	}
-	before := m.segments[max(0, n-2)] // s itself if it is the first
-	switch has := segmentName(s.Sequence); {
-	case has != name:
-		return fmt.Errorf("header says it is %q: %w", has, errs.Corrupt)
-	case before != s && s.Sequence != before.Sequence+1:
-		return missing(before.Sequence + 1)
-	case s.Ensemble != before.Ensemble || s.Member != before.Member || s.Salt != before.Salt:
+	prev := m.segments[max(0, n-2)] // s itself if it is the first
+	switch headerName := segmentName(s.Sequence); {
+	case headerName != name:
+		return fmt.Errorf("header says it is %q: %w", headerName, errs.Corrupt)
+	case prev != s && s.Sequence != prev.Sequence+1:
+		return missingSegmentError(prev.Sequence + 1)
+	case s.Ensemble != prev.Ensemble || s.Member != prev.Member || s.Salt != prev.Salt:
 		return fmt.Errorf("it belongs to member %v of ensemble %v, salt %x, the one before to %v of %v, salt %x: %w",
-			s.Member, s.Ensemble, s.Salt, before.Member, before.Ensemble, before.Salt, errs.Corrupt)
+			s.Member, s.Ensemble, s.Salt, prev.Member, prev.Ensemble, prev.Salt, errs.Corrupt)
 	}
 	return s.scan(data, func(offset int64, r record) {
 		switch {
 		case isEntry(r.Kind):
-			m.insert(s.place(offset, r.Record))
+			m.insert(s.slotFor(offset, r.Record))
 		case isState(r.Kind):
 			m.setState(r.Record)
 		case r.Kind == kindBegin:
 			m.begin, m.first = max(m.begin, r.Position), max(m.first, r.Ballot)
 		}
-		visit(Item{name, offset, ownNames[r.Kind], r.Record})
+		visit(Item{name, offset, internalNames[r.Kind], r.Record})
 	})
 }
 
-func missing(sequence uint64) error {
+func missingSegmentError(sequence uint64) error {
 	return fmt.Errorf("segment %q is missing: %w", segmentName(sequence), errs.Corrupt)
 }
 
@@ -177,10 +182,10 @@ type Report struct {
 // SegmentReport describes the content of one file.
 type SegmentReport struct {
 	File    string
-	Records int   // all, with those that were replaced and the log's own
+	Records int   // all records, including overwritten and internal ones
 	Live    int   // positions whose current entry is in this file
-	End     int64 // offset behind the last record
-	Torn    int64 // bytes behind End that a crash left; Open removes them
+	End     int64 // offset after the last record
+	Torn    int64 // bytes of a torn write after End; Open removes them
 	Size    int64 // bytes of the file
 	Sealed  bool  // another segment follows
 }
@@ -206,18 +211,18 @@ func (m *image) report() *Report {
 }
 
 // Verify checks all records in a directory and changes nothing. No process should write to it
-// meanwhile: a segment that is used again looks like damage.
+// meanwhile, because a segment that is being recycled looks corrupt.
 //
 // Errors: errs.Corrupt names file and offset; errs.NotFound if there is no log.
 func Verify(dir FS) (*Report, error) { return Dump(dir, func(Item) {}) }
 
-// Dump is Verify, and calls visit for each record in the order in which they were written. The
+// Dump is like Verify, but calls visit for each record in the order in which they were written. The
 // payload is only valid until visit returns.
 func Dump(dir FS, visit func(Item)) (*Report, error) {
 	var m image
 	_, err := m.load(dir, false, visit)
 	if err == nil && len(m.segments) == 0 {
-		err = errNone
+		err = errNoLog
 	}
 	if err = errors.Join(err, m.close()); err != nil {
 		return nil, err

@@ -1,5 +1,3 @@
-// Goal: kill -9 under load loses nothing that was acknowledged. Method: this
-// test binary again, as a child that appends and says what it was told.
 package wal_test
 
 import (
@@ -16,9 +14,10 @@ import (
 
 const childEnv = "MEZZO_WAL_CHILD"
 
+// TestMain runs the tests or, if childEnv names a directory, acts as TestKill's child process.
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(childEnv); dir != "" {
-		child(dir)
+		runChild(dir)
 	}
 	os.Exit(m.Run())
 }
@@ -27,26 +26,27 @@ func childConfig(dir string) wal.Config {
 	return wal.Config{Dir: dir, Ensemble: ensemble, Member: member, SegmentBytes: 64 << 10}
 }
 
-// child appends from many goroutines until it is killed, and truncates.
-func child(dir string) {
+// runChild appends and truncates from several goroutines until the process is killed. It prints each
+// acknowledged position.
+func runChild(dir string) {
 	w, r, err := wal.Open(childConfig(dir), wal.Deps{Fatal: func(err error) { panic(err) }})
 	if err != nil {
 		panic(err)
 	}
 	var mu sync.Mutex
 	next := r.Last + 1
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 8 {
-		all.Go(func() {
+		wg.Go(func() {
 			for {
 				mu.Lock()
 				p := next
 				next++
 				mu.Unlock()
-				if err := await(w, true, entry(p, 1, payload(p, 1, int(p*37%3000)))); err != nil {
+				if err := appendWait(w, true, entry(p, 1, payload(p, 1, int(p*37%3000)))); err != nil {
 					panic(err)
 				}
-				fmt.Printf("%d\n", p) // one write each
+				fmt.Printf("%d\n", p) // a single write, so that lines don't interleave
 				if p%200 == 0 {
 					if err := truncate(w, p-100); err != nil {
 						panic(err)
@@ -55,15 +55,17 @@ func child(dir string) {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 }
 
+// TestKill checks that SIGKILL under load loses no acknowledged record. It runs the test binary as a
+// child process (see runChild), kills it, and reads back the positions that it printed.
 func TestKill(t *testing.T) {
 	self, err := os.Executable()
 	must(t, err)
 	dir := t.TempDir()
-	acked := uint64(0)
-	rng := seeded(5)
+	maxAcked := uint64(0)
+	rng := newRand(5)
 	for round := range 8 {
 		cmd := exec.Command(self)
 		cmd.Env = append(os.Environ(), childEnv+"="+dir)
@@ -71,41 +73,41 @@ func TestKill(t *testing.T) {
 		out, err := cmd.StdoutPipe()
 		must(t, err)
 		must(t, cmd.Start())
-		told := map[uint64]bool{}
-		kill := 100 + rng.IntN(500)
+		reported := map[uint64]bool{}
+		killAfter := 100 + rng.IntN(500)
 		for lines := bufio.NewScanner(out); lines.Scan(); {
 			var p uint64
 			if _, err := fmt.Sscan(lines.Text(), &p); err != nil {
-				break // cut by the kill
+				break // the line was cut short by the kill
 			}
-			told[p] = true
-			acked = max(acked, p)
-			if len(told) == kill {
+			reported[p] = true
+			maxAcked = max(maxAcked, p)
+			if len(reported) == killAfter {
 				must(t, cmd.Process.Kill())
 			}
 		}
 		if err := cmd.Wait(); err == nil {
-			t.Fatal("child ended by itself")
+			t.Fatal("child exited before it was killed")
 		}
-		if len(told) < kill {
-			t.Fatalf("round %d: child told of %d appends only", round, len(told))
+		if len(reported) < killAfter {
+			t.Fatalf("round %d: child reported only %d appends", round, len(reported))
 		}
 		w, r, err := wal.Open(childConfig(dir), wal.Deps{Fatal: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
-		if r.Last < acked {
-			t.Errorf("round %d: last is %d, %d was acknowledged", round, r.Last, acked)
+		if r.Last < maxAcked {
+			t.Errorf("round %d: last is %d, %d was acknowledged", round, r.Last, maxAcked)
 		}
-		for p := range told {
+		for p := range reported {
 			if p < r.Begin {
 				continue
 			}
 			if rec, err := w.Read(p); err != nil || !bytes.Equal(rec.Payload, payload(p, 1, int(p*37%3000))) {
-				t.Errorf("round %d: position %d of %d from %d: %v", round, p, acked, r.Begin, err)
+				t.Errorf("round %d: position %d of %d from %d: %v", round, p, maxAcked, r.Begin, err)
 			}
 		}
 		must(t, w.Close())
 	}
-	t.Logf("%d appends", acked)
+	t.Logf("%d appends", maxAcked)
 }

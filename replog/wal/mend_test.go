@@ -1,5 +1,5 @@
-// Goal: what Open mends stays mended. Method: a disk that lost, or kept in the
-// page cache alone, what no test in crash_test.go looks at.
+// These tests check that the repairs made by Open are durable. They cover cases that crash_test.go
+// misses, in which specific data is lost or exists only in the page cache.
 package wal_test
 
 import (
@@ -13,8 +13,8 @@ import (
 	"mezzo/replog/wal/waltest"
 )
 
-// once fails the next operation of a kind.
-func once(disk *waltest.Disk, op waltest.Op, cause error) {
+// failOnce makes the next disk operation of type op fail with cause.
+func failOnce(disk *waltest.Disk, op waltest.Op, cause error) {
 	done := false
 	disk.SetFault(func(_ int, o waltest.Op, _ string) error {
 		if o != op || done {
@@ -25,47 +25,47 @@ func once(disk *waltest.Disk, op waltest.Op, cause error) {
 	})
 }
 
-// TestReportedIsDurable: what a sync failed to write is seen after the process
-// is killed. What Open found then, a loss of power does not take.
+// TestReportedIsDurable checks that everything Open finds survives a later power failure, including
+// a record that a failed sync left only in the page cache.
 func TestReportedIsDurable(t *testing.T) {
 	for seed := range uint64(20) {
 		disk := newDisk()
-		w, _, err := wal.Open(small(), wal.Deps{FS: disk, Fatal: func(error) {}})
+		w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(error) {}})
 		must(t, err)
-		must(t, await(w, true, entry(1, 1, payload(1, 1, 100))))
-		must(t, await(w, true)) // zeros are written ahead by now
-		once(disk, waltest.Datasync, syscall.EIO)
-		if err := await(w, true, entry(2, 1, payload(2, 1, 9000))); !errors.Is(err, syscall.EIO) {
+		must(t, appendWait(w, true, entry(1, 1, payload(1, 1, 100))))
+		must(t, appendWait(w, true)) // zeros are written ahead by now
+		failOnce(disk, waltest.Datasync, syscall.EIO)
+		if err := appendWait(w, true, entry(2, 1, payload(2, 1, 9000))); !errors.Is(err, syscall.EIO) {
 			t.Fatalf("seed %d: got %v", seed, err)
 		}
 		killed := disk.Clone()
 		w.Close()
-		w, _ = open(t, killed, small())
+		w, _ = open(t, killed, smallConfig())
 		want := contents(t, w)
-		lost := killed.Crash(seeded(seed))
+		crashed := killed.Crash(newRand(seed))
 		must(t, w.Close())
-		w, _ = open(t, lost, small())
-		if err := differ(contents(t, w), want); err != nil || len(want) != 2 {
+		w, _ = open(t, crashed, smallConfig())
+		if err := diffRecords(contents(t, w), want); err != nil || len(want) != 2 {
 			t.Errorf("seed %d: %d positions were found, then %v", seed, len(want), err)
 		}
 		must(t, w.Close())
 	}
 }
 
-// TestTornBlocks: of a write of many blocks the first is lost. What stands in the
-// others is cleared, however what is written over the first ends.
+// TestTornBlocks checks that when the start of a multi-block write is lost, Open clears the later
+// blocks, so that their records cannot reappear after the next append.
 func TestTornBlocks(t *testing.T) {
 	disk := newDisk()
-	w, _ := open(t, disk, small())
-	must(t, await(w, true, entry(1, 1, payload(1, 1, 100))))
+	w, _ := open(t, disk, smallConfig())
+	must(t, appendWait(w, true, entry(1, 1, payload(1, 1, 100))))
 	want := contents(t, w)
 	r, err := wal.Verify(disk)
 	must(t, err)
 	name, end := r.Segments[0].File, r.Segments[0].End
 	before := disk.Bytes(name)
-	// The second record is at a block's start: writing the one before again leaves it.
+	// The second record starts at a block boundary, so overwriting the first does not touch it.
 	group := []wal.Record{entry(2, 1, payload(2, 1, int(8192-end-40))), entry(3, 1, payload(3, 1, 5000))}
-	must(t, await(w, true, group...))
+	must(t, appendWait(w, true, group...))
 	after := disk.Bytes(name)
 	for cut := end; cut < 8192; cut += 1000 {
 		torn := disk.Clone()
@@ -74,50 +74,51 @@ func TestTornBlocks(t *testing.T) {
 	}
 }
 
-// TestFailAhead: a sync of what is written ahead of records is one of theirs too.
-// When it fails, for want of room as well, no later one says anything of them.
+// TestFailAhead checks that it is fatal if the sync of the zeros written ahead fails, even with
+// ENOSPC. That sync also covers unsynced records, and no later sync could prove that they are
+// durable.
 func TestFailAhead(t *testing.T) {
 	disk := newDisk()
 	var fatal error
-	w, _, err := wal.Open(small(), wal.Deps{FS: disk, Fatal: func(err error) { fatal = err }})
+	w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(err error) { fatal = err }})
 	must(t, err)
-	once(disk, waltest.Datasync, syscall.ENOSPC)
-	must(t, await(w, false, entry(1, 1, nil)))
-	if err := await(w, true); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("got %v", err)
+	failOnce(disk, waltest.Datasync, syscall.ENOSPC)
+	must(t, appendWait(w, false, entry(1, 1, nil)))
+	if err := appendWait(w, true); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("got %v, want ENOSPC", err)
 	}
 	if w.Close(); !errors.Is(fatal, syscall.ENOSPC) {
-		t.Errorf("told %v", fatal)
+		t.Errorf("Fatal got %v, want ENOSPC", fatal)
 	}
 }
 
-// TestRollOrder: the state that a segment is born with is of after the records in
-// the one before. Where it is there, they are.
+// TestRollOrder checks that the old segment is synced before a new one is created. If the state in
+// the new segment's preamble survives a crash, the entries written before that state must too.
 func TestRollOrder(t *testing.T) {
-	born := 0
+	rolled := 0
 	for seed := range uint64(40) {
 		disk := newDisk()
-		w, _, err := wal.Open(small(), wal.Deps{FS: disk, Fatal: func(error) {}})
+		w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(error) {}})
 		must(t, err)
-		must(t, await(w, true, entry(1, 1, nil)))
-		must(t, await(w, false, entry(2, 1, payload(2, 1, 9000))))
-		must(t, await(w, false, wal.Record{Kind: wal.FirstState, Ballot: 1}))
-		once(disk, waltest.SyncDir, syscall.EIO)
-		if err := await(w, true, entry(3, 1, payload(3, 1, 9000))); !errors.Is(err, syscall.EIO) {
+		must(t, appendWait(w, true, entry(1, 1, nil)))
+		must(t, appendWait(w, false, entry(2, 1, payload(2, 1, 9000))))
+		must(t, appendWait(w, false, wal.Record{Kind: wal.FirstState, Ballot: 1}))
+		failOnce(disk, waltest.SyncDir, syscall.EIO)
+		if err := appendWait(w, true, entry(3, 1, payload(3, 1, 9000))); !errors.Is(err, syscall.EIO) {
 			t.Fatalf("seed %d: got %v", seed, err)
 		}
-		lost := disk.Crash(seeded(seed))
+		crashed := disk.Crash(newRand(seed))
 		w.Close()
-		w, r := open(t, lost, small())
+		w, r := open(t, crashed, smallConfig())
 		if len(r.State) > 0 && r.Last != 2 {
-			t.Errorf("seed %d: the state is there, the record before is not", seed)
+			t.Errorf("seed %d: the state survived, but the entry before it did not", seed)
 		}
 		if len(r.Segments) == 2 {
-			born++
+			rolled++
 		}
 		must(t, w.Close())
 	}
-	if born == 0 {
-		t.Error("no second segment in any")
+	if rolled == 0 {
+		t.Error("the second segment survived with none of the seeds")
 	}
 }

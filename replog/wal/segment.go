@@ -17,7 +17,8 @@ const (
 	reservedBytes = 1 << 10             // space at the end of a segment, for its seal and begin records only
 )
 
-// segment is one file of the log.
+// segment is one file of the log. The package documentation describes its layout, and how a full
+// segment is sealed and an obsolete one is kept as a spare for reuse.
 type segment struct {
 	header
 	SegmentReport       // as Open found it; only File and Live are up to date
@@ -29,8 +30,8 @@ type segment struct {
 
 func segmentName(sequence uint64) string { return fmt.Sprintf("%016x%s", sequence, segmentSuffix) }
 
-// place returns the index entry of a record at an offset of the segment.
-func (s *segment) place(offset int64, r Record) slot {
+// slotFor returns the index entry of a record at an offset of the segment.
+func (s *segment) slotFor(offset int64, r Record) slot {
 	return slot{Meta{r.Position, r.Ballot, uint32(len(r.Payload)), r.Kind}, uint32(s.Sequence), uint32(offset / alignBytes)}
 }
 
@@ -48,15 +49,14 @@ func (s *segment) read(at slot) (Record, error) {
 	return r.Record, nil
 }
 
-// scan calls visit for each record of a segment, of which data are the bytes, and sets the
-// segment's report. It stops at the first place without a valid record. That is the end of the
-// segment or a torn write, unless a record behind it says that the place was durable: then it is
-// damage, and an error.
+// scan parses data, the contents of the segment's file, calls visit for each record, and fills in
+// the SegmentReport. It stops at the first offset without a valid record. That is normally the end
+// of the log or a torn write. But if a later record shows that the offset was durable, the segment
+// is corrupt and scan returns an error.
 //
-// The records of the preamble are written and synced before the segment exists, so they vouch for
-// nothing and have a synced of 0. All others have one of Base or more. So the rest of a longer
-// preamble, from an earlier attempt to create this segment in the same file, is not mistaken for
-// records.
+// Preamble records are written and synced before the file becomes a segment, so their synced field
+// is 0. In all other records it is at least Base. scan checks this so that it ignores the remains of
+// a longer preamble from an earlier attempt to create this segment in the same file.
 func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 	seed := s.seed()
 	parse := func(at int64) (record, bool) {
@@ -71,10 +71,11 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 		s.syncedEnd = max(s.syncedEnd, r.synced)
 		s.Sealed = r.Kind == kindSeal
 	}
+	// Search the rest of the file for valid record headers.
 	durable := s.Base
-	for at := s.End; at+recordBytes <= s.Size && !s.Sealed; at += alignBytes {
+	for at := s.End; at+recordHeaderBytes <= s.Size && !s.Sealed; at += alignBytes {
 		if data[at+12] == 0 {
-			continue // no kind: true for most bytes that were never written
+			continue // fast path: the kind byte is zero, as it is in unwritten space
 		}
 		if r, ok := parse(at); ok {
 			durable = max(durable, r.synced)
@@ -87,11 +88,11 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 	return nil
 }
 
-// reserve returns how many bytes at the end of a segment entries must leave free, or state records.
-// On a full disk, entries stop first, so that the caller can still save state, and the log can
-// still truncate.
-func reserve(size int64, state bool) int64 {
-	if state {
+// reserve returns how many bytes a batch must leave free at the end of a segment of the given size.
+// A batch of only state records may use more of the segment. So on a full disk entries are rejected
+// first, while the caller can still save state and the log can still truncate.
+func reserve(size int64, stateOnly bool) int64 {
+	if stateOnly {
 		return reservedBytes
 	}
 	return reservedBytes + min(64<<10, size/8)
@@ -138,7 +139,7 @@ func (w *WAL) roll(need int64) error {
 	}
 	w.do(w.fs.SyncDir)
 	if len(w.segments) > 0 {
-		w.writeOwn(kindSeal)
+		w.writeInternal(kindSeal)
 	}
 	w.tail.buf = nil // the buffer may have become large
 	w.tail.reset(s, s.Base, 0, preamble)
@@ -177,9 +178,9 @@ func (w *WAL) acquire(s *segment) (spare string, err error) {
 	})
 }
 
-// writeAhead writes zeros where the next records of a new file will be. A later sync is faster
-// then: it has to make only the content of these blocks durable, not their place on the disk too.
-func (w *WAL) writeAhead() {
+// zeroAhead writes zeros where the next records of a new file will go. This speeds up later syncs,
+// which then flush only data blocks and no file system metadata.
+func (w *WAL) zeroAhead() {
 	s, end := w.tail.segment, roundUp(w.tail.end(), blockBytes)
 	at := max(s.Bytes-s.unwritten, end)
 	n := min(s.Bytes-at, writeBytes)
@@ -192,27 +193,27 @@ func (w *WAL) writeAhead() {
 	}
 }
 
-// truncate forgets the positions below the given one, and frees the oldest segments if no position
-// needs them. First the last segment must say that they are not needed; if it has no room for that,
-// they stay for now.
+// truncate discards the positions below the given one, and frees the oldest segments that have no
+// live entries. A begin record in the last segment must first mark them as obsolete. If there is no
+// room for that record, they are kept for now.
 func (w *WAL) truncate(below uint64) {
 	w.mu.Lock()
-	w.forget(below)
+	w.dropBelow(below)
 	freed := 0
 	for freed < len(w.segments)-1 && w.segments[freed].Live == 0 {
 		freed++
 	}
 	w.mu.Unlock()
-	if freed > 0 && w.tail.fits(recordBytes, recordBytes) {
+	if freed > 0 && w.tail.fits(recordHeaderBytes, recordHeaderBytes) {
 		w.first += uint64(freed)
-		w.writeOwn(kindBegin)
+		w.writeInternal(kindBegin)
 		w.retire(freed)
 	}
 }
 
-// retire makes spares of the n oldest segments, or deletes them. A begin record says already that
-// they are not needed. Each name is durably gone before the next segment follows, so that a crash
-// leaves no gap, and before the file is written to.
+// retire turns the n oldest segments into spares, or deletes them. A durable begin record must
+// already mark them as obsolete. The directory is synced after each one, so that a crash leaves no
+// gap in the sequence, and a file is never reused under its old name.
 func (w *WAL) retire(n int) {
 	for ; n > 0 && w.failure == nil; n-- {
 		w.mu.Lock()

@@ -15,53 +15,53 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Config says where a log is and how large it may become.
+// Config configures a WAL.
 type Config struct {
 	Dir string // the directory
-	// Ensemble and Member are the owner of the directory. Open fails if a log that exists has
-	// another one. Zero accepts any owner; a new log with a zero Member gets a random one.
+	// Ensemble and Member identify the owner of the directory. Open fails if an existing log has a
+	// different owner. Zero accepts any owner. A new log requires an Ensemble, and gets a random
+	// Member if Member is zero.
 	Ensemble, Member ID
-	// MustExist makes Open fail if there is no log, because the path is wrong or the disk was lost.
+	// MustExist makes Open fail if there is no log, which catches a wrong path or a lost disk.
 	MustExist bool
 	// SegmentBytes is the size of a segment: a multiple of 4096 from 16 KiB to 1 GiB. Default 32
 	// MiB.
 	SegmentBytes int64
-	// Spares is how many used segments are kept to be written again. Default 2; negative for none.
+	// Spares is how many obsolete segment files are kept for reuse. Default 2; negative for none.
 	Spares int
 	// QueueBytes is how much may wait to be written before Append blocks. Default 64 MiB.
 	QueueBytes int64
 }
 
-// Deps is what a WAL needs from outside.
+// Deps holds a WAL's dependencies.
 type Deps struct {
 	FS FS // the directory; OS(Config.Dir) if nil
-	// Fatal is called once when the disk has failed. The process must end then. It is called before
+	// Fatal is called once when the disk has failed. The process must then exit. It is called before
 	// any append reports the failure, and no append succeeds after it. Fatal must not call the WAL.
 	Fatal func(error)
 }
 
-// WAL is an open log. All methods may be called by any goroutine.
+// WAL is an open write-ahead log. All methods may be called by any goroutine.
 type WAL struct {
 	cfg   Config        // the settings; never changed after Open
 	fs    FS            // the log's directory
 	lock  io.Closer     // keeps other writers out of the directory until it is closed
-	ended chan struct{} // closed when the writer has ended
+	ended chan struct{} // closed when the writer goroutine has exited
 
 	// Only the writer uses the following fields.
 
 	tail   tail        // the end of the last segment, where records are appended
 	staged []slot      // entries that are written to the tail and can't be read yet
 	spares []string    // names of files to be used for the next segments
-	counts Stats       // newer than stats
+	counts Stats       // the current counters; publish copies them to stats
 	fatal  func(error) // Deps.Fatal, once the writer runs
-	// failure is the first error of the disk. Once it is set, nothing on the disk is changed any
-	// more.
+	// failure is the first disk error. Once it is set, the WAL no longer modifies the disk.
 	failure error
 
 	// mu guards the following fields. The writer alone uses image.first and image.state, without
 	// mu.
 	mu          sync.Mutex
-	image                 // what can be read
+	image                 // the segments and the index that readers use
 	stats       Stats     // the published copy of counts
 	stopped     error     // why appends and reads are refused; nil while the log is open
 	queue       []*batch  // waiting for the writer
@@ -70,7 +70,7 @@ type WAL struct {
 	hasRoom     sync.Cond // signalled when the writer has taken the queue, or stopped is set
 }
 
-var errNone = fmt.Errorf("directory has no log: %w", errs.NotFound)
+var errNoLog = fmt.Errorf("directory has no log: %w", errs.NotFound)
 
 // Open opens the log in a directory, or creates one, and reports what it contains. Everything that
 // it reports is durable.
@@ -104,7 +104,7 @@ func (w *WAL) open(d Deps) (r *Report, err error) {
 		return nil, fmt.Errorf("Deps.Fatal is missing: %w", errs.Invalid)
 	}
 	if _, err := w.fs.List(); w.cfg.MustExist && errors.Is(err, fs.ErrNotExist) {
-		return nil, errNone // before Lock creates the directory
+		return nil, errNoLog // before Lock creates the directory
 	}
 	if w.lock, err = w.fs.Lock(); err != nil {
 		return nil, fmt.Errorf("lock it for writing: %w", err)
@@ -126,7 +126,7 @@ func (w *WAL) Close() error {
 func (w *WAL) release() error { return errors.Join(w.image.close(), w.lock.Close()) }
 
 // recover reads the directory, and repairs what a crash may have left: a torn write, a missing
-// seal, segments that were about to be given up. In an empty directory it creates the first
+// seal, obsolete segments that were not removed. In an empty directory it creates the first
 // segment.
 func (w *WAL) recover() (*Report, error) {
 	files, err := w.load(w.fs, true, func(Item) {})
@@ -136,15 +136,15 @@ func (w *WAL) recover() (*Report, error) {
 	r, n := w.report(), len(w.segments)
 	switch {
 	case n == 0 && w.cfg.MustExist:
-		return nil, errNone
+		return nil, errNoLog
 	case n == 0 && w.cfg.Ensemble == ID{}:
 		return nil, fmt.Errorf("directory has no log, and no ensemble is named to make one for: %w", errs.Invalid)
 	case n == 0:
-		var drawn [24]byte
-		rand.Read(drawn[:]) // never fails
-		r.Ensemble, r.Member = w.cfg.Ensemble, cmp.Or(w.cfg.Member, ID(drawn[:]))
+		var random [24]byte
+		rand.Read(random[:]) // never fails
+		r.Ensemble, r.Member = w.cfg.Ensemble, cmp.Or(w.cfg.Member, ID(random[:]))
 		w.first = 1
-		w.tail.segment = &segment{header: header{Ensemble: r.Ensemble, Member: r.Member, Salt: le.Uint64(drawn[16:])}}
+		w.tail.segment = &segment{header: header{Ensemble: r.Ensemble, Member: r.Member, Salt: le.Uint64(random[16:])}}
 	case cmp.Or(w.cfg.Ensemble, r.Ensemble) != r.Ensemble:
 		return nil, fmt.Errorf("it belongs to ensemble %v, not to %v: %w", r.Ensemble, w.cfg.Ensemble, errs.Conflict)
 	case cmp.Or(w.cfg.Member, r.Member) != r.Member:
@@ -161,21 +161,21 @@ func (w *WAL) recover() (*Report, error) {
 	if n == 0 {
 		return r, w.roll(0)
 	}
-	// The process before may have died before the names of files or the last seal were durable.
+	// The previous process may have died before the names of files or the last seal were durable.
 	w.do(w.fs.SyncDir)
 	for _, s := range w.segments[max(0, n-2):] {
 		w.repair(s)
 		if s != w.segments[n-1] && !s.Sealed {
-			w.writeOwn(kindSeal)
+			w.writeInternal(kindSeal)
 		}
 	}
 	w.retire(int(w.first - w.segments[0].Sequence))
 	return r, w.failure
 }
 
-// repair makes s the tail and overwrites a torn write with zeros. It also writes everything again
-// that no sync is known to have covered: after a sync that failed, the kernel may return bytes that
-// are not on the disk.
+// repair makes s the tail and overwrites a torn write with zeros. It also rewrites all data that is
+// not known to have been synced, because after a failed sync the page cache may hold bytes that are
+// not on the disk.
 func (w *WAL) repair(s *segment) {
 	start := roundDown(s.syncedEnd, blockBytes)
 	buf := make([]byte, roundUp(s.End+s.Torn, blockBytes)-start)

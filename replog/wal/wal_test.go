@@ -1,5 +1,5 @@
-// Goal: what the log promises in plain operation. Method: tables and small
-// histories on a disk in memory, some on the real one.
+// These tests cover normal operation, without crashes. Most use a simulated disk, and some use the
+// real file system.
 package wal_test
 
 import (
@@ -22,7 +22,8 @@ import (
 	"mezzo/replog/wal/waltest"
 )
 
-// TestReopen: entries, overwrites, holes and state come back, on both disks.
+// TestReopen checks that entries, overwrites, holes and state survive Close and Open, on both the
+// simulated and the real disk.
 func TestReopen(t *testing.T) {
 	for name, disk := range map[string]func(t *testing.T) wal.FS{
 		"memory": func(*testing.T) wal.FS { return newDisk() },
@@ -30,7 +31,7 @@ func TestReopen(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := disk(t)
-			w, r := open(t, d, small())
+			w, r := open(t, d, smallConfig())
 			if r.Positions != 0 || r.Ensemble != ensemble || r.Member != member {
 				t.Errorf("new: got %+v", r)
 			}
@@ -40,23 +41,24 @@ func TestReopen(t *testing.T) {
 					continue
 				}
 				want[i] = entry(i, 1, payload(i, 1, int(i*3)))
-				must(t, await(w, i%2 == 0, want[i], wal.Record{Kind: wal.FirstState, Position: i, Payload: []byte("commit")}))
+				must(t, appendWait(w, i%2 == 0, want[i], wal.Record{Kind: wal.FirstState, Position: i, Payload: []byte("commit")}))
 			}
 			want[20] = wal.Record{Kind: 9, Position: 20, Ballot: 7, Payload: []byte("later")}
 			want[1<<40] = entry(1<<40, 7, nil)
-			must(t, await(w, true, want[20], want[1<<40], wal.Record{Kind: wal.LastState, Ballot: 7, Payload: []byte("promise")}))
-			if err := differ(contents(t, w), want); err != nil {
+			must(t, appendWait(w, true, want[20], want[1<<40], wal.Record{Kind: wal.LastState, Ballot: 7, Payload: []byte("promise")}))
+			if err := diffRecords(contents(t, w), want); err != nil {
 				t.Error("before: ", err)
 			}
 			must(t, w.Close())
-			w, r = open(t, d, small())
-			if err := differ(contents(t, w), want); err != nil {
+			w, r = open(t, d, smallConfig())
+			if err := diffRecords(contents(t, w), want); err != nil {
 				t.Error("after: ", err)
 			}
-			if torn(r) != 0 || r.Positions != len(want) || r.First != 0 || r.Last != 1<<40 || len(r.Segments) < 3 {
+			if tornBytes(r) != 0 || r.Positions != len(want) || r.First != 0 || r.Last != 1<<40 || len(r.Segments) < 3 {
 				t.Errorf("report: got %+v", r)
 			}
-			if got := r.State[wal.LastState]; len(r.State) != 2 || got.Ballot != 7 || string(got.Payload) != "promise" || r.State[wal.FirstState].Position != 198 {
+			if got := r.State[wal.LastState]; len(r.State) != 2 || got.Ballot != 7 || string(got.Payload) != "promise" ||
+				r.State[wal.FirstState].Position != 198 {
 				t.Errorf("state: got %v", r.State)
 			}
 			if m, ok := w.Next(21); !ok || m.Position != 21 || m.Ballot != 1 || m.Length != 63 {
@@ -69,15 +71,16 @@ func TestReopen(t *testing.T) {
 	}
 }
 
-// TestOpenRefuses what is not the caller's, with both sides named.
+// TestOpenRefuses checks Open's errors for an invalid configuration, and for a directory that is
+// locked, missing, unwritable or has another owner. An owner mismatch must name both IDs.
 func TestOpenRefuses(t *testing.T) {
 	disk := newDisk()
-	w, _ := open(t, disk, small())
+	w, _ := open(t, disk, smallConfig())
 	other := wal.ID{9}
 	deps := wal.Deps{FS: disk, Fatal: func(error) {}}
-	try := func(name string, d wal.Deps, class error, cfg func(*wal.Config), words ...string) {
+	wantError := func(name string, d wal.Deps, class error, cfg func(*wal.Config), words ...string) {
 		t.Helper()
-		c := small()
+		c := smallConfig()
 		cfg(&c)
 		_, _, err := wal.Open(c, d)
 		if !errors.Is(err, class) {
@@ -90,24 +93,24 @@ func TestOpenRefuses(t *testing.T) {
 			}
 		}
 	}
-	try("locked", deps, errs.Conflict, func(*wal.Config) {})
+	wantError("locked", deps, errs.Conflict, func(*wal.Config) {})
 	must(t, w.Close())
-	try("ensemble", deps, errs.Conflict, func(c *wal.Config) { c.Ensemble = other }, "ensemble", other.String(), ensemble.String())
-	try("member", deps, errs.Conflict, func(c *wal.Config) { c.Member = other }, "member", other.String(), member.String())
-	try("size", deps, errs.Invalid, func(c *wal.Config) { c.SegmentBytes = 20_000 }, "20000")
-	try("deaf", wal.Deps{FS: disk}, errs.Invalid, func(*wal.Config) {})
+	wantError("ensemble", deps, errs.Conflict, func(c *wal.Config) { c.Ensemble = other }, "ensemble", other.String(), ensemble.String())
+	wantError("member", deps, errs.Conflict, func(c *wal.Config) { c.Member = other }, "member", other.String(), member.String())
+	wantError("size", deps, errs.Invalid, func(c *wal.Config) { c.SegmentBytes = 20_000 }, "20000")
+	wantError("no Deps.Fatal", wal.Deps{FS: disk}, errs.Invalid, func(*wal.Config) {})
 	empty := wal.Deps{FS: newDisk(), Fatal: func(error) {}}
-	try("must exist", empty, errs.NotFound, func(c *wal.Config) { c.MustExist = true })
-	try("nameless", empty, errs.Invalid, func(c *wal.Config) { c.Ensemble = wal.ID{} })
+	wantError("must exist", empty, errs.NotFound, func(c *wal.Config) { c.MustExist = true })
+	wantError("no ensemble", empty, errs.Invalid, func(c *wal.Config) { c.Ensemble = wal.ID{} })
 
 	missing := filepath.Join(t.TempDir(), "none")
-	try("no directory", wal.Deps{FS: wal.OS(missing), Fatal: func(error) {}}, errs.NotFound, func(c *wal.Config) { c.MustExist = true })
+	wantError("no directory", wal.Deps{FS: wal.OS(missing), Fatal: func(error) {}}, errs.NotFound, func(c *wal.Config) { c.MustExist = true })
 	if _, err := os.Stat(missing); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("no directory: one was made: %v", err)
+		t.Errorf("no directory: Open created it: %v", err)
 	}
-	in := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(in, nil, 0o600))
-	try("a file", wal.Deps{FS: wal.OS(filepath.Join(in, "log")), Fatal: func(error) {}}, syscall.ENOTDIR, func(*wal.Config) {}, in)
+	file := filepath.Join(t.TempDir(), "file")
+	must(t, os.WriteFile(file, nil, 0o600))
+	wantError("a file", wal.Deps{FS: wal.OS(filepath.Join(file, "log")), Fatal: func(error) {}}, syscall.ENOTDIR, func(*wal.Config) {}, file)
 
 	readOnly := newDisk()
 	readOnly.SetFault(func(_ int, op waltest.Op, _ string) error {
@@ -116,32 +119,34 @@ func TestOpenRefuses(t *testing.T) {
 		}
 		return nil
 	})
-	try("read-only", wal.Deps{FS: readOnly, Fatal: func(error) {}}, syscall.EROFS, func(*wal.Config) {}, "read-only file system")
+	wantError("read-only", wal.Deps{FS: readOnly, Fatal: func(error) {}}, syscall.EROFS, func(*wal.Config) {}, "read-only file system")
 
-	// Without ids, the directory says who it is.
+	// With zero IDs, Open accepts any owner and reports it.
 	_, r, err := wal.Open(wal.Config{MustExist: true, SegmentBytes: 16 << 10}, deps)
 	if err != nil || r.Ensemble != ensemble || r.Member != member {
-		t.Errorf("any: got %+v, %v", r, err)
+		t.Errorf("any owner: got %+v, %v", r, err)
 	}
 }
 
+// TestAppendRefuses checks that Append rejects invalid kinds and oversized records and batches, and
+// that a closed log rejects appends and reads.
 func TestAppendRefuses(t *testing.T) {
-	w, _ := open(t, newDisk(), small())
+	w, _ := open(t, newDisk(), smallConfig())
 	big := make([]byte, wal.MaxPayload+1)
 	for name, r := range map[string]wal.Record{
-		"no kind": {}, "own kind": {Kind: 0xfd},
+		"no kind": {}, "internal kind": {Kind: 0xfd},
 		"large entry": {Kind: 1, Payload: big}, "large state": {Kind: wal.FirstState, Payload: big[:wal.MaxState+1]},
 	} {
-		if err := await(w, true, r); !errors.Is(err, errs.Invalid) {
+		if err := appendWait(w, true, r); !errors.Is(err, errs.Invalid) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
 	many := slices.Repeat([]wal.Record{entry(1, 1, big[1:])}, 4)
-	if err := await(w, true, many...); !errors.Is(err, errs.Invalid) {
+	if err := appendWait(w, true, many...); !errors.Is(err, errs.Invalid) {
 		t.Errorf("large batch: got %v", err)
 	}
 	must(t, w.Close())
-	if err := await(w, true, entry(1, 1, nil)); !errors.Is(err, errs.Unavailable) {
+	if err := appendWait(w, true, entry(1, 1, nil)); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("closed: got %v", err)
 	}
 	if _, err := w.Read(1); !errors.Is(err, errs.Unavailable) {
@@ -149,23 +154,23 @@ func TestAppendRefuses(t *testing.T) {
 	}
 }
 
-// TestLarge: payloads beyond a segment, and beyond a write, have a segment of
-// their own size, which is not kept.
+// TestLarge checks that payloads larger than a segment, or than the write buffer, are stored intact,
+// and that truncation frees their oversized segments.
 func TestLarge(t *testing.T) {
 	disk := wal.OS(t.TempDir())
-	w, _ := open(t, disk, small())
+	w, _ := open(t, disk, smallConfig())
 	want := map[uint64]wal.Record{}
 	for i, size := range []int{100, 17 << 10, 1 << 20, 3<<20 + 5, 100, wal.MaxPayload, 100} {
 		p := uint64(i + 1)
 		want[p] = entry(p, 1, payload(p, 1, size))
-		must(t, await(w, true, want[p]))
+		must(t, appendWait(w, true, want[p]))
 	}
-	if err := differ(contents(t, w), want); err != nil {
+	if err := diffRecords(contents(t, w), want); err != nil {
 		t.Error(err)
 	}
 	must(t, w.Close())
-	w, _ = open(t, disk, small())
-	if err := differ(contents(t, w), want); err != nil {
+	w, _ = open(t, disk, smallConfig())
+	if err := diffRecords(contents(t, w), want); err != nil {
 		t.Error("after: ", err)
 	}
 	must(t, truncate(w, 7))
@@ -174,15 +179,15 @@ func TestLarge(t *testing.T) {
 	}
 }
 
-// TestTruncate frees whole segments from the oldest on, keeps two of them, and
-// loses neither state nor what is above.
+// TestTruncate checks that truncation frees whole segments, oldest first, keeps up to two as spares,
+// and preserves the state and all later entries.
 func TestTruncate(t *testing.T) {
 	disk := newDisk()
-	w, _ := open(t, disk, small())
-	must(t, await(w, true, wal.Record{Kind: wal.FirstState, Ballot: 42, Payload: []byte("promise")}))
+	w, _ := open(t, disk, smallConfig())
+	must(t, appendWait(w, true, wal.Record{Kind: wal.FirstState, Ballot: 42, Payload: []byte("promise")}))
 	fill := func(from, to uint64) {
 		for p := from; p < to; p++ {
-			must(t, await(w, p%10 == 0, entry(p, 1, payload(p, 1, 1000))))
+			must(t, appendWait(w, p%10 == 0, entry(p, 1, payload(p, 1, 1000))))
 		}
 	}
 	fill(1, 101)
@@ -192,7 +197,7 @@ func TestTruncate(t *testing.T) {
 	}
 	must(t, truncate(w, 1)) // nothing is below
 	if got := w.Stats(); got.Segments != before.Segments {
-		t.Errorf("nothing: got %+v", got)
+		t.Errorf("after an empty truncation: got %+v", got)
 	}
 	must(t, truncate(w, 96))
 	after := w.Stats()
@@ -203,33 +208,33 @@ func TestTruncate(t *testing.T) {
 		t.Errorf("disk has %d bytes", used)
 	}
 	if _, err := w.Read(95); !errors.Is(err, errs.NotFound) || !strings.Contains(err.Error(), "begins at 96") {
-		t.Errorf("below: got %v", err)
+		t.Errorf("read of a truncated position: got %v", err)
 	}
-	must(t, await(w, true, entry(50, 9, nil))) // from long ago: kept nowhere
-	// Steady state: no file is made any more.
+	must(t, appendWait(w, true, entry(50, 9, nil))) // already truncated, so it is ignored
+	// Steady state: spares are reused instead of creating files.
 	for p := uint64(101); p < 400; p += 10 {
 		fill(p, p+10)
 		must(t, truncate(w, p))
 	}
 	if got := w.Stats(); got.Created != after.Created && got.Created != after.Created+1 {
-		t.Errorf("steady: %d files were made, %d before", got.Created, after.Created)
+		t.Errorf("steady: %d files were created, %d before", got.Created, after.Created)
 	}
 	must(t, w.Close())
-	w, r := open(t, disk, small())
+	w, r := open(t, disk, smallConfig())
 	if r.Begin == 0 || r.First < 96 || r.Last != 400 || r.State[wal.FirstState].Ballot != 42 {
 		t.Errorf("reopened: got %+v", r)
 	}
-	must(t, truncate(w, 1000)) // beyond all
-	must(t, await(w, true, entry(1000, 2, nil)))
+	must(t, truncate(w, 1000)) // beyond the last entry
+	must(t, appendWait(w, true, entry(1000, 2, nil)))
 	if got := slices.Collect(maps.Keys(contents(t, w))); !slices.Equal(got, []uint64{1000}) {
 		t.Errorf("beyond: got %v", got)
 	}
 }
 
-// TestReadWhileTruncated: a reader that has found a record gets it, or is told
-// that it is truncated, never another's bytes.
+// TestReadWhileTruncated checks that a Read that races with truncation returns either the right
+// record or errs.NotFound, and never data from a reused file.
 func TestReadWhileTruncated(t *testing.T) {
-	w, _ := open(t, newDisk(), small())
+	w, _ := open(t, newDisk(), smallConfig())
 	var last atomic.Uint64
 	var readers sync.WaitGroup
 	for range 4 {
@@ -238,7 +243,7 @@ func TestReadWhileTruncated(t *testing.T) {
 				for at := p - min(p, 20); at <= p; at++ {
 					r, err := w.Read(at)
 					if err == nil && !bytes.Equal(r.Payload, payload(at, 1, 700)) {
-						t.Errorf("position %d has other bytes", at)
+						t.Errorf("position %d has the wrong payload", at)
 					} else if err != nil && !errors.Is(err, errs.NotFound) {
 						t.Errorf("position %d: %v", at, err)
 					}
@@ -247,33 +252,34 @@ func TestReadWhileTruncated(t *testing.T) {
 		})
 	}
 	for p := uint64(1); p <= 500; p++ {
-		must(t, await(w, true, entry(p, 1, payload(p, 1, 700))))
+		must(t, appendWait(w, true, entry(p, 1, payload(p, 1, 700))))
 		must(t, truncate(w, p-min(p, 10)))
 		last.Store(p)
 	}
 	readers.Wait()
 }
 
-// TestConcurrent: many appenders share syncs, and each is told in its order.
+// TestConcurrent checks that concurrent appenders share syncs (group commit), and that each
+// appender's callbacks run in the order of its appends.
 func TestConcurrent(t *testing.T) {
 	const appenders, each = 64, 50
 	disk := wal.OS(t.TempDir())
-	cfg := small()
-	cfg.QueueBytes = 20_000 // some wait for room
+	cfg := smallConfig()
+	cfg.QueueBytes = 20_000 // small enough that some appends block
 	w, _ := open(t, disk, cfg)
-	var all sync.WaitGroup
-	var told atomic.Int64
+	var wg sync.WaitGroup
+	var completed atomic.Int64
 	for a := range uint64(appenders) {
-		all.Go(func() {
-			next := uint64(0) // only the writer has it
+		wg.Go(func() {
+			next := uint64(0) // used only by the callbacks, in the writer goroutine
 			for i := range uint64(each) {
 				p := a*each + i
 				err := w.Append([]wal.Record{entry(p, a, payload(p, a, 100))}, true, func(err error) {
 					if err != nil || next != i {
-						t.Errorf("appender %d: append %d told in place of %d: %v", a, i, next, err)
+						t.Errorf("appender %d: append %d completed instead of %d: %v", a, i, next, err)
 					}
 					next++
-					told.Add(1)
+					completed.Add(1)
 				})
 				if err != nil {
 					t.Error(err)
@@ -281,10 +287,10 @@ func TestConcurrent(t *testing.T) {
 			}
 		})
 	}
-	all.Wait()
-	must(t, await(w, true)) // nothing but wait for all before
-	if told.Load() != appenders*each {
-		t.Errorf("%d were told", told.Load())
+	wg.Wait()
+	must(t, appendWait(w, true)) // an empty append waits for all earlier ones
+	if completed.Load() != appenders*each {
+		t.Errorf("%d appends completed", completed.Load())
 	}
 	if s := w.Stats(); s.Syncs > appenders*each/2 {
 		t.Errorf("%d syncs for %d appends", s.Syncs, s.Records)
@@ -301,12 +307,13 @@ func TestConcurrent(t *testing.T) {
 	}
 }
 
-// TestDump lists records as they lie, and Verify reads while a writer has the lock.
+// TestDump checks that Dump lists records in file order, and that Verify works while a writer holds
+// the lock.
 func TestDump(t *testing.T) {
 	disk := newDisk()
-	w, _ := open(t, disk, small())
-	must(t, await(w, true, entry(1, 1, []byte("a"))))
-	must(t, await(w, true, entry(1, 2, []byte("b"))))
+	w, _ := open(t, disk, smallConfig())
+	must(t, appendWait(w, true, entry(1, 1, []byte("a"))))
+	must(t, appendWait(w, true, entry(1, 2, []byte("b"))))
 	if r, err := wal.Verify(disk); err != nil || r.Positions != 1 {
 		t.Errorf("live: got %+v, %v", r, err)
 	}

@@ -10,8 +10,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// writeBytes is the size at which the writer writes what it has collected. A larger record is
-// written at once.
+// writeBytes is the size at which the writer flushes its buffer. A larger record is written in one
+// piece.
 const writeBytes = 1 << 20
 
 var zeros [writeBytes]byte
@@ -25,11 +25,11 @@ func (w *WAL) run() {
 		for _, b := range group {
 			b.done(cmp.Or(w.failure, b.err))
 		}
-		w.writeAhead()
+		w.zeroAhead()
 	}
 	w.sync()
-	if w.tail.fits(recordBytes, reservedBytes) {
-		w.writeOwn(kindBegin) // a last record, which says that everything before it is durable
+	if w.tail.fits(recordHeaderBytes, reservedBytes) {
+		w.writeInternal(kindBegin) // this final record shows the next Open that everything before it is durable
 	}
 	w.failure = errors.Join(w.failure, w.release())
 }
@@ -62,11 +62,11 @@ func (w *WAL) commit(group []*batch) {
 //
 // Errors: errs.Exhausted if there is no room for that; then nothing of the batch is added.
 func (w *WAL) stage(b *batch) error {
-	state := !slices.ContainsFunc(b.records, func(r record) bool { return isEntry(r.Kind) })
+	stateOnly := !slices.ContainsFunc(b.records, func(r record) bool { return isEntry(r.Kind) })
 	// After a batch that needed a large segment, a new one is started. Otherwise small records
-	// behind it would keep the whole large file.
-	large := !state && w.tail.Bytes > w.cfg.SegmentBytes && w.tail.end() > w.tail.Base
-	if large || !w.tail.fits(b.bytes, reserve(w.tail.Bytes, state)) {
+	// after it would keep the whole large file from being freed.
+	large := !stateOnly && w.tail.Bytes > w.cfg.SegmentBytes && w.tail.end() > w.tail.Base
+	if large || !w.tail.fits(b.bytes, reserve(w.tail.Bytes, stateOnly)) {
 		if err := w.roll(b.bytes); err != nil {
 			return fmt.Errorf("append to log %q: %w", w.cfg.Dir, err)
 		}
@@ -75,7 +75,7 @@ func (w *WAL) stage(b *batch) error {
 		if isState(r.Kind) {
 			w.setState(r.Record)
 		} else {
-			w.staged = append(w.staged, w.tail.place(w.tail.end(), r.Record))
+			w.staged = append(w.staged, w.tail.slotFor(w.tail.end(), r.Record))
 		}
 		w.tail.put(r)
 		if len(w.tail.buf) >= writeBytes {
@@ -105,14 +105,14 @@ func (w *WAL) publish() {
 // block first.
 type tail struct {
 	*segment
-	offset int64  // position of buf[0] in the file, a multiple of blockBytes
-	buf    []byte // the last, incomplete block, and all records behind it that are not written yet
-	clean  int    // how many bytes of buf are in the file already
-	synced int64  // offset up to which the segment is durable; never above offset + clean
+	offset  int64  // position of buf[0] in the file, a multiple of blockBytes
+	buf     []byte // the last, incomplete block, and all later records that are not written yet
+	flushed int    // how many bytes of buf are in the file already
+	synced  int64  // offset up to which the segment is durable; never above offset + clean
 }
 
-// reset makes s the segment that is appended to. It is durable up to synced, and last are its last
-// bytes, from the offset on.
+// reset makes s the segment to append to. s is durable up to synced, and last holds its contents
+// from offset to the end of its last record.
 func (t *tail) reset(s *segment, synced, offset int64, last []byte) {
 	keep := roundDown(int64(len(last)), blockBytes)
 	*t = tail{s, offset + keep, append(t.buf[:0], last[keep:]...), len(last[keep:]), synced}
@@ -131,8 +131,8 @@ func (t *tail) put(r record) {
 	t.buf = r.append(t.buf, t.seed(), t.end())
 }
 
-// writeOwn writes one of the log's own records and syncs.
-func (w *WAL) writeOwn(kind uint8) {
+// writeInternal writes a begin or seal record and syncs it.
+func (w *WAL) writeInternal(kind uint8) {
 	w.tail.put(record{Record: Record{Kind: kind, Position: w.begin, Ballot: w.first}})
 	w.sync()
 }
@@ -140,7 +140,7 @@ func (w *WAL) writeOwn(kind uint8) {
 // flush writes the records in memory to the file, without a sync.
 func (w *WAL) flush() {
 	t, n := &w.tail, int64(len(w.tail.buf))
-	if int(n) == t.clean {
+	if int(n) == t.flushed {
 		return
 	}
 	t.buf = append(t.buf, zeros[:roundUp(n, blockBytes)-n]...)
@@ -165,9 +165,10 @@ func (w *WAL) write(f File, p []byte, offset int64) error {
 	return err
 }
 
-// do runs a function that changes the disk. If it fails, the log ends: Fatal is called, and do runs
-// nothing any more and returns that first error. There is no second try, because after a sync that
-// failed nobody knows what the disk has.
+// do runs a disk operation. The first error is fatal and sticky: do stops the log and calls
+// Deps.Fatal, and later calls return that error without running anything. Callers can therefore
+// ignore the result and check w.failure at the end. There is no retry, because the contents of the
+// disk are unknown after a failed sync.
 func (w *WAL) do(change func() error) error {
 	if w.failure != nil {
 		return w.failure
@@ -180,8 +181,7 @@ func (w *WAL) do(change func() error) error {
 	return w.failure
 }
 
-// doIfRoom is do for changes that a full disk may refuse. That returns errs.Exhausted and does not
-// end the log.
+// doIfRoom is like do, except that a full disk is not fatal: it returns errs.Exhausted.
 func (w *WAL) doIfRoom(change func() error) error {
 	if w.failure != nil {
 		return w.failure

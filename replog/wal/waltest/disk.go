@@ -34,7 +34,8 @@ const (
 	Datasync Op = "datasync"
 )
 
-// Disk is one directory.
+// Disk is an in-memory wal.FS. It tracks which data has been synced, so that tests can simulate a
+// power failure (Crash) or a killed process (Clone), and it can inject errors (SetFault).
 type Disk struct {
 	mu       sync.Mutex
 	names    map[string]*inode // as a process sees them
@@ -52,12 +53,12 @@ type change struct {
 	node     *inode
 }
 
-// inode is a file, whatever its name is.
+// inode is the content of a file, independent of its name.
 type inode struct {
-	data   []byte  // as a process sees it
-	synced []byte  // as it was at the last Datasync
-	writes []write // the writes since the last Datasync
-	sized  bool    // the length has changed since the last Datasync
+	data    []byte  // as a process sees it
+	synced  []byte  // as it was at the last Datasync
+	writes  []write // the writes since the last Datasync
+	resized bool    // the length has changed since the last Datasync
 }
 
 type write struct {
@@ -125,8 +126,8 @@ func (d *Disk) op(op Op, name string) error {
 	return nil
 }
 
-// Crash returns another disk with what a loss of power would leave at this moment. This one stays
-// as it is.
+// Crash returns a copy of the disk as a power failure might leave it: with all synced data and a
+// random part of the rest. d is not modified.
 func (d *Disk) Crash(rng *rand.Rand) *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -145,15 +146,15 @@ func (d *Disk) Crash(rng *rand.Rand) *Disk {
 	return out
 }
 
-// Clone returns another disk with what a process sees on this one. That is what a killed process
-// leaves. Data that was not synced here is not durable there either.
+// Clone returns a copy of the disk as a killed process would leave it. All writes are visible, but
+// those that were not synced are not durable in the copy either.
 func (d *Disk) Clone() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	copies := map[*inode]*inode{}
 	node := func(n *inode) *inode {
 		if copies[n] == nil {
-			copies[n] = &inode{slices.Clone(n.data), slices.Clone(n.synced), slices.Clone(n.writes), n.sized}
+			copies[n] = &inode{slices.Clone(n.data), slices.Clone(n.synced), slices.Clone(n.writes), n.resized}
 		}
 		return copies[n]
 	}
@@ -179,12 +180,13 @@ func (c change) apply(names map[string]*inode) {
 	}
 }
 
+// crash returns the file's content after a power failure.
 func (n *inode) crash(rng *rand.Rand) []byte {
 	out := slices.Clone(n.synced)
-	if n.sized && rng.IntN(2) == 0 {
+	if n.resized && rng.IntN(2) == 0 {
 		out = resize(out, int64(len(n.data)))
 	}
-	mode := rng.IntN(4) // all, nothing, a first part, or sectors at random
+	mode := rng.IntN(4) // which unsynced data survives: 0 all, 1 none, 2 a prefix, 3 random sectors
 	for _, w := range n.writes {
 		for at := 0; at < len(w.data); {
 			end := min(len(w.data), at+sectorBytes-int((w.offset+int64(at))%sectorBytes))
@@ -264,7 +266,7 @@ func (d *Disk) Create(name string, size int64) (wal.File, error) {
 	if err != nil {
 		return nil, errors.Join(err, d.change(Remove, name, ""))
 	}
-	n.data, n.sized = resize(n.data, size), true
+	n.data, n.resized = resize(n.data, size), true
 	return &file{d, n, name, true}, nil
 }
 
@@ -379,7 +381,7 @@ func (f *file) WriteAt(p []byte, offset int64) (int, error) {
 		p = p[:len(p)/2]
 	}
 	if end := offset + int64(len(p)); end > int64(len(f.n.data)) {
-		f.n.data, f.n.sized = resize(f.n.data, end), true
+		f.n.data, f.n.resized = resize(f.n.data, end), true
 	}
 	copy(f.n.data[offset:], p)
 	f.n.writes = append(f.n.writes, write{offset, slices.Clone(p)})
@@ -390,7 +392,7 @@ func (f *file) Datasync() error {
 	f.d.mu.Lock()
 	defer f.d.mu.Unlock()
 	if err := f.d.op(Datasync, f.name); err != nil {
-		// The kernel treats the data that it failed to write as written.
+		// As in Linux, a failed sync marks the dirty pages clean, so no later sync writes them.
 		f.n.writes = nil
 		return err
 	}
@@ -398,7 +400,7 @@ func (f *file) Datasync() error {
 	for _, w := range f.n.writes {
 		copy(f.n.synced[w.offset:], w.data)
 	}
-	f.n.writes, f.n.sized = nil, false
+	f.n.writes, f.n.resized = nil, false
 	return nil
 }
 

@@ -1,5 +1,5 @@
 // Package waltest simulates a disk for tests of the write-ahead log and of the code above it: a
-// directory in memory that can lose power, fail, run full and return damaged data.
+// directory in memory that can lose power, fail, fill up and return damaged data.
 //
 //	d := waltest.New()
 //	w, _, err := wal.Open(cfg, wal.Deps{FS: d, …})
