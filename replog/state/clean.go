@@ -1,5 +1,9 @@
 package state
 
+// This file implements log cleaning (compaction). The leader copies the oldest live variables into
+// new entries, and then truncates the entries that are no longer needed. See "How the log stays
+// short" in the package documentation.
+
 import (
 	"context"
 	"sort"
@@ -7,37 +11,39 @@ import (
 	api "mezzo/api/replog"
 )
 
-// repeatBytes is the least amount of old variables that an entry repeats, so that small changes
-// clean too.
-const repeatBytes = 4 << 10
+// minRewriteBytes is the minimum budget for rewritten variables in an entry, so that cleaning also
+// makes progress when changes are small.
+const minRewriteBytes = 4 << 10
 
-// repeat returns the oldest living variables for the next entry, if the log is too large: at least
-// one, and about twice as many bytes as the entry's own changes have. It skips those with pending
-// changes, which move behind anyway. The caller holds t.order and s.mu.
-func (t *Term) repeat(bytes int) (repeated []*api.Change) {
+// rewriteOldest returns changes that copy the oldest live variables into the next entry, or nil if
+// the log is small enough. bytes is the size of the entry's own changes. The result is about twice
+// that size, but the first variable is included whatever its size. Variables with pending changes
+// are skipped, because they are about to move to the end of the log anyway. The caller holds t.order
+// and t.state.mu.
+func (t *Term) rewriteOldest(bytes int) (rewrites []*api.Change) {
 	s := t.state
-	s.forget()
-	if s.sum-s.base <= 2*s.live+s.cfg.SpareBytes {
+	s.pruneExtents()
+	if s.sum-s.base <= 2*s.liveBytes+s.cfg.SpareBytes {
 		return nil
 	}
-	room := int64(min(2*bytes+repeatBytes, t.limit()))
-	for n := s.ring.next; n != &s.ring && (room >= n.bytes()+overhead || len(repeated) == 0); n = n.next {
+	budget := int64(min(2*bytes+minRewriteBytes, t.maxTxnBytes()))
+	for n := s.ring.next; n != &s.ring && (budget >= n.bytes()+overhead || len(rewrites) == 0); n = n.next {
 		if t.pending[n.name] == 0 {
-			repeated = append(repeated, put(n.name, n.version, n.value))
-			room -= n.bytes() + overhead
+			rewrites = append(rewrites, put(n.name, n.version, n.value))
+			budget -= n.bytes() + overhead
 		}
 	}
-	return repeated
+	return rewrites
 }
 
-// truncate truncates the log before the oldest living variable, if that removes enough to be worth
-// an entry. The caller holds s.mu.
+// truncate truncates the log before the oldest live variable, if that removes enough to be worth
+// an entry. The caller holds t.state.mu.
 func (t *Term) truncate() {
 	s, to := t.state, t.state.applied
 	if first := s.ring.next; first != &s.ring {
-		to = first.at
+		to = first.position
 	}
-	s.forget()
+	s.pruneExtents()
 	if t.truncating || s.sumBelow(to)-s.base <= s.cfg.SpareBytes/8 {
 		return
 	}
@@ -56,15 +62,15 @@ func (t *Term) truncate() {
 	}()
 }
 
-// forget removes the extents that are truncated by now. The caller holds s.mu.
-func (s *State) forget() {
+// pruneExtents removes the extents of truncated entries. The caller holds s.mu.
+func (s *State) pruneExtents() {
 	begin := s.log.Begin()
 	s.base = max(s.base, s.sumBelow(begin))
 	n := sort.Search(len(s.extents), func(i int) bool { return s.extents[i].position >= begin })
 	s.extents = s.extents[n:]
 }
 
-// sumBelow returns the bytes of all entries before a position, since Open.
+// sumBelow returns the total size of the entries below position that were applied since Open.
 func (s *State) sumBelow(position uint64) int64 {
 	n := sort.Search(len(s.extents), func(i int) bool { return s.extents[i].position >= position })
 	if n == 0 {

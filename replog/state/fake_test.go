@@ -15,15 +15,14 @@ import (
 	"mezzo/replog"
 )
 
-// fakeLog is a log in memory, shared by the States of all replicas. Appends wait
-// in flying until somebody lands or loses them.
+// fakeLog is an in-memory Log that is shared by the States of all replicas.
 type fakeLog struct {
 	mu      sync.Mutex
 	entries map[uint64][]byte
 	begin   uint64
 	end     uint64
 	limit   int
-	writer  *fakeTerm
+	term    *fakeTerm
 	changed chan struct{}
 }
 
@@ -82,81 +81,85 @@ func (f *fakeLog) bytes() (n int) {
 	return n
 }
 
-type flight struct {
+// pendingWrite is an append or truncation that is not chosen yet.
+type pendingWrite struct {
 	data []byte
-	to   uint64 // of a truncation
+	to   uint64 // the position to truncate to; 0 for an append
 	done func(uint64, error)
 }
 
+// fakeTerm is a LogTerm of a fakeLog. Writes wait in pending until they are committed, or are lost
+// in the next election.
 type fakeTerm struct {
-	log    *fakeLog
-	start  uint64
-	auto   bool // all lands at once
-	done   chan struct{}
-	flying []flight
+	log        *fakeLog
+	start      uint64
+	autoCommit bool // commit each write immediately
+	done       chan struct{}
+	pending    []pendingWrite
 }
 
-// elect ends the writer there is: of what it had under way, the first n land.
-func (f *fakeLog) elect(n int, auto bool) *fakeTerm {
-	if old := f.writer; old != nil {
-		old.land(n)
+// elect ends the current term and returns a new one. The first n pending writes of the old term are
+// committed, and the rest fail with ErrDemoted.
+func (f *fakeLog) elect(n int, autoCommit bool) *fakeTerm {
+	if old := f.term; old != nil {
+		old.commit(n)
 		f.mu.Lock()
-		lost := old.flying
-		old.flying = nil
+		lost := old.pending
+		old.pending = nil
 		close(old.done)
-		f.writer = nil
+		f.term = nil
 		f.mu.Unlock()
-		for _, l := range lost {
-			l.done(0, replog.ErrDemoted)
+		for _, write := range lost {
+			write.done(0, replog.ErrDemoted)
 		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.end++ // a hole that was filled
+	f.end++ // as if the new leader had filled a hole with a Nop
 	close(f.changed)
 	f.changed = make(chan struct{})
-	f.writer = &fakeTerm{log: f, start: f.end, auto: auto, done: make(chan struct{})}
-	return f.writer
+	f.term = &fakeTerm{log: f, start: f.end, autoCommit: autoCommit, done: make(chan struct{})}
+	return f.term
 }
 
-// land commits the first n that are under way.
-func (w *fakeTerm) land(n int) {
+// commit moves the first n pending writes into the log and calls their callbacks.
+func (w *fakeTerm) commit(n int) {
 	for range n {
 		w.log.mu.Lock()
-		if len(w.flying) == 0 {
+		if len(w.pending) == 0 {
 			w.log.mu.Unlock()
 			return
 		}
-		l := w.flying[0]
-		w.flying = w.flying[1:]
+		write := w.pending[0]
+		w.pending = w.pending[1:]
 		p := w.log.end
-		if l.to > 0 {
-			for q := w.log.begin; q < l.to; q++ {
+		if write.to > 0 {
+			for q := w.log.begin; q < write.to; q++ {
 				delete(w.log.entries, q)
 			}
-			w.log.begin = max(w.log.begin, l.to)
+			w.log.begin = max(w.log.begin, write.to)
 		} else {
-			w.log.entries[p] = l.data
+			w.log.entries[p] = write.data
 		}
 		w.log.end++
 		close(w.log.changed)
 		w.log.changed = make(chan struct{})
 		w.log.mu.Unlock()
-		l.done(p, nil)
+		write.done(p, nil)
 	}
 }
 
-func (w *fakeTerm) hand(l flight) error {
+func (w *fakeTerm) submit(write pendingWrite) error {
 	w.log.mu.Lock()
-	if w.log.writer != w {
+	if w.log.term != w {
 		w.log.mu.Unlock()
 		return replog.ErrDemoted
 	}
-	w.flying = append(w.flying, l)
-	auto := w.auto
+	w.pending = append(w.pending, write)
+	autoCommit := w.autoCommit
 	w.log.mu.Unlock()
-	if auto {
-		w.land(1)
+	if autoCommit {
+		w.commit(1)
 	}
 	return nil
 }
@@ -173,31 +176,31 @@ func (w *fakeTerm) Confirm(context.Context) error {
 }
 
 func (w *fakeTerm) Append(_ context.Context, data []byte, done func(uint64, error)) error {
-	return w.hand(flight{data: slices.Clone(data), done: done})
+	return w.submit(pendingWrite{data: slices.Clone(data), done: done})
 }
 
 func (w *fakeTerm) Truncate(_ context.Context, to uint64, done func(error)) error {
-	return w.hand(flight{to: to, done: func(_ uint64, err error) { done(err) }})
+	return w.submit(pendingWrite{to: to, done: func(_ uint64, err error) { done(err) }})
 }
 
 func lead(t testing.TB, s *State, w LogTerm) *Term {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	l, err := s.Lead(ctx, w)
+	term, err := s.Lead(ctx, w)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return l
+	return term
 }
 
-// caughtUp waits until s knows all that the log holds.
-func caughtUp(t testing.TB, s *State, end uint64) {
+// awaitApplied waits until s has applied all positions below end.
+func awaitApplied(t testing.TB, s *State, end uint64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	l := &Term{state: s, log: &fakeTerm{done: make(chan struct{})}}
-	if err := l.await(ctx, func() bool { return s.applied >= end }); err != nil {
+	term := &Term{state: s, log: &fakeTerm{done: make(chan struct{})}}
+	if err := term.await(ctx, func() bool { return s.applied >= end }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -209,17 +212,16 @@ func dump(s *State) (all []string) {
 	return all
 }
 
-// TestHistory: goal, that the next leader, and a replica that reads the log from
-// its present beginning, have exactly the chosen changes, and the log stays short;
-// method, random changes against a map, with leaders that lose some of what they
-// had under way.
+// TestHistory checks that all replicas, including a new one that reads the log after truncation,
+// contain exactly the chosen changes, and that the log stays short. It makes random changes and
+// compares the result with a map. Each leader may lose some of its pending writes.
 func TestHistory(t *testing.T) {
 	for seed := range uint64(testenv.Rounds(60)) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { history(t, rand.New(rand.NewPCG(seed, 2))) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runHistory(t, rand.New(rand.NewPCG(seed, 2))) })
 	}
 }
 
-func history(t *testing.T, rng *rand.Rand) {
+func runHistory(t *testing.T, rng *rand.Rand) {
 	f := newFakeLog()
 	cfg := Config{SpareBytes: 2000}
 	states := []*State{Open(f, cfg), Open(f, cfg), Open(f, cfg)}
@@ -231,29 +233,29 @@ func history(t *testing.T, rng *rand.Rand) {
 	model := map[string]string{}
 	for range 12 {
 		s := states[rng.IntN(len(states))]
-		w := f.elect(rng.IntN(4), true)
-		l := lead(t, s, w)
+		logTerm := f.elect(rng.IntN(4), true)
+		term := lead(t, s, logTerm)
 		for range 60 {
 			name := fmt.Sprint("v", rng.IntN(12))
-			old, err := l.Fetch(t.Context(), name)
+			old, err := term.Fetch(t.Context(), name)
 			if err != nil || string(old.Value()) != model[name] {
 				t.Fatalf("%s is %q, %v; want %q", name, old.Value(), err, model[name])
 			}
 			value := fmt.Sprint(rng.Uint64(), string(make([]byte, rng.IntN(200))))
 			switch rng.IntN(5) {
 			case 0:
-				if ok, err := l.Expunge(t.Context(), old); !ok || err != nil {
+				if ok, err := term.Expunge(t.Context(), old); !ok || err != nil {
 					t.Fatalf("expunge %s: %v, %v", name, ok, err)
 				}
 				delete(model, name)
-				if _, ok, err := l.Store(t.Context(), old.Mutate(nil)); ok != (old.Version() == 0) || err != nil {
+				if _, ok, err := term.Store(t.Context(), old.Mutate(nil)); ok != (old.Version() == 0) || err != nil {
 					t.Fatalf("store of expunged %s at %d: %v, %v", name, old.Version(), ok, err)
 				} else if ok {
 					model[name] = ""
 				}
 			case 1:
 				done := make(chan error, 1)
-				if err := l.Set(t.Context(), Txn{Put: []Variable{New(name).Mutate([]byte(value))}}, func(err error) { done <- err }); err != nil {
+				if err := term.Set(t.Context(), Txn{Put: []Variable{New(name).Mutate([]byte(value))}}, func(err error) { done <- err }); err != nil {
 					t.Fatal(err)
 				}
 				if err := <-done; err != nil {
@@ -261,23 +263,23 @@ func history(t *testing.T, rng *rand.Rand) {
 				}
 				model[name] = value
 			default:
-				v, ok, err := l.Store(t.Context(), old.Mutate([]byte(value)))
+				v, ok, err := term.Store(t.Context(), old.Mutate([]byte(value)))
 				if !ok || err != nil || string(v.Value()) != value {
 					t.Fatalf("store %s: %v, %v, %v", name, v, ok, err)
 				}
 				model[name] = value
-				if now, ok, err := l.Store(t.Context(), old.Mutate([]byte("stale"))); ok || err != nil || now.Version() != v.Version() {
+				if now, ok, err := term.Store(t.Context(), old.Mutate([]byte("stale"))); ok || err != nil || now.Version() != v.Version() {
 					t.Fatalf("stale store of %s: %v, %v, %v", name, now, ok, err)
 				}
 			}
 		}
-		bounded(t, f, s)
+		awaitCleaned(t, f, s)
 		f.mu.Lock()
-		w.auto = false
+		logTerm.autoCommit = false
 		f.mu.Unlock()
-		for k := range 3 { // the first n of these land with the next election
+		for k := range 3 { // the next election commits a random prefix of these
 			name, value := fmt.Sprint("v", k), fmt.Sprint("late ", rng.Uint64())
-			err := l.Set(t.Context(), Txn{Put: []Variable{New(name).Mutate([]byte(value))}}, func(err error) {
+			err := term.Set(t.Context(), Txn{Put: []Variable{New(name).Mutate([]byte(value))}}, func(err error) {
 				if err == nil {
 					model[name] = value
 				}
@@ -289,12 +291,12 @@ func history(t *testing.T, rng *rand.Rand) {
 		next := f.elect(rng.IntN(5), true)
 		fresh := Open(f, cfg)
 		for _, s := range append(states, fresh) {
-			caughtUp(t, s, next.start)
+			awaitApplied(t, s, next.start)
 		}
 		want := dump(states[0])
 		for i, s := range append(states, fresh) {
 			if got := dump(s); !slices.Equal(got, want) {
-				t.Fatalf("state %d is\n%q, the first\n%q", i, got, want)
+				t.Fatalf("state %d is\n%q, but state 0 is\n%q", i, got, want)
 			}
 		}
 		fresh.Close()
@@ -309,10 +311,10 @@ func history(t *testing.T, rng *rand.Rand) {
 	}
 }
 
-// bounded waits until the log is short for what lives in it.
-func bounded(t testing.TB, f *fakeLog, s *State) {
+// awaitCleaned waits until cleaning has shrunk the log to twice the live data, plus some slack.
+func awaitCleaned(t testing.TB, f *fakeLog, s *State) {
 	t.Helper()
-	limit := 2*int(s.Stats().LiveBytes) + 2000 + 2000 + repeatBytes
+	limit := 2*int(s.Stats().LiveBytes) + 2000 + 2000 + minRewriteBytes
 	for deadline := time.Now().Add(time.Minute); f.bytes() > limit; runtime.Gosched() {
 		if time.Now().After(deadline) {
 			t.Fatalf("log has %d bytes, %d live, want at most %d", f.bytes(), s.Stats().LiveBytes, limit)

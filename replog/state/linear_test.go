@@ -21,8 +21,8 @@ import (
 	"mezzo/replog"
 )
 
-// site is a replica over real sockets and disks that leads whenever it can.
-type site struct {
+// testReplica is a replica with real sockets and disks. It leads whenever it can.
+type testReplica struct {
 	t         testing.TB
 	dir, addr string
 	peers     []string
@@ -36,9 +36,10 @@ type site struct {
 	leader *Term // nil while it does not lead
 }
 
-func (s *site) start() {
+func (s *testReplica) start() {
 	s.t.Helper()
-	l, err := replog.Open(replog.Config{Dir: s.dir, Addr: s.addr, Peers: s.peers, Bootstrap: true, SegmentBytes: 64 << 10, Tick: 10 * time.Millisecond},
+	l, err := replog.Open(replog.Config{Dir: s.dir, Addr: s.addr, Peers: s.peers, Bootstrap: true,
+		SegmentBytes: 64 << 10, Tick: 10 * time.Millisecond},
 		replog.Deps{Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { panic(err) }})
 	if err != nil {
 		s.t.Fatal(err)
@@ -61,25 +62,25 @@ func (s *site) start() {
 			if err != nil {
 				continue
 			}
-			if led, err := s.state.Lead(ctx, w); err == nil {
-				s.set(led)
+			if term, err := s.state.Lead(ctx, w); err == nil {
+				s.setLeader(term)
 				select {
 				case <-w.Done():
 				case <-ctx.Done():
 				}
 			}
-			s.set(nil)
+			s.setLeader(nil)
 		}
 	}()
 }
 
-func (s *site) set(l *Term) {
+func (s *testReplica) setLeader(l *Term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.leader = l
 }
 
-func (s *site) end() {
+func (s *testReplica) shutdown() {
 	s.stop()
 	s.state.Close()
 	if err := s.log.Close(); err != nil {
@@ -89,14 +90,16 @@ func (s *site) end() {
 	s.server.Stop()
 }
 
-// op is what a client did to a variable, and what came of it.
+// op is a client's operation on a variable: the input of the model.
 type op struct {
 	name    string
 	kind    string // fetch, store or expunge
-	version uint64 // that it had
+	version uint64 // the version that the client last saw
 	value   string
 }
 
+// outcome is the result of an op. If unknown is set, the call failed and may or may not have taken
+// effect.
 type outcome struct {
 	unknown bool
 	ok      bool
@@ -104,20 +107,22 @@ type outcome struct {
 	value   string
 }
 
+// register is the model's state of one variable.
 type register struct {
 	version uint64
 	value   string
 }
 
-// model is a variable on its own. Versions are given by the log: greater each time.
+// model specifies each variable as an independent compare-and-swap register. The log assigns the
+// versions, so the model only requires that they increase.
 var model = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
-		by := map[string][]porcupine.Operation{}
+		byName := map[string][]porcupine.Operation{}
 		for _, o := range history {
-			by[o.Input.(op).name] = append(by[o.Input.(op).name], o)
+			byName[o.Input.(op).name] = append(byName[o.Input.(op).name], o)
 		}
 		var parts [][]porcupine.Operation
-		for _, part := range by {
+		for _, part := range byName {
 			parts = append(parts, part)
 		}
 		return parts
@@ -126,7 +131,7 @@ var model = porcupine.Model{
 	Step: func(state, input, output any) (bool, any) {
 		r, in, out := state.(register), input.(op), output.(outcome)
 		if r.version == unknownVersion && !out.unknown && r.value == out.value && (in.kind == "fetch" || in.kind == "store" && !out.ok) {
-			r.version = out.version // who sees it first learns what was given
+			r.version = out.version // the first client to see the value reveals its version
 		}
 		seen := out.version == r.version && out.value == r.value
 		switch {
@@ -148,11 +153,12 @@ var model = porcupine.Model{
 	},
 }
 
+// unknownVersion stands for the version written by a store whose outcome is unknown.
 const unknownVersion = 1<<64 - 1
 
-// TestLinearizable: goal, that clients of a state whose leaders are lost see one
-// history for each variable; method, clients that fetch, store and expunge against
-// the present leader, leaders stopped and started, and porcupine as the judge.
+// TestLinearizable checks that operations on each variable are linearizable across leader changes.
+// Clients fetch, store and expunge through the current leader while the test restarts leaders.
+// Porcupine then checks the recorded history.
 func TestLinearizable(t *testing.T) {
 	var addrs []string
 	for range 3 {
@@ -164,15 +170,15 @@ func TestLinearizable(t *testing.T) {
 		defer l.Close()
 		_ = l.Close()
 	}
-	var sites []*site
+	var replicas []*testReplica
 	for _, addr := range addrs {
-		s := &site{t: t, dir: t.TempDir(), addr: addr, peers: slices.Clone(addrs)}
-		sites = append(sites, s)
+		s := &testReplica{t: t, dir: t.TempDir(), addr: addr, peers: slices.Clone(addrs)}
+		replicas = append(replicas, s)
 		s.start()
 	}
 	var mu sync.Mutex
 	var history []porcupine.Operation
-	begun := time.Now()
+	startedAt := time.Now()
 	ctx, stop := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
 	for id := range 6 {
@@ -180,7 +186,7 @@ func TestLinearizable(t *testing.T) {
 			rng := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), uint64(id)))
 			seen := map[string]Variable{}
 			for n := 0; ctx.Err() == nil; n++ {
-				s := sites[rng.IntN(3)]
+				s := replicas[rng.IntN(3)]
 				s.mu.Lock()
 				l := s.leader
 				s.mu.Unlock()
@@ -196,13 +202,14 @@ func TestLinearizable(t *testing.T) {
 				if !ok {
 					old = New(name)
 				}
-				in := op{name: name, kind: []string{"fetch", "store", "store", "expunge"}[rng.IntN(4)], version: old.Version(), value: fmt.Sprintf("%d.%d%s", id, n, strings.Repeat("x", rng.IntN(100)))}
-				call := time.Since(begun).Nanoseconds()
-				out, now := act(l, in, old)
+				in := op{name: name, kind: []string{"fetch", "store", "store", "expunge"}[rng.IntN(4)], version: old.Version(),
+					value: fmt.Sprintf("%d.%d%s", id, n, strings.Repeat("x", rng.IntN(100)))}
+				call := time.Since(startedAt).Nanoseconds()
+				out, now := execute(l, in, old)
 				mu.Lock()
-				o := porcupine.Operation{ClientId: id, Input: in, Output: out, Call: call, Return: time.Since(begun).Nanoseconds()}
+				o := porcupine.Operation{ClientId: id, Input: in, Output: out, Call: call, Return: time.Since(startedAt).Nanoseconds()}
 				if out.unknown && in.kind != "fetch" {
-					o.Return = 1 << 62 // any time later, or never
+					o.Return = 1 << 62 // it may take effect at any later time, or never
 				}
 				history = append(history, o)
 				mu.Unlock()
@@ -214,7 +221,7 @@ func TestLinearizable(t *testing.T) {
 		})
 	}
 	for round := range 6 {
-		for before, now := -1, 0; before < 0 || now < before+150; { // some load
+		for before, now := -1, 0; before < 0 || now < before+150; { // wait for 150 more operations
 			mu.Lock()
 			if now = len(history); before < 0 {
 				before = now
@@ -222,17 +229,17 @@ func TestLinearizable(t *testing.T) {
 			mu.Unlock()
 			runtime.Gosched()
 		}
-		i := slices.IndexFunc(sites, func(s *site) bool { s.mu.Lock(); defer s.mu.Unlock(); return s.leader != nil })
+		i := slices.IndexFunc(replicas, func(s *testReplica) bool { s.mu.Lock(); defer s.mu.Unlock(); return s.leader != nil })
 		if i < 0 {
 			i = round % 3
 		}
-		sites[i].end()
-		sites[i].start()
+		replicas[i].shutdown()
+		replicas[i].start()
 	}
 	stop()
 	clients.Wait()
-	for _, s := range sites {
-		s.end()
+	for _, s := range replicas {
+		s.shutdown()
 	}
 	result, _ := porcupine.CheckOperationsVerbose(model, history, time.Minute)
 	if result != porcupine.Ok {
@@ -241,8 +248,8 @@ func TestLinearizable(t *testing.T) {
 	t.Logf("%d operations", len(history))
 }
 
-// act does what in says.
-func act(l *Term, in op, old Variable) (outcome, Variable) {
+// execute performs the operation in, and returns its outcome and the variable that the call returned.
+func execute(term *Term, in op, old Variable) (outcome, Variable) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	var now Variable
@@ -250,14 +257,15 @@ func act(l *Term, in op, old Variable) (outcome, Variable) {
 	var err error
 	switch in.kind {
 	case "fetch":
-		now, err = l.Fetch(ctx, in.name)
+		now, err = term.Fetch(ctx, in.name)
 	case "store":
-		now, ok, err = l.Store(ctx, old.Mutate([]byte(in.value)))
+		now, ok, err = term.Store(ctx, old.Mutate([]byte(in.value)))
 	default:
-		ok, err = l.Expunge(ctx, old)
+		ok, err = term.Expunge(ctx, old)
 	}
 	if err != nil {
-		if !errors.Is(err, replog.ErrDemoted) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, replog.ErrClosed) && !errors.Is(err, context.Canceled) {
+		if !errors.Is(err, replog.ErrDemoted) && !errors.Is(err, context.DeadlineExceeded) &&
+			!errors.Is(err, replog.ErrClosed) && !errors.Is(err, context.Canceled) {
 			panic(err)
 		}
 		return outcome{unknown: true}, Variable{}

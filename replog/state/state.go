@@ -16,7 +16,7 @@ import (
 	"mezzo/replog"
 )
 
-// Log is what this package needs of a replica of the log. *replog.Log implements it.
+// Log is the part of a log replica that this package uses. *replog.Log implements it.
 type Log interface {
 	Wait(ctx context.Context, from uint64) (end uint64, err error)
 	Begin() uint64
@@ -26,19 +26,20 @@ type Log interface {
 
 // Config says how large the log may become.
 type Config struct {
-	// SpareBytes is how much the log may have beyond twice the living variables before it is
-	// cleaned. Default 64 MiB.
+	// SpareBytes is how far the log may grow beyond twice the size of the live variables before
+	// cleaning starts (see clean.go). Default 64 MiB.
 	SpareBytes int64
 }
 
-// node is a living variable. All nodes are in a ring, ordered by position.
+// node is a live variable. The nodes form a circular doubly linked list, ordered by position, so
+// that cleaning can find the oldest variables.
 type node struct {
 	Variable
-	at         uint64 // position of its latest entry; above version if cleaning appended it again
+	position   uint64 // position of its latest entry; above version if cleaning appended it again
 	prev, next *node
 }
 
-// bytes returns about how much a node takes in the log.
+// bytes returns the approximate size of the variable in the log.
 func (n *node) bytes() int64 { return int64(len(n.name) + len(n.value) + 16) }
 
 // extent records the log's cumulative size at one entry that is not truncated.
@@ -52,19 +53,19 @@ type extent struct {
 type State struct {
 	log    Log                // the replica whose entries are applied
 	cfg    Config             // the settings; never changed after Open
-	cancel context.CancelFunc // ends follow
-	ended  chan struct{}      // closed when follow has ended
+	cancel context.CancelFunc // stops follow
+	ended  chan struct{}      // closed when follow has returned
 
-	mu      sync.Mutex       // guards the following fields
-	nodes   map[string]*node // all living variables, by name
-	ring    node             // ring.next is the node with the lowest position, ring.prev the one with the highest
-	live    int64            // bytes of all nodes
-	extents []extent         // sizes of the applied entries that are not truncated, by position
-	sum     int64            // sum of the last extent; the log has sum - base bytes
-	base    int64            // sum of the last extent that was truncated
-	applied uint64           // everything below this position is applied
-	err     error            // why follow has ended; nil while it runs
-	changed chan struct{}    // closed and replaced when applied or err changes, or a change is finished
+	mu        sync.Mutex       // guards the following fields
+	nodes     map[string]*node // all live variables, by name
+	ring      node             // sentinel: ring.next has the lowest position, ring.prev the highest
+	liveBytes int64            // bytes of all nodes
+	extents   []extent         // sizes of the applied entries that are not truncated, by position
+	sum       int64            // sum of the last extent; the log has sum - base bytes
+	base      int64            // sum of the last extent that was truncated
+	applied   uint64           // everything below this position is applied
+	err       error            // why follow returned; nil while it runs
+	changed   chan struct{}    // closed and replaced when applied or err changes, or a change is finished
 }
 
 // Open returns the variables in a log, and follows the log until Close.
@@ -114,7 +115,7 @@ func (s *State) replay(end uint64) error {
 	s.mu.Lock()
 	from, begin := s.applied, s.log.Begin()
 	if from < begin { // live variables of truncated entries were appended again, from begin on
-		for s.ring.next != &s.ring && s.ring.next.at < begin {
+		for s.ring.next != &s.ring && s.ring.next.position < begin {
 			s.remove(s.ring.next.name)
 		}
 		from = begin
@@ -144,8 +145,8 @@ func (s *State) notify() {
 	s.changed = make(chan struct{})
 }
 
-// apply makes the changes of an entry, unless it is applied already: on the leader, both follow and
-// the append itself apply it. changes are the decoded entry if the caller has it, else nil.
+// apply applies the changes of an entry. It is idempotent, because on the leader both follow and the
+// append's callback call it. changes is the decoded entry if the caller has it, or nil.
 func (s *State) apply(e replog.Entry, changes *api.Changes) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,7 +165,7 @@ func (s *State) apply(e replog.Entry, changes *api.Changes) error {
 			if v.version == 0 {
 				v.version = e.Position
 			}
-			s.put(&node{Variable: v, at: e.Position})
+			s.put(&node{Variable: v, position: e.Position})
 		} else {
 			s.remove(c.GetDelete())
 		}
@@ -195,7 +196,7 @@ func (s *State) put(n *node) {
 	s.nodes[n.name] = n
 	n.prev, n.next = s.ring.prev, &s.ring
 	n.prev.next, n.next.prev = n, n
-	s.live += n.bytes()
+	s.liveBytes += n.bytes()
 }
 
 // remove removes the node with a name, if there is one. The caller holds s.mu.
@@ -206,7 +207,7 @@ func (s *State) remove(name string) {
 	}
 	delete(s.nodes, name)
 	n.prev.next, n.next.prev = n.next, n.prev
-	s.live -= n.bytes()
+	s.liveBytes -= n.bytes()
 }
 
 // Get returns a variable as this replica knows it, which may be out of date. See Term.Fetch.
@@ -216,8 +217,8 @@ func (s *State) Get(name string) Variable {
 	return s.get(name)
 }
 
-// Next waits until a variable has another version than the given one, and returns it as this replica
-// knows it. While the replica catches up, it also returns versions that are outdated.
+// Next waits until this replica's version of a variable differs from the given one, and returns the
+// variable. While the replica catches up, the result may be stale.
 func (s *State) Next(ctx context.Context, name string, version uint64) (Variable, error) {
 	for {
 		s.mu.Lock()
@@ -268,6 +269,6 @@ type Stats struct {
 func (s *State) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forget()
-	return Stats{len(s.nodes), s.live, s.sum - s.base, s.applied}
+	s.pruneExtents()
+	return Stats{len(s.nodes), s.liveBytes, s.sum - s.base, s.applied}
 }

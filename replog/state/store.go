@@ -23,7 +23,7 @@ type Store interface {
 	Commit(ctx context.Context, t Txn) (now []Variable, ok bool, err error)
 }
 
-// Txn is a transaction: changes that are made all together or not at all.
+// Txn is a transaction: changes that are applied atomically.
 type Txn struct {
 	Put, Delete []Variable
 }

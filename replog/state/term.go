@@ -12,7 +12,7 @@ import (
 	"mezzo/replog"
 )
 
-// LogTerm is what this package needs of a term in which the replica leads the log. *replog.Term
+// LogTerm is the part of a term (a period of log leadership) that this package uses. *replog.Term
 // implements it.
 type LogTerm interface {
 	Start() uint64
@@ -27,23 +27,23 @@ var _ Store = (*Term)(nil)
 // Term reads and changes variables while this replica leads the log. All methods may be called by
 // any goroutine.
 //
-// Errors of all methods: replog.ErrDemoted when the term has ended, and ctx's. After either one a
-// change may or may not have been made.
+// Errors of all methods: replog.ErrDemoted when the term has ended, and the context's error. After
+// either, a change may or may not have been made.
 type Term struct {
 	state *State
 	log   LogTerm
 
 	// order is held from the check of the versions until the entry is appended, so that entries are
-	// in the log in the order in which they were checked. It is locked before s.mu.
+	// in the log in the order in which they were checked. It is locked before state.mu.
 	order sync.Mutex
-	// pending counts, by name, the appended changes that are not applied yet; guarded by s.mu. The
+	// pending counts, by name, the appended changes that are not applied yet; guarded by state.mu. The
 	// newest version of such a variable is not known.
 	pending    map[string]int
-	truncating bool // a truncation is appended and not finished; guarded by s.mu
+	truncating bool // a truncation is appended and not finished; guarded by state.mu
 }
 
-// Lead returns the variables for reading and writing, in a term of the log. It first waits until
-// everything from before the term is applied.
+// Lead returns a Term that reads and writes the variables during the given term of the log. It first
+// waits until all entries from earlier terms are applied.
 func (s *State) Lead(ctx context.Context, log LogTerm) (*Term, error) {
 	t := &Term{state: s, log: log, pending: map[string]int{}}
 	err := t.await(ctx, func() bool { return s.applied >= log.Start() })
@@ -53,8 +53,8 @@ func (s *State) Lead(ctx context.Context, log LogTerm) (*Term, error) {
 	return t, nil
 }
 
-// await waits until ok returns true. It calls ok with s.mu held, again after each change of the
-// state.
+// await waits until ok returns true. It calls ok with t.state.mu held, once at the start and
+// again after each change of the state.
 func (t *Term) await(ctx context.Context, ok func() bool) error {
 	for {
 		t.state.mu.Lock()
@@ -73,7 +73,8 @@ func (t *Term) await(ctx context.Context, ok func() bool) error {
 	}
 }
 
-// Fetch implements Store.
+// Fetch implements Store. It reads the local copy and then confirms that this replica still leads,
+// which proves that the copy was not stale.
 func (t *Term) Fetch(ctx context.Context, name string) (Variable, error) {
 	if err := checkName(name); err != nil {
 		return Variable{}, fmt.Errorf("fetch variable: %w", err)
@@ -127,10 +128,10 @@ func (t *Term) Commit(ctx context.Context, txn Txn) (now []Variable, ok bool, er
 		}
 		t.order.Lock()
 		t.state.mu.Lock()
-		still, stale := t.idle(txn), t.stale(txn)
+		stillIdle, stale := t.idle(txn), t.stale(txn)
 		t.state.mu.Unlock()
 		switch {
-		case !still:
+		case !stillIdle:
 			t.order.Unlock()
 			continue
 		case stale:
@@ -173,7 +174,7 @@ func (t *Term) appendWait(ctx context.Context, txn Txn) (version uint64, err err
 	}
 }
 
-// Set makes all changes of a transaction, whatever the versions are. It returns without waiting,
+// Set applies a transaction without checking the versions. It returns without waiting,
 // and done is called once the changes are chosen and applied, in the order of the calls. done must
 // not block. If Set returns an error, done is not called.
 func (t *Term) Set(ctx context.Context, txn Txn, done func(error)) error {
@@ -185,7 +186,7 @@ func (t *Term) Set(ctx context.Context, txn Txn, done func(error)) error {
 	return t.append(ctx, txn, func(_ uint64, err error) { done(err) })
 }
 
-// check returns an error if a transaction is not possible: wrong names, a name twice, or too large.
+// check returns an error if a transaction has an invalid or duplicate name, or is too large.
 func (t *Term) check(txn Txn) error {
 	bytes, seen := 0, map[string]bool{}
 	for _, v := range txn.all() {
@@ -198,21 +199,22 @@ func (t *Term) check(txn Txn) error {
 		seen[v.name] = true
 		bytes += len(v.name) + len(v.value) + overhead
 	}
-	if limit := t.limit(); bytes > limit {
+	if limit := t.maxTxnBytes(); bytes > limit {
 		return fmt.Errorf("%d variables of %d bytes are more than the %d that may change together: %w",
 			len(seen), bytes, limit, errs.Exhausted)
 	}
 	return nil
 }
 
-// limit returns the greatest size of a transaction. It is half of an entry, so that cleaning can
-// add another variable of the greatest size.
-func (t *Term) limit() int { return t.state.log.MaxEntryBytes() / 2 }
+// maxTxnBytes returns the maximum size of a transaction. It is half the maximum size of an entry, so
+// that cleaning always has room to add the largest possible variable.
+func (t *Term) maxTxnBytes() int { return t.state.log.MaxEntryBytes() / 2 }
 
-// overhead is the most that a change takes in an entry beside its name and value.
+// overhead is an upper bound on the encoded size of a change, excluding its name and value.
 const overhead = 40
 
-// idle reports whether no change of the transaction's variables is pending. The caller holds s.mu.
+// idle reports whether none of the transaction's variables has a pending change. The caller holds
+// t.state.mu.
 func (t *Term) idle(txn Txn) bool {
 	for _, v := range txn.all() {
 		if t.pending[v.name] > 0 {
@@ -222,8 +224,8 @@ func (t *Term) idle(txn Txn) bool {
 	return true
 }
 
-// stale reports whether any variable of the transaction has another version than the newest. The
-// caller holds s.mu.
+// stale reports whether any variable of the transaction has an outdated version. The caller holds
+// t.state.mu.
 func (t *Term) stale(txn Txn) bool {
 	for _, v := range txn.all() {
 		if t.state.get(v.name).version != v.version {
@@ -242,7 +244,7 @@ func (t *Term) current(txn Txn) []Variable {
 	return now
 }
 
-// append appends an entry with the changes, and the old variables that cleaning repeats. done gets
+// append appends an entry with the changes, and the old variables that cleaning rewrites. done gets
 // the version of the variables in Put. The caller holds t.order.
 func (t *Term) append(ctx context.Context, txn Txn, done func(version uint64, err error)) error {
 	changes := &api.Changes{}
@@ -252,12 +254,12 @@ func (t *Term) append(ctx context.Context, txn Txn, done func(version uint64, er
 	for _, v := range txn.Delete {
 		changes.Changes = append(changes.Changes, &api.Change{Change: &api.Change_Delete{Delete: v.name}})
 	}
-	own := proto.Size(changes)
+	txnBytes := proto.Size(changes)
 	t.state.mu.Lock()
 	for _, c := range changes.GetChanges() {
 		t.pending[nameOf(c)]++
 	}
-	for _, c := range t.repeat(own) {
+	for _, c := range t.rewriteOldest(txnBytes) {
 		t.pending[nameOf(c)]++
 		changes.Changes = append(changes.Changes, c)
 	}
@@ -268,12 +270,12 @@ func (t *Term) append(ctx context.Context, txn Txn, done func(version uint64, er
 			if err == nil {
 				err = t.state.apply(replog.Entry{Position: position, Data: data}, changes)
 			}
-			t.finished(changes)
+			t.finish(changes)
 			done(position, err)
 		})
 	}
 	if err != nil {
-		t.finished(changes)
+		t.finish(changes)
 	}
 	return err
 }
@@ -291,8 +293,9 @@ func nameOf(c *api.Change) string {
 	return c.GetDelete()
 }
 
-// finished takes note that the changes of an entry are applied, or will never be.
-func (t *Term) finished(changes *api.Changes) {
+// finish marks the changes of an entry as no longer pending, after the append has succeeded or
+// failed. It wakes waiting callers and truncates the log if that is worthwhile.
+func (t *Term) finish(changes *api.Changes) {
 	t.state.mu.Lock()
 	defer t.state.mu.Unlock()
 	for _, c := range changes.GetChanges() {

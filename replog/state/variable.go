@@ -9,7 +9,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// MaxName is the greatest length of a name in bytes.
+// MaxName is the maximum length of a name in bytes.
 const MaxName = 512
 
 // Variable is a named value as of one version. It is immutable.
@@ -37,8 +37,8 @@ func (v Variable) Version() uint64 { return v.version }
 // Value returns the value. It must not be modified.
 func (v Variable) Value() []byte { return v.value }
 
-// Mutate returns the variable with another value. It keeps the version, so that Store notices if
-// the variable was changed meanwhile. The value must not be modified any more.
+// Mutate returns a copy of v with a new value. The copy keeps v's version, so that Store can detect
+// a concurrent change. The caller must not modify value afterwards.
 func (v Variable) Mutate(value []byte) Variable {
 	v.value = value
 	return v

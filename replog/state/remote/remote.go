@@ -1,11 +1,11 @@
 // Package remote lets any program keep variables in the masters' replicated log. A framework that
-// stores what it must not lose there needs no database of its own.
+// stores its durable state there needs no database of its own.
 //
 //	c, err := remote.New(remote.Config{Masters: []string{"h1:5050", "h2:5050"}, Token: token})
 //	v, err := c.Fetch(ctx, "frameworks/cron/jobs")
 //	v, ok, err := c.Store(ctx, v.Mutate(value)) // not ok: the variable has changed since Fetch
 //
-// The token gives access to the names with some prefix, as the masters' flag --state_access says.
+// The token gives access to the names with a prefix that the masters' --state_access flag sets.
 package remote
 
 import (
@@ -40,14 +40,14 @@ type Config struct {
 //
 // Errors: errs.Invalid if the token gives no access to the name; replog.ErrDemoted from Store,
 // Expunge and Commit if the leader was lost meanwhile. The change may or may not have been made
-// then: fetch the variable and compare. Else as state.Term.
+// then: fetch the variable and compare. Other errors are as for state.Term.
 type Client struct {
 	cfg Config
 
 	mu     sync.Mutex                  // guards the following fields
 	conns  map[string]*grpc.ClientConn // by address; at most maxConns
 	leader string                      // address of the last known leader, or "" if there is none
-	next   int                         // counts through Masters; the next one to ask if no leader is known
+	next   int                         // round-robin index into Masters, used when no leader is known
 }
 
 var _ state.Store = (*Client)(nil)
@@ -63,7 +63,7 @@ func New(cfg Config) (*Client, error) {
 	return &Client{cfg: cfg, conns: map[string]*grpc.ClientConn{}}, nil
 }
 
-// Close ends all connections.
+// Close closes all connections.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,8 +75,8 @@ func (c *Client) Close() error {
 	return errors.Join(all...)
 }
 
-// maxConns limits the connections. Each master can name another one as the leader, so there could
-// be any number.
+// maxConns limits the number of connections. A master can redirect the client to any address, so the
+// number is otherwise unbounded.
 const maxConns = 16
 
 // connect returns a connection to the last known leader, or to the next master if none is known,
@@ -104,8 +104,9 @@ func (c *Client) connect() (api.StateClient, string, error) {
 	return api.NewStateClient(conn), c.leader, nil
 }
 
-// lost takes note that the master at addr does not lead. leader is the one that it named, or "".
-func (c *Client) lost(addr, leader string) {
+// redirect records that the master at addr is not the leader or is unreachable. leader is the
+// address that it redirected to, or "".
+func (c *Client) redirect(addr, leader string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leader == addr {
@@ -118,7 +119,7 @@ const retryAfter = 50 * time.Millisecond
 
 // call sends a request to the leader, and follows it when it changes. If a request may have reached
 // the leader and its answer was lost, call repeats it only if it is idempotent.
-func (c *Client) call(ctx context.Context, idempotent bool, ask func(context.Context, api.StateClient, ...grpc.CallOption) error) error {
+func (c *Client) call(ctx context.Context, idempotent bool, rpc func(context.Context, api.StateClient, ...grpc.CallOption) error) error {
 	ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.cfg.Token)
 	for {
 		client, addr, err := c.connect()
@@ -126,7 +127,7 @@ func (c *Client) call(ctx context.Context, idempotent bool, ask func(context.Con
 			return err
 		}
 		var trailer metadata.MD
-		err = ask(ctx, client, grpc.Trailer(&trailer))
+		err = rpc(ctx, client, grpc.Trailer(&trailer))
 		s := status.Convert(err)
 		leader := ""
 		if named := trailer.Get(link.LeaderTrailer); len(named) > 0 {
@@ -137,12 +138,12 @@ func (c *Client) call(ctx context.Context, idempotent bool, ask func(context.Con
 			return nil
 		case ctx.Err() != nil:
 			return fmt.Errorf("master %s: %w", addr, context.Cause(ctx))
-		case code == codes.FailedPrecondition:
-			c.lost(addr, leader)
+		case code == codes.FailedPrecondition: // not the leader
+			c.redirect(addr, leader)
 		case code == codes.Unavailable && idempotent:
-			c.lost(addr, "")
+			c.redirect(addr, "")
 		case code == codes.Unavailable || code == codes.Aborted:
-			c.lost(addr, "")
+			c.redirect(addr, "")
 			return fmt.Errorf("master %s: %s: %w", addr, s.Message(), replog.ErrDemoted)
 		case code == codes.ResourceExhausted:
 			return fmt.Errorf("master %s: %s: %w", addr, s.Message(), errs.Exhausted)
@@ -216,7 +217,7 @@ func (c *Client) Commit(ctx context.Context, t state.Txn) (now []state.Variable,
 	return now, ok, nil
 }
 
-// encode returns variables as they are sent to the masters.
+// encode converts variables to their protobuf form.
 func encode(all []state.Variable) (out []*api.Variable) {
 	for _, v := range all {
 		out = append(out, &api.Variable{Name: v.Name(), Version: v.Version(), Value: v.Value()})
