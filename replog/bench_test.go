@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// BenchmarkAppend measures appends that are acknowledged, with all replicas in
-// this process, over real sockets and disks.
+// BenchmarkAppend measures the time until an append is acknowledged. All replicas run in this
+// process, with real sockets and disks.
 func BenchmarkAppend(b *testing.B) {
 	for _, replicas := range []int{1, 3, 5} {
 		for _, size := range []int{100, 4 << 10, 1 << 20} {
@@ -27,30 +27,30 @@ func BenchmarkAppend(b *testing.B) {
 
 func benchmarkAppend(b *testing.B, replicas, size, writers int) {
 	e := newEnsemble(b, replicas, Config{SegmentBytes: 64 << 20})
-	_, w := e.elect()
+	_, term := e.elect()
 	data := make([]byte, size)
-	if _, err := w.AppendWait(b.Context(), data); err != nil {
+	if _, err := term.AppendWait(b.Context(), data); err != nil {
 		b.Fatal(err)
 	}
-	times := make([][]time.Duration, writers)
+	latencies := make([][]time.Duration, writers)
 	b.SetBytes(int64(size))
 	b.ResetTimer()
-	var wait sync.WaitGroup
+	var wg sync.WaitGroup
 	for k := range writers {
-		wait.Go(func() {
+		wg.Go(func() {
 			for range (b.N + writers - 1 - k) / writers {
 				start := time.Now()
-				if _, err := w.AppendWait(b.Context(), data); err != nil {
+				if _, err := term.AppendWait(b.Context(), data); err != nil {
 					b.Error(err)
 					return
 				}
-				times[k] = append(times[k], time.Since(start))
+				latencies[k] = append(latencies[k], time.Since(start))
 			}
 		})
 	}
-	wait.Wait()
+	wg.Wait()
 	b.StopTimer()
-	all := slices.Sorted(slices.Values(slices.Concat(times...)))
+	all := slices.Sorted(slices.Values(slices.Concat(latencies...)))
 	b.ReportMetric(float64(all[len(all)/2].Nanoseconds()), "p50-ns")
 	b.ReportMetric(float64(all[len(all)*99/100].Nanoseconds()), "p99-ns")
 }

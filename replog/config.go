@@ -15,37 +15,37 @@ import (
 	"mezzo/replog/wal"
 )
 
-// Config is the settings of a replica.
+// Config configures a replica.
 type Config struct {
 	Dir   string   // the replica's directory; no other process may use it
 	Addr  string   // host:port where the other replicas reach this one
 	Peers []string // addresses of all replicas; Addr is added if it is missing
-	// Voters is how many replicas are to vote. Default: as many as there are Peers.
+	// Voters is the target number of voting replicas. Default: as many as there are Peers.
 	Voters int
-	// Quorum is the majority of Voters. Open refuses any other number but zero. It exists for operators
-	// who know it from Mesos, and serves as a check of Voters.
+	// Quorum must be zero or the majority of Voters; Open rejects any other value. It exists for
+	// operators who know the setting from Mesos, and serves only as a check of Voters.
 	Quorum int
-	// Bootstrap allows the replicas to begin a new log when all of them are empty.
+	// Bootstrap allows the replicas to create a new log when all of them are empty.
 	Bootstrap bool
 	// MustExist makes Open fail if the directory is empty.
 	MustExist bool
 	// Tick is the unit of time of the protocol. A lease is 12 ticks. Default 50 ms.
 	Tick time.Duration
-	// MaxEntryBytes limits an append. Default 16 MiB, which is also the most.
+	// MaxEntryBytes limits the size of an entry. The default and maximum is 16 MiB.
 	MaxEntryBytes int
 	SegmentBytes  int64 // size of the files; see wal.Config
 }
 
-// Deps is what a replica needs from outside.
+// Deps holds a replica's dependencies.
 type Deps struct {
 	Log *slog.Logger
 	// Release is the release of this program, which is recorded with the features it uses.
 	Release string
-	// Fatal is called when the disk has failed. The process must end then.
+	// Fatal is called when the disk has failed. It must terminate the process.
 	Fatal func(error)
 	// Dial are the options for connections to other replicas. Default: no encryption.
 	Dial []grpc.DialOption
-	FS   wal.FS // the files in Config.Dir; nil for those of this machine
+	FS   wal.FS // the files in Config.Dir; nil for the real file system
 }
 
 const maxEntryBytes = 16 << 20
@@ -66,10 +66,10 @@ func (c *Config) setDefaults() {
 }
 
 func (c *Config) validate(d Deps) error {
-	var wrong []error
+	var problems []error
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
-			wrong = append(wrong, fmt.Errorf(format+": %w", append(args, errs.Invalid)...))
+			problems = append(problems, fmt.Errorf(format+": %w", append(args, errs.Invalid)...))
 		}
 	}
 	check(c.Addr != "" && len(c.Addr) <= paxos.MaxAddr, "address %q is not of 1 to %d bytes", c.Addr, paxos.MaxAddr)
@@ -81,7 +81,7 @@ func (c *Config) validate(d Deps) error {
 		c.MaxEntryBytes, maxEntryBytes)
 	check(c.Tick > 0, "tick %v is not positive", c.Tick)
 	check(d.Log != nil && d.Fatal != nil, "Deps.Log or Deps.Fatal is missing")
-	return errors.Join(wrong...)
+	return errors.Join(problems...)
 }
 
 func (d *Deps) setDefaults() {
@@ -90,13 +90,13 @@ func (d *Deps) setDefaults() {
 	}
 }
 
-// Errors of the log, beside the classes of mezzo/internal/errs.
+// Errors returned by the log. Each wraps one of the classes in mezzo/internal/errs.
 var (
-	// ErrDemoted says that the term has ended. An append that ends with it may or may not be in the
-	// log; the next leader knows.
+	// ErrDemoted means that this replica's term has ended. An append that fails with it may or may
+	// not be in the log; the next leader determines the outcome.
 	ErrDemoted = fmt.Errorf("another replica may lead, and the outcome is unknown: %w", errs.Unavailable)
-	// ErrClosed says that the log was closed.
+	// ErrClosed means that the log was closed.
 	ErrClosed = fmt.Errorf("log is closed: %w", errs.Unavailable)
-	// ErrTruncated says that the positions were truncated.
+	// ErrTruncated means that the requested positions were truncated.
 	ErrTruncated = fmt.Errorf("truncated: %w", errs.NotFound)
 )

@@ -9,19 +9,20 @@ import (
 // Addr returns the address of this replica, as the others know it.
 func (l *Log) Addr() string { return l.cfg.Addr }
 
-// ConfirmLeader returns the address of the replica that leads, after a sign of life from
-// it: Leader names one that died until its lease ends. It waits while no replica leads.
+// ConfirmLeader returns the address of a leader that is known to be alive: either this replica, or
+// one that has renewed its lease since the call began. It blocks while there is no such leader. In
+// contrast, Leader keeps returning a dead leader until its lease expires.
 func (l *Log) ConfirmLeader(ctx context.Context) (addr string, err error) {
-	lease := uint64(math.MaxUint64) // when the call began
+	earliestEnd := uint64(math.MaxUint64) // earliest lease expiry seen during this call
 	poll := time.NewTicker(l.cfg.Tick)
 	defer poll.Stop()
 	for {
 		err = l.do(ctx, func(lp *loop) {
-			now := lp.core.GrantedLease()
-			if leader := lp.core.Leader(); leader == l.cfg.Addr || now > lease {
+			leaseEnd := lp.core.GrantedLease()
+			if leader := lp.core.Leader(); leader == l.cfg.Addr || leaseEnd > earliestEnd {
 				addr = leader
 			}
-			lease = min(lease, now)
+			earliestEnd = min(earliestEnd, leaseEnd)
 		})
 		if addr != "" || err != nil {
 			return addr, err

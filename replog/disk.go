@@ -1,5 +1,8 @@
 package replog
 
+// This file converts between the Paxos core's state and entries and the records of the write-ahead
+// log (WAL), and restores a core from disk.
+
 import (
 	"crypto/rand"
 	"encoding/binary"
@@ -13,17 +16,18 @@ import (
 // kindState is the kind of the record that holds paxos.State. Entries use their paxos.Kind.
 const kindState = wal.FirstState
 
-// Versions of the state record. Their layout is the same. Releases that know no features accept
-// only the first one, so the second one keeps them from using a directory that requires a feature.
+// Versions of the state record. Both have the same layout. Releases that predate feature
+// declarations (see features.go) accept only stateVersion, so writing barredVersion keeps them from
+// opening a directory that requires a feature.
 const (
 	stateVersion  = 1
 	barredVersion = 2
 )
 
-// content is the wal.Config.Ensemble of all replicas: it only says that the WAL belongs to a
-// replicated log. The real ensemble is in the state, since a replica has a disk before it joins
-// one.
-var content = wal.ID([]byte("mezzo replog 1.."))
+// walOwner is the wal.Config.Ensemble of all replicas. It only marks the WAL as belonging to a
+// replicated log. The real ensemble ID is in the state record, because a replica creates its WAL
+// before it joins an ensemble.
+var walOwner = wal.ID([]byte("mezzo replog 1.."))
 
 // encodeState returns the payload of a state record, with numbers in big-endian order:
 //
@@ -36,7 +40,7 @@ func encodeState(s paxos.State, version byte) []byte {
 	return append(b, s.Members.Encode()...)
 }
 
-// parseState reads what encodeState wrote, in either version.
+// parseState decodes the result of encodeState, in either version.
 func parseState(b []byte) (paxos.State, error) {
 	const size = 1 + 16 + 3*8
 	if len(b) < size || b[0] != stateVersion && b[0] != barredVersion {
@@ -64,7 +68,7 @@ func entryOf(r wal.Record) paxos.Entry {
 	return paxos.Entry{Position: r.Position, Ballot: paxos.Ballot(r.Ballot), Kind: paxos.Kind(r.Kind), Data: r.Payload}
 }
 
-// records returns what a Ready wants saved, as records for the WAL.
+// records converts the state and entries of a Ready to WAL records.
 func records(r *paxos.Ready, version byte) []wal.Record {
 	all := make([]wal.Record, 0, len(r.Entries)+1)
 	if r.State != nil {
@@ -83,9 +87,9 @@ type disk struct {
 	version byte   // format version of state records
 }
 
-// restore opens the disk and returns a core that continues from what is on it.
+// restore opens the disk and returns it with a core restored from its contents.
 func restore(cfg Config, d Deps) (_ *disk, _ *paxos.Core, err error) {
-	c := wal.Config{Dir: cfg.Dir, Ensemble: content, MustExist: cfg.MustExist, SegmentBytes: cfg.SegmentBytes}
+	c := wal.Config{Dir: cfg.Dir, Ensemble: walOwner, MustExist: cfg.MustExist, SegmentBytes: cfg.SegmentBytes}
 	w, report, err := wal.Open(c, wal.Deps{FS: d.FS, Fatal: d.Fatal})
 	if err != nil {
 		return nil, nil, err
@@ -95,7 +99,7 @@ func restore(cfg Config, d Deps) (_ *disk, _ *paxos.Core, err error) {
 			_ = w.Close()
 		}
 	}()
-	version, err := declare(cfg.Dir, d.Release, w, report)
+	version, err := declareFeatures(cfg.Dir, d.Release, w, report)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -110,7 +114,7 @@ func restore(cfg Config, d Deps) (_ *disk, _ *paxos.Core, err error) {
 
 // coreOf returns the core for the state and the entries on the disk.
 func coreOf(cfg Config, d Deps, w *wal.WAL, report *wal.Report) (*paxos.Core, error) {
-	state, entries, err := accepted(w, report)
+	state, entries, err := readAccepted(w, report)
 	if err != nil {
 		return nil, err
 	}

@@ -18,8 +18,8 @@ import (
 	"mezzo/replog/wal/waltest"
 )
 
-// TestFullDisk: goal, that a full disk loses nothing, says so, and that all goes
-// on once there is room; method, a disk of limited size, that grows.
+// TestFullDisk checks that a replica with a full disk reports the problem, loses nothing, and
+// completes the pending appends once there is space again. It uses a simulated disk.
 func TestFullDisk(t *testing.T) {
 	disk := waltest.New()
 	open := func(d *waltest.Disk) *ensemble {
@@ -31,14 +31,14 @@ func TestFullDisk(t *testing.T) {
 		return &ensemble{t: t, nodes: []*replica{{log: l}}}
 	}
 	e := open(disk)
-	_, w := e.elect()
+	_, term := e.elect()
 	disk.SetCapacity(disk.Used() + 150<<10)
 	results := make(chan string, 1000)
 	full := false
 	sent := 0
 	for ; !full; sent++ {
 		text := fmt.Sprint(sent, strings.Repeat("x", 3000))
-		err := w.Append(t.Context(), []byte(text), func(p uint64, err error) {
+		err := term.Append(t.Context(), []byte(text), func(p uint64, err error) {
 			if err != nil {
 				t.Errorf("append %d: %v", sent, err)
 			}
@@ -67,8 +67,8 @@ func TestFullDisk(t *testing.T) {
 			t.Fatalf("%d of %d appends are acknowledged", len(want), sent)
 		}
 	}
-	e.until(0, "no problem any more", func(s *api.StatusReply) bool { return s.GetProblem() == "" })
-	got := contents(t, e.nodes[0].log, w.Start()+uint64(sent))
+	e.awaitStatus(0, "the problem to clear", func(s *api.StatusReply) bool { return s.GetProblem() == "" })
+	got := contents(t, e.nodes[0].log, term.Start()+uint64(sent))
 	if !reflect.DeepEqual(got, want) {
 		t.Fatalf("%d entries, want %d", len(got), len(want))
 	}
@@ -77,14 +77,14 @@ func TestFullDisk(t *testing.T) {
 	}
 	e = open(disk)
 	defer e.nodes[0].log.Close()
-	_, w = e.elect()
-	if got := contents(t, e.nodes[0].log, w.Start()); !reflect.DeepEqual(got, want) {
+	_, term = e.elect()
+	if got := contents(t, e.nodes[0].log, term.Start()); !reflect.DeepEqual(got, want) {
 		t.Fatalf("after a restart %d entries, want %d", len(got), len(want))
 	}
 }
 
-// TestStranger: goal, that a replica of another ensemble is refused, by both, with
-// both ensembles named; method, a directory that was another's.
+// TestStranger checks that a replica started with another ensemble's directory reports both ensemble
+// IDs, stops leading, and does not disturb the other replicas.
 func TestStranger(t *testing.T) {
 	other := newEnsemble(t, 1, Config{})
 	other.elect()
@@ -94,40 +94,40 @@ func TestStranger(t *testing.T) {
 	}
 	other.stop(0)
 	e := newEnsemble(t, 3, Config{})
-	_, w := e.elect()
-	appendAll(t, w, "a")
-	_ = w.Resign(t.Context())
+	_, term := e.elect()
+	appendAll(t, term, "a")
+	_ = term.Resign(t.Context())
 	e.stop(2)
 	e.nodes[2].dir = other.nodes[0].dir
 	e.start(2)
 	stranger := e.nodes[2].log
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if w, err := stranger.Elect(ctx); err == nil {
-		<-w.Done() // of its own ensemble it was the only one, until it heard of others
+	if term, err := stranger.Elect(ctx); err == nil {
+		<-term.Done() // as the only voter of its ensemble, it can lead until it hears from the others
 	}
-	e.nodes[2].log = nil
-	i, w := e.elect()
+	e.nodes[2].log = nil // exclude it from elect
+	i, term := e.elect()
 	e.nodes[2].log = stranger
-	end := appendAll(t, w, "b")
+	end := appendAll(t, term, "b")
 	ours, err := e.nodes[i].log.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.until(2, "a complaint", func(s *api.StatusReply) bool {
+	e.awaitStatus(2, "a problem that names both ensembles", func(s *api.StatusReply) bool {
 		return strings.Contains(s.GetProblem(), ours.GetEnsemble()) && strings.Contains(s.GetProblem(), theirs.GetEnsemble())
 	})
 	ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if _, err := stranger.Elect(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("the stranger leads: %v", err)
+		t.Errorf("Elect on the foreign replica: got %v, want a timeout", err)
 	}
 	if got := contents(t, e.nodes[i].log, end); len(got) != 2 {
-		t.Errorf("log has %q", got)
+		t.Errorf("log has %q, want 2 entries", got)
 	}
 }
 
-// TestReadOnly: goal, that a directory that can't be written is named.
+// TestReadOnly checks that Open's error names the path if the directory cannot be created.
 func TestReadOnly(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -135,10 +135,12 @@ func TestReadOnly(t *testing.T) {
 	}
 	l, err := Open(Config{Dir: filepath.Join(file, "log"), Addr: "a:1"}, Deps{Log: slog.New(slog.DiscardHandler), Fatal: func(error) {}})
 	if err == nil || !strings.Contains(err.Error(), file) {
-		t.Errorf("opened %v, %v", l, err)
+		t.Errorf("Open = %v, %v; want an error that names the path", l, err)
 	}
 }
 
+// TestConfig checks that Open rejects invalid configurations. Each key is part of the expected
+// error.
 func TestConfig(t *testing.T) {
 	many := make([]string, paxos.MaxMembers+1)
 	for i := range many {
@@ -159,7 +161,8 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// FuzzState: no bytes crash the parser, and what it takes it gives back.
+// FuzzState checks that parseState never panics, and that every state it accepts survives a round
+// trip through encodeState.
 func FuzzState(f *testing.F) {
 	m := paxos.Membership{Slots: 1, Members: []paxos.Member{{ID: paxos.ID{1}, Slot: 1, Addr: "a:1"}}}
 	f.Add(encodeState(paxos.State{Ensemble: paxos.ID{2}, Promised: 7, Begin: 3, Chosen: 9, Members: m}, stateVersion))
@@ -177,7 +180,7 @@ func FuzzState(f *testing.F) {
 	})
 }
 
-// FuzzMessage: no message from the network crashes a replica's parser.
+// FuzzMessage checks that decode never panics, and that its errors wrap errs.Invalid.
 func FuzzMessage(f *testing.F) {
 	f.Add([]byte("0123456789abcdef"), []byte("0123456789abcdef"), "a:1", uint32(7), uint32(2), []byte("x"), []byte(nil))
 	f.Fuzz(func(t *testing.T, from, ensemble []byte, addr string, typ, kind uint32, data, members []byte) {

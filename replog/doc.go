@@ -15,9 +15,9 @@
 //  1. An acknowledged entry is at its position for every reader, whatever crashes, as long as a
 //     majority of the disks survives. It stays until it is truncated.
 //  2. All replicas have the same entry at a position.
-//  3. What a leader appends comes behind everything that was acknowledged before its term
+//  3. A leader's entries come after everything that was acknowledged before its term
 //     (Term.Start), and no entries of other leaders come between, until its term ends.
-//  4. An append that ends with ErrDemoted may or may not be in the log. The next leader knows: if
+//  4. An append that fails with ErrDemoted may or may not be in the log. The next leader knows: if
 //     the entry is not below the Start of its term, it never will be in the log.
 //  5. Before Term.Until, no other replica leads. A leader that acts on the outside world must check
 //     that, because its machine may have been paused.
@@ -36,6 +36,6 @@
 // it as durable. Everything that arrives while the disk is busy shares the next write, so many
 // appends cost one sync.
 //
-// A disk that fails ends the process (Deps.Fatal). While a disk is full, its replica neither
+// A disk failure terminates the process (Deps.Fatal). While a disk is full, its replica neither
 // promises nor accepts anything, and it continues when there is room.
 package replog

@@ -15,12 +15,12 @@ import (
 // do not know this kind keep the record.
 const kindFeatures = kindState + 2
 
-// declare records the features that this release uses in a directory, and returns the version for
-// state records. It returns an error if the directory requires a feature that this release does not
-// know.
+// declareFeatures records in the WAL which format features this release uses, so that other releases
+// can tell whether they may open the directory (see package features). It returns the version to use
+// for state records. It fails if the directory requires a feature that this release does not know.
 //
 // Errors: errs.Unsupported.
-func declare(dir, release string, w *wal.WAL, report *wal.Report) (version byte, err error) {
+func declareFeatures(dir, release string, w *wal.WAL, report *wal.Report) (version byte, err error) {
 	before, stored := &features.Set{}, report.State[kindFeatures].Payload
 	if err := proto.Unmarshal(stored, before); err != nil {
 		return 0, fmt.Errorf("features of log %q: %w: %w", dir, err, errs.Corrupt)
@@ -33,13 +33,14 @@ func declare(dir, release string, w *wal.WAL, report *wal.Report) (version byte,
 		version = barredVersion
 	}
 	if len(set.GetRequired())+len(set.GetOptional())+len(stored) == 0 {
-		return version, nil // the first version of the format
+		return version, nil // the original format needs no features record
 	}
-	now, err := proto.MarshalOptions{Deterministic: true}.Marshal(set)
-	if err != nil || bytes.Equal(now, stored) {
+	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(set)
+	if err != nil || bytes.Equal(encoded, stored) {
 		return version, err
 	}
-	all := []wal.Record{{Kind: kindFeatures, Payload: now}}
+	all := []wal.Record{{Kind: kindFeatures, Payload: encoded}}
+	// If the version has changed, rewrite the state record with the new one.
 	if state, ok := report.State[kindState]; ok && len(state.Payload) > 0 && state.Payload[0] != version {
 		state.Payload = append([]byte{version}, state.Payload[1:]...)
 		all = append(all, state)

@@ -22,18 +22,18 @@ func writeFeatures(t *testing.T, dir string, s *features.Set) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	failed := make(chan error, 2)
-	w, _, err := wal.Open(wal.Config{Dir: dir, Ensemble: content}, wal.Deps{Fatal: func(err error) { failed <- err }})
+	errc := make(chan error, 2)
+	w, _, err := wal.Open(wal.Config{Dir: dir, Ensemble: walOwner}, wal.Deps{Fatal: func(err error) { errc <- err }})
 	if err == nil {
-		err = w.Append([]wal.Record{{Kind: kindFeatures, Payload: b}}, true, func(err error) { failed <- err })
+		err = w.Append([]wal.Record{{Kind: kindFeatures, Payload: b}}, true, func(err error) { errc <- err })
 	}
-	if err = errors.Join(err, <-failed, w.Close()); err != nil {
+	if err = errors.Join(err, <-errc, w.Close()); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestFeaturesOfDirectory: goal, that a replica refuses a directory only if that
-// requires a feature that it does not know, and leaves the names of others there.
+// TestFeaturesOfDirectory checks that a replica rejects a directory that requires an unknown
+// feature, but opens a directory with an unknown optional feature and keeps that feature listed.
 func TestFeaturesOfDirectory(t *testing.T) {
 	e := newEnsemble(t, 1, Config{})
 	e.elect()
@@ -54,7 +54,8 @@ func TestFeaturesOfDirectory(t *testing.T) {
 	}
 }
 
-// TestFeaturesOfPeers: goal, that a replica says why it refuses another one.
+// TestFeaturesOfPeers checks that a replica rejects a peer that requires an unknown feature, and
+// names the feature both in the stream's error and in its own status.
 func TestFeaturesOfPeers(t *testing.T) {
 	e := newEnsemble(t, 1, Config{})
 	conn, err := grpc.NewClient("passthrough:///"+e.addrs[0], grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -67,15 +68,16 @@ func TestFeaturesOfPeers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := &api.Message{Type: 1, From: make([]byte, 16), Ensemble: make([]byte, 16), Addr: "other:1", Features: &features.Set{Optional: []string{"x"}, Understood: []string{"y"}}}
+		m := &api.Message{Type: 1, From: make([]byte, 16), Ensemble: make([]byte, 16), Addr: "other:1",
+			Features: &features.Set{Optional: []string{"x"}, Understood: []string{"y"}}}
 		if !known {
 			m.Features.Required = []string{"packed-messages"}
 		}
-		_ = stream.Send(m) // the answer says what was wrong
+		_ = stream.Send(m) // CloseAndRecv reports any error
 		_, err = stream.CloseAndRecv()
 		if known != (err == nil) || !known && !strings.Contains(err.Error(), `the replica at "other:1" requires the feature "packed-messages"`) {
 			t.Errorf("known %v: %v", known, err)
 		}
 	}
-	e.until(0, "the problem to be shown", func(s *api.StatusReply) bool { return strings.Contains(s.GetProblem(), "packed-messages") })
+	e.awaitStatus(0, "the problem to be shown", func(s *api.StatusReply) bool { return strings.Contains(s.GetProblem(), "packed-messages") })
 }

@@ -21,19 +21,19 @@ import (
 	api "mezzo/api/replog"
 )
 
-var killsFlag = flag.Int("kills", 12, "how many replicas TestKill loses")
+var killsFlag = flag.Int("kills", 12, "how many times TestKill kills or pauses replicas")
 
-// TestMain is a replica if the environment says so, and else runs the tests.
+// TestMain runs the tests or, if MEZZO_TEST_REPLICA is set, acts as a replica process for TestKill.
 func TestMain(m *testing.M) {
 	if line := os.Getenv("MEZZO_TEST_REPLICA"); line != "" {
-		replicate(strings.Fields(line))
+		runReplica(strings.Fields(line))
 	}
 	os.Exit(m.Run())
 }
 
-// replicate is a replica that appends whenever it leads, and prints what was
-// acknowledged, until it is killed.
-func replicate(args []string) {
+// runReplica runs a replica until the process is killed. Whenever the replica leads, it appends
+// entries and prints the position and data of each acknowledged one.
+func runReplica(args []string) {
 	dir, addr, peers := args[0], args[1], strings.Split(args[2], ",")
 	fatal := func(err error) { fmt.Fprintln(os.Stderr, err); os.Exit(3) }
 	l, err := Open(Config{Dir: dir, Addr: addr, Peers: peers, Bootstrap: true, SegmentBytes: 64 << 10},
@@ -53,44 +53,43 @@ func replicate(args []string) {
 		if err != nil {
 			fatal(err)
 		}
-		var lanes sync.WaitGroup
-		for lane := range 8 {
-			lanes.Go(func() {
+		var writers sync.WaitGroup
+		for writer := range 8 {
+			writers.Go(func() {
 				for k := 0; ; k++ {
-					text := fmt.Sprintf("%d.%d.%d.%d%s", os.Getpid(), term, lane, k, strings.Repeat("x", k*37%500))
+					text := fmt.Sprintf("%d.%d.%d.%d%s", os.Getpid(), term, writer, k, strings.Repeat("x", k*37%500))
 					p, err := w.AppendWait(context.Background(), []byte(text))
 					if err != nil {
 						return
 					}
-					fmt.Printf("%d %s\n", p, text) // one write
-					if k%10 == 9 && lane == 0 {
+					fmt.Printf("%d %s\n", p, text) // a single write, so that lines don't interleave
+					if k%10 == 9 && writer == 0 {
 						_ = w.Truncate(context.Background(), p-min(p-1, 100), func(error) {})
 					}
 				}
 			})
 		}
-		lanes.Wait()
+		writers.Wait()
 	}
 }
 
-// victim is a replica in a process of its own.
-type victim struct {
+// replicaProcess is a child process that executes runReplica.
+type replicaProcess struct {
 	cmd  *exec.Cmd
 	done chan struct{}
 }
 
-// TestKill: goal, that whatever was acknowledged is at its position on every
-// replica; method, processes that append, killed at random moments or stopped
-// while another is elected, and started again; what they printed is held against
-// what their disks have.
+// TestKill checks that every acknowledged entry ends up at its position on every replica. Three
+// replica processes append while the test randomly kills, pauses and restarts them. At the end, it
+// compares the acknowledgements that they printed with the contents of their disks.
 func TestKill(t *testing.T) {
 	rng := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 1))
-	addrs := reserve(t, 3)
+	addrs := freeAddrs(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	var mu sync.Mutex
 	acked := map[uint64]string{}
 	var readers sync.WaitGroup
-	start := func(i int) *victim {
+	start := func(i int) *replicaProcess {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), fmt.Sprintf("MEZZO_TEST_REPLICA=%s %s %s", dirs[i], addrs[i], strings.Join(addrs, ",")))
 		cmd.Stderr = os.Stderr
@@ -102,7 +101,7 @@ func TestKill(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v := &victim{cmd: cmd, done: make(chan struct{})}
+		v := &replicaProcess{cmd: cmd, done: make(chan struct{})}
 		readers.Go(func() {
 			defer close(v.done)
 			lines := bufio.NewScanner(out)
@@ -122,7 +121,7 @@ func TestKill(t *testing.T) {
 		})
 		return v
 	}
-	kill := func(v *victim) {
+	kill := func(v *replicaProcess) {
 		_ = v.cmd.Process.Kill()
 		<-v.done
 	}
@@ -131,7 +130,7 @@ func TestKill(t *testing.T) {
 		defer mu.Unlock()
 		return len(acked)
 	}
-	progress := func(when string) {
+	awaitProgress := func(when string) {
 		t.Helper()
 		before := count()
 		deadline := time.After(time.Minute)
@@ -145,29 +144,29 @@ func TestKill(t *testing.T) {
 			}
 		}
 	}
-	victims := []*victim{start(0), start(1), start(2)}
+	procs := []*replicaProcess{start(0), start(1), start(2)}
 	for k := range *killsFlag {
-		progress(fmt.Sprintf("before kill %d", k))
+		awaitProgress(fmt.Sprintf("before kill %d", k))
 		switch i := rng.IntN(3); rng.IntN(4) {
 		case 0:
-			_ = victims[i].cmd.Process.Signal(syscall.SIGSTOP)
-			progress("while one is stopped")
-			_ = victims[i].cmd.Process.Signal(syscall.SIGCONT)
+			_ = procs[i].cmd.Process.Signal(syscall.SIGSTOP)
+			awaitProgress("while one replica is paused")
+			_ = procs[i].cmd.Process.Signal(syscall.SIGCONT)
 		case 1:
-			for i := range victims {
-				kill(victims[i])
+			for i := range procs {
+				kill(procs[i])
 			}
-			for i := range victims {
-				victims[i] = start(i)
+			for i := range procs {
+				procs[i] = start(i)
 			}
 		default:
-			kill(victims[i])
-			progress("without one")
-			victims[i] = start(i)
+			kill(procs[i])
+			awaitProgress("while one replica is down")
+			procs[i] = start(i)
 		}
 	}
-	progress("at the end")
-	for _, v := range victims {
+	awaitProgress("at the end")
+	for _, v := range procs {
 		kill(v)
 	}
 	readers.Wait()
@@ -181,12 +180,12 @@ func TestKill(t *testing.T) {
 	_, w := e.elect()
 	end := appendAll(t, w, "last")
 	for _, n := range e.nodes {
-		there := map[string]bool{}
+		stored := map[string]bool{}
 		for _, line := range contents(t, n.log, end) {
-			there[line] = true
+			stored[line] = true
 		}
 		for p, text := range acked {
-			if p >= n.log.Begin() && !there[fmt.Sprint(p, " ", text)] {
+			if p >= n.log.Begin() && !stored[fmt.Sprint(p, " ", text)] {
 				t.Fatalf("%s lacks %q, acknowledged at position %d", n.addr, text, p)
 			}
 		}

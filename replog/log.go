@@ -15,8 +15,8 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// connect retries soon, so that a replica that comes back takes part again without delay.
-var connect = grpc.ConnectParams{
+// connectParams uses a short backoff, so that a restarted replica rejoins quickly.
+var connectParams = grpc.ConnectParams{
 	Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.5, Jitter: 0.2, MaxDelay: time.Second},
 	MinConnectTimeout: time.Second,
 }
@@ -30,10 +30,10 @@ type Log struct {
 	inbox     chan paxos.Message // messages from other replicas
 	proposals chan proposal      // proposals from callers of Append and Truncate
 	calls     chan func(*loop)   // functions to run in the loop; see do
-	ended     chan struct{}      // closed when the loop has ended
-	stop      context.CancelFunc // ends the loop
+	ended     chan struct{}      // closed when the loop has exited
+	stop      context.CancelFunc // stops the loop
 	once      sync.Once          // makes Close run only once
-	closed    error              // what Close returns
+	closeErr  error              // the result of Close
 
 	mu         sync.Mutex    // guards the following fields
 	begin, end uint64        // the positions [begin, end) can be read; both only grow
@@ -77,9 +77,9 @@ func (l *Log) Close() error {
 	l.once.Do(func() {
 		l.stop()
 		<-l.ended
-		l.closed = l.wal.Close()
+		l.closeErr = l.wal.Close()
 	})
-	return l.closed
+	return l.closeErr
 }
 
 // Begin returns the first position that is not truncated.
@@ -89,7 +89,7 @@ func (l *Log) Begin() uint64 {
 	return l.begin
 }
 
-// End returns the position behind the last one that can be read here. Other replicas may have more.
+// End returns the position after the last one that can be read here. Other replicas may have more.
 func (l *Log) End() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,13 +99,13 @@ func (l *Log) End() uint64 {
 // MaxEntryBytes returns the size of the largest possible append.
 func (l *Log) MaxEntryBytes() int { return l.cfg.MaxEntryBytes }
 
-// Voters returns how many replicas are to vote, as configured.
+// Voters returns the configured number of voters.
 func (l *Log) Voters() int { return l.cfg.Voters }
 
 // DiskBytes returns how much of the disk the log uses.
 func (l *Log) DiskBytes() int64 { return l.wal.Stats().DiskBytes }
 
-// publish lets callers read up to end, and no longer below begin.
+// publish advances the range of readable positions to [begin, end).
 func (l *Log) publish(begin, end uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,7 +121,7 @@ func (l *Log) notify() {
 	l.changed = make(chan struct{})
 }
 
-// Wait waits until End is above from, and returns it.
+// Wait waits until End is above from, and returns End.
 func (l *Log) Wait(ctx context.Context, from uint64) (uint64, error) {
 	for {
 		l.mu.Lock()
@@ -140,8 +140,8 @@ func (l *Log) Wait(ctx context.Context, from uint64) (uint64, error) {
 	}
 }
 
-// Read yields the appended entries at the positions from ≤ p < to, in order. Positions that the log
-// uses for itself are left out.
+// Read yields the appended entries at the positions from ≤ p < to, in order. It skips the log's
+// internal entries, such as truncations and membership changes.
 //
 // Errors: ErrTruncated if from is below Begin, or is truncated while Read runs; errs.Invalid if to
 // is above End; errs.Corrupt names the damaged file.
@@ -207,19 +207,19 @@ func (l *Log) do(ctx context.Context, f func(*loop)) error {
 	}
 }
 
-// Add gives the replica at an address a vote. The replica must run and have copied nearly the whole
+// Add gives the replica at an address a vote. The replica must be running and have copied nearly the whole
 // log. Add returns when the change is proposed, not when it is chosen.
 func (l *Log) Add(ctx context.Context, addr string) (err error) {
-	if failed := l.do(ctx, func(lp *loop) { err = lp.core.Add(addr) }); failed != nil {
-		err = failed
+	if doErr := l.do(ctx, func(lp *loop) { err = lp.core.Add(addr) }); doErr != nil {
+		err = doErr
 	}
 	return err
 }
 
 // Remove takes the vote away from the replica at an address. It returns when the change is proposed.
 func (l *Log) Remove(ctx context.Context, addr string) (err error) {
-	if failed := l.do(ctx, func(lp *loop) { err = lp.core.Remove(addr) }); failed != nil {
-		err = failed
+	if doErr := l.do(ctx, func(lp *loop) { err = lp.core.Remove(addr) }); doErr != nil {
+		err = doErr
 	}
 	return err
 }
@@ -235,7 +235,7 @@ func (l *Log) Leader(ctx context.Context) (addr string, err error) {
 	return addr, err
 }
 
-// Status returns what operators see of the replica.
+// Status returns the replica's status, for display to operators.
 func (l *Log) Status(ctx context.Context) (*api.StatusReply, error) {
 	r := &api.StatusReply{
 		Addr: l.cfg.Addr, Readable: l.End(), DiskBytes: uint64(l.DiskBytes()),

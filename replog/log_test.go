@@ -20,11 +20,11 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// ensemble is replicas in one process, over real sockets and disks.
+// ensemble runs several replicas in the test process, with real sockets and disks.
 type ensemble struct {
 	t     testing.TB
 	addrs []string
-	cfg   Config // of each, but for Dir, Addr and Peers
+	cfg   Config // shared by all replicas, except for Dir, Addr and Peers
 	nodes []*replica
 }
 
@@ -34,9 +34,9 @@ type replica struct {
 	server    *grpc.Server
 }
 
-// reserve finds n addresses that stay free while their replicas are down: on random hosts of the
-// loopback network, where no other program's connection can take the port.
-func reserve(t testing.TB, n int) (addrs []string) {
+// freeAddrs returns n addresses that stay free while their replicas are down. They use random
+// loopback IPs, so that another program's connection can't take the port.
+func freeAddrs(t testing.TB, n int) (addrs []string) {
 	t.Helper()
 	for range n {
 		l, err := net.Listen("tcp", fmt.Sprintf("127.%d.%d.%d:0", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254)))
@@ -51,10 +51,10 @@ func reserve(t testing.TB, n int) (addrs []string) {
 
 func newEnsemble(t testing.TB, n int, cfg Config) *ensemble {
 	t.Helper()
-	e := &ensemble{t: t, addrs: reserve(t, n), cfg: cfg}
+	e := &ensemble{t: t, addrs: freeAddrs(t, n), cfg: cfg}
 	e.cfg.Bootstrap = true
 	if e.cfg.Tick == 0 {
-		e.cfg.Tick = 100 * time.Millisecond // so that a leader stays one on a busy machine
+		e.cfg.Tick = 100 * time.Millisecond // long enough for a leader to keep its lease on a busy machine
 	}
 	for i := range n {
 		e.nodes = append(e.nodes, &replica{dir: t.TempDir(), addr: e.addrs[i]})
@@ -111,22 +111,22 @@ func (e *ensemble) elect() (int, *Term) {
 	e.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	type won struct {
+	type result struct {
 		i    int
 		term *Term
 	}
-	results := make(chan won)
+	results := make(chan result)
 	n := 0
 	for i, r := range e.nodes {
 		if r.log != nil {
 			n++
 			go func() {
 				term, _ := r.log.Elect(ctx)
-				results <- won{i, term}
+				results <- result{i, term}
 			}()
 		}
 	}
-	var all []won
+	var all []result
 	for range n {
 		if r := <-results; r.term != nil {
 			all = append(all, r)
@@ -138,15 +138,15 @@ func (e *ensemble) elect() (int, *Term) {
 	}
 	// A replica that withdrew too late may have promised a higher ballot. It ends the term then.
 	for _, r := range all {
-		if r.term.Confirm(e.t.Context()) == nil && e.followed(r.i, r.term) {
+		if r.term.Confirm(e.t.Context()) == nil && e.awaitFollowers(r.i, r.term) {
 			return r.i, r.term
 		}
 	}
 	return e.elect()
 }
 
-// followed waits until all running replicas follow i. It returns false if the term ends first.
-func (e *ensemble) followed(i int, term *Term) bool {
+// awaitFollowers waits until all running replicas follow i. It returns false if the term ends first.
+func (e *ensemble) awaitFollowers(i int, term *Term) bool {
 	ticker := time.NewTicker(5 * time.Millisecond)
 	defer ticker.Stop()
 	for _, r := range e.nodes {
@@ -166,6 +166,7 @@ func (e *ensemble) followed(i int, term *Term) bool {
 	return true
 }
 
+// contents waits until l is readable up to end, and returns its entries as "position data".
 func contents(t testing.TB, l *Log, end uint64) (all []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -182,10 +183,11 @@ func contents(t testing.TB, l *Log, end uint64) (all []string) {
 	return all
 }
 
-func appendAll(t testing.TB, w *Term, data ...string) (end uint64) {
+// appendAll appends each string as an entry, and returns the position after the last one.
+func appendAll(t testing.TB, term *Term, data ...string) (end uint64) {
 	t.Helper()
 	for _, d := range data {
-		p, err := w.AppendWait(t.Context(), []byte(d))
+		p, err := term.AppendWait(t.Context(), []byte(d))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -194,37 +196,37 @@ func appendAll(t testing.TB, w *Term, data ...string) (end uint64) {
 	return end
 }
 
-// TestOne: goal, that a lone replica is a log; method, append, restart, read.
+// TestOne checks that a single replica elects itself and keeps its entries across a restart.
 func TestOne(t *testing.T) {
 	e := newEnsemble(t, 1, Config{})
-	_, w := e.elect()
-	end := appendAll(t, w, "a", "b", "c")
-	if err := w.Confirm(t.Context()); err != nil {
+	_, term := e.elect()
+	end := appendAll(t, term, "a", "b", "c")
+	if err := term.Confirm(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	want := contents(t, e.nodes[0].log, end)
 	e.stop(0)
-	if _, err := w.AppendWait(t.Context(), nil); !errors.Is(err, errs.Unavailable) {
+	if _, err := term.AppendWait(t.Context(), nil); !errors.Is(err, errs.Unavailable) {
 		t.Fatalf("append to a closed log: %v", err)
 	}
 	e.start(0)
-	_, w = e.elect()
-	if got := contents(t, e.nodes[0].log, w.Start()); !slices.Equal(got, want) || len(got) != 3 {
+	_, term = e.elect()
+	if got := contents(t, e.nodes[0].log, term.Start()); !slices.Equal(got, want) || len(got) != 3 {
 		t.Fatalf("read %q, want %q", got, want)
 	}
 }
 
-// TestThree: goal, that replicas agree, survive the loss of any one, and of a
-// disk; method, leaders stopped in turn, a directory emptied.
+// TestThree checks that three replicas agree, and survive the loss of a replica or of its disk. Each
+// round stops the leader and restarts it, once with an empty directory.
 func TestThree(t *testing.T) {
 	e := newEnsemble(t, 3, Config{})
 	var want []string
 	end := uint64(0)
 	for round := range 4 {
-		i, w := e.elect()
+		i, term := e.elect()
 		for k := range 10 {
 			text := fmt.Sprint("round ", round, " ", k)
-			end = appendAll(t, w, text)
+			end = appendAll(t, term, text)
 			want = append(want, fmt.Sprint(end-1, " ", text))
 		}
 		if got := contents(t, e.nodes[i].log, end); !slices.Equal(got, want) {
@@ -232,34 +234,34 @@ func TestThree(t *testing.T) {
 		}
 		e.stop(i)
 		select {
-		case <-w.Done():
+		case <-term.Done():
 		default:
-			t.Fatal("writer of a closed log is not done")
+			t.Fatal("closing the log did not end its term")
 		}
 		if round == 2 {
 			e.nodes[i].dir = t.TempDir()
 		}
-		j, w := e.elect()
-		end = appendAll(t, w, "without")
+		j, term := e.elect()
+		end = appendAll(t, term, "without")
 		want = append(want, fmt.Sprint(end-1, " without"))
 		e.start(i)
 		if got := contents(t, e.nodes[i].log, end); !slices.Equal(got, want) {
 			t.Fatalf("round %d: replica that came back reads\n%q, want\n%q", round, got, want)
 		}
-		back, err := e.nodes[i].log.Status(t.Context())
+		restarted, err := e.nodes[i].log.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		e.until(j, "the replica to vote", func(s *api.StatusReply) bool {
-			return votes(s) == 3 && slices.ContainsFunc(s.GetMembers(), func(m *api.Member) bool { return m.GetId() == back.GetMember() })
+		e.awaitStatus(j, "the replica to vote", func(s *api.StatusReply) bool {
+			return countVoters(s) == 3 && slices.ContainsFunc(s.GetMembers(), func(m *api.Member) bool { return m.GetId() == restarted.GetMember() })
 		})
-		if err := w.Resign(t.Context()); err != nil {
+		if err := term.Resign(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func votes(s *api.StatusReply) (n int) {
+func countVoters(s *api.StatusReply) (n int) {
 	for _, m := range s.GetMembers() {
 		if m.GetVotes() {
 			n++
@@ -268,8 +270,8 @@ func votes(s *api.StatusReply) (n int) {
 	return n
 }
 
-// until waits for a replica's status.
-func (e *ensemble) until(i int, what string, ok func(*api.StatusReply) bool) {
+// awaitStatus polls replica i until its status satisfies ok. It fails the test after a minute.
+func (e *ensemble) awaitStatus(i int, what string, ok func(*api.StatusReply) bool) {
 	e.t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	ticker := time.NewTicker(10 * time.Millisecond)
@@ -288,28 +290,28 @@ func (e *ensemble) until(i int, what string, ok func(*api.StatusReply) bool) {
 	}
 }
 
-// TestTruncate: goal, that what is given up is gone everywhere and frees the
-// disk, and that a replica far behind still catches up.
+// TestTruncate checks that truncation removes entries on all replicas and frees disk space, and that
+// a replica that was down meanwhile still catches up.
 func TestTruncate(t *testing.T) {
 	e := newEnsemble(t, 3, Config{})
-	i, w := e.elect()
-	away := (i + 1) % 3
-	e.stop(away)
+	i, term := e.elect()
+	offline := (i + 1) % 3
+	e.stop(offline)
 	big := string(make([]byte, 100<<10))
 	var end uint64
 	for range 60 {
-		end = appendAll(t, w, big)
+		end = appendAll(t, term, big)
 	}
 	to := end - 5
 	done := make(chan error, 1)
-	if err := w.Truncate(t.Context(), to, func(err error) { done <- err }); err != nil {
+	if err := term.Truncate(t.Context(), to, func(err error) { done <- err }); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	end = appendAll(t, w, "x")
-	e.start(away)
+	end = appendAll(t, term, "x")
+	e.start(offline)
 	for _, n := range e.nodes {
 		if got := contents(t, n.log, end); len(got) != 6 || n.log.Begin() != to {
 			t.Errorf("%s has %d entries from %d on, want 6 from %d", n.addr, len(got), n.log.Begin(), to)
@@ -323,28 +325,28 @@ func TestTruncate(t *testing.T) {
 	if bytes := e.nodes[i].log.DiskBytes(); bytes > 3<<20 {
 		t.Errorf("%d bytes of disk for 500 KB", bytes)
 	}
-	if err := w.Truncate(t.Context(), end+100, func(error) {}); !errors.Is(err, errs.Invalid) {
-		t.Errorf("truncated beyond the end: %v", err)
+	if err := term.Truncate(t.Context(), end+100, func(error) {}); !errors.Is(err, errs.Invalid) {
+		t.Errorf("truncation beyond the end: got %v, want errs.Invalid", err)
 	}
-	if err := w.Append(t.Context(), make([]byte, maxEntryBytes+1), nil); !errors.Is(err, errs.Exhausted) {
-		t.Errorf("appended too much: %v", err)
+	if err := term.Append(t.Context(), make([]byte, maxEntryBytes+1), nil); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("oversized append: got %v, want errs.Exhausted", err)
 	}
 }
 
-// TestPipeline: goal, that appends of many at once are acknowledged in order;
-// method, writers of small and large entries side by side.
+// TestPipeline checks that concurrent writers of small and large entries each get increasing
+// positions, and that all their entries reach the log.
 func TestPipeline(t *testing.T) {
 	e := newEnsemble(t, 3, Config{SegmentBytes: 16 << 20})
-	i, w := e.elect()
-	var wait sync.WaitGroup
+	i, term := e.elect()
+	var wg sync.WaitGroup
 	var end atomic.Uint64
 	appends := testenv.Rounds(50)
 	for k := range 20 {
-		wait.Go(func() {
+		wg.Go(func() {
 			last := uint64(0)
 			for n := range appends {
 				data := make([]byte, 1+(k*n)%7*30_000)
-				p, err := w.AppendWait(t.Context(), data)
+				p, err := term.AppendWait(t.Context(), data)
 				if err != nil || p <= last {
 					t.Errorf("append %d of %d: position %d after %d, %v", n, k, p, last, err)
 					return
@@ -355,19 +357,19 @@ func TestPipeline(t *testing.T) {
 			}
 		})
 	}
-	wait.Wait()
+	wg.Wait()
 	if got := contents(t, e.nodes[i].log, end.Load()+1); len(got) != 20*appends {
 		t.Errorf("%d entries, want %d", len(got), 20*appends)
 	}
 }
 
-// TestGrow: goal, that one replica becomes three without a break, and that too
-// few told of is refused with both numbers.
+// TestGrow checks that a log with one replica can grow to three without losing entries, and that
+// Open then rejects a configuration that lists only two replicas.
 func TestGrow(t *testing.T) {
 	e := newEnsemble(t, 1, Config{})
-	_, w := e.elect()
-	appendAll(t, w, "alone")
-	e.addrs = append(e.addrs, reserve(t, 2)...)
+	_, term := e.elect()
+	appendAll(t, term, "alone")
+	e.addrs = append(e.addrs, freeAddrs(t, 2)...)
 	e.stop(0)
 	for i := 1; i < 3; i++ {
 		e.nodes = append(e.nodes, &replica{dir: t.TempDir(), addr: e.addrs[i]})
@@ -375,20 +377,20 @@ func TestGrow(t *testing.T) {
 	for i := range 3 {
 		e.start(i)
 	}
-	i, w := e.elect()
-	end := appendAll(t, w, "more")
-	e.until(i, "three members", func(s *api.StatusReply) bool { return votes(s) == 3 })
+	i, term := e.elect()
+	end := appendAll(t, term, "more")
+	e.awaitStatus(i, "three members", func(s *api.StatusReply) bool { return countVoters(s) == 3 })
 	for _, n := range e.nodes {
 		if got := contents(t, n.log, end); len(got) != 2 {
 			t.Errorf("%s reads %q", n.addr, got)
 		}
 	}
-	e.until(1, "members to be known", func(s *api.StatusReply) bool { return votes(s) == 3 })
+	e.awaitStatus(1, "members to be known", func(s *api.StatusReply) bool { return countVoters(s) == 3 })
 	e.stop(1)
 	all := e.addrs
 	e.addrs = e.addrs[:2]
 	if l, err := e.open(1); !errors.Is(err, errs.Conflict) {
-		t.Errorf("opened with two of three: %v, %v", l, err)
+		t.Errorf("Open with two of three peers = %v, %v; want errs.Conflict", l, err)
 	}
 	e.addrs = all
 }

@@ -19,21 +19,21 @@ type proposal struct {
 	position uint64                           // 0 until the core has proposed it
 }
 
-// loop owns the core of a replica: it feeds the core with messages, proposals and the time, and
-// does what the core wants done. One goroutine runs it, and all methods but onSaved belong to that
-// one.
+// loop is the event loop that owns a replica's paxos.Core. It feeds the core with messages,
+// proposals and ticks, and performs the I/O that the core asks for. All methods except onSaved must
+// be called from the loop's goroutine.
 type loop struct {
 	log     *Log        // the replica that this loop runs
 	core    *paxos.Core // makes the decisions of the protocol
 	started time.Time   // tick 0 of the core
 
-	// toSelf are messages of the core to itself. They are delivered before handle returns.
-	toSelf  []paxos.Message
-	peers   map[string]*peer // senders of messages, by address; at most maxPeers
-	senders sync.WaitGroup   // the goroutines of peers
-	serving chan struct{}    // has a token for each Fetch that is being answered
-	refused map[string]bool  // what complain has logged already
-	problem string           // why this replica does not do its work; shown by Status
+	// toSelf are messages from the core to itself. They are delivered before handle returns.
+	toSelf   []paxos.Message
+	peers    map[string]*peer // senders of messages, by address; at most maxPeers
+	senders  sync.WaitGroup   // the goroutines of peers
+	serving  chan struct{}    // semaphore that limits concurrent answers to Fetch
+	reported map[string]bool  // texts that reportProblem has already logged
+	problem  string           // the latest disk or peer problem; shown by Status
 
 	// Saving: see save.go.
 
@@ -60,17 +60,17 @@ type loop struct {
 func newLoop(l *Log, core *paxos.Core) *loop {
 	return &loop{
 		log: l, core: core, started: time.Now(), peers: map[string]*peer{}, serving: make(chan struct{}, 4),
-		refused: map[string]bool{}, hasResults: make(chan struct{}, 1),
+		reported: map[string]bool{}, hasResults: make(chan struct{}, 1),
 	}
 }
 
-// batch limits how many messages and proposals are handled before their effects. Those that are
-// handled together share one write to the disk and one message to each replica.
-const batch = 256
+// maxBatch limits how many queued messages, and how many proposals, the loop drains before it
+// processes the core's output. A batch shares one disk write and one message to each replica.
+const maxBatch = 256
 
-// run is the loop. It returns when ctx has ended and the last messages were sent.
+// run is the loop. It returns when ctx is canceled and the last messages were sent.
 func (lp *loop) run(ctx context.Context) {
-	sending, cancel := context.WithCancel(context.Background())
+	sendCtx, cancel := context.WithCancel(context.Background())
 	defer close(lp.log.ended)
 	defer cancel()
 	ticker := time.NewTicker(lp.log.cfg.Tick)
@@ -78,7 +78,7 @@ func (lp *loop) run(ctx context.Context) {
 	// Connect now: during an election, a new connection would wait behind those of all agents.
 	for _, m := range lp.core.State().Members.Members {
 		if m.Addr != lp.log.cfg.Addr {
-			lp.peerAt(sending, m.Addr)
+			lp.peerAt(sendCtx, m.Addr)
 		}
 	}
 	for {
@@ -98,22 +98,22 @@ func (lp *loop) run(ctx context.Context) {
 		case <-ticker.C:
 			lp.retry()
 		case <-ctx.Done():
-			lp.end(sending)
+			lp.shutdown(sendCtx)
 			return
 		}
-		// Let callers run whose appends were just acknowledged. What they append next goes with
-		// this batch.
+		// Let callers run whose appends were just acknowledged. Their next appends can then
+		// join this batch.
 		runtime.Gosched()
 		lp.drainInbox()
 		lp.handleSaved()
 		lp.drainProposals()
 		lp.core.Tick(uint64(time.Since(lp.started) / lp.log.cfg.Tick))
-		lp.handle(sending)
+		lp.handle(sendCtx)
 	}
 }
 
 func (lp *loop) drainInbox() {
-	for range batch {
+	for range maxBatch {
 		select {
 		case m := <-lp.log.inbox:
 			lp.core.Step(m)
@@ -124,7 +124,7 @@ func (lp *loop) drainInbox() {
 }
 
 func (lp *loop) drainProposals() {
-	for range batch {
+	for range maxBatch {
 		if !lp.core.CanPropose() {
 			return
 		}
@@ -147,7 +147,8 @@ func (lp *loop) propose(p proposal) {
 	lp.waiting = append(lp.waiting, p)
 }
 
-// handle does what the core wants done, until it wants nothing more.
+// handle performs the work in the core's Ready, and repeats as long as that produces messages from
+// the core to itself.
 func (lp *loop) handle(ctx context.Context) {
 	for again := true; again; again = len(lp.toSelf) > 0 {
 		toSelf := lp.toSelf
@@ -181,7 +182,8 @@ func (lp *loop) post(ctx context.Context, all []paxos.Message) {
 	}
 }
 
-// peerAt returns the sender to another replica, which it starts if needed. It returns nil if there are too many.
+// peerAt returns the peer that sends to addr, starting it if needed. It returns nil if that would
+// exceed maxPeers.
 func (lp *loop) peerAt(ctx context.Context, addr string) *peer {
 	p := lp.peers[addr]
 	if p == nil && len(lp.peers) < maxPeers {
@@ -209,13 +211,13 @@ func (lp *loop) refuse(m paxos.Message) {
 		text = fmt.Sprintf("the replica at %q was started for %d masters, this one for %d: start both with the same list",
 			m.Addr, m.Voters, lp.log.cfg.Voters)
 	}
-	lp.complain(text)
+	lp.reportProblem(text)
 }
 
-// complain logs a problem with other replicas, each text once, and shows it in Status.
-func (lp *loop) complain(text string) {
-	if !lp.refused[text] && len(lp.refused) < maxPeers {
-		lp.refused[text] = true
+// reportProblem logs a problem with other replicas, each text once, and shows it in Status.
+func (lp *loop) reportProblem(text string) {
+	if !lp.reported[text] && len(lp.reported) < maxPeers {
+		lp.reported[text] = true
 		lp.problem = text
 		lp.log.deps.Log.Error("refused a replica that can't work together with this one", "reason", text)
 	}
@@ -253,24 +255,24 @@ func (lp *loop) serve(m paxos.Message) {
 	}()
 }
 
-// end resigns, so that another replica can lead at once, sends the last messages, and ends the
-// senders.
-func (lp *loop) end(ctx context.Context) {
+// shutdown resigns, so that another replica can lead at once. It then flushes the last messages,
+// stops the senders, and fails the queued proposals.
+func (lp *loop) shutdown(ctx context.Context) {
 	lp.core.Resign()
 	lp.handle(ctx)
 	for _, p := range lp.peers {
 		close(p.queue)
 	}
-	gone := make(chan struct{})
-	go func() { lp.senders.Wait(); close(gone) }()
+	sendersDone := make(chan struct{})
+	go func() { lp.senders.Wait(); close(sendersDone) }()
 	select {
-	case <-gone:
-	case <-time.After(endTimeout):
+	case <-sendersDone:
+	case <-time.After(shutdownTimeout):
 	}
 	for len(lp.log.proposals) > 0 {
 		(<-lp.log.proposals).done(0, ErrClosed)
 	}
 }
 
-// endTimeout limits how long the last messages may take.
-const endTimeout = 200 * time.Millisecond
+// shutdownTimeout limits how long shutdown waits for the last messages to be sent.
+const shutdownTimeout = 200 * time.Millisecond

@@ -21,11 +21,11 @@ const (
 	queueBytes  = 32 << 20
 )
 
-// maxPeers limits the addresses to which this replica sends. They come from other replicas, so
-// there could be any number.
+// maxPeers limits the addresses to which this replica sends. The addresses come from other
+// replicas' messages, so their number is otherwise unbounded.
 const maxPeers = 4 * paxos.MaxMembers
 
-// peer sends messages to one address, in a goroutine of its own.
+// peer sends messages to one other replica over a gRPC stream, in its own goroutine.
 type peer struct {
 	addr  string
 	queue chan paxos.Message // closed by the loop when it ends
@@ -61,7 +61,7 @@ const retryAfter = 100 * time.Millisecond
 func (p *peer) run(ctx context.Context, d Deps) {
 	options := append([]grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallSendMsgSize(api.MaxMessageBytes)),
-		grpc.WithConnectParams(connect),
+		grpc.WithConnectParams(connectParams),
 		preface.Mark(preface.Replica),
 	}, d.Dial...)
 	conn, err := grpc.NewClient("passthrough:///"+p.addr, options...)
@@ -71,18 +71,18 @@ func (p *peer) run(ctx context.Context, d Deps) {
 	}
 	defer conn.Close()
 	client := api.NewReplicaClient(conn)
-	for quiet := false; ctx.Err() == nil; {
-		err := p.stream(ctx, client, d.Release, &quiet)
+	for warned := false; ctx.Err() == nil; {
+		err := p.stream(ctx, client, d.Release, &warned)
 		if errors.Is(err, ErrClosed) {
 			return
 		}
-		if ctx.Err() == nil && !quiet {
+		if ctx.Err() == nil && !warned {
 			d.Log.Warn("can't reach a replica; retrying", "addr", p.addr, "err", err)
-			quiet = true
+			warned = true
 		}
 		for wait := time.After(retryAfter); wait != nil; {
 			select {
-			case m, ok := <-p.queue: // it would be out of date when it can be sent
+			case m, ok := <-p.queue: // drop it: it would be stale by the time it could be sent
 				if !ok {
 					return
 				}
@@ -97,34 +97,35 @@ func (p *peer) run(ctx context.Context, d Deps) {
 }
 
 // stream sends the queued messages over one gRPC stream. It returns why that failed, or ErrClosed
-// when the queue is closed and everything was delivered. It clears quiet after the first message,
+// when the queue is closed and everything was delivered. It clears *warned after the first message,
 // so that run logs the next failure.
-func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release string, quiet *bool) error {
+func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release string, warned *bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := client.Deliver(ctx)
 	if err != nil {
 		return err
 	}
-	// Only a reader learns that a stream has ended. Followers send each other nothing until the leader dies: without
-	// one, the first message of an election would be lost if the receiver has restarted since.
-	ended := make(chan error, 1)
-	go func() { ended <- stream.RecvMsg(&api.Delivered{}) }()
-	introduction := features.Replicas.Speaking(release)
+	// Only a read reveals that the stream is broken. Followers send each other nothing until the
+	// leader dies, so without this read the first message of an election would be lost if the
+	// receiver had restarted in the meantime.
+	recvErr := make(chan error, 1)
+	go func() { recvErr <- stream.RecvMsg(&api.Delivered{}) }()
+	introduction := features.Replicas.Speaking(release) // sent with the first message only
 	for {
 		select {
 		case m, ok := <-p.queue:
 			if !ok {
-				return errors.Join(ErrClosed, stream.CloseSend(), <-ended) // waits until the receiver has taken everything
+				return errors.Join(ErrClosed, stream.CloseSend(), <-recvErr) // waits until the receiver has taken everything
 			}
 			p.bytes.Add(-size(m))
-			sent := encode(m)
-			sent.Features, introduction = introduction, nil
-			if err := stream.Send(sent); err != nil {
-				return <-ended // the reason
+			msg := encode(m)
+			msg.Features, introduction = introduction, nil
+			if err := stream.Send(msg); err != nil {
+				return <-recvErr // RecvMsg reports the real error
 			}
-			*quiet = false
-		case err := <-ended:
+			*warned = false
+		case err := <-recvErr:
 			return err
 		}
 	}

@@ -15,24 +15,25 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// restarting is a replica that ends each stream at once.
-type restarting struct {
+// restartingReplica is a fake replica that fails each stream at once, as if it had restarted.
+type restartingReplica struct {
 	api.UnimplementedReplicaServer
 	streams atomic.Int64
 }
 
-func (r *restarting) Deliver(grpc.ClientStreamingServer[api.Message, api.Delivered]) error {
+func (r *restartingReplica) Deliver(grpc.ClientStreamingServer[api.Message, api.Delivered]) error {
 	r.streams.Add(1)
 	return errors.New("restarted")
 }
 
-// TestIdlePeerReconnects: a sender replaces a stream that has ended, before a message is lost on it.
+// TestIdlePeerReconnects checks that a peer replaces a broken stream even when it has nothing to
+// send, so that its next message is not lost.
 func TestIdlePeerReconnects(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, other := grpc.NewServer(), &restarting{}
+	server, other := grpc.NewServer(), &restartingReplica{}
 	api.RegisterReplicaServer(server, other)
 	go func() { _ = server.Serve(l) }()
 	defer server.Stop()

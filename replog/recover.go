@@ -14,19 +14,20 @@ import (
 // Recovered is the result of Recover.
 type Recovered struct {
 	Before, Now paxos.Membership // the voters before and after
-	Ensemble    paxos.ID         // the new one
-	End         uint64           // position behind the last entry
+	Ensemble    paxos.ID         // the ID of the new ensemble
+	End         uint64           // position after the last entry
 }
 
-// lease is longer than any lease that a replica may have granted before it was stopped.
-const lease = time.Second
+// leaseWait is how long Recover waits for leases to expire that the replica granted before it was
+// stopped. A lease lasts 600 ms with the default Config.Tick.
+const leaseWait = time.Second
 
 // Recover makes one replica the only voter of the log. It is for a log that has lost the majority
 // of its voters for good. The log keeps every entry that this replica has. The other replicas can't
 // take part any more; each needs an empty directory to join as a new one. No process may use the
 // directory meanwhile.
 //
-// This replica may lack entries that the others acknowledged. Then Recover does nothing unless
+// This replica may lack entries that the others acknowledged. If so, Recover fails unless
 // acceptLoss is set.
 //
 // Errors: errs.Conflict if a process uses the directory, or if entries may be missing and
@@ -37,44 +38,44 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 			err = fmt.Errorf("recover log %q: %w", dir, err)
 		}
 	}()
-	failed := make(chan error, 2)
-	w, report, err := wal.Open(wal.Config{Dir: dir, Ensemble: content, MustExist: true}, wal.Deps{Fatal: func(err error) { failed <- err }})
+	errc := make(chan error, 2)
+	w, report, err := wal.Open(wal.Config{Dir: dir, Ensemble: walOwner, MustExist: true}, wal.Deps{Fatal: func(err error) { errc <- err }})
 	if err != nil {
 		return Recovered{}, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	version, err := declare(dir, release, w, report)
+	version, err := declareFeatures(dir, release, w, report)
 	if err != nil {
 		return Recovered{}, err
 	}
-	state, entries, err := accepted(w, report)
+	state, entries, err := readAccepted(w, report)
 	if err != nil {
 		return Recovered{}, err
 	}
 	var fresh paxos.ID
 	_, _ = rand.Read(fresh[:]) // never fails
-	made, err := paxos.Recover(paxos.ID(report.Member), fresh, state, entries)
+	recovery, err := paxos.Recover(paxos.ID(report.Member), fresh, state, entries)
 	switch {
 	case errors.Is(err, paxos.ErrUnknown):
 		return Recovered{}, fmt.Errorf("it belongs to no ensemble yet: %w", errs.NotFound)
 	case err != nil:
 		return Recovered{}, err
-	case !made.Complete && !acceptLoss:
+	case !recovery.Complete && !acceptLoss:
 		return Recovered{}, fmt.Errorf("the other members may have acknowledged entries that are not here "+
 			"(%d members, of which %d decide): start one of them if you can; "+
 			"to go on without these entries, use --accept-loss: %w",
 			len(state.Members.Members), state.Members.Quorum(), errs.Conflict)
 	}
-	time.Sleep(lease) // an old leader may still rely on a lease that this replica granted before it was stopped
-	batch := records(&paxos.Ready{State: &made.State, Entries: made.Entries}, version)
-	if err := w.Append(batch, true, func(err error) { failed <- err }); err != nil {
+	time.Sleep(leaseWait) // an old leader may still rely on a lease that this replica granted before it was stopped
+	batch := records(&paxos.Ready{State: &recovery.State, Entries: recovery.Entries}, version)
+	if err := w.Append(batch, true, func(err error) { errc <- err }); err != nil {
 		return Recovered{}, err
 	}
-	return Recovered{made.Before, made.State.Members, made.State.Ensemble, made.State.Chosen}, <-failed
+	return Recovered{recovery.Before, recovery.State.Members, recovery.State.Ensemble, recovery.State.Chosen}, <-errc
 }
 
-// accepted returns a replica's state, and its entries that are not known to be chosen.
-func accepted(w *wal.WAL, report *wal.Report) (state paxos.State, entries []paxos.Entry, err error) {
+// readAccepted returns a replica's state, and its entries that are not known to be chosen.
+func readAccepted(w *wal.WAL, report *wal.Report) (state paxos.State, entries []paxos.Entry, err error) {
 	if state, err = StateOf(report); err != nil || report.Last < state.Chosen {
 		return state, nil, err
 	}

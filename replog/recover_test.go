@@ -10,31 +10,31 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestRecover: goal, that one of three replicas goes on alone only if its operator
-// accepts that entries may be missing, and that the other two, though they are a
-// majority of the old members, neither lead nor depose it when they come back.
+// TestRecover checks that one of three replicas can be recovered as the only voter only if the
+// operator accepts that entries may be lost. When the other two restart, they must not depose it,
+// although they are a majority of the old members. With empty directories they can rejoin.
 func TestRecover(t *testing.T) {
 	e := newEnsemble(t, 3, Config{})
-	i, w := e.elect()
-	end := appendAll(t, w, "one", "two")
-	kept := contents(t, e.nodes[i].log, end)
+	i, term := e.elect()
+	end := appendAll(t, term, "one", "two")
+	want := contents(t, e.nodes[i].log, end)
 	if _, err := Recover(e.nodes[i].dir, "r", true); !errors.Is(err, errs.Conflict) {
-		t.Errorf("recovered a directory that is in use: %v", err)
+		t.Errorf("Recover of a directory in use: got %v, want errs.Conflict", err)
 	}
 	for k := range e.nodes {
 		e.stop(k)
 	}
 	if _, err := Recover(e.nodes[i].dir, "r", false); !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "--accept-loss") {
-		t.Errorf("recovered one of three: %v", err)
+		t.Errorf("Recover without acceptLoss: got %v, want a conflict that mentions --accept-loss", err)
 	}
 	r, err := Recover(e.nodes[i].dir, "r", true)
 	if err != nil || len(r.Before.Members) != 3 || len(r.Now.Members) != 1 || r.Now.Members[0].Addr != e.addrs[i] {
 		t.Fatalf("recovered %+v, %v", r, err)
 	}
 	e.start(i)
-	_, w = e.elect()
-	if got := contents(t, e.nodes[i].log, end); !slices.Equal(got, kept) {
-		t.Errorf("has %q, had %q", got, kept)
+	_, term = e.elect()
+	if got := contents(t, e.nodes[i].log, end); !slices.Equal(got, want) {
+		t.Errorf("entries after recovery: got %q, want %q", got, want)
 	}
 	others := []int{(i + 1) % 3, (i + 2) % 3}
 	for _, k := range others {
@@ -42,17 +42,17 @@ func TestRecover(t *testing.T) {
 		go func() { _, _ = e.nodes[k].log.Elect(t.Context()) }()
 	}
 	for _, k := range others {
-		e.until(k, "it to know that it is left out", func(s *api.StatusReply) bool {
+		e.awaitStatus(k, "the replica to report that it was left out", func(s *api.StatusReply) bool {
 			return strings.Contains(s.GetProblem(), "recovered without this replica")
 		})
 	}
-	end = appendAll(t, w, "three")
+	end = appendAll(t, term, "three")
 	for _, k := range others {
 		e.stop(k)
 		e.nodes[k].dir = t.TempDir()
 		e.start(k)
 	}
-	e.until(i, "three members", func(s *api.StatusReply) bool { return votes(s) == 3 })
+	e.awaitStatus(i, "three members", func(s *api.StatusReply) bool { return countVoters(s) == 3 })
 	for _, n := range e.nodes {
 		if got := contents(t, n.log, end); len(got) != 3 {
 			t.Errorf("%s reads %q", n.addr, got)

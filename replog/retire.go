@@ -11,11 +11,14 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// Retire takes the vote away from the replica at an address, even if it runs and is one of the
-// leader's peers, and waits until that is chosen. This leader does not give a replica at that address
-// a vote before readmit is called, which the caller must do once it has disconnected the replica.
+// Retire removes the voter at addr and waits until the change is chosen. Unlike Remove, it works
+// even if that replica is running and is one of the leader's peers.
 //
-// Errors: errs.Unavailable if this replica does not lead, or if too few voters agree until ctx ends.
+// Retire takes addr out of this leader's peers, so that the replica is not promoted again. The
+// caller must call readmit, which restores the peers, once it has disconnected the replica.
+//
+// Errors: errs.Unavailable if this replica does not lead, or if no quorum accepts the change before
+// ctx is done.
 func (l *Log) Retire(ctx context.Context, addr string) (readmit func(), err error) {
 	var peers []string
 	err = l.do(ctx, func(lp *loop) {
@@ -31,16 +34,16 @@ func (l *Log) Retire(ctx context.Context, addr string) (readmit func(), err erro
 	poll := time.NewTicker(l.cfg.Tick)
 	defer poll.Stop()
 	for {
-		votes := false
-		failed := l.do(ctx, func(lp *loop) {
-			if _, votes = lp.core.State().Members.At(addr); votes {
+		isVoter := false
+		doErr := l.do(ctx, func(lp *loop) {
+			if _, isVoter = lp.core.State().Members.At(addr); isVoter {
 				err = lp.core.Remove(addr)
 			}
 		})
 		switch {
-		case failed != nil:
-			err = failed
-		case !votes:
+		case doErr != nil:
+			err = doErr
+		case !isVoter:
 			return readmit, nil
 		case errors.Is(err, paxos.ErrNotLeading):
 			err = fmt.Errorf("this master stopped leading: %w", errs.Unavailable)

@@ -11,20 +11,22 @@ import (
 	"mezzo/replog/wal"
 )
 
-// save is a batch of records on its way to the disk.
+// save is a batch of records on its way to the disk. The loop does not wait for writes: it queues
+// saves in loop.saves, issues them to the write-ahead log (WAL), and finishes them in order as the
+// WAL reports them durable.
 type save struct {
 	records []wal.Record
 	then    afterSave
 }
 
-// afterSave is what the loop does when a save and all earlier ones are durable.
+// afterSave is the work that the loop does when a save and all earlier ones are durable.
 type afterSave struct {
 	messages      []paxos.Message // the messages to send; they rely on the saved records
-	begin, chosen uint64          // positions that can be read then
+	begin, chosen uint64          // the positions [begin, chosen) become readable
 }
 
-// save writes what a Ready wants saved. If there is nothing to write, the rest of the Ready still
-// waits for the saves before it.
+// save starts writing the state and entries of r. Even if there is nothing to write, r's messages
+// and readable positions must wait for all earlier saves.
 func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 	then := afterSave{r.SendAfter, r.Begin, r.Chosen}
 	switch all := records(r, lp.log.wal.version); {
@@ -39,7 +41,7 @@ func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 	}
 }
 
-// issue hands the saves to the WAL that it does not have yet.
+// issue passes all saves that are not issued yet to the WAL, unless writing is stalled.
 func (lp *loop) issue() {
 	for !lp.stalled && lp.issued < len(lp.saves) {
 		err := lp.log.wal.Append(lp.saves[lp.issued].records, true, lp.onSaved)
@@ -50,7 +52,7 @@ func (lp *loop) issue() {
 	}
 }
 
-// onSaved takes the result of the oldest issued save. The WAL calls it in its own goroutine.
+// onSaved queues the result of the oldest issued save. The WAL calls it in its own goroutine.
 func (lp *loop) onSaved(err error) {
 	lp.mu.Lock()
 	lp.results = append(lp.results, err)
@@ -61,9 +63,9 @@ func (lp *loop) onSaved(err error) {
 	}
 }
 
-// handleSaved finishes the saves that are durable. If one did not fit on the disk, the later ones
-// are ignored even if they did fit, and all are written again in their order. So a later record of
-// a position always wins.
+// handleSaved finishes the saves that have become durable. If a save fails because the disk is full,
+// the results of later saves are ignored even if they succeeded, and retry rewrites them all in
+// order. This ensures that the newest record for a position is also the last one on disk.
 func (lp *loop) handleSaved() {
 	lp.mu.Lock()
 	results := lp.results
@@ -83,14 +85,14 @@ func (lp *loop) handleSaved() {
 				lp.problem = text
 				lp.log.deps.Log.Error("can't write to the log's disk; retrying", "err", err)
 			}
-			if !errors.Is(err, errs.Exhausted) { // the WAL has ended, and has called Deps.Fatal if the disk failed
+			if !errors.Is(err, errs.Exhausted) { // the WAL has stopped, and has called Deps.Fatal if the disk failed
 				lp.retryAt = time.Now().Add(time.Hour)
 			}
 		}
 	}
 }
 
-// retry writes again what did not fit on the disk.
+// retry reissues the unfinished saves after a stall, once the backoff has expired.
 func (lp *loop) retry() {
 	if lp.stalled && lp.issued == 0 && time.Now().After(lp.retryAt) {
 		lp.stalled, lp.problem = false, ""
@@ -98,7 +100,8 @@ func (lp *loop) retry() {
 	}
 }
 
-// finish does what had to wait for the disk.
+// finish does the work that was waiting for a save: it sends the messages, truncates the WAL, and
+// makes the chosen entries readable.
 func (lp *loop) finish(ctx context.Context, t afterSave) {
 	lp.post(ctx, t.messages)
 	if t.begin > lp.log.Begin() {

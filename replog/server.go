@@ -23,7 +23,7 @@ type server struct {
 	l *Log
 }
 
-// Deliver receives the messages of another replica. While the loop is busy, it does not read from
+// Deliver receives messages from another replica. While the loop is busy, it does not read from
 // the stream, which slows the sender down.
 func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 	for {
@@ -36,7 +36,7 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 		}
 		if err := features.Replicas.Check(p.GetFeatures(), fmt.Sprintf("the replica at %.100q",
 			p.GetAddr()), "upgrade this master"); err != nil {
-			_ = s.l.do(stream.Context(), func(lp *loop) { lp.complain(errs.Text(err)) })
+			_ = s.l.do(stream.Context(), func(lp *loop) { lp.reportProblem(errs.Text(err)) })
 			return grpcError(err)
 		}
 		m, err := decode(p)
@@ -57,7 +57,8 @@ func (s *server) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusR
 	return r, grpcError(err)
 }
 
-// Read sends the chosen entries that this replica has. from and to are limited to them.
+// Read streams the chosen entries in the requested range, clamped to the entries that this replica
+// has. A To of 0 means the end of the log.
 func (s *server) Read(r *api.ReadRequest, stream api.Replica_ReadServer) error {
 	from, to := max(r.GetFrom(), s.l.Begin()), s.l.End()
 	if r.GetTo() != 0 {
@@ -74,7 +75,7 @@ func (s *server) Read(r *api.ReadRequest, stream api.Replica_ReadServer) error {
 	return nil
 }
 
-// Change adds or removes a voter. Only the leader can.
+// Change adds or removes a voter. It fails unless this replica is the leader.
 func (s *server) Change(ctx context.Context, r *api.ChangeRequest) (*api.ChangeReply, error) {
 	var err error
 	switch c := r.GetChange().(type) {

@@ -1,5 +1,7 @@
 package replog
 
+// This file contains offline operations on the directory of a stopped replica, for `mezzo log`.
+
 import (
 	"cmp"
 	"fmt"
@@ -52,18 +54,18 @@ func ReadDir(dir string) (paxos.State, []paxos.Entry, error) {
 // Dump describes each record of a stopped replica in one line, in the order on the disk.
 func Dump(dir string, visit func(line string)) error {
 	_, err := wal.Dump(wal.OS(dir), func(i wal.Item) {
-		what := i.Name
+		description := i.Name
 		switch s, err := parseState(i.Payload); {
-		case what != "":
+		case description != "":
 		case i.Kind == kindState && err != nil:
-			what = err.Error()
+			description = err.Error()
 		case i.Kind == kindState:
-			what = fmt.Sprintf("state: promised %d, begin %d, chosen %d, %d members since %d",
+			description = fmt.Sprintf("state: promised %d, begin %d, chosen %d, %d members since %d",
 				s.Promised, s.Begin, s.Chosen, len(s.Members.Members), s.Members.Since)
 		default:
-			what = fmt.Sprintf("position %d, ballot %d, kind %d, %d bytes", i.Position, i.Ballot, i.Kind, len(i.Payload))
+			description = fmt.Sprintf("position %d, ballot %d, kind %d, %d bytes", i.Position, i.Ballot, i.Kind, len(i.Payload))
 		}
-		visit(fmt.Sprintf("%s %8d  %s", i.File, i.Offset, what))
+		visit(fmt.Sprintf("%s %8d  %s", i.File, i.Offset, description))
 	})
 	if err != nil {
 		return fmt.Errorf("dump log %q: %w", dir, err)
@@ -74,25 +76,25 @@ func Dump(dir string, visit func(line string)) error {
 // kindInitialized is the kind of the record by which Initialize marks a directory.
 const kindInitialized = kindState + 1
 
-// Initialize prepares a directory so that its replica may begin a new log together with the others,
+// Initialize prepares a directory so that its replica may create a new log together with the others,
 // even if Config.Bootstrap is not set.
 //
 // Errors: errs.Exists if the directory has a log already.
 func Initialize(dir string) error {
 	if r, err := wal.Verify(wal.OS(dir)); err == nil {
-		if _, begun := r.State[kindState]; begun {
+		if _, exists := r.State[kindState]; exists {
 			return fmt.Errorf("initialize log %q: there is one: %w", dir, errs.Exists)
 		}
 	}
-	failed := make(chan error, 2)
-	w, _, err := wal.Open(wal.Config{Dir: dir, Ensemble: content}, wal.Deps{Fatal: func(err error) { failed <- err }})
+	errc := make(chan error, 2)
+	w, _, err := wal.Open(wal.Config{Dir: dir, Ensemble: walOwner}, wal.Deps{Fatal: func(err error) { errc <- err }})
 	if err != nil {
 		return fmt.Errorf("initialize log: %w", err)
 	}
-	if err := w.Append([]wal.Record{{Kind: kindInitialized}}, true, func(err error) { failed <- err }); err != nil {
-		failed <- err
+	if err := w.Append([]wal.Record{{Kind: kindInitialized}}, true, func(err error) { errc <- err }); err != nil {
+		errc <- err
 	}
-	if err := <-failed; err != nil {
+	if err := <-errc; err != nil {
 		return fmt.Errorf("initialize log %q: %w", dir, err)
 	}
 	return w.Close()

@@ -11,8 +11,8 @@ import (
 )
 
 // Term is one period in which this replica leads the log, and the right to append to it. It ends
-// when the caller resigns, when another replica is elected, or when no majority answers for some
-// leases; a term that has ended never comes back. All methods may be called by any goroutine.
+// when the caller resigns, when another replica is elected, or when no majority answers for several
+// lease periods. An ended term never resumes. All methods may be called by any goroutine.
 type Term struct {
 	log    *Log
 	ballot paxos.Ballot // identifies the term: no other term of any replica has it
@@ -24,7 +24,8 @@ type Term struct {
 // Elect makes this replica a candidate, and returns once it leads. If ctx ends first, the candidacy
 // is withdrawn.
 //
-// Errors: errs.Conflict if this replica is a candidate or leads already; ErrClosed; ctx's.
+// Errors: errs.Conflict if this replica is a candidate or leads already; ErrClosed; the
+// context's error.
 func (l *Log) Elect(ctx context.Context) (*Term, error) {
 	won := make(chan *Term, 1)
 	busy := false
@@ -48,7 +49,7 @@ func (l *Log) Elect(ctx context.Context) (*Term, error) {
 	case <-l.ended:
 		err = ErrClosed
 	}
-	_ = l.do(context.WithoutCancel(ctx), func(lp *loop) { // or it ended
+	_ = l.do(context.WithoutCancel(ctx), func(lp *loop) { // fails only after Close
 		lp.electing = nil
 		lp.core.Contend(false)
 		if lp.term != nil {
@@ -63,8 +64,8 @@ func (l *Log) Elect(ctx context.Context) (*Term, error) {
 func (lp *loop) settle() {
 	ballot, start := lp.core.Elected()
 	if t := lp.term; t != nil && t.ballot != ballot {
-		if lost, at := lp.core.Ended(); lost == t.ballot {
-			lp.acknowledge(at)
+		if endedBallot, chosen := lp.core.Ended(); endedBallot == t.ballot {
+			lp.acknowledge(chosen)
 		}
 		waiting := lp.waiting
 		lp.waiting, lp.term = nil, nil
@@ -78,7 +79,7 @@ func (lp *loop) settle() {
 	switch {
 	case ballot == 0:
 		return
-	case lp.term == nil && lp.electing == nil: // nobody wants it any more
+	case lp.term == nil && lp.electing == nil: // the caller of Elect has given up
 		lp.core.Resign()
 		return
 	case lp.term == nil:
@@ -117,15 +118,15 @@ func (t *Term) Start() uint64 { return t.start }
 // Done returns a channel that is closed when the term has ended.
 func (t *Term) Done() <-chan struct{} { return t.done }
 
-// Until returns the time before which certainly no other replica leads. It advances as the lease is
+// Until returns the time before which no other replica can lead. It advances as the lease is
 // renewed. It is in the past while the leader has no valid lease.
 func (t *Term) Until() time.Time { return *t.until.Load() }
 
-// Confirm returns nil once it is certain that no other replica leads at this moment. What this
-// replica knew when Confirm was called was then up to date. It returns at once while the lease is
-// valid.
+// Confirm returns nil once it is certain that no other replica leads at this moment. That proves
+// that anything the caller read from this replica before the call was not stale. Confirm returns at
+// once while the lease is valid.
 //
-// Errors: ErrDemoted if the term ends first; ctx's.
+// Errors: ErrDemoted if the term ends first; the context's error.
 func (t *Term) Confirm(ctx context.Context) error {
 	for {
 		t.log.mu.Lock()
@@ -151,29 +152,31 @@ func (t *Term) Confirm(ctx context.Context) error {
 // many entries are not chosen yet.
 //
 // Ownership: data belongs to the log from now on. Errors, after which done is not called:
-// errs.Exhausted if data is larger than Config.MaxEntryBytes; ErrDemoted; ErrClosed; ctx's.
+// errs.Exhausted if data is larger than Config.MaxEntryBytes; ErrDemoted; ErrClosed; the context's
+// error.
 func (t *Term) Append(ctx context.Context, data []byte, done func(position uint64, err error)) error {
 	if limit := t.log.cfg.MaxEntryBytes; len(data) > limit {
 		return fmt.Errorf("append %d bytes to log, which takes at most %d: %w", len(data), limit, errs.Exhausted)
 	}
-	return t.hand(ctx, proposal{ballot: t.ballot, kind: paxos.Data, data: data, done: done})
+	return t.submit(ctx, proposal{ballot: t.ballot, kind: paxos.Data, data: data, done: done})
 }
 
 // Truncate removes all entries below a position, on every replica. It returns without waiting for a
 // majority, and the log calls done as Append does.
 //
-// Errors: errs.Invalid if to is behind the end; else as Append.
+// Errors: errs.Invalid if to is above Log.End; otherwise as for Append.
 func (t *Term) Truncate(ctx context.Context, to uint64, done func(error)) error {
 	if end := t.log.End(); to > end {
 		return fmt.Errorf("truncate log to %d, which ends at %d: %w", to, end, errs.Invalid)
 	}
-	return t.hand(ctx, proposal{
+	return t.submit(ctx, proposal{
 		ballot: t.ballot, kind: paxos.Truncate, data: paxos.TruncateTo(to),
 		done: func(_ uint64, err error) { done(err) },
 	})
 }
 
-func (t *Term) hand(ctx context.Context, p proposal) error {
+// submit queues a proposal for the loop. It blocks while the queue is full.
+func (t *Term) submit(ctx context.Context, p proposal) error {
 	select {
 	case <-t.done:
 		return ErrDemoted
@@ -191,9 +194,9 @@ func (t *Term) hand(ctx context.Context, p proposal) error {
 	}
 }
 
-// AppendWait appends data, waits until a majority has stored it, and returns its position. After an
-// error of ErrDemoted or ctx the entry may or may not be in the log. Log.Wait waits until it can be
-// read here.
+// AppendWait appends data, waits until a majority has stored it, and returns its position. After
+// ErrDemoted or a context error, the entry may or may not be in the log. Use Log.Wait to wait until
+// the entry is readable on this replica.
 func (t *Term) AppendWait(ctx context.Context, data []byte) (uint64, error) {
 	type result struct {
 		position uint64

@@ -8,7 +8,7 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// encode returns a message as it is sent to other replicas.
+// encode converts a Paxos message to the protobuf that is sent to other replicas.
 func encode(m paxos.Message) *api.Message {
 	p := &api.Message{
 		Type: uint32(m.Type), From: m.From[:], Addr: m.Addr, Ensemble: m.Ensemble[:], Chosen: m.Chosen, Ballot: uint64(m.Ballot),
@@ -23,8 +23,8 @@ func encode(m paxos.Message) *api.Message {
 	return p
 }
 
-// decode checks the form and the sizes of a message from another replica. The core decides whether
-// its content makes sense.
+// decode converts a protobuf from another replica to a Paxos message. It validates only the form and
+// the sizes; paxos.Core decides whether the content makes sense.
 func decode(p *api.Message) (paxos.Message, error) {
 	if len(p.GetFrom()) != 16 || len(p.GetEnsemble()) != 16 || p.GetAddr() == "" || len(p.GetAddr()) > paxos.MaxAddr {
 		return paxos.Message{}, fmt.Errorf("message from %x at %q in ensemble %x has no valid sender: %w",
