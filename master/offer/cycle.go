@@ -7,19 +7,20 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Cycle decides when the allocator runs next, and over which agents. Create one with NewCycle.
+// Cycle batches requests to run the allocator. It decides when the next run starts and which agents
+// it covers. Create one with NewCycle.
 //
-// Every event that frees resources requests a run. A run over 10,000 agents takes 100 ms,
-// so a burst of events has to share one: after a run, the next one waits for a time that
+// Every event that frees resources requests a run. A run over 10,000 agents takes 100 ms, so a burst
+// of events has to share a single run. After each run, the next one therefore waits for a pause that
 // grows with the number of agents.
 type Cycle struct {
-	// agents has the agents that the next run looks at; if all is set, it looks at all.
+	// agents is the set of agents that the next run covers. It is ignored if all is set.
 	agents map[ids.AgentID]bool
 	all    bool
-	// requestedAt is when the next run was first requested. It has a meaning only while a run is requested.
+	// requestedAt is when the next run was first requested. It is valid only while IsRequested is true.
 	requestedAt time.Time
-	// last is when the last run was. It is zero if the next one need not wait.
-	last time.Time
+	// lastRunAt is when the last run started. It is zero if the next run need not wait.
+	lastRunAt time.Time
 	// delay is the time between the request for the last run and its start.
 	delay    time.Duration
 	maxPause time.Duration
@@ -41,7 +42,7 @@ func NewCycle(maxPause time.Duration) *Cycle {
 
 // Request asks for a run that looks at one agent, whose resources or users changed.
 func (c *Cycle) Request(now time.Time, agent ids.AgentID) {
-	c.note(now)
+	c.recordRequestTime(now)
 	if len(c.agents) >= maxCycleAgents {
 		c.all = true
 	} else {
@@ -51,11 +52,12 @@ func (c *Cycle) Request(now time.Time, agent ids.AgentID) {
 
 // RequestAll asks for a run that looks at all agents.
 func (c *Cycle) RequestAll(now time.Time) {
-	c.note(now)
+	c.recordRequestTime(now)
 	c.all = true
 }
 
-func (c *Cycle) note(now time.Time) {
+// recordRequestTime sets requestedAt if this is the first request since the last run.
+func (c *Cycle) recordRequestTime(now time.Time) {
 	if !c.IsRequested() {
 		c.requestedAt = now
 	}
@@ -66,20 +68,21 @@ func (c *Cycle) IsRequested() bool { return c.all || len(c.agents) > 0 }
 
 // Earliest returns the earliest time at which the next run may start, given the number of agents in the cluster.
 func (c *Cycle) Earliest(agents int) time.Time {
-	return c.last.Add(min(max(pausePerAgent*time.Duration(agents), minPause), c.maxPause))
+	return c.lastRunAt.Add(min(max(pausePerAgent*time.Duration(agents), minPause), c.maxPause))
 }
 
 // SkipPause lets the next run start at once.
-func (c *Cycle) SkipPause() { c.last = time.Time{} }
+func (c *Cycle) SkipPause() { c.lastRunAt = time.Time{} }
 
-// Start begins the requested run, and returns the agents to look at; nil for all.
+// Start records that the requested run begins, and clears the requests. It returns the agents that
+// the run must cover, or nil for all agents.
 func (c *Cycle) Start(now time.Time) []ids.AgentID {
 	var agents []ids.AgentID
 	if !c.all {
 		agents = sorted.Keys(c.agents)
 	}
 	clear(c.agents)
-	c.all, c.last, c.delay = false, now, now.Sub(c.requestedAt)
+	c.all, c.lastRunAt, c.delay = false, now, now.Sub(c.requestedAt)
 	return agents
 }
 

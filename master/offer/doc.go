@@ -1,4 +1,4 @@
-// Package offer keeps the outstanding offers, and decides when the allocator makes new ones.
+// Package offer tracks the outstanding offers, and decides when the allocator makes new ones.
 //
 //	            Tracker.Add                    framework accepts or declines,
 //	(allocated) ───────────▶ outstanding ─────────────────────────────────────▶ (removed)
@@ -13,5 +13,6 @@
 //  1. An outstanding offer is in the List of one framework and in that of one Agent.
 //  2. Agent.Resources is the sum of its offers.
 //
-// The package is pure and belongs to one goroutine, that of mezzo/master/core.
+// The package is pure (no I/O, clock or locks). Only the goroutine that owns the master's core
+// (mezzo/master/core) may use it.
 package offer

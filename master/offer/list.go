@@ -27,10 +27,10 @@ func (l *List) add(o *Offer) {
 // Len returns the number of offers.
 func (l *List) Len() int { return len(l.offers) }
 
-// Get returns the offer with this id; nil if it is not outstanding.
+// Get returns the offer with this id, or nil if it is not outstanding.
 func (l *List) Get(id ids.OfferID) *Offer { return l.offers[id] }
 
-// All returns the offers, in no order.
+// All returns the offers, in no particular order.
 func (l *List) All() iter.Seq[*Offer] { return maps.Values(l.offers) }
 
 // Sorted returns the offers, the oldest first.
@@ -38,7 +38,7 @@ func (l *List) Sorted() []*Offer {
 	return slices.SortedFunc(l.All(), func(a, b *Offer) int { return cmp.Compare(a.number, b.number) })
 }
 
-// Oldest returns when the oldest offer was made; zero if there is none.
+// Oldest returns when the oldest offer was made, or zero if there is none.
 func (l *List) Oldest() time.Time {
 	var oldest time.Time
 	for o := range l.All() {
@@ -49,8 +49,9 @@ func (l *List) Oldest() time.Time {
 	return oldest
 }
 
-// NewestWith returns the newest offer that has some of r; nil if there is none. It ignores shared
-// resources, which can be in several offers.
+// NewestWith returns the newest offer that contains any part of r, or nil if there is none. The core
+// uses it to choose which offer to rescind when it needs r back. Shared resources are ignored,
+// because they can be in several offers at once.
 func (l *List) NewestWith(r resources.Resources) *Offer {
 	if r.IsEmpty() {
 		return nil
@@ -63,16 +64,17 @@ func (l *List) NewestWith(r resources.Resources) *Offer {
 	return nil
 }
 
-// Find returns the offers that one ACCEPT names. They must be outstanding, of one agent and for one role.
+// Find looks up the offers that an ACCEPT call names. There must be at least one, and they must be
+// distinct, outstanding, on the same agent and for the same role.
 //
 // Errors: errs.Invalid.
-func (l *List) Find(named []*v1.OfferID) ([]*Offer, error) {
-	if len(named) == 0 {
+func (l *List) Find(offerIDs []*v1.OfferID) ([]*Offer, error) {
+	if len(offerIDs) == 0 {
 		return nil, invalid("no offers are named")
 	}
 	var found []*Offer
 	seen := map[ids.OfferID]bool{}
-	for _, p := range named {
+	for _, p := range offerIDs {
 		id := ids.OfferID(p.GetValue())
 		o := l.Get(id)
 		switch {

@@ -14,7 +14,7 @@ import (
 
 // Offer presents free resources of one agent to one framework, for one of its roles. It does not change after Tracker.Add.
 type Offer struct {
-	ID        ids.OfferID         // no other offer has it
+	ID        ids.OfferID         // unique among all offers
 	Framework ids.FrameworkID     // the framework that gets the offer
 	Agent     ids.AgentID         // the agent that has the resources
 	Role      string              // the role in which the framework may use them
@@ -28,9 +28,9 @@ type Offer struct {
 	URL            *v1.URL            // URL of its HTTP API
 	Unavailability *v1.Unavailability // when its machine will be down; nil unless maintenance is scheduled
 
-	number uint64        // Offers are ordered by when they were made.
+	number uint64        // sequence number, in order of creation
 	expiry *timers.Timer // nil if offers don't expire
-	// framework and agent have the offer until it is removed.
+	// framework and agent are the lists that contain the offer until Tracker.Remove.
 	framework *List
 	agent     *Agent
 }
@@ -54,8 +54,9 @@ func (o *Offer) protoWith(list []*v1.Resource) *v1.Offer {
 	}
 }
 
-// encodedResources caches the resources of an agent's last offer as messages: when one
-// framework declines, the next one is usually offered the same.
+// encodedResources caches the protobuf form of the resources in an agent's last offer, because after
+// one framework declines, the next is usually offered the same resources. The first three fields are
+// the cache key, and list is the cached value.
 type encodedResources struct {
 	resources resources.Resources
 	multiRole bool
@@ -63,20 +64,21 @@ type encodedResources struct {
 	list      []*v1.Resource
 }
 
-// ProtoFor returns the offer as a framework understands it: frameworks without MULTI_ROLE must not
-// receive allocation_info, and format depends on RESERVATION_REFINEMENT.
+// ProtoFor is like Proto, but adapts the offer to a framework's capabilities. Frameworks without
+// MULTI_ROLE must not receive allocation_info, and format depends on RESERVATION_REFINEMENT. The
+// resources in the result are shared with other offers and must not be modified.
 func (o *Offer) ProtoFor(multiRole bool, format resources.Format) *v1.Offer {
-	last := &o.agent.last
-	if last.multiRole != multiRole || last.format != format || !last.resources.Equal(o.Resources) {
+	cache := &o.agent.encoded
+	if cache.multiRole != multiRole || cache.format != format || !cache.resources.Equal(o.Resources) {
 		res := o.Resources
 		if !multiRole {
 			res = res.Unallocated()
 		}
 		list, err := res.ProtoAs(format)
 		assert.That(err == nil, "offer %s has resources that its framework does not understand: %v", o.ID, err)
-		*last = encodedResources{o.Resources, multiRole, format, list}
+		*cache = encodedResources{o.Resources, multiRole, format, list}
 	}
-	p := o.protoWith(last.list)
+	p := o.protoWith(cache.list)
 	if !multiRole {
 		p.AllocationInfo = nil
 	}

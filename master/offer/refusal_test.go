@@ -9,6 +9,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
+// TestRefusalTime checks the conversion of refuse_seconds, including missing, invalid, huge and tiny
+// values.
 func TestRefusalTime(t *testing.T) {
 	if got := RefusalTime(nil); got != defaultRefusal {
 		t.Errorf("without filters: %v", got)

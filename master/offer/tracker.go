@@ -9,20 +9,22 @@ import (
 	"mezzo/resources"
 )
 
-// Tracker has all outstanding offers. Create one with NewTracker.
+// Tracker records all outstanding offers and runs their expiry timers. It also keeps the offer lists
+// of frameworks and agents up to date. Create one with NewTracker.
 type Tracker struct {
-	all  List
-	made uint64 // offers so far
+	all        List
+	lastNumber uint64 // Offer.number of the most recently added offer
 
-	timers  *timers.Queue
-	timeout time.Duration // time after which an offer expires; 0: never
-	expired func(*Offer)
+	timers   *timers.Queue
+	timeout  time.Duration // time after which an offer expires; 0: never
+	onExpiry func(*Offer)
 }
 
-// NewTracker returns a Tracker without offers. It calls expired for each offer that is still
-// outstanding after timeout; 0 means that offers don't expire.
-func NewTracker(queue *timers.Queue, timeout time.Duration, expired func(*Offer)) *Tracker {
-	return &Tracker{timers: queue, timeout: timeout, expired: expired}
+// NewTracker returns an empty Tracker. It calls onExpiry for each offer that is still outstanding
+// after timeout, and onExpiry is responsible for removing the offer. If timeout is 0, offers never
+// expire.
+func NewTracker(queue *timers.Queue, timeout time.Duration, onExpiry func(*Offer)) *Tracker {
+	return &Tracker{timers: queue, timeout: timeout, onExpiry: onExpiry}
 }
 
 // Agent contains the outstanding offers of one agent. Its zero value is empty. Only the Tracker changes it.
@@ -30,19 +32,19 @@ type Agent struct {
 	List
 	// Resources is the sum of the offers' resources.
 	Resources resources.Resources
-	last      encodedResources
+	encoded   encodedResources
 }
 
 // Add records o as outstanding from now on, and adds it to the offers of its framework (f) and of its agent (a).
 func (t *Tracker) Add(now time.Time, o *Offer, f *List, a *Agent) {
-	t.made++
-	o.Made, o.number, o.framework, o.agent = now, t.made, f, a
+	t.lastNumber++
+	o.Made, o.number, o.framework, o.agent = now, t.lastNumber, f, a
 	t.all.add(o)
 	f.add(o)
 	a.add(o)
 	a.Resources = a.Resources.Add(o.Resources)
 	if t.timeout > 0 {
-		o.expiry = t.timers.After(now, t.timeout, func() { t.expired(o) })
+		o.expiry = t.timers.After(now, t.timeout, func() { t.onExpiry(o) })
 	}
 }
 
@@ -59,13 +61,14 @@ func (t *Tracker) Remove(o *Offer) {
 // All returns all outstanding offers, the oldest first.
 func (t *Tracker) All() []*Offer { return t.all.Sorted() }
 
-// Check verifies the invariants of the package comment. It looks at everything, so it is for tests.
+// Check verifies the invariants listed in the package comment. It scans all offers, so it is meant
+// for tests only.
 func (t *Tracker) Check() error {
 	var problems []error
 	sums := map[*Agent]resources.Resources{}
 	for _, o := range t.All() {
 		if o.framework.offers[o.ID] != o || o.agent.offers[o.ID] != o {
-			problems = append(problems, fmt.Errorf("offer %s lacks a framework or an agent that has it", o.ID))
+			problems = append(problems, fmt.Errorf("offer %s is missing from the list of its framework or agent", o.ID))
 		}
 		sums[o.agent] = sums[o.agent].Add(o.Resources)
 	}

@@ -1,8 +1,5 @@
 package offer_test
 
-// Goal: an offer is known until it is removed or expires, and the sums are right. Method: random offers of
-// two agents to two frameworks, compared with a list.
-
 import (
 	"fmt"
 	"slices"
@@ -18,6 +15,9 @@ import (
 	"mezzo/resources"
 )
 
+// TestTracker checks that an offer stays outstanding until it is removed or expires, and that each
+// agent's list and sum of offered resources are correct. It adds and removes random offers for two
+// agents and two frameworks, and compares the Tracker with a plain slice.
 func TestTracker(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var (
@@ -49,19 +49,19 @@ func TestTracker(t *testing.T) {
 			want = append(want, o)
 		}
 		if got := tracker.All(); !slices.Equal(got, want) {
-			t.Fatalf("outstanding are %v, want %v", got, want)
+			t.Fatalf("outstanding offers = %v, want %v", got, want)
 		}
 		if err := tracker.Check(); err != nil {
 			t.Fatal(err)
 		}
 		for i := range agents {
-			on := slices.DeleteFunc(slices.Clone(want), func(o *offer.Offer) bool { return o.Agent != ids.AgentID(fmt.Sprint(i)) })
-			if got := agents[i].Sorted(); !slices.Equal(got, on) {
-				t.Fatalf("agent %d has %v, want %v", i, got, on)
+			wantOnAgent := slices.DeleteFunc(slices.Clone(want), func(o *offer.Offer) bool { return o.Agent != ids.AgentID(fmt.Sprint(i)) })
+			if got := agents[i].Sorted(); !slices.Equal(got, wantOnAgent) {
+				t.Fatalf("agent %d has %v, want %v", i, got, wantOnAgent)
 			}
 			cpus := resources.MustParse("cpus:1")
 			var newest *offer.Offer
-			for _, o := range on {
+			for _, o := range wantOnAgent {
 				if o.Resources.Contains(cpus) {
 					newest = o
 				}
@@ -73,16 +73,23 @@ func TestTracker(t *testing.T) {
 	})
 }
 
+// TestFind checks that Find rejects an empty list, duplicate and unknown IDs, and offers for
+// different roles or agents. It also checks Oldest.
 func TestFind(t *testing.T) {
 	var queue timers.Queue
 	var list offer.List
 	var agents [2]offer.Agent
 	tracker := offer.NewTracker(&queue, 0, nil)
-	for i, o := range []*offer.Offer{{ID: "1", Agent: "a", Role: "r"}, {ID: "2", Agent: "a", Role: "r"}, {ID: "3", Agent: "a", Role: "s"}, {ID: "4", Agent: "b", Role: "r"}} {
+	for i, o := range []*offer.Offer{
+		{ID: "1", Agent: "a", Role: "r"},
+		{ID: "2", Agent: "a", Role: "r"},
+		{ID: "3", Agent: "a", Role: "s"},
+		{ID: "4", Agent: "b", Role: "r"},
+	} {
 		tracker.Add(time.Unix(int64(i), 0), o, &list, &agents[i/3])
 	}
 	for _, row := range []struct {
-		ids string
+		ids string // each character is one offer ID
 		ok  bool
 	}{{"", false}, {"1", true}, {"12", true}, {"11", false}, {"13", false}, {"14", false}, {"15", false}} {
 		var named []*v1.OfferID
@@ -94,18 +101,19 @@ func TestFind(t *testing.T) {
 		}
 	}
 	if oldest := list.Oldest(); oldest != time.Unix(0, 0) {
-		t.Errorf("the oldest offer is of %v", oldest)
+		t.Errorf("Oldest() = %v, want the time of the first offer", oldest)
 	}
 }
 
-// TestCycle: events between two runs share the second one, which waits for a time that grows with the
-// number of agents.
+// TestCycle checks that requests are batched into one run, that the pause between runs grows with
+// the number of agents, and that requests for many agents turn into a run over all of them.
 func TestCycle(t *testing.T) {
 	c, now := offer.NewCycle(time.Second), time.Unix(0, 0)
 	c.Request(now, "b")
 	c.Request(now.Add(time.Millisecond), "a")
-	if agents := c.Start(now.Add(5 * time.Millisecond)); !slices.Equal(agents, []ids.AgentID{"a", "b"}) || c.IsRequested() || c.Delay() != 5*time.Millisecond {
-		t.Errorf("the first run has %v after %v", agents, c.Delay())
+	if agents := c.Start(now.Add(5 * time.Millisecond)); !slices.Equal(agents, []ids.AgentID{"a", "b"}) ||
+		c.IsRequested() || c.Delay() != 5*time.Millisecond {
+		t.Errorf("the first run covers %v after %v, want [a b] after 5ms and no pending request", agents, c.Delay())
 	}
 	for agents, want := range map[int]time.Duration{1: time.Millisecond, 10_000: 100 * time.Millisecond, 1_000_000: time.Second} {
 		if pause := c.Earliest(agents).Sub(now.Add(5 * time.Millisecond)); pause != want {
