@@ -11,14 +11,16 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Change is a new state of one task. The core derives from it what frameworks, watchers and the
-// allocator need to know.
+// Change describes a state transition of one task. Tracker methods return it, and the master's core
+// uses it to notify the framework, the allocator and watchers (subscribers to the operator API's
+// event stream).
 type Change struct {
 	Before, After *Task
-	// Status is the newest status of the task. If Send is set, it is the master's own decision: the
-	// framework gets it from the master, without acknowledgement.
+	// Status is the newest status of the task. It can be nil if the task did not change.
 	Status *v1.TaskStatus
-	Send   bool
+	// Send is true if the master generated Status itself and the core must send it to the framework.
+	// Such a status needs no acknowledgement.
+	Send bool
 }
 
 // Frees reports whether the task stopped using its resources.
@@ -30,14 +32,14 @@ func (c Change) IsNews() bool {
 	if c.Before.State != c.After.State {
 		return true
 	}
-	was, is := c.Before.Latest().GetUuid(), c.After.Latest().GetUuid()
-	if is == nil {
+	oldUUID, newUUID := c.Before.Latest().GetUuid(), c.After.Latest().GetUuid()
+	if newUUID == nil {
 		return !IsTerminal(c.Before.State)
 	}
-	return !bytes.Equal(was, is)
+	return !bytes.Equal(oldUUID, newUUID)
 }
 
-// Outcome is what the master decides about a task, and why.
+// Outcome is the state, reason and message of a task status that the master generates.
 type Outcome struct {
 	State   v1.TaskState
 	Reason  v1.TaskStatus_Reason
@@ -49,7 +51,7 @@ type Outcome struct {
 // terminal, without waiting for the framework.
 func (t *Tracker) Update(task *Task, status, newest *v1.TaskStatus) Change {
 	a := t.agents[task.Agent]
-	if IsTerminal(status.GetState()) { // whatever the agent says, nothing follows
+	if IsTerminal(status.GetState()) { // No status can follow a terminal one, whatever the agent reports.
 		newest = status
 	}
 	c := Change{Before: task, After: task.withStatus(status, newest.GetState()), Status: newest}
@@ -62,16 +64,16 @@ func (t *Tracker) Update(task *Task, status, newest *v1.TaskStatus) Change {
 }
 
 // End ends a task by the master's decision, and completes it at once: the framework need not acknowledge the status.
-func (t *Tracker) End(now time.Time, task *Task, end Outcome) Change {
-	status := t.frameworks[task.Framework].statusOf(now, task, end)
+func (t *Tracker) End(now time.Time, task *Task, outcome Outcome) Change {
+	status := t.frameworks[task.Framework].statusOf(now, task, outcome)
 	c := t.Update(task, status, status)
 	c.Send = true
 	t.Complete(c.After)
 	return c
 }
 
-// EndMissing ends a task that its agent does not know: the order to run it got lost, or the agent
-// lost its state.
+// EndMissing ends a task that its agent did not report when it reregistered. Either the launch
+// message was lost, or the agent lost its state.
 func (t *Tracker) EndMissing(now time.Time, task *Task) Change {
 	if !task.Live() {
 		t.Complete(task)
@@ -128,7 +130,8 @@ func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.Task
 	return changes
 }
 
-// killAll completes all tasks of a framework that is removed.
+// killAll completes all tasks of a framework that is being removed. Live and unreachable tasks get a
+// TASK_KILLED status first.
 func (t *Tracker) killAll(now time.Time, f *Framework) (changes []Change) {
 	killed := Outcome{v1.TaskState_TASK_KILLED, v1.TaskStatus_REASON_FRAMEWORK_REMOVED, "framework " + string(f.id) + " removed"}
 	for _, task := range f.tasks.Values() {

@@ -9,7 +9,8 @@ import (
 	"mezzo/resources"
 )
 
-// Check verifies the invariants of the package comment. It looks at everything, so it is for tests.
+// Check verifies the invariants listed in the package comment by recomputing all counters and sums.
+// It scans every task, so it is meant for tests only.
 func (t *Tracker) Check() error {
 	var problems []error
 	tasks, loads := 0, map[ids.FrameworkID]load{}
@@ -30,10 +31,12 @@ func (t *Tracker) Check() error {
 	return errors.Join(problems...)
 }
 
-// checkAgent checks an agent, and adds what it has to the loads of frameworks.
+// checkAgent verifies that the tasks and executors of a belong to known frameworks and add up to
+// a.Used and a.loads. It adds them to loads, which accumulates each framework's load over all
+// agents.
 func (t *Tracker) checkAgent(a *Agent, loads map[ids.FrameworkID]load) error {
 	var used resources.Resources
-	here := map[ids.FrameworkID]load{}
+	agentLoads := map[ids.FrameworkID]load{}
 	for key, task := range a.tasks {
 		if f := t.frameworks[key.framework]; f == nil || f.Task(key.task) != task || task.Agent != a.id {
 			return fmt.Errorf("task %s of agent %s is unknown to its framework", key.task, a.id)
@@ -41,22 +44,22 @@ func (t *Tracker) checkAgent(a *Agent, loads map[ids.FrameworkID]load) error {
 		if task.Live() {
 			used = used.Add(task.Resources)
 		}
-		here[key.framework] = here[key.framework].add(load{1, task.Bytes})
+		agentLoads[key.framework] = agentLoads[key.framework].add(load{1, task.Bytes})
 	}
 	for key, x := range a.executors {
 		if t.frameworks[key.framework] == nil || x.Agent != a.id {
 			return fmt.Errorf("executor %s of agent %s has no framework", key.executor, a.id)
 		}
 		used = used.Add(x.Resources)
-		here[key.framework] = here[key.framework].add(load{1, x.Bytes})
+		agentLoads[key.framework] = agentLoads[key.framework].add(load{1, x.Bytes})
 	}
 	if !used.Equal(a.Used) {
 		return fmt.Errorf("agent %s counts %v as used, but its tasks and executors use %v", a.id, a.Used, used)
 	}
-	if len(here) != len(a.loads) {
-		return fmt.Errorf("%d frameworks have a load on agent %s, but %d are counted", len(here), a.id, len(a.loads))
+	if len(agentLoads) != len(a.loads) {
+		return fmt.Errorf("%d frameworks have a load on agent %s, but %d are counted", len(agentLoads), a.id, len(a.loads))
 	}
-	for f, l := range here {
+	for f, l := range agentLoads {
 		if a.loads[f] != l {
 			return fmt.Errorf("framework %s has the load %v on agent %s, but %v is counted", f, l, a.id, a.loads[f])
 		}
@@ -65,6 +68,8 @@ func (t *Tracker) checkAgent(a *Agent, loads map[ids.FrameworkID]load) error {
 	return nil
 }
 
+// checkFramework verifies that the agents know f's tasks, and that f's completed and unreachable
+// tasks are counted correctly and within their limits.
 func (t *Tracker) checkFramework(f *Framework) error {
 	for id, task := range f.tasks.Scan {
 		if a := t.agents[task.Agent]; a == nil || a.Task(f.id, id) != task {

@@ -8,17 +8,19 @@
 //	          └───────────┴──────────┴──────────┴────────▲
 //	                  Lose: unreachable, until Add, EndUnreachable or RemoveFramework
 //
-// The agent reports the states. The newest one (Task.State) decides whether the task still uses its
-// resources. The framework gets the states one after the other, each after it acknowledged the one
-// before: Task.UpdateState is the last that it got.
+// The agent reports the states. The newest state (Task.State) decides whether the task is live, that
+// is, whether it still uses its resources. The framework can lag behind, because it receives each
+// status update only after it has acknowledged the previous one. Task.UpdateState is the last state
+// that was sent to it.
 //
 // # Invariants, verified by Check
 //
 //  1. A task on a registered agent is known to that agent and to its framework, and only to these.
 //     The framework has no unreachable task with the same id.
-//  2. Agent.Used is the sum of what live tasks and executors use.
-//  3. Loads are the sums over all tasks and executors; see load.
-//  4. Tasks that are over are bounded in number for each framework, and in bytes for all together.
+//  2. Agent.Used is the sum of the resources of the agent's live tasks and executors.
+//  3. Each load counter equals the number and size of the tasks and executors that it covers.
+//  4. Completed and unreachable tasks are limited in number per framework, and in total size.
 //
-// Tasks and executors are never changed, but replaced: others may share them.
+// Task and Executor values are immutable once added, so snapshots can share them. An update replaces
+// the value with a modified copy.
 package workload

@@ -16,8 +16,8 @@ import (
 	"mezzo/resources"
 )
 
-// Executor is a running executor: a program of the framework, or the one that runs its task
-// groups. It is never changed. It uses its resources until its agent reports that it exited.
+// Executor is a running executor: either a framework's custom executor, or the default executor that
+// runs task groups. It is immutable, and uses its resources until its agent reports that it exited.
 type Executor struct {
 	ID        ids.ExecutorID
 	Framework ids.FrameworkID
@@ -25,7 +25,7 @@ type Executor struct {
 	Info      *v1.ExecutorInfo // its framework_id is set
 	Bytes     int              // size of Info
 	Resources resources.Resources
-	Usage     *usage.ContainerUsage // the last single sample, with its tasks; nil if there is none. See Usages.
+	Usage     *usage.ContainerUsage // from the last partial usage report, including its tasks; may be nil. See Usages.
 }
 
 // executorKey identifies an executor on its agent.
@@ -36,11 +36,11 @@ type executorKey struct {
 
 func (x *Executor) key() executorKey { return executorKey{x.Framework, x.ID} }
 
-// NewExecutor returns the executor that info describes. role is that of the offers it uses; it
-// is empty for an executor that an agent reports.
+// NewExecutor validates info and returns the executor that it describes. role is the role of the
+// offers that the executor is launched with, or empty for an executor that an agent reports.
 //
 // Source: Mesos, master/validation.cpp, namespace executor.
-func NewExecutor(f ids.FrameworkID, on ids.AgentID, role string, info *v1.ExecutorInfo) (*Executor, error) {
+func NewExecutor(f ids.FrameworkID, agentID ids.AgentID, role string, info *v1.ExecutorInfo) (*Executor, error) {
 	id := ids.ExecutorID(info.GetExecutorId().GetValue())
 	if info.FrameworkId != nil && info.GetFrameworkId().GetValue() != string(f) {
 		return nil, invalid("executor %q is of framework %q, not %q", id, info.GetFrameworkId().GetValue(), f)
@@ -51,14 +51,14 @@ func NewExecutor(f ids.FrameworkID, on ids.AgentID, role string, info *v1.Execut
 	}
 	info = proto.CloneOf(info)
 	info.FrameworkId, info.Resources = f.Proto(), res.Proto()
-	return &Executor{ID: id, Framework: f, Agent: on, Info: info, Bytes: proto.Size(info), Resources: res}, nil
+	return &Executor{ID: id, Framework: f, Agent: agentID, Info: info, Bytes: proto.Size(info), Resources: res}, nil
 }
 
 func invalid(format string, args ...any) error {
 	return fmt.Errorf(format+": %w", append(args, errs.Invalid)...)
 }
 
-// Executor returns one executor; nil if it does not run on the agent.
+// Executor returns one executor, or nil if it does not run on the agent.
 func (a *Agent) Executor(f ids.FrameworkID, id ids.ExecutorID) *Executor {
 	return a.executors[executorKey{f, id}]
 }

@@ -9,20 +9,21 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// load is the number of tasks and executors of one framework, and the bytes of their
-// descriptions. A task counts until its framework has acknowledged its end.
+// load is the number of a framework's tasks and executors, and the total size of their descriptions.
+// It is tracked per agent and for the whole cluster so that CheckLoad can enforce limits. A task
+// counts until its framework has acknowledged the terminal update.
 type load struct{ count, bytes int }
 
 func (l load) add(o load) load { return load{l.count + o.count, l.bytes + o.bytes} }
 
-// addLoad adds to the load of framework f on agent a; negative numbers remove some of it.
-func (t *Tracker) addLoad(a *Agent, f *Framework, more load) {
-	if on := a.loads[f.id].add(more); on.count == 0 {
+// addLoad adds delta, which may be negative, to f's load on agent a and to its cluster-wide load.
+func (t *Tracker) addLoad(a *Agent, f *Framework, delta load) {
+	if sum := a.loads[f.id].add(delta); sum.count == 0 {
 		delete(a.loads, f.id)
 	} else {
-		a.loads[f.id] = on
+		a.loads[f.id] = sum
 	}
-	f.load = f.load.add(more)
+	f.load = f.load.add(delta)
 }
 
 // CheckLoad returns an error if launching tasks on agent a would take framework f over a limit. x is the new
@@ -31,14 +32,14 @@ func (t *Tracker) addLoad(a *Agent, f *Framework, more load) {
 //
 // Errors: errs.Exhausted.
 func CheckLoad(f *Framework, a *Agent, x *Executor, tasks ...*v1.TaskInfo) error {
-	more := load{count: len(tasks)}
+	delta := load{count: len(tasks)}
 	for _, t := range tasks {
-		more.bytes += proto.Size(t)
+		delta.bytes += proto.Size(t)
 	}
 	if x != nil {
-		more = more.add(load{1, x.Bytes})
+		delta = delta.add(load{1, x.Bytes})
 	}
-	onAgent, inCluster := a.loads[f.id].add(more), f.load.add(more)
+	onAgent, inCluster := a.loads[f.id].add(delta), f.load.add(delta)
 	err := bounds.OnAgent.CheckSum(onAgent.count, onAgent.bytes)
 	if err == nil {
 		err = bounds.InCluster.CheckSum(inCluster.count, inCluster.bytes)

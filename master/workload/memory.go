@@ -11,9 +11,10 @@ import (
 	"mezzo/internal/recent"
 )
 
-// memory bounds the completed and the unreachable tasks of all frameworks, in three ways: each
-// framework has a limited number of tasks, each task is shortened to maxRemembered, and all together
-// have a limited size. When that is exceeded, the framework with most bytes loses its oldest task.
+// memory limits the memory that the master spends on remembered tasks, which are the completed and
+// the unreachable ones. There are three limits: the number of such tasks per framework, the size of
+// each task (maxRememberedBytes), and the total size over all frameworks. When the total is
+// exceeded, the framework that uses the most bytes loses its oldest task.
 type memory struct {
 	maxCompleted int // Config.MaxCompleted
 	bytes        *recent.Memory[*Framework]
@@ -24,19 +25,20 @@ func newMemory(cfg Config) memory {
 }
 
 const (
-	// DefaultMaxMemory is Config.MaxMemory unless it is set.
+	// DefaultMaxMemory is the default of Config.MaxMemory.
 	DefaultMaxMemory = 128 * bounds.MiB
-	// maxRemembered limits the size of the description of a completed or unreachable task.
-	maxRemembered = 64 * bounds.KiB
+	// maxRememberedBytes limits the size of the description of a completed or unreachable task.
+	maxRememberedBytes = 64 * bounds.KiB
 	// taskOverhead estimates how much memory a Task uses, not counting its protobuf messages.
 	taskOverhead = bounds.KiB
 )
 
-// shorten returns a copy of t whose description is cut to maxRemembered. It sets Bytes to the size of the copy.
+// shorten returns a copy of t whose description is truncated to maxRememberedBytes. The copy's Bytes
+// field is an estimate of its size in memory.
 func (t *Task) shorten() *Task {
 	u := *t
 	whole := t.Proto()
-	if short := bounds.ShortTask(whole, maxRemembered); short != whole {
+	if short := bounds.ShortTask(whole, maxRememberedBytes); short != whole {
 		u.Statuses = short.Statuses
 		short.State, short.Statuses = nil, nil
 		u.Info = short
@@ -78,7 +80,7 @@ func (m *memory) addCompleted(f *Framework, t *Task) {
 	if len(f.completed) > m.maxCompleted {
 		m.removeOldestCompleted(f)
 	}
-	m.fit()
+	m.evict()
 }
 
 // addUnreachable adds an unreachable task of f.
@@ -89,7 +91,7 @@ func (m *memory) addUnreachable(f *Framework, t *Task) {
 	if evicted := f.unreachable.Put(t.ID, t); evicted != nil {
 		m.bytes.Add(f.remembered, -evicted.Value.Bytes)
 	}
-	m.fit()
+	m.evict()
 }
 
 // removeUnreachable removes a task from the unreachable ones of f, if it is there.
@@ -110,9 +112,9 @@ func (m *memory) removeOldestCompleted(f *Framework) {
 // forget stops counting the remembered tasks of f against the memory limit.
 func (m *memory) forget(f *Framework) { m.bytes.Add(f.remembered, -f.remembered.Bytes()) }
 
-// fit removes remembered tasks until the rest fit the memory limit. It takes them from the framework that uses the
+// evict removes remembered tasks until the rest fit the memory limit. It takes them from the framework that uses the
 // most memory, completed tasks before unreachable ones.
-func (m *memory) fit() {
+func (m *memory) evict() {
 	for largest := m.bytes.Over(); largest != nil; largest = m.bytes.Over() {
 		if f := largest.Of; len(f.completed) > 0 {
 			m.removeOldestCompleted(f)

@@ -23,20 +23,21 @@ func (f *Framework) Reconcile(now time.Time, tasks []*scheduler.Call_Reconcile_T
 	var statuses []*v1.TaskStatus
 	if len(tasks) == 0 {
 		for _, t := range f.tasks.Values() {
-			statuses = append(statuses, f.reconciled(now, t))
+			statuses = append(statuses, f.reconcileKnown(now, t))
 		}
 		return statuses
 	}
-	ended := f.endedUnattended()
+	ended := f.completedIfDetached()
 	for _, t := range tasks {
-		if s := f.reconcile(now, ids.TaskID(t.GetTaskId().GetValue()), ids.AgentID(t.GetAgentId().GetValue()), ended, find); s != nil {
+		if s := f.reconcileOne(now, ids.TaskID(t.GetTaskId().GetValue()), ids.AgentID(t.GetAgentId().GetValue()), ended, find); s != nil {
 			statuses = append(statuses, s)
 		}
 	}
 	return statuses
 }
 
-func (f *Framework) reconciled(now time.Time, t *Task) *v1.TaskStatus {
+// reconcileKnown returns the reconciliation status of a task on a registered agent.
+func (f *Framework) reconcileKnown(now time.Time, t *Task) *v1.TaskStatus {
 	return f.StateOf(now, t, v1.TaskStatus_REASON_RECONCILIATION, "reconciliation: latest task state")
 }
 
@@ -49,23 +50,26 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 	return s
 }
 
-// reconcile returns the state of one task; nil if an agent may still report it. on is the task's agent
-// if the framework names it. ended is what f.endedUnattended returns.
+// reconcileOne returns the reconciliation status of one task, or nil if an agent may still report
+// the task. agentID is empty if the framework named no agent. ended is the result of
+// f.completedIfDetached.
 //
 // Source: the cases are those of Mesos, master.cpp, reconcile.
-func (f *Framework) reconcile(now time.Time, id ids.TaskID, on ids.AgentID, ended map[ids.TaskID]*Task, find FindAgent) *v1.TaskStatus {
+func (f *Framework) reconcileOne(
+	now time.Time, id ids.TaskID, agentID ids.AgentID, ended map[ids.TaskID]*Task, find FindAgent,
+) *v1.TaskStatus {
 	if t := f.Task(id); t != nil {
-		return f.reconciled(now, t)
+		return f.reconcileKnown(now, t)
 	}
 	if t := ended[id]; t != nil {
 		s := proto.CloneOf(t.Latest())
 		s.Uuid = nil // the master acknowledged it
 		return s
 	}
-	if t, ok := f.unreachable.Get(id); ok && on == "" {
-		on = t.Agent
+	if t, ok := f.unreachable.Get(id); ok && agentID == "" {
+		agentID = t.Agent
 	}
-	a, mayReport := find(on)
+	a, mayReport := find(agentID)
 	o := Outcome{Reason: v1.TaskStatus_REASON_RECONCILIATION}
 	switch {
 	case a.State == roster.Registered:
@@ -79,22 +83,22 @@ func (f *Framework) reconcile(now time.Time, id ids.TaskID, on ids.AgentID, ende
 	default:
 		o.State, o.Message = v1.TaskState_TASK_UNKNOWN, "reconciliation: task is unknown"
 	}
-	s := f.NewStatus(now, id, on, o)
+	s := f.NewStatus(now, id, agentID, o)
 	if a.State == roster.Unreachable {
 		s.UnreachableTime = &v1.TimeInfo{Nanoseconds: proto.Int64(a.Since.UnixNano())}
 	}
 	return s
 }
 
-// endedUnattended returns the completed tasks of a detached framework, or nil if the framework is not detached.
+// completedIfDetached returns the completed tasks of a detached framework, or nil if the framework is not detached.
 // The master may have acknowledged their terminal updates itself, so a scheduler that reconnects needs
 // reconciliation to learn how they ended.
-func (f *Framework) endedUnattended() map[ids.TaskID]*Task {
+func (f *Framework) completedIfDetached() map[ids.TaskID]*Task {
 	if !f.detached {
 		return nil
 	}
 	ended := make(map[ids.TaskID]*Task, len(f.completed))
-	for _, t := range f.completed { // the newest of an id counts
+	for _, t := range f.completed { // If an ID was reused, the newest task wins.
 		if t.Latest() != nil {
 			ended[t.ID] = t
 		}

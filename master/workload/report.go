@@ -59,7 +59,8 @@ func ParseReport(h *link.Hello, isDescribed func(ids.FrameworkID) bool) (*Report
 	return r, nil
 }
 
-// parseTask returns a task that an agent reports.
+// parseTask validates and converts a task that an agent reports. Tracker.News sets its Agent field
+// later.
 func parseTask(info *v1.Task) (*Task, error) {
 	if err := ids.Validate("task", info.GetTaskId().GetValue()); err != nil {
 		return nil, err
@@ -99,9 +100,9 @@ func (r *Report) HasExecutor(x *Executor) bool { return r.executors[x.key()] != 
 type News struct {
 	Tasks     []*Task
 	Executors []*Executor
-	// Elsewhere are tasks that the master knows to run on another agent.
+	// Elsewhere are reported tasks that, according to the master, run on another agent.
 	Elsewhere []*Task
-	// Completed are the frameworks that are over, and still have tasks or executors on the agent.
+	// Completed are the frameworks that were removed but still have tasks or executors on the agent.
 	Completed []ids.FrameworkID
 }
 
@@ -121,7 +122,7 @@ func (t *Tracker) News(id ids.AgentID, r *Report, isCompleted func(ids.Framework
 	}
 	for _, task := range r.tasks {
 		switch f := t.frameworks[task.Framework]; {
-		case a != nil && a.tasks[task.key()] != nil:
+		case a != nil && a.tasks[task.key()] != nil: // already known
 		case isCompleted(task.Framework):
 			completed[task.Framework] = true
 		case f != nil && f.Task(task.ID) != nil:
@@ -141,6 +142,8 @@ func (t *Tracker) News(id ids.AgentID, r *Report, isCompleted func(ids.Framework
 func (a *Agent) UsedBy(news News) (map[ids.FrameworkID]resources.Resources, error) {
 	var all resources.Resources
 	used := map[ids.FrameworkID]resources.Resources{}
+	// use adds r to the totals, and returns false if r overlaps resources that were added before.
+	// Ranges and sets are added as a union, so after an overlap (all + r) - all is smaller than r.
 	use := func(f ids.FrameworkID, r resources.Resources) bool {
 		sum := all.Add(r)
 		part, ok := sum.Sub(all)

@@ -10,9 +10,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// NewStatus returns a task status whose source is the master. Such a status needs no acknowledgement. on is the
-// task's agent, or empty if that is unknown.
-func (f *Framework) NewStatus(now time.Time, id ids.TaskID, on ids.AgentID, o Outcome) *v1.TaskStatus {
+// NewStatus returns a task status whose source is the master. Such a status needs no
+// acknowledgement. agentID is empty if the task's agent is unknown.
+func (f *Framework) NewStatus(now time.Time, id ids.TaskID, agentID ids.AgentID, o Outcome) *v1.TaskStatus {
 	s := &v1.TaskStatus{
 		TaskId:    id.Proto(),
 		State:     f.stateFor(o.State).Enum(),
@@ -21,8 +21,8 @@ func (f *Framework) NewStatus(now time.Time, id ids.TaskID, on ids.AgentID, o Ou
 		Message:   proto.String(o.Message),
 		Timestamp: proto.Float64(unixSeconds(now)),
 	}
-	if on != "" {
-		s.AgentId = on.Proto()
+	if agentID != "" {
+		s.AgentId = agentID.Proto()
 	}
 	return s
 }
@@ -37,8 +37,8 @@ func (f *Framework) statusOf(now time.Time, t *Task, o Outcome) *v1.TaskStatus {
 // unixSeconds converts a time to seconds since 1970.
 func unixSeconds(t time.Time) float64 { return float64(t.UnixNano()) / 1e9 }
 
-// stateFor returns the state that the framework understands: frameworks without PARTITION_AWARE know
-// only TASK_LOST for tasks that are gone or out of reach.
+// stateFor translates state for the framework. Frameworks without PARTITION_AWARE get TASK_LOST
+// instead of the more specific states.
 func (f *Framework) stateFor(state v1.TaskState) v1.TaskState {
 	switch state {
 	case v1.TaskState_TASK_DROPPED, v1.TaskState_TASK_UNREACHABLE, v1.TaskState_TASK_GONE,
@@ -52,11 +52,11 @@ func (f *Framework) stateFor(state v1.TaskState) v1.TaskState {
 
 // ReasonFor returns the reason to report with state. For TASK_GONE_BY_OPERATOR that is
 // REASON_AGENT_REMOVED_BY_OPERATOR, or REASON_AGENT_REMOVED if the framework lacks PARTITION_AWARE. For any other
-// state it is the last argument.
-func (f *Framework) ReasonFor(state v1.TaskState, otherwise v1.TaskStatus_Reason) v1.TaskStatus_Reason {
+// state it is fallback.
+func (f *Framework) ReasonFor(state v1.TaskState, fallback v1.TaskStatus_Reason) v1.TaskStatus_Reason {
 	switch {
 	case state != v1.TaskState_TASK_GONE_BY_OPERATOR:
-		return otherwise
+		return fallback
 	case f.partitionAware:
 		return v1.TaskStatus_REASON_AGENT_REMOVED_BY_OPERATOR
 	default:
@@ -81,9 +81,10 @@ func (t *Tracker) Forward(now time.Time, f *Framework, a *Agent, status *v1.Task
 	return out
 }
 
-// Acknowledge applies a framework's acknowledgement of a status update, and completes the task if the update was
-// terminal. It returns false if no update of the task was sent. For an unknown task it returns true, because the
-// agent may still be waiting for the acknowledgement.
+// Acknowledge applies a framework's acknowledgement of a status update, and completes the task if
+// the update was terminal. It reports whether the acknowledgement should be forwarded to the agent,
+// which is the case unless the task is known and no update of it was sent. An agent may still be
+// waiting for the acknowledgement of a task that the master no longer knows.
 func (t *Tracker) Acknowledge(a *Agent, f ids.FrameworkID, id ids.TaskID, uuid []byte) bool {
 	task := a.Task(f, id)
 	switch {

@@ -10,28 +10,30 @@ import (
 	"mezzo/resources"
 )
 
-// Task is a task as the master knows it. It is never changed: an update makes a new Task.
+// Task is the master's record of a task. It is immutable once added to a Tracker, which replaces it
+// with a modified copy on every update.
 type Task struct {
 	ID        ids.TaskID
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
-	Info      *v1.Task // what never changes; without state and statuses
+	Info      *v1.Task // the fixed description; for the state and statuses, use the fields below
 	Bytes     int      // size of its description, as far as the master knows it
 	Resources resources.Resources
 
 	// State is the newest state that the agent reported. It decides whether the task still
 	// uses its resources.
 	State v1.TaskState
-	// UpdateState and UpdateUUID are those of the last status update that was sent to the
-	// framework and needs its acknowledgement. It can be older than State: the agent sends
-	// the next update after the acknowledgement. UpdateUUID is nil if none was sent.
+	// UpdateState and UpdateUUID identify the last status update that was forwarded to the framework
+	// for acknowledgement. UpdateState can lag behind State, because the agent sends an update only
+	// after the previous one is acknowledged. UpdateUUID is nil if no update was forwarded.
 	UpdateState v1.TaskState
 	UpdateUUID  []byte
 
-	// Statuses has one status for each run of equal states, the oldest first, without data.
+	// Statuses is the task's recent status history, oldest first, with the data fields removed. Of
+	// consecutive statuses with the same state, only the last is kept.
 	Statuses []*v1.TaskStatus
-	// Usage is the last single sample, or the last one of all after the task ended. Newer
-	// samples may be with the agent: see Usages.
+	// Usage is the sample from the last partial usage report or, once the task has ended, its final
+	// sample. Agent.Sampled may contain a newer sample, so read usage through Usages.
 	Usage *usage.ContainerUsage
 }
 
@@ -105,7 +107,7 @@ func (t *Task) Role() string {
 	return ""
 }
 
-// Latest returns the newest status; nil if there is none.
+// Latest returns the newest status, or nil if there is none.
 func (t *Task) Latest() *v1.TaskStatus {
 	if len(t.Statuses) == 0 {
 		return nil
@@ -113,7 +115,7 @@ func (t *Task) Latest() *v1.TaskStatus {
 	return t.Statuses[len(t.Statuses)-1]
 }
 
-// sentState returns the newest state that the framework may know: reconciliation must not
+// sentState returns the newest state that the framework may know. Reconciliation must not
 // report a state before its status update.
 func (t *Task) sentState() v1.TaskState {
 	if t.UpdateUUID != nil {

@@ -17,14 +17,16 @@ import (
 	"mezzo/resources"
 )
 
-// Config limits the tasks that are remembered after they are over.
+// Config limits how many completed and unreachable tasks a Tracker remembers.
 type Config struct {
 	MaxCompleted   int // number of completed tasks for each framework
 	MaxUnreachable int // number of unreachable tasks for each framework
 	MaxMemory      int // bytes, for all frameworks; 0: DefaultMaxMemory
 }
 
-// Tracker knows the tasks and executors of all frameworks and agents. Create one with New.
+// Tracker records the tasks and executors of the whole cluster for the master's core. Each task is
+// indexed twice, in its Framework and in its Agent, and the Tracker keeps the two consistent. Create
+// one with New.
 type Tracker struct {
 	// frameworks has every framework that was added and not removed.
 	frameworks map[ids.FrameworkID]*Framework
@@ -52,12 +54,14 @@ func (t *Tracker) Len() int { return t.tasks }
 // Framework contains the current and the remembered tasks of one framework. Only its Tracker changes it.
 type Framework struct {
 	id ids.FrameworkID
-	// These follow from its description.
-	partitionAware bool // It knows the states of tasks that are out of reach.
+	// Describe derives these two fields from the FrameworkInfo.
+	partitionAware bool // The framework has the PARTITION_AWARE capability.
 	detached       bool // See IsDetached.
 
-	// tasks are on registered agents. agents are those on which it ever had tasks or executors.
-	tasks  btree.Map[ids.TaskID, *Task]
+	// tasks contains the framework's tasks on registered agents. It is a copy-on-write B-tree, so
+	// that Copy takes constant time.
+	tasks btree.Map[ids.TaskID, *Task]
+	// agents is the set of agents on which the framework has ever had tasks or executors.
 	agents map[ids.AgentID]bool
 	// load counts the tasks and executors on all agents, as Agent.loads does on one.
 	load load
@@ -66,7 +70,7 @@ type Framework struct {
 	completed []*Task
 	// unreachable tasks may return with their agent.
 	unreachable *recent.Map[ids.TaskID, *Task]
-	// remembered is the sum of Task.Bytes of both.
+	// remembered is the sum of Task.Bytes over the completed and unreachable tasks.
 	remembered *recent.Owner[*Framework]
 }
 
@@ -83,7 +87,7 @@ func (t *Tracker) AddFramework(info *v1.FrameworkInfo) *Framework {
 	return f
 }
 
-// Describe notes a framework's new description.
+// Describe updates f from a new FrameworkInfo.
 func (f *Framework) Describe(info *v1.FrameworkInfo) {
 	f.detached = labels.IsDetached(info.GetLabels())
 	f.partitionAware = slices.ContainsFunc(info.GetCapabilities(), func(c *v1.FrameworkInfo_Capability) bool {
@@ -99,14 +103,15 @@ func (t *Tracker) RemoveFramework(now time.Time, f *Framework) []Change {
 	return changes
 }
 
-// Forget forgets the completed tasks of a removed framework.
+// Forget stops counting the completed tasks of a removed framework against Config.MaxMemory. The
+// caller must discard f afterwards.
 func (t *Tracker) Forget(f *Framework) { t.memory.forget(f) }
 
 // IsDetached reports whether the framework leaves its tasks running when it disconnects, like `mezzo run
 // --detach`. Such a framework is not expected to return and acknowledge status updates.
 func (f *Framework) IsDetached() bool { return f.detached }
 
-// Task returns the task with this id on a registered agent; nil if there is none.
+// Task returns the task with this id on a registered agent, or nil if there is none.
 func (f *Framework) Task(id ids.TaskID) *Task {
 	t, _ := f.tasks.Get(id)
 	return t
@@ -130,18 +135,19 @@ func (f *Framework) Agents() []ids.AgentID { return sorted.Keys(f.agents) }
 
 // Agent contains the tasks and executors of one registered agent. Only its Tracker changes it.
 type Agent struct {
-	// Used is what live tasks and executors use.
+	// Used is the sum of the resources of live tasks and executors.
 	Used resources.Resources
-	// Sampled has the last samples of all that ran, in no order; see Usages.
+	// Sampled contains the samples of the last full usage report, unordered; see Usages.
 	Sampled Samples
 
 	id ids.AgentID
-	// tasks are those that have not ended, or whose end is not acknowledged.
+	// tasks contains each task until its terminal update is acknowledged.
 	tasks     map[taskKey]*Task
 	executors map[executorKey]*Executor
-	// loads counts the tasks and executors of each framework that has some here.
+	// loads counts the tasks and executors of each framework on this agent; it has no zero entries.
 	loads map[ids.FrameworkID]load
-	// kills has the tasks that were asked to end, with the policy of the last request.
+	// kills maps each task with a kill request to the policy of the last request, so that the core
+	// can repeat the request when the agent reregisters.
 	kills map[taskKey]*v1.KillPolicy
 }
 
@@ -160,7 +166,7 @@ func (t *Tracker) AddAgent(id ids.AgentID, a *Agent) {
 // RemoveAgent removes an agent. Its tasks and executors must have been removed first.
 func (t *Tracker) RemoveAgent(a *Agent) { delete(t.agents, a.id) }
 
-// Task returns one task; nil if the agent does not have it.
+// Task returns one task, or nil if the agent does not have it.
 func (a *Agent) Task(f ids.FrameworkID, id ids.TaskID) *Task { return a.tasks[taskKey{f, id}] }
 
 // Tasks returns the agent's tasks, sorted by framework and id.
@@ -169,7 +175,7 @@ func (a *Agent) Tasks() []*Task { return slices.SortedFunc(maps.Values(a.tasks),
 // HasTasks reports whether the agent has tasks that have not ended, or whose end is not acknowledged.
 func (a *Agent) HasTasks() bool { return len(a.tasks) > 0 }
 
-// UserOf describes a live task or an executor that uses a volume; "" if there is none.
+// UserOf describes a live task or an executor that uses a volume, or "" if there is none.
 func (a *Agent) UserOf(volume resources.Resource) string {
 	for _, t := range a.Tasks() {
 		if t.Live() && t.Resources.HasVolume(volume) {
@@ -198,7 +204,7 @@ func (a *Agent) CountLive() map[ids.FrameworkID]int {
 // Kill records a request to kill t. A nil policy means that the task's own kill policy applies.
 func (a *Agent) Kill(t *Task, policy *v1.KillPolicy) { a.kills[t.key()] = policy }
 
-// Killed reports whether a task was asked to end, and with which policy.
+// Killed reports whether Kill was called for t, and returns the policy of the last call.
 func (a *Agent) Killed(t *Task) (policy *v1.KillPolicy, killed bool) {
 	policy, killed = a.kills[t.key()]
 	return policy, killed

@@ -39,7 +39,7 @@ func taskOf(s *usage.ContainerUsage) taskKey {
 	return taskKey{ids.FrameworkID(s.GetFrameworkId().GetValue()), ids.TaskID(s.GetTaskId().GetValue())}
 }
 
-// lastUsage returns the newest sample of a task that ends.
+// lastUsage returns the newest sample of t. Update stores it in the task when the task ends.
 func (a *Agent) lastUsage(t *Task) *usage.ContainerUsage {
 	last := t.Usage
 	for _, s := range a.Sampled {
@@ -58,7 +58,9 @@ func newer(a, b *usage.ContainerUsage) *usage.ContainerUsage {
 	return b
 }
 
-// Usages has the newest samples of all tasks and executors. Create it with NewUsages.
+// Usages indexes the agents' last full usage reports by task and executor. Its methods return the
+// indexed sample or the one stored in the Task or Executor, whichever is newer. Create it with
+// NewUsages.
 type Usages map[ids.AgentID]agentUsages
 
 type agentUsages struct {
@@ -66,7 +68,7 @@ type agentUsages struct {
 	executors map[executorKey]*usage.ContainerUsage
 }
 
-// NewUsages returns the samples of all agents, by task and executor.
+// NewUsages builds the index from each agent's last full report.
 func NewUsages(agents iter.Seq2[ids.AgentID, Samples]) Usages {
 	all := Usages{}
 	for id, sampled := range agents {
@@ -85,15 +87,15 @@ func NewUsages(agents iter.Seq2[ids.AgentID, Samples]) Usages {
 	return all
 }
 
-// OfTask returns the newest sample of a task, or the last one if it ended; nil if there is none.
+// OfTask returns the newest sample of a task, or the last one if it ended, or nil if there is none.
 func (u Usages) OfTask(t *Task) *usage.ContainerUsage {
 	if !t.Live() {
-		return t.Usage // A new task may have the same id.
+		return t.Usage // An indexed sample could belong to a new task that reuses the ID.
 	}
 	return newer(t.Usage, u[t.Agent].tasks[t.key()])
 }
 
-// OfExecutor returns the newest sample of an executor with its tasks; nil if there is none.
+// OfExecutor returns the newest sample of an executor, which includes its tasks, or nil if there is none.
 func (u Usages) OfExecutor(x *Executor) *usage.ContainerUsage {
 	return newer(x.Usage, u[x.Agent].executors[x.key()])
 }
