@@ -14,20 +14,20 @@ import (
 	"mezzo/resources"
 )
 
-// An ACCEPT call names offers and operations. The offers become one acceptance; each
-// operation takes what it needs of it, in the order of the call; the rest is released:
+// This file handles ACCEPT calls. The resources of the accepted offers are pooled in an acceptance.
+// The call's operations consume them in order, and the remainder is released to the allocator:
 //
 //	accept ─▶ operate ─┬▶ launchTask  ─┬▶ checkLaunch ─▶ launch ─▶ RunTask to the agent
 //	                   ├▶ launchGroup ─┘
 //	                   └▶ convert ─▶ ApplyOperation to the agent
 
-// acceptance is the resources of the offers in one ACCEPT call.
+// acceptance is the state of an ACCEPT call while its operations are being applied.
 type acceptance struct {
 	framework *framework.Member
 	agent     *agent
 	role      string
 	creators  operation.Creators  // see SchedulerCall
-	rest      resources.Resources // what no operation used so far; allocated to role
+	remaining resources.Resources // offered resources that no operation has consumed yet; allocated to role
 }
 
 // accept performs ACCEPT.
@@ -48,24 +48,26 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		c.refuseAccept(f, call, errs.Text(err))
 		return
 	}
-	x := &acceptance{framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators}
+	acc := &acceptance{framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators}
 	for _, o := range offers {
 		f.Counts.OffersAccepted++
 		c.offers.Remove(o)
-		x.rest = x.rest.Add(o.Resources)
+		acc.remaining = acc.remaining.Add(o.Resources)
 	}
-	offered := x.rest
+	offered := acc.remaining
 	for _, op := range call.GetOperations() {
 		if c.refuseForbidden(f, op, ev.Forbidden) {
-			c.operate(x, op)
+			c.operate(acc, op)
 		}
 	}
 	refuse := offer.RefusalTime(call.GetFilters())
-	if !x.rest.IsEmpty() {
-		c.release(f.ID, x.agent.ID, x.rest, refuse)
+	if !acc.remaining.IsEmpty() {
+		c.release(f.ID, acc.agent.ID, acc.remaining, refuse)
 	}
-	if refuse != 0 || !x.rest.Equal(offered) { // otherwise it is a DECLINE: see returnOffer
-		c.cycle.Request(c.now, x.agent.ID)
+	// A call that uses nothing and refuses nothing must not trigger an allocator run, for the reason
+	// given at returnOffer.
+	if refuse != 0 || !acc.remaining.Equal(offered) {
+		c.cycle.Request(c.now, acc.agent.ID)
 	}
 }
 
@@ -106,36 +108,37 @@ func tasksOf(op *v1.Offer_Operation) []*v1.TaskInfo {
 }
 
 // operate performs one operation with what is left of the offers.
-func (c *Core) operate(x *acceptance, op *v1.Offer_Operation) {
+func (c *Core) operate(acc *acceptance, op *v1.Offer_Operation) {
 	switch {
 	case !isLaunch(op):
-		c.convert(x, op)
+		c.convert(acc, op)
 	case op.Id != nil:
-		c.refuseTasks(x.framework, tasksOf(op),
+		c.refuseTasks(acc.framework, tasksOf(op),
 			taskError(v1.TaskStatus_REASON_TASK_INVALID, "operation "+op.GetType().String()+" can't have an id: its tasks have statuses"))
 	case op.GetType() == v1.Offer_Operation_LAUNCH_GROUP:
-		c.launchGroup(x, op.GetLaunchGroup())
+		c.launchGroup(acc, op.GetLaunchGroup())
 	default:
 		for _, task := range tasksOf(op) {
-			c.launchTask(x, task)
+			c.launchTask(acc, task)
 		}
 	}
 }
 
-// refuseTasks reports that tasks were not launched.
-func (c *Core) refuseTasks(f *framework.Member, tasks []*v1.TaskInfo, end workload.Outcome) {
+// refuseTasks sends f a terminal status update for each of the tasks, which were not launched.
+func (c *Core) refuseTasks(f *framework.Member, tasks []*v1.TaskInfo, outcome workload.Outcome) {
 	for _, task := range tasks {
-		s := f.Work.NewStatus(c.now, ids.TaskID(task.GetTaskId().GetValue()), ids.AgentID(task.GetAgentId().GetValue()), end)
+		s := f.Work.NewStatus(c.now, ids.TaskID(task.GetTaskId().GetValue()), ids.AgentID(task.GetAgentId().GetValue()), outcome)
 		c.countEnd(f, s)
 		c.send(f, updateEvent(s))
-		c.trace(Info, "task refused", "task_id", task.GetTaskId().GetValue(), "framework_id", string(f.ID), "reason", end.Message)
+		c.trace(Info, "task refused", "task_id", task.GetTaskId().GetValue(), "framework_id", string(f.ID), "reason", outcome.Message)
 	}
 }
 
-// refuseOperation reports that an operation was not performed. Without an id it has no status.
+// refuseOperation reports that an operation was not performed. An operation without an ID
+// gets no status updates, so its failure is only logged.
 func (c *Core) refuseOperation(f *framework.Member, op *v1.Offer_Operation, why string) {
 	if op.Id == nil {
-		c.drop(Warn, f, "operation dropped", "reason", why)
+		c.dropCall(Warn, f, "operation dropped", "reason", why)
 		return
 	}
 	c.counts[DroppedMessages]++

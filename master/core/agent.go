@@ -22,7 +22,7 @@ import (
 	"mezzo/resources"
 )
 
-// Agent is a registered agent as others see it.
+// Agent is the exported view of a registered agent, as it appears in snapshots and watch effects.
 type Agent struct {
 	ID           ids.AgentID                // assigned when the agent first registered
 	Info         *v1.AgentInfo              // replaced, never changed; its id is set
@@ -43,7 +43,7 @@ type Agent struct {
 	Unavailability *v1.Unavailability // when its machine will be down; nil unless maintenance is scheduled
 
 	// Total is all resources of the agent. It contains Offered and Used, except after the agent took
-	// revocable resources back: then more can be in use than there is.
+	// revocable resources back, when Used can exceed Total.
 	Total   resources.Resources
 	Used    resources.Resources // the resources of its live tasks and executors
 	Offered resources.Resources // the resources in its outstanding offers
@@ -55,24 +55,25 @@ type Agent struct {
 // Active reports whether the agent's resources are offered.
 func (a *Agent) Active() bool { return a.Connected && !a.Deactivated }
 
-// host returns the names of the agent's machine.
+// host returns the hostname and IP address by which maintenance schedules identify the machine.
 func (a *Agent) host() maintenance.Host { return maintenance.NewHost(a.Info.GetHostname(), a.IP) }
 
-// agent is an Agent with the fields that only the core needs. Used, Sampled and Offered are set only
-// in the copies that view returns.
+// agent is the core's mutable state of a registered agent. The embedded fields Used, Sampled and
+// Offered are not maintained here; view fills them in from work and offers.
 type agent struct {
 	Agent
-	// work is what runs on the agent.
+	// work contains the agent's tasks and executors.
 	work workload.Agent
 
 	// conn is the connection while Connected is set.
 	conn     ConnID
 	features *features.Set // the features of its release, from its last Hello
 	url      *v1.URL       // URL of its HTTP API; replaced, never changed
-	// timer sends the next ping while the agent is connected, and makes it unreachable later
-	// while it is not. missed is the number of pings since its last message.
-	timer  *timers.Timer
-	missed int
+	// timer triggers the next ping while the agent is connected. While it is disconnected, timer
+	// marks it unreachable after the agent timeout.
+	timer *timers.Timer
+	// missedPings is the number of pings sent since the agent's last message.
+	missedPings int
 
 	// offers are its outstanding offers.
 	offers offer.Agent
@@ -93,7 +94,7 @@ func agentURL(a *Agent) *v1.URL {
 	}
 }
 
-// view returns the agent as others see it.
+// view returns a copy of the agent's exported state.
 func (a *agent) view() Agent {
 	v := a.Agent
 	v.Used, v.Sampled, v.Offered = a.work.Used, a.work.Sampled, a.offers.Resources
@@ -106,7 +107,7 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	if !ok {
 		return // the master closed the connection while the message was on its way
 	}
-	a.missed = 0
+	a.missedPings = 0
 	switch m := ev.Message.GetMessage().(type) {
 	case *link.FromAgent_Pong:
 	case *link.FromAgent_StatusUpdate:
@@ -123,12 +124,13 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	case *link.FromAgent_OperationUpdate:
 		c.operationUpdate(a, m.OperationUpdate)
 	case *link.FromAgent_Oversubscribed:
-		c.oversubscribed(a, m.Oversubscribed)
+		c.updateRevocable(a, m.Oversubscribed)
 	default:
 		c.trace(Warn, "agent message ignored", "agent_id", string(a.ID))
 	}
 }
 
+// sendAgent sends m to a. The message is dropped if a is disconnected.
 func (c *Core) sendAgent(a *agent, m *link.FromMaster) {
 	if a.Connected {
 		c.emit(SendAgent{a.conn, m})
@@ -148,7 +150,8 @@ func (c *Core) queryAgent(ev QueryAgent) error {
 	return nil
 }
 
-// agentDisconnected keeps the agent's tasks, and waits for the agent to reconnect.
+// agentDisconnected handles the loss of an agent's connection. The agent keeps its tasks, and is
+// marked unreachable unless it reconnects within the agent timeout.
 //
 // Mesos differs: it ends the tasks of frameworks without checkpoint at once. Here containers
 // outlive the agent's process, so nothing is lost yet.
@@ -157,7 +160,7 @@ func (c *Core) agentDisconnected(conn ConnID) {
 	if !ok {
 		return
 	}
-	c.detach(a)
+	c.disconnectAgent(a)
 	c.trace(Warn, "agent disconnected", "agent_id", string(a.ID), "hostname", a.Info.GetHostname())
 	a.timer = c.timers.After(c.now, c.cfg.agentTimeout(), func() {
 		a.timer = c.timers.After(c.now, c.removals.delay(c.now), func() {
@@ -166,8 +169,8 @@ func (c *Core) agentDisconnected(conn ConnID) {
 	})
 }
 
-// detach removes a's connection and rescinds all offers of it.
-func (c *Core) detach(a *agent) {
+// disconnectAgent forgets a's connection, stops offering its resources and rescinds its offers.
+func (c *Core) disconnectAgent(a *agent) {
 	delete(c.connections, a.conn)
 	a.Connected = false
 	c.timers.Stop(a.timer)
@@ -177,25 +180,25 @@ func (c *Core) detach(a *agent) {
 
 // ping sends the next ping, or makes the agent unreachable if it missed too many.
 func (c *Core) ping(a *agent) {
-	if a.missed >= c.cfg.MaxAgentPingTimeouts {
+	if a.missedPings >= c.cfg.MaxAgentPingTimeouts {
 		if wait := c.removals.delay(c.now); wait > 0 {
-			a.timer = c.timers.After(c.now, wait, func() { c.removeSilent(a) })
+			a.timer = c.timers.After(c.now, wait, func() { c.removeUnresponsive(a) })
 			return
 		}
-		c.removeSilent(a)
+		c.removeUnresponsive(a)
 		return
 	}
-	a.missed++
+	a.missedPings++
 	c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_Ping{Ping: &link.Ping{
 		UsageIntervalMillis: c.cfg.usageInterval(c.workload.Len()).Milliseconds(),
 	}}})
 	a.timer = c.timers.After(c.now, c.cfg.AgentPingTimeout, func() { c.ping(a) })
 }
 
-// removeSilent makes an agent unreachable that missed too many pings, unless it sent a message
-// while its removal was delayed.
-func (c *Core) removeSilent(a *agent) {
-	if a.missed < c.cfg.MaxAgentPingTimeouts {
+// removeUnresponsive marks an agent unreachable after it missed too many pings. If the agent sent a
+// message while the rate limit delayed its removal, pinging resumes instead.
+func (c *Core) removeUnresponsive(a *agent) {
+	if a.missedPings < c.cfg.MaxAgentPingTimeouts {
 		c.ping(a)
 		return
 	}
@@ -204,13 +207,13 @@ func (c *Core) removeSilent(a *agent) {
 	c.emit(CloseAgent{conn, fmt.Errorf("agent is unreachable: %w", errs.Unavailable)})
 }
 
-// pacer gives events times that are at least gap apart.
+// pacer is a rate limiter that schedules events at least gap apart.
 type pacer struct {
 	gap  time.Duration
 	next time.Time // the earliest time of the next event
 }
 
-// delay returns how long an event that could happen now must wait.
+// delay reserves the next free time slot and returns how long the caller must wait for it.
 func (p *pacer) delay(now time.Time) time.Duration {
 	at := now
 	if at.Before(p.next) {

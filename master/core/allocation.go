@@ -9,15 +9,17 @@ import (
 	"mezzo/resources"
 )
 
-// This file tells the allocator about frameworks and agents.
+// This file contains helpers that keep the allocator in sync with the core's agents.
 
-// must asserts that the allocator knows the same frameworks and agents as the core.
+// must asserts that err is nil. It wraps calls that can only fail because of a bug, typically
+// because the allocator and the core disagree about which frameworks, agents or resources exist.
 func must(err error) { assert.That(err == nil, "allocator: %v", err) }
 
 // addToAllocator adds agent a to the allocator, with the resources of its tasks and executors. These
 // include the ones in news, which the agent has just reported.
 //
-// Errors: errs.Invalid if the agent has less than it says it uses.
+// Errors: errs.Invalid if tasks or executors use overlapping resources, such as the same port; the
+// errors of Allocator.AddAgent.
 func (c *Core) addToAllocator(a *agent, info *v1.AgentInfo, total resources.Resources, news workload.News) error {
 	used, err := a.work.UsedBy(news)
 	if err != nil {
@@ -26,7 +28,7 @@ func (c *Core) addToAllocator(a *agent, info *v1.AgentInfo, total resources.Reso
 	if err := c.alloc.AddAgent(agentToAllocator(a.ID, info, total), used); err != nil {
 		return err
 	}
-	c.applyDecisions(a, info.GetHostname())
+	c.syncOperatorState(a, info.GetHostname())
 	return nil
 }
 

@@ -17,8 +17,8 @@ import (
 	"mezzo/master/registry"
 )
 
-// BenchmarkTask measures what one task costs the loop: its launch, two updates
-// and their acknowledgements, among as many tasks and agents as the name says.
+// BenchmarkTask measures the core's cost for one task in clusters of several sizes. That covers the
+// offer, the launch, two status updates and their acknowledgements.
 func BenchmarkTask(b *testing.B) {
 	for _, agents := range []int{1, 100, 1000} {
 		b.Run(fmt.Sprintf("agents=%d", agents), func(b *testing.B) { benchmarkTask(b, agents) })
@@ -40,6 +40,7 @@ func benchmarkTask(b *testing.B, agents int) {
 		},
 	}})
 	var offers []*v1.Offer
+	// tick advances the clock until an offer is available.
 	tick := func() {
 		for len(offers) == 0 {
 			w.now = w.now.Add(50 * time.Millisecond)
@@ -73,9 +74,11 @@ func benchmarkTask(b *testing.B, agents int) {
 		conn := core.ConnID(host + 1)
 		for i, state := range []v1.TaskState{v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FINISHED} {
 			uuid := uuidOf(fmt.Sprint(n, i))
-			w.core.Step(w.now, core.AgentMessage{Conn: conn, Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
-				FrameworkId: id, Status: &v1.TaskStatus{TaskId: task, State: state.Enum(), Uuid: uuid},
-			}}}})
+			w.core.Step(w.now, core.AgentMessage{Conn: conn, Message: &link.FromAgent{
+				Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
+					FrameworkId: id, Status: &v1.TaskStatus{TaskId: task, State: state.Enum(), Uuid: uuid},
+				}},
+			}})
 			w.core.Step(w.now, core.SchedulerCall{Stream: "s", Call: &scheduler.Call{
 				Type: scheduler.Call_ACKNOWLEDGE.Enum(), FrameworkId: id,
 				Acknowledge: &scheduler.Call_Acknowledge{AgentId: o.AgentId, TaskId: task, Uuid: uuid},
@@ -88,12 +91,12 @@ func benchmarkTask(b *testing.B, agents int) {
 	}
 }
 
-// BenchmarkSnapshot measures what a reader costs the loop, and the reader itself,
-// with ten tasks on each agent.
+// BenchmarkSnapshot measures the two halves of taking a snapshot, with ten tasks per agent. "loop"
+// is Core.Snapshot, which blocks the core's goroutine, and "reader" is Sort, which does not.
 func BenchmarkSnapshot(b *testing.B) {
 	for _, agents := range []int{100, 1000, 10_000} {
 		w := newWorld(b, core.Config{})
-		attachLoaded(b, w, agents)
+		addAgentsWithTasks(b, w, agents)
 		b.Run(fmt.Sprintf("agents=%d/loop", agents), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
@@ -112,8 +115,8 @@ func BenchmarkSnapshot(b *testing.B) {
 	}
 }
 
-// attachLoaded attaches agents with ten tasks each.
-func attachLoaded(b *testing.B, w *world, agents int) {
+// addAgentsWithTasks registers the given number of agents, each with ten running tasks.
+func addAgentsWithTasks(b *testing.B, w *world, agents int) {
 	for n := range agents {
 		name := fmt.Sprintf("h%d", n)
 		hello := &link.Hello{
@@ -130,12 +133,12 @@ func attachLoaded(b *testing.B, w *world, agents int) {
 	}
 }
 
-// BenchmarkUsage measures what one agent's report of its ten tasks costs the loop,
-// among as many agents as the name says, with a reader after each round.
+// BenchmarkUsage measures the cost of one agent's usage report for ten tasks. The agents report in
+// turn, and one snapshot is taken per round.
 func BenchmarkUsage(b *testing.B) {
 	for _, agents := range []int{100, 10_000} {
 		w := newWorld(b, core.Config{})
-		attachLoaded(b, w, agents)
+		addAgentsWithTasks(b, w, agents)
 		var reports []core.AgentMessage
 		for n := range agents {
 			report := &link.Usage{All: true, Node: &usage.NodeUsage{}}
@@ -144,7 +147,9 @@ func BenchmarkUsage(b *testing.B) {
 					FrameworkId: &v1.FrameworkID{Value: proto.String("f")}, TaskId: taskID(fmt.Sprintf("h%d-%d", n, i)),
 				})
 			}
-			reports = append(reports, core.AgentMessage{Conn: core.ConnID(n + 1), Message: &link.FromAgent{Message: &link.FromAgent_Usage{Usage: report}}})
+			reports = append(reports, core.AgentMessage{
+				Conn: core.ConnID(n + 1), Message: &link.FromAgent{Message: &link.FromAgent_Usage{Usage: report}},
+			})
 		}
 		b.Run(fmt.Sprintf("agents=%d", agents), func(b *testing.B) {
 			b.ReportAllocs()
@@ -158,8 +163,8 @@ func BenchmarkUsage(b *testing.B) {
 	}
 }
 
-// BenchmarkRecover measures what a new master does with the registry of as many
-// agents as the name says: all records are parsed, and a core made of them.
+// BenchmarkRecover measures how long a new leader takes to parse the registry and create a Core from
+// it. It also reports the size of the registry per agent.
 func BenchmarkRecover(b *testing.B) {
 	for _, agents := range []int{1000, 50_000} {
 		w := newWorld(b, core.Config{})
@@ -169,7 +174,10 @@ func BenchmarkRecover(b *testing.B) {
 		for n := range agents {
 			name := fmt.Sprintf("h%d.example.org", n)
 			effects := w.core.Step(w.now, core.AgentHello{Conn: core.ConnID(n + 1), IP: name, Hello: &link.Hello{
-				Agent: &v1.AgentInfo{Hostname: &name, Port: proto.Int32(5051), Resources: mustResources(b, "cpus:64;mem:65536;disk:1000;ports:[31000-32000]")},
+				Agent: &v1.AgentInfo{
+					Hostname: &name, Port: proto.Int32(5051),
+					Resources: mustResources(b, "cpus:64;mem:65536;disk:1000;ports:[31000-32000]"),
+				},
 			}})
 			for _, e := range effects {
 				if s, ok := e.(core.Store); ok {
@@ -197,8 +205,8 @@ func BenchmarkRecover(b *testing.B) {
 	}
 }
 
-// BenchmarkDecline measures what one offer costs that is declined, while as many
-// frameworks as the name says decline everything for 5 s and suppress nothing.
+// BenchmarkDecline measures the cost of one declined offer, when all frameworks decline every offer
+// with the default refusal of 5 s and never suppress offers.
 func BenchmarkDecline(b *testing.B) {
 	const agents, frameworks = 2000, 100
 	b.Run(fmt.Sprintf("agents=%d/frameworks=%d", agents, frameworks), func(b *testing.B) {
@@ -232,14 +240,16 @@ func BenchmarkDecline(b *testing.B) {
 				}
 				offers += len(decline.OfferIds)
 				id := &v1.FrameworkID{Value: proto.String(string(e.Stream))}
-				w.core.Step(w.now, core.SchedulerCall{Stream: e.Stream, Call: &scheduler.Call{Type: scheduler.Call_DECLINE.Enum(), FrameworkId: id, Decline: decline}})
+				w.core.Step(w.now, core.SchedulerCall{Stream: e.Stream, Call: &scheduler.Call{
+					Type: scheduler.Call_DECLINE.Enum(), FrameworkId: id, Decline: decline,
+				}})
 			}
 		}
 	})
 }
 
-// BenchmarkReconcile: a framework whose ends the master acknowledges asks for 300,000
-// tasks that nobody knows.
+// BenchmarkReconcile measures a RECONCILE call for 300,000 unknown tasks. The framework has 4000
+// labels, which would expose any search of the labels per task.
 func BenchmarkReconcile(b *testing.B) {
 	w := newWorld(b, core.Config{})
 	many := &v1.Labels{Labels: slices.Repeat([]*v1.Label{{Key: proto.String("k")}}, 4000)}

@@ -1,7 +1,7 @@
 package core_test
 
-// Goal: what a framework sends is limited, each part and all together. Method: calls that exceed a limit, and
-// the answers; Check runs after each.
+// These tests check the limits on the size and number of things that a framework can send (see
+// api/bounds). They make calls that exceed a limit and inspect the printed effects.
 
 import (
 	"fmt"
@@ -18,15 +18,16 @@ import (
 	"mezzo/master/core"
 )
 
-// bounded is a world with one framework that is offered one agent.
-type bounded struct {
+// limitsFixture is a test world (see script_test.go) with one framework, on stream "s1", that is
+// offered one large agent, "a1".
+type limitsFixture struct {
 	*world
 	t *testing.T
 }
 
-func newBounded(t *testing.T) *bounded { return newBoundedBy(t, core.Config{}) }
+func newLimitsFixture(t *testing.T) *limitsFixture { return newLimitsFixtureWith(t, core.Config{}) }
 
-func newBoundedBy(t *testing.T, cfg core.Config) *bounded {
+func newLimitsFixtureWith(t *testing.T, cfg core.Config) *limitsFixture {
 	w := newWorld(t, cfg)
 	w.names[1] = "a1"
 	w.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
@@ -37,11 +38,11 @@ func newBoundedBy(t *testing.T, cfg core.Config) *bounded {
 		Address: "h:5051",
 	}})
 	w.pass(0)
-	return &bounded{w, t}
+	return &limitsFixture{w, t}
 }
 
-// accept accepts all offers with one operation, and returns the output.
-func (b *bounded) accept(op *v1.Offer_Operation) string {
+// accept waits 2 s for offers, accepts all of them with op, and returns the printed effects.
+func (b *limitsFixture) accept(op *v1.Offer_Operation) string {
 	b.t.Helper()
 	b.pass(2e9)
 	accept := &scheduler.Call_Accept{Operations: []*v1.Offer_Operation{op}, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}}
@@ -55,7 +56,9 @@ func (b *bounded) accept(op *v1.Offer_Operation) string {
 	return b.out.String()
 }
 
-func (b *bounded) launch(tasks ...*v1.TaskInfo) string {
+// launch fills in the tasks' name, agent and resources, launches them, and returns the printed
+// effects.
+func (b *limitsFixture) launch(tasks ...*v1.TaskInfo) string {
 	b.t.Helper()
 	for _, t := range tasks {
 		t.Name, t.AgentId, t.Resources = t.TaskId.Value, b.agentID("a1"), mustResources(b.t, "cpus:0.1")
@@ -63,132 +66,152 @@ func (b *bounded) launch(tasks ...*v1.TaskInfo) string {
 	return b.accept(&v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}})
 }
 
-// finish ends a task and acknowledges that.
-func (b *bounded) finish(task string) {
+// finish reports TASK_FINISHED for a task and acknowledges the update.
+func (b *limitsFixture) finish(task string) {
 	b.t.Helper()
 	b.step(core.AgentMessage{Conn: 1, Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
 		FrameworkId: b.framework("s1"), Status: &v1.TaskStatus{TaskId: taskID(task), State: v1.TaskState_TASK_FINISHED.Enum(), Uuid: uuidOf("u")},
 	}}}})
-	b.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{Type: scheduler.Call_ACKNOWLEDGE.Enum(), FrameworkId: b.framework("s1"), Acknowledge: &scheduler.Call_Acknowledge{
-		AgentId: b.agentID("a1"), TaskId: taskID(task), Uuid: uuidOf("u"),
-	}}})
+	b.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
+		Type: scheduler.Call_ACKNOWLEDGE.Enum(), FrameworkId: b.framework("s1"), Acknowledge: &scheduler.Call_Acknowledge{
+			AgentId: b.agentID("a1"), TaskId: taskID(task), Uuid: uuidOf("u"),
+		},
+	}})
 }
 
-func labelled(n int) *v1.Labels {
+// labelOfSize returns a single label whose value is n bytes long.
+func labelOfSize(n int) *v1.Labels {
 	return &v1.Labels{Labels: []*v1.Label{{Key: proto.String("k"), Value: proto.String(strings.Repeat("x", n))}}}
 }
 
+// TestLargeTask checks that an oversized task description is rejected, but a large data field, which
+// has its own limit, is accepted.
 func TestLargeTask(t *testing.T) {
-	b := newBounded(t)
+	b := newLimitsFixture(t)
 	command := &v1.CommandInfo{Value: proto.String("true")}
-	if got := b.launch(&v1.TaskInfo{TaskId: taskID("t1"), Command: command, Labels: labelled(9_000_000)}); !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, "1048576 allowed") {
-		t.Errorf("a label of 9 MB: %.500s", got)
+	if got := b.launch(&v1.TaskInfo{
+		TaskId: taskID("t1"), Command: command, Labels: labelOfSize(9_000_000),
+	}); !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, "1048576 allowed") {
+		t.Errorf("task with a 9 MB label, want TASK_ERROR: %.500s", got)
 	}
-	if got := b.launch(&v1.TaskInfo{TaskId: taskID("t2"), Command: command, Data: make([]byte, 10<<20)}); !strings.Contains(got, "RunTask t2") {
-		t.Errorf("data of 10 MiB: %.500s", got)
+	if got := b.launch(&v1.TaskInfo{
+		TaskId: taskID("t2"), Command: command, Data: make([]byte, 10<<20),
+	}); !strings.Contains(got, "RunTask t2") {
+		t.Errorf("task with 10 MiB of data, want RunTask: %.500s", got)
 	}
 }
 
-// TestLoad: the tasks of a framework on one agent are limited, until they have ended.
+// TestLoad checks that the total size of a framework's tasks on one agent is limited, and that a
+// completed task makes room for another.
 func TestLoad(t *testing.T) {
-	b := newBounded(t)
+	b := newLimitsFixture(t)
 	launch := func(n int) string {
-		return b.launch(&v1.TaskInfo{TaskId: taskID(fmt.Sprint("t", n)), Command: &v1.CommandInfo{Value: proto.String("true")}, Data: make([]byte, bounds.TaskData.Bytes)})
+		return b.launch(&v1.TaskInfo{
+			TaskId: taskID(fmt.Sprint("t", n)), Command: &v1.CommandInfo{Value: proto.String("true")},
+			Data: make([]byte, bounds.TaskData.Bytes),
+		})
 	}
-	most := bounds.OnAgent.Bytes/bounds.TaskData.Bytes - 1
-	for n := range most {
+	limit := bounds.OnAgent.Bytes/bounds.TaskData.Bytes - 1
+	for n := range limit {
 		if got := launch(n); !strings.Contains(got, "RunTask") {
 			t.Fatalf("task %d: %.500s", n, got)
 		}
 	}
-	if got := launch(most); !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, bounds.OnAgent.What) {
-		t.Errorf("one more: %.500s", got)
+	if got := launch(limit); !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, bounds.OnAgent.What) {
+		t.Errorf("task over the limit, want TASK_ERROR: %.500s", got)
 	}
 	b.finish("t0")
-	if got := launch(most); !strings.Contains(got, "RunTask") {
-		t.Errorf("after one has ended: %.500s", got)
+	if got := launch(limit); !strings.Contains(got, "RunTask") {
+		t.Errorf("launch after a task completed, want RunTask: %.500s", got)
 	}
 }
 
+// TestLargeReservation checks the size limits on a single RESERVE operation and on all reservations
+// of an agent.
 func TestLargeReservation(t *testing.T) {
-	b := newBounded(t)
+	b := newLimitsFixture(t)
 	reserve := func(n int) string {
 		r := mustResources(t, "cpus:0.1")
 		r[0].Reservations = []*v1.Resource_ReservationInfo{{
-			Type: v1.Resource_ReservationInfo_DYNAMIC.Enum(), Role: proto.String("r"), Principal: proto.String("p"), Labels: labelled(60_000 + n),
+			Type: v1.Resource_ReservationInfo_DYNAMIC.Enum(), Role: proto.String("r"), Principal: proto.String("p"), Labels: labelOfSize(60_000 + n),
 		}}
 		return b.accept(&v1.Offer_Operation{
-			Type: v1.Offer_Operation_RESERVE.Enum(), Id: &v1.OperationID{Value: proto.String("o")}, Reserve: &v1.Offer_Operation_Reserve{Resources: r},
+			Type: v1.Offer_Operation_RESERVE.Enum(), Id: &v1.OperationID{Value: proto.String("o")},
+			Reserve: &v1.Offer_Operation_Reserve{Resources: r},
 		})
 	}
 	if got := reserve(60_000); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Operation.What) {
-		t.Errorf("a label of 120 kB: %.500s", got)
+		t.Errorf("reservation with a 120 kB label, want OPERATION_ERROR: %.500s", got)
 	}
-	most := bounds.Reserved.Bytes / 60_100
-	for n := range most {
+	limit := bounds.Reserved.Bytes / 60_100
+	for n := range limit {
 		if got := reserve(n); !strings.Contains(got, "ApplyOperation") {
 			t.Fatalf("reservation %d: %.500s", n, got)
 		}
 	}
-	if got := reserve(most); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Reserved.What) {
-		t.Errorf("one more: %.500s", got)
+	if got := reserve(limit); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Reserved.What) {
+		t.Errorf("reservation over the limit, want OPERATION_ERROR: %.500s", got)
 	}
 }
 
-// TestTaskMemory: the memory for completed tasks is limited, for each task and all together.
-// TestRandomHistories tries that with several frameworks.
+// TestTaskMemory checks that completed tasks are truncated, and evicted when their total size
+// exceeds MaxTaskMemory. TestRandomHistories exercises eviction with several frameworks.
 func TestTaskMemory(t *testing.T) {
-	const most = 150 * bounds.KiB
-	b := newBoundedBy(t, core.Config{MaxTaskMemory: most})
+	const limit = 150 * bounds.KiB
+	b := newLimitsFixtureWith(t, core.Config{MaxTaskMemory: limit})
 	for n, size := range []int{bounds.MiB - 1000, 60_000, 60_000} {
 		id := fmt.Sprint("t", n)
-		b.launch(&v1.TaskInfo{TaskId: taskID(id), Command: &v1.CommandInfo{Value: proto.String("true")}, Labels: labelled(size)})
+		b.launch(&v1.TaskInfo{TaskId: taskID(id), Command: &v1.CommandInfo{Value: proto.String("true")}, Labels: labelOfSize(size)})
 		b.finish(id)
 		finished := b.core.Snapshot().Sort().Frameworks[0].Completed
 		if last := finished[len(finished)-1]; string(last.ID) != id || proto.Size(last.Proto()) > 65<<10 {
-			t.Errorf("of %s %d bytes are remembered, as %s", id, proto.Size(last.Proto()), last.ID)
+			t.Errorf("want task %s with at most 65 KiB, got %d bytes and ID %s", id, proto.Size(last.Proto()), last.ID)
 		}
 	}
 	id := "t3"
-	b.launch(&v1.TaskInfo{TaskId: taskID(id), Command: &v1.CommandInfo{Value: proto.String("true")}, Labels: labelled(60_000)})
+	b.launch(&v1.TaskInfo{TaskId: taskID(id), Command: &v1.CommandInfo{Value: proto.String("true")}, Labels: labelOfSize(60_000)})
 	b.finish(id)
 	sum := 0
 	for _, task := range b.core.Snapshot().Sort().Frameworks[0].Completed {
 		sum += proto.Size(task.Proto())
 	}
-	if sum > most || sum < most/2 {
-		t.Errorf("%d bytes are remembered", sum)
+	if sum > limit || sum < limit/2 {
+		t.Errorf("completed tasks take %d bytes, want between half the limit and the limit", sum)
 	}
 }
 
-// TestFrameworks: if there are too many frameworks, disconnected ones without tasks are removed.
+// TestFrameworks checks that once MaxFrameworks is reached, a new framework can subscribe only by
+// displacing a disconnected framework that has no tasks.
 func TestFrameworks(t *testing.T) {
-	b := newBoundedBy(t, core.Config{MaxFrameworks: 2})
+	b := newLimitsFixtureWith(t, core.Config{MaxFrameworks: 2})
 	subscribe := func(stream string) string {
 		b.out.Reset()
-		b.step(core.SchedulerCall{Stream: core.StreamID(stream), Call: &scheduler.Call{Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
-			FrameworkInfo: &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n"), FailoverTimeout: proto.Float64(1e6)},
-		}}})
+		b.step(core.SchedulerCall{Stream: core.StreamID(stream), Call: &scheduler.Call{
+			Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
+				FrameworkInfo: &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n"), FailoverTimeout: proto.Float64(1e6)},
+			},
+		}})
 		return b.out.String()
 	}
 	if got := subscribe("s2"); !strings.Contains(got, "SUBSCRIBED") {
-		t.Errorf("the second: %s", got)
+		t.Errorf("the second framework was rejected: %s", got)
 	}
 	if got := subscribe("s3"); !strings.Contains(got, "the master has 2 frameworks") {
-		t.Errorf("one too many: %s", got)
+		t.Errorf("the third framework was not rejected: %s", got)
 	}
 	b.launch(&v1.TaskInfo{TaskId: taskID("t"), Command: &v1.CommandInfo{Value: proto.String("true")}})
 	b.step(core.StreamClosed{Stream: "s1"}) // it has a task
 	b.step(core.StreamClosed{Stream: "s2"})
 	if got := subscribe("s4"); !strings.Contains(got, "SUBSCRIBED") {
-		t.Errorf("in place of one that is gone: %s", got)
+		t.Errorf("a new framework did not displace an idle one: %s", got)
 	}
 	if got := subscribe("s5"); !strings.Contains(got, "the master has 2 frameworks") {
-		t.Errorf("in place of one with a task: %s", got)
+		t.Errorf("a new framework must not displace one that has a task: %s", got)
 	}
 }
 
-// TestFrameworksOfOnePrincipal: a principal with too many frameworks can't register more, and others can.
+// TestFrameworksOfOnePrincipal checks that MaxFrameworksPerPrincipal applies to each principal
+// separately, and not to frameworks without a principal.
 func TestFrameworksOfOnePrincipal(t *testing.T) {
 	w := newWorld(t, core.Config{MaxFrameworksPerPrincipal: 1})
 	for _, row := range []struct{ stream, principal, want string }{
@@ -205,17 +228,21 @@ func TestFrameworksOfOnePrincipal(t *testing.T) {
 			w.step(core.StreamClosed{Stream: "s1"})
 			continue
 		}
-		w.step(core.SchedulerCall{Stream: core.StreamID(row.stream), Call: &scheduler.Call{Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
-			FrameworkInfo: &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n"), Principal: &row.principal, FailoverTimeout: proto.Float64(1e6)},
-		}}})
+		w.step(core.SchedulerCall{Stream: core.StreamID(row.stream), Call: &scheduler.Call{
+			Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
+				FrameworkInfo: &v1.FrameworkInfo{
+					User: proto.String("u"), Name: proto.String("n"), Principal: &row.principal, FailoverTimeout: proto.Float64(1e6),
+				},
+			},
+		}})
 		if got := w.out.String(); !strings.Contains(got, row.want) {
 			t.Errorf("%s of %q: %s, want %s", row.stream, row.principal, got, row.want)
 		}
 	}
 }
 
-// TestManyRoles: a framework with many roles may name them as often as fits in a call. If the core searched a
-// list for each of them, that would take ten minutes.
+// TestManyRoles checks that a framework with 9000 roles can list a role a million times in one call.
+// A linear search for each entry would take ten minutes, so a regression shows up as a test timeout.
 func TestManyRoles(t *testing.T) {
 	w := newWorld(t, core.Config{})
 	roles := make([]string, 9_000)
@@ -230,29 +257,32 @@ func TestManyRoles(t *testing.T) {
 		},
 		SuppressedRoles: many,
 	}}})
-	suppressed := func(when string, want int) {
+	checkSuppressed := func(when string, want int) {
 		t.Helper()
 		if got := w.core.Snapshot().Sort().Frameworks[0].Suppressed; len(got) != want {
 			t.Errorf("%s: %d roles are suppressed, not %d", when, len(got), want)
 		}
 	}
-	suppressed("SUBSCRIBE", 1)
+	checkSuppressed("SUBSCRIBE", 1)
 	w.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
 		Type: scheduler.Call_REVIVE.Enum(), FrameworkId: w.framework("s1"), Revive: &scheduler.Call_Revive{Roles: many},
 	}})
-	suppressed("REVIVE", 0)
+	checkSuppressed("REVIVE", 0)
 	w.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
 		Type: scheduler.Call_SUPPRESS.Enum(), FrameworkId: w.framework("s1"), Suppress: &scheduler.Call_Suppress{Roles: many},
 	}})
-	suppressed("SUPPRESS", 1)
+	checkSuppressed("SUPPRESS", 1)
 }
 
-// TestManyRefused: a call of 4 MB that launches 200,000 tasks without an offer must not log 440 MB.
+// TestManyRefused checks that every rejected task gets a status update, but that only 1000 of them
+// are logged. Otherwise a 4 MB call with 200,000 tasks and an invalid offer would log 440 MB.
 func TestManyRefused(t *testing.T) {
-	b := newBounded(t)
+	b := newLimitsFixture(t)
 	accept := &scheduler.Call_Accept{
-		OfferIds:   []*v1.OfferID{{Value: proto.String(strings.Repeat("o", 3000))}},
-		Operations: []*v1.Offer_Operation{{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: make([]*v1.TaskInfo, 5000)}}},
+		OfferIds: []*v1.OfferID{{Value: proto.String(strings.Repeat("o", 3000))}},
+		Operations: []*v1.Offer_Operation{{
+			Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: make([]*v1.TaskInfo, 5000)},
+		}},
 	}
 	refused, lines := 0, 0
 	var last core.Trace
@@ -267,12 +297,13 @@ func TestManyRefused(t *testing.T) {
 		}
 	}
 	if refused != 5000 || lines != 1001 || last.Message != "more was not logged" {
-		t.Errorf("%d tasks are refused, in %d lines, the last: %v", refused, lines, last)
+		t.Errorf("got %d updates and %d log lines ending in %v, want 5000 and 1001 ending in a truncation notice", refused, lines, last)
 	}
 }
 
-// TestManyCapabilities: the core searches a framework's capabilities for each task that it launches, which can
-// be 300,000 in one call.
+// TestManyCapabilities checks that a framework may list at most 100 capabilities. The limit matters
+// because the core may search the list for every item of a call, and a call can contain 300,000
+// tasks.
 func TestManyCapabilities(t *testing.T) {
 	w := newWorld(t, core.Config{})
 	subscribe := func(n int) string {
@@ -286,9 +317,9 @@ func TestManyCapabilities(t *testing.T) {
 		return w.out.String()
 	}
 	if got := subscribe(9000); !strings.Contains(got, "9000 capabilities are more than the 100 allowed") {
-		t.Errorf("9000: %.300s", got)
+		t.Errorf("9000 capabilities were not rejected: %.300s", got)
 	}
 	if got := subscribe(100); !strings.Contains(got, "SUBSCRIBED") {
-		t.Errorf("100: %.300s", got)
+		t.Errorf("100 capabilities were rejected: %.300s", got)
 	}
 }

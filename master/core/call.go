@@ -10,10 +10,10 @@ import (
 	"mezzo/master/framework"
 )
 
-// schedulerCall performs a scheduler's call. It returns an error if the call is wrong in itself,
+// schedulerCall dispatches a call of the scheduler API. It returns an error if the call is invalid
 // or does not belong to the framework's current subscription. It is not an error if the offers or
-// tasks that a call names no longer exist. For example, if a framework accepts an offer that was
-// rescinded, it gets a status update for each task; if it declines one, nothing happens.
+// tasks that a call names no longer exist. For example, a framework that accepts a rescinded offer
+// gets a status update for each task, and declining such an offer has no effect.
 func (c *Core) schedulerCall(ev SchedulerCall) error {
 	call := ev.Call
 	if call.GetType() == scheduler.Call_SUBSCRIBE {
@@ -48,9 +48,9 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 	case scheduler.Call_DECLINE:
 		c.decline(f, call.GetDecline())
 	case scheduler.Call_REVIVE:
-		c.suppress(f, call.GetRevive().GetRoles(), false)
+		c.setSuppressed(f, call.GetRevive().GetRoles(), false)
 	case scheduler.Call_SUPPRESS:
-		c.suppress(f, call.GetSuppress().GetRoles(), true)
+		c.setSuppressed(f, call.GetSuppress().GetRoles(), true)
 	case scheduler.Call_KILL:
 		c.kill(f, call.GetKill())
 	case scheduler.Call_ACKNOWLEDGE:
@@ -60,7 +60,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 	case scheduler.Call_REQUEST:
 		return c.request(f, call.GetRequest().GetRequests())
 	case scheduler.Call_MESSAGE:
-		c.message(f, call.GetMessage())
+		c.messageExecutor(f, call.GetMessage())
 	case scheduler.Call_SHUTDOWN:
 		c.shutdownExecutor(f, call.GetShutdown())
 	case scheduler.Call_RECONCILE_OPERATIONS:
@@ -81,7 +81,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 	return nil
 }
 
-// callCounters has the metric that counts the calls of each type. ACCEPT is not among them: accept
+// callCounters maps each call type to the metric that counts it. ACCEPT is missing because accept
 // counts its LAUNCH operations instead.
 var callCounters = map[scheduler.Call_Type]Counter{
 	scheduler.Call_TEARDOWN:                     MessagesUnregisterFramework,
@@ -97,18 +97,18 @@ var callCounters = map[scheduler.Call_Type]Counter{
 	scheduler.Call_ACKNOWLEDGE_OPERATION_STATUS: MessagesOperationStatusUpdateAcknowledgement,
 }
 
-// drop logs and counts a call that has no effect.
-func (c *Core) drop(l Level, f *framework.Member, why string, pairs ...string) {
+// dropCall logs and counts a call that has no effect.
+func (c *Core) dropCall(l Level, f *framework.Member, why string, pairs ...string) {
 	c.counts[DroppedMessages]++
 	c.trace(l, why, append([]string{"framework_id", string(f.ID)}, pairs...)...)
 }
 
-// suppress performs SUPPRESS: the framework gets no more offers for these roles, or for any role if the list
-// is empty. If on is false, it performs REVIVE: the framework gets offers again, also those that it refused.
-// If one of the roles is not the framework's, the whole call has no effect, as in Mesos.
-func (c *Core) suppress(f *framework.Member, roles []string, on bool) {
+// setSuppressed performs SUPPRESS if on is true, and REVIVE otherwise. SUPPRESS stops offers for the
+// given roles, or for all roles if the list is empty. REVIVE resumes them and clears the framework's
+// refusals. If any role is not one of the framework's, the whole call has no effect, as in Mesos.
+func (c *Core) setSuppressed(f *framework.Member, roles []string, on bool) {
 	if err := c.alloc.Suppress(f.ID, roles, on); err != nil {
-		c.drop(Warn, f, "role is not one of the framework's", "err", errs.Text(err))
+		c.dropCall(Warn, f, "role is not one of the framework's", "err", errs.Text(err))
 		return
 	}
 	f.Suppress(roles, on)
@@ -122,8 +122,8 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf(format+": %w", append(args, errs.Invalid)...)
 }
 
-// setOf returns names as a set. A framework can have, and name in a call, so many roles that it
-// would take minutes to search a list for each of them.
+// setOf returns names as a set. A framework can have so many roles that a linear search for each of
+// them would take minutes.
 func setOf(names []string) map[string]bool {
 	set := make(map[string]bool)
 	for _, n := range names {

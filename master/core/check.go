@@ -11,8 +11,8 @@ import (
 	"mezzo/master/roster"
 )
 
-// Check verifies the invariants of the package comment, and those of the allocator. It looks at
-// everything, so it is for tests.
+// Check verifies the invariants listed in the package comment, and those of the allocator and the
+// trackers. It scans the entire state, so it is meant for tests only.
 func (c *Core) Check() error {
 	problems := []error{c.workload.Check(), c.offers.Check(), c.frameworks.Check(), c.checkConnections(), c.alloc.Check()}
 	for _, id := range sorted.Keys(c.agents) {
@@ -38,7 +38,7 @@ func (c *Core) Check() error {
 	return errors.Join(problems...)
 }
 
-// checkConnections checks the maps that find agents by where they are.
+// checkConnections verifies that the indexes c.connections and c.addresses agree with c.agents.
 func (c *Core) checkConnections() error {
 	for n, a := range c.connections {
 		if a.conn != n || !a.Connected || c.agents[a.ID] != a {
@@ -60,14 +60,16 @@ func (c *Core) checkConnections() error {
 	return nil
 }
 
+// checkAgent verifies that a agrees with its roster entry and its connection, and that it has no
+// offers or tasks that its state rules out.
 func (c *Core) checkAgent(a *agent) error {
-	decided := c.roster.Get(a.ID)
+	entry := c.roster.Get(a.ID)
 	switch {
 	case a.offers.NewestWith(c.alloc.Overallocated(a.ID)) != nil:
 		return fmt.Errorf("agent %s has %v, but %v is used and %v offered", a.ID, a.Total, a.work.Used, a.offers.Resources)
-	case decided.State != roster.Registered || !a.Registered.Equal(decided.Since):
-		return fmt.Errorf("agent %s is registered since %v, but the roster has %v", a.ID, a.Registered, decided)
-	case a.Deactivated != decided.Deactivated || a.Drain != decided.Drain || !a.DrainStarted.Equal(decided.DrainStarted):
+	case entry.State != roster.Registered || !a.Registered.Equal(entry.Since):
+		return fmt.Errorf("agent %s is registered since %v, but the roster has %v", a.ID, a.Registered, entry)
+	case a.Deactivated != entry.Deactivated || a.Drain != entry.Drain || !a.DrainStarted.Equal(entry.DrainStarted):
 		return fmt.Errorf("agent %s differs from what operators decided about it", a.ID)
 	case a.Deactivated && a.offers.Len() > 0:
 		return fmt.Errorf("agent %s is deactivated, but has offers", a.ID)
@@ -79,21 +81,22 @@ func (c *Core) checkAgent(a *agent) error {
 	return nil
 }
 
-// checkMaintenance checks what an agent and its offers say about the maintenance of its machine.
+// checkMaintenance verifies that a, its offers and its inverse offers agree with the maintenance
+// schedule.
 func (c *Core) checkMaintenance(a *agent) error {
 	m := c.schedule.Of(a.host())
 	switch {
 	case m != nil && m.Down:
 		return fmt.Errorf("agent %s is registered, but its machine is down", a.ID)
 	case (m != nil) != (a.Unavailability != nil) || m != nil && !proto.Equal(m.Unavailability, a.Unavailability):
-		return fmt.Errorf("agent %s has another unavailability than its machine", a.ID)
+		return fmt.Errorf("agent %s and its machine differ in unavailability", a.ID)
 	case c.inverse.IsScheduled(a.ID) != (m != nil):
 		return fmt.Errorf("frameworks are asked to leave agent %s=%t, but its machine is scheduled=%t",
 			a.ID, c.inverse.IsScheduled(a.ID), m != nil)
 	}
 	for o := range a.offers.All() {
 		if u := o.Unavailability; u != a.Unavailability && !proto.Equal(u, a.Unavailability) {
-			return fmt.Errorf("offer %s has another unavailability than agent %s", o.ID, a.ID)
+			return fmt.Errorf("offer %s and agent %s differ in unavailability", o.ID, a.ID)
 		}
 	}
 	for _, answer := range c.inverse.Answers(a.ID) {

@@ -21,8 +21,9 @@ import (
 	"mezzo/master/workload"
 )
 
-// commands has the commands of the scripts. They name a scheduler by its stream, an agent by its host name,
-// and an update by a word of which its UUID is made.
+// commands maps the commands of the scripts in testdata to their implementations (see TestScripts).
+// Other test files add more. Scripts refer to a framework by its stream (s1), to an agent by its
+// hostname (a1), and to a status update by a short name that is padded to a UUID (u1).
 var commands = map[string]func(*world, *datadriven.TestData){
 	"config":     configCommand,
 	"restart":    func(w *world, _ *datadriven.TestData) { clear(w.stored); w.start() }, // with an empty registry
@@ -30,7 +31,7 @@ var commands = map[string]func(*world, *datadriven.TestData){
 	"subscribe":  subscribeCommand,
 	"close":      func(w *world, d *datadriven.TestData) { w.step(core.StreamClosed{Stream: stream(d)}) },
 	"hello":      helloCommand,
-	"disconnect": func(w *world, d *datadriven.TestData) { w.step(core.AgentDisconnected{Conn: w.conns[first(d)]}) },
+	"disconnect": func(w *world, d *datadriven.TestData) { w.step(core.AgentDisconnected{Conn: w.conns[firstArg(d)]}) },
 	"pong":       pongCommand,
 	"pass":       passCommand,
 	"accept":     acceptCommand,
@@ -49,13 +50,15 @@ var commands = map[string]func(*world, *datadriven.TestData){
 	"operated":   operatedCommand,
 	"opack":      opackCommand,
 	"operations": reconcileOperationsCommand,
-	"watch":      func(w *world, d *datadriven.TestData) { w.step(core.Watch{On: first(d) == "on"}) },
+	"watch":      func(w *world, d *datadriven.TestData) { w.step(core.Watch{On: firstArg(d) == "on"}) },
 }
 
-func first(d *datadriven.TestData) string          { return d.CmdArgs[0].Key }
-func stream(d *datadriven.TestData) core.StreamID  { return core.StreamID(first(d)) }
+func firstArg(d *datadriven.TestData) string       { return d.CmdArgs[0].Key }
+func stream(d *datadriven.TestData) core.StreamID  { return core.StreamID(firstArg(d)) }
 func argsOf(w *world, d *datadriven.TestData) args { return args{w.t, d} }
-func lines(d *datadriven.TestData) (out [][]string) {
+
+// inputLines returns the non-empty lines below a command, each split into words.
+func inputLines(d *datadriven.TestData) (out [][]string) {
 	for _, l := range strings.Split(d.Input, "\n") {
 		if f := strings.Fields(l); len(f) > 0 {
 			out = append(out, f)
@@ -64,6 +67,10 @@ func lines(d *datadriven.TestData) (out [][]string) {
 	return out
 }
 
+// configCommand restarts the core with new settings and an empty registry. "shared" lets the
+// allocator split an agent among frameworks, and "traces" prints log lines.
+//
+//	config [offer_timeout=5] [roles=(a,b)] [noroot] [traces] [shared] [region=west]
 func configCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	w.cfg.OfferTimeout = time.Duration(a.number("offer_timeout", 0)) * time.Second
@@ -76,9 +83,11 @@ func configCommand(w *world, d *datadriven.TestData) {
 	w.start()
 }
 
-// subscribe s1 name=web [id=M-0000] [roles=(a,b)] [role=r] [caps=(MULTI_ROLE,…)]
-// [failover=10] [user=u] [principal=p] [suppressed=(a)] [update]; the input is
-// offer constraints as JSON
+// subscribeCommand sends SUBSCRIBE, or UPDATE_FRAMEWORK if "update" is given. The input lines, if
+// any, are offer constraints in JSON.
+//
+//	subscribe s1 [name=web] [id=M-0000] [roles=(a,b)] [role=r] [caps=(MULTI_ROLE,…)]
+//		[failover=10] [user=u] [principal=p] [suppressed=(a)] [detached] [update]
 func subscribeCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	info := &v1.FrameworkInfo{
@@ -107,23 +116,23 @@ func subscribeCommand(w *world, d *datadriven.TestData) {
 		Type:        scheduler.Call_SUBSCRIBE.Enum(),
 		FrameworkId: info.Id,
 		Subscribe: &scheduler.Call_Subscribe{
-			FrameworkInfo: info, SuppressedRoles: a.list("suppressed"), OfferConstraints: constraints(w, d),
+			FrameworkInfo: info, SuppressedRoles: a.list("suppressed"), OfferConstraints: parseConstraints(w, d),
 		},
 	}
 	if a.has("update") {
-		info.Id = w.framework(first(d))
+		info.Id = w.framework(firstArg(d))
 		call = &scheduler.Call{
 			Type:        scheduler.Call_UPDATE_FRAMEWORK.Enum(),
 			FrameworkId: info.Id,
 			UpdateFramework: &scheduler.Call_UpdateFramework{
-				FrameworkInfo: info, SuppressedRoles: a.list("suppressed"), OfferConstraints: constraints(w, d),
+				FrameworkInfo: info, SuppressedRoles: a.list("suppressed"), OfferConstraints: parseConstraints(w, d),
 			},
 		}
 	}
 	w.call(d, call)
 }
 
-// call sends a checked call on the stream that d names first.
+// call validates a call, as the shell would, and sends it on the stream named by d's first argument.
 func (w *world) call(d *datadriven.TestData, call *scheduler.Call) {
 	if err := validation.Call(call); err != nil {
 		fmt.Fprintf(w.out, "bad request: %v\n", err)
@@ -132,14 +141,16 @@ func (w *world) call(d *datadriven.TestData, call *scheduler.Call) {
 	w.step(core.SchedulerCall{Stream: stream(d), Call: call})
 }
 
-// callCommand is any call without a payload of its own: call s1 REVIVE [roles=(a)]
-// [as=s2] (the stream id of another).
+// callCommand sends a call that has no dedicated command, with a canned payload. "as" overrides the
+// stream ID, and "bare" omits the payload of REQUEST and MESSAGE.
+//
+//	call s1 REVIVE [roles=(a)] [as=s2] [framework=M-0000] [agent=a1] [bare]
 func callCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	kind := scheduler.Call_Type(scheduler.Call_Type_value[d.CmdArgs[1].Key])
 	call := &scheduler.Call{
 		Type:        kind.Enum(),
-		FrameworkId: &v1.FrameworkID{Value: proto.String(a.text("framework", w.frames[first(d)]))},
+		FrameworkId: &v1.FrameworkID{Value: proto.String(a.text("framework", w.frameworkIDs[firstArg(d)]))},
 		Revive:      &scheduler.Call_Revive{Roles: a.list("roles")},
 		Suppress:    &scheduler.Call_Suppress{Roles: a.list("roles")},
 		Request:     &scheduler.Call_Request{},
@@ -157,17 +168,25 @@ func callCommand(w *world, d *datadriven.TestData) {
 		fmt.Fprintf(w.out, "bad request: %v\n", err)
 		return
 	}
-	w.step(core.SchedulerCall{Stream: core.StreamID(a.text("as", first(d))), Call: call})
+	w.step(core.SchedulerCall{Stream: core.StreamID(a.text("as", firstArg(d))), Call: call})
 }
 
-// hello a1 resources=cpus:4;mem:4096 [id=a1] [port=5051] [ip=…] [requires=feature]
+// helloCommand opens a new agent connection and sends a Hello. With "id", the agent reregisters. The
+// optional input lines list what the agent reports.
 //
-//	task M-0000 t1 TASK_RUNNING cpus:1;mem:32
+//	hello a1 [resources=cpus:4;mem:4096] [id=a1] [port=5051] [ip=…] [machine=m1] [requires=feature]
+//	task M-0000 t1 TASK_RUNNING cpus@*:1;mem@*:32
+//	executor M-0000 e cpus@*:1
+//	operation M-0000 id1 OPERATION_FINISHED u1
+//	resources cpus:2 disk(r,p):70=data
 func helloCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
-	name := first(d)
+	name := firstArg(d)
 	hello := &link.Hello{
-		Agent:   &v1.AgentInfo{Hostname: proto.String(a.text("hostname", name)), Resources: mustResources(w.t, a.text("resources", "cpus:4;mem:4096"))},
+		Agent: &v1.AgentInfo{
+			Hostname:  proto.String(a.text("hostname", name)),
+			Resources: mustResources(w.t, a.text("resources", "cpus:4;mem:4096")),
+		},
 		Version: "1.0.0",
 		Address: a.text("address", name+":5051"),
 	}
@@ -180,8 +199,8 @@ func helloCommand(w *world, d *datadriven.TestData) {
 	if feature := a.text("requires", ""); feature != "" {
 		hello.Features = &features.Set{Release: "mezzo 9", Required: []string{feature}}
 	}
-	a.place(hello.Agent)
-	for _, l := range lines(d) {
+	a.setPlacement(hello.Agent)
+	for _, l := range inputLines(d) {
 		if l[0] == "executor" {
 			hello.Executors = append(hello.Executors, &v1.ExecutorInfo{
 				ExecutorId: executorID(l[2]), FrameworkId: &v1.FrameworkID{Value: proto.String(l[1])},
@@ -190,7 +209,7 @@ func helloCommand(w *world, d *datadriven.TestData) {
 			continue
 		}
 		if l[0] == "resources" {
-			hello.Agent.Resources = w.withVolumes(l[1:])
+			hello.Agent.Resources = w.parseResources(l[1:])
 			continue
 		}
 		if l[0] == "operation" {
@@ -209,18 +228,21 @@ func helloCommand(w *world, d *datadriven.TestData) {
 			})
 		}
 	}
-	w.last++
-	w.conns[name], w.names[w.last] = w.last, name
-	w.step(core.AgentHello{Conn: w.last, IP: a.text("ip", "10.0.0.1"), Machine: a.text("machine", ""), Hello: hello})
+	w.lastConn++
+	w.conns[name], w.names[w.lastConn] = w.lastConn, name
+	w.step(core.AgentHello{Conn: w.lastConn, IP: a.text("ip", "10.0.0.1"), Machine: a.text("machine", ""), Hello: hello})
 }
 
 func pongCommand(w *world, d *datadriven.TestData) {
-	w.step(core.AgentMessage{Conn: w.conns[first(d)], Message: &link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}}})
+	w.step(core.AgentMessage{Conn: w.conns[firstArg(d)], Message: &link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}}})
 }
 
-// pass 10 [answering] lets seconds go by; answering agents answer pings.
+// passCommand advances the clock by a number of seconds. With "answering", agents answer all pings,
+// and the pings are omitted from the output.
+//
+//	pass 10 [answering]
 func passCommand(w *world, d *datadriven.TestData) {
-	seconds, err := strconv.ParseFloat(first(d), 64)
+	seconds, err := strconv.ParseFloat(firstArg(d), 64)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -229,7 +251,7 @@ func passCommand(w *world, d *datadriven.TestData) {
 		w.pass(end.Sub(w.now))
 		return
 	}
-	quiet := w.out
+	filtered := w.out
 	for w.now.Before(end) {
 		w.out = &strings.Builder{}
 		w.pass(min(end.Sub(w.now), time.Second))
@@ -238,21 +260,26 @@ func passCommand(w *world, d *datadriven.TestData) {
 				w.step(core.AgentMessage{Conn: w.conns[name], Message: &link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}}})
 				continue
 			}
-			quiet.WriteString(l)
+			filtered.WriteString(l)
 		}
 	}
-	w.out = quiet
+	w.out = filtered
 }
 
+// declineCommand sends DECLINE.
+//
+//	decline s1 offers=(O0,O1) [refuse=5]
 func declineCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	w.call(d, &scheduler.Call{
-		Type: scheduler.Call_DECLINE.Enum(), FrameworkId: w.framework(first(d)),
+		Type: scheduler.Call_DECLINE.Enum(), FrameworkId: w.framework(firstArg(d)),
 		Decline: &scheduler.Call_Decline{OfferIds: offerIDs(a.list("offers")), Filters: filters(a)},
 	})
 }
 
-// kill s1 t1 [agent=a1] [grace=5]
+// killCommand sends KILL.
+//
+//	kill s1 t1 [agent=a1] [grace=5]
 func killCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	kill := &scheduler.Call_Kill{TaskId: taskID(d.CmdArgs[1].Key)}
@@ -262,49 +289,67 @@ func killCommand(w *world, d *datadriven.TestData) {
 	if g := a.number("grace", 0); g != 0 {
 		kill.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(g * 1e9))}}
 	}
-	w.call(d, &scheduler.Call{Type: scheduler.Call_KILL.Enum(), FrameworkId: w.framework(first(d)), Kill: kill})
+	w.call(d, &scheduler.Call{Type: scheduler.Call_KILL.Enum(), FrameworkId: w.framework(firstArg(d)), Kill: kill})
 }
 
 func executorID(id string) *v1.ExecutorID { return &v1.ExecutorID{Value: proto.String(id)} }
 
-// executor exited a1 s1 e, says a1 s1 e; tell s1 a1 e, shutdown s1 a1 e
+// executorCommand sends a message or call about executor e of framework s1 on agent a1.
+//
+//	executor exited a1 s1 e     the agent reports that the executor exited
+//	executor says a1 s1 e       the executor sends a message to the framework
+//	executor tell s1 a1 e       the framework calls MESSAGE
+//	executor shutdown s1 a1 e   the framework calls SHUTDOWN
 func executorCommand(w *world, d *datadriven.TestData) {
-	what, who, other, id := first(d), d.CmdArgs[1].Key, d.CmdArgs[2].Key, executorID(d.CmdArgs[3].Key)
+	action, sender, target, id := firstArg(d), d.CmdArgs[1].Key, d.CmdArgs[2].Key, executorID(d.CmdArgs[3].Key)
 	call := func(c *scheduler.Call) {
-		c.FrameworkId = w.framework(who)
+		c.FrameworkId = w.framework(sender)
 		if err := validation.Call(c); err != nil {
 			w.t.Fatal(err)
 		}
-		w.step(core.SchedulerCall{Stream: core.StreamID(who), Call: c})
+		w.step(core.SchedulerCall{Stream: core.StreamID(sender), Call: c})
 	}
-	switch what {
+	switch action {
 	case "exited":
-		w.step(core.AgentMessage{Conn: w.conns[who], Message: &link.FromAgent{Message: &link.FromAgent_ExecutorExited{ExecutorExited: &link.ExecutorExited{
-			FrameworkId: w.framework(other), ExecutorId: id, Status: 256,
-		}}}})
+		w.step(core.AgentMessage{Conn: w.conns[sender], Message: &link.FromAgent{
+			Message: &link.FromAgent_ExecutorExited{ExecutorExited: &link.ExecutorExited{
+				FrameworkId: w.framework(target), ExecutorId: id, Status: 256,
+			}},
+		}})
 	case "says":
-		w.step(core.AgentMessage{Conn: w.conns[who], Message: &link.FromAgent{Message: &link.FromAgent_ExecutorMessage{ExecutorMessage: &link.ExecutorMessage{
-			FrameworkId: w.framework(other), ExecutorId: id, Data: []byte("hi"),
-		}}}})
+		w.step(core.AgentMessage{Conn: w.conns[sender], Message: &link.FromAgent{
+			Message: &link.FromAgent_ExecutorMessage{ExecutorMessage: &link.ExecutorMessage{
+				FrameworkId: w.framework(target), ExecutorId: id, Data: []byte("hi"),
+			}},
+		}})
 	case "tell":
-		call(&scheduler.Call{Type: scheduler.Call_MESSAGE.Enum(), Message: &scheduler.Call_Message{AgentId: w.agentID(other), ExecutorId: id, Data: []byte("ho")}})
+		call(&scheduler.Call{Type: scheduler.Call_MESSAGE.Enum(), Message: &scheduler.Call_Message{
+			AgentId: w.agentID(target), ExecutorId: id, Data: []byte("ho"),
+		}})
 	case "shutdown":
-		call(&scheduler.Call{Type: scheduler.Call_SHUTDOWN.Enum(), Shutdown: &scheduler.Call_Shutdown{AgentId: w.agentID(other), ExecutorId: id}})
+		call(&scheduler.Call{Type: scheduler.Call_SHUTDOWN.Enum(), Shutdown: &scheduler.Call_Shutdown{
+			AgentId: w.agentID(target), ExecutorId: id,
+		}})
 	}
 }
 
-// operator M-0000 t1 kills a task over the framework's head.
+// operatorCommand kills a task as an operator.
+//
+//	operator M-0000 t1
 func operatorCommand(w *world, d *datadriven.TestData) {
-	f, t := key(first(d), d.CmdArgs[1].Key)
+	f, t := key(firstArg(d), d.CmdArgs[1].Key)
 	w.step(core.KillTask{Framework: f, Task: t})
 }
 
-// update a1 s1 t1 TASK_RUNNING u1 [latest=TASK_FINISHED] [known] [framework=M-0000]
+// updateCommand sends a status update from an agent. "known" marks an update that the agent has
+// already sent on this connection.
+//
+//	update a1 s1 t1 TASK_RUNNING u1 [latest=TASK_FINISHED] [known] [framework=M-0000]
 func updateCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	state := v1.TaskState(v1.TaskState_value[d.CmdArgs[3].Key])
 	u := &link.StatusUpdate{
-		FrameworkId: &v1.FrameworkID{Value: proto.String(a.text("framework", w.frames[d.CmdArgs[1].Key]))},
+		FrameworkId: &v1.FrameworkID{Value: proto.String(a.text("framework", w.frameworkIDs[d.CmdArgs[1].Key]))},
 		Status: &v1.TaskStatus{
 			TaskId: taskID(d.CmdArgs[2].Key), State: state.Enum(),
 			Source: v1.TaskStatus_SOURCE_EXECUTOR.Enum(), Data: []byte("data"),
@@ -317,53 +362,62 @@ func updateCommand(w *world, d *datadriven.TestData) {
 	if l := a.text("latest", ""); l != "" {
 		u.Latest = &v1.TaskStatus{TaskId: u.Status.TaskId, State: v1.TaskState(v1.TaskState_value[l]).Enum()}
 	}
-	w.step(core.AgentMessage{Conn: w.conns[first(d)], Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: u}}})
+	w.step(core.AgentMessage{Conn: w.conns[firstArg(d)], Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: u}}})
 }
 
-// ack s1 a1 t1 u1
+// ackCommand sends ACKNOWLEDGE.
+//
+//	ack s1 a1 t1 u1
 func ackCommand(w *world, d *datadriven.TestData) {
 	w.call(d, &scheduler.Call{
-		Type: scheduler.Call_ACKNOWLEDGE.Enum(), FrameworkId: w.framework(first(d)),
+		Type: scheduler.Call_ACKNOWLEDGE.Enum(), FrameworkId: w.framework(firstArg(d)),
 		Acknowledge: &scheduler.Call_Acknowledge{
 			AgentId: w.agentID(d.CmdArgs[1].Key), TaskId: taskID(d.CmdArgs[2].Key), Uuid: uuidOf(d.CmdArgs[3].Key),
 		},
 	})
 }
 
-// reconcile s1 with a line "t1 [a1]" for each task, or none for all.
+// reconcileCommand sends RECONCILE for the tasks in the input lines, or for all tasks if there are
+// none.
+//
+//	reconcile s1
+//	t1 [a1]
 func reconcileCommand(w *world, d *datadriven.TestData) {
 	r := &scheduler.Call_Reconcile{}
-	for _, l := range lines(d) {
+	for _, l := range inputLines(d) {
 		t := &scheduler.Call_Reconcile_Task{TaskId: taskID(l[0])}
 		if len(l) > 1 {
 			t.AgentId = w.agentID(l[1])
 		}
 		r.Tasks = append(r.Tasks, t)
 	}
-	w.call(d, &scheduler.Call{Type: scheduler.Call_RECONCILE.Enum(), FrameworkId: w.framework(first(d)), Reconcile: r})
+	w.call(d, &scheduler.Call{Type: scheduler.Call_RECONCILE.Enum(), FrameworkId: w.framework(firstArg(d)), Reconcile: r})
 }
 
-// usage a1 s1 t1 cpus=0.5
+// usageCommand sends an agent's usage report with one container. "node" is the CPU usage of the
+// machine, and "all" makes it a full report.
+//
+//	usage a1 s1 t1 cpus=0.5 [executor=e] [node=1] [all]
 func usageCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
-	of := &usage.ContainerUsage{
+	sample := &usage.ContainerUsage{
 		FrameworkId: w.framework(d.CmdArgs[1].Key), TaskId: taskID(d.CmdArgs[2].Key),
 		Cpu: &usage.CPU{RateCpus: proto.Float64(a.number("cpus", 0))},
 	}
 	if x := a.text("executor", ""); x != "" {
-		of.TaskId, of.ExecutorId = taskID(""), executorID(x)
+		sample.TaskId, sample.ExecutorId = taskID(""), executorID(x)
 	}
-	w.step(core.AgentMessage{Conn: w.conns[first(d)], Message: &link.FromAgent{Message: &link.FromAgent_Usage{Usage: &link.Usage{
+	w.step(core.AgentMessage{Conn: w.conns[firstArg(d)], Message: &link.FromAgent{Message: &link.FromAgent_Usage{Usage: &link.Usage{
 		Node:       &usage.NodeUsage{Cpu: &usage.CPU{RateCpus: proto.Float64(a.number("node", 1))}},
-		Containers: []*usage.ContainerUsage{of},
+		Containers: []*usage.ContainerUsage{sample},
 		All:        a.has("all"),
 	}}}})
 }
 
-// state prints what a Snapshot shows.
+// stateCommand prints the agents, executors, frameworks and tasks of a Snapshot.
 func stateCommand(w *world, _ *datadriven.TestData) {
 	s := w.core.Snapshot().Sort()
-	used := s.Usages()
+	usages := s.Usages()
 	for _, a := range s.Agents {
 		fmt.Fprintf(w.out, "agent %s connected=%t total=[%v] used=[%v] offered=[%v]", a.ID, a.Connected, a.Total, a.Used, a.Offered)
 		if a.Usage != nil {
@@ -373,7 +427,7 @@ func stateCommand(w *world, _ *datadriven.TestData) {
 	}
 	for _, x := range s.Executors {
 		fmt.Fprintf(w.out, "executor %s of %s on %s [%v]", x.ID, x.Framework, x.Agent, x.Resources)
-		if u := used.OfExecutor(x); u != nil {
+		if u := usages.OfExecutor(x); u != nil {
 			fmt.Fprintf(w.out, " cpus=%v", u.GetCpu().GetRateCpus())
 		}
 		fmt.Fprintln(w.out)
@@ -385,29 +439,30 @@ func stateCommand(w *world, _ *datadriven.TestData) {
 		fmt.Fprintf(w.out, "agent %s at %s unreachable since %d s\n", a.Info.GetId().GetValue(), a.Info.GetHostname(), a.Since.Unix())
 	}
 	for _, f := range s.Frameworks {
-		fmt.Fprintf(w.out, "framework %s connected=%t recovered=%t used=[%v] offered=[%v] suppressed=%v\n", f.ID, f.Connected, f.Recovered, f.Used(), f.Offered(), f.Suppressed)
-		printTasks(w, used, f)
+		fmt.Fprintf(w.out, "framework %s connected=%t recovered=%t used=[%v] offered=[%v] suppressed=%v\n",
+			f.ID, f.Connected, f.Recovered, f.Used(), f.Offered(), f.Suppressed)
+		printTasks(w, usages, f)
 	}
 	for _, f := range s.Completed {
 		fmt.Fprintf(w.out, "framework %s completed\n", f.ID)
-		printTasks(w, used, f)
+		printTasks(w, usages, f)
 	}
 }
 
-func printTasks(w *world, used workload.Usages, f core.FrameworkView) {
-	printTaskList(w, used, "task", f.Tasks)
-	printTaskList(w, used, "unreachable", f.Unreachable)
-	printTaskList(w, used, "completed", f.Completed)
+func printTasks(w *world, usages workload.Usages, f core.FrameworkView) {
+	printTaskList(w, usages, "task", f.Tasks)
+	printTaskList(w, usages, "unreachable", f.Unreachable)
+	printTaskList(w, usages, "completed", f.Completed)
 }
 
-func printTaskList(w *world, used workload.Usages, kind string, list []*workload.Task) {
+func printTaskList(w *world, usages workload.Usages, kind string, list []*workload.Task) {
 	for _, t := range list {
 		var states []string
 		for _, s := range t.Statuses {
 			states = append(states, strings.TrimPrefix(s.GetState().String(), "TASK_"))
 		}
 		fmt.Fprintf(w.out, "  %s %s on %s %v %v", kind, t.ID, t.Agent, t.State, states)
-		if u := used.OfTask(t); u != nil {
+		if u := usages.OfTask(t); u != nil {
 			fmt.Fprintf(w.out, " cpus=%v", u.GetCpu().GetRateCpus())
 		}
 		fmt.Fprintln(w.out)

@@ -8,18 +8,18 @@ import (
 	"mezzo/master/policy"
 )
 
-// Config is the settings of a core. A field that has a flag is named like it: AgentPingTimeout is
-// --agent_ping_timeout.
+// Config holds the settings of a Core. Fields that come from a command-line flag are named after it;
+// for example, AgentPingTimeout is --agent_ping_timeout.
 type Config struct {
 	Master    *v1.MasterInfo // describes this master; every ID that the core assigns begins with this master's ID
 	Release   string         // the release of this program, recorded with the features that the registry uses
 	Heartbeat time.Duration  // the interval that SUBSCRIBED announces; the shell sends heartbeats
 
 	AllocationInterval       time.Duration // time between two offer cycles over all agents
-	OfferTimeout             time.Duration // how long an offer may stay unanswered before it is rescinded; 0: for ever
+	OfferTimeout             time.Duration // how long an offer may stay unanswered before it is rescinded; 0: no timeout
 	AgentPingTimeout         time.Duration // time between two pings of an agent
 	MaxAgentPingTimeouts     int           // how many pings in a row an agent may leave unanswered
-	MaxUsageSamplesPerSecond int           // how many task samples all agents together may send per second; 0: any number
+	MaxUsageSamplesPerSecond int           // how many task samples all agents together may send per second; 0: no limit
 
 	RootSubmissions bool     // Frameworks may run as root.
 	Roles           []string // the only roles that may be used; empty: any role
@@ -28,13 +28,13 @@ type Config struct {
 	Weights   map[string]policy.Weight // the roles' weights, used only if the registry has none
 
 	AgentReregisterTimeout    time.Duration // how long agents may take to reregister after a failover
-	RecoveryAgentRemovalLimit float64       // if a larger fraction of them (0 to 1) stays away, the master stops leading
-	AgentRemovalGap           time.Duration // least time between two removals of silent agents; 0: none
+	RecoveryAgentRemovalLimit float64       // if a larger fraction of them (0 to 1) fails to do so, the master stops leading
+	AgentRemovalGap           time.Duration // minimum time between two removals of unresponsive agents; 0: none
 	RegistryGCInterval        time.Duration // time between two searches for agents past RegistryMaxAgentAge
 	RegistryMaxAgentAge       time.Duration // how long an unreachable or gone agent is remembered
 
 	MaxFrameworks                   int // how many frameworks may be registered; 0: DefaultFrameworks
-	MaxFrameworksPerPrincipal       int // the same for each principal; 0: any number. Frameworks without a principal don't count
+	MaxFrameworksPerPrincipal       int // the same for each principal; 0: no limit. Frameworks without a principal don't count
 	MaxCompletedFrameworks          int // how many completed frameworks are remembered
 	MaxCompletedTasksPerFramework   int // how many completed tasks are remembered for each framework
 	MaxUnreachableTasksPerFramework int // how many unreachable tasks are remembered for each framework
@@ -42,7 +42,8 @@ type Config struct {
 	MaxTaskMemory                   int // how many bytes all completed and unreachable tasks may take; 0: workload.DefaultMaxMemory
 }
 
-// usageInterval returns the time between two usage reports of an agent in a cluster with this many tasks.
+// usageInterval returns the interval between usage reports that keeps a cluster with the given
+// number of tasks within MaxUsageSamplesPerSecond. It returns 0 if there is no limit.
 func (c *Config) usageInterval(tasks int) time.Duration {
 	if c.MaxUsageSamplesPerSecond == 0 {
 		return 0
@@ -50,7 +51,8 @@ func (c *Config) usageInterval(tasks int) time.Duration {
 	return time.Duration(tasks) * time.Second / time.Duration(c.MaxUsageSamplesPerSecond)
 }
 
-// agentTimeout is how long an agent may be silent before it is unreachable.
+// agentTimeout returns how long an agent may be unresponsive or disconnected before it is marked
+// unreachable.
 func (c *Config) agentTimeout() time.Duration {
 	return c.AgentPingTimeout * time.Duration(c.MaxAgentPingTimeouts)
 }

@@ -18,7 +18,9 @@ import (
 	"mezzo/master/workload"
 )
 
-// Core is the state of a leading master. Create one with New.
+// Core is the state machine of the leading master. The shell (package master, which does all I/O)
+// creates one with New for each term of leadership, passes events to Step and performs the effects
+// that it returns. A Core is not safe for concurrent use.
 type Core struct {
 	cfg Config // the settings; never changed after New
 
@@ -27,18 +29,18 @@ type Core struct {
 
 	alloc      *allocator.Allocator       // which framework is offered what; knows all frameworks and agents
 	policy     *policy.Policy             // quota and weights of roles
-	roster     *roster.Roster             // the state of every agent, also of those that are away
+	roster     *roster.Roster             // the state of every agent, including recovered, unreachable and gone ones
 	schedule   *maintenance.Schedule      // machines that are or will be down
 	inverse    *maintenance.InverseOffers // requests to leave agents on such machines
-	operations *operation.Tracker         // reservations and volumes that agents are asked for
+	operations *operation.Tracker         // operations, such as RESERVE, that are pending or unacknowledged
 	frameworks *framework.Tracker         // the frameworks and their subscriptions
 	offers     *offer.Tracker             // the outstanding offers
 	cycle      *offer.Cycle               // when the allocator runs next
 	workload   *workload.Tracker          // the tasks and executors of all frameworks and agents
-	saved      *registry.Saved            // what the registry holds
+	saved      *registry.Saved            // the current contents of the registry
 
-	// agents has the registered agents, connected or not. connections has the connected
-	// ones, by their connection, and addresses all of them, by where their API listens.
+	// agents contains the registered agents, connected or not. connections indexes the connected
+	// agents by connection, and addresses indexes all agents by the address of their HTTP API.
 	agents      map[ids.AgentID]*agent
 	connections map[ConnID]*agent
 	addresses   map[string]map[ids.AgentID]bool
@@ -47,14 +49,14 @@ type Core struct {
 	// maybeDrained are agents that lost their last task or operation in this Step.
 	maybeDrained []ids.AgentID
 
-	// timers has what the core does later, such as the next ping of each agent.
+	// timers holds scheduled work, such as the next ping of each agent. A Tick fires them.
 	timers timers.Queue
 
 	// newID assigns the IDs of frameworks, agents and offers.
-	newID idMaker
-	// start is what this master found when it began to lead.
-	start start
-	// removals keeps a gap between the removals of silent agents.
+	newID idGenerator
+	// start describes the beginning of this master's term.
+	start termStart
+	// removals rate-limits the removal of unresponsive agents.
 	removals pacer
 
 	// counts has the counters for the metrics. They start at zero in each term.
@@ -66,7 +68,7 @@ type Core struct {
 	output           // the effects of the current Step so far
 }
 
-// DefaultFrameworks is Config.MaxFrameworks unless it is set.
+// DefaultFrameworks is the default of Config.MaxFrameworks.
 const DefaultFrameworks = 10_000
 
 // New returns a core that takes over from earlier masters. before is the registry as they left it.
@@ -94,7 +96,7 @@ func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
 		connections: map[ConnID]*agent{},
 		addresses:   map[string]map[ids.AgentID]bool{},
 		taskEnds:    map[TaskEnd]uint64{},
-		newID:       idMaker{master: cfg.Master.GetId()},
+		newID:       idGenerator{master: cfg.Master.GetId()},
 		removals:    pacer{gap: cfg.AgentRemovalGap},
 		now:         now,
 	}
@@ -107,7 +109,7 @@ func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
 	})
 	c.offers = offer.NewTracker(&c.timers, cfg.OfferTimeout, c.rescind)
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)
-	c.timers.After(c.now, cfg.RegistryGCInterval, c.collect)
+	c.timers.After(c.now, cfg.RegistryGCInterval, c.collectGarbage)
 	c.timers.After(c.now, orphanTimeout, c.acknowledgeOrphans)
 	if err := c.restore(before); err != nil {
 		return nil, fmt.Errorf("recover from the registry: %w", err)
@@ -126,10 +128,11 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	c.now = now
 	ev.apply(c)
 	c.finishDrains()
-	return c.take(c.saved.Update(c.changes()))
+	return c.flush(c.saved.Update(c.changes()))
 }
 
-// NextWake returns when the core needs a Tick. There is always a next one.
+// NextWake returns when the shell must deliver the next Tick. There is always such a time, because
+// some timers are periodic.
 func (c *Core) NextWake() time.Time {
 	next := c.timers.Next()
 	if c.cycle.IsRequested() && !c.waitsForAgents() {
@@ -140,7 +143,7 @@ func (c *Core) NextWake() time.Time {
 	return next
 }
 
-// tick fires the timers that are due, and makes the offers that events asked for.
+// tick fires the timers that are due, and runs the allocator if a run was requested and may start.
 func (c *Core) tick() {
 	c.timers.Fire(c.now)
 	if c.cycle.IsRequested() && !c.waitsForAgents() && !c.cycle.Earliest(len(c.agents)).After(c.now) {

@@ -5,10 +5,11 @@ import (
 	"mezzo/master/framework"
 )
 
-// Counter is a number of events since the master began to lead.
+// Counter identifies a metric that counts events since this master became the leader. It is an index
+// into Counts.
 type Counter int
 
-// Counters. The shell gives them the names of the metrics.
+// The counters. The shell maps them to metric names.
 const (
 	MessagesRegisterFramework Counter = iota
 	MessagesReregisterFramework
@@ -70,7 +71,7 @@ const (
 // Counts is the value of each Counter.
 type Counts [numCounters]uint64
 
-// TaskEnd is why tasks ended, for the metrics.
+// TaskEnd is the key by which the metrics group ended tasks.
 type TaskEnd struct {
 	State  v1.TaskState
 	Source v1.TaskStatus_Source
@@ -88,7 +89,7 @@ var endCounters = map[v1.TaskState]Counter{
 	v1.TaskState_TASK_GONE_BY_OPERATOR: TasksGoneByOperator,
 }
 
-// countEnd counts the end of a task of f.
+// countEnd updates the metrics for a task of f that ended with status s.
 func (c *Core) countEnd(f *framework.Member, s *v1.TaskStatus) {
 	if n, ok := endCounters[s.GetState()]; ok {
 		c.counts[n]++

@@ -9,23 +9,23 @@ import (
 	"mezzo/master/workload"
 )
 
-// A detached framework launched its tasks and disconnected for good (`mezzo run --detach`). Its
-// status updates would never be acknowledged, so the drain of an agent would never end. While
-// such a framework is disconnected, the master acknowledges updates in its place, and removes
-// the framework once it has no tasks.
+// A detached framework launches its tasks and then disconnects for good (`mezzo run --detach`). Its
+// status updates would never be acknowledged, so draining an agent would never finish. While a
+// detached framework is disconnected, it is called unattended. The master acknowledges updates on
+// behalf of an unattended framework, and removes the framework once it has no tasks.
 //
-// The framework asks for this with a label on its FrameworkInfo, which the registry stores: the
-// next master goes on with it. Frameworks without the label acknowledge for themselves, as in
+// A framework opts in with a label on its FrameworkInfo. The registry stores the label, so it
+// survives a master failover. Frameworks without the label acknowledge their own updates, as in
 // Mesos.
 
-// acknowledgeFor acknowledges a status update in place of the framework.
+// acknowledgeFor acknowledges a status update on behalf of an unattended framework.
 func (c *Core) acknowledgeFor(f *framework.Member, a *agent, status *v1.TaskStatus) {
 	if t := a.work.Task(f.ID, ids.TaskID(status.GetTaskId().GetValue())); t != nil && workload.IsTerminal(status.GetState()) {
 		c.workload.Complete(t)
-		c.mayBeDrained(a)
+		c.queueIfDrained(a)
 	}
 	c.sendAgent(a, acknowledgeMessage(f.ID, status.GetTaskId(), status.GetUuid()))
-	c.expire(f)
+	c.scheduleExpiry(f)
 }
 
 // acknowledgeAllFor acknowledges the updates that a detached framework received and did not
@@ -39,17 +39,17 @@ func (c *Core) acknowledgeAllFor(f *framework.Member) {
 			c.acknowledgeFor(f, a, &v1.TaskStatus{TaskId: t.ID.Proto(), State: t.UpdateState.Enum(), Uuid: t.UpdateUUID})
 		}
 	}
-	c.expire(f)
+	c.scheduleExpiry(f)
 }
 
 // detachedDelay is how long an unattended framework stays after its last task ended.
 const detachedDelay = 15 * time.Second
 
-// expire removes an unattended framework without tasks, after a delay in which its scheduler may
-// reconnect. The delay is longer for one that never had a task: `mezzo run --detach` may still
-// wait for an offer.
-func (c *Core) expire(f *framework.Member) {
-	if !c.isDeserted(f) {
+// scheduleExpiry schedules the removal of f if it is unattended and has no tasks. The delay gives
+// its scheduler time to reconnect. It is longer for a framework that never had a task, because
+// `mezzo run --detach` may still be waiting for an offer.
+func (c *Core) scheduleExpiry(f *framework.Member) {
+	if !c.isAbandoned(f) {
 		return
 	}
 	delay := c.cfg.agentTimeout()
@@ -58,7 +58,7 @@ func (c *Core) expire(f *framework.Member) {
 	}
 	c.timers.Stop(f.Failover)
 	f.Failover = c.timers.After(c.now, delay, func() {
-		if !c.isDeserted(f) { // an agent came back with a task
+		if !c.isAbandoned(f) { // an agent came back with a task
 			c.awaitFramework(f, c.cfg.agentTimeout())
 			return
 		}
@@ -66,17 +66,17 @@ func (c *Core) expire(f *framework.Member) {
 	})
 }
 
-// isDeserted reports whether f is unattended and has no tasks. A framework that an earlier
-// master knew may have tasks on any agent that is not back yet.
-func (c *Core) isDeserted(f *framework.Member) bool {
+// isAbandoned reports whether f is unattended and certainly has no tasks. That is not certain for a
+// framework inherited from an earlier master while any agent has yet to reregister.
+func (c *Core) isAbandoned(f *framework.Member) bool {
 	mayHaveTasks := f.Inherited && c.roster.CountRecovered()+c.roster.CountUnreachable() > 0
 	return f.IsUnattended() && c.frameworks.Get(f.ID) == f && !f.Work.HasTasks() && !mayHaveTasks
 }
 
-// expireDetached finds unattended frameworks whose last task disappeared without a status
-// update, for instance with an agent that was marked gone.
+// expireDetached schedules the removal of unattended frameworks whose last task disappeared without
+// a status update, for instance because its agent was marked gone.
 func (c *Core) expireDetached() {
 	for _, f := range c.frameworks.Sorted() {
-		c.expire(f)
+		c.scheduleExpiry(f)
 	}
 }

@@ -3,7 +3,7 @@
 // come out. It is pure: no I/O, clock, goroutine, lock or randomness, and the same events have the
 // same effects. It is not safe for concurrent use: one goroutine of the shell, mezzo/master, owns it.
 //
-// # Where to read on
+// # Where to start reading
 //
 //   - core.go has the state, and Step, which applies one event. event.go and effect.go list what
 //     goes in and out.
@@ -17,7 +17,7 @@
 //	          Hello              stream closed
 //	(new) ───────────▶ connected ◀────────────▶ disconnected
 //	                       │          Hello          │
-//	                       │ pings unanswered        │ no Hello for as long
+//	                       │ pings unanswered        │ no Hello within the agent timeout
 //	                       ▼                         ▼
 //	                  unreachable ──Hello──▶ connected
 //
@@ -26,18 +26,19 @@
 //
 // # Invariants, verified by Check
 //
-//  1. An agent's total contains what is offered and what its tasks and executors use. If they use
-//     more than there is, nothing of that is offered.
+//  1. An agent's total covers its offered and its used resources. If tasks and executors use more
+//     of a resource than the agent has, none of that resource is offered.
 //  2. An offer belongs to one connected framework and one connected agent.
 //  3. A connection belongs to one agent.
 //  4. No agent is registered on a machine that is down. If its machine is scheduled for
-//     maintenance, the agent and all its offers say when.
-//  5. A framework has at most one inverse offer of an agent, whose machine is scheduled.
+//     maintenance, the agent and all its offers carry the machine's unavailability.
+//  5. A framework has at most one inverse offer per agent, and only for scheduled machines.
 //
-// # What outlives the master
+// # Persistent state
 //
-// Agents, frameworks and operators' decisions are in the registry. A Step that changes them begins
-// with a Store effect, and New takes over what earlier masters stored.
+// Agents, frameworks and operators' settings are stored in the registry. A Step that changes them
+// returns a Store as its first effect, and New restores the state that earlier masters stored.
 //
-// Tasks, offers, executors and the like are never changed, but replaced: a Snapshot can share them.
+// Tasks, offers, executors and similar values are immutable, so a Snapshot can share them. An update
+// replaces the value.
 package core

@@ -11,16 +11,20 @@ import (
 	"mezzo/master/roster"
 )
 
-// applyDecisions copies the operators' decisions about an agent and its host to a and to the allocator.
-func (c *Core) applyDecisions(a *agent, hostname string) {
-	decided := c.roster.Get(a.ID)
-	a.Deactivated, a.Drain, a.DrainStarted = decided.Deactivated, decided.Drain, decided.DrainStarted
+// This file implements the ways in which operators take an agent out of service: deactivation,
+// the whitelist, draining, and marking it gone.
+
+// syncOperatorState copies a's deactivation and drain state from the roster. It also updates the
+// allocator's holds (reasons not to offer an agent) from that state and the whitelist.
+func (c *Core) syncOperatorState(a *agent, hostname string) {
+	entry := c.roster.Get(a.ID)
+	a.Deactivated, a.Drain, a.DrainStarted = entry.Deactivated, entry.Drain, entry.DrainStarted
 	must(c.alloc.SetHold(a.ID, allocator.HoldDeactivated, a.Deactivated))
 	must(c.alloc.SetHold(a.ID, allocator.HoldDraining, a.Drain != nil))
 	must(c.alloc.SetHold(a.ID, allocator.HoldUnlisted, !c.whitelist.Allows(hostname)))
 }
 
-// setDeactivated performs DEACTIVATE_AGENT and REACTIVATE_AGENT. Tasks run on.
+// setDeactivated performs DEACTIVATE_AGENT and REACTIVATE_AGENT. Tasks keep running.
 func (c *Core) setDeactivated(ev SetDeactivated) error {
 	if err := c.roster.CheckExists(ev.Agent); err != nil {
 		return err
@@ -39,7 +43,7 @@ func (c *Core) withdrawOffers(id ids.AgentID) {
 	if a == nil {
 		return
 	}
-	c.applyDecisions(a, a.Info.GetHostname())
+	c.syncOperatorState(a, a.Info.GetHostname())
 	for _, o := range a.offers.Sorted() {
 		c.rescind(o)
 	}
@@ -56,7 +60,7 @@ func (c *Core) reactivate(id ids.AgentID) error {
 	if a == nil || !a.Deactivated {
 		return nil
 	}
-	c.applyDecisions(a, a.Info.GetHostname())
+	c.syncOperatorState(a, a.Info.GetHostname())
 	c.cycle.Request(c.now, id)
 	c.trace(Info, "agent reactivated", "agent_id", string(id))
 	return nil
@@ -75,9 +79,9 @@ func (c *Core) setWhitelist(ev SetWhitelist) {
 }
 
 // drainAgent performs DRAIN_AGENT: it deactivates an agent and kills its tasks. If the agent is
-// away, that goes on when it returns.
+// not connected, the drain continues when it reregisters.
 //
-// Mesos differs: it refuses to drain agents on scheduled machines.
+// Mesos differs: it refuses to drain agents on machines that are scheduled for maintenance.
 func (c *Core) drainAgent(ev DrainAgent) error {
 	if err := c.roster.CheckDrain(ev.Agent, ev.Config); err != nil {
 		return err
@@ -86,7 +90,7 @@ func (c *Core) drainAgent(ev DrainAgent) error {
 	c.withdrawOffers(ev.Agent)
 	c.trace(Info, "agent draining", "agent_id", string(ev.Agent))
 	if a := c.agents[ev.Agent]; a != nil {
-		c.endDrainedTasks(a, true)
+		c.killTasksForDrain(a, true)
 	}
 	return nil
 }
@@ -94,12 +98,12 @@ func (c *Core) drainAgent(ev DrainAgent) error {
 // setDrainState changes the state of an agent's drain.
 func (c *Core) setDrainState(a *agent, state v1.DrainState) {
 	c.roster.SetDrainState(a.ID, state)
-	c.applyDecisions(a, a.Info.GetHostname())
+	c.syncOperatorState(a, a.Info.GetHostname())
 }
 
-// endDrainedTasks kills the tasks of an agent, if it is draining or drained: all of them, or only
-// those that were not asked to end yet.
-func (c *Core) endDrainedTasks(a *agent, all bool) {
+// killTasksForDrain kills the live tasks of a draining or drained agent, and does nothing for other
+// agents. Tasks that already have a kill request are skipped unless all is true.
+func (c *Core) killTasksForDrain(a *agent, all bool) {
 	if a.Drain == nil {
 		return
 	}
@@ -107,11 +111,11 @@ func (c *Core) endDrainedTasks(a *agent, all bool) {
 		c.setDrainState(a, v1.DrainState_DRAINING)
 	}
 	for _, t := range a.work.Tasks() {
-		if before, asked := a.work.Killed(t); t.Live() && (all || !asked) {
+		if before, alreadyKilled := a.work.Killed(t); t.Live() && (all || !alreadyKilled) {
 			c.killTask(t, roster.DrainPolicy(a.Drain.GetConfig(), t.Info.GetKillPolicy(), before))
 		}
 	}
-	c.mayBeDrained(a)
+	c.queueIfDrained(a)
 }
 
 // isDrained reports whether a draining agent has nothing left: all tasks have ended, and the
@@ -120,15 +124,17 @@ func (c *Core) isDrained(a *agent) bool {
 	return a.Drain.GetState() == v1.DrainState_DRAINING && !a.work.HasTasks() && !c.operations.Has(a.ID)
 }
 
-// mayBeDrained is called when agent a lost a task or an operation. The end of a drain can remove the
-// agent, so it waits for the end of the Step, when nothing else uses the agent.
-func (c *Core) mayBeDrained(a *agent) {
+// queueIfDrained queues a for finishDrains if its drain is complete. Call it after removing a task
+// or an operation. Finishing a drain can remove the agent, so it is deferred to the end of the Step,
+// when no caller is using the agent any more.
+func (c *Core) queueIfDrained(a *agent) {
 	if c.isDrained(a) {
 		c.maybeDrained = append(c.maybeDrained, a.ID)
 	}
 }
 
-// finishDrains marks agents DRAINED that have nothing left; or gone, if the operator wants that.
+// finishDrains marks the queued agents DRAINED, or gone if the operator set mark_gone. It runs at
+// the end of every Step.
 func (c *Core) finishDrains() {
 	for _, id := range c.maybeDrained {
 		a := c.agents[id]
@@ -166,7 +172,7 @@ func (c *Core) markGone(id ids.AgentID) error {
 }
 
 // whyDraining explains what an agent that is DRAINING waits for, and what to do if that takes
-// too long. a is nil while the agent is away.
+// too long. a is nil if the agent is not registered with this master.
 func (c *Core) whyDraining(a *agent) string {
 	const remedy = "start that framework, or end it with `mezzo frameworks teardown %s`"
 	if a == nil {

@@ -7,8 +7,9 @@ import (
 	"mezzo/master/registry"
 )
 
-// Effect is something that the shell must do, in the order given. The core may share the
-// messages in it: the shell must not change them.
+// Effect is an action that Core.Step asks the shell (package master, which does all I/O) to perform.
+// Effects must be performed in order. The shell must not modify the protobuf messages in an effect,
+// because the core may still reference them.
 type Effect interface{ isEffect() }
 
 type (
@@ -18,8 +19,8 @@ type (
 		Event  *scheduler.Event
 	}
 
-	// CloseFramework closes a framework's stream after the events before. It needs no
-	// StreamClosed.
+	// CloseFramework closes a framework's stream once the preceding events have been sent. The shell
+	// need not report StreamClosed for that stream.
 	CloseFramework struct{ Stream StreamID }
 
 	// SendAgent sends a message to an agent.
@@ -28,26 +29,26 @@ type (
 		Message *link.FromMaster
 	}
 
-	// CloseAgent closes an agent's connection after the messages before, for the reason Err.
-	// It needs no AgentDisconnected.
+	// CloseAgent closes an agent's connection with the error Err, once the preceding messages have
+	// been sent. The shell need not report AgentDisconnected for that connection.
 	CloseAgent struct {
 		Conn ConnID
 		Err  error
 	}
 
-	// Reply answers the event of this Step: Err is nil if it was done, else it is of one of
-	// the classes of errs. Explanation is set for an Explain without error.
+	// Reply answers the event of this Step. Err is nil on success, and otherwise wraps one of the
+	// error classes of package errs. Explanation is set for a successful Explain.
 	Reply struct {
 		Err         error
 		Explanation *Explanation
-		// User answers a SchedulerCall: the user that the framework's tasks run as. The first SUBSCRIBE
-		// decides it, whatever later ones say.
+		// User is set in replies to a SchedulerCall. It is the user that the framework's tasks run
+		// as, which is fixed by the first SUBSCRIBE and not changed by later ones.
 		User string
 	}
 
-	// Store writes to the registry, all changes or none. No effect behind it, of this Step or
-	// a later one, may be seen by anybody before they are saved. If the write fails, this
-	// master must stop leading.
+	// Store writes changes to the registry atomically. No later effect, of this or any following
+	// Step, may become visible until the changes are saved. If the write fails, this master must
+	// stop leading.
 	Store struct{ Changes []registry.Change }
 
 	// Fatal makes this master stop leading.
@@ -66,7 +67,7 @@ func (Store) isEffect()          {}
 func (Fatal) isEffect()          {}
 func (Trace) isEffect()          {}
 
-// The parts of a Trace, by the names that this package uses.
+// Aliases for the types that make up a Trace.
 type (
 	Level = trace.Level
 	Attr  = trace.Attr

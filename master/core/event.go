@@ -3,8 +3,6 @@ package core
 import (
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/master/operation"
-
 	"mezzo/allocator"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -12,6 +10,7 @@ import (
 	"mezzo/api/mesos/v1/maintenance"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/master/framework"
+	"mezzo/master/operation"
 	"mezzo/master/policy"
 )
 
@@ -21,35 +20,36 @@ type StreamID = framework.StreamID
 // ConnID numbers the connections of agents. No number is used twice.
 type ConnID uint64
 
-// Event is something that happened. Its messages belong to the core from then on.
+// Event is an input to Core.Step: a call, a message or a timer tick. The core takes ownership of the
+// protobuf messages in an event, and may keep or modify them.
 type Event interface {
 	// apply changes the core and emits the effects of the event.
 	apply(c *Core)
 }
 
-// Events of frameworks.
+// Events from frameworks.
 type (
-	// SchedulerCall is a call that validation.Call accepts. Stream is the id of the new
-	// stream for a SUBSCRIBE; for other calls it is that of the header, or empty. It is
-	// answered by a Reply.
+	// SchedulerCall is a scheduler API call that has passed validation.Call. For SUBSCRIBE, Stream
+	// identifies the new stream. For other calls it is the value of the Mesos-Stream-Id header,
+	// which may be empty. The core answers with a Reply.
 	SchedulerCall struct {
 		Stream StreamID
 		Call   *scheduler.Call
-		// Forbidden has the reasons why the framework may not do parts of an ACCEPT. Its
-		// keys are operations and TaskInfos of Call.
+		// Forbidden maps each part of an ACCEPT that failed authorization to the reason. Its keys
+		// are pointers to operations and TaskInfos within Call.
 		Forbidden map[proto.Message]string
 		// Creators are the principals whose persistent volumes an ACCEPT may mount or resize.
 		Creators operation.Creators
-		// Unchecked is true if the shell has forgotten Stream, and so could not check what the framework
-		// may do. The call is refused, even if it overtook the StreamClosed.
+		// Unchecked is true if the shell no longer knows Stream and therefore could not authorize
+		// the call. The core rejects such a call even if it has not yet received StreamClosed.
 		Unchecked bool
 	}
 
-	// StreamClosed says that a framework closed its stream, or can't be reached.
+	// StreamClosed reports that a framework closed its stream, or can't be reached.
 	StreamClosed struct{ Stream StreamID }
 )
 
-// Events of agents.
+// Events from agents.
 type (
 	// AgentHello is the first message on an agent's connection: it registers or
 	// reregisters. IP is the address that it comes from.
@@ -67,11 +67,11 @@ type (
 		Message *link.FromAgent
 	}
 
-	// AgentDisconnected says that an agent's connection ended.
+	// AgentDisconnected reports that an agent's connection ended.
 	AgentDisconnected struct{ Conn ConnID }
 )
 
-// Events of operators. Each is answered by a Reply.
+// Events from operators. Each is answered by a Reply.
 type (
 	// KillTask kills one task.
 	KillTask struct {
@@ -83,19 +83,19 @@ type (
 	// Teardown removes a framework with its tasks.
 	Teardown struct{ Framework ids.FrameworkID }
 
-	// SetQuotas changes the quota of roles, all or none; a zero Quota removes that of its
-	// role. The Reply is errs.Conflict if it would work with Force.
+	// SetQuotas changes the quota of several roles atomically. A zero Quota removes the role's
+	// quota. The Reply is errs.Conflict if the change would only succeed with Force.
 	SetQuotas struct {
 		Quotas map[string]allocator.Quota
 		Force  bool
 		Before policy.Precondition
 	}
 
-	// SetWeights changes the weights of roles, all or none.
+	// SetWeights changes the weights of several roles atomically.
 	SetWeights struct{ Weights map[string]policy.Weight }
 
-	// SetDeactivated deactivates an agent, which then gets no more offers; or reactivates
-	// it, which ends its drain too.
+	// SetDeactivated deactivates an agent if On is true, so that its resources are no longer
+	// offered. Otherwise it reactivates the agent, which also clears a finished drain.
 	SetDeactivated struct {
 		Agent ids.AgentID
 		On    bool
@@ -107,7 +107,7 @@ type (
 		Config *v1.DrainConfig
 	}
 
-	// MarkAgentGone says that an agent will never return.
+	// MarkAgentGone declares that an agent will never return.
 	MarkAgentGone struct{ Agent ids.AgentID }
 
 	// SetSchedule replaces the whole schedule of maintenance.
@@ -119,15 +119,15 @@ type (
 	// StopMaintenance ends the maintenance of machines that are down: all or none.
 	StopMaintenance struct{ Machines []*v1.MachineID }
 
-	// Operate performs an operation, RESERVE to SHRINK_VOLUME, on resources of an agent
-	// that no task uses. The Reply is errs.Conflict if there is not enough.
+	// Operate applies an operation, such as RESERVE or CREATE, to an agent's unused resources. The
+	// Reply is errs.Conflict if those resources are insufficient.
 	Operate struct {
 		Agent     ids.AgentID
 		Operation *v1.Offer_Operation
 	}
 
-	// Explain asks why a framework gets no offers: in one role if Role is set, of one agent
-	// if Agent is. The Reply has an Explanation.
+	// Explain asks why a framework gets no offers. Role and Agent, if set, restrict the question to
+	// one role and one agent. The Reply carries an Explanation.
 	Explain struct {
 		Framework ids.FrameworkID
 		Role      string
@@ -142,20 +142,20 @@ type (
 	}
 )
 
-// Events of the shell.
+// Events from the shell (package master) itself.
 type (
-	// SetWhitelist limits offers to the agents on some hosts; if All is set, it ends that.
+	// SetWhitelist restricts offers to the agents on Hosts. If All is set, it lifts the restriction.
 	SetWhitelist struct {
 		Hosts []string
 		All   bool
 	}
 
-	// Watch begins or ends the effects that report changes, such as TaskUpdated. What the
-	// Snapshot of that moment shows, together with the changes since, is what a later
-	// Snapshot shows.
+	// Watch turns the effects that report changes, such as TaskUpdated, on or off. A watcher that
+	// takes a Snapshot at that moment and applies the changes to it stays in sync with later
+	// snapshots.
 	Watch struct{ On bool }
 
-	// Tick says that the time of NextWake has come.
+	// Tick reports that the time returned by NextWake has come.
 	Tick struct{}
 )
 

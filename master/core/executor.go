@@ -51,13 +51,13 @@ func (c *Core) executorMessage(a *agent, m *link.ExecutorMessage) {
 	}})
 }
 
-// message performs MESSAGE: it forwards a message to an executor, with best effort as in
-// Mesos.
-func (c *Core) message(f *framework.Member, call *scheduler.Call_Message) {
+// messageExecutor performs MESSAGE, which forwards a framework's message to its executor. Delivery
+// is best effort, as in Mesos.
+func (c *Core) messageExecutor(f *framework.Member, call *scheduler.Call_Message) {
 	a := c.agents[ids.AgentID(call.GetAgentId().GetValue())]
 	if a == nil || !a.Connected || a.work.Executor(f.ID, ids.ExecutorID(call.GetExecutorId().GetValue())) == nil {
 		c.counts[InvalidFrameworkToExecutorMessages]++
-		c.drop(Debug, f, "message to an unknown executor dropped", "executor_id", call.GetExecutorId().GetValue())
+		c.dropCall(Debug, f, "message to an unknown executor dropped", "executor_id", call.GetExecutorId().GetValue())
 		return
 	}
 	c.counts[ValidFrameworkToExecutorMessages]++
@@ -66,11 +66,11 @@ func (c *Core) message(f *framework.Member, call *scheduler.Call_Message) {
 	}}})
 }
 
-// shutdownExecutor performs SHUTDOWN: it ends an executor with its tasks.
+// shutdownExecutor performs SHUTDOWN, which asks the agent to stop an executor and its tasks.
 func (c *Core) shutdownExecutor(f *framework.Member, call *scheduler.Call_Shutdown) {
 	a := c.agents[ids.AgentID(call.GetAgentId().GetValue())]
 	if a == nil || a.work.Executor(f.ID, ids.ExecutorID(call.GetExecutorId().GetValue())) == nil {
-		c.drop(Debug, f, "shutdown of an unknown executor dropped", "executor_id", call.GetExecutorId().GetValue())
+		c.dropCall(Debug, f, "shutdown of an unknown executor dropped", "executor_id", call.GetExecutorId().GetValue())
 		return
 	}
 	c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: &link.ShutdownExecutor{

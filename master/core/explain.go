@@ -13,25 +13,26 @@ import (
 	"mezzo/resources"
 )
 
-// An Explanation is for people, so it is short.
+// These limits keep an Explanation short enough for a person to read.
 const (
 	maxReasons = 50 // for each role
 	maxHolders = 5
 )
 
-// Explanation is why a framework gets no offers, or few.
+// Explanation describes why a framework gets few or no offers. It is the answer to an Explain event.
 type Explanation struct {
 	Framework   ids.FrameworkID
 	Name        string
-	OffersHeld  int       // its outstanding offers
-	OldestOffer time.Time // zero if it has none
-	Standings   []allocator.Explanation
-	// Holders are the frameworks that have the agents with nothing left to offer, those with
-	// most of them first. It is empty if that is not among the reasons.
+	OffersHeld  int                     // number of its outstanding offers
+	OldestOffer time.Time               // zero if it has none
+	Standings   []allocator.Explanation // the allocator's explanation for each role
+	// Holders lists the frameworks that occupy full agents, sorted by the number of such agents in
+	// descending order. It is empty unless allocator.WhyNothingLeft is among the reasons.
 	Holders []Holder
 }
 
-// Holder is a framework that uses, or is offered, agents with nothing left to offer.
+// Holder is a framework with tasks or offers on full agents, that is, on agents with nothing left to
+// offer.
 type Holder struct {
 	Framework   ids.FrameworkID
 	Name        string
@@ -41,7 +42,8 @@ type Holder struct {
 	OldestOffer time.Time // when the oldest of these offers was made
 }
 
-// explain explains why a framework gets no offers.
+// explain answers an Explain event. It combines the allocator's reasons with details about offers
+// and tasks.
 func (c *Core) explain(ev Explain) (*Explanation, error) {
 	f := c.frameworks.Get(ev.Framework)
 	if f == nil {
@@ -78,8 +80,8 @@ func (c *Core) explain(ev Explain) (*Explanation, error) {
 	return out, nil
 }
 
-// holders returns the frameworks that use, or are offered, agents with nothing left to offer. If only
-// is set, it looks at that agent alone.
+// holders returns the top maxHolders frameworks with tasks or offers on full agents. A non-empty
+// only restricts the search to that agent.
 func (c *Core) holders(only ids.AgentID) []Holder {
 	found := map[ids.FrameworkID]*Holder{}
 	for _, id := range sorted.Keys(c.agents) {
@@ -87,15 +89,15 @@ func (c *Core) holders(only ids.AgentID) []Holder {
 		if only != "" && id != only || !a.isFull() {
 			continue
 		}
-		here := map[ids.FrameworkID]bool{}
+		counted := map[ids.FrameworkID]bool{}
 		holder := func(f ids.FrameworkID) *Holder {
 			h := found[f]
 			if h == nil {
 				h = &Holder{Framework: f, Name: c.frameworks.Get(f).Info.GetName()}
 				found[f] = h
 			}
-			if !here[f] {
-				here[f] = true
+			if !counted[f] {
+				counted[f] = true
 				h.Agents++
 			}
 			return h
@@ -124,7 +126,7 @@ func (a *agent) isFull() bool {
 	return a.Total.NonShared().Minus(a.work.Used.Add(a.offers.Resources).NonShared().Unallocated()).IsEmpty()
 }
 
-// earlier returns the earlier of two times; a is zero if there is none yet.
+// earlier returns the earlier of a and b, or b if a is zero.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || b.Before(a) {
 		return b

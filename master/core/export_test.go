@@ -6,7 +6,8 @@ import (
 	"mezzo/master/registry"
 )
 
-// Records returns all that the registry must have after a Step.
+// Records returns every record that the registry should contain for the current state. Tests compare
+// the result with the records that the Store effects actually wrote.
 func (c *Core) Records() []registry.Change {
 	all := slices.Concat(c.roster.Records(), c.policy.Records(), c.schedule.Records(), c.frameworks.Records())
 	if set := registry.Features(c.saved.Features()); set.Value != nil {

@@ -7,8 +7,10 @@ import (
 	"mezzo/master/framework"
 )
 
-// refuseForbidden refuses the parts of op that the framework may not do, and removes them from op.
-// It reports whether anything is left to do.
+// refuseForbidden rejects the parts of an ACCEPT operation that failed authorization in the shell
+// (see SchedulerCall.Forbidden), and reports whether the caller should still apply op. Forbidden
+// tasks are removed from a LAUNCH, so that its other tasks can start. Any other operation is allowed
+// or rejected as a whole.
 func (c *Core) refuseForbidden(f *framework.Member, op *v1.Offer_Operation, forbidden map[proto.Message]string) bool {
 	if len(forbidden) == 0 {
 		return true
@@ -27,7 +29,7 @@ func (c *Core) refuseForbidden(f *framework.Member, op *v1.Offer_Operation, forb
 		switch {
 		case !ok:
 			allowed = append(allowed, t)
-		case op.GetType() == v1.Offer_Operation_LAUNCH_GROUP: // all of them or none
+		case op.GetType() == v1.Offer_Operation_LAUNCH_GROUP: // A group launches atomically.
 			c.refuseTasks(f, tasks, taskError(v1.TaskStatus_REASON_TASK_GROUP_UNAUTHORIZED, "task group: "+why))
 			return false
 		default:

@@ -16,8 +16,12 @@ import (
 	"mezzo/master/workload"
 )
 
-// agentHello registers an agent, or reregisters one that has an id. An agent whose Hello is not valid
-// may try again. It is shut down if an operator removed it, or if its id belongs to another host.
+// agentHello handles the first message on an agent's connection. It registers the agent, or
+// reregisters it if it already has an ID.
+//
+// There are two ways to reject an agent. If its Hello is invalid or its certificate is from the
+// wrong machine, the connection is closed and the agent may retry. If it was marked gone, its
+// machine is down for maintenance, or its ID belongs to another host, it is told to shut down.
 func (c *Core) agentHello(ev AgentHello) {
 	h, err := c.checkHello(ev)
 	if err != nil {
@@ -26,7 +30,7 @@ func (c *Core) agentHello(ev AgentHello) {
 	}
 	id := h.agentID()
 	before := c.roster.Get(id)
-	if h.isElsewhere(before) {
+	if h.isFromOtherMachine(before) {
 		c.refuseAgent(ev.Conn, ev.Hello, fmt.Errorf("agent %s is on another machine; "+
 			"to begin as a new agent here, remove meta/identity.json from the work_dir: %w", id, errs.Conflict))
 		return
@@ -61,11 +65,11 @@ func (c *Core) agentHello(ev AgentHello) {
 	if before.State == roster.Unreachable {
 		c.endUnreachable(id, v1.TaskState_TASK_GONE, workload.ReturnedWithout)
 	}
-	c.endDrainedTasks(c.agents[id], false)
+	c.killTasksForDrain(c.agents[id], false)
 }
 
-// isElsewhere reports whether certificates prove that the Hello comes from another machine than agent a.
-func (h *hello) isElsewhere(a roster.Agent) bool {
+// isFromOtherMachine reports whether certificates prove that h does not come from agent a's machine.
+func (h *hello) isFromOtherMachine(a roster.Agent) bool {
 	return a.Machine != "" && h.machine != "" && a.Machine != h.machine
 }
 
@@ -75,21 +79,24 @@ func (c *Core) refuseAgent(conn ConnID, h *link.Hello, err error) {
 	c.trace(Warn, "agent refused", "hostname", h.GetAgent().GetHostname(), "err", err.Error())
 }
 
-// shutDownConn shuts down an agent that is not registered.
+// shutDownConn tells the agent on conn, whose Hello was rejected, to shut down, and closes conn.
 func (c *Core) shutDownConn(conn ConnID, why string) {
 	c.emit(SendAgent{conn, &link.FromMaster{Message: &link.FromMaster_Shutdown{Shutdown: &link.Shutdown{Message: why}}}})
 	c.emit(CloseAgent{conn, fmt.Errorf("%s: %w", why, errs.Conflict)})
 	c.trace(Warn, "agent shut down", "err", why)
 }
 
-// register gives a new agent an id. It replaces an agent that listened at the same address:
-// only one can. An agent of another machine is not replaced before it is unreachable: what an agent
-// says of its address is not checked, and the tasks of the other one would be ended.
+// register assigns an ID to a new agent and adds it. Only one agent can listen at an address, so the
+// new agent replaces any agent that is registered at the same address.
+//
+// If the old agent is on a different machine, the new agent is refused until the old one is
+// unreachable. The address that an agent claims is not verified, so any machine could otherwise end
+// another machine's tasks.
 func (c *Core) register(conn ConnID, h *hello) {
 	c.counts[MessagesRegisterAgent]++
 	for _, id := range sorted.Keys(c.addresses[h.address]) {
 		old := c.agents[id]
-		if h.isElsewhere(c.roster.Get(id)) {
+		if h.isFromOtherMachine(c.roster.Get(id)) {
 			c.refuseAgent(conn, h.Hello, fmt.Errorf("agent %s on another machine already listens at %s: %w", id, h.address, errs.Conflict))
 			return
 		}
@@ -99,7 +106,7 @@ func (c *Core) register(conn ConnID, h *hello) {
 		c.counts[AgentRemovalsRegistered]++
 		c.removeAgent(old, "was replaced: a new agent registered at its address", v1.TaskState_TASK_GONE)
 	}
-	if old := c.roster.RecoveredAt(h.Agent); old != "" && !h.isElsewhere(c.roster.Get(old)) {
+	if old := c.roster.RecoveredAt(h.Agent); old != "" && !h.isFromOtherMachine(c.roster.Get(old)) {
 		c.loseRecovered(old, "was replaced: a new agent registered where it was")
 	}
 	id := c.newID.agent()
@@ -111,8 +118,8 @@ func (c *Core) register(conn ConnID, h *hello) {
 	}
 }
 
-// addAgent adds an agent that this master does not know, with all that runs there. It reports
-// whether the agent was accepted.
+// addAgent adds an agent that is not registered with this master, along with the tasks and executors
+// that it reports. It reports whether the agent was accepted.
 func (c *Core) addAgent(conn ConnID, h *hello, id ids.AgentID) bool {
 	a := &agent{Agent: Agent{ID: id}}
 	if !c.attach(a, conn, h) {
@@ -122,8 +129,8 @@ func (c *Core) addAgent(conn ConnID, h *hello, id ids.AgentID) bool {
 	return true
 }
 
-// reregister gives a known agent a new connection, and ends the tasks that it does not know.
-// It reports whether the agent was accepted.
+// reregister moves a registered agent to a new connection, ends the tasks that the agent no longer
+// reports, and resends pending kill requests. It reports whether the agent was accepted.
 func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 	if a.Connected {
 		c.emit(CloseAgent{a.conn, fmt.Errorf("the agent opened another stream: %w", errs.Conflict)})
@@ -134,6 +141,8 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 			c.workload.RemoveExecutor(x)
 		}
 	}
+	// attach adds the agent back to the allocator with the resources from the Hello. If that fails,
+	// restore the previous entry.
 	must(c.alloc.RemoveAgent(a.ID))
 	if !c.attach(a, conn, h) {
 		must(c.addToAllocator(a, a.Info, a.Total, workload.News{}))
@@ -153,11 +162,12 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 	return true
 }
 
-// attach makes conn the connection of a, and adds the tasks and executors that the master does
-// not know, or that were unreachable. What belongs to a completed framework is ended. If the
-// agent's resources don't add up, attach refuses it, changes nothing, and returns false.
+// attach does the work that registration and reregistration share. It adds a to the allocator, makes
+// conn its connection, and adds the reported tasks and executors that were unknown or unreachable.
+// The agent is told to shut down any completed frameworks. If the reported resources are
+// inconsistent, attach refuses the agent, changes nothing and returns false.
 func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
-	news := c.workload.News(a.ID, h.report, func(id ids.FrameworkID) bool { return c.hasEnded(id, h.frameworks[id]) })
+	news := c.workload.News(a.ID, h.report, func(id ids.FrameworkID) bool { return c.frameworkEnded(id, h.frameworks[id]) })
 	if err := c.addToAllocator(a, h.Agent, h.total, news); err != nil {
 		c.refuseAgent(conn, h.Hello, err)
 		return false
@@ -198,17 +208,19 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	return true
 }
 
-// hasEnded reports whether a framework that an agent describes is over. That is also so if another principal has its
-// ID by now, who must not get its tasks.
-func (c *Core) hasEnded(id ids.FrameworkID, reported *v1.FrameworkInfo) bool {
+// frameworkEnded reports whether a framework that an agent reports has been removed. It also returns
+// true if a different principal now uses the framework's ID, because that principal must not inherit
+// the tasks.
+func (c *Core) frameworkEnded(id ids.FrameworkID, reported *v1.FrameworkInfo) bool {
 	if f := c.frameworks.Get(id); f != nil {
-		then, now := reported.GetPrincipal(), f.Info.GetPrincipal()
-		return then != "" && now != "" && then != now
+		reportedPrincipal, currentPrincipal := reported.GetPrincipal(), f.Info.GetPrincipal()
+		return reportedPrincipal != "" && currentPrincipal != "" && reportedPrincipal != currentPrincipal
 	}
 	return c.frameworks.IsCompleted(id)
 }
 
-// connectAgent makes conn the agent's connection, and welcomes the agent.
+// connectAgent makes conn the agent's connection, updates a and the roster from the Hello, starts
+// the ping timer and sends the Welcome message.
 func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	info := proto.CloneOf(h.Agent)
 	info.Id = a.ID.Proto()
@@ -216,7 +228,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.Info, a.Version, a.IP = info, h.GetVersion(), h.ip
 	a.url = agentURL(&a.Agent)
 	a.Capabilities, a.Total = h.GetCapabilities(), h.total
-	a.conn, a.Connected, a.missed, a.features = conn, true, 0, h.GetFeatures()
+	a.conn, a.Connected, a.missedPings, a.features = conn, true, 0, h.GetFeatures()
 	if c.roster.Get(a.ID).State == roster.Recovered {
 		a.Reregistered = c.now
 	}
@@ -235,7 +247,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	}}})
 }
 
-// setAddress notes where an agent's API listens; address is empty when the agent is removed.
+// setAddress updates a.Address and the index c.addresses. An empty address removes a from the index.
 func (c *Core) setAddress(a *agent, address string) {
 	if delete(c.addresses[a.Address], a.ID); len(c.addresses[a.Address]) == 0 {
 		delete(c.addresses, a.Address)

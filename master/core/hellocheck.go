@@ -19,7 +19,8 @@ import (
 	"mezzo/resources"
 )
 
-// hello is a valid link.Hello with its parts in the core's form.
+// hello is a validated and parsed link.Hello, the message with which an agent registers or
+// reregisters.
 type hello struct {
 	*link.Hello
 	address    string // address of the agent's HTTP API, as "host:port"
@@ -33,15 +34,16 @@ type hello struct {
 // agentID returns the agent's id; it is empty for an agent that registers for the first time.
 func (h *hello) agentID() ids.AgentID { return ids.AgentID(h.Agent.GetId().GetValue()) }
 
-// checkHello parses a Hello. It is not valid if the master could not account for all that the
-// agent has and runs.
+// checkHello validates and parses a Hello without changing any state. It rejects the whole Hello if
+// any resource, framework, task or executor in it is invalid, because the master must be able to
+// account for everything on the agent.
 func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 	h := &hello{
 		Hello:      ev.Hello,
 		machine:    ev.Machine,
 		frameworks: map[ids.FrameworkID]*v1.FrameworkInfo{},
 	}
-	if _, second := c.connections[ev.Conn]; second {
+	if _, duplicate := c.connections[ev.Conn]; duplicate {
 		return nil, fmt.Errorf("hello came twice on one stream: %w", errs.Conflict)
 	}
 	if h.Hello.GetAgent().GetHostname() == "" {
@@ -77,37 +79,37 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 	return h, err
 }
 
-// parseAddress sets where the agent's API listens, and the address of its machine. If the agent does
-// not name an address, the one that it connected from is used.
-func (h *hello) parseAddress(from string) error {
+// parseAddress sets h.address and h.ip. If the agent advertises no address, it uses peerIP, the
+// source address of the connection.
+func (h *hello) parseAddress(peerIP string) error {
 	h.address = h.GetAddress()
 	if h.address == "" {
 		format := "%s:%d"
-		if strings.Contains(from, ":") {
+		if strings.Contains(peerIP, ":") {
 			format = "[%s]:%d"
 		}
-		h.address = fmt.Sprintf(format, from, h.Agent.GetPort())
+		h.address = fmt.Sprintf(format, peerIP, h.Agent.GetPort())
 	}
 	if err := checkAddress(h.address); err != nil {
 		return err
 	}
 	var ok bool
 	if h.ip, ok = maintenance.CanonicalIP(hostOf(h.address)); !ok {
-		h.ip, _ = maintenance.CanonicalIP(from)
+		h.ip, _ = maintenance.CanonicalIP(peerIP)
 	}
 	return nil
 }
 
-// addressForm is "host:port"; an IPv6 address has brackets.
-var addressForm = regexp.MustCompile(`^(?:[\w.-]{1,255}|\[[\w:.%]{2,64}\]):(\d{1,5})$`)
+// addressPattern matches "host:port", with an IPv6 address in brackets, and captures the port.
+var addressPattern = regexp.MustCompile(`^(?:[\w.-]{1,255}|\[[\w:.%]{2,64}\]):(\d{1,5})$`)
 
-// checkAddress checks an agent's address, which becomes part of URLs and of texts for people.
+// checkAddress validates an agent's address, which is later embedded in URLs and messages.
 func checkAddress(address string) error {
-	form := addressForm.FindStringSubmatch(address)
-	if form == nil {
+	match := addressPattern.FindStringSubmatch(address)
+	if match == nil {
 		return invalid("address %.100q is not host:port", address)
 	}
-	if _, err := strconv.ParseUint(form[1], 10, 16); err != nil {
+	if _, err := strconv.ParseUint(match[1], 10, 16); err != nil {
 		return invalid("address %q has a port above 65535", address)
 	}
 	return nil

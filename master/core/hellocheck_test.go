@@ -1,8 +1,5 @@
 package core
 
-// Goal: everything that can be wrong in a Hello alone is found, and named in the error. Method: one
-// valid Hello, and rows that each make it wrong in one way.
-
 import (
 	"math"
 	"strings"
@@ -15,8 +12,11 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
+// TestCheckHello checks that checkHello rejects invalid Hellos with an error that names the problem.
+// Each case corrupts a valid Hello in one way. Its key is a substring of the expected error, or
+// empty if no error is expected.
 func TestCheckHello(t *testing.T) {
-	right := func() *link.Hello {
+	validHello := func() *link.Hello {
 		return &link.Hello{
 			Agent:      &v1.AgentInfo{Hostname: proto.String("h")},
 			Frameworks: []*v1.FrameworkInfo{{Id: ids.FrameworkID("f").Proto()}},
@@ -25,7 +25,7 @@ func TestCheckHello(t *testing.T) {
 			}},
 		}
 	}
-	for want, make := range map[string]func(*link.Hello){
+	for want, corrupt := range map[string]func(*link.Hello){
 		"":                      func(*link.Hello) {},
 		"no hostname":           func(h *link.Hello) { h.Agent = nil },
 		"agent id":              func(h *link.Hello) { h.Agent.Id = ids.AgentID("a/b").Proto() },
@@ -49,27 +49,28 @@ func TestCheckHello(t *testing.T) {
 		"more than 255":       func(h *link.Hello) { h.Tasks[0].TaskId = ids.TaskID(strings.Repeat("x", 256)).Proto() },
 		"name is empty":       func(h *link.Hello) { h.Tasks[0].Resources = []*v1.Resource{{}} },
 	} {
-		h := right()
-		make(h)
+		h := validHello()
+		corrupt(h)
 		_, err := (&Core{}).checkHello(AgentHello{Hello: h, IP: "10.0.0.1"})
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
+			t.Errorf("checkHello returned error %v, want %q", err, want)
 		}
 	}
 }
 
+// TestAddresses checks how agent addresses are split, validated and converted to URLs.
 func TestAddresses(t *testing.T) {
 	for address, want := range map[string]string{"10.0.0.1:5051": "10.0.0.1", "[::1]:5051": "[::1]", "host": "host"} {
 		if got := hostOf(address); got != want {
 			t.Errorf("host of %q is %q, want %q", address, got, want)
 		}
 	}
-	for address, fine := range map[string]bool{
+	for address, valid := range map[string]bool{
 		"10.0.0.1:5051": true, "[::1]:5051": true, "[fe80::1%eth0]:0": true, "node-1.example:65535": true,
 		"": false, ":5051": false, "host": false, "host:": false, "host:-1": false, "host:65536": false, "::1:5051": false,
 		"a\nb:1": false, "a/b:1": false, "user@host:1": false, "[::1:1": false, strings.Repeat("a", 256) + ":1": false,
 	} {
-		if err := checkAddress(address); (err == nil) != fine {
+		if err := checkAddress(address); (err == nil) != valid {
 			t.Errorf("address %q: %v", address, err)
 		}
 	}

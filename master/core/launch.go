@@ -16,7 +16,8 @@ import (
 	"mezzo/resources"
 )
 
-// launch is tasks that start together, and the executor that runs them.
+// launch describes a single task or a task group of an ACCEPT call, and its executor. checkLaunch
+// validates it, and Core.launch then carries it out.
 type launch struct {
 	infos    []*v1.TaskInfo
 	executor *v1.ExecutorInfo // nil for a command task
@@ -31,40 +32,41 @@ type launch struct {
 }
 
 // launchTask launches one task of a LAUNCH operation.
-func (c *Core) launchTask(x *acceptance, info *v1.TaskInfo) {
+func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 	validation.InferHealthCheck(info)
 	l := &launch{infos: []*v1.TaskInfo{info}, executor: info.Executor}
-	if err := x.checkLaunch(l); err != nil {
-		c.refuseTasks(x.framework, l.infos, taskError(v1.TaskStatus_REASON_TASK_INVALID, errs.Text(err)))
+	if err := acc.checkLaunch(l); err != nil {
+		c.refuseTasks(acc.framework, l.infos, taskError(v1.TaskStatus_REASON_TASK_INVALID, errs.Text(err)))
 		return
 	}
 	if l.runsIn != nil {
 		info.Executor = l.runsIn.Info
 	}
-	c.launch(x, l, &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
-		Framework: x.framework.Info, Task: info,
+	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
+		Framework: acc.framework.Info, Task: info,
 	}}})
 }
 
 // launchGroup launches the task group of a LAUNCH_GROUP operation: all its tasks or none.
-func (c *Core) launchGroup(x *acceptance, op *v1.Offer_Operation_LaunchGroup) {
+func (c *Core) launchGroup(acc *acceptance, op *v1.Offer_Operation_LaunchGroup) {
 	l := &launch{infos: op.GetTaskGroup().GetTasks(), executor: op.GetExecutor(), inGroup: true}
 	err := checkGroup(op)
 	if err == nil {
-		err = x.checkLaunch(l)
+		err = acc.checkLaunch(l)
 	}
 	if err != nil {
-		c.refuseTasks(x.framework, l.infos, taskError(v1.TaskStatus_REASON_TASK_GROUP_INVALID, "task group: "+errs.Text(err)))
+		c.refuseTasks(acc.framework, l.infos, taskError(v1.TaskStatus_REASON_TASK_GROUP_INVALID, "task group: "+errs.Text(err)))
 		return
 	}
-	c.launch(x, l, &link.FromMaster{Message: &link.FromMaster_RunTaskGroup{RunTaskGroup: &link.RunTaskGroup{
-		Framework: x.framework.Info, Executor: l.runsIn.Info, Group: op.GetTaskGroup(),
+	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTaskGroup{RunTaskGroup: &link.RunTaskGroup{
+		Framework: acc.framework.Info, Executor: l.runsIn.Info, Group: op.GetTaskGroup(),
 	}}})
 }
 
-// launch adds the tasks of l, which passed checkLaunch, and has the agent start them.
-func (c *Core) launch(x *acceptance, l *launch, message *link.FromMaster) {
-	f, a := x.framework, x.agent
+// launch records the tasks of l, which must have passed checkLaunch, sends the agent the message
+// that starts them, and deducts their resources from acc.
+func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
+	f, a := acc.framework, acc.agent
 	if l.newExecutor {
 		c.workload.AddExecutor(l.runsIn)
 	}
@@ -80,14 +82,14 @@ func (c *Core) launch(x *acceptance, l *launch, message *link.FromMaster) {
 			"agent_id", string(a.ID), "resources", l.used[i].String())
 	}
 	c.sendAgent(a, message)
-	x.rest = x.rest.MustSub(l.need)
-	if shared := l.need.Shared(); !shared.IsEmpty() { // the next task of the call can use it too
+	acc.remaining = acc.remaining.MustSub(l.need)
+	if shared := l.need.Shared(); !shared.IsEmpty() { // Shared volumes stay available to later tasks of the call.
 		must(c.alloc.AllocateShared(a.ID, f.ID, shared))
-		x.rest = x.rest.Add(shared)
+		acc.remaining = acc.remaining.Add(shared)
 	}
 }
 
-// checkGroup checks what a task group needs beside valid tasks.
+// checkGroup validates a task group as a whole. checkTask validates the individual tasks.
 //
 // Source: Mesos, master/validation.cpp, namespace task::group.
 func checkGroup(op *v1.Offer_Operation_LaunchGroup) error {
@@ -111,11 +113,11 @@ func checkGroup(op *v1.Offer_Operation_LaunchGroup) error {
 	return nil
 }
 
-// checkLaunch checks that the tasks of l can start with what is left of the offers, and finds
-// or makes their executor.
-func (x *acceptance) checkLaunch(l *launch) error {
+// checkLaunch checks that the tasks of l are valid and fit into the remaining offered resources. It
+// fills in l's resources and executor, and changes no other state.
+func (acc *acceptance) checkLaunch(l *launch) error {
 	for _, info := range l.infos {
-		used, err := x.checkTask(info, l.inGroup)
+		used, err := acc.checkTask(info, l.inGroup)
 		if err != nil && l.inGroup {
 			return fmt.Errorf("task %q: %w", info.GetTaskId().GetValue(), err)
 		}
@@ -125,35 +127,36 @@ func (x *acceptance) checkLaunch(l *launch) error {
 		l.used = append(l.used, used)
 		l.need = l.need.Add(used)
 	}
-	if err := x.checkSecrets(l); err != nil {
+	if err := acc.checkSecrets(l); err != nil {
 		return err
 	}
-	var started *workload.Executor
+	var addedExecutor *workload.Executor
 	if l.executor != nil {
-		executor, err := workload.NewExecutor(x.framework.ID, x.agent.ID, x.role, l.executor)
+		executor, err := workload.NewExecutor(acc.framework.ID, acc.agent.ID, acc.role, l.executor)
 		if err != nil {
 			return err
 		}
-		if l.runsIn, err = x.agent.work.SameExecutor(executor); err != nil {
+		if l.runsIn, err = acc.agent.work.SameExecutor(executor); err != nil {
 			return err
 		}
 		if l.runsIn == nil {
-			l.runsIn, l.newExecutor, started = executor, true, executor
+			l.runsIn, l.newExecutor, addedExecutor = executor, true, executor
 			l.need = l.need.Add(executor.Resources)
 		}
 	}
-	if !x.rest.Contains(l.need) {
-		return invalid("tasks and executor use %v, but only %v is left of the offers", l.need, x.rest)
+	if !acc.remaining.Contains(l.need) {
+		return invalid("tasks and executor use %v, but only %v is left of the offers", l.need, acc.remaining)
 	}
-	if err := x.creators.Check(l.need, x.agent.Total); err != nil {
+	if err := acc.creators.Check(l.need, acc.agent.Total); err != nil {
 		return err
 	}
-	return workload.CheckLoad(x.framework.Work, &x.agent.work, started, l.infos...)
+	return workload.CheckLoad(acc.framework.Work, &acc.agent.work, addedExecutor, l.infos...)
 }
 
-// checkSecrets refuses tasks with secrets if the agent's release would ignore these.
-func (x *acceptance) checkSecrets(l *launch) error {
-	if x.agent.features.Understands(features.Secrets) {
+// checkSecrets rejects a launch that uses secrets if the agent runs an older release that would
+// ignore them.
+func (acc *acceptance) checkSecrets(l *launch) error {
+	if acc.agent.features.Understands(features.Secrets) {
 		return nil
 	}
 	n := len(secrets.All(l.executor))
@@ -162,13 +165,13 @@ func (x *acceptance) checkSecrets(l *launch) error {
 	}
 	if n > 0 {
 		return fmt.Errorf("it uses secrets, which agent %s of an older release can't give to tasks: upgrade the agent: %w",
-			x.agent.Info.GetHostname(), errs.Unsupported)
+			acc.agent.Info.GetHostname(), errs.Unsupported)
 	}
 	return nil
 }
 
-// checkTask returns the resources that a task uses, or an error if it can't start here.
-func (x *acceptance) checkTask(info *v1.TaskInfo, inGroup bool) (resources.Resources, error) {
+// checkTask validates one task and returns its resources.
+func (acc *acceptance) checkTask(info *v1.TaskInfo, inGroup bool) (resources.Resources, error) {
 	var none resources.Resources
 	if err := bounds.CheckTask(info); err != nil {
 		return none, err
@@ -177,17 +180,17 @@ func (x *acceptance) checkTask(info *v1.TaskInfo, inGroup bool) (resources.Resou
 	if err := ids.Validate("task", string(id)); err != nil {
 		return none, err
 	}
-	switch on := info.GetAgentId().GetValue(); {
-	case x.framework.Work.Task(id) != nil:
+	switch agentID := info.GetAgentId().GetValue(); {
+	case acc.framework.Work.Task(id) != nil:
 		return none, invalid("task id %q is in use", id)
-	case x.framework.Work.IsUnreachable(id):
+	case acc.framework.Work.IsUnreachable(id):
 		return none, invalid("task id %q is that of a task on an unreachable agent", id)
-	case on != string(x.agent.ID):
-		return none, invalid("task is for agent %q, but the offers are of agent %q", on, x.agent.ID)
+	case agentID != string(acc.agent.ID):
+		return none, invalid("task is for agent %q, but the offers are of agent %q", agentID, acc.agent.ID)
 	}
-	used, err := validation.Task(info, x.role, inGroup)
-	if err == nil && !x.rest.Contains(used) {
-		err = invalid("task uses %v, but only %v is left of the offers", used, x.rest)
+	used, err := validation.Task(info, acc.role, inGroup)
+	if err == nil && !acc.remaining.Contains(used) {
+		err = invalid("task uses %v, but only %v is left of the offers", used, acc.remaining)
 	}
 	return used, err
 }

@@ -13,6 +13,7 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 )
 
+// offerIDs expands a script's offer names, such as O1, to IDs of the first master, such as M-O1.
 func offerIDs(names []string) (out []*v1.OfferID) {
 	for _, n := range slices.DeleteFunc(names, func(n string) bool { return n == "" }) {
 		out = append(out, &v1.OfferID{Value: proto.String("M-" + n)})
@@ -20,6 +21,7 @@ func offerIDs(names []string) (out []*v1.OfferID) {
 	return out
 }
 
+// filters returns the filters for a command's refuse=SECONDS argument, or nil if it has none.
 func filters(a args) *v1.Filters {
 	if a.text("refuse", "") == "" {
 		return nil
@@ -27,20 +29,23 @@ func filters(a args) *v1.Filters {
 	return &v1.Filters{RefuseSeconds: proto.Float64(a.number("refuse", math.NaN()))}
 }
 
-// accept s1 offers=(O0,O1) [refuse=0]
+// acceptCommand implements the script command that sends ACCEPT (see TestScripts). Each input line
+// adds a task or an operation:
 //
+//	accept s1 offers=(O0,O1) [refuse=0]
 //	task t1 a1 cpus:1;mem:32 [limit=cpus:2] [without=command] [with=executor] [grace=-1] [role=r]
 //	group t2 a1 cpus:1
 //	pod e cpus:0.1 a1 t2 cpus:1 t3 cpus:2
 //	op RESERVE [id|-] [cpus(r,p):1 disk(r,p):10=volume disk(r,p):10=volume,shared]
 //
-// Tasks after an operation are launched after it.
+// "pod" is a task group with the default executor e. "group" is a task group whose executor is
+// invalid because it has no type. Tasks listed after an "op" are launched after that operation.
 func acceptCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	accept := &scheduler.Call_Accept{OfferIds: offerIDs(a.list("offers")), Filters: filters(a)}
 	launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{}}
 	accept.Operations = append(accept.Operations, launch)
-	for _, l := range lines(d) {
+	for _, l := range inputLines(d) {
 		switch l[0] {
 		case "task":
 			if launch == nil {
@@ -76,13 +81,18 @@ func acceptCommand(w *world, d *datadriven.TestData) {
 			launch = nil
 		}
 	}
-	w.call(d, &scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: w.framework(first(d)), Accept: accept})
+	w.call(d, &scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: w.framework(firstArg(d)), Accept: accept})
 }
 
+// taskInfo builds a command task from the words ID, agent, resources and any taskOptions. Resources
+// are joined by "+", and "-" means none.
 func (w *world) taskInfo(l []string) *v1.TaskInfo {
-	t := &v1.TaskInfo{Name: proto.String(l[0]), TaskId: taskID(l[0]), AgentId: w.agentID(l[1]), Command: &v1.CommandInfo{Value: proto.String("true")}}
+	t := &v1.TaskInfo{
+		Name: proto.String(l[0]), TaskId: taskID(l[0]), AgentId: w.agentID(l[1]),
+		Command: &v1.CommandInfo{Value: proto.String("true")},
+	}
 	if l[2] != "-" {
-		t.Resources = w.withVolumes(strings.Split(l[2], "+"))
+		t.Resources = w.parseResources(strings.Split(l[2], "+"))
 	}
 	for _, option := range l[3:] {
 		name, value, _ := strings.Cut(option, "=")
@@ -91,6 +101,8 @@ func (w *world) taskInfo(l []string) *v1.TaskInfo {
 	return t
 }
 
+// taskOptions maps each option of a "task" line to a function that applies its value to the
+// TaskInfo.
 var taskOptions = map[string]func(tester, *v1.TaskInfo, string){
 	"limit": func(t tester, info *v1.TaskInfo, v string) {
 		name, amount, _ := strings.Cut(v, ":")

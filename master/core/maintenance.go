@@ -38,8 +38,9 @@ func (c *Core) applyScheduleToAll() {
 	}
 }
 
-// applySchedule sets when a's machine will be unavailable. If that changed, it rescinds all offers of
-// a: they carry the old time. Frameworks that use a are asked to leave.
+// applySchedule updates a.Unavailability from the maintenance schedule. If the value changed, it
+// rescinds a's offers, because they carry the old value. If maintenance is planned, the next
+// allocator run sends inverse offers, which ask frameworks to leave the agent.
 func (c *Core) applySchedule(a *agent) {
 	unavailability := c.schedule.Unavailability(a.host())
 	if proto.Equal(unavailability, a.Unavailability) {
@@ -89,7 +90,7 @@ func (c *Core) stopMaintenance(machines []*v1.MachineID) error {
 	return nil
 }
 
-// whyBanned returns why an agent may not register; "" if it may. before is what the master
+// whyBanned returns why an agent may not register, or "" if it may. before is what the master
 // remembers about the agent.
 func (c *Core) whyBanned(h *hello, before roster.Agent) string {
 	if before.State == roster.Gone {
@@ -102,7 +103,8 @@ func (c *Core) whyBanned(h *hello, before roster.Agent) string {
 	return ""
 }
 
-// forgetBanned forgets an agent that was shut down when it tried to return.
+// forgetBanned cleans up after an agent that whyBanned rejected. It removes a recovered or
+// unreachable agent from the roster, and ends its unreachable tasks.
 func (c *Core) forgetBanned(id ids.AgentID, before roster.Agent) {
 	switch before.State {
 	case roster.Recovered:
@@ -131,15 +133,15 @@ func (c *Core) makeInverseOffers(agents []ids.AgentID) {
 		if a == nil || !a.Connected || !c.inverse.IsScheduled(id) {
 			continue
 		}
-		for _, user := range c.alloc.FrameworksOn(id) {
-			f := c.frameworks.Get(user)
-			if f == nil || !f.Connected || !c.inverse.MayAsk(c.now, id, user) {
+		for _, frameworkID := range c.alloc.FrameworksOn(id) {
+			f := c.frameworks.Get(frameworkID)
+			if f == nil || !f.Connected || !c.inverse.MayAsk(c.now, id, frameworkID) {
 				continue
 			}
-			if events[user] == nil {
-				events[user] = &scheduler.Event_InverseOffers{}
+			if events[frameworkID] == nil {
+				events[frameworkID] = &scheduler.Event_InverseOffers{}
 			}
-			events[user].InverseOffers = append(events[user].InverseOffers, c.addInverseOffer(f, a).Proto())
+			events[frameworkID].InverseOffers = append(events[frameworkID].InverseOffers, c.addInverseOffer(f, a).Proto())
 		}
 	}
 	for _, id := range sorted.Keys(events) {
@@ -147,6 +149,7 @@ func (c *Core) makeInverseOffers(agents []ids.AgentID) {
 	}
 }
 
+// addInverseOffer creates and records an inverse offer that asks f to leave a. The caller sends it.
 func (c *Core) addInverseOffer(f *framework.Member, a *agent) *maintenance.InverseOffer {
 	o := &maintenance.InverseOffer{ID: c.newID.offer(), Framework: f.ID, Agent: a.ID, URL: a.url, Unavailability: a.Unavailability}
 	c.inverse.Add(c.now, o)
@@ -165,8 +168,9 @@ func (c *Core) rescindInverse(o *maintenance.InverseOffer) {
 	}
 }
 
-// answerInverseOffers performs ACCEPT_INVERSE_OFFERS and DECLINE_INVERSE_OFFERS. An answer
-// moves no task: operators read it. Inverse offers that are no longer outstanding don't matter.
+// answerInverseOffers performs ACCEPT_INVERSE_OFFERS and DECLINE_INVERSE_OFFERS. The answer is only
+// recorded for operators and does not affect any task. Inverse offers that are no longer outstanding
+// are ignored.
 func (c *Core) answerInverseOffers(
 	f *framework.Member, answer allocator.InverseOfferStatus_Status, list []*v1.OfferID, filters *v1.Filters,
 ) {

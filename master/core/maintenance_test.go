@@ -1,7 +1,7 @@
 package core_test
 
-// Goal and method as in script_test.go: maintenance of machines, inverse offers,
-// draining of agents and those that are gone.
+// This file contains the script commands (see TestScripts) and the random actions (see
+// TestRandomHistories) for maintenance, inverse offers, draining and revocable resources.
 
 import (
 	"fmt"
@@ -24,14 +24,18 @@ import (
 
 func init() {
 	maps.Copy(commands, map[string]func(*world, *datadriven.TestData){
-		"schedule":        scheduleCommand,
-		"start":           func(w *world, d *datadriven.TestData) { w.step(core.StartMaintenance{Machines: machines(words(d))}) },
-		"stop":            func(w *world, d *datadriven.TestData) { w.step(core.StopMaintenance{Machines: machines(words(d))}) },
+		"schedule": scheduleCommand,
+		"start": func(w *world, d *datadriven.TestData) {
+			w.step(core.StartMaintenance{Machines: parseMachines(argNames(d))})
+		},
+		"stop": func(w *world, d *datadriven.TestData) {
+			w.step(core.StopMaintenance{Machines: parseMachines(argNames(d))})
+		},
 		"maintenance":     maintenanceCommand,
 		"accept-inverse":  func(w *world, d *datadriven.TestData) { answerCommand(w, d, scheduler.Call_ACCEPT_INVERSE_OFFERS) },
 		"decline-inverse": func(w *world, d *datadriven.TestData) { answerCommand(w, d, scheduler.Call_DECLINE_INVERSE_OFFERS) },
 		"drain":           drainCommand,
-		"gone":            func(w *world, d *datadriven.TestData) { w.step(core.MarkAgentGone{Agent: w.agent(first(d))}) },
+		"gone":            func(w *world, d *datadriven.TestData) { w.step(core.MarkAgentGone{Agent: w.agent(firstArg(d))}) },
 		"agents":          agentsCommand,
 		"oversubscribe":   oversubscribeCommand,
 	})
@@ -39,15 +43,16 @@ func init() {
 
 func (w *world) agent(name string) ids.AgentID { return ids.AgentID(w.agentID(name).GetValue()) }
 
-func words(d *datadriven.TestData) (out []string) {
+func argNames(d *datadriven.TestData) (out []string) {
 	for _, a := range d.CmdArgs {
 		out = append(out, a.Key)
 	}
 	return out
 }
 
-// machines reads "a1" (a hostname), "/10.0.0.1" (an address) or "a1/10.0.0.1".
-func machines(texts []string) (out []*v1.MachineID) {
+// parseMachines parses machine IDs of the forms "a1" (a hostname), "/10.0.0.1" (an IP address) and
+// "a1/10.0.0.1".
+func parseMachines(texts []string) (out []*v1.MachineID) {
 	for _, text := range texts {
 		id := &v1.MachineID{}
 		host, ip, both := strings.Cut(text, "/")
@@ -62,17 +67,22 @@ func machines(texts []string) (out []*v1.MachineID) {
 	return out
 }
 
-// schedule with a line "5000 [600|-] a1 /10.0.0.2" for each window: when it
-// begins, how long it lasts, both in seconds, and the machines.
+// scheduleCommand replaces the maintenance schedule. Each input line is a window, given by its
+// start, its duration and its machines.
+//
+//	schedule
+//	5000 600 a1 /10.0.0.2
 func scheduleCommand(w *world, d *datadriven.TestData) {
 	s := &maintenance.Schedule{}
-	for _, l := range lines(d) {
-		s.Windows = append(s.Windows, &maintenance.Window{MachineIds: machines(l[2:]), Unavailability: away(l[0], l[1])})
+	for _, l := range inputLines(d) {
+		s.Windows = append(s.Windows, &maintenance.Window{MachineIds: parseMachines(l[2:]), Unavailability: parseUnavailability(l[0], l[1])})
 	}
 	w.step(core.SetSchedule{Schedule: s})
 }
 
-func away(start, length string) *v1.Unavailability {
+// parseUnavailability parses a start time and a length, both in seconds. The length "-" means
+// open-ended.
+func parseUnavailability(start, length string) *v1.Unavailability {
 	nanoseconds := func(text string) *int64 {
 		n, _ := strconv.ParseFloat(text, 64)
 		return proto.Int64(int64(n * 1e9))
@@ -84,7 +94,7 @@ func away(start, length string) *v1.Unavailability {
 	return u
 }
 
-func awayText(u *v1.Unavailability) string {
+func unavailabilityText(u *v1.Unavailability) string {
 	if u == nil {
 		return ""
 	}
@@ -95,11 +105,12 @@ func awayText(u *v1.Unavailability) string {
 	return text
 }
 
-// maintenance prints what a Snapshot shows of it.
+// maintenanceCommand prints the schedule, the machines with the frameworks' answers, and the
+// outstanding inverse offers.
 func maintenanceCommand(w *world, _ *datadriven.TestData) {
 	s := w.core.Snapshot().Sort()
 	for _, window := range s.Schedule.GetWindows() {
-		fmt.Fprintf(w.out, "window%s:", awayText(window.GetUnavailability()))
+		fmt.Fprintf(w.out, "window%s:", unavailabilityText(window.GetUnavailability()))
 		for _, id := range window.GetMachineIds() {
 			fmt.Fprintf(w.out, " %s/%s", id.GetHostname(), id.GetIp())
 		}
@@ -118,48 +129,59 @@ func maintenanceCommand(w *world, _ *datadriven.TestData) {
 	}
 }
 
-// accept-inverse s1 offers=(O1) [refuse=5]
+// answerCommand accepts or declines inverse offers, depending on kind.
+//
+//	accept-inverse s1 offers=(O1) [refuse=5]
+//	decline-inverse s1 offers=(O1) [refuse=5]
 func answerCommand(w *world, d *datadriven.TestData, kind scheduler.Call_Type) {
 	a := argsOf(w, d)
 	w.call(d, &scheduler.Call{
-		Type: kind.Enum(), FrameworkId: w.framework(first(d)),
+		Type: kind.Enum(), FrameworkId: w.framework(firstArg(d)),
 		AcceptInverseOffers:  &scheduler.Call_AcceptInverseOffers{InverseOfferIds: offerIDs(a.list("offers")), Filters: filters(a)},
 		DeclineInverseOffers: &scheduler.Call_DeclineInverseOffers{InverseOfferIds: offerIDs(a.list("offers")), Filters: filters(a)},
 	})
 }
 
-// drain a1 [grace=10] [gone]
+// drainCommand drains an agent. "gone" sets mark_gone.
+//
+//	drain a1 [grace=10] [gone]
 func drainCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	config := &v1.DrainConfig{MarkGone: proto.Bool(a.has("gone"))}
 	if g := a.number("grace", 0); g != 0 {
 		config.MaxGracePeriod = &v1.DurationInfo{Nanoseconds: proto.Int64(int64(g * 1e9))}
 	}
-	w.step(core.DrainAgent{Agent: w.agent(first(d)), Config: config})
+	w.step(core.DrainAgent{Agent: w.agent(firstArg(d)), Config: config})
 }
 
-// oversubscribe a1 [cpus{REV}:2;…] reports an agent's revocable resources.
+// oversubscribeCommand reports an agent's revocable resources.
+//
+//	oversubscribe a1 [cpus{REV}:2;…]
 func oversubscribeCommand(w *world, d *datadriven.TestData) {
 	msg := &link.Oversubscribed{}
 	if len(d.CmdArgs) > 1 {
 		msg.Resources = mustResources(w.t, d.CmdArgs[1].Key)
 	}
-	w.step(core.AgentMessage{Conn: w.conns[first(d)], Message: &link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: msg}}})
+	w.step(core.AgentMessage{Conn: w.conns[firstArg(d)], Message: &link.FromAgent{
+		Message: &link.FromAgent_Oversubscribed{Oversubscribed: msg},
+	}})
 }
 
-// oversubscribe draws what an agent has of revocable resources.
-func (m *machine) oversubscribe(t *rapid.T) {
-	res := rapid.SampledFrom([]string{"", "cpus{REV}:4;mem{REV}:64", "cpus{REV}:2", "cpus{REV}:1;ports{REV}:[1-4]", "cpus:1"}).Draw(t, "resources")
-	m.say(m.anyConn(t), &link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: &link.Oversubscribed{
-		Resources: mustResources(m.world.t, res),
+// oversubscribe makes a random agent report random revocable resources, which may be invalid.
+func (sim *simulation) oversubscribe(t *rapid.T) {
+	res := rapid.SampledFrom([]string{
+		"", "cpus{REV}:4;mem{REV}:64", "cpus{REV}:2", "cpus{REV}:1;ports{REV}:[1-4]", "cpus:1",
+	}).Draw(t, "resources")
+	sim.sendFromAgent(sim.anyConn(t), &link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: &link.Oversubscribed{
+		Resources: mustResources(sim.world.t, res),
 	}}})
 }
 
-// agents prints what operators decided about agents.
+// agentsCommand prints each agent's deactivation, unavailability and drain state.
 func agentsCommand(w *world, _ *datadriven.TestData) {
 	s := w.core.Snapshot().Sort()
 	for _, a := range s.Agents {
-		fmt.Fprintf(w.out, "agent %s deactivated=%t%s", a.ID, a.Deactivated, awayText(a.Unavailability))
+		fmt.Fprintf(w.out, "agent %s deactivated=%t%s", a.ID, a.Deactivated, unavailabilityText(a.Unavailability))
 		if a.Drain != nil {
 			fmt.Fprintf(w.out, " %v since %d s", a.Drain.GetState(), a.DrainStarted.Unix())
 		}
@@ -167,41 +189,45 @@ func agentsCommand(w *world, _ *datadriven.TestData) {
 	}
 }
 
-// maintain draws a call about maintenance, valid or not.
-func (m *machine) maintain(t *rapid.T) {
+// maintain sets a random schedule, or starts or stops maintenance. The call may be invalid.
+func (sim *simulation) maintain(t *rapid.T) {
 	names := []string{"h0", "H1", "h2", "h0/10.0.0.1", "/10.0.0.1", "/10.0.0.9", "h1/10.0.0.9", "/x"}
-	some := rapid.SliceOfN(rapid.SampledFrom(names), 0, 2)
+	nameLists := rapid.SliceOfN(rapid.SampledFrom(names), 0, 2)
 	switch rapid.IntRange(0, 4).Draw(t, "step") {
 	case 0, 1:
 		s := &maintenance.Schedule{}
 		for range rapid.IntRange(0, 2).Draw(t, "windows") {
 			s.Windows = append(s.Windows, &maintenance.Window{
-				MachineIds:     machines(some.Draw(t, "machines")),
-				Unavailability: away(rapid.SampledFrom([]string{"2000", "3000"}).Draw(t, "start"), rapid.SampledFrom([]string{"-", "60", "-1"}).Draw(t, "length")),
+				MachineIds: parseMachines(nameLists.Draw(t, "machines")),
+				Unavailability: parseUnavailability(
+					rapid.SampledFrom([]string{"2000", "3000"}).Draw(t, "start"),
+					rapid.SampledFrom([]string{"-", "60", "-1"}).Draw(t, "length")),
 			})
 		}
-		m.step(core.SetSchedule{Schedule: s})
+		sim.step(core.SetSchedule{Schedule: s})
 	case 2:
-		m.step(core.StartMaintenance{Machines: m.scheduled(t, machines(some.Draw(t, "machines")))})
+		sim.step(core.StartMaintenance{Machines: sim.drawScheduled(t, parseMachines(nameLists.Draw(t, "machines")))})
 	default:
-		m.step(core.StopMaintenance{Machines: m.scheduled(t, machines(some.Draw(t, "machines")))})
+		sim.step(core.StopMaintenance{Machines: sim.drawScheduled(t, parseMachines(nameLists.Draw(t, "machines")))})
 	}
 }
 
-// scheduled returns a machine of the schedule, but sometimes others.
-func (m *machine) scheduled(t *rapid.T, others []*v1.MachineID) []*v1.MachineID {
-	s := m.world.core.Snapshot().Sort()
+// drawScheduled usually returns one random machine from the schedule. It returns fallback
+// occasionally, and whenever the schedule is empty.
+func (sim *simulation) drawScheduled(t *rapid.T, fallback []*v1.MachineID) []*v1.MachineID {
+	s := sim.world.core.Snapshot().Sort()
 	if len(s.Machines) == 0 || rapid.IntRange(0, 4).Draw(t, "other") == 0 {
-		return others
+		return fallback
 	}
 	return []*v1.MachineID{rapid.SampledFrom(s.Machines).Draw(t, "machine").ID}
 }
 
-// answer draws a framework's answer to inverse offers, its own or others'.
-func (m *machine) answer(t *rapid.T) {
-	stream := m.stream(t)
+// answer makes a random framework accept or decline random inverse offers, including those of other
+// frameworks.
+func (sim *simulation) answer(t *rapid.T) {
+	stream := sim.stream(t)
 	var list []*v1.OfferID
-	s := m.world.core.Snapshot().Sort()
+	s := sim.world.core.Snapshot().Sort()
 	for i := range s.Frameworks {
 		for _, o := range s.Frameworks[i].Inverse {
 			if rapid.Bool().Draw(t, "take") {
@@ -210,25 +236,25 @@ func (m *machine) answer(t *rapid.T) {
 		}
 	}
 	f := &v1.Filters{RefuseSeconds: proto.Float64(float64(rapid.IntRange(-1, 5).Draw(t, "refuse")))}
-	m.stepCall(stream, &scheduler.Call{
+	sim.stepCall(stream, &scheduler.Call{
 		Type: rapid.SampledFrom([]scheduler.Call_Type{
 			scheduler.Call_ACCEPT_INVERSE_OFFERS, scheduler.Call_DECLINE_INVERSE_OFFERS,
 		}).Draw(t, "type").Enum(),
-		FrameworkId:          m.framework(stream),
+		FrameworkId:          sim.framework(stream),
 		AcceptInverseOffers:  &scheduler.Call_AcceptInverseOffers{InverseOfferIds: list, Filters: f},
 		DeclineInverseOffers: &scheduler.Call_DeclineInverseOffers{InverseOfferIds: list, Filters: f},
 	})
 }
 
-// drain draws the end of an agent.
-func (m *machine) drain(t *rapid.T) {
-	id := ids.AgentID(agentName(rapid.IntRange(0, someAgents).Draw(t, "agent")).GetValue())
+// drain drains a random agent, or occasionally marks it gone.
+func (sim *simulation) drain(t *rapid.T) {
+	id := ids.AgentID(nthAgentID(rapid.IntRange(0, numAgents).Draw(t, "agent")).GetValue())
 	if rapid.IntRange(0, 9).Draw(t, "gone") == 0 {
-		m.step(core.MarkAgentGone{Agent: id})
+		sim.step(core.MarkAgentGone{Agent: id})
 		return
 	}
 	grace := time.Duration(rapid.IntRange(-1, 5).Draw(t, "grace")) * time.Second
-	m.step(core.DrainAgent{Agent: id, Config: &v1.DrainConfig{
+	sim.step(core.DrainAgent{Agent: id, Config: &v1.DrainConfig{
 		MarkGone:       proto.Bool(rapid.IntRange(0, 4).Draw(t, "mark") == 0),
 		MaxGracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(grace))},
 	}})

@@ -1,7 +1,7 @@
 package core_test
 
-// Goal: each state of a task × each update. Method: the whole table is printed to testdata/matrix.txt, from
-// real histories.
+// This file implements the script command "matrix" (see TestScripts). It applies every possible
+// status update to a task in every state. testdata/matrix.txt contains the expected table.
 
 import (
 	"fmt"
@@ -26,65 +26,69 @@ func allStates() []v1.TaskState {
 	return all
 }
 
-// matrixCommand prints, for each state of a task and each update, the state after it, whether the task still
-// uses its resources, and the state that its framework gets.
+// matrixCommand prints one row for each pair of task state and update. The row shows the resulting
+// state, whether the task still uses its resources, and the state that is sent to the framework.
+// With the argument "aware", the framework is PARTITION_AWARE.
 func matrixCommand(w *world, d *datadriven.TestData) {
-	aware := argsOf(w, d).has("aware")
+	partitionAware := argsOf(w, d).has("aware")
 	out := w.out
 	for _, from := range allStates() {
 		if !slices.Contains([]v1.TaskState{v1.TaskState_TASK_UNREACHABLE, v1.TaskState_TASK_UNKNOWN}, from) {
-			fmt.Fprintf(out, "%s\n", short(from))
+			fmt.Fprintf(out, "%s\n", stateName(from))
 		} else {
 			continue
 		}
 		for _, to := range allStates() {
-			task, sent := transition(w, from, to, aware)
+			task, sent := transition(w, from, to, partitionAware)
 			resources := "free"
 			if task.usesResources {
 				resources = "used"
 			}
-			fmt.Fprintf(out, "  + %-16s = %-16s %s, sent %s\n", short(to), short(task.state), resources, sent)
+			fmt.Fprintf(out, "  + %-16s = %-16s %s, sent %s\n", stateName(to), stateName(task.state), resources, sent)
 		}
 	}
 	w.out = out
 }
 
-func short(s v1.TaskState) string { return strings.TrimPrefix(s.String(), "TASK_") }
+func stateName(s v1.TaskState) string { return strings.TrimPrefix(s.String(), "TASK_") }
 
 type result struct {
 	state         v1.TaskState
 	usesResources bool
 }
 
-// transition returns the state of a task after two updates, and the state that the second one sends.
-func transition(w *world, from, to v1.TaskState, aware bool) (result, string) {
-	n := newWorld(w.t, core.Config{})
-	n.last, n.conns["a1"], n.names[1] = 1, 1, "a1"
-	n.step(core.AgentHello{Conn: 1, IP: "10.0.0.1", Hello: &link.Hello{
+// transition launches a task in a fresh core, brings it into state from, and applies an update to
+// state to. It returns the outcome, and the name of the state that was sent to the framework or
+// "nothing".
+func transition(w *world, from, to v1.TaskState, partitionAware bool) (result, string) {
+	fresh := newWorld(w.t, core.Config{})
+	fresh.lastConn, fresh.conns["a1"], fresh.names[1] = 1, 1, "a1"
+	fresh.step(core.AgentHello{Conn: 1, IP: "10.0.0.1", Hello: &link.Hello{
 		Agent: &v1.AgentInfo{Hostname: proto.String("a1"), Resources: mustResources(w.t, "cpus:1;mem:32")},
 	}})
 	info := &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n")}
-	if aware {
+	if partitionAware {
 		info.Capabilities = []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()}}
 	}
-	n.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
+	fresh.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
 		Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{FrameworkInfo: info},
 	}})
-	n.pass(100e6)
+	fresh.pass(100e6) // 100 ms, enough for the first offer
 	launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{
-		TaskInfos: []*v1.TaskInfo{n.taskInfo([]string{"t", "a1", "cpus:1"})},
+		TaskInfos: []*v1.TaskInfo{fresh.taskInfo([]string{"t", "a1", "cpus:1"})},
 	}}
-	n.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
-		Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: n.framework("s1"),
+	fresh.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
+		Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: fresh.framework("s1"),
 		Accept: &scheduler.Call_Accept{OfferIds: offerIDs([]string{"O0"}), Operations: []*v1.Offer_Operation{launch}},
 	}})
 	update := func(s v1.TaskState, uuid string) string {
-		n.out.Reset()
-		n.step(core.AgentMessage{Conn: 1, Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
-			FrameworkId: n.framework("s1"),
+		fresh.out.Reset()
+		fresh.step(core.AgentMessage{Conn: 1, Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
+			FrameworkId: fresh.framework("s1"),
 			Status:      &v1.TaskStatus{TaskId: taskID("t"), State: s.Enum(), Uuid: uuidOf(uuid)},
 		}}}})
-		if f := strings.Fields(n.out.String()); len(f) > 4 {
+		// The output has the form "s1 <- UPDATE t TASK_RUNNING …".
+		if f := strings.Fields(fresh.out.String()); len(f) > 4 {
 			return strings.TrimPrefix(f[4], "TASK_")
 		}
 		return "nothing"
@@ -93,6 +97,6 @@ func transition(w *world, from, to v1.TaskState, aware bool) (result, string) {
 		update(from, "u1")
 	}
 	sent := update(to, "u2")
-	s := n.core.Snapshot().Sort()
+	s := fresh.core.Snapshot().Sort()
 	return result{s.Frameworks[0].Tasks[0].State, !s.Agents[0].Used.IsEmpty()}, sent
 }

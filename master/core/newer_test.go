@@ -10,8 +10,8 @@ import (
 	"mezzo/master/policy"
 )
 
-// TestNewerFieldsStay: fields that a newer master wrote to a record are still there after this one rewrote
-// the record.
+// TestNewerFieldsStay checks that rewriting a registry record preserves fields that only a newer
+// release knows. It simulates such a field by appending protobuf field 900 to a stored record.
 func TestNewerFieldsStay(t *testing.T) {
 	w := newWorld(t, core.Config{})
 	w.step(core.SetWeights{Weights: map[string]policy.Weight{"web": 2000}})
@@ -21,7 +21,7 @@ func TestNewerFieldsStay(t *testing.T) {
 	before := w.stored[name]
 	w.failover()
 	w.step(core.SetWeights{Weights: map[string]policy.Weight{"web": 3000}})
-	if now := w.stored[name]; bytes.Equal(now, before) || !bytes.HasSuffix(now, extra) {
-		t.Errorf("%q became %q", before, now)
+	if after := w.stored[name]; bytes.Equal(after, before) || !bytes.HasSuffix(after, extra) {
+		t.Errorf("record %q became %q, want a changed record that still ends with the unknown field", before, after)
 	}
 }

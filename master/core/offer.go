@@ -16,8 +16,8 @@ import (
 // This file sends the allocator's decisions to frameworks as offers, and takes back the offers that
 // are declined or rescinded.
 
-// offerPeriodically offers all that is free, every AllocationInterval: a framework's refusal
-// may have ended.
+// offerPeriodically requests an allocator run over all agents every AllocationInterval. This picks
+// up resources whose refusal (the filter that a framework sets when it declines) has expired.
 func (c *Core) offerPeriodically() {
 	c.cycle.RequestAll(c.now)
 	c.cycle.SkipPause()
@@ -72,9 +72,10 @@ func (c *Core) release(f ids.FrameworkID, a ids.AgentID, r resources.Resources, 
 	must(c.alloc.Release(c.now, allocator.Release{Framework: f, Agent: a, Resources: r, Refuse: refuse}))
 }
 
-// returnOffer removes an offer that its framework does not want; refuse is how long it refuses the
-// resources. Others are offered the resources soon. But if refuse is 0, that waits for the next
-// periodic cycle: the framework would get the same offer again, and decline it, without pause.
+// returnOffer removes an unused offer and releases its resources, which are withheld from its
+// framework for the duration refuse. It requests an allocator run so that other frameworks get them
+// soon. If refuse is 0, it leaves that to the next periodic run, because the same framework could
+// otherwise receive and decline the offer in a busy loop.
 func (c *Core) returnOffer(o *offer.Offer, refuse time.Duration) {
 	c.offers.Remove(o)
 	c.release(o.Framework, o.Agent, o.Resources, refuse)
@@ -83,7 +84,7 @@ func (c *Core) returnOffer(o *offer.Offer, refuse time.Duration) {
 	}
 }
 
-// rescind takes an offer back that its framework may still consider.
+// rescind withdraws an outstanding offer and notifies its framework.
 func (c *Core) rescind(o *offer.Offer) {
 	f := c.frameworks.Get(o.Framework)
 	f.Counts.OffersRescinded++
@@ -92,7 +93,7 @@ func (c *Core) rescind(o *offer.Offer) {
 	c.send(f, rescindEvent(o.ID))
 }
 
-// rescindAll rescinds all offers of a, and all inverse offers.
+// rescindAll rescinds all offers and inverse offers for agent a.
 func (c *Core) rescindAll(a *agent) {
 	for _, o := range a.offers.Sorted() {
 		c.rescind(o)
@@ -102,7 +103,7 @@ func (c *Core) rescindAll(a *agent) {
 	}
 }
 
-// decline performs DECLINE. Offers that are no longer outstanding don't matter.
+// decline performs DECLINE. Offers that are no longer outstanding are ignored.
 func (c *Core) decline(f *framework.Member, call *scheduler.Call_Decline) {
 	for _, id := range call.GetOfferIds() {
 		if o := f.Offers.Get(ids.OfferID(id.GetValue())); o != nil {

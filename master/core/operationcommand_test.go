@@ -14,12 +14,14 @@ import (
 	"mezzo/master/core"
 )
 
-// withVolumes reads resources; "disk(r,p):10=id" is a persistent volume,
-// "disk(r,p):10=id,shared" a shared one.
-func (w *world) withVolumes(texts []string) (all []*v1.Resource) {
+// This file contains the script commands (see TestScripts) for operations such as RESERVE.
+
+// parseResources parses resources, with an extra notation for volumes: "disk(r,p):10=id" is a
+// persistent volume, and "disk(r,p):10=id,shared" is a shared one.
+func (w *world) parseResources(texts []string) (all []*v1.Resource) {
 	for _, text := range texts {
-		of, volume, ok := strings.Cut(text, "=")
-		list := mustResources(w.t, of)
+		spec, volume, ok := strings.Cut(text, "=")
+		list := mustResources(w.t, spec)
 		if ok {
 			id, shared := strings.CutSuffix(volume, ",shared")
 			r := list[0]
@@ -27,7 +29,10 @@ func (w *world) withVolumes(texts []string) (all []*v1.Resource) {
 			if rs := r.GetReservations(); len(rs) > 0 && rs[len(rs)-1].Principal != nil {
 				persistence.Principal = rs[len(rs)-1].Principal
 			}
-			r.Disk = &v1.Resource_DiskInfo{Persistence: persistence, Volume: &v1.Volume{ContainerPath: proto.String("data"), Mode: v1.Volume_RW.Enum()}}
+			r.Disk = &v1.Resource_DiskInfo{
+				Persistence: persistence,
+				Volume:      &v1.Volume{ContainerPath: proto.String("data"), Mode: v1.Volume_RW.Enum()},
+			}
 			if shared {
 				r.Shared = &v1.Resource_SharedInfo{}
 			}
@@ -37,40 +42,45 @@ func (w *world) withVolumes(texts []string) (all []*v1.Resource) {
 	return all
 }
 
-// operation makes one of its type and what it is about.
-func (w *world) operation(kind string, of []string) *v1.Offer_Operation {
+// operation builds an operation of the given kind. The operands are its resources. GROW_VOLUME takes
+// a volume and the disk to add, and SHRINK_VOLUME a volume and the amount to subtract.
+func (w *world) operation(kind string, operands []string) *v1.Offer_Operation {
 	op := &v1.Offer_Operation{Type: v1.Offer_Operation_Type(v1.Offer_Operation_Type_value[kind]).Enum()}
 	switch op.GetType() {
 	case v1.Offer_Operation_RESERVE:
-		op.Reserve = &v1.Offer_Operation_Reserve{Resources: w.withVolumes(of)}
+		op.Reserve = &v1.Offer_Operation_Reserve{Resources: w.parseResources(operands)}
 	case v1.Offer_Operation_UNRESERVE:
-		op.Unreserve = &v1.Offer_Operation_Unreserve{Resources: w.withVolumes(of)}
+		op.Unreserve = &v1.Offer_Operation_Unreserve{Resources: w.parseResources(operands)}
 	case v1.Offer_Operation_CREATE:
-		op.Create = &v1.Offer_Operation_Create{Volumes: w.withVolumes(of)}
+		op.Create = &v1.Offer_Operation_Create{Volumes: w.parseResources(operands)}
 	case v1.Offer_Operation_DESTROY:
-		op.Destroy = &v1.Offer_Operation_Destroy{Volumes: w.withVolumes(of)}
+		op.Destroy = &v1.Offer_Operation_Destroy{Volumes: w.parseResources(operands)}
 	case v1.Offer_Operation_GROW_VOLUME:
-		op.GrowVolume = &v1.Offer_Operation_GrowVolume{Volume: w.withVolumes(of[:1])[0], Addition: w.withVolumes(of[1:])[0]}
+		op.GrowVolume = &v1.Offer_Operation_GrowVolume{Volume: w.parseResources(operands[:1])[0], Addition: w.parseResources(operands[1:])[0]}
 	case v1.Offer_Operation_SHRINK_VOLUME:
-		by, err := strconv.ParseFloat(of[1], 64)
+		amount, err := strconv.ParseFloat(operands[1], 64)
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		op.ShrinkVolume = &v1.Offer_Operation_ShrinkVolume{Volume: w.withVolumes(of[:1])[0], Subtract: &v1.Value_Scalar{Value: &by}}
+		op.ShrinkVolume = &v1.Offer_Operation_ShrinkVolume{Volume: w.parseResources(operands[:1])[0], Subtract: &v1.Value_Scalar{Value: &amount}}
 	}
 	return op
 }
 
-// operate a1, with the input "RESERVE cpus(r,p):1", is an operator's.
+// operateCommand applies an operation as an operator.
+//
+//	operate a1
+//	RESERVE cpus(r,p):1
 func operateCommand(w *world, d *datadriven.TestData) {
-	l := lines(d)[0]
-	w.step(core.Operate{Agent: ids.AgentID(w.agentID(first(d)).GetValue()), Operation: w.operation(l[0], l[1:])})
+	l := inputLines(d)[0]
+	w.step(core.Operate{Agent: ids.AgentID(w.agentID(firstArg(d)).GetValue()), Operation: w.operation(l[0], l[1:])})
 }
 
-// operationUpdate returns what an agent reports about the last operation with an id; "-" is one without id.
+// operationUpdate builds an agent's status update for the most recent operation with the given ID.
+// Pass "-" as id or framework for an operation that has none.
 func (w *world) operationUpdate(framework, id, state, uuid string) *link.OperationUpdate {
 	applied := w.applied[id]
-	if applied == nil { // an earlier master asked for it
+	if applied == nil { // Pretend that an earlier master started the operation.
 		applied = uuidOf(id)
 	}
 	u := &link.OperationUpdate{Uuid: applied, Status: &v1.OperationStatus{State: v1.OperationState(v1.OperationState_value[state]).Enum()}}
@@ -83,27 +93,35 @@ func (w *world) operationUpdate(framework, id, state, uuid string) *link.Operati
 	return u
 }
 
-// operated a1 M-0000 id OPERATION_FINISHED u1
+// operatedCommand sends an operation's status update from an agent.
+//
+//	operated a1 M-0000 id OPERATION_FINISHED u1
 func operatedCommand(w *world, d *datadriven.TestData) {
 	u := w.operationUpdate(d.CmdArgs[1].Key, d.CmdArgs[2].Key, d.CmdArgs[3].Key, d.CmdArgs[4].Key)
-	w.step(core.AgentMessage{Conn: w.conns[first(d)], Message: &link.FromAgent{Message: &link.FromAgent_OperationUpdate{OperationUpdate: u}}})
+	w.step(core.AgentMessage{Conn: w.conns[firstArg(d)], Message: &link.FromAgent{
+		Message: &link.FromAgent_OperationUpdate{OperationUpdate: u},
+	}})
 }
 
-// opack s1 a1 id u1
+// opackCommand sends ACKNOWLEDGE_OPERATION_STATUS.
+//
+//	opack s1 a1 id u1
 func opackCommand(w *world, d *datadriven.TestData) {
 	w.call(d, &scheduler.Call{
-		Type: scheduler.Call_ACKNOWLEDGE_OPERATION_STATUS.Enum(), FrameworkId: w.framework(first(d)),
+		Type: scheduler.Call_ACKNOWLEDGE_OPERATION_STATUS.Enum(), FrameworkId: w.framework(firstArg(d)),
 		AcknowledgeOperationStatus: &scheduler.Call_AcknowledgeOperationStatus{
 			AgentId: w.agentID(d.CmdArgs[1].Key), OperationId: &v1.OperationID{Value: &d.CmdArgs[2].Key}, Uuid: uuidOf(d.CmdArgs[3].Key),
 		},
 	})
 }
 
-// reconcile operations s1 [id …]
+// reconcileOperationsCommand sends RECONCILE_OPERATIONS.
+//
+//	operations s1 [id …]
 func reconcileOperationsCommand(w *world, d *datadriven.TestData) {
 	r := &scheduler.Call_ReconcileOperations{}
 	for _, a := range d.CmdArgs[1:] {
 		r.Operations = append(r.Operations, &scheduler.Call_ReconcileOperations_Operation{OperationId: &v1.OperationID{Value: &a.Key}})
 	}
-	w.call(d, &scheduler.Call{Type: scheduler.Call_RECONCILE_OPERATIONS.Enum(), FrameworkId: w.framework(first(d)), ReconcileOperations: r})
+	w.call(d, &scheduler.Call{Type: scheduler.Call_RECONCILE_OPERATIONS.Enum(), FrameworkId: w.framework(firstArg(d)), ReconcileOperations: r})
 }

@@ -16,24 +16,24 @@ import (
 	"mezzo/resources"
 )
 
-// convert performs an operation of an ACCEPT call that changes resources, such as RESERVE or
-// CREATE. It takes them from what earlier operations of the call left of the offers. Later
-// operations of the call can use the result.
-func (c *Core) convert(x *acceptance, op *v1.Offer_Operation) {
-	f, a := x.framework, x.agent
+// convert applies an operation of an ACCEPT call that transforms resources, such as RESERVE or
+// CREATE. It takes the input from acc.remaining and puts the result back there, so that later
+// operations of the same call can use it.
+func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
+	f, a := acc.framework, acc.agent
 	conversion, err := operation.ParseFor(operation.Caller{
-		Role:         x.role,
+		Role:         acc.role,
 		Principal:    f.Info.GetPrincipal(),
 		SharesVolume: f.Has(v1.FrameworkInfo_Capability_SHARED_RESOURCES),
 	}, op)
 	if err == nil {
 		err = operation.CheckVolumes(op, a.Total, conversion, a.work.UserOf)
 	}
-	if err == nil && op.GetType() != v1.Offer_Operation_DESTROY { // which has rules of its own
-		err = x.creators.Check(conversion.From, a.Total)
+	if err == nil && op.GetType() != v1.Offer_Operation_DESTROY { // DESTROY has its own authorization rules.
+		err = acc.creators.Check(conversion.From, a.Total)
 	}
-	if err == nil && !x.rest.Contains(conversion.From) {
-		err = invalid("%v takes %v, but only %v is left of the offers", op.GetType(), conversion.From, x.rest)
+	if err == nil && !acc.remaining.Contains(conversion.From) {
+		err = invalid("%v takes %v, but only %v is left of the offers", op.GetType(), conversion.From, acc.remaining)
 	}
 	if err == nil {
 		err = operation.CheckSize(op, a.Total, conversion)
@@ -47,12 +47,11 @@ func (c *Core) convert(x *acceptance, op *v1.Offer_Operation) {
 		return
 	}
 	c.startOperation(f.ID, a, op, conversion)
-	x.rest = x.rest.MustSub(conversion.From).Add(conversion.To)
+	acc.remaining = acc.remaining.MustSub(conversion.From).Add(conversion.To)
 }
 
-// operateByOperator performs an operator's operation on resources of an agent that no task uses.
-// If they are part of outstanding offers, it rescinds these, the newest first, until enough
-// is free.
+// operateByOperator applies an operator's operation to an agent's unused resources. If the resources
+// are on offer, it rescinds offers, newest first, until enough are free.
 func (c *Core) operateByOperator(ev Operate) error {
 	a := c.agents[ev.Agent]
 	if a == nil || !a.Connected {
@@ -116,10 +115,10 @@ func (c *Core) startOperation(f ids.FrameworkID, a *agent, op *v1.Offer_Operatio
 		"from", conversion.From.String(), "to", conversion.To.String())
 }
 
-// operationUpdate handles an agent's report about an operation. The master counts on the result
-// of an operation as soon as it sends it. If the operation then fails, the master is wrong about
-// the agent's resources, and may have offered some that do not exist. So it disconnects the
-// agent, which reports its resources when it reregisters.
+// operationUpdate handles an agent's status update for an operation. The master applies operations
+// optimistically, when it sends them. If one then fails, the master's view of the agent's resources
+// is wrong, and it may have offered resources that do not exist. It therefore disconnects the agent,
+// which reports its actual resources when it reregisters.
 func (c *Core) operationUpdate(a *agent, m *link.OperationUpdate) {
 	wasPending := c.operations.IsPending(a.ID, m.GetUuid())
 	c.applyOperationUpdate(a, m)
@@ -150,10 +149,10 @@ func (c *Core) applyOperationUpdate(a *agent, m *link.OperationUpdate) {
 	}
 }
 
-// removeOperation removes an operation that is over.
+// removeOperation forgets an operation, which may complete the drain of its agent.
 func (c *Core) removeOperation(o *operation.Operation) {
 	c.operations.Remove(o)
-	c.mayBeDrained(c.agents[o.Agent])
+	c.queueIfDrained(c.agents[o.Agent])
 }
 
 // finishOperation acknowledges the newest status of an operation to its agent, and removes it.
@@ -167,7 +166,7 @@ func (c *Core) acknowledgeOperationStatus(f *framework.Member, call *scheduler.C
 	o := c.operations.Acknowledged(f.ID, call)
 	if o == nil {
 		c.counts[InvalidOperationStatusUpdateAcknowledgements]++
-		c.drop(Debug, f, "acknowledgement of an unknown operation dropped", "operation_id", call.GetOperationId().GetValue())
+		c.dropCall(Debug, f, "acknowledgement of an unknown operation dropped", "operation_id", call.GetOperationId().GetValue())
 		return
 	}
 	c.counts[ValidOperationStatusUpdateAcknowledgements]++
@@ -194,7 +193,7 @@ func (c *Core) acknowledgeOrphans() {
 	}
 }
 
-// sendOperationStatuses sends statuses that need no acknowledgement to frameworks that are still there.
+// sendOperationStatuses sends statuses that need no acknowledgement to the frameworks that still exist.
 func (c *Core) sendOperationStatuses(notices []operation.Notice) {
 	for _, n := range notices {
 		if f := c.frameworks.Get(n.Framework); f != nil {

@@ -10,27 +10,27 @@ import (
 // output collects the effects of one Step.
 type output struct {
 	effects []Effect
-	// lines is how many lines the Step wanted to log.
+	// lines counts the log lines of this Step, including those dropped because of maxLines.
 	lines int
-	// watching is set while the shell wants to know each change: see Watch.
+	// watching is set while change effects are turned on; see Watch.
 	watching bool
 }
 
 func (o *output) emit(e Effect)   { o.effects = append(o.effects, e) }
 func (o *output) reply(err error) { o.emit(Reply{Err: err}) }
 
-// notify emits a change, such as TaskUpdated, if the shell watches.
+// notify emits a change effect, such as TaskUpdated, if those are turned on.
 func (o *output) notify(change Effect) {
 	if o.watching {
 		o.emit(change)
 	}
 }
 
-// maxLines is how many lines one Step may log: one call can have 200,000 tasks that are refused,
-// each for a reason of 2000 bytes.
+// maxLines limits how many lines one Step may log. Without it, a single call could log 200,000
+// rejected tasks, each with a reason of 2000 bytes.
 const maxLines = 1000
 
-// trace logs a message with pairs of key and value.
+// trace emits a log line. pairs contains alternating keys and values.
 func (o *output) trace(l Level, message string, pairs ...string) {
 	if o.lines++; o.lines > maxLines {
 		return
@@ -42,9 +42,9 @@ func (o *output) trace(l Level, message string, pairs ...string) {
 	o.emit(Trace{trace.Line{Level: l, Message: message, Attrs: attrs}})
 }
 
-// take returns the effects of the Step, and is ready for the next one. The changes of the registry
-// come first: nobody may learn of anything that a later master would not know.
-func (o *output) take(changes []registry.Change) []Effect {
+// flush returns the effects of the Step and resets o. Registry changes go first, as a Store effect,
+// so that no framework or agent sees a change that a failover could lose.
+func (o *output) flush(changes []registry.Change) []Effect {
 	if n := o.lines - maxLines; n > 0 {
 		o.emit(Trace{trace.Line{
 			Level: Warn, Message: "more was not logged", Attrs: []Attr{{"lines", fmt.Sprint(n)}},

@@ -8,12 +8,12 @@ import (
 	"mezzo/resources"
 )
 
-// oversubscribed replaces the revocable resources of an agent. If there are fewer than before, it
-// rescinds offers, the newest first, until the rest fits. The agent itself ends tasks if they
-// use too much.
+// updateRevocable handles an Oversubscribed message, which replaces an agent's revocable resources
+// (those that it can take back at any time). If they shrank, it rescinds offers, newest first, until
+// the remaining offers fit. It kills no tasks; the agent does that itself if they use too much.
 //
 // Mesos differs: it rescinds all offers of the agent that have revocable resources.
-func (c *Core) oversubscribed(a *agent, m *link.Oversubscribed) {
+func (c *Core) updateRevocable(a *agent, m *link.Oversubscribed) {
 	c.counts[MessagesUpdateAgent]++
 	revocable, err := resources.FromProto(m.GetResources())
 	if rest := revocable.NonRevocable(); err == nil && !rest.IsEmpty() {

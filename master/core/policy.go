@@ -11,13 +11,13 @@ import (
 	"mezzo/resources"
 )
 
-// QuotaView is the quota of a role, and what counts against it.
+// QuotaView is a role's quota together with its current consumption, as shown in a Snapshot.
 type QuotaView struct {
 	policy.RoleQuota
 	Consumed resources.Quantities // the amounts consumed by the role and those below it
 }
 
-// quotaViews lists the roles with quota, by name.
+// quotaViews lists the roles with quota, sorted by name.
 func (c *Core) quotaViews() []QuotaView {
 	quotas := c.policy.Quotas()
 	out := make([]QuotaView, len(quotas))
@@ -27,7 +27,7 @@ func (c *Core) quotaViews() []QuotaView {
 	return out
 }
 
-// setWeights changes the weights of roles, all or none.
+// setWeights changes the weights of several roles atomically.
 func (c *Core) setWeights(weights map[string]policy.Weight) error {
 	if err := c.policy.SetWeights(weights); err != nil {
 		return err
@@ -40,7 +40,7 @@ func (c *Core) setWeights(weights map[string]policy.Weight) error {
 	return nil
 }
 
-// setQuotas changes the quota of roles, all or none, and rescinds offers that the new
+// setQuotas changes the quota of several roles atomically, and rescinds offers that the new
 // quota does not allow.
 func (c *Core) setQuotas(ev SetQuotas) error {
 	if err := c.policy.CheckQuotas(ev.Quotas, ev.Before); err != nil {
@@ -54,7 +54,7 @@ func (c *Core) setQuotas(ev SetQuotas) error {
 		q := ev.Quotas[role]
 		c.trace(Info, "quota set", "role", role, "guarantee", q.Guarantee.String(), "limit", q.Limit.String())
 	}
-	for _, o := range slices.Backward(c.offers.All()) { // the newest first, and no more than needed
+	for _, o := range slices.Backward(c.offers.All()) { // Rescind the newest first, and only as many as needed.
 		amounts := o.Resources.Unreserved().NonRevocable().NonShared().Quantities()
 		if c.policy.Outdated(o.Role, amounts, c.alloc.Quotas(), c.alloc.FreeUnreserved()) {
 			c.rescind(o)
@@ -71,7 +71,7 @@ func (c *Core) restorePolicy() error {
 		quotas[q.Role] = q.Quota
 	}
 	if len(quotas) > 0 {
-		if err := c.alloc.SetQuotas(quotas, true); err != nil {
+		if err := c.alloc.SetQuotas(quotas, true); err != nil { // Force, because no agent has registered yet.
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package core_test
 
-// Goal and method as in script_test.go: commands about quota, weights, requests and who is offered what.
+// This file contains the script commands (see TestScripts) and the random actions (see
+// TestRandomHistories) for quota, weights, requests, explanations, the whitelist and deactivation.
 
 import (
 	"fmt"
@@ -31,13 +32,16 @@ func init() {
 		"request":    requestCommand,
 		"explain":    explainCommand,
 		"whitelist":  whitelistCommand,
-		"deactivate": func(w *world, d *datadriven.TestData) { w.deactivate(first(d), true) },
-		"reactivate": func(w *world, d *datadriven.TestData) { w.deactivate(first(d), false) },
+		"deactivate": func(w *world, d *datadriven.TestData) { w.deactivate(firstArg(d), true) },
+		"reactivate": func(w *world, d *datadriven.TestData) { w.deactivate(firstArg(d), false) },
 	})
 }
 
-// quota [force] [only=with|without] with a line "role guarantee=cpus:1 limit=cpus:2"
-// for each role; a role alone loses its quota.
+// quotaCommand sets the quota of one role per input line. A line with just a role removes its quota.
+// "only" requires that the roles currently have, or do not have, a quota.
+//
+//	quota [force] [only=with|without]
+//	eng guarantee=cpus:1 limit=cpus:2
 func quotaCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	ev := core.SetQuotas{Quotas: map[string]allocator.Quota{}, Force: a.has("force")}
@@ -47,14 +51,14 @@ func quotaCommand(w *world, d *datadriven.TestData) {
 	case "without":
 		ev.Before = policy.NoQuota
 	}
-	for _, l := range lines(d) {
+	for _, l := range inputLines(d) {
 		var q allocator.Quota
 		for _, word := range l[1:] {
 			name, text, _ := strings.Cut(word, "=")
 			if name == "guarantee" {
 				q.Guarantee = mustQuantities(w.t, text)
 			} else {
-				q.Limit = limits(w.t, text)
+				q.Limit = parseLimits(w.t, text)
 			}
 		}
 		ev.Quotas[l[0]] = q
@@ -71,8 +75,8 @@ func mustQuantities(t tester, text string) resources.Quantities {
 	return q
 }
 
-// limits are quantities in which 0 counts.
-func limits(t tester, text string) resources.Quantities {
+// parseLimits parses quantities and keeps amounts of 0, because a limit of 0 differs from no limit.
+func parseLimits(t tester, text string) resources.Quantities {
 	t.Helper()
 	var out resources.Quantities
 	for word := range strings.SplitSeq(text, ";") {
@@ -86,10 +90,13 @@ func limits(t tester, text string) resources.Quantities {
 	return out
 }
 
-// weights with a line "role 2500" for each role, in 1/1000.
+// weightsCommand sets the weight of one role per input line, in thousandths.
+//
+//	weights
+//	eng 2500
 func weightsCommand(w *world, d *datadriven.TestData) {
 	weights := map[string]policy.Weight{}
-	for _, l := range lines(d) {
+	for _, l := range inputLines(d) {
 		var n policy.Weight
 		if _, err := fmt.Sscan(l[1], &n); err != nil {
 			w.t.Fatal(err)
@@ -99,7 +106,7 @@ func weightsCommand(w *world, d *datadriven.TestData) {
 	w.step(core.SetWeights{Weights: weights})
 }
 
-// policy prints what a Snapshot shows of roles.
+// policyCommand prints the quotas, weights, shares and requests of a Snapshot.
 func policyCommand(w *world, _ *datadriven.TestData) {
 	s := w.core.Snapshot().Sort()
 	for _, q := range s.Quotas {
@@ -126,24 +133,29 @@ func policyCommand(w *world, _ *datadriven.TestData) {
 	}
 }
 
-// request s1 with a line "cpus:2;mem:1024 [a1]" for each request.
+// requestCommand sends REQUEST, with one request per input line.
+//
+//	request s1
+//	cpus:2;mem:1024 [a1]
 func requestCommand(w *world, d *datadriven.TestData) {
 	call := &scheduler.Call_Request{}
-	for _, l := range lines(d) {
+	for _, l := range inputLines(d) {
 		r := &v1.Request{Resources: mustResources(w.t, l[0])}
 		if len(l) > 1 {
 			r.AgentId = w.agentID(l[1])
 		}
 		call.Requests = append(call.Requests, r)
 	}
-	w.call(d, &scheduler.Call{Type: scheduler.Call_REQUEST.Enum(), FrameworkId: w.framework(first(d)), Request: call})
+	w.call(d, &scheduler.Call{Type: scheduler.Call_REQUEST.Enum(), FrameworkId: w.framework(firstArg(d)), Request: call})
 }
 
-// explain s1 [role=r] [agent=a1] prints why a framework gets no offers.
+// explainCommand prints why a framework gets no offers.
+//
+//	explain s1 [role=r] [agent=a1]
 func explainCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
-	id := first(d)
-	if f, ok := w.frames[id]; ok {
+	id := firstArg(d)
+	if f, ok := w.frameworkIDs[id]; ok {
 		id = f
 	}
 	ev := core.Explain{Framework: ids.FrameworkID(id), Role: a.text("role", "")}
@@ -158,7 +170,7 @@ func explainCommand(w *world, d *datadriven.TestData) {
 }
 
 func (w *world) printExplanation(e *core.Explanation) {
-	fmt.Fprintf(w.out, "%s %q holds %d offers%s\n", e.Framework, e.Name, e.OffersHeld, since(e.OldestOffer))
+	fmt.Fprintf(w.out, "%s %q holds %d offers%s\n", e.Framework, e.Name, e.OffersHeld, sinceText(e.OldestOffer))
 	for _, s := range e.Standings {
 		fmt.Fprintf(w.out, "role %s has %v of %v", s.Role, s.Share.Used, s.Share.Total)
 		if len(s.Before) > 0 {
@@ -177,18 +189,23 @@ func (w *world) printExplanation(e *core.Explanation) {
 		}
 	}
 	for _, h := range e.Holders {
-		fmt.Fprintf(w.out, "held by %s %q: %d agents, %d offers%s, %d tasks\n", h.Framework, h.Name, h.Agents, h.OffersHeld, since(h.OldestOffer), h.Tasks)
+		fmt.Fprintf(w.out, "held by %s %q: %d agents, %d offers%s, %d tasks\n",
+			h.Framework, h.Name, h.Agents, h.OffersHeld, sinceText(h.OldestOffer), h.Tasks)
 	}
 }
 
-func since(t time.Time) string {
+// sinceText formats t as seconds since the start of the test, or as "" if t is zero.
+func sinceText(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
 	return fmt.Sprintf(" since %v s", t.Sub(time.Unix(1000, 0)).Seconds())
 }
 
-// whitelist all | whitelist [hosts=(a1,a2)]
+// whitelistCommand removes or replaces the whitelist.
+//
+//	whitelist all
+//	whitelist [hosts=(a1,a2)]
 func whitelistCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	w.step(core.SetWhitelist{Hosts: a.list("hosts"), All: a.has("all")})
@@ -198,8 +215,8 @@ func (w *world) deactivate(name string, on bool) {
 	w.step(core.SetDeactivated{Agent: ids.AgentID(w.agentID(name).GetValue()), On: on})
 }
 
-// place gives an agent attributes=rack:a;… , a region and a zone.
-func (a args) place(info *v1.AgentInfo) {
+// setPlacement copies the arguments attributes=rack:a;…, region=… and zone=… into info.
+func (a args) setPlacement(info *v1.AgentInfo) {
 	for word := range strings.SplitSeq(a.text("attributes", ""), ";") {
 		if name, value, ok := strings.Cut(word, ":"); ok {
 			info.Attributes = append(info.Attributes, &v1.Attribute{Name: &name, Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: &value}})
@@ -217,8 +234,9 @@ func domain(region, zone string) *v1.DomainInfo {
 	}}
 }
 
-// constraints are the offer constraints in a command's input.
-func constraints(w *world, d *datadriven.TestData) *scheduler.OfferConstraints {
+// parseConstraints parses a command's input as offer constraints in JSON. It returns nil if there is
+// no input.
+func parseConstraints(w *world, d *datadriven.TestData) *scheduler.OfferConstraints {
 	if strings.TrimSpace(d.Input) == "" {
 		return nil
 	}
@@ -229,25 +247,28 @@ func constraints(w *world, d *datadriven.TestData) *scheduler.OfferConstraints {
 	return c
 }
 
-// policy draws an operator's change of quota or weights.
-func (m *machine) policy(t *rapid.T) {
+// policy sets a random quota and weight for a random role.
+func (sim *simulation) policy(t *rapid.T) {
 	role := rapid.SampledFrom([]string{"*", "a", "a/b"}).Draw(t, "role")
 	amounts := []string{"", "cpus:1", "cpus:3;mem:100", "cpus:100"}
 	var q allocator.Quota
-	q.Guarantee = mustQuantities(m.t, rapid.SampledFrom(amounts).Draw(t, "guarantee"))
-	q.Limit = mustQuantities(m.t, rapid.SampledFrom(amounts).Draw(t, "limit"))
-	m.step(core.SetQuotas{Quotas: map[string]allocator.Quota{role: q}, Force: rapid.Bool().Draw(t, "force")})
-	m.step(core.SetWeights{Weights: map[string]policy.Weight{role: policy.Weight(rapid.IntRange(0, 3000).Draw(t, "weight"))}})
+	q.Guarantee = mustQuantities(sim.t, rapid.SampledFrom(amounts).Draw(t, "guarantee"))
+	q.Limit = mustQuantities(sim.t, rapid.SampledFrom(amounts).Draw(t, "limit"))
+	sim.step(core.SetQuotas{Quotas: map[string]allocator.Quota{role: q}, Force: rapid.Bool().Draw(t, "force")})
+	sim.step(core.SetWeights{Weights: map[string]policy.Weight{role: policy.Weight(rapid.IntRange(0, 3000).Draw(t, "weight"))}})
 }
 
-// explain asks about any framework, which changes nothing.
-func (m *machine) explain(t *rapid.T) {
-	id := ids.FrameworkID(fmt.Sprintf("M-%04d", rapid.IntRange(0, someFrameworks).Draw(t, "framework")))
-	m.step(core.Explain{Framework: id, Agent: ids.AgentID(rapid.SampledFrom([]string{"", "M-S0", "M-S1"}).Draw(t, "agent"))})
+// explain requests an explanation for a random framework, which may not exist.
+func (sim *simulation) explain(t *rapid.T) {
+	id := ids.FrameworkID(fmt.Sprintf("M-%04d", rapid.IntRange(0, numFrameworks).Draw(t, "framework")))
+	sim.step(core.Explain{Framework: id, Agent: ids.AgentID(rapid.SampledFrom([]string{"", "M-S0", "M-S1"}).Draw(t, "agent"))})
 }
 
-// hold draws a deactivation and a whitelist.
-func (m *machine) hold(t *rapid.T) {
-	m.step(core.SetDeactivated{Agent: ids.AgentID(agentName(rapid.IntRange(0, someAgents).Draw(t, "agent")).GetValue()), On: rapid.Bool().Draw(t, "on")})
-	m.step(core.SetWhitelist{Hosts: []string{"h0", "h1"}, All: rapid.IntRange(0, 2).Draw(t, "all") > 0})
+// hold deactivates or reactivates a random agent, and sets or removes the whitelist.
+func (sim *simulation) hold(t *rapid.T) {
+	sim.step(core.SetDeactivated{
+		Agent: ids.AgentID(nthAgentID(rapid.IntRange(0, numAgents).Draw(t, "agent")).GetValue()),
+		On:    rapid.Bool().Draw(t, "on"),
+	})
+	sim.step(core.SetWhitelist{Hosts: []string{"h0", "h1"}, All: rapid.IntRange(0, 2).Draw(t, "all") > 0})
 }

@@ -8,13 +8,14 @@ import (
 	"mezzo/master/registry"
 )
 
-// changes returns the records that may have changed in this Step.
+// changes returns the registry records that may have changed in this Step. The registry is the
+// persistent state that survives a master failover.
 func (c *Core) changes() []registry.Change {
 	return slices.Concat(c.roster.Changes(), c.policy.Changes(), c.schedule.Changes(), c.frameworks.Changes())
 }
 
-// start is what this master found when it began to lead.
-type start struct {
+// termStart records when this master became the leader, and what it found in the registry.
+type termStart struct {
 	at time.Time
 	// emptyRegistry is set if the registry had no agents and no frameworks: the cluster is new, or the
 	// registry was lost.
@@ -23,11 +24,11 @@ type start struct {
 	recovered int
 }
 
-// restore takes over the registry of earlier masters. The rest of their state comes from agents that
-// reregister, and frameworks that subscribe.
+// restore loads the state that earlier masters stored in the registry. All other state, such as
+// tasks, is rebuilt as agents reregister and frameworks subscribe.
 func (c *Core) restore(s *registry.State) error {
 	c.roster.Restore(s.Agents)
-	c.start = start{c.now, len(s.Agents)+len(s.Frameworks) == 0, c.roster.CountRecovered()}
+	c.start = termStart{c.now, len(s.Agents)+len(s.Frameworks) == 0, c.roster.CountRecovered()}
 	if c.start.recovered > 0 {
 		c.timers.After(c.now, c.cfg.AgentReregisterTimeout, c.removeMissing)
 		c.trace(Info, "agents recovered", "count", fmt.Sprint(c.start.recovered))
@@ -52,12 +53,13 @@ func (c *Core) restore(s *registry.State) error {
 	return nil
 }
 
-// waitsForAgents reports whether a new master must not make offers yet. With quota, the few
-// agents that are back would go to the frameworks that subscribe first.
+// waitsForAgents reports whether a new leader must hold back offers until more agents have
+// reregistered. It applies only if quota is set, because the first few agents would otherwise go to
+// whichever frameworks subscribe first.
 //
 // Source: Mesos, allocator, recover: until 80 % of the agents are back, for 10 minutes at most.
 func (c *Core) waitsForAgents() bool {
-	const patience, enough = 10 * time.Minute, 0.8
-	return c.policy.HasQuotas() && c.now.Before(c.start.at.Add(patience)) &&
-		float64(c.start.recovered-c.roster.CountRecovered()) < enough*float64(c.start.recovered)
+	const maxWait, minFraction = 10 * time.Minute, 0.8
+	return c.policy.HasQuotas() && c.now.Before(c.start.at.Add(maxWait)) &&
+		float64(c.start.recovered-c.roster.CountRecovered()) < minFraction*float64(c.start.recovered)
 }

@@ -60,7 +60,7 @@ func (c *Core) teardownByOperator(id ids.FrameworkID) error {
 		return invalid("framework %q is not registered", id)
 	}
 	if f.Connected {
-		c.fail(f.Stream, "the framework was removed by an operator")
+		c.failStream(f.Stream, "the framework was removed by an operator")
 	}
 	c.removeFramework(f)
 	return nil
@@ -73,7 +73,7 @@ func (c *Core) markUnreachable(a *agent, why string) {
 	c.removeAgent(a, why, v1.TaskState_TASK_UNREACHABLE)
 }
 
-// shutDown shuts an agent down for an operator, and removes it.
+// shutDown shuts an agent down at an operator's request, and removes it.
 func (c *Core) shutDown(a *agent, why string) {
 	if a.Connected {
 		c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_Shutdown{Shutdown: &link.Shutdown{Message: "agent " + why}}})
@@ -93,7 +93,7 @@ func (c *Core) removeAgent(a *agent, why string, state v1.TaskState) {
 		c.roster.Forget(a.ID)
 	}
 	if a.Connected {
-		c.detach(a)
+		c.disconnectAgent(a)
 	}
 	c.timers.Stop(a.timer)
 	why = "agent " + a.Info.GetHostname() + " " + why
@@ -126,9 +126,9 @@ func (c *Core) sendFailure(id ids.AgentID) {
 	}
 }
 
-// removeMissing makes the agents unreachable that did not reregister within
-// Config.AgentReregisterTimeout after a failover. If they are too many, the network or this
-// master is at fault, and the master stops leading.
+// removeMissing runs Config.AgentReregisterTimeout after a failover, and marks the agents that have
+// not reregistered as unreachable. If too many are missing, the fault probably lies with the network
+// or this master, so the master stops leading instead.
 //
 // Source: Mesos, master.cpp, recoveredSlavesTimeout.
 func (c *Core) removeMissing() {
@@ -160,9 +160,10 @@ func (c *Core) loseRecovered(id ids.AgentID, why string) {
 	c.trace(Warn, "agent removed", "agent_id", string(id), "hostname", a.Info.GetHostname(), "reason", why)
 }
 
-// collect forgets the agents that have been unreachable or gone for Config.RegistryMaxAgentAge.
-func (c *Core) collect() {
-	c.timers.After(c.now, c.cfg.RegistryGCInterval, c.collect)
+// collectGarbage runs every Config.RegistryGCInterval. It forgets agents that have been unreachable
+// or gone for Config.RegistryMaxAgentAge, and expires detached frameworks that have no tasks.
+func (c *Core) collectGarbage() {
+	c.timers.After(c.now, c.cfg.RegistryGCInterval, c.collectGarbage)
 	c.roster.ForgetBefore(c.now.Add(-c.cfg.RegistryMaxAgentAge))
 	c.expireDetached()
 }

@@ -15,10 +15,11 @@ import (
 // maxRequests is how many requests one framework can have.
 const maxRequests = 1000
 
-// request performs REQUEST: it replaces the framework's earlier requests. The allocator prefers
-// the framework for offers that answer one.
+// request performs REQUEST, with which a framework announces the resources that it needs. The list
+// replaces its earlier requests. The allocator prefers the framework for offers that satisfy a
+// request.
 //
-// Errors: errs.Invalid for requests that no agent could ever answer.
+// Errors: errs.Invalid for requests that no agent could ever satisfy.
 // Mesos differs: it ignores requests.
 func (c *Core) request(f *framework.Member, list []*v1.Request) error {
 	requests, err := parseRequests(list)
@@ -27,7 +28,7 @@ func (c *Core) request(f *framework.Member, list []*v1.Request) error {
 	}
 	if err != nil {
 		c.counts[RequestsRefused]++
-		switch { // Whatever the class, the same call can't succeed later.
+		switch { // Report these errors as errs.Invalid too, because retrying the call would not help.
 		case errors.Is(err, errs.Exhausted):
 			return fmt.Errorf("%s: %w", errs.Text(err), errs.Invalid)
 		case errors.Is(err, errs.NotFound):
@@ -40,6 +41,7 @@ func (c *Core) request(f *framework.Member, list []*v1.Request) error {
 	return nil
 }
 
+// parseRequests validates and converts requests. Each must be a non-empty list of scalar resources.
 func parseRequests(list []*v1.Request) ([]allocator.Request, error) {
 	if len(list) > maxRequests {
 		return nil, invalid("%d requests are more than %d", len(list), maxRequests)

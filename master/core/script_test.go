@@ -1,9 +1,5 @@
 package core_test
 
-// Goal: whole histories that people can read: events go in, what the master does comes out. Method:
-// testdata/*.txt. Each command is one Step or a few, its output is the effects, and Check runs after each
-// Step. The flag -rewrite writes the output that the test found; commit only what you can explain.
-
 import (
 	"bytes"
 	"cmp"
@@ -27,6 +23,16 @@ import (
 	"mezzo/resources"
 )
 
+// TestScripts runs the scripts in testdata, each against a new core. A script is a sequence of
+// commands (see commands), each followed by "----" and the expected effects:
+//
+//	subscribe s1
+//	----
+//	s1 <- SUBSCRIBED M-0000
+//
+// "s1 <- X" means that X is sent to s1. The core's invariants and the registry are checked after
+// every Step. The flag -rewrite replaces the expected output with the actual output; commit only
+// differences that you can explain.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		w := newWorld(t, core.Config{})
@@ -45,21 +51,23 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// world is a core, with short names for its frameworks and agents.
+// world is the test harness around a core. It stands in for the shell, with a fake clock and an
+// in-memory registry, and prints effects instead of performing them. It also maps the short names
+// that tests use for frameworks and agents to their IDs.
 type world struct {
-	t       tester
-	cfg     core.Config
-	core    *core.Core
-	now     time.Time
-	conns   map[string]core.ConnID // by agent name
-	names   map[core.ConnID]string
-	agents  map[string]string // ids by name
-	frames  map[string]string // framework ids by name of stream
-	last    core.ConnID
-	traces  bool
-	out     *strings.Builder
-	stored  map[string][]byte // the registry, written by Store effects
-	applied map[string][]byte // UUIDs of operations by their ids
+	t            tester
+	cfg          core.Config
+	core         *core.Core
+	now          time.Time
+	conns        map[string]core.ConnID // by agent name
+	names        map[core.ConnID]string // agent names by connection
+	agents       map[string]string      // ids by name
+	frameworkIDs map[string]string      // framework ids by name of stream
+	lastConn     core.ConnID
+	traces       bool              // whether to print log lines
+	out          *strings.Builder  // the printed effects
+	stored       map[string][]byte // the registry, written by Store effects
+	applied      map[string][]byte // UUIDs of operations by their ids
 }
 
 // tester is what *testing.T and *rapid.T have in common.
@@ -69,6 +77,8 @@ type tester interface {
 	Fatalf(format string, args ...any)
 }
 
+// newWorld returns a world whose master has the ID "M" and whose clock starts at 1000 s. It
+// overwrites most of cfg with fixed settings, including an agent timeout of 75 s.
 func newWorld(t tester, cfg core.Config) *world {
 	cfg.Master = &v1.MasterInfo{Id: proto.String("M"), Ip: proto.Uint32(0), Port: proto.Uint32(5050)}
 	cfg.Heartbeat = 15 * time.Second
@@ -81,13 +91,14 @@ func newWorld(t tester, cfg core.Config) *world {
 	cfg.Allocator.SetDefaults()
 	w := &world{
 		t: t, cfg: cfg, now: time.Unix(1000, 0), out: &strings.Builder{},
-		conns: map[string]core.ConnID{}, names: map[core.ConnID]string{}, agents: map[string]string{}, frames: map[string]string{},
+		conns: map[string]core.ConnID{}, names: map[core.ConnID]string{}, agents: map[string]string{}, frameworkIDs: map[string]string{},
 		stored: map[string][]byte{}, applied: map[string][]byte{},
 	}
 	w.start()
 	return w
 }
 
+// start replaces the core with a new one that recovers from w.stored.
 func (w *world) start() {
 	var err error
 	before := registry.NewState()
@@ -101,7 +112,7 @@ func (w *world) start() {
 	}
 }
 
-// failover makes another master lead, whose id is the next letter.
+// failover starts a new leader with the same registry. Its ID is the next letter: M, N, O and so on.
 func (w *world) failover() {
 	w.cfg.Master = proto.CloneOf(w.cfg.Master)
 	w.cfg.Master.Id = proto.String(string(w.cfg.Master.GetId()[0] + 1))
@@ -109,7 +120,7 @@ func (w *world) failover() {
 	w.start()
 }
 
-// step applies an event and prints its effects.
+// step applies an event, prints and returns its effects, and checks the registry and the invariants.
 func (w *world) step(ev core.Event) []core.Effect {
 	w.t.Helper()
 	effects := w.core.Step(w.now, ev)
@@ -127,10 +138,10 @@ func (w *world) step(ev core.Event) []core.Effect {
 }
 
 // store applies a Store, which must be the first effect of its Step.
-func (w *world) store(s core.Store, at int) {
+func (w *world) store(s core.Store, index int) {
 	w.t.Helper()
-	if at != 0 {
-		w.t.Fatalf("a Store is effect %d of its Step", at)
+	if index != 0 {
+		w.t.Fatalf("a Store is effect %d of its Step", index)
 	}
 	for _, c := range s.Changes {
 		if c.Value == nil {
@@ -141,7 +152,7 @@ func (w *world) store(s core.Store, at int) {
 	}
 }
 
-// checkStored checks that the registry has what the core knows.
+// checkStored checks that the records written by Store effects match the core's current state.
 func (w *world) checkStored() {
 	w.t.Helper()
 	want := w.core.Records()
@@ -158,7 +169,7 @@ func (w *world) checkStored() {
 	}
 }
 
-// pass lets time pass, with a Tick whenever the core wants one.
+// pass advances the clock by d and delivers the Ticks that fall due.
 func (w *world) pass(d time.Duration) {
 	w.t.Helper()
 	end := w.now.Add(d)
@@ -171,11 +182,13 @@ func (w *world) pass(d time.Duration) {
 	w.now = end
 }
 
+// print writes an effect to w.out, and records any framework ID, agent ID or operation UUID that it
+// assigns.
 func (w *world) print(e core.Effect) {
 	switch e := e.(type) {
 	case core.SendFramework:
 		if s := e.Event.GetSubscribed(); s != nil {
-			w.frames[string(e.Stream)] = s.GetFrameworkId().GetValue()
+			w.frameworkIDs[string(e.Stream)] = s.GetFrameworkId().GetValue()
 		}
 		fmt.Fprintf(w.out, "%s <- %s\n", e.Stream, eventText(e.Event))
 	case core.CloseFramework:
@@ -206,7 +219,7 @@ func (w *world) print(e core.Effect) {
 	}
 }
 
-// changeText describes an effect that the shell gets because it watches; "" for other effects.
+// changeText formats a change effect, such as TaskAdded. It returns "" for other effects.
 func changeText(e core.Effect) string {
 	framework := func(f core.FrameworkView) string {
 		return fmt.Sprintf("%s connected=%v, %d tasks, %d offers", f.ID, f.Connected, len(f.Tasks), len(f.Offers))
@@ -230,6 +243,7 @@ func changeText(e core.Effect) string {
 	return ""
 }
 
+// eventText formats an event for a framework as it appears in the scripts.
 func eventText(ev *scheduler.Event) string {
 	switch ev.GetType() {
 	case scheduler.Event_SUBSCRIBED:
@@ -238,18 +252,18 @@ func eventText(ev *scheduler.Event) string {
 		var b strings.Builder
 		b.WriteString("OFFERS")
 		for _, o := range ev.GetOffers().GetOffers() {
-			fmt.Fprintf(&b, "\n      %s of %s: %s", o.GetId().GetValue(), o.GetAgentId().GetValue(), protoText(o.GetResources()))
+			fmt.Fprintf(&b, "\n      %s of %s: %s", o.GetId().GetValue(), o.GetAgentId().GetValue(), resourcesText(o.GetResources()))
 			if o.AllocationInfo != nil {
 				fmt.Fprintf(&b, " for %s", o.GetAllocationInfo().GetRole())
 			}
-			b.WriteString(awayText(o.GetUnavailability()))
+			b.WriteString(unavailabilityText(o.GetUnavailability()))
 		}
 		return b.String()
 	case scheduler.Event_INVERSE_OFFERS:
 		var b strings.Builder
 		b.WriteString("INVERSE_OFFERS")
 		for _, o := range ev.GetInverseOffers().GetInverseOffers() {
-			fmt.Fprintf(&b, "\n      %s of %s%s", o.GetId().GetValue(), o.GetAgentId().GetValue(), awayText(o.GetUnavailability()))
+			fmt.Fprintf(&b, "\n      %s of %s%s", o.GetId().GetValue(), o.GetAgentId().GetValue(), unavailabilityText(o.GetUnavailability()))
 		}
 		return b.String()
 	case scheduler.Event_RESCIND_INVERSE_OFFER:
@@ -290,10 +304,11 @@ func eventText(ev *scheduler.Event) string {
 	case scheduler.Event_ERROR:
 		return fmt.Sprintf("ERROR %q", ev.GetError().GetMessage())
 	default:
-		return oneSpaced(ev.String())
+		return collapseSpaces(ev.String())
 	}
 }
 
+// messageText formats a message to an agent as it appears in the scripts.
 func messageText(m *link.FromMaster) string {
 	switch m := m.GetMessage().(type) {
 	case *link.FromMaster_Welcome:
@@ -301,11 +316,11 @@ func messageText(m *link.FromMaster) string {
 	case *link.FromMaster_Ping:
 		return "Ping"
 	case *link.FromMaster_RunTask:
-		return fmt.Sprintf("RunTask %s %s", m.RunTask.GetTask().GetTaskId().GetValue(), protoText(m.RunTask.GetTask().GetResources()))
+		return fmt.Sprintf("RunTask %s %s", m.RunTask.GetTask().GetTaskId().GetValue(), resourcesText(m.RunTask.GetTask().GetResources()))
 	case *link.FromMaster_RunTaskGroup:
 		text := "RunTaskGroup in " + m.RunTaskGroup.GetExecutor().GetExecutorId().GetValue()
 		for _, t := range m.RunTaskGroup.GetGroup().GetTasks() {
-			text += fmt.Sprintf(" %s %s", t.GetTaskId().GetValue(), protoText(t.GetResources()))
+			text += fmt.Sprintf(" %s %s", t.GetTaskId().GetValue(), resourcesText(t.GetResources()))
 		}
 		return text
 	case *link.FromMaster_ExecutorMessage:
@@ -325,20 +340,22 @@ func messageText(m *link.FromMaster) string {
 	case *link.FromMaster_ShutdownFramework:
 		return "ShutdownFramework " + m.ShutdownFramework.GetFrameworkId().GetValue()
 	case *link.FromMaster_ApplyOperation:
-		return fmt.Sprintf("ApplyOperation %s %s makes %s", cmp.Or(m.ApplyOperation.GetOperationId().GetValue(), "-"), protoText(m.ApplyOperation.GetFrom()), protoText(m.ApplyOperation.GetTo()))
+		return fmt.Sprintf("ApplyOperation %s %s makes %s", cmp.Or(m.ApplyOperation.GetOperationId().GetValue(), "-"),
+			resourcesText(m.ApplyOperation.GetFrom()), resourcesText(m.ApplyOperation.GetTo()))
 	case *link.FromMaster_AcknowledgeOperation:
 		return "AcknowledgeOperation"
 	case *link.FromMaster_Shutdown:
 		return fmt.Sprintf("Shutdown %q", m.Shutdown.GetMessage())
 	default:
-		return oneSpaced(fmt.Sprint(m))
+		return collapseSpaces(fmt.Sprint(m))
 	}
 }
 
-// oneSpaced removes double spaces: package prototext has one or two, depending on the build.
-func oneSpaced(text string) string { return strings.ReplaceAll(text, "  ", " ") }
+// collapseSpaces replaces double spaces with single ones, because the spacing of prototext output
+// varies between builds.
+func collapseSpaces(text string) string { return strings.ReplaceAll(text, "  ", " ") }
 
-func protoText(list []*v1.Resource) string {
+func resourcesText(list []*v1.Resource) string {
 	r, err := resources.FromProto(list)
 	if err != nil {
 		return err.Error()
@@ -346,7 +363,7 @@ func protoText(list []*v1.Resource) string {
 	return r.String()
 }
 
-// uuidOf makes a UUID of a short name, and uuidName the name of the UUID.
+// uuidOf pads a short name to a 16-byte UUID. uuidName is its inverse.
 func uuidOf(name string) []byte   { return []byte((name + strings.Repeat(".", 16))[:16]) }
 func uuidName(uuid []byte) string { return strings.TrimRight(string(uuid), ".") }
 
@@ -365,13 +382,13 @@ type args struct {
 	d *datadriven.TestData
 }
 
-func (a args) text(key, otherwise string) string {
+func (a args) text(key, fallback string) string {
 	for _, arg := range a.d.CmdArgs {
 		if arg.Key == key && len(arg.Vals) > 0 {
 			return strings.Join(arg.Vals, ",")
 		}
 	}
-	return otherwise
+	return fallback
 }
 
 func (a args) list(key string) []string {
@@ -383,10 +400,10 @@ func (a args) list(key string) []string {
 	return nil
 }
 
-func (a args) number(key string, otherwise float64) float64 {
+func (a args) number(key string, fallback float64) float64 {
 	text := a.text(key, "")
 	if text == "" {
-		return otherwise
+		return fallback
 	}
 	n, err := strconv.ParseFloat(text, 64)
 	if err != nil {
@@ -398,9 +415,10 @@ func (a args) number(key string, otherwise float64) float64 {
 func (a args) has(flag string) bool { return a.d.HasArg(flag) }
 
 func (w *world) framework(stream string) *v1.FrameworkID {
-	return &v1.FrameworkID{Value: proto.String(w.frames[stream])}
+	return &v1.FrameworkID{Value: proto.String(w.frameworkIDs[stream])}
 }
 
+// agentID returns the ID of the agent with the given name. An unknown name is used as a literal ID.
 func (w *world) agentID(name string) *v1.AgentID {
 	if id, ok := w.agents[name]; ok {
 		name = id

@@ -22,8 +22,8 @@ import (
 	"mezzo/resources"
 )
 
-// Snapshot is everything the master knows at one moment, in the order of ids, for others to
-// read. Nothing in it changes.
+// Snapshot is an immutable view of the master's state at one moment, which any goroutine may read.
+// Its lists are sorted by ID unless noted otherwise. Get one with Core.Snapshot().Sort().
 type Snapshot struct {
 	Frameworks  []FrameworkView                 // the registered frameworks
 	Completed   []FrameworkView                 // the frameworks that were removed last, the oldest first
@@ -35,7 +35,7 @@ type Snapshot struct {
 	Schedule    *api.Schedule                   // the maintenance schedule
 	Machines    []maintenance.MachineView       // the machines of Schedule, in its order
 	Quotas      []QuotaView                     // the roles that have quota, sorted by name
-	Consumed    map[string]resources.Quantities // what counts against quota, by role; with the roles below it
+	Consumed    map[string]resources.Quantities // quota consumption by role, including its descendants
 	Weights     map[string]policy.Weight        // each role's weight, unless it is policy.DefaultWeight
 	Shares      []allocator.Share               // the shares of the roles that have frameworks
 	Counts      Counts                          // the counters for the metrics
@@ -54,18 +54,18 @@ type FrameworkView struct {
 	Executors   []*workload.Executor
 	Offers      []*offer.Offer
 	Inverse     []*maintenance.InverseOffer
-	Requests    []allocator.Request // its requests that no offer answered yet
+	Requests    []allocator.Request // its requests that no offer has satisfied yet
 }
 
-// Unsorted is a Snapshot before Sort.
+// Unsorted is the raw copy of the state that Core.Snapshot takes. Sort turns it into a Snapshot.
 type Unsorted struct {
 	snapshot Snapshot
 	tasks    []*btree.Map[ids.TaskID, *workload.Task] // the tasks of each framework in snapshot
 }
 
-// Snapshot returns the current state. It copies the mutable parts and shares the rest. The core's
-// goroutine waits for it, so it does little work for each agent and none for a task. Sort does the
-// remaining work, in any goroutine.
+// Snapshot captures the current state by copying the mutable parts and sharing the rest. It blocks
+// the core's goroutine, so it does little work per agent and none per running task. Sort does the
+// remaining work, and may run in any goroutine.
 func (c *Core) Snapshot() *Unsorted {
 	u := &Unsorted{snapshot: Snapshot{
 		Frameworks:  make([]FrameworkView, 0, c.frameworks.Len()),
@@ -82,16 +82,16 @@ func (c *Core) Snapshot() *Unsorted {
 		TaskEnds:    maps.Clone(c.taskEnds),
 	}}
 	s := &u.snapshot
-	at := make(map[ids.FrameworkID]int, c.frameworks.Len())
+	indexOf := make(map[ids.FrameworkID]int, c.frameworks.Len())
 	for f := range c.frameworks.All() {
 		v := viewWithoutTasks(f)
 		v.Requests = c.alloc.Requests(f.ID)
-		at[f.ID] = len(s.Frameworks)
+		indexOf[f.ID] = len(s.Frameworks)
 		s.Frameworks = append(s.Frameworks, v)
 		u.tasks = append(u.tasks, f.Work.Copy())
 	}
 	for _, o := range c.inverse.All() {
-		f := &s.Frameworks[at[o.Framework]]
+		f := &s.Frameworks[indexOf[o.Framework]]
 		f.Inverse = append(f.Inverse, o)
 	}
 	for _, id := range c.roster.Recovered() {
@@ -104,14 +104,14 @@ func (c *Core) Snapshot() *Unsorted {
 		s.Agents = append(s.Agents, a.view())
 		for _, x := range a.work.Executors() {
 			s.Executors = append(s.Executors, x)
-			f := &s.Frameworks[at[x.Framework]]
+			f := &s.Frameworks[indexOf[x.Framework]]
 			f.Executors = append(f.Executors, x)
 		}
 	}
 	return u
 }
 
-// viewOf returns one framework with all that belongs to it.
+// viewOf returns the complete view of one framework.
 func (c *Core) viewOf(f *framework.Member) FrameworkView {
 	v := viewWithTasks(f)
 	v.Requests = c.alloc.Requests(f.ID)
@@ -126,14 +126,16 @@ func (c *Core) viewOf(f *framework.Member) FrameworkView {
 	return v
 }
 
-// viewWithTasks returns what the framework itself has.
+// viewWithTasks returns a view of f without its requests, inverse offers and executors, which are
+// not stored in f.
 func viewWithTasks(f *framework.Member) FrameworkView {
 	v := viewWithoutTasks(f)
 	v.Tasks = f.Work.Tasks()
 	return v
 }
 
-// viewWithoutTasks leaves out the tasks on registered agents, which may be many.
+// viewWithoutTasks is like viewWithTasks, but omits the tasks on registered agents, which may be
+// many.
 func viewWithoutTasks(f *framework.Member) FrameworkView {
 	v := FrameworkView{
 		Framework:   f.Framework,
@@ -145,7 +147,7 @@ func viewWithoutTasks(f *framework.Member) FrameworkView {
 	return v
 }
 
-// Used returns what the framework's tasks and executors use, on all agents together.
+// Used returns the total resources of the framework's live tasks and executors.
 func (f *FrameworkView) Used() resources.Resources {
 	return resources.Sum(func(yield func(resources.Resources) bool) {
 		for _, t := range f.Tasks {
@@ -161,22 +163,22 @@ func (f *FrameworkView) Used() resources.Resources {
 	})
 }
 
-// UsedByExecutors returns what each of the framework's executors uses with its tasks.
+// UsedByExecutors returns the resources of each executor, including those of its live tasks.
 func (f *FrameworkView) UsedByExecutors() map[*workload.Executor]resources.Resources {
-	type place struct {
+	type executorKey struct {
 		agent    ids.AgentID
 		executor ids.ExecutorID
 	}
-	tasks := make(map[place]resources.Resources)
+	tasks := make(map[executorKey]resources.Resources)
 	for _, t := range f.Tasks {
 		if id := t.Info.GetExecutorId().GetValue(); id != "" && t.Live() {
-			at := place{t.Agent, ids.ExecutorID(id)}
-			tasks[at] = tasks[at].Add(t.Resources)
+			key := executorKey{t.Agent, ids.ExecutorID(id)}
+			tasks[key] = tasks[key].Add(t.Resources)
 		}
 	}
 	used := make(map[*workload.Executor]resources.Resources, len(f.Executors))
 	for _, x := range f.Executors {
-		used[x] = x.Resources.Add(tasks[place{x.Agent, x.ID}])
+		used[x] = x.Resources.Add(tasks[executorKey{x.Agent, x.ID}])
 	}
 	return used
 }
@@ -192,7 +194,7 @@ func (f *FrameworkView) Offered() resources.Resources {
 	})
 }
 
-// OldestOffer returns when the oldest outstanding offer of the framework was made; zero if it has
+// OldestOffer returns when the oldest outstanding offer of the framework was made, or zero if it has
 // none.
 func (f *FrameworkView) OldestOffer() time.Time {
 	var t time.Time
@@ -213,7 +215,8 @@ func (s *Snapshot) Usages() workload.Usages {
 	})
 }
 
-// Sort returns the snapshot, which is the same for the same state. It must be called only once.
+// Sort finishes the snapshot and puts its lists in a deterministic order. It must be called only
+// once.
 func (u *Unsorted) Sort() *Snapshot {
 	s := &u.snapshot
 	for i, tasks := range u.tasks {
@@ -235,7 +238,8 @@ func (u *Unsorted) Sort() *Snapshot {
 	return s
 }
 
-// sortAgents sorts pointers and copies each agent once, because agents are large.
+// sortAgents returns agents sorted by ID. Agent is a large struct, so it sorts pointers and copies
+// each value only once.
 func sortAgents(agents []Agent) []Agent {
 	order := make([]*Agent, len(agents))
 	for i := range agents {

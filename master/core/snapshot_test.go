@@ -9,7 +9,8 @@ import (
 	"mezzo/resources"
 )
 
-// TestUsedByExecutors: an executor uses its own resources and those of its live tasks.
+// TestUsedByExecutors checks that an executor's total includes its own resources and those of its
+// live tasks, and that executors with the same ID on different agents are kept apart.
 func TestUsedByExecutors(t *testing.T) {
 	x := &workload.Executor{ID: "x", Agent: "a1", Resources: resources.MustParse("cpus:1")}
 	elsewhere := &workload.Executor{ID: "x", Agent: "a2", Resources: resources.MustParse("cpus:2")}
@@ -26,9 +27,9 @@ func TestUsedByExecutors(t *testing.T) {
 	}}
 	used := f.UsedByExecutors()
 	if got := used[x].String(); got != "cpus:2" {
-		t.Errorf("it uses %s", got)
+		t.Errorf("the executor on a1 uses %s, want cpus:2", got)
 	}
 	if got := used[elsewhere].String(); got != "cpus:2" {
-		t.Errorf("the one on the other agent uses %s", got)
+		t.Errorf("the executor on a2 uses %s, want cpus:2", got)
 	}
 }

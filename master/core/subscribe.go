@@ -26,13 +26,14 @@ func (c *Core) send(f *framework.Member, ev *scheduler.Event) {
 	c.emit(SendFramework{f.Stream, ev})
 }
 
-// fail sends the reason why a stream ends, and closes it.
-func (c *Core) fail(s StreamID, message string) {
+// failStream sends an ERROR event on stream s and closes it.
+func (c *Core) failStream(s StreamID, message string) {
 	c.emit(SendFramework{s, errorEvent(message)})
 	c.emit(CloseFramework{s})
 }
 
-// frameworkFailedOver ends the earlier stream of a framework. Frameworks compare it letter by letter.
+// frameworkFailedOver is the error sent on a framework's old stream when it subscribes again. Do not
+// reword it, because frameworks match the exact text.
 //
 // Source: Mesos, master.cpp.
 const frameworkFailedOver = "Framework failed over"
@@ -54,13 +55,13 @@ func (c *Core) subscribe(s StreamID, call *scheduler.Call_Subscribe) {
 	}
 	if err != nil {
 		why := errs.Text(err)
-		c.fail(s, why)
+		c.failStream(s, why)
 		c.trace(Info, "framework refused", "framework_id", d.Info.GetId().GetValue(), "name", d.Info.GetName(), "reason", why)
 		return
 	}
 	if !isNew {
 		c.disconnect(f, frameworkFailedOver)
-		c.update(f, d)
+		c.applyDescription(f, d)
 		f.Reregistered = c.now
 	}
 	c.timers.Stop(f.Failover)
@@ -79,7 +80,8 @@ func (c *Core) subscribe(s StreamID, call *scheduler.Call_Subscribe) {
 	c.trace(Info, "framework subscribed", "framework_id", string(f.ID), "name", f.Info.GetName())
 }
 
-// registerFramework adds a framework that subscribes for the first time. An idle one may have to make room.
+// registerFramework adds a framework that subscribes for the first time. If a limit on the number of
+// frameworks has been reached, it removes an idle framework to make room, or fails if there is none.
 func (c *Core) registerFramework(d framework.Description) (*framework.Member, error) {
 	idle, err := c.frameworks.Removable(d.Info.GetPrincipal())
 	if err != nil {
@@ -102,8 +104,9 @@ func (c *Core) registerFramework(d framework.Description) (*framework.Member, er
 	return f, nil
 }
 
-// recoverFramework lets the allocator know a framework that was not connected to this master yet. The framework has
-// to subscribe again, and has at least as long as a silent agent.
+// recoverFramework adds a framework that is known only from the registry or from an agent to the
+// allocator. The framework is removed unless it subscribes within its failover timeout or the agent
+// timeout, whichever ends later.
 func (c *Core) recoverFramework(f *framework.Member) {
 	must(c.alloc.AddFramework(f.ForAllocator()))
 	must(c.alloc.SetConnected(f.ID, false))
@@ -124,8 +127,8 @@ func (c *Core) findOrRecover(info *v1.FrameworkInfo) *framework.Member {
 	return f
 }
 
-// resendUpdates asks agents to repeat the updates that f has not acknowledged. They repeat
-// them by themselves, but less and less often, up to every 10 minutes.
+// resendUpdates asks agents to resend the updates that f has not acknowledged. Agents retry on their
+// own, but with a backoff of up to 10 minutes.
 func (c *Core) resendUpdates(f *framework.Member) {
 	agents := map[ids.AgentID]bool{}
 	for _, t := range f.Work.Tasks() {
@@ -141,15 +144,15 @@ func (c *Core) resendUpdates(f *framework.Member) {
 	}
 }
 
-// disconnect ends f's stream and takes its offers back. If the stream is still open, why is
-// sent on it first; it is empty for a stream that the framework closed.
+// disconnect marks f as disconnected and takes back its offers. If why is not empty, it is sent as
+// an ERROR event and the stream is closed. Pass "" if the stream is already closed.
 func (c *Core) disconnect(f *framework.Member, why string) {
 	if !f.Connected {
 		return
 	}
 	must(c.alloc.SetConnected(f.ID, false))
 	if why != "" {
-		c.fail(f.Stream, why)
+		c.failStream(f.Stream, why)
 	}
 	c.frameworks.Disconnect(c.now, f)
 	for _, o := range f.Offers.Sorted() {
@@ -159,7 +162,7 @@ func (c *Core) disconnect(f *framework.Member, why string) {
 	c.inverse.Disconnect(f.ID)
 }
 
-// streamClosed gives the framework of a closed stream its failover timeout to return.
+// streamClosed disconnects the framework that used stream s and starts its failover timer.
 func (c *Core) streamClosed(s StreamID) {
 	f := c.frameworks.On(s)
 	if f == nil {
@@ -172,11 +175,12 @@ func (c *Core) streamClosed(s StreamID) {
 	c.trace(Info, "framework disconnected", "framework_id", string(f.ID), "dur", wait.String())
 }
 
-// awaitFramework removes f when its failover timeout has passed since it disconnected. least is the
-// shortest time to wait, counted from now. It returns how long it waits.
-func (c *Core) awaitFramework(f *framework.Member, least time.Duration) time.Duration {
+// awaitFramework starts the timer that removes f unless it subscribes again, and returns the timer's
+// duration. The timer fires when f has been disconnected for its failover timeout, but no sooner
+// than minWait from now.
+func (c *Core) awaitFramework(f *framework.Member, minWait time.Duration) time.Duration {
 	timeout := time.Duration(f.Info.GetFailoverTimeout() * float64(time.Second))
-	wait := max(least, timeout-c.now.Sub(f.Disconnected))
+	wait := max(minWait, timeout-c.now.Sub(f.Disconnected))
 	f.Failover = c.timers.After(c.now, wait, func() {
 		c.trace(Info, "framework failover timeout", "framework_id", string(f.ID))
 		c.removeFramework(f)
@@ -184,8 +188,8 @@ func (c *Core) awaitFramework(f *framework.Member, least time.Duration) time.Dur
 	return wait
 }
 
-// update replaces the description of f, and rescinds its offers for roles that it gave up.
-func (c *Core) update(f *framework.Member, d framework.Description) {
+// applyDescription replaces the description of f, and rescinds its offers for roles that it gave up.
+func (c *Core) applyDescription(f *framework.Member, d framework.Description) {
 	c.frameworks.Describe(f, d)
 	roles := setOf(f.Roles())
 	for _, o := range f.Offers.Sorted() {
@@ -202,7 +206,7 @@ func (c *Core) updateFramework(f *framework.Member, call *scheduler.Call_UpdateF
 	if err := c.frameworks.CheckUpdate(f, d); err != nil {
 		return err
 	}
-	c.update(f, d)
+	c.applyDescription(f, d)
 	c.notifyFramework(f, false)
 	c.cycle.RequestAll(c.now)
 	return nil

@@ -20,7 +20,7 @@ import (
 // frameworks and agents.
 
 // taskChanged acts on a change of a task: it informs watchers, releases the resources of a task that
-// ended, and sends the status if that is the master's own.
+// ended, and sends the status to the framework if the master generated it.
 func (c *Core) taskChanged(ch workload.Change) {
 	f, a := c.frameworks.Get(ch.After.Framework), c.agents[ch.After.Agent]
 	if ch.IsNews() {
@@ -36,7 +36,7 @@ func (c *Core) taskChanged(ch workload.Change) {
 			"from", ch.Before.State.String(), "to", ch.After.State.String(), "reason", reasonText(ch.Status))
 	}
 	if a != nil {
-		c.mayBeDrained(a)
+		c.queueIfDrained(a)
 	}
 	if ch.Send {
 		c.send(f, updateEvent(ch.Status))
@@ -50,7 +50,7 @@ func reasonText(s *v1.TaskStatus) string {
 	return s.GetReason().String()
 }
 
-// endUnreachable ends the unreachable tasks of an agent that will not bring them back.
+// endUnreachable ends the unreachable tasks of an agent once it is certain that they will not return.
 func (c *Core) endUnreachable(id ids.AgentID, state v1.TaskState, why string) {
 	for _, ch := range c.workload.EndUnreachable(c.now, id, state, why) {
 		if f := c.frameworks.Get(ch.After.Framework); ch.Send {
@@ -90,7 +90,7 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	if t != nil {
 		c.taskChanged(c.workload.Update(t, status, newest))
 	} else if f.Work.Task(ids.TaskID(status.GetTaskId().GetValue())) != nil {
-		c.counts[InvalidStatusUpdates]++ // the task runs on another agent, and its framework would start it a second time
+		c.counts[InvalidStatusUpdates]++ // The task runs on another agent. This update could make the framework start it twice.
 		return
 	}
 	alreadySent := u.GetKnown()
@@ -110,7 +110,7 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 }
 
 // withDrainReason returns the status with REASON_AGENT_DRAINING if a task was killed by the
-// drain of its agent. The agent does not know that.
+// drain of its agent. The agent cannot set this reason, because it does not know about the drain.
 //
 // Source: Mesos, slave/slave.cpp, where the agent sets the reason.
 func (a *agent) withDrainReason(s *v1.TaskStatus) *v1.TaskStatus {
@@ -122,8 +122,8 @@ func (a *agent) withDrainReason(s *v1.TaskStatus) *v1.TaskStatus {
 	return s
 }
 
-// acknowledge performs ACKNOWLEDGE: it forwards the acknowledgement to the agent. While that is
-// away, nothing happens: the agent repeats the update when it is back.
+// acknowledge performs ACKNOWLEDGE by forwarding the acknowledgement to the agent. If the agent is
+// not connected, the call is dropped, and the agent resends the update after it reconnects.
 func (c *Core) acknowledge(f *framework.Member, call *scheduler.Call_Acknowledge) {
 	a := c.agents[ids.AgentID(call.GetAgentId().GetValue())]
 	if a == nil || !a.Connected || !c.workload.Acknowledge(&a.work, f.ID, ids.TaskID(call.GetTaskId().GetValue()), call.GetUuid()) {
@@ -131,28 +131,30 @@ func (c *Core) acknowledge(f *framework.Member, call *scheduler.Call_Acknowledge
 		return
 	}
 	c.counts[ValidStatusUpdateAcknowledgements]++
-	c.mayBeDrained(a)
+	c.queueIfDrained(a)
 	c.sendAgent(a, acknowledgeMessage(f.ID, call.GetTaskId(), call.GetUuid()))
 }
 
 // reconcile performs RECONCILE: it sends the states of the tasks that the call names, or of all.
 func (c *Core) reconcile(f *framework.Member, tasks []*scheduler.Call_Reconcile_Task) {
-	for _, s := range f.Work.Reconcile(c.now, tasks, c.findAgentOf(f)) {
+	for _, s := range f.Work.Reconcile(c.now, tasks, c.agentFinder(f)) {
 		c.send(f, updateEvent(s))
 	}
 }
 
-// findAgentOf returns how to find the agents of f's tasks.
+// agentFinder returns the agent lookup that is used to reconcile f's tasks. The lookup also decides
+// whether an agent may still report a task that the master does not know.
 //
-// If the registry was empty when this master started, it may have been lost. Then all ids that
-// are not of this master's making have some time to show up.
-func (c *Core) findAgentOf(f *framework.Member) workload.FindAgent {
-	return func(on ids.AgentID) (roster.Agent, bool) {
-		a := c.roster.Get(on)
+// Normally only agents that were recovered from the registry may do so. But a registry that was
+// empty at the start of this term may have been lost. In that case any task may still be reported
+// until the agent timeout has passed, unless this master generated its framework ID or agent ID.
+func (c *Core) agentFinder(f *framework.Member) workload.FindAgent {
+	return func(agentID ids.AgentID) (roster.Agent, bool) {
+		a := c.roster.Get(agentID)
 		if !c.start.emptyRegistry {
-			return a, a.State == roster.Recovered || on == "" && c.roster.CountRecovered() > 0
+			return a, a.State == roster.Recovered || agentID == "" && c.roster.CountRecovered() > 0
 		}
-		return a, c.now.Before(c.start.at.Add(c.cfg.agentTimeout())) && !c.newID.made(string(f.ID)) && !c.newID.made(string(on))
+		return a, c.now.Before(c.start.at.Add(c.cfg.agentTimeout())) && !c.newID.isOwn(string(f.ID)) && !c.newID.isOwn(string(agentID))
 	}
 }
 
@@ -164,7 +166,7 @@ func (c *Core) kill(f *framework.Member, call *scheduler.Call_Kill) {
 		return
 	}
 	if call.AgentId != nil && call.GetAgentId().GetValue() != string(t.Agent) {
-		c.drop(Warn, f, "kill names the wrong agent", "task_id", string(t.ID), "agent_id", call.GetAgentId().GetValue())
+		c.dropCall(Warn, f, "kill names the wrong agent", "task_id", string(t.ID), "agent_id", call.GetAgentId().GetValue())
 		return
 	}
 	c.killTask(t, call.GetKillPolicy())
@@ -180,8 +182,8 @@ func (c *Core) killByOperator(ev KillTask) error {
 	return fmt.Errorf("task %q of framework %q: %w", ev.Task, ev.Framework, errs.NotFound)
 }
 
-// killTask asks the agent to end a task; policy is nil for the task's own. The request is
-// repeated if the agent reregisters while the task lives.
+// killTask asks the agent to kill t. A nil policy means that the task's own kill policy applies. The
+// request is resent if the agent reregisters while the task is live.
 func (c *Core) killTask(t *workload.Task, policy *v1.KillPolicy) {
 	a := c.agents[t.Agent]
 	a.work.Kill(t, policy)

@@ -13,7 +13,8 @@ import (
 	"mezzo/master/core"
 )
 
-// TestUsageInterval: the more tasks there are, the less often agents report usage.
+// TestUsageInterval checks that Welcome and Ping messages carry a usage interval that keeps the
+// cluster within MaxUsageSamplesPerSecond. With 10 tasks and 4 samples per second, that is 2.5 s.
 func TestUsageInterval(t *testing.T) {
 	w := newWorld(t, core.Config{MaxUsageSamplesPerSecond: 4})
 	name := "h"
@@ -42,12 +43,14 @@ func TestUsageInterval(t *testing.T) {
 	}
 	w.core.Step(w.now, core.AgentHello{Conn: 1, IP: name, Hello: hello})
 	other := "other"
-	effects := w.core.Step(w.now, core.AgentHello{Conn: 2, IP: other, Hello: &link.Hello{Agent: &v1.AgentInfo{Hostname: &other, Resources: mustResources(t, "cpus:1")}}})
+	effects := w.core.Step(w.now, core.AgentHello{Conn: 2, IP: other, Hello: &link.Hello{
+		Agent: &v1.AgentInfo{Hostname: &other, Resources: mustResources(t, "cpus:1")},
+	}})
 	if got := intervals(effects); !slices.Equal(got, []int64{2500}) {
-		t.Errorf("in the Welcome: %v, want 2500 ms for 10 tasks", got)
+		t.Errorf("usage interval in Welcome: %v, want 2500 ms for 10 tasks", got)
 	}
 	w.now = w.now.Add(15 * time.Second)
 	if got := intervals(w.core.Step(w.now, core.Tick{})); !slices.Equal(got, []int64{2500, 2500}) {
-		t.Errorf("in Pings: %v", got)
+		t.Errorf("usage intervals in Pings: %v, want 2500 ms for both agents", got)
 	}
 }

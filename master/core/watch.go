@@ -6,7 +6,9 @@ import (
 	"mezzo/master/workload"
 )
 
-// Changes, which are effects only while the shell watches.
+// These effects report changes to the cluster. The shell turns them into events for watchers, the
+// subscribers to the operator API's event stream. They are emitted only while a Watch event has
+// turned them on.
 type (
 	// TaskAdded reports a task that is new, or came back with its agent.
 	TaskAdded struct {
@@ -14,7 +16,7 @@ type (
 		Framework *v1.FrameworkInfo // the task's framework; decides which watchers may see the task
 	}
 
-	// TaskUpdated reports a new state of a task, or news in its last status, such as its
+	// TaskUpdated reports a new state of a task, or another change in its status, such as its
 	// health.
 	TaskUpdated struct {
 		Task      *workload.Task
@@ -22,7 +24,7 @@ type (
 	}
 
 	// AgentAdded reports an agent that registered, or returned after it was removed. Its
-	// tasks follow.
+	// tasks follow as TaskAdded effects.
 	AgentAdded struct{ Agent Agent }
 
 	// AgentRemoved reports an agent that is unreachable or gone.
@@ -48,8 +50,8 @@ func (FrameworkAdded) isEffect()   {}
 func (FrameworkUpdated) isEffect() {}
 func (FrameworkRemoved) isEffect() {}
 
-// notifyFramework reports a new or changed framework. Its view takes time for each of its
-// tasks, so it is made only if the shell watches.
+// notifyFramework emits FrameworkAdded if added is true, and FrameworkUpdated otherwise. Building
+// the view takes time proportional to the number of tasks, so it is skipped if nobody is watching.
 func (c *Core) notifyFramework(f *framework.Member, added bool) {
 	switch {
 	case !c.watching:

@@ -10,10 +10,12 @@ import (
 	"mezzo/master/workload"
 )
 
-// watcher is the naive model of a shell that watches: it knows one snapshot, and the changes since.
+// watcher models a subscriber to the core's change effects (see core.Watch). It starts from a
+// snapshot and applies each change. TestRandomHistories compares it with fresh snapshots to detect
+// changes that the core fails to report.
 type watcher struct {
 	agents     map[ids.AgentID]bool
-	frameworks map[ids.FrameworkID]string // a summary
+	frameworks map[ids.FrameworkID]string // the result of summary
 	tasks      map[watchedTask]v1.TaskState
 }
 
@@ -22,8 +24,8 @@ type watchedTask struct {
 	task      ids.TaskID
 }
 
-// watch returns a watcher that knows s.
-func watch(s *core.Snapshot) *watcher {
+// newWatcher returns a watcher that is initialized from s.
+func newWatcher(s *core.Snapshot) *watcher {
 	w := &watcher{map[ids.AgentID]bool{}, map[ids.FrameworkID]string{}, map[watchedTask]v1.TaskState{}}
 	for i := range s.Agents {
 		w.agents[s.Agents[i].ID] = true
@@ -38,11 +40,12 @@ func watch(s *core.Snapshot) *watcher {
 	return w
 }
 
+// summary formats the fields of a framework that a watcher must keep up to date.
 func summary(f *core.FrameworkView) string {
 	return fmt.Sprint(f.Connected, f.Recovered, f.Info.GetFailoverTimeout(), len(f.Info.GetCapabilities()))
 }
 
-// task adds or removes a task: the watcher knows those that have not ended.
+// task records the state of t if it is live, and forgets t otherwise.
 func (w *watcher) task(t *workload.Task) {
 	switch key := (watchedTask{t.Framework, t.ID}); t.State {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING:
@@ -52,7 +55,7 @@ func (w *watcher) task(t *workload.Task) {
 	}
 }
 
-// apply applies a change.
+// apply applies a change effect, and ignores other effects.
 func (w *watcher) apply(e core.Effect) {
 	switch e := e.(type) {
 	case core.TaskAdded:
@@ -72,15 +75,15 @@ func (w *watcher) apply(e core.Effect) {
 	}
 }
 
-// differs returns how w differs from a watcher that starts now; "" if it does not.
-func (w *watcher) differs(now *watcher) string {
+// diff describes the first difference between w and want, or returns "" if they are equal.
+func (w *watcher) diff(want *watcher) string {
 	switch {
-	case !maps.Equal(w.agents, now.agents):
-		return fmt.Sprintf("there are the agents %v, but it knows %v", now.agents, w.agents)
-	case !maps.Equal(w.frameworks, now.frameworks):
-		return fmt.Sprintf("there are the frameworks %v, but it knows %v", now.frameworks, w.frameworks)
-	case !maps.Equal(w.tasks, now.tasks):
-		return fmt.Sprintf("there are the tasks %v, but it knows %v", now.tasks, w.tasks)
+	case !maps.Equal(w.agents, want.agents):
+		return fmt.Sprintf("the snapshot has agents %v, but the watcher has %v", want.agents, w.agents)
+	case !maps.Equal(w.frameworks, want.frameworks):
+		return fmt.Sprintf("the snapshot has frameworks %v, but the watcher has %v", want.frameworks, w.frameworks)
+	case !maps.Equal(w.tasks, want.tasks):
+		return fmt.Sprintf("the snapshot has tasks %v, but the watcher has %v", want.tasks, w.tasks)
 	}
 	return ""
 }

@@ -12,7 +12,9 @@ import (
 	"mezzo/master/workload"
 )
 
-// TimeInfo returns t in the form of the v1 API; nil for the zero time.
+// This file builds protobuf messages: events for frameworks, messages for agents, and timestamps.
+
+// TimeInfo returns t in the form of the v1 API, or nil for the zero time.
 func TimeInfo(t time.Time) *v1.TimeInfo {
 	if t.IsZero() {
 		return nil
