@@ -15,8 +15,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// newGuard makes the guard of the HTTP API. It accepts the tokens that this agent gives to its
-// containers, and those that masters give to people and programs.
+// newGuard creates the guard that authenticates and authorizes requests to the HTTP API. It accepts
+// two kinds of tokens: those that this agent issues to its containers, and those that masters issue
+// at login.
 func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 	cfg := c.Guard
 	cfg.Hosts = append([]string{c.Hostname, c.AdvertiseIP}, cfg.Hosts...)
@@ -32,15 +33,16 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 	return guard.New(cfg, guard.Deps{Log: d.Log, Audit: d.Log.With("component", "audit"), Token: check})
 }
 
-// containerKey reads the key that signs containers' tokens, or makes one. It outlives the
-// agent's process, as the containers do.
+// containerKey reads the key that signs containers' tokens from path. If path is empty, it uses a
+// file in workDir, and generates the key on first use. The key is stored on disk because containers,
+// and so their tokens, survive a restart of the agent.
 func containerKey(path, workDir string) (token.ContainerKey, error) {
-	own := path == ""
-	if own {
+	useDefault := path == ""
+	if useDefault {
 		path = filepath.Join(workDir, "meta", "token.key")
 	}
 	key, err := os.ReadFile(path)
-	if own && errors.Is(err, fs.ErrNotExist) {
+	if useDefault && errors.Is(err, fs.ErrNotExist) {
 		key = make([]byte, token.MinKeyBytes)
 		_, _ = rand.Read(key) // never fails (package crypto/rand)
 		err = os.WriteFile(path, key, 0o600)

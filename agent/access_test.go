@@ -15,6 +15,8 @@ import (
 	"mezzo/resources"
 )
 
+// TestContainerKey checks that a generated key is reused after a restart, and that a short key is
+// rejected.
 func TestContainerKey(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "meta"), 0o700); err != nil {
@@ -25,7 +27,7 @@ func TestContainerKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again, err := containerKey("", dir); err != nil || string(again) != string(first) {
-		t.Errorf("after a restart the key is another one, or %v", err)
+		t.Errorf("the second call did not return the same key (error: %v)", err)
 	}
 	short := filepath.Join(dir, "short")
 	if err := os.WriteFile(short, []byte("x"), 0o600); err != nil {
@@ -36,11 +38,12 @@ func TestContainerKey(t *testing.T) {
 	}
 }
 
-// TestTokenOfEarlierExecutor: a token opens nothing once its container is gone, even if a new executor has the same IDs.
+// TestTokenOfEarlierExecutor checks that the token of an earlier container is rejected, even if a
+// new executor has the same framework and executor IDs.
 func TestTokenOfEarlierExecutor(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, func(c *Config) { c.Guard.Login.Executors = true })
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.send(&link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
 		Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto(), Name: new("n"), User: new("u")},
@@ -50,7 +53,7 @@ func TestTokenOfEarlierExecutor(t *testing.T) {
 			Executor:  &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: &v1.CommandInfo{Value: new("sleep")}},
 		},
 	}}})
-	a.until("/state", `"id":"e"`)
+	a.waitForBody("/state", `"id":"e"`)
 	key, err := containerKey("", a.cfg.WorkDir)
 	if err != nil {
 		t.Fatal(err)

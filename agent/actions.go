@@ -21,11 +21,12 @@ const (
 	signalTimeout  = 10 * time.Second
 	destroyTimeout = 30 * time.Second
 	destroyTries   = 3
-	// maxRemovePause is the longest time between two rounds of attempts to remove a container.
-	maxRemovePause = 10 * time.Minute
+	// maxRemoveBackoff caps the exponential backoff of removeLater.
+	maxRemoveBackoff = 10 * time.Minute
 )
 
-// act does to a container what the core asks for.
+// act aborts the launch of a container, signals it or destroys it, as requested by the core. It runs
+// on the loop's goroutine, so the calls to containerd are left to workers (see inbox).
 func (s *containers) act(e core.Act) {
 	switch e.Do {
 	case task.AbortLaunch:
@@ -41,8 +42,8 @@ func (s *containers) act(e core.Act) {
 	}
 }
 
-// signal sends a signal, and tries again while containerd is away. Nothing reports the outcome:
-// the container exits, or the core asks again.
+// signal sends a signal in a worker, and retries while containerd is unavailable. The outcome is not
+// reported to the core, which either sees the container exit or requests another signal.
 func (s *containers) signal(id ids.ContainerID, sig syscall.Signal) {
 	s.workers.Go(func() {
 		ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
@@ -60,8 +61,8 @@ func (s *containers) signal(id ids.ContainerID, sig syscall.Signal) {
 	})
 }
 
-// signalFor sends the signal that a caller asked for, and answers the call.
-func (s *containers) signalFor(e core.Signal, answer func(core.Answer)) {
+// signalAndAnswer sends the signal that an API caller requested, and passes the outcome to answer.
+func (s *containers) signalAndAnswer(e core.Signal, answer func(core.Answer)) {
 	s.workers.Go(func() {
 		ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
 		defer cancel()
@@ -69,7 +70,7 @@ func (s *containers) signalFor(e core.Signal, answer func(core.Answer)) {
 		if errors.Is(err, errs.NotFound) {
 			err = nil // the container has ended meanwhile
 		}
-		s.result(func() { answer(core.Answer{Call: e.Call, Err: err}) })
+		s.postResult(func() { answer(core.Answer{Call: e.Call, Err: err}) })
 	})
 }
 
@@ -81,8 +82,8 @@ func (s *containers) resize(e core.Resize) {
 	}
 }
 
-// wanted returns the current target for a container's limits.
-func (c *container) wanted() isolator.Limits {
+// targetLimits returns the limits that the container should have now, including any CPU throttling.
+func (c *container) targetLimits() isolator.Limits {
 	l := c.Limits
 	if c.throttleMilli > 0 {
 		l.CPULimitMilli = c.throttleMilli
@@ -91,15 +92,16 @@ func (c *container) wanted() isolator.Limits {
 	return l
 }
 
-// applyLimits updates a container's limits, in a worker. Each worker reads the target only when its turn
-// comes, so the newest limits win in the end.
+// applyLimits updates a container's limits in a worker. Workers for the same container may run in
+// any order, so each reads the target only after it acquires c.resizing. That way the last update
+// always applies the newest limits.
 func (s *containers) applyLimits(id ids.ContainerID, c *container) {
 	s.workers.Go(func() {
 		c.resizing.Lock()
 		defer c.resizing.Unlock()
-		limits, err := ask(s.ctx, s.inbox, c.wanted)
+		limits, err := ask(s.ctx, s.inbox, c.targetLimits)
 		if err != nil {
-			return // the agent ends
+			return // the agent is shutting down
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
 		defer cancel()
@@ -110,11 +112,12 @@ func (s *containers) applyLimits(id ids.ContainerID, c *container) {
 	})
 }
 
-// destroy removes what is left of a container.
+// destroy removes a container in a worker and reports the outcome to the core. After a failure, the
+// worker keeps retrying in the background.
 func (s *containers) destroy(id ids.ContainerID) {
 	s.workers.Go(func() {
 		err := s.remove(s.ctx, id)
-		s.result(func() {
+		s.postResult(func() {
 			delete(s.all, id)
 			s.step(core.Destroyed{Container: id, Err: err})
 		})
@@ -124,15 +127,16 @@ func (s *containers) destroy(id ids.ContainerID) {
 	})
 }
 
-// clean removes the remains of a failed launch. There are some only if containerd went away during the
-// launch.
-func (s *containers) clean(id ids.ContainerID) {
+// cleanUpFailedLaunch removes anything that a failed launch left behind, which only happens if
+// containerd became unavailable during the launch. It blocks, so it must be called from a worker.
+func (s *containers) cleanUpFailedLaunch(id ids.ContainerID) {
 	if s.remove(s.ctx, id) != nil {
 		s.workers.Go(func() { s.removeLater(id) })
 	}
 }
 
-// remove destroys a container, in a few attempts.
+// remove makes up to destroyTries attempts to destroy a container. A container that does not exist
+// counts as removed.
 func (s *containers) remove(ctx context.Context, id ids.ContainerID) (err error) {
 	for try := range destroyTries {
 		if try > 0 {
@@ -140,8 +144,8 @@ func (s *containers) remove(ctx context.Context, id ids.ContainerID) (err error)
 				return fmt.Errorf("destroy container %s: %w", id, err)
 			}
 		}
-		once, cancel := context.WithTimeout(ctx, destroyTimeout)
-		err = s.daemon.Destroy(once, id)
+		attemptCtx, cancel := context.WithTimeout(ctx, destroyTimeout)
+		err = s.daemon.Destroy(attemptCtx, id)
 		cancel()
 		if err == nil || errors.Is(err, errs.NotFound) {
 			return nil
@@ -150,15 +154,15 @@ func (s *containers) remove(ctx context.Context, id ids.ContainerID) (err error)
 	return err
 }
 
-// removeLater tries to remove a container again, less and less often, until it is gone or the
-// agent ends.
+// removeLater retries remove with exponential backoff. It blocks until the container is gone or the
+// agent shuts down.
 func (s *containers) removeLater(id ids.ContainerID) {
-	for wait := retryPause; pause.For(s.ctx, wait) == nil; wait = min(2*wait, maxRemovePause) {
+	for wait := retryPause; pause.For(s.ctx, wait) == nil; wait = min(2*wait, maxRemoveBackoff) {
 		if err := s.remove(s.ctx, id); err != nil {
 			s.log.Warn("can't remove a container; retrying", "container_id", id, "err", err)
 			continue
 		}
-		s.log.Info("removed a container that an earlier agent process left", "container_id", id)
+		s.log.Info("removed a container after earlier attempts failed", "container_id", id)
 		return
 	}
 }

@@ -6,8 +6,9 @@ import (
 	"strconv"
 )
 
-// address returns the address for masters and clients: as configured, or that of the listener, or
-// the machine's first address that is not loopback.
+// address returns the address that the agent advertises to masters and clients. The configured IP
+// and port take precedence over the listener's. If no IP is configured and the listener is bound to
+// all interfaces, the IP is firstIP().
 func (c *Config) address(listener net.Addr) (ip string, port int) {
 	bound, _ := listener.(*net.TCPAddr)
 	switch {
@@ -24,7 +25,7 @@ func (c *Config) address(listener net.Addr) (ip string, port int) {
 	return ip, port
 }
 
-// firstIP returns the machine's first IPv4 address that is not loopback; loopback if there is none.
+// firstIP returns the machine's first global unicast IPv4 address, or 127.0.0.1 if there is none.
 func firstIP() string {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {

@@ -41,9 +41,10 @@ import (
 	"mezzo/isolator/node"
 )
 
-// Containers is what an agent needs of a containerizer: a *containerizer.Containerizer.
+// Containers is the agent's interface to the container runtime. *containerizer.Containerizer
+// implements it.
 type Containers interface {
-	// Launch makes and starts a container. If ctx ends before, it leaves nothing behind.
+	// Launch creates and starts a container. If ctx is canceled first, it leaves nothing behind.
 	Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error)
 	Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error)
 	Signal(ctx context.Context, id ids.ContainerID, sig syscall.Signal) error
@@ -53,14 +54,16 @@ type Containers interface {
 	Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
 	// DiskUsage returns how much a container wrote to its image's file system.
 	DiskUsage(ctx context.Context, id ids.ContainerID) (bytes, files int64, err error)
-	// Exec starts an extra process in a container that runs.
+	// Exec starts an extra process in a running container.
 	Exec(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 	// Terminal opens the terminal of a container that was launched with one.
 	Terminal(ctx context.Context, id ids.ContainerID) (containerizer.Terminal, error)
+	// Recover is called at startup. It takes over the known containers that were started, and
+	// returns all other existing containers as orphans, for the caller to destroy.
 	Recover(ctx context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error)
 }
 
-// Deps are the things that an agent needs from outside.
+// Deps holds the external dependencies of an agent.
 type Deps struct {
 	Log        *slog.Logger      // the agent's log
 	LogLevel   *loglevel.Level   // changes the level of Log; nil if it can't be changed
@@ -72,41 +75,43 @@ type Deps struct {
 	Flags      map[string]string // as shown by /flags
 	Version    *v1.VersionInfo   // this program's build; its version is "x.y.z"
 
-	// Identity returns the agent's current certificate. With one, the agent uses TLS to reach masters,
-	// and serves it. If Identity is nil, it uses clear text.
+	// Identity returns the agent's current certificate, which it uses for TLS both to masters and on
+	// its own port. If Identity is nil, connections are not encrypted.
 	Identity func() *authority.Identity
 	Site     *site.Certificates    // certificates from the site's own authority; may be nil
 	Plain    channel.Networks      // clients that need no TLS; see channel.Config
 	User     func(net.Conn) string // see channel.Config
 	Token    func(net.Conn) string // see channel.Config
-	// TokenKeys returns the keys that check the tokens that masters give to people and programs. If it
-	// is nil, the agent accepts no such tokens.
+	// TokenKeys returns the public keys that verify tokens issued by the masters. If it is nil, the
+	// agent rejects such tokens.
 	TokenKeys func() []ed25519.PublicKey
-	// Local opens the socket for administrators of this machine, beside the port at an address; nil:
-	// there is none.
+	// Local opens the unix socket on which this machine's administrators use the API without a
+	// login. Its argument is the address of the agent's TCP listener. It may be nil.
 	Local func(net.Addr) (net.Listener, error)
 }
 
-// Projects limit the disk that directories take: a *projquota.Projects.
+// Projects limits the disk usage of directories with file system project quotas. *projquota.Projects
+// implements it.
 type Projects interface {
 	Limit(dir string, bytes, inodes int64) error
 	Count() (total, free int, err error)
 }
 
-// Agent is the agent of this process.
+// Agent runs the tasks of one machine. It ties together the event loop, the connection to the master
+// and the HTTP server. Create it with New and start it with Run.
 type Agent struct {
 	cfg      Config
 	log      *slog.Logger
 	listener net.Listener
-	local    net.Listener // see Deps.Local; nil: none
+	local    net.Listener // see Deps.Local; may be nil
 	home     *home
 	loop     *loop
 	linker   *linker
 	server   *httpapi.Server
 }
 
-// New checks cfg, locks the work_dir, opens the port and measures the machine. Run must follow;
-// nothing is served before.
+// New validates cfg, locks the work_dir, opens the port and detects the machine's resources. The
+// caller must then call Run, which starts serving and releases the lock and the port on return.
 func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configure agent: %w", err)
@@ -139,7 +144,7 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 	return a, nil
 }
 
-// close closes the files of an agent whose loop does not run.
+// close closes the agent's files and unlocks the work_dir. The loop must not be running.
 func (a *Agent) close() (err error) {
 	if l := a.loop; l != nil && l.records != nil {
 		err = l.records.close()
@@ -150,7 +155,7 @@ func (a *Agent) close() (err error) {
 	return errors.Join(err, a.home.close())
 }
 
-// assemble makes the parts and connects them.
+// assemble creates the loop, the linker and the HTTP server, and wires them together.
 func (a *Agent) assemble(d Deps) error {
 	ip, port := a.cfg.address(a.listener.Addr())
 	endpoint := hostPort(ip, port)
@@ -162,7 +167,7 @@ func (a *Agent) assemble(d Deps) error {
 	if err != nil {
 		return err
 	}
-	entrance, err := newGuard(a.cfg, d, key)
+	apiGuard, err := newGuard(a.cfg, d, key)
 	if err != nil {
 		return err
 	}
@@ -179,15 +184,15 @@ func (a *Agent) assemble(d Deps) error {
 	if a.loop.journal.newer {
 		a.loop.cfg.Strict = false
 	}
-	if err := a.parts(d); err != nil {
+	if err := a.initLoopParts(d); err != nil {
 		return err
 	}
 	a.linker = &linker{
-		detector: d.Detector, dial: dialMaster(d.Identity), factor: a.cfg.RegistrationBackoffFactor, random: random(),
+		detector: d.Detector, dial: dialMaster(d.Identity), backoffFactor: a.cfg.RegistrationBackoffFactor, random: newRandom(),
 		log: d.Log.With("component", "link"), owner: a.loop,
 	}
 	a.server = httpapi.New(httpapi.Config{
-		Snapshot: a.loop.snapshot, Core: a.loop, Executors: a.loop.executors, Processes: d.Containers, Guard: entrance,
+		Snapshot: a.loop.snapshot, Core: a.loop, Executors: a.loop.executors, Processes: d.Containers, Guard: apiGuard,
 		Log: d.Log.With("component", "http"), LogLevel: d.LogLevel, LogFile: d.LogFile,
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 	})
@@ -214,8 +219,9 @@ func (a *Agent) coreConfig(info *v1.AgentInfo, version, endpoint, ip string) cor
 	}
 }
 
-// parts makes the parts of the loop.
-func (a *Agent) parts(d Deps) error {
+// initLoopParts creates the components that perform the core's effects. The package comment lists
+// them.
+func (a *Agent) initLoopParts(d Deps) error {
 	l, cfg := a.loop, a.cfg
 	if cfg.Fetch.Log = d.Log.With("component", "fetcher"); cfg.Fetch.CacheDir == "" {
 		cfg.Fetch.CacheDir = filepath.Join(cfg.WorkDir, "fetch")
@@ -243,9 +249,9 @@ func (a *Agent) parts(d Deps) error {
 	}
 	l.usage = &usageMeter{
 		inbox: l.inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,
-		final: l.records.keep, step: l.step, groups: make(map[ids.ContainerID]*isolator.Usage), over: newOversubscription(cfg),
+		onFinalUsage: l.records.setFinalUsage, step: l.step, groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(cfg),
 	}
-	l.containers.ended = l.usage.ended
+	l.containers.onExit = l.usage.reportFinal
 	l.sandboxes = &collector{
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, delay: cfg.GCDelay, headroom: cfg.GCDiskHeadroom,
 		archive: records, step: l.step,
@@ -253,15 +259,15 @@ func (a *Agent) parts(d Deps) error {
 	l.executors = &executors{
 		inbox: l.inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),
 	}
-	l.checks = &checks{inbox: l.inbox, log: a.log, daemon: d.Containers, step: l.step, slots: lanes.New(maxProbes)}
+	l.checks = &checks{inbox: l.inbox, log: a.log, daemon: d.Containers, step: l.step, slots: lanes.New(maxConcurrentProbes)}
 	return nil
 }
 
-// maxIdle is how many connections may be open without a request.
-const maxIdle = 1024
+// maxIdleConns is how many connections may be open without a request.
+const maxIdleConns = 1024
 
-// random returns a source of random numbers from 0 to 1, different on each agent.
-func random() func() float64 {
+// newRandom returns a generator of random numbers in [0, 1), seeded differently on each agent.
+func newRandom() func() float64 {
 	var seed [32]byte
 	_, _ = cryptorand.Read(seed[:]) // never fails (package crypto/rand)
 	return rand.New(rand.NewChaCha8(seed)).Float64
@@ -307,14 +313,14 @@ func (a *Agent) info(port int) (*v1.AgentInfo, error) {
 // Addr returns the address that the agent listens on, "ip:port".
 func (a *Agent) Addr() string { return a.listener.Addr().String() }
 
-// Progress reports how far the pull of a container's image has come. It may be called often: the
-// framework gets a few of the reports.
+// Progress reports the progress of pulling a container's image. It may be called frequently, because
+// only a few of the reports are forwarded to the framework.
 func (a *Agent) Progress(id ids.ContainerID, p images.Progress) {
-	a.loop.containers.progressed(id, pulled(p))
+	a.loop.containers.reportProgress(id, describePull(p))
 }
 
-// pulled describes p in words.
-func pulled(p images.Progress) string {
+// describePull formats p as a message for a status update.
+func describePull(p images.Progress) string {
 	switch {
 	case p.TotalBytes == 0:
 		return "Pulling the image"
@@ -326,7 +332,7 @@ func pulled(p images.Progress) string {
 
 // Run serves until ctx ends, and then returns nil. It returns an error if the agent can't go on, or
 // if the master removed it. First it takes over the tasks of an earlier process on the same
-// work_dir, and destroys containers that belong to nobody.
+// work_dir, and destroys orphaned containers.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.close()) }()
 	if err := a.loop.recover(ctx); err != nil {
@@ -337,23 +343,24 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		return errors.Join(err, a.listener.Close())
 	}
 	a.log.Info("agent started", "address", a.Addr(), "work_dir", a.cfg.WorkDir)
-	// The loop ends first, when ctx ends or one of the others fails: it may need the others to end
-	// its tasks.
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	serving, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
+	// The loop always stops first, either because ctx is done or because the linker or the server
+	// failed. Those two keep running until then, since the loop may need them to shut down its
+	// tasks.
+	ctx, stopLoop := context.WithCancel(ctx)
+	defer stopLoop()
+	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopServing()
 	var g errgroup.Group
 	g.Go(func() error {
-		defer end()
+		defer stopServing()
 		return a.loop.run(ctx)
 	})
 	g.Go(func() error {
-		defer stop()
+		defer stopLoop()
 		return a.linker.run(serving)
 	})
 	g.Go(func() error {
-		defer stop()
+		defer stopLoop()
 		return a.serve(serving)
 	})
 	err = g.Wait()
@@ -361,26 +368,26 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return err
 }
 
-// slowTimeout is how long a client may take to send a request, and to read each part of the answer.
-const slowTimeout = 30 * time.Second
+// slowClientTimeout is how long a client may take to send a request, and to read each part of the answer.
+const slowClientTimeout = 30 * time.Second
 
 // serve answers HTTP until ctx ends.
 func (a *Agent) serve(ctx context.Context) error {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
-	protocols.SetUnencryptedHTTP2(true) // the listener has decrypted it
+	protocols.SetUnencryptedHTTP2(true) // TLS is terminated by the listener
 	srv := &http.Server{
 		Protocols:         protocols,
-		Handler:           deadline.Handler(a.server, slowTimeout),
+		Handler:           deadline.Handler(a.server, slowClientTimeout),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
-		ConnState:         deadline.NewIdle(maxIdle).ConnState,
+		ConnState:         deadline.NewIdle(maxIdleConns).ConnState,
 		ConnContext:       channel.ConnContext,
 		ErrorLog:          slog.NewLogLogger(a.log.Handler(), slog.LevelDebug),
 	}
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })() // Serve returns the reason
 	if a.local != nil {
-		go func() { _ = srv.Serve(a.local) }() // it ends with srv
+		go func() { _ = srv.Serve(a.local) }() // returns when srv is closed
 	}
 	if err := srv.Serve(a.listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve: %w", err)

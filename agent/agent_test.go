@@ -1,8 +1,8 @@
 package agent
 
-// Goal: the whole shell does what the core wants: over a real gRPC stream and a
-// real HTTP port on loopback, with containers that are played. Method: the test
-// is the master; every wait is for a message or an answer, with a deadline.
+// These tests run a complete agent with a real gRPC stream and HTTP port on loopback. The test acts
+// as the master, and containers are faked. See fake_test.go for both, and for the meaning of
+// commands such as "stubborn" and "pull".
 
 import (
 	"context"
@@ -33,17 +33,19 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// running is an agent under test.
-type running struct {
+// testAgent is an agent under test.
+type testAgent struct {
 	*Agent
 	t          *testing.T
 	containers *fakeContainers
 	cancel     context.CancelFunc
-	ended      chan error
+	runErr     chan error
 }
 
-// startAgent runs an agent of the masters named, until the test ends.
-func startAgent(t *testing.T, masters string, change func(*Config), containers ...func(*fakeContainers)) *running {
+// startAgent runs an agent that connects to masters, until the test ends. change, if not nil,
+// adjusts its configuration, and containers adjust its fakeContainers, which start out with one
+// orphan.
+func startAgent(t *testing.T, masters string, change func(*Config), containers ...func(*fakeContainers)) *testAgent {
 	t.Helper()
 	f := newFakeContainers()
 	f.orphans = []ids.ContainerID{"orphan"}
@@ -53,8 +55,8 @@ func startAgent(t *testing.T, masters string, change func(*Config), containers .
 	return startAgentOn(t, masters, f, change)
 }
 
-// startAgentOn runs an agent that finds f as an earlier one left it.
-func startAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*Config)) *running {
+// startAgentOn is like startAgent, but uses f, which may hold the containers of a previous agent.
+func startAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*Config)) *testAgent {
 	t.Helper()
 	r, err := newAgentOn(t, masters, f, change)
 	if err != nil {
@@ -64,7 +66,8 @@ func startAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*
 	return r
 }
 
-func newAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*Config)) (*running, error) {
+// newAgentOn creates an agent that uses f, but does not start it.
+func newAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*Config)) (*testAgent, error) {
 	t.Helper()
 	det, err := election.Parse(masters)
 	if err != nil {
@@ -79,7 +82,7 @@ func newAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*Co
 		change(&cfg)
 	}
 	cfg.SetDefaults()
-	r := &running{t: t, containers: f, ended: make(chan error, 1)}
+	r := &testAgent{t: t, containers: f, runErr: make(chan error, 1)}
 	r.Agent, err = New(t.Context(), cfg, Deps{
 		Log: testLog(t), Containers: r.containers, Detector: det, Flags: map[string]string{"work_dir": cfg.WorkDir},
 		Version: &v1.VersionInfo{Version: proto.String("1.2.3")},
@@ -87,26 +90,27 @@ func newAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*Co
 	return r, err
 }
 
-func (r *running) start() {
+func (r *testAgent) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	r.cancel = cancel
-	go func() { r.ended <- r.Run(ctx) }()
+	go func() { r.runErr <- r.Run(ctx) }()
 	r.t.Cleanup(func() { r.stop() })
 }
 
-// stop ends the agent and returns what Run did. Only the first call counts.
-func (r *running) stop() error {
+// stop stops the agent and returns Run's error. It does nothing if r.cancel is nil, so a test that
+// receives from r.runErr itself must set r.cancel to nil.
+func (r *testAgent) stop() error {
 	r.t.Helper()
 	if r.cancel == nil {
 		return nil
 	}
 	r.cancel()
 	r.cancel = nil
-	return within(r.t, "the agent's end", r.ended)
+	return receive(r.t, "the agent's exit", r.runErr)
 }
 
-// get returns the body of an answer and its status.
-func (r *running) get(path string) (string, int) {
+// get requests path from the agent, and returns the response's body and status code.
+func (r *testAgent) get(path string) (string, int) {
 	r.t.Helper()
 	resp, err := http.Get("http://" + r.Addr() + path)
 	if err != nil {
@@ -128,10 +132,12 @@ func wantEqual[T comparable](t *testing.T, what string, got, want T) {
 	}
 }
 
+// TestTaskFromOfferToAcknowledgedEnd checks the normal life cycle: the agent registers, launches a
+// task, reports its usage, kills it on request, and removes its container.
 func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	h := s.welcome("a1")
 	wantEqual(t, "agent ID in the first Hello", h.GetAgent().GetId(), nil)
 	wantEqual(t, "host name", h.GetAgent().GetHostname(), "host")
@@ -141,7 +147,7 @@ func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
 	wantEqual(t, "first attribute", h.GetAgent().GetAttributes()[0].GetName(), "rack")
 	wantEqual(t, "number of resources", len(h.GetAgent().GetResources()), 4)
 	s.send(ping())
-	for within(t, "a Pong", s.in).GetPong() == nil {
+	for receive(t, "a Pong", s.in).GetPong() == nil {
 	}
 	s.run("t1", "sleep")
 	starting := s.expect(v1.TaskState_TASK_STARTING)
@@ -149,9 +155,9 @@ func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
 	wantEqual(t, "agent ID in the status", starting.GetAgentId().GetValue(), "a1")
 	wantEqual(t, "length of the status's UUID", len(starting.GetUuid()), 16)
 	if got := s.expect(v1.TaskState_TASK_RUNNING); got.GetContainerStatus().GetExecutorPid() != 42 {
-		t.Errorf("status %v", got)
+		t.Errorf("unexpected status %v", got)
 	}
-	u := s.usage()
+	u := s.nextUsage()
 	c := u.GetContainers()[0]
 	wantEqual(t, "task ID in the usage", c.GetTaskId().GetValue(), "t1")
 	wantEqual(t, "framework ID in the usage", c.GetFrameworkId().GetValue(), "f1")
@@ -161,11 +167,11 @@ func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
 	wantEqual(t, "the machine's memory is reported", u.GetNode().GetMemory().GetLimitBytes() != 0, true)
 	s.kill("t1", 3*time.Second)
 	if got := s.expect(v1.TaskState_TASK_KILLED); got.GetMessage() != "Command exited with status 143 (SIGTERM)" {
-		t.Errorf("status %v", got)
+		t.Errorf("unexpected status %v", got)
 	}
-	// Completed once the container is gone and the end acknowledged.
-	a.until("/state", `"completed_frameworks":[{`)
-	if a.containers.left() > 0 || !a.containers.past["orphan"] {
+	// The framework is completed once the container is gone and the terminal update is acknowledged.
+	a.waitForBody("/state", `"completed_frameworks":[{`)
+	if a.containers.count() > 0 || !a.containers.destroyed["orphan"] {
 		t.Error("containers are left")
 	}
 	if err := a.stop(); err != nil {
@@ -173,8 +179,8 @@ func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
 	}
 }
 
-// until asks until the answer has part in it.
-func (r *running) until(path, part string) {
+// waitForBody polls path until the response body contains part.
+func (r *testAgent) waitForBody(path, part string) {
 	r.t.Helper()
 	testenv.Until(r.t, fmt.Sprintf("%s with %q in it", path, part), func() bool {
 		body, _ := r.get(path)
@@ -182,18 +188,19 @@ func (r *running) until(path, part string) {
 	})
 }
 
-// TestShortTask: what it used is told although no sweep ever met it.
+// TestShortTask checks that the usage and exit code of a task are reported even if it exits before
+// the first periodic sample.
 func TestShortTask(t *testing.T) {
 	m := startMaster(t)
 	startAgent(t, m.addr, func(c *Config) { c.UsageInterval = time.Hour })
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "exit 3")
 	var used []*usage.ContainerUsage
 	var states []v1.TaskState
 	var end *v1.TaskStatus
 	for len(used) == 0 || len(states) < 3 {
-		switch m := within(t, "usage or an update", s.in).GetMessage().(type) {
+		switch m := receive(t, "usage or an update", s.in).GetMessage().(type) {
 		case *link.FromAgent_Usage:
 			used = append(used, m.Usage.GetContainers()...)
 		case *link.FromAgent_StatusUpdate:
@@ -211,14 +218,15 @@ func TestShortTask(t *testing.T) {
 		t.Errorf("states %v", states)
 	}
 	if code, ok := labels.ExitCodeOf(end.GetLabels()); !ok || code != 3 {
-		t.Errorf("status %v", end)
+		t.Errorf("unexpected status %v", end)
 	}
 }
 
+// TestKillWithoutMercy checks that a task which ignores SIGTERM gets SIGKILL after its grace period.
 func TestKillWithoutMercy(t *testing.T) {
 	m := startMaster(t)
 	startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "stubborn")
 	s.expect(v1.TaskState_TASK_STARTING)
@@ -232,63 +240,66 @@ func TestKillWithoutMercy(t *testing.T) {
 	}
 }
 
-// TestKillWithoutContainerd: a containerd that is not there for a moment does not
-// cost the task its grace.
+// TestKillWithoutContainerd checks that SIGTERM is retried if containerd is briefly unavailable, so
+// that the task can still exit gracefully.
 func TestKillWithoutContainerd(t *testing.T) {
 	m := startMaster(t)
-	startAgent(t, m.addr, nil, func(f *fakeContainers) { f.deaf = 1 })
-	s := m.next()
+	startAgent(t, m.addr, nil, func(f *fakeContainers) { f.signalFailures = 1 })
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "sleep")
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	s.kill("t1", time.Minute)
 	if got := s.expect(v1.TaskState_TASK_KILLED); got.GetMessage() != "Command exited with status 143 (SIGTERM)" {
-		t.Errorf("status %v", got)
+		t.Errorf("unexpected status %v", got)
 	}
 }
 
-// TestContainerThatResists: it is not waited for, and not forgotten.
+// TestContainerThatResists checks that a container which can't be destroyed blocks neither startup
+// nor the task's terminal update, and that the agent keeps retrying until it is gone.
 func TestContainerThatResists(t *testing.T) {
 	m := startMaster(t)
-	a := startAgent(t, m.addr, nil, func(f *fakeContainers) { f.resist = destroyTries })
-	s := m.next() // after the orphan resisted
+	a := startAgent(t, m.addr, nil, func(f *fakeContainers) { f.destroyFailures = destroyTries })
+	s := m.accept() // the agent connects although it failed to destroy the orphan
 	s.welcome("a1")
-	testenv.Until(t, "the orphan's removal", func() bool { return a.containers.gone("orphan") })
+	testenv.Until(t, "the orphan's removal", func() bool { return a.containers.isDestroyed("orphan") })
 	a.containers.mu.Lock()
-	a.containers.resist = destroyTries
+	a.containers.destroyFailures = destroyTries
 	a.containers.mu.Unlock()
 	s.run("t1", "exit 0")
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	s.expect(v1.TaskState_TASK_FINISHED)
-	a.until("/metrics/snapshot", `"containerizer/mesos/container_destroy_errors":1`)
-	testenv.Until(t, "the container's removal", func() bool { return a.containers.left() == 0 })
+	a.waitForBody("/metrics/snapshot", `"containerizer/mesos/container_destroy_errors":1`)
+	testenv.Until(t, "the container's removal", func() bool { return a.containers.count() == 0 })
 }
 
-// TestLostLaunch: when containerd goes away under a launch, it can't clean up
-// after itself either.
+// TestLostLaunch checks that the agent removes a container which a failed launch left behind, as
+// happens when containerd dies during the launch.
 func TestLostLaunch(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	a.containers.mu.Lock()
-	a.containers.resist = 1
+	a.containers.destroyFailures = 1
 	a.containers.mu.Unlock()
 	s.run("t1", "lose")
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_FAILED)
-	testenv.Until(t, "the container's removal", func() bool { return a.containers.left() == 0 })
+	testenv.Until(t, "the container's removal", func() bool { return a.containers.count() == 0 })
 }
 
-// TestLargeTask: a task may have as much data as the limits allow, and not more.
+// TestLargeTask checks that a task's data may be exactly as large as the limit, but no larger.
 func TestLargeTask(t *testing.T) {
 	m := startMaster(t)
 	startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
-	for size, want := range map[int]v1.TaskState{bounds.TaskData.Bytes: v1.TaskState_TASK_STARTING, bounds.TaskData.Bytes + 1: v1.TaskState_TASK_ERROR} {
+	for size, want := range map[int]v1.TaskState{
+		bounds.TaskData.Bytes: v1.TaskState_TASK_STARTING, bounds.TaskData.Bytes + 1: v1.TaskState_TASK_ERROR,
+	} {
 		m := runMessage(ids.TaskID(fmt.Sprint("t", size)), "pull")
 		m.GetRunTask().Task.Data = make([]byte, size)
 		s.send(m)
@@ -296,33 +307,36 @@ func TestLargeTask(t *testing.T) {
 	}
 }
 
+// TestKillDuringPull checks that a kill aborts a launch which is still pulling the image.
 func TestKillDuringPull(t *testing.T) {
 	m := startMaster(t)
 	startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "pull")
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.kill("t1", time.Minute)
 	if got := s.expect(v1.TaskState_TASK_KILLED); got.GetReason() != v1.TaskStatus_REASON_TASK_KILLED_DURING_LAUNCH {
-		t.Errorf("status %v", got)
+		t.Errorf("unexpected status %v", got)
 	}
 }
 
+// TestTasksThatCannotRun checks that a failed launch, an invalid task and an unwritable work_dir
+// each produce a terminal update with the cause, and that the agent keeps running.
 func TestTasksThatCannotRun(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "fail")
 	s.expect(v1.TaskState_TASK_STARTING)
 	got := s.expect(v1.TaskState_TASK_FAILED)
 	if got.GetReason() != v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED || !strings.Contains(got.GetMessage(), `command "fail"`) {
-		t.Errorf("status %v", got)
+		t.Errorf("unexpected status %v", got)
 	}
 	s.run("t2", "")
 	if got := s.expect(v1.TaskState_TASK_ERROR); !strings.Contains(got.GetMessage(), "command.value is missing") {
-		t.Errorf("status %v", got)
+		t.Errorf("unexpected status %v", got)
 	}
 	// A work_dir that cannot be written fails the task, not the agent.
 	if err := os.RemoveAll(filepath.Join(a.cfg.WorkDir, "slaves")); err != nil {
@@ -334,44 +348,44 @@ func TestTasksThatCannotRun(t *testing.T) {
 	s.run("t3", "sleep")
 	s.expect(v1.TaskState_TASK_STARTING)
 	if got := s.expect(v1.TaskState_TASK_FAILED); !strings.Contains(got.GetMessage(), "make sandbox") {
-		t.Errorf("status %v", got)
+		t.Errorf("unexpected status %v", got)
 	}
-	// Nonsense from the master is survived.
+	// The agent survives malformed messages from the master.
 	s.send(&link.FromMaster{})
 	s.send(&link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{}}})
 	s.send(ping())
-	for within(t, "a Pong", s.in).GetPong() == nil {
+	for receive(t, "a Pong", s.in).GetPong() == nil {
 	}
 }
 
-// TestNothingIsLostWithTheStream: updates wait for the next stream and go out
-// in order until each is acknowledged; the agent keeps its id.
+// TestNothingIsLostWithTheStream checks that after a reconnect the agent keeps its ID and resends
+// unacknowledged status updates in order.
 func TestNothingIsLostWithTheStream(t *testing.T) {
 	m := startMaster(t)
 	startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "sleep")
-	first := s.update() // not acknowledged
+	first := s.nextUpdate() // not acknowledged
 	s.end()
 
-	s = m.next()
+	s = m.accept()
 	h := s.welcome("a1")
 	wantEqual(t, "agent ID in the second Hello", h.GetAgent().GetId().GetValue(), "a1")
 	wantEqual(t, "number of tasks", len(h.GetTasks()), 1)
 	wantEqual(t, "number of frameworks", len(h.GetFrameworks()), 1)
-	again := s.update()
+	again := s.nextUpdate()
 	if !proto.Equal(again.GetStatus(), first.GetStatus()) {
 		t.Errorf("sent again as %v, was %v", again, first)
 	}
 	s.ack(again)
-	running := s.update()
+	second := s.nextUpdate()
 	s.kill("t1", time.Second)
-	s.end() // whether or not the kill came through
-	s = m.next()
+	s.end() // the kill may or may not have arrived
+	s = m.accept()
 	s.welcome("a1")
-	if got := s.update(); string(got.GetStatus().GetUuid()) != string(running.GetStatus().GetUuid()) {
-		t.Errorf("sent %v before %v was acknowledged", got, running)
+	if got := s.nextUpdate(); string(got.GetStatus().GetUuid()) != string(second.GetStatus().GetUuid()) {
+		t.Errorf("sent %v before %v was acknowledged", got, second)
 	} else {
 		s.ack(got)
 	}
@@ -379,13 +393,15 @@ func TestNothingIsLostWithTheStream(t *testing.T) {
 	s.expect(v1.TaskState_TASK_KILLED)
 }
 
+// TestDestroyOnExit checks that an agent with DestroyOnExit kills both running and starting tasks
+// before it exits.
 func TestDestroyOnExit(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, func(c *Config) {
 		c.DestroyOnExit = true
 		c.ExecutorShutdownGrace = 20 * time.Millisecond
 	})
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "stubborn")
 	s.expect(v1.TaskState_TASK_STARTING)
@@ -393,35 +409,37 @@ func TestDestroyOnExit(t *testing.T) {
 	s.run("t2", "pull")
 	s.expect(v1.TaskState_TASK_STARTING)
 	a.cancel()
-	for range 2 { // a master that listens is told
+	for range 2 { // the connected master gets an update for each task
 		if got := s.expect(v1.TaskState_TASK_KILLED); !strings.HasPrefix(got.GetMessage(), "The agent shuts down; ") {
-			t.Errorf("status %v", got)
+			t.Errorf("unexpected status %v", got)
 		}
 	}
-	if err := within(t, "the agent's end", a.ended); err != nil {
+	if err := receive(t, "the agent's exit", a.runErr); err != nil {
 		t.Error(err)
 	}
 	a.cancel = nil
-	if a.containers.left() > 0 {
+	if a.containers.count() > 0 {
 		t.Error("containers are left")
 	}
 }
 
+// TestMasterShutsTheAgentDown checks that a Shutdown message makes the agent destroy its containers,
+// forget its ID and exit with an error.
 func TestMasterShutsTheAgentDown(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "sleep")
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	s.send(&link.FromMaster{Message: &link.FromMaster_Shutdown{Shutdown: &link.Shutdown{Message: "marked gone"}}})
-	err := within(t, "the agent's end", a.ended)
+	err := receive(t, "the agent's exit", a.runErr)
 	a.cancel = nil
 	if !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "marked gone") {
 		t.Errorf("Run = %v", err)
 	}
-	if a.containers.left() > 0 {
+	if a.containers.count() > 0 {
 		t.Error("containers are left")
 	}
 	h, err := openHome(a.cfg.WorkDir)
@@ -430,10 +448,12 @@ func TestMasterShutsTheAgentDown(t *testing.T) {
 	}
 	defer h.close()
 	if id, err := h.load(); err != nil || id.AgentID != "" {
-		t.Errorf("it will come back as %v, %v", id, err)
+		t.Errorf("saved identity = %v, %v; want none", id, err)
 	}
 }
 
+// TestNewRefusesWhatIsInUse checks that New fails for a busy port or an invalid configuration, and
+// releases the work_dir when it fails.
 func TestNewRefusesWhatIsInUse(t *testing.T) {
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -460,7 +480,7 @@ func TestNewRefusesWhatIsInUse(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	// Nothing was kept.
+	// The first, failed call must have unlocked the work_dir.
 	cfg.Port = 0
 	a, err := New(t.Context(), cfg, d)
 	if err != nil {
@@ -471,10 +491,12 @@ func TestNewRefusesWhatIsInUse(t *testing.T) {
 	}
 }
 
+// TestFilesOfATask checks that the /files endpoints serve a task's sandbox, even after the task has
+// ended, and that neither symlinks nor ".." escape from it.
 func TestFilesOfATask(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "sleep")
 	s.expect(v1.TaskState_TASK_STARTING)
@@ -498,7 +520,7 @@ func TestFilesOfATask(t *testing.T) {
 	for _, tc := range []struct {
 		path, query string
 		status      int
-		has         string
+		contains    string
 	}{
 		{"/files/read", "path=" + e.Directory + "/stdout&offset=0", 200, `{"data":"hello from sleep\n","offset":0}`},
 		{"/files/read.json", "path=" + e.Directory + "/stdout&offset=6&length=4", 200, `{"data":"from","offset":6}`},
@@ -532,13 +554,13 @@ func TestFilesOfATask(t *testing.T) {
 		{"/files/browse", "path=/", 404, "no sandbox"},
 	} {
 		body, status := a.get(tc.path + "?" + tc.query)
-		if status != tc.status || !strings.Contains(body, tc.has) || strings.Contains(body, `agent_id":"a1"`) {
-			t.Errorf("%s?%s: %d %q, want %d with %q", tc.path, tc.query, status, body, tc.status, tc.has)
+		if status != tc.status || !strings.Contains(body, tc.contains) || strings.Contains(body, `agent_id":"a1"`) {
+			t.Errorf("%s?%s: %d %q, want %d with %q", tc.path, tc.query, status, body, tc.status, tc.contains)
 		}
 	}
 	s.kill("t1", 0)
 	s.expect(v1.TaskState_TASK_KILLED)
-	a.until("/state", `"completed_frameworks":[{`)
+	a.waitForBody("/state", `"completed_frameworks":[{`)
 	if body, status := a.get("/files/read?offset=0&path=" + e.Directory + "/stdout"); status != 200 || !strings.Contains(body, "from sleep") {
 		t.Errorf("after the end: %d %q", status, body)
 	}

@@ -37,9 +37,10 @@ func parseAttributes(text string) ([]*v1.Attribute, error) {
 	return all, nil
 }
 
+// parseValue sets the type and value of a from value, which must not be empty.
 func parseValue(a *v1.Attribute, value string) error {
 	if strings.ContainsAny(value[:1], "[{") {
-		// Ranges and sets are written as those of resources.
+		// Ranges and sets have the same syntax as in resources.
 		r, err := resources.Parse("value:"+value, "*")
 		if err != nil {
 			return err
@@ -52,6 +53,7 @@ func parseValue(a *v1.Attribute, value string) error {
 		}
 		return nil
 	}
+	// ParseFloat also accepts "inf", "nan" and hexadecimal numbers. Treat those as text.
 	if n, err := strconv.ParseFloat(value, 64); err == nil && !math.IsInf(n, 0) && !math.IsNaN(n) && !strings.ContainsAny(value, "xX_") {
 		a.Type, a.Scalar = v1.Value_SCALAR.Enum(), &v1.Value_Scalar{Value: proto.Float64(n)}
 		return nil

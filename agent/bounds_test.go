@@ -1,8 +1,7 @@
 package agent
 
-// Goal: no task or executor keeps its agent from its master by sending much, also if an
-// earlier version of the agent accepted it. Method: records of such a version on disk; an
-// outbox alone.
+// These tests check that a task or executor can't break the agent's stream to the master with too
+// much data, even if an earlier release accepted that data and saved it in the checkpoint.
 
 import (
 	"context"
@@ -20,10 +19,10 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// rewriteTasks changes the tasks that an agent left.
-func (l *left) rewriteTasks(change func(*pb.Task, *pb.Life)) {
-	l.t.Helper()
-	l.rewrite(func(records map[string][]byte) (changes []checkpoint.Change) {
+// rewriteTasks applies change to every task in the stopped agent's checkpoint.
+func (prev *stoppedAgent) rewriteTasks(change func(*pb.Task, *pb.Life)) {
+	prev.t.Helper()
+	prev.rewrite(func(records map[string][]byte) (changes []checkpoint.Change) {
 		for key, value := range records {
 			id, ok := strings.CutPrefix(key, "task/")
 			if !ok {
@@ -31,13 +30,13 @@ func (l *left) rewriteTasks(change func(*pb.Task, *pb.Life)) {
 			}
 			task, life := &pb.Task{}, &pb.Life{}
 			if proto.Unmarshal(value, task) != nil || proto.Unmarshal(records["life/"+id], life) != nil {
-				l.t.Fatalf("record %s can't be read", key)
+				prev.t.Fatalf("record %s can't be read", key)
 			}
 			change(task, life)
 			for key, m := range map[string]proto.Message{key: task, "life/" + id: life} {
 				value, err := proto.Marshal(m)
 				if err != nil {
-					l.t.Fatal(err)
+					prev.t.Fatal(err)
 				}
 				changes = append(changes, checkpoint.Change{Key: key, Value: value})
 			}
@@ -46,23 +45,24 @@ func (l *left) rewriteTasks(change func(*pb.Task, *pb.Life)) {
 	})
 }
 
-// TestLargeRecords: the fake master takes messages of 4 MB.
+// TestLargeRecords checks that an agent whose checkpoint has oversized labels and statuses can still
+// reregister, by shortening them. The fake master accepts messages of at most 4 MB, gRPC's default.
 func TestLargeRecords(t *testing.T) {
 	testenv.NotShort(t, "copies hundreds of MiB")
-	l := leave(t)
+	prev := newStoppedAgent(t)
 	long := strings.Repeat("x", 9<<20)
-	l.rewriteTasks(func(task *pb.Task, life *pb.Life) {
+	prev.rewriteTasks(func(task *pb.Task, life *pb.Life) {
 		task.Info.Labels = &v1.Labels{Labels: []*v1.Label{{Key: proto.String("k"), Value: &long}}}
 		for _, s := range append(life.Statuses, life.Unacknowledged...) {
 			s.Data, s.Message = make([]byte, 17<<20), &long
 		}
 	})
-	_, s, states := l.next()
+	_, s, states := prev.restart()
 	if len(states) != 3 || states["going"] != v1.TaskState_TASK_RUNNING {
 		t.Errorf("the agent reports %v", states)
 	}
-	u := s.update()
-	if string(u.GetStatus().GetUuid()) != string(l.unread) || u.GetStatus().GetLabels().GetLabels()[0].GetKey() != labels.Shortened {
+	u := s.nextUpdate()
+	if string(u.GetStatus().GetUuid()) != string(prev.unackedUUID) || u.GetStatus().GetLabels().GetLabels()[0].GetKey() != labels.Shortened {
 		t.Errorf("got %.1000v, want the shortened update that was not acknowledged", u)
 	}
 	s.ack(u)
@@ -70,22 +70,25 @@ func TestLargeRecords(t *testing.T) {
 	s.expect(v1.TaskState_TASK_KILLED)
 }
 
-// TestOutbox: what executors send can't end a stream, and not keep other messages out.
+// TestOutbox checks that a flood of executor messages neither closes the stream nor displaces status
+// updates.
 func TestOutbox(t *testing.T) {
 	ctx, fail := context.WithCancelCause(t.Context())
 	o := newOutbox(fail)
-	message := &link.FromAgent{Message: &link.FromAgent_ExecutorMessage{ExecutorMessage: &link.ExecutorMessage{Data: make([]byte, bounds.Message.Bytes)}}}
-	for range 2 * maxWaiting {
+	message := &link.FromAgent{Message: &link.FromAgent_ExecutorMessage{
+		ExecutorMessage: &link.ExecutorMessage{Data: make([]byte, bounds.Message.Bytes)},
+	}}
+	for range 2 * maxQueued {
 		o.send(message)
 	}
-	const updates = 10_000 // of tasks whose ends nobody acknowledged
+	const updates = 10_000 // as if that many tasks had an unacknowledged update
 	for range updates {
 		o.send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{}})
 	}
 	if ctx.Err() != nil {
 		t.Fatal("the stream ended")
 	}
-	if n := len(o.take()); n < updates || n > updates+maxWaitingBytes/bounds.Message.Bytes {
-		t.Errorf("%d messages wait", n)
+	if n := len(o.take()); n < updates || n > updates+maxExecutorBytes/bounds.Message.Bytes {
+		t.Errorf("%d messages are queued, want all updates and a bounded number of executor messages", n)
 	}
 }

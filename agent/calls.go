@@ -6,9 +6,10 @@ import (
 	"mezzo/agent/core"
 )
 
-// calls are the calls of the operator API that wait for the core's answer.
+// calls tracks the operator API calls that are waiting for a core.Answer. The answer may come many
+// steps later, for example when a container exits. Only the loop's goroutine accesses it.
 type calls struct {
-	last    core.CallID // number of the newest call
+	last    core.CallID // the most recently assigned ID
 	waiting map[core.CallID]chan<- core.Answer
 }
 
@@ -16,17 +17,17 @@ type calls struct {
 func (c *calls) answer(a core.Answer) {
 	if answer := c.waiting[a.Call]; answer != nil {
 		delete(c.waiting, a.Call)
-		answer <- a // has room for one
+		answer <- a // buffered, so this never blocks
 	}
 }
 
-// Call lets the core answer a call: event makes the core's event for the number that the call
-// gets.
+// Call implements httpapi.Core. It assigns a CallID, passes event(ID) to the core, and waits for the
+// core's answer. If ctx is canceled during that wait, it notifies the core that the caller hung up.
 //
-// Errors: the answer's; errEnded if the agent ends first.
+// Errors: the error in the answer; errStopped if the agent stops first; ctx.Err().
 func (l *loop) Call(ctx context.Context, event func(core.CallID) core.Event) (core.Answer, error) {
 	answer := make(chan core.Answer, 1)
-	number, err := ask(ctx, l.inbox, func() core.CallID {
+	id, err := ask(ctx, l.inbox, func() core.CallID {
 		l.calls.last++
 		l.calls.waiting[l.calls.last] = answer
 		l.step(event(l.calls.last))
@@ -39,11 +40,11 @@ func (l *loop) Call(ctx context.Context, event func(core.CallID) core.Event) (co
 	case a := <-answer:
 		return a, a.Err
 	case <-l.done:
-		return core.Answer{}, errEnded
+		return core.Answer{}, errStopped
 	case <-ctx.Done():
-		l.result(func() {
-			delete(l.calls.waiting, number)
-			l.step(core.HungUp{Call: number})
+		l.postResult(func() {
+			delete(l.calls.waiting, id)
+			l.step(core.HungUp{Call: id})
 		})
 		return core.Answer{}, ctx.Err()
 	}

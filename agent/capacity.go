@@ -7,7 +7,7 @@ import (
 	"mezzo/resources"
 )
 
-// machine is the size of a machine.
+// machine holds the detected hardware capacity of the host.
 type machine struct {
 	cpus                int
 	memBytes, diskBytes uint64
@@ -21,8 +21,8 @@ const (
 	defaultPorts    = "ports:[31000-32000]"
 )
 
-// capacity returns the resources that an agent offers: those in flag, plus defaults for this machine for
-// any of cpus, mem, disk and ports that flag leaves out.
+// capacity returns the resources that an agent offers: those in flag (--resources), plus defaults
+// derived from m for any of cpus, mem, disk and ports that flag leaves out.
 //
 // Errors: errs.Invalid if resources.Parse refuses flag.
 func capacity(flag string, m machine) (resources.Resources, error) {
@@ -32,8 +32,8 @@ func capacity(flag string, m machine) (resources.Resources, error) {
 	}
 	for name, text := range map[string]string{
 		"cpus":  fmt.Sprintf("cpus:%d", m.cpus),
-		"mem":   fmt.Sprintf("mem:%d", lessSystem(m.memBytes, systemMemBytes)>>20),
-		"disk":  fmt.Sprintf("disk:%d", lessSystem(m.diskBytes, systemDiskBytes)>>20),
+		"mem":   fmt.Sprintf("mem:%d", minusSystemReserve(m.memBytes, systemMemBytes)>>20),
+		"disk":  fmt.Sprintf("disk:%d", minusSystemReserve(m.diskBytes, systemDiskBytes)>>20),
 		"ports": defaultPorts,
 	} {
 		if !total.Named(name).IsEmpty() {
@@ -48,7 +48,9 @@ func capacity(flag string, m machine) (resources.Resources, error) {
 	return total, nil
 }
 
-func lessSystem(total, system uint64) uint64 {
+// minusSystemReserve returns total minus the amount reserved for the system, but at least half of
+// total.
+func minusSystemReserve(total, system uint64) uint64 {
 	if total < 2*system {
 		return total / 2
 	}

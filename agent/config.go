@@ -24,30 +24,31 @@ type Config struct {
 	WorkDir       string // directory for sandboxes and for state that outlives the process
 
 	Guard guard.Config // access control of the API; Hostname and AdvertiseIP are added to its Hosts
-	// ContainerKeyFile has the secret that signs containers' tokens. If it is empty, the agent makes one.
+	// ContainerKeyFile is the path of the key that signs containers' tokens. If it is empty, the
+	// agent generates a key.
 	ContainerKeyFile string
 
-	Resources  string // as in resources.Parse; the rest is measured
+	Resources  string // as in resources.Parse; cpus, mem, disk and ports get defaults if omitted
 	Attributes string // "rack:r1;zone:west"
 
 	UsageInterval             time.Duration // time between two samples of usage
-	RegistrationBackoffFactor time.Duration // first wait before an attempt to register; it doubles
-	ExecutorShutdownGrace     time.Duration // longest grace period of tasks that end with the agent
+	RegistrationBackoffFactor time.Duration // initial backoff between attempts to register; it doubles
+	ExecutorShutdownGrace     time.Duration // maximum grace period of tasks that are killed at shutdown
 	GCDelay                   time.Duration // how long a sandbox is kept after its task's end, on an empty disk
-	GCDiskHeadroom            float64       // share of the disk that sandboxes should leave free
+	GCDiskHeadroom            float64       // fraction of the disk that sandboxes should leave free
 	DiskWatchInterval         time.Duration // time between two removals of old sandboxes
 
-	ResourceEstimator               string        // EstimatorSlack; empty if unused resources are not offered again
-	OversubscribedResourcesInterval time.Duration // least time between two messages about them
+	ResourceEstimator               string        // EstimatorSlack, or empty to disable oversubscription
+	OversubscribedResourcesInterval time.Duration // minimum time between two estimates sent to the master
 	SlackWindow                     time.Duration // how far back the estimator looks for peaks of usage
-	SlackMargin                     float64       // share of the machine's CPUs that is never offered again
-	QoSController                   string        // QoSPressure; empty if no task is throttled or evicted for others
+	SlackMargin                     float64       // fraction of the machine's CPUs that is never oversubscribed
+	QoSController                   string        // QoSPressure, or empty to never throttle or evict revocable tasks
 
-	ContainerDiskWatchInterval time.Duration // time between two measurements of what containers use of the disk
-	EnforceContainerDiskQuota  bool          // end tasks that use more than they asked for
+	ContainerDiskWatchInterval time.Duration // time between two measurements of containers' disk usage
+	EnforceContainerDiskQuota  bool          // kill tasks that exceed their disk resource
 
-	// An executor must subscribe within these times after its container started, and after the
-	// agent started.
+	// An executor must subscribe within ExecutorRegistrationTimeout of its container's start, and
+	// resubscribe within ExecutorReregistrationTimeout of a restart of the agent.
 	ExecutorRegistrationTimeout, ExecutorReregistrationTimeout time.Duration
 
 	ExecutorEnvironment map[string]string // variables for executors and tasks; all their other variables take precedence
@@ -63,29 +64,29 @@ type Config struct {
 	// AllowPrivileged permits settings that give a task the whole machine: see launch.Permit.
 	AllowPrivileged bool
 
-	Fetch fetch.Config // its CacheDir is below WorkDir unless given; Log is the agent's
+	Fetch fetch.Config // CacheDir defaults to WorkDir/fetch; Log is set by the agent
 
 	Recover string // RecoverReconnect or RecoverCleanup
-	Strict  bool   // end if part of the checkpoint is damaged, instead of going on without it
+	Strict  bool   // refuse to start if part of the checkpoint is corrupt, instead of skipping that part
 
-	// DestroyOnExit kills all tasks when the agent ends. Otherwise they go on, and the next agent
+	// DestroyOnExit kills all tasks when the agent exits. Otherwise they keep running, and the next agent
 	// on the same WorkDir takes them over.
 	DestroyOnExit bool
 }
 
 // Values of Config.Recover.
 const (
-	RecoverReconnect = "reconnect" // tasks of an earlier agent go on
-	RecoverCleanup   = "cleanup"   // they are killed, and the agent ends
+	RecoverReconnect = "reconnect" // take over the tasks of the previous agent process
+	RecoverCleanup   = "cleanup"   // kill those tasks, then exit
 )
 
 // Values of Config.ResourceEstimator and Config.QoSController.
 const (
-	EstimatorSlack = "slack"    // offers what is allocated and not used
-	QoSPressure    = "pressure" // takes it back when other tasks suffer
+	EstimatorSlack = "slack"    // offers allocated but idle CPUs as revocable resources
+	QoSPressure    = "pressure" // throttles or evicts revocable tasks that slow down other tasks
 )
 
-// DefaultPort is the port of an agent whose configuration has none.
+// DefaultPort is the default of --port.
 const DefaultPort = 5051
 
 // Default returns the configuration of an agent without flags.
@@ -96,7 +97,7 @@ func Default() Config {
 }
 
 // SetDefaults sets the fields that are zero to their defaults, except those whose zero has a
-// meaning: Port, switches and shares.
+// meaning: Port, booleans and fractions.
 //
 // Source: mesos slave/constants.hpp for the durations and numbers.
 func (c *Config) SetDefaults() {

@@ -1,7 +1,7 @@
 package agent
 
-// Goal: what an agent is told or measures becomes what it registers with, and
-// what is wrong is refused by name.
+// These tests cover the inputs to an agent's registration: its flags, the detected resources and
+// the saved identity. Invalid input must be rejected with an error that names it.
 
 import (
 	"errors"
@@ -32,8 +32,12 @@ func TestDefaultIsValid(t *testing.T) {
 	}
 }
 
+// TestValidateNamesEveryProblem checks that Validate reports all invalid flags, not just the first.
 func TestValidateNamesEveryProblem(t *testing.T) {
-	c := Config{IP: "x", AdvertiseIP: "y", Port: -1, AdvertisePort: 70000, WorkDir: "rel", MaxCompletedFrameworks: -1, MaxCompletedTasksPerFramework: -1}
+	c := Config{
+		IP: "x", AdvertiseIP: "y", Port: -1, AdvertisePort: 70000, WorkDir: "rel",
+		MaxCompletedFrameworks: -1, MaxCompletedTasksPerFramework: -1,
+	}
 	err := c.Validate()
 	if !errors.Is(err, errs.Invalid) {
 		t.Fatalf("Validate = %v", err)
@@ -48,6 +52,8 @@ func TestValidateNamesEveryProblem(t *testing.T) {
 	}
 }
 
+// TestCapacity checks that resources missing from --resources get defaults based on the machine's
+// size.
 func TestCapacity(t *testing.T) {
 	big := machine{cpus: 8, memBytes: 16 << 30, diskBytes: 100 << 30}
 	for _, tc := range []struct {
@@ -73,6 +79,8 @@ func TestCapacity(t *testing.T) {
 	}
 }
 
+// TestAttributes checks that each type of attribute is parsed, and that malformed attributes are
+// rejected.
 func TestAttributes(t *testing.T) {
 	got, err := parseAttributes(" rack : r1 ;size:4.5;ports:[1-2, 5-5];os:{a,b};url:http://h:80/; ;\nzone:1e400")
 	if err != nil {
@@ -99,7 +107,7 @@ func TestAttributes(t *testing.T) {
 	}
 }
 
-// FuzzAttributes: nothing panics, and what is accepted is a valid attribute.
+// FuzzAttributes checks that parseAttributes never panics and returns only valid attributes.
 func FuzzAttributes(f *testing.F) {
 	for _, s := range []string{"a:b", "a:1;b:[1-2]", "a:{x}", "a:inf", "a:0x1p-2", ":", "a:[", "\xff:\xff"} {
 		f.Add(s)
@@ -108,7 +116,7 @@ func FuzzAttributes(f *testing.F) {
 		list, err := parseAttributes(text)
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) {
-				t.Fatalf("class of %v", err)
+				t.Fatalf("got %v, want errs.Invalid", err)
 			}
 			return
 		}
@@ -126,6 +134,7 @@ func FuzzAttributes(f *testing.F) {
 	})
 }
 
+// TestAddress checks how the advertised address is derived from the flags and the listener.
 func TestAddress(t *testing.T) {
 	bound := &net.TCPAddr{IP: net.IPv4(10, 1, 2, 3), Port: 5051}
 	for _, tc := range []struct {
@@ -148,6 +157,8 @@ func TestAddress(t *testing.T) {
 	}
 }
 
+// TestIdentityOutlivesTheProcess checks that the work_dir is locked exclusively, and that a saved
+// identity can be loaded after reopening it, until forget is called.
 func TestIdentityOutlivesTheProcess(t *testing.T) {
 	work := t.TempDir()
 	h, err := openHome(work)
@@ -173,7 +184,8 @@ func TestIdentityOutlivesTheProcess(t *testing.T) {
 	if got, err := h.load(); err != nil || got != want {
 		t.Errorf("loaded %v, %v", got, err)
 	}
-	// Nothing is written where nothing changes: the disk may be full by now.
+	// Saving an unchanged identity must not write, because the disk may be full. A directory in
+	// place of the temporary file makes every write fail.
 	if err := os.Mkdir(h.identityPath()+".new", 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +193,7 @@ func TestIdentityOutlivesTheProcess(t *testing.T) {
 		t.Error(err)
 	}
 	if err := h.save(identity{AgentID: "other"}); err == nil {
-		t.Error("a change was not written, and nobody told")
+		t.Error("save returned no error although it could not write the file")
 	}
 	for range 2 {
 		if err := h.forget(); err != nil {
@@ -193,6 +205,8 @@ func TestIdentityOutlivesTheProcess(t *testing.T) {
 	}
 }
 
+// TestCorruptIdentityIsNamed checks that the error for a corrupt identity file contains the file's
+// path.
 func TestCorruptIdentityIsNamed(t *testing.T) {
 	work := t.TempDir()
 	h, err := openHome(work)

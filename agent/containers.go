@@ -20,46 +20,49 @@ import (
 )
 
 const (
-	// maxLaunches is how many launches of one principal may be under way at once. Package images limits pulls.
+	// maxLaunches limits the concurrent launches of one principal. Image pulls have their own limit
+	// in package images.
 	maxLaunches = 32
-	// launchPatience is how long a launch waits for a containerd that is away.
-	launchPatience = 30 * time.Second
-	// retryPause is the time between two attempts of something that failed for a reason that
-	// may pass, such as a restart of containerd.
+	// launchRetryTimeout is how long a launch is retried while containerd is unavailable.
+	launchRetryTimeout = 30 * time.Second
+	// retryPause is the delay before a retry after a transient failure, such as a restart of
+	// containerd.
 	retryPause = time.Second
 )
 
-// containers launches, watches and removes containers, as the core asks.
+// containers is the part of the loop that launches, watches and removes containers for the core.
+// Every call to the containerizer (daemon) runs in a worker, which posts the outcome to the inbox.
+// Only the loop's goroutine may access the map or call step and onExit.
 type containers struct {
 	*inbox
 	daemon  Containers
 	log     *slog.Logger
 	workDir string
-	// minFree is the share of the disk, from 0 to 1, that new named volumes must leave free.
+	// minFree is the fraction of the disk, from 0 to 1, that new named volumes must leave free.
 	minFree float64
 	fetcher *fetch.Fetcher
 	disk    *diskMeter
 
-	step  func(core.Event)                                  // reports what happened to the core
-	ended func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
-	slots *lanes.Lanes                                      // launches under way, by principal: slow ones must not delay others
-	all   map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
+	step   func(core.Event)                                  // passes an event to the core
+	onExit func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
+	slots  *lanes.Lanes                                      // per-principal semaphore, so one tenant can't delay another's launches
+	all    map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
 }
 
 // container is one container, from the decision to launch it until it is destroyed.
 type container struct {
 	core.Owner
-	abort   context.CancelFunc // ends the launch
-	running bool               // from Launched until Exited
-	newest  *isolator.Usage    // the newest sample; nil before the first. It is replaced, never changed.
+	abort      context.CancelFunc // cancels the launch
+	running    bool               // from Launched until Exited
+	lastSample *isolator.Usage    // the newest sample; nil before the first. It is replaced, never changed.
 
 	resizing sync.Mutex // held by the worker that changes the limits
-	// throttleMilli is the lowered CPU limit, in 1/1000, while the container is throttled to protect others; 0
+	// throttleMilli is the lowered limit in milli-CPUs while the container is throttled to protect others; 0
 	// while its normal limits apply.
 	throttleMilli int64
 }
 
-// launch starts a container.
+// launch starts a container in a worker, and reports Launched or LaunchFailed to the core.
 func (s *containers) launch(e core.Launch) {
 	ctx, abort := context.WithCancel(s.ctx)
 	c := &container{Owner: e.Owner, abort: abort}
@@ -67,10 +70,12 @@ func (s *containers) launch(e core.Launch) {
 	s.workers.Go(func() {
 		defer abort()
 		launched, err := s.start(ctx, e)
-		if err != nil && e.Owner.Nested { // before a caller can launch another one of the same name
-			s.clean(e.Container)
+		// Clean up a nested container before reporting the failure, because the API caller may then
+		// reuse its ID at once. Other containers are cleaned up after the report.
+		if err != nil && e.Owner.Nested {
+			s.cleanUpFailedLaunch(e.Container)
 		}
-		s.result(func() {
+		s.postResult(func() {
 			if err != nil {
 				delete(s.all, e.Container)
 				failed := core.LaunchFailed{Container: e.Container, Err: err}
@@ -82,21 +87,21 @@ func (s *containers) launch(e core.Launch) {
 			}
 			c.running = true
 			s.step(core.Launched{Container: e.Container, PID: launched.PID})
-			s.wait(e.Container)
+			s.watchExit(e.Container)
 		})
 		if err != nil && !e.Owner.Nested {
-			s.clean(e.Container)
+			s.cleanUpFailedLaunch(e.Container)
 		}
 	})
 }
 
-// start makes the sandbox, the volumes and the container, in a worker.
+// start creates the sandbox and the volumes, and launches the container. It is called from a worker.
 func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.Launched, error) {
-	leave, err := s.slots.Enter(ctx, e.Plan.Principal)
+	release, err := s.slots.Enter(ctx, e.Plan.Principal)
 	if err != nil {
 		return containerizer.Launched{}, err
 	}
-	defer leave()
+	defer release()
 	p := e.Plan
 	if err := s.makeSandbox(e); err != nil {
 		return containerizer.Launched{}, err
@@ -113,9 +118,9 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	}
 	s.disk.limit(p.Spec.Sandbox, e.DiskBytes)
 	if len(p.URIs) > 0 {
-		p.Spec.Fill = func(ctx context.Context, uid, gid uint32) error { return s.fill(ctx, p, uid, gid) }
+		p.Spec.Fill = func(ctx context.Context, uid, gid uint32) error { return s.fetchURIs(ctx, p, uid, gid) }
 	}
-	return s.launchWithPatience(ctx, p.Spec)
+	return s.launchWithRetry(ctx, p.Spec)
 }
 
 func (s *containers) makeSandbox(e core.Launch) error {
@@ -126,10 +131,10 @@ func (s *containers) makeSandbox(e core.Launch) error {
 	return err
 }
 
-// launchWithPatience tries again for a while if containerd can't be reached, so that no task
-// fails because containerd restarts. A launch may be repeated.
-func (s *containers) launchWithPatience(ctx context.Context, spec containerizer.Spec) (containerizer.Launched, error) {
-	deadline := time.Now().Add(launchPatience)
+// launchWithRetry launches a container, and retries for launchRetryTimeout while containerd is
+// unreachable, so that a restart of containerd does not fail the task. Launch is idempotent.
+func (s *containers) launchWithRetry(ctx context.Context, spec containerizer.Spec) (containerizer.Launched, error) {
+	deadline := time.Now().Add(launchRetryTimeout)
 	for {
 		launched, err := s.daemon.Launch(ctx, spec)
 		if errors.Is(err, containerizer.ErrEnded) { // an earlier attempt started it
@@ -139,39 +144,40 @@ func (s *containers) launchWithPatience(ctx context.Context, spec containerizer.
 			return launched, err
 		}
 		s.log.Warn("can't launch a container; retrying", "container_id", spec.ID, "err", err)
-		s.progressed(spec.ID, "Waiting: "+errs.Text(err))
+		s.reportProgress(spec.ID, "Waiting: "+errs.Text(err))
 		if pause.For(ctx, retryPause) != nil {
 			return launched, err
 		}
 	}
 }
 
-// progressed reports how far a launch has come, unless there is more urgent work.
-func (s *containers) progressed(id ids.ContainerID, what string) {
-	s.offer(func() { s.step(core.Progressed{Container: id, What: what}) })
+// reportProgress passes a progress message about a launch to the core. The message is dropped if the
+// inbox is full.
+func (s *containers) reportProgress(id ids.ContainerID, what string) {
+	s.tryPost(func() { s.step(core.Progressed{Container: id, What: what}) })
 }
 
-// adopt waits for the end of a container that an earlier agent launched.
+// adopt starts to track a container that the previous agent process launched.
 func (s *containers) adopt(e core.Adopt) {
 	c := &container{Owner: e.Owner, abort: func() {}, running: true}
 	s.all[e.Container] = c
 	if c.Limits.Revocable && !c.Nested { // the earlier agent may have throttled it
 		s.applyLimits(e.Container, c)
 	}
-	s.wait(e.Container)
+	s.watchExit(e.Container)
 }
 
-// wait reports the exit of a container, once.
-func (s *containers) wait(id ids.ContainerID) {
+// watchExit starts a worker that waits for a container to exit and then reports Exited to the core.
+func (s *containers) watchExit(id ids.ContainerID) {
 	s.workers.Go(func() {
-		t, err := s.await(id)
+		t, err := s.waitWithRetry(id)
 		if err != nil {
-			return // the agent ends
+			return // the agent is shutting down
 		}
-		s.result(func() {
+		s.postResult(func() {
 			if c := s.all[id]; c != nil {
 				if c.running = false; !c.Nested {
-					s.ended(id, c, t.Usage)
+					s.onExit(id, c, t.Usage)
 				}
 			}
 			s.step(core.Exited{Container: id, Exit: task.Exited{
@@ -181,9 +187,9 @@ func (s *containers) wait(id ids.ContainerID) {
 	})
 }
 
-// await waits for the end of a container, also while containerd restarts. An error means that
-// the agent ends.
-func (s *containers) await(id ids.ContainerID) (containerizer.Termination, error) {
+// waitWithRetry blocks until a container exits, and retries if containerd restarts in the meantime.
+// It returns an error only if the agent is shutting down.
+func (s *containers) waitWithRetry(id ids.ContainerID) (containerizer.Termination, error) {
 	for {
 		t, err := s.daemon.Wait(s.ctx, id)
 		switch {

@@ -19,15 +19,15 @@ import (
 	"mezzo/internal/errs"
 )
 
-// diskMeter measures what containers use of the disk, and ends those that use more than they
-// asked for.
+// diskMeter is the part of the loop that periodically measures the disk usage of containers, and
+// evicts those that exceed their disk resource.
 //
 // Source: mesos isolators/posix/disk.cpp.
 type diskMeter struct {
 	*inbox
 	log      *slog.Logger
 	workDir  string
-	enforce  bool       // containers that use too much are ended
+	enforce  bool       // whether limits are enforced, or usage is only measured
 	daemon   Containers // measures how much a container wrote to its image's file system
 	projects Projects   // nil if the file system of the work_dir has no project quotas
 	step     func(core.Event)
@@ -36,14 +36,14 @@ type diskMeter struct {
 	used map[ids.ContainerID]httpapi.DiskUse // the last measurements. The map is replaced, never changed.
 }
 
-// over reports whether a container uses more than it may.
-func over(d httpapi.DiskUse) bool {
+// exceedsDiskLimit reports whether a container uses more bytes or more files than its limit allows.
+func exceedsDiskLimit(d httpapi.DiskUse) bool {
 	limit := sandbox.Limit(d.LimitBytes)
 	return d.LimitBytes > 0 && (d.Used.Bytes > limit.Bytes || d.Used.Files > limit.Files)
 }
 
-// onDisk is a container to be measured.
-type onDisk struct {
+// diskTarget is a container to be measured.
+type diskTarget struct {
 	container ids.ContainerID
 	// paths are its sandbox (first), its named volumes, and the sandboxes of the containers
 	// nested in it.
@@ -58,7 +58,7 @@ func (d *diskMeter) measure(v *core.View) {
 		return
 	}
 	d.busy = true
-	all := d.running(v)
+	all := d.targets(v)
 	d.workers.Go(func() {
 		used := make(map[ids.ContainerID]httpapi.DiskUse, len(all))
 		for _, c := range all {
@@ -73,25 +73,26 @@ func (d *diskMeter) measure(v *core.View) {
 			}
 			used[c.container] = httpapi.DiskUse{Used: n, LimitBytes: c.limitBytes}
 		}
-		d.result(func() {
+		d.postResult(func() {
 			d.busy = false
 			d.used = used
 			for _, c := range all {
-				if u, ok := used[c.container]; ok && over(u) && d.enforce {
-					d.step(core.Evict{Container: c.container, End: overDisk(u)})
+				if u, ok := used[c.container]; ok && exceedsDiskLimit(u) && d.enforce {
+					d.step(core.Evict{Container: c.container, End: diskLimitEnd(u)})
 				}
 			}
 		})
 	})
 }
 
-// running returns the containers of tasks and of frameworks' own executors that run.
-func (d *diskMeter) running(v *core.View) (all []onDisk) {
-	add := func(m onDisk, r workdir.Run, f *v1.FrameworkInfo, c *v1.ContainerInfo, given []*v1.Resource) {
+// targets returns the containers to measure: those of running custom executors, and of running tasks
+// that have no custom executor.
+func (d *diskMeter) targets(v *core.View) (all []diskTarget) {
+	add := func(m diskTarget, r workdir.Run, f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource) {
 		m.paths, m.layers = []string{r.Path(d.workDir)}, []ids.ContainerID{m.container}
 		// Named volumes count while the container runs, or it could fill the disk with them.
 		for _, name := range launch.NamedVolumes(c) {
-			m.paths = append(m.paths, launch.NamedPath(workdir.Named(d.workDir, workdir.OwnerOf(f, given)), name))
+			m.paths = append(m.paths, launch.NamedPath(workdir.Named(d.workDir, workdir.OwnerOf(f, allocated)), name))
 		}
 		for _, n := range v.Nested {
 			if n.Outermost == m.container {
@@ -104,12 +105,12 @@ func (d *diskMeter) running(v *core.View) (all []onDisk) {
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
 			if x.Exists && !x.Group && x.PID > 0 {
-				add(onDisk{container: x.Container, limitBytes: x.DiskBytes}, x.Run, f.Info, x.Info.GetContainer(), x.Info.GetResources())
+				add(diskTarget{container: x.Container, limitBytes: x.DiskBytes}, x.Run, f.Info, x.Info.GetContainer(), x.Info.GetResources())
 			}
 		}
 		for _, t := range f.Tasks {
 			if t.Exists && !t.Custom && t.State == task.Running {
-				add(onDisk{container: t.Container, limitBytes: t.DiskBytes}, t.Run, f.Info, t.Info.GetContainer(), t.Info.GetResources())
+				add(diskTarget{container: t.Container, limitBytes: t.DiskBytes}, t.Run, f.Info, t.Info.GetContainer(), t.Info.GetResources())
 			}
 		}
 	}
@@ -128,7 +129,7 @@ func (d *diskMeter) limit(path string, limitBytes int64) {
 }
 
 // size returns the disk space that a container uses in its directories and in its changes to images.
-func (d *diskMeter) size(ctx context.Context, c onDisk) (sum sandbox.Use, err error) {
+func (d *diskMeter) size(ctx context.Context, c diskTarget) (sum sandbox.Use, err error) {
 	for _, path := range c.paths {
 		use, err := sandbox.Size(path)
 		if err != nil {
@@ -146,8 +147,9 @@ func (d *diskMeter) size(ctx context.Context, c onDisk) (sum sandbox.Use, err er
 	return sum, nil
 }
 
-// overDisk returns the end of a task that uses too much.
-func overDisk(d httpapi.DiskUse) task.End {
+// diskLimitEnd returns the terminal state, reason and message for a task that exceeded its disk
+// limit.
+func diskLimitEnd(d httpapi.DiskUse) task.End {
 	end := task.End{State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum()}
 	if limit := sandbox.Limit(d.LimitBytes); d.Used.Bytes > limit.Bytes {
 		end.Message = fmt.Sprintf("Disk limit exceeded: %d MiB used of %d MiB, by the sandbox, named volumes and changes to the image's files",

@@ -17,10 +17,10 @@ func oneMiBDisk() *v1.Resource {
 	return &v1.Resource{Name: proto.String("disk"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(1)}}
 }
 
-// fakeProjects note what is limited.
+// fakeProjects implements Projects and records the limits that are set.
 type fakeProjects struct {
 	mu     sync.Mutex
-	limits map[string]sandbox.Use // by the end of the path
+	limits map[string]sandbox.Use // by the directory's base name, which is the container ID
 }
 
 func (p *fakeProjects) Count() (total, free int, err error) { return 5001, 5000, nil }
@@ -32,8 +32,8 @@ func (p *fakeProjects) Limit(dir string, bytes, inodes int64) error {
 	return nil
 }
 
-// TestProjectQuota: where the file system can, it holds a sandbox before its task
-// runs.
+// TestProjectQuota checks that a task's sandbox has a project quota by the time the task runs, and
+// that a task without a disk resource gets none.
 func TestProjectQuota(t *testing.T) {
 	m := startMaster(t)
 	p := &fakeProjects{limits: make(map[string]sandbox.Use)}
@@ -43,28 +43,29 @@ func TestProjectQuota(t *testing.T) {
 	}
 	a.loop.disk.projects = p
 	a.start()
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	bounded := runMessage("bounded", "sleep")
 	bounded.GetRunTask().Task.Resources = append(bounded.GetRunTask().Task.Resources, oneMiBDisk())
 	s.send(bounded)
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
-	runningTask(a, s, "free", "sleep")
+	startTask(a, s, "free", "sleep")
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.limits) != 1 || p.limits[string(a.containers.of("bounded"))] != (sandbox.Use{Bytes: 1 << 20, Files: 10_064}) {
+	if len(p.limits) != 1 || p.limits[string(a.containers.containerOf("bounded"))] != (sandbox.Use{Bytes: 1 << 20, Files: 10_064}) {
 		t.Errorf("limits %v", p.limits)
 	}
 }
 
-// TestFileQuota: empty files take no bytes, and inodes that others need.
+// TestFileQuota checks that a task is killed for creating too many files. Empty files take no space,
+// but use up inodes that other tasks need.
 func TestFileQuota(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, func(c *Config) {
 		c.ContainerDiskWatchInterval, c.EnforceContainerDiskQuota = 10*time.Millisecond, true
 	})
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	task := runMessage("files", "sleep")
 	task.GetRunTask().Task.Resources = append(task.GetRunTask().Task.Resources, oneMiBDisk())
@@ -75,23 +76,24 @@ func TestFileQuota(t *testing.T) {
 	a.containers.layerFiles = 20_000
 	a.containers.mu.Unlock()
 	end := s.expect(v1.TaskState_TASK_FAILED)
-	if end.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK || !strings.Contains(end.GetMessage(), "files of the 10064 that go with a disk of 1 MiB") {
-		t.Errorf("end %v", end)
+	if end.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK ||
+		!strings.Contains(end.GetMessage(), "files of the 10064 that go with a disk of 1 MiB") {
+		t.Errorf("unexpected status %v", end)
 	}
 }
 
-// TestDiskQuota: a task that uses more of the disk than it asked for ends, with
-// the reason; others don't, and nobody where no quota is enforced.
+// TestDiskQuota checks that a task which exceeds its disk resource fails with the proper reason. A
+// task without a disk resource is not killed, nor is any task if enforcement is off.
 func TestDiskQuota(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, func(c *Config) {
 		c.ContainerDiskWatchInterval, c.EnforceContainerDiskQuota = 10*time.Millisecond, true
 	})
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
-	free, bounded := runMessage("free", "sleep"), runMessage("bounded", "sleep")
+	unlimited, bounded := runMessage("free", "sleep"), runMessage("bounded", "sleep")
 	bounded.GetRunTask().Task.Resources = append(bounded.GetRunTask().Task.Resources, oneMiBDisk())
-	s.send(free)
+	s.send(unlimited)
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	s.send(bounded)
@@ -101,26 +103,29 @@ func TestDiskQuota(t *testing.T) {
 	a.containers.layerBytes = 3<<20 - 1000
 	a.containers.mu.Unlock()
 	end := s.expect(v1.TaskState_TASK_FAILED)
-	if end.GetTaskId().GetValue() != "bounded" || end.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK || end.GetSource() != v1.TaskStatus_SOURCE_AGENT ||
-		!strings.Contains(end.GetMessage(), "MiB used of 1 MiB, by the sandbox") || end.GetLimitation().GetResources()[0].GetScalar().GetValue() != 1 {
-		t.Errorf("end %v", end)
+	if end.GetTaskId().GetValue() != "bounded" ||
+		end.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK ||
+		end.GetSource() != v1.TaskStatus_SOURCE_AGENT ||
+		!strings.Contains(end.GetMessage(), "MiB used of 1 MiB, by the sandbox") ||
+		end.GetLimitation().GetResources()[0].GetScalar().GetValue() != 1 {
+		t.Errorf("unexpected status %v", end)
 	}
-	a.until("/containers", `"disk_used_bytes":`)
+	a.waitForBody("/containers", `"disk_used_bytes":`)
 	b := startAgent(t, m.addr, func(c *Config) {
 		c.ContainerDiskWatchInterval, c.EnforceContainerDiskQuota = 10*time.Millisecond, false
 	})
-	s = m.next()
+	s = m.accept()
 	s.welcome("a1")
 	b.containers.mu.Lock()
 	b.containers.layerBytes = 5 << 20
 	b.containers.mu.Unlock()
-	again := runMessage("again", "sleep")
-	again.GetRunTask().Task.Resources = append(again.GetRunTask().Task.Resources, oneMiBDisk())
-	s.send(again)
+	unenforced := runMessage("again", "sleep")
+	unenforced.GetRunTask().Task.Resources = append(unenforced.GetRunTask().Task.Resources, oneMiBDisk())
+	s.send(unenforced)
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
-	b.until("/containers", `"disk_limit_bytes":1048576`)
+	b.waitForBody("/containers", `"disk_limit_bytes":1048576`)
 	if body, _ := b.get("/state"); !strings.Contains(body, "TASK_RUNNING") {
-		t.Errorf("it does not run any more: %s", body)
+		t.Errorf("the task stopped although the quota is not enforced: %s", body)
 	}
 }

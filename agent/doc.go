@@ -1,6 +1,7 @@
-// Package agent is the shell of a mezzo agent: the link to the leading master, the containers,
-// their sandboxes and the reports of usage, around the pure core (mezzo/agent/core) that decides
-// everything. Package httpapi is the API that it serves.
+// Package agent runs a mezzo agent. All decisions are made by a pure state machine, the core
+// (mezzo/agent/core), which consumes events and returns effects. This package is the "shell" that
+// does the I/O for it: it talks to the leading master, runs containers, manages their sandboxes and
+// reports their resource usage. The agent's HTTP API is in package httpapi.
 //
 // # Goroutines
 //
@@ -9,31 +10,31 @@
 //	handlers ─ call ──▶     │                                                            ▼
 //	                        └──────────────────────── parts: launch, signal, send, answer, …
 //
-// One goroutine, the loop, owns the core and everything else that changes. Each part performs one
-// kind of effect and has its own state:
+// One goroutine, the loop, owns the core and all other mutable state. The loop is divided into
+// parts, each of which performs one kind of effect and has its own state:
 //
 //	containers  launches, watches, resizes and removes containers
-//	executors   event streams of frameworks' own executors
-//	checks      attempts of tasks' health checks and other checks
-//	usage       samples, reports to the master, resources that are offered again
-//	disk        what containers use of the disk
-//	sandboxes   removal of old sandboxes, directories of volumes
-//	records     history of ended tasks
-//	calls       calls of the operator API that wait for the core's answer
-//	master      messages to the master
+//	executors   manages the event streams of custom executors
+//	checks      runs tasks' health checks and other checks
+//	usage       samples resource usage, reports it to the master, and drives oversubscription
+//	disk        measures and limits the disk usage of containers
+//	sandboxes   garbage-collects old sandboxes, creates and removes volume directories
+//	records     writes the history of ended tasks
+//	calls       tracks operator API calls that wait for the core's answer
+//	master      sends messages to the master
 //
-// The loop never waits for I/O, except that it writes the journal. A launch, a wait or a sample
-// runs in a worker, a goroutine of its own, which posts its result into the inbox. Messages to
-// the master pass a bounded queue. A queue that overflows ends its stream, and the next stream
-// begins with what is not acknowledged.
+// The loop blocks on I/O only to save state and to create or rename volume directories. Slow
+// operations, such as launching a container, run in a worker: a separate goroutine that posts its
+// result to the inbox. Messages to the master go through a bounded queue. If the queue overflows,
+// the stream is closed, and unacknowledged updates are resent on the next stream.
 //
-// Reads (state, metrics, files) come from an immutable snapshot, which the loop makes on demand
-// and the reader's own goroutine renders.
+// Reads (state, metrics, files) come from an immutable snapshot, which the loop takes on demand.
+// The HTTP handler renders it in its own goroutine.
 //
 // # Invariants
 //
 //  1. Only the loop's goroutine calls the core and touches the parts' state.
 //  2. At most one stream to a master exists at a time.
 //  3. Every goroutine started by Run has ended when Run returns.
-//  4. No path made of an ID leaves work_dir; no path in a request leaves a sandbox.
+//  4. A path built from an ID never escapes work_dir, and a requested path never escapes its sandbox.
 package agent

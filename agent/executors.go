@@ -18,14 +18,15 @@ import (
 // executorQueue is how many events may wait for an executor to read them.
 const executorQueue = 1024
 
-// executors has the event streams of frameworks' own executors, and gives their calls to the
-// core.
+// executors implements httpapi.Executors. It owns the event streams of custom executors and passes
+// their calls to the core. HTTP handlers call the exported methods from any goroutine, and those
+// hand the work to the loop.
 type executors struct {
 	*inbox
 	log     *slog.Logger
 	core    *core.Core
 	step    func(core.Event)
-	streams map[ids.ContainerID]chan *executor.Event // streams of subscribed executors; each is closed at its end
+	streams map[ids.ContainerID]chan *executor.Event // one per subscribed executor; closed by hangUp
 }
 
 // find returns the container of the executor that makes a call.
@@ -38,8 +39,8 @@ func (x *executors) find(ctx context.Context, c *executor.Call) (id ids.Containe
 		return "", false, fmt.Errorf("%s: %w", errs.Text(err), errs.Invalid)
 	}
 	// Tokens don't expire, and an earlier executor with the same IDs may have been another tenant's.
-	if own := guard.Caller(ctx).Container; own != nil && own.ID != id {
-		return "", false, fmt.Errorf("the token is that of container %s, but the executor runs in another one: %w", own.ID, errs.Invalid)
+	if caller := guard.Caller(ctx).Container; caller != nil && caller.ID != id {
+		return "", false, fmt.Errorf("the token is that of container %s, but the executor runs in another one: %w", caller.ID, errs.Invalid)
 	}
 	return id, subscribed, nil
 }
@@ -49,7 +50,7 @@ func (x *executors) find(ctx context.Context, c *executor.Call) (id ids.Containe
 // Errors: errs.Invalid if there is no such executor.
 func (x *executors) Subscribe(ctx context.Context, c *executor.Call) (<-chan *executor.Event, error) {
 	var stream chan *executor.Event
-	err, ended := ask(ctx, x.inbox, func() error {
+	err, loopErr := ask(ctx, x.inbox, func() error {
 		id, _, err := x.find(ctx, c)
 		if err != nil {
 			return err
@@ -62,7 +63,7 @@ func (x *executors) Subscribe(ctx context.Context, c *executor.Call) (<-chan *ex
 		})
 		return nil
 	})
-	return stream, errors.Join(err, ended)
+	return stream, errors.Join(err, loopErr)
 }
 
 // updatesOf returns the status updates that an executor sends with its SUBSCRIBE.
@@ -84,7 +85,7 @@ func (x *executors) hangUp(id ids.ContainerID) {
 
 // Unsubscribe ends a stream whose connection has ended.
 func (x *executors) Unsubscribe(s <-chan *executor.Event) {
-	x.result(func() {
+	x.postResult(func() {
 		for id, current := range x.streams {
 			if current == s {
 				x.hangUp(id)
@@ -93,11 +94,11 @@ func (x *executors) Unsubscribe(s <-chan *executor.Event) {
 	})
 }
 
-// Update takes a status update.
+// Update validates an executor's status update and passes it to the core.
 //
-// Errors: errs.Invalid with what is wrong with it; httpapi.ErrNotSubscribed.
+// Errors: errs.Invalid if the update is not valid; httpapi.ErrNotSubscribed.
 func (x *executors) Update(ctx context.Context, c *executor.Call) error {
-	return x.from(ctx, c, func(id ids.ContainerID) error {
+	return x.withSubscribed(ctx, c, func(id ids.ContainerID) error {
 		if err := x.core.CheckUpdate(id, c.GetUpdate().GetStatus()); err != nil {
 			return err
 		}
@@ -110,15 +111,16 @@ func (x *executors) Update(ctx context.Context, c *executor.Call) error {
 //
 // Errors: errs.Invalid; httpapi.ErrNotSubscribed.
 func (x *executors) Message(ctx context.Context, c *executor.Call) error {
-	return x.from(ctx, c, func(id ids.ContainerID) error {
+	return x.withSubscribed(ctx, c, func(id ids.ContainerID) error {
 		x.step(core.ExecutorMessage{Container: id, Data: c.GetMessage().GetData()})
 		return nil
 	})
 }
 
-// from does what a subscribed executor asks for.
-func (x *executors) from(ctx context.Context, c *executor.Call, do func(ids.ContainerID) error) error {
-	err, ended := ask(ctx, x.inbox, func() error {
+// withSubscribed runs do on the loop's goroutine with the container ID of the calling executor. It
+// returns an error instead if the executor is unknown or not subscribed.
+func (x *executors) withSubscribed(ctx context.Context, c *executor.Call, do func(ids.ContainerID) error) error {
+	err, loopErr := ask(ctx, x.inbox, func() error {
 		id, subscribed, err := x.find(ctx, c)
 		if err == nil && !subscribed {
 			err = httpapi.ErrNotSubscribed
@@ -128,11 +130,11 @@ func (x *executors) from(ctx context.Context, c *executor.Call, do func(ids.Cont
 		}
 		return do(id)
 	})
-	return errors.Join(err, ended)
+	return errors.Join(err, loopErr)
 }
 
-// send sends an event to an executor. If the executor does not read its events, its stream ends:
-// it subscribes again, and learns what it missed.
+// send queues an event for an executor without blocking. If the queue is full, it closes the stream,
+// so that the executor resubscribes and catches up.
 func (x *executors) send(e core.ToExecutor) {
 	s := x.streams[e.Container]
 	if s == nil {

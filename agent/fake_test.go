@@ -23,38 +23,41 @@ import (
 	"mezzo/isolator"
 )
 
-// fakeContainers plays processes by the first word of their command:
+// fakeContainers implements Containers in memory. The first word of a container's command selects
+// its behavior:
 //
 //	sleep     runs until a signal
 //	stubborn  ignores SIGTERM
-//	exit      ends at once with its argument as status
-//	pull      never gets its image
+//	exit      exits at once with its argument as status
+//	pull      blocks in Launch until canceled, like an endless image pull
 //	fail      does not start
-//	lose      starts, but its launch is told to have failed
+//	lose      starts, but Launch returns an error
 type fakeContainers struct {
-	mu      sync.Mutex
-	running map[ids.ContainerID]*fakeProcess
-	past    map[ids.ContainerID]bool // destroyed
-	orphans []ids.ContainerID
+	mu        sync.Mutex
+	running   map[ids.ContainerID]*fakeProcess
+	destroyed map[ids.ContainerID]bool
+	orphans   []ids.ContainerID
 
-	signalled  map[ids.ContainerID]int
-	health     int                                     // exit code of further processes
-	resist     int                                     // Destroys that fail
-	sample     func(containerizer.Spec) isolator.Usage // nil: always the same
-	layerBytes int64                                   // written over each image
-	layerFiles int64
-	deaf       int // Signals that fail for want of a containerd
+	signalled       map[ids.ContainerID]int
+	execExitCode    int                                     // exit code of processes started by Exec
+	destroyFailures int                                     // number of upcoming Destroy calls that fail
+	sample          func(containerizer.Spec) isolator.Usage // computes the result of Usage; if nil, the usage is constant
+	layerBytes      int64                                   // returned by DiskUsage, as is layerFiles
+	layerFiles      int64
+	signalFailures  int // number of upcoming Signal calls that fail as if containerd were down
 }
 
 type fakeProcess struct {
 	spec     containerizer.Spec
-	exit     chan struct{} // closed once it ended
+	exit     chan struct{} // closed when the process exits
 	term     containerizer.Termination
-	terminal *fakeTerminal // nil: it has none
+	terminal *fakeTerminal // nil if it was launched without a TTY
 }
 
 func newFakeContainers() *fakeContainers {
-	return &fakeContainers{running: make(map[ids.ContainerID]*fakeProcess), past: make(map[ids.ContainerID]bool), signalled: make(map[ids.ContainerID]int)}
+	return &fakeContainers{
+		running: make(map[ids.ContainerID]*fakeProcess), destroyed: make(map[ids.ContainerID]bool), signalled: make(map[ids.ContainerID]int),
+	}
 }
 
 func (f *fakeContainers) Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error) {
@@ -119,8 +122,8 @@ func (f *fakeContainers) Wait(ctx context.Context, id ids.ContainerID) (containe
 func (f *fakeContainers) Signal(_ context.Context, id ids.ContainerID, sig syscall.Signal) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.deaf > 0 {
-		f.deaf--
+	if f.signalFailures > 0 {
+		f.signalFailures--
 		return fmt.Errorf("container %s: %w", id, errs.Unavailable)
 	}
 	p := f.running[id]
@@ -147,15 +150,15 @@ func (p *fakeProcess) ended() bool {
 func (f *fakeContainers) Destroy(_ context.Context, id ids.ContainerID) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.resist > 0 {
-		f.resist--
+	if f.destroyFailures > 0 {
+		f.destroyFailures--
 		return fmt.Errorf("container %s: device or resource busy", id)
 	}
 	if p := f.running[id]; p != nil && !p.ended() {
 		p.end(137)
 	}
 	delete(f.running, id)
-	f.past[id] = true
+	f.destroyed[id] = true
 	return nil
 }
 
@@ -179,7 +182,7 @@ func (f *fakeContainers) Usage(_ context.Context, id ids.ContainerID) (isolator.
 	return isolator.Usage{At: time.Now(), CPU: time.Second, MemCurrentBytes: 4096, MemAnonBytes: 1024}, nil
 }
 
-// Recover finds what runs in f, as if f had outlived the agent before.
+// Recover treats the containers in f as survivors of a previous agent process.
 func (f *fakeContainers) Recover(_ context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -205,18 +208,20 @@ func (f *fakeContainers) Update(_ context.Context, id ids.ContainerID, l isolato
 	return nil
 }
 
-// Exec knows "true" and what ends with a number, its exit code.
-func (f *fakeContainers) Exec(_ context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error) {
+// Exec ignores the command. The process prints "checked" and exits with f.execExitCode.
+func (f *fakeContainers) Exec(
+	_ context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams,
+) (containerizer.Process, error) {
 	if _, err := f.find(id); err != nil {
 		return nil, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, _ = io.Stdout.Write([]byte("checked\n")) // a buffer
-	return fakeExec(f.health), nil
+	_, _ = io.Stdout.Write([]byte("checked\n")) // writes to a buffer, which can't fail
+	return fakeExec(f.execExitCode), nil
 }
 
-// fakeExec is a process that ended with that code.
+// fakeExec is a process that has already exited. Its value is the exit code.
 type fakeExec int
 
 func (x fakeExec) Wait(context.Context) (int, bool, error)          { return int(x), false, nil }
@@ -224,15 +229,15 @@ func (fakeExec) Resize(context.Context, containerizer.Window) error { return nil
 func (fakeExec) Signal(context.Context, syscall.Signal) error       { return nil }
 func (fakeExec) Close(context.Context) error                        { return nil }
 
-// gone tells whether a container was destroyed.
-func (f *fakeContainers) gone(id ids.ContainerID) bool {
+// isDestroyed reports whether Destroy has succeeded for a container.
+func (f *fakeContainers) isDestroyed(id ids.ContainerID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.past[id]
+	return f.destroyed[id]
 }
 
-// left is how many containers are not destroyed.
-func (f *fakeContainers) left() int {
+// count returns the number of containers that were launched and not yet destroyed.
+func (f *fakeContainers) count() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.running)
@@ -246,7 +251,8 @@ type fakeMaster struct {
 	streams chan *masterStream
 }
 
-// masterStream is a stream as the test holds it.
+// masterStream is the master's end of a stream, through which a test talks to the agent. The agent's
+// messages arrive on in.
 type masterStream struct {
 	t     *testing.T
 	call  grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]
@@ -297,20 +303,21 @@ func (m *fakeMaster) Attach(call grpc.BidiStreamingServer[link.FromAgent, link.F
 	return nil
 }
 
-// next is the next stream that an agent opens.
-func (m *fakeMaster) next() *masterStream { return within(m.t, "a stream", m.streams) }
+// accept waits for an agent to open a stream, and returns it.
+func (m *fakeMaster) accept() *masterStream { return receive(m.t, "a stream", m.streams) }
 
-// within waits for something to come.
-func within[T any](t *testing.T, what string, c <-chan T) T {
+// receive returns the next value from c. It fails the test if c is closed or nothing arrives within
+// a minute. what describes the value in the failure message.
+func receive[T any](t *testing.T, what string, c <-chan T) T {
 	t.Helper()
 	select {
 	case v, ok := <-c:
 		if !ok {
-			t.Fatalf("no more %s", what)
+			t.Fatalf("channel closed while waiting for %s", what)
 		}
 		return v
 	case <-time.After(time.Minute):
-		t.Fatalf("%s did not come", what)
+		t.Fatalf("timed out waiting for %s", what)
 		panic("unreachable")
 	}
 }
@@ -324,17 +331,17 @@ func (s *masterStream) send(m *link.FromMaster) {
 	}
 }
 
-// hello is what the agent says first.
+// hello returns the agent's first message, which must be a Hello.
 func (s *masterStream) hello() *link.Hello {
 	s.t.Helper()
-	h := within(s.t, "Hello", s.in).GetHello()
+	h := receive(s.t, "Hello", s.in).GetHello()
 	if h == nil {
-		s.t.Fatal("the first message is no Hello")
+		s.t.Fatal("the first message is not a Hello")
 	}
 	return h
 }
 
-// welcome admits the agent under an id.
+// welcome waits for the agent's Hello, registers the agent under id, and returns the Hello.
 func (s *masterStream) welcome(id ids.AgentID) *link.Hello {
 	s.t.Helper()
 	h := s.hello()
@@ -345,30 +352,31 @@ func (s *masterStream) welcome(id ids.AgentID) *link.Hello {
 	return h
 }
 
-// update is the next status update; usage may come before it.
-func (s *masterStream) update() *link.StatusUpdate {
+// nextUpdate returns the next status update without acknowledging it. It skips other messages, and
+// repeats of an update that was already sent on this stream (Known).
+func (s *masterStream) nextUpdate() *link.StatusUpdate {
 	s.t.Helper()
 	for {
-		if u := within(s.t, "a status update", s.in).GetStatusUpdate(); u != nil && !u.GetKnown() {
+		if u := receive(s.t, "a status update", s.in).GetStatusUpdate(); u != nil && !u.GetKnown() {
 			return u
 		}
 	}
 }
 
-// usage is the next report of usage with a container in it.
-func (s *masterStream) usage() *link.Usage {
+// nextUsage returns the next periodic usage report that includes a container.
+func (s *masterStream) nextUsage() *link.Usage {
 	s.t.Helper()
 	for {
-		if u := within(s.t, "a usage report", s.in).GetUsage(); len(u.GetContainers()) > 0 && u.Node != nil {
+		if u := receive(s.t, "a usage report", s.in).GetUsage(); len(u.GetContainers()) > 0 && u.Node != nil {
 			return u
 		}
 	}
 }
 
-// expect takes the next update, which has to be of that state, and acknowledges it.
+// expect checks that the next update has the given state, acknowledges it, and returns its status.
 func (s *masterStream) expect(state v1.TaskState) *v1.TaskStatus {
 	s.t.Helper()
-	u := s.update()
+	u := s.nextUpdate()
 	if u.GetStatus().GetState() != state {
 		s.t.Fatalf("got %v, want %s", u.GetStatus(), state)
 	}

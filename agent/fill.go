@@ -13,28 +13,30 @@ import (
 	"mezzo/containerizer/logger"
 )
 
-// fill fetches the URIs of a container's command into its sandbox. It reports its progress to
-// the framework, and writes it where the task's own output will be.
-func (s *containers) fill(ctx context.Context, p launch.Plan, uid, gid uint32) error {
+// fetchURIs downloads the URIs of a container's command into its sandbox. The containerizer calls it
+// during the launch, through Spec.Fill, with the IDs of the container's user. Progress is reported
+// to the framework and also written to the sandbox's stderr file.
+func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, uid, gid uint32) error {
 	user := p.Spec.User
 	if user == "" {
 		user = strconv.FormatUint(uint64(uid), 10)
 	}
 	note := func(text string) {
-		s.progressed(p.Spec.ID, text)
-		s.note(p.Spec.Sandbox, text)
+		s.reportProgress(p.Spec.ID, text)
+		s.logToSandbox(p.Spec.Sandbox, text)
 	}
 	err := s.fetcher.Fetch(ctx, fetch.Job{
 		Sandbox: p.Spec.Sandbox, UID: uid, GID: gid, User: user, URIs: p.URIs, Progress: note,
 	})
 	if err != nil {
-		s.note(p.Spec.Sandbox, err.Error())
+		s.logToSandbox(p.Spec.Sandbox, err.Error())
 	}
 	return err
 }
 
-// note writes a line into a sandbox's stderr, for people. If that fails, the launch goes on.
-func (s *containers) note(sandbox, text string) {
+// logToSandbox appends a timestamped line to a sandbox's stderr file. A failure does not affect the
+// launch.
+func (s *containers) logToSandbox(sandbox, text string) {
 	f, err := os.OpenFile(filepath.Join(sandbox, logger.Stderr), logger.OpenFlags, 0)
 	if err != nil {
 		s.log.Debug("write into a sandbox", "sandbox", sandbox, "err", err)

@@ -28,21 +28,22 @@ type identity struct {
 
 const identityVersion = 1
 
-// identityFile is the identity's file, without members that newer agents added.
+// identityFile is the part of identity.json that this release understands. Other JSON members are
+// preserved in home.members.
 type identityFile struct {
 	identity
 	Features *features.Set `json:"features,omitempty"` // the features that this file uses
 }
 
-// home is the work_dir, which only this process uses, and the agent's identity in it.
+// home holds the exclusive lock on the work_dir, and loads and saves the agent's identity in it.
 type home struct {
 	dir     string
 	lock    *os.File
 	release string // this program's release, recorded in the features.Set
-	bootID  string // boot ID of the kernel that runs now
+	bootID  string // boot ID of the running kernel
 	newer   bool   // a newer release wrote the identity; this agent only cleans up
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	saved    identity   // the identity as it is on disk
 	features *features.Set
 	members  map[string]json.RawMessage // all JSON members of the file, including those that newer agents added
@@ -102,11 +103,12 @@ func (h *home) load() (identity, error) {
 		return identity{}, fmt.Errorf("load identity: %w: %w; remove %q to register as a new agent", err, errs.Corrupt, h.identityPath())
 	}
 	h.saved, h.features = file.identity, file.Features
-	_ = json.Unmarshal(data, &h.members) // it is an object: file was read from it
-	return file.identity, features.AgentFiles.Check(file.Features, h.identityPath(), newerAgent)
+	_ = json.Unmarshal(data, &h.members) // can't fail: data was parsed as an object above
+	return file.identity, features.AgentFiles.Check(file.Features, h.identityPath(), newerFilesAdvice)
 }
 
-// encode returns the file's content, with members that newer agents added.
+// encode returns the content of identity.json for i. It preserves JSON members that a newer release
+// added, by decoding the known members on top of a copy of the old ones.
 func (h *home) encode(i identity) ([]byte, error) {
 	known, err := json.Marshal(identityFile{i, features.AgentFiles.Merge(features.AgentFiles.Using(h.release), h.features)})
 	if err != nil {
@@ -119,8 +121,8 @@ func (h *home) encode(i identity) ([]byte, error) {
 	return json.Marshal(members)
 }
 
-// save writes the agent's identity, unless it is there already: an agent that has its ID need not
-// end because the disk is full. After a crash, the file has the old or the new identity.
+// save replaces the identity file atomically. It skips the write if nothing changed, so that a full
+// disk does not stop an agent that already has an ID.
 func (h *home) save(i identity) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -132,11 +134,11 @@ func (h *home) save(i identity) error {
 	if err != nil {
 		return fmt.Errorf("save identity: %w", err)
 	}
-	fresh := h.identityPath() + ".new"
-	if err := writeSynced(fresh, append(data, '\n')); err != nil {
+	tmp := h.identityPath() + ".new"
+	if err := writeSynced(tmp, append(data, '\n')); err != nil {
 		return fmt.Errorf("save identity: %w", err)
 	}
-	if err := os.Rename(fresh, h.identityPath()); err != nil {
+	if err := os.Rename(tmp, h.identityPath()); err != nil {
 		return fmt.Errorf("save identity: %w", err)
 	}
 	if err := h.syncMeta(); err != nil {
@@ -146,7 +148,7 @@ func (h *home) save(i identity) error {
 	return nil
 }
 
-// forget makes the next start register as a new agent.
+// forget deletes the identity file, so that the next process registers as a new agent.
 func (h *home) forget() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -157,6 +159,7 @@ func (h *home) forget() error {
 	return h.syncMeta()
 }
 
+// syncMeta fsyncs the directory of the identity file, to make a rename or removal durable.
 func (h *home) syncMeta() error {
 	d, err := os.Open(filepath.Dir(h.identityPath()))
 	if err != nil {

@@ -8,15 +8,23 @@ import (
 	"mezzo/internal/errs"
 )
 
-// inboxSize is how many jobs may wait for the loop. A goroutine that posts one more waits too.
+// inboxSize is the capacity of the loop's job queue. When the queue is full, post blocks.
 const inboxSize = 256
 
-// errEnded is the answer of a loop that has ended.
-var errEnded = fmt.Errorf("the agent has ended: %w", errs.Unavailable)
+// errStopped is returned for a job that is submitted to, or abandoned by, a loop that has stopped.
+var errStopped = fmt.Errorf("the agent has ended: %w", errs.Unavailable)
 
-// inbox connects the loop's goroutine, which owns the agent's state, with all others. Jobs that
-// need the state are posted into it; work that takes time runs in workers, which post what
-// they found out.
+// inbox is the job queue of the loop, whose goroutine owns the agent's state. Other goroutines
+// access that state by posting a function (a job) for the loop to run. In the other direction, the
+// loop hands slow work to worker goroutines, which post the result back:
+//
+//	i.workers.Go(func() {
+//		err := doSlowWork(i.ctx)
+//		i.postResult(func() { /* runs on the loop, and may use err and the state */ })
+//	})
+//
+// The loop and its parts embed the same inbox. A job must not call post, postResult or ask, because
+// the loop could end up waiting for itself.
 type inbox struct {
 	jobs chan func()
 	done chan struct{} // closed once the loop takes no more jobs
@@ -32,39 +40,41 @@ func newInbox() *inbox {
 	return i
 }
 
-// close ends the workers and waits for them.
+// close cancels the workers' context and waits for them to return.
 func (i *inbox) close() {
 	close(i.done)
 	i.stop()
 	i.workers.Wait()
 }
 
-// post lets the loop run job, as soon as it can.
+// post queues job for the loop. It blocks while the queue is full, but does not wait for job to run.
 //
-// Errors: errEnded; ctx's.
+// Errors: errStopped; ctx.Err().
 func (i *inbox) post(ctx context.Context, job func()) error {
 	select {
 	case i.jobs <- job:
 		return nil
 	case <-i.done:
-		return errEnded
+		return errStopped
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// result posts what a worker found out. A loop that has ended does not need it any more.
-func (i *inbox) result(job func()) { _ = i.post(context.WithoutCancel(i.ctx), job) }
+// postResult queues a job that delivers a worker's result. The job is discarded if the loop has
+// stopped.
+func (i *inbox) postResult(job func()) { _ = i.post(context.WithoutCancel(i.ctx), job) }
 
-// offer posts a job that may be dropped when there is more urgent work.
-func (i *inbox) offer(job func()) {
+// tryPost queues job without blocking, and drops it if the queue is full.
+func (i *inbox) tryPost(job func()) {
 	select {
 	case i.jobs <- job:
 	default:
 	}
 }
 
-// drain runs the jobs that wait now, so that what they change is saved together.
+// drain runs up to inboxSize queued jobs without blocking, so that their changes are saved in a
+// single commit.
 func (i *inbox) drain() {
 	for range inboxSize {
 		select {
@@ -78,19 +88,19 @@ func (i *inbox) drain() {
 
 // ask runs f on the loop's goroutine and returns its result.
 //
-// Errors: errEnded; ctx's.
+// Errors: errStopped; ctx.Err(), in which case f may still run later.
 func ask[T any](ctx context.Context, i *inbox, f func() T) (T, error) {
 	answer := make(chan T, 1)
-	var none T
+	var zero T
 	if err := i.post(ctx, func() { answer <- f() }); err != nil {
-		return none, err
+		return zero, err
 	}
 	select {
 	case v := <-answer:
 		return v, nil
 	case <-i.done:
-		return none, errEnded
+		return zero, errStopped
 	case <-ctx.Done():
-		return none, ctx.Err()
+		return zero, ctx.Err()
 	}
 }

@@ -12,16 +12,20 @@ import (
 	"mezzo/api/features"
 )
 
-// inventory knows which features the records of the checkpoint use. It stores the
-// features.Set that lists them in the same transaction as the records, and keeps fields
-// that only newer agents know.
+// inventory makes it safe to downgrade an agent. It tracks which format features (see package
+// features) the checkpoint's records use, and the journal stores that features.Set in the same
+// transaction as the records. An older release reads the Set and refuses a checkpoint that requires
+// a feature it does not know.
+//
+// The inventory also preserves protobuf fields written by a newer release, which would otherwise be
+// lost when this release rewrites a record.
 type inventory struct {
 	release string
 	users   map[string]map[string]bool // by feature: the keys of the records that use it
-	before  *features.Set              // the Set that an earlier agent left
+	loaded  *features.Set              // the Set that was read at startup
 	unknown map[string][]byte          // by key: fields that this release does not know, encoded
-	stored  []byte                     // the Set as it is on disk, encoded; nil: there is none
-	next    []byte                     // the Set that the Commit under way stores
+	stored  []byte                     // the Set as it is on disk, encoded; nil if there is none
+	next    []byte                     // the Set that the current commit is writing, encoded
 }
 
 func newInventory(release string) *inventory {
@@ -31,8 +35,8 @@ func newInventory(release string) *inventory {
 // featuresKey is the key of the Set's record.
 const featuresKey = "features"
 
-// featureOf is the feature that a record uses, by the prefix of its key. Frameworks,
-// tasks and their lives are the first version of the file.
+// featureOf maps the prefix of a record's key to the feature that the record uses. Framework, task
+// and life records need no feature, because the first version of the file already had them.
 var featureOf = map[string]string{
 	prefixes[core.ConvertedRecord]: "reservations",
 	prefixes[core.ExecutorRecord]:  "executors",
@@ -41,28 +45,29 @@ var featureOf = map[string]string{
 }
 
 const (
-	// newerAgent is the advice in errors about files that this release can't use.
-	newerAgent = "start the release that wrote it, or a newer one; or end all its tasks and begin as a new agent with --recover=cleanup"
-	// tooOld is the error text that an agent prints if it is too old to know about features.
-	tooOld = "this file uses what this release does not know: start the newer release again, and not with --strict=false"
+	// newerFilesAdvice is the advice in errors about files that this release can't use.
+	newerFilesAdvice = "start the release that wrote it, or a newer one; or end all its tasks and begin as a new agent with --recover=cleanup"
+	// tooOldMessage is the error text that an agent prints if it is too old to know about features.
+	tooOldMessage = "this file uses what this release does not know: start the newer release again, and not with --strict=false"
 )
 
-// load reads the Set and notes what the records use.
+// load reads the Set and indexes the features that the records use.
 //
 // Errors: errs.Unsupported if the Set requires a feature that is not known here.
 func (v *inventory) load(path string, records map[string][]byte) error {
 	if set, ok := records[featuresKey]; ok {
-		v.before, v.stored = &features.Set{}, set
-		if err := proto.Unmarshal(set, v.before); err != nil {
+		v.loaded, v.stored = &features.Set{}, set
+		if err := proto.Unmarshal(set, v.loaded); err != nil {
 			return fmt.Errorf("read the features of %q: %w", path, err)
 		}
 	}
-	v.note(records)
-	return features.AgentFiles.Check(v.before, path, newerAgent)
+	v.track(records)
+	return features.AgentFiles.Check(v.loaded, path, newerFilesAdvice)
 }
 
-// note updates the inventory for records that were set, or removed if nil.
-func (v *inventory) note(records map[string][]byte) {
+// track updates the inventory for changed records. A nil value means that the record was removed. An
+// empty record uses no feature.
+func (v *inventory) track(records map[string][]byte) {
 	for key, value := range records {
 		if value == nil {
 			delete(v.unknown, key)
@@ -81,16 +86,18 @@ func (v *inventory) note(records map[string][]byte) {
 	}
 }
 
-// changes returns the changes to commit with some records so that the stored Set stays right.
+// changes tracks records that are about to be committed. If they change the Set, it returns the
+// changes to add to the same commit: the new Set, and the checkpoint.Barrier that is set or cleared
+// to keep out releases which predate Sets. Call committed once the commit succeeds.
 func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
-	v.note(records)
+	v.track(records)
 	var names []string
 	for feature, keys := range v.users {
 		if len(keys) > 0 {
 			names = append(names, feature)
 		}
 	}
-	set := features.AgentFiles.Merge(features.AgentFiles.Using(v.release, names...), v.before)
+	set := features.AgentFiles.Merge(features.AgentFiles.Using(v.release, names...), v.loaded)
 	if set == nil {
 		return nil
 	}
@@ -101,7 +108,7 @@ func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 	if bytes.Equal(v.next, v.stored) {
 		return nil
 	}
-	return []checkpoint.Change{{Key: featuresKey, Value: v.next}, checkpoint.Barrier(tooOld, len(features.AgentFiles.Barred(set)) > 0)}
+	return []checkpoint.Change{{Key: featuresKey, Value: v.next}, checkpoint.Barrier(tooOldMessage, len(features.AgentFiles.Barred(set)) > 0)}
 }
 
 // committed notes that the last result of changes is stored.
@@ -114,7 +121,7 @@ func (v *inventory) keepUnknown(key string, record proto.Message) {
 	}
 }
 
-// encode returns a record with the fields that newer agents gave it.
+// encode marshals a record, including the fields that keepUnknown saved for its key.
 func (v *inventory) encode(key string, record proto.Message) []byte {
 	b, err := proto.MarshalOptions{AllowPartial: true}.Marshal(record)
 	if err != nil {

@@ -1,8 +1,8 @@
 package agent
 
-// Goal: an agent works with files of another release, unless these require what it
-// does not know: then it touches no container. Method: agents one after the other
-// over the same containers; between them the test writes as another release would.
+// These tests check that an agent can use the files of a newer release, unless they require an
+// unknown feature. In that case it must leave all containers alone. Most tests stop an agent, edit
+// its files as a newer release would, and start another agent on the same containers.
 
 import (
 	"errors"
@@ -23,12 +23,13 @@ import (
 	"mezzo/internal/errs"
 )
 
-// rewrite changes the records of the checkpoint, and returns them as they were.
-func (l *left) rewrite(change func(records map[string][]byte) []checkpoint.Change) map[string][]byte {
-	l.t.Helper()
-	store, err := checkpoint.Open(journalPath(l.work))
+// rewrite commits the result of change to the stopped agent's checkpoint, and returns the records as
+// they were before.
+func (prev *stoppedAgent) rewrite(change func(records map[string][]byte) []checkpoint.Change) map[string][]byte {
+	prev.t.Helper()
+	store, err := checkpoint.Open(journalPath(prev.workDir))
 	if err != nil {
-		l.t.Fatal(err)
+		prev.t.Fatal(err)
 	}
 	defer store.Close()
 	records, problems, err := store.Load()
@@ -36,110 +37,115 @@ func (l *left) rewrite(change func(records map[string][]byte) []checkpoint.Chang
 		err = store.Commit(change(records))
 	}
 	if err != nil || len(problems) > 0 {
-		l.t.Fatal(err, problems)
+		prev.t.Fatal(err, problems)
 	}
 	return records
 }
 
-// uses writes which features another release uses in the checkpoint.
-func (l *left) uses(s *features.Set) {
-	l.t.Helper()
+// setFeatures stores s as the checkpoint's feature set, as if another release had written it.
+func (prev *stoppedAgent) setFeatures(s *features.Set) {
+	prev.t.Helper()
 	b, err := proto.Marshal(s)
 	if err != nil {
-		l.t.Fatal(err)
+		prev.t.Fatal(err)
 	}
-	l.rewrite(func(map[string][]byte) []checkpoint.Change { return []checkpoint.Change{{Key: featuresKey, Value: b}} })
+	prev.rewrite(func(map[string][]byte) []checkpoint.Change { return []checkpoint.Change{{Key: featuresKey, Value: b}} })
 }
 
+// TestNewerFiles checks that an unknown required feature prevents startup without harming any
+// container, even with --strict=false, whereas an unknown optional feature is accepted.
 func TestNewerFiles(t *testing.T) {
-	l := leave(t)
-	l.uses(&features.Set{Release: "mezzo 9", Required: []string{"pinned-cpus"}})
+	prev := newStoppedAgent(t)
+	prev.setFeatures(&features.Set{Release: "mezzo 9", Required: []string{"pinned-cpus"}})
 	for _, strict := range []bool{true, false} {
-		_, err := newAgentOn(t, l.m.addr, l.f, func(c *Config) { l.config(c); c.Strict = strict })
-		want := journalPath(l.work) + ` requires the feature "pinned-cpus" of "mezzo 9", which this release does not know: start the release that wrote it`
+		_, err := newAgentOn(t, prev.master.addr, prev.containers, func(c *Config) { prev.config(c); c.Strict = strict })
+		want := journalPath(prev.workDir) +
+			` requires the feature "pinned-cpus" of "mezzo 9", which this release does not know: start the release that wrote it`
 		if !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), want) {
 			t.Errorf("strict %v: got  %v\nwant %s", strict, err, want)
 		}
 	}
-	if n := l.f.left(); n != 3 {
+	if n := prev.containers.count(); n != 3 {
 		t.Errorf("%d of 3 containers are left", n)
 	}
 
-	// Without its identity the agent would be new, and forget the tasks.
-	identity := filepath.Join(l.work, "meta", "identity.json")
+	// An agent without an identity normally discards the checkpoint, but must not discard this one.
+	identity := filepath.Join(prev.workDir, "meta", "identity.json")
 	if err := os.Rename(identity, identity+".away"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := newAgentOn(t, l.m.addr, l.f, l.config); !errors.Is(err, errs.Unsupported) {
+	if _, err := newAgentOn(t, prev.master.addr, prev.containers, prev.config); !errors.Is(err, errs.Unsupported) {
 		t.Errorf("a new agent on files that it does not know: %v", err)
 	}
 	if err := os.Rename(identity+".away", identity); err != nil {
 		t.Fatal(err)
 	}
 
-	// The newer release goes on where it was.
-	l.uses(&features.Set{Release: "mezzo 9", Optional: []string{"pinned-cpus"}})
-	a, _, states := l.next()
+	// The failed starts did no damage: once the feature is optional, all tasks are recovered.
+	prev.setFeatures(&features.Set{Release: "mezzo 9", Optional: []string{"pinned-cpus"}})
+	a, _, states := prev.restart()
 	if len(states) != 3 {
-		t.Errorf("the next agent knows %v", states)
+		t.Errorf("unexpected tasks after the restart: %v", states)
 	}
 	if err := a.stop(); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestCleanupOfNewerFiles: the way out that the error names.
+// TestCleanupOfNewerFiles checks the remedy that the error message recommends: --recover=cleanup
+// kills the tasks and renames the checkpoint, and the next start registers a new agent.
 func TestCleanupOfNewerFiles(t *testing.T) {
-	l := leave(t)
-	l.uses(&features.Set{Release: "mezzo 9", Required: []string{"pinned-cpus"}})
-	a := startAgentOn(t, l.m.addr, l.f, func(c *Config) {
-		l.config(c)
+	prev := newStoppedAgent(t)
+	prev.setFeatures(&features.Set{Release: "mezzo 9", Required: []string{"pinned-cpus"}})
+	a := startAgentOn(t, prev.master.addr, prev.containers, func(c *Config) {
+		prev.config(c)
 		c.Recover, c.ExecutorShutdownGrace = RecoverCleanup, 10*time.Millisecond
 	})
-	if err := within(t, "the agent's end", a.ended); err != nil {
+	if err := receive(t, "the agent's exit", a.runErr); err != nil {
 		t.Error(err)
 	}
 	a.cancel = nil
-	if n := l.f.left(); n > 0 {
+	if n := prev.containers.count(); n > 0 {
 		t.Errorf("%d containers are left", n)
 	}
-	if aside, err := filepath.Glob(journalPath(l.work) + ".newer-*"); err != nil || len(aside) != 1 {
+	if aside, err := filepath.Glob(journalPath(prev.workDir) + ".newer-*"); err != nil || len(aside) != 1 {
 		t.Errorf("renamed checkpoints: %v, %v", aside, err)
 	}
 	m := startMaster(t)
-	startAgentOn(t, m.addr, l.f, l.config)
-	if h := m.next().welcome("a2"); h.GetAgent().Id != nil || len(h.GetTasks()) > 0 {
+	startAgentOn(t, m.addr, prev.containers, prev.config)
+	if h := m.accept().welcome("a2"); h.GetAgent().Id != nil || len(h.GetTasks()) > 0 {
 		t.Errorf("the next agent is not a new one: %v", h)
 	}
 }
 
-// TestNewerFieldsStay: what a newer release kept in records that this one knows, and
-// in records that it does not know, is there after this one rewrote them.
+// TestNewerFieldsStay checks that unknown fields and unknown records from a newer release survive
+// when this release updates the checkpoint.
 func TestNewerFieldsStay(t *testing.T) {
-	l := leave(t)
+	prev := newStoppedAgent(t)
 	extra := protowire.AppendString(protowire.AppendTag(nil, 900, protowire.BytesType), "later")
-	life := prefixes[core.LifeRecord] + string(l.f.of("going"))
-	l.rewrite(func(records map[string][]byte) []checkpoint.Change {
+	life := prefixes[core.LifeRecord] + string(prev.containers.containerOf("going"))
+	prev.rewrite(func(records map[string][]byte) []checkpoint.Change {
 		return []checkpoint.Change{{Key: life, Value: append(slices.Clone(records[life]), extra...)}, {Key: "planet/1", Value: []byte("x")}}
 	})
-	a, s, _ := l.next()
+	a, s, _ := prev.restart()
 	s.kill("going", time.Second)
-	for s.update().GetStatus().GetState() != v1.TaskState_TASK_KILLED {
-		s.t.Log("not yet")
+	for s.nextUpdate().GetStatus().GetState() != v1.TaskState_TASK_KILLED {
+		s.t.Log("waiting for TASK_KILLED")
 	}
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
-	records := l.rewrite(func(map[string][]byte) []checkpoint.Change { return nil })
+	records := prev.rewrite(func(map[string][]byte) []checkpoint.Change { return nil })
 	if !strings.HasSuffix(string(records[life]), string(extra)) || string(records["planet/1"]) != "x" {
 		t.Errorf("fields of a newer release are lost: %q, %q", records[life], records["planet/1"])
 	}
 }
 
-// TestFeaturesInUse: the checkpoint says what it uses, and only while it does.
+// TestFeaturesInUse checks that the stored set lists a feature only while some record uses it, and
+// that the set is written only when it changes.
 func TestFeaturesInUse(t *testing.T) {
 	v := newInventory("r")
-	required := func(change map[string][]byte) string {
+	featuresAfter := func(change map[string][]byte) string {
 		t.Helper()
 		changes := v.changes(change)
 		if len(changes) != 2 || changes[1].Value != nil {
@@ -152,20 +158,24 @@ func TestFeaturesInUse(t *testing.T) {
 		}
 		return strings.Join(append(s.GetRequired(), s.GetOptional()...), " ")
 	}
-	if got := required(map[string][]byte{"task/1": {1}, "nested/1": {1}, "nested/2": {1}, "operation/1": {1}}); got != "nested-containers operations" {
+	if got := featuresAfter(map[string][]byte{
+		"task/1": {1}, "nested/1": {1}, "nested/2": {1}, "operation/1": {1},
+	}); got != "nested-containers operations" {
 		t.Errorf("uses %q", got)
 	}
 	if changes := v.changes(map[string][]byte{"task/2": {1}, "nested/1": nil}); changes != nil {
 		t.Errorf("wrote %v, though nothing changed", changes)
 	}
-	if got := required(map[string][]byte{"nested/2": nil, "converted/": {1}}); got != "reservations operations" {
+	if got := featuresAfter(map[string][]byte{"nested/2": nil, "converted/": {1}}); got != "reservations operations" {
 		t.Errorf("uses %q", got)
 	}
-	if got := required(map[string][]byte{"converted/": {}, "operation/1": nil}); got != "" {
+	if got := featuresAfter(map[string][]byte{"converted/": {}, "operation/1": nil}); got != "" {
 		t.Errorf("uses %q", got)
 	}
 }
 
+// TestNewerIdentity checks that saving the identity preserves unknown JSON members and optional
+// features, and that loading it fails for an unknown required feature.
 func TestNewerIdentity(t *testing.T) {
 	work := t.TempDir()
 	h, err := openHome(work)
@@ -187,7 +197,10 @@ func TestNewerIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	b, err := os.ReadFile(h.identityPath())
-	if err != nil || !strings.Contains(string(b), `"planet":"x"`) || !strings.Contains(string(b), `"moons"`) || !strings.Contains(string(b), `"agent_id":"b"`) {
+	if err != nil ||
+		!strings.Contains(string(b), `"planet":"x"`) ||
+		!strings.Contains(string(b), `"moons"`) ||
+		!strings.Contains(string(b), `"agent_id":"b"`) {
 		t.Errorf("got %s, %v", b, err)
 	}
 	write(`{"version":1,"agent_id":"a","features":{"release":"mezzo 9","required":["moons"]}}`)

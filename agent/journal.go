@@ -19,9 +19,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// journal saves what the core wants saved, and holds back the effects that rely on it: the agent launches,
-// sends and destroys nothing that its next process would not know of. All pending changes are written in
-// one commit.
+// journal writes the core's Save effects to the checkpoint, and holds back the other effects until
+// that write succeeds. This guarantees that the agent never launches, sends or destroys anything
+// that it would not remember after a crash. The loop passes every effect to add and then calls
+// commit, which writes all pending changes in one transaction.
 type journal struct {
 	disk    disk
 	log     *slog.Logger
@@ -39,16 +40,22 @@ type disk interface {
 	Close() error
 }
 
-// prefixes are the beginnings of the records' keys; the rest is the record's ID.
+// prefixes maps each kind of record to its key prefix. A key is the prefix followed by the record's
+// ID.
 var prefixes = map[core.RecordKind]string{
 	core.FrameworkRecord: "framework/", core.TaskRecord: "task/", core.LifeRecord: "life/", core.ExecutorRecord: "executor/",
 	core.OperationRecord: "operation/", core.ConvertedRecord: "converted/", core.NestedRecord: "nested/",
 }
 
-// openJournal opens the checkpoint of an earlier agent. If it requires a feature that
-// this release does not know, openJournal returns an error before anything is changed.
-// A new agent begins without a checkpoint: no framework waits for updates of an agent
-// that the masters have forgotten.
+// openJournal opens the checkpoint and decodes the state that the previous agent process saved.
+// There are three special cases:
+//
+//   - If the checkpoint requires a feature that this release does not know, openJournal fails
+//     without changing anything, unless the agent runs with --recover=cleanup.
+//   - If isNew is set (the agent has no ID), the checkpoint is discarded, because no framework
+//     expects updates from an agent that the masters have forgotten.
+//   - Corruption is an error if cfg.Strict is set. Otherwise unreadable records are skipped, and an
+//     unreadable file is renamed and replaced by an empty one.
 //
 // Errors: errs.Unsupported for files of newer releases; errs.Corrupt.
 func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*journal, recovery, error) {
@@ -56,12 +63,12 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 	j := &journal{log: log, changes: make(map[string][]byte), inventory: newInventory(release)}
 	records, problems, err := j.open(path)
 	if err == nil {
-		newer := j.inventory.load(path, records)
-		if newer != nil && cfg.Recover != RecoverCleanup {
-			return nil, recovery{}, errors.Join(newer, j.close())
+		newerErr := j.inventory.load(path, records)
+		if newerErr != nil && cfg.Recover != RecoverCleanup {
+			return nil, recovery{}, errors.Join(newerErr, j.close())
 		}
-		if newer != nil {
-			log.Warn("a newer release wrote the files of this agent, which ends all its tasks and then begins as a new one", "err", newer)
+		if newerErr != nil {
+			log.Warn("a newer release wrote the files of this agent, which ends all its tasks and then begins as a new one", "err", newerErr)
 			j.newer, cfg.Strict = true, false
 		}
 	}
@@ -77,17 +84,17 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 	if err != nil && !cfg.Strict && errors.Is(err, errs.Corrupt) {
 		log.Error("renamed the checkpoint; destroying its tasks and reporting them to their frameworks as gone", "err", err)
 		problems = append(problems, err)
-		if err = putAside(path, "corrupt"); err == nil {
+		if err = quarantine(path, "corrupt"); err == nil {
 			records, _, err = j.open(path)
 		}
 	}
 	if err != nil {
-		return nil, recovery{}, fmt.Errorf("%w; %s", err, cure)
+		return nil, recovery{}, fmt.Errorf("%w; %s", err, corruptStateAdvice)
 	}
 	r, undecoded := decodeRecords(records, j.inventory)
 	problems = append(problems, undecoded...)
 	if cfg.Strict && len(problems) > 0 {
-		return nil, recovery{}, errors.Join(fmt.Errorf("recover tasks: %w; %s", errors.Join(problems...), cure), j.close())
+		return nil, recovery{}, errors.Join(fmt.Errorf("recover tasks: %w; %s", errors.Join(problems...), corruptStateAdvice), j.close())
 	}
 	for _, p := range problems {
 		log.Error("part of the agent's saved state can't be read", "err", p)
@@ -96,13 +103,17 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 	return j, r, nil
 }
 
-// putAside renames a file that is no longer used, so that people can look at it.
-func putAside(path, why string) error {
+// quarantine renames an unusable file to "<path>.<why>-<unix time>", keeping it for inspection.
+func quarantine(path, why string) error {
 	return os.Rename(path, fmt.Sprintf("%s.%s-%d", path, why, time.Now().Unix()))
 }
 
-const cure = "start with --strict=false to go on without what can't be read: containers of tasks that are not known any more are destroyed"
+// corruptStateAdvice is appended to errors about saved state that can't be read.
+const corruptStateAdvice = "start with --strict=false to go on without what can't be read: " +
+	"containers of tasks that are not known any more are destroyed"
 
+// open opens the store and loads its records. Damage to single records is reported in problems,
+// whereas err means that the whole file is unusable.
 func (j *journal) open(path string) (records map[string][]byte, problems []error, err error) {
 	store, err := checkpoint.Open(path)
 	if err != nil {
@@ -129,8 +140,8 @@ func forgetJournal(workDir string) error {
 	return nil
 }
 
-// journalPath returns the journal's path. Layout: package checkpoint's; keys as in prefixes,
-// values as in api/checkpoint.
+// journalPath returns the path of the checkpoint file. Layout: see package checkpoint for the file
+// format, prefixes for the keys, and api/checkpoint for the values.
 func journalPath(workDir string) string { return filepath.Join(workDir, "meta", "tasks.db") }
 
 // decodeRecords decodes the records of an earlier process. It ignores a LifeRecord without its TaskRecord:
@@ -172,7 +183,7 @@ func decodeRecords(records map[string][]byte, known *inventory) (r recovery, pro
 		}
 		if id, ok := strings.CutPrefix(key, prefixes[core.TaskRecord]); ok {
 			t, life, lifeKey := new(pb.Task), new(pb.Life), prefixes[core.LifeRecord]+id
-			if _, there := records[lifeKey]; !there {
+			if _, found := records[lifeKey]; !found {
 				problems = append(problems, fmt.Errorf("record %q is missing: %w", lifeKey, errs.Corrupt))
 			} else if parse(key, t) && parse(lifeKey, life) {
 				r.Tasks = append(r.Tasks, core.RecoveredTask{Task: t, Life: life})
@@ -182,9 +193,9 @@ func decodeRecords(records map[string][]byte, known *inventory) (r recovery, pro
 	return r, problems
 }
 
-// take accepts an effect from the core. It returns true if the effect can be performed at once; otherwise
-// commit returns it later.
-func (j *journal) take(e core.Effect) (now bool) {
+// add accepts an effect from the core, and returns true if the caller should perform it at once.
+// Otherwise the next successful commit writes it (if it is a Save) or returns it.
+func (j *journal) add(e core.Effect) (now bool) {
 	switch e := e.(type) {
 	case core.Save:
 		key := prefixes[e.Key.Kind] + e.Key.ID
@@ -192,7 +203,7 @@ func (j *journal) take(e core.Effect) (now bool) {
 			j.changes[key] = nil
 			return false
 		}
-		stamp(e.Record, sinceBoot())
+		stampUptime(e.Record, sinceBoot())
 		j.changes[key] = j.inventory.encode(key, e.Record)
 		return false
 	case core.Trace:
@@ -213,7 +224,8 @@ const maxWaitingEffects = 4096
 // more events.
 func (j *journal) full() bool { return j.failing && len(j.waiting) >= maxWaitingEffects }
 
-// retry returns a channel that says when to try a failing disk again; nil if it does not fail.
+// retry returns a channel that fires when a failed commit should be retried. If the last commit
+// succeeded it returns nil, which blocks forever in a select.
 func (j *journal) retry() <-chan time.Time {
 	if !j.failing {
 		return nil

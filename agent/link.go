@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	// welcomeTimeout is how long a master may take to answer a Hello: agents wait in line
-	// after a failover.
+	// welcomeTimeout is how long a master may take to answer a Hello. It allows for the time that
+	// agents are queued after a master failover.
 	welcomeTimeout = 30 * time.Second
 )
 
-var errSilent = errors.New("the master is silent")
+var errMasterTimeout = errors.New("timed out waiting for a message from the master")
 
-// stream is one call of AgentLink.Attach.
+// stream is the agent's end of the bidirectional gRPC stream AgentLink.Attach.
 type stream interface {
 	Send(*link.FromAgent) error
 	Recv() (*link.FromMaster, error)
@@ -38,29 +38,33 @@ type stream interface {
 // dialer opens a stream to the master at addr. The returned function closes it.
 type dialer func(ctx context.Context, addr string) (stream, func(), error)
 
-// linker keeps the agent attached to the leader. It decides nothing: for each stream it calls its
-// owner's methods in the order hello, attached, received…, detached.
+// linker maintains the agent's stream to the leading master, and reconnects when it breaks. The
+// agent opens each stream with a Hello, and is "attached" once the master replies with a Welcome.
+// The linker leaves all further messages to its owner, whose methods it calls in the order hello,
+// attached, received (repeatedly), detached.
 type linker struct {
-	detector election.Detector
-	dial     dialer
-	factor   time.Duration  // first wait before an attempt to attach, which doubles
-	random   func() float64 // returns a number in [0, 1)
-	log      *slog.Logger
-	owner    linkOwner
+	detector      election.Detector
+	dial          dialer
+	backoffFactor time.Duration  // initial backoff between attempts to attach; it doubles
+	random        func() float64 // returns a number in [0, 1)
+	log           *slog.Logger
+	owner         linkOwner
 }
 
-// linkOwner is what a linker works for: the loop. An error of these methods ends the linker.
+// linkOwner receives the linker's callbacks. The loop implements it (see uplink.go). An error from
+// any method stops the linker.
 type linkOwner interface {
 	hello(ctx context.Context) (*link.Hello, error)
-	// attached comes once a master has accepted the agent. Messages for that master go to c.
+	// attached is called once a master has accepted the agent. Messages for that master go to c.
 	attached(ctx context.Context, w *link.Welcome, c *outbox) error
 	received(ctx context.Context, m *link.FromMaster) error
 	detached(ctx context.Context) error
 }
 
-// run keeps the agent attached until ctx ends. It waits before every attempt, also the first.
+// run keeps the agent attached until ctx is done. It backs off before every attempt, including the
+// first. Package route chooses the delay and may name the next master; if not, run asks the detector.
 func (l *linker) run(ctx context.Context) error {
-	r := route.New(l.factor)
+	r := route.New(l.backoffFactor)
 	wait, next := r.First(l.random()), ""
 	for addr := ""; ; {
 		if err := pause.For(ctx, wait); err != nil {
@@ -77,7 +81,7 @@ func (l *linker) run(ctx context.Context) error {
 		addr = next
 		end := l.attach(ctx, addr)
 		switch {
-		case ctx.Err() != nil, errors.Is(end.fatal, errEnded):
+		case ctx.Err() != nil, errors.Is(end.fatal, errStopped):
 			return nil
 		case end.fatal != nil:
 			return end.fatal
@@ -87,103 +91,105 @@ func (l *linker) run(ctx context.Context) error {
 	}
 }
 
-// ending is how a stream ended.
-type ending struct {
+// streamResult describes how a stream ended.
+type streamResult struct {
 	route.Ending
 	err   error
 	fatal error // an error from the owner, which also ends the linker
 }
 
 // attach opens a stream to the master at addr, and serves it until it ends.
-func (l *linker) attach(ctx context.Context, addr string) ending {
+func (l *linker) attach(ctx context.Context, addr string) streamResult {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(welcomeTimeout, func() { cancel(errSilent) })
+	watchdog := time.AfterFunc(welcomeTimeout, func() { cancel(errMasterTimeout) })
 	defer watchdog.Stop()
 	s, closeStream, err := l.dial(ctx, addr)
 	if err != nil {
-		return ending{err: err}
+		return streamResult{err: err}
 	}
 	defer closeStream()
 	hello, err := l.owner.hello(ctx)
 	if err != nil {
-		return ending{fatal: err}
+		return streamResult{fatal: err}
 	}
 	for _, m := range hello.Opening() {
 		if s.Send(m) != nil {
 			break // Recv returns the reason
 		}
-		watchdog.Reset(welcomeTimeout) // large parts take long
+		watchdog.Reset(welcomeTimeout) // a large Hello is sent in parts, and each gets the full timeout
 	}
 	first, err := s.Recv()
 	if err != nil {
 		leader, comeBack := link.Refusal(s.Trailer())
-		return ending{Ending: route.Ending{Leader: leader, ComeBack: comeBack}, err: why(ctx, err)}
+		return streamResult{Ending: route.Ending{Leader: leader, ComeBack: comeBack}, err: streamError(ctx, err)}
 	}
 	w := first.GetWelcome()
 	if w == nil {
-		// A Shutdown, or an error of the master. The owner decides, and the stream ends.
+		// This is either a Shutdown or a protocol error. Let the owner handle it, and close the stream.
 		err := fmt.Errorf("master answered with %T", first.GetMessage())
-		return ending{err: err, fatal: l.owner.received(ctx, first)}
+		return streamResult{err: err, fatal: l.owner.received(ctx, first)}
 	}
 	if err := features.Link.Check(w.GetFeatures(), "master "+addr, "upgrade this agent; its tasks run on meanwhile"); err != nil {
-		return ending{err: err}
+		return streamResult{err: err}
 	}
 	return l.serve(ctx, cancel, s, w, watchdog)
 }
 
-// why returns why the agent ended a stream, or else gRPC's error.
-func why(ctx context.Context, err error) error {
+// streamError returns the cause of ctx's cancellation if the agent itself closed the stream, and
+// otherwise err, the error from gRPC.
+func streamError(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
 	}
 	return err
 }
 
-// serve passes messages between the master and the owner.
+// serve relays messages between the master and the owner after the Welcome, until the stream breaks.
+// The watchdog cancels the stream if nothing arrives for MaxMissedPings ping intervals.
 func (l *linker) serve(
 	ctx context.Context, cancel context.CancelCauseFunc, s stream, w *link.Welcome, watchdog *time.Timer,
-) (end ending) {
+) (end streamResult) {
 	end.Welcomed = true
-	silence := millis(max(1, w.GetPingIntervalMillis())) * time.Duration(max(1, w.GetMaxMissedPings()))
-	watchdog.Reset(silence)
-	c := newOutbox(cancel)
-	if end.fatal = l.owner.attached(ctx, w, c); end.fatal != nil {
+	idleTimeout := millis(max(1, w.GetPingIntervalMillis())) * time.Duration(max(1, w.GetMaxMissedPings()))
+	watchdog.Reset(idleTimeout)
+	out := newOutbox(cancel)
+	if end.fatal = l.owner.attached(ctx, w, out); end.fatal != nil {
 		return end
 	}
-	sent := make(chan struct{})
+	senderDone := make(chan struct{})
 	go func() {
-		defer close(sent)
-		if err := c.sendAll(ctx, s); err != nil {
+		defer close(senderDone)
+		if err := out.sendAll(ctx, s); err != nil {
 			cancel(err)
 		}
 	}()
 	for end.fatal == nil {
 		m, err := s.Recv()
 		if err != nil {
-			end.err = why(ctx, err)
+			end.err = streamError(ctx, err)
 			break
 		}
-		watchdog.Reset(silence)
+		watchdog.Reset(idleTimeout)
 		end.fatal = l.owner.received(ctx, m)
 	}
 	cancel(nil)
-	<-sent
+	<-senderDone
 	if err := l.owner.detached(context.WithoutCancel(ctx)); end.fatal == nil {
 		end.fatal = err
 	}
 	return end
 }
 
-// dialMaster returns how the agent connects to masters: with its certificate if it has one, otherwise
-// in clear text. The master serves gRPC and HTTP on the same port, and distinguishes them by the first
-// bytes of a connection.
+// dialMaster returns a dialer that connects to masters over TLS with the agent's certificate, or
+// without encryption if identity is nil. The master serves gRPC and HTTP on the same port, and
+// distinguishes them by the first bytes of a connection.
 func dialMaster(identity func() *authority.Identity) dialer {
-	secure := insecure.NewCredentials()
+	creds := insecure.NewCredentials()
 	if identity != nil {
-		secure = channel.Credentials(identity, authority.Master)
+		creds = channel.Credentials(identity, authority.Master)
 	}
-	options := append(link.DialOptions(), grpc.WithTransportCredentials(secure), grpc.WithNoProxy())
+	options := append(link.DialOptions(), grpc.WithTransportCredentials(creds), grpc.WithNoProxy())
 	return func(ctx context.Context, addr string) (stream, func(), error) {
 		conn, err := grpc.NewClient("passthrough:///"+addr, options...)
 		if err != nil {
@@ -193,6 +199,6 @@ func dialMaster(identity func() *authority.Identity) dialer {
 		if err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("attach to master %s: %w", addr, err), conn.Close())
 		}
-		return s, func() { _ = conn.Close() }, nil // a connection that can't be closed is of no use either
+		return s, func() { _ = conn.Close() }, nil // the connection is discarded either way
 	}
 }

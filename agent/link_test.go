@@ -1,8 +1,8 @@
 package agent
 
-// Goal: the agent stays attached to the leading master and is gentle about it.
-// Method: a linker in a synctest bubble, with streams of channels and an owner
-// that writes down what it is told; time is exact.
+// These tests check that the linker stays connected to the leading master and backs off between
+// attempts. They run it on synctest's fake clock, with streams made of channels and an owner that
+// records the callbacks.
 
 import (
 	"context"
@@ -24,11 +24,11 @@ import (
 	"mezzo/election"
 )
 
-// fakeStream is the agent's end; the test holds the other.
+// fakeStream implements stream with channels. The test acts as the master by writing to deliver.
 type fakeStream struct {
 	ctx     context.Context
 	sent    chan *link.FromAgent
-	deliver chan *link.FromMaster // closed: the master ends the stream
+	deliver chan *link.FromMaster // close it to end the stream
 	trailer metadata.MD
 }
 
@@ -55,79 +55,79 @@ func (s *fakeStream) Recv() (*link.FromMaster, error) {
 
 func (s *fakeStream) Trailer() metadata.MD { return s.trailer }
 
-// diary is an owner that writes everything down.
-type diary struct {
-	begin   time.Time
-	fatal   error // of attached
-	dialing func(addr string) (*fakeStream, error)
+// fakeOwner implements linkOwner and provides a dialer. It logs the linker's calls in lines.
+type fakeOwner struct {
+	begin  time.Time
+	fatal  error // returned by attached
+	onDial func(addr string) (*fakeStream, error)
 
-	mu      sync.Mutex
-	lines   []string
-	dialed  []string
-	streams []*fakeStream
-	conns   []*outbox
+	mu       sync.Mutex
+	lines    []string
+	dialed   []string
+	streams  []*fakeStream
+	outboxes []*outbox
 }
 
-// read lets f look at what was written.
-func (d *diary) read(f func()) {
+// withLock runs f while holding d.mu.
+func (d *fakeOwner) withLock(f func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f()
 }
 
-func (d *diary) note(format string, args ...any) {
+func (d *fakeOwner) logf(format string, args ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.lines = append(d.lines, fmt.Sprintf(format, args...))
 }
 
-func (d *diary) hello(context.Context) (*link.Hello, error) {
+func (d *fakeOwner) hello(context.Context) (*link.Hello, error) {
 	return &link.Hello{Agent: &v1.AgentInfo{Hostname: proto.String("h")}}, nil
 }
 
-func (d *diary) attached(_ context.Context, w *link.Welcome, c *outbox) error {
-	d.note("attached as %s", w.GetAgentId().GetValue())
-	d.read(func() { d.conns = append(d.conns, c) })
+func (d *fakeOwner) attached(_ context.Context, w *link.Welcome, c *outbox) error {
+	d.logf("attached as %s", w.GetAgentId().GetValue())
+	d.withLock(func() { d.outboxes = append(d.outboxes, c) })
 	return d.fatal
 }
 
-func (d *diary) received(_ context.Context, m *link.FromMaster) error {
-	d.note("received %T", m.GetMessage())
+func (d *fakeOwner) received(_ context.Context, m *link.FromMaster) error {
+	d.logf("received %T", m.GetMessage())
 	return nil
 }
 
-func (d *diary) detached(context.Context) error {
-	d.note("detached")
+func (d *fakeOwner) detached(context.Context) error {
+	d.logf("detached")
 	return nil
 }
 
-func (d *diary) dial(ctx context.Context, addr string) (stream, func(), error) {
-	d.note("dial %s at %v", addr, time.Since(d.begin).Round(time.Second))
-	d.read(func() { d.dialed = append(d.dialed, addr) })
-	s, err := d.dialing(addr)
+func (d *fakeOwner) dial(ctx context.Context, addr string) (stream, func(), error) {
+	d.logf("dial %s at %v", addr, time.Since(d.begin).Round(time.Second))
+	d.withLock(func() { d.dialed = append(d.dialed, addr) })
+	s, err := d.onDial(addr)
 	if err != nil {
 		return nil, nil, err
 	}
 	s.ctx = ctx
-	d.read(func() { d.streams = append(d.streams, s) })
-	return s, func() { d.note("closed %s", addr) }, nil
+	d.withLock(func() { d.streams = append(d.streams, s) })
+	return s, func() { d.logf("closed %s", addr) }, nil
 }
 
-func (d *diary) has(line string) bool {
+func (d *fakeOwner) logged(line string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Contains(d.lines, line)
 }
 
 // startLinker runs a linker on the masters a and b; the returned function ends it.
-func startLinker(t *testing.T, d *diary) func() error {
+func startLinker(t *testing.T, d *fakeOwner) func() error {
 	t.Helper()
 	det, err := election.Parse("a,b")
 	if err != nil {
 		t.Fatal(err)
 	}
 	d.begin = time.Now()
-	l := &linker{detector: det, dial: d.dial, factor: time.Second, random: random(), log: testLog(t), owner: d}
+	l := &linker{detector: det, dial: d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- l.run(ctx) }()
@@ -137,8 +137,8 @@ func startLinker(t *testing.T, d *diary) func() error {
 	}
 }
 
-// pass lets time go by and everything settle.
-func pass(d time.Duration) {
+// advance moves the fake clock forward by d, and waits until all other goroutines are blocked.
+func advance(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
@@ -157,58 +157,64 @@ func ping() *link.FromMaster {
 	return &link.FromMaster{Message: &link.FromMaster_Ping{Ping: &link.Ping{}}}
 }
 
+// TestMastersAreAskedInTurnWithBackoff checks that the linker alternates between unreachable masters
+// and backs off, even before the first attempt.
 func TestMastersAreAskedInTurnWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{dialing: func(string) (*fakeStream, error) { return nil, errors.New("refused") }}
+		d := &fakeOwner{onDial: func(string) (*fakeStream, error) { return nil, errors.New("refused") }}
 		stop := startLinker(t, d)
 		synctest.Wait()
-		d.read(func() {
+		d.withLock(func() {
 			if len(d.dialed) > 0 {
 				t.Error("dialed before any wait")
 			}
 		})
-		pass(10 * time.Minute)
+		advance(10 * time.Minute)
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
-		// 6 tries in the first minute, at most, then one or two in each.
+		// Expect about 6 attempts while the backoff grows, then one or two per minute.
 		if n := len(d.dialed); n < 10 || n > 27 || !slices.Equal(d.dialed[:3], []string{"a:5050", "b:5050", "a:5050"}) {
 			t.Errorf("%d tries in ten minutes: %v", n, d.dialed)
 		}
 	})
 }
 
+// TestSilentMasterIsLeft checks that the linker stays connected while pings arrive, and reconnects
+// when they stop.
 func TestSilentMasterIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{dialing: func(string) (*fakeStream, error) {
+		d := &fakeOwner{onDial: func(string) (*fakeStream, error) {
 			s := newStream()
 			s.deliver <- welcome()
 			return s, nil
 		}}
 		stop := startLinker(t, d)
-		pass(2 * time.Second)
-		for range 4 { // pinged every four seconds: just not silent
-			d.read(func() { d.streams[0].deliver <- ping() })
-			pass(4 * time.Second)
+		advance(2 * time.Second)
+		for range 4 { // ping every 4s, just within the timeout of 5s
+			d.withLock(func() { d.streams[0].deliver <- ping() })
+			advance(4 * time.Second)
 		}
-		if d.has("detached") {
-			t.Fatalf("left a master that speaks: %v", d.lines)
+		if d.logged("detached") {
+			t.Fatalf("disconnected although the master sent pings: %v", d.lines)
 		}
-		pass(3 * time.Second)
+		advance(3 * time.Second)
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
-		if len(d.streams) != 2 || !d.has("detached") {
-			t.Errorf("stayed with a silent master: %v", d.lines)
+		if len(d.streams) != 2 || !d.logged("detached") {
+			t.Errorf("did not reconnect after the pings stopped: %v", d.lines)
 		}
 	})
 }
 
+// TestMasterThatNeverAnswersIsLeft checks that the linker redials if no Welcome arrives within
+// welcomeTimeout.
 func TestMasterThatNeverAnswersIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{dialing: func(string) (*fakeStream, error) { return newStream(), nil }}
+		d := &fakeOwner{onDial: func(string) (*fakeStream, error) { return newStream(), nil }}
 		stop := startLinker(t, d)
-		pass(welcomeTimeout + 3*time.Second)
+		advance(welcomeTimeout + 3*time.Second)
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
@@ -218,11 +224,13 @@ func TestMasterThatNeverAnswersIsLeft(t *testing.T) {
 	})
 }
 
+// TestNamedLeaderIsCalledNext checks that the linker follows a redirect to the leader in a stream's
+// trailer.
 func TestNamedLeaderIsCalledNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := newStream()
 		leader.deliver <- welcome()
-		d := &diary{dialing: func(addr string) (*fakeStream, error) {
+		d := &fakeOwner{onDial: func(addr string) (*fakeStream, error) {
 			if addr == "leader:1" {
 				return leader, nil
 			}
@@ -232,32 +240,34 @@ func TestNamedLeaderIsCalledNext(t *testing.T) {
 			return s, nil
 		}}
 		stop := startLinker(t, d)
-		pass(5 * time.Second)
-		if !d.has("attached as a1") {
+		advance(5 * time.Second)
+		if !d.logged("attached as a1") {
 			t.Errorf("not attached to the leader: %v", d.lines)
 		}
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
 		if last := d.lines[len(d.lines)-1]; last != "closed leader:1" {
-			t.Errorf("in the end %q", last)
+			t.Errorf("last event is %q, want the stream to the leader closed", last)
 		}
 	})
 }
 
+// TestMasterThatRequiresWhatIsNotKnownIsLeft checks that the linker does not attach to a master
+// which requires an unknown feature, and keeps retrying.
 func TestMasterThatRequiresWhatIsNotKnownIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		newer := welcome()
 		newer.GetWelcome().Features = &features.Set{Release: "mezzo 9", Required: []string{"packed-tasks"}}
-		d := &diary{dialing: func(string) (*fakeStream, error) {
+		d := &fakeOwner{onDial: func(string) (*fakeStream, error) {
 			s := newStream()
 			s.deliver <- newer
 			return s, nil
 		}}
 		stop := startLinker(t, d)
-		pass(10 * time.Second)
-		if d.has("attached as a1") || len(d.dialed) < 2 {
-			t.Errorf("diary: %v", d.lines)
+		advance(10 * time.Second)
+		if d.logged("attached as a1") || len(d.dialed) < 2 {
+			t.Errorf("want several dials and no attach, got %v", d.lines)
 		}
 		if err := stop(); err != nil {
 			t.Error(err)
@@ -265,15 +275,17 @@ func TestMasterThatRequiresWhatIsNotKnownIsLeft(t *testing.T) {
 	})
 }
 
+// TestShutdownInsteadOfWelcomeReachesTheOwner checks that a Shutdown in reply to the Hello is passed
+// to the owner, although the agent never attached.
 func TestShutdownInsteadOfWelcomeReachesTheOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStream()
 		s.deliver <- &link.FromMaster{Message: &link.FromMaster_Shutdown{Shutdown: &link.Shutdown{Message: "gone"}}}
-		d := &diary{dialing: func(string) (*fakeStream, error) { return s, nil }}
+		d := &fakeOwner{onDial: func(string) (*fakeStream, error) { return s, nil }}
 		stop := startLinker(t, d)
-		pass(time.Second)
-		if !d.has("received *link.FromMaster_Shutdown") || d.has("attached as a1") {
-			t.Errorf("diary: %v", d.lines)
+		advance(time.Second)
+		if !d.logged("received *link.FromMaster_Shutdown") || d.logged("attached as a1") {
+			t.Errorf("want a Shutdown and no attach, got %v", d.lines)
 		}
 		if err := stop(); err != nil {
 			t.Error(err)
@@ -281,21 +293,23 @@ func TestShutdownInsteadOfWelcomeReachesTheOwner(t *testing.T) {
 	})
 }
 
+// TestSlowMasterIsLeft checks that the linker disconnects when the master stops reading and the
+// outbox overflows.
 func TestSlowMasterIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStream()
 		s.deliver <- welcome()
-		d := &diary{dialing: func(string) (*fakeStream, error) { return s, nil }}
+		d := &fakeOwner{onDial: func(string) (*fakeStream, error) { return s, nil }}
 		stop := startLinker(t, d)
-		pass(time.Second)
-		d.read(func() {
-			for range 2*maxWaiting + cap(s.sent) + 2 {
-				d.conns[0].send(&link.FromAgent{})
+		advance(time.Second)
+		d.withLock(func() {
+			for range 2*maxQueued + cap(s.sent) + 2 {
+				d.outboxes[0].send(&link.FromAgent{})
 			}
 		})
 		synctest.Wait()
-		if !d.has("detached") {
-			t.Error("a stream that takes nothing is kept")
+		if !d.logged("detached") {
+			t.Error("still attached after the outbox overflowed")
 		}
 		if err := stop(); err != nil {
 			t.Error(err)
@@ -303,12 +317,16 @@ func TestSlowMasterIsLeft(t *testing.T) {
 	})
 }
 
+// TestOwnersErrorEndsTheLinker checks that run returns an error from the owner instead of
+// reconnecting.
 func TestOwnersErrorEndsTheLinker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStream()
 		s.deliver <- welcome()
-		d := &diary{fatal: errors.New("disk"), dialing: func(string) (*fakeStream, error) { return s, nil }}
-		l := &linker{detector: must(election.Parse("a")), dial: d.dial, factor: time.Second, random: random(), log: testLog(t), owner: d}
+		d := &fakeOwner{fatal: errors.New("disk"), onDial: func(string) (*fakeStream, error) { return s, nil }}
+		l := &linker{
+			detector: must(election.Parse("a")), dial: d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d,
+		}
 		if err := l.run(t.Context()); !errors.Is(err, d.fatal) {
 			t.Errorf("run = %v", err)
 		}

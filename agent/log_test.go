@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// testLog logs through t.
+// testLog returns a debug-level logger that writes to the test's output.
 func testLog(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }

@@ -12,12 +12,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// exitTimeout is how long the containers of an agent that ends may take to end.
+// exitTimeout is how long an agent with DestroyOnExit waits for its containers to exit at shutdown.
 const exitTimeout = time.Minute
 
-// loop receives events, steps the core with them, saves what the core wants saved, and then
-// performs the core's effects. Its goroutine owns all state below: each part does one kind of
-// work and changes its own fields only there.
+// loop is the agent's event loop. It passes each event to the core, saves the resulting state
+// changes through the journal, and only then performs the core's other effects. Each kind of effect
+// is delegated to one of the parts below, whose state may only be changed on the loop's goroutine.
 type loop struct {
 	*inbox
 	cfg     Config       // the agent's configuration
@@ -28,19 +28,20 @@ type loop struct {
 
 	master     *uplink     // messages to the master
 	containers *containers // launches, watches and removes containers
-	executors  *executors  // event streams of frameworks' own executors
-	checks     *checks     // attempts of health checks and other checks
-	usage      *usageMeter // what containers and the machine use, and what is offered again
-	disk       *diskMeter  // what containers use of the disk
+	executors  *executors  // event streams of custom executors
+	checks     *checks     // runs health checks and other checks
+	usage      *usageMeter // resource usage and oversubscription
+	disk       *diskMeter  // disk usage of containers
 	sandboxes  *collector  // removal of old sandboxes
 	records    *recorder   // records of ended tasks
 	calls      *calls      // calls of the operator API that wait for the core's answer
 
-	recovery recovery   // what an earlier process left
-	exit     *core.Exit // why the agent ends; nil until the core asks for that
+	recovery recovery   // state saved by the previous agent process
+	exit     *core.Exit // nil until the core tells the agent to exit
 }
 
-// run serves until ctx ends. If tasks are to end with the agent, it returns once they have.
+// run handles events until ctx is done or the core tells the agent to exit. With DestroyOnExit, a
+// done ctx first kills all tasks, and run returns once they have exited.
 func (l *loop) run(ctx context.Context) error {
 	defer l.inbox.close()
 	wake := time.NewTimer(0)
@@ -51,19 +52,19 @@ func (l *loop) run(ctx context.Context) error {
 	defer measure.Stop()
 	collect := time.NewTicker(l.cfg.DiskWatchInterval)
 	defer collect.Stop()
-	var late <-chan time.Time
+	var exitDeadline <-chan time.Time
 	stop := ctx.Done()
 	l.resume()
-	for l.settle(); l.exit == nil; l.settle() {
+	for l.flush(); l.exit == nil; l.flush() {
 		jobs := l.jobs
 		if l.journal.full() {
-			jobs = nil
+			jobs = nil // apply backpressure until a commit succeeds
 		}
 		select {
 		case job := <-jobs:
 			job()
 			l.drain()
-		case <-l.journal.retry():
+		case <-l.journal.retry(): // flush retries the commit
 		case <-wake.C:
 			l.step(core.Tick{})
 		case <-sample.C:
@@ -77,34 +78,36 @@ func (l *loop) run(ctx context.Context) error {
 				return nil
 			}
 			stop = nil
-			late = time.After(exitTimeout)
+			exitDeadline = time.After(exitTimeout)
 			l.step(core.Stop{Why: "The agent shuts down"})
-		case <-late:
+		case <-exitDeadline:
 			return fmt.Errorf("end containers: not done after %v: %w", exitTimeout, errs.Unavailable)
 		}
-		l.arm(wake)
+		l.resetWakeTimer(wake)
 	}
-	return l.leave()
+	return l.finishExit()
 }
 
-// leave tidies up the files of an agent that ended all its containers.
-func (l *loop) leave() error {
+// finishExit runs after the core has shut down all containers. If the master removed the agent, or a
+// newer release wrote its files, it discards the saved state so that the next process registers as a
+// new agent.
+func (l *loop) finishExit() error {
 	if l.exit.Removed {
 		removed := fmt.Errorf("removed by the master: %s: %w", l.exit.Why, errs.Conflict)
 		return errors.Join(removed, l.home.forget(), l.journal.forget(l.cfg.WorkDir))
 	}
-	if l.journal.newer || l.home.newer { // it only cleaned up
+	if l.journal.newer || l.home.newer { // started with --recover=cleanup
 		l.log.Info("all tasks are ended; files of the newer release are renamed, and the next start registers a new agent")
-		return errors.Join(l.home.forget(), l.journal.close(), putAside(journalPath(l.cfg.WorkDir), "newer"))
+		return errors.Join(l.home.forget(), l.journal.close(), quarantine(journalPath(l.cfg.WorkDir), "newer"))
 	}
 	return nil
 }
 
-// settle saves what changed and performs the effects that were waiting for that, until nothing
-// is left to do.
-func (l *loop) settle() {
+// flush commits the pending changes and performs the effects that were waiting for them. Performing
+// an effect may step the core again, so it repeats until no effects remain or a commit fails.
+func (l *loop) flush() {
 	for {
-		l.records.await(l.journal.changes)
+		l.records.waitForRecords(l.journal.changes)
 		effects := l.journal.commit()
 		if len(effects) == 0 {
 			return
@@ -115,8 +118,8 @@ func (l *loop) settle() {
 	}
 }
 
-// arm sets t to the core's next wake.
-func (l *loop) arm(t *time.Timer) {
+// resetWakeTimer sets t to fire when the core needs its next Tick, or stops t if it needs none.
+func (l *loop) resetWakeTimer(t *time.Timer) {
 	if at, ok := l.core.NextWake(); ok {
 		t.Reset(time.Until(at))
 		return
@@ -124,17 +127,19 @@ func (l *loop) arm(t *time.Timer) {
 	t.Stop()
 }
 
-// step gives the core an event. Its effects are performed by settle, once the step's changes are saved.
-func (l *loop) step(ev core.Event) { l.take(l.core.Step(time.Now(), ev)) }
+// step gives the core an event. Its effects are performed by flush, once the step's changes are saved.
+func (l *loop) step(ev core.Event) { l.enqueue(l.core.Step(time.Now(), ev)) }
 
-func (l *loop) take(effects []core.Effect) {
+// enqueue adds effects to the journal, and at once performs those that need not wait for a commit.
+func (l *loop) enqueue(effects []core.Effect) {
 	for _, e := range effects {
-		if l.journal.take(e) {
+		if l.journal.add(e) {
 			l.perform(e)
 		}
 	}
 }
 
+// perform dispatches an effect to the part that is responsible for it.
 func (l *loop) perform(e core.Effect) {
 	switch e := e.(type) {
 	case core.Send:
@@ -151,7 +156,7 @@ func (l *loop) perform(e core.Effect) {
 	case core.Resize:
 		l.containers.resize(e)
 	case core.Signal:
-		l.containers.signalFor(e, l.calls.answer)
+		l.containers.signalAndAnswer(e, l.calls.answer)
 	case core.Answer:
 		l.calls.answer(e)
 	case core.RemoveSandbox:
@@ -161,9 +166,9 @@ func (l *loop) perform(e core.Effect) {
 	case core.Probe:
 		l.checks.attempt(e)
 	case core.Volumes:
-		l.sandboxes.volumes(e)
+		l.sandboxes.updateVolumes(e)
 	case core.Ended:
-		l.records.ended(e)
+		l.records.record(e)
 	case core.Exit:
 		l.exit = &e
 	case core.Trace:

@@ -1,8 +1,7 @@
 package agent
 
-// Goal: what operations made of the agent's resources, and what frameworks are to
-// be told of them, outlives its process; data of volumes are where they should be,
-// and nobody else's. Method: agents one after the other on one work_dir.
+// This file tests offer operations, such as RESERVE and CREATE, across restarts of an agent on the
+// same work_dir.
 
 import (
 	"errors"
@@ -21,7 +20,7 @@ import (
 	"mezzo/resources"
 )
 
-func parsed(t *testing.T, text string) []*v1.Resource {
+func parseResources(t *testing.T, text string) []*v1.Resource {
 	t.Helper()
 	r, err := resources.Parse(text, "")
 	if err != nil {
@@ -30,8 +29,9 @@ func parsed(t *testing.T, text string) []*v1.Resource {
 	return r.Proto()
 }
 
+// asVolume parses a disk resource and turns it into a persistent volume with the given ID.
 func asVolume(t *testing.T, text, id string) []*v1.Resource {
-	list := parsed(t, text)
+	list := parseResources(t, text)
 	list[0].Disk = &v1.Resource_DiskInfo{
 		Persistence: &v1.Resource_DiskInfo_Persistence{Id: &id},
 		Volume:      &v1.Volume{ContainerPath: proto.String("data"), Mode: v1.Volume_RW.Enum()},
@@ -39,21 +39,25 @@ func asVolume(t *testing.T, text, id string) []*v1.Resource {
 	return list
 }
 
-// apply asks for an operation; an empty id is none.
+// apply sends an operation that converts the resources from into to. An empty id omits the operation
+// ID, as for a framework that wants no feedback. The UUID is id padded to 16 bytes.
 func (s *masterStream) apply(id string, from, to []*v1.Resource) {
 	s.t.Helper()
-	m := &link.ApplyOperation{FrameworkId: ids.FrameworkID("f1").Proto(), Uuid: []byte((id + strings.Repeat(".", 16))[:16]), From: from, To: to}
+	m := &link.ApplyOperation{
+		FrameworkId: ids.FrameworkID("f1").Proto(), Uuid: []byte((id + strings.Repeat(".", 16))[:16]), From: from, To: to,
+	}
 	if id != "" {
 		m.OperationId = &v1.OperationID{Value: &id}
 	}
 	s.send(&link.FromMaster{Message: &link.FromMaster_ApplyOperation{ApplyOperation: m}})
 }
 
-// operated is the next update of an operation.
-func (s *masterStream) operated(state v1.OperationState) *link.OperationUpdate {
+// expectOperation returns the next operation update, which must have the given state. It does not
+// acknowledge the update.
+func (s *masterStream) expectOperation(state v1.OperationState) *link.OperationUpdate {
 	s.t.Helper()
 	for {
-		u := within(s.t, "an operation's update", s.in).GetOperationUpdate()
+		u := receive(s.t, "an operation's update", s.in).GetOperationUpdate()
 		if u == nil {
 			continue
 		}
@@ -64,7 +68,7 @@ func (s *masterStream) operated(state v1.OperationState) *link.OperationUpdate {
 	}
 }
 
-func total(t *testing.T, h *link.Hello) string {
+func totalResources(t *testing.T, h *link.Hello) string {
 	t.Helper()
 	r, err := resources.FromProto(h.GetAgent().GetResources())
 	if err != nil {
@@ -73,9 +77,12 @@ func total(t *testing.T, h *link.Hello) string {
 	return r.String()
 }
 
+// TestOperationsOutliveTheAgent checks that reservations, volumes with their data, and
+// unacknowledged operation updates survive a restart. It also checks that a new volume never exposes
+// old data, and that a volume in use can't be destroyed.
 func TestOperationsOutliveTheAgent(t *testing.T) {
 	m, f, work := startMaster(t), newFakeContainers(), t.TempDir()
-	start := func(res string) (*running, error) {
+	start := func(res string) (*testAgent, error) {
 		a, err := newAgentOn(t, m.addr, f, func(c *Config) { c.WorkDir, c.Strict, c.Resources = work, true, res })
 		if err == nil {
 			a.start()
@@ -87,23 +94,23 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
-	s.apply("reserve", parsed(t, "cpus:1;disk:50"), parsed(t, "cpus(r,p):1;disk(r,p):50"))
-	first := s.operated(v1.OperationState_OPERATION_FINISHED)
+	s.apply("reserve", parseResources(t, "cpus:1;disk:50"), parseResources(t, "cpus(r,p):1;disk(r,p):50"))
+	first := s.expectOperation(v1.OperationState_OPERATION_FINISHED)
 	dir := filepath.Join(work, "volumes", "roles", "r", "v")
 	if err := os.MkdirAll(filepath.Join(dir, "of another"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	s.apply("", parsed(t, "disk(r,p):20"), asVolume(t, "disk(r,p):20", "v"))
-	if u := s.operated(v1.OperationState_OPERATION_FINISHED); u.GetStatus().GetUuid() != nil {
-		t.Errorf("an update that nobody asked for is to be acknowledged: %v", u)
+	s.apply("", parseResources(t, "disk(r,p):20"), asVolume(t, "disk(r,p):20", "v"))
+	if u := s.expectOperation(v1.OperationState_OPERATION_FINISHED); u.GetStatus().GetUuid() != nil {
+		t.Errorf("the update of an operation without an ID requires an acknowledgement: %v", u)
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
 		t.Errorf("a new volume has %v, %v", entries, err)
 	}
-	s.apply("wrong", parsed(t, "cpus(q,p):1"), parsed(t, "cpus:1"))
-	if u := s.operated(v1.OperationState_OPERATION_FAILED); u.GetStatus().GetMessage() == "" {
+	s.apply("wrong", parseResources(t, "cpus(q,p):1"), parseResources(t, "cpus:1"))
+	if u := s.expectOperation(v1.OperationState_OPERATION_FAILED); u.GetStatus().GetMessage() == "" {
 		t.Errorf("no reason: %v", u)
 	}
 	task := runMessage("t1", "sleep")
@@ -111,14 +118,14 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	s.send(task)
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
-	mounts := f.specOf(f.of("t1")).spec.Mounts
-	mounts = mounts[max(0, len(mounts)-1):] // behind the task's own /tmp
+	mounts := f.process(f.containerOf("t1")).spec.Mounts
+	mounts = mounts[max(0, len(mounts)-1):] // the volume is the last mount, after the task's own /tmp
 	if len(mounts) != 1 || mounts[0].Source != dir || !strings.HasSuffix(mounts[0].Target, "/data") || !mounts[0].Own || mounts[0].ReadOnly {
 		t.Errorf("mounts %+v", mounts)
 	}
-	s.apply("used", asVolume(t, "disk(r,p):20", "v"), parsed(t, "disk(r,p):20"))
-	if u := s.operated(v1.OperationState_OPERATION_FAILED); !strings.Contains(u.GetStatus().GetMessage(), `in use by task "t1"`) {
-		t.Errorf("destroyed in use: %v", u)
+	s.apply("used", asVolume(t, "disk(r,p):20", "v"), parseResources(t, "disk(r,p):20"))
+	if u := s.expectOperation(v1.OperationState_OPERATION_FAILED); !strings.Contains(u.GetStatus().GetMessage(), `in use by task "t1"`) {
+		t.Errorf("destroying a volume in use: unexpected update: %v", u)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "file"), []byte("kept"), 0o600); err != nil {
 		t.Fatal(err)
@@ -134,26 +141,28 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	// The agent must refuse to restart with less disk than is reserved. More resources are fine.
 	if a, err = start("cpus:4;mem:1024;disk:40;ports:[1-2]"); err != nil {
 		t.Fatal(err)
 	}
-	if err := within(t, "the agent's end", a.ended); !errors.Is(err, errs.Conflict) {
-		t.Errorf("less than is reserved: %v", err)
+	if err := receive(t, "the agent's exit", a.runErr); !errors.Is(err, errs.Conflict) {
+		t.Errorf("restart with less disk than is reserved: got %v, want errs.Conflict", err)
 	}
 	a.cancel = nil
 	if a, err = start("cpus:8;mem:1024;disk:100;ports:[1-2]"); err != nil {
 		t.Fatal(err)
 	}
-	s = m.next()
+	s = m.accept()
 	h := s.welcome("a1")
-	if got := total(t, h); got != "cpus:7;cpus(r,p):1;disk:50;disk(r,p):30;disk(r,p)[disk id=v]:20;mem:1024;ports:[1-2]" {
+	if got := totalResources(t, h); got != "cpus:7;cpus(r,p):1;disk:50;disk(r,p):30;disk(r,p)[disk id=v]:20;mem:1024;ports:[1-2]" {
 		t.Errorf("the next agent has %s", got)
 	}
-	if len(h.GetOperations()) != 1 || string(h.GetOperations()[0].GetStatus().GetUuid().GetValue()) != string(first.GetStatus().GetUuid().GetValue()) {
-		t.Errorf("the next agent is to tell of %v", h.GetOperations())
+	if len(h.GetOperations()) != 1 ||
+		string(h.GetOperations()[0].GetStatus().GetUuid().GetValue()) != string(first.GetStatus().GetUuid().GetValue()) {
+		t.Errorf("operations in the Hello after the restart: %v, want only the unacknowledged one", h.GetOperations())
 	}
-	if u := s.operated(v1.OperationState_OPERATION_FINISHED); !proto.Equal(u.GetStatus(), first.GetStatus()) {
-		t.Errorf("told again: %v, before: %v", u, first)
+	if u := s.expectOperation(v1.OperationState_OPERATION_FINISHED); !proto.Equal(u.GetStatus(), first.GetStatus()) {
+		t.Errorf("resent update is %v, want %v", u, first)
 	}
 	if _, answer := a.call(&agent.Call{Type: agent.Call_GET_OPERATIONS.Enum()}); len(answer.GetGetOperations().GetOperations()) != 1 ||
 		answer.GetGetOperations().GetOperations()[0].GetLatestStatus().GetOperationId().GetValue() != "reserve" {
@@ -162,8 +171,8 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	if b, err := os.ReadFile(filepath.Join(dir, "file")); err != nil || string(b) != "kept" {
 		t.Errorf("the volume has %q, %v", b, err)
 	}
-	s.apply("destroy", asVolume(t, "disk(r,p):20", "v"), parsed(t, "disk(r,p):20"))
-	s.operated(v1.OperationState_OPERATION_FINISHED)
+	s.apply("destroy", asVolume(t, "disk(r,p):20", "v"), parseResources(t, "disk(r,p):20"))
+	s.expectOperation(v1.OperationState_OPERATION_FINISHED)
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
 		t.Errorf("the volume is left: %v", err)
 	}

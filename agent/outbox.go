@@ -10,23 +10,24 @@ import (
 )
 
 const (
-	// maxWaiting is how many messages may wait to be sent. The core sends at most one update of
-	// each task at a time, but after an interruption those of all tasks at once.
-	maxWaiting = 1 << 18
-	// maxWaitingMessages and maxWaitingBytes bound the messages of executors among them.
-	maxWaitingMessages = 1 << 10
-	maxWaitingBytes    = 32 << 20
+	// maxQueued limits the length of the queue. It is large because after a reconnect the core
+	// resends the pending status update of every task at once (at most one per task).
+	maxQueued = 1 << 18
+	// maxExecutorMessages and maxExecutorBytes limit the ExecutorMessages in the queue.
+	maxExecutorMessages = 1 << 10
+	maxExecutorBytes    = 32 << 20
 )
 
-var errSlow = errors.New("the master does not take what it is sent")
+var errOutboxFull = errors.New("too many messages are queued for the master")
 
-// outbox has the messages that wait to be sent on one stream, in order. When too many wait, it ends
-// the stream. Executors can't cause that: their messages may be lost, and are dropped first.
+// outbox is the FIFO send queue of one stream to the master. It lets the loop send without blocking.
+// If the queue overflows, the stream is closed. A chatty executor can't cause an overflow, because
+// executor messages are best effort and are dropped at a much lower limit.
 //
 // Concurrency: send and sendAll may be called from different goroutines.
 type outbox struct {
 	fail context.CancelCauseFunc // ends the stream
-	wake chan struct{}           // has a token while something waits
+	wake chan struct{}           // signals sendAll that messages were queued
 
 	mu       sync.Mutex
 	waiting  []*link.FromAgent
@@ -38,19 +39,19 @@ func newOutbox(fail context.CancelCauseFunc) *outbox {
 	return &outbox{fail: fail, wake: make(chan struct{}, 1)}
 }
 
-// send queues m. When too much waits already, it ends the stream.
+// send queues m. If the queue is full, it closes the stream instead.
 func (o *outbox) send(m *link.FromAgent) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if x := m.GetExecutorMessage(); x != nil {
-		if o.messages >= maxWaitingMessages || o.bytes+len(x.GetData()) > maxWaitingBytes {
+		if o.messages >= maxExecutorMessages || o.bytes+len(x.GetData()) > maxExecutorBytes {
 			return
 		}
 		o.messages++
 		o.bytes += len(x.GetData())
 	}
-	if len(o.waiting) >= maxWaiting {
-		o.fail(errSlow)
+	if len(o.waiting) >= maxQueued {
+		o.fail(errOutboxFull)
 		return
 	}
 	o.waiting = append(o.waiting, m)
@@ -69,7 +70,7 @@ func (o *outbox) take() []*link.FromAgent {
 	return batch
 }
 
-// sendAll sends what is queued until ctx ends.
+// sendAll writes queued messages to s until ctx is done or a write fails.
 func (o *outbox) sendAll(ctx context.Context, s stream) error {
 	for {
 		select {

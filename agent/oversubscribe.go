@@ -17,15 +17,16 @@ import (
 	"mezzo/resources"
 )
 
-// oversubscription offers CPUs that are allocated but unused a second time, as revocable resources. It
-// takes them back when other tasks suffer.
+// oversubscription is the state with which the usageMeter offers allocated but idle CPUs as
+// revocable resources, and throttles or evicts revocable tasks that slow down other tasks. Packages
+// slack and qos make the decisions. This file feeds them samples and applies the results.
 type oversubscription struct {
-	estimator  *slack.Estimator // nil: nothing is offered again
-	controller *qos.Controller  // nil: nothing is taken back
-	interval   time.Duration    // least time between two messages to the same master
+	estimator  *slack.Estimator // nil if no revocable resources are offered
+	controller *qos.Controller  // nil if revocable tasks are never throttled or evicted
+	interval   time.Duration    // minimum time between two estimates sent to the same master
 
-	offeredMilli int64     // CPUs in the newest message, in 1/1000
-	offeredOn    *outbox   // stream of that message; the master at the other end knows it
+	offeredMilli int64     // the last estimate sent, in milli-CPUs
+	offeredOn    *outbox   // the stream it was sent on; a new stream needs a new estimate
 	offeredAt    time.Time // when it was sent
 }
 
@@ -40,7 +41,7 @@ func newOversubscription(c Config) oversubscription {
 	return o
 }
 
-// throttled returns how many containers have less CPU for now, because others suffer.
+// throttled returns the number of revocable containers that are currently throttled.
 func (o oversubscription) throttled() int {
 	if o.controller == nil {
 		return 0
@@ -48,14 +49,14 @@ func (o oversubscription) throttled() int {
 	return o.controller.Throttled()
 }
 
-// observed is a container with its newest sample and the one before.
-type observed struct {
+// samplePair is a container with its newest sample and the one before.
+type samplePair struct {
 	id            ids.ContainerID
 	c             *container
 	before, after isolator.Usage
 }
 
-// usedMilli returns the CPUs used between two samples, in 1/1000.
+// usedMilli returns the average CPU usage between two samples, in milli-CPUs.
 func usedMilli(before, after isolator.Usage) int64 {
 	wall := after.At.Sub(before.At)
 	if wall <= 0 || after.CPU < before.CPU {
@@ -64,51 +65,51 @@ func usedMilli(before, after isolator.Usage) int64 {
 	return int64(1000 * float64(after.CPU-before.CPU) / float64(wall))
 }
 
-// part returns by how much a total grew between two samples, as a share of the time between
-// them.
-func part(before, after isolator.Usage, grown time.Duration) float64 {
+// fractionOfInterval returns d as a fraction of the time between two samples, clamped to [0, 1].
+func fractionOfInterval(before, after isolator.Usage, d time.Duration) float64 {
 	wall := after.At.Sub(before.At)
 	if wall <= 0 {
 		return 0
 	}
-	return min(1, max(0, float64(grown)/float64(wall)))
+	return min(1, max(0, float64(d)/float64(wall)))
 }
 
-// cpuWaits returns the share of the time in which a process of the container waited for a CPU.
-// It leaves out waits for the container's own limit, which are not the machine's fault.
-func (o observed) cpuWaits() float64 {
+// cpuWaits returns the fraction of time in which some process of the container waited for a CPU.
+// Time spent throttled by the container's own limit is subtracted, because it does not indicate
+// contention.
+func (o samplePair) cpuWaits() float64 {
 	a, b := o.before.CPUPressure, o.after.CPUPressure
 	if a == nil || b == nil {
 		return 0
 	}
-	return part(o.before, o.after, b.SomeTotal-a.SomeTotal-(o.after.Throttled-o.before.Throttled))
+	return fractionOfInterval(o.before, o.after, b.SomeTotal-a.SomeTotal-(o.after.Throttled-o.before.Throttled))
 }
 
-// memStalls returns the share of the time in which all processes of the container waited for
+// memStalls returns the fraction of time in which all processes of the container waited for
 // memory.
-func (o observed) memStalls() float64 {
+func (o samplePair) memStalls() float64 {
 	a, b := o.before.MemPressure, o.after.MemPressure
 	if a == nil || b == nil {
 		return 0
 	}
-	return part(o.before, o.after, b.FullTotal-a.FullTotal)
+	return fractionOfInterval(o.before, o.after, b.FullTotal-a.FullTotal)
 }
 
 // oversubscribe updates the amount of revocable CPUs, and throttles or evicts revocable tasks if others
 // need their resources. nodeBefore is the machine's sample before s, or nil.
-func (m *usageMeter) oversubscribe(all []observed, nodeBefore *isolator.Usage, s samples) {
-	slices.SortFunc(all, func(a, b observed) int { return cmp.Compare(a.id, b.id) })
-	if m.over.estimator != nil && nodeBefore != nil && s.nodeErr == nil {
+func (m *usageMeter) oversubscribe(all []samplePair, nodeBefore *isolator.Usage, s samples) {
+	slices.SortFunc(all, func(a, b samplePair) int { return cmp.Compare(a.id, b.id) })
+	if m.oversub.estimator != nil && nodeBefore != nil && s.nodeErr == nil {
 		m.estimate(all, *nodeBefore, s)
 	}
-	if m.over.controller != nil {
-		m.protect(all)
+	if m.oversub.controller != nil {
+		m.enforceQoS(all)
 	}
 }
 
-// estimate computes how many CPUs are allocated and not used, and sends the number to the master
-// if it changed or the master is new.
-func (m *usageMeter) estimate(all []observed, nodeBefore isolator.Usage, s samples) {
+// estimate computes how many allocated CPUs are idle. It sends the estimate to the master at once on
+// a new stream, and otherwise only if it changed, at most once per interval.
+func (m *usageMeter) estimate(all []samplePair, nodeBefore isolator.Usage, s samples) {
 	now := s.node.Used.At
 	sample := slack.Sample{CPUsMilli: 1000 * int64(s.node.CPUs), UsedMilli: usedMilli(nodeBefore, s.node.Used)}
 	for _, o := range all {
@@ -119,10 +120,10 @@ func (m *usageMeter) estimate(all []observed, nodeBefore isolator.Usage, s sampl
 		}
 		sample.Tasks = append(sample.Tasks, slack.Task{ID: string(o.id), GivenMilli: o.c.Limits.CPURequestMilli, UsedMilli: used})
 	}
-	over := &m.over
+	over := &m.oversub
 	milli := over.estimator.Add(now, sample)
-	isNew := over.offeredOn != m.master.stream
-	if m.master.stream == nil || !isNew && (milli == over.offeredMilli || now.Sub(over.offeredAt) < over.interval) {
+	reconnected := over.offeredOn != m.master.stream
+	if m.master.stream == nil || !reconnected && (milli == over.offeredMilli || now.Sub(over.offeredAt) < over.interval) {
 		return
 	}
 	over.offeredMilli, over.offeredOn, over.offeredAt = milli, m.master.stream, now
@@ -138,8 +139,9 @@ func revocableCPUs(milli int64) resources.Resources {
 	return resources.MustParse("cpus{REV}:" + strconv.FormatFloat(float64(milli)/1000, 'f', -1, 64))
 }
 
-// protect throttles or ends revocable tasks when others suffer.
-func (m *usageMeter) protect(all []observed) {
+// enforceQoS passes the samples to the QoS controller, and throttles or evicts the revocable tasks
+// that the controller selects.
+func (m *usageMeter) enforceQoS(all []samplePair) {
 	var tasks []qos.Task
 	var now time.Time // time of the samples
 	for _, o := range all {
@@ -152,7 +154,7 @@ func (m *usageMeter) protect(all []observed) {
 			CPUWaits: o.cpuWaits(), MemStalls: o.memStalls(), MemBytes: o.after.MemCurrentBytes,
 		})
 	}
-	for _, d := range m.over.controller.Add(now, tasks) {
+	for _, d := range m.oversub.controller.Add(now, tasks) {
 		id := ids.ContainerID(d.ID)
 		c := m.containers.all[id]
 		if c == nil {
@@ -171,7 +173,7 @@ func (m *usageMeter) protect(all []observed) {
 	}
 }
 
-// name returns the name of a container for people.
+// name returns a name for logs and messages: the task ID if there is one, or else the container ID.
 func (c *container) name(id ids.ContainerID) string {
 	if c.Task != "" {
 		return string(c.Task)

@@ -18,14 +18,15 @@ import (
 	"mezzo/isolator/node"
 )
 
-// TestEvicted: a task on revocable resources is throttled and then ended when
-// another suffers, with the state that its framework knows.
+// TestEvicted checks that a revocable task is first throttled and then evicted while a regular task
+// is starved of CPU. Its terminal state is TASK_GONE for partition-aware frameworks, and otherwise
+// TASK_LOST.
 func TestEvicted(t *testing.T) {
 	for _, aware := range []bool{false, true} {
 		t.Run(fmt.Sprint("partition-aware ", aware), func(t *testing.T) {
 			m := startMaster(t)
 			f := newFakeContainers()
-			// A sample is a second after the one before; "web" waits half of it.
+			// Each sample advances the container's clock by a second. "web" waits for a CPU half the time.
 			clocks := map[ids.ContainerID]time.Duration{}
 			f.sample = func(s containerizer.Spec) isolator.Usage {
 				clocks[s.ID] += time.Second
@@ -37,11 +38,11 @@ func TestEvicted(t *testing.T) {
 				return u
 			}
 			a := startAgentOn(t, m.addr, f, func(c *Config) { c.UsageInterval, c.QoSController = 5*time.Millisecond, QoSPressure })
-			s := m.next()
+			s := m.accept()
 			s.welcome("a1")
-			web, spare := runMessage("web", "web"), runMessage("spare", "spin")
-			spare.GetRunTask().Task.Resources[0].Revocable = &v1.Resource_RevocableInfo{}
-			for _, r := range []*link.FromMaster{web, spare} {
+			web, revocable := runMessage("web", "web"), runMessage("spare", "spin")
+			revocable.GetRunTask().Task.Resources[0].Revocable = &v1.Resource_RevocableInfo{}
+			for _, r := range []*link.FromMaster{web, revocable} {
 				if aware {
 					r.GetRunTask().Framework.Capabilities = []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()}}
 				}
@@ -60,17 +61,19 @@ func TestEvicted(t *testing.T) {
 				return false
 			})
 			end := s.expect(map[bool]v1.TaskState{true: v1.TaskState_TASK_GONE, false: v1.TaskState_TASK_LOST}[aware])
-			if end.GetTaskId().GetValue() != "spare" || end.GetReason() != v1.TaskStatus_REASON_CONTAINER_PREEMPTED || !strings.Contains(end.GetMessage(), "task web has 0.10 of its 0.50 CPUs") {
-				t.Errorf("end %v", end)
+			if end.GetTaskId().GetValue() != "spare" ||
+				end.GetReason() != v1.TaskStatus_REASON_CONTAINER_PREEMPTED ||
+				!strings.Contains(end.GetMessage(), "task web has 0.10 of its 0.50 CPUs") {
+				t.Errorf("unexpected status %v", end)
 			}
-			a.until("/metrics/snapshot", `"slave/containers_preempted":1`)
-			a.until("/state", "TASK_RUNNING") // web goes on
+			a.waitForBody("/metrics/snapshot", `"slave/containers_preempted":1`)
+			a.waitForBody("/state", "TASK_RUNNING") // web keeps running
 		})
 	}
 }
 
-// TestEstimate: CPUs that are not used are offered to the master: again after another
-// registration, and not for each small change.
+// TestEstimate checks that idle CPUs are offered once they have been idle for a whole window, and
+// that the estimate is only resent when it changes or the agent reconnects.
 func TestEstimate(t *testing.T) {
 	cfg := Default()
 	cfg.ResourceEstimator, cfg.SlackWindow, cfg.SlackMargin = EstimatorSlack, 10*time.Second, 0.25
@@ -78,22 +81,24 @@ func TestEstimate(t *testing.T) {
 		_, fail := context.WithCancelCause(t.Context())
 		return newOutbox(fail)
 	}
-	m := &usageMeter{log: slog.New(slog.DiscardHandler), over: newOversubscription(cfg), master: &uplink{stream: connect()}}
+	m := &usageMeter{log: slog.New(slog.DiscardHandler), oversub: newOversubscription(cfg), master: &uplink{stream: connect()}}
 	at := time.Unix(1000, 0)
-	own := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 3000}}}
-	spare := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 500, Revocable: true}}}
+	regular := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 3000}}}
+	revocable := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 500, Revocable: true}}}
 	var nodeUsed, used time.Duration
-	after := func(seconds int, ownRate float64) {
+	// simulate feeds one sample per second. The regular task uses regularCPUs of its 3 CPUs, and the
+	// revocable task uses 0.5.
+	simulate := func(seconds int, regularCPUs float64) {
 		for range seconds {
 			before := isolator.Usage{At: at, CPU: nodeUsed}
-			ownBefore := isolator.Usage{At: at, CPU: used}
+			regularBefore := isolator.Usage{At: at, CPU: used}
 			at = at.Add(time.Second)
-			used += time.Duration(ownRate * float64(time.Second))
-			nodeUsed += time.Duration((ownRate + 0.5) * float64(time.Second))
+			used += time.Duration(regularCPUs * float64(time.Second))
+			nodeUsed += time.Duration((regularCPUs + 0.5) * float64(time.Second))
 			s := samples{node: node.Sample{CPUs: 4, Used: isolator.Usage{At: at, CPU: nodeUsed}}}
-			m.oversubscribe([]observed{
-				{"own", own, ownBefore, isolator.Usage{At: at, CPU: used}},
-				{"spare", spare, isolator.Usage{At: at.Add(-time.Second)}, isolator.Usage{At: at, CPU: time.Second / 2}},
+			m.oversubscribe([]samplePair{
+				{"own", regular, regularBefore, isolator.Usage{At: at, CPU: used}},
+				{"spare", revocable, isolator.Usage{At: at.Add(-time.Second)}, isolator.Usage{At: at, CPU: time.Second / 2}},
 			}, &before, s)
 		}
 	}
@@ -117,18 +122,18 @@ func TestEstimate(t *testing.T) {
 			t.Errorf("%s: offered %q, want %q", what, got, want)
 		}
 	}
-	after(5, 1)
+	simulate(5, 1)
 	check("at first", "nothing")
-	after(20, 1)
+	simulate(20, 1)
 	check("after the window", "1")
-	after(60, 1)
+	simulate(60, 1)
 	check("nothing new", "")
-	after(1, 2.9)
-	check("it is used", "nothing")
-	after(40, 1)
-	check("it is not used any more", "1")
+	simulate(1, 2.9)
+	check("the task uses its CPUs", "nothing")
+	simulate(40, 1)
+	check("the CPUs are idle again", "1")
 	m.master.stream = connect()
-	after(1, 1)
+	simulate(1, 1)
 	check("another master", "1")
 	if got := revocableCPUs(1500).Total("cpus").Float(); got != 1.5 {
 		t.Errorf("%v CPUs", got)

@@ -2,15 +2,16 @@ package agent
 
 import "time"
 
-// pace says when to send the next report of usage, as often as the master wants one. The zero
-// pace lets every report through.
+// pace rate-limits usage reports to the interval that the master requested, which may be longer than
+// the agent's sampling interval. The zero value allows every report.
 type pace struct {
 	every time.Duration // time between two reports, as the master asked
 	last  time.Time     // time of the newest report; zero before the first
 }
 
-// due reports whether it is time for a report; period is the time between two calls. A report
-// is due half a period early, so that rounding never delays it by a whole period.
+// due reports whether a report should be sent now, and if so records it as sent. period is the time
+// between two calls. A report is due half a period early, so that rounding never delays it by a
+// whole period.
 func (p *pace) due(now time.Time, period time.Duration) bool {
 	if !p.last.IsZero() && now.Sub(p.last)+period/2 < p.every {
 		return false

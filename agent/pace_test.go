@@ -5,10 +5,12 @@ import (
 	"time"
 )
 
+// TestPace checks how many reports are due at various intervals, and that a shorter interval takes
+// effect immediately.
 func TestPace(t *testing.T) {
 	for _, tt := range []struct {
 		every time.Duration
-		want  int // of ten periods of a second
+		want  int // reports due in ten calls, one second apart
 	}{{0, 10}, {time.Second, 10}, {1200 * time.Millisecond, 10}, {2 * time.Second, 5}, {5 * time.Second, 2}, {time.Hour, 1}} {
 		p, now, n := pace{every: tt.every}, time.Unix(1e9, 0), 0
 		for range 10 {
@@ -24,6 +26,6 @@ func TestPace(t *testing.T) {
 	p := pace{every: time.Hour}
 	p.due(time.Unix(1e9, 0), time.Second)
 	if p.every = 0; !p.due(time.Unix(1e9+1, 0), time.Second) {
-		t.Error("a master that wants more waits for it")
+		t.Error("no report is due after the interval was shortened")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"mezzo/agent/launch"
 )
 
-// rlimitNumbers are the limits of setrlimit(2) that tasks may name.
+// rlimitNumbers maps the names of the rlimits that tasks may set to their setrlimit(2) constants.
 var rlimitNumbers = map[string]int{
 	"RLIMIT_AS": unix.RLIMIT_AS, "RLIMIT_CORE": unix.RLIMIT_CORE, "RLIMIT_CPU": unix.RLIMIT_CPU, "RLIMIT_DATA": unix.RLIMIT_DATA,
 	"RLIMIT_FSIZE": unix.RLIMIT_FSIZE, "RLIMIT_LOCKS": unix.RLIMIT_LOCKS, "RLIMIT_MEMLOCK": unix.RLIMIT_MEMLOCK,
@@ -18,7 +18,8 @@ var rlimitNumbers = map[string]int{
 	"RLIMIT_RTTIME": unix.RLIMIT_RTTIME, "RLIMIT_SIGPENDING": unix.RLIMIT_SIGPENDING, "RLIMIT_STACK": unix.RLIMIT_STACK,
 }
 
-// container permitOf returns what tasks may ask for, given the configuration and the agent's own limits.
+// permitOf returns the privileges and rlimits that tasks may request on this agent. It records the
+// agent's own hard limits, and whether the agent lacks the capability to exceed them.
 func permitOf(c Config) launch.Permit {
 	p := launch.Permit{Privileged: c.AllowPrivileged, Rlimits: make(map[string]uint64)}
 	if own, err := cap.Current(); err == nil {

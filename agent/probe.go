@@ -16,42 +16,44 @@ import (
 )
 
 const (
-	// maxProbes is how many attempts of one principal may be under way at once.
-	maxProbes = 64
-	// maxProbe bounds an attempt that has no timeout of its own.
-	maxProbe = time.Hour
-	// maxSaid is how many bytes of a command's output a status update quotes.
-	maxSaid = 300
+	// maxConcurrentProbes limits the check attempts that run at once for one principal.
+	maxConcurrentProbes = 64
+	// maxProbeTimeout caps the timeout of an attempt, and is the default if it has none.
+	maxProbeTimeout = time.Hour
+	// maxCheckOutput is how many bytes of a command's output a status update quotes.
+	maxCheckOutput = 300
 )
 
-// checks makes the attempts of tasks' health checks and other checks.
+// checks is the part of the loop that runs tasks' health checks and other checks. The core decides
+// when an attempt is due and what its outcome means.
 type checks struct {
 	*inbox
 	log    *slog.Logger
 	daemon Containers
 	step   func(core.Event)
-	slots  *lanes.Lanes // attempts under way, by principal: checks that hang must not delay those of others
+	slots  *lanes.Lanes // per-principal semaphore, so one tenant's hanging checks can't delay another's
 }
 
-// attempt makes one attempt, in a worker, and reports its outcome to the core.
+// attempt runs a check once, in a worker, and reports its outcome to the core.
 func (c *checks) attempt(e core.Probe) {
 	c.workers.Go(func() {
 		o := c.probe(e)
-		c.result(func() {
+		c.postResult(func() {
 			c.step(core.Probed{Container: e.Container, Kind: e.Kind, Number: e.Attempt.Number, Outcome: o})
 		})
 	})
 }
 
+// probe waits for a free slot and runs the check. The wait does not count against the timeout.
 func (c *checks) probe(e core.Probe) probe.Outcome {
-	leave, err := c.slots.Enter(c.ctx, e.Principal)
+	release, err := c.slots.Enter(c.ctx, e.Principal)
 	if err != nil {
-		return probe.Outcome{Why: "the agent ends"}
+		return probe.Outcome{Why: "the agent is shutting down"}
 	}
-	defer leave()
+	defer release()
 	timeout := e.Attempt.Timeout
-	if timeout <= 0 || timeout > maxProbe {
-		timeout = maxProbe
+	if timeout <= 0 || timeout > maxProbeTimeout {
+		timeout = maxProbeTimeout
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
@@ -64,9 +66,10 @@ func (c *checks) probe(e core.Probe) probe.Outcome {
 	return prober.Check(ctx, t, e.Task.GetCheck())
 }
 
-// run runs a check's command in the task's container.
-func (c *checks) run(ctx context.Context, id ids.ContainerID, command *v1.CommandInfo) (code int, said string, err error) {
-	var out tail
+// run runs a check's command in the task's container. It returns the exit code (-1 if unknown) and
+// the tail of the combined stdout and stderr.
+func (c *checks) run(ctx context.Context, id ids.ContainerID, command *v1.CommandInfo) (code int, output string, err error) {
+	var out tailBuffer
 	p, err := c.daemon.Exec(ctx, id, containerizer.ExecSpec{
 		Shell: command.GetShell(), Value: command.GetValue(), Args: command.GetArguments(),
 		Env: launch.Environment(command), User: command.GetUser(),

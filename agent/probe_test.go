@@ -11,12 +11,13 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestHealth: a task is told to be healthy, then not, and is killed for it; a
-// check's result goes with each status.
+// TestHealth checks that a task is reported healthy, then unhealthy once its health check fails, and
+// is finally killed. It also checks that the first TASK_RUNNING carries the status of the task's
+// general check.
 func TestHealth(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	run := runMessage("t1", "sleep")
 	zero, soon := proto.Float64(0), proto.Float64(0.01)
@@ -34,27 +35,30 @@ func TestHealth(t *testing.T) {
 	if first.GetCheckStatus().GetCommand() == nil {
 		t.Errorf("at first: %v", first)
 	}
-	well := first // what waited to be told may have been overtaken by better news
+	healthy := first // the first health result may have replaced the queued TASK_RUNNING
 	if first.Healthy == nil {
-		well = s.expect(v1.TaskState_TASK_RUNNING)
+		healthy = s.expect(v1.TaskState_TASK_RUNNING)
 	}
-	if !well.GetHealthy() || well.GetReason() != v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED || len(well.GetUuid()) == 0 {
-		t.Errorf("healthy: %v", well)
+	if !healthy.GetHealthy() || healthy.GetReason() != v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED || len(healthy.GetUuid()) == 0 {
+		t.Errorf("healthy: %v", healthy)
 	}
 	a.containers.mu.Lock()
-	a.containers.health = 3
+	a.containers.execExitCode = 3
 	a.containers.mu.Unlock()
-	ill := s.expect(v1.TaskState_TASK_RUNNING)
-	if ill.Healthy == nil || ill.GetHealthy() || !strings.Contains(ill.GetMessage(), "status 3: checked") {
-		t.Errorf("not healthy: %v", ill)
+	unhealthy := s.expect(v1.TaskState_TASK_RUNNING)
+	if unhealthy.Healthy == nil || unhealthy.GetHealthy() || !strings.Contains(unhealthy.GetMessage(), "status 3: checked") {
+		t.Errorf("not healthy: %v", unhealthy)
 	}
 	end := s.expect(v1.TaskState_TASK_KILLED)
-	if end.GetHealthy() || end.GetReason() != v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED || !strings.Contains(end.GetMessage(), "Killed for its health") {
+	if end.GetHealthy() ||
+		end.GetReason() != v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED ||
+		!strings.Contains(end.GetMessage(), "Killed for its health") {
 		t.Errorf("killed: %v", end)
 	}
 }
 
-// runMessage launches a task for agent a1.
+// runMessage returns the RunTask message for a command task of framework f1 on agent a1, with 0.5
+// CPUs and 64 MB of memory.
 func runMessage(task ids.TaskID, command string) *link.FromMaster {
 	return &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
 		Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f1").Proto(), Name: proto.String("fw"), User: proto.String("root")},

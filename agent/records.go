@@ -21,8 +21,9 @@ import (
 	"mezzo/internal/pause"
 )
 
-// recorder writes the records of ended tasks to the archive, and answers the masters' queries
-// for them.
+// recorder is the part of the loop that maintains the task history. When a task ends, it writes a
+// record with the task's statuses, final usage and last output to the archive, where the record
+// outlives the task's checkpoint. It also answers the master's history queries.
 type recorder struct {
 	*inbox
 	log      *slog.Logger
@@ -37,16 +38,15 @@ type recorder struct {
 }
 
 const (
-	// recordTries is how often a worker tries to write a record, with retryPause between.
+	// recordTries is the maximum number of attempts to write a record, retryPause apart.
 	recordTries = 60
-	// recordPatience is how long the agent waits for a record before it forgets the task all the
-	// same.
-	recordPatience = 5 * time.Second
+	// recordWaitTimeout limits how long waitForRecords blocks the loop.
+	recordWaitTimeout = 5 * time.Second
 	// maxQueries is how many queries may be answered at the same time.
 	maxQueries = 4
 )
 
-// historyPath returns the path of the archive. Layout: package archive's.
+// historyPath returns the path of the archive. Layout: see package archive.
 func historyPath(workDir string) string { return filepath.Join(workDir, "meta", "history.db") }
 
 func openArchive(cfg Config, log *slog.Logger) (*archive.Archive, error) {
@@ -57,8 +57,9 @@ func openArchive(cfg Config, log *slog.Logger) (*archive.Archive, error) {
 
 func (r *recorder) close() error { return errors.Join(r.archive.Flush(), r.archive.Close()) }
 
-// ended records a task, in a worker. Nothing writes to the task's sandbox any more.
-func (r *recorder) ended(e core.Ended) {
+// record writes the record of an ended task in a worker. By now nothing writes to the task's
+// sandbox, so its output is complete.
+func (r *recorder) record(e core.Ended) {
 	id := e.Task.Container
 	sandbox := e.Task.Run.Path(r.workDir)
 	ended := history.Ended{
@@ -78,15 +79,16 @@ func (r *recorder) ended(e core.Ended) {
 			r.log.Error("can't save the record of an ended task", "task_id", e.Task.Info.GetTaskId().GetValue(), "err", err)
 		}
 		close(written)
-		r.result(func() { delete(r.writing, id) })
+		r.postResult(func() { delete(r.writing, id) })
 	})
 }
 
-// keep keeps the last sample of a task for its record.
-func (r *recorder) keep(id ids.ContainerID, u *usage.ContainerUsage) { r.used[id] = u }
+// setFinalUsage stores a task's last usage sample until its record is written.
+func (r *recorder) setFinalUsage(id ids.ContainerID, u *usage.ContainerUsage) { r.used[id] = u }
 
-// lastOutput returns the end of what a task wrote to a stream; nil if that is nothing, or can't
-// be read. When the stream's file is full, it is renamed to name.1.
+// lastOutput returns the tail of a task's output file name ("stdout" or "stderr"), or nil if the
+// output is empty or unreadable. If the file is shorter than history.TailBytes, the remainder is
+// taken from the rotated file, name.1.
 func lastOutput(sandbox, name string) *pb.Output {
 	out, err := readTail(sandbox, name, history.TailBytes)
 	if missing := history.TailBytes - len(out.GetTail()); err == nil && missing > 0 {
@@ -100,7 +102,7 @@ func lastOutput(sandbox, name string) *pb.Output {
 	return out
 }
 
-func readTail(sandbox, name string, most int) (*pb.Output, error) {
+func readTail(sandbox, name string, maxBytes int) (*pb.Output, error) {
 	f, err := files.Open(files.Place{Root: sandbox, Rel: name, Virtual: name})
 	if err != nil {
 		return nil, err
@@ -110,38 +112,42 @@ func readTail(sandbox, name string, most int) (*pb.Output, error) {
 	if err != nil {
 		return nil, err
 	}
-	tail := make([]byte, min(int64(most), st.Size()))
+	tail := make([]byte, min(int64(maxBytes), st.Size()))
 	n, err := f.ReadAt(tail, st.Size()-int64(len(tail)))
 	if n < len(tail) {
 		return nil, err
 	}
-	cut := st.Size() > int64(most)
+	cut := st.Size() > int64(maxBytes)
 	return &pb.Output{Tail: tail, Cut: &cut}, nil
 }
 
-// await waits for the records of the tasks that the next save forgets: if the agent dies before, the next
-// agent still knows the tasks and records them. While writes to the disk fail, only one save waits.
-func (r *recorder) await(changes map[string][]byte) {
-	var late <-chan time.Time
+// waitForRecords blocks until the history records are written for all tasks that changes would
+// delete from the checkpoint. The loop calls it before each commit, so that a crash can't lose both:
+// a task that is still in the checkpoint is recorded after the restart (see recordMissed).
+//
+// On a timeout it stops tracking all current writes, so that a failing disk does not delay every
+// later commit too.
+func (r *recorder) waitForRecords(changes map[string][]byte) {
+	var timeout <-chan time.Time
 	for key, value := range changes {
 		id, ok := strings.CutPrefix(key, prefixes[core.LifeRecord])
 		written := r.writing[ids.ContainerID(id)]
 		if !ok || value != nil || written == nil {
 			continue
 		}
-		if late == nil {
-			late = time.After(recordPatience)
+		if timeout == nil {
+			timeout = time.After(recordWaitTimeout)
 		}
 		select {
 		case <-written:
-		case <-late:
+		case <-timeout:
 			clear(r.writing)
 		}
 	}
 }
 
-// recordMissed records tasks that ended while an earlier agent process was dying, before it
-// wrote their records.
+// recordMissed writes the records of ended tasks that the previous agent process did not get to
+// write before it died.
 func (r *recorder) recordMissed(v *core.View) {
 	for _, f := range append(v.Frameworks, v.Completed...) {
 		for _, t := range append(f.Tasks, f.Completed...) {
@@ -151,7 +157,7 @@ func (r *recorder) recordMissed(v *core.View) {
 			}
 			ended := time.UnixMicro(int64(statuses[len(statuses)-1].GetTimestamp() * 1e6))
 			if r.archive.Missed(string(t.Container), ended) {
-				r.ended(core.Ended{Framework: f.Info, Task: t})
+				r.record(core.Ended{Framework: f.Info, Task: t})
 			}
 		}
 	}
@@ -159,15 +165,15 @@ func (r *recorder) recordMissed(v *core.View) {
 
 // answer answers a master's query, in a worker.
 func (r *recorder) answer(q *link.HistoryQuery) {
-	asked := r.master.stream
+	queryStream := r.master.stream
 	answer := &link.HistoryAnswer{Number: q.GetNumber()}
 	send := func() {
-		if r.master.stream == asked { // else the master that asked is gone
+		if r.master.stream == queryStream { // else the master that asked is gone
 			r.master.send(&link.FromAgent{Message: &link.FromAgent_HistoryAnswer{HistoryAnswer: answer}})
 		}
 	}
 	if r.queries >= maxQueries {
-		answer.Error = "the agent answers other queries"
+		answer.Error = "the agent is busy with other queries"
 		send()
 		return
 	}
@@ -178,7 +184,7 @@ func (r *recorder) answer(q *link.HistoryQuery) {
 			r.log.Error("can't read the history of ended tasks", "err", err)
 			answer.Error = errs.Text(err)
 		}
-		r.result(func() {
+		r.postResult(func() {
 			r.queries--
 			send()
 		})

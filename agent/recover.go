@@ -12,9 +12,10 @@ import (
 	"mezzo/resources"
 )
 
-// recovery is what an earlier agent process on this work_dir left, and how taking it over went.
+// recovery holds the state that the previous agent process saved in this work_dir, and statistics
+// about restoring it. openJournal fills it, and loop.recover and loop.resume consume it.
 type recovery struct {
-	core.Recovered                // nil slices once it is taken over
+	core.Recovered                // cleared by loop.recover
 	converted      []*v1.Resource // reservations and volumes that operations created
 
 	effects []core.Effect // effects of the core's recovery; performed once the loop runs
@@ -22,8 +23,9 @@ type recovery struct {
 	took    time.Duration // how long the recovery took
 }
 
-// recover takes over what an earlier process left, before the loop runs. It destroys the containers that
-// no longer have an owner; after a reboot, that is all of them.
+// recover restores the core from the checkpoint and matches it against the containers that actually
+// exist. It destroys containers that no longer have an owner; after a reboot, that is all of them.
+// It must be called before loop.run.
 func (l *loop) recover(ctx context.Context) error {
 	start := time.Now()
 	defer func() { l.recovery.took = time.Since(start) }()
@@ -33,29 +35,29 @@ func (l *loop) recover(ctx context.Context) error {
 		return err
 	}
 	r.Rebooted = l.home.saved.BootID != "" && l.home.saved.BootID != l.home.bootID
-	taken, orphans, err := l.containers.daemon.Recover(ctx, mayExist(r))
+	taken, orphans, err := l.containers.daemon.Recover(ctx, expectedContainers(r))
 	if err != nil {
 		return fmt.Errorf("recover containers: %w", err)
 	}
 	markFound(r, taken)
-	now, up := time.Now(), sinceBoot()
+	now, uptime := time.Now(), sinceBoot()
 	for i := range r.Tasks {
 		life := r.Tasks[i].Life
-		life.Deadline = deadlineNow(life.GetDeadline(), life.GetLeft(), now, up)
+		life.Deadline = restoreDeadline(life.GetDeadline(), life.GetLeft(), now, uptime)
 	}
 	for _, x := range r.Executors {
-		x.Executor.Deadline = deadlineNow(x.Executor.GetDeadline(), x.Executor.GetLeft(), now, up)
+		x.Executor.Deadline = restoreDeadline(x.Executor.GetDeadline(), x.Executor.GetLeft(), now, uptime)
 	}
 	effects, problems := l.core.Recover(now, r)
 	l.recovery.effects = effects
 	l.recovery.errors += len(problems)
 	for _, p := range problems {
 		if l.cfg.Strict {
-			return fmt.Errorf("%w; %s", p, cure)
+			return fmt.Errorf("%w; %s", p, corruptStateAdvice)
 		}
 		l.log.Error("part of the agent's saved state can't be read", "err", p)
 	}
-	if err := l.fits(); err != nil {
+	if err := l.checkCapacity(); err != nil {
 		return err
 	}
 	if err := l.containers.removeOrphans(ctx, orphans); err != nil {
@@ -68,14 +70,14 @@ func (l *loop) recover(ctx context.Context) error {
 	return nil
 }
 
-// mayExist returns the containers that may still run, or may have ended unseen. After a reboot
-// there are none.
-func mayExist(r core.Recovered) (all []ids.ContainerID) {
+// expectedContainers returns the containers that should exist according to the checkpoint, whether
+// they are still running or exited while the agent was down. After a reboot there are none.
+func expectedContainers(r core.Recovered) (all []ids.ContainerID) {
 	if r.Rebooted {
 		return nil
 	}
 	for _, t := range r.Tasks {
-		if holds(t.Life) {
+		if mayHaveContainer(t.Life) {
 			all = append(all, ids.ContainerID(t.Task.GetContainerId()))
 		}
 	}
@@ -92,10 +94,10 @@ func mayExist(r core.Recovered) (all []ids.ContainerID) {
 	return all
 }
 
-// holds reports whether a task's container may exist.
-func holds(life *checkpoint.Life) bool { return life.GetHeld() && life.GetCompleted() == 0 }
+// mayHaveContainer reports whether a task's container may exist.
+func mayHaveContainer(life *checkpoint.Life) bool { return life.GetHeld() && life.GetCompleted() == 0 }
 
-// markFound notes in r which containers were found.
+// markFound sets Found on each task, executor and nested container in r whose container is in taken.
 func markFound(r core.Recovered, taken []ids.ContainerID) {
 	found := make(map[string]bool, len(taken))
 	for _, id := range taken {
@@ -112,8 +114,8 @@ func markFound(r core.Recovered, taken []ids.ContainerID) {
 	}
 }
 
-// fits returns an error if the running tasks need more than the agent has now.
-func (l *loop) fits() error {
+// checkCapacity returns an error if the running tasks need more resources than the agent has now.
+func (l *loop) checkCapacity() error {
 	total, err := resources.FromProto(l.core.View().Agent.GetResources())
 	if err != nil {
 		return fmt.Errorf("read the agent's resources: %w", err)
@@ -121,9 +123,10 @@ func (l *loop) fits() error {
 	return l.core.Fits(total)
 }
 
-// resume continues with what was recovered, once the loop runs.
+// resume completes the recovery when the loop starts. It queues the effects of the core's recovery,
+// writes missing history records, and begins the shutdown if --recover=cleanup is set.
 func (l *loop) resume() {
-	l.take(l.recovery.effects)
+	l.enqueue(l.recovery.effects)
 	l.recovery.effects = nil
 	l.records.recordMissed(l.core.View())
 	if l.cfg.Recover == RecoverCleanup {

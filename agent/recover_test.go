@@ -1,8 +1,8 @@
 package agent
 
-// Goal: another process on the same work_dir goes on where the one before ended,
-// whatever happened in between. Method: agents one after the other over the same
-// containers, a master that sees what each says.
+// These tests check that a restarted agent picks up where the previous process stopped, whatever
+// happened in between. They run agents one after another with the same work_dir, fakeContainers and
+// fake master.
 
 import (
 	"encoding/json"
@@ -28,64 +28,69 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// left is what a first agent leaves: three tasks, of which "waiting" has an
-// update that nobody acknowledged, and "killed" is asked to end and doesn't.
-type left struct {
-	t      *testing.T
-	m      *fakeMaster
-	f      *fakeContainers
-	work   string
-	unread []byte // uuid of waiting's update
+// stoppedAgent is the state that a stopped agent left behind: a work_dir and three running tasks.
+//
+//   - "going" runs normally.
+//   - "killed" has ignored a SIGTERM and is within its grace period of one hour.
+//   - "waiting" has an unacknowledged TASK_RUNNING update.
+type stoppedAgent struct {
+	t           *testing.T
+	master      *fakeMaster
+	containers  *fakeContainers
+	workDir     string
+	unackedUUID []byte // UUID of the unacknowledged update
 }
 
-func leave(t *testing.T) *left {
+// newStoppedAgent runs an agent, launches the three tasks, and stops the agent.
+func newStoppedAgent(t *testing.T) *stoppedAgent {
 	t.Helper()
-	l := &left{t: t, m: startMaster(t), f: newFakeContainers(), work: t.TempDir()}
-	a := startAgentOn(t, l.m.addr, l.f, l.config)
-	s := l.m.next()
+	prev := &stoppedAgent{t: t, master: startMaster(t), containers: newFakeContainers(), workDir: t.TempDir()}
+	a := startAgentOn(t, prev.master.addr, prev.containers, prev.config)
+	s := prev.master.accept()
 	s.welcome("a1")
 	for _, task := range []ids.TaskID{"going", "killed", "waiting"} {
 		s.run(task, map[ids.TaskID]string{"going": "sleep", "killed": "stubborn", "waiting": "sleep"}[task])
 		s.expect(v1.TaskState_TASK_STARTING)
-		if u := s.update(); task != "waiting" {
+		if u := s.nextUpdate(); task != "waiting" {
 			s.ack(u)
 		} else {
-			l.unread = u.GetStatus().GetUuid()
+			prev.unackedUUID = u.GetStatus().GetUuid()
 		}
 	}
 	s.kill("killed", time.Hour)
-	testenv.Until(t, "the kill", func() bool { return l.f.signals("killed") == 1 })
+	testenv.Until(t, "the kill", func() bool { return prev.containers.signals("killed") == 1 })
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
-	return l
+	return prev
 }
 
-func (l *left) config(c *Config) { c.WorkDir, c.Strict = l.work, true }
+func (prev *stoppedAgent) config(c *Config) { c.WorkDir, c.Strict = prev.workDir, true }
 
-// next is the next agent, welcomed; its hello tells the tasks' states.
-func (l *left) next(change ...func(*Config)) (*running, *masterStream, map[string]v1.TaskState) {
-	l.t.Helper()
-	a := startAgentOn(l.t, l.m.addr, l.f, func(c *Config) {
-		l.config(c)
+// restart starts and registers a new agent process on the same state. It returns the agent, its
+// stream, and the task states from its Hello by task ID.
+func (prev *stoppedAgent) restart(change ...func(*Config)) (*testAgent, *masterStream, map[string]v1.TaskState) {
+	prev.t.Helper()
+	a := startAgentOn(prev.t, prev.master.addr, prev.containers, func(c *Config) {
+		prev.config(c)
 		for _, change := range change {
 			change(c)
 		}
 	})
-	s := l.m.next()
+	s := prev.master.accept()
 	states := map[string]v1.TaskState{}
 	h := s.welcome("a1")
 	for _, t := range h.GetTasks() {
 		states[t.GetTaskId().GetValue()] = t.GetState()
 	}
 	if h.GetAgent().GetId().GetValue() != "a1" {
-		l.t.Errorf("the agent is %v", h.GetAgent())
+		prev.t.Errorf("the restarted agent is %v, want ID a1", h.GetAgent())
 	}
 	return a, s, states
 }
 
-// container of a task.
-func (f *fakeContainers) of(task string) ids.ContainerID {
+// containerOf returns the ID of a task's container, or "" if it has none.
+func (f *fakeContainers) containerOf(task string) ids.ContainerID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for id, p := range f.running {
@@ -96,21 +101,24 @@ func (f *fakeContainers) of(task string) ids.ContainerID {
 	return ""
 }
 
+// signals returns how many signals a task's container has received.
 func (f *fakeContainers) signals(task string) int {
-	id := f.of(task)
+	id := f.containerOf(task)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.signalled[id]
 }
 
+// TestTasksGoOn checks that a restarted agent reports all tasks, resends the unacknowledged update,
+// and can still kill the tasks.
 func TestTasksGoOn(t *testing.T) {
-	l := leave(t)
-	_, s, states := l.next()
+	prev := newStoppedAgent(t)
+	_, s, states := prev.restart()
 	if len(states) != 3 || states["going"] != v1.TaskState_TASK_RUNNING {
-		t.Fatalf("the next agent knows %v", states)
+		t.Fatalf("unexpected tasks after the restart: %v", states)
 	}
-	u := s.update()
-	if string(u.GetStatus().GetUuid()) != string(l.unread) {
+	u := s.nextUpdate()
+	if string(u.GetStatus().GetUuid()) != string(prev.unackedUUID) {
 		t.Errorf("got %v, want the update that was not acknowledged", u)
 	}
 	s.ack(u)
@@ -122,17 +130,19 @@ func TestTasksGoOn(t *testing.T) {
 	}
 }
 
+// TestExitWhileAway checks the updates for a task that exited, and for one whose container vanished,
+// while the agent was down.
 func TestExitWhileAway(t *testing.T) {
-	l := leave(t)
-	id, lost := l.f.of("going"), l.f.of("killed")
-	l.f.mu.Lock()
-	l.f.running[id].end(7)
-	delete(l.f.running, lost) // with its shim
-	l.f.mu.Unlock()
-	_, s, _ := l.next()
+	prev := newStoppedAgent(t)
+	id, lost := prev.containers.containerOf("going"), prev.containers.containerOf("killed")
+	prev.containers.mu.Lock()
+	prev.containers.running[id].end(7)
+	delete(prev.containers.running, lost) // as if its shim had died too, losing the exit status
+	prev.containers.mu.Unlock()
+	_, s, _ := prev.restart()
 	got := map[string]*v1.TaskStatus{}
 	for len(got) < 2 {
-		u := s.update()
+		u := s.nextUpdate()
 		if s.ack(u); u.GetStatus().GetTaskId().GetValue() != "waiting" {
 			got[u.GetStatus().GetTaskId().GetValue()] = u.GetStatus()
 		}
@@ -143,12 +153,14 @@ func TestExitWhileAway(t *testing.T) {
 	if st := got["killed"]; st.GetState() != v1.TaskState_TASK_KILLED || !strings.Contains(st.GetMessage(), "lost") {
 		t.Errorf("got %v", st)
 	}
-	testenv.Until(t, "the container's end", func() bool { return l.f.gone(id) })
+	testenv.Until(t, "the container's removal", func() bool { return prev.containers.isDestroyed(id) })
 }
 
+// TestReboot checks that after a reboot, simulated by changing the saved boot ID, all containers are
+// removed and tasks are reported as lost, or as killed if a kill was in progress.
 func TestReboot(t *testing.T) {
-	l := leave(t)
-	path := filepath.Join(l.work, "meta", "identity.json")
+	prev := newStoppedAgent(t)
+	path := filepath.Join(prev.workDir, "meta", "identity.json")
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -164,12 +176,12 @@ func TestReboot(t *testing.T) {
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, s, _ := l.next()
-	for range 4 {
-		u := s.update()
+	_, s, _ := prev.restart()
+	for range 4 { // the unacknowledged update, and a terminal one for each task
+		u := s.nextUpdate()
 		s.ack(u)
 		st := u.GetStatus()
-		if string(st.GetUuid()) == string(l.unread) {
+		if string(st.GetUuid()) == string(prev.unackedUUID) {
 			continue
 		}
 		want := v1.TaskState_TASK_LOST
@@ -180,28 +192,31 @@ func TestReboot(t *testing.T) {
 			t.Errorf("got %v", st)
 		}
 	}
-	testenv.Until(t, "the containers' end", func() bool { return l.f.left() == 0 })
+	testenv.Until(t, "the containers' removal", func() bool { return prev.containers.count() == 0 })
 }
 
+// TestCleanup checks that an agent started with --recover=cleanup destroys all containers and exits.
 func TestCleanup(t *testing.T) {
-	l := leave(t)
-	a := startAgentOn(t, l.m.addr, l.f, func(c *Config) {
-		l.config(c)
+	prev := newStoppedAgent(t)
+	a := startAgentOn(t, prev.master.addr, prev.containers, func(c *Config) {
+		prev.config(c)
 		c.Recover, c.ExecutorShutdownGrace = RecoverCleanup, 10*time.Millisecond
 	})
-	if err := within(t, "the agent's end", a.ended); err != nil {
+	if err := receive(t, "the agent's exit", a.runErr); err != nil {
 		t.Error(err)
 	}
 	a.cancel = nil
-	if n := l.f.left(); n > 0 {
+	if n := prev.containers.count(); n > 0 {
 		t.Errorf("%d containers are left", n)
 	}
 }
 
+// TestLessThanRuns checks that an agent refuses to restart with fewer resources than its tasks use,
+// and leaves their containers alone.
 func TestLessThanRuns(t *testing.T) {
-	l := leave(t)
-	a, err := newAgentOn(t, l.m.addr, l.f, func(c *Config) {
-		l.config(c)
+	prev := newStoppedAgent(t)
+	a, err := newAgentOn(t, prev.master.addr, prev.containers, func(c *Config) {
+		prev.config(c)
 		c.Resources = "cpus:1;mem:1024;disk:100"
 	})
 	if err != nil {
@@ -211,63 +226,65 @@ func TestLessThanRuns(t *testing.T) {
 	if !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "task going of framework f1") {
 		t.Errorf("got %v", err)
 	}
-	if n := l.f.left(); n != 3 {
+	if n := prev.containers.count(); n != 3 {
 		t.Errorf("%d of 3 containers are left", n)
 	}
-	// Enough for what runs is fine, and so are other attributes.
-	_, _, states := l.next(func(c *Config) { c.Resources, c.Attributes = "cpus:2;mem:300;disk:100", "rack:r2" })
+	// Resources may shrink as long as the tasks still fit, and attributes may change.
+	_, _, states := prev.restart(func(c *Config) { c.Resources, c.Attributes = "cpus:2;mem:300;disk:100", "rack:r2" })
 	if len(states) != 3 {
-		t.Errorf("the next agent knows %v", states)
+		t.Errorf("unexpected tasks after the restart: %v", states)
 	}
 }
 
+// TestDamagedCheckpoint checks that a corrupt checkpoint prevents startup, and that with
+// --strict=false the agent renames the file and destroys the containers instead.
 func TestDamagedCheckpoint(t *testing.T) {
-	l := leave(t)
-	if err := os.WriteFile(journalPath(l.work), []byte("nonsense"), 0o600); err != nil {
+	prev := newStoppedAgent(t)
+	if err := os.WriteFile(journalPath(prev.workDir), []byte("nonsense"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err := newAgentOn(t, l.m.addr, l.f, l.config)
+	_, err := newAgentOn(t, prev.master.addr, prev.containers, prev.config)
 	if !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "tasks.db") || !strings.Contains(err.Error(), "--strict=false") {
 		t.Fatalf("got %v", err)
 	}
-	_, _, states := l.next(func(c *Config) { c.Strict = false })
+	_, _, states := prev.restart(func(c *Config) { c.Strict = false })
 	if len(states) > 0 {
-		t.Errorf("the next agent knows %v", states)
+		t.Errorf("unexpected tasks after the restart: %v", states)
 	}
-	testenv.Until(t, "the containers' end", func() bool { return l.f.left() == 0 })
-	if aside, err := filepath.Glob(journalPath(l.work) + ".corrupt-*"); err != nil || len(aside) != 1 {
-		t.Errorf("put aside: %v, %v", aside, err)
+	testenv.Until(t, "the containers' removal", func() bool { return prev.containers.count() == 0 })
+	if aside, err := filepath.Glob(journalPath(prev.workDir) + ".corrupt-*"); err != nil || len(aside) != 1 {
+		t.Errorf("renamed checkpoints: %v, %v", aside, err)
 	}
 }
 
-// TestDiskThatTakesNothing: what can't be written down is not done, and is once
-// it can.
+// TestDiskThatTakesNothing checks that a task is not launched while the checkpoint can't be written,
+// and is launched once writes succeed again.
 func TestDiskThatTakesNothing(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("t1", "sleep")
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	disk := a.loop.journal.disk
-	full := func(n int) { a.do(func() { a.loop.journal.disk = &fullDisk{disk, n} }) }
-	full(1 << 30)
+	failCommits := func(n int) { a.onLoop(func() { a.loop.journal.disk = &fullDisk{disk, n} }) }
+	failCommits(1 << 30)
 	s.run("t2", "sleep")
-	testenv.Until(t, "the trouble", func() bool {
+	testenv.Until(t, "a failed commit", func() bool {
 		var failing bool
-		a.do(func() { failing = a.loop.journal.failing })
+		a.onLoop(func() { failing = a.loop.journal.failing })
 		return failing
 	})
-	if n := a.containers.left(); n != 1 {
-		t.Errorf("%d containers, one was written down", n)
+	if n := a.containers.count(); n != 1 {
+		t.Errorf("got %d containers, want 1: the second task is not saved yet", n)
 	}
-	full(0)
+	failCommits(0)
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 }
 
-// fullDisk fails n commits.
+// fullDisk fails the next n commits with ENOSPC.
 type fullDisk struct {
 	disk
 	n int
@@ -280,15 +297,15 @@ func (d *fullDisk) Commit(c []checkpoint.Change) error {
 	return d.disk.Commit(c)
 }
 
-// do has f done by the loop.
-func (r *running) do(f func()) {
+// onLoop runs f on the loop's goroutine and waits for it.
+func (r *testAgent) onLoop(f func()) {
 	r.t.Helper()
 	if _, err := ask(r.t.Context(), r.loop.inbox, func() bool { f(); return true }); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-// history asks the agent for records of a task, until there is one.
+// history polls the agent until it has a history record for task, and returns the record.
 func (s *masterStream) history(task string) *history.Record {
 	s.t.Helper()
 	for n := uint64(1); ; n++ {
@@ -297,7 +314,7 @@ func (s *masterStream) history(task string) *history.Record {
 		}}})
 		var a *link.HistoryAnswer
 		for a == nil {
-			a = within(s.t, "an answer", s.in).GetHistoryAnswer()
+			a = receive(s.t, "an answer", s.in).GetHistoryAnswer()
 		}
 		if a.GetNumber() != n || a.GetError() != "" || len(a.GetRecords()) > 1 {
 			s.t.Fatalf("answer %v", a)
@@ -308,21 +325,20 @@ func (s *masterStream) history(task string) *history.Record {
 	}
 }
 
-// TestHistory: how a task ended is known after everything else forgot the task, also
-// by the next agent. An agent that dies before it wrote the record finds what is
-// missing.
+// TestHistory checks that a task's record is available after the core has forgotten the task, and
+// after a restart. It also checks that a restarted agent writes records that are missing.
 func TestHistory(t *testing.T) {
 	m, f, work := startMaster(t), newFakeContainers(), t.TempDir()
-	forgetful := func(c *Config) { c.WorkDir, c.MaxCompletedFrameworks, c.MaxCompletedTasksPerFramework = work, 1, 1 }
-	a := startAgentOn(t, m.addr, f, forgetful)
-	s := m.next()
+	keepOneTask := func(c *Config) { c.WorkDir, c.MaxCompletedFrameworks, c.MaxCompletedTasksPerFramework = work, 1, 1 }
+	a := startAgentOn(t, m.addr, f, keepOneTask)
+	s := m.accept()
 	if h := s.welcome("a1"); !h.GetFeatures().Understands(features.History) {
 		t.Errorf("the agent understands %v", h.GetFeatures())
 	}
 	for _, task := range []ids.TaskID{"first", "second", "third"} {
 		s.run(task, "exit 3")
 		s.expect(v1.TaskState_TASK_STARTING)
-		for u := s.update(); ; u = s.update() {
+		for u := s.nextUpdate(); ; u = s.nextUpdate() {
 			s.ack(u)
 			if u.GetStatus().GetState() == v1.TaskState_TASK_FAILED {
 				break
@@ -342,8 +358,8 @@ func TestHistory(t *testing.T) {
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
-	a = startAgentOn(t, m.addr, f, forgetful)
-	s = m.next()
+	a = startAgentOn(t, m.addr, f, keepOneTask)
+	s = m.accept()
 	s.welcome("a1")
 	check(s)
 	if err := a.stop(); err != nil {
@@ -354,8 +370,8 @@ func TestHistory(t *testing.T) {
 	if err := os.Remove(historyPath(work)); err != nil {
 		t.Fatal(err)
 	}
-	startAgentOn(t, m.addr, f, forgetful)
-	s = m.next()
+	startAgentOn(t, m.addr, f, keepOneTask)
+	s = m.accept()
 	s.welcome("a1")
 	if r := s.history("third"); string(r.GetStdout().GetTail()) != "hello from exit 3\n" {
 		t.Errorf("record %v", r)

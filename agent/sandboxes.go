@@ -17,23 +17,23 @@ import (
 	"mezzo/resources"
 )
 
-// collector removes what containers leave on the disk: sandboxes that are old enough, and
-// volumes that were destroyed. It also makes the directories of new volumes.
+// collector is the part of the loop that garbage-collects old sandboxes. It also creates and removes
+// the directories of persistent volumes.
 type collector struct {
 	*inbox
 	log      *slog.Logger
 	workDir  string
 	delay    time.Duration // how long a sandbox is kept on an empty disk
-	headroom float64       // share of the disk, from 0 to 1, that sandboxes should leave free
+	headroom float64       // fraction of the disk, from 0 to 1, that sandboxes should leave free
 	archive  *archive.Archive
 	step     func(core.Event)
 
 	busy  bool // a collection is under way
-	count httpapi.Sandboxes
+	stats httpapi.Sandboxes
 }
 
-// collect removes sandboxes that nobody uses and that are old enough, in a worker. The fuller
-// the disk, the sooner. Old records of ended tasks go with them.
+// collect starts a worker that removes unused sandboxes older than maxSandboxAge, and expires old
+// history records. It does nothing if the previous collection is still running.
 //
 // Source: mesos slave/gc.cpp, Slave::age.
 func (g *collector) collect(v *core.View) {
@@ -58,17 +58,17 @@ func (g *collector) collect(v *core.View) {
 		if c.Removed > 0 {
 			g.log.Info("sandboxes removed", "count", c.Removed, "max_age", maxAge, "disk_usage", fmt.Sprintf("%.0f%%", 100*usage))
 		}
-		g.result(func() {
+		g.postResult(func() {
 			g.busy = false
-			g.count.Removed += c.Removed
-			g.count.Failed += c.Failed
-			g.count.Pending, g.count.MaxAge = c.Pending, maxAge
+			g.stats.Removed += c.Removed
+			g.stats.Failed += c.Failed
+			g.stats.Pending, g.stats.MaxAge = c.Pending, maxAge
 		})
 	})
 }
 
 // sandboxesInUse returns the sandboxes of tasks and executors that have not ended, and those of
-// nested and standalone containers that no call removed.
+// nested and standalone containers that have not been removed through the API.
 func sandboxesInUse(v *core.View, workDir string) map[string]bool {
 	inUse := make(map[string]bool)
 	for _, f := range v.Frameworks {
@@ -89,42 +89,44 @@ func sandboxesInUse(v *core.View, workDir string) map[string]bool {
 	return inUse
 }
 
-// maxSandboxAge returns how long a sandbox is kept after its task's end. usage is the share of the disk
-// that is in use.
+// maxSandboxAge returns how long a sandbox is kept after its task ends. The age shrinks as usage,
+// the used fraction of the disk, grows. For example, with a delay of 10 days and a headroom of 0.1,
+// it is 4 days on a half-full disk and zero on a disk that is 90% full.
 func maxSandboxAge(delay time.Duration, headroom, usage float64) time.Duration {
 	return time.Duration(float64(delay) * max(0, 1-headroom-usage))
 }
 
-// diskUsage returns the share of the file system below path that is taken: of its space or of
-// its inodes, whichever is more.
+// diskUsage returns the used fraction of the file system that contains path, by blocks or by inodes,
+// whichever is higher.
 func diskUsage(path string) (float64, error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(path, &st); err != nil {
 		return 0, fmt.Errorf("disk of %q: %w", path, err)
 	}
-	return max(taken(st.Blocks, st.Bavail), taken(st.Files, st.Ffree)), nil
+	return max(usedFraction(st.Blocks, st.Bavail), usedFraction(st.Files, st.Ffree)), nil
 }
 
-// taken returns the share that is not free; 0 if the file system has no such number, as
-// btrfs for inodes.
-func taken(all, free uint64) float64 {
+// usedFraction returns the fraction of all that is not free. It returns 0 if the file system reports
+// no total, as btrfs does for inodes.
+func usedFraction(all, free uint64) float64 {
 	if all == 0 {
 		return 0
 	}
 	return 1 - float64(free)/float64(all)
 }
 
-// remove removes the sandbox of a container that a caller wants removed.
+// remove deletes a container's sandbox at an API caller's request, and reports the outcome to the
+// core.
 func (g *collector) remove(e core.RemoveSandbox) {
 	g.workers.Go(func() {
 		err := sandbox.Remove(g.workDir, e.Dir)
-		g.result(func() { g.step(core.SandboxRemoved{Container: e.Container, Err: err}) })
+		g.postResult(func() { g.step(core.SandboxRemoved{Container: e.Container, Err: err}) })
 	})
 }
 
-// volumes makes the directories of new persistent volumes, and removes those of destroyed ones:
-// their data is renamed at once and deleted later.
-func (g *collector) volumes(e core.Volumes) {
+// updateVolumes creates the directories of new persistent volumes and removes those of destroyed
+// ones. Destroyed data is moved out of the way at once, and then deleted by a worker.
+func (g *collector) updateVolumes(e core.Volumes) {
 	now := time.Now()
 	for v := range e.Made.All() {
 		if err := sandbox.MakeVolume(workdir.Volume(g.workDir, v), wholeDisk(v), now); err != nil {
@@ -132,13 +134,13 @@ func (g *collector) volumes(e core.Volumes) {
 		}
 	}
 	for v := range e.Gone.All() {
-		rest, err := sandbox.RemoveVolume(workdir.Volume(g.workDir, v), wholeDisk(v), now)
+		deleteFiles, err := sandbox.RemoveVolume(workdir.Volume(g.workDir, v), wholeDisk(v), now)
 		if err != nil {
 			g.log.Error("can't remove a persistent volume", "volume", v.PersistenceID(), "role", v.ReservedTo(), "err", err)
 			continue
 		}
 		g.workers.Go(func() {
-			if err := rest(); err != nil {
+			if err := deleteFiles(); err != nil {
 				g.log.Warn("can't remove all files of a persistent volume", "err", err)
 			}
 		})

@@ -2,15 +2,17 @@ package agent
 
 import (
 	"context"
+
 	"mezzo/agent/httpapi"
 )
 
-// snapshot returns the current state for readers.
+// snapshot returns an immutable copy of the agent's state for the HTTP API. Handlers call it from
+// their own goroutines, and the copy is taken on the loop's.
 func (l *loop) snapshot(ctx context.Context) (*httpapi.Snapshot, error) {
 	return ask(ctx, l.inbox, func() *httpapi.Snapshot {
 		s := &httpapi.Snapshot{
-			View: l.core.View(), Usage: l.usage.newest(), Disk: l.disk.used, Sandboxes: l.sandboxes.count,
-			Revocable: revocableCPUs(l.usage.over.offeredMilli), Throttled: l.usage.over.throttled(),
+			View: l.core.View(), Usage: l.usage.newest(), Disk: l.disk.used, Sandboxes: l.sandboxes.stats,
+			Revocable: revocableCPUs(l.usage.oversub.offeredMilli), Throttled: l.usage.oversub.throttled(),
 			RecoveryErrors: l.recovery.errors, RecoveryTook: l.recovery.took,
 		}
 		if l.containers.fetcher != nil {

@@ -5,23 +5,25 @@ import (
 	"sync"
 )
 
-// tail keeps the last maxSaid bytes that are written to it. Several goroutines may write.
-type tail struct {
+// tailBuffer is an io.Writer that keeps only the last maxCheckOutput bytes. It captures the output
+// of a check's command for a status update, and is safe for concurrent use.
+type tailBuffer struct {
 	mu sync.Mutex
 	b  []byte
 }
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailBuffer) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.b = append(t.b, p...)
-	if over := len(t.b) - maxSaid; over > 0 {
-		t.b = append(t.b[:0], t.b[over:]...)
+	if excess := len(t.b) - maxCheckOutput; excess > 0 {
+		t.b = append(t.b[:0], t.b[excess:]...)
 	}
 	return len(p), nil
 }
 
-func (t *tail) String() string {
+// String returns the buffered output as valid UTF-8. Truncation may have split a character.
+func (t *tailBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return strings.ToValidUTF8(strings.TrimSpace(string(t.b)), "?")

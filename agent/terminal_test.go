@@ -1,7 +1,6 @@
 package agent
 
-// Goal: what people type reaches a task's terminal, and no task without one.
-// Method: a real agent's HTTP API, over containers that only remember it.
+// This file tests ATTACH_CONTAINER_INPUT through a real agent's HTTP API, with fake terminals.
 
 import (
 	"context"
@@ -23,7 +22,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// fakeTerminal remembers what is typed; "exit" ends its process.
+// fakeTerminal records its input. The line "exit" makes its process exit.
 type fakeTerminal struct {
 	p      *fakeProcess
 	mu     sync.Mutex
@@ -60,8 +59,9 @@ func (t *fakeTerminal) Resize(_ context.Context, w containerizer.Window) error {
 
 func (t *fakeTerminal) Close() error { return nil }
 
-// attachInput opens a stream of input; the status comes once it is over.
-func attachInput(t *testing.T, a *running, id *v1.ContainerID) (write func(*agent.Call_AttachContainerInput), over <-chan string) {
+// attachInput starts an ATTACH_CONTAINER_INPUT request for a container. write sends a further
+// record, and response delivers "<status code> <body>" when the request completes.
+func attachInput(t *testing.T, a *testAgent, id *v1.ContainerID) (write func(*agent.Call_AttachContainerInput), response <-chan string) {
 	t.Helper()
 	body, w := io.Pipe()
 	records := recordio.NewWriter(w)
@@ -92,21 +92,24 @@ func attachInput(t *testing.T, a *running, id *v1.ContainerID) (write func(*agen
 	return write, answer
 }
 
-func typed(text string) *agent.Call_AttachContainerInput {
+// stdinRecord returns an input record that carries text for stdin.
+func stdinRecord(text string) *agent.Call_AttachContainerInput {
 	return &agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_PROCESS_IO.Enum(), ProcessIo: &agent.ProcessIO{
 		Type: agent.ProcessIO_DATA.Enum(), Data: &agent.ProcessIO_Data{Type: agent.ProcessIO_Data_STDIN.Enum(), Data: []byte(text)},
 	}}
 }
 
+// TestTaskTerminal checks that input reaches the terminal of a task launched with a TTY, and is
+// rejected for a task without one.
 func TestTaskTerminal(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
-	s := m.next()
+	s := m.accept()
 	s.welcome("a1")
 	s.run("plain", "sleep")
 	s.expect(v1.TaskState_TASK_STARTING)
 	plain := s.expect(v1.TaskState_TASK_RUNNING).GetContainerStatus().GetContainerId()
-	if _, over := attachInput(t, a, plain); !strings.HasPrefix(within(t, "an answer", over), "501 ") {
+	if _, response := attachInput(t, a, plain); !strings.HasPrefix(receive(t, "an answer", response), "501 ") {
 		t.Error("a task without a terminal takes input")
 	}
 
@@ -124,11 +127,11 @@ func TestTaskTerminal(t *testing.T) {
 	if w := p.spec.TTY; w == nil || *w != (containerizer.Window{Rows: 30, Columns: 99}) {
 		t.Errorf("launched with a terminal of %v", w)
 	}
-	write, over := attachInput(t, a, id)
-	for _, text := range []string{"ls\n", "", "exit\n"} { // the end of the input is not the terminal's
-		write(typed(text))
+	write, response := attachInput(t, a, id)
+	for _, text := range []string{"ls\n", "", "exit\n"} { // "" means EOF, which must not close the terminal
+		write(stdinRecord(text))
 	}
-	if answer := within(t, "an answer", over); answer != "200 " {
+	if answer := receive(t, "an answer", response); answer != "200 " {
 		t.Errorf("answered %q", answer)
 	}
 	if p.terminal.typed != "ls\nexit\n" {

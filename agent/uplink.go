@@ -11,8 +11,8 @@ import (
 	"mezzo/api/link"
 )
 
-// uplink sends messages to the master. It drops them while the agent is detached: the core
-// sends again what must arrive.
+// uplink is how the loop sends messages to the current master. It drops them while the agent is
+// detached (not connected), because the core resends everything that must be delivered.
 type uplink struct {
 	stream *outbox // nil while detached
 }
@@ -23,7 +23,8 @@ func (u *uplink) send(m *link.FromAgent) {
 	}
 }
 
-// The methods below make the loop a linkOwner.
+// The methods below implement linkOwner. They run on the linker's goroutine, so they access the
+// loop's state through the inbox.
 
 func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 	h, err := ask(ctx, l.inbox, l.core.Hello)
@@ -33,7 +34,8 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 	return h, err
 }
 
-// attached saves the agent's ID before the agent acts under it.
+// attached saves the agent ID that the master assigned, and then notifies the core. The ID must be
+// on disk before the agent does anything under that ID.
 func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) error {
 	id := identity{AgentID: ids.AgentID(w.GetAgentId().GetValue()), BootID: l.home.bootID}
 	if err := ids.Validate("agent", string(id.AgentID)); err != nil {

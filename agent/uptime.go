@@ -9,8 +9,8 @@ import (
 	pb "mezzo/api/checkpoint"
 )
 
-// sinceBoot returns how long the machine has run. Unlike the time of day this clock is never set,
-// and the next agent process reads the same one.
+// sinceBoot returns the machine's uptime. Saved deadlines are tied to it because, unlike the wall
+// clock, it can't be set, and unlike Go's monotonic time it is comparable between processes.
 func sinceBoot() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
@@ -19,8 +19,8 @@ func sinceBoot() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// stamp adds the time since boot to a record that has a deadline.
-func stamp(record proto.Message, up time.Duration) {
+// stampUptime stores the uptime in a record that has a deadline, for use by restoreDeadline.
+func stampUptime(record proto.Message, uptime time.Duration) {
 	var left *pb.Left
 	switch r := record.(type) {
 	case *pb.Life:
@@ -29,16 +29,18 @@ func stamp(record proto.Message, up time.Duration) {
 		left = r.Left
 	}
 	if left != nil {
-		left.SinceBoot = int64(up)
+		left.SinceBoot = int64(uptime)
 	}
 }
 
-// deadlineNow returns a saved deadline by the present clock, which may have been set since the
-// deadline was saved.
-func deadlineNow(noted int64, l *pb.Left, now time.Time, up time.Duration) int64 {
+// restoreDeadline converts a saved deadline, in Unix nanoseconds, to the current wall clock, which
+// may have been set since. l holds the remaining time and the uptime at the moment of saving. For
+// example, if 60s remained at an uptime of 100s, and the uptime is now 110s, the result is now+50s.
+// If l is nil, the deadline is returned unchanged.
+func restoreDeadline(saved int64, l *pb.Left, now time.Time, uptime time.Duration) int64 {
 	if l == nil {
-		return noted
+		return saved
 	}
-	passed := max(0, up-time.Duration(l.GetSinceBoot()))
-	return now.Add(time.Duration(l.GetTime()) - passed).UnixNano()
+	elapsed := max(0, uptime-time.Duration(l.GetSinceBoot()))
+	return now.Add(time.Duration(l.GetTime()) - elapsed).UnixNano()
 }

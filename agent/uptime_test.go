@@ -7,38 +7,38 @@ import (
 	pb "mezzo/api/checkpoint"
 )
 
-// TestDeadlineNow: goal, that a deadline comes when it should, whatever was done to
-// the clock between two agents.
+// TestDeadlineNow checks that restoreDeadline preserves the time remaining until a deadline, even if
+// the wall clock was changed between two agent processes.
 func TestDeadlineNow(t *testing.T) {
-	made := time.Unix(1_700_000_000, 0)
-	deadline := made.Add(time.Hour)
+	savedAt := time.Unix(1_700_000_000, 0)
+	deadline := savedAt.Add(time.Hour)
 	left := func() *pb.Left { return &pb.Left{Time: int64(time.Hour), SinceBoot: int64(100 * time.Second)} }
 	for _, tt := range []struct {
-		name string
-		left *pb.Left
-		now  time.Time
-		up   time.Duration
-		want time.Time
+		name   string
+		left   *pb.Left
+		now    time.Time
+		uptime time.Duration
+		want   time.Time
 	}{
-		{"nothing happened", left(), made.Add(10 * time.Minute), 700 * time.Second, deadline},
-		{"the clock was set forward", left(), made.Add(26 * time.Hour), 700 * time.Second, made.Add(26*time.Hour + 50*time.Minute)},
-		{"the clock was set back", left(), made.Add(-26 * time.Hour), 700 * time.Second, made.Add(-26*time.Hour + 50*time.Minute)},
-		{"it has passed", left(), made.Add(2 * time.Hour), 7300 * time.Second, made.Add(time.Hour)},
-		{"by an agent that did not note it", nil, made.Add(26 * time.Hour), 700 * time.Second, deadline},
-		{"a time since boot that makes no sense", &pb.Left{Time: int64(time.Hour), SinceBoot: int64(time.Hour)}, made, 0, deadline},
+		{"the clock is unchanged", left(), savedAt.Add(10 * time.Minute), 700 * time.Second, deadline},
+		{"the clock was set forward", left(), savedAt.Add(26 * time.Hour), 700 * time.Second, savedAt.Add(26*time.Hour + 50*time.Minute)},
+		{"the clock was set back", left(), savedAt.Add(-26 * time.Hour), 700 * time.Second, savedAt.Add(-26*time.Hour + 50*time.Minute)},
+		{"the deadline has passed", left(), savedAt.Add(2 * time.Hour), 7300 * time.Second, savedAt.Add(time.Hour)},
+		{"the remaining time was not saved", nil, savedAt.Add(26 * time.Hour), 700 * time.Second, deadline},
+		{"the saved uptime is in the future", &pb.Left{Time: int64(time.Hour), SinceBoot: int64(time.Hour)}, savedAt, 0, deadline},
 	} {
-		if got := time.Unix(0, deadlineNow(deadline.UnixNano(), tt.left, tt.now, tt.up)); !got.Equal(tt.want) {
-			t.Errorf("%s: %v, want %v", tt.name, got.Sub(made), tt.want.Sub(made))
+		if got := time.Unix(0, restoreDeadline(deadline.UnixNano(), tt.left, tt.now, tt.uptime)); !got.Equal(tt.want) {
+			t.Errorf("%s: %v, want %v", tt.name, got.Sub(savedAt), tt.want.Sub(savedAt))
 		}
 	}
 	life := &pb.Life{Left: &pb.Left{Time: 1}}
-	stamp(life, time.Minute)
+	stampUptime(life, time.Minute)
 	if life.Left.SinceBoot != int64(time.Minute) {
 		t.Errorf("stamped %v", life.Left)
 	}
-	stamp(&pb.Life{}, time.Minute)
-	stamp(&pb.Framework{}, time.Minute)
+	stampUptime(&pb.Life{}, time.Minute)
+	stampUptime(&pb.Framework{}, time.Minute)
 	if a, b := sinceBoot(), sinceBoot(); a <= 0 || b < a {
-		t.Errorf("the machine runs for %v, then %v", a, b)
+		t.Errorf("sinceBoot returned %v, then %v; want positive and not decreasing", a, b)
 	}
 }

@@ -18,29 +18,30 @@ import (
 	"mezzo/isolator/node"
 )
 
-// usageMeter samples what containers and the machine use, and reports it to the master. With
-// oversubscription, it also offers allocated but unused CPUs as revocable resources.
+// usageMeter is the part of the loop that periodically samples the resource usage of the containers
+// and the machine, and reports it to the master. The same samples drive oversubscription (see
+// oversubscribe.go).
 type usageMeter struct {
 	*inbox
-	log        *slog.Logger                                 // the agent's log
-	interval   time.Duration                                // time between two samples
-	daemon     Containers                                   // takes the samples of containers
-	containers *containers                                  // the containers to sample
-	master     *uplink                                      // receives the reports
-	final      func(ids.ContainerID, *usage.ContainerUsage) // gets the last report about a task
-	step       func(core.Event)                             // gives an event, such as an eviction, to the core
+	log          *slog.Logger                                 // the agent's log
+	interval     time.Duration                                // time between two samples
+	daemon       Containers                                   // takes the samples of containers
+	containers   *containers                                  // the containers to sample
+	master       *uplink                                      // receives the reports
+	onFinalUsage func(ids.ContainerID, *usage.ContainerUsage) // receives a task's final usage
+	step         func(core.Event)                             // gives an event, such as an eviction, to the core
 
 	busy    bool                                // samples are being taken
 	reports pace                                // decides when the next report to the master is due
 	node    *isolator.Usage                     // newest sample of the machine; nil before the first
 	groups  map[ids.ContainerID]*isolator.Usage // newest samples of task groups
-	over    oversubscription                    // offers unused CPUs as revocable, and takes them back
+	oversub oversubscription                    // offers unused CPUs as revocable, and takes them back
 }
 
-// sampleTimeout bounds the time for all samples together; the next ones wait until then.
+// sampleTimeout limits one round of sampling. No new round starts while one is running.
 const sampleTimeout = 30 * time.Second
 
-// samples are taken at about the same time.
+// samples is the result of one round of sampling.
 type samples struct {
 	containers map[ids.ContainerID]isolator.Usage // includes task groups
 	node       node.Sample
@@ -66,9 +67,9 @@ func (m *usageMeter) sample() {
 	}
 	m.workers.Go(func() {
 		s := m.read(running)
-		m.result(func() {
+		m.postResult(func() {
 			m.busy = false
-			m.take(s)
+			m.handleSamples(s)
 		})
 	})
 }
@@ -93,12 +94,13 @@ func (m *usageMeter) read(running []ids.ContainerID) samples {
 	return s
 }
 
-// take keeps new samples and reports them to the master when a report is due.
-func (m *usageMeter) take(s samples) {
+// handleSamples stores new samples, reports them to the master if a report is due, and updates
+// oversubscription.
+func (m *usageMeter) handleSamples(s samples) {
 	now := time.Now()
 	due := m.reports.due(now, m.interval)
 	report := &link.Usage{All: true}
-	nodeBefore, all := m.node, []observed(nil)
+	nodeBefore, all := m.node, []samplePair(nil)
 	if s.nodeErr != nil {
 		m.log.Warn("can't measure the usage of the machine", "err", s.nodeErr)
 	} else {
@@ -108,18 +110,18 @@ func (m *usageMeter) take(s samples) {
 	clear(m.groups)
 	for id, u := range s.containers {
 		switch c := m.containers.all[id]; {
-		case c == nil:
+		case c == nil: // task groups are not in containers.all
 			m.groups[id] = &u
-		case c.Nested: // its use counts for the container around it
-			c.newest = &u
+		case c.Nested: // not reported separately: its usage counts towards its parent
+			c.lastSample = &u
 		case c.running:
-			if c.newest != nil {
-				all = append(all, observed{id, c, *c.newest, u})
+			if c.lastSample != nil {
+				all = append(all, samplePair{id, c, *c.lastSample, u})
 			}
 			if due {
 				report.Containers = append(report.Containers, c.report(id, u))
 			}
-			c.newest = &u
+			c.lastSample = &u
 		}
 	}
 	if due {
@@ -128,22 +130,22 @@ func (m *usageMeter) take(s samples) {
 	m.oversubscribe(all, nodeBefore, s)
 }
 
-// ended reports a container's total usage, from a sample taken at its end.
-func (m *usageMeter) ended(id ids.ContainerID, c *container, u isolator.Usage) {
+// reportFinal reports a container's total usage from the sample taken at its exit, if there is one.
+func (m *usageMeter) reportFinal(id ids.ContainerID, c *container, u isolator.Usage) {
 	if u.At.IsZero() {
 		return
 	}
 	last := c.report(id, u)
-	c.newest = &u
+	c.lastSample = &u
 	if c.Executor == "" {
-		m.final(id, last)
+		m.onFinalUsage(id, last)
 	}
 	m.send(&link.Usage{Containers: []*usage.ContainerUsage{last}})
 }
 
 // report returns the report about a new sample, with rates since the sample before.
 func (c *container) report(id ids.ContainerID, u isolator.Usage) *usage.ContainerUsage {
-	r := meter.Container(c.newest, u, c.Limits)
+	r := meter.Container(c.lastSample, u, c.Limits)
 	r.FrameworkId, r.TaskId, r.ContainerId = c.Framework.Proto(), c.Task.Proto(), id.Proto()
 	if c.Executor != "" {
 		r.ExecutorId = c.Executor.Proto()
@@ -155,15 +157,15 @@ func (c *container) report(id ids.ContainerID, u isolator.Usage) *usage.Containe
 func (m *usageMeter) newest() map[ids.ContainerID]*isolator.Usage {
 	all := maps.Clone(m.groups)
 	for id, c := range m.containers.all {
-		if c.newest != nil {
-			all[id] = c.newest
+		if c.lastSample != nil {
+			all[id] = c.lastSample
 		}
 	}
 	return all
 }
 
-// maxReported is how many containers are in one message. A report about more of them goes on in
-// further messages, which add to the first.
+// maxReported is the maximum number of containers in one message. A larger report continues in
+// further messages, which the master adds to the first.
 const maxReported = 10_000
 
 func (m *usageMeter) send(u *link.Usage) {
@@ -172,11 +174,12 @@ func (m *usageMeter) send(u *link.Usage) {
 	}
 }
 
-// usageParts splits u into messages. most is the largest number of containers in each.
-func usageParts(u *link.Usage, most int) []*link.Usage {
+// usageParts splits u into messages of at most limit containers each. The first is u itself,
+// truncated.
+func usageParts(u *link.Usage, limit int) []*link.Usage {
 	parts := []*link.Usage{u}
-	for rest := u.Containers; len(rest) > most; {
-		parts[len(parts)-1].Containers, rest = rest[:most:most], rest[most:]
+	for rest := u.Containers; len(rest) > limit; {
+		parts[len(parts)-1].Containers, rest = rest[:limit:limit], rest[limit:]
 		parts = append(parts, &link.Usage{Containers: rest})
 	}
 	return parts
