@@ -17,9 +17,9 @@ import (
 	"mezzo/api/mesos/v1/executor"
 )
 
-// guarded wraps each handler in the guard's checks. Requests to a path that access.AgentPaths does not list are
+// withGuard wraps each handler in the guard's checks. Requests to a path that access.AgentPaths does not list are
 // refused, so a new endpoint can't be left unprotected by mistake.
-func (s *Server) guarded(handlers map[string]http.HandlerFunc) map[string]http.HandlerFunc {
+func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http.HandlerFunc {
 	out := make(map[string]http.HandlerFunc, len(handlers))
 	for path, next := range handlers {
 		rule, known := access.AgentPaths[path]
@@ -34,26 +34,27 @@ func (s *Server) guarded(handlers map[string]http.HandlerFunc) map[string]http.H
 	return out
 }
 
-// changing lists the calls that change the agent's state.
-var changing = []agent.Call_Type{
+// mutatingCalls lists the calls that change the agent's state.
+var mutatingCalls = []agent.Call_Type{
 	agent.Call_SET_LOGGING_LEVEL, agent.Call_PRUNE_IMAGES, agent.Call_REMOVE_VOLUME,
 	agent.Call_LAUNCH_NESTED_CONTAINER, agent.Call_LAUNCH_CONTAINER, agent.Call_LAUNCH_NESTED_CONTAINER_SESSION,
 	agent.Call_KILL_NESTED_CONTAINER, agent.Call_KILL_CONTAINER, agent.Call_REMOVE_NESTED_CONTAINER, agent.Call_REMOVE_CONTAINER,
 	agent.Call_ATTACH_CONTAINER_INPUT,
 }
 
-// mayCall reports whether the caller of r may make a call. If not, it answers r.
-func (s *Server) mayCall(w http.ResponseWriter, r *http.Request, call *agent.Call) bool {
+// authorizeCall reports whether the caller of r may make an operator API call. If not, it writes the
+// error response. Permitted calls that change state are recorded in the audit log.
+func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *agent.Call) bool {
 	area := access.Read
-	if slices.Contains(changing, call.GetType()) {
+	if slices.Contains(mutatingCalls, call.GetType()) {
 		area = access.Write
 	}
 	if !s.Guard.LoggedIn(w, r, area) {
 		return false
 	}
-	needs, known := access.AgentCall(call, owners{s, r.Context()})
+	needs, known := access.AgentCall(call, ownerLookup{s, r.Context()})
 	if !known {
-		return true // the agent does not know it either, and says so
+		return true // unknown call type, which Server.answer rejects as unsupported
 	}
 	if !s.Guard.Allow(w, r, needs...) {
 		return false
@@ -68,34 +69,35 @@ func (s *Server) mayCall(w http.ResponseWriter, r *http.Request, call *agent.Cal
 	return true
 }
 
-// owners implements access.Node: it looks up the user and the principal of a container, to authorize a call.
-type owners struct {
+// ownerLookup implements access.Node: it looks up the user and the principal of a container, to authorize a call.
+type ownerLookup struct {
 	s   *Server
 	ctx context.Context
 }
 
-// Container implements access.Node.
-func (o owners) Container(id *v1.ContainerID) access.Around {
+// Container returns the user and principal of the task or executor that runs in container id, or the
+// zero value if there is none.
+func (o ownerLookup) Container(id *v1.ContainerID) access.Around {
 	snap, err := o.s.Snapshot(o.ctx)
 	if err != nil {
 		return access.Around{}
 	}
 	// Callers choose the IDs of nested containers, and may choose that of a task. So the parents must match too.
-	is, in := ids.ContainerID(id.GetValue()), ids.ContainerID(id.GetParent().GetValue())
+	self, parent := ids.ContainerID(id.GetValue()), ids.ContainerID(id.GetParent().GetValue())
 	if id.GetParent().GetParent() != nil {
 		return access.Around{}
 	}
 	around := func(f core.Framework, c *v1.CommandInfo, image bool) access.Around {
 		return access.Around{User: userOf(f, c), Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image}
 	}
-	for _, f := range snap.all() {
+	for _, f := range snap.allFrameworks() {
 		for _, t := range f.Tasks {
-			if t.Container == is && t.Parent == in && !t.Custom { // a custom executor's tasks are in its container
+			if t.Container == self && t.Parent == parent && !t.Custom { // a custom executor's tasks are in its container
 				return around(f, t.Info.GetCommand(), launch.HasImage(t.Info.GetContainer()))
 			}
 		}
 		for _, x := range f.Executors {
-			if x.Container == is && in == "" {
+			if x.Container == self && parent == "" {
 				return around(f, x.Info.GetCommand(), x.Group || launch.HasImage(x.Info.GetContainer())) // a group has no process
 			}
 		}
@@ -103,6 +105,7 @@ func (o owners) Container(id *v1.ContainerID) access.Around {
 	return access.Around{}
 }
 
+// userOf returns the user that a command runs as, which defaults to the framework's user.
 func userOf(f core.Framework, c *v1.CommandInfo) string {
 	if c.GetUser() != "" {
 		return c.GetUser()
@@ -110,10 +113,11 @@ func userOf(f core.Framework, c *v1.CommandInfo) string {
 	return f.Info.GetUser()
 }
 
-// mayBe reports whether the caller of r may call as an executor. If not, it answers r. A caller
-// that shows a container's token can only be that container's executor; people and frameworks
-// can't be executors at all.
-func (s *Server) mayBe(w http.ResponseWriter, r *http.Request, call *executor.Call) bool {
+// authorizeExecutor reports whether the caller of r may act as the executor named in call. If not,
+// it writes the error response. A container's token is valid only for that container's executor, and
+// a caller that logged in as a principal can't be an executor at all. Anonymous callers pass,
+// because the guard has already rejected them if executors must log in.
+func (s *Server) authorizeExecutor(w http.ResponseWriter, r *http.Request, call *executor.Call) bool {
 	caller := guard.Caller(r.Context())
 	c := caller.Container
 	switch {
@@ -135,21 +139,21 @@ func (s *Server) visible(ctx context.Context) (*Snapshot, error) {
 		return nil, err
 	}
 	policy, caller := s.Guard.Policy(), guard.Caller(ctx)
-	all := true
+	unrestricted := true
 	for _, a := range []access.Action{
 		access.ViewFrameworks, access.ViewTasks, access.ViewExecutors, access.ViewContainers, access.ViewStandaloneContainers,
 		access.AccessSandboxes, access.ViewRoles, access.ViewFlags,
 	} {
-		all = all && policy.AllowsAll(caller, a)
+		unrestricted = unrestricted && policy.AllowsAll(caller, a)
 	}
-	if all {
+	if unrestricted {
 		return snap, nil
 	}
 	may := func(a access.Action, f core.Framework, user string) bool {
 		return policy.Allows(caller, access.Need{Action: a, Object: access.Object{Value: user, Owner: f.Info.GetPrincipal()}})
 	}
 	hidden := map[ids.ContainerID]bool{}
-	tasks := func(f core.Framework, list []core.Task) (out []core.Task) {
+	filterTasks := func(f core.Framework, list []core.Task) (out []core.Task) {
 		for _, t := range list {
 			user := userOf(f, t.Info.GetCommand())
 			if !may(access.ViewTasks, f, user) {
@@ -165,12 +169,12 @@ func (s *Server) visible(ctx context.Context) (*Snapshot, error) {
 		}
 		return out
 	}
-	frameworks := func(list []core.Framework) (out []core.Framework) {
+	filterFrameworks := func(list []core.Framework) (out []core.Framework) {
 		for _, f := range list {
 			if !may(access.ViewFrameworks, f, f.Info.GetUser()) {
 				continue
 			}
-			f.Tasks, f.Completed = tasks(f, f.Tasks), tasks(f, f.Completed)
+			f.Tasks, f.Completed = filterTasks(f, f.Tasks), filterTasks(f, f.Completed)
 			var executors []core.Executor
 			for _, x := range f.Executors {
 				user := userOf(f, x.Info.GetCommand())
@@ -190,25 +194,26 @@ func (s *Server) visible(ctx context.Context) (*Snapshot, error) {
 		}
 		return out
 	}
-	some, view := *snap, *snap.View
-	some.View, some.partial, some.hidden = &view, true, hidden
-	view.Frameworks, view.Completed = frameworks(view.Frameworks), frameworks(view.Completed)
-	view.Nested = some.nestedFor(
+	filtered, view := *snap, *snap.View
+	filtered.View, filtered.partial, filtered.hidden = &view, true, hidden
+	view.Frameworks, view.Completed = filterFrameworks(view.Frameworks), filterFrameworks(view.Completed)
+	view.Nested = filtered.nestedFor(
 		policy.AllowsAll(caller, access.ViewStandaloneContainers), policy.AllowsAll(caller, access.AccessSandboxes))
 	view.Operations = slices.DeleteFunc(slices.Clone(view.Operations), func(o *v1.Operation) bool {
-		of := o.GetFrameworkId().GetValue() // empty for those of operators
-		return of != "" && !slices.ContainsFunc(some.all(), func(f core.Framework) bool { return f.Info.GetId().GetValue() == of })
+		frameworkID := o.GetFrameworkId().GetValue() // empty if an operator requested it
+		return frameworkID != "" && !slices.ContainsFunc(filtered.allFrameworks(),
+			func(f core.Framework) bool { return f.Info.GetId().GetValue() == frameworkID })
 	})
-	some.hidesVolumesOf = func(principal string) bool {
+	filtered.hidesVolumesOf = func(principal string) bool {
 		return !policy.Allows(caller, access.Need{Action: access.ViewFrameworks, Object: access.Object{Owner: principal}})
 	}
-	some.hidesRole = func(role string) bool {
+	filtered.hidesRole = func(role string) bool {
 		return !policy.Allows(caller, access.Need{Action: access.ViewRoles, Object: access.Object{Value: role}})
 	}
-	some.hidesFlags = !policy.Allows(caller, access.Need{Action: access.ViewFlags})
-	view.Agent = access.HideReserved(view.Agent, some.hidesRole)
-	some.ownLog = policy.Allows(caller, access.Need{Action: access.AccessMesosLogs})
-	return &some, nil
+	filtered.hidesFlags = !policy.Allows(caller, access.Need{Action: access.ViewFlags})
+	view.Agent = access.HideReserved(view.Agent, filtered.hidesRole)
+	filtered.mayReadLog = policy.Allows(caller, access.Need{Action: access.AccessMesosLogs})
+	return &filtered, nil
 }
 
 // nestedFor filters s.Nested for a reader, after the tasks and executors of s have been filtered. A nested
@@ -219,17 +224,17 @@ func (s *Snapshot) nestedFor(standalone, standaloneSandboxes bool) (out []core.N
 	for _, t := range s.tasks() {
 		sandbox[t.Container] = t.Run != workdir.Run{}
 	}
-	for _, f := range s.all() {
+	for _, f := range s.allFrameworks() {
 		for _, x := range f.Executors {
 			sandbox[x.Container] = x.Run != workdir.Run{}
 		}
 	}
 	for _, n := range s.Nested {
-		open, shown := sandbox[n.Outermost]
+		sandboxVisible, shown := sandbox[n.Outermost]
 		if n.Framework == "" {
-			open, shown = standaloneSandboxes, standalone
+			sandboxVisible, shown = standaloneSandboxes, standalone
 		}
-		if !open {
+		if !sandboxVisible {
 			n.Dir = ""
 		}
 		if shown {

@@ -1,7 +1,7 @@
 package httpapi
 
-// Goal: a caller of the agent's API sees and does what its login or its container's token
-// allows. Method: the server of server_test.go, with a framework "web" that runs a task.
+// These tests check that a caller of the agent's API can see and do only what its login or
+// container token allows. They use newTestServer, whose single framework has a running task.
 
 import (
 	"log/slog"
@@ -21,6 +21,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
+// TestEveryPathIsKnown checks that the server's routes and the rules in access.AgentPaths list the
+// same paths.
 func TestEveryPathIsKnown(t *testing.T) {
 	paths := (&Server{}).routes()
 	for path := range paths {
@@ -33,6 +35,9 @@ func TestEveryPathIsKnown(t *testing.T) {
 	}
 }
 
+// TestAccess checks the responses that different callers get: the framework's owner, another tenant
+// ("stranger"), a viewer, a viewer restricted by ACLs ("half"), and containers with a token. It also
+// checks that only permitted changes are audited as changes.
 func TestAccess(t *testing.T) {
 	s := newTestServer(t)
 	snap, err := s.Snapshot(t.Context())
@@ -50,7 +55,8 @@ func TestAccess(t *testing.T) {
 		Framework: "f1", Dir: "nested/n1",
 	}}
 	snap.Operations = []*v1.Operation{{
-		Uuid: &v1.UUID{Value: make([]byte, 16)}, FrameworkId: framework.Info.GetId(), Info: &v1.Offer_Operation{Type: v1.Offer_Operation_CREATE.Enum()},
+		Uuid: &v1.UUID{Value: make([]byte, 16)}, FrameworkId: framework.Info.GetId(),
+		Info:         &v1.Offer_Operation{Type: v1.Offer_Operation_CREATE.Enum()},
 		LatestStatus: &v1.OperationStatus{State: v1.OperationState_OPERATION_FINISHED.Enum()},
 	}}
 	s.WorkDir = t.TempDir()
@@ -65,7 +71,8 @@ func TestAccess(t *testing.T) {
 	nested := "/files/browse?path=" + s.WorkDir + "/nested/n1"
 	path := filepath.Join(t.TempDir(), "credentials")
 	if err := os.WriteFile(path, []byte(`{"credentials": [{"principal": "`+owner+`", "secret": "a"}, {"principal": "stranger", "secret": "b"},
-		{"principal": "eye", "secret": "c", "access": "viewer"}, {"principal": "half", "secret": "d", "access": "viewer"}]}`), 0o600); err != nil {
+		{"principal": "eye", "secret": "c", "access": "viewer"}, {"principal": "half", "secret": "d", "access": "viewer"}]}`),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	key := token.ContainerKey(strings.Repeat("k", token.MinKeyBytes))
@@ -75,7 +82,9 @@ func TestAccess(t *testing.T) {
 		"view_flags": [{"principals": {"values": ["half"]}, "flags": {"type": "NONE"}}],
 		"view_roles": [{"principals": {"values": ["half"]}, "roles": {"type": "NONE"}}],
 		"get_endpoints": [{"principals": {"values": ["half"]}, "paths": {"values": ["/logging/toggle"]}}, {"principals": {"values": ["half"]}, "paths": {"type": "NONE"}}]}`
-	s.Guard, err = guard.New(guard.Config{Login: guard.Logins{Read: true, Write: true, Executors: true}, Credentials: path, Level: access.Framework, Rules: rules},
+	s.Guard, err = guard.New(guard.Config{
+		Login: guard.Logins{Read: true, Write: true, Executors: true}, Credentials: path, Level: access.Framework, Rules: rules,
+	},
 		guard.Deps{Log: quiet, Audit: slog.New(slog.NewTextHandler(&audit, nil)), Token: func(text string) (access.Caller, error) {
 			c, err := key.Check(text)
 			return access.Caller{Container: &c}, err
@@ -89,41 +98,51 @@ func TestAccess(t *testing.T) {
 		return r.Header.Get("Authorization")
 	}
 	own, stranger, viewer := basic(owner, "a"), basic("stranger", "b"), basic("eye", "c")
-	half := basic("half", "d")
+	restricted := basic("half", "d")
 	snap.Agent = proto.CloneOf(snap.Agent)
 	snap.Agent.Resources = append(snap.Agent.Resources, &v1.Resource{
 		Name: proto.String("cpus"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(1)},
 		Reservations: []*v1.Resource_ReservationInfo{{Role: proto.String("secret"), Type: v1.Resource_ReservationInfo_STATIC.Enum()}},
 	})
-	inside := "Bearer " + key.MustSign(access.Container{Framework: "f", Executor: "e", ID: running.Container})
-	beside := "Bearer " + key.MustSign(access.Container{Framework: "f", Executor: "e", ID: "another"})
+	taskToken := "Bearer " + key.MustSign(access.Container{Framework: "f", Executor: "e", ID: running.Container})
+	otherToken := "Bearer " + key.MustSign(access.Container{Framework: "f", Executor: "e", ID: "another"})
 	id := `"` + running.Info.GetTaskId().GetValue() + `"`
-	kill := `{"type":"KILL_NESTED_CONTAINER","kill_nested_container":{"container_id":{"value":"x","parent":{"value":"` + string(running.Container) + `"}}}}`
+	kill := `{"type":"KILL_NESTED_CONTAINER","kill_nested_container":{"container_id":{"value":"x","parent":{"value":"` +
+		string(running.Container) + `"}}}}`
 	for _, row := range []struct {
-		name, who, path, body string
-		status                int
-		says, hides           string
+		name, auth, path, body string
+		status                 int
+		contains, omits        string
 	}{
-		{"nobody looks", "", "/state", "", 401, "log in", ""},
-		{"the owner looks", own, "/state", "", 200, id, ""},
-		{"a stranger looks", stranger, "/state", "", 200, "frameworks", id},
-		{"a stranger looks by call", stranger, "/api/v1", `{"type":"GET_STATE"}`, 200, "GET_STATE", id},
+		{"an anonymous caller reads /state", "", "/state", "", 401, "log in", ""},
+		{"the owner reads /state", own, "/state", "", 200, id, ""},
+		{"a stranger reads /state", stranger, "/state", "", 200, "frameworks", id},
+		{"a stranger calls GET_STATE", stranger, "/api/v1", `{"type":"GET_STATE"}`, 200, "GET_STATE", id},
 		{"a stranger reads environments", stranger, "/api/v1", `{"type":"GET_EXECUTORS"}`, 200, `"get_executors":{}`, ""},
 		{"a stranger lists containers", stranger, "/containers", "", 200, "[]", id},
-		{"a container looks", inside, "/state", "", 200, "frameworks", id},
+		{"a container reads /state", taskToken, "/state", "", 200, "frameworks", id},
 		{"a stranger kills", stranger, "/api/v1", kill, 403, "may not kill_nested_containers", ""},
-		{"a container kills in another", beside, "/api/v1", kill, 403, "opens that container alone", ""},
-		{"a container starts a standalone one", inside, "/api/v1", `{"type":"LAUNCH_CONTAINER","launch_container":{"container_id":{"value":"x"},"command":{"value":"id","user":"root"}}}`, 403, "opens that container alone", ""},
-		{"a stranger is an executor", beside, "/api/v1/executor", `{"type":"SUBSCRIBE","subscribe":{},"framework_id":{"value":"g"},"executor_id":{"value":"e"}}`, 403, "the token is that of executor e", ""},
-		{"another tenant is an executor", stranger, "/api/v1/executor", `{"type":"SUBSCRIBE","subscribe":{},"framework_id":{"value":"f"},"executor_id":{"value":"e"}}`, 403, "not as stranger", ""},
-		{"anybody is an executor", "", "/api/v1/executor", `{"type":"SUBSCRIBE","subscribe":{},"framework_id":{"value":"f"},"executor_id":{"value":"e"}}`, 401, "log in", ""},
+		{"a container kills in another", otherToken, "/api/v1", kill, 403, "opens that container alone", ""},
+		{"a container starts a standalone one", taskToken, "/api/v1",
+			`{"type":"LAUNCH_CONTAINER","launch_container":{"container_id":{"value":"x"},"command":{"value":"id","user":"root"}}}`,
+			403, "opens that container alone", ""},
+		{"a container poses as another executor", otherToken, "/api/v1/executor",
+			`{"type":"SUBSCRIBE","subscribe":{},"framework_id":{"value":"g"},"executor_id":{"value":"e"}}`,
+			403, "the token is that of executor e", ""},
+		{"another tenant poses as an executor", stranger, "/api/v1/executor",
+			`{"type":"SUBSCRIBE","subscribe":{},"framework_id":{"value":"f"},"executor_id":{"value":"e"}}`, 403, "not as stranger", ""},
+		{"an anonymous caller poses as an executor", "", "/api/v1/executor",
+			`{"type":"SUBSCRIBE","subscribe":{},"framework_id":{"value":"f"},"executor_id":{"value":"e"}}`, 401, "log in", ""},
 		{"a stranger removes images", stranger, "/api/v1", `{"type":"PRUNE_IMAGES"}`, 403, "may not prune_images", ""},
 		{"a stranger reads a sandbox", stranger, "/files/browse?path=" + running.Run.Path(s.WorkDir), "", 404, "no sandbox", ""},
-		{"the owner lists nested containers", own, "/api/v1", `{"type":"GET_CONTAINERS","get_containers":{"show_nested":true}}`, 200, "inner", ""},
-		{"a stranger lists nested containers", stranger, "/api/v1", `{"type":"GET_CONTAINERS","get_containers":{"show_nested":true}}`, 200, "GET_CONTAINERS", "inner"},
+		{"the owner lists nested containers", own, "/api/v1",
+			`{"type":"GET_CONTAINERS","get_containers":{"show_nested":true}}`, 200, "inner", ""},
+		{"a stranger lists nested containers", stranger, "/api/v1",
+			`{"type":"GET_CONTAINERS","get_containers":{"show_nested":true}}`, 200, "GET_CONTAINERS", "inner"},
 		{"the owner reads a nested sandbox", own, nested, "", 200, "[]", ""},
 		{"a stranger reads a nested sandbox", stranger, nested, "", 404, "no sandbox", ""},
-		{"a viewer lists nested containers", viewer, "/api/v1", `{"type":"GET_CONTAINERS","get_containers":{"show_nested":true}}`, 200, "inner", ""},
+		{"a viewer lists nested containers", viewer, "/api/v1",
+			`{"type":"GET_CONTAINERS","get_containers":{"show_nested":true}}`, 200, "inner", ""},
 		{"a viewer reads a nested sandbox", viewer, nested, "", 404, "no sandbox", ""},
 		{"a viewer reads the work_dir", viewer, "/files/browse?path=" + s.WorkDir, "", 404, "no sandbox", ""},
 		{"the owner lists operations", own, "/api/v1", `{"type":"GET_OPERATIONS"}`, 200, "CREATE", ""},
@@ -132,24 +151,29 @@ func TestAccess(t *testing.T) {
 		{"a stranger lists volumes", stranger, "/api/v1", `{"type":"GET_VOLUMES"}`, 200, "GET_VOLUMES", `"data"`},
 		{"a viewer sees flags and reservations", viewer, "/state", "", 200, `"secret"`, ""},
 		{"a viewer sees flags", viewer, "/state", "", 200, `"flags"`, ""},
-		{"half a viewer sees tasks, but no reservation", half, "/state", "", 200, id, `"secret"`},
-		{"nor in the agent", half, "/api/v1", `{"type":"GET_AGENT"}`, 200, "GET_AGENT", `"secret"`},
-		{"nor flags", half, "/state", "", 200, id, `"flags"`},
-		{"nor containers", half, "/api/v1", `{"type":"GET_CONTAINERS","get_containers":{"show_nested":true}}`, 200, `"get_containers":{}`, ""},
-		{"nor that endpoint", half, "/containers", "", 403, `half may not get_endpoints for paths "/containers"`, ""},
-		{"it reads the log level", half, "/logging/toggle", "", 200, "0", ""},
-		{"it does not set it", half, "/logging/toggle?level=1&duration=1secs", "", 403, "half may not set_log_level", ""},
+		{"a restricted viewer sees tasks, but no reservation", restricted, "/state", "", 200, id, `"secret"`},
+		{"GET_AGENT hides reservations from a restricted viewer", restricted, "/api/v1", `{"type":"GET_AGENT"}`, 200, "GET_AGENT", `"secret"`},
+		{"a restricted viewer sees no flags", restricted, "/state", "", 200, id, `"flags"`},
+		{"a restricted viewer sees no containers", restricted, "/api/v1",
+			`{"type":"GET_CONTAINERS","get_containers":{"show_nested":true}}`, 200, `"get_containers":{}`, ""},
+		{"a restricted viewer may not use /containers", restricted, "/containers", "",
+			403, `half may not get_endpoints for paths "/containers"`, ""},
+		{"a restricted viewer reads the log level", restricted, "/logging/toggle", "", 200, "0", ""},
+		{"a restricted viewer may not set the log level", restricted, "/logging/toggle?level=1&duration=1secs", "",
+			403, "half may not set_log_level", ""},
 	} {
 		header, method := http.Header{"Content-Type": {"application/json"}}, http.MethodPost
-		if row.who != "" {
-			header.Set("Authorization", row.who)
+		if row.auth != "" {
+			header.Set("Authorization", row.auth)
 		}
 		if row.body == "" {
 			method = http.MethodGet
 		}
 		w := do(s, method, row.path, header, []byte(row.body))
-		if text := w.Body.String(); w.Code != row.status || !strings.Contains(text, row.says) || row.hides != "" && strings.Contains(text, row.hides) {
-			t.Errorf("%s: %d %.300s, want %d with %q and without %q", row.name, w.Code, text, row.status, row.says, row.hides)
+		if text := w.Body.String(); w.Code != row.status ||
+			!strings.Contains(text, row.contains) ||
+			row.omits != "" && strings.Contains(text, row.omits) {
+			t.Errorf("%s: %d %.300s, want %d with %q and without %q", row.name, w.Code, text, row.status, row.contains, row.omits)
 		}
 	}
 	remove := `{"type":"REMOVE_VOLUME","remove_volume":{"name":"none","role":"web","principal":"` + owner + `"}}`
@@ -159,9 +183,10 @@ func TestAccess(t *testing.T) {
 	}
 }
 
-// TestNamesake: a nested container that has the ID of a task does not have that task's access to the host.
+// TestNamesake checks that a nested container which reuses a task's container ID is not mistaken for
+// that task during authorization. It would otherwise gain the task's access to the host.
 func TestNamesake(t *testing.T) {
-	node := owners{newTestServer(t), t.Context()}
+	node := ownerLookup{newTestServer(t), t.Context()}
 	snap, err := node.s.Snapshot(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -172,6 +197,6 @@ func TestNamesake(t *testing.T) {
 	}
 	id.Parent = &v1.ContainerID{Value: new("mine")}
 	if got := node.Container(id); got != (access.Around{}) {
-		t.Errorf("its namesake counts as %+v", got)
+		t.Errorf("a nested container with the task's container ID resolves to %+v, want no owner", got)
 	}
 }

@@ -19,22 +19,22 @@ import (
 	"mezzo/internal/errs"
 )
 
-// containerCalls answers the calls about nested and standalone containers, and those about sessions: extra
-// processes in a container, with their input and output.
+// containerCalls handles the operator API calls for nested containers, standalone containers and
+// sessions. A session is an extra process in an existing container, as with "docker exec".
 //
-// To a caller, a session is a nested container like others. So WAIT, KILL and REMOVE look for
-// both.
+// The API presents a session as a nested container, but the core does not know about sessions. WAIT,
+// KILL and REMOVE therefore look up an ID both in the core and among the sessions.
 type containerCalls struct {
 	core      Core
 	snapshot  func(context.Context) (*Snapshot, error)
 	sessions  *session.Sessions
 	terminals Processes                                                  // opens the terminals of containers' first processes
-	allowed   func(http.ResponseWriter, *http.Request, *agent.Call) bool // if it returns false, it has answered
+	authorize func(http.ResponseWriter, *http.Request, *agent.Call) bool // see Server.authorizeCall
 	workDir   string
 	log       *slog.Logger
 }
 
-// Core lets the agent's core answer a call.
+// Core submits calls to the agent's state machine (package core). The agent's loop implements it.
 type Core interface {
 	// Call assigns a CallID, passes the result of event for that ID to the core, and waits for the core's answer.
 	Call(ctx context.Context, event func(core.CallID) core.Event) (core.Answer, error)
@@ -42,7 +42,7 @@ type Core interface {
 
 // answer handles the calls that launch, wait for, kill or remove a container, and returns false for all other
 // calls. The older *_NESTED_CONTAINER calls share the code of their *_CONTAINER successors.
-func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *agent.Call, out codec.Codec) (done bool, err error) {
+func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *agent.Call, out codec.Codec) (handled bool, err error) {
 	ctx := r.Context()
 	switch call.GetType() {
 	case agent.Call_LAUNCH_CONTAINER:
@@ -80,8 +80,8 @@ func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *ag
 	return false, nil
 }
 
-// stream returns the handler for a call whose response is a stream, or nil for any other call.
-func (s *containerCalls) stream(call *agent.Call) func(http.ResponseWriter, *http.Request) error {
+// streamHandler returns the handler for a call whose response is a stream, or nil for any other call.
+func (s *containerCalls) streamHandler(call *agent.Call) func(http.ResponseWriter, *http.Request) error {
 	switch call.GetType() {
 	case agent.Call_LAUNCH_NESTED_CONTAINER_SESSION:
 		return func(w http.ResponseWriter, r *http.Request) error {
@@ -95,6 +95,8 @@ func (s *containerCalls) stream(call *agent.Call) func(http.ResponseWriter, *htt
 	return nil
 }
 
+// launch launches a nested or standalone container. The status is 202 instead of 200 if the
+// container already exists.
 func (s *containerCalls) launch(w http.ResponseWriter, ctx context.Context, c *agent.Call_LaunchContainer) error {
 	if _, err := s.sessions.Find(nested.Path(c.GetContainerId())); err == nil {
 		return fmt.Errorf("container %q is a session: %w", nested.Path(c.GetContainerId()), errs.Exists)
@@ -106,6 +108,7 @@ func (s *containerCalls) launch(w http.ResponseWriter, ctx context.Context, c *a
 	return err
 }
 
+// wait blocks until the container or session exits, and returns how it ended.
 func (s *containerCalls) wait(ctx context.Context, id *v1.ContainerID) (*agent.Response_WaitContainer, error) {
 	a, err := s.core.Call(ctx, func(n core.CallID) core.Event { return core.WaitContainer{Call: n, ID: id} })
 	if end := a.End; err == nil {
@@ -130,18 +133,18 @@ func (s *containerCalls) kill(ctx context.Context, id *v1.ContainerID, sig *int3
 	if sig != nil {
 		number = syscall.Signal(*sig)
 	}
-	if number <= 0 || number > 64 {
+	if number <= 0 || number > 64 { // 64 is SIGRTMAX on Linux
 		return fmt.Errorf("there is no signal %d: %w", int(number), errs.Invalid)
 	}
 	_, err := s.core.Call(ctx, func(n core.CallID) core.Event { return core.KillContainer{Call: n, ID: id, Signal: int(number)} })
 	if !errors.Is(err, errs.NotFound) {
 		return err
 	}
-	live, err := s.sessions.Find(nested.Path(id))
+	sess, err := s.sessions.Find(nested.Path(id))
 	if err != nil {
 		return err
 	}
-	return live.Signal(ctx, number)
+	return sess.Signal(ctx, number)
 }
 
 func (s *containerCalls) remove(ctx context.Context, id *v1.ContainerID) error {

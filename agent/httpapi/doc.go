@@ -3,10 +3,11 @@
 // the core.
 //
 //	server.go           routes, errors
-//	operator.go         calls of the operator API that read, and which part answers the others
+//	access.go           authorization, and filtering of snapshots for a caller
+//	operator.go         the operator API: dispatch, and the read-only calls
 //	container_calls.go  calls about nested and standalone containers, and about sessions
-//	executor.go         the API of frameworks' own executors
-//	state.go, model.go  /state and other older endpoints, with JSON of their own
+//	executor.go         the API of custom executors
+//	state.go, model.go  /state and other older endpoints, which have their own JSON format
 //	files.go            reading sandboxes
 //	metrics.go          /metrics/snapshot and Prometheus
 package httpapi

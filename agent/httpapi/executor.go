@@ -18,12 +18,12 @@ import (
 const (
 	// executorHeartbeat is the time between two heartbeats on an executor's stream (mesos slave/constants.hpp).
 	executorHeartbeat = 30 * time.Minute
-	// callRoom limits the memory for the bodies of executors' calls, and separately the memory for decoded calls.
+	// callMemoryLimit limits the memory for the bodies of executors' calls, and separately the memory for decoded calls.
 	// It is large because a SUBSCRIBE contains all unacknowledged updates.
-	callRoom = 256 << 20
+	callMemoryLimit = 256 << 20
 )
 
-// Executors gives the calls of frameworks' own executors to the agent's core.
+// Executors passes the calls of custom executors to the agent's core. Package agent implements it.
 type Executors interface {
 	// Subscribe opens a stream of events, which is closed when the executor must subscribe again.
 	//
@@ -41,7 +41,7 @@ type Executors interface {
 	Message(ctx context.Context, c *executor.Call) error
 }
 
-// ErrNotSubscribed answers calls of an executor that has no stream.
+// ErrNotSubscribed is returned for calls from an executor that has no open event stream.
 var ErrNotSubscribed = errors.New("executor is not subscribed")
 
 // executorAPI answers POST /api/v1/executor.
@@ -62,7 +62,7 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Expecting 'Content-Type' of application/json or application/x-protobuf", http.StatusUnsupportedMediaType)
 		return
 	}
-	taken, err := s.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), nil)
+	body, err := s.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), nil)
 	if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
 		http.Error(w, fmt.Sprintf("%s: more than the %d bytes allowed", bounds.Call.What, tooBig.Limit), http.StatusRequestEntityTooLarge)
 		return
@@ -70,21 +70,21 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	defer taken.Done()
+	defer body.Done()
 	call := &executor.Call{}
-	if err = taken.Decode(r.Context(), in, call); err == nil {
+	if err = body.Decode(r.Context(), in, call); err == nil {
 		err = checkExecutorCall(call)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	if !s.mayBe(w, r, call) {
+	if !s.authorizeExecutor(w, r, call) {
 		return
 	}
 	switch call.GetType() {
 	case executor.Call_SUBSCRIBE:
-		s.serveExecutor(w, r, call, taken)
+		s.serveExecutor(w, r, call, body)
 		return
 	case executor.Call_UPDATE:
 		err = s.Executors.Update(r.Context(), call)
@@ -104,6 +104,7 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// checkExecutorCall rejects a call that lacks a required field or carries an oversized message.
 func checkExecutorCall(c *executor.Call) error {
 	missing := ""
 	switch {
@@ -128,7 +129,7 @@ func checkExecutorCall(c *executor.Call) error {
 
 // serveExecutor answers a SUBSCRIBE with the executor's events, until the stream or the
 // connection ends.
-func (s *Server) serveExecutor(w http.ResponseWriter, r *http.Request, call *executor.Call, taken *intake.Call) {
+func (s *Server) serveExecutor(w http.ResponseWriter, r *http.Request, call *executor.Call, body *intake.Call) {
 	out, ok := codec.Negotiate(r.Header.Get("Accept"))
 	if !ok {
 		http.Error(w, "Expecting 'Accept' to allow application/json or application/x-protobuf", http.StatusNotAcceptable)
@@ -139,17 +140,17 @@ func (s *Server) serveExecutor(w http.ResponseWriter, r *http.Request, call *exe
 		s.fail(w, r, err)
 		return
 	}
-	taken.Done()
+	body.Done() // release the call's memory budget now, because the stream is long-lived
 	defer s.Executors.Unsubscribe(events)
-	// Reading continues without a deadline, to notice the end of the connection.
+	// Clear the read deadline: net/http keeps reading in order to detect a closed connection.
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{}) // an error can be ignored
 	w.Header().Set("Content-Type", out.ContentType())
 	w.WriteHeader(http.StatusOK)
 	_ = control.Flush() // the first write reports an error
 	records := recordio.NewWriter(w)
-	beat := time.NewTicker(executorHeartbeat)
-	defer beat.Stop()
+	heartbeat := time.NewTicker(executorHeartbeat)
+	defer heartbeat.Stop()
 	for {
 		var ev *executor.Event
 		select {
@@ -158,7 +159,7 @@ func (s *Server) serveExecutor(w http.ResponseWriter, r *http.Request, call *exe
 				return
 			}
 			ev = next
-		case <-beat.C:
+		case <-heartbeat.C:
 			ev = &executor.Event{Type: executor.Event_HEARTBEAT.Enum()}
 		case <-r.Context().Done():
 			return

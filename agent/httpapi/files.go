@@ -16,11 +16,11 @@ import (
 	"mezzo/internal/files"
 )
 
-// logPath is where readers find the agent's own log.
+// logPath is the virtual path under which the /files endpoints serve the agent's own log.
 const logPath = "/slave/log"
 
-// attached answers /files/debug. It maps each path that readers can request to the directory or file on disk.
-func (s *Server) attached(snap *Snapshot, _ *http.Request) (any, error) {
+// filesDebug answers /files/debug. It maps each path that readers can request to the directory or file on disk.
+func (s *Server) filesDebug(snap *Snapshot, _ *http.Request) (any, error) {
 	all := map[string]string{}
 	if s.LogFile != "" {
 		all[logPath] = s.LogFile
@@ -38,14 +38,14 @@ func (s *Server) attached(snap *Snapshot, _ *http.Request) (any, error) {
 	return all, nil
 }
 
-// place resolves a requested path to a file in a sandbox, or to the agent's log. In a sandbox's path, "latest" can
+// resolvePath resolves a requested path to a file in a sandbox, or to the agent's log. In a sandbox's path, "latest" can
 // replace the container ID to select the executor's newest run. A path with "latest" may also omit the prefix
 // WORK_DIR/slaves/AGENT_ID.
 //
 // Errors: errs.NotFound if the path is not in a sandbox.
-func (s *Server) place(snap *Snapshot, p string) (files.Place, error) {
+func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 	clean := path.Clean(p)
-	if clean == logPath && (!snap.partial || snap.ownLog) {
+	if clean == logPath && (!snap.partial || snap.mayReadLog) {
 		return files.Log(s.LogFile, clean)
 	}
 	var found *files.Place
@@ -82,41 +82,41 @@ func (s *Server) place(snap *Snapshot, p string) (files.Place, error) {
 	return *found, nil
 }
 
-// placeOf returns the file that the query's path names.
-func (s *Server) placeOf(snap *Snapshot, q url.Values) (files.Place, error) {
+// resolveQuery calls resolvePath for the query parameter "path".
+func (s *Server) resolveQuery(snap *Snapshot, q url.Values) (files.Place, error) {
 	p, err := files.PathOf(q)
 	if err != nil {
 		return files.Place{}, err
 	}
-	return s.place(snap, p)
+	return s.resolvePath(snap, p)
 }
 
-// browse lists a directory.
+// browse answers /files/browse with a directory listing.
 func (s *Server) browse(snap *Snapshot, r *http.Request) (any, error) {
-	p, err := s.placeOf(snap, r.URL.Query())
+	p, err := s.resolveQuery(snap, r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
 	return files.Browse(p)
 }
 
-// read returns a part of a file.
+// read answers /files/read with a part of a file.
 func (s *Server) read(snap *Snapshot, r *http.Request) (any, error) {
 	q := r.URL.Query()
-	p, err := s.placeOf(snap, q)
+	p, err := s.resolveQuery(snap, q)
 	if err != nil {
 		return nil, err
 	}
 	return files.ReadPart(p, q)
 }
 
-// download sends a file, or the range that is asked for.
+// download answers /files/download with a file, or the requested range of it.
 func (s *Server) download(w http.ResponseWriter, r *http.Request) error {
 	snap, err := s.visible(r.Context())
 	if err != nil {
 		return err
 	}
-	p, err := s.placeOf(snap, r.URL.Query())
+	p, err := s.resolveQuery(snap, r.URL.Query())
 	if err != nil {
 		return err
 	}

@@ -22,17 +22,19 @@ const (
 	followBytes = 64 << 10
 )
 
-// follow streams a container's stdout and stderr to the caller until the container ends. tail is how many bytes of
-// earlier output to send from each file first.
-func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, of listed, tail uint64) error {
-	root := of.sandbox(s.workDir)
-	changes := watchWrites()
+// follow streams a container's stdout and stderr files to the caller, like "tail -F", until the
+// container exits. It serves ATTACH_CONTAINER_OUTPUT. tail is how many bytes of earlier output to
+// send from each file first. Once the headers are sent, errors can't be reported, so follow just
+// ends the stream and returns nil.
+func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listedContainer, tail uint64) error {
+	root := c.sandbox(s.workDir)
+	changes := newWriteWatcher()
 	defer changes.close()
-	both := []*followed{
-		{place: files.Place{Root: root, Rel: logger.Stdout}, of: agent.ProcessIO_Data_STDOUT, changes: changes},
-		{place: files.Place{Root: root, Rel: logger.Stderr}, of: agent.ProcessIO_Data_STDERR, changes: changes},
+	followers := []*fileFollower{
+		{place: files.Place{Root: root, Rel: logger.Stdout}, stream: agent.ProcessIO_Data_STDOUT, changes: changes},
+		{place: files.Place{Root: root, Rel: logger.Stderr}, stream: agent.ProcessIO_Data_STDERR, changes: changes},
 	}
-	for _, f := range both {
+	for _, f := range followers {
 		defer f.close()
 		if err := f.begin(tail); err != nil {
 			return err
@@ -43,19 +45,19 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, of liste
 	if err != nil {
 		return err
 	}
-	poll, beat := time.NewTicker(followPoll), time.NewTicker(streamHeartbeat)
+	poll, heartbeat := time.NewTicker(followPoll), time.NewTicker(streamHeartbeat)
 	defer poll.Stop()
-	defer beat.Stop()
-	for _, f := range both {
-		if f.rest(out.data) != nil {
+	defer heartbeat.Stop()
+	for _, f := range followers {
+		if f.sendRemaining(out.data) != nil {
 			return nil
 		}
 	}
 	for ended := false; !ended; {
 		select {
 		case <-changes.seen:
-			for _, f := range both {
-				if f.rest(out.data) != nil {
+			for _, f := range followers {
+				if f.sendRemaining(out.data) != nil {
 					return nil
 				}
 			}
@@ -65,13 +67,13 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, of liste
 			if err != nil {
 				return nil
 			}
-			ended = !snap.exists(of.id)
-			for _, f := range both {
+			ended = !snap.exists(c.id)
+			for _, f := range followers {
 				if f.advance(out.data) != nil {
 					return nil
 				}
 			}
-		case <-beat.C:
+		case <-heartbeat.C:
 			if out.heartbeat() != nil {
 				return nil
 			}
@@ -82,18 +84,19 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, of liste
 	return nil
 }
 
-// followed is an output file that follow reads. When the file is full, the logger renames it and starts a new one.
-type followed struct {
-	place files.Place
-	of    agent.ProcessIO_Data_Type
-	f     *os.File // nil while there is none
-	at    int64    // offset of the first byte that was not sent
+// fileFollower reads one output file across log rotations: when the file is full, the logger renames
+// it and starts a new one.
+type fileFollower struct {
+	place  files.Place
+	stream agent.ProcessIO_Data_Type
+	f      *os.File // nil until the file exists
+	offset int64    // offset of the first byte that was not sent
 
-	changes *writes // reports writes to f
+	changes *writeWatcher // reports writes to f
 }
 
 // begin seeks to the last tail bytes of the output so far.
-func (x *followed) begin(tail uint64) error {
+func (x *fileFollower) begin(tail uint64) error {
 	f, err := x.open()
 	if err != nil || f == nil {
 		return err
@@ -101,12 +104,12 @@ func (x *followed) begin(tail uint64) error {
 	x.f = f
 	x.changes.watch(f)
 	end, err := f.Seek(0, io.SeekEnd)
-	x.at = max(0, end-int64(min(tail, math.MaxInt64)))
+	x.offset = max(0, end-int64(min(tail, math.MaxInt64)))
 	return err
 }
 
 // open opens the current output file. It returns nil and no error if the file does not exist.
-func (x *followed) open() (*os.File, error) {
+func (x *fileFollower) open() (*os.File, error) {
 	f, err := files.Open(x.place)
 	if errors.Is(err, errs.NotFound) {
 		return nil, nil
@@ -116,39 +119,39 @@ func (x *followed) open() (*os.File, error) {
 
 // advance sends the output that was not sent yet. If the logger has started a new file, advance finishes the old
 // one and then switches to the new one.
-func (x *followed) advance(pass func(agent.ProcessIO_Data_Type, []byte) error) error {
+func (x *fileFollower) advance(send func(agent.ProcessIO_Data_Type, []byte) error) error {
 	f, err := x.open()
 	if err != nil {
 		return err
 	}
-	if err := x.rest(pass); err != nil || f == nil {
-		return errors.Join(err, closeIf(f))
+	if err := x.sendRemaining(send); err != nil || f == nil {
+		return errors.Join(err, closeIfOpen(f))
 	}
-	if x.f != nil && same(x.f, f) {
+	if x.f != nil && sameFile(x.f, f) {
 		return f.Close()
 	}
 	x.close()
-	x.f, x.at = f, 0
+	x.f, x.offset = f, 0
 	x.changes.watch(f)
-	return x.rest(pass)
+	return x.sendRemaining(send)
 }
 
-// rest sends the unsent part of the open file. If the file was truncated, it starts again at the beginning.
-func (x *followed) rest(pass func(agent.ProcessIO_Data_Type, []byte) error) error {
+// sendRemaining sends the unsent part of the open file. If the file was truncated, it starts again at the beginning.
+func (x *fileFollower) sendRemaining(send func(agent.ProcessIO_Data_Type, []byte) error) error {
 	if x.f == nil {
 		return nil
 	}
-	if st, err := x.f.Stat(); err == nil && st.Size() < x.at {
-		x.at = 0
+	if st, err := x.f.Stat(); err == nil && st.Size() < x.offset {
+		x.offset = 0
 	}
 	buf := make([]byte, followBytes)
 	for {
-		n, err := x.f.ReadAt(buf, x.at)
+		n, err := x.f.ReadAt(buf, x.offset)
 		if n > 0 {
-			if err := pass(x.of, buf[:n]); err != nil {
+			if err := send(x.stream, buf[:n]); err != nil {
 				return err
 			}
-			x.at += int64(n)
+			x.offset += int64(n)
 		}
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -159,21 +162,21 @@ func (x *followed) rest(pass func(agent.ProcessIO_Data_Type, []byte) error) erro
 	}
 }
 
-func (x *followed) close() {
+func (x *fileFollower) close() {
 	if x.f != nil {
-		_ = x.f.Close() // it was read
+		_ = x.f.Close() // read-only, so no data can be lost
 		x.f = nil
 	}
 }
 
-func closeIf(f *os.File) error {
+func closeIfOpen(f *os.File) error {
 	if f == nil {
 		return nil
 	}
 	return f.Close()
 }
 
-func same(a, b *os.File) bool {
+func sameFile(a, b *os.File) bool {
 	x, errA := a.Stat()
 	y, errB := b.Stat()
 	return errA == nil && errB == nil && os.SameFile(x, y)

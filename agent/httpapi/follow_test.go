@@ -13,8 +13,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestFollowed: goal, that a reader of output gets all that is written from now
-// on, once, even if the file is rotated, cut or not there yet.
+// TestFollowed checks that a fileFollower starts at the requested tail and then delivers all new
+// output exactly once, even if the file is rotated, truncated, or removed and recreated.
 func TestFollowed(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "stdout")
@@ -37,19 +37,19 @@ func TestFollowed(t *testing.T) {
 		write("")
 	}
 	var got strings.Builder
-	pass := func(_ agent.ProcessIO_Data_Type, b []byte) error { got.Write(b); return nil }
+	collect := func(_ agent.ProcessIO_Data_Type, b []byte) error { got.Write(b); return nil }
 	write("before\n")
-	changes := watchWrites()
+	changes := newWriteWatcher()
 	defer changes.close()
 	for tail, want := range map[uint64]string{0: "", 3: "re\n", math.MaxUint64: "before\n"} {
-		x := &followed{place: files.Place{Root: dir, Rel: "stdout", Virtual: "stdout"}, changes: changes}
+		x := &fileFollower{place: files.Place{Root: dir, Rel: "stdout", Virtual: "stdout"}, changes: changes}
 		got.Reset()
-		if err := errors.Join(x.begin(tail), x.rest(pass)); err != nil || got.String() != want {
+		if err := errors.Join(x.begin(tail), x.sendRemaining(collect)); err != nil || got.String() != want {
 			t.Errorf("the last %d bytes: %q, %v", tail, got.String(), err)
 		}
 		x.close()
 	}
-	x := &followed{place: files.Place{Root: dir, Rel: "stdout", Virtual: "stdout"}, changes: changes}
+	x := &fileFollower{place: files.Place{Root: dir, Rel: "stdout", Virtual: "stdout"}, changes: changes}
 	defer x.close()
 	if err := x.begin(0); err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestFollowed(t *testing.T) {
 	} {
 		step.do()
 		got.Reset()
-		if err := x.advance(pass); err != nil {
+		if err := x.advance(collect); err != nil {
 			t.Fatal(err)
 		}
 		if got.String() != step.want {

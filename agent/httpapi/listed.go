@@ -16,23 +16,23 @@ import (
 	"mezzo/isolator"
 )
 
-// listed describes a container for the API's lists and lookups. The container belongs to a task, a custom executor
+// listedContainer describes a container for the API's lists and lookups. The container belongs to a task, a custom executor
 // or a task group, or an API call launched it. Its launch may still be under way.
-type listed struct {
+type listedContainer struct {
 	id        ids.ContainerID
 	parent    ids.ContainerID // container of the task's group; empty if it is in none
 	framework ids.FrameworkID // empty for standalone containers
-	executor  ids.ExecutorID  // likewise; a command task is its own executor
+	executor  ids.ExecutorID  // empty for standalone containers; a command task is its own executor
 	name      string          // name of the task or executor
 	limits    isolator.Limits
 	status    *v1.ContainerStatus
 	run       workdir.Run  // its sandbox, unless nested is set
-	group     bool         // it is a task group's, which has no process
-	nested    *core.Nested // set if a call launched it
+	group     bool         // true for a task group's container, which has no process
+	nested    *core.Nested // set if it was launched through the operator API
 }
 
 // proto returns the container's ID with its parents.
-func (c listed) proto() *v1.ContainerID {
+func (c listedContainer) proto() *v1.ContainerID {
 	switch {
 	case c.nested != nil:
 		return c.nested.ID
@@ -43,7 +43,7 @@ func (c listed) proto() *v1.ContainerID {
 }
 
 // sandbox returns the path of the container's sandbox.
-func (c listed) sandbox(workDir string) string {
+func (c listedContainer) sandbox(workDir string) string {
 	if c.nested != nil {
 		return filepath.Join(workDir, c.nested.Dir)
 	}
@@ -52,7 +52,7 @@ func (c listed) sandbox(workDir string) string {
 
 // shown reports whether the container belongs in a list, given whether the caller asked for nested and for
 // standalone containers. Tasks of groups are always listed.
-func (c listed) shown(showNested, showStandalone bool) bool {
+func (c listedContainer) shown(showNested, showStandalone bool) bool {
 	switch {
 	case c.nested == nil:
 		return true
@@ -63,8 +63,8 @@ func (c listed) shown(showNested, showStandalone bool) bool {
 }
 
 // list returns all containers that the reader may see.
-func (s *Snapshot) list() iter.Seq[listed] {
-	return func(yield func(listed) bool) {
+func (s *Snapshot) list() iter.Seq[listedContainer] {
+	return func(yield func(listedContainer) bool) {
 		inUse := make(map[ids.ContainerID]bool) // groups with tasks
 		for f, t := range s.containers() {
 			if t.Custom || s.hidden[t.Container] {
@@ -75,7 +75,7 @@ func (s *Snapshot) list() iter.Seq[listed] {
 				return
 			}
 		}
-		for _, f := range s.all() {
+		for _, f := range s.allFrameworks() {
 			for _, x := range f.Executors {
 				if (x.Exists || x.Group && inUse[x.Container]) && !s.hidden[x.Container] && !yield(listedExecutor(f, x)) {
 					return
@@ -90,15 +90,15 @@ func (s *Snapshot) list() iter.Seq[listed] {
 	}
 }
 
-func listedTask(f core.Framework, t core.Task) listed {
-	return listed{
+func listedTask(f core.Framework, t core.Task) listedContainer {
+	return listedContainer{
 		id: t.Container, parent: t.Parent, framework: ids.FrameworkID(f.Info.GetId().GetValue()), executor: t.Executor,
 		name: t.Info.GetName(), limits: t.Limits, status: statusOfContainer(t), run: t.Run,
 	}
 }
 
-func listedExecutor(f core.Framework, x core.Executor) listed {
-	c := listed{
+func listedExecutor(f core.Framework, x core.Executor) listedContainer {
+	c := listedContainer{
 		id: x.Container, framework: ids.FrameworkID(f.Info.GetId().GetValue()),
 		executor: ids.ExecutorID(x.Info.GetExecutorId().GetValue()), name: x.Info.GetName(), limits: x.Limits,
 		status: &v1.ContainerStatus{ContainerId: x.Container.Proto()}, run: x.Run, group: x.Group,
@@ -109,8 +109,8 @@ func listedExecutor(f core.Framework, x core.Executor) listed {
 	return c
 }
 
-func listedNested(n *core.Nested) listed {
-	c := listed{
+func listedNested(n *core.Nested) listedContainer {
+	c := listedContainer{
 		id: n.Container, framework: n.Framework, executor: n.Executor, name: nested.Path(n.ID), limits: n.Limits,
 		status: &v1.ContainerStatus{ContainerId: n.ID}, nested: n,
 	}
@@ -123,17 +123,17 @@ func listedNested(n *core.Nested) listed {
 // find returns the container with this ID. For a task in a group, the ID must name the group's container as its parent.
 //
 // Errors: errs.NotFound.
-func (s *Snapshot) find(id *v1.ContainerID) (listed, error) {
+func (s *Snapshot) find(id *v1.ContainerID) (listedContainer, error) {
 	for c := range s.list() {
 		if nested.Same(c.proto(), id) {
 			return c, nil
 		}
 	}
-	return listed{}, fmt.Errorf("container %q: %w", nested.Path(id), errs.NotFound)
+	return listedContainer{}, fmt.Errorf("container %q: %w", nested.Path(id), errs.NotFound)
 }
 
 // findProcess is like find, but returns errs.NotFound for the container of a task group, which has no process.
-func (s *Snapshot) findProcess(id *v1.ContainerID) (listed, error) {
+func (s *Snapshot) findProcess(id *v1.ContainerID) (listedContainer, error) {
 	c, err := s.find(id)
 	if err == nil && c.group {
 		err = fmt.Errorf("container %q is a task group's, only its tasks run: %w", nested.Path(id), errs.NotFound)
@@ -141,7 +141,7 @@ func (s *Snapshot) findProcess(id *v1.ContainerID) (listed, error) {
 	return c, err
 }
 
-// exists reports whether a container with a process is still there.
+// exists reports whether a container with a process still exists.
 func (s *Snapshot) exists(id ids.ContainerID) bool {
 	for c := range s.list() {
 		if c.id == id && !c.group {

@@ -15,7 +15,7 @@ import (
 	"mezzo/resources"
 )
 
-// metric is one number of /metrics/snapshot, by Mesos's name.
+// metric defines one entry of /metrics/snapshot and /metrics. Names follow Mesos.
 type metric struct {
 	name, help string
 	value      func(*reading) float64
@@ -34,9 +34,9 @@ type reading struct {
 }
 
 // metrics lists all metrics except those of resources. Some are "always 0": this agent has no use for
-// them, but tools for Mesos expect them.
+// them, but tools for Mesos expect them. A test compares the help texts with docs/monitoring.md.
 var metrics = []metric{
-	{"slave/registered", "1 if the agent is registered with a master", func(r *reading) float64 { return truth(r.snap.Registered) }},
+	{"slave/registered", "1 if the agent is registered with a master", func(r *reading) float64 { return boolToFloat(r.snap.Registered) }},
 	{"slave/uptime_secs", "seconds since the start", func(r *reading) float64 { return r.uptime.Seconds() }},
 	{"slave/frameworks_active", "frameworks with tasks on this agent", func(r *reading) float64 { return float64(len(r.snap.Frameworks)) }},
 
@@ -48,14 +48,14 @@ var metrics = []metric{
 	{"slave/tasks_failed", "tasks that failed", counter(func(c core.Counters) int { return c.Failed })},
 	{"slave/tasks_killed", "tasks that were killed", counter(func(c core.Counters) int { return c.Killed })},
 	{"slave/tasks_error", "tasks that were invalid", counter(func(c core.Counters) int { return c.Error })},
-	{"slave/tasks_lost", "always 0", none},
-	{"slave/tasks_gone", "always 0", none},
+	{"slave/tasks_lost", "always 0", alwaysZero},
+	{"slave/tasks_gone", "always 0", alwaysZero},
 
 	{"slave/executors_registering", "tasks whose container is starting", inState(task.Starting, task.Aborting)},
 	{"slave/executors_running", "running tasks", inState(task.Running)},
 	{"slave/executors_terminating", "tasks that are being killed", inState(task.Killing)},
 	{"slave/executors_terminated", "tasks that ended", counter(func(c core.Counters) int { return c.Finished + c.Failed + c.Killed })},
-	{"slave/executors_preempted", "always 0", none},
+	{"slave/executors_preempted", "always 0", alwaysZero},
 	{
 		"slave/executor_directory_max_allowed_age_secs",
 		"how long the sandboxes of ended tasks are kept, with the disk as full as it is now",
@@ -79,8 +79,8 @@ var metrics = []metric{
 		"acknowledgements that match no status update",
 		counter(func(c core.Counters) int { return c.InvalidUpdates }),
 	},
-	{"slave/valid_framework_messages", "always 0", none},
-	{"slave/invalid_framework_messages", "always 0", none},
+	{"slave/valid_framework_messages", "always 0", alwaysZero},
+	{"slave/invalid_framework_messages", "always 0", alwaysZero},
 
 	{"slave/container_launch_errors", "containers that failed to start", counter(func(c core.Counters) int { return c.LaunchErrors })},
 	{
@@ -136,14 +136,14 @@ var metrics = []metric{
 	{
 		"containerizer/mesos/filesystem/containers_new_rootfs",
 		"tasks and executors whose container has an image",
-		func(r *reading) float64 { return float64(r.snap.withImage()) },
+		func(r *reading) float64 { return float64(r.snap.countWithImage()) },
 	},
 	{
 		"containerizer/mesos/provisioner/remove_container_errors",
 		"containers of which something could not be removed, such as the root file system",
 		counter(func(c core.Counters) int { return c.DestroyErrors }),
 	},
-	{"containerizer/mesos/provisioner/bind/remove_rootfs_errors", "always 0: root file systems are never bind mounts", none},
+	{"containerizer/mesos/provisioner/bind/remove_rootfs_errors", "always 0: root file systems are never bind mounts", alwaysZero},
 	{
 		"slave/recovery_errors",
 		"records of the earlier agent process that could not be read",
@@ -166,15 +166,16 @@ var metrics = []metric{
 	},
 }
 
-func none(*reading) float64 { return 0 }
+func alwaysZero(*reading) float64 { return 0 }
 
-func truth(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}
 	return 0
 }
 
+// inState returns a metric function that counts the tasks in any of the given states.
 func inState(states ...task.State) func(*reading) float64 {
 	return func(r *reading) float64 {
 		n := 0
@@ -185,22 +186,24 @@ func inState(states ...task.State) func(*reading) float64 {
 	}
 }
 
-func counter(of func(core.Counters) int) func(*reading) float64 {
-	return func(r *reading) float64 { return float64(of(r.snap.Counters)) }
+func counter(get func(core.Counters) int) func(*reading) float64 {
+	return func(r *reading) float64 { return float64(get(r.snap.Counters)) }
 }
 
-// load returns a load average. The kernel counts it in 1/65536.
+// load returns a metric function for the load average over 1, 5 or 15 minutes (i = 0, 1, 2). The
+// kernel reports it in units of 1/65536.
 func load(i int) func(*reading) float64 {
 	return func(r *reading) float64 { return float64(r.system.Loads[i]) / (1 << 16) }
 }
 
-// resourceMetrics computes slave/cpus_total and so on, for each resource of Mesos.
+// resourceMetrics adds slave/cpus_total, slave/cpus_revocable_used and so on to values, for each of
+// Mesos's standard resources. Despite their name, the "percent" metrics are fractions from 0 to 1.
 func resourceMetrics(r *reading, values map[string]float64) {
 	for _, name := range []string{"cpus", "gpus", "mem", "disk"} {
-		for suffix, part := range map[string]func(resources.Resources) resources.Resources{
+		for suffix, filter := range map[string]func(resources.Resources) resources.Resources{
 			"_": resources.Resources.NonRevocable, "_revocable_": resources.Resources.Revocable,
 		} {
-			total, used := part(r.total).Total(name).Float(), part(r.used).Total(name).Float()
+			total, used := filter(r.total).Total(name).Float(), filter(r.used).Total(name).Float()
 			percent := 0.0
 			if total > 0 {
 				percent = used / total
@@ -272,11 +275,11 @@ func (s *Server) prometheus(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) systemStats(snap *Snapshot, _ *http.Request) (any, error) {
 	values := s.metricValues(snap)
 	o := make(object)
-	for name, of := range map[string]string{
+	for name, metricName := range map[string]string{
 		"avg_load_1min": "load_1min", "avg_load_5min": "load_5min", "avg_load_15min": "load_15min",
 		"cpus_total": "cpus_total", "mem_total_bytes": "mem_total_bytes", "mem_free_bytes": "mem_free_bytes",
 	} {
-		o[name] = values["system/"+of]
+		o[name] = values["system/"+metricName]
 	}
 	return o, nil
 }

@@ -8,19 +8,19 @@ import (
 	"testing"
 )
 
-// TestMetricsDocumented holds docs/monitoring.md against what is served: no
-// name more, none less, each with what the code says of it.
+// TestMetricsDocumented checks that docs/monitoring.md lists exactly the metrics that the agent
+// serves, with the same help texts.
 func TestMetricsDocumented(t *testing.T) {
 	doc, err := os.ReadFile("../../docs/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, ours, found := strings.Cut(string(doc), "\n## Agent\n")
+	_, section, found := strings.Cut(string(doc), "\n## Agent\n")
 	if !found {
 		t.Fatal("docs/monitoring.md has no section Agent")
 	}
 	listed := make(map[string]string)
-	for line := range strings.Lines(ours) {
+	for line := range strings.Lines(section) {
 		if cells := strings.Split(line, "|"); len(cells) > 3 && strings.HasPrefix(cells[1], " `") {
 			listed[strings.Trim(cells[1], " `")] = strings.TrimSpace(cells[3])
 		}
@@ -29,7 +29,7 @@ func TestMetricsDocumented(t *testing.T) {
 	for _, m := range metrics {
 		help[m.name] = m.help
 	}
-	served := decode(t, newTestServer(t), "/metrics/snapshot").(map[string]any)
+	served := getJSON(t, newTestServer(t), "/metrics/snapshot").(map[string]any)
 	for _, name := range slices.Sorted(maps.Keys(served)) {
 		switch got, ok := listed[name]; {
 		case !ok:

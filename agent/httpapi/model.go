@@ -15,11 +15,10 @@ import (
 // object is a JSON object of the older endpoints, such as /state. Their format differs from that of the v1 messages.
 //
 // Source: mesos common/http.cpp.
-
 type object = map[string]any
 
-// message returns the JSON of a v1 message; nil if the message is not set.
-func message[M proto.Message](m M) (any, error) {
+// messageJSON returns the JSON of a v1 message; nil if the message is not set.
+func messageJSON[M proto.Message](m M) (any, error) {
 	if !m.ProtoReflect().IsValid() {
 		return nil, nil
 	}
@@ -27,8 +26,8 @@ func message[M proto.Message](m M) (any, error) {
 	return json.RawMessage(b), err
 }
 
-// messages returns the JSON of v1 messages. The list is never null.
-func messages[M proto.Message](list []M) ([]any, error) {
+// messagesJSON returns the JSON of v1 messages. The list is never null.
+func messagesJSON[M proto.Message](list []M) ([]any, error) {
 	out := make([]any, 0, len(list))
 	for _, m := range list {
 		b, err := mesosjson.Marshal(m)
@@ -43,12 +42,14 @@ func messages[M proto.Message](list []M) ([]any, error) {
 // resourcesModel returns the total of each resource by name. The names of revocable resources end in "_revocable".
 func resourcesModel(r resources.Resources) object {
 	o := object{"cpus": 0, "gpus": 0, "mem": 0, "disk": 0}
-	sumUp(o, r.NonRevocable(), "")
-	sumUp(o, r.Revocable(), "_revocable")
+	addTotals(o, r.NonRevocable(), "")
+	addTotals(o, r.Revocable(), "_revocable")
 	return o
 }
 
-func sumUp(o object, r resources.Resources, suffix string) {
+// addTotals stores the total of each resource in o, under its name plus suffix. Scalars become
+// numbers, and ranges and sets become strings.
+func addTotals(o object, r resources.Resources, suffix string) {
 	ranges, sets := make(map[string]resources.Ranges), make(map[string]resources.Set)
 	for item := range r.All() {
 		name := item.Name()
@@ -106,7 +107,7 @@ func taskModel(t *v1.Task) (object, error) {
 	if len(t.GetLimits()) > 0 {
 		limits := make(object)
 		for name, v := range t.GetLimits() {
-			limits[name] = number(v.GetValue())
+			limits[name] = jsonNumber(v.GetValue())
 		}
 		o["limits"] = limits
 	}
@@ -123,7 +124,7 @@ func taskModel(t *v1.Task) (object, error) {
 	}
 	o["statuses"] = statuses
 	if t.Labels != nil {
-		labels, err := messages(t.GetLabels().GetLabels())
+		labels, err := messagesJSON(t.GetLabels().GetLabels())
 		if err != nil {
 			return nil, err
 		}
@@ -137,7 +138,7 @@ func taskModel(t *v1.Task) (object, error) {
 // addMessages adds the messages that are set to o.
 func addMessages(o object, ms map[string]proto.Message) error {
 	for name, m := range ms {
-		v, err := message(m)
+		v, err := messageJSON(m)
 		if err != nil {
 			return err
 		}
@@ -148,8 +149,8 @@ func addMessages(o object, ms map[string]proto.Message) error {
 	return nil
 }
 
-// number returns v for encoding as JSON. Infinity and NaN become strings, because JSON has no such numbers.
-func number(v float64) any {
+// jsonNumber returns v for encoding as JSON. Infinity and NaN become strings, because JSON has no such numbers.
+func jsonNumber(v float64) any {
 	switch {
 	case math.IsInf(v, 0):
 		return "Infinity"
@@ -166,7 +167,7 @@ func statusModel(s *v1.TaskStatus) (object, error) {
 		o["healthy"] = s.GetHealthy()
 	}
 	if s.Labels != nil {
-		labels, err := messages(s.GetLabels().GetLabels())
+		labels, err := messagesJSON(s.GetLabels().GetLabels())
 		if err != nil {
 			return nil, err
 		}

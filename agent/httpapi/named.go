@@ -16,7 +16,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// namedVolume identifies a named volume.
+// namedVolume identifies a named volume: a directory that the agent creates when a container first
+// mounts it by name, as in Docker. Names are scoped to an owner (a role and a principal).
 type namedVolume struct {
 	workdir.Owner
 	name string
@@ -26,13 +27,13 @@ type namedVolume struct {
 // that use them.
 func (s *Snapshot) namedInUse() map[namedVolume][]string {
 	used := make(map[namedVolume][]string)
-	add := func(f *v1.FrameworkInfo, c *v1.ContainerInfo, given []*v1.Resource, id string) {
+	add := func(f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource, id string) {
 		for _, name := range launch.NamedVolumes(c) {
-			v := namedVolume{workdir.OwnerOf(f, given), name}
+			v := namedVolume{workdir.OwnerOf(f, allocated), name}
 			used[v] = append(used[v], id)
 		}
 	}
-	for _, f := range s.all() {
+	for _, f := range s.allFrameworks() {
 		for _, t := range f.Tasks {
 			if t.State != task.Done && !t.Custom {
 				add(f.Info, t.Info.GetContainer(), t.Info.GetResources(), t.Info.GetTaskId().GetValue())
@@ -47,10 +48,11 @@ func (s *Snapshot) namedInUse() map[namedVolume][]string {
 	return used
 }
 
-// getVolumes lists the named volumes with their sizes. One caller at a time measures them.
+// getVolumes answers GET_VOLUMES with the named volumes that the caller may see, and their sizes.
+// Calls are serialized, because measuring a volume walks all its files.
 func (s *Server) getVolumes(snap *Snapshot) (*agent.Response_GetVolumes, error) {
-	s.volumes.Lock()
-	defer s.volumes.Unlock()
+	s.volumesMu.Lock()
+	defer s.volumesMu.Unlock()
 	all, err := sandbox.ListNamed(s.WorkDir)
 	if err != nil {
 		return nil, err
@@ -81,10 +83,10 @@ func (s *Server) removeVolume(ctx context.Context, c *agent.Call_RemoveVolume) e
 	if used := snap.namedInUse()[namedVolume{owner, c.GetName()}]; len(used) > 0 {
 		return fmt.Errorf("volume %q is used by %s: %w", c.GetName(), strings.Join(used, ", "), errs.Conflict)
 	}
-	rest, err := sandbox.RemoveNamed(s.WorkDir, owner, c.GetName())
+	deleteFiles, err := sandbox.RemoveNamed(s.WorkDir, owner, c.GetName())
 	if err != nil {
 		return err
 	}
 	s.Log.Info("volume removed", "volume", c.GetName(), "role", owner.Role, "principal", owner.Principal)
-	return rest()
+	return deleteFiles()
 }

@@ -24,14 +24,16 @@ import (
 )
 
 const (
-	// maxCall is the size of the largest call accepted, in bytes.
-	maxCall = 1 << 20
-	// maxCallElements limits the number of messages and strings in a call. maxCall alone is not enough: 500,000
+	// maxCallBytes is the size of the largest call accepted, in bytes.
+	maxCallBytes = 1 << 20
+	// maxCallElements limits the number of messages and strings in a call. maxCallBytes alone is not enough: 500,000
 	// empty elements fit into 1 MiB, and take 50 times as much memory once decoded.
 	maxCallElements = 20_000
 )
 
-// operator answers POST /api/v1.
+// operator answers POST /api/v1, Mesos's operator API. It decodes and authorizes the call, and then
+// dispatches it. A RecordIO body can only be ATTACH_CONTAINER_INPUT, which attachInput decodes and
+// authorizes itself.
 func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
@@ -60,10 +62,10 @@ func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), status)
 		return
 	}
-	if !s.mayCall(w, r, call) {
+	if !s.authorizeCall(w, r, call) {
 		return
 	}
-	if stream := s.containers.stream(call); stream != nil {
+	if stream := s.containers.streamHandler(call); stream != nil {
 		if err := stream(w, r); err != nil {
 			s.fail(w, r, err)
 		}
@@ -81,9 +83,9 @@ func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 
 // readCall reads and checks a call. If it returns an error, status is the one to answer with.
 func readCall(w http.ResponseWriter, r *http.Request, in codec.Codec) (call *agent.Call, status int, err error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxCall))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxCallBytes))
 	if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
-		return nil, http.StatusRequestEntityTooLarge, fmt.Errorf("call of more than %d bytes: %w", maxCall, errs.Exhausted)
+		return nil, http.StatusRequestEntityTooLarge, fmt.Errorf("call of more than %d bytes: %w", maxCallBytes, errs.Exhausted)
 	}
 	if err == nil {
 		call, err = decodeCall(in, body)
@@ -108,8 +110,8 @@ func decodeCall(in codec.Codec, body []byte) (*agent.Call, error) {
 	return call, in.Unmarshal(body, call)
 }
 
-// withPart lists the call types that require a field of the same name. For example, READ_FILE requires read_file.
-var withPart = []agent.Call_Type{
+// callsWithPayload lists the call types that require a field of the same name. For example, READ_FILE requires read_file.
+var callsWithPayload = []agent.Call_Type{
 	agent.Call_GET_METRICS,
 	agent.Call_SET_LOGGING_LEVEL,
 	agent.Call_LIST_FILES,
@@ -135,7 +137,7 @@ func checkCall(c *agent.Call) error {
 		missing = "type"
 	case c.GetType() == agent.Call_ATTACH_CONTAINER_INPUT:
 		return fmt.Errorf("ATTACH_CONTAINER_INPUT is a streaming request, of type %s: %w", recordioType, errs.Invalid)
-	case slices.Contains(withPart, c.GetType()):
+	case slices.Contains(callsWithPayload, c.GetType()):
 		name := strings.ToLower(c.GetType().String())
 		if m := c.ProtoReflect(); !m.Has(m.Descriptor().Fields().ByName(protoreflect.Name(name))) {
 			missing = name
@@ -147,7 +149,7 @@ func checkCall(c *agent.Call) error {
 	return nil
 }
 
-// answer answers a call whose answer is not a stream.
+// answer handles a call that has a single, non-streaming response.
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call, out codec.Codec) error {
 	if done, err := s.containers.answer(w, r, call, out); done {
 		return err
@@ -161,7 +163,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call
 	if call.GetType() == agent.Call_PRUNE_IMAGES {
 		return s.pruneImages(r.Context(), call.GetPruneImages())
 	}
-	answer, ok := answers[call.GetType()]
+	answer, ok := readHandlers[call.GetType()]
 	if !ok {
 		return fmt.Errorf("call %s: %w", call.GetType(), errs.Unsupported)
 	}
@@ -176,10 +178,11 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call
 	return writeResponse(w, out, response)
 }
 
-type answer func(*Server, *Snapshot, *agent.Call) (*agent.Response, error)
+// readHandler answers a read-only call from a snapshot that is already filtered for the caller.
+type readHandler func(*Server, *Snapshot, *agent.Call) (*agent.Response, error)
 
-// answers has the handlers of the read-only calls.
-var answers = map[agent.Call_Type]answer{
+// readHandlers maps each read-only call to its handler.
+var readHandlers = map[agent.Call_Type]readHandler{
 	agent.Call_GET_HEALTH: func(*Server, *Snapshot, *agent.Call) (*agent.Response, error) {
 		return &agent.Response{Type: agent.Response_GET_HEALTH.Enum(),
 			GetHealth: &agent.Response_GetHealth{Healthy: proto.Bool(true)}}, nil
@@ -208,7 +211,7 @@ var answers = map[agent.Call_Type]answer{
 		return &agent.Response{Type: agent.Response_GET_METRICS.Enum(), GetMetrics: g}, nil
 	},
 	agent.Call_LIST_FILES: func(s *Server, snap *Snapshot, c *agent.Call) (*agent.Response, error) {
-		p, err := s.place(snap, c.GetListFiles().GetPath())
+		p, err := s.resolvePath(snap, c.GetListFiles().GetPath())
 		if err != nil {
 			return nil, err
 		}
@@ -220,7 +223,7 @@ var answers = map[agent.Call_Type]answer{
 		return &agent.Response{Type: agent.Response_LIST_FILES.Enum(), ListFiles: list}, err
 	},
 	agent.Call_READ_FILE: func(s *Server, snap *Snapshot, c *agent.Call) (*agent.Response, error) {
-		p, err := s.place(snap, c.GetReadFile().GetPath())
+		p, err := s.resolvePath(snap, c.GetReadFile().GetPath())
 		if err != nil {
 			return nil, err
 		}
@@ -266,7 +269,7 @@ var answers = map[agent.Call_Type]answer{
 
 func getTasks(snap *Snapshot) *agent.Response_GetTasks {
 	g := &agent.Response_GetTasks{}
-	for _, f := range snap.all() {
+	for _, f := range snap.allFrameworks() {
 		for _, t := range f.Tasks {
 			if t.State == task.Done {
 				g.TerminatedTasks = append(g.TerminatedTasks, t.Task)
@@ -297,7 +300,7 @@ func executorInfo(f core.Framework, t core.Task) *v1.ExecutorInfo {
 
 func getExecutors(snap *Snapshot) *agent.Response_GetExecutors {
 	g := &agent.Response_GetExecutors{}
-	for _, f := range snap.all() {
+	for _, f := range snap.allFrameworks() {
 		for _, x := range f.Executors {
 			g.Executors = append(g.Executors, &agent.Response_GetExecutors_Executor{ExecutorInfo: x.Info})
 		}
@@ -308,7 +311,7 @@ func getExecutors(snap *Snapshot) *agent.Response_GetExecutors {
 		}
 		for _, t := range f.Completed {
 			if t.Parent != "" {
-				continue // its executor is forgotten
+				continue // the agent does not keep the ExecutorInfo of completed executors
 			}
 			g.CompletedExecutors = append(g.CompletedExecutors, &agent.Response_GetExecutors_Executor{ExecutorInfo: executorInfo(f, t)})
 		}

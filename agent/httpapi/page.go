@@ -32,7 +32,7 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// addressOf returns where browsers reach a master.
+// addressOf returns the "host:port" at which browsers reach a master.
 func addressOf(m *v1.MasterInfo) string {
 	port := m.GetAddress().GetPort()
 	if port == 0 {

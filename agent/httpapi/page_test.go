@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestPage: a browser at an agent's address is led to the master; other clients find
-// nothing there, as ever.
+// TestPage checks that "/" gives a browser a link to the master, and gives other clients a 404.
 func TestPage(t *testing.T) {
 	s := newTestServer(t)
 	w := do(s, http.MethodGet, "/", http.Header{"Accept": {"text/html"}}, nil)

@@ -6,7 +6,7 @@ import (
 	"mezzo/agent/task"
 )
 
-// operationModel is an operation of the containerizer that is under way.
+// operationModel is the JSON form of a container launch or removal that is in progress.
 type operationModel struct {
 	Operation string         `json:"operation"`
 	Args      map[string]any `json:"args"`
@@ -23,7 +23,7 @@ func (s *Server) pending(snap *Snapshot, _ *http.Request) (any, error) {
 		switch t.State {
 		case task.Starting:
 			list = append(list, operationModel{"launch", args})
-		case task.Aborting, task.Killing, task.Done: // it exists all the same
+		case task.Aborting, task.Killing, task.Done: // a task can be Done before its container is removed
 			list = append(list, operationModel{"destroy", args})
 		default: // it is neither being launched nor destroyed
 		}

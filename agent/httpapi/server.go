@@ -22,11 +22,11 @@ import (
 	"mezzo/internal/routes"
 )
 
-// Config is what the API needs of its agent.
+// Config holds the settings and dependencies that the agent passes to New.
 type Config struct {
 	Snapshot  func(context.Context) (*Snapshot, error) // returns the agent's current state
 	Core      Core                                     // answers calls about nested and standalone containers
-	Executors Executors                                // handles the calls of frameworks' own executors
+	Executors Executors                                // handles the calls of custom executors
 	Processes Processes                                // starts sessions and opens terminals in containers
 	Guard     *guard.Guard                             // authenticates and authorizes callers
 
@@ -52,18 +52,18 @@ type Server struct {
 	start      time.Time // when the agent started
 	containers *containerCalls
 	intake     *intake.Intake // bounds the memory for executors' calls
-	volumes    sync.Mutex     // locked while named volumes are measured
+	volumesMu  sync.Mutex     // locked while named volumes are measured
 
 	once     sync.Once
-	handlers map[string]http.HandlerFunc // by path; made at the first request
+	handlers map[string]http.HandlerFunc // by path; built on the first request
 }
 
 // New returns a Server. The caller must call Close when it is done with it.
 func New(c Config) *Server {
-	s := &Server{Config: c, start: time.Now(), intake: intake.New(callRoom)}
+	s := &Server{Config: c, start: time.Now(), intake: intake.New(callMemoryLimit)}
 	s.containers = &containerCalls{
 		core: c.Core, snapshot: c.Snapshot, sessions: session.New(c.Processes.Exec), terminals: c.Processes,
-		allowed: s.mayCall, workDir: c.WorkDir, log: c.Log,
+		authorize: s.authorizeCall, workDir: c.WorkDir, log: c.Log,
 	}
 	return s
 }
@@ -79,7 +79,7 @@ var views = map[string]view{
 	"/containerizer/debug": (*Server).pending,
 	"/containers":          (*Server).listContainers,
 	"/files/browse":        (*Server).browse,
-	"/files/debug":         (*Server).attached,
+	"/files/debug":         (*Server).filesDebug,
 	"/files/read":          (*Server).read,
 	"/flags":               (*Server).flagsView,
 	"/metrics/snapshot":    (*Server).metrics,
@@ -120,7 +120,7 @@ func (s *Server) handler(f func(http.ResponseWriter, *http.Request) error) http.
 
 // ServeHTTP serves the endpoint of the request's path.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	s.once.Do(func() { s.handlers = s.guarded(s.routes()) })
+	s.once.Do(func() { s.handlers = s.withGuard(s.routes()) })
 	path := routes.Trim(r.URL.Path, "/slave(1)")
 	h, _, found := routes.Find(s.handlers, path)
 	if path == "" && routes.FromBrowser(r.Method, r.Header.Get("Accept")) {
@@ -135,7 +135,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) { fail(w, r, err, s.Log) }
 
-// fail answers with the status for an error's class, and the error's text.
+// fail writes err as the response, with the status from statusOf. It logs internal errors.
 func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
 	status := statusOf(err)
 	if status == http.StatusInternalServerError {
@@ -169,18 +169,18 @@ func statusOf(err error) int {
 // render calls v and writes the result as JSON, or as JSONP if the query has the parameter jsonp.
 func (s *Server) render(w http.ResponseWriter, r *http.Request, v view) error {
 	callback := r.URL.Query().Get("jsonp")
-	if strings.ContainsFunc(callback, notOfJavaScript) {
+	if strings.ContainsFunc(callback, invalidInCallback) {
 		return fmt.Errorf("jsonp %q is not the name of a function: %w", callback, errs.Invalid)
 	}
 	snap, err := s.visible(r.Context())
 	if err != nil {
 		return err
 	}
-	shown, err := v(s, snap, r)
+	result, err := v(s, snap, r)
 	if err != nil {
 		return err
 	}
-	body, err := json.Marshal(shown)
+	body, err := json.Marshal(result)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", r.URL.Path, err)
 	}
@@ -194,8 +194,8 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, v view) error {
 	return nil
 }
 
-// notOfJavaScript reports whether r is forbidden in the name of a JSONP callback, such as "app.handlers[0]".
-func notOfJavaScript(r rune) bool {
+// invalidInCallback reports whether r is forbidden in the name of a JSONP callback, such as "app.handlers[0]".
+func invalidInCallback(r rune) bool {
 	return (r < 'a' || 'z' < r) && (r < 'A' || 'Z' < r) && (r < '0' || '9' < r) && !strings.ContainsRune("_$.[]", r)
 }
 

@@ -1,8 +1,8 @@
 package httpapi
 
-// Goal: tools read what they read from Mesos, and nothing they ask disturbs the
-// agent. Method: a server on the snapshot of a core that went through a few
-// events; the names expected are those that tools look for.
+// These tests check that the API serves the fields and names that Mesos tools expect, and that it
+// rejects bad requests cleanly. The server reads from a fixed snapshot of a real core (see
+// newTestServer).
 
 import (
 	"bytes"
@@ -57,7 +57,8 @@ const testTask = `name: "web" agent_id { value: "a1" } command { value: "sleep 1
 	discovery { visibility: CLUSTER name: "d" ports { ports { number: 80 } } }
 	container { type: MESOS }`
 
-func text[M proto.Message](t testing.TB, s string, m M) M {
+// parseText parses s, in protobuf text format, into m and returns m.
+func parseText[M proto.Message](t testing.TB, s string, m M) M {
 	t.Helper()
 	if err := (prototext.UnmarshalOptions{AllowPartial: true}).Unmarshal([]byte(s), m); err != nil {
 		t.Fatal(err)
@@ -65,23 +66,27 @@ func text[M proto.Message](t testing.TB, s string, m M) M {
 	return m
 }
 
-// newTestServer has one running task, one that ended unacknowledged, and one
-// that is completed.
+// newTestServer returns a Server without access control. Its snapshot has one framework with three
+// tasks: "run" is running, "ended" has failed but its updates are not acknowledged, and "done" has
+// failed and is completed.
 func newTestServer(t testing.TB) *Server {
 	t.Helper()
 	n := byte(0)
 	c := core.New(core.Config{
-		Agent: text(t, testAgent, &v1.AgentInfo{}), IP: "10.0.0.1", NewID: func() [16]byte { n++; return [16]byte{15: n} },
+		Agent: parseText(t, testAgent, &v1.AgentInfo{}), IP: "10.0.0.1", NewID: func() [16]byte { n++; return [16]byte{15: n} },
 		MaxCompletedFrameworks: 2, MaxCompletedTasksPerFramework: 2, WorkDir: "/work", CheckURIs: fetch.Check,
 	})
 	now := time.Unix(1700000000, 0)
 	c.Step(now, core.Attached{Welcome: &link.Welcome{AgentId: ids.AgentID("a1").Proto(), Master: &v1.MasterInfo{Hostname: proto.String("m")}}})
-	framework := text(t, `id { value: "f1" } name: "fw" user: "root" roles: "web" principal: "p" failover_timeout: 5`, &v1.FrameworkInfo{})
+	framework := parseText(t, `id { value: "f1" } name: "fw" user: "root" roles: "web" principal: "p" failover_timeout: 5`,
+		&v1.FrameworkInfo{})
 	var running ids.ContainerID
 	for _, name := range []string{"done", "ended", "run"} {
-		info := text(t, testTask, &v1.TaskInfo{})
+		info := parseText(t, testTask, &v1.TaskInfo{})
 		info.TaskId = ids.TaskID(name).Proto()
-		for _, e := range c.Step(now, core.Message{Message: &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{Framework: framework, Task: info}}}}) {
+		for _, e := range c.Step(now, core.Message{Message: &link.FromMaster{Message: &link.FromMaster_RunTask{
+			RunTask: &link.RunTask{Framework: framework, Task: info},
+		}}}) {
 			if l, ok := e.(core.Launch); ok {
 				running = l.Container
 			}
@@ -92,6 +97,7 @@ func newTestServer(t testing.TB) *Server {
 		}
 		c.Step(now, core.Exited{Container: running, Exit: task.Exited{Code: 1}})
 		c.Step(now, core.Destroyed{Container: running})
+		// Acknowledge the three updates of "done": STARTING, RUNNING and FAILED.
 		for range 3 {
 			if h := c.Hello(); name == "done" && len(h.GetTasks()) > 0 {
 				c.Step(now, core.Message{Message: &link.FromMaster{Message: &link.FromMaster_Acknowledge{Acknowledge: &link.Acknowledge{
@@ -117,9 +123,10 @@ func newTestServer(t testing.TB) *Server {
 	return s
 }
 
-// noProcesses is for tests that start none.
+// noProcesses is a stub for tests that start no process. Its methods panic.
 type noProcesses struct{ Processes }
 
+// do serves one request with h and returns the recorded response.
 func do(h http.Handler, method, target string, header http.Header, body []byte) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, target, bytes.NewReader(body))
 	for k, v := range header {
@@ -130,8 +137,8 @@ func do(h http.Handler, method, target string, header http.Header, body []byte) 
 	return w
 }
 
-// decode reads a JSON answer.
-func decode(t *testing.T, h http.Handler, target string) any {
+// getJSON requests target, expects a successful JSON response, and returns it decoded.
+func getJSON(t *testing.T, h http.Handler, target string) any {
 	t.Helper()
 	w := do(h, http.MethodGet, target, nil, nil)
 	if w.Code != http.StatusOK || w.Header().Get("Content-Type") != "application/json" {
@@ -144,7 +151,8 @@ func decode(t *testing.T, h http.Handler, target string) any {
 	return v
 }
 
-// at walks into decoded JSON: at(v, "frameworks", 0, "id").
+// at returns the element of decoded JSON at a path of keys and indexes, such as at(t, v,
+// "frameworks", 0, "id"). It fails the test if there is none.
 func at(t *testing.T, v any, path ...any) any {
 	t.Helper()
 	for _, p := range path {
@@ -166,9 +174,10 @@ func at(t *testing.T, v any, path ...any) any {
 	return v
 }
 
+// TestState checks the names and values of the fields in /state.
 func TestState(t *testing.T) {
 	s := newTestServer(t)
-	v := decode(t, s, "/slave(1)/state.json")
+	v := getJSON(t, s, "/slave(1)/state.json")
 	for _, tc := range []struct {
 		want any
 		path []any
@@ -205,7 +214,8 @@ func TestState(t *testing.T) {
 		{0.0, []any{"frameworks", 0, "executors", 0, "resources", "cpus"}},
 		{"run", []any{"frameworks", 0, "executors", 1, "source"}},
 		{"00000000-0000-0000-0000-000000000009", []any{"frameworks", 0, "executors", 1, "container"}},
-		{"/work/slaves/a1/frameworks/f1/executors/run/runs/00000000-0000-0000-0000-000000000009", []any{"frameworks", 0, "executors", 1, "directory"}},
+		{"/work/slaves/a1/frameworks/f1/executors/run/runs/00000000-0000-0000-0000-000000000009",
+			[]any{"frameworks", 0, "executors", 1, "directory"}},
 		{0.5, []any{"frameworks", 0, "executors", 1, "resources", "cpus"}},
 		{"done", []any{"frameworks", 0, "completed_executors", 0, "id"}},
 
@@ -225,7 +235,8 @@ func TestState(t *testing.T) {
 		{"TASK_STARTING", []any{"frameworks", 0, "executors", 1, "tasks", 0, "statuses", 0, "state"}},
 		{"TASK_RUNNING", []any{"frameworks", 0, "executors", 1, "tasks", 0, "statuses", 1, "state"}},
 		{1.7e9, []any{"frameworks", 0, "executors", 1, "tasks", 0, "statuses", 1, "timestamp"}},
-		{"10.0.0.1", []any{"frameworks", 0, "executors", 1, "tasks", 0, "statuses", 1, "container_status", "network_infos", 0, "ip_addresses", 0, "ip_address"}},
+		{"10.0.0.1", []any{"frameworks", 0, "executors", 1, "tasks", 0, "statuses", 1,
+			"container_status", "network_infos", 0, "ip_addresses", 0, "ip_address"}},
 	} {
 		if got := at(t, v, tc.path...); got != tc.want {
 			t.Errorf("%v is %v, want %v", tc.path, got, tc.want)
@@ -236,10 +247,12 @@ func TestState(t *testing.T) {
 	}
 }
 
+// TestStatisticsAndContainers checks the usage reported by /monitor/statistics and /containers, and
+// the query filters of /containers.
 func TestStatisticsAndContainers(t *testing.T) {
 	s := newTestServer(t)
-	for path, status := range map[string]bool{"/monitor/statistics": false, "/monitor/statistics.json": false, "/containers": true} {
-		v := decode(t, s, path)
+	for path, hasStatus := range map[string]bool{"/monitor/statistics": false, "/monitor/statistics.json": false, "/containers": true} {
+		v := getJSON(t, s, path)
 		for want, p := range map[any][]any{
 			"run": {0, "executor_id"}, "web": {0, "executor_name"}, "f1": {0, "framework_id"},
 			1.0: {0, "statistics", "cpus_user_time_secs"}, 100.0: {0, "statistics", "mem_rss_bytes"},
@@ -249,23 +262,24 @@ func TestStatisticsAndContainers(t *testing.T) {
 				t.Errorf("%s: %v is %v, want %v", path, p, got, want)
 			}
 		}
-		if status && at(t, v, 0, "status", "executor_pid") != 7.0 {
+		if hasStatus && at(t, v, 0, "status", "executor_pid") != 7.0 {
 			t.Errorf("%s: %v", path, v)
 		}
 	}
 	for query, want := range map[string]int{
 		"container_id=x": 0, "framework_id=f1&executor_id=run": 1, "executor_id=other": 0, "": 1,
 	} {
-		if l := decode(t, s, "/containers?"+query).([]any); len(l) != want {
+		if l := getJSON(t, s, "/containers?"+query).([]any); len(l) != want {
 			t.Errorf("%q finds %d containers, want %d", query, len(l), want)
 		}
 	}
 }
 
-// TestMetricsThatToolsRead: the names are those of telegraf's list for agents.
+// TestMetricsThatToolsRead checks that the agent serves the metrics that Telegraf collects from
+// Mesos agents, and spot-checks their values.
 func TestMetricsThatToolsRead(t *testing.T) {
 	s := newTestServer(t)
-	v := decode(t, s, "/metrics/snapshot?timeout=100ms").(map[string]any)
+	v := getJSON(t, s, "/metrics/snapshot?timeout=100ms").(map[string]any)
 	names := strings.Fields(`slave/registered slave/uptime_secs slave/frameworks_active slave/executors_registering slave/executors_running
 		slave/executors_terminating slave/executors_terminated slave/executors_preempted slave/executor_directory_max_allowed_age_secs
 		slave/tasks_staging slave/tasks_starting slave/tasks_running slave/tasks_finished slave/tasks_failed slave/tasks_killed slave/tasks_lost
@@ -286,7 +300,8 @@ func TestMetricsThatToolsRead(t *testing.T) {
 	}
 	for n, want := range map[string]float64{
 		"slave/registered": 1, "slave/tasks_running": 1, "slave/tasks_failed": 2, "slave/frameworks_active": 1,
-		"slave/cpus_total": 4, "slave/cpus_used": 0.5, "slave/cpus_percent": 0.125, "slave/cpus_revocable_total": 2, "slave/valid_status_updates": 3,
+		"slave/cpus_total": 4, "slave/cpus_used": 0.5, "slave/cpus_percent": 0.125,
+		"slave/cpus_revocable_total": 2, "slave/valid_status_updates": 3,
 	} {
 		if v[n] != want {
 			t.Errorf("%s is %v, want %v", n, v[n], want)
@@ -297,6 +312,8 @@ func TestMetricsThatToolsRead(t *testing.T) {
 	}
 }
 
+// TestSmallEndpoints checks /version, /flags and /health, and the routing of path aliases, unknown
+// paths and HTTP methods.
 func TestSmallEndpoints(t *testing.T) {
 	s := newTestServer(t)
 	for target, want := range map[string]string{
@@ -316,7 +333,7 @@ func TestSmallEndpoints(t *testing.T) {
 			t.Errorf("%s: %d", target, w.Code)
 		}
 	}
-	for _, target := range []string{"/state", "/state/below", "/metrics/snapshot", "/health"} { // Mesos reads by every method
+	for _, target := range []string{"/state", "/state/below", "/metrics/snapshot", "/health"} { // as in Mesos, any method works
 		if w := do(s, http.MethodPost, target, nil, nil); w.Code != http.StatusOK {
 			t.Errorf("POST %s: %d %s", target, w.Code, w.Body)
 		}
@@ -329,10 +346,11 @@ func TestSmallEndpoints(t *testing.T) {
 	}
 	s.Snapshot = func(context.Context) (*Snapshot, error) { return nil, errs.Unavailable }
 	if w := do(s, http.MethodGet, "/state", nil, nil); w.Code != http.StatusServiceUnavailable {
-		t.Errorf("of an agent that ended: %d", w.Code)
+		t.Errorf("/state of a stopped agent: got %d, want 503", w.Code)
 	}
 }
 
+// TestOperatorCalls checks the read-only calls of the operator API, in both JSON and protobuf.
 func TestOperatorCalls(t *testing.T) {
 	s := newTestServer(t)
 	call := func(c codec.Codec, m *agent.Call) *agent.Response {
@@ -375,7 +393,8 @@ func TestOperatorCalls(t *testing.T) {
 		if f := state.GetGetFrameworks(); len(f.GetFrameworks()) != 1 || !proto.Equal(f, get(agent.Call_GET_FRAMEWORKS).GetGetFrameworks()) {
 			t.Errorf("frameworks %v", f)
 		}
-		if l := get(agent.Call_GET_CONTAINERS).GetGetContainers().GetContainers(); len(l) != 1 || l[0].GetResourceStatistics().GetMemRssBytes() != 100 {
+		if l := get(agent.Call_GET_CONTAINERS).GetGetContainers().GetContainers(); len(l) != 1 ||
+			l[0].GetResourceStatistics().GetMemRssBytes() != 100 {
 			t.Errorf("containers %v", l)
 		}
 		if a := get(agent.Call_GET_AGENT).GetGetAgent().GetAgentInfo(); a.GetId().GetValue() != "a1" {
@@ -390,6 +409,8 @@ func TestOperatorCalls(t *testing.T) {
 	}
 }
 
+// TestOperatorRefusals checks the HTTP status of malformed, unsupported and oversized calls, and of
+// attempts to read files outside a sandbox.
 func TestOperatorRefusals(t *testing.T) {
 	s := newTestServer(t)
 	for _, tc := range []struct {
@@ -411,7 +432,7 @@ func TestOperatorRefusals(t *testing.T) {
 		{"POST", "application/json", "", `{"type":"ADD_RESOURCE_PROVIDER_CONFIG"}`, 501},
 		{"POST", "application/json", "", `{"type":"LIST_FILES","list_files":{"path":"/etc"}}`, 404},
 		{"POST", "application/json", "", `{"type":"READ_FILE","read_file":{"path":"/etc/passwd","offset":0}}`, 404},
-		{"POST", "application/json", "", strings.Repeat(" ", maxCall+1), 413},
+		{"POST", "application/json", "", strings.Repeat(" ", maxCallBytes+1), 413},
 	} {
 		h := http.Header{}
 		if tc.contentType != "" {
@@ -426,8 +447,7 @@ func TestOperatorRefusals(t *testing.T) {
 	}
 }
 
-// FuzzRequest: whatever is asked, the answer has a status of HTTP and a server
-// error is none of it.
+// FuzzRequest checks that no path or query causes a panic or a 5xx response.
 func FuzzRequest(f *testing.F) {
 	for _, s := range [][2]string{
 		{"/files/read", "path=/work/slaves/a1/frameworks/f1/executors/run/runs/latest/x&offset=-1"},
@@ -449,9 +469,12 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
+// TestPrometheus checks that /metrics serves Prometheus names. It also covers /system/stats and
+// /help.
 func TestPrometheus(t *testing.T) {
 	s := newTestServer(t)
-	if w := do(s, http.MethodGet, "/slave(1)/system/stats.json", nil, nil); w.Code != 200 || !strings.Contains(w.Body.String(), `"avg_load_15min":`) {
+	if w := do(s, http.MethodGet, "/slave(1)/system/stats.json", nil, nil); w.Code != 200 ||
+		!strings.Contains(w.Body.String(), `"avg_load_15min":`) {
 		t.Errorf("/system/stats.json: %d %s", w.Code, w.Body)
 	}
 	if w := do(s, http.MethodGet, "/help", nil, nil); w.Code != 200 || !strings.Contains(w.Body.String(), "\n/system/stats\n") {
@@ -462,7 +485,8 @@ func TestPrometheus(t *testing.T) {
 	}
 }
 
-// fakeImages are some, of which all are removed that nobody wants to keep.
+// fakeImages implements Images for a fixed list of names. Prune fails if it would remove more than
+// two, so a test can tell from the HTTP status whether an image was excluded.
 type fakeImages []string
 
 func (f fakeImages) Prune(_ context.Context, keep func(images.Ref) bool) (removed []string, err error) {
@@ -481,6 +505,8 @@ func (f fakeImages) Prune(_ context.Context, keep func(images.Ref) bool) (remove
 	return removed, nil
 }
 
+// TestPruneImages checks that PRUNE_IMAGES honors excluded_images, rejects invalid image names, and
+// reports errors of the image store.
 func TestPruneImages(t *testing.T) {
 	s := newTestServer(t)
 	s.Log = slog.New(slog.DiscardHandler)
@@ -500,12 +526,14 @@ func TestPruneImages(t *testing.T) {
 	}
 }
 
-// TestManyElements: a call of 1 MB made of empty messages is refused before it takes 50 MB.
+// TestManyElements checks that a call with almost 1 MB of empty messages is rejected before it is
+// decoded, which would take about 50 MB.
 func TestManyElements(t *testing.T) {
 	s := newTestServer(t)
 	for name, body := range map[string][]byte{
-		"application/json": []byte(`{"type":"LAUNCH_CONTAINER","launch_container":{"container_id":{"value":"c"},"command":{"environment":{"variables":[` +
-			strings.Repeat("{},", 300_000) + `{}]}}}}`),
+		"application/json": []byte(
+			`{"type":"LAUNCH_CONTAINER","launch_container":{"container_id":{"value":"c"},"command":{"environment":{"variables":[` +
+				strings.Repeat("{},", 300_000) + `{}]}}}}`),
 		"application/x-protobuf": func() []byte {
 			b := bytes.Repeat([]byte("\x0a\x00"), 400_000)       // variables
 			for _, field := range []protowire.Number{2, 2, 13} { // environment, command, launch_container

@@ -20,8 +20,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// launchSession runs a command in a container and answers with its output. The command ends when
-// the caller closes the connection.
+// launchSession answers LAUNCH_NESTED_CONTAINER_SESSION. It starts a session, an extra process in an
+// existing container, and streams its output. The process is terminated when the caller disconnects.
 func (s *containerCalls) launchSession(w http.ResponseWriter, r *http.Request, c *agent.Call_LaunchNestedContainerSession) error {
 	id := c.GetContainerId()
 	if id.GetParent() == nil {
@@ -42,59 +42,59 @@ func (s *containerCalls) launchSession(w http.ResponseWriter, r *http.Request, c
 	if err != nil {
 		return err
 	}
-	live, reader, err := s.sessions.Launch(r.Context(), nested.Path(id), parent.id, spec)
+	sess, reader, err := s.sessions.Launch(r.Context(), nested.Path(id), parent.id, spec)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		if err := live.Close(context.WithoutCancel(r.Context())); err != nil {
-			s.log.Warn("can't end a session", "container_id", live.ID, "err", err)
+		if err := sess.Close(context.WithoutCancel(r.Context())); err != nil {
+			s.log.Warn("can't end a session", "container_id", sess.ID, "err", err)
 		}
 	}()
 	return s.sendOutput(w, r, reader)
 }
 
-// attachOutput answers with what a session, a task or an executor writes from now on.
+// attachOutput answers ATTACH_CONTAINER_OUTPUT by streaming the output of a container or a session.
 func (s *containerCalls) attachOutput(w http.ResponseWriter, r *http.Request, c *agent.Call_AttachContainerOutput) error {
 	snap, err := s.snapshot(r.Context())
 	if err != nil {
 		return err
 	}
-	if of, err := snap.findProcess(c.GetContainerId()); err == nil {
-		return s.follow(w, r, of, c.GetTailBytes())
+	if container, err := snap.findProcess(c.GetContainerId()); err == nil {
+		return s.follow(w, r, container, c.GetTailBytes())
 	}
-	live, err := s.sessions.Find(nested.Path(c.GetContainerId()))
+	sess, err := s.sessions.Find(nested.Path(c.GetContainerId()))
 	if err != nil {
 		return err
 	}
-	reader := live.Read()
+	reader := sess.Read()
 	defer reader.Leave()
 	return s.sendOutput(w, r, reader)
 }
 
-var outputs = map[session.Stream]agent.ProcessIO_Data_Type{
+var outputTypes = map[session.Stream]agent.ProcessIO_Data_Type{
 	session.Stdout: agent.ProcessIO_Data_STDOUT, session.Stderr: agent.ProcessIO_Data_STDERR,
 }
 
-// sendOutput sends a session's output until it or the connection ends. After the first byte, errors
-// can't be reported any more.
+// sendOutput streams a session's output until the session or the connection ends. Errors after the
+// headers are sent can't be reported, so it returns nil for those.
 func (s *containerCalls) sendOutput(w http.ResponseWriter, r *http.Request, reader *session.Reader) error {
 	defer reader.Leave()
-	// Reading goes on without a deadline, to notice the end of the connection.
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // an error: there was no deadline
+	// Clear the read deadline: net/http keeps reading in order to detect a closed connection.
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // if this is unsupported, no deadline was set
 	out, err := openOutput(w, r)
 	if err != nil {
 		return err
 	}
-	beat := time.NewTicker(streamHeartbeat)
-	defer beat.Stop()
+	heartbeat := time.NewTicker(streamHeartbeat)
+	defer heartbeat.Stop()
 	for {
 		select {
 		case chunk, open := <-reader.Next():
-			if !open || out.data(outputs[chunk.Stream], chunk.Data) != nil {
+			if !open || out.data(outputTypes[chunk.Stream], chunk.Data) != nil {
 				return nil
 			}
-		case <-beat.C:
+		case <-heartbeat.C:
 			if out.heartbeat() != nil {
 				return nil
 			}
@@ -108,8 +108,8 @@ func (s *containerCalls) sendOutput(w http.ResponseWriter, r *http.Request, read
 // terminal, until the request or the process ends.
 func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
-	// Otherwise an answer would wait for the end of the input, which may never come.
-	_ = control.EnableFullDuplex() // an error: HTTP/2 always has it
+	// Without full duplex, the response would wait for the end of the input, which may never come.
+	_ = control.EnableFullDuplex() // only needed for HTTP/1; HTTP/2 is always full duplex
 	in, first, status, err := openInput(r)
 	if err != nil {
 		http.Error(w, err.Error(), status)
@@ -120,30 +120,30 @@ func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Expecting 'attach_container_input.container_id' in the first record", http.StatusBadRequest)
 		return
 	}
-	if !s.allowed(w, r, first) {
+	if !s.authorize(w, r, first) {
 		return
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	live, err := s.findKeyboard(ctx, c.GetContainerId())
+	sink, err := s.findInputSink(ctx, c.GetContainerId())
 	if err != nil {
 		fail(w, r, err, s.log)
 		return
 	}
-	_ = control.SetReadDeadline(time.Time{}) // people may think for long
+	_ = control.SetReadDeadline(time.Time{}) // interactive input may be idle for a long time
 	stop := make(chan struct{})
 	defer close(stop)
 	go func() {
 		select {
-		case <-live.Done():
-			_ = control.SetReadDeadline(time.Unix(1, 0)) // ends the reading
+		case <-sink.Done():
+			_ = control.SetReadDeadline(time.Unix(1, 0)) // a deadline in the past unblocks in.next
 		case <-stop:
 		}
 	}()
 	for {
 		call, err := in.next()
 		select {
-		case <-live.Done():
+		case <-sink.Done():
 			return
 		default:
 		}
@@ -151,11 +151,11 @@ func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		if err == nil {
-			err = feed(ctx, live, call)
+			err = forwardInput(ctx, sink, call)
 		}
 		if err != nil {
 			if errors.Is(err, errs.Conflict) {
-				return // it ended meanwhile
+				return // the process has exited
 			}
 			fail(w, r, fmt.Errorf("attach input: %w", err), s.log)
 			return
@@ -163,8 +163,9 @@ func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// feed passes one record to the process.
-func feed(ctx context.Context, live keyboard, call *agent.Call) error {
+// forwardInput applies one input record to the process: data for stdin, or a new window size.
+// Heartbeats are ignored.
+func forwardInput(ctx context.Context, sink inputSink, call *agent.Call) error {
 	c := call.GetAttachContainerInput()
 	if call.GetType() != agent.Call_ATTACH_CONTAINER_INPUT || c.GetType() != agent.Call_AttachContainerInput_PROCESS_IO {
 		return fmt.Errorf("expecting records of type PROCESS_IO after the first: %w", errs.Invalid)
@@ -172,13 +173,13 @@ func feed(ctx context.Context, live keyboard, call *agent.Call) error {
 	p := c.GetProcessIo()
 	switch {
 	case p.GetType() == agent.ProcessIO_DATA && p.GetData().GetType() == agent.ProcessIO_Data_STDIN:
-		return live.Input(p.GetData().GetData())
+		return sink.Input(p.GetData().GetData())
 	case p.GetType() == agent.ProcessIO_CONTROL && p.GetControl().GetType() == agent.ProcessIO_Control_TTY_INFO:
 		size, err := launch.Window(p.GetControl().GetTtyInfo())
 		if err != nil {
 			return err
 		}
-		return live.Resize(ctx, size)
+		return sink.Resize(ctx, size)
 	case p.GetType() == agent.ProcessIO_CONTROL && p.GetControl().GetType() == agent.ProcessIO_Control_HEARTBEAT:
 		return nil
 	}
@@ -187,11 +188,11 @@ func feed(ctx context.Context, live keyboard, call *agent.Call) error {
 
 // waitSession waits until a session ends, and returns its exit status.
 func (s *containerCalls) waitSession(ctx context.Context, id *v1.ContainerID) (*agent.Response_WaitContainer, error) {
-	live, err := s.sessions.Find(nested.Path(id))
+	sess, err := s.sessions.Find(nested.Path(id))
 	if err != nil {
 		return nil, err
 	}
-	code, unknown, err := live.Wait(ctx)
+	code, unknown, err := sess.Wait(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
 	"mezzo/agent/launch"
@@ -13,8 +15,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/isolator"
 	"mezzo/resources"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // Snapshot is an immutable copy of the agent's state, from which the API answers reads.
@@ -26,20 +26,22 @@ type Snapshot struct {
 	Fetches   fetch.Stats                         // counters of the fetcher and its cache
 
 	Revocable resources.Resources // unused resources offered as revocable, as last sent to the master
-	Throttled int                 // containers that have less CPU for now, because others suffer
+	Throttled int                 // number of revocable containers that are currently throttled
 
 	RecoveryErrors int           // records of an earlier agent process that could not be read
-	RecoveryTook   time.Duration // how long it took to take over what that process left
+	RecoveryTook   time.Duration // duration of the recovery at startup
 
 	// partial is true if Server.visible filtered this snapshot for a reader with limited permissions. Such a
 	// reader can't open the sandboxes of tasks that the agent has forgotten, because their owner can no longer be
-	// checked. ownLog is true if that reader may read the agent's log; it is ignored unless partial is true.
-	partial, ownLog bool
-	// hidesVolumesOf reports whether the reader may not see a principal's named volumes; nil: it may see all.
+	// checked. mayReadLog is true if that reader may read the agent's log; it is ignored unless partial is true.
+	partial, mayReadLog bool
+	// hidesVolumesOf reports whether the reader may not see a principal's named volumes.
+	// If it is nil, nothing is hidden.
 	hidesVolumesOf func(principal string) bool
-	// hidden has the containers that the reader may not see, although it sees their tasks and executors.
+	// hidden is the set of containers that the reader may not see, although it sees their tasks and executors.
 	hidden map[ids.ContainerID]bool
-	// hidesRole reports whether the reader may not see what is reserved for a role; nil: it may see all.
+	// hidesRole reports whether the reader may not see a role's reservations.
+	// If it is nil, nothing is hidden.
 	hidesRole func(role string) bool
 	// hidesFlags is true if the reader may not see the agent's flags.
 	hidesFlags bool
@@ -58,7 +60,7 @@ type Sandboxes struct {
 	MaxAge          time.Duration // how long sandboxes are kept, as of the last collection
 }
 
-// statistics returns what a container uses; nil before the first sample.
+// statistics returns a container's resource usage, or nil before the first sample.
 func (s *Snapshot) statistics(id ids.ContainerID, l isolator.Limits) *v1.ResourceStatistics {
 	u := s.Usage[id]
 	if u == nil {
@@ -71,15 +73,16 @@ func (s *Snapshot) statistics(id ids.ContainerID, l isolator.Limits) *v1.Resourc
 	return m
 }
 
-// all returns all frameworks, the completed ones first.
-func (s *Snapshot) all() []core.Framework {
+// allFrameworks returns the completed frameworks followed by the active ones. The slice's capacity
+// is clipped so that append never writes to the snapshot's backing array.
+func (s *Snapshot) allFrameworks() []core.Framework {
 	return append(s.Completed[:len(s.Completed):len(s.Completed)], s.Frameworks...)
 }
 
 // tasks returns all tasks with their frameworks. The completed ones of a framework come first.
 func (s *Snapshot) tasks() iter.Seq2[core.Framework, core.Task] {
 	return func(yield func(core.Framework, core.Task) bool) {
-		for _, f := range s.all() {
+		for _, f := range s.allFrameworks() {
 			for _, list := range [][]core.Task{f.Completed, f.Tasks} {
 				for _, t := range list {
 					if !yield(f, t) {
@@ -91,7 +94,7 @@ func (s *Snapshot) tasks() iter.Seq2[core.Framework, core.Task] {
 	}
 }
 
-// containers returns the tasks whose container exists or is being made.
+// containers returns the tasks whose container exists or is being created.
 func (s *Snapshot) containers() iter.Seq2[core.Framework, core.Task] {
 	return func(yield func(core.Framework, core.Task) bool) {
 		for f, t := range s.tasks() {
@@ -102,9 +105,9 @@ func (s *Snapshot) containers() iter.Seq2[core.Framework, core.Task] {
 	}
 }
 
-// withImage counts the tasks and executors whose container has an image.
-func (s *Snapshot) withImage() (n int) {
-	for _, f := range s.all() {
+// countWithImage counts the tasks and executors whose container has an image.
+func (s *Snapshot) countWithImage() (n int) {
+	for _, f := range s.allFrameworks() {
 		for _, t := range f.Tasks {
 			if t.Exists && launch.HasImage(t.Info.GetContainer()) {
 				n++

@@ -16,9 +16,10 @@ func (s *Server) flagsView(*Snapshot, *http.Request) (any, error) {
 	return object{"flags": s.Flags}, nil
 }
 
-func (s *Server) versionView(*Snapshot, *http.Request) (any, error) { return message(s.Version) }
+func (s *Server) versionView(*Snapshot, *http.Request) (any, error) { return messageJSON(s.Version) }
 
-// state answers /state: the whole agent, as tools read it.
+// state answers /state with the agent's resources, frameworks, executors and tasks. The field names
+// must match Mesos's, because existing tools parse them.
 //
 // Source: mesos slave/http.cpp.
 func (s *Server) state(snap *Snapshot, _ *http.Request) (any, error) {
@@ -86,12 +87,13 @@ func byRole[T any](r resources.Resources, show func(resources.Resources) T) map[
 	return o
 }
 
+// fullResources returns r as a list of Resource messages, for the "*_full" fields of /state.
 func fullResources(r resources.Resources) ([]any, error) {
 	list, err := r.ProtoAs(resources.Endpoint)
 	if err != nil {
 		return nil, err
 	}
-	return messages(list)
+	return messagesJSON(list)
 }
 
 func (s *Server) frameworks(list []core.Framework) ([]any, error) {
@@ -108,7 +110,7 @@ func (s *Server) frameworks(list []core.Framework) ([]any, error) {
 		if roles := f.Info.GetRoles(); len(roles) > 0 {
 			o["roles"] = roles
 		} else {
-			o["role"] = f.Info.GetRole() // what frameworks without MULTI_ROLE have
+			o["role"] = f.Info.GetRole() // frameworks without MULTI_ROLE have a single role
 		}
 		var err error
 		if o["executors"], o["completed_executors"], err = s.frameworkExecutors(f); err != nil {
@@ -124,21 +126,21 @@ func (s *Server) frameworks(list []core.Framework) ([]any, error) {
 // command tasks, which appear as an executor with the task's ID, and tasks whose executor has ended.
 func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any, err error) {
 	live, completed = make([]any, 0), make([]any, 0)
-	// there finds an executor by its container, which its tasks name as Parent. order lists all executors in the
-	// order of the output.
-	there := make(map[ids.ContainerID]*executorModel)
+	// byContainer indexes the executors by their container, which their tasks name as Parent. order
+	// lists all executors in output order.
+	byContainer := make(map[ids.ContainerID]*executorModel)
 	var order []*executorModel
 	// Start with the executors that the agent still has.
 	for _, x := range f.Executors {
 		m := &executorModel{info: x.Info, container: x.Container, group: x.Group, dir: x.Run.Path(s.WorkDir), live: true}
 		m.total = resourcesOf(x.Info.GetResources())
-		there[x.Container] = m
+		byContainer[x.Container] = m
 		order = append(order, m)
 	}
 	// Then add each task to its executor, deriving the executor if there is none.
 	for i, t := range append(slices.Clone(f.Tasks), f.Completed...) {
 		current := i < len(f.Tasks) // the task is from f.Tasks, not from f.Completed
-		m := there[t.Parent]
+		m := byContainer[t.Parent]
 		if t.Parent == "" || m == nil {
 			m = &executorModel{info: executorInfo(f, t), container: t.Container, dir: t.Run.Path(s.WorkDir)}
 			if t.Parent != "" {
@@ -147,7 +149,7 @@ func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any, er
 				run := t.Run
 				run.Task = ""
 				m.dir = run.Path(s.WorkDir)
-				there[t.Parent] = m
+				byContainer[t.Parent] = m
 			} else {
 				// A command task's executor is live until the task is completed.
 				m.live = current
@@ -234,7 +236,7 @@ func (s *Server) statistics(snap *Snapshot, _ *http.Request) (any, error) {
 		if u == nil || !c.shown(false, false) {
 			continue
 		}
-		m, err := message(u)
+		m, err := messageJSON(u)
 		if err != nil {
 			return nil, err
 		}
@@ -258,13 +260,13 @@ func (s *Server) listContainers(snap *Snapshot, r *http.Request) (any, error) {
 		if !matches(r, o, "container_id", "framework_id", "executor_id") {
 			continue
 		}
-		status, err := message(c.status)
+		status, err := messageJSON(c.status)
 		if err != nil {
 			return nil, err
 		}
 		o["status"] = status
 		if u := snap.statistics(c.id, c.limits); u != nil {
-			if o["statistics"], err = message(u); err != nil {
+			if o["statistics"], err = messageJSON(u); err != nil {
 				return nil, err
 			}
 		}
@@ -273,7 +275,8 @@ func (s *Server) listContainers(snap *Snapshot, r *http.Request) (any, error) {
 	return out, nil
 }
 
-func (c listed) model() object {
+// model returns the fields that identify a container in /containers and /monitor/statistics.
+func (c listedContainer) model() object {
 	o := object{"container_id": c.proto().GetValue()}
 	if c.framework != "" {
 		o["framework_id"], o["executor_id"] = string(c.framework), string(c.executor)

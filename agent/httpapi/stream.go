@@ -66,7 +66,7 @@ func openOutput(w http.ResponseWriter, r *http.Request) (*outputStream, error) {
 	return s, nil
 }
 
-// flusherOf returns the flusher of w, also if w is wrapped.
+// flusherOf returns the flusher of w, even if w is wrapped.
 func flusherOf(w http.ResponseWriter) http.Flusher { return flusher{http.NewResponseController(w)} }
 
 type flusher struct{ *http.ResponseController }
@@ -86,8 +86,8 @@ func (s *outputStream) send(m *agent.ProcessIO) error {
 	return nil
 }
 
-func (s *outputStream) data(of agent.ProcessIO_Data_Type, b []byte) error {
-	return s.send(&agent.ProcessIO{Type: agent.ProcessIO_DATA.Enum(), Data: &agent.ProcessIO_Data{Type: of.Enum(), Data: b}})
+func (s *outputStream) data(stream agent.ProcessIO_Data_Type, b []byte) error {
+	return s.send(&agent.ProcessIO{Type: agent.ProcessIO_DATA.Enum(), Data: &agent.ProcessIO_Data{Type: stream.Enum(), Data: b}})
 }
 
 func (s *outputStream) heartbeat() error {
@@ -117,7 +117,7 @@ func openInput(r *http.Request) (s *inputStream, first *agent.Call, status int, 
 		return nil, nil, http.StatusUnsupportedMediaType,
 			fmt.Errorf("expecting '%s' of application/json or application/x-protobuf: %w", messageContentType, errs.Invalid)
 	}
-	s = &inputStream{recordio.NewReader(r.Body, maxCall), c}
+	s = &inputStream{recordio.NewReader(r.Body, maxCallBytes), c}
 	first, err = s.next()
 	if errors.Is(err, io.EOF) {
 		err = fmt.Errorf("the request has no record: %w", errs.Invalid)

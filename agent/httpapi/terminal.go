@@ -11,64 +11,64 @@ import (
 	"mezzo/internal/errs"
 )
 
-// keyboard receives the input of ATTACH_CONTAINER_INPUT: it is a session, or the terminal of a
-// container's own process.
-type keyboard interface {
+// inputSink is the destination of ATTACH_CONTAINER_INPUT: either a session (an extra process in a
+// container) or the terminal of a container's main process.
+type inputSink interface {
 	// Input writes data; empty data is the end of the input.
 	//
 	// Errors: errs.Conflict once the process has ended.
 	Input(data []byte) error
 	Resize(ctx context.Context, w containerizer.Window) error
-	// Done is closed at the end of the process.
+	// Done is closed when the process exits.
 	Done() <-chan struct{}
 }
 
-// findKeyboard returns the session with this ID, or else opens the terminal of the container with this ID. The
+// findInputSink returns the session with this ID, or else opens the terminal of the container with this ID. The
 // terminal is closed when ctx ends.
-func (s *containerCalls) findKeyboard(ctx context.Context, id *v1.ContainerID) (keyboard, error) {
-	live, err := s.sessions.Find(nested.Path(id))
+func (s *containerCalls) findInputSink(ctx context.Context, id *v1.ContainerID) (inputSink, error) {
+	sess, err := s.sessions.Find(nested.Path(id))
 	if !errors.Is(err, errs.NotFound) {
-		return live, err
+		return sess, err
 	}
 	snap, err := s.snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	of, err := snap.findProcess(id)
+	container, err := snap.findProcess(id)
 	if err != nil {
 		return nil, err
 	}
-	return openTerminal(ctx, s.terminals, of.id)
+	return openTerminal(ctx, s.terminals, container.id)
 }
 
 // Processes gives access to the processes in containers. *containerizer.Containerizer implements it.
 type Processes interface {
-	// Exec starts an extra process in a container that runs.
+	// Exec starts an extra process in a running container.
 	Exec(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 	// Terminal opens the terminal of a container that was launched with one.
 	Terminal(ctx context.Context, id ids.ContainerID) (containerizer.Terminal, error)
 	Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error)
 }
 
-// taskTerminal is the terminal of a container's own process.
+// taskTerminal adapts the terminal of a container's main process to inputSink.
 type taskTerminal struct {
 	containerizer.Terminal
 	done chan struct{}
 }
 
 // openTerminal opens a container's terminal, and closes it when the container or ctx ends.
-func openTerminal(ctx context.Context, all Processes, id ids.ContainerID) (*taskTerminal, error) {
-	t, err := all.Terminal(ctx, id)
+func openTerminal(ctx context.Context, processes Processes, id ids.ContainerID) (*taskTerminal, error) {
+	t, err := processes.Terminal(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	k := &taskTerminal{t, make(chan struct{})}
+	terminal := &taskTerminal{t, make(chan struct{})}
 	go func() {
-		_, _ = all.Wait(ctx, id) // also after an error there is nothing to type into
-		close(k.done)
-		_ = t.Close() // ends a Write that waits
+		_, _ = processes.Wait(ctx, id) // close the terminal even if Wait fails
+		close(terminal.done)
+		_ = t.Close() // unblocks a pending Write
 	}()
-	return k, nil
+	return terminal, nil
 }
 
 // Input writes data to the terminal. Empty data, which marks the end of the input, does not close the terminal: as

@@ -7,15 +7,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writes watches files with inotify, so that a user who types on a terminal sees the output without waiting for the next poll.
-type writes struct {
+// writeWatcher uses inotify to wake containerCalls.follow when an output file is written, so that an
+// interactive user sees output without waiting for the next poll.
+type writeWatcher struct {
 	inotify *os.File      // nil if no inotify instance was available; files are then only polled
 	fd      int           // file descriptor of inotify
-	seen    chan struct{} // has a token after a write
+	seen    chan struct{} // signaled after a write; several writes may cause one signal
 }
 
-func watchWrites() *writes {
-	w := &writes{seen: make(chan struct{}, 1)}
+// newWriteWatcher returns a watcher with no files. The caller must close it to stop its goroutine.
+func newWriteWatcher() *writeWatcher {
+	w := &writeWatcher{seen: make(chan struct{}, 1)}
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
 		return w
@@ -37,7 +39,7 @@ func watchWrites() *writes {
 }
 
 // watch starts to report writes to f. It ignores errors, because the caller also polls the file.
-func (w *writes) watch(f *os.File) {
+func (w *writeWatcher) watch(f *os.File) {
 	if w.inotify == nil {
 		return
 	}
@@ -46,7 +48,7 @@ func (w *writes) watch(f *os.File) {
 	_, _ = unix.InotifyAddWatch(w.fd, path, unix.IN_MODIFY)
 }
 
-func (w *writes) close() {
+func (w *writeWatcher) close() {
 	if w.inotify != nil {
 		_ = w.inotify.Close() // nothing is written to it
 	}
