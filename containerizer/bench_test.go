@@ -9,8 +9,8 @@ import (
 	"mezzo/images"
 )
 
-// BenchmarkLife is the life of a container, from launch to removal, beside the
-// same image under `ctr run` in the same containerd.
+// BenchmarkLife measures a container's whole life cycle, from launch to removal, with and without an
+// image. As a baseline, it runs the same image with `ctr run` in the same containerd.
 func BenchmarkLife(b *testing.B) {
 	w := newBench(b)
 	if _, err := w.images.Ensure(b.Context(), w.archive, images.IfAbsent, nil, nil); err != nil {
@@ -39,7 +39,7 @@ func BenchmarkLife(b *testing.B) {
 	})
 }
 
-// BenchmarkLaunch is the time until a container's process runs.
+// BenchmarkLaunch measures the time until a container's process is running.
 func BenchmarkLaunch(b *testing.B) {
 	w := newBench(b)
 	var last containerizer.Spec

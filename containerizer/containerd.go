@@ -60,7 +60,7 @@ func (e *containerdEngine) prepare(ctx context.Context, id ids.ContainerID, img 
 	}
 	ctx = leases.WithLease(ctx, string(id))
 	m, err := e.snapshots().Prepare(ctx, string(id), img.ChainID)
-	if errdefs.IsAlreadyExists(err) { // a launch that was interrupted has left it
+	if errdefs.IsAlreadyExists(err) { // left over from an interrupted launch
 		if err = e.snapshots().Remove(ctx, string(id)); err == nil {
 			m, err = e.snapshots().Prepare(ctx, string(id), img.ChainID)
 		}
@@ -107,79 +107,80 @@ func (e *containerdEngine) snapshots() snapshots.Snapshotter {
 	return e.client.SnapshotService(e.cfg.Snapshotter)
 }
 
-// create makes the container's record, and then its process by the shim and runc. runc takes paths, not
-// open files, so the sources of mounts are bind-mounted below n.pins during that call.
-func (e *containerdEngine) create(ctx context.Context, n creation) (uint32, program, error) {
+// create stores the container's record in containerd, and then has the shim and runc create its
+// process. runc accepts paths but not file descriptors, so the opened mount sources are bind-mounted
+// below ctr.pins for the duration of that call.
+func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint32, program, error) {
 	ctx = e.context(ctx)
-	spec, err := typeurl.MarshalAny(n.spec)
+	spec, err := typeurl.MarshalAny(ctr.spec)
 	if err != nil {
 		return 0, "", fmt.Errorf("encode spec: %w", err)
 	}
 	// The pipes of extra processes belong to the container's root, so that they can be opened by name.
-	runc, err := typeurl.MarshalAny(&options.Options{Root: e.runcRoot, IoUid: n.users.host(0), IoGid: n.users.host(0)})
+	runcOptions, err := typeurl.MarshalAny(&options.Options{Root: e.runcRoot, IoUid: ctr.users.hostID(0), IoGid: ctr.users.hostID(0)})
 	if err != nil {
 		return 0, "", fmt.Errorf("encode runtime options: %w", err)
 	}
 	rec := containers.Container{
-		ID: string(n.id), Labels: n.labels, Image: n.image, Spec: spec,
-		Runtime: containers.RuntimeInfo{Name: e.cfg.Runtime, Options: runc},
+		ID: string(ctr.id), Labels: ctr.labels, Image: ctr.image, Spec: spec,
+		Runtime: containers.RuntimeInfo{Name: e.cfg.Runtime, Options: runcOptions},
 	}
 	var root []mount.Mount
-	if n.image != "" {
-		rec.Snapshotter, rec.SnapshotKey = e.cfg.Snapshotter, string(n.id)
-		if root, err = e.snapshots().Mounts(ctx, string(n.id)); err != nil {
+	if ctr.image != "" {
+		rec.Snapshotter, rec.SnapshotKey = e.cfg.Snapshotter, string(ctr.id)
+		if root, err = e.snapshots().Mounts(ctx, string(ctr.id)); err != nil {
 			return 0, "", fmt.Errorf("mount snapshot: %w", classify(err))
 		}
 	}
 	if _, err := e.client.ContainerService().Create(ctx, rec); err != nil {
 		return 0, "", fmt.Errorf("create record: %w", classify(err))
 	}
-	req := &tasks.CreateTaskRequest{ContainerID: string(n.id), Stdout: n.output, Stderr: n.output}
-	if n.spec.Process.Terminal {
+	req := &tasks.CreateTaskRequest{ContainerID: string(ctr.id), Stdout: ctr.output, Stderr: ctr.output}
+	if ctr.spec.Process.Terminal {
 		req.Terminal, req.Stderr = true, ""
-		if req.Stdin, err = e.makeKeyboard(n.id); err != nil {
+		if req.Stdin, err = e.createInputFIFO(ctr.id); err != nil {
 			return 0, "", err
 		}
 	}
-	if err := n.pins.bind(n.sources); err != nil {
+	if err := ctr.pins.bind(ctr.sources); err != nil {
 		return 0, "", err
 	}
-	if n.users != nil {
-		if root, err = n.pins.bindRoot(root, n.users); err != nil {
-			return 0, "", errors.Join(fmt.Errorf("map the image's users: %w", err), n.pins.release())
+	if ctr.users != nil {
+		if root, err = ctr.pins.bindRoot(root, ctr.users); err != nil {
+			return 0, "", errors.Join(fmt.Errorf("map the image's users: %w", err), ctr.pins.release())
 		}
 	}
 	req.Rootfs = mount.ToProto(root)
-	r, err := e.createTask(ctx, req)
-	if released := n.pins.release(); err == nil && released != nil {
-		return 0, "", released
+	resp, err := e.createTask(ctx, req)
+	if releaseErr := ctr.pins.release(); err == nil && releaseErr != nil {
+		return 0, "", releaseErr
 	}
 	if err != nil {
-		return 0, "", explainRuntime(errgrpc.ToNative(err), n.spec.Process.Args[0])
+		return 0, "", explainRuntime(errgrpc.ToNative(err), ctr.spec.Process.Args[0])
 	}
-	if size := n.spec.Process.ConsoleSize; size != nil {
+	if size := ctr.spec.Process.ConsoleSize; size != nil {
 		// The runtime ignores the size in the spec.
-		if err := e.resizeTerminal(ctx, n.id, "", Window{uint16(size.Height), uint16(size.Width)}); err != nil {
+		if err := e.resizeTerminal(ctx, ctr.id, "", Window{uint16(size.Height), uint16(size.Width)}); err != nil {
 			return 0, "", err
 		}
 	}
-	if n.users != nil {
-		if err := n.users.adopt(r.Pid, n.spec.Process); err != nil {
+	if ctr.users != nil {
+		if err := ctr.users.finishSetup(resp.Pid, ctr.spec.Process); err != nil {
 			return 0, "", err
 		}
 	}
-	waiting, err := programOf(r.Pid)
-	return r.Pid, waiting, err
+	waiting, err := programOf(resp.Pid)
+	return resp.Pid, waiting, err
 }
 
-// createPatience is how long createTask tries again while containerd removes an earlier creation
-// of the same container.
-const createPatience = time.Minute
+// createRetryTimeout is how long createTask retries while containerd cleans up an earlier attempt to
+// create the same container.
+const createRetryTimeout = time.Minute
 
 // createTask creates a container's process. It retries while containerd cleans up the unfinished launch of
 // an agent that was killed.
 func (e *containerdEngine) createTask(ctx context.Context, req *tasks.CreateTaskRequest) (*tasks.CreateTaskResponse, error) {
-	for deadline := time.Now().Add(createPatience); ; {
+	for deadline := time.Now().Add(createRetryTimeout); ; {
 		r, err := e.client.TaskService().Create(ctx, req)
 		if err == nil || !bundleTaken(err) || time.Now().After(deadline) {
 			return r, err
@@ -207,12 +208,13 @@ func (e *containerdEngine) halt(ctx context.Context, rec record, waiting program
 // defaultRuncRoot is where containerd's shim lets runc keep its state by default.
 const defaultRuncRoot = "/run/containerd/runc"
 
-// startCut looks for the pipe on which a container's process waits for its start. runc removes it
-// when the start is complete.
+// startInterrupted reports whether the FIFO on which the container's process waits for its start
+// still exists. runc removes the FIFO when the start completes.
 //
-// If containerd dies during a start, the shim kills that runc, and the pipe stays. What the
-// process does depends on the moment: it still waits, or gives up, or becomes the command.
-func (e *containerdEngine) startCut(id ids.ContainerID) bool {
+// If containerd dies during a start, the shim kills the runc command that was performing it, and the
+// FIFO remains. Depending on the timing, the container's process then keeps waiting, exits, or execs
+// the command.
+func (e *containerdEngine) startInterrupted(id ids.ContainerID) bool {
 	_, err := os.Lstat(e.startPipe(id))
 	return err == nil
 }
@@ -231,33 +233,33 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	if err := e.deleteTask(ctx, id); err != nil {
 		return fmt.Errorf("delete task: %w", err)
 	}
-	if err := present(e.client.ContainerService().Delete(ctx, string(id))); err != nil {
+	if err := ignoreNotFound(e.client.ContainerService().Delete(ctx, string(id))); err != nil {
 		return fmt.Errorf("delete record: %w", err)
 	}
-	if err := present(e.snapshots().Remove(ctx, string(id))); err != nil {
+	if err := ignoreNotFound(e.snapshots().Remove(ctx, string(id))); err != nil {
 		return fmt.Errorf("remove snapshot: %w", err)
 	}
 	if err := e.images.Unpin(ctx, string(id)); err != nil {
 		return err
 	}
-	if err := e.removeKeyboard(id); err != nil {
+	if err := e.removeInputFIFO(id); err != nil {
 		return err
 	}
 	return errors.Join(e.cfg.pins(id).release(), removeHostRoot(e.hostRoot(id)))
 }
 
-// deleteTask deletes a container's process in containerd. It repeats the call for a while: if the
-// shim has just been lost, containerd returns errors until it notices.
+// deleteTask deletes a container's process in containerd. It retries for a while, because after a
+// shim has died, containerd returns errors until it notices.
 func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) error {
 	const tries = 50
 	for n := 1; ; n++ {
 		_, err := e.client.TaskService().Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: string(id)})
 		err = errgrpc.ToNative(err)
 		if errdefs.IsNotFound(err) {
-			endShim(id, e.address)
+			killShim(id, e.address)
 			return nil
 		}
-		if err = present(err); err == nil || n == tries {
+		if err = ignoreNotFound(err); err == nil || n == tries {
 			return err
 		}
 		select {
@@ -268,8 +270,8 @@ func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) e
 	}
 }
 
-// present returns err, or nil if err means that there was nothing to remove.
-func present(err error) error {
+// ignoreNotFound returns nil for containerd's "not found" error, and classify(err) otherwise.
+func ignoreNotFound(err error) error {
 	if errdefs.IsNotFound(err) {
 		return nil
 	}

@@ -23,7 +23,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// containerdProcess is an extra process in a container, in containerd.
+// containerdProcess implements process with containerd's exec API. It represents a process that Exec
+// started in a running container, whose standard streams are connected through named pipes.
 type containerdProcess struct {
 	e         *containerdEngine // the engine that started it
 	container ids.ContainerID
@@ -31,9 +32,9 @@ type containerdProcess struct {
 	io        cio.IO        // copies between the pipes and the caller's streams; nil before open
 	dir       string        // holds the pipes; empty before open
 	started   chan struct{} // closed once the process runs
-	removing  sync.Mutex    // held during remove; guards removed
+	mu        sync.Mutex    // held during remove; guards removed
 	removed   bool
-	removal   chan struct{} // closed when removed is set
+	removedCh chan struct{} // closed when removed is set
 }
 
 var _ process = (*containerdProcess)(nil)
@@ -46,39 +47,39 @@ func (e *containerdEngine) exec(
 	ctx context.Context, rec record, describe func(*specs.Process) (*specs.Process, error), streams Streams,
 ) (process, error) {
 	ctx = e.context(ctx)
-	spec, err := e.description(ctx, rec.id)
+	spec, err := e.loadSpec(ctx, rec.id)
 	if err != nil {
 		return nil, err
 	}
-	described, err := describe(spec.Process)
+	procSpec, err := describe(spec.Process)
 	if err != nil {
 		return nil, err
 	}
-	any, err := typeurl.MarshalAny(described)
+	encoded, err := typeurl.MarshalAny(procSpec)
 	if err != nil {
 		return nil, fmt.Errorf("encode process: %w", err)
 	}
 	p := &containerdProcess{
-		e: e, container: rec.id, id: newExecID(), started: make(chan struct{}), removal: make(chan struct{}),
+		e: e, container: rec.id, id: newExecID(), started: make(chan struct{}), removedCh: make(chan struct{}),
 	}
-	if err := p.open(streams, described.Terminal); err != nil {
+	if err := p.open(streams, procSpec.Terminal); err != nil {
 		return nil, errors.Join(err, p.remove(ctx))
 	}
 	c := p.io.Config()
 	_, err = e.client.TaskService().Exec(ctx, &tasks.ExecProcessRequest{
-		ContainerID: string(rec.id), ExecID: p.id, Spec: typeurl.MarshalProto(any),
+		ContainerID: string(rec.id), ExecID: p.id, Spec: typeurl.MarshalProto(encoded),
 		Stdin: c.Stdin, Stdout: c.Stdout, Stderr: c.Stderr, Terminal: c.Terminal,
 	})
 	if err == nil {
 		_, err = e.client.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: string(rec.id), ExecID: p.id})
 	}
 	if err != nil {
-		return nil, errors.Join(explainRuntime(errgrpc.ToNative(err), described.Args[0]), p.remove(ctx))
+		return nil, errors.Join(explainRuntime(errgrpc.ToNative(err), procSpec.Args[0]), p.remove(ctx))
 	}
 	close(p.started)
-	if described.ConsoleSize != nil {
-		// The runtime ignores the size in the description.
-		w := Window{uint16(described.ConsoleSize.Height), uint16(described.ConsoleSize.Width)}
+	if procSpec.ConsoleSize != nil {
+		// The runtime ignores the size in the spec.
+		w := Window{uint16(procSpec.ConsoleSize.Height), uint16(procSpec.ConsoleSize.Width)}
 		if err := p.resize(ctx, w); err != nil && !errors.Is(err, errs.NotFound) {
 			return nil, errors.Join(err, p.remove(ctx))
 		}
@@ -86,8 +87,8 @@ func (e *containerdEngine) exec(
 	return p, nil
 }
 
-// description returns the OCI spec from which a container was created.
-func (e *containerdEngine) description(ctx context.Context, id ids.ContainerID) (*specs.Spec, error) {
+// loadSpec returns the OCI spec from which a container was created.
+func (e *containerdEngine) loadSpec(ctx context.Context, id ids.ContainerID) (*specs.Spec, error) {
 	c, err := e.client.ContainerService().Get(ctx, string(id))
 	if err != nil {
 		return nil, classify(err)
@@ -110,10 +111,10 @@ func newExecID() string {
 	return "exec-" + hex.EncodeToString(b[:])
 }
 
-// closeTimeout is the longest time for telling containerd that the input has ended.
+// closeTimeout bounds how long closeInput tries to close the process's stdin.
 const closeTimeout = 10 * time.Second
 
-// open makes the pipes and starts to copy the streams.
+// open creates the named pipes and starts copying between them and the streams in s.
 func (p *containerdProcess) open(s Streams, terminal bool) (err error) {
 	if err := os.MkdirAll(p.e.execDir(), 0o700); err != nil {
 		return err
@@ -142,23 +143,24 @@ func (p *containerdProcess) open(s Streams, terminal bool) (err error) {
 	return nil
 }
 
-// noInput is an input that ends at once.
+// noInput is a reader that is always at EOF.
 type noInput struct{}
 
 func (noInput) Read([]byte) (int, error) { return 0, io.EOF }
 
-// closingReader calls ended once when the input ends. Closing the pipe is not enough: the shim
-// keeps a writing end of its own open, so the process would wait for more.
+// closingReader calls onEOF once, when the underlying reader returns EOF or another error. Closing
+// the stdin pipe is not enough to signal EOF to the process, because the shim keeps its own write
+// end open.
 type closingReader struct {
 	io.Reader
-	ended func()
+	onEOF func()
 }
 
 func (r *closingReader) Read(b []byte) (int, error) {
 	n, err := r.Reader.Read(b)
-	if err != nil && r.ended != nil {
-		go r.ended() // it waits for the process to have started
-		r.ended = nil
+	if err != nil && r.onEOF != nil {
+		go r.onEOF() // in a goroutine, because it blocks until the process has started
+		r.onEOF = nil
 	}
 	return n, err
 }
@@ -168,7 +170,7 @@ func (r *closingReader) Read(b []byte) (int, error) {
 func (p *containerdProcess) closeInput() {
 	select {
 	case <-p.started:
-	case <-p.removal:
+	case <-p.removedCh:
 		return
 	}
 	ctx, cancel := context.WithTimeout(p.e.context(context.Background()), closeTimeout)
@@ -181,7 +183,7 @@ func (p *containerdProcess) closeInput() {
 			return
 		}
 		select {
-		case <-p.removal:
+		case <-p.removedCh:
 			return
 		case <-ctx.Done():
 			return
@@ -201,7 +203,8 @@ func (p *containerdProcess) wait(ctx context.Context) (exit, error) {
 	if err == nil { // otherwise the shim or containerd was lost, and the exit code with it
 		x = exit{code: int(r.ExitStatus), at: r.ExitedAt.AsTime()}
 	}
-	// A process that it started may still hold its output open.
+	// Wait for the remaining output, with a timeout because a child process may still hold the pipes
+	// open.
 	done := make(chan struct{})
 	go func() {
 		p.io.Wait()
@@ -232,8 +235,8 @@ func (p *containerdProcess) signal(ctx context.Context, sig syscall.Signal) erro
 }
 
 func (p *containerdProcess) remove(ctx context.Context) error {
-	p.removing.Lock()
-	defer p.removing.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.removed {
 		return nil
 	}
@@ -248,32 +251,32 @@ func (p *containerdProcess) remove(ctx context.Context) error {
 		err = errors.Join(err, p.io.Close())
 	}
 	p.removed = true
-	close(p.removal)
+	close(p.removedCh)
 	if p.dir == "" {
 		return err
 	}
 	return errors.Join(err, os.RemoveAll(p.dir))
 }
 
-// removeTimeout is the longest time for removing a process, with all attempts.
+// removeTimeout bounds the removal of a process, including all retries.
 const removeTimeout = 20 * time.Second
 
-// deleteTry is the longest time for one attempt to delete a process. While another process holds
-// the output open, the shim waits for up to 10 s (containerd 2.4). It deletes the process all the
-// same, as the next attempt then finds out.
-const deleteTry = time.Second
+// deleteAttemptTimeout bounds a single attempt to delete a process. If another process holds the
+// output open, the shim blocks for up to 10 s (containerd 2.4). It deletes the process even if the
+// call times out, so the next attempt finds the process gone.
+const deleteAttemptTimeout = time.Second
 
-// deleteProcess deletes a process that was killed. It repeats the call until the process has
-// ended: the shim refuses to delete one that runs, with an error that has no class of its own.
-// Only if containerd can't be reached does it give up at once.
+// deleteProcess deletes a process that was killed. The shim refuses to delete a process that is
+// still running, with an error that can't be distinguished from others. So deleteProcess retries
+// after every error until ctx is done, unless containerd is unreachable.
 func (p *containerdProcess) deleteProcess(ctx context.Context) error {
 	for {
-		try, cancel := context.WithTimeout(ctx, deleteTry)
-		_, err := p.e.client.TaskService().DeleteProcess(try, &tasks.DeleteProcessRequest{
+		attemptCtx, cancel := context.WithTimeout(ctx, deleteAttemptTimeout)
+		_, err := p.e.client.TaskService().DeleteProcess(attemptCtx, &tasks.DeleteProcessRequest{
 			ContainerID: string(p.container), ExecID: p.id,
 		})
 		cancel()
-		err = present(errgrpc.ToNative(err))
+		err = ignoreNotFound(errgrpc.ToNative(err))
 		if err == nil || errors.Is(err, errs.Unavailable) {
 			return err
 		}

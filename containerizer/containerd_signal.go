@@ -21,19 +21,20 @@ import (
 
 // kill signals the first process of a container.
 //
-// That process is the first of its process namespace, like init on a host. The kernel drops signals to it
-// for which it has no handler, so "sleep 1000" could be ended by SIGKILL only. For signals that end a process
-// by default, kill therefore signals the container's other processes instead or, if there are none, kills it.
+// That process is PID 1 of its PID namespace, like init on a host. The kernel drops signals for
+// which it has no handler, so only SIGKILL could terminate "sleep 1000". If a termination signal
+// would be dropped, kill therefore sends it to the container's other processes instead. If there are
+// none, it sends SIGKILL to the first process.
 func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, sig int) error {
 	ctx = e.context(ctx)
-	rec, _, err := e.look(ctx, id)
+	rec, _, err := e.inspect(ctx, id)
 	if err != nil || rec.state == stopped || rec.state == absent {
 		return err
 	}
 	if n, err := strconv.Atoi(rec.labels[labelStop]); err == nil && sig == int(syscall.SIGTERM) {
 		sig = n
 	}
-	if rec.state == running && endsByDefault(syscall.Signal(sig)) {
+	if rec.state == running && isTerminationSignal(syscall.Signal(sig)) {
 		dropped, err := isDropped(rec.pid, sig)
 		if err != nil {
 			return err
@@ -48,19 +49,20 @@ func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, sig int
 	}
 	_, err = e.client.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: string(id), Signal: uint32(sig)})
 	err = classify(errgrpc.ToNative(err))
-	if err == nil || errors.Is(err, errs.NotFound) { // NotFound: it has ended meanwhile
+	if err == nil || errors.Is(err, errs.NotFound) { // NotFound: it has exited meanwhile
 		return nil
 	}
 	return fmt.Errorf("send signal %v: %w", syscall.Signal(sig), err)
 }
 
-// endsByDefault reports whether a signal that asks a process to end does so without a handler.
-func endsByDefault(sig syscall.Signal) bool {
+// isTerminationSignal reports whether sig is one of the catchable signals that ask a process to
+// exit. All of them terminate an ordinary process that has no handler.
+func isTerminationSignal(sig syscall.Signal) bool {
 	return sig == syscall.SIGTERM || sig == syscall.SIGINT || sig == syscall.SIGHUP || sig == syscall.SIGQUIT
 }
 
 // isDropped reports whether the kernel would drop a signal to the first process of a container: the process
-// neither handles nor ignores it. For a process that has ended it returns false.
+// neither handles nor ignores it. For a process that has exited it returns false.
 func isDropped(pid uint32, sig int) (bool, error) {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/status", pid))
 	if errors.Is(err, os.ErrNotExist) {
@@ -70,16 +72,16 @@ func isDropped(pid uint32, sig int) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
-	kept, err := signalsKept(f)
+	mask, err := handledOrIgnoredSignals(f)
 	if errors.Is(err, syscall.ESRCH) {
 		return false, nil
 	}
-	return kept>>(sig-1)&1 == 0, err
+	return mask>>(sig-1)&1 == 0, err
 }
 
-// signalsKept returns the set of signals that a process handles or ignores, from its
-// /proc/<pid>/status. Bit 0 is signal 1.
-func signalsKept(r io.Reader) (set uint64, err error) {
+// handledOrIgnoredSignals parses the contents of /proc/<pid>/status and returns the signals that the
+// process handles or ignores, as a bit mask. Bit 0 is signal 1.
+func handledOrIgnoredSignals(r io.Reader) (set uint64, err error) {
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
 		key, value, _ := strings.Cut(lines.Text(), ":")
@@ -97,7 +99,7 @@ func signalsKept(r io.Reader) (set uint64, err error) {
 
 // signalOthers signals all processes of a container but the first. It reports whether there were
 // any.
-func (e *containerdEngine) signalOthers(ctx context.Context, rec record, sig syscall.Signal) (any bool, err error) {
+func (e *containerdEngine) signalOthers(ctx context.Context, rec record, sig syscall.Signal) (signaled bool, err error) {
 	r, err := e.client.TaskService().ListPids(ctx, &tasks.ListPidsRequest{ContainerID: string(rec.id)})
 	if err != nil {
 		return false, fmt.Errorf("list processes: %w", classify(errgrpc.ToNative(err)))
@@ -108,16 +110,17 @@ func (e *containerdEngine) signalOthers(ctx context.Context, rec record, sig sys
 		}
 		sent, err := signalSibling(int(rec.pid), int(p.Pid), sig)
 		if err != nil {
-			return any, err
+			return signaled, err
 		}
-		any = any || sent
+		signaled = signaled || sent
 	}
-	return any, nil
+	return signaled, nil
 }
 
-// signalSibling signals a process if it is in the same container as the process first. It uses a
-// descriptor of the process, since the number may belong to another process a moment later.
-func signalSibling(first, pid int, sig syscall.Signal) (sent bool, err error) {
+// signalSibling signals the process pid if it is in the same PID namespace as initPID, the
+// container's first process. It uses a pidfd, because the PID could be reused between the check and
+// the signal.
+func signalSibling(initPID, pid int, sig syscall.Signal) (sent bool, err error) {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
 		return false, nil
@@ -126,10 +129,10 @@ func signalSibling(first, pid int, sig syscall.Signal) (sent bool, err error) {
 		return false, fmt.Errorf("open process %d: %w", pid, err)
 	}
 	defer unix.Close(fd)
-	ours, err1 := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", first))
-	its, err2 := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid))
-	if err1 != nil || err2 != nil || ours != its {
-		return false, nil // one of them has ended
+	initNS, err1 := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", initPID))
+	targetNS, err2 := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid))
+	if err1 != nil || err2 != nil || initNS != targetNS {
+		return false, nil // one of them has exited
 	}
 	err = unix.PidfdSendSignal(fd, sig, nil, 0)
 	if errors.Is(err, unix.ESRCH) {

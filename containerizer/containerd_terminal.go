@@ -16,19 +16,20 @@ import (
 	"mezzo/internal/errs"
 )
 
-// keyboardPath returns the path of the named pipe that carries the input of a container's
+// inputFIFOPath returns the path of the named pipe that carries the input of a container's
 // terminal. It depends on the ID only, so that the next agent process finds it.
-func (e *containerdEngine) keyboardPath(id ids.ContainerID) string {
+func (e *containerdEngine) inputFIFOPath(id ids.ContainerID) string {
 	return filepath.Join(e.cfg.StateDir, "terminal", string(id))
 }
 
-// makeKeyboard makes the pipe. It replaces one that an earlier launch has left.
-func (e *containerdEngine) makeKeyboard(id ids.ContainerID) (path string, err error) {
-	path = e.keyboardPath(id)
+// createInputFIFO creates the named pipe for a container's terminal input, replacing any left over
+// from an earlier launch.
+func (e *containerdEngine) createInputFIFO(id ids.ContainerID) (path string, err error) {
+	path = e.inputFIFOPath(id)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}
-	if err := e.removeKeyboard(id); err != nil {
+	if err := e.removeInputFIFO(id); err != nil {
 		return "", err
 	}
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
@@ -37,30 +38,32 @@ func (e *containerdEngine) makeKeyboard(id ids.ContainerID) (path string, err er
 	return path, nil
 }
 
-func (e *containerdEngine) removeKeyboard(id ids.ContainerID) error {
-	if err := os.Remove(e.keyboardPath(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func (e *containerdEngine) removeInputFIFO(id ids.ContainerID) error {
+	if err := os.Remove(e.inputFIFOPath(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove pipe: %w", err)
 	}
 	return nil
 }
 
+// terminal implements engine by opening the write end of the input FIFO. The shim reads the other
+// end and forwards the data to the container's terminal.
 func (e *containerdEngine) terminal(_ context.Context, id ids.ContainerID) (Terminal, error) {
 	// O_NONBLOCK: without a reader, the call fails instead of waiting for one.
-	f, err := os.OpenFile(e.keyboardPath(id), os.O_WRONLY|syscall.O_NONBLOCK, 0)
+	f, err := os.OpenFile(e.inputFIFOPath(id), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, syscall.ENXIO) || errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("it has ended: %w", errs.Conflict)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return keyboard{f, func(ctx context.Context, w Window) error { return e.resizeTerminal(ctx, id, "", w) }}, nil
+	return terminalInput{f, func(ctx context.Context, w Window) error { return e.resizeTerminal(ctx, id, "", w) }}, nil
 }
 
-// resizeTerminal sets the size of a terminal: of the extra process exec or, if exec is empty, of the
-// container's first process.
-func (e *containerdEngine) resizeTerminal(ctx context.Context, id ids.ContainerID, exec string, w Window) error {
+// resizeTerminal resizes the terminal of the extra process execID or, if execID is empty, that of
+// the container's first process.
+func (e *containerdEngine) resizeTerminal(ctx context.Context, id ids.ContainerID, execID string, w Window) error {
 	_, err := e.client.TaskService().ResizePty(e.context(ctx), &tasks.ResizePtyRequest{
-		ContainerID: string(id), ExecID: exec, Width: uint32(w.Columns), Height: uint32(w.Rows),
+		ContainerID: string(id), ExecID: execID, Width: uint32(w.Columns), Height: uint32(w.Rows),
 	})
 	if err != nil {
 		return fmt.Errorf("resize terminal: %w", classify(errgrpc.ToNative(err)))

@@ -16,19 +16,20 @@ import (
 	"mezzo/internal/errs"
 )
 
-// The pause before the next attempt after containerd returned an error: it starts at retryMin and doubles.
+// Delays before a failed containerd call is retried. wait backs off exponentially from retryMin to
+// retryMax; the other retry loops always use retryMin.
 const (
 	retryMin = 50 * time.Millisecond
 	retryMax = 2 * time.Second
 )
 
-// wait waits for the exit of a container's first process. It repeats the call after an error,
-// because an error says nothing about the container: containerd may have restarted. Only the
-// container's state counts.
+// wait blocks until a container's first process exits. A failed call does not imply that the
+// container is gone, since containerd may just have restarted. So after an error, wait queries the
+// container's state, and retries unless the container has exited or does not exist.
 //
-// If the shim is lost, so is the exit. This also happens if the container ended while containerd
-// was down: since 1.7, containerd takes a shim without processes for a leftover when it starts,
-// and ends it (seen with 2.4.2, not with 1.6.20).
+// If the shim dies, the exit status is lost. This also happens if the container exits while
+// containerd is down: since 1.7, a starting containerd treats a shim without processes as a leftover
+// and terminates it (seen with 2.4.2, not with 1.6.20).
 func (e *containerdEngine) wait(ctx context.Context, id ids.ContainerID) (exit, error) {
 	ctx = e.context(ctx)
 	for delay := retryMin; ; delay = min(2*delay, retryMax) {
@@ -36,8 +37,8 @@ func (e *containerdEngine) wait(ctx context.Context, id ids.ContainerID) (exit, 
 		if err == nil {
 			return exit{code: int(r.ExitStatus), at: r.ExitedAt.AsTime()}, nil
 		}
-		x, ended, err := e.ended(ctx, id)
-		if ended || errors.Is(err, errs.NotFound) {
+		x, exited, err := e.pollExit(ctx, id)
+		if exited || errors.Is(err, errs.NotFound) {
 			return x, err
 		}
 		select {
@@ -48,9 +49,9 @@ func (e *containerdEngine) wait(ctx context.Context, id ids.ContainerID) (exit, 
 	}
 }
 
-// ended returns a container's exit if it has one, without waiting.
-func (e *containerdEngine) ended(ctx context.Context, id ids.ContainerID) (exit, bool, error) {
-	rec, p, err := e.look(ctx, id)
+// pollExit returns a container's exit status and true if the container has exited. It does not wait.
+func (e *containerdEngine) pollExit(ctx context.Context, id ids.ContainerID) (exit, bool, error) {
+	rec, p, err := e.inspect(ctx, id)
 	switch {
 	case err != nil:
 		return exit{}, false, err
@@ -63,12 +64,12 @@ func (e *containerdEngine) ended(ctx context.Context, id ids.ContainerID) (exit,
 }
 
 func (e *containerdEngine) find(ctx context.Context, id ids.ContainerID) (record, error) {
-	rec, _, err := e.look(e.context(ctx), id)
+	rec, _, err := e.inspect(e.context(ctx), id)
 	return rec, err
 }
 
-// look returns a container's record and its process, which is nil if the state is absent.
-func (e *containerdEngine) look(ctx context.Context, id ids.ContainerID) (record, *task.Process, error) {
+// inspect returns a container's record and its process, which is nil if the state is absent.
+func (e *containerdEngine) inspect(ctx context.Context, id ids.ContainerID) (record, *task.Process, error) {
 	c, err := e.client.ContainerService().Get(ctx, string(id))
 	if err != nil {
 		return record{}, nil, fmt.Errorf("container %s: %w", id, classify(err))
@@ -81,22 +82,23 @@ func (e *containerdEngine) look(ctx context.Context, id ids.ContainerID) (record
 		return record{}, nil, fmt.Errorf("process of container %s: %w", id, err)
 	}
 	if rec.pid, rec.state = r.Process.Pid, stateOf(r.Process.Status); rec.state == created {
-		rec.state, err = e.sinceCreated(rec)
+		rec.state, err = e.actualState(rec)
 	}
 	return rec, r.Process, err
 }
 
-// sinceCreated returns the true state of a container that containerd reports as created. If the
-// start was interrupted, containerd reports that for ever, even after the command has begun.
-func (e *containerdEngine) sinceCreated(rec record) (state, error) {
-	m, err := e.cfg.marks().of(rec.id)
-	if err != nil || !m.asked {
+// actualState returns the real state of a container that containerd reports as created. After an
+// interrupted start, containerd keeps reporting "created" even if the command has begun (see
+// program.go).
+func (e *containerdEngine) actualState(rec record) (state, error) {
+	m, err := e.cfg.marks().read(rec.id)
+	if err != nil || !m.requested {
 		return created, err
 	}
-	if m.done {
+	if m.started {
 		return running, nil
 	}
-	if runs, err := programOf(rec.pid); err != nil || runs.is(m.waiting) {
+	if current, err := programOf(rec.pid); err != nil || current.is(m.waiting) {
 		return created, err
 	}
 	return running, nil

@@ -24,7 +24,7 @@ import (
 
 // Config configures a Containerizer.
 type Config struct {
-	Namespace   string // containerd's; default "mezzo"
+	Namespace   string // containerd namespace; default "mezzo"
 	Snapshotter string // default "overlayfs"
 	Runtime     string // default "io.containerd.runc.v2"
 
@@ -83,17 +83,17 @@ func (c *Config) Validate() error {
 	return all
 }
 
-// marks returns the marks of all containers.
+// marks returns the directory of marker files that record how far each container's start got.
 func (c *Config) marks() marks { return marks(filepath.Join(c.StateDir, "started")) }
 
-// pins returns the directory for the sources of a container's mounts while it is created. Agents
-// with different state directories have different ones.
+// pins returns the staging directory for a container's mount sources. The name includes a hash of
+// StateDir, so that agents on the same machine don't collide.
 func (c *Config) pins(id ids.ContainerID) pins {
 	sum := sha256.Sum256([]byte(c.StateDir))
 	return pins(filepath.Join(daemon.RunDir, "mounts", hex.EncodeToString(sum[:6])+"-"+string(id)))
 }
 
-// Deps are the parts that a Containerizer uses.
+// Deps holds the dependencies of a Containerizer.
 type Deps struct {
 	Daemon    *daemon.Daemon
 	Images    *images.Store
@@ -106,18 +106,18 @@ type Deps struct {
 
 // Containerizer runs containers. See the package comment for the order of calls.
 //
-// Concurrency: all methods may be called concurrently. Launch and Destroy of one container run one after
-// the other; a Destroy ends the Launch under way.
+// Concurrency: all methods may be called concurrently. Launch and Destroy of the same container are
+// serialized, and Destroy cancels a Launch in progress.
 type Containerizer struct {
 	cfg       Config // never changes
 	engine    engine
 	isolators *isolator.Set
-	marks     marks          // how far the start of each container came; on disk
-	hidden    []string       // directories that no container may see, with the targets of links among them
+	marks     marks          // how far the start of each container got; on disk
+	hidden    []string       // directories that no container may see, also with symlinks resolved
 	hostIDs   *hostids.Table // IDs of containers' users on the host; nil: no user namespaces
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
-	turns     turns                                  // the calls under way
+	turns     turns                                  // per-container locks
 	execs     execs                                  // how many extra processes each container has
 }
 
@@ -135,14 +135,15 @@ func New(cfg Config, d Deps) (*Containerizer, error) {
 	c := newContainerizer(cfg, d, &containerdEngine{
 		cfg: cfg, client: d.Daemon.Client(), images: d.Images, runcRoot: d.Daemon.RuncRoot(), address: d.Daemon.Address(),
 	})
-	c.hidden = withTargets(append(c.hidden, d.Daemon.Hidden()...))
+	c.hidden = withSymlinkTargets(append(c.hidden, d.Daemon.Hidden()...))
 	var err error
 	c.hostIDs, err = openHostIDs(cfg, d.Daemon.Version(), c.log)
 	return c, err
 }
 
-// withTargets returns paths and, for those that contain links, also the paths to which they lead.
-func withTargets(paths []string) []string {
+// withSymlinkTargets returns paths, followed by the resolved form of each path that contains a
+// symlink.
+func withSymlinkTargets(paths []string) []string {
 	all := slices.Clone(paths)
 	for _, p := range paths {
 		if to, err := filepath.EvalSymlinks(p); err == nil && to != p {
@@ -152,7 +153,7 @@ func withTargets(paths []string) []string {
 	return all
 }
 
-// newContainerizer returns a Containerizer that uses any engine.
+// newContainerizer returns a Containerizer that uses the engine e. Tests pass a fake.
 func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 	c := &Containerizer{
 		cfg: cfg, engine: e, isolators: d.Isolators, marks: cfg.marks(), hidden: append([]string{cfg.StateDir}, cfg.Hidden...),
@@ -169,6 +170,6 @@ func (c *Containerizer) context(ctx context.Context) context.Context {
 	return namespaces.WithNamespace(ctx, c.cfg.Namespace)
 }
 
-// ErrEnded is in the error of a Launch that repeats an earlier one with the same Spec, whose
-// container has ended. Wait returns its end.
+// ErrEnded is returned, wrapped, when Launch is retried with the same Spec and the container has
+// already run and exited. Call Wait to get its exit status.
 var ErrEnded = fmt.Errorf("it has been started before and has ended: %w", errs.Exists)

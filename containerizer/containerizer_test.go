@@ -20,9 +20,10 @@ import (
 	"mezzo/isolator/isolatortest"
 )
 
-// The tests of this file run the containerizer on an engine and an isolator in
-// memory: they are about order, errors and turns.
+// The tests in this file use an in-memory engine and isolator. They cover the order of calls, error
+// handling and concurrency.
 
+// newFake returns a Containerizer with the given isolators, and the fake engine behind it.
 func newFake(t *testing.T, isolators ...isolator.Isolator) (*Containerizer, *fakeEngine) {
 	t.Helper()
 	set, err := isolator.NewSet(isolators...)
@@ -36,12 +37,15 @@ func newFake(t *testing.T, isolators ...isolator.Isolator) (*Containerizer, *fak
 	}, Deps{Isolators: set, Log: log}, e), e
 }
 
+// fakeSpec returns a valid Spec with a new sandbox, for use with the fake engine.
 func fakeSpec(t *testing.T, id ids.ContainerID) Spec {
 	t.Helper()
 	return Spec{ID: id, Image: "busybox", Value: "true", User: "app", Sandbox: t.TempDir(), Limits: isolator.Limits{PidsLimit: 9}}
 }
 
-// TestLaunchUndo: whatever goes wrong, nothing is left.
+// TestLaunchUndo checks that a failed Launch leaves nothing behind, by injecting an error into each
+// step in turn. "prepare" is the engine's step, "Prepare" is the isolator's, and "" injects no
+// error.
 func TestLaunchUndo(t *testing.T) {
 	broken := errors.New("broken")
 	for _, step := range []string{"", "image", "prepare", "accounts", "Prepare", "create", "start"} {
@@ -57,25 +61,26 @@ func TestLaunchUndo(t *testing.T) {
 		iso.Fail = func(call string, _ ids.ContainerID) error { return fail(call) }
 		_, err := c.Launch(t.Context(), fakeSpec(t, "c1"))
 		if step == "" {
-			if err != nil || len(e.made) != 1 || len(iso.Containers()) != 1 {
-				t.Errorf("nothing went wrong: %v, %v, %v", err, e.made, iso.Containers())
+			if err != nil || len(e.containers) != 1 || len(iso.Containers()) != 1 {
+				t.Errorf("launch without a fault: error %v, engine has %v, isolator has %v; want one container each",
+					err, e.containers, iso.Containers())
 			}
 			continue
 		}
 		if !errors.Is(err, broken) || !strings.Contains(err.Error(), "launch container c1") {
 			t.Errorf("%s: got %v", step, err)
 		}
-		if len(e.made)+len(e.prepared)+len(iso.Containers()) > 0 {
-			t.Errorf("%s: left %v, %v, %v", step, e.made, e.prepared, iso.Containers())
+		if len(e.containers)+len(e.prepared)+len(iso.Containers()) > 0 {
+			t.Errorf("%s: left %v, %v, %v", step, e.containers, e.prepared, iso.Containers())
 		}
 		if len(c.turns.byID) > 0 {
-			t.Errorf("%s: turns left", step)
+			t.Errorf("%s: the container's lock entry leaked", step)
 		}
 	}
 }
 
-// TestEnd: Wait returns what containerd and the isolators know of the end, also if a Destroy removes the
-// container meanwhile.
+// TestEnd checks that pending Wait calls return the exit code, limitation and usage even if a
+// concurrent Destroy removes the container.
 func TestEnd(t *testing.T) {
 	s := fakeSpec(t, "c1")
 	synctest.Test(t, func(t *testing.T) {
@@ -108,21 +113,21 @@ func TestEnd(t *testing.T) {
 				t.Errorf("got %+v", end)
 			}
 		}
-		if len(e.made)+len(e.prepared)+len(iso.Containers())+len(c.turns.byID) > 0 {
-			t.Error("something is left")
+		if len(e.containers)+len(e.prepared)+len(iso.Containers())+len(c.turns.byID) > 0 {
+			t.Error("container state remains after Destroy")
 		}
 		calls := iso.Calls()
 		if i, j := slices.Index(calls, "Explain c1"), slices.Index(calls, "Cleanup c1"); i < 0 || j < i {
 			t.Errorf("calls %q: want Explain before Cleanup", calls)
 		}
 		if err := c.Destroy(t.Context(), "c1"); err != nil {
-			t.Errorf("again: %v", err)
+			t.Errorf("second Destroy: %v", err)
 		}
 	})
 }
 
-// TestKillWithoutEngine: SIGKILL reaches a container whose containerd is away,
-// where an isolator can.
+// TestKillWithoutEngine checks that SIGKILL succeeds while containerd is unreachable, provided that
+// an isolator can kill the container, and that SIGTERM fails.
 func TestKillWithoutEngine(t *testing.T) {
 	for name, isolators := range map[string][]isolator.Isolator{
 		"isolated": {isolatortest.NewFake("fake")}, "not isolated": nil,
@@ -149,7 +154,7 @@ func TestKillWithoutEngine(t *testing.T) {
 	}
 }
 
-// TestUnknownEnd: an exit that was lost has no number.
+// TestUnknownEnd checks that Wait reports a lost exit code as Unknown, and still returns the usage.
 func TestUnknownEnd(t *testing.T) {
 	c, e := newFake(t)
 	s := fakeSpec(t, "c1")
@@ -163,7 +168,8 @@ func TestUnknownEnd(t *testing.T) {
 	}
 }
 
-// TestOvertaken: a Destroy ends the launch that is under way.
+// TestOvertaken checks that while a Launch is pulling its image, a second Launch is rejected and
+// Destroy cancels the first.
 func TestOvertaken(t *testing.T) {
 	s := fakeSpec(t, "c1")
 	synctest.Test(t, func(t *testing.T) {
@@ -173,7 +179,7 @@ func TestOvertaken(t *testing.T) {
 		pulling := make(chan struct{})
 		e.fail = func(call string) error {
 			if call == "image" {
-				<-pulling // the fake's pull looks at its context when it is done
+				<-pulling // the fake checks its context only after this returns
 			}
 			return nil
 		}
@@ -196,13 +202,13 @@ func TestOvertaken(t *testing.T) {
 		if err := <-destroyed; err != nil {
 			t.Error(err)
 		}
-		if len(e.made)+len(e.prepared)+len(c.turns.byID) > 0 {
-			t.Error("something is left")
+		if len(e.containers)+len(e.prepared)+len(c.turns.byID) > 0 {
+			t.Error("container state remains after Destroy")
 		}
 	})
 }
 
-// TestDestroyLater: a Destroy that failed can be repeated, and one whose caller has gone continues.
+// TestDestroyLater checks that a failed Destroy can be retried, even with a canceled context.
 func TestDestroyLater(t *testing.T) {
 	iso := isolatortest.NewFake("fake")
 	c, e := newFake(t, iso)
@@ -219,45 +225,48 @@ func TestDestroyLater(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	e.fail = func(string) error { return nil }
-	gone, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := c.Destroy(gone, "c1"); err != nil {
+	if err := c.Destroy(canceled, "c1"); err != nil {
 		t.Error(err)
 	}
-	if len(e.made)+len(e.prepared)+len(iso.Containers()) > 0 {
-		t.Error("something is left")
+	if len(e.containers)+len(e.prepared)+len(iso.Containers()) > 0 {
+		t.Error("container state remains after Destroy")
 	}
 }
 
+// TestRecover checks that Recover takes over exactly the known containers whose command has begun,
+// and reports all others as orphans. It launches containers and then edits their state to simulate
+// crashes at different points.
 func TestRecover(t *testing.T) {
 	iso := isolatortest.NewFake("fake")
 	c, e := newFake(t, iso)
-	for _, id := range []ids.ContainerID{"known", "orphan", "unstarted", "waiting", "begun", "lost", "cut-short", "spoiled"} {
+	for _, id := range []ids.ContainerID{"known", "orphan", "unstarted", "waiting", "begun", "lost", "aborted", "died-unstarted"} {
 		if _, err := c.Launch(t.Context(), fakeSpec(t, id)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	e.made["unstarted"].state = created
-	e.made["waiting"].state = created // its start was asked for, and never came
+	e.containers["unstarted"].state = created
+	e.containers["waiting"].state = created // its start was requested but never happened
 	for _, id := range []ids.ContainerID{"waiting", "begun"} {
-		if err := c.marks.ask(id, "init"); err != nil {
+		if err := c.marks.setRequested(id, "init"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	e.made["lost"].state = absent
-	e.end("spoiled", exit{code: 1, at: time.Now()})
-	for _, id := range []ids.ContainerID{"unstarted", "spoiled"} {
+	e.containers["lost"].state = absent // its shim died
+	e.end("died-unstarted", exit{code: 1, at: time.Now()})
+	for _, id := range []ids.ContainerID{"unstarted", "died-unstarted"} {
 		if err := c.marks.remove(id); err != nil {
 			t.Fatal(err)
 		}
 	}
-	delete(e.made, "cut-short")
+	delete(e.containers, "aborted") // prepared, but never created
 	stray := isolatortest.Container("stray")
 	if err := iso.Prepare(t.Context(), stray, isolatortest.Spec()); err != nil {
 		t.Fatal(err)
 	}
 	taken, got, err := c.Recover(t.Context(), []ids.ContainerID{
-		"known", "unstarted", "waiting", "begun", "lost", "cut-short", "spoiled", "never-was",
+		"known", "unstarted", "waiting", "begun", "lost", "aborted", "died-unstarted", "nonexistent",
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -265,7 +274,7 @@ func TestRecover(t *testing.T) {
 	if d := cmp.Diff([]ids.ContainerID{"begun", "known", "lost"}, slices.Sorted(slices.Values(taken))); d != "" {
 		t.Errorf("taken (-want +got):\n%s", d)
 	}
-	if d := cmp.Diff([]ids.ContainerID{"cut-short", "orphan", "spoiled", "stray", "unstarted", "waiting"}, got); d != "" {
+	if d := cmp.Diff([]ids.ContainerID{"aborted", "died-unstarted", "orphan", "stray", "unstarted", "waiting"}, got); d != "" {
 		t.Errorf("orphans (-want +got):\n%s", d)
 	}
 	for _, id := range got {
@@ -273,14 +282,15 @@ func TestRecover(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if d := cmp.Diff([]ids.ContainerID{"begun", "known", "lost"}, iso.Containers()); d != "" || len(e.made) != 3 {
+	if d := cmp.Diff([]ids.ContainerID{"begun", "known", "lost"}, iso.Containers()); d != "" || len(e.containers) != 3 {
 		t.Errorf("left (-want +got):\n%s", d)
 	}
-	if _, err := c.Wait(t.Context(), "never-was"); !errors.Is(err, errs.NotFound) {
+	if _, err := c.Wait(t.Context(), "nonexistent"); !errors.Is(err, errs.NotFound) {
 		t.Errorf("got %v", err)
 	}
 }
 
+// TestWaitGivesUp checks that Wait returns when its context expires.
 func TestWaitGivesUp(t *testing.T) {
 	c, _ := newFake(t)
 	if _, err := c.Launch(t.Context(), fakeSpec(t, "c1")); err != nil {
@@ -293,37 +303,37 @@ func TestWaitGivesUp(t *testing.T) {
 	}
 }
 
-// TestStartCut: a container has failed to start only if nobody saw its start succeed,
-// the runtime's traces say so, and its exit code is one of the runtime's own.
+// TestStartCut checks that Termination.Unstarted is set only if three conditions hold: the start was
+// never confirmed, runc's start FIFO still exists, and the exit code is one that runc itself uses.
 func TestStartCut(t *testing.T) {
 	c, e := newFake(t)
 	for _, row := range []struct {
-		id        ids.ContainerID
-		seen, cut bool
-		code      int
-		unstarted bool
+		id                  ids.ContainerID
+		confirmed, fifoLeft bool
+		code                int
+		unstarted           bool
 	}{
 		{"ran", true, false, 1, false},
-		{"ran-traces-left", true, true, 1, false},
-		{"unseen", false, false, 1, false},
-		{"cut", false, true, 1, true},
-		{"cut-later-runc", false, true, 255, true},
-		{"finished-traces-left", false, true, 0, false},
-		{"failed-traces-left", false, true, 7, false},
+		{"ran-fifo-left", true, true, 1, false},
+		{"unconfirmed", false, false, 1, false},
+		{"interrupted", false, true, 1, true},
+		{"interrupted-newer-runc", false, true, 255, true},
+		{"finished-fifo-left", false, true, 0, false},
+		{"failed-fifo-left", false, true, 7, false},
 	} {
 		if _, err := c.Launch(t.Context(), fakeSpec(t, row.id)); err != nil {
 			t.Fatal(err)
 		}
-		if !row.seen {
-			if err := c.marks.ask(row.id, "init"); err != nil {
+		if !row.confirmed {
+			if err := c.marks.setRequested(row.id, "init"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		e.mu.Lock()
-		if e.cut == nil {
-			e.cut = map[ids.ContainerID]bool{}
+		if e.interrupted == nil {
+			e.interrupted = map[ids.ContainerID]bool{}
 		}
-		e.cut[row.id] = row.cut
+		e.interrupted[row.id] = row.fifoLeft
 		e.mu.Unlock()
 		e.end(row.id, exit{code: row.code, at: time.Now()})
 		if end, err := c.Wait(t.Context(), row.id); err != nil || end.Unstarted != row.unstarted || end.Code != row.code {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestBundleTaken: errors that end when containerd has removed an earlier creation are told apart from
-// those that stay.
+// TestBundleTaken checks which error messages bundleTaken treats as transient, that is, as caused by
+// containerd still cleaning up an earlier attempt to create the container.
 func TestBundleTaken(t *testing.T) {
 	for text, want := range map[string]bool{
 		"failed to start shim: mkdir /run/x/state/io.containerd.runtime.v2.task/mezzo/c: file exists":                              true,
@@ -17,7 +17,7 @@ func TestBundleTaken(t *testing.T) {
 		"mkdir /data: file exists": false,
 	} {
 		if got := bundleTaken(errors.New(text)); got != want {
-			t.Errorf("%s: %t", text, got)
+			t.Errorf("bundleTaken(%q) = %t", text, got)
 		}
 	}
 }

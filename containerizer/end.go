@@ -16,32 +16,33 @@ import (
 	"mezzo/internal/errs"
 )
 
-// drainTimeout is the longest time that an exit waits for the last output to be written. The
-// logger needs a few milliseconds, but a disk may hang.
+// drainTimeout bounds the wait for a container's remaining output after it has exited. The logger
+// normally needs a few milliseconds, but a disk may hang.
 const drainTimeout = 2 * time.Second
 
-// Wait waits until a container has ended, and returns how: its exit code, the limit that ended it
-// if one did, and its last usage. Its output is complete in the files by then. Several callers
-// may wait, and again after a restart of the agent, until Destroy.
+// Wait blocks until a container has exited. It returns the exit code, the resource limit that caused
+// the exit (if any) and the final usage. By then, all output has been written to the sandbox. Until
+// the container is destroyed, Wait may be called any number of times: concurrently, and after a
+// restart of the agent.
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Wait(ctx context.Context, id ids.ContainerID) (Termination, error) {
 	t := c.turns.enter(id)
 	defer c.turns.leave(id, t)
-	c.turns.await(t, 1)
-	defer c.turns.await(t, -1)
+	c.turns.addWaiters(t, 1)
+	defer c.turns.addWaiters(t, -1)
 
 	x, waitErr := c.engine.wait(ctx, id)
 	if ctx.Err() != nil {
 		return Termination{}, fmt.Errorf("wait for container %s: %w", id, ctx.Err())
 	}
-	release, err := t.take(ctx)
+	release, err := t.acquire(ctx)
 	if err != nil {
 		return Termination{}, fmt.Errorf("wait for container %s: %w", id, err)
 	}
 	defer release()
-	if end := c.turns.theEnd(t); end != nil {
-		return *end, nil // Destroy read it before the removal, so it knows more than x
+	if end := c.turns.termination(t); end != nil {
+		return *end, nil // a concurrent Destroy collected this before it removed the container
 	}
 	if waitErr != nil {
 		return Termination{}, fmt.Errorf("wait for container %s: %w", id, waitErr)
@@ -49,8 +50,9 @@ func (c *Containerizer) Wait(ctx context.Context, id ids.ContainerID) (Terminati
 	return c.termination(ctx, id, x), nil
 }
 
-// termination returns the end of a container with everything that is known about it. It logs what
-// it can't find out and leaves it out: the caller must learn of the exit in any case.
+// termination waits for the remaining output of an exited container and builds its Termination.
+// Details that can't be collected are logged and omitted, because the caller must learn of the exit
+// regardless.
 func (c *Containerizer) termination(ctx context.Context, id ids.ContainerID, x exit) Termination {
 	log := c.log.With("container_id", id)
 	end := Termination{Code: x.code, At: x.at, Unknown: x.unknown, Unstarted: c.startFailed(id, x)}
@@ -69,19 +71,19 @@ func (c *Containerizer) termination(ctx context.Context, id ids.ContainerID, x e
 	return end
 }
 
-// initFailed are the exit codes of runc's process when it fails to become the command.
+// runcInitExitCodes are the exit codes of runc's init process when it fails to exec the command.
 //
 // Source: runc's init.go, before 1.2 and since.
-var initFailed = []int{1, 255}
+var runcInitExitCodes = []int{1, 255}
 
 // startFailed reports whether a container ended because its start was interrupted, before its
 // command began.
 //
-// If a command ended at that very moment with one of the same codes, startFailed takes it for a
-// failed start. The task has failed in both cases.
+// If the start was interrupted, but the command did begin and exited with one of runc's codes,
+// startFailed mistakes that for a failed start. The task has failed either way.
 func (c *Containerizer) startFailed(id ids.ContainerID, x exit) bool {
-	m, err := c.marks.of(id)
-	return err == nil && !m.done && !x.unknown && slices.Contains(initFailed, x.code) && c.engine.startCut(id)
+	m, err := c.marks.read(id)
+	return err == nil && !m.started && !x.unknown && slices.Contains(runcInitExitCodes, x.code) && c.engine.startInterrupted(id)
 }
 
 // drain waits until the container's output is in its files.
@@ -110,18 +112,19 @@ func stopSignal(s *Spec, c *ocispec.ImageConfig) syscall.Signal {
 }
 
 // Signal sends a signal to the container's first process. SIGTERM becomes the container's stop signal (see
-// Spec.StopSignal). A process that has ended is not an error.
+// Spec.StopSignal). A process that has exited is not an error.
 //
 // The kernel drops signals to the first process of a container unless it handles them, so "sleep
 // 1000" would ignore SIGTERM. For SIGTERM, SIGINT, SIGHUP and SIGQUIT, Signal makes up for that:
 // the container's other processes get the signal or, if there are none, the container is killed.
-// SIGKILL ends all processes, even while containerd is down if an isolator can.
+// SIGKILL kills all processes. If an isolator supports killing, this works even while containerd
+// is down.
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Signal(ctx context.Context, id ids.ContainerID, sig syscall.Signal) error {
 	killed := false
 	if sig == syscall.SIGKILL {
-		killed = c.isolators.Kill(ctx, id) == nil // if it fails, the runtime kills
+		killed = c.isolators.Kill(ctx, id) == nil // on failure, engine.kill is the fallback
 	}
 	if err := c.engine.kill(ctx, id, int(sig)); err != nil && (!killed || errors.Is(err, errs.NotFound)) {
 		return fmt.Errorf("signal container %s: %w", id, err)
@@ -129,16 +132,17 @@ func (c *Containerizer) Signal(ctx context.Context, id ids.ContainerID, sig sysc
 	return nil
 }
 
-// Destroy kills everything in a container and removes all that was made for it, except its sandbox. It
-// ends a Launch that is under way. It may be repeated; a container that does not exist is not an error.
-// When ctx ends, Destroy still continues for up to a minute, so that little is left half removed.
+// Destroy kills all processes in a container and removes everything that was created for it, except
+// its sandbox. It cancels a Launch in progress. It is idempotent: a container that does not exist is
+// not an error. To avoid leaving a container half removed, Destroy ignores the cancellation of ctx
+// and uses its own timeout of one minute.
 func (c *Containerizer) Destroy(ctx context.Context, id ids.ContainerID) error {
 	t := c.turns.enter(id)
 	defer c.turns.leave(id, t)
-	c.turns.overtake(t, errOvertaken)
+	c.turns.abortLaunch(t, errDestroyed)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
-	release, err := t.take(ctx)
+	release, err := t.acquire(ctx)
 	if err != nil {
 		return fmt.Errorf("destroy container %s: %w", id, err)
 	}
@@ -149,32 +153,32 @@ func (c *Containerizer) Destroy(ctx context.Context, id ids.ContainerID) error {
 	return nil
 }
 
-// remove does the work of Destroy; the caller has the container's turn. It stores the container's
-// end in t for the calls that wait for it. t may be nil.
+// remove implements Destroy. The caller must hold the container's lock (see turn.acquire). If t is
+// not nil, remove stores the Termination in it for concurrent Wait calls.
 func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, t *turn) error {
 	// This comes first because it works even while containerd is down.
-	killed := c.isolators.Kill(ctx, id)
-	if errors.Is(killed, errs.Unsupported) {
-		killed = nil
+	killErr := c.isolators.Kill(ctx, id)
+	if errors.Is(killErr, errs.Unsupported) {
+		killErr = nil
 	}
 	rec, err := c.engine.find(ctx, id)
 	if err != nil && !errors.Is(err, errs.NotFound) {
-		return errors.Join(killed, err)
+		return errors.Join(killErr, err)
 	}
 	if rec.state != absent {
-		if err := c.finish(ctx, id, t); err != nil {
-			return errors.Join(killed, err)
+		if err := c.killAndWait(ctx, id, t); err != nil {
+			return errors.Join(killErr, err)
 		}
 	}
 	if err := c.engine.remove(ctx, id); err != nil {
-		return errors.Join(killed, err)
+		return errors.Join(killErr, err)
 	}
-	return errors.Join(killed, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretFiles(id).release(), os.RemoveAll(c.etcDir(id)))
+	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretFiles(id).release(), os.RemoveAll(c.etcDir(id)))
 }
 
-// finish kills the container's process and waits for its exit. If calls wait for the end, it
-// stores the end in t.
-func (c *Containerizer) finish(ctx context.Context, id ids.ContainerID, t *turn) error {
+// killAndWait kills the container's process and waits for it to exit. If Wait calls are in progress,
+// it stores the Termination in t for them.
+func (c *Containerizer) killAndWait(ctx context.Context, id ids.ContainerID, t *turn) error {
 	if err := c.engine.kill(ctx, id, int(syscall.SIGKILL)); err != nil {
 		return err
 	}
@@ -182,9 +186,9 @@ func (c *Containerizer) finish(ctx context.Context, id ids.ContainerID, t *turn)
 	if err != nil {
 		return fmt.Errorf("await the end: %w", err)
 	}
-	if t != nil && c.turns.awaited(t) {
+	if t != nil && c.turns.hasWaiters(t) {
 		end := c.termination(ctx, id, x)
-		c.turns.ended(t, &end)
+		c.turns.setTermination(t, &end)
 	}
 	return nil
 }

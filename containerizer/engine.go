@@ -14,38 +14,41 @@ import (
 // engine does the low-level work on containers: containerd, or a fake in tests. It keeps no state in this
 // process.
 //
-// Errors have a class of package errs where one fits. If a container does not exist, it is errs.NotFound.
+// Errors wrap a class from package errs where one fits, such as errs.NotFound if the container does
+// not exist.
 type engine interface {
 	// image returns an image once it is on this machine and unpacked.
 	image(ctx context.Context, ref string, p images.Policy, login images.Login, report func(images.Progress)) (images.Image, error)
-	// prepare makes a root file system for a container, and keeps img from being pruned until remove. It
-	// replaces what an earlier attempt left.
+	// prepare creates a container's root file system, and protects img from pruning until remove is
+	// called. It replaces anything left over from an earlier attempt.
 	prepare(ctx context.Context, id ids.ContainerID, img images.Image) (rootfs, error)
-	// create creates a container whose process waits for start. waiting is the program that it runs meanwhile.
-	create(ctx context.Context, n creation) (pid uint32, waiting program, err error)
-	// start lets the waiting process become the container's command.
+	// create creates a container whose process blocks until start is called. waiting identifies the
+	// program that the process runs until then (see program.go).
+	create(ctx context.Context, ctr createRequest) (pid uint32, waiting program, err error)
+	// start lets the waiting process exec the container's command.
 	start(ctx context.Context, id ids.ContainerID) error
 	// wait waits for the exit of a created container. It may be called repeatedly, and works across restarts
 	// of the engine and of this process.
 	wait(ctx context.Context, id ids.ContainerID) (exit, error)
-	// halt stops a container's process for good if it still waits for its start, and reports whether it did.
-	// Otherwise the command has begun, and continues.
+	// halt suspends a container's process if it is still waiting for its start, so that the command
+	// can never begin, and reports whether it did. A command that has already begun keeps running.
 	halt(ctx context.Context, rec record, waiting program) (halted bool, err error)
-	// startCut reports whether the start of a container that has ended began but never finished.
-	startCut(id ids.ContainerID) bool
+	// startInterrupted reports whether the runtime never completed the start of a container. It is
+	// called after the container has exited.
+	startInterrupted(id ids.ContainerID) bool
 	// kill signals the first process. If the kernel would drop the signal, kill does what the signal does by
-	// default. A process that has ended is not an error.
+	// default. A process that has exited is not an error.
 	kill(ctx context.Context, id ids.ContainerID, sig int) error
-	// exec starts another process in a running container. describe receives the description of the first
-	// process and returns that of the new one.
+	// exec starts another process in a running container. describe receives the OCI spec of the
+	// first process and returns the spec for the new process.
 	exec(ctx context.Context, rec record, describe func(*specs.Process) (*specs.Process, error), s Streams) (process, error)
 	// terminal opens the terminal of a running container that has one.
 	terminal(ctx context.Context, id ids.ContainerID) (Terminal, error)
-	// remove removes what prepare and create made. The container's processes must have ended. It may be
-	// repeated.
+	// remove undoes prepare and create. The container's processes must have exited. It is
+	// idempotent.
 	remove(ctx context.Context, id ids.ContainerID) error
-	// list returns all containers whose label labelOwner is owner, and those that prepare, but not create, has
-	// made something for; these have no labels.
+	// list returns all containers whose labelOwner label equals owner. It includes containers that
+	// were prepared but never created; their records have no labels.
 	list(ctx context.Context, owner string) ([]record, error)
 	// find returns one container.
 	find(ctx context.Context, id ids.ContainerID) (record, error)
@@ -59,21 +62,21 @@ type engine interface {
 type rootfs interface {
 	// root returns the root's description in the OCI spec.
 	root() *specs.Root
-	// accounts returns the texts of /etc/passwd and /etc/group; empty if a file is missing.
+	// accounts returns the contents of /etc/passwd and /etc/group; empty if a file is missing.
 	accounts(ctx context.Context) (passwd, group []byte, err error)
 }
 
-// creation is what create needs to know of a container.
-type creation struct {
+// createRequest holds the arguments of engine.create.
+type createRequest struct {
 	id     ids.ContainerID
-	image  string // full form of its name; empty if there is none
+	image  string // fully qualified image reference; empty if there is none
 	spec   *specs.Spec
 	labels map[string]string
 	output string // URI that receives both streams, see logURI
 
-	users   *users  // the container's user mapping; nil if it has the host's users
-	sources sources // the opened sources of its mounts
-	pins    pins    // where spec expects the sources
+	users   *userMapping // the container's user mapping; nil if it has the host's users
+	sources sources      // the opened sources of its mounts
+	pins    pins         // staging directory in which spec expects the sources
 }
 
 // record is what an engine knows of a container.
@@ -91,10 +94,10 @@ const (
 	absent  state = iota // there is no process: it was never created, or its shim was lost
 	created              // it waits for the start: the command has not begun
 	running              // the command has begun
-	stopped              // it has ended, and its exit can be read
+	stopped              // it has exited, and its exit can be read
 )
 
-// exit is the end of a container's first process.
+// exit is the exit status of a process in a container.
 type exit struct {
 	code    int       // as Termination.Code
 	at      time.Time // when it ended

@@ -9,13 +9,13 @@ import (
 	"mezzo/internal/errs"
 )
 
-// This file reads the texts of errors. Elsewhere that is forbidden (see package internal/errs), because a
-// text can change with every release. But for the causes below, containerd and runc offer nothing else.
-// If a new release words one differently, the error keeps its text and loses its class.
+// This file matches on error messages. That is forbidden elsewhere (see package internal/errs),
+// because messages can change with every release, but containerd and runc report the causes below in
+// no other way. If a release rewords a message, the error is still returned, only without its class.
 
-// bundleTaken reports whether a creation failed because containerd still removes an earlier one
-// of the same container: the shim's directory exists already, or disappears while the shim
-// starts.
+// bundleTaken reports whether creating a container failed because containerd is still cleaning up an
+// earlier attempt with the same ID. In that case the bundle (the shim's directory) already exists,
+// or disappears while the shim starts.
 func bundleTaken(err error) bool {
 	text := err.Error()
 	exists := strings.Contains(text, "mkdir") && strings.Contains(text, "file exists")
@@ -26,7 +26,7 @@ func bundleTaken(err error) bool {
 // may try again later.
 func DaemonAway(err error) bool { return errdefs.IsUnavailable(err) }
 
-// classify adds the class of package errs to an error of containerd's client.
+// classify wraps an error from containerd's client with the matching class from package errs.
 func classify(err error) error {
 	switch {
 	case err == nil:
@@ -62,17 +62,17 @@ func (e *CommandError) Unwrap() error { return e.class }
 // that as text only: "exec: "<program>": <cause>".
 func explainRuntime(err error, program string) error {
 	text := err.Error()
-	fails := func(code int, class error, why string) error {
+	commandError := func(code int, class error, why string) error {
 		return &CommandError{Code: code, text: fmt.Sprintf("command %q %s", program, why), class: class}
 	}
 	switch {
 	case !strings.Contains(text, fmt.Sprintf("exec: %q: ", program)):
 	case strings.Contains(text, "executable file not found in $PATH"):
-		return fails(127, errs.NotFound, "is not in the container's PATH")
+		return commandError(127, errs.NotFound, "is not in the container's PATH")
 	case strings.Contains(text, "no such file or directory"):
-		return fails(127, errs.NotFound, "is not in the container")
+		return commandError(127, errs.NotFound, "is not in the container")
 	case strings.Contains(text, "permission denied"), strings.Contains(text, "is a directory"):
-		return fails(126, errs.Invalid, "is there but cannot be run: permission denied")
+		return commandError(126, errs.Invalid, "is there but cannot be run: permission denied")
 	}
 	return fmt.Errorf("create process: %w", classify(err))
 }

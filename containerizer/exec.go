@@ -43,7 +43,7 @@ type Streams struct {
 
 // Process is an extra process that Exec started in a container. The caller must Close it.
 type Process interface {
-	// Wait waits until the process has ended and its output was delivered, and returns the exit code. If the
+	// Wait waits until the process has exited and its output was delivered, and returns the exit code. If the
 	// exit code was lost, unknown is true.
 	Wait(ctx context.Context) (code int, unknown bool, err error)
 	// Resize sets the size of the process's terminal, which may be 0×0.
@@ -56,11 +56,11 @@ type Process interface {
 
 // process is the engine's handle for an extra process.
 type process interface {
-	// wait waits for the end of the process and of its output.
+	// wait blocks until the process has exited and its output has been copied.
 	wait(ctx context.Context) (exit, error)
 	resize(ctx context.Context, w Window) error
 	signal(ctx context.Context, sig syscall.Signal) error
-	// remove kills the process if it still runs, and frees its resources. It may be repeated.
+	// remove kills the process if it still runs, and frees its resources. It is idempotent.
 	remove(ctx context.Context) error
 }
 
@@ -77,7 +77,7 @@ const maxExecs = 64
 // Exec starts an extra process in a running container.
 //
 // Errors: errs.NotFound if there is no such container, errs.Conflict if it does not run, errs.Exhausted if
-// it has 64 extra processes already, errs.Invalid if s is wrong. If the command can't be run, the error is
+// it has 64 extra processes already, errs.Invalid if s is invalid. If the command can't be run, the error is
 // a *CommandError.
 func (c *Containerizer) Exec(ctx context.Context, id ids.ContainerID, s ExecSpec, io Streams) (Process, error) {
 	x, err := c.exec(ctx, id, &s, io)
@@ -129,7 +129,7 @@ func (x *countedProcess) Close(ctx context.Context) error {
 	return err
 }
 
-// validate refuses a terminal without rows or columns.
+// validate rejects a terminal without rows or columns.
 func (w Window) validate() error {
 	if w.Rows == 0 || w.Columns == 0 {
 		return invalid("a terminal of %d rows and %d columns, want at least 1 of each", w.Rows, w.Columns)
@@ -190,17 +190,17 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 	return &p, nil
 }
 
-// mergeEnv merges two lists of KEY=VALUE pairs. If a key is in both, the value in more wins.
-func mergeEnv(env, more []string) []string {
-	at := make(map[string]int)
+// mergeEnv merges two lists of KEY=VALUE pairs. If a key is in both, the value in overrides wins.
+func mergeEnv(env, overrides []string) []string {
+	indexByKey := make(map[string]int)
 	var out []string
-	for _, kv := range append(env[:len(env):len(env)], more...) {
+	for _, kv := range append(env[:len(env):len(env)], overrides...) {
 		key, _, _ := strings.Cut(kv, "=")
-		if i, ok := at[key]; ok {
+		if i, ok := indexByKey[key]; ok {
 			out[i] = kv
 			continue
 		}
-		at[key] = len(out)
+		indexByKey[key] = len(out)
 		out = append(out, kv)
 	}
 	return out

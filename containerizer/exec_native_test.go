@@ -19,8 +19,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestExec: goal, that an extra process does what it would do in a shell of the
-// container, and leaves nothing; method, real processes in one container.
+// TestExec checks the streams, exit codes, terminals and signals of processes that Exec starts, and
+// that no pipes are left behind. All subtests share one real container.
 func TestExec(t *testing.T) {
 	b := newBench(t)
 	s := b.spec(t, "sleep 1000")
@@ -38,7 +38,7 @@ func TestExec(t *testing.T) {
 	t.Run("many", e.testMany)
 	t.Run("the container ends", e.testContainerEnds) // last, because it kills the container
 	if left, err := os.ReadDir(filepath.Join(b.dir, "state", "exec")); err != nil || len(left) > 0 {
-		t.Errorf("left: %v, %v", left, err)
+		t.Errorf("leftover pipes: %v, %v", left, err)
 	}
 	if err := b.Destroy(ctx, s.ID); err != nil {
 		t.Error(err)
@@ -56,7 +56,7 @@ func shellExec(script string) containerizer.ExecSpec {
 	return containerizer.ExecSpec{Shell: true, Value: script}
 }
 
-// run runs a process to its end, and returns its exit code and output.
+// run runs a process to completion with the input in, and returns its exit code and output.
 func (b execBench) run(t *testing.T, spec containerizer.ExecSpec, in io.Reader) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errOut testenv.Output
@@ -86,13 +86,13 @@ func (b execBench) testCommands(t *testing.T) {
 		{"streams and code", shellExec("echo out; echo err >&2; exit 7"), nil, 7, "out\n", "err\n"},
 		{"no input", shellExec("cat; echo end"), nil, 0, "end\n", ""},
 		{"input", shellExec("cat"), strings.NewReader("a\nb\n"), 0, "a\nb\n", ""},
-		{"much of it", shellExec("cat"), strings.NewReader(big), 0, big, ""},
+		{"large input", shellExec("cat"), strings.NewReader(big), 0, big, ""},
 		{"environment", containerizer.ExecSpec{
 			Shell: true, Value: "echo $COLOR $MORE; pwd; id -u", Env: []string{"MORE=x"}, WorkingDir: "/bin",
 			User: "app",
 		}, nil, 0, "blue x\n/bin\n1000\n", ""},
 		{"killed", shellExec("kill -9 $$"), nil, 137, "", ""},
-		{"what it left behind", shellExec("sleep 1000 & echo done"), nil, 0, "done\n", ""},
+		{"background child keeps stdout open", shellExec("sleep 1000 & echo done"), nil, 0, "done\n", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			code, stdout, stderr := b.run(t, row.spec, row.in)
@@ -134,6 +134,8 @@ func (b execBench) testTerminal(t *testing.T) {
 	}
 }
 
+// testSignalAndClose checks that Signal reaches the process, and that Close works on a running
+// process and is idempotent.
 func (b execBench) testSignalAndClose(t *testing.T) {
 	var out testenv.Output
 	x, err := b.Exec(b.ctx, b.id, shellExec("trap 'echo got it' USR1; echo up; while :; do sleep 0.1; done"),
@@ -145,7 +147,7 @@ func (b execBench) testSignalAndClose(t *testing.T) {
 	if err := x.Signal(b.ctx, syscall.SIGUSR1); err != nil {
 		t.Error(err)
 	}
-	testenv.Until(t, "the shell has its input", func() bool { return strings.Contains(out.String(), "got it") })
+	testenv.Until(t, "the shell has handled SIGUSR1", func() bool { return strings.Contains(out.String(), "got it") })
 	for range 2 {
 		if err := x.Close(b.ctx); err != nil {
 			t.Error(err)
@@ -153,6 +155,7 @@ func (b execBench) testSignalAndClose(t *testing.T) {
 	}
 }
 
+// testMany checks that concurrent processes each get their own output.
 func (b execBench) testMany(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 8 {
@@ -174,6 +177,8 @@ func (b execBench) testMany(t *testing.T) {
 	wg.Wait()
 }
 
+// testContainerEnds checks that an extra process dies with its container, and that Exec fails
+// afterwards.
 func (b execBench) testContainerEnds(t *testing.T) {
 	x, err := b.Exec(b.ctx, b.id, shellExec("sleep 1000"), containerizer.Streams{})
 	if err != nil {

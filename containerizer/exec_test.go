@@ -9,6 +9,9 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestExecOnFake checks how Exec validates an ExecSpec and builds the process from it, that it
+// enforces maxExecs, and that it rejects missing and stopped containers. The fake engine prints the
+// process's arguments, working directory and environment, and always reports exit code 3.
 func TestExecOnFake(t *testing.T) {
 	c, e := newFake(t)
 	if _, err := c.Launch(t.Context(), fakeSpec(t, "c1")); err != nil {
@@ -16,7 +19,7 @@ func TestExecOnFake(t *testing.T) {
 	}
 	for _, row := range []struct {
 		spec ExecSpec
-		want string // in what the process sees; or
+		want string // substring of the fake's output, if err is nil
 		err  error
 	}{
 		{spec: ExecSpec{
@@ -29,7 +32,7 @@ func TestExecOnFake(t *testing.T) {
 		{spec: ExecSpec{Value: "a", WorkingDir: "/proc/self/fd/8"}, err: errs.Invalid},
 		{spec: ExecSpec{Value: "a", TTY: &Window{Rows: 24}}, err: errs.Invalid},
 		{spec: ExecSpec{Value: "a", TTY: &Window{Columns: 80}}, err: errs.Invalid},
-		{spec: ExecSpec{Value: strings.Repeat("x", maxWord+1)}, err: errs.Invalid},
+		{spec: ExecSpec{Value: strings.Repeat("x", maxArgBytes+1)}, err: errs.Invalid},
 	} {
 		var out bytes.Buffer
 		x, err := c.Exec(t.Context(), "c1", row.spec, Streams{Stdout: &out})
@@ -40,7 +43,7 @@ func TestExecOnFake(t *testing.T) {
 			continue
 		}
 		if code, unknown, err := x.Wait(t.Context()); code != 3 || unknown || err != nil {
-			t.Errorf("end %d, %v, %v", code, unknown, err)
+			t.Errorf("Wait = %d, %v, %v; want 3, false, nil", code, unknown, err)
 		}
 		if err := x.Close(t.Context()); err != nil {
 			t.Error(err)
@@ -60,7 +63,7 @@ func TestExecOnFake(t *testing.T) {
 	if _, err := c.Exec(t.Context(), "c1", ExecSpec{Value: "a"}, Streams{}); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("one too many: %v", err)
 	}
-	for range 2 { // Close is repeatable
+	for range 2 { // Close is idempotent
 		for _, x := range all {
 			if err := x.Close(t.Context()); err != nil {
 				t.Fatal(err)
@@ -68,9 +71,9 @@ func TestExecOnFake(t *testing.T) {
 		}
 	}
 	if len(c.execs.byID) != 0 {
-		t.Errorf("left: %v", c.execs.byID)
+		t.Errorf("processes still counted after Close: %v", c.execs.byID)
 	}
-	e.made["c1"].state = stopped
+	e.containers["c1"].state = stopped
 	if _, err := c.Exec(t.Context(), "c1", ExecSpec{Value: "a"}, Streams{}); !errors.Is(err, errs.Conflict) {
 		t.Errorf("an ended container: %v", err)
 	}

@@ -2,11 +2,13 @@ package containerizer
 
 import (
 	"context"
+
 	"mezzo/api/ids"
 )
 
-// InterceptStart runs start in place of containerd's, with the pipe on which the
-// container's process waits; nil: containerd starts containers again.
+// InterceptStart makes c call start instead of asking containerd to start a container. start
+// receives the path of the FIFO on which the container's process waits. Passing nil restores the
+// normal behavior.
 func (c *Containerizer) InterceptStart(start func(pipe string) error) {
 	if i, ok := c.engine.(*interceptor); ok {
 		c.engine = i.containerdEngine
@@ -16,19 +18,21 @@ func (c *Containerizer) InterceptStart(start func(pipe string) error) {
 	}
 }
 
+// interceptor is the real engine with its start method replaced.
 type interceptor struct {
 	*containerdEngine
-	with func(pipe string) error
+	startFunc func(pipe string) error
 }
 
 func (i *interceptor) start(_ context.Context, id ids.ContainerID) error {
-	return i.with(i.startPipe(id))
+	return i.startFunc(i.startPipe(id))
 }
 
-// PinsOf is where the sources of a container's mounts are bound while it is made.
+// PinsOf returns the staging directory for a container's mounts (see pins).
 func (c *Containerizer) PinsOf(id ids.ContainerID) string { return string(c.cfg.pins(id)) }
 
-// LeavePins binds directories as the launch of a container does before it is made.
+// LeavePins bind-mounts dirs in a container's staging directory and leaves them there, like an agent
+// that is killed during a launch.
 func (c *Containerizer) LeavePins(id ids.ContainerID, dirs ...string) error {
 	var all sources
 	defer func() { all.close() }()
@@ -37,7 +41,7 @@ func (c *Containerizer) LeavePins(id ids.ContainerID, dirs ...string) error {
 		if err != nil {
 			return err
 		}
-		all = append(all, source{File: f, in: -1})
+		all = append(all, source{File: f, parent: -1})
 	}
 	return c.cfg.pins(id).bind(all)
 }

@@ -19,32 +19,34 @@ import (
 	"mezzo/isolator"
 )
 
-// fakeEngine is an engine in memory. Processes run until they are killed or
-// end is called.
+// fakeEngine is an in-memory engine. Its containers run until they are killed or the test calls end.
 type fakeEngine struct {
-	fail   func(call string) error // asked at the start of each call; may block
+	fail   func(call string) error // returns the error to inject into the named method; may block
 	config ocispec.ImageConfig
 
-	mu       sync.Mutex
-	prepared map[ids.ContainerID]bool
-	made     map[ids.ContainerID]*fakeContainer
-	cut      map[ids.ContainerID]bool // starts that were cut short
+	mu          sync.Mutex
+	prepared    map[ids.ContainerID]bool
+	containers  map[ids.ContainerID]*fakeContainer
+	interrupted map[ids.ContainerID]bool // results of startInterrupted
 }
 
 type fakeContainer struct {
-	creation
+	createRequest
 	state state
 	exit  exit
-	ended chan struct{} // closed with exit
+	ended chan struct{} // closed once exit is set
 }
 
-// exec knows one command: "echo", which repeats its input.
-func (e *fakeEngine) exec(_ context.Context, rec record, describe func(*specs.Process) (*specs.Process, error), s Streams) (process, error) {
+// exec runs nothing. It prints the new process's arguments, working directory and environment to
+// s.Stdout.
+func (e *fakeEngine) exec(
+	_ context.Context, rec record, describe func(*specs.Process) (*specs.Process, error), s Streams,
+) (process, error) {
 	if err := e.fail("exec"); err != nil {
 		return nil, err
 	}
 	e.mu.Lock()
-	first := e.made[rec.id].spec.Process
+	first := e.containers[rec.id].spec.Process
 	e.mu.Unlock()
 	p, err := describe(first)
 	if err != nil {
@@ -56,6 +58,7 @@ func (e *fakeEngine) exec(_ context.Context, rec record, describe func(*specs.Pr
 	return fakeExec{}, err
 }
 
+// fakeExec is a process that has already exited with code 3.
 type fakeExec struct{}
 
 func (fakeExec) wait(context.Context) (exit, error)           { return exit{code: 3}, nil }
@@ -72,11 +75,13 @@ var _ engine = (*fakeEngine)(nil)
 func newFakeEngine() *fakeEngine {
 	return &fakeEngine{
 		fail:     func(string) error { return nil },
-		prepared: make(map[ids.ContainerID]bool), made: make(map[ids.ContainerID]*fakeContainer),
+		prepared: make(map[ids.ContainerID]bool), containers: make(map[ids.ContainerID]*fakeContainer),
 	}
 }
 
-func (e *fakeEngine) image(ctx context.Context, ref string, _ images.Policy, _ images.Login, _ func(images.Progress)) (images.Image, error) {
+func (e *fakeEngine) image(
+	ctx context.Context, ref string, _ images.Policy, _ images.Login, _ func(images.Progress),
+) (images.Image, error) {
 	if err := e.fail("image"); err != nil {
 		return images.Image{}, err
 	}
@@ -90,23 +95,24 @@ func (e *fakeEngine) prepare(_ context.Context, id ids.ContainerID, _ images.Ima
 	return fakeRoot{e}, e.fail("prepare")
 }
 
+// fakeRoot is a rootfs whose /etc/passwd contains only the user "app".
 type fakeRoot struct{ *fakeEngine }
 
 func (fakeRoot) root() *specs.Root { return &specs.Root{Path: "rootfs"} }
 
 func (r fakeRoot) accounts(context.Context) (passwd, group []byte, err error) {
-	// The test's own user: to give a sandbox to another one takes root.
+	// Use the test's own IDs, because only root can chown a sandbox to another user.
 	app := fmt.Sprintf("app:x:%d:%d::/home/app:/bin/sh\n", os.Getuid(), os.Getgid())
 	return []byte(app), nil, r.fail("accounts")
 }
 
-func (e *fakeEngine) create(_ context.Context, n creation) (uint32, program, error) {
+func (e *fakeEngine) create(_ context.Context, ctr createRequest) (uint32, program, error) {
 	if err := e.fail("create"); err != nil {
 		return 0, "", err
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.made[n.id] = &fakeContainer{creation: n, state: created, ended: make(chan struct{})}
+	e.containers[ctr.id] = &fakeContainer{createRequest: ctr, state: created, ended: make(chan struct{})}
 	return 42, "init", nil
 }
 
@@ -123,14 +129,14 @@ func (e *fakeEngine) start(_ context.Context, id ids.ContainerID) error {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.made[id].state = running
+	e.containers[id].state = running
 	return nil
 }
 
 func (e *fakeEngine) get(id ids.ContainerID) (*fakeContainer, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if c := e.made[id]; c != nil {
+	if c := e.containers[id]; c != nil {
 		return c, nil
 	}
 	return nil, fmt.Errorf("container %s: %w", id, errs.NotFound)
@@ -149,20 +155,20 @@ func (e *fakeEngine) wait(ctx context.Context, id ids.ContainerID) (exit, error)
 	}
 }
 
-// end is the end of a process.
+// end makes a container exit with the status x, unless it has already exited.
 func (e *fakeEngine) end(id ids.ContainerID, x exit) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if c := e.made[id]; c.state != stopped {
+	if c := e.containers[id]; c.state != stopped {
 		c.state, c.exit = stopped, x
 		close(c.ended)
 	}
 }
 
-func (e *fakeEngine) startCut(id ids.ContainerID) bool {
+func (e *fakeEngine) startInterrupted(id ids.ContainerID) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.cut[id]
+	return e.interrupted[id]
 }
 
 func (e *fakeEngine) kill(_ context.Context, id ids.ContainerID, sig int) error {
@@ -179,7 +185,7 @@ func (e *fakeEngine) remove(_ context.Context, id ids.ContainerID) error {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.made, id)
+	delete(e.containers, id)
 	delete(e.prepared, id)
 	return nil
 }
@@ -205,7 +211,7 @@ func (e *fakeEngine) list(_ context.Context, owner string) ([]record, error) {
 	defer e.mu.Unlock()
 	var all []record
 	for _, id := range slices.Sorted(maps.Keys(e.prepared)) {
-		c := e.made[id]
+		c := e.containers[id]
 		if c == nil {
 			all = append(all, record{id: id})
 		} else if c.labels[labelOwner] == owner {

@@ -12,18 +12,19 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// A container without an image sees the host's files. It does not get the host's root directory itself, but
-// an almost empty directory, read-only in the container, into which each directory of the host's root is
-// bound: /etc, /home, /usr, …
+// A container without an image sees the host's files. Its root is not the host's root directory, but
+// an almost empty, read-only directory into which each of the host's top-level directories is
+// bind-mounted: /etc, /home, /usr, …
 //
-// If the root were bound to a directory on the host, a program that cleans up there would delete the host's
-// files. If the binds were recursive, each container would hold the mounts of all others.
+// Bind-mounting / onto a directory of the host would be dangerous: a program that cleans up that
+// directory would delete the host's files. The bind mounts are not recursive, because each container
+// would otherwise hold the mounts of all other containers.
 
-// kernelDirs are filled by the kernel: each container gets its own.
+// kernelDirs are the mount points of the kernel's pseudo file systems. Each container gets its own.
 var kernelDirs = []string{"/proc", "/sys", "/dev"}
 
-// makeHostRoot makes the directory dir with an empty directory or a link for each one in the
-// host's root.
+// makeHostRoot creates dir as a skeleton of the host's root: it contains an empty mount point for
+// each top-level directory, and a copy of each top-level symlink.
 func makeHostRoot(dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o711); err != nil {
 		return err
@@ -53,8 +54,8 @@ func makeHostRoot(dir string) error {
 	return nil
 }
 
-// removeHostRoot removes a directory that makeHostRoot made. It never removes a directory that is
-// not empty.
+// removeHostRoot removes a directory that makeHostRoot created. It deliberately does not recurse, so
+// it fails if a mount point is not empty.
 func removeHostRoot(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,34 +81,34 @@ func hostMounts(hidden []string) ([]specs.Mount, error) {
 	}
 	var list []specs.Mount
 	for _, e := range entries {
-		if p := "/" + e.Name(); e.IsDir() && !ofKernel(p) {
-			list = append(list, bindOnly(p))
+		if p := "/" + e.Name(); e.IsDir() && !inKernelDir(p) {
+			list = append(list, bindNonRecursive(p))
 		}
 	}
-	below, err := mountinfo.GetMounts(func(i *mountinfo.Info) (skip, stop bool) {
-		return !boundBelow(i, hidden), false
+	submounts, err := mountinfo.GetMounts(func(i *mountinfo.Info) (skip, stop bool) {
+		return !shouldBindSubmount(i, hidden), false
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the host's mounts: %w", err)
 	}
-	for _, i := range below {
-		list = append(list, bindOnly(i.Mountpoint))
+	for _, i := range submounts {
+		list = append(list, bindNonRecursive(i.Mountpoint))
 	}
 	return list, nil
 }
 
-// boundBelow reports whether a mount of the host is mounted in containers, too. It is not meant for the
-// top-level directories, which are always bound.
-func boundBelow(i *mountinfo.Info, hidden []string) bool {
+// shouldBindSubmount reports whether a mount of the host needs its own bind mount in containers
+// without an image. It returns false for top-level directories, which hostMounts binds anyway.
+func shouldBindSubmount(i *mountinfo.Info, hidden []string) bool {
 	p := i.Mountpoint
-	return strings.Count(p, "/") >= 2 && !ofKernel(p) && !withinAny(p, hidden) && holdsFiles(i) && !passing(p)
+	return strings.Count(p, "/") >= 2 && !inKernelDir(p) && !withinAny(p, hidden) && holdsFiles(i) && !isTempMount(p)
 }
 
-// ofKernel reports whether p is in a directory that the kernel fills.
-func ofKernel(p string) bool { return withinAny(p, kernelDirs) }
+// inKernelDir reports whether p is one of kernelDirs or below one.
+func inKernelDir(p string) bool { return withinAny(p, kernelDirs) }
 
-// holdsFiles reports whether a file system is on a device, in memory or on the network. Others
-// are made by the kernel or by containers, perhaps by the thousand.
+// holdsFiles reports whether a file system stores ordinary files: on a device, in memory or on the
+// network. The others belong to the kernel or to containers, and there may be thousands of them.
 func holdsFiles(i *mountinfo.Info) bool {
 	switch i.FSType {
 	case "tmpfs", "nfs", "nfs4", "cifs", "ceph", "9p", "virtiofs", "zfs", "glusterfs":
@@ -118,11 +119,12 @@ func holdsFiles(i *mountinfo.Info) bool {
 	return strings.HasPrefix(i.Source, "/") || strings.HasPrefix(i.FSType, "fuse.")
 }
 
-// passing reports whether a mount is one that a containerd makes for a moment, to unpack an image
-// or to look into it. It may be gone before runc can bind it, which would end the launch.
-func passing(p string) bool { return strings.HasPrefix(filepath.Base(p), "containerd-mount") }
+// isTempMount reports whether p is a temporary mount that containerd uses to unpack or inspect an
+// image. Such a mount may vanish before runc can bind it, which would make the launch fail.
+func isTempMount(p string) bool { return strings.HasPrefix(filepath.Base(p), "containerd-mount") }
 
-// bindOnly binds one file system at its own path, without those that are mounted in it.
-func bindOnly(p string) specs.Mount {
+// bindNonRecursive returns a bind mount of p at the same path in the container, without its
+// submounts.
+func bindNonRecursive(p string) specs.Mount {
 	return specs.Mount{Destination: p, Type: "bind", Source: p, Options: []string{"bind", "rprivate"}}
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 )
 
-// TestHostMounts: which of the host's mounts a container without an image gets;
-// method, a line of mountinfo each.
+// TestHostMounts checks which of the host's mounts get their own bind mount in a container without
+// an image.
 func TestHostMounts(t *testing.T) {
 	for _, tc := range []struct {
 		name string
@@ -17,14 +17,14 @@ func TestHostMounts(t *testing.T) {
 		{"a disk", mountinfo.Info{Mountpoint: "/srv/data", FSType: "ext4", Source: "/dev/vdb"}, true},
 		{"memory", mountinfo.Info{Mountpoint: "/run/user", FSType: "tmpfs", Source: "tmpfs"}, true},
 		{"a container's root", mountinfo.Info{Mountpoint: "/run/c/rootfs", FSType: "overlay", Source: "overlay"}, false},
-		{"the kernel's", mountinfo.Info{Mountpoint: "/sys/fs/bpf", FSType: "bpf", Source: "bpf"}, false},
-		{"a hidden one", mountinfo.Info{Mountpoint: "/var/secret/disk", FSType: "ext4", Source: "/dev/vdc"}, false},
-		{"one that passes", mountinfo.Info{
+		{"kernel file system", mountinfo.Info{Mountpoint: "/sys/fs/bpf", FSType: "bpf", Source: "bpf"}, false},
+		{"in a hidden directory", mountinfo.Info{Mountpoint: "/var/secret/disk", FSType: "ext4", Source: "/dev/vdc"}, false},
+		{"temporary mount of containerd", mountinfo.Info{
 			Mountpoint: "/var/lib/containerd/tmpmounts/containerd-mount177", FSType: "ext4", Source: "/dev/vda",
 		}, false},
-		{"a bound directory of the root", mountinfo.Info{Mountpoint: "/home", FSType: "ext4", Source: "/dev/vda"}, false},
+		{"top-level directory, bound anyway", mountinfo.Info{Mountpoint: "/home", FSType: "ext4", Source: "/dev/vda"}, false},
 	} {
-		if got := boundBelow(&tc.info, []string{"/var/secret"}); got != tc.want {
+		if got := shouldBindSubmount(&tc.info, []string{"/var/secret"}); got != tc.want {
 			t.Errorf("%s: bound %v, want %v", tc.name, got, tc.want)
 		}
 	}

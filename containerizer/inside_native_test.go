@@ -14,8 +14,11 @@ import (
 	"mezzo/internal/errs"
 )
 
-// What a container sees, and what none is started from.
+// These tests run real containers (see native_test.go). They check what a container sees from the
+// inside, and which Specs Launch rejects.
 
+// TestImageConfig checks that a container uses the image's command, user, environment and working
+// directory, and that the Spec can override each of them.
 func TestImageConfig(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -29,12 +32,14 @@ func TestImageConfig(t *testing.T) {
 		edit func(*containerizer.Spec)
 		want string
 	}{
-		{"as it is", func(*containerizer.Spec) {}, "zero cmd | 1000:1000:1000,2000 | /home/app /home/app image"},
-		{"arguments", func(s *containerizer.Spec) { s.Args = []string{"0", "1", "2"} }, "0 1 2 | 1000:1000:1000,2000 | /home/app /home/app image"},
+		{"image defaults", func(*containerizer.Spec) {}, "zero cmd | 1000:1000:1000,2000 | /home/app /home/app image"},
+		{"arguments", func(s *containerizer.Spec) { s.Args = []string{"0", "1", "2"} },
+			"0 1 2 | 1000:1000:1000,2000 | /home/app /home/app image"},
 		{"user", func(s *containerizer.Spec) { s.User = "65534" }, "zero cmd | 65534:65534:65534 | /home/app /nonexistent image"},
 		{"user and group", func(s *containerizer.Spec) { s.User = "5:6" }, "zero cmd | 5:6:6 | /home/app / image"},
 		{"root", func(s *containerizer.Spec) { s.User = "root" }, "zero cmd | 0:0:0 | /home/app /root image"},
-		{"environment", func(s *containerizer.Spec) { s.Env = []string{"A=spec", "HOME=/x"} }, "zero cmd | 1000:1000:1000,2000 | /home/app /x spec"},
+		{"environment", func(s *containerizer.Spec) { s.Env = []string{"A=spec", "HOME=/x"} },
+			"zero cmd | 1000:1000:1000,2000 | /home/app /x spec"},
 		{"directory", func(s *containerizer.Spec) { s.WorkingDir = "/tmp" }, "zero cmd | 1000:1000:1000,2000 | /tmp /home/app image"},
 		{"shell", func(s *containerizer.Spec) { s.Shell, s.Value = true, "echo sh" }, "sh"},
 		{"program", func(s *containerizer.Spec) { s.Value, s.Args = "echo", []string{"its name", "a  b", "c"} }, "a  b c"},
@@ -48,6 +53,8 @@ func TestImageConfig(t *testing.T) {
 	}
 }
 
+// TestInside checks the namespaces, mounts and permissions of a container with an image. Each case
+// runs a shell command in a new container and compares its output.
 func TestInside(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -64,16 +71,17 @@ func TestInside(t *testing.T) {
 	}{
 		{"own processes", "echo /proc/[0-9]*", nil, "/proc/1"},
 		{"sandbox is writable", "echo x > file && cat /mnt/mesos/sandbox/file", nil, "x"},
-		{"sandbox is the user's", "echo x > file && cat file && stat -c %u . stdout", func(s *containerizer.Spec) { s.User = "app" }, "x\n1000\n1000"},
+		{"user owns the sandbox", "echo x > file && cat file && stat -c %u . stdout",
+			func(s *containerizer.Spec) { s.User = "app" }, "x\n1000\n1000"},
 		{"standard streams by name", "echo x > /dev/stdout", func(s *containerizer.Spec) { s.User = "app" }, "x"},
 		{"host name", "hostname", func(s *containerizer.Spec) { s.Hostname = "box" }, "box"},
 		{"read-only mount", "touch /m/x 2>&1 | grep -o Read-only; ls -d /m", func(s *containerizer.Spec) {
 			s.Mounts = []containerizer.Mount{{Source: readOnly, Target: "/m", ReadOnly: true}}
 		}, "Read-only\n/m"},
-		{"read-only below", "touch /m/sub/x 2>&1 | grep -o Read-only", func(s *containerizer.Spec) {
+		{"read-only submount", "touch /m/sub/x 2>&1 | grep -o Read-only", func(s *containerizer.Spec) {
 			s.Mounts = []containerizer.Mount{{Source: mountedBelow, Target: "/m", ReadOnly: true}}
 		}, "Read-only"},
-		{"part of the sandbox is the user's", "touch /m/x && stat -c %u /m", func(s *containerizer.Spec) {
+		{"user owns a volume in the sandbox", "touch /m/x && stat -c %u /m", func(s *containerizer.Spec) {
 			s.User, s.Mounts = "app", []containerizer.Mount{{Source: s.Sandbox + "/part", Target: "/m"}}
 			if err := os.Mkdir(s.Sandbox+"/part", 0o755); err != nil {
 				t.Fatal(err)
@@ -81,11 +89,13 @@ func TestInside(t *testing.T) {
 		}, "1000"},
 		{"name service", "head -c 5 /etc/resolv.conf | wc -c; touch /etc/hosts 2>&1 | grep -o Read-only", nil, "5\nRead-only"},
 		{"no new privileges", "grep NoNewPrivs /proc/self/status", nil, "NoNewPrivs:\t1"},
-		{"neither setuid programs nor devices in the sandbox and in volumes", `grep -E ' /(mnt/mesos/sandbox|m|m/sub) ' /proc/self/mounts | grep -c nosuid,nodev`, func(s *containerizer.Spec) {
-			s.Mounts = []containerizer.Mount{{Source: mountedBelow, Target: "/m"}}
-		}, "3"},
+		{"neither setuid programs nor devices in the sandbox and in volumes",
+			`grep -E ' /(mnt/mesos/sandbox|m|m/sub) ' /proc/self/mounts | grep -c nosuid,nodev`,
+			func(s *containerizer.Spec) {
+				s.Mounts = []containerizer.Mount{{Source: mountedBelow, Target: "/m"}}
+			}, "3"},
 		{"shared memory", "df -k /dev/shm | tail -1 | awk '{print $2}'", nil, "65536"},
-		{"memory is killed in order", "cat /proc/self/oom_score_adj", nil, "0"},
+		{"default OOM score", "cat /proc/self/oom_score_adj", nil, "0"},
 	} {
 		s := b.spec(t, tt.command)
 		if tt.edit != nil {
@@ -97,7 +107,8 @@ func TestInside(t *testing.T) {
 	}
 }
 
-// TestHost: without an image, the host's files at their places, in a container.
+// TestHost checks that a container without an image sees the host's files at their usual paths, but
+// has its own PID namespace and a read-only root, and can't see containerd's directory.
 func TestHost(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -117,12 +128,12 @@ func TestHost(t *testing.T) {
 		t.Error(err)
 	}
 	hidden := filepath.Dir(b.daemon.Address())
-	// Those of other agents are beside it.
+	// List the parent directory, which also holds the containerd directories of other agents.
 	if _, stdout, _ := b.run(t, host("ls "+filepath.Dir(hidden)+" | wc -l")); stdout != "0\n" {
 		t.Errorf("containerd's directory has %q entries for a container", stdout)
 	}
 	if _, _, stderr := b.run(t, host("touch /file")); !strings.Contains(stderr, "Read-only") {
-		t.Errorf("a file in / was made, or %q", stderr)
+		t.Errorf("touch /file: stderr %q; want a read-only error", stderr)
 	}
 	s = host("id -u; touch mine; stat -c %U mine")
 	s.User = "nobody"
@@ -148,50 +159,58 @@ func TestHost(t *testing.T) {
 	}
 }
 
+// TestRefused checks that Launch rejects unusable Specs with the right error class, and with a
+// message that names the container and the cause.
 func TestRefused(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
 	for _, tt := range []struct {
-		name  string
-		edit  func(*containerizer.Spec)
-		class error
-		says  string
+		name     string
+		edit     func(*containerizer.Spec)
+		class    error
+		wantText string
 	}{
-		{"command not in PATH", func(s *containerizer.Spec) { s.Shell, s.Value = false, "no-such-command" }, errs.NotFound, `"no-such-command"`},
-		{"command not in image", func(s *containerizer.Spec) { s.Shell, s.Value = false, "/no/such/command" }, errs.NotFound, `"/no/such/command"`},
+		{"command not in PATH", func(s *containerizer.Spec) { s.Shell, s.Value = false, "no-such-command" },
+			errs.NotFound, `"no-such-command"`},
+		{"command not in image", func(s *containerizer.Spec) { s.Shell, s.Value = false, "/no/such/command" },
+			errs.NotFound, `"/no/such/command"`},
 		{"command is a directory", func(s *containerizer.Spec) { s.Shell, s.Value = false, "/tmp" }, errs.Invalid, `"/tmp"`},
-		{"command is a text", func(s *containerizer.Spec) { s.Shell, s.Value = false, "/etc/passwd" }, errs.Invalid, `"/etc/passwd"`},
+		{"command is not executable", func(s *containerizer.Spec) { s.Shell, s.Value = false, "/etc/passwd" },
+			errs.Invalid, `"/etc/passwd"`},
 		{"no image", func(s *containerizer.Spec) { s.Image = "file:///no/such/image.tar" }, errs.NotFound, "/no/such/image.tar"},
 		{"bad image", func(s *containerizer.Spec) { s.Image = "NO" }, errs.Invalid, `"NO"`},
 		{"no user", func(s *containerizer.Spec) { s.User = "somebody" }, errs.Invalid, `"somebody"`},
 		{"user out of range", func(s *containerizer.Spec) { s.User = "4294967296" }, errs.Invalid, "4294967296"},
 		{"no sandbox", func(s *containerizer.Spec) { s.Sandbox += "/none" }, errs.NotFound, "sandbox"},
-		{"no mount", func(s *containerizer.Spec) { s.Mounts = []containerizer.Mount{{Source: "/none", Target: "/m"}} }, errs.NotFound, `"/none"`},
+		{"no mount", func(s *containerizer.Spec) { s.Mounts = []containerizer.Mount{{Source: "/none", Target: "/m"}} },
+			errs.NotFound, `"/none"`},
 		{"containerd's socket", func(s *containerizer.Spec) {
 			s.Mounts = []containerizer.Mount{{Source: b.daemon.Address(), Target: "/m"}}
 		}, errs.Invalid, "belongs to containerd"},
-		{"too long a label", func(s *containerizer.Spec) { s.Labels = map[string]string{"a": strings.Repeat("b", 5000)} }, errs.Invalid, "label"},
+		{"too long a label",
+			func(s *containerizer.Spec) { s.Labels = map[string]string{"a": strings.Repeat("b", 5000)} }, errs.Invalid,
+			"label"},
 	} {
 		s := b.spec(t, "true")
 		tt.edit(&s)
 		_, err := b.Launch(t.Context(), s)
-		if !errors.Is(err, tt.class) || !strings.Contains(err.Error(), tt.says) || !strings.Contains(err.Error(), string(s.ID)) {
-			t.Errorf("%s: got %v; want class %v, saying %s", tt.name, err, tt.class, tt.says)
+		if !errors.Is(err, tt.class) || !strings.Contains(err.Error(), tt.wantText) || !strings.Contains(err.Error(), string(s.ID)) {
+			t.Errorf("%s: got %v; want class %v, containing %s", tt.name, err, tt.class, tt.wantText)
 		}
 	}
 }
 
-// TestOutput: all of much output arrives, and a full disk loses some of it but
-// does not stop the container.
+// TestOutput checks that large output is captured completely, and that a full disk drops output
+// instead of blocking the container.
 func TestOutput(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
-	const much = 8 << 20
-	s := b.spec(t, fmt.Sprintf("head -c %d /dev/zero; head -c %d /dev/zero >&2; echo end", much, much))
-	if _, stdout, stderr := b.run(t, s); len(stdout) != much+4 || len(stderr) != much {
+	const size = 8 << 20
+	s := b.spec(t, fmt.Sprintf("head -c %d /dev/zero; head -c %d /dev/zero >&2; echo end", size, size))
+	if _, stdout, stderr := b.run(t, s); len(stdout) != size+4 || len(stderr) != size {
 		t.Errorf("%d bytes on stdout, %d on stderr", len(stdout), len(stderr))
 	}
-	s = b.spec(t, fmt.Sprintf("head -c %d /dev/zero; exit 4", much))
+	s = b.spec(t, fmt.Sprintf("head -c %d /dev/zero; exit 4", size))
 	if err := syscall.Mount("tmpfs", s.Sandbox, "tmpfs", 0, "size=1m"); err != nil {
 		t.Fatal(err)
 	}

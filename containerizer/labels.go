@@ -13,8 +13,9 @@ import (
 	"mezzo/isolator"
 )
 
-// Labels of a container's record in containerd. They are all that the next agent process knows of a
-// container beside its marks, so their names and meanings must not change.
+// Labels on a container's record in containerd. Apart from the marker files (see marks), they are
+// all that a restarted or upgraded agent knows about a container, so their names and meanings must
+// not change.
 const (
 	labelOwner     = "mezzo/owner"     // Config.StateDir
 	labelSpec      = "mezzo/spec"      // digest of the Spec
@@ -25,10 +26,10 @@ const (
 	labelTerminal  = "mezzo/terminal"  // "yes" if the container has a terminal, else empty
 )
 
-// labels returns the labels of the container's record: those of the Spec, and those that this package needs
-// to find everything again.
-func (c *Containerizer) labels(s *Spec, inner isolator.Container, img images.Image) (map[string]string, error) {
-	described, err := json.Marshal(inner)
+// labels returns the labels for the container's record: the Spec's own, plus those that this package
+// needs to recover the container.
+func (c *Containerizer) labels(s *Spec, isoContainer isolator.Container, img images.Image) (map[string]string, error) {
+	encoded, err := json.Marshal(isoContainer)
 	if err != nil {
 		return nil, fmt.Errorf("encode labels: %w", err)
 	}
@@ -38,7 +39,7 @@ func (c *Containerizer) labels(s *Spec, inner isolator.Container, img images.Ima
 	}
 	labels[labelOwner] = c.cfg.StateDir
 	labels[labelSpec] = s.digest()
-	labels[labelContainer] = string(described)
+	labels[labelContainer] = string(encoded)
 	labels[labelSandbox] = s.Sandbox
 	labels[labelImage] = img.Digest.String()
 	if s.TTY != nil {
@@ -50,9 +51,9 @@ func (c *Containerizer) labels(s *Spec, inner isolator.Container, img images.Ima
 	return labels, nil
 }
 
-// digest returns a hash by which a repeated Launch recognizes the same Spec. It depends on the
-// names and the order of the fields of Spec: if a release changes them, it does not recognize
-// containers that an earlier one launched.
+// digest returns a hash by which a retried Launch recognizes the same Spec. The hash depends on the
+// names and the order of Spec's fields. A release that changes them will not recognize the
+// containers that an earlier release launched.
 func (s *Spec) digest() string {
 	b, err := json.Marshal(s)
 	if err != nil {

@@ -15,28 +15,30 @@ import (
 	"mezzo/isolator"
 )
 
-// undoTimeout is the longest time for removing a container after a failed launch, or after the
-// caller of Destroy has gone.
+// undoTimeout bounds the removal of a container, after a failed launch and in Destroy. Both ignore
+// the cancellation of the caller's context.
 const undoTimeout = time.Minute
 
-// errOvertaken is the error of a Launch that a Destroy has ended.
-var errOvertaken = fmt.Errorf("it was destroyed meanwhile: %w", errs.Conflict)
+// errDestroyed is the error of a Launch that was canceled by Destroy.
+var errDestroyed = fmt.Errorf("it was destroyed meanwhile: %w", errs.Conflict)
 
-// errUncertain is in the error of a Launch that lost containerd during the start.
-var errUncertain = errors.New("whether it started will be known when it is launched again")
+// errStartUncertain means that containerd became unreachable during the start, so the command may or
+// may not be running.
+var errStartUncertain = errors.New("whether it started will be known when it is launched again")
 
 // Launch starts a container and returns once its process runs. If it fails, it removes everything
-// that it made, with one exception: if containerd becomes unreachable during the start, it is not
+// that it created, with one exception: if containerd becomes unreachable during the start, it is not
 // known whether the process runs. The container then stays, and the next Launch or Recover finds
 // out.
 //
-// Launch may be repeated with the same Spec, for instance after a crash of the agent. A container
-// that runs is left alone, and Launch returns it. One that was never started is made again.
+// Launch may be retried with the same Spec, for instance after the agent has crashed. If the
+// container is already running, Launch leaves it alone and returns it. If it was never started,
+// Launch recreates it.
 //
 // Errors: they name the container. Their classes are errs.Invalid (the Spec, or something in the
 // image), errs.NotFound (image, command or sandbox), errs.Exists (the ID belongs to a container
-// with another Spec, or, with ErrEnded, to one that has ended), errs.Conflict (another Launch is
-// under way, or the container was destroyed meanwhile), and those of images.Store.Ensure.
+// with another Spec, or, with ErrEnded, to one that has exited), errs.Conflict (another Launch is
+// in progress, or the container was destroyed meanwhile), and those of images.Store.Ensure.
 func (c *Containerizer) Launch(ctx context.Context, s Spec) (Launched, error) {
 	l, err := c.launchInTurn(ctx, &s)
 	if err != nil {
@@ -45,7 +47,8 @@ func (c *Containerizer) Launch(ctx context.Context, s Spec) (Launched, error) {
 	return l, nil
 }
 
-// launchInTurn does the work of Launch once no other call changes the container.
+// launchInTurn implements Launch. It acquires the container's lock (see turns), launches the
+// container unless an earlier call did, and rolls back after a failure.
 func (c *Containerizer) launchInTurn(ctx context.Context, s *Spec) (l Launched, err error) {
 	if err := s.validate(c.hidden); err != nil {
 		return Launched{}, err
@@ -54,25 +57,25 @@ func (c *Containerizer) launchInTurn(ctx context.Context, s *Spec) (l Launched, 
 	defer c.turns.leave(s.ID, t)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if err := c.turns.launching(t, cancel); err != nil {
+	if err := c.turns.beginLaunch(t, cancel); err != nil {
 		return Launched{}, err
 	}
-	defer c.turns.launched(t)
-	release, err := t.take(ctx)
+	defer c.turns.endLaunch(t)
+	release, err := t.acquire(ctx)
 	if err != nil {
 		return Launched{}, err
 	}
 	defer release()
-	c.turns.ended(t, nil)
+	c.turns.setTermination(t, nil)
 
-	l, fresh, err := c.relaunch(ctx, s)
-	if err != nil || !fresh {
+	l, needsLaunch, err := c.checkEarlierLaunch(ctx, s)
+	if err != nil || !needsLaunch {
 		return l, err
 	}
-	if l, err = c.launch(ctx, s); err == nil || errors.Is(err, errUncertain) && ctx.Err() == nil {
+	if l, err = c.launch(ctx, s); err == nil || errors.Is(err, errStartUncertain) && ctx.Err() == nil {
 		return l, err
 	}
-	if cause := context.Cause(ctx); errors.Is(cause, errOvertaken) {
+	if cause := context.Cause(ctx); errors.Is(cause, errDestroyed) {
 		err = cause
 	}
 	undo, done := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
@@ -80,13 +83,14 @@ func (c *Containerizer) launchInTurn(ctx context.Context, s *Spec) (l Launched, 
 	return Launched{}, errors.Join(err, c.remove(undo, s.ID, nil))
 }
 
-// relaunch finds out what an earlier Launch with this ID has left. fresh is true if the container
-// is still to be launched; relaunch has then removed what was there.
-func (c *Containerizer) relaunch(ctx context.Context, s *Spec) (l Launched, fresh bool, err error) {
+// checkEarlierLaunch handles whatever an earlier Launch with the same ID left behind. If the
+// container is running, it returns it. If the command never began, it removes any leftovers and sets
+// needsLaunch.
+func (c *Containerizer) checkEarlierLaunch(ctx context.Context, s *Spec) (l Launched, needsLaunch bool, err error) {
 	rec, err := c.engine.find(ctx, s.ID)
-	m, markErr := c.marks.of(s.ID)
+	m, markErr := c.marks.read(s.ID)
 	if err == nil && markErr == nil && rec.labels[labelSpec] == s.digest() {
-		rec, err = c.settle(ctx, rec, m)
+		rec, err = c.resolveStart(ctx, rec, m)
 	}
 	switch {
 	case markErr != nil:
@@ -100,42 +104,43 @@ func (c *Containerizer) relaunch(ctx context.Context, s *Spec) (l Launched, fres
 	case rec.state == running:
 		c.noteStarted(s.ID)
 		return Launched{PID: rec.pid, ImageDigest: rec.labels[labelImage]}, false, nil
-	case m.asked && rec.state != created:
+	case m.requested && rec.state != created:
 		return Launched{}, false, ErrEnded
 	}
 	return Launched{}, true, c.remove(ctx, s.ID, nil) // the command never began
 }
 
-// settleTimeout is the longest time that settle may take.
-const settleTimeout = 10 * time.Second
+// resolveStartTimeout bounds resolveStart.
+const resolveStartTimeout = 10 * time.Second
 
-// settle determines whether a container's command has begun, if a start was asked for but not seen to
-// succeed. It returns the container's record. The state in it is created only if the command has not begun
-// and never will.
-func (c *Containerizer) settle(ctx context.Context, rec record, m mark) (record, error) {
-	if !m.asked || m.done || rec.state != created && rec.state != running {
+// resolveStart determines whether a container's command has begun, if its start was requested but
+// never confirmed. It returns the updated record, whose state is created only if the command has not
+// begun and never will.
+func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (record, error) {
+	if !m.requested || m.started || rec.state != created && rec.state != running {
 		return rec, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, resolveStartTimeout)
 	defer cancel()
 	halted, err := c.engine.halt(ctx, rec, m.waiting)
 	if err != nil {
 		return rec, fmt.Errorf("find out whether it has started: %w", err)
 	}
 	if halted {
-		// Remove the mark before the process is killed: with a mark, its end would be taken for the command's.
+		// Remove the mark before the process is killed. Otherwise the process's exit would be
+		// mistaken for the command's.
 		rec.state = created
 		return rec, c.marks.remove(rec.id)
 	}
 	return c.engine.find(ctx, rec.id)
 }
 
-// launch makes and starts a container that does not exist yet. After an error, the caller removes what is
-// there.
+// launch creates and starts a container that does not exist yet. If it fails, the caller must clean
+// up.
 //
-// The order matters. The user is known only with the image, and owns the volumes and the sandbox. Sources of
-// mounts are opened before Fill downloads files into the sandbox, so that a task can't exchange them
-// meanwhile.
+// The order of the steps matters. The image is needed to resolve the user, and the user is needed to
+// set the owner of the volumes and the sandbox. Mount sources are opened before Spec.Fill downloads
+// files into the sandbox, so that a task can't swap them during the download.
 func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	img, config, err := c.ensureImage(ctx, s)
 	if err != nil {
@@ -152,12 +157,12 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err := makeVolumes(ctx, s, root, acct); err != nil {
 		return Launched{}, err
 	}
-	written, err := c.cfg.secretFiles(s.ID).writeSecrets(s)
+	withSecrets, err := c.cfg.secretFiles(s.ID).writeSecrets(s)
 	if err != nil {
 		return Launched{}, err
 	}
 	defer c.releaseSecrets(s.ID)
-	real, opened, err := openSources(written, c.hidden)
+	resolved, opened, err := openSources(withSecrets, c.hidden)
 	if err != nil {
 		return Launched{}, err
 	}
@@ -167,8 +172,8 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	defer users.close()
-	from := c.cfg.pins(s.ID)
-	spec, err := newSpec(c.context(ctx), real, opened, from, config, acct, c.hidden)
+	pinDir := c.cfg.pins(s.ID)
+	spec, err := newSpec(c.context(ctx), resolved, opened, pinDir, config, acct, c.hidden)
 	if err != nil {
 		return Launched{}, err
 	}
@@ -177,10 +182,10 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	c.coverSandboxes(s, spec)
-	if err := users.enter(spec, s, from); err != nil {
+	if err := users.applyTo(spec, s, pinDir); err != nil {
 		return Launched{}, err
 	}
-	if err := ownSandbox(s, opened, acct); err != nil {
+	if err := chownSandbox(s, opened, acct); err != nil {
 		return Launched{}, err
 	}
 	if s.Fill != nil {
@@ -188,19 +193,19 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 			return Launched{}, err
 		}
 	}
-	inner := isolator.Container{
+	isoContainer := isolator.Container{
 		ID: s.ID, Limits: s.Limits, Capabilities: s.Capabilities, Dropped: s.Dropped,
 		Privileged: s.Privileged, Seccomp: s.Seccomp, Unconfined: s.Unconfined, Group: s.Group, Within: s.Within,
 	}
-	if err := c.isolators.Prepare(ctx, inner, spec); err != nil {
+	if err := c.isolators.Prepare(ctx, isoContainer, spec); err != nil {
 		return Launched{}, err
 	}
-	labels, err := c.labels(s, inner, img)
+	labels, err := c.labels(s, isoContainer, img)
 	if err != nil {
 		return Launched{}, err
 	}
-	pid, err := c.createAndStart(ctx, creation{
-		id: s.ID, image: img.Ref, spec: spec, users: users, sources: opened, pins: from, labels: labels,
+	pid, err := c.createAndStart(ctx, createRequest{
+		id: s.ID, image: img.Ref, spec: spec, users: users, sources: opened, pins: pinDir, labels: labels,
 		output: logURI(c.cfg.Logger, logger.Argument(c.cfg.Rotation, s.Sandbox)),
 	})
 	if err != nil {
@@ -213,24 +218,24 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 // createAndStart creates a container whose process waits, writes its mark (see marks), and starts the
 // command.
 //
-// Errors: errUncertain if containerd became unreachable during the start.
-func (c *Containerizer) createAndStart(ctx context.Context, n creation) (pid uint32, err error) {
-	pid, waiting, err := c.engine.create(ctx, n)
+// Errors: errStartUncertain if containerd became unreachable during the start.
+func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest) (pid uint32, err error) {
+	pid, waiting, err := c.engine.create(ctx, ctr)
 	if err != nil {
 		return 0, err
 	}
-	if err := c.marks.ask(n.id, waiting); err != nil {
+	if err := c.marks.setRequested(ctr.id, waiting); err != nil {
 		return 0, err
 	}
 	// There is no need to call wait before the start: the shim keeps the exit.
-	err = c.engine.start(ctx, n.id)
+	err = c.engine.start(ctx, ctr.id)
 	if errors.Is(err, errs.Unavailable) {
-		return 0, fmt.Errorf("%w; %w", err, errUncertain)
+		return 0, fmt.Errorf("%w; %w", err, errStartUncertain)
 	}
 	if err != nil {
 		return 0, err
 	}
-	c.noteStarted(n.id)
+	c.noteStarted(ctr.id)
 	return pid, nil
 }
 
@@ -267,12 +272,13 @@ func (c *Containerizer) account(ctx context.Context, s *Spec, config *ocispec.Im
 			return account{}, err
 		}
 	}
-	return acct.join(s.Groups, group)
+	return acct.withGroups(s.Groups, group)
 }
 
-// ownSandbox makes the container's user the owner of the sandbox and of the sources of mounts in
-// it, and creates the files for output. It does not touch other files in the sandbox.
-func ownSandbox(s *Spec, opened sources, acct account) error {
+// chownSandbox makes the container's user the owner of the sandbox, of the mount sources inside it,
+// and of the sources of mounts with Own or Secret set. It also creates the output files. It does not
+// touch other files in the sandbox.
+func chownSandbox(s *Spec, opened sources, acct account) error {
 	dir := s.Sandbox
 	st, err := os.Stat(dir)
 	switch {
@@ -290,7 +296,7 @@ func ownSandbox(s *Spec, opened sources, acct account) error {
 		if !within(m.Source, dir) && !m.Own && !m.Secret {
 			continue
 		}
-		if err := own(opened[i], acct); err != nil {
+		if err := chownSource(opened[i], acct); err != nil {
 			return err
 		}
 	}

@@ -17,29 +17,31 @@ import (
 	"mezzo/containerizer/lowports"
 )
 
-// The file system of an image for a container in a user namespace. containerd describes it as an overlay of
-// the image's layers, which all containers share, and of a directory for the container's changes. The layers
-// are mounted once more, with mapped owners, and the overlay uses these mounts.
+// This file builds the root file system of a container that runs in a user namespace (see users.go).
+// containerd describes that file system as an overlay of the image's layers, which all containers
+// share, and a directory for the container's changes. Each layer gets an idmapped bind mount in the
+// staging directory (see pins), and the overlay is rewritten to use those mounts.
 
-// sys returns the place of the host's /sys, read-only and without what is mounted in it.
+// sys returns the path at which bindRoot mounts the host's /sys, read-only and without submounts.
 func (p pins) sys() string { return filepath.Join(string(p), "sys") }
 
-// bindRoot binds /sys and the layers of an image for a container with the users u. It returns the image's file
-// system with the layers at their new places.
-func (p pins) bindRoot(image snapshot, u *users) (snapshot, error) {
+// bindRoot bind-mounts /sys and the image's layers in p, the layers with the ID mapping u. It
+// returns the image's mounts, rewritten to use the mapped layers.
+func (p pins) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 	if err := os.MkdirAll(string(p), 0o700); err != nil {
 		return nil, err
 	}
-	const inert = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV
-	sys := unix.MountAttr{Attr_set: inert | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC}
+	const readOnlyNoDev = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV
+	sys := unix.MountAttr{Attr_set: readOnlyNoDev | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC}
 	if err := bindDir("/sys", p.sys(), sys, nil); err != nil {
 		return nil, err
 	}
-	for _, dir := range changes(image) {
+	for _, dir := range writableDirs(image) {
 		var st unix.Stat_t
 		err := unix.Stat(dir, &st)
-		if err == nil && st.Uid < hostids.Size && st.Gid < hostids.Size { // it is the container's root directory
-			err = os.Lchown(dir, int(u.host(st.Uid)), int(u.host(st.Gid)))
+		if err == nil && st.Uid < hostids.Size && st.Gid < hostids.Size {
+			// dir becomes the container's root directory and is not idmapped, so shift its owner.
+			err = os.Lchown(dir, int(u.hostID(st.Uid)), int(u.hostID(st.Gid)))
 		}
 		if err != nil {
 			return nil, err
@@ -47,14 +49,13 @@ func (p pins) bindRoot(image snapshot, u *users) (snapshot, error) {
 	}
 	n := 0
 	return mapImage(image, func(layer string) (string, error) {
-		at := filepath.Join(string(p), fmt.Sprint("layer", n))
+		target := filepath.Join(string(p), fmt.Sprint("layer", n))
 		n++
-		return at, bindDir(layer, at, unix.MountAttr{Attr_set: inert}, u)
+		return target, bindDir(layer, target, unix.MountAttr{Attr_set: readOnlyNoDev}, u)
 	})
 }
 
-// mapImage returns the file system of an image in which each layer's directory is replaced by what layer
-// returns for it.
+// mapImage returns a copy of image in which each layer directory dir is replaced with layer(dir).
 func mapImage(image snapshot, layer func(dir string) (string, error)) (snapshot, error) {
 	if len(image) != 1 || image[0].Type != "overlay" && image[0].Type != "bind" {
 		return nil, fmt.Errorf("containerd's snapshotter makes no overlay but %v", image)
@@ -78,8 +79,8 @@ func mapImage(image snapshot, layer func(dir string) (string, error)) (snapshot,
 	return snapshot{m}, nil
 }
 
-// changes returns the directory that receives the container's changes to its image.
-func changes(image snapshot) (dirs []string) {
+// writableDirs returns the directories that receive the container's changes to its image.
+func writableDirs(image snapshot) (dirs []string) {
 	for _, m := range image {
 		if m.Type == "bind" { // an image without layers
 			dirs = append(dirs, m.Source)
@@ -93,22 +94,24 @@ func changes(image snapshot) (dirs []string) {
 	return dirs
 }
 
-// bindDir mounts the directory from, without what is mounted in it, at a new directory. Its files belong to u.
-func bindDir(from, at string, attr unix.MountAttr, u *users) error {
+// bindDir creates the directory target and bind-mounts from on it, without submounts. The mount is
+// idmapped unless u is nil.
+func bindDir(from, target string, attr unix.MountAttr, u *userMapping) error {
 	tree, err := cloneDir(from, attr, u)
 	if err != nil {
 		return err
 	}
 	defer tree.Close()
-	if err := os.Mkdir(at, 0o700); err != nil {
+	if err := os.Mkdir(target, 0o700); err != nil {
 		return err
 	}
 	return os.NewSyscallError("move_mount",
-		unix.MoveMount(int(tree.Fd()), "", unix.AT_FDCWD, at, unix.MOVE_MOUNT_F_EMPTY_PATH))
+		unix.MoveMount(int(tree.Fd()), "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH))
 }
 
-// cloneDir returns a new mount of a directory that is not visible anywhere yet.
-func cloneDir(dir string, attr unix.MountAttr, u *users) (*os.File, error) {
+// cloneDir returns a detached bind mount of dir (see open_tree(2)) with the attributes attr. The
+// mount is idmapped unless u is nil.
+func cloneDir(dir string, attr unix.MountAttr, u *userMapping) (*os.File, error) {
 	fd, err := unix.OpenTree(unix.AT_FDCWD, dir, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, os.NewSyscallError("open_tree", err))
@@ -122,33 +125,34 @@ func cloneDir(dir string, attr unix.MountAttr, u *users) (*os.File, error) {
 	return tree, nil
 }
 
-// openHostIDs decides whether this machine can run containers in user namespaces without breaking images,
-// and logs the decision. The table is nil if containers have the host's users.
+// openHostIDs checks whether this machine can run containers in user namespaces without breaking
+// images, and logs the result. It returns the table of the tenants' ID ranges, or nil if user
+// namespaces will not be used.
 func openHostIDs(cfg Config, v daemon.Version, log *slog.Logger) (*hostids.Table, error) {
 	if cfg.UserNamespaces == UsersOff {
 		return nil, nil
 	}
-	missing := v.CheckUsers()
-	if missing == nil {
-		missing = tryUsers(cfg.StateDir)
+	unsupported := v.CheckUsers()
+	if unsupported == nil {
+		unsupported = probeUserNamespaces(cfg.StateDir)
 	}
-	if missing == nil {
-		missing = lowports.Permit(hostids.Lowest, hostids.Highest)
+	if unsupported == nil {
+		unsupported = lowports.Permit(hostids.Lowest, hostids.Highest)
 	}
 	switch {
-	case missing == nil:
+	case unsupported == nil:
 		log.Info("root in a container with an image is an ordinary user of this machine")
 		return hostids.Open(filepath.Join(cfg.StateDir, "hostids"))
 	case cfg.UserNamespaces == UsersRequired:
-		return nil, fmt.Errorf("--user_namespaces=required: this machine can't run containers in user namespaces: %w", missing)
+		return nil, fmt.Errorf("--user_namespaces=required: this machine can't run containers in user namespaces: %w", unsupported)
 	}
-	log.Warn("root in a container is root of this machine: it can't run containers in user namespaces", "err", missing)
+	log.Warn("root in a container is root of this machine: it can't run containers in user namespaces", "err", unsupported)
 	return nil, nil
 }
 
-// tryUsers returns an error if the machine can't run containers in user namespaces. It mounts an image with
-// mapped layers, as for a container.
-func tryUsers(stateDir string) (err error) {
+// probeUserNamespaces returns an error if the machine can't run containers in user namespaces. It
+// finds out by mounting a throwaway overlay with an idmapped layer, as a launch would.
+func probeUserNamespaces(stateDir string) (err error) {
 	u, err := newUsers(hostids.Size)
 	if err != nil {
 		return err
@@ -164,9 +168,9 @@ func tryUsers(stateDir string) (err error) {
 			return err
 		}
 	}
-	places := pins(filepath.Join(dir, "pins"))
-	defer func() { err = errors.Join(err, places.release()) }()
-	image, err := places.bindRoot(snapshot{{Type: "overlay", Source: "overlay", Options: []string{
+	pinDir := pins(filepath.Join(dir, "pins"))
+	defer func() { err = errors.Join(err, pinDir.release()) }()
+	image, err := pinDir.bindRoot(snapshot{{Type: "overlay", Source: "overlay", Options: []string{
 		"lowerdir=" + dir + "/layer", "upperdir=" + dir + "/upper", "workdir=" + dir + "/work",
 	}}}, u)
 	if err == nil {

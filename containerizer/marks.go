@@ -10,43 +10,45 @@ import (
 	"mezzo/api/ids"
 )
 
-// marks is a directory with one small file per container, which records how far the container's start
-// came (see the package comment):
+// marks is the path of a directory with one marker file per container. The file records how far the
+// container's start got, so that a restarted agent never runs a command twice (see the package
+// comment). There are three states:
 //
-//	no file          the runtime was never asked to start it: it may be created again
-//	"8:2:1311:14…"   the runtime may have been asked; the program that waited for the start
+//	no file          the start was never requested, so the container may be recreated
+//	"8:2:1311:14…"   the start may have been requested; the content is mark.waiting
 //	"surely"         the start succeeded
 //
-// The files are not synced to disk: after a crash of the machine, the processes are gone as well.
+// The files are not fsynced, because the processes don't survive a crash of the machine either.
 type marks string
 
-// surely is the content of a mark after a successful start.
-const surely = "surely"
+// startedContent is the content of a marker file after a successful start.
+const startedContent = "surely"
 
-// mark is the recorded progress of a container's start. The zero value means: not asked.
+// mark is a parsed marker file. The zero value means that the start was never requested.
 type mark struct {
-	asked bool // the runtime may have been asked to start the container
-	done  bool // the start succeeded; asked is set as well
-	// waiting is the program of the process that waited for the start. While the process still runs it, the
-	// command has not begun. Empty if done, or if the agent that wrote the mark did not record it.
+	requested bool // the runtime may have been asked to start the container
+	started   bool // the start succeeded; implies requested
+	// waiting identifies the program that the container's process ran while it waited for the start.
+	// As long as the process runs that program, the command has not begun. It is empty if started is
+	// set, or if the agent that wrote the mark did not record it.
 	waiting program
 }
 
 func (m marks) path(id ids.ContainerID) string { return filepath.Join(string(m), string(id)) }
 
-// ask records that the runtime is about to be asked to start a container.
-func (m marks) ask(id ids.ContainerID, waiting program) error {
-	// Write a new file and rename it: a mark that was written in part would name a program that no process
-	// runs, and the command would seem to have begun.
-	fresh := filepath.Join(string(m), ".new-"+string(id))
-	err := os.WriteFile(fresh, []byte(waiting), 0o600)
+// setRequested records that the runtime is about to be asked to start a container.
+func (m marks) setRequested(id ids.ContainerID, waiting program) error {
+	// Replace the file atomically. A partially written mark would not match the waiting program, so
+	// the command would appear to have begun.
+	tmp := filepath.Join(string(m), ".new-"+string(id))
+	err := os.WriteFile(tmp, []byte(waiting), 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = os.MkdirAll(string(m), 0o700); err == nil {
-			err = os.WriteFile(fresh, []byte(waiting), 0o600)
+			err = os.WriteFile(tmp, []byte(waiting), 0o600)
 		}
 	}
 	if err == nil {
-		err = os.Rename(fresh, m.path(id))
+		err = os.Rename(tmp, m.path(id))
 	}
 	if err != nil {
 		return fmt.Errorf("mark container as started: %w", err)
@@ -54,23 +56,23 @@ func (m marks) ask(id ids.ContainerID, waiting program) error {
 	return nil
 }
 
-// done records that the start succeeded.
-func (m marks) done(id ids.ContainerID) error {
-	return os.WriteFile(m.path(id), []byte(surely), 0o600)
+// setStarted records that the start succeeded.
+func (m marks) setStarted(id ids.ContainerID) error {
+	return os.WriteFile(m.path(id), []byte(startedContent), 0o600)
 }
 
-// of returns the mark of a container.
-func (m marks) of(id ids.ContainerID) (mark, error) {
+// read returns the mark of a container.
+func (m marks) read(id ids.ContainerID) (mark, error) {
 	b, err := os.ReadFile(m.path(id))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return mark{}, nil
 	case err != nil:
 		return mark{}, fmt.Errorf("read the mark of container %s: %w", id, err)
-	case string(b) == surely:
-		return mark{asked: true, done: true}, nil
+	case string(b) == startedContent:
+		return mark{requested: true, started: true}, nil
 	}
-	return mark{asked: true, waiting: program(b)}, nil
+	return mark{requested: true, waiting: program(b)}, nil
 }
 
 // remove removes the mark of a container, if it has one.
@@ -81,10 +83,10 @@ func (m marks) remove(id ids.ContainerID) error {
 	return nil
 }
 
-// noteStarted marks a container as started. If it can't, the old mark stays, and a later call
-// finds out from the process itself.
+// noteStarted marks a container as started. A failure is only logged, because later calls can still
+// find out by inspecting the process.
 func (c *Containerizer) noteStarted(id ids.ContainerID) {
-	if err := c.marks.done(id); err != nil {
+	if err := c.marks.setStarted(id); err != nil {
 		c.log.Warn("cannot record that a container has started", "container_id", id, "err", err)
 	}
 }

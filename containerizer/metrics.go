@@ -13,7 +13,8 @@ import (
 	"mezzo/isolator"
 )
 
-// decodeMetrics converts what a shim measures, for containers that no isolator measures.
+// decodeMetrics converts the cgroup statistics that a shim reports. Containerizer.Usage falls back
+// on them if no isolator measures usage.
 func decodeMetrics(m *types.Metric, at time.Time) (isolator.Usage, error) {
 	data, err := typeurl.UnmarshalAny(m.Data)
 	if err != nil {

@@ -24,24 +24,25 @@ import (
 	"mezzo/isolator/security"
 )
 
-// The tests of this file run real containers in a containerd of their own,
-// without resource limits: they are about the life of a container. They need
-// root and containerd, and are skipped elsewhere.
+// The tests in this file and in *_native_test.go run real containers in a private containerd,
+// without resource limits. They need root and containerd, and are skipped otherwise. This file
+// contains the shared fixture and the basic life cycle tests.
 
-// bench is a containerizer and what it stands on.
+// bench is the test fixture: a Containerizer with its own containerd, image store and directory.
 type bench struct {
 	*containerizer.Containerizer
-	daemon  *daemontest.Server
-	dir     string
-	archive string // reference of a busybox image
-	images  *images.Store
-	users   string // Config.UserNamespaces
-	n       int
+	daemon         *daemontest.Server
+	dir            string
+	archive        string // reference of a busybox image
+	images         *images.Store
+	userNamespaces string // Config.UserNamespaces
+	seq            int
 }
 
+// newBench starts a containerd, builds a busybox image and returns a fixture that uses them.
 func newBench(t testing.TB) *bench {
 	t.Helper()
-	b := &bench{daemon: daemontest.Start(t), dir: t.TempDir(), users: containerizer.UsersAuto}
+	b := &bench{daemon: daemontest.Start(t), dir: t.TempDir(), userNamespaces: containerizer.UsersAuto}
 	if err := os.Chmod(b.dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +56,8 @@ func newBench(t testing.TB) *bench {
 	return b
 }
 
-// restart makes a containerizer as a restarted agent would.
+// restart returns a new Containerizer with the same state directory, as a restarted agent would
+// create it. It does not replace b.Containerizer or call Recover.
 func (b *bench) restart(t testing.TB) *containerizer.Containerizer {
 	t.Helper()
 	set, err := isolator.NewSet(security.New(security.Profiles{}))
@@ -63,7 +65,7 @@ func (b *bench) restart(t testing.TB) *containerizer.Containerizer {
 		t.Fatal(err)
 	}
 	c, err := containerizer.New(
-		containerizer.Config{StateDir: filepath.Join(b.dir, "state"), UserNamespaces: b.users},
+		containerizer.Config{StateDir: filepath.Join(b.dir, "state"), UserNamespaces: b.userNamespaces},
 		containerizer.Deps{Daemon: b.daemon.Daemon, Images: b.images, Isolators: set, Log: daemontest.Log(t)})
 	if err != nil {
 		t.Fatal(err)
@@ -71,34 +73,35 @@ func (b *bench) restart(t testing.TB) *containerizer.Containerizer {
 	return c
 }
 
+// newArchive builds a busybox image, writes it to a tar file and returns its file:// reference.
 func (b *bench) newArchive(t testing.TB, o imagetest.Options) (ref string) {
 	t.Helper()
 	img, err := imagetest.Build(o)
 	if err != nil {
 		testenv.Skip(t, err.Error())
 	}
-	b.n++
-	path := filepath.Join(b.dir, fmt.Sprintf("image-%d.tar", b.n))
+	b.seq++
+	path := filepath.Join(b.dir, fmt.Sprintf("image-%d.tar", b.seq))
 	if err := imagetest.WriteFile(path, imagetest.Named{Image: img}); err != nil {
 		t.Fatal(err)
 	}
 	return "file://" + path
 }
 
-// spec is a shell command in the busybox image, with a sandbox of its own.
+// spec returns a Spec that runs a shell command in the busybox image, with a new ID and sandbox.
 func (b *bench) spec(t testing.TB, command string) containerizer.Spec {
 	t.Helper()
 	sandbox, err := os.MkdirTemp(b.dir, "sandbox-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.n++
+	b.seq++
 	return containerizer.Spec{
-		ID: ids.ContainerID(fmt.Sprintf("c%d", b.n)), Tenant: "role somebody", Image: b.archive, Shell: true, Value: command, Sandbox: sandbox,
+		ID: ids.ContainerID(fmt.Sprintf("c%d", b.seq)), Tenant: "role somebody", Image: b.archive, Shell: true, Value: command, Sandbox: sandbox,
 	}
 }
 
-// run launches s and returns its end and its output; it is destroyed then.
+// run launches s, waits for it to exit, destroys it, and returns its Termination and output.
 func (b *bench) run(t testing.TB, s containerizer.Spec) (end containerizer.Termination, stdout, stderr string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -117,6 +120,7 @@ func (b *bench) run(t testing.TB, s containerizer.Spec) (end containerizer.Termi
 	return end, stdout, stderr
 }
 
+// output returns the contents of the file name in the sandbox of s.
 func output(t testing.TB, s containerizer.Spec, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(s.Sandbox, name))
@@ -126,8 +130,7 @@ func output(t testing.TB, s containerizer.Spec, name string) string {
 	return string(text)
 }
 
-// wantNothingLeft checks that containers, snapshots, leases, and processes of
-// all that were destroyed are gone.
+// wantNothingLeft checks that no containers, leases, root directories or bundles remain.
 func (b *bench) wantNothingLeft(t testing.TB) {
 	t.Helper()
 	ctx := namespaces.WithNamespace(context.Background(), "mezzo")
@@ -135,9 +138,9 @@ func (b *bench) wantNothingLeft(t testing.TB) {
 	if err != nil || len(left) > 0 {
 		t.Errorf("containers left: %v, %v", left, err)
 	}
-	held, err := b.daemon.Client().LeasesService().List(ctx)
-	if err != nil || len(held) > 0 {
-		t.Errorf("leases left: %v, %v", held, err)
+	leases, err := b.daemon.Client().LeasesService().List(ctx)
+	if err != nil || len(leases) > 0 {
+		t.Errorf("leases left: %v, %v", leases, err)
 	}
 	if dirs, _ := os.ReadDir(filepath.Join(b.dir, "state", "host")); len(dirs) > 0 {
 		t.Errorf("root directories left: %v", dirs)
@@ -148,6 +151,8 @@ func (b *bench) wantNothingLeft(t testing.TB) {
 	}
 }
 
+// TestLife checks the basic life cycle: a container's exit code, usage and output are reported,
+// Destroy is idempotent, and other calls fail with errs.NotFound afterwards.
 func TestLife(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -173,7 +178,7 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// TestMany launches and ends containers all at once.
+// TestMany checks that containers that run concurrently each report their own exit code and output.
 func TestMany(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -205,6 +210,8 @@ func TestMany(t *testing.T) {
 	wg.Wait()
 }
 
+// TestPulledImage checks that Launch pulls an image from a registry, and that Destroy cancels a
+// stalled pull.
 func TestPulledImage(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -218,7 +225,7 @@ func TestPulledImage(t *testing.T) {
 	if end, stdout, stderr := b.run(t, s); end.Code != 0 || stdout != "hello\n" {
 		t.Errorf("end %+v, %q, %q", end, stdout, stderr)
 	}
-	// Destroyed while it is pulled, a launch ends and leaves nothing.
+	// Destroying the container during the pull must make Launch fail and leave nothing behind.
 	other, err := imagetest.Build(imagetest.Options{Padding: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -239,7 +246,7 @@ func TestPulledImage(t *testing.T) {
 		t.Errorf("the launch ended with %v; want class %v", err, errs.Conflict)
 	}
 	testenv.Until(t, "no lease is left", func() bool {
-		held, err := b.daemon.Client().LeasesService().List(namespaces.WithNamespace(context.Background(), "mezzo"))
-		return err == nil && len(held) == 0
+		leases, err := b.daemon.Client().LeasesService().List(namespaces.WithNamespace(context.Background(), "mezzo"))
+		return err == nil && len(leases) == 0
 	})
 }

@@ -14,8 +14,8 @@ import (
 	"mezzo/api/ids"
 )
 
-// makeVolumes creates the missing sources of mounts that have Make set. A new source is made
-// under another name and then renamed, so that it is either missing or complete.
+// makeVolumes creates the missing source directories of mounts that have Make set. Each is built
+// under a temporary name and then renamed, so that no container sees a half-filled volume.
 func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error {
 	for _, m := range s.Mounts {
 		if !m.Make {
@@ -34,36 +34,37 @@ func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error 
 	return nil
 }
 
-// makeVolume creates one source: a copy of the image's directory at the target if m.Fill is set, or an empty
-// directory of the container's user.
+// makeVolume creates the source directory of m. If m.Fill is set and the image has a directory at
+// m.Target, the source is a copy of that directory. Otherwise it is empty and owned by the
+// container's user.
 func makeVolume(ctx context.Context, id ids.ContainerID, m Mount, root rootfs, acct account) error {
-	fresh := m.Source + "." + string(id)
-	if err := os.RemoveAll(fresh); err != nil { // an earlier attempt may have left it
+	tmp := m.Source + "." + string(id)
+	if err := os.RemoveAll(tmp); err != nil { // an earlier attempt may have left it
 		return err
 	}
 	copied, err := false, error(nil)
 	if image, ok := root.(snapshot); ok && m.Fill {
-		copied, err = image.copyOut(ctx, m.Target, fresh)
+		copied, err = image.copyOut(ctx, m.Target, tmp)
 	}
 	if err == nil && !copied {
-		if err = os.Mkdir(fresh, 0o755); err == nil {
-			err = os.Lchown(fresh, int(acct.UID), int(acct.GID))
+		if err = os.Mkdir(tmp, 0o755); err == nil {
+			err = os.Lchown(tmp, int(acct.UID), int(acct.GID))
 		}
 	}
 	if err == nil {
-		err = unix.Renameat2(unix.AT_FDCWD, fresh, unix.AT_FDCWD, m.Source, unix.RENAME_NOREPLACE)
+		err = unix.Renameat2(unix.AT_FDCWD, tmp, unix.AT_FDCWD, m.Source, unix.RENAME_NOREPLACE)
 	}
-	if errors.Is(err, unix.EEXIST) { // another container made it meanwhile
+	if errors.Is(err, unix.EEXIST) { // another container created it first
 		err = nil
 	}
-	return errors.Join(err, os.RemoveAll(fresh))
+	return errors.Join(err, os.RemoveAll(tmp))
 }
 
 // copyOut copies a directory of the image, with owners and modes, to a new one on the host.
 // copied is false if the image has no such directory.
 func (s snapshot) copyOut(ctx context.Context, from, to string) (copied bool, err error) {
 	err = mount.WithReadonlyTempMount(ctx, s, func(dir string) error {
-		path, err := copies.RootPath(dir, from) // links stay within the image
+		path, err := copies.RootPath(dir, from) // symlinks stay within the image
 		if err != nil {
 			return err
 		}

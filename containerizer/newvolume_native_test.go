@@ -9,14 +9,15 @@ import (
 	"mezzo/containerizer"
 )
 
-// TestNewVolume: goal, that a volume which is made for a container has what the image
-// has there, once, and is as the container's user needs it; method, containers that
-// look and change it.
+// TestNewVolume checks volumes with Mount.Make. With Fill, a new volume is a copy of the image's
+// directory if there is one; otherwise it is empty and owned by the container's user. An existing
+// volume is left unchanged.
 func TestNewVolume(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
 	dir := t.TempDir()
-	look := func(target, volume, script string, fill bool) string {
+	// runWithVolume runs script with the named volume mounted at target, and returns its stdout.
+	runWithVolume := func(target, volume, script string, fill bool) string {
 		t.Helper()
 		s := b.spec(t, script)
 		s.User = "app"
@@ -27,19 +28,19 @@ func TestNewVolume(t *testing.T) {
 		}
 		return stdout
 	}
-	if got := look("/etc", "etc", "grep -c ^app: /etc/passwd; stat -c %u /etc", true); got != "1\n0\n" {
+	if got := runWithVolume("/etc", "etc", "grep -c ^app: /etc/passwd; stat -c %u /etc", true); got != "1\n0\n" {
 		t.Errorf("filled from the image: %q", got)
 	}
-	if got := look("/data", "new", "echo mine > /data/file && stat -c %u /data", true); got != "1000\n" {
-		t.Errorf("where the image has nothing: %q", got)
+	if got := runWithVolume("/data", "new", "echo mine > /data/file && stat -c %u /data", true); got != "1000\n" {
+		t.Errorf("target missing from the image: %q", got)
 	}
-	if got := look("/etc", "new", "ls -A /etc", true); got != "file\n" {
-		t.Errorf("one that is there: %q", got)
+	if got := runWithVolume("/etc", "new", "ls -A /etc", true); got != "file\n" {
+		t.Errorf("existing volume: %q", got)
 	}
-	if got := look("/etc", "empty", "ls -A /etc | grep -v -e hosts -e resolv.conf; stat -c %u /etc", false); got != "1000\n" {
-		t.Errorf("one that stays empty: %q", got)
+	if got := runWithVolume("/etc", "empty", "ls -A /etc | grep -v -e hosts -e resolv.conf; stat -c %u /etc", false); got != "1000\n" {
+		t.Errorf("volume without Fill: %q", got)
 	}
-	// Several at once make one.
+	// Containers that race to create the same volume must end up sharing it.
 	var wg sync.WaitGroup
 	specs := make([]containerizer.Spec, 4)
 	for i := range specs {
@@ -49,9 +50,9 @@ func TestNewVolume(t *testing.T) {
 	}
 	wg.Wait()
 	if text, err := os.ReadFile(filepath.Join(dir, "shared", "all")); err != nil || len(text) != 2*len(specs) {
-		t.Errorf("%q, %v", text, err)
+		t.Errorf("shared file contains %q, %v; want one line per container", text, err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 4 {
-		t.Errorf("left: %v, %v", left, err)
+		t.Errorf("got %v, %v; want four volumes and no temporary directories", left, err)
 	}
 }

@@ -13,13 +13,14 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// newSpec returns the OCI spec of a container before the isolators edit it: what the container
-// sees and runs. What it may do and use is up to the isolators.
+// newSpec returns the base OCI spec of a container, which defines what the container sees and runs.
+// The isolators add privileges and resource limits later.
 //
-// ctx has containerd's namespace, which the library uses in the cgroup's path. s and opened come
-// from openSources, and the runtime will find the sources of mounts in from.
+// ctx must carry the containerd namespace, which becomes part of the cgroup path. s and opened come
+// from openSources. pinDir is the staging directory in which the runtime will find the mount
+// sources.
 func newSpec(
-	ctx context.Context, s *Spec, opened sources, from pins, config *ocispec.ImageConfig, acct account, hidden []string,
+	ctx context.Context, s *Spec, opened sources, pinDir pins, config *ocispec.ImageConfig, acct account, hidden []string,
 ) (*specs.Spec, error) {
 	args, err := argv(s, config)
 	if err != nil {
@@ -41,17 +42,17 @@ func newSpec(
 		o.Process.ConsoleSize = &specs.Box{Height: uint(s.TTY.Rows), Width: uint(s.TTY.Columns)}
 	}
 	o.Linux.Namespaces = slices.DeleteFunc(o.Linux.Namespaces, func(n specs.LinuxNamespace) bool {
-		return n.Type == specs.NetworkNamespace // it is the host's
+		return n.Type == specs.NetworkNamespace // share the host's network
 	})
-	o.Linux.MaskedPaths = append(o.Linux.MaskedPaths, maskedIn(s, hidden)...)
-	o.Mounts, err = mounts(s, opened, from, o.Mounts, hidden)
+	o.Linux.MaskedPaths = append(o.Linux.MaskedPaths, maskedPaths(s, hidden)...)
+	o.Mounts, err = mounts(s, opened, pinDir, o.Mounts, hidden)
 	return o, err
 }
 
 // mounts returns the container's mounts: the kernel's file systems, the sandbox, the files for
 // name resolution, and those of the Spec.
-func mounts(s *Spec, opened sources, from pins, defaults []specs.Mount, hidden []string) ([]specs.Mount, error) {
-	// The library's empty /run would hide files that the image or the host has there.
+func mounts(s *Spec, opened sources, pinDir pins, defaults []specs.Mount, hidden []string) ([]specs.Mount, error) {
+	// containerd's default tmpfs on /run would hide the files that the image or the host has there.
 	list := slices.DeleteFunc(defaults, func(m specs.Mount) bool { return m.Destination == "/run" })
 	list = append(list, specs.Mount{
 		Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup",
@@ -72,45 +73,49 @@ func mounts(s *Spec, opened sources, from pins, defaults []specs.Mount, hidden [
 		}
 	}
 	if s.Image == "" {
-		return append(list, onHost(s, opened, from)...), nil
+		return append(list, mountsWithoutImage(s, opened, pinDir)...), nil
 	}
+	// In a user namespace the sandbox needs an idmapped mount, so mapUsers has appended it to
+	// opened.
 	if n := len(s.Mounts); n < len(opened) {
-		list = append(list, bindAsIs(from.at(n), SandboxPath))
+		list = append(list, bindAsIs(pinDir.at(n), SandboxPath))
 	} else {
 		list = append(list, bind(s.Sandbox, SandboxPath, false))
 	}
 	for i, m := range s.Mounts {
-		list = append(list, bindAsIs(from.at(i), m.Target))
+		list = append(list, bindAsIs(pinDir.at(i), m.Target))
 	}
 	return list, nil
 }
 
-// onHost returns the mounts of the sandbox and of the Spec for a container without an image. The
-// sources in from have the right mode already, and contain those that are nested in them (see
-// nest).
-func onHost(s *Spec, opened sources, from pins) (list []specs.Mount) {
+// mountsWithoutImage returns the sandbox mount and the Spec's mounts for a container without an
+// image. It omits nested sources, because pins.bind mounts those inside their parents (see nest).
+func mountsWithoutImage(s *Spec, opened sources, pinDir pins) (list []specs.Mount) {
+	// Mount the sandbox by its path, unless nest has appended it to opened.
 	if len(opened) == len(s.Mounts) {
 		list = append(list, bind(s.Sandbox, s.Sandbox, false))
 	}
 	for i, m := range opened {
-		if m.in < 0 {
-			list = append(list, bindAsIs(from.at(i), m.Target))
+		if m.parent < 0 {
+			list = append(list, bindAsIs(pinDir.at(i), m.Target))
 		}
 	}
 	return list
 }
 
-// bindAsIs returns a mount of what pins has bound, which has the right options already.
+// bindAsIs returns a bind mount of a source in the staging directory (see pins). It does not add
+// options such as "ro", because the staged mount already has them.
 func bindAsIs(source, target string) specs.Mount {
 	return specs.Mount{Destination: target, Type: "bind", Source: source, Options: []string{"rbind", "rprivate"}}
 }
 
-// coverSandboxes hides the sandboxes of others from a container without an image. An ordinary user could
-// not even go through the directories above its own sandbox otherwise, since on the host only root can.
+// coverSandboxes hides other containers' sandboxes from a container without an image, by mounting an
+// empty tmpfs over the directory that contains them. This also lets a non-root user reach its own
+// sandbox, since on the host only root can traverse that directory.
 func (c *Containerizer) coverSandboxes(s *Spec, o *specs.Spec) {
 	at := slices.IndexFunc(c.cfg.Sandboxes, func(dir string) bool { return isBelow(s.Sandbox, dir) })
 	mounted := slices.ContainsFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == s.Sandbox })
-	if s.Image != "" || at < 0 || !mounted { // not mounted by itself: it comes with the volume around it
+	if s.Image != "" || at < 0 || !mounted { // !mounted: the sandbox is nested in a volume (see nest)
 		return
 	}
 	mountBeforeSandbox(s, o, specs.Mount{
@@ -119,19 +124,18 @@ func (c *Containerizer) coverSandboxes(s *Spec, o *specs.Spec) {
 	})
 }
 
-// bind returns a mount of a file or directory with everything that is mounted in it. Setuid programs and
-// devices in it have no effect.
+// bind returns a recursive bind mount of a file or directory, with nosuid and nodev.
 func bind(source, target string, readOnly bool) specs.Mount {
 	m := specs.Mount{Destination: target, Type: "bind", Source: source, Options: []string{"rbind", "rprivate", "nosuid", "nodev"}}
 	if readOnly {
-		m.Options = append(m.Options, "ro", "rro") // rro: and what is mounted below
+		m.Options = append(m.Options, "ro", "rro") // rro makes submounts read-only too
 	}
 	return m
 }
 
-// maskedIn returns the paths at which the container would see hidden directories. The runtime
-// covers them.
-func maskedIn(s *Spec, hidden []string) []string {
+// maskedPaths returns the paths at which hidden directories would be visible in the container, so
+// that the runtime can mask them.
+func maskedPaths(s *Spec, hidden []string) []string {
 	var masked []string
 	for _, dir := range hidden {
 		if s.Image == "" {

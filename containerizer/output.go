@@ -44,7 +44,7 @@ func createOutput(sandbox string, uid, gid uint32) error {
 	return nil
 }
 
-// openOutput opens an output file. It refuses anything but a regular file.
+// openOutput opens an output file. It rejects anything but a regular file.
 func openOutput(path string, flags int) (*os.File, error) {
 	f, err := os.OpenFile(path, logger.OpenFlags|flags, 0o644)
 	if err != nil {
@@ -60,7 +60,7 @@ func openOutput(path string, flags int) (*os.File, error) {
 	return f, nil
 }
 
-// awaitOutput waits until the logger has written all output of an ended container, or until ctx ends. It
+// awaitOutput waits until the logger has written all output of an ended container, or until ctx is done. It
 // returns at once if the logger has exited. If the container has a terminal, the shim may still have
 // buffered output, so awaitOutput also waits until the shim closes the pipe for stdout.
 func awaitOutput(ctx context.Context, sandbox string, terminal bool) error {
@@ -128,8 +128,8 @@ func isClosed(pipe *os.File) bool {
 // two checks matters: the logger takes its Busy lock before it reads, so data that has left the pipe is
 // either in the file or covered by the lock.
 func isIdle(f, pipe *os.File) (bool, error) {
-	waiting, err := unix.IoctlGetInt(int(pipe.Fd()), unix.TIOCINQ)
-	if err != nil || waiting > 0 {
+	unread, err := unix.IoctlGetInt(int(pipe.Fd()), unix.TIOCINQ)
+	if err != nil || unread > 0 {
 		return false, err
 	}
 	pid, err := lockedBy(f, logger.Busy)
@@ -138,8 +138,8 @@ func isIdle(f, pipe *os.File) (bool, error) {
 
 // lockedBy returns the ID of the process that has locked the byte at the given offset of f; 0 if it is not
 // locked.
-func lockedBy(f *os.File, at int64) (pid int32, err error) {
-	l := syscall.Flock_t{Type: syscall.F_WRLCK, Start: at, Len: 1}
+func lockedBy(f *os.File, offset int64) (pid int32, err error) {
+	l := syscall.Flock_t{Type: syscall.F_WRLCK, Start: offset, Len: 1}
 	if err := syscall.FcntlFlock(f.Fd(), syscall.F_GETLK, &l); err != nil {
 		return 0, err
 	}

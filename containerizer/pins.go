@@ -11,18 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pins is a directory in /run that only root can change. While the runtime creates a container, the opened
-// sources of its mounts are bound there, as 0, 1, 2, …: the runtime accepts paths only, not opened files.
+// pins is the path of a container's staging directory for mounts. (It is unrelated to pinning an
+// image.) Mount sources are held as file descriptors so that they can't be swapped (see source.go),
+// but the runtime accepts only paths. So while the runtime creates the container, the sources are
+// bind-mounted in this directory, which only root can modify, under the names 0, 1, 2, …
 //
-// It is in /run so that the files of the volumes are safe: if the agent is killed meanwhile, and somebody
-// deletes the agent's directories, the binds are not among them.
+// The directory is under /run to protect the volumes' data. If the agent is killed during a launch
+// and somebody then deletes the agent's directories, the deletion can't descend into these mounts.
 type pins string
 
-// at returns the place of source i.
+// at returns the mount point for source i.
 func (p pins) at(i int) string { return filepath.Join(string(p), fmt.Sprint(i)) }
 
-// bind binds each source at its place, or inside the source that contains its target. It first
-// removes what an earlier attempt has left.
+// bind mounts each source i at p.at(i) or, if the source is nested, inside its parent. It first
+// removes anything left over from an earlier attempt.
 func (p pins) bind(all sources) error {
 	if err := p.release(); err != nil || len(all) == 0 {
 		return err
@@ -34,17 +36,18 @@ func (p pins) bind(all sources) error {
 	for i := range order {
 		order[i] = i
 	}
-	// A source must be bound before those inside it, whose targets are longer.
+	// Parents must be mounted before the sources nested in them. Sorting by the length of the target
+	// ensures that.
 	slices.SortStableFunc(order, func(a, b int) int { return len(all[a].Target) - len(all[b].Target) })
 	trees := make([]*os.File, len(all))
 	for _, i := range order {
 		tree, err := all[i].clone()
 		if err == nil {
 			defer tree.Close()
-			if trees[i] = tree; all[i].in < 0 {
-				err = p.put(tree, i)
+			if trees[i] = tree; all[i].parent < 0 {
+				err = p.attach(tree, i)
 			} else {
-				err = all[i].putIn(tree, all[all[i].in], trees[all[i].in])
+				err = all[i].attachInside(tree, all[all[i].parent], trees[all[i].parent])
 			}
 		}
 		if err != nil {
@@ -54,8 +57,8 @@ func (p pins) bind(all sources) error {
 	return nil
 }
 
-// put binds a tree at place i.
-func (p pins) put(tree *os.File, i int) error {
+// attach creates the mount point p.at(i) and attaches the detached mount tree to it.
+func (p pins) attach(tree *os.File, i int) error {
 	st, err := tree.Stat()
 	if err != nil {
 		return err
@@ -72,7 +75,7 @@ func (p pins) put(tree *os.File, i int) error {
 		unix.MoveMount(int(tree.Fd()), "", unix.AT_FDCWD, p.at(i), unix.MOVE_MOUNT_F_EMPTY_PATH))
 }
 
-// release unmounts the binds and removes the directory. It may be repeated.
+// release unmounts the binds and removes the directory. It is idempotent.
 func (p pins) release() error {
 	entries, err := os.ReadDir(string(p))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -85,7 +88,7 @@ func (p pins) release() error {
 			err = errors.Join(err, os.NewSyscallError("umount", e))
 			continue
 		}
-		err = errors.Join(err, os.Remove(at)) // not RemoveAll: whatever is still in it stays
+		err = errors.Join(err, os.Remove(at)) // not RemoveAll, which could delete a volume's data
 	}
 	if err == nil {
 		err = os.Remove(string(p))

@@ -20,8 +20,8 @@ func argv(s *Spec, c *ocispec.ImageConfig) ([]string, error) {
 	case s.Shell:
 		return []string{"/bin/sh", "-c", s.Value}, nil
 	case s.Value != "" && len(s.Args) > 0:
-		// Args[0] is the name that the program sees as its own. An OCI runtime can't set it to anything but the
-		// program.
+		// Mesos passes Args[0] as argv[0]. An OCI runtime can't set argv[0] separately from the
+		// executable, so Args[0] is dropped.
 		return append([]string{s.Value}, s.Args[1:]...), nil
 	case s.Value != "":
 		return []string{s.Value}, nil
@@ -45,11 +45,11 @@ func argv(s *Spec, c *ocispec.ImageConfig) ([]string, error) {
 	return args, nil
 }
 
-// environ returns the environment. For a variable that is set several times, the Spec's value
-// wins over the image's, and the image's over the defaults.
+// environ returns the container's environment. From lowest to highest precedence, the variables come
+// from the defaults, Spec.BaseEnv, the image and Spec.Env.
 func environ(s *Spec, c *ocispec.ImageConfig, home string) []string {
 	var env []string
-	at := make(map[string]int)
+	indexByKey := make(map[string]int)
 	defaults := []string{"PATH=" + defaultPath, "HOME=" + home}
 	if s.TTY != nil {
 		defaults = append(defaults, "TERM="+defaultTerm)
@@ -58,13 +58,13 @@ func environ(s *Spec, c *ocispec.ImageConfig, home string) []string {
 		for _, kv := range list {
 			key, _, ok := strings.Cut(kv, "=")
 			if !ok || key == "" || strings.ContainsRune(kv, 0) {
-				continue // an image's mistake; the Spec's variables were checked
+				continue // malformed entry in the image; the Spec's variables were validated earlier
 			}
-			if i, again := at[key]; again {
+			if i, seen := indexByKey[key]; seen {
 				env[i] = kv
 				continue
 			}
-			at[key] = len(env)
+			indexByKey[key] = len(env)
 			env = append(env, kv)
 		}
 	}

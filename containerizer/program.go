@@ -16,25 +16,26 @@ import (
 
 // containerd does not always know whether a container's command has begun. The runtime creates a process
 // that waits for the start, and then becomes the command by execve(2). If containerd, its call to the shim
-// or the agent dies during the start, containerd reports CREATED for ever, whether the process still waits
+// or the agent dies during the start, containerd reports CREATED forever, whether the process still waits
 // or has become the command.
 //
-// The process itself shows it: after execve it runs another program. So the agent records the waiting
-// program before the start (see marks), and compares later.
+// The process itself reveals the answer, because it runs a different program after execve. So the
+// agent records the waiting program before the start (see marks) and later compares it with the
+// current one.
 
-// program identifies the last execve of a process: by the file that it runs, and by the address
-// that the kernel chose for its stack. For two processes, or for two programs that one process
-// ran, at least one of these differs. Empty if unknown.
+// program is a fingerprint of a process's most recent execve, in the form "device:inode:stack". It
+// combines the executable file with the stack address that the kernel chose, which distinguishes two
+// executions of the same file. It is empty if unknown.
 type program string
 
 // is reports whether p and q are known and equal.
 func (p program) is(q program) bool { return p != "" && p == q }
 
-// programOf returns the program that a process runs; empty if the process has ended.
+// programOf returns the program that a process runs; empty if the process has exited.
 func programOf(pid uint32) (program, error) {
 	dir := fmt.Sprintf("/proc/%d", pid)
 	exe, err := os.Stat(dir + "/exe")
-	if ended(err) {
+	if isProcessGone(err) {
 		return "", nil
 	}
 	if err != nil {
@@ -58,11 +59,11 @@ const (
 	startStack = 25
 )
 
-// statOf returns the fields after the name in the stat file of a process or thread; nil if it has
-// ended.
+// statOf reads the stat file in dir, the /proc directory of a process or thread, and returns the
+// fields that follow the command name. It returns nil if the process has exited.
 func statOf(dir string) ([]string, error) {
 	b, err := os.ReadFile(dir + "/stat")
-	if ended(err) {
+	if isProcessGone(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -75,18 +76,19 @@ func statOf(dir string) ([]string, error) {
 	return fields, nil
 }
 
-// ended reports whether err, of a file in /proc, means that its process has ended.
-func ended(err error) bool {
+// isProcessGone reports whether err, from accessing a file in /proc, means that the process has
+// exited.
+func isProcessGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }
 
-// halt stops a process for good if it still waits for the start of its command. halted reports whether it
-// did; the caller then kills the process. A process whose command has begun, or that has ended, is left
-// alone.
+// halt suspends a process with SIGSTOP if it is still running the program waiting, so that its
+// command can never begin. It reports whether it did; the caller then kills the process. A process
+// whose command has begun, or that has exited, is left alone.
 //
-// A start may be on its way at the same time. So halt first stops the process and then looks at its program
-// again: a stopped process can't begin in between. If an earlier agent died after it had stopped a process
-// whose command had begun, halt lets that process continue.
+// halt can race with a start request that is still in flight. So it checks the program again after
+// the process has stopped, when it can no longer exec. In all other cases halt sends SIGCONT. That
+// also resumes a command that an earlier agent suspended just before it died.
 func halt(ctx context.Context, pid uint32, waiting program) (halted bool, err error) {
 	fd, err := unix.PidfdOpen(int(pid), 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -102,17 +104,17 @@ func halt(ctx context.Context, pid uint32, waiting program) (halted bool, err er
 		}
 		return nil
 	}
-	// fd stands for the process that had this pid when it was opened. If that one has ended and another one
-	// got the pid, signals through fd have no effect.
-	runs, err := programOf(pid)
-	if err == nil && runs.is(waiting) {
+	// fd refers to the process that had this PID when fd was opened. If the PID is reused, signals
+	// sent through fd don't reach the new process.
+	current, err := programOf(pid)
+	if err == nil && current.is(waiting) {
 		if err = signal(unix.SIGSTOP); err == nil {
 			err = awaitStopped(ctx, pid)
 		}
 		if err == nil {
-			runs, err = programOf(pid)
+			current, err = programOf(pid)
 		}
-		if err == nil && runs.is(waiting) {
+		if err == nil && current.is(waiting) {
 			return true, nil
 		}
 	}
@@ -122,12 +124,12 @@ func halt(ctx context.Context, pid uint32, waiting program) (halted bool, err er
 // stopPoll is the time between two checks of a process that is about to stop.
 const stopPoll = time.Millisecond
 
-// awaitStopped waits until no thread of a process runs any more, or the process has ended.
+// awaitStopped waits until no thread of a process runs any more, or the process has exited.
 func awaitStopped(ctx context.Context, pid uint32) error {
 	tick := time.NewTicker(stopPoll)
 	defer tick.Stop()
 	for {
-		if still, err := isStopped(pid); still || err != nil {
+		if allStopped, err := isStopped(pid); allStopped || err != nil {
 			return err
 		}
 		select {
@@ -138,7 +140,7 @@ func awaitStopped(ctx context.Context, pid uint32) error {
 	}
 }
 
-// isStopped reports whether every thread of a process is stopped or has ended.
+// isStopped reports whether every thread of a process is stopped or has exited.
 func isStopped(pid uint32) (bool, error) {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid)) // fails only for an invalid pattern
 	for _, dir := range threads {
@@ -146,6 +148,7 @@ func isStopped(pid uint32) (bool, error) {
 		if err != nil {
 			return false, err
 		}
+		// The states are T (stopped), t (stopped by a tracer), Z (zombie) and X (dead).
 		if fields != nil && !strings.Contains("TtZX", fields[runState]) {
 			return false, nil
 		}

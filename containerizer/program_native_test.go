@@ -14,12 +14,14 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// runs is a command that notes each time it runs, and ends when it may.
-const runs = `echo run >> runs; while [ ! -e gate ]; do sleep 0.02; done; exit 0`
+// logRunScript appends a line to the file "runs" each time it starts, and exits once the file "gate"
+// exists.
+const logRunScript = `echo run >> runs; while [ ! -e gate ]; do sleep 0.02; done; exit 0`
 
-// release lets a container's process begin as runc does, and no more: as if runc had
-// been killed with containerd just then. containerd says CREATED from then on.
-func release(pipe string) error {
+// interruptedStart unblocks the container's process by reading from its start FIFO, as runc does,
+// and then fails as if runc and containerd had been killed at that moment. containerd keeps
+// reporting the container as CREATED.
+func interruptedStart(pipe string) error {
 	f, err := os.OpenFile(pipe, os.O_RDONLY, 0)
 	if err != nil {
 		return err
@@ -31,28 +33,28 @@ func release(pipe string) error {
 	return fmt.Errorf("containerd died: %w", errs.Unavailable)
 }
 
-// TestCutStart: containerd is killed during a container's start. Whatever it got done
-// until then, and whether the agent dies with it or asks again: the command runs once,
-// and its exit is its own.
+// TestCutStart checks that the command runs exactly once, and that its real exit status is reported,
+// if containerd is killed during the start. The cases vary how far the start got, and whether the
+// agent restarts too before it retries the Launch.
 func TestCutStart(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
 	for _, tt := range []struct {
 		name      string
-		begun     bool // the command had begun
-		ended     bool // and had ended
-		restarted bool // the agent, too
+		begun     bool // the command begins before containerd dies
+		ended     bool // the command exits while containerd is down
+		restarted bool // the agent restarts too
 	}{
 		{name: "before"},
-		{name: "before, with the agent", restarted: true},
+		{name: "before, agent restarts", restarted: true},
 		{name: "after", begun: true},
-		{name: "after, with the agent", begun: true, restarted: true},
+		{name: "after, agent restarts", begun: true, restarted: true},
 		{name: "after the command's end", begun: true, ended: true},
-		{name: "after the command's end, with the agent", begun: true, ended: true, restarted: true},
+		{name: "after the command's end, agent restarts", begun: true, ended: true, restarted: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := b.spec(t, runs)
-			open := func() {
+			s := b.spec(t, logRunScript)
+			openGate := func() {
 				if err := os.WriteFile(filepath.Join(s.Sandbox, "gate"), nil, 0o644); err != nil {
 					t.Fatal(err)
 				}
@@ -62,22 +64,24 @@ func TestCutStart(t *testing.T) {
 				if !tt.begun {
 					return fmt.Errorf("containerd died: %w", errs.Unavailable)
 				}
-				return release(pipe)
+				return interruptedStart(pipe)
 			})
 			if _, err := agent.Launch(t.Context(), s); !errors.Is(err, errs.Unavailable) {
 				t.Fatalf("launch: %v; want class %v", err, errs.Unavailable)
 			}
 			if tt.begun {
-				testenv.Until(t, "the start is noted", func() bool { return noted(s) != "" })
+				testenv.Until(t, "the command has logged its run", func() bool { return readRunLog(s) != "" })
 			}
 			b.daemon.Crash(t)
 			if tt.ended {
-				open()
+				openGate()
 			}
 			b.daemon.Revive(t)
 			if agent.InterceptStart(nil); tt.restarted {
 				agent = b.restart(t)
 				taken, orphans, err := agent.Recover(t.Context(), []ids.ContainerID{s.ID})
+				// The container must be taken over if its command has begun, and be an orphan
+				// otherwise.
 				if err != nil || len(taken) == 1 != tt.begun || len(orphans) == 1 == tt.begun {
 					t.Errorf("taken %v, orphans %v, %v", taken, orphans, err)
 				}
@@ -85,15 +89,16 @@ func TestCutStart(t *testing.T) {
 			if _, err := agent.Launch(t.Context(), s); err != nil && (!tt.ended || !errors.Is(err, containerizer.ErrEnded)) {
 				t.Errorf("launch again: %v", err)
 			}
-			open()
+			openGate()
 			end, err := agent.Wait(t.Context(), s.ID)
-			// Later versions forget at their start what ended without them.
+			// containerd versions after 1.6 lose the status of containers that exit while they are
+			// down.
 			forgotten := tt.ended && end.Unknown && !strings.HasPrefix(b.daemon.Version().Containerd, "1.6.")
 			if err != nil || end.Code != 0 || end.Unstarted || end.Unknown && !forgotten {
 				t.Errorf("end %+v, %v", end, err)
 			}
-			if got := noted(s); got != "run\n" {
-				t.Errorf("it noted %q; want one run", got)
+			if got := readRunLog(s); got != "run\n" {
+				t.Errorf("run log is %q; want one run", got)
 			}
 			if err := agent.Destroy(t.Context(), s.ID); err != nil {
 				t.Error(err)
@@ -102,7 +107,8 @@ func TestCutStart(t *testing.T) {
 	}
 }
 
-func noted(s containerizer.Spec) string {
+// readRunLog returns the lines that logRunScript has written so far.
+func readRunLog(s containerizer.Spec) string {
 	b, _ := os.ReadFile(filepath.Join(s.Sandbox, "runs"))
 	return string(b)
 }

@@ -8,16 +8,17 @@ import (
 	"testing"
 )
 
-// TestHalt: a process is stopped for good if it still waits, and goes on if it has become
-// another program, even if an agent was killed after it stopped the process.
+// TestHalt checks that halt suspends a process that is still waiting for its start, and lets a
+// process that has exec'ed continue, even if an earlier agent left it suspended. A shell stands in
+// for runc: it execs a second shell when it reads a line.
 func TestHalt(t *testing.T) {
 	for _, tt := range []struct {
-		name           string
-		begins, killed bool
+		name                string
+		begins, leftStopped bool
 	}{
 		{name: "waits"},
 		{name: "has begun", begins: true},
-		{name: "has begun and was left stopped", begins: true, killed: true},
+		{name: "has begun and was left stopped", begins: true, leftStopped: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			// Both programs are the same file, as if a task ran the runtime.
@@ -31,13 +32,13 @@ func TestHalt(t *testing.T) {
 				t.Fatal(err)
 			}
 			lines := bufio.NewReader(out)
-			next := func() {
+			readLine := func() {
 				t.Helper()
 				if _, err := lines.ReadString('\n'); err != nil {
 					t.Fatal(err)
 				}
 			}
-			next()
+			readLine()
 			pid := uint32(cmd.Process.Pid)
 			waiting, err := programOf(pid)
 			if err != nil || waiting == "" {
@@ -45,9 +46,9 @@ func TestHalt(t *testing.T) {
 			}
 			if tt.begins {
 				io.WriteString(in, "\n")
-				next()
+				readLine()
 			}
-			if tt.killed {
+			if tt.leftStopped {
 				if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 					t.Fatal(err)
 				}
@@ -58,14 +59,14 @@ func TestHalt(t *testing.T) {
 			}
 			want := 7
 			if io.WriteString(in, "\n"); !tt.begins {
-				want = -1 // by a signal
+				want = -1 // killed by a signal
 				cmd.Process.Kill()
 			}
 			if cmd.Wait(); cmd.ProcessState.ExitCode() != want {
-				t.Errorf("%v", cmd.ProcessState)
+				t.Errorf("unexpected exit status: %v", cmd.ProcessState)
 			}
 			if halted, err := halt(t.Context(), pid, waiting); halted || err != nil {
-				t.Errorf("after its end: %t, %v", halted, err)
+				t.Errorf("halt after the process exited: %t, %v", halted, err)
 			}
 		})
 	}

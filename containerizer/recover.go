@@ -12,10 +12,11 @@ import (
 	"mezzo/isolator"
 )
 
-// Recover takes over the containers of an earlier agent process. known are those that the agent expects.
+// Recover takes over the containers of an earlier agent process. Call it before the first Launch.
+// known lists the containers that the agent expects to find.
 //
-//   - taken are the known ones that have run: Wait works for them.
-//   - orphans are all others of this agent that still exist; the caller destroys them. A known container
+//   - taken are the known containers whose command has begun. The caller can Wait for them.
+//   - orphans are this agent's other containers, which the caller must destroy. A known container
 //     that was created but never started is among them, and may be launched again afterwards.
 //
 // Errors: nothing was taken over; call Recover again.
@@ -38,11 +39,11 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 			orphans = append(orphans, rec.id)
 			continue
 		}
-		inner := isolator.Container{ID: rec.id}
-		if err := json.Unmarshal([]byte(rec.labels[labelContainer]), &inner); err != nil {
+		isoContainer := isolator.Container{ID: rec.id}
+		if err := json.Unmarshal([]byte(rec.labels[labelContainer]), &isoContainer); err != nil {
 			c.log.Warn("container's limits cannot be read, they stay as they are", "container_id", rec.id, "err", err)
 		}
-		adopted, taken = append(adopted, inner), append(taken, rec.id)
+		adopted, taken = append(adopted, isoContainer), append(taken, rec.id)
 	}
 	strays, err := c.isolators.Recover(ctx, adopted)
 	if err != nil {
@@ -56,12 +57,12 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 // hasRun reports whether a container's command has begun. For a known container, it first makes sure that
 // the answer will not change, and updates rec.
 func (c *Containerizer) hasRun(ctx context.Context, rec *record, isKnown bool) (bool, error) {
-	m, err := c.marks.of(rec.id)
+	m, err := c.marks.read(rec.id)
 	if err != nil {
 		return false, err
 	}
 	if isKnown {
-		settled, err := c.settle(ctx, *rec, m)
+		settled, err := c.resolveStart(ctx, *rec, m)
 		if err != nil { // take it over: its command must not run twice
 			c.log.Warn("whether a container has started is not known, it is taken over", "container_id", rec.id, "err", err)
 			rec.state = running
@@ -70,5 +71,5 @@ func (c *Containerizer) hasRun(ctx context.Context, rec *record, isKnown bool) (
 		}
 	}
 	// Without a mark, a container that has stopped never ran its command: its exit code is runc's.
-	return rec.state == running || m.asked && rec.state != created, nil
+	return rec.state == running || m.requested && rec.state != created, nil
 }

@@ -15,10 +15,10 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// What outlives the agent, containerd and the shim.
+// These tests check how real containers fare when the agent, containerd or the shim dies.
 
-// TestRepeatedLaunch: the same Spec is no second container, another one is
-// refused.
+// TestRepeatedLaunch checks that retrying Launch with the same Spec returns the running container.
+// Launch must fail if the Spec differs or the container has exited.
 func TestRepeatedLaunch(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -29,7 +29,7 @@ func TestRepeatedLaunch(t *testing.T) {
 	}
 	again, err := b.restart(t).Launch(t.Context(), s)
 	if err != nil || again != first {
-		t.Errorf("again: %+v, %v; want %+v", again, err, first)
+		t.Errorf("second Launch: %+v, %v; want %+v", again, err, first)
 	}
 	other := s
 	other.Value = "sleep 2000"
@@ -43,19 +43,21 @@ func TestRepeatedLaunch(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := b.Launch(t.Context(), s); !errors.Is(err, errs.Exists) {
-		t.Errorf("after its end: %v", err)
+		t.Errorf("Launch after the container exited: %v", err)
 	}
 	if err := b.Destroy(t.Context(), s.ID); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestRestart: containerd is killed under a task and started again, and so is
-// the agent. Nothing is lost, whenever the task ends.
+// TestRestart checks that exit codes and output survive a crash of containerd and a restart of the
+// agent. Each container runs until the file "gate" appears in its sandbox: one exits during the
+// outage, and two exit after it. The restarted agent does not know the fourth, which must become an
+// orphan.
 func TestRestart(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
-	gate := func(s containerizer.Spec) {
+	openGate := func(s containerizer.Spec) {
 		if err := os.WriteFile(filepath.Join(s.Sandbox, "gate"), nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -83,7 +85,7 @@ func TestRestart(t *testing.T) {
 	if _, err := b.Launch(t.Context(), b.spec(t, "true")); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("launch without containerd: %v; want class %v", err, errs.Unavailable)
 	}
-	gate(during)
+	openGate(during)
 	testenv.Until(t, "both lines are written", func() bool { return output(t, during, "stdout") == "begin\nend\n" })
 	b.daemon.Revive(t)
 
@@ -95,12 +97,12 @@ func TestRestart(t *testing.T) {
 	if err != nil || len(orphans) != 1 || orphans[0] != orphan.ID {
 		t.Errorf("orphans %v, %v; want %s", orphans, err, orphan.ID)
 	}
-	gate(after)
-	gate(host)
+	openGate(after)
+	openGate(host)
 	for _, s := range []containerizer.Spec{during, after, host} {
 		end, err := agent.Wait(t.Context(), s.ID)
 		if s.ID == during.ID && end.Unknown && !strings.HasPrefix(b.daemon.Version().Containerd, "1.6.") {
-			continue // later versions forget at their start what ended without them
+			continue // versions after 1.6 lose the status of containers that exit while they are down
 		}
 		if err != nil || end.Code != 5 || end.Unknown || output(t, s, "stdout") != "begin\nend\n" {
 			t.Errorf("%s: end %+v, %v, output %q", s.ID, end, err, output(t, s, "stdout"))
@@ -116,8 +118,8 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// TestLostShim: with its shim, a container's exit is lost. That is said, not
-// made up, and the container is gone.
+// TestLostShim checks that when a container's shim is killed, Wait reports the exit code as unknown
+// instead of inventing one, and that the container's process is gone after Destroy.
 func TestLostShim(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -126,7 +128,7 @@ func TestLostShim(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shim, err := parent(int(l.PID))
+	shim, err := parentPID(int(l.PID))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,10 +142,12 @@ func TestLostShim(t *testing.T) {
 	if err := b.Destroy(t.Context(), s.ID); err != nil {
 		t.Error(err)
 	}
-	testenv.Until(t, "the container's logger has ended", func() bool { return syscall.Kill(int(l.PID), 0) != nil })
+	testenv.Until(t, "the container's process has exited", func() bool { return syscall.Kill(int(l.PID), 0) != nil })
 }
 
-func parent(pid int) (int, error) {
+// parentPID returns the PID of a process's parent. For a container's first process, that is the
+// shim.
+func parentPID(pid int) (int, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err

@@ -10,13 +10,12 @@ import (
 
 	"github.com/containerd/containerd/v2/core/mount"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
-
 	"golang.org/x/sys/unix"
 
 	"mezzo/internal/errs"
 )
 
-// snapshot is the root file system of a container with an image: containerd's mounts of it.
+// snapshot is the rootfs of a container with an image: the mounts of its containerd snapshot.
 type snapshot []mount.Mount
 
 // hostRoot is the root file system of a container without an image: an almost empty directory
@@ -41,7 +40,7 @@ func (s snapshot) accounts(ctx context.Context) (passwd, group []byte, err error
 
 func (hostRoot) accounts(context.Context) (passwd, group []byte, err error) { return readAccounts("/") }
 
-// readAccounts returns the texts of /etc/passwd and /etc/group below dir.
+// readAccounts returns the contents of /etc/passwd and /etc/group below dir.
 func readAccounts(dir string) (passwd, group []byte, err error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -55,11 +54,15 @@ func readAccounts(dir string) (passwd, group []byte, err error) {
 	return passwd, group, err
 }
 
-// maxAccounts is the largest /etc/passwd that is read, in bytes.
-const maxAccounts = 4 << 20
+// maxAccountFileBytes is the maximum size of /etc/passwd and /etc/group.
+const maxAccountFileBytes = 4 << 20
 
-// readFile reads a file that the image's author may have made. It follows no link out of the root. It opens no pipe
-// or device, because that alone can have an effect: opening a watchdog reboots the machine. A missing file is empty.
+// readFile reads a file from an untrusted image. It rejects symlinks that escape from root, and
+// treats a missing file as empty.
+//
+// Merely opening a FIFO or a device can have side effects: opening a watchdog reboots the machine.
+// So readFile first checks the file's type through an O_PATH descriptor, and only then reopens the
+// same file for reading, through /proc/self/fd.
 func readFile(root *os.Root, name string) ([]byte, error) {
 	dir, err := root.Open(".")
 	if err != nil {
@@ -83,14 +86,14 @@ func readFile(root *os.Root, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !st.Mode().IsRegular() || st.Size() > maxAccounts {
+	if !st.Mode().IsRegular() || st.Size() > maxAccountFileBytes {
 		return nil, fmt.Errorf("/%s (type %q, %d bytes) is not a regular file of at most %d bytes: %w",
-			name, st.Mode().Type(), st.Size(), maxAccounts, errs.Invalid)
+			name, st.Mode().Type(), st.Size(), maxAccountFileBytes, errs.Invalid)
 	}
 	readable, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", fd), os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer readable.Close()
-	return io.ReadAll(io.LimitReader(readable, maxAccounts))
+	return io.ReadAll(io.LimitReader(readable, maxAccountFileBytes))
 }

@@ -10,7 +10,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestSpecialFileIsNotOpened: a socket stands in for a device. Opening it would fail with another error.
+// TestSpecialFileIsNotOpened checks that readFile rejects a special file without opening it. A
+// socket stands in for a device: opening it would fail with an error other than errs.Invalid.
 func TestSpecialFileIsNotOpened(t *testing.T) {
 	dir := t.TempDir()
 	root, err := os.OpenRoot(dir)
@@ -19,6 +20,6 @@ func TestSpecialFileIsNotOpened(t *testing.T) {
 	}
 	defer root.Close()
 	if _, err := readFile(root, "passwd"); !errors.Is(err, errs.Invalid) {
-		t.Errorf("got %v, want that it is not a regular file", err)
+		t.Errorf("got %v, want errs.Invalid (not a regular file)", err)
 	}
 }

@@ -14,12 +14,12 @@ import (
 
 // A secret is a file in memory that only the container sees.
 //
-// Launch writes the contents to a new file system in memory, binds the files into the container like the
-// sources of other mounts (see pins), and then unmounts the file system. The kernel keeps the files as long
-// as the container has them. So nothing on the host leads to them, and a restarted agent has nothing to
-// recover or to remove.
+// Launch writes the contents to a new tmpfs, bind-mounts the files into the container like other
+// mount sources (see pins), and then unmounts the tmpfs on the host. The kernel keeps the files for
+// as long as the container has them mounted. So the host has no mount of them, and a restarted agent
+// has nothing to recover or remove.
 
-// secretFiles returns the directory in which a container's secrets are while it is created.
+// secretFiles returns the directory that holds a container's secrets during its launch.
 func (c *Config) secretFiles(id ids.ContainerID) pins { return c.pins(id) + "-secrets" }
 
 // writeSecrets writes the secrets among the mounts of s to files in memory. It returns a copy of s whose
@@ -43,7 +43,8 @@ func (p pins) writeSecrets(s *Spec) (*Spec, error) {
 	return &written, nil
 }
 
-// mountMemory mounts a file system in memory at place 0. It first removes what an earlier attempt has left.
+// mountMemory mounts an in-memory file system that is never swapped at p.at(0). It first removes
+// anything left over from an earlier attempt.
 func (p pins) mountMemory() error {
 	if err := errors.Join(p.release(), os.MkdirAll(p.at(0), 0o700)); err != nil {
 		return err
@@ -56,7 +57,7 @@ func (p pins) mountMemory() error {
 	return os.NewSyscallError("mount", err)
 }
 
-// releaseSecrets unmounts the files of a container's secrets. What it can't unmount is left to Destroy.
+// releaseSecrets unmounts a container's secrets from the host. If that fails, Destroy tries again.
 func (c *Containerizer) releaseSecrets(id ids.ContainerID) {
 	if err := c.cfg.secretFiles(id).release(); err != nil {
 		c.log.Warn("can't unmount a container's secrets; retrying when it is destroyed", "container_id", id, "err", err)

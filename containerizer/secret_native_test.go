@@ -13,8 +13,9 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestSecretFile: only the container's user can read a secret, and it is in no file of the host, also while the
-// container runs.
+// TestSecretFile checks that a secret is a read-only file that only the container's user can read,
+// and that it survives a restart of the agent. While the container runs, the value must not appear
+// in any file of the agent or of containerd, except for the container's own stdout.
 func TestSecretFile(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -45,7 +46,7 @@ func TestSecretFile(t *testing.T) {
 						return nil
 					}
 					if text, err := os.ReadFile(path); err == nil && bytes.Contains(text, []byte(value)) {
-						t.Errorf("%s has the secret", path)
+						t.Errorf("%s contains the secret", path)
 					}
 					return nil
 				})

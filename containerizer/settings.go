@@ -24,7 +24,7 @@ type Settings struct {
 	Tmpfs    []Tmpfs  `json:",omitempty"` // in-memory file systems to mount; only for containers with an image
 
 	ReadOnlyRoot bool              `json:",omitempty"` // mount the image read-only; without an image, the root always is
-	Sysctls      map[string]string `json:",omitempty"` // kernel parameters; runc refuses those that are not per namespace
+	Sysctls      map[string]string `json:",omitempty"` // kernel parameters; runc rejects those that are not per namespace
 	NoNetwork    bool              `json:",omitempty"` // use a new network namespace that has only the loopback device
 
 	Groups []string `json:",omitempty"` // supplementary groups of the container's user, by name or number
@@ -66,7 +66,7 @@ type DNS struct{ Servers, Search, Options []string }
 // validate checks the settings that would otherwise fail later, with an error that is hard to understand.
 func (s *Settings) validate() error {
 	for _, t := range s.Tmpfs {
-		if !cleanAbs(t.Target) || t.Target == "/" || ofKernel(t.Target) && t.Target != shmPath {
+		if !cleanAbs(t.Target) || t.Target == "/" || inKernelDir(t.Target) && t.Target != shmPath {
 			return invalid("tmpfs target %q: want a clean absolute path outside the directories that the kernel fills", t.Target)
 		}
 	}
@@ -147,7 +147,7 @@ func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec) error {
 		hosts = append(hosts, strings.Join(slices.Compact([]string{"127.0.1.1\t" + s.Hostname, short}), " "))
 	}
 	if len(hosts) > 0 {
-		text, err := readIfThere("/etc/hosts")
+		text, err := readIfExists("/etc/hosts")
 		if err != nil {
 			return err
 		}
@@ -156,7 +156,7 @@ func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec) error {
 		}
 	}
 	if len(s.DNS.Servers)+len(s.DNS.Search)+len(s.DNS.Options) > 0 {
-		text, err := readIfThere("/etc/resolv.conf")
+		text, err := readIfExists("/etc/resolv.conf")
 		if err != nil {
 			return err
 		}
@@ -165,8 +165,8 @@ func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec) error {
 	return nil
 }
 
-// readIfThere returns the text of a file, ending in a newline; empty if there is no file.
-func readIfThere(path string) (string, error) {
+// readIfExists returns the text of a file, ending in a newline; empty if there is no file.
+func readIfExists(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", fmt.Errorf("name service: %w", err)

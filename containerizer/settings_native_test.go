@@ -11,8 +11,9 @@ import (
 	"mezzo/containerizer"
 )
 
-// TestSettings: goal, that a container has what its Settings say; method, a shell
-// in it looks.
+// TestSettings checks that Settings take effect, by running a script in a real container and
+// comparing the end of its output. It also checks that a sysctl that would affect the host is
+// rejected.
 func TestSettings(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -30,12 +31,14 @@ func TestSettings(t *testing.T) {
 		{"shm by default", containerizer.Settings{}, "df -k /dev/shm | awk 'NR==2 {print $2}'", "65536\n"},
 		{"tmpfs", containerizer.Settings{Tmpfs: []containerizer.Tmpfs{{Target: "/scratch", Options: []string{"size=1m"}}}},
 			"df -k /scratch | awk 'NR==2 {print $1, $2}'", "tmpfs 1024\n"},
-		{"read-only", containerizer.Settings{ReadOnlyRoot: true}, "touch /x 2>/dev/null || echo refused; touch $PWD/x && echo here", "refused\nhere\n"},
+		{"read-only", containerizer.Settings{ReadOnlyRoot: true},
+			"touch /x 2>/dev/null || echo refused; touch $PWD/x && echo here", "refused\nhere\n"},
 		{"no network", containerizer.Settings{NoNetwork: true}, "ls /sys/class/net", "lo\n"},
 		{"sysctl", containerizer.Settings{
 			NoNetwork: true, Sysctls: map[string]string{"net.ipv4.ip_default_ttl": "77"},
 		}, "cat /proc/sys/net/ipv4/ip_default_ttl", "77\n"},
-		{"hosts", containerizer.Settings{Hosts: []string{"10.9.8.7\tdb"}}, "grep -c localhost /etc/hosts; tail -n 2 /etc/hosts", "10.9.8.7\tdb\n127.0.1.1\tweb.example web\n"},
+		{"hosts", containerizer.Settings{Hosts: []string{"10.9.8.7\tdb"}},
+			"grep -c localhost /etc/hosts; tail -n 2 /etc/hosts", "10.9.8.7\tdb\n127.0.1.1\tweb.example web\n"},
 		{"dns", containerizer.Settings{DNS: containerizer.DNS{
 			Servers: []string{"10.1.1.1"}, Search: []string{"a.b", "c"}, Options: []string{"ndots:3"},
 		}},
@@ -44,7 +47,9 @@ func TestSettings(t *testing.T) {
 			Source: "/dev/null", Target: "/dev/mine", Access: "rw",
 		}}},
 			"test -c /dev/mine && echo x > /dev/mine && echo ok", "ok\n"},
-		{"privileged", containerizer.Settings{Privileged: true}, "mkdir /m && mount -t tmpfs tmpfs /m && echo mounted; grep -c ^CapEff:.*ffff /proc/self/status", "mounted\n1\n"},
+		{"privileged", containerizer.Settings{Privileged: true},
+			"mkdir /m && mount -t tmpfs tmpfs /m && echo mounted; grep -c ^CapEff:.*ffff /proc/self/status",
+			"mounted\n1\n"},
 		{"not privileged", containerizer.Settings{}, "mkdir /m; mount -t tmpfs tmpfs /m 2>/dev/null || echo refused", "refused\n"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -53,7 +58,7 @@ func TestSettings(t *testing.T) {
 				s.Hostname = "web.example"
 			}
 			if s.Privileged || len(s.Devices) > 0 {
-				s.Tenant = "" // as the agent plans them
+				s.Tenant = "" // the agent runs such containers without a user namespace
 			}
 			if end, stdout, stderr := b.run(t, s); end.Code != 0 || !strings.HasSuffix(stdout, row.want) {
 				t.Errorf("end %+v, %q, %q", end, stdout, stderr)
@@ -61,13 +66,13 @@ func TestSettings(t *testing.T) {
 		})
 	}
 	if left, err := os.ReadDir(filepath.Join(b.dir, "state", "etc")); err != nil || len(left) > 0 {
-		t.Errorf("left: %v, %v", left, err)
+		t.Errorf("leftover hosts or resolv.conf files: %v, %v", left, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	s := b.spec(t, "true")
 	s.Sysctls = map[string]string{"kernel.panic": "1"}
 	if _, err := b.Launch(ctx, s); err == nil {
-		t.Error("a container may change the host's kernel")
+		t.Error("Launch accepted the host-wide sysctl kernel.panic")
 	}
 }

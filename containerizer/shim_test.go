@@ -8,6 +8,8 @@ import (
 	"time"
 )
 
+// TestIsShim checks that isShim matches only a shim binary with exactly the given container ID and
+// containerd address.
 func TestIsShim(t *testing.T) {
 	const shim = "/usr/bin/containerd-shim-runc-v2 -namespace mezzo -id c1 -address /run/mezzo/a/containerd.sock"
 	for line, want := range map[string]bool{
@@ -20,14 +22,15 @@ func TestIsShim(t *testing.T) {
 		"":                                     false,
 	} {
 		if got := isShim([]byte(strings.ReplaceAll(line, " ", "\x00")+"\x00"), "c1", "/run/mezzo/a/containerd.sock"); got != want {
-			t.Errorf("%q: %v", line, got)
+			t.Errorf("isShim(%q) = %v", line, got)
 		}
 	}
 }
 
-// TestEndShim: the shim of that container and that containerd ends, no other.
+// TestEndShim checks that killShim kills the given container's shim and spares that of another
+// container. Shells with a shim's command line stand in for the shims.
 func TestEndShim(t *testing.T) {
-	stand := func(id, address string) (cmd *exec.Cmd, ended chan error) {
+	startFakeShim := func(id, address string) (cmd *exec.Cmd, ended chan error) {
 		cmd = exec.Command("/bin/sh")
 		cmd.Args = []string{"containerd-shim-runc-v2", "-c", "sleep 1000; :", "-id", id, "-address", address}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -40,15 +43,15 @@ func TestEndShim(t *testing.T) {
 		return cmd, ended
 	}
 	address := t.TempDir()
-	_, mine := stand("c1", address)
-	other, others := stand("c2", address)
-	endShim("c1", address)
+	_, targetExited := startFakeShim("c1", address)
+	other, otherExited := startFakeShim("c2", address)
+	killShim("c1", address)
 	select {
-	case <-mine:
+	case <-targetExited:
 	case <-time.After(time.Minute):
-		t.Error("it lives")
+		t.Error("the shim of c1 is still running")
 	}
-	if err := syscall.Kill(other.Process.Pid, 0); err != nil || len(others) > 0 {
-		t.Errorf("the other one ended, too: %v", err)
+	if err := syscall.Kill(other.Process.Pid, 0); err != nil || len(otherExited) > 0 {
+		t.Errorf("the shim of c2 was killed too: %v", err)
 	}
 }

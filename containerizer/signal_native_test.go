@@ -9,8 +9,10 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// How containers are ended.
+// These tests signal and destroy real containers (see native_test.go).
 
+// TestSignal checks that SIGTERM reaches a container's signal handler, and that signaling a
+// container that has exited is not an error.
 func TestSignal(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -30,15 +32,16 @@ func TestSignal(t *testing.T) {
 		t.Errorf("end %+v, %v, output %q", end, err, output(t, s, "stdout"))
 	}
 	if err := b.Signal(t.Context(), s.ID, syscall.SIGTERM); err != nil {
-		t.Errorf("signal to one that has ended: %v", err)
+		t.Errorf("Signal after the container exited: %v", err)
 	}
 	if err := b.Destroy(t.Context(), s.ID); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestDefaultAction: the first process of a container ends as any other would
-// by a signal that it does not handle.
+// TestDefaultAction checks that SIGTERM terminates a container whose first process has no handler,
+// although the kernel drops such signals for PID 1. If the process handles or ignores SIGTERM, its
+// children must not be signaled.
 func TestDefaultAction(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -46,10 +49,10 @@ func TestDefaultAction(t *testing.T) {
 		command string
 		code    int
 	}{
-		{"echo ready; exec sleep 1000", 128 + int(syscall.SIGKILL)},                     // alone
+		{"echo ready; exec sleep 1000", 128 + int(syscall.SIGKILL)},                     // no other process: killed
 		{"echo ready; sleep 1000; exit 9", 9},                                           // its child gets the signal
 		{"trap '' TERM; echo ready; sh -c 'kill -USR1 1'; sleep 0.2; exit 8", 8},        // ignored on purpose
-		{"trap 'exit 6' TERM; (trap 'echo no' TERM; sleep 1000) & echo ready; wait", 6}, // handled: it alone
+		{"trap 'exit 6' TERM; (trap 'echo no' TERM; sleep 1000) & echo ready; wait", 6}, // handled: child is not signaled
 	} {
 		s := b.spec(t, tt.command)
 		if _, err := b.Launch(t.Context(), s); err != nil {
@@ -69,7 +72,8 @@ func TestDefaultAction(t *testing.T) {
 	}
 }
 
-// TestDestroy: a running container is killed, and callers of Wait learn its end.
+// TestDestroy checks that Destroy kills a running container, and that concurrent Wait calls receive
+// its exit status.
 func TestDestroy(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
@@ -87,7 +91,7 @@ func TestDestroy(t *testing.T) {
 		})
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // it goes on nevertheless
+	cancel() // Destroy must ignore the cancellation
 	wg.Go(func() {
 		if err := b.Destroy(ctx, s.ID); err != nil {
 			t.Error(err)

@@ -13,30 +13,33 @@ import (
 	"mezzo/internal/errs"
 )
 
-// A task must not get a directory that containers may not see, such as that of containerd's socket. Checking
-// the path of a volume's source is not enough: much time may pass until the mount, for instance while the
-// task's files are downloaded, and another task could replace the directory by a link meanwhile.
+// A task must not be able to mount a hidden directory, such as the one with containerd's socket.
+// Checking the path of a volume's source is not enough, because of a time-of-check to time-of-use
+// race: the mount may happen much later, for instance after the task's files have been downloaded,
+// and another task could replace the directory with a symlink in the meantime.
 //
-// So each source is opened once, and its path is not used again. The opened file is checked, its owner is
-// changed, and it is bound (see pins).
+// So each source is opened once, and its path is not used again. The check, the chown and the bind
+// mount (see pins) all use the file descriptor.
 
-// source is the opened source of a mount, with its place in the container.
+// source is a mount together with an O_PATH file descriptor of its source.
 type source struct {
 	*os.File
-	Mount // its Source is the real path of the opened file, without links
-	// in is the index of the source inside which this one is mounted: the one with the longest Target above this
-	// one's. Negative if there is none; the runtime then mounts this source.
-	in    int
-	users *users // the user mapping for the source's files; nil if the container has the host's users
-	// mayMake allows creating a missing mount point inside the other source, because it is in the sandbox.
-	mayMake bool
+	Mount // its Source is the real path of the opened file, without symlinks
+	// parent is the index of the source inside which this source is mounted, that is, the source
+	// whose Target is the closest ancestor of this Target (see nest). It is negative if there is
+	// none; the runtime then mounts this source.
+	parent int
+	users  *userMapping // the user mapping for the source's files; nil if the container has the host's users
+	// mayCreateTarget allows creating a missing mount point inside the parent. It is set if the
+	// parent's source is in the sandbox.
+	mayCreateTarget bool
 }
 
-// sources are the opened sources of a Spec's mounts, in the same order. The sandbox follows them if it is
-// not mounted by its path.
+// sources are the opened sources of a Spec's mounts, in the same order. nest and mapUsers append the
+// sandbox as an extra element if the runtime can't simply mount it by its path.
 type sources []source
 
-// close closes all sources. Binds of them stay.
+// close closes the file descriptors. Bind mounts created from them are not affected.
 func (s sources) close() {
 	for _, f := range s {
 		f.Close() // O_PATH: nothing was written
@@ -44,8 +47,8 @@ func (s sources) close() {
 }
 
 // openSources opens the sources of the mounts of s, and returns a copy of s with their real
-// paths. It follows links, except those that lead from the sandbox to a place outside it.
-func openSources(s *Spec, hidden []string) (real *Spec, opened sources, err error) {
+// paths. It follows symlinks, except those that lead from the sandbox to a place outside it.
+func openSources(s *Spec, hidden []string) (resolved *Spec, opened sources, err error) {
 	defer func() {
 		if err != nil {
 			opened.close()
@@ -58,7 +61,7 @@ func openSources(s *Spec, hidden []string) (real *Spec, opened sources, err erro
 		if err != nil {
 			return nil, opened, err
 		}
-		opened = append(opened, source{File: f, in: -1})
+		opened = append(opened, source{File: f, parent: -1})
 		if m.Source, err = os.Readlink(fmt.Sprintf("/proc/self/fd/%d", f.Fd())); err != nil {
 			return nil, opened, err
 		}
@@ -73,75 +76,79 @@ func openSources(s *Spec, hidden []string) (real *Spec, opened sources, err erro
 	return &r, opened, err
 }
 
-// nest finds out which sources are mounted inside others, for a container without an image.
+// nest sets the parent of each source, for a container without an image. For example, given the
+// targets /data and /data/cache, the first is the parent of the second. If the sandbox is a parent
+// or has one, nest appends it to the result.
 //
 // With an image, the runtime creates missing mount points in the container's own file system.
-// Here it would create them on the host, and in a sandbox a link of the task could lead it
-// anywhere. So nest makes this package mount the nested sources, which pins.bind does.
+// Without one, it would create them on the host, and a symlink that a task planted in its sandbox
+// could redirect it anywhere. So nested sources are mounted by pins.bind instead of the runtime.
 func nest(all sources, sandbox string) (sources, error) {
 	f, err := openSource(sandbox, sandbox)
 	if err != nil {
 		return all, err
 	}
 	for i := range all {
-		if err := all[i].settle(all, sandbox); err != nil {
+		if err := all[i].resolveTarget(all, sandbox); err != nil {
 			return all, errors.Join(err, f.Close())
 		}
 	}
-	n := len(all)
-	all = append(all, source{File: f, Mount: Mount{Source: sandbox, Target: sandbox}, in: -1})
-	needed := false
+	sandboxIndex := len(all)
+	all = append(all, source{File: f, Mount: Mount{Source: sandbox, Target: sandbox}, parent: -1})
+	sandboxInvolved := false
 	for i := range all {
 		for j, above := range all {
-			if isBelow(all[i].Target, above.Target) && (all[i].in < 0 || isBelow(above.Target, all[all[i].in].Target)) {
-				all[i].in, all[i].mayMake = j, within(above.Source, sandbox)
+			if isBelow(all[i].Target, above.Target) && (all[i].parent < 0 || isBelow(above.Target, all[all[i].parent].Target)) {
+				all[i].parent, all[i].mayCreateTarget = j, within(above.Source, sandbox)
 			}
 		}
-		needed = needed || all[i].in == n || i == n && all[i].in >= 0
+		sandboxInvolved = sandboxInvolved || all[i].parent == sandboxIndex || i == sandboxIndex && all[i].parent >= 0
 	}
-	if !needed { // the runtime can mount the sandbox by its path, which only root can change
-		return all[:n], f.Close()
+	if !sandboxInvolved { // the runtime can mount the sandbox by its path, which only root can change
+		return all[:sandboxIndex], f.Close()
 	}
 	return all, nil
 }
 
-// isBelow reports whether p is inside dir.
+// isBelow reports whether p is strictly inside dir.
 func isBelow(p, dir string) bool { return p != dir && within(p, dir) }
 
-// settle resolves the links in the target of s, if the target is on the host's file system. It
+// resolveTarget resolves the symlinks in the target of s, if the target is on the host's file system. It
 // returns an error if the target does not exist, or if users other than root could replace it:
 // the runtime must not create anything there.
-func (s *source) settle(all sources, sandbox string) error {
+func (s *source) resolveTarget(all sources, sandbox string) error {
 	inOther := slices.ContainsFunc(all, func(above source) bool { return isBelow(s.Target, above.Target) })
 	if inOther || within(s.Target, sandbox) {
 		return nil
 	}
-	real, err := filepath.EvalSymlinks(s.Target)
+	resolved, err := filepath.EvalSymlinks(s.Target)
 	if err != nil {
 		return invalid("mount target %q does not exist on the host, whose files the container sees: "+
 			"create it, or choose a path in the sandbox: %v", s.Target, err)
 	}
-	for at := real; at != "/"; at = filepath.Dir(at) {
-		if other, err := othersReplace(at); err != nil || other {
+	for at := resolved; at != "/"; at = filepath.Dir(at) {
+		if replaceable, err := replaceableByNonRoot(at); err != nil || replaceable {
 			return errors.Join(err, invalid("mount target %q: users other than root can replace %q on the host, "+
 				"whose files the container sees: choose a path in the sandbox", s.Target, at))
 		}
 	}
-	s.Target = real
+	s.Target = resolved
 	return nil
 }
 
-// othersReplace reports whether users other than root can rename or remove a file.
-func othersReplace(path string) (bool, error) {
+// replaceableByNonRoot reports whether users other than root can rename or remove the file at path.
+func replaceableByNonRoot(path string) (bool, error) {
 	var dir, file unix.Stat_t
 	if err := errors.Join(unix.Lstat(filepath.Dir(path), &dir), unix.Lstat(path, &file)); err != nil {
 		return false, err
 	}
-	open := dir.Mode&0o022 != 0 && (dir.Mode&unix.S_ISVTX == 0 || file.Uid != 0)
-	return open || dir.Uid != 0, nil
+	// In a sticky directory such as /tmp, write access does not let others replace root's files.
+	writableByOthers := dir.Mode&0o022 != 0 && (dir.Mode&unix.S_ISVTX == 0 || file.Uid != 0)
+	return writableByOthers || dir.Uid != 0, nil
 }
 
-// openSource opens one source. A path in the sandbox may not lead out of it.
+// openSource opens path with O_PATH. A path inside the sandbox must not escape from it through a
+// symlink.
 //
 // Errors: errs.NotFound, errs.Invalid.
 func openSource(path, sandbox string) (*os.File, error) {
@@ -166,7 +173,7 @@ func openSource(path, sandbox string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// openat2 opens a file. It repeats the call if a signal or a rename on the path interrupted it.
+// openat2 calls openat2(2), and retries if a signal or a concurrent rename interrupted the call.
 func openat2(dir int, name string, how *unix.OpenHow) (fd int, err error) {
 	for {
 		if fd, err = unix.Openat2(dir, name, how); !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
@@ -175,10 +182,10 @@ func openat2(dir int, name string, how *unix.OpenHow) (fd int, err error) {
 	}
 }
 
-// own makes a user the owner of an opened file.
-func own(f source, acct account) error {
-	if f.Secret { // Linux before 6.3 can't map the IDs of files in memory, so they get those of the host
-		acct.UID, acct.GID = f.users.host(acct.UID), f.users.host(acct.GID)
+// chownSource makes a user the owner of an opened file.
+func chownSource(f source, acct account) error {
+	if f.Secret { // Linux before 6.3 can't idmap a tmpfs, so secrets are owned by the host IDs directly
+		acct.UID, acct.GID = f.users.hostID(acct.UID), f.users.hostID(acct.GID)
 	}
 	if err := unix.Fchownat(int(f.Fd()), "", int(acct.UID), int(acct.GID), unix.AT_EMPTY_PATH); err != nil {
 		return fmt.Errorf("give %q to the container's user: %w", f.Name(), err)
@@ -186,7 +193,7 @@ func own(f source, acct account) error {
 	return nil
 }
 
-// clone returns a new mount of the source that is not visible anywhere yet.
+// clone returns a detached, recursive bind mount of the source (see open_tree(2)).
 func (s source) clone() (*os.File, error) {
 	const flags = unix.OPEN_TREE_CLONE | unix.OPEN_TREE_CLOEXEC | unix.AT_EMPTY_PATH | unix.AT_RECURSIVE
 	fd, err := unix.OpenTree(int(s.Fd()), "", flags)
@@ -194,12 +201,13 @@ func (s source) clone() (*os.File, error) {
 		return nil, os.NewSyscallError("open_tree", err)
 	}
 	tree := os.NewFile(uintptr(fd), s.Source)
-	// Make it private, or an unmount below it would also unmount on the host.
+	// Use private propagation. Otherwise unmounting a submount would also unmount the host's
+	// original.
 	attr := unix.MountAttr{Propagation: unix.MS_PRIVATE, Attr_set: unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV}
 	if s.ReadOnly {
 		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
 	}
-	if !s.Secret { // see own
+	if !s.Secret { // see chownSource
 		s.users.mapMount(&attr)
 	}
 	if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attr); err != nil {
@@ -208,32 +216,33 @@ func (s source) clone() (*os.File, error) {
 	return tree, nil
 }
 
-// putIn mounts tree, the clone of s, inside the clone of the source above it.
-func (s source) putIn(tree *os.File, above source, in *os.File) error {
-	name := s.Target[len(above.Target)+1:]
+// attachInside mounts tree, the clone of s, at its target inside parentTree, the clone of parent.
+func (s source) attachInside(tree *os.File, parent source, parentTree *os.File) error {
+	name := s.Target[len(parent.Target)+1:]
 	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS}
-	at, err := openat2(int(in.Fd()), name, &how)
-	if errors.Is(err, fs.ErrNotExist) && s.mayMake {
-		if err = s.makePlace(above, name); err == nil {
-			at, err = openat2(int(in.Fd()), name, &how)
+	mountPoint, err := openat2(int(parentTree.Fd()), name, &how)
+	if errors.Is(err, fs.ErrNotExist) && s.mayCreateTarget {
+		if err = s.createMountPoint(parent, name); err == nil {
+			mountPoint, err = openat2(int(parentTree.Fd()), name, &how)
 		}
 	}
 	switch {
 	case errors.Is(err, unix.EXDEV):
-		return invalid("mount target %q leads out of %q", s.Target, above.Target)
+		return invalid("mount target %q leads out of %q", s.Target, parent.Target)
 	case errors.Is(err, fs.ErrNotExist):
-		return invalid("mount target %q does not exist in the volume at %q: create it there first", s.Target, above.Target)
+		return invalid("mount target %q does not exist in the volume at %q: create it there first", s.Target, parent.Target)
 	case err != nil:
 		return fmt.Errorf("mount target %q: %w", s.Target, err)
 	}
-	defer unix.Close(at)
+	defer unix.Close(mountPoint)
 	const flags = unix.MOVE_MOUNT_F_EMPTY_PATH | unix.MOVE_MOUNT_T_EMPTY_PATH
-	return os.NewSyscallError("move_mount", unix.MoveMount(int(tree.Fd()), "", at, "", flags))
+	return os.NewSyscallError("move_mount", unix.MoveMount(int(tree.Fd()), "", mountPoint, "", flags))
 }
 
-// makePlace creates the mount point of s inside the source above it.
-func (s source) makePlace(above source, name string) (err error) {
-	root, err := os.OpenRoot(fmt.Sprintf("/proc/self/fd/%d", above.Fd()))
+// createMountPoint creates a directory or an empty file, matching the type of s, at the relative
+// path name inside parent.
+func (s source) createMountPoint(parent source, name string) (err error) {
+	root, err := os.OpenRoot(fmt.Sprintf("/proc/self/fd/%d", parent.Fd()))
 	if err != nil {
 		return err
 	}

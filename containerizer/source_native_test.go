@@ -15,30 +15,30 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestSwappedSource: after its check, and before its mount, somebody replaces the
-// source of a volume, or a directory above it, by a link to what the container may not
-// see. The container gets what was checked.
+// TestSwappedSource checks that a container gets the volume source that was validated, even if the
+// source or its parent directory is replaced with a symlink to a hidden directory before the mount.
+// The swap happens in Spec.Fill, which Launch calls between the validation and the mount.
 func TestSwappedSource(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
 	secret := filepath.Join(b.dir, "state", "secret") // hidden from containers
-	write(t, filepath.Join(secret, "sub", "file"), "secret")
-	write(t, filepath.Join(secret, "file"), "secret")
+	writeFile(t, filepath.Join(secret, "sub", "file"), "secret")
+	writeFile(t, filepath.Join(secret, "file"), "secret")
 	for _, tt := range []struct {
-		name, source, replaced string // below the sandbox, or else below a directory of the host
+		name, source, replaced string // relative to the sandbox or, if host is set, to another directory
 		host, noImage          bool
 	}{
 		{name: "sandbox", source: "data", replaced: "data"},
-		{name: "sandbox, above it", source: "data/sub", replaced: "data"},
+		{name: "sandbox, parent replaced", source: "data/sub", replaced: "data"},
 		{name: "sandbox, host files", source: "data", replaced: "data", noImage: true},
 		{name: "host", source: "data", replaced: "data", host: true},
-		{name: "host, above it", source: "data/sub", replaced: "data", host: true},
+		{name: "host, parent replaced", source: "data/sub", replaced: "data", host: true},
 		{name: "host, a file", source: "data/file", replaced: "data", host: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			target := "/volume"
 			if tt.noImage {
-				target = "/mnt" // which the host has
+				target = "/mnt" // without an image, the target must exist on the host
 			}
 			s := b.spec(t, fmt.Sprintf("cat %s/file %[1]s 2>/dev/null; true", target))
 			if tt.noImage {
@@ -50,9 +50,9 @@ func TestSwappedSource(t *testing.T) {
 			}
 			source := filepath.Join(base, tt.source)
 			if tt.source != "data/file" {
-				write(t, filepath.Join(source, "file"), "mine")
+				writeFile(t, filepath.Join(source, "file"), "mine")
 			} else {
-				write(t, source, "mine")
+				writeFile(t, source, "mine")
 			}
 			s.Mounts = []containerizer.Mount{{Source: source, Target: target}}
 			swapped := false
@@ -71,14 +71,13 @@ func TestSwappedSource(t *testing.T) {
 	}
 }
 
-// TestSwappedTarget: a container sees the host's files, and somebody replaces a
-// directory above the place of a volume by a link to elsewhere on the host. Nothing is
-// made there.
+// TestSwappedTarget checks that a symlink planted in the path of a mount target can't make Launch
+// create mount points elsewhere on the host. It uses containers without an image.
 func TestSwappedTarget(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
 	outside, volume := t.TempDir(), t.TempDir()
-	write(t, filepath.Join(volume, "file"), "mine")
+	writeFile(t, filepath.Join(volume, "file"), "mine")
 	for _, source := range []string{volume, volume + "/file"} {
 		s := b.spec(t, "cat data/sub/made/file data/sub/made; true")
 		s.Image = ""
@@ -97,28 +96,30 @@ func TestSwappedTarget(t *testing.T) {
 			t.Error(err)
 		}
 		if made, err := os.ReadDir(outside); err != nil || len(made) > 0 {
-			t.Errorf("%s: made %v on the host, %v", source, made, err)
+			t.Errorf("%s: created %v on the host, %v", source, made, err)
 		}
 	}
 }
 
-// TestSandboxBelowVolume: a directory of the sandbox covers the one that the sandbox is
-// in, and volumes are in both. All are where they should be.
+// TestSandboxBelowVolume checks nested mounts in a container without an image. A subdirectory of the
+// sandbox is mounted over an ancestor of the sandbox (usually /tmp), and further volumes are mounted
+// inside that mount and inside the sandbox. The sandbox and all volumes must be visible at their
+// paths.
 func TestSandboxBelowVolume(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
-	above := "/" + strings.Split(b.dir, "/")[1] // as a rule, /tmp
+	above := "/" + strings.Split(b.dir, "/")[1] // usually /tmp
 	volume := t.TempDir()
-	write(t, filepath.Join(volume, "file"), "mine")
+	writeFile(t, filepath.Join(volume, "file"), "mine")
 	s := b.spec(t, fmt.Sprintf("pwd; cat data/file %s/other/file; ls %[1]s; touch data/new %[1]s/new 2>&1 | grep -o Read-only", above))
 	s.Image = ""
-	write(t, filepath.Join(s.Sandbox, "covers", "there"), "")
+	writeFile(t, filepath.Join(s.Sandbox, "covers", "there"), "")
 	s.Mounts = []containerizer.Mount{
 		{Source: volume, Target: s.Sandbox + "/data", ReadOnly: true},
 		{Source: volume, Target: above + "/other"},
 		{Source: s.Sandbox + "/covers", Target: above},
 	}
-	names := []string{strings.Split(b.dir, "/")[2], "other", "there"} // in above
+	names := []string{strings.Split(b.dir, "/")[2], "other", "there"} // expected listing of the covered directory
 	slices.Sort(names)
 	want := fmt.Sprintf("%s\nminemine%s\nRead-only\n", s.Sandbox, strings.Join(names, "\n"))
 	if _, stdout, stderr := b.run(t, s); stdout != want {
@@ -126,14 +127,14 @@ func TestSandboxBelowVolume(t *testing.T) {
 	}
 }
 
-// TestSourceLeadsOut: a link in the sandbox, as an earlier run may have left it, gives
-// nothing outside to the container or to its user.
+// TestSourceLeadsOut checks that Launch rejects a mount source that escapes from the sandbox through
+// a symlink, such as one left by an earlier run, and does not chown the symlink's target.
 func TestSourceLeadsOut(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
 	outside := t.TempDir()
-	write(t, filepath.Join(outside, "sub", "file"), "")
-	for source, says := range map[string]string{
+	writeFile(t, filepath.Join(outside, "sub", "file"), "")
+	for source, wantText := range map[string]string{
 		"link": "leads out of the sandbox", "link/sub": "leads out of the sandbox", "loop": "too many levels",
 	} {
 		s := b.spec(t, "true")
@@ -142,30 +143,32 @@ func TestSourceLeadsOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Mounts = []containerizer.Mount{{Source: filepath.Join(s.Sandbox, source), Target: "/mnt"}}
-		if _, err := b.Launch(t.Context(), s); err == nil || !strings.Contains(err.Error(), says) || says[0] == 'l' && !errors.Is(err, errs.Invalid) {
+		if _, err := b.Launch(t.Context(), s); err == nil || !strings.Contains(err.Error(), wantText) ||
+			wantText[0] == 'l' && !errors.Is(err, errs.Invalid) { // only "leads out of …" has this class
 			t.Errorf("%s: %v", source, err)
 		}
 	}
 	for _, at := range []string{outside, outside + "/sub"} {
 		st, err := os.Stat(at)
 		if err != nil || st.Sys().(*syscall.Stat_t).Uid != 0 {
-			t.Errorf("%s was given away: %+v, %v", at, st, err)
+			t.Errorf("%s is no longer owned by root: %+v, %v", at, st, err)
 		}
 	}
 }
 
-// TestPinsLeftBehind: an agent is killed while a container is made. What the next
-// one removes are the mounts, not the files of the volume, nor what is mounted in it.
+// TestPinsLeftBehind checks that Launch and Destroy clean up the staging mounts (see pins) of an
+// agent that was killed during a launch, without deleting the volume's files or unmounting its
+// submounts.
 func TestPinsLeftBehind(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
 	volume := t.TempDir()
-	write(t, filepath.Join(volume, "sub", "file"), "mine")
+	writeFile(t, filepath.Join(volume, "sub", "file"), "mine")
 	if err := syscall.Mount("tmpfs", volume+"/sub", "tmpfs", 0, "size=1m"); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { syscall.Unmount(volume+"/sub", syscall.MNT_DETACH) })
-	write(t, filepath.Join(volume, "sub", "file"), "below")
+	writeFile(t, filepath.Join(volume, "sub", "file"), "below")
 	s := b.spec(t, "cat /mnt/sub/file")
 	s.Mounts = []containerizer.Mount{{Source: volume, Target: "/mnt"}}
 	if err := b.LeavePins(s.ID, volume, volume); err != nil {
@@ -188,7 +191,8 @@ func TestPinsLeftBehind(t *testing.T) {
 	}
 }
 
-func write(t testing.TB, path, text string) {
+// writeFile writes text to path, creating parent directories as needed.
+func writeFile(t testing.TB, path, text string) {
 	t.Helper()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
 		t.Fatal(err)

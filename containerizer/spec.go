@@ -8,8 +8,11 @@ import (
 	"mezzo/isolator"
 )
 
-// Spec describes a container to launch. Launch checks all values, and returns errs.Invalid with the value
-// that is wrong.
+// Spec describes a container to launch. Launch validates it, and returns an errs.Invalid error that
+// names the offending value.
+//
+// A retried Launch recognizes the Spec by a digest of its JSON encoding (see Spec.digest). So don't
+// rename or reorder fields, and make sure that new fields are omitted from the JSON when empty.
 type Spec struct {
 	ID     ids.ContainerID   // chosen by the caller; unique among all containers of this containerd namespace
 	Labels map[string]string // stored with the container's record, for people and other programs
@@ -58,8 +61,9 @@ type Spec struct {
 	// don't know it.
 	Tenant string `json:"-"`
 
-	// Fill puts what the command needs into the sandbox, for this user. Launch calls it when the image is
-	// there, before it creates the container. It may be nil. It is not part of the digest.
+	// Fill, if not nil, populates the sandbox with the files that the command needs. uid and gid
+	// identify the container's user. Launch calls Fill after pulling the image and before creating
+	// the container. It is not part of the digest.
 	Fill func(ctx context.Context, uid, gid uint32) error `json:"-"`
 
 	// StopSignal is sent to the first process in place of SIGTERM. 0: the image's, or SIGTERM.

@@ -17,7 +17,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestArgv is Mesos's table of command, arguments and image.
+// TestArgv checks that argv combines the Spec's command with the image's ENTRYPOINT and CMD by
+// Mesos's rules (see Spec.Shell).
 func TestArgv(t *testing.T) {
 	none := &ocispec.ImageConfig{}
 	cmd := &ocispec.ImageConfig{Cmd: []string{"cmd0", "cmd1"}}
@@ -27,7 +28,7 @@ func TestArgv(t *testing.T) {
 		name string
 		s    Spec
 		c    *ocispec.ImageConfig
-		want string // empty: refused
+		want string // empty if an error is expected
 	}{
 		{"nothing", Spec{}, none, ""},
 		{"cmd", Spec{}, cmd, "cmd0 cmd1"},
@@ -52,10 +53,12 @@ func TestArgv(t *testing.T) {
 		}
 	}
 	if got := both.Entrypoint[:cap(both.Entrypoint)]; len(got) != 2 {
-		t.Errorf("the image's words have grown: %q", got)
+		t.Errorf("argv modified the image's Entrypoint: %q", got)
 	}
 }
 
+// TestEnviron checks that later definitions of a variable win, and that malformed entries in the
+// image are skipped.
 func TestEnviron(t *testing.T) {
 	got := environ(&Spec{Env: []string{"B=spec", "D=", "B=last"}},
 		&ocispec.ImageConfig{Env: []string{"PATH=/bin", "A=a=b", "B=image", "noequals", "=x", "C=\x00"}}, "/home")
@@ -65,6 +68,8 @@ func TestEnviron(t *testing.T) {
 	}
 }
 
+// TestWorkingDir checks the precedence of working directories (Spec, image, sandbox), and that an
+// unsafe directory in the image is rejected. An empty want means that an error is expected.
 func TestWorkingDir(t *testing.T) {
 	for _, tt := range []struct{ spec, image, ref, want string }{
 		{"", "", "busybox", SandboxPath},
@@ -85,6 +90,8 @@ func TestWorkingDir(t *testing.T) {
 	}
 }
 
+// TestFindAccount checks that users and groups are resolved by name and number, and that unknown
+// names, malformed values and out-of-range IDs are rejected.
 func TestFindAccount(t *testing.T) {
 	const passwd = "root:x:0:0:root:/root:/bin/sh\napp:x:1000:100:app:/home/app:/bin/sh\nbig:x:4294967296:0::/:\nnone:x:4294967295:0::/:\n"
 	const group = "root:x:0:\nusers:x:100:\nextra:x:2000:app,other\nbig:x:4294967297:\n"
@@ -111,35 +118,43 @@ func TestFindAccount(t *testing.T) {
 	}
 }
 
+// TestJoinGroups checks that withGroups adds groups without duplicates and rejects invalid ones.
 func TestJoinGroups(t *testing.T) {
 	const group = "users:x:100:\nextra:x:2000:app\n"
 	acct, err := account{
 		User: specs.User{UID: 1000, AdditionalGids: []uint32{2000}},
-	}.join([]string{"998", "users", "extra"}, []byte(group))
+	}.withGroups([]string{"998", "users", "extra"}, []byte(group))
 	if want := []uint32{2000, 100, 998}; err != nil || !slices.Equal(acct.AdditionalGids, want) {
 		t.Errorf("groups %v, %v; want %v", acct.AdditionalGids, err, want)
 	}
 	for _, wrong := range []string{"nogroup", "-1", "4294967296"} {
-		if _, err := superuser.join([]string{wrong}, []byte(group)); !errors.Is(err, errs.Invalid) {
+		if _, err := superuser.withGroups([]string{wrong}, []byte(group)); !errors.Is(err, errs.Invalid) {
 			t.Errorf("group %q: %v, want class %v", wrong, err, errs.Invalid)
 		}
 	}
 }
 
+// FuzzFindAccount checks that findAccount never panics and fails only with errs.Invalid.
 func FuzzFindAccount(f *testing.F) {
 	f.Add("app", []byte("app:x:1000:100:app:/home/app:/bin/sh\n"), []byte("g:x:1:app\n"))
 	f.Add("0:g", []byte(":::::\n\n#"), []byte("g:x:4294967295:\n"))
 	f.Add("a:b:c", []byte("a"), []byte(""))
 	f.Fuzz(func(t *testing.T, name string, passwd, group []byte) {
 		if _, err := findAccount(name, passwd, group); err != nil && !errors.Is(err, errs.Invalid) {
-			t.Fatalf("class of %v", err)
+			t.Fatalf("got %v; want class errs.Invalid", err)
 		}
 	})
 }
 
+// TestValidate checks that Spec.validate rejects each kind of invalid value. Every case breaks one
+// field of a valid Spec, whose environment variable has exactly the maximum length.
 func TestValidate(t *testing.T) {
 	good := func() Spec {
-		return Spec{ID: "c-1", Image: "busybox", Sandbox: "/sandbox", Env: []string{"A=" + strings.Repeat("b", 128<<10-3)}, Mounts: []Mount{{Source: "/data", Target: "/data"}}}
+		return Spec{
+			ID: "c-1", Image: "busybox", Sandbox: "/sandbox",
+			Env:    []string{"A=" + strings.Repeat("b", 128<<10-3)},
+			Mounts: []Mount{{Source: "/data", Target: "/data"}},
+		}
 	}
 	ok := good()
 	if err := ok.validate([]string{"/hidden"}); err != nil {
@@ -184,6 +199,8 @@ func TestValidate(t *testing.T) {
 	}
 }
 
+// specOf opens the mount sources of s and returns its OCI spec, with "/pins" as the staging
+// directory.
 func specOf(ctx context.Context, s *Spec, c *ocispec.ImageConfig, acct account, hidden []string) (*specs.Spec, error) {
 	real, opened, err := openSources(s, hidden)
 	if err != nil {
@@ -193,7 +210,8 @@ func specOf(ctx context.Context, s *Spec, c *ocispec.ImageConfig, acct account, 
 	return newSpec(ctx, real, opened, "/pins", c, acct, hidden)
 }
 
-// TestNewSpec: the parts that other tests see only from inside a container.
+// TestNewSpec checks the generated OCI spec without running a container: its network namespace,
+// masked paths, volume mount, host name and cgroup path.
 func TestNewSpec(t *testing.T) {
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
 	s := Spec{
@@ -206,7 +224,7 @@ func TestNewSpec(t *testing.T) {
 	}
 	for _, n := range got.Linux.Namespaces {
 		if n.Type == specs.NetworkNamespace {
-			t.Error("a network of its own")
+			t.Error("the spec has a network namespace; want the host's network")
 		}
 	}
 	var masked bool
@@ -227,8 +245,8 @@ func TestNewSpec(t *testing.T) {
 	}
 }
 
-// TestHiddenBehindLinks: a link is no way around what containers must not see,
-// on either side.
+// TestHiddenBehindLinks checks that a hidden directory stays hidden when the mount source, or the
+// configured hidden path itself, contains a symlink.
 func TestHiddenBehindLinks(t *testing.T) {
 	dir := t.TempDir()
 	secret, link := filepath.Join(dir, "run", "secret"), filepath.Join(dir, "link")
@@ -240,10 +258,10 @@ func TestHiddenBehindLinks(t *testing.T) {
 	}
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
 	for _, hidden := range []string{secret, link + "/secret"} {
-		hidden := withTargets([]string{hidden})
+		hidden := withSymlinkTargets([]string{hidden})
 		s := Spec{ID: "c1", Image: "busybox", Value: "true", Sandbox: dir, Mounts: []Mount{{Source: link + "/secret", Target: "/m"}}}
 		if _, err := specOf(ctx, &s, &ocispec.ImageConfig{}, superuser, hidden); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%q: a mount of it: got %v; want class %v", hidden, err, errs.Invalid)
+			t.Errorf("%q: mounting the hidden directory: got %v; want class %v", hidden, err, errs.Invalid)
 		}
 		s.Mounts[0].Source = link
 		got, err := specOf(ctx, &s, &ocispec.ImageConfig{}, superuser, hidden)
@@ -251,16 +269,17 @@ func TestHiddenBehindLinks(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !slices.Contains(got.Linux.MaskedPaths, "/m/secret") {
-			t.Errorf("%q: a mount above it masks %q", hidden, got.Linux.MaskedPaths)
+			t.Errorf("%q: mounting its parent masks %q; want /m/secret included", hidden, got.Linux.MaskedPaths)
 		}
 	}
 }
 
+// TestExplainRuntime checks that runc's error messages are translated to the right class and text.
 func TestExplainRuntime(t *testing.T) {
 	const prefix = "failed to create shim task: OCI runtime create failed: runc create failed: unable to start container process: "
 	for text, want := range map[string]struct {
 		class error
-		says  string
+		text  string
 	}{
 		`exec: "foo": executable file not found in $PATH: unknown`:   {errs.NotFound, `command "foo" is not in the container's PATH`},
 		`exec: "foo": stat foo: no such file or directory: unknown`:  {errs.NotFound, `command "foo" is not in the container`},
@@ -271,22 +290,24 @@ func TestExplainRuntime(t *testing.T) {
 		`exec: "other": executable file not found in $PATH: unknown`: {nil, "create process"},
 	} {
 		err := explainRuntime(errors.New(prefix+text), "foo")
-		if want.class != nil && !errors.Is(err, want.class) || !strings.Contains(err.Error(), want.says) {
-			t.Errorf("%s: got %v; want class %v and %q", text, err, want.class, want.says)
+		if want.class != nil && !errors.Is(err, want.class) || !strings.Contains(err.Error(), want.text) {
+			t.Errorf("%s: got %v; want class %v and %q", text, err, want.class, want.text)
 		}
 	}
 }
 
+// TestSignalsKept checks that handledOrIgnoredSignals combines the SigIgn and SigCgt masks, and
+// rejects a malformed mask.
 func TestSignalsKept(t *testing.T) {
 	for text, want := range map[string]uint64{
 		"Name:\tsh\nSigBlk:\tffffffffffffffff\nSigIgn:\t0000000000000001\nSigCgt:\t0000000000004002\n": 0x4003,
 		"": 0,
 	} {
-		if got, err := signalsKept(strings.NewReader(text)); err != nil || got != want {
+		if got, err := handledOrIgnoredSignals(strings.NewReader(text)); err != nil || got != want {
 			t.Errorf("%q: got %x, %v; want %x", text, got, err, want)
 		}
 	}
-	if _, err := signalsKept(strings.NewReader("SigIgn: x\n")); !errors.Is(err, errs.Corrupt) {
+	if _, err := handledOrIgnoredSignals(strings.NewReader("SigIgn: x\n")); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("got %v", err)
 	}
 }

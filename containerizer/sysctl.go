@@ -14,15 +14,16 @@ import (
 	"mezzo/internal/errs"
 )
 
-// ofIPC matches the kernel parameters that belong to an IPC namespace.
+// ipcSysctl matches the kernel parameters that belong to an IPC namespace.
 //
 // Source: ipc_namespaces(7).
-var ofIPC = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+)$`)
+var ipcSysctl = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+)$`)
 
-// setIPC sets kernel parameters of the IPC namespace that a process is in. Before Linux 6.9 only the
-// host's root may set them, so the runtime can't do it in a user namespace. Since 6.9 they belong to the
-// container's root; the argument root is that user's ID on the host.
-func setIPC(pid, root uint32, values map[string]string) error {
+// setIPCSysctls sets kernel parameters in the IPC namespace of process pid. Before Linux 6.9 only
+// the host's root may set them, so the runtime can't do it from a user namespace. Since 6.9 they
+// belong to the container's root, so after a permission error the write is retried as rootUID, that
+// user's ID on the host.
+func setIPCSysctls(pid, rootUID uint32, values map[string]string) error {
 	if len(values) == 0 {
 		return nil
 	}
@@ -40,8 +41,10 @@ func setIPC(pid, root uint32, values map[string]string) error {
 				err = setParameter(name, value)
 			}
 			if errors.Is(err, fs.ErrPermission) {
-				// Only this thread changes its user: package syscall would change all.
-				if _, _, e := unix.RawSyscall(unix.SYS_SETRESUID, ^uintptr(0), uintptr(root), ^uintptr(0)); e == 0 {
+				// Use a raw system call to change the effective UID of this thread only;
+				// syscall.Setresuid would change all threads. ^uintptr(0) is -1, which leaves an ID
+				// unchanged.
+				if _, _, e := unix.RawSyscall(unix.SYS_SETRESUID, ^uintptr(0), uintptr(rootUID), ^uintptr(0)); e == 0 {
 					err = setParameter(name, value)
 				}
 			}

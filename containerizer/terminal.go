@@ -9,16 +9,16 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Terminal is the input and the size of a container's terminal (Spec.TTY). Its output is in the sandbox's
-// stdout, as that of every container.
+// Terminal sends input to a container's terminal (see Spec.TTY) and resizes it. The terminal's
+// output goes to the stdout file in the sandbox, as for any other container.
 type Terminal interface {
 	// Write sends b as input. It blocks while the container does not read.
 	//
-	// Errors: errs.Conflict if the container has ended or Close was called.
+	// Errors: errs.Conflict if the container has exited or Close was called.
 	Write(b []byte) (int, error)
 	// Resize sets the size of the window. The processes receive SIGWINCH.
 	Resize(ctx context.Context, w Window) error
-	// Close ends a blocked Write. The terminal stays open for others.
+	// Close unblocks a pending Write. The terminal stays open for other callers.
 	Close() error
 }
 
@@ -45,7 +45,7 @@ func (c *Containerizer) Terminal(ctx context.Context, id ids.ContainerID) (Termi
 	return &terminal{t}, nil
 }
 
-// terminal checks sizes before the engine gets them.
+// terminal wraps the engine's Terminal to validate window sizes.
 type terminal struct{ Terminal }
 
 func (t *terminal) Resize(ctx context.Context, w Window) error {
@@ -55,19 +55,20 @@ func (t *terminal) Resize(ctx context.Context, w Window) error {
 	return t.Terminal.Resize(ctx, w)
 }
 
-// keyboard is the writing end of the pipe whose data the shim passes to a container's terminal. The shim has
-// a writing end open as well, so the input does not end when the agent dies.
-type keyboard struct {
+// terminalInput implements Terminal with the write end of the FIFO that the shim forwards to the
+// container's terminal. The shim keeps a write end open too, so the container sees no EOF when the
+// agent dies.
+type terminalInput struct {
 	*os.File
 	resize func(ctx context.Context, w Window) error // resizes the terminal
 }
 
-func (k keyboard) Write(b []byte) (int, error) {
-	n, err := k.File.Write(b)
+func (in terminalInput) Write(b []byte) (int, error) {
+	n, err := in.File.Write(b)
 	if err != nil {
 		return n, fmt.Errorf("write to a terminal: %w: %w", err, errs.Conflict)
 	}
 	return n, nil
 }
 
-func (k keyboard) Resize(ctx context.Context, w Window) error { return k.resize(ctx, w) }
+func (in terminalInput) Resize(ctx context.Context, w Window) error { return in.resize(ctx, w) }

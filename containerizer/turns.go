@@ -9,10 +9,13 @@ import (
 	"mezzo/internal/errs"
 )
 
-// turns makes calls that change the same container run one after the other.
+// turns is a set of reference-counted, per-container locks. It makes the calls that modify a
+// container take turns. A call gets the container's entry with enter, locks it with acquire, and
+// finally drops it with leave.
 //
-// It also connects calls that would otherwise miss each other: Destroy ends a Launch that is under way, and
-// leaves the container's end for the callers of Wait, because containerd forgets it with the container.
+// The entry also lets concurrent calls communicate. Destroy uses it to cancel a Launch in progress,
+// and to hand the Termination to pending Wait calls, because containerd forgets the exit status when
+// the container is removed.
 type turns struct {
 	mu   sync.Mutex
 	byID map[ids.ContainerID]*turn // containers that some call works on or waits for
@@ -20,14 +23,15 @@ type turns struct {
 
 // turn is the state that all calls for one container share. turns.mu guards all fields but token.
 type turn struct {
-	token   chan struct{}           // capacity 1; full while a call has the turn
-	users   int                     // calls that have entered; the last one to leave removes the turn
-	launch  context.CancelCauseFunc // ends the launch under way; nil if there is none
-	waiters int                     // number of Wait calls in progress
-	end     *Termination            // set if the container was destroyed while calls waited for its end
+	token        chan struct{}           // the lock: capacity 1, full while held
+	refs         int                     // calls that have entered; the last one to leave removes the turn
+	cancelLaunch context.CancelCauseFunc // cancels the launch in progress; nil if there is none
+	waiters      int                     // number of Wait calls in progress
+	end          *Termination            // set if the container was destroyed while Wait calls were pending
 }
 
-// enter returns the container's turn. The caller must call leave at its end.
+// enter returns the container's entry, creating it if necessary. It does not lock the container. The
+// caller must call leave when it is done.
 func (ts *turns) enter(id ids.ContainerID) *turn {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
@@ -39,7 +43,7 @@ func (ts *turns) enter(id ids.ContainerID) *turn {
 		}
 		ts.byID[id] = t
 	}
-	t.users++
+	t.refs++
 	return t
 }
 
@@ -47,14 +51,14 @@ func (ts *turns) enter(id ids.ContainerID) *turn {
 func (ts *turns) leave(id ids.ContainerID, t *turn) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if t.users--; t.users == 0 {
+	if t.refs--; t.refs == 0 {
 		delete(ts.byID, id)
 	}
 }
 
-// take waits until no other call changes the container. The caller must call release at the end
-// of its own changes.
-func (t *turn) take(ctx context.Context) (release func(), err error) {
+// acquire locks the container, or fails if ctx is done first. The caller must call release to unlock
+// it.
+func (t *turn) acquire(ctx context.Context) (release func(), err error) {
 	select {
 	case t.token <- struct{}{}:
 		return func() { <-t.token }, nil
@@ -63,58 +67,58 @@ func (t *turn) take(ctx context.Context) (release func(), err error) {
 	}
 }
 
-// launching records how to end the launch that begins.
+// beginLaunch records that a launch is in progress and that cancel aborts it.
 //
-// Errors: errs.Conflict if another one is under way.
-func (ts *turns) launching(t *turn, cancel context.CancelCauseFunc) error {
+// Errors: errs.Conflict if another launch is in progress.
+func (ts *turns) beginLaunch(t *turn, cancel context.CancelCauseFunc) error {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if t.launch != nil {
+	if t.cancelLaunch != nil {
 		return fmt.Errorf("it is being launched already: %w", errs.Conflict)
 	}
-	t.launch = cancel
+	t.cancelLaunch = cancel
 	return nil
 }
 
-// launched records that the launch is over.
-func (ts *turns) launched(t *turn) {
+// endLaunch records that the launch is over.
+func (ts *turns) endLaunch(t *turn) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	t.launch = nil
+	t.cancelLaunch = nil
 }
 
-// overtake ends the launch that is under way, if there is one, with this cause.
-func (ts *turns) overtake(t *turn, cause error) {
+// abortLaunch cancels the launch in progress, if any, with the given cause.
+func (ts *turns) abortLaunch(t *turn, cause error) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if t.launch != nil {
-		t.launch(cause)
+	if t.cancelLaunch != nil {
+		t.cancelLaunch(cause)
 	}
 }
 
-// await adds to the number of calls that wait for the container's end.
-func (ts *turns) await(t *turn, by int) {
+// addWaiters adds delta to the number of Wait calls in progress.
+func (ts *turns) addWaiters(t *turn, delta int) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	t.waiters += by
+	t.waiters += delta
 }
 
-// awaited reports whether any call waits for the container's end.
-func (ts *turns) awaited(t *turn) bool {
+// hasWaiters reports whether a Wait call is in progress.
+func (ts *turns) hasWaiters(t *turn) bool {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	return t.waiters > 0
 }
 
-// ended stores the container's end for the calls that wait for it. A new launch stores nil.
-func (ts *turns) ended(t *turn, end *Termination) {
+// setTermination stores the result for pending Wait calls. A new launch resets it to nil.
+func (ts *turns) setTermination(t *turn, end *Termination) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	t.end = end
 }
 
-// theEnd returns what ended stored.
-func (ts *turns) theEnd(t *turn) *Termination {
+// termination returns the value that setTermination stored.
+func (ts *turns) termination(t *turn) *Termination {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	return t.end

@@ -10,8 +10,8 @@ import (
 	"mezzo/isolator"
 )
 
-// Update changes the limits of a container. After a restart of the agent, the isolators assume
-// the limits of the launch again; the caller repeats its Update then.
+// Update changes the resource limits of a container. The new limits are not saved: after the agent
+// restarts, the isolators assume the limits from the launch, so the caller must call Update again.
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error {
@@ -19,12 +19,12 @@ func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolat
 	if err != nil {
 		return fmt.Errorf("update container %s: %w", id, err)
 	}
-	inner := isolator.Container{ID: id}
-	if err := json.Unmarshal([]byte(rec.labels[labelContainer]), &inner); err != nil {
+	isoContainer := isolator.Container{ID: id}
+	if err := json.Unmarshal([]byte(rec.labels[labelContainer]), &isoContainer); err != nil {
 		return fmt.Errorf("update container %s: its description: %w: %w", id, err, errs.Corrupt)
 	}
-	inner.Limits = l
-	if err := c.isolators.Update(ctx, inner); err != nil {
+	isoContainer.Limits = l
+	if err := c.isolators.Update(ctx, isoContainer); err != nil {
 		return fmt.Errorf("update container %s: %w", id, err)
 	}
 	return nil

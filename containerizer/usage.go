@@ -10,8 +10,8 @@ import (
 	"mezzo/isolator"
 )
 
-// Usage returns what a container uses now, as the isolators measure it. If none does, the shim
-// does.
+// Usage returns a container's current resource usage, as measured by the isolators. If no isolator
+// measures usage, it falls back on the shim's metrics.
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error) {

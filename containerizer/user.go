@@ -19,7 +19,8 @@ type account struct {
 // superuser is root, in any container.
 var superuser = account{home: "/root"}
 
-// needsLookup reports whether name can be any other user than root.
+// needsLookup reports whether name must be resolved through /etc/passwd and /etc/group. The usual
+// spellings of root need no lookup.
 func needsLookup(name string) bool {
 	switch name {
 	case "", "root", "0", "root:root", "0:0":
@@ -29,7 +30,7 @@ func needsLookup(name string) bool {
 }
 
 // findAccount returns the account of a user, given as "user" or "user:group", each by name or
-// number. passwd and group are the texts of /etc/passwd and /etc/group. A number need not be
+// number. passwd and group are the contents of /etc/passwd and /etc/group. A number need not be
 // listed there.
 func findAccount(name string, passwd, group []byte) (account, error) {
 	// The library would use root for a missing name, and ignore a second colon.
@@ -43,7 +44,8 @@ func findAccount(name string, passwd, group []byte) (account, error) {
 	a := account{home: u.Home}
 	ids := append([]int{u.Uid, u.Gid}, u.Sgids...)
 	for _, id := range ids {
-		// The kernel takes 32 bits: 1<<32 would be root. The highest means "none".
+		// IDs have 32 bits, so 1<<32 would wrap around to root. The highest value is reserved for
+		// "no ID".
 		if id < 0 || int64(id) >= math.MaxUint32 {
 			return account{}, invalid("user %q: id %d is out of range", name, id)
 		}
@@ -55,9 +57,9 @@ func findAccount(name string, passwd, group []byte) (account, error) {
 	return a, nil
 }
 
-// join returns the account with more groups, by name or number. Names are looked up in
-// the text of /etc/group.
-func (a account) join(groups []string, group []byte) (account, error) {
+// withGroups returns a copy of a with additional supplementary groups, given by name or number.
+// Names are looked up in group, the contents of /etc/group.
+func (a account) withGroups(groups []string, group []byte) (account, error) {
 	ids, err := user.GetAdditionalGroups(groups, bytes.NewReader(group))
 	if err != nil {
 		return account{}, invalid("groups %q: %v", groups, err)

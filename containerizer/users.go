@@ -14,12 +14,14 @@ import (
 	"mezzo/containerizer/hostids"
 )
 
-// A container with an image runs in a user namespace: root in it is an ordinary user of the host. Which one
-// depends on its tenant (see package hostids).
+// If user namespaces are enabled, a container with an image runs in one, so that its root is an
+// unprivileged user on the host. Each tenant gets a different range of host IDs (see package
+// hostids).
 //
-// On disk nothing changes: the files of the image, the sandbox and the volumes belong to the IDs that the
-// container knows, 0 for its root. The container gets them through mounts that map these IDs. So tenants can
-// share images, and a volume can be used later by a task with other users, or with the host's.
+// File ownership on disk does not change. The files of the image, the sandbox and the volumes keep
+// the IDs that the container sees, such as 0 for its root, and the container accesses them through
+// idmapped mounts. So tenants can share images, and a volume can later be used by a task with a
+// different mapping or with none.
 
 // Values of Config.UserNamespaces.
 const (
@@ -28,50 +30,52 @@ const (
 	UsersOff      = "off"
 )
 
-// users maps the users of a container in a user namespace to those of the host. A nil *users stands for
-// the host's users.
-type users struct {
-	first     uint32   // ID on the host of the container's root; followed by those of the others
+// userMapping maps the user and group IDs of a container to those of the host. A nil *userMapping
+// means that the container has no user namespace and uses the host's IDs.
+type userMapping struct {
+	first     uint32   // host ID of the container's root; container ID n maps to first+n
 	namespace *os.File // a user namespace with this mapping, for mounts
 	// sysctls are the container's kernel parameters that the agent sets instead of the runtime.
 	sysctls map[string]string
 }
 
-// newUsers returns the users whose IDs on the host start at first.
-func newUsers(first uint32) (*users, error) {
+// newUsers returns a mapping to the range of host IDs that starts at first. The caller must close
+// it.
+func newUsers(first uint32) (*userMapping, error) {
 	mapping := fmt.Sprintf("0:%d:%d", first, hostids.Size)
 	namespace, err := mount.GetUsernsFD(mapping, mapping)
 	if err != nil {
 		return nil, fmt.Errorf("create a user namespace (does sysctl user.max_user_namespaces allow any?): %w", err)
 	}
-	return &users{first: first, namespace: namespace, sysctls: make(map[string]string)}, nil
+	return &userMapping{first: first, namespace: namespace, sysctls: make(map[string]string)}, nil
 }
 
-func (u *users) close() {
+func (u *userMapping) close() {
 	if u != nil {
 		u.namespace.Close() // nothing was written
 	}
 }
 
-// host returns the ID on the host of a user or group of the container.
-func (u *users) host(id uint32) uint32 {
+// hostID returns the ID on the host of a user or group of the container.
+func (u *userMapping) hostID(id uint32) uint32 {
 	if u == nil {
 		return id
 	}
 	return u.first + id
 }
 
-// mapMount makes the files of a mount belong to u.
-func (u *users) mapMount(attr *unix.MountAttr) {
+// mapMount adds u's ID mapping to the mount attributes. It does nothing if u is nil.
+func (u *userMapping) mapMount(attr *unix.MountAttr) {
 	if u != nil {
 		attr.Attr_set |= unix.MOUNT_ATTR_IDMAP
 		attr.Userns_fd = uint64(u.namespace.Fd())
 	}
 }
 
-// mapUsers returns the users of a container, nil if it has the host's. It adds the sandbox to the opened
-// sources if that has to be mapped too.
-func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sources) (*users, sources, error) {
+// mapUsers decides whether a container runs in a user namespace. If so, it returns the mapping and
+// the sources with that mapping set, followed by the sandbox, which needs an idmapped mount too.
+// Otherwise it returns nil and opened unchanged.
+func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sources) (*userMapping, sources, error) {
 	image, hasImage := root.(snapshot)
 	if c.hostIDs == nil || !hasImage || s.Tenant == "" {
 		return nil, opened, nil
@@ -94,8 +98,8 @@ func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sour
 		u.close()
 		return nil, opened, err
 	}
-	mapped := append(slices.Clone(opened), source{File: sandbox, Mount: Mount{Source: s.Sandbox, Target: SandboxPath}, in: -1})
-	err = u.try(image, mapped)
+	mapped := append(slices.Clone(opened), source{File: sandbox, Mount: Mount{Source: s.Sandbox, Target: SandboxPath}, parent: -1})
+	err = u.mapSources(image, mapped)
 	if err == nil {
 		return u, mapped, nil
 	}
@@ -108,9 +112,10 @@ func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sour
 	return nil, opened, nil
 }
 
-// try makes all files of a container belong to u. It returns an error, and changes nothing, if one of their
-// file systems can't do that.
-func (u *users) try(image snapshot, all sources) error {
+// mapSources sets u as the mapping of every source in all. It uses trial mounts to check that the
+// sources and the image's layers support idmapped mounts. After an error, all may be partly
+// modified.
+func (u *userMapping) mapSources(image snapshot, all sources) error {
 	const reason = "%s can't be used in a user namespace: its file system does not support idmapped mounts: %w"
 	if _, err := mapImage(image, func(layer string) (string, error) {
 		tree, err := cloneDir(layer, unix.MountAttr{}, u)
@@ -132,20 +137,20 @@ func (u *users) try(image snapshot, all sources) error {
 	return nil
 }
 
-// inPlace maps capabilities that have no effect in a user namespace to the rlimits that permit the same
-// thing.
+// rlimitsForCapability maps capabilities that have no effect in a user namespace to the rlimits that
+// permit the same thing.
 //
 // Source: capabilities(7), mlock(2), setpriority(2), sched(7).
-var inPlace = map[string][]specs.POSIXRlimit{
+var rlimitsForCapability = map[string][]specs.POSIXRlimit{
 	"CAP_IPC_LOCK": {{Type: "RLIMIT_MEMLOCK", Soft: unix.RLIM_INFINITY, Hard: unix.RLIM_INFINITY}},
 	"CAP_SYS_NICE": {{Type: "RLIMIT_NICE", Soft: 40, Hard: 40}, {Type: "RLIMIT_RTPRIO", Soft: 99, Hard: 99}},
 }
 
-// raise adds the rlimits that stand in for capabilities (see inPlace), unless the container has such a
-// limit already.
-func raise(p *specs.Process, capabilities []string) {
+// raiseRlimits adds the rlimits that stand in for capabilities (see rlimitsForCapability), unless p
+// already has a limit of the same type.
+func raiseRlimits(p *specs.Process, capabilities []string) {
 	for _, c := range capabilities {
-		for _, l := range inPlace[c] {
+		for _, l := range rlimitsForCapability[c] {
 			if !slices.ContainsFunc(p.Rlimits, func(has specs.POSIXRlimit) bool { return has.Type == l.Type }) {
 				p.Rlimits = append(p.Rlimits, l)
 			}
@@ -153,45 +158,48 @@ func raise(p *specs.Process, capabilities []string) {
 	}
 }
 
-// enter puts a container into a user namespace. It must come after everything that adds mounts.
-func (u *users) enter(o *specs.Spec, s *Spec, from pins) error {
+// applyTo edits the OCI spec o so that the container runs in a user namespace. It must be called
+// after all mounts have been added. It does nothing if u is nil.
+func (u *userMapping) applyTo(o *specs.Spec, s *Spec, pinDir pins) error {
 	if u == nil {
 		return nil
 	}
-	if own, err := cap.Current(); err != nil {
+	if agentCaps, err := cap.Current(); err != nil {
 		return err
-	} else if slices.Contains(own, "CAP_SYS_RESOURCE") { // else the agent can't raise limits
-		raise(o.Process, s.Capabilities)
+	} else if slices.Contains(agentCaps, "CAP_SYS_RESOURCE") { // else the agent can't raise limits
+		raiseRlimits(o.Process, s.Capabilities)
 	}
 	o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace})
 	o.Linux.UIDMappings = []specs.LinuxIDMapping{{HostID: u.first, Size: hostids.Size}}
 	o.Linux.GIDMappings = slices.Clone(o.Linux.UIDMappings)
+	// Move the IPC sysctls from the spec to u.sysctls, for finishSetup to apply.
 	maps.DeleteFunc(o.Linux.Sysctl, func(name, value string) bool {
-		if ofIPC.MatchString(name) {
+		if ipcSysctl.MatchString(name) {
 			u.sysctls[name] = value
 		}
-		return ofIPC.MatchString(name)
+		return ipcSysctl.MatchString(name)
 	})
 	ownNetwork := slices.ContainsFunc(o.Linux.Namespaces, func(n specs.LinuxNamespace) bool { return n.Type == specs.NetworkNamespace })
 	for i, m := range o.Mounts {
 		switch {
 		case m.Type == "sysfs" && !ownNetwork:
-			// It shows the network's devices, so only the owner of the network may mount it.
-			o.Mounts[i] = bindAsIs(from.sys(), m.Destination)
-		case m.Type == "bind" && !within(m.Source, string(from)):
-			kept, err := keptOptions(m.Source)
+			// Only the owner of the network namespace may mount sysfs, because it lists the network
+			// devices. Bind the host's /sys instead.
+			o.Mounts[i] = bindAsIs(pinDir.sys(), m.Destination)
+		case m.Type == "bind" && !within(m.Source, string(pinDir)):
+			locked, err := lockedMountOptions(m.Source)
 			if err != nil {
 				return err
 			}
-			o.Mounts[i].Options = append(slices.Clone(m.Options), kept...)
+			o.Mounts[i].Options = append(slices.Clone(m.Options), locked...)
 		}
 	}
 	return nil
 }
 
-// keptOptions returns the options of the file system at a path that can't be removed in a user namespace. A
-// mount there would fail without them.
-func keptOptions(path string) (options []string, err error) {
+// lockedMountOptions returns the options of the mount at path that a user namespace is not allowed
+// to clear. A bind mount of path fails unless it repeats them.
+func lockedMountOptions(path string) (options []string, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(path, &st); err != nil {
 		return nil, fmt.Errorf("mount %q: %w", path, err)
@@ -207,15 +215,15 @@ func keptOptions(path string) (options []string, err error) {
 	return options, nil
 }
 
-// adopt finishes the setup of a process that waits for its start, with the steps that the runtime can't do
-// in a user namespace. It sets kernel parameters, and makes the process's user the owner of its output:
-// many images open /dev/stdout by name.
-func (u *users) adopt(pid uint32, p *specs.Process) error {
+// finishSetup performs the steps that the runtime can't do in a user namespace, while the
+// container's process waits for its start. It sets the IPC sysctls. It also makes the process's user
+// the owner of the output pipes, because many images open /dev/stdout by name.
+func (u *userMapping) finishSetup(pid uint32, p *specs.Process) error {
 	for fd := 1; fd <= 2 && !p.Terminal; fd++ {
 		pipe := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
-		if err := os.Chown(pipe, int(u.host(p.User.UID)), int(u.host(p.User.GID))); err != nil {
+		if err := os.Chown(pipe, int(u.hostID(p.User.UID)), int(u.hostID(p.User.GID))); err != nil {
 			return fmt.Errorf("give the output to the container's user: %w", err)
 		}
 	}
-	return setIPC(pid, u.first, u.sysctls)
+	return setIPCSysctls(pid, u.first, u.sysctls)
 }

@@ -15,19 +15,22 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// Containers whose users are mapped to ordinary users of the host.
+// These tests run real containers in user namespaces (see users.go).
 
-// mapped returns a bench whose containers must run in user namespaces.
-func mapped(t testing.TB) *bench {
+// newMappedBench returns a bench whose containers must run in user namespaces.
+func newMappedBench(t testing.TB) *bench {
 	t.Helper()
 	b := newBench(t)
-	b.users = containerizer.UsersRequired
+	b.userNamespaces = containerizer.UsersRequired
 	b.Containerizer = b.restart(t)
 	return b
 }
 
+// TestMappedUsers checks that a user namespace is transparent to the container: file ownership,
+// volumes, secrets, low ports and sysctls work as usual. Each case runs a shell command in a new
+// container and compares its output.
 func TestMappedUsers(t *testing.T) {
-	b := mapped(t)
+	b := newMappedBench(t)
 	defer b.wantNothingLeft(t)
 	volume := t.TempDir()
 	if err := errors.Join(os.WriteFile(volume+"/of-root", []byte("x"), 0o600), os.WriteFile(volume+"/of-app", []byte("x"), 0o600),
@@ -40,29 +43,44 @@ func TestMappedUsers(t *testing.T) {
 		edit          func(*containerizer.Spec)
 		want          string
 	}{
-		{"root inside, another user outside", "id -u; id -g; awk '{print $1, ($2 > 500000), $3}' /proc/self/uid_map /proc/self/gid_map", nil, "0\n0\n0 1 65536\n0 1 65536"},
-		{"the image's files", "stat -c %u:%g / /bin/busybox /home/app; touch /x /bin/x && mkdir /y && stat -c %u /x", nil, "0:0\n0:0\n1000:1000\n0"},
+		{"root inside, another user outside",
+			"id -u; id -g; awk '{print $1, ($2 > 500000), $3}' /proc/self/uid_map /proc/self/gid_map", nil,
+			"0\n0\n0 1 65536\n0 1 65536"},
+		{"the image's files", "stat -c %u:%g / /bin/busybox /home/app; touch /x /bin/x && mkdir /y && stat -c %u /x",
+			nil, "0:0\n0:0\n1000:1000\n0"},
 		{"sandbox", "echo x >f && stat -c %u . f stdout", nil, "0\n0\n0"},
-		{"sandbox of another user", "echo x >f && stat -c %u . f stdout && cat /home/app/* 2>/dev/null; id -u", func(s *containerizer.Spec) { s.User = "app" }, "1000\n1000\n1000\n1000"},
+		{"sandbox of another user", "echo x >f && stat -c %u . f stdout && cat /home/app/* 2>/dev/null; id -u",
+			func(s *containerizer.Spec) { s.User = "app" }, "1000\n1000\n1000\n1000"},
 		{"files of a volume", "stat -c %u /v/of-root /v/of-app; cat /v/of-root; touch /v/new", withVolume, "0\n1000\nx"},
-		{"files of a volume, another user", "cat /v/of-app; cat /v/of-root 2>&1 | grep -o denied", func(s *containerizer.Spec) { withVolume(s); s.User = "app" }, "xdenied"},
-		{"read-only volume", "touch /v/x 2>&1 | grep -o Read-only", func(s *containerizer.Spec) { withVolume(s); s.Mounts[0].ReadOnly = true }, "Read-only"},
+		{"files of a volume, another user", "cat /v/of-app; cat /v/of-root 2>&1 | grep -o denied",
+			func(s *containerizer.Spec) { withVolume(s); s.User = "app" }, "xdenied"},
+		{"read-only volume", "touch /v/x 2>&1 | grep -o Read-only",
+			func(s *containerizer.Spec) { withVolume(s); s.Mounts[0].ReadOnly = true }, "Read-only"},
 		{"secret", "stat -c %a:%u /s; cat /s", func(s *containerizer.Spec) {
 			s.User, s.Mounts = "app", []containerizer.Mount{{Target: "/s", Secret: true, Content: []byte("x"), ReadOnly: true}}
 		}, "400:1000\nx"},
-		{"the kernel's files", "ls /sys/class/net | grep -c lo; touch /sys/x 2>&1 | grep -o Read-only; ls /sys/firmware | wc -l; ls /sys/fs/cgroup >/dev/null && echo cgroups", nil, "1\nRead-only\n0\ncgroups"},
+		{"the kernel's files",
+			"ls /sys/class/net | grep -c lo; touch /sys/x 2>&1 | grep -o Read-only; ls /sys/firmware | wc -l; ls /sys/fs/cgroup >/dev/null && echo cgroups",
+			nil, "1\nRead-only\n0\ncgroups"},
 		{"a low port", "timeout 1 nc -l -p 1008 2>&1 | grep denied; echo tried", nil, "tried"},
 		{"no network", "ls /sys/class/net", func(s *containerizer.Spec) { s.NoNetwork = true }, "lo"},
-		{"name service", "wc -l </etc/resolv.conf >/dev/null && grep -c box /etc/hosts; touch /etc/hosts 2>&1 | grep -o Read-only", func(s *containerizer.Spec) { s.Hostname = "box" }, "1\nRead-only"},
+		{"name service",
+			"wc -l </etc/resolv.conf >/dev/null && grep -c box /etc/hosts; touch /etc/hosts 2>&1 | grep -o Read-only",
+			func(s *containerizer.Spec) { s.Hostname = "box" }, "1\nRead-only"},
 		{"standard streams by name", "echo x >/dev/stdout; echo y >/dev/null", nil, "x"},
 		{"standard streams by name, another user", "echo x >/dev/stdout", func(s *containerizer.Spec) { s.User = "app" }, "x"},
-		{"memory is killed in order", "cat /proc/self/oom_score_adj", nil, "0"},
-		{"tmpfs and shared memory", "echo x >/t/x && echo x >/dev/shm/x && cat /t/x", func(s *containerizer.Spec) { s.Tmpfs = []containerizer.Tmpfs{{Target: "/t"}} }, "x"},
-		{"kernel parameters", "cat /proc/sys/kernel/shmmni /proc/sys/fs/mqueue/msg_max; cat /proc/sys/net/ipv4/ip_unprivileged_port_start", func(s *containerizer.Spec) {
-			s.NoNetwork = true
-			s.Sysctls = map[string]string{"kernel.shmmni": "123", "fs.mqueue.msg_max": "11", "net.ipv4.ip_unprivileged_port_start": "7"}
-		}, "123\n11\n7"},
-		{"SYS_ADMIN stays in the container", "hostname x && echo renamed; dd if=/dev/vda count=1 2>&1 | grep -c -i 'no such\\|denied\\|permitted'", func(s *containerizer.Spec) { s.Capabilities = []string{"CAP_SYS_ADMIN"} }, "renamed\n1"},
+		{"default OOM score", "cat /proc/self/oom_score_adj", nil, "0"},
+		{"tmpfs and shared memory", "echo x >/t/x && echo x >/dev/shm/x && cat /t/x",
+			func(s *containerizer.Spec) { s.Tmpfs = []containerizer.Tmpfs{{Target: "/t"}} }, "x"},
+		{"kernel parameters",
+			"cat /proc/sys/kernel/shmmni /proc/sys/fs/mqueue/msg_max; cat /proc/sys/net/ipv4/ip_unprivileged_port_start",
+			func(s *containerizer.Spec) {
+				s.NoNetwork = true
+				s.Sysctls = map[string]string{"kernel.shmmni": "123", "fs.mqueue.msg_max": "11", "net.ipv4.ip_unprivileged_port_start": "7"}
+			}, "123\n11\n7"},
+		{"SYS_ADMIN stays in the container",
+			"hostname x && echo renamed; dd if=/dev/vda count=1 2>&1 | grep -c -i 'no such\\|denied\\|permitted'",
+			func(s *containerizer.Spec) { s.Capabilities = []string{"CAP_SYS_ADMIN"} }, "renamed\n1"},
 	} {
 		s := b.spec(t, tt.command)
 		s.Tenant = "role web"
@@ -72,7 +90,7 @@ func TestMappedUsers(t *testing.T) {
 		if _, stdout, stderr := b.run(t, s); strings.TrimSpace(stdout) != tt.want {
 			t.Errorf("%s: got %q, %q; want %q", tt.name, stdout, stderr, tt.want)
 		}
-		// On disk, files belong to the users that the container knew.
+		// On disk, files must be owned by the IDs that the container sees, not by the mapped ones.
 		for path, want := range map[string]uint32{s.Sandbox + "/f": uid(s.User), s.Sandbox + "/stdout": uid(s.User), volume + "/new": 0} {
 			if st, err := os.Stat(path); err == nil && st.Sys().(*syscall.Stat_t).Uid != want {
 				t.Errorf("%s: %s belongs to %d, want %d", tt.name, path, st.Sys().(*syscall.Stat_t).Uid, want)
@@ -84,11 +102,12 @@ func TestMappedUsers(t *testing.T) {
 // uid returns the ID of a user of the image.
 func uid(name string) uint32 { return map[string]uint32{"app": 1000}[name] }
 
-// TestMappedTenants: the users of one tenant are not those of another, also after a restart.
+// TestMappedTenants checks that two tenants get disjoint ranges of host IDs, and that a tenant keeps
+// its range after a restart.
 func TestMappedTenants(t *testing.T) {
-	b := mapped(t)
+	b := newMappedBench(t)
 	defer b.wantNothingLeft(t)
-	root := func(tenant string) (id int) {
+	rootHostID := func(tenant string) (id int) {
 		t.Helper()
 		s := b.spec(t, "awk '{print $2}' /proc/self/uid_map")
 		s.Tenant = tenant
@@ -98,19 +117,20 @@ func TestMappedTenants(t *testing.T) {
 		}
 		return id
 	}
-	web, db := root("role web"), root("role db")
+	web, db := rootHostID("role web"), rootHostID("role db")
 	if web < 1<<16 || db < 1<<16 || max(web, db)-min(web, db) < 1<<16 {
 		t.Errorf("the roots of two tenants are the host's users %d and %d", web, db)
 	}
 	b.Containerizer = b.restart(t)
-	if again := root("role web"); again != web {
+	if again := rootHostID("role web"); again != web {
 		t.Errorf("root was user %d, and is %d after a restart of the agent", web, again)
 	}
 }
 
-// TestHostUsers: containers that are meant for it have the host's users.
+// TestHostUsers checks that a container without an image or without a tenant gets no user namespace,
+// even with UsersRequired.
 func TestHostUsers(t *testing.T) {
-	b := mapped(t)
+	b := newMappedBench(t)
 	defer b.wantNothingLeft(t)
 	for name, edit := range map[string]func(*containerizer.Spec){
 		"no image":  func(s *containerizer.Spec) { s.Image = "" },
@@ -125,8 +145,9 @@ func TestHostUsers(t *testing.T) {
 	}
 }
 
+// TestMappedUserOutOfRange checks that Launch rejects a UID beyond the 65536 mapped IDs.
 func TestMappedUserOutOfRange(t *testing.T) {
-	b := mapped(t)
+	b := newMappedBench(t)
 	s := b.spec(t, "true")
 	s.Tenant, s.User = "role web", "70000"
 	if _, err := b.Launch(t.Context(), s); !errors.Is(err, errs.Invalid) || !strings.Contains(fmt.Sprint(err), "70000") {
@@ -134,9 +155,10 @@ func TestMappedUserOutOfRange(t *testing.T) {
 	}
 }
 
-// TestMappedLayers: an image with more layers than fit into the options of one mount.
+// TestMappedLayers checks that an image works even if the paths of its layers are too long for the
+// options of a single mount call.
 func TestMappedLayers(t *testing.T) {
-	b := mapped(t)
+	b := newMappedBench(t)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, "ls /bin/busybox")
 	s.Image, s.Tenant = b.newArchive(t, imagetest.Options{Layers: 100}), "role web"
@@ -145,9 +167,10 @@ func TestMappedLayers(t *testing.T) {
 	}
 }
 
-// TestMappedExec: an extra process has the container's users too, and can open its streams by name.
+// TestMappedExec checks that a process started by Exec in a user namespace runs as the requested
+// user and can open /dev/stdout.
 func TestMappedExec(t *testing.T) {
-	b := mapped(t)
+	b := newMappedBench(t)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, "sleep 1000")
 	if _, err := b.Launch(t.Context(), s); err != nil {
@@ -180,19 +203,19 @@ func (b *bench) exec(t testing.TB, s containerizer.Spec, x containerizer.ExecSpe
 	return out.String()
 }
 
-// TestUpgradeToMappedUsers: a container that an agent without user namespaces started continues under one with
-// them, and shares its files with new containers.
+// TestUpgradeToMappedUsers checks that a container launched without a user namespace keeps running
+// after the agent restarts with user namespaces enabled, and can share files with new containers.
 func TestUpgradeToMappedUsers(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
-	b.users = containerizer.UsersOff
+	b.userNamespaces = containerizer.UsersOff
 	b.Containerizer = b.restart(t)
 	old := b.spec(t, "echo old >file; chmod 600 file; sleep 1000")
 	first, err := b.Launch(t.Context(), old)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.users = containerizer.UsersRequired
+	b.userNamespaces = containerizer.UsersRequired
 	b.Containerizer = b.restart(t)
 	if taken, orphans, err := b.Recover(t.Context(), []ids.ContainerID{old.ID}); len(taken) != 1 || len(orphans) > 0 || err != nil {
 		t.Fatalf("taken %v, orphans %v, %v", taken, orphans, err)
@@ -207,7 +230,7 @@ func TestUpgradeToMappedUsers(t *testing.T) {
 	s := b.spec(t, "cat /old/file && echo new >>/old/file && awk '{print ($2 > 0)}' /proc/self/uid_map")
 	s.Mounts = []containerizer.Mount{{Source: old.Sandbox, Target: "/old"}}
 	if _, stdout, stderr := b.run(t, s); stdout != "old\n1\n" {
-		t.Errorf("the new container says %q, %q", stdout, stderr)
+		t.Errorf("the new container printed %q, %q", stdout, stderr)
 	}
 	if got := b.exec(t, old, containerizer.ExecSpec{Value: "cat", Args: []string{"cat", "file"}}); got != "old\nnew\n" {
 		t.Errorf("the old container reads %q", got)

@@ -7,12 +7,12 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// TestRaise: limits replace capabilities that have no effect in a user namespace, but not those that the task has
-// chosen.
+// TestRaise checks that raiseRlimits adds the rlimits that stand in for a capability, without
+// overriding a limit that the task has set itself.
 func TestRaise(t *testing.T) {
 	chosen := specs.POSIXRlimit{Type: "RLIMIT_NICE", Soft: 30, Hard: 30}
 	p := specs.Process{Rlimits: []specs.POSIXRlimit{chosen}}
-	raise(&p, []string{"CAP_SYS_NICE", "CAP_KILL"})
+	raiseRlimits(&p, []string{"CAP_SYS_NICE", "CAP_KILL"})
 	if d := cmp.Diff([]specs.POSIXRlimit{chosen, {Type: "RLIMIT_RTPRIO", Soft: 99, Hard: 99}}, p.Rlimits); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}

@@ -54,10 +54,10 @@ func (s *Spec) validate(hidden []string) error {
 	return s.validateCommand()
 }
 
-// maxWord is the longest argument or variable that the kernel accepts, in bytes.
+// maxArgBytes is the longest argument or variable that the kernel accepts, in bytes.
 //
 // Source: execve(2), MAX_ARG_STRLEN, which includes a zero byte.
-const maxWord = 32*4096 - 1
+const maxArgBytes = 32*4096 - 1
 
 // validateCommand checks the command, the environment, the user and the host name.
 func (s *Spec) validateCommand() error {
@@ -71,8 +71,8 @@ func (s *Spec) validateCommand() error {
 		switch {
 		case strings.ContainsRune(word, 0):
 			return invalid("%q has a NUL in it", word)
-		case len(word) > maxWord:
-			return invalid("command: a word of %d bytes is longer than the kernel takes, %d", len(word), maxWord)
+		case len(word) > maxArgBytes:
+			return invalid("command: a word of %d bytes is longer than the kernel takes, %d", len(word), maxArgBytes)
 		}
 	}
 	for _, kv := range slices.Concat(s.BaseEnv, s.Env) {
@@ -80,16 +80,16 @@ func (s *Spec) validateCommand() error {
 		switch {
 		case !ok || key == "" || strings.ContainsRune(kv, 0):
 			return invalid("environment: %q is not NAME=value, or its value has a NUL", key)
-		case len(kv) > maxWord:
-			return invalid("environment: %.100q with its value has %d bytes, more than the kernel takes, %d", key, len(kv), maxWord)
+		case len(kv) > maxArgBytes:
+			return invalid("environment: %.100q with its value has %d bytes, more than the kernel takes, %d", key, len(kv), maxArgBytes)
 		}
 	}
 	return nil
 }
 
-// validate refuses mounts over what runc and the kernel rely on in a container, and mounts of
-// directories that would make the container root on the host, such as that of containerd's
-// socket.
+// validate rejects mounts that would cover paths on which runc and the kernel rely. It also rejects
+// sources that would give the container root access to the host, such as the directory of
+// containerd's socket.
 //
 // Source: CVE-2025-31133, CVE-2025-52565, CVE-2025-52881.
 func (m Mount) validate(hidden []string) error {
@@ -101,7 +101,7 @@ func (m Mount) validate(hidden []string) error {
 	case m.Target == "/":
 		return invalid("mount target %q would cover the whole container", m.Target)
 	}
-	if ofKernel(m.Target) {
+	if inKernelDir(m.Target) {
 		return invalid("mount target %q is in a directory that the kernel fills", m.Target)
 	}
 	if withinAny(m.Source, hidden) && !m.Make && !m.Secret {
@@ -110,7 +110,7 @@ func (m Mount) validate(hidden []string) error {
 	return nil
 }
 
-// checkWorkingDir refuses working directories that could lead out of the container, through a
+// checkWorkingDir rejects working directories that could lead out of the container, through a
 // descriptor that the runtime left open. The image's author may have chosen the directory.
 //
 // Source: CVE-2024-21626.
@@ -118,7 +118,7 @@ func checkWorkingDir(dir string) error {
 	if !path.IsAbs(dir) || strings.ContainsRune(dir, 0) {
 		return invalid("working directory %q is not an absolute path", dir)
 	}
-	if ofKernel(path.Clean(dir)) {
+	if inKernelDir(path.Clean(dir)) {
 		return invalid("working directory %q is in a directory that the kernel fills", dir)
 	}
 	return nil

@@ -27,8 +27,9 @@ const (
 
 // Config chooses a containerd. Only Dir is required, and only for a private one.
 type Config struct {
-	// Address is the socket of a running containerd, or Private. Empty: the private one if Dir has one from
-	// before; else the system's if it answers; else a new private one.
+	// Address is the socket of a running containerd, or Private. If it is empty, Connect uses a
+	// private containerd if Dir has been used for one before. Otherwise it tries the system's
+	// containerd, and falls back on starting a private one.
 	Address string
 	// Dir is the directory of a private containerd, an absolute path.
 	Dir string
@@ -36,14 +37,15 @@ type Config struct {
 	Namespace string
 	// Binary is the program of a private containerd. Empty: "containerd" in PATH.
 	Binary string
-	// Keep restarts a private containerd when it ends, until Stop or Close.
+	// Keep restarts a private containerd whenever it exits, until Stop or Close is called.
 	Keep bool
 }
 
 // DefaultNamespace is the containerd namespace of everything that mezzo creates.
 const DefaultNamespace = "mezzo"
 
-// Daemon is a connection to a containerd that has answered.
+// Daemon is a connection to a containerd, either an existing one or a private one that mezzo starts
+// itself (see the package comment).
 type Daemon struct {
 	// These never change after Connect.
 	client   *containerd.Client
@@ -53,20 +55,20 @@ type Daemon struct {
 	version  Version  // see Version
 
 	// The following are only set for a private containerd.
-	private bool
-	users   *os.File // keeps this process registered as a user, see places.enter
-	places  places   // paths of its files and its socket
-	binary  string   // the program to run when it is restarted
-	proc    *process // nil if an earlier process started it
+	private   bool
+	usersLock *os.File // keeps this process registered as a user, see paths.lockShared
+	paths     paths    // paths of its files and its socket
+	binary    string   // the program to run when it is restarted
+	proc      *process // nil if an earlier process started it
 
-	unkeep  context.CancelFunc // ends the goroutine that restarts containerd
-	keeping sync.WaitGroup     // waits for that goroutine
+	cancelSupervisor context.CancelFunc // stops the goroutine that restarts containerd
+	supervisor       sync.WaitGroup     // waits for that goroutine
 }
 
 // Connect returns a connection to the containerd that cfg chooses, once it has answered. It logs
 // the versions that it finds, with a warning if one has a known security hole.
 //
-// Errors: errs.Invalid if cfg is wrong, errs.NotFound if nothing listens at Address or no
+// Errors: errs.Invalid if cfg is invalid, errs.NotFound if nothing listens at Address or no
 // containerd is installed, errs.Unavailable if it does not answer in time.
 func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error) {
 	log = log.With("component", "containerd")
@@ -76,7 +78,8 @@ func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 	if cfg.Binary == "" {
 		cfg.Binary = "containerd"
 	}
-	// A container that starts while the directory is missing would see what is put there later.
+	// Create RunDir now. It can't be masked in a container that starts while it is missing, and that
+	// container would see the sockets created there later.
 	if err := os.MkdirAll(RunDir, 0o711); err != nil && os.Geteuid() == 0 {
 		return nil, fmt.Errorf("make the directory for sockets: %w", err)
 	}
@@ -84,9 +87,9 @@ func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 	if err != nil {
 		return nil, err
 	}
-	ctx, d.unkeep = context.WithCancel(context.WithoutCancel(ctx))
+	ctx, d.cancelSupervisor = context.WithCancel(context.WithoutCancel(ctx))
 	if d.private && cfg.Keep {
-		d.keeping.Go(func() { d.keep(ctx, log) })
+		d.supervisor.Go(func() { d.supervise(ctx, log) })
 	}
 	return d, nil
 }
@@ -99,7 +102,7 @@ func connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 	if !filepath.IsAbs(cfg.Dir) {
 		return nil, fmt.Errorf("private containerd: directory %q is not an absolute path: %w", cfg.Dir, errs.Invalid)
 	}
-	p := newPlaces(cfg.Dir)
+	p := newPaths(cfg.Dir)
 	if _, err := os.Stat(p.config); errors.Is(err, fs.ErrNotExist) && cfg.Address == "" {
 		if d, err := dial(ctx, SystemAddress, cfg.Namespace, log); err == nil {
 			return d, nil
@@ -121,7 +124,7 @@ func dial(ctx context.Context, address, namespace string, log *slog.Logger) (*Da
 		client: c, address: address,
 		hidden: []string{filepath.Dir(address), "/run/containerd", "/var/lib/containerd", RunDir},
 	}
-	err = d.answer(ctx)
+	err = d.awaitReady(ctx)
 	if err == nil {
 		err = d.preflight(ctx, log)
 	}
@@ -131,7 +134,8 @@ func dial(ctx context.Context, address, namespace string, log *slog.Logger) (*Da
 	return d, nil
 }
 
-// probe returns at once whether a process listens at a socket, and if not, why.
+// probe returns nil if a process is listening on the socket, and otherwise an error that explains
+// why the connection failed. It does not retry.
 func probe(address string) error {
 	c, err := net.DialTimeout("unix", address, 5*time.Second)
 	switch {
@@ -147,13 +151,13 @@ func probe(address string) error {
 	}
 }
 
-// answerWithin is how long containerd may take to answer for the first time. On a cold, loaded
-// machine, 10 s were seen.
-const answerWithin = 60 * time.Second
+// readyTimeout is how long containerd may take to start serving. Delays of 10 s have been seen on a
+// cold, loaded machine.
+const readyTimeout = 60 * time.Second
 
-// answer waits for the first answer.
-func (d *Daemon) answer(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+// awaitReady waits until containerd reports that it is serving.
+func (d *Daemon) awaitReady(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	if ok, err := d.client.IsServing(ctx); err != nil || !ok {
 		return fmt.Errorf("containerd at %s does not answer: %w: %w", d.address, errors.Join(err, ctx.Err()), errs.Unavailable)
@@ -183,18 +187,18 @@ func (d *Daemon) Hidden() []string { return d.hidden }
 
 // Close closes the connection. A private containerd and all tasks continue.
 func (d *Daemon) Close() error {
-	d.letGo()
+	d.stopSupervisor()
 	err := d.client.Close()
-	if d.users != nil {
-		err = errors.Join(err, d.users.Close())
+	if d.usersLock != nil {
+		err = errors.Join(err, d.usersLock.Close())
 	}
 	return err
 }
 
-// letGo ends the goroutine that restarts containerd.
-func (d *Daemon) letGo() {
-	if d.unkeep != nil {
-		d.unkeep()
+// stopSupervisor stops the goroutine that restarts containerd, and waits for it to return.
+func (d *Daemon) stopSupervisor() {
+	if d.cancelSupervisor != nil {
+		d.cancelSupervisor()
 	}
-	d.keeping.Wait()
+	d.supervisor.Wait()
 }

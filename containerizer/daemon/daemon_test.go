@@ -21,8 +21,10 @@ import (
 	"mezzo/internal/testenv"
 )
 
-func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }
+func discardLogger() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }
 
+// TestParseVersion checks that parseVersion ignores a "v" prefix and suffixes, and rejects malformed
+// versions.
 func TestParseVersion(t *testing.T) {
 	for _, tt := range []struct {
 		in   string
@@ -45,6 +47,7 @@ func TestParseVersion(t *testing.T) {
 	}
 }
 
+// TestRuncWarning checks that only a missing or vulnerable runc causes a warning.
 func TestRuncWarning(t *testing.T) {
 	for version, warned := range map[string]bool{
 		"": true, "1.1.5+ds1": true, "1.2.7": true, "1.2.8": false, "1.3.2": true,
@@ -56,31 +59,33 @@ func TestRuncWarning(t *testing.T) {
 	}
 }
 
+// TestNobodyThere checks the errors that Connect returns when it can neither reach nor start a
+// containerd.
 func TestNobodyThere(t *testing.T) {
 	dir := t.TempDir()
-	silent := filepath.Join(dir, "file")
-	if err := os.WriteFile(silent, nil, 0o600); err != nil {
+	plainFile := filepath.Join(dir, "file")
+	if err := os.WriteFile(plainFile, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
-		name string
-		cfg  Config
-		want error
-		says string
+		name     string
+		cfg      Config
+		want     error
+		wantText string
 	}{
 		{"no socket", Config{Address: filepath.Join(dir, "no.sock")}, errs.NotFound, "no such socket"},
-		{"not a socket", Config{Address: silent}, errs.Unavailable, "does not answer"},
+		{"not a socket", Config{Address: plainFile}, errs.Unavailable, "does not answer"},
 		{"relative directory", Config{Dir: "x"}, errs.Invalid, "not an absolute path"},
-		{"nothing to start", Config{
+		{"binary not installed", Config{
 			Address: Private, Dir: dir, Binary: "no-such-containerd",
 		}, errs.NotFound, "apt install containerd"},
-		{"one that dies", Config{Address: Private, Dir: dir, Binary: "/bin/false"}, errs.Unavailable, "ended at once"},
+		{"binary exits immediately", Config{Address: Private, Dir: dir, Binary: "/bin/false"}, errs.Unavailable, "ended at once"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Cleanup(func() { os.RemoveAll(newPlaces(dir).run) })
-			_, err := Connect(context.Background(), tt.cfg, quiet())
-			if !errors.Is(err, tt.want) || !strings.Contains(err.Error(), tt.says) {
-				t.Errorf("got %v; want class %v and %q", err, tt.want, tt.says)
+			t.Cleanup(func() { os.RemoveAll(newPaths(dir).run) })
+			_, err := Connect(context.Background(), tt.cfg, discardLogger())
+			if !errors.Is(err, tt.want) || !strings.Contains(err.Error(), tt.wantText) {
+				t.Errorf("got %v; want class %v and %q", err, tt.want, tt.wantText)
 			}
 		})
 	}
@@ -93,8 +98,8 @@ func TestPrivate(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	dir := filepath.Join(t.TempDir(), strings.Repeat("a-long-name/", 12))
-	t.Cleanup(func() { os.RemoveAll(newPlaces(dir).run) })
-	first, err := Connect(ctx, Config{Address: Private, Dir: dir}, quiet())
+	t.Cleanup(func() { os.RemoveAll(newPaths(dir).run) })
+	first, err := Connect(ctx, Config{Address: Private, Dir: dir}, discardLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +111,7 @@ func TestPrivate(t *testing.T) {
 		t.Error(err)
 	}
 
-	second, err := Connect(ctx, Config{Dir: dir}, quiet())
+	second, err := Connect(ctx, Config{Dir: dir}, discardLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,33 +130,33 @@ func TestPrivate(t *testing.T) {
 	<-first.proc.done
 }
 
-// TestKeep: a private containerd that dies is started again.
+// TestKeep checks that with Config.Keep, a private containerd is restarted after it is killed.
 func TestKeep(t *testing.T) {
 	testenv.NeedContainerd(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	dir := t.TempDir()
-	t.Cleanup(func() { os.RemoveAll(newPlaces(dir).run) })
-	d, err := Connect(ctx, Config{Address: Private, Dir: dir, Keep: true}, quiet())
+	t.Cleanup(func() { os.RemoveAll(newPaths(dir).run) })
+	d, err := Connect(ctx, Config{Address: Private, Dir: dir, Keep: true}, discardLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	first, err := owner(d.Address())
+	first, err := listenerPID(d.Address())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := d.Kill(ctx); err != nil {
 		t.Error(err)
 	}
-	// The first call may still go to the one that was killed.
-	for err = d.answer(ctx); err != nil && ctx.Err() == nil; err = d.answer(ctx) {
+	// The first call may still go to the containerd that was killed.
+	for err = d.awaitReady(ctx); err != nil && ctx.Err() == nil; err = d.awaitReady(ctx) {
 		_ = pause.For(ctx, 10*time.Millisecond)
 	}
 	if err != nil {
 		t.Error(err)
 	}
-	if second, err := owner(d.Address()); err != nil || second == first {
+	if second, err := listenerPID(d.Address()); err != nil || second == first {
 		t.Errorf("pid %d, %v; was %d", second, err, first)
 	}
 	if err := d.Stop(ctx); err != nil {
@@ -159,28 +164,29 @@ func TestKeep(t *testing.T) {
 	}
 }
 
-// TestLeave: a private containerd ends with its last user, unless it holds a container.
+// TestLeave checks that Leave stops a private containerd only if it has no other users and no
+// containers.
 func TestLeave(t *testing.T) {
 	testenv.NeedContainerd(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	dir := t.TempDir()
-	t.Cleanup(func() { os.RemoveAll(newPlaces(dir).run) })
+	t.Cleanup(func() { os.RemoveAll(newPaths(dir).run) })
 	connect := func() *Daemon {
 		t.Helper()
-		d, err := Connect(ctx, Config{Address: Private, Dir: dir, Keep: true}, quiet())
+		d, err := Connect(ctx, Config{Address: Private, Dir: dir, Keep: true}, discardLogger())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return d
 	}
-	leave := func(d *Daemon, why string, runs bool) {
+	leave := func(d *Daemon, why string, wantRunning bool) {
 		t.Helper()
 		if err := d.Leave(ctx); err != nil {
 			t.Errorf("%s: %v", why, err)
 		}
-		if err := probe(newPlaces(dir).socket); (err == nil) != runs {
-			t.Errorf("%s: it answers with %v", why, err)
+		if err := probe(newPaths(dir).socket); (err == nil) != wantRunning {
+			t.Errorf("%s: containerd is in the wrong state after Leave: probe returned %v", why, err)
 		}
 	}
 	first, second := connect(), connect()
@@ -196,12 +202,12 @@ func TestLeave(t *testing.T) {
 	if err := third.Client().ContainerService().Delete(inNamespace, "c"); err != nil {
 		t.Fatal(err)
 	}
-	leave(third, "nobody", false)
+	leave(third, "no users or containers", false)
 
-	// The test plays a process that leaves: it has the lock until containerd has ended. An agent that connects
-	// meanwhile must get a new containerd.
+	// Simulate a process in the middle of Leave, which holds the exclusive lock until containerd has
+	// exited. An agent that connects in the meantime must get a new containerd.
 	old := connect()
-	if err := syscall.Flock(int(old.users.Fd()), syscall.LOCK_EX); err != nil {
+	if err := syscall.Flock(int(old.usersLock.Fd()), syscall.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
 	waiting, next := make(chan struct{}), make(chan *Daemon)
@@ -212,15 +218,15 @@ func TestLeave(t *testing.T) {
 	<-waiting
 	select {
 	case <-next:
-		t.Fatal("it connected to a containerd that is about to end")
-	case <-time.After(5 * usersPoll): // enough for it to find the old one, if it looked
+		t.Fatal("Connect returned a containerd that is about to be stopped")
+	case <-time.After(5 * usersPoll): // long enough for Connect to return if it ignored the lock
 	}
 	if err := errors.Join(old.Stop(ctx), old.Close()); err != nil {
 		t.Error(err)
 	}
 	d := <-next
-	if err := d.answer(ctx); err != nil || d.proc == nil {
+	if err := d.awaitReady(ctx); err != nil || d.proc == nil {
 		t.Errorf("containerd answers with %v; started again: %t", err, d.proc != nil)
 	}
-	leave(d, "the last one", false)
+	leave(d, "last user", false)
 }

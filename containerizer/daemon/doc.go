@@ -1,12 +1,12 @@
 // Package daemon connects the agent to a containerd: one that runs on the machine, or a private
 // one that it starts itself.
 //
-// A private containerd needs no setup by the operator, and its containers never meet those of
-// other programs. It must survive the agent, because a restart of the agent must not end tasks.
-// So it gets a session of its own and, under systemd, a scope, and the next Connect with the same
-// directory finds it by its socket. While an agent is connected with Config.Keep, it restarts a
-// containerd that dies; running tasks are not affected. When the last user calls Daemon.Leave and
-// there is no container, containerd ends.
+// A private containerd needs no setup by the operator, and keeps mezzo's containers apart from those
+// of other programs. It must outlive the agent, because restarting the agent must not kill tasks. So
+// it runs in its own session and, under systemd, in its own scope. The next Connect with the same
+// directory finds it by its socket. While an agent is connected with Config.Keep, the agent restarts
+// containerd if it dies; running tasks are not affected. containerd is stopped when the last
+// connected process calls Daemon.Leave and no containers remain.
 //
 // Its files, for Config.Dir = <work_dir>/containerd:
 //

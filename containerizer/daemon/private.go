@@ -24,8 +24,9 @@ import (
 	"mezzo/internal/pause"
 )
 
-// places are the paths of a private containerd.
-type places struct {
+// paths holds the file locations of a private containerd, one that mezzo starts itself. The package
+// comment shows the layout.
+type paths struct {
 	dir, config, root, log string // on disk, in Config.Dir
 	run, socket, state     string // in RunDir, which is in memory
 	runc                   string // in RunDir, see RuncRoot
@@ -35,12 +36,12 @@ type places struct {
 // masters and agents serve root (access/socket). Containers do not see it.
 const RunDir = "/run/mezzo"
 
-// newPlaces returns the paths for a Config.Dir.
-func newPlaces(dir string) places {
+// newPaths returns the paths for a Config.Dir.
+func newPaths(dir string) paths {
 	dir = filepath.Clean(dir)
 	sum := sha256.Sum256([]byte(dir))
 	run := filepath.Join(RunDir, hex.EncodeToString(sum[:6]))
-	return places{
+	return paths{
 		dir:    dir,
 		config: filepath.Join(dir, "config.toml"),
 		root:   filepath.Join(dir, "root"),
@@ -52,14 +53,14 @@ func newPlaces(dir string) places {
 	}
 }
 
-// startTries is how often startOrFind tries. A containerd that it finds may be about to end. One
-// that an earlier agent started just before its own end may not listen yet, and prevents the
-// start of a second one.
+// startTries is the number of attempts that startOrFind makes. Two races make retries necessary. A
+// containerd that is found may be about to exit. And a containerd that an earlier agent started just
+// before dying may not be listening yet, while it already prevents a second one from starting.
 const startTries = 3
 
 // startOrFind connects to the private containerd in cfg.Dir, and starts it if needed.
-func startOrFind(ctx context.Context, cfg Config, p places, log *slog.Logger) (d *Daemon, err error) {
-	users, err := p.enter(ctx)
+func startOrFind(ctx context.Context, cfg Config, p paths, log *slog.Logger) (d *Daemon, err error) {
+	users, err := p.lockShared(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +69,7 @@ func startOrFind(ctx context.Context, cfg Config, p places, log *slog.Logger) (d
 			err = errors.Join(err, users.Close())
 			return
 		}
-		d.users = users
+		d.usersLock = users
 	}()
 	for try := range startTries {
 		if try > 0 {
@@ -83,7 +84,7 @@ func startOrFind(ctx context.Context, cfg Config, p places, log *slog.Logger) (d
 }
 
 // startOrFindOnce is one attempt of startOrFind.
-func startOrFindOnce(ctx context.Context, cfg Config, p places, log *slog.Logger) (*Daemon, error) {
+func startOrFindOnce(ctx context.Context, cfg Config, p paths, log *slog.Logger) (*Daemon, error) {
 	var proc *process
 	if probe(p.socket) != nil {
 		var err error
@@ -98,9 +99,9 @@ func startOrFindOnce(ctx context.Context, cfg Config, p places, log *slog.Logger
 	}
 	d := &Daemon{
 		client: c, address: p.socket, hidden: []string{RunDir, p.dir, "/run/containerd"},
-		runcRoot: p.runc, private: true, places: p, binary: cfg.Binary, proc: proc,
+		runcRoot: p.runc, private: true, paths: p, binary: cfg.Binary, proc: proc,
 	}
-	err = d.answerOrDie(ctx, p)
+	err = d.awaitReadyOrExit(ctx, p)
 	if err == nil {
 		err = d.preflight(ctx, log) // this fails if containerd ends meanwhile
 	}
@@ -110,10 +111,10 @@ func startOrFindOnce(ctx context.Context, cfg Config, p places, log *slog.Logger
 	return d, nil
 }
 
-// answerOrDie waits until containerd has answered, or its process has ended.
-func (d *Daemon) answerOrDie(ctx context.Context, p places) error {
+// awaitReadyOrExit waits until containerd is serving. It fails early if the process exits.
+func (d *Daemon) awaitReadyOrExit(ctx context.Context, p paths) error {
 	if d.proc == nil {
-		return d.answerWhileItLives(ctx)
+		return d.awaitExistingReady(ctx)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -124,7 +125,7 @@ func (d *Daemon) answerOrDie(ctx context.Context, p places) error {
 		case <-ctx.Done():
 		}
 	}()
-	err := d.answer(ctx)
+	err := d.awaitReady(ctx)
 	select {
 	case <-d.proc.done:
 		return fmt.Errorf("private containerd ended at once (%v), its log %s ends with: %s: %w",
@@ -134,8 +135,9 @@ func (d *Daemon) answerOrDie(ctx context.Context, p places) error {
 	}
 }
 
-// answerWhileItLives is answerOrDie for a containerd that an earlier process started.
-func (d *Daemon) answerWhileItLives(ctx context.Context) error {
+// awaitExistingReady is awaitReadyOrExit for a containerd that an earlier process started. That
+// containerd is watched through a pidfd.
+func (d *Daemon) awaitExistingReady(ctx context.Context) error {
 	fd, err := d.pidfd()
 	if err != nil {
 		return err
@@ -147,31 +149,32 @@ func (d *Daemon) answerWhileItLives(ctx context.Context) error {
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		defer unix.Close(fd)
-		if awaitEnd(ctx, fd) == nil {
+		if awaitExit(ctx, fd) == nil {
 			cancel()
 		}
 	})
-	err = d.answer(ctx)
+	err = d.awaitReady(ctx)
 	cancel()
 	watch.Wait()
 	return err
 }
 
-// process is a containerd that this process started, and whose end it must wait for.
+// process is a containerd that this process started and must therefore reap.
 type process struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed once cmd has ended; cmd.ProcessState is then set
+	done chan struct{} // closed once cmd has exited; cmd.ProcessState is then set
 }
 
-// start starts a containerd. It does not wait for its answer.
-func start(binary string, p places) (*process, error) {
+// start writes the configuration and starts containerd, without waiting for it to become ready.
+func start(binary string, p paths) (*process, error) {
 	path, err := exec.LookPath(binary)
 	if err != nil {
 		return nil, fmt.Errorf("no containerd on this machine: %w: install it (Debian: apt install containerd runc) "+
 			"or name a running one's socket with --containerd: %w", err, errs.NotFound)
 	}
 	err = os.MkdirAll(p.root, 0o700)
-	// The root of a container in a user namespace is an ordinary user, and finds its root directory in p.state.
+	// Everyone must be able to traverse these directories: in a user namespace, a container's root
+	// is an unprivileged user, and its root directory is below p.state.
 	for _, dir := range []string{RunDir, p.run, p.state} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o711), os.Chmod(dir, 0o711))
 	}
@@ -188,10 +191,11 @@ func start(binary string, p places) (*process, error) {
 	}
 	defer logFile.Close()
 
-	args := append(scope(), path, "--config", p.config)
+	args := append(systemdScopePrefix(), path, "--config", p.config)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr, cmd.Dir = logFile, logFile, "/"
-	// containerd finds its shim by PATH. The right one is in the same directory; look there first.
+	// containerd looks up its shim in PATH. Search containerd's own directory first, since the
+	// matching shim is there.
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(path)+":"+os.Getenv("PATH"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
@@ -205,11 +209,11 @@ func start(binary string, p places) (*process, error) {
 	return proc, nil
 }
 
-// scope returns the command that must come before containerd's under systemd; elsewhere nothing.
-// With a service, systemd ends all processes in the service's cgroup, so containerd and its shims
-// get a scope of their own. systemd-run replaces itself by containerd, which has the same process
-// ID.
-func scope() []string {
+// systemdScopePrefix returns the command prefix that runs containerd in its own systemd scope, or
+// nil if the machine does not run systemd. When systemd stops the agent's service, it kills all
+// processes in the service's cgroup, so containerd and its shims must be outside it. systemd-run
+// execs containerd, so the PID stays the same.
+func systemdScopePrefix() []string {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return nil
 	}
@@ -234,7 +238,7 @@ func (p *process) kill() error {
 
 // toml returns containerd's configuration. Format 2 works with 1.6 and with 2.x. It disables
 // everything for Kubernetes; containerd ignores names of plugins that it lacks.
-func (p places) toml() string {
+func (p paths) toml() string {
 	return fmt.Sprintf(`# Written by mezzo at each start of its private containerd.
 version = 2
 root = %q
@@ -256,18 +260,19 @@ level = "warn" # at "info", each container adds 1.4 KB to a log that is never ro
 `, p.root, p.state, p.socket)
 }
 
-// Stop ends a private containerd, and waits until it has ended. Tasks and their shims continue.
-// Another containerd is left alone.
+// Stop terminates a private containerd and waits for it to exit. Tasks and their shims keep running.
+// Stop does nothing if the containerd is not private.
 func (d *Daemon) Stop(ctx context.Context) error {
-	d.letGo()
-	return d.end(ctx, unix.SIGTERM)
+	d.stopSupervisor()
+	return d.signalAndWait(ctx, unix.SIGTERM)
 }
 
-// Kill is Stop by SIGKILL, as in a crash.
-func (d *Daemon) Kill(ctx context.Context) error { return d.end(ctx, unix.SIGKILL) }
+// Kill sends SIGKILL to a private containerd, to simulate a crash, and waits for it to exit. Unlike
+// Stop, it does not prevent a restart by Config.Keep.
+func (d *Daemon) Kill(ctx context.Context) error { return d.signalAndWait(ctx, unix.SIGKILL) }
 
-// end signals a private containerd, and waits until it has ended.
-func (d *Daemon) end(ctx context.Context, sig unix.Signal) error {
+// signalAndWait signals a private containerd, and waits until it has exited.
+func (d *Daemon) signalAndWait(ctx context.Context, sig unix.Signal) error {
 	if !d.private {
 		return nil
 	}
@@ -279,13 +284,13 @@ func (d *Daemon) end(ctx context.Context, sig unix.Signal) error {
 	if err := unix.PidfdSendSignal(fd, sig, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("end private containerd: %w", err)
 	}
-	return awaitEnd(ctx, fd)
+	return awaitExit(ctx, fd)
 }
 
-// pidfd returns a descriptor of the process that listens on the socket; negative if there is
-// none. The process may be that of an earlier agent.
+// pidfd returns a pidfd for the process that listens on containerd's socket, or -1 if there is none.
+// The process may have been started by an earlier agent.
 func (d *Daemon) pidfd() (int, error) {
-	pid, err := owner(d.address)
+	pid, err := listenerPID(d.address)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ECONNREFUSED) {
 		return -1, nil
 	}
@@ -305,41 +310,41 @@ func (d *Daemon) pidfd() (int, error) {
 // restartPause is the shortest time between two starts of containerd.
 const restartPause = time.Second
 
-// keep restarts a private containerd whenever it ends, until ctx ends.
-func (d *Daemon) keep(ctx context.Context, log *slog.Logger) {
+// supervise restarts a private containerd whenever it exits, until ctx is done.
+func (d *Daemon) supervise(ctx context.Context, log *slog.Logger) {
 	for ctx.Err() == nil {
-		if err := d.keepOnce(ctx, log); err != nil && ctx.Err() == nil {
+		if err := d.superviseOnce(ctx, log); err != nil && ctx.Err() == nil {
 			log.Error("cannot restart the private containerd, trying again", "err", err)
 		}
 		_ = pause.For(ctx, restartPause)
 	}
 }
 
-// keepOnce waits for the end of the containerd that runs. If none runs, it starts one first.
-func (d *Daemon) keepOnce(ctx context.Context, log *slog.Logger) error {
+// superviseOnce starts containerd if it is not running, and waits for it to exit.
+func (d *Daemon) superviseOnce(ctx context.Context, log *slog.Logger) error {
 	fd, err := d.pidfd()
 	if err != nil {
 		return err
 	}
 	if fd >= 0 {
 		defer unix.Close(fd)
-		return awaitEnd(ctx, fd)
+		return awaitExit(ctx, fd)
 	}
-	log.Error("private containerd has ended, starting it again", "dir", d.places.dir)
-	proc, err := start(d.binary, d.places)
+	log.Error("private containerd has ended, starting it again", "dir", d.paths.dir)
+	proc, err := start(d.binary, d.paths)
 	if err != nil {
 		return err
 	}
 	select {
 	case <-proc.done:
-		return fmt.Errorf("it has ended (%v), its log %s ends with: %s", proc.cmd.ProcessState, d.places.log, tail(d.places.log))
+		return fmt.Errorf("it has ended (%v), its log %s ends with: %s", proc.cmd.ProcessState, d.paths.log, tail(d.paths.log))
 	case <-ctx.Done():
 		return nil
 	}
 }
 
-// owner returns the ID of the process that listens on a unix socket.
-func owner(socket string) (int, error) {
+// listenerPID returns the ID of the process that listens on a unix socket.
+func listenerPID(socket string) (int, error) {
 	c, err := net.Dial("unix", socket)
 	if err != nil {
 		return 0, err
@@ -362,8 +367,9 @@ func owner(socket string) (int, error) {
 	return int(cred.Pid), nil
 }
 
-// awaitEnd waits until the process behind a descriptor has ended.
-func awaitEnd(ctx context.Context, fd int) error {
+// awaitExit waits until the process that the pidfd fd refers to has exited. It checks ctx every 200
+// ms.
+func awaitExit(ctx context.Context, fd int) error {
 	for ctx.Err() == nil {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 200)
 		if err != nil && !errors.Is(err, unix.EINTR) {
@@ -376,16 +382,16 @@ func awaitEnd(ctx context.Context, fd int) error {
 	return fmt.Errorf("await the end of containerd: %w", ctx.Err())
 }
 
-// tail returns the last bytes of a log, for an error.
+// tail returns the last bytes of a log file, for use in an error message.
 func tail(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return err.Error()
 	}
 	defer f.Close()
-	const most = 600
-	if st, err := f.Stat(); err == nil && st.Size() > most {
-		f.Seek(-most, io.SeekEnd)
+	const maxBytes = 600
+	if st, err := f.Stat(); err == nil && st.Size() > maxBytes {
+		f.Seek(-maxBytes, io.SeekEnd)
 	}
 	b, _ := io.ReadAll(f)
 	return strings.TrimSpace(string(b))

@@ -16,18 +16,19 @@ import (
 	"mezzo/internal/pause"
 )
 
-// When may a private containerd end? When no process uses it and it has no container. Each process that is
-// connected has a shared lock on a file in containerd's directory; the kernel removes the lock with the
-// process. A process that leaves tries to get the exclusive lock: if it does, it was the last user and may
-// end containerd. An agent that starts at this moment waits for its shared lock and then starts a new
-// containerd, instead of connecting to one that is about to end.
+// A private containerd may be stopped only when no process uses it and it has no containers. Each
+// connected process holds a shared flock on the file "users" in containerd's directory; the kernel
+// releases the lock if the process dies. Leave tries to upgrade to an exclusive lock. If that
+// succeeds, the process is the last user and may stop containerd. An agent that starts at that
+// moment waits for its shared lock and then starts a new containerd, instead of connecting to one
+// that is about to exit.
 
 // usersPoll is the pause between two attempts to get the lock.
 const usersPoll = 20 * time.Millisecond
 
-// enter registers this process as a user of the private containerd. Closing the returned file
-// ends that.
-func (p places) enter(ctx context.Context) (*os.File, error) {
+// lockShared registers this process as a user of the private containerd by taking the shared lock.
+// Closing the returned file releases the lock.
+func (p paths) lockShared(ctx context.Context) (*os.File, error) {
 	// The parent is the agent's work directory. It needs 0711, since tasks open their files below it.
 	err := os.MkdirAll(filepath.Dir(p.dir), 0o711)
 	if err == nil {
@@ -55,29 +56,29 @@ func (p places) enter(ctx context.Context) (*os.File, error) {
 	}
 }
 
-// Leave closes the connection like Close. It also ends a private containerd that has no container
+// Leave closes the connection like Close. It also stops a private containerd that has no container
 // and no other user.
 func (d *Daemon) Leave(ctx context.Context) error {
-	err := d.endUnused(ctx)
+	err := d.stopIfUnused(ctx)
 	return errors.Join(err, d.Close())
 }
 
-// endUnused ends a private containerd that has no container and no other user.
-func (d *Daemon) endUnused(ctx context.Context) error {
+// stopIfUnused stops a private containerd that has no container and no other user.
+func (d *Daemon) stopIfUnused(ctx context.Context) error {
 	if !d.private {
 		return nil
 	}
-	err := syscall.Flock(int(d.users.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	err := syscall.Flock(int(d.usersLock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return nil // another process uses it
 	}
 	if err != nil {
-		return fmt.Errorf("lock %s: %w", d.users.Name(), err)
+		return fmt.Errorf("lock %s: %w", d.usersLock.Name(), err)
 	}
-	d.letGo()
+	d.stopSupervisor()
 	fd, err := d.pidfd()
 	if fd < 0 || err != nil {
-		return err // it has ended already
+		return err // it has exited already
 	}
 	unix.Close(fd)
 	if empty, err := d.empty(ctx); err != nil || !empty {

@@ -11,13 +11,14 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Version is the versions of the programs that run containers.
+// Version holds the versions of the programs that run containers.
 type Version struct {
 	Containerd string // as containerd reports it, "v2.0.1"
 	Runc       string // "1.2.8"; empty if runc is not in PATH
 }
 
-// preflight asks for the versions, and logs them.
+// preflight stores the versions of containerd and runc in d and logs them. It warns if runc is
+// missing or has a known vulnerability.
 func (d *Daemon) preflight(ctx context.Context, log *slog.Logger) error {
 	v, err := d.client.Version(ctx)
 	if err != nil {
@@ -56,7 +57,7 @@ func runcVersion(ctx context.Context) string {
 // runcWarning returns a warning if there is a known problem with this version of runc; otherwise
 // it is empty.
 //
-// Source: the advisories for CVE-2025-31133, CVE-2025-52565 and CVE-2025-52881, repaired in
+// Source: the advisories for CVE-2025-31133, CVE-2025-52565 and CVE-2025-52881, fixed in
 // 1.2.8, 1.3.3 and 1.4.0.
 func runcWarning(version string) string {
 	v, ok := parseVersion(version)

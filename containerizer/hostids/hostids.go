@@ -1,9 +1,9 @@
-// Package hostids gives each tenant of an agent its own range of user and group IDs of the host.
-// Containers run in user namespaces that map their IDs to the range: root in a container is an
-// ordinary user of the host, and another one than root in the containers of other tenants.
+// Package hostids assigns each tenant of an agent its own range of the host's user and group IDs.
+// Containers run in user namespaces that map their IDs to this range. Root in a container is thus an
+// unprivileged user on the host, and a different user for each tenant.
 //
-// The ranges are remembered in a file: containers survive a restart of the agent, and those of another tenant
-// must not get the same IDs meanwhile.
+// The assignments are saved in a file, because containers outlive the agent process, and a restarted
+// agent must not give their IDs to another tenant.
 package hostids
 
 import (
@@ -32,22 +32,22 @@ const (
 	Highest = 0x6fffffff
 )
 
-// Table is the ranges of all tenants. Its methods may be called concurrently.
+// Table records which range belongs to which tenant. It is safe for concurrent use.
 type Table struct {
 	path     string
 	proc     string // "/proc", except in tests
 	reserved []span // ranges of the host's users, from /etc/subuid and /etc/subgid
 
-	mu     sync.Mutex
-	ranges map[string]uint32    // first ID by tenant; always as in the file
-	asked  map[string]time.Time // when First was last called for a tenant, by this process
+	mu         sync.Mutex
+	ranges     map[string]uint32    // first ID by tenant; always as in the file
+	lastLookup map[string]time.Time // when First was last called for a tenant, by this process
 }
 
-// Open returns the table in a file. A missing file is an empty table.
+// Open loads the table from the file at path. If the file is missing, the table is empty.
 //
 // Errors: errs.Corrupt.
 func Open(path string) (*Table, error) {
-	t := &Table{path: path, proc: "/proc", ranges: make(map[string]uint32), asked: make(map[string]time.Time)}
+	t := &Table{path: path, proc: "/proc", ranges: make(map[string]uint32), lastLookup: make(map[string]time.Time)}
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
@@ -69,20 +69,20 @@ func Open(path string) (*Table, error) {
 	return t, nil
 }
 
-// First returns the first ID of a tenant's range. A new tenant gets a range that nobody has. If all are
-// taken, First forgets the tenants that have no running process.
+// First returns the first ID of a tenant's range, and assigns a free range to a new tenant. If none
+// is free, it reclaims the ranges of idle tenants.
 //
-// Errors: errs.Exhausted if there is no range.
+// Errors: errs.Exhausted if no range is available.
 func (t *Table) First(tenant string) (uint32, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.asked[tenant] = time.Now()
+	t.lastLookup[tenant] = time.Now()
 	if first, ok := t.ranges[tenant]; ok {
 		return first, nil
 	}
 	first, err := choose(tenant, t.ranges, t.reserved)
 	if errors.Is(err, errs.Exhausted) {
-		if err = t.forget(); err == nil {
+		if err = t.reclaimIdle(); err == nil {
 			first, err = choose(tenant, t.ranges, t.reserved)
 		}
 	}
@@ -90,32 +90,34 @@ func (t *Table) First(tenant string) (uint32, error) {
 		return 0, err
 	}
 	t.ranges[tenant] = first
-	if err := t.save(); err != nil { // a range that could be forgotten must not be used
+	if err := t.save(); err != nil { // never hand out a range that a restart would forget
 		delete(t.ranges, tenant)
 		return 0, fmt.Errorf("IDs of containers' users: %w", err)
 	}
 	return first, nil
 }
 
-// launchTime is how long a new container of a tenant may take until it has a process.
-const launchTime = time.Hour
+// maxLaunchDuration is how long a range is protected after a call to First. During that time, the
+// tenant may be launching a container that has no process yet.
+const maxLaunchDuration = time.Hour
 
-// forget frees the ranges of tenants that have no running process.
-func (t *Table) forget() error {
+// reclaimIdle frees the ranges of tenants that have no running process and have not been looked up
+// within maxLaunchDuration. t.mu must be held.
+func (t *Table) reclaimIdle() error {
 	used, err := inUse(t.proc)
 	if err != nil {
 		return fmt.Errorf("IDs of containers' users: %w", err)
 	}
 	for tenant, first := range t.ranges {
-		if !used[first] && time.Since(t.asked[tenant]) > launchTime {
+		if !used[first] && time.Since(t.lastLookup[tenant]) > maxLaunchDuration {
 			delete(t.ranges, tenant)
-			delete(t.asked, tenant)
+			delete(t.lastLookup, tenant)
 		}
 	}
 	return nil
 }
 
-// save replaces the file.
+// save writes the table to its file, atomically and durably. t.mu must be held.
 func (t *Table) save() error {
 	text, err := json.MarshalIndent(t.ranges, "", "  ")
 	if err != nil {
@@ -139,8 +141,8 @@ func (t *Table) save() error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// choose returns the first ID of a free range. It begins its search at a place that depends on the name alone:
-// so a tenant nearly always has the same range on all machines, and again after the file was lost.
+// choose returns the first ID of a free range. It probes linearly from a hash of the tenant's name,
+// so a tenant nearly always gets the same range on every machine, even after the file has been lost.
 func choose(tenant string, taken map[string]uint32, reserved []span) (uint32, error) {
 	const slots = (Highest - Lowest + 1) / Size
 	used := make(map[uint32]bool, len(taken))

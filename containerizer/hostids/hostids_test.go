@@ -1,8 +1,5 @@
 package hostids
 
-// Goal: two tenants never share an ID of the host, and each keeps its own.
-// Method: the real file, opened again; a table that is nearly full.
-
 import (
 	"errors"
 	"fmt"
@@ -14,7 +11,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-func open(t *testing.T, path string) *Table {
+func mustOpen(t *testing.T, path string) *Table {
 	t.Helper()
 	table, err := Open(path)
 	if err != nil {
@@ -23,9 +20,11 @@ func open(t *testing.T, path string) *Table {
 	return table
 }
 
+// TestFirst checks that tenants get distinct, aligned ranges, and keep them when the table is
+// reopened.
 func TestFirst(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ids")
-	table, seen := open(t, path), make(map[uint32]string)
+	table, seen := mustOpen(t, path), make(map[uint32]string)
 	for i := range 300 {
 		tenant := fmt.Sprint("role ", i)
 		first, err := table.First(tenant)
@@ -33,11 +32,11 @@ func TestFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		if other, taken := seen[first]; taken || first%Size != 0 || first < Lowest || first > Highest {
-			t.Fatalf("%s has the range at %d, as %q has", tenant, first, other)
+			t.Fatalf("%s got the range at %d, which is invalid or already belongs to %q", tenant, first, other)
 		}
 		seen[first] = tenant
 	}
-	again := open(t, path)
+	again := mustOpen(t, path)
 	for want, tenant := range seen {
 		if got, err := again.First(tenant); got != want || err != nil {
 			t.Fatalf("%s had the range at %d, and has %d, %v after a restart", tenant, want, got, err)
@@ -45,9 +44,10 @@ func TestFirst(t *testing.T) {
 	}
 }
 
-// TestForget: when all ranges are taken, tenants lose theirs, unless something of them runs.
+// TestForget checks that a full table reclaims the range of an idle tenant, but not that of a tenant
+// with a running process or a recent lookup. It uses a fake /proc and reserves all but three ranges.
 func TestForget(t *testing.T) {
-	table := open(t, filepath.Join(t.TempDir(), "ids"))
+	table := mustOpen(t, filepath.Join(t.TempDir(), "ids"))
 	table.proc = t.TempDir()
 	const slots = 3
 	table.reserved = []span{{Lowest + slots*Size, Highest}}
@@ -58,10 +58,11 @@ func TestForget(t *testing.T) {
 			t.Fatal(err)
 		}
 		ranges[tenant] = first
-		table.asked[tenant] = time.Now().Add(-2 * launchTime)
+		table.lastLookup[tenant] = time.Now().Add(-2 * maxLaunchDuration)
 	}
 	for pid, text := range map[string]string{"1": "0 0 4294967295\n", "77": fmt.Sprintf(" 0 %d 65536\n", ranges["runs"]), "78": ""} {
-		if err := errors.Join(os.Mkdir(filepath.Join(table.proc, pid), 0o755), os.WriteFile(filepath.Join(table.proc, pid, "uid_map"), []byte(text), 0o600)); err != nil {
+		if err := errors.Join(os.Mkdir(filepath.Join(table.proc, pid), 0o755),
+			os.WriteFile(filepath.Join(table.proc, pid, "uid_map"), []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -76,6 +77,7 @@ func TestForget(t *testing.T) {
 	}
 }
 
+// TestDamaged checks that Open reports a truncated file as errs.Corrupt.
 func TestDamaged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ids")
 	if err := os.WriteFile(path, []byte(`{"role a": 5242`), 0o600); err != nil {
@@ -86,6 +88,8 @@ func TestDamaged(t *testing.T) {
 	}
 }
 
+// TestChoose checks that choose skips a tenant's preferred range if another tenant has it or it
+// overlaps the subordinate IDs of a host user, and fails if no range is free.
 func TestChoose(t *testing.T) {
 	first, err := choose("a", nil, nil)
 	if err != nil {

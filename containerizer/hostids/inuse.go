@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 )
 
-// inUse returns the first IDs of the ranges that a process of this machine has now. proc is /proc.
+// inUse returns the first host ID of every range that a running process is mapped to, according to
+// /proc/<pid>/uid_map. proc is "/proc", except in tests.
 func inUse(proc string) (map[uint32]bool, error) {
 	maps, err := filepath.Glob(filepath.Join(proc, "[0-9]*", "uid_map"))
 	if err != nil {
@@ -17,7 +18,7 @@ func inUse(proc string) (map[uint32]bool, error) {
 	used := make(map[uint32]bool)
 	for _, path := range maps {
 		text, err := os.ReadFile(path)
-		if errors.Is(err, fs.ErrNotExist) || len(text) == 0 { // the process has ended
+		if errors.Is(err, fs.ErrNotExist) || len(text) == 0 { // the process has exited
 			continue
 		}
 		if err != nil {

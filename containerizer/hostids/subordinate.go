@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// span is a range of IDs, from first to last.
+// span is a range of IDs, from first to last inclusive.
 type span struct{ first, last uint64 }
 
 // parseSubordinate returns the ranges in the text of /etc/subuid or /etc/subgid, which users of the host may
-// use for containers of their own. It skips lines that are wrong.
+// use for containers of their own. It skips malformed lines.
 //
 // Source: subuid(5).
 func parseSubordinate(text string) (all []span) {
@@ -28,7 +28,7 @@ func parseSubordinate(text string) (all []span) {
 	return all
 }
 
-// overlaps reports whether the range that starts at first has IDs of one of the spans.
+// overlaps reports whether the Size IDs starting at first overlap any of spans.
 func overlaps(first uint32, spans []span) bool {
 	return slices.ContainsFunc(spans, func(s span) bool {
 		return uint64(first) <= s.last && s.first < uint64(first)+Size

@@ -2,7 +2,7 @@
 // sandbox.
 //
 // Why a process of its own? If the agent copied the output, a restart of the agent would lose
-// some. If the container wrote to the files directly, a full disk would block it for ever (see
+// some. If the container wrote to the files directly, a full disk would block it forever (see
 // containerd issue 12462). So containerd's shim starts a logger for each container, as a child of
 // its own: it survives the agent and containerd, and drops output that the disk does not accept.
 //
@@ -13,18 +13,18 @@
 // # Files
 //
 // The agent creates the files before the container starts. The logger opens them once and never
-// through a link, so nothing that a task puts into its sandbox redirects the output.
+// through a symlink, so nothing that a task puts into its sandbox redirects the output.
 //
 // # When is the output complete?
 //
-// The shim keeps the pipes open until the task is deleted, so their end comes too late to wait
-// for. Instead, the logger has locks on its files, which others can see: Present while it lives,
-// and Busy while it holds output that is not in the file yet. If the pipe is empty and the logger
-// is not busy, all output is in the file.
+// The shim keeps the pipes open until the task is deleted, so the agent can't wait for EOF. Instead,
+// the logger publishes its state through byte-range locks on the output files. It holds Present for
+// as long as it runs, and Busy while it has output that is not written yet. If the pipe is empty and
+// Busy is not held, all output is in the file.
 //
 // # Why this package imports so little
 //
-// The logger is the agent's own program, started with another first argument. It takes over in
+// The logger is the agent's own program, started with a different first argument. It takes over in
 // the init function of this package, before the rest of the program is initialized. Go
 // initializes packages without further imports first, in the order of their paths, so this works
 // as long as this package imports very few. It saves memory for each container. Measured with a

@@ -16,7 +16,8 @@ const (
 	Stderr = "stderr"
 )
 
-// The shim starts a logger with these descriptors, and with the container's ID in this variable.
+// containerd's shim starts one logger per container (see the package comment). It passes these file
+// descriptors, and the container's ID in this environment variable.
 const (
 	StdoutFD     = 3
 	StderrFD     = 4
@@ -24,14 +25,15 @@ const (
 	containerEnv = "CONTAINER_ID"
 )
 
-// Offsets of the bytes of a file that a logger locks, so that others can see its state.
+// Offsets of the bytes that the logger locks in each output file, so that the agent can observe its
+// state.
 const (
 	Present = 0 // locked while the logger lives
 	Busy    = 1 // locked while the logger holds output that is not in the file
 )
 
-// OpenFlags are the flags for opening a file of the sandbox. The task may have replaced the file:
-// the call neither follows a link nor waits for the reader of a pipe.
+// OpenFlags are the flags for opening an output file in the sandbox. The task may have replaced the
+// file, so the open must neither follow a symlink nor block on a FIFO.
 const OpenFlags = os.O_WRONLY | os.O_APPEND | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
 
 func init() { Run() }
@@ -53,8 +55,8 @@ func run(arg string) int {
 		os.Stderr.WriteString("mezzo logger: open " + path + ": " + err.Error() + "\n")
 		return 1
 	}
-	// The shim sends these signals while output may still be in the pipes. Ignore them: the logger ends when
-	// the pipes do.
+	// Ignore these signals, because the shim sends them while output may still be in the pipes. The
+	// logger exits when both pipes reach EOF.
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		ignore(sig)
 	}
@@ -74,7 +76,7 @@ func run(arg string) int {
 		in := os.NewFile(uintptr(s.fd), s.name)
 		wg.Go(func() { copyAll(out, in) })
 	}
-	// containerd 1.6 waits for the end of this pipe, and 2.4 for a byte.
+	// Signal readiness. containerd 1.6 waits for EOF on this pipe, and 2.4 waits for a byte.
 	ready := os.NewFile(readyFD, "ready")
 	ready.Write([]byte{0})
 	ready.Close()
@@ -82,24 +84,24 @@ func run(arg string) int {
 	return 0
 }
 
-// mark sets or removes the lock on one byte of f. An error is ignored: the lock only informs
-// others, and a process in the container may have taken it.
-func mark(f *os.File, at int64, kind int16) {
-	l := syscall.Flock_t{Type: kind, Start: at, Len: 1}
+// setLock locks (kind F_WRLCK) or unlocks (F_UNLCK) one byte of f. It ignores errors, because the
+// lock is only informational and a process in the container may be holding it.
+func setLock(f *os.File, offset int64, kind int16) {
+	l := syscall.Flock_t{Type: kind, Start: offset, Len: 1}
 	syscall.FcntlFlock(f.Fd(), syscall.F_SETLK, &l)
 }
 
 // bufferBytes is the capacity of a pipe, so that one read empties it.
 const bufferBytes = 64 << 10
 
-// copyAll copies from a pipe to a file until the pipe ends. It sets the Busy lock before each
-// read, and removes it after the write.
-func copyAll(out *rotating, in *os.File) {
+// copyAll copies from the non-blocking pipe in to out until EOF. It holds the Busy lock from before
+// each read until after the write, but not while it waits for data.
+func copyAll(out *rotatingFile, in *os.File) {
 	pipe, err := in.SyscallConn()
 	if err != nil {
 		return
 	}
-	k := keeper{out: out}
+	w := lossyWriter{out: out}
 	buf := make([]byte, bufferBytes)
 	for open := true; open; {
 		err := pipe.Read(func(fd uintptr) (done bool) {
@@ -111,10 +113,10 @@ func copyAll(out *rotating, in *os.File) {
 				return false
 			case err == syscall.EINTR:
 			case n <= 0:
-				k.close()
+				w.close()
 				open = false
 			default:
-				k.keep(buf[:n])
+				w.write(buf[:n])
 			}
 			return true
 		})
@@ -122,35 +124,36 @@ func copyAll(out *rotating, in *os.File) {
 	}
 }
 
-// keeper writes output to a file as far as the disk accepts it. It drops the rest, and writes a note with the
-// number of dropped bytes as soon as it can.
-type keeper struct {
+// lossyWriter writes output to a file and drops whatever can't be written, so that a full disk never
+// blocks the container. Once writes succeed again, it inserts a note with the number of dropped
+// bytes.
+type lossyWriter struct {
 	out     interface{ Write([]byte) (int, error) }
 	dropped int   // bytes dropped since the last note
 	cause   error // error of the last failed write
 }
 
-// keep writes p, or drops what can't be written.
-func (k *keeper) keep(p []byte) {
-	k.note()
-	if k.dropped == 0 {
+// write writes p, or drops what can't be written.
+func (w *lossyWriter) write(p []byte) {
+	w.reportDropped()
+	if w.dropped == 0 {
 		var n int
-		n, k.cause = k.out.Write(p)
+		n, w.cause = w.out.Write(p)
 		p = p[n:]
 	}
-	k.dropped += len(p)
+	w.dropped += len(p)
 }
 
-func (k *keeper) close() { k.note() }
+func (w *lossyWriter) close() { w.reportDropped() }
 
-// note writes how many bytes are missing at this place, if any are.
-func (k *keeper) note() {
-	if k.dropped == 0 {
+// reportDropped tries to write the note about dropped bytes, if there are any.
+func (w *lossyWriter) reportDropped() {
+	if w.dropped == 0 {
 		return
 	}
-	text := "\n[mezzo: " + decimal(k.dropped) + " bytes of output dropped: " + k.cause.Error() + "]\n"
-	if n, err := k.out.Write([]byte(text)); err == nil || n > 0 {
-		k.dropped = 0
+	text := "\n[mezzo: " + decimal(w.dropped) + " bytes of output dropped: " + w.cause.Error() + "]\n"
+	if n, err := w.out.Write([]byte(text)); err == nil || n > 0 {
+		w.dropped = 0
 	}
 }
 

@@ -12,9 +12,11 @@ import (
 	"testing"
 )
 
-// This test binary is a logger too: the package's init sees to that.
+// The tests run their own binary as the logger process. The package's init function takes over
+// before any test starts.
 
-// TestProcess runs a logger as the shim does.
+// TestProcess checks that a logger process appends all output to the existing files, even after
+// SIGTERM.
 func TestProcess(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{Stdout, Stderr} {
@@ -27,7 +29,7 @@ func TestProcess(t *testing.T) {
 		io.WriteString(l.stdout, strings.Repeat("o", 10_000))
 		io.WriteString(l.stderr, strings.Repeat("e", 1_000))
 	}
-	// The shim asks it to end at once; what is in the pipes is kept all the same.
+	// The shim may send SIGTERM before the pipes are drained. No output may be lost.
 	if err := l.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -49,11 +51,14 @@ func TestProcess(t *testing.T) {
 	}
 }
 
+// process is a running logger, with the write ends of its pipes.
 type process struct {
 	cmd            *exec.Cmd
 	stdout, stderr *os.File
 }
 
+// startLogger starts a logger as the shim does, and waits until it is ready. dir is the sandbox, or
+// a result of Argument.
 func startLogger(t *testing.T, dir string) process {
 	t.Helper()
 	self, err := os.Executable()
@@ -87,8 +92,7 @@ func pipe(t *testing.T) (r, w *os.File) {
 	return r, w
 }
 
-// TestNoFollow: a link in the place of a file ends the logger before it is
-// ready, and leaves what the link leads to alone.
+// TestNoFollow checks that the logger fails if an output file has been replaced with a symlink.
 func TestNoFollow(t *testing.T) {
 	dir := t.TempDir()
 	other := filepath.Join(dir, "other")
@@ -107,45 +111,48 @@ func TestNoFollow(t *testing.T) {
 	}
 }
 
-// full takes some bytes and then none, until there is room again.
-type full struct {
+// fakeDisk is a writer that accepts freeBytes bytes and then fails with ENOSPC.
+type fakeDisk struct {
 	bytes.Buffer
-	room int
+	freeBytes int
 }
 
-func (f *full) Write(p []byte) (int, error) {
-	if n := min(len(p), f.room); n < len(p) {
-		f.room = 0
+func (f *fakeDisk) Write(p []byte) (int, error) {
+	if n := min(len(p), f.freeBytes); n < len(p) {
+		f.freeBytes = 0
 		f.Buffer.Write(p[:n])
 		return n, syscall.ENOSPC
 	}
-	f.room -= len(p)
+	f.freeBytes -= len(p)
 	return f.Buffer.Write(p)
 }
 
+// TestKeeper checks that lossyWriter drops output while the disk is full, and reports the number of
+// dropped bytes at the next successful write or on close.
 func TestKeeper(t *testing.T) {
-	out := &full{room: 6}
-	k := keeper{out: out}
-	k.keep([]byte("1234"))
-	k.keep([]byte("5678"))
-	k.keep([]byte("9"))
-	out.room = 1000
-	k.keep([]byte("abc"))
-	k.close()
+	out := &fakeDisk{freeBytes: 6}
+	lossy := lossyWriter{out: out}
+	lossy.write([]byte("1234"))
+	lossy.write([]byte("5678"))
+	lossy.write([]byte("9"))
+	out.freeBytes = 1000
+	lossy.write([]byte("abc"))
+	lossy.close()
 	want := "123456\n[mezzo: 3 bytes of output dropped: no space left on device]\nabc"
 	if got := out.String(); got != want {
 		t.Errorf("got %q; want %q", got, want)
 	}
 	out.Reset()
-	out.room = 0
-	k.keep([]byte("lost"))
-	out.room = 1000
-	k.close()
+	out.freeBytes = 0
+	lossy.write([]byte("lost"))
+	out.freeBytes = 1000
+	lossy.close()
 	if got := out.String(); got != "\n[mezzo: 4 bytes of output dropped: no space left on device]\n" {
 		t.Errorf("at the end: got %q", got)
 	}
 }
 
+// TestDecimal checks that decimal formats numbers with one and with several digits.
 func TestDecimal(t *testing.T) {
 	for n, want := range map[int]string{0: "0", 9: "9", 10: "10", 1234567890: "1234567890"} {
 		if got := decimal(n); got != want {

@@ -1,3 +1,5 @@
 package logger
 
+// sysRenameat2 is the number of renameat2(2) on amd64. This package avoids importing x/sys/unix (see
+// the package comment).
 const sysRenameat2 = 316

@@ -6,12 +6,13 @@ import (
 	"unsafe"
 )
 
-// rotating is an output file that starts again when it is full. The old file is renamed to name.1, the
-// previous name.1 to name.2, and so on, up to keep.
+// rotatingFile is an output file that is rotated when it is full. The full file is renamed to
+// name.1, the previous name.1 to name.2, and so on, up to name.<keep>.
 //
-// The task may change these names at any time, and then loses its own output. So all operations are relative
-// to the sandbox's descriptor and follow no link: they can't affect files elsewhere.
-type rotating struct {
+// The task can rename or replace these files at any time. Rotation works relative to the sandbox's
+// file descriptor and never follows symlinks, so the task can lose its own output but can't affect
+// files elsewhere.
+type rotatingFile struct {
 	dir      int      // descriptor of the sandbox
 	name     string   // "stdout" or "stderr"
 	f        *os.File // the file that is written now
@@ -21,31 +22,33 @@ type rotating struct {
 	busy     bool     // f has the Busy lock
 }
 
-// openRotating opens an existing file of the sandbox, whose path is path.
-func openRotating(dir int, path, name string, maxBytes int64, keep int) (*rotating, error) {
+// openRotating opens the existing file name in the sandbox and takes its Present lock. dir and path
+// are the sandbox's file descriptor and path.
+func openRotating(dir int, path, name string, maxBytes int64, keep int) (*rotatingFile, error) {
 	f, err := os.OpenFile(path+"/"+name, OpenFlags, 0)
 	if err != nil {
 		return nil, err
 	}
-	r := &rotating{dir: dir, name: name, f: f, maxBytes: maxBytes, keep: keep}
+	r := &rotatingFile{dir: dir, name: name, f: f, maxBytes: maxBytes, keep: keep}
 	if info, err := f.Stat(); err == nil {
 		r.size = info.Size()
 	}
-	mark(f, Present, syscall.F_WRLCK)
+	setLock(f, Present, syscall.F_WRLCK)
 	return r, nil
 }
 
-// setBusy shows others whether the logger holds output that is not in the file yet.
-func (r *rotating) setBusy(busy bool) {
+// setBusy takes or releases the Busy lock, which shows the agent that some output is not written
+// yet.
+func (r *rotatingFile) setBusy(busy bool) {
 	if r.busy = busy; busy {
-		mark(r.f, Busy, syscall.F_WRLCK)
+		setLock(r.f, Busy, syscall.F_WRLCK)
 	} else {
-		mark(r.f, Busy, syscall.F_UNLCK)
+		setLock(r.f, Busy, syscall.F_UNLCK)
 	}
 }
 
-// Write writes p to the file. If p does not fit any more, it first starts a new one.
-func (r *rotating) Write(p []byte) (int, error) {
+// Write writes p to the file, rotating first if p would not fit.
+func (r *rotatingFile) Write(p []byte) (int, error) {
 	if r.maxBytes > 0 && r.size > 0 && r.size+int64(len(p)) > r.maxBytes {
 		r.rotate()
 	}
@@ -54,9 +57,9 @@ func (r *rotating) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// rotate starts a new file. If it fails, the old one grows further until the next attempt,
-// maxBytes later.
-func (r *rotating) rotate() {
+// rotate switches to a new file. If that fails, the old file keeps growing, and the next attempt
+// follows after another maxBytes.
+func (r *rotatingFile) rotate() {
 	r.size = 0
 	fresh, err := r.create()
 	if err != nil {
@@ -80,9 +83,9 @@ func (r *rotating) rotate() {
 	r.f = fresh
 }
 
-// create creates the next file under a temporary name, with the owner and mode of the present
-// one.
-func (r *rotating) create() (*os.File, error) {
+// create creates the next file under a temporary name, with the owner, mode and locks of the current
+// file.
+func (r *rotatingFile) create() (*os.File, error) {
 	var st syscall.Stat_t
 	if err := syscall.Fstat(int(r.f.Fd()), &st); err != nil {
 		return nil, err
@@ -98,18 +101,18 @@ func (r *rotating) create() (*os.File, error) {
 		return nil, err
 	}
 	syscall.Fchmod(fd, st.Mode&0o777) // can't fail: the file is new
-	mark(f, Present, syscall.F_WRLCK)
+	setLock(f, Present, syscall.F_WRLCK)
 	if r.busy {
-		mark(f, Busy, syscall.F_WRLCK)
+		setLock(f, Busy, syscall.F_WRLCK)
 	}
 	return f, nil
 }
 
-// temp returns the name of a file that is not complete yet.
-func (r *rotating) temp() string { return "." + r.name + ".next" }
+// temp returns the temporary name of the next file.
+func (r *rotatingFile) temp() string { return "." + r.name + ".next" }
 
 // numbered returns the name of an old file; 1 is the newest.
-func (r *rotating) numbered(i int) string { return r.name + "." + decimal(i) }
+func (r *rotatingFile) numbered(i int) string { return r.name + "." + decimal(i) }
 
 // exchange swaps two names (renameat2(2), RENAME_EXCHANGE).
 func exchange(dir int, a, b string) error {
@@ -132,8 +135,8 @@ func exchange(dir int, a, b string) error {
 
 // Rotation limits the disk space of a container's output.
 type Rotation struct {
-	MaxBytes int64 // size at which a file starts again; 0: never
-	Files    int   // files that are kept of each output, with the one that is written
+	MaxBytes int64 // size at which a file is rotated; 0: never
+	Files    int   // number of files kept per stream, including the current one
 }
 
 // Argument returns the logger's second argument, "<max bytes>:<files>:<sandbox>" or just the
@@ -151,6 +154,7 @@ func parseArgument(arg string) (r Rotation, sandbox string) {
 	rest := arg
 	for i := range numbers {
 		j := 0
+		// Parse by hand to avoid importing strconv. 18 digits always fit in an int64.
 		for j < len(rest) && rest[j] >= '0' && rest[j] <= '9' && j < 18 {
 			numbers[i] = numbers[i]*10 + int64(rest[j]-'0')
 			j++

@@ -9,6 +9,8 @@ import (
 	"testing"
 )
 
+// TestArgument checks that parseArgument reverses Argument, and treats an argument without a valid
+// rotation prefix as a plain path.
 func TestArgument(t *testing.T) {
 	for _, row := range []struct {
 		r   Rotation
@@ -26,9 +28,9 @@ func TestArgument(t *testing.T) {
 	}
 }
 
-// TestRotation: a real logger keeps the newest of what it gets, in order, in
-// files that are no larger than they may be; what the task puts in the way is not
-// followed.
+// TestRotation checks that a real logger process keeps the most recent output, in order, in files
+// that respect the size limit. It also checks that rotation does not follow symlinks that a task has
+// planted.
 func TestRotation(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{Stdout, Stderr} {
@@ -46,8 +48,8 @@ func TestRotation(t *testing.T) {
 	if err := os.Symlink(outside, filepath.Join(dir, "stdout.1")); err != nil {
 		t.Fatal(err)
 	}
-	const most = 100_000
-	l := startLogger(t, Argument(Rotation{most, 3}, dir))
+	const maxBytes = 100_000
+	l := startLogger(t, Argument(Rotation{maxBytes, 3}, dir))
 	var all strings.Builder
 	for i := range 30_000 {
 		line := fmt.Sprintf("line %d\n", i)
@@ -64,7 +66,7 @@ func TestRotation(t *testing.T) {
 	for _, name := range []string{"stdout.2", "stdout.1", "stdout"} {
 		path := filepath.Join(dir, name)
 		info, err := os.Lstat(path)
-		if err != nil || !info.Mode().IsRegular() || info.Size() > most || info.Mode().Perm() != 0o640 {
+		if err != nil || !info.Mode().IsRegular() || info.Size() > maxBytes || info.Mode().Perm() != 0o640 {
 			t.Errorf("%s: %v, %v", name, info, err)
 		}
 		b, err := os.ReadFile(path)
@@ -73,14 +75,14 @@ func TestRotation(t *testing.T) {
 		}
 		kept += string(b)
 	}
-	if !strings.HasSuffix(all.String(), kept) || len(kept) <= 2*most-bufferBytes {
-		t.Errorf("kept %d bytes that are not the end of all", len(kept))
+	if !strings.HasSuffix(all.String(), kept) || len(kept) <= 2*maxBytes-bufferBytes {
+		t.Errorf("the %d bytes kept are too few, or not a suffix of the output", len(kept))
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 4 {
-		t.Errorf("there are %v, %v", entries, err)
+		t.Errorf("sandbox contains %v, %v; want 4 files", entries, err)
 	}
 	if b, err := os.ReadFile(outside); err != nil || string(b) != "kept" {
-		t.Errorf("outside: %q, %v", b, err)
+		t.Errorf("the symlinks' target was modified: %q, %v", b, err)
 	}
 }

@@ -1,12 +1,14 @@
 // Package lowports lets containers in user namespaces listen on ports below 1024.
 //
-// Tasks use the host's network. The kernel reserves its low ports for processes with CAP_NET_BIND_SERVICE in
-// the host's user namespace, which root in such a container does not have: an nginx on port 80 would not
-// start. But a BPF program of the cgroups can permit a bind without the capability. This package attaches one
-// that does so for the users of containers. It stays when the agent ends, as the containers do.
+// Tasks use the host's network. The kernel reserves low ports for processes with
+// CAP_NET_BIND_SERVICE in the host's user namespace. Root in such a container lacks that capability,
+// so an nginx on port 80 would not start. However, a cgroup BPF program can waive the check. This
+// package attaches a program that does so for the UIDs of containers. Like the containers, the
+// program outlives the agent.
 //
-// The same program keeps them from the default ports of masters and agents. Otherwise a task could take such a port
-// while the server restarts, and collect the tokens that other tenants' executors send there.
+// The same program prevents those UIDs from binding the default ports of masters and agents.
+// Otherwise a task could take over such a port while the server restarts, and collect the tokens
+// that other tenants' executors send there.
 package lowports
 
 import (
@@ -20,7 +22,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Results of the program.
+// Return values of the BPF program. Bit 0 lets the bind proceed, and bit 1 skips the capability
+// check.
 //
 // Source: linux, commit 772412176fb9 (5.12).
 const (
@@ -32,28 +35,29 @@ const (
 // The default ports of mezzo's servers.
 const masterPort, agentPort = 5050, 5051
 
-// portAt is the offset of user_port in the program's argument, struct bpf_sock_addr.
-const portAt = 24
+// portOffset is the offset of user_port in the program's argument, struct bpf_sock_addr.
+const portOffset = 24
 
-// calls are the kinds of bind that the program decides about.
-var calls = []ebpf.AttachType{ebpf.AttachCGroupInet4Bind, ebpf.AttachCGroupInet6Bind}
+// bindHooks are the hooks to which the program is attached: bind(2) for IPv4 and for IPv6.
+var bindHooks = []ebpf.AttachType{ebpf.AttachCGroupInet4Bind, ebpf.AttachCGroupInet6Bind}
 
-// Permit lets processes of the host's users first to last listen on all ports but the servers'. It may be repeated.
+// Permit lets processes whose host UID is between first and last, inclusive, bind any port except
+// the default ports of masters and agents. It is idempotent.
 func Permit(first, last uint32) error {
 	root, err := openRoot()
 	if err != nil {
 		return err
 	}
 	defer root.Close() // nothing was written
-	for _, call := range calls {
-		if err := attach(root, call, first, last); err != nil {
+	for _, hook := range bindHooks {
+		if err := attach(root, hook, first, last); err != nil {
 			return fmt.Errorf("let containers listen on ports below 1024: %w", err)
 		}
 	}
 	return nil
 }
 
-// openRoot opens the root of the cgroups v2. They need not be mounted.
+// openRoot opens the root of the cgroup v2 hierarchy, which need not be mounted.
 func openRoot() (*os.File, error) {
 	fs, err := unix.Fsopen("cgroup2", unix.FSOPEN_CLOEXEC)
 	if err != nil {
@@ -70,31 +74,33 @@ func openRoot() (*os.File, error) {
 	return os.NewFile(uintptr(root), "cgroup2"), nil
 }
 
-// attach attaches the program for one kind of bind, unless it is there.
-func attach(root *os.File, call ebpf.AttachType, first, last uint32) (err error) {
-	p, err := program(call, first, last)
+// attach attaches the program to one hook of the root cgroup, unless it is already attached.
+func attach(root *os.File, hook ebpf.AttachType, first, last uint32) (err error) {
+	p, err := program(hook, first, last)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.Close()) }()
-	there, err := isAttached(root, call, p)
-	if there || err != nil {
+	attached, err := isAttached(root, hook, p)
+	if attached || err != nil {
 		return err
 	}
 	return link.RawAttachProgram(link.RawAttachProgramOptions{
-		Target: int(root.Fd()), Program: p, Attach: call, Flags: unix.BPF_F_ALLOW_MULTI,
+		Target: int(root.Fd()), Program: p, Attach: hook, Flags: unix.BPF_F_ALLOW_MULTI,
 	})
 }
 
-// program returns the program for one kind of bind.
-func program(call ebpf.AttachType, first, last uint32) (*ebpf.Program, error) {
+// program loads the BPF program for one hook. For a UID outside first..last, the program returns
+// decideAsUsual. Otherwise it returns refuse for the servers' ports and permit for all others. R6
+// holds the port; R0 holds first the UID and then the result.
+func program(hook ebpf.AttachType, first, last uint32) (*ebpf.Program, error) {
 	return ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: "mezzo_ports", Type: ebpf.CGroupSockAddr, AttachType: call, License: "Apache-2.0",
+		Name: "mezzo_ports", Type: ebpf.CGroupSockAddr, AttachType: hook, License: "Apache-2.0",
 		Instructions: asm.Instructions{
-			asm.LoadMem(asm.R6, asm.R1, portAt, asm.Word),
+			asm.LoadMem(asm.R6, asm.R1, portOffset, asm.Word),
 			asm.HostTo(asm.BE, asm.R6, asm.Half), // from network byte order
 			asm.FnGetCurrentUidGid.Call(),
-			asm.Mov.Reg32(asm.R0, asm.R0), // without the upper half, the group
+			asm.Mov.Reg32(asm.R0, asm.R0), // clear the upper 32 bits, which hold the GID
 			asm.LoadImm(asm.R1, int64(first), asm.DWord),
 			asm.JLT.Reg(asm.R0, asm.R1, "other"),
 			asm.LoadImm(asm.R1, int64(last), asm.DWord),
@@ -111,12 +117,12 @@ func program(call ebpf.AttachType, first, last uint32) (*ebpf.Program, error) {
 }
 
 // isAttached reports whether a program with the same instructions as p is attached.
-func isAttached(root *os.File, call ebpf.AttachType, p *ebpf.Program) (bool, error) {
+func isAttached(root *os.File, hook ebpf.AttachType, p *ebpf.Program) (bool, error) {
 	want, err := p.Info()
 	if err != nil {
 		return false, err
 	}
-	all, err := link.QueryPrograms(link.QueryOptions{Target: int(root.Fd()), Attach: call})
+	all, err := link.QueryPrograms(link.QueryOptions{Target: int(root.Fd()), Attach: hook})
 	if err != nil {
 		return false, err
 	}

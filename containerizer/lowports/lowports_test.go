@@ -12,14 +12,13 @@ import (
 	"github.com/cilium/ebpf/link"
 )
 
-// Goal: users of containers can listen on low ports, and nobody else can.
-// Method: this program listens, as such a user and as another.
-
-const listener = "TEST_LISTEN"
+// listenEnv is the environment variable that turns the test binary into a child process that only
+// tries to listen on the given address. Its exit code reports the result.
+const listenEnv = "TEST_LISTEN"
 
 func TestMain(m *testing.M) {
-	if where := os.Getenv(listener); where != "" {
-		_, err := net.Listen("tcp", where)
+	if addr := os.Getenv(listenEnv); addr != "" {
+		_, err := net.Listen("tcp", addr)
 		if err != nil {
 			fmt.Println(err)
 			os.Exit(1)
@@ -29,50 +28,53 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// TestPermit checks that UIDs in the permitted range can listen on a low port but not on the
+// servers' ports, and that UIDs just outside the range can't listen on a low port. It runs the test
+// binary under each UID.
 func TestPermit(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
 	}
-	const first, last = 0x7ffe0000, 0x7ffe000f // nobody's
-	t.Cleanup(func() { withdraw(t, first, last) })
-	for range 2 { // repeatable
+	const first, last = 0x7ffe0000, 0x7ffe000f // IDs that no user or container has
+	t.Cleanup(func() { detach(t, first, last) })
+	for range 2 { // Permit is idempotent
 		if err := Permit(first, last); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, row := range []struct {
-		user uint32
-		port string
-		may  bool
+		user    uint32
+		port    string
+		allowed bool
 	}{
 		{first, "1007", true}, {last, "1007", true}, {first - 1, "1007", false}, {last + 1, "1007", false},
 		{first, "5050", false}, {first, "5051", false},
 	} {
-		for _, where := range []string{"127.0.0.1:" + row.port, "[::1]:" + row.port} {
+		for _, addr := range []string{"127.0.0.1:" + row.port, "[::1]:" + row.port} {
 			c := exec.Command("/proc/self/exe")
-			c.Env = []string{listener + "=" + where}
+			c.Env = []string{listenEnv + "=" + addr}
 			c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: row.user, Gid: row.user}}
-			if out, err := c.CombinedOutput(); (err == nil) != row.may {
-				t.Errorf("user %x listens on %s: %v, %s", row.user, where, err, out)
+			if out, err := c.CombinedOutput(); (err == nil) != row.allowed {
+				t.Errorf("unexpected result for user %x listening on %s: %v, %s", row.user, addr, err, out)
 			}
 		}
 	}
 }
 
-// withdraw detaches what Permit has attached.
-func withdraw(t *testing.T, first, last uint32) {
+// detach detaches the BPF programs that Permit(first, last) has attached.
+func detach(t *testing.T, first, last uint32) {
 	root, err := openRoot()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	for _, call := range calls {
-		p, err := program(call, first, last)
+	for _, hook := range bindHooks {
+		p, err := program(hook, first, last)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer p.Close()
-		all, err := link.QueryPrograms(link.QueryOptions{Target: int(root.Fd()), Attach: call})
+		all, err := link.QueryPrograms(link.QueryOptions{Target: int(root.Fd()), Attach: hook})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,17 +84,18 @@ func withdraw(t *testing.T, first, last uint32) {
 				continue // it was detached meanwhile
 			}
 			defer other.Close()
-			if !same(t, other, p) {
+			if !sameProgram(t, other, p) {
 				continue
 			}
-			if err := link.RawDetachProgram(link.RawDetachProgramOptions{Target: int(root.Fd()), Program: other, Attach: call}); err != nil {
+			if err := link.RawDetachProgram(link.RawDetachProgramOptions{Target: int(root.Fd()), Program: other, Attach: hook}); err != nil {
 				t.Error(err)
 			}
 		}
 	}
 }
 
-func same(t *testing.T, a, b *ebpf.Program) bool {
+// sameProgram reports whether two BPF programs have the same instructions.
+func sameProgram(t *testing.T, a, b *ebpf.Program) bool {
 	t.Helper()
 	one, err := a.Info()
 	if err != nil {

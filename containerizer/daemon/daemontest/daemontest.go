@@ -28,9 +28,9 @@ type Server struct {
 	cfg daemon.Config // connects to the same containerd again
 }
 
-// Start runs a private containerd until the end of the test, and then kills all containers in it.
-// MEZZO_TEST_CONTAINERD names the program to use instead of the containerd in PATH. Where none
-// can run, the test is skipped; with MEZZO_TEST_REQUIRED it fails.
+// Start runs a private containerd until the end of the test, and then kills all its containers.
+// MEZZO_TEST_CONTAINERD names a binary to use instead of the containerd in PATH. If containerd can't
+// run on this machine, the test is skipped, or fails if MEZZO_TEST_REQUIRED is set.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	testenv.NeedRoot(t, "starts containerd")
@@ -77,6 +77,7 @@ func Log(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
+// stop removes all containers, stops containerd and deletes its directory under /run.
 func (s *Server) stop(t testing.TB) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
