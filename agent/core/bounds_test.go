@@ -1,7 +1,5 @@
 package core
 
-// Goal: an executor's updates are bounded, and the end of a task is known all the same.
-
 import (
 	"errors"
 	"fmt"
@@ -21,6 +19,9 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestExecutorUpdates checks the limits on an executor's status updates, both on the size of each
+// and on the total that is unacknowledged. A terminal update must be accepted even when that total
+// is exceeded.
 func TestExecutorUpdates(t *testing.T) {
 	c := newTestCore()
 	c.cfg.ExecutorRegistrationTimeout = time.Minute
@@ -37,11 +38,11 @@ func TestExecutorUpdates(t *testing.T) {
 	c.Step(epoch, Launched{Container: container, PID: 1})
 	c.Step(epoch, ExecutorSubscribed{Container: container})
 	number := 0
-	send := func(state v1.TaskState, data int, message string) error {
+	send := func(state v1.TaskState, dataBytes int, message string) error {
 		number++
 		s := &v1.TaskStatus{
 			TaskId: ids.TaskID("t").Proto(), State: state.Enum(), Uuid: fmt.Appendf(nil, "%016d", number),
-			Data: make([]byte, data), Message: &message,
+			Data: make([]byte, dataBytes), Message: &message,
 		}
 		err := c.CheckUpdate(container, s)
 		if err == nil {
@@ -49,37 +50,41 @@ func TestExecutorUpdates(t *testing.T) {
 		}
 		return errors.Join(c.Check(), err)
 	}
-	if err := send(v1.TaskState_TASK_RUNNING, 40*bounds.MiB, ""); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "TaskStatus.data") {
-		t.Errorf("data of 40 MiB: %v", err)
+	if err := send(v1.TaskState_TASK_RUNNING, 40*bounds.MiB, ""); !errors.Is(err, errs.Invalid) ||
+		!strings.Contains(err.Error(), "TaskStatus.data") {
+		t.Errorf("data of 40 MiB: got %v, want errs.Invalid naming the field", err)
 	}
 	if err := send(v1.TaskState_TASK_RUNNING, 0, strings.Repeat("x", bounds.MiB)); !errors.Is(err, errs.Invalid) {
-		t.Errorf("a message of 1 MiB: %v", err)
+		t.Errorf("a message of 1 MiB: got %v, want errs.Invalid", err)
 	}
-	const each = 10 * bounds.MiB
-	for n := range bounds.Pending.Bytes / each {
-		if err := send(v1.TaskState_TASK_RUNNING, each, ""); err != nil {
+	const updateBytes = 10 * bounds.MiB
+	for n := range bounds.Pending.Bytes / updateBytes {
+		if err := send(v1.TaskState_TASK_RUNNING, updateBytes, ""); err != nil {
 			t.Fatalf("update %d: %v", n, err)
 		}
 	}
-	if err := send(v1.TaskState_TASK_RUNNING, each, ""); !errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), bounds.Pending.What) {
-		t.Errorf("one more: %v", err)
+	if err := send(v1.TaskState_TASK_RUNNING, updateBytes, ""); !errors.Is(err, errs.Exhausted) ||
+		!strings.Contains(err.Error(), bounds.Pending.What) {
+		t.Errorf("update over the limit: got %v, want errs.Exhausted", err)
 	}
-	if err := send(v1.TaskState_TASK_FINISHED, each, "done"); err != nil {
-		t.Errorf("the end: %v", err)
+	if err := send(v1.TaskState_TASK_FINISHED, updateBytes, "done"); err != nil {
+		t.Errorf("terminal update over the limit was rejected: %v", err)
 	}
 	h := c.Hello()
-	if last := h.GetTasks()[0].GetStatuses(); last[len(last)-1].GetMessage() != "done" || h.GetTasks()[0].GetState() != v1.TaskState_TASK_FINISHED {
-		t.Errorf("the agent reports %.500v", h.GetTasks()[0])
+	if statuses := h.GetTasks()[0].GetStatuses(); statuses[len(statuses)-1].GetMessage() != "done" ||
+		h.GetTasks()[0].GetState() != v1.TaskState_TASK_FINISHED {
+		t.Errorf("Hello lacks the terminal status: %.500v", h.GetTasks()[0])
 	}
 	if n := proto.Size(h); n > bounds.MiB {
-		t.Errorf("the agent reports %d bytes", n)
+		t.Errorf("Hello is %d bytes, want at most 1 MiB", n)
 	}
 	if n := c.live[0].stream.Bytes(); n > bounds.Pending.Bytes {
-		t.Errorf("%d bytes wait", n)
+		t.Errorf("%d bytes are unacknowledged, which exceeds the limit", n)
 	}
 }
 
-// TestHelloFits: descriptions are shortened, the longest first, until all fit.
+// TestHelloFits checks that shortenTasks makes a Hello fit by truncating the longest task
+// descriptions, and leaves task IDs and short descriptions intact.
 func TestHelloFits(t *testing.T) {
 	h := &link.Hello{}
 	for n := range 100 {
@@ -88,7 +93,7 @@ func TestHelloFits(t *testing.T) {
 	}
 	shortenTasks(h, bounds.MiB)
 	if n := proto.Size(h); n > bounds.MiB {
-		t.Errorf("%d bytes are left", n)
+		t.Errorf("Hello is %d bytes, want at most 1 MiB", n)
 	}
 	for n, task := range h.Tasks {
 		if task.GetTaskId().GetValue() != fmt.Sprint(n) {
@@ -100,7 +105,7 @@ func TestHelloFits(t *testing.T) {
 	}
 }
 
-// TestPastTasks: the memory for completed tasks is bounded in bytes.
+// TestPastTasks checks that a large task is truncated when it is kept as a completed task.
 func TestPastTasks(t *testing.T) {
 	c := newTestCore()
 	c.cfg.MaxCompletedTasksPerFramework = 10_000
@@ -116,18 +121,18 @@ func TestPastTasks(t *testing.T) {
 	if err := c.Check(); err != nil {
 		t.Fatal(err)
 	}
-	past := c.View().Completed[0].Completed
-	if len(past) != 10 {
-		t.Fatalf("%d completed tasks", len(past))
+	completed := c.View().Completed[0].Completed
+	if len(completed) != 10 {
+		t.Fatalf("got %d completed tasks, want 10", len(completed))
 	}
-	for _, task := range past {
+	for _, task := range completed {
 		if n := proto.Size(task.Info) + proto.Size(task.Task); n > 2*completedTaskBytes {
 			t.Errorf("%d bytes are kept of task %s", n, task.Info.GetTaskId().GetValue())
 		}
 	}
 }
 
-// TestNestedBound: a container can't have any number of others in it.
+// TestNestedBound checks that at most nested.MaxInside containers can be nested in one container.
 func TestNestedBound(t *testing.T) {
 	c := newTestCore()
 	outer := &checkpoint.Nested{ContainerId: containerPath("outer"), Name: string(nested.Name(containerPath("outer"))), Pid: 7}
@@ -135,8 +140,8 @@ func TestNestedBound(t *testing.T) {
 	launched := 0
 	for n := range nested.MaxInside + 10 {
 		id := &v1.ContainerID{Value: new(fmt.Sprint(n)), Parent: outer.ContainerId}
-		what := &agent.Call_LaunchContainer{ContainerId: id, Command: &v1.CommandInfo{Value: new("x")}}
-		for _, e := range c.Step(epoch, LaunchContainer{Call: 1, What: what}) {
+		call := &agent.Call_LaunchContainer{ContainerId: id, Command: &v1.CommandInfo{Value: new("x")}}
+		for _, e := range c.Step(epoch, LaunchContainer{Call: 1, What: call}) {
 			if _, ok := e.(Launch); ok {
 				launched++
 			}
@@ -147,7 +152,8 @@ func TestNestedBound(t *testing.T) {
 	}
 }
 
-// TestReusedFrameworkID: a tenant that uses the ID of another's ended framework does not inherit its tasks.
+// TestReusedFrameworkID checks that a framework does not inherit the completed tasks of another
+// principal's framework by reusing its ID.
 func TestReusedFrameworkID(t *testing.T) {
 	c := newTestCore()
 	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a1").Proto()}})
@@ -155,12 +161,13 @@ func TestReusedFrameworkID(t *testing.T) {
 		task := &v1.TaskInfo{TaskId: ids.TaskID(principal).Proto(), AgentId: ids.AgentID("a1").Proto()}
 		failAndAcknowledge(c, &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto(), Principal: &principal}, task)
 	}
-	if past := c.View().Completed[0].Completed; len(past) != 1 || c.Check() != nil {
-		t.Errorf("ads has %d completed tasks; %v", len(past), c.Check())
+	if completed := c.View().Completed[0].Completed; len(completed) != 1 || c.Check() != nil {
+		t.Errorf("principal ads has %d completed tasks, want 1; Check: %v", len(completed), c.Check())
 	}
 }
 
-// failAndAcknowledge completes a task that has no command.
+// failAndAcknowledge submits a task without a command, which the core refuses, and acknowledges the
+// resulting update so that the task is completed.
 func failAndAcknowledge(c *Core, f *v1.FrameworkInfo, task *v1.TaskInfo) {
 	effects := c.Step(epoch, runTask(&link.RunTask{Framework: f, Task: task}))
 	for _, e := range effects {
@@ -173,7 +180,8 @@ func failAndAcknowledge(c *Core, f *v1.FrameworkInfo, task *v1.TaskInfo) {
 	}
 }
 
-// TestIDOfLiveFramework: nor does it become the owner of tasks that are still there.
+// TestIDOfLiveFramework checks that a principal can't take over another principal's live framework
+// by launching a task under the same framework ID.
 func TestIDOfLiveFramework(t *testing.T) {
 	c := newTestCore()
 	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a1").Proto()}})
@@ -182,6 +190,6 @@ func TestIDOfLiveFramework(t *testing.T) {
 		c.Step(epoch, runTask(&link.RunTask{Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto(), Principal: &principal}, Task: task}))
 	}
 	if owner := c.View().Frameworks[0].Info.GetPrincipal(); owner != "web" {
-		t.Errorf("the framework belongs to %s", owner)
+		t.Errorf("the framework belongs to %s, want web", owner)
 	}
 }

@@ -10,22 +10,23 @@ import (
 // CallID identifies a call of the operator API that waits for an Answer.
 type CallID = nested.CallID
 
-// Calls about nested and standalone containers. Each gets one Answer, unless its caller hung
-// up before.
+// These events carry the operator API's calls about nested and standalone containers. The core
+// replies to each call with exactly one Answer effect, unless the caller disconnects first.
 type (
-	// LaunchContainer launches a container; the Answer comes once it runs.
+	// LaunchContainer launches a container. It is answered once the launch has succeeded or failed.
 	LaunchContainer struct {
 		Call CallID
 		What *agent.Call_LaunchContainer
 	}
 
-	// WaitContainer asks how a container ended; the Answer comes once it has.
+	// WaitContainer waits for a container to exit. The Answer contains its exit status.
 	WaitContainer struct {
 		Call CallID
 		ID   *v1.ContainerID
 	}
 
-	// KillContainer sends a signal to a container's first process, once that runs.
+	// KillContainer sends a signal to a container's first process, as soon as that process is
+	// running.
 	KillContainer struct {
 		Call   CallID
 		ID     *v1.ContainerID
@@ -38,10 +39,10 @@ type (
 		ID   *v1.ContainerID
 	}
 
-	// HungUp reports that a caller no longer waits. What the call asked for goes on.
+	// HungUp reports that a caller has disconnected. Work that its call has started continues.
 	HungUp struct{ Call CallID }
 
-	// SandboxRemoved answers RemoveSandbox.
+	// SandboxRemoved reports the result of the effect RemoveSandbox.
 	SandboxRemoved struct {
 		Container ids.ContainerID
 		Err       error
@@ -57,15 +58,15 @@ func (SandboxRemoved) isEvent()  {}
 
 // These are the effects of calls. Package nested describes their fields.
 type (
-	// Answer answers a call.
+	// Answer is the reply to a call.
 	Answer nested.Answer
 
 	// Signal sends a signal to the first process of a container, and answers the call with
 	// the outcome.
 	Signal nested.Signal
 
-	// RemoveSandbox removes the sandbox of a nested or standalone container; SandboxRemoved
-	// answers.
+	// RemoveSandbox removes the sandbox of a nested or standalone container. The result comes back
+	// as SandboxRemoved.
 	RemoveSandbox nested.RemoveSandbox
 )
 

@@ -15,20 +15,21 @@ import (
 const (
 	maxCompletedBytes     = 64 * bounds.MiB
 	completedTaskBytes    = 64 * bounds.KiB
-	completedTaskOverhead = 2 * bounds.KiB // size of an entry without its messages
+	completedTaskOverhead = 2 * bounds.KiB // size of a taskEntry without its messages
 )
 
-// memoryShare is what a framework's completed tasks take in Core.memory.
+// memoryShare tracks how much of Core.memory one framework's completed tasks use.
 type memoryShare = recent.Owner[*framework]
 
-// complete remembers a completed task, and forgets old ones if there are too many.
-func (c *Core) complete(e *entry) {
+// addCompleted adds a task to its framework's completed tasks, and evicts old ones if a limit is
+// exceeded.
+func (c *Core) addCompleted(e *taskEntry) {
 	if short := bounds.ShortTaskInfo(e.info, completedTaskBytes); short != e.info {
 		e.info, e.infoSaved = short, false
-		c.save(e)
+		c.markUnsaved(e)
 	}
-	e.report = bounds.ShortTask(e.proto(), completedTaskBytes)
-	e.bytes = completedTaskOverhead + proto.Size(e.info) + proto.Size(e.report)
+	e.cachedProto = bounds.ShortTask(e.proto(), completedTaskBytes)
+	e.bytes = completedTaskOverhead + proto.Size(e.info) + proto.Size(e.cachedProto)
 	f := e.framework
 	f.completed = append(f.completed, e)
 	c.memory.Add(f.memory, e.bytes)
@@ -40,11 +41,12 @@ func (c *Core) complete(e *entry) {
 	}
 }
 
-// forgetOldest forgets the task that a framework completed first; there must be one.
+// forgetOldest drops f's oldest completed task and deletes its records. f.completed must not be
+// empty.
 func (c *Core) forgetOldest(f *framework) {
 	e := f.completed[0]
 	f.completed[0], f.completed = nil, f.completed[1:]
 	c.memory.Add(f.memory, -e.bytes)
 	e.forgotten = true
-	c.save(e)
+	c.markUnsaved(e)
 }

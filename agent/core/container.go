@@ -17,40 +17,42 @@ type container struct {
 	agent ids.AgentID // the agent's ID at the launch, which is part of the sandbox's path
 	pid   uint32      // ID of the first process; 0 if it never ran or the number is not known
 
-	// exists is true from the decision to launch until LaunchFailed or Destroyed: in
-	// between, containerd may have the container. The container of a task group is only a
-	// name, so it never exists.
+	// exists is true from the decision to launch until LaunchFailed or Destroyed. During that time
+	// the container may exist in containerd. It is always false for a task group, which has a
+	// container ID but no real container.
 	exists bool
 }
 
-// owner is what a container is for: a task, an executor, or a caller of the operator API. It learns
-// what happens to its container.
+// owner handles the life cycle events of a container. It is implemented by taskEntry, executor and
+// callerContainer.
 type owner interface {
 	launched(*Core, Launched)
 	launchFailed(*Core, LaunchFailed)
 	exited(*Core, task.Exited)
 	destroyed(*Core)
+	// attrs returns the log attributes that identify the owner, followed by more.
 	attrs(more ...Attr) []Attr
 }
 
-// outer is a task, an executor or a task group: an owner in whose container others can be nested.
-type outer interface {
+// parentOwner is a task, an executor or a task group in its role as the parent of nested containers.
+type parentOwner interface {
 	owner
 	// fullID returns the container's ID with its parent, as callers name it; nil if the task is in
 	// its executor's container.
 	fullID() *v1.ContainerID
-	// runs reports whether another container can be nested in it.
-	runs() bool
-	// exists reports whether containers that were nested in it can still be there.
+	// isRunning reports whether the container is running, and so accepts new nested containers.
+	isRunning() bool
+	// exists reports whether the container, and thus any container nested in it, may still exist.
 	exists() bool
-	// inside returns the place of containers that are nested in it.
-	inside() nested.Place
+	// childPlace returns the place of containers that are nested in it.
+	childPlace() nested.Place
 }
 
-// ownerOf returns the owner of a container; nil, with a trace, if there is none.
+// ownerOf returns the owner of a container. If there is none, it logs a warning about event and
+// returns nil.
 func (c *Core) ownerOf(id ids.ContainerID, event string) owner {
 	if n := c.nested.Find(id); n != nil {
-		return callers{n}
+		return callerContainer{n}
 	}
 	if o := c.containers[id]; o != nil {
 		return o
@@ -60,8 +62,8 @@ func (c *Core) ownerOf(id ids.ContainerID, event string) owner {
 }
 
 // taskIn returns the live task whose container this is, or nil.
-func (c *Core) taskIn(id ids.ContainerID) *entry {
-	e, _ := c.containers[id].(*entry)
+func (c *Core) taskIn(id ids.ContainerID) *taskEntry {
+	e, _ := c.containers[id].(*taskEntry)
 	return e
 }
 
@@ -71,18 +73,18 @@ func (c *Core) executorIn(id ids.ContainerID) *executor {
 	return x
 }
 
-// act asks for an action on a container. Before a container is destroyed, everything inside
-// it ends.
-func (c *Core) act(b *container, a task.Action) {
+// act emits an action on a container. Destroy goes through package nested, which delays it until all
+// nested containers are gone.
+func (c *Core) act(target *container, a task.Action) {
 	if a == task.Destroy {
-		c.perform(c.nested.Destroy(b.id))
+		c.performNested(c.nested.Destroy(target.id))
 		return
 	}
-	c.emit(Act{b.id, a})
+	c.emit(Act{target.id, a})
 }
 
-// destroyed records that a container no longer exists. One that could not be removed counts as destroyed
-// too: the shell goes on trying, and so does the next agent process.
+// destroyed records that a container no longer exists. A container whose removal failed also counts
+// as destroyed, because the shell keeps retrying, as does the next agent process.
 func (c *Core) destroyed(ev Destroyed) {
 	o := c.ownerOf(ev.Container, "destroyed")
 	if o == nil {
@@ -95,7 +97,9 @@ func (c *Core) destroyed(ev Destroyed) {
 	o.destroyed(c)
 }
 
-func (e *entry) fullID() *v1.ContainerID {
+// The following methods implement parentOwner for a task.
+
+func (e *taskEntry) fullID() *v1.ContainerID {
 	id := e.container.id.Proto()
 	if x := e.executor; x != nil {
 		if !x.group {
@@ -106,56 +110,56 @@ func (e *entry) fullID() *v1.ContainerID {
 	return id
 }
 
-func (e *entry) exists() bool { return e.container.exists }
+func (e *taskEntry) exists() bool { return e.container.exists }
 
-func (e *entry) inside() nested.Place {
+func (e *taskEntry) childPlace() nested.Place {
 	return nested.Place{
 		Within: e.container.id, Outermost: e.container.id, Framework: ids.FrameworkID(e.framework.id()), Executor: e.executorID(),
 	}
 }
 
-func (e *entry) runs() bool {
+func (e *taskEntry) isRunning() bool {
 	return e.container.exists && (e.life.State() == task.Running || e.life.State() == task.Killing)
 }
 
-func (e *entry) launched(c *Core, ev Launched) {
+func (e *taskEntry) launched(c *Core, ev Launched) {
 	e.container.pid = ev.PID
-	c.save(e)
-	c.step(e, task.Launched{})
+	c.markUnsaved(e)
+	c.stepTask(e, task.Launched{})
 	if e.life.State() == task.Running {
 		e.probes.Start(c.now)
 	}
 }
 
-func (e *entry) launchFailed(c *Core, ev LaunchFailed) {
+func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	if e.life.State() == task.Starting {
 		c.counters.LaunchErrors++
 	}
-	c.step(e, task.LaunchFailed{Why: errs.Text(ev.Err), ExitCode: ev.ExitCode})
+	c.stepTask(e, task.LaunchFailed{Why: errs.Text(ev.Err), ExitCode: ev.ExitCode})
 	e.container.exists = false
-	c.save(e)
-	c.retire(e)
+	c.markUnsaved(e)
+	c.maybeRetire(e)
 }
 
-func (e *entry) exited(c *Core, exit task.Exited) { c.step(e, exit) }
+func (e *taskEntry) exited(c *Core, exit task.Exited) { c.stepTask(e, exit) }
 
-func (e *entry) destroyed(c *Core) {
+func (e *taskEntry) destroyed(c *Core) {
 	e.container.exists = false
-	c.save(e)
-	c.retire(e)
+	c.markUnsaved(e)
+	c.maybeRetire(e)
 }
 
-// progressEvery is the least time between two updates about the same launch.
-const progressEvery = 5 * time.Second
+// progressInterval is the minimum time between two status updates about the same launch.
+const progressInterval = 5 * time.Second
 
-// progressed reports how far a slow launch has come, unless the framework has not yet
-// acknowledged the report before.
-func (c *Core) progressed(ev Progressed) {
+// handleProgress reports the progress of a slow launch to the framework. It drops the report if the
+// previous update is unacknowledged or was created less than progressInterval ago.
+func (c *Core) handleProgress(ev Progressed) {
 	e := c.taskIn(ev.Container)
 	if e == nil || e.life.State() != task.Starting || e.stream.Pending() > 0 {
 		return
 	}
-	if last := e.statuses[len(e.statuses)-1]; unixSeconds(c.now)-last.GetTimestamp() >= progressEvery.Seconds() {
-		c.step(e, task.Progress{What: ev.What})
+	if last := e.statuses[len(e.statuses)-1]; unixSeconds(c.now)-last.GetTimestamp() >= progressInterval.Seconds() {
+		c.stepTask(e, task.Progress{What: ev.What})
 	}
 }

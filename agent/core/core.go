@@ -19,7 +19,7 @@ import (
 	"mezzo/internal/trace"
 )
 
-// Config is what a core needs to know of its agent.
+// Config holds the agent's settings and the functions that a Core depends on.
 type Config struct {
 	Agent   *v1.AgentInfo   // the description that the agent registers with; includes its ID once it has one
 	Version string          // the agent's version, sent in each Hello
@@ -31,11 +31,11 @@ type Config struct {
 	Token func(access.Container) string
 
 	ShutdownGrace time.Duration // longest grace period of tasks that end with their framework or the agent
-	// An executor must subscribe within these times after its container started, and after the
-	// agent started.
+	// How long an executor may take to subscribe after its container has started, and to resubscribe
+	// after the agent has restarted.
 	ExecutorRegistrationTimeout, ExecutorReregistrationTimeout time.Duration
 
-	// Containers are planned with these.
+	// The following fields are used to plan containers (see plan.go).
 	WorkDir     string                            // absolute path
 	Permit      launch.Permit                     // what tasks may ask for beyond the defaults
 	Environment map[string]string                 // variables for tasks and executors; all their other variables take precedence
@@ -46,34 +46,36 @@ type Config struct {
 	MaxCompletedTasksPerFramework int // how many completed tasks it remembers for each framework
 }
 
-// Core is the state of one agent. Step changes it, View and Hello read it.
+// Core is the state machine of an agent. The shell (package mezzo/agent, which does all I/O) passes
+// each event to Step and performs the effects that Step returns. View and Hello read the state. A
+// Core is not safe for concurrent use.
 type Core struct {
 	cfg      Config         // the configuration given to New
 	agent    *v1.AgentInfo  // the agent's description, with operations applied to its resources; replaced, never changed
 	master   *v1.MasterInfo // the last master that welcomed the agent; nil before the first
 	attached bool           // there is a stream to the master. While false, nothing is sent.
-	stopping *stopping      // nil until all tasks must end
+	stopping *stopping      // nil until the agent begins to shut down
 
 	// Every framework is in exactly one of these lists.
 	frameworks []*framework // frameworks with live tasks or executors, in order of arrival
 	completed  []*framework // frameworks without any, the oldest first; at most MaxCompletedFrameworks
 
-	live       []*entry                   // all live tasks, in order of arrival
-	containers map[ids.ContainerID]outer  // all live tasks, executors and task groups, by their container
-	nested     *nested.Tree               // containers that callers launched in these, and standalone ones
-	operations operation.Tracker          // statuses that the master has not acknowledged
-	memory     *recent.Memory[*framework] // bytes that completed tasks take, by framework
-	counters   Counters                   // totals for the metrics, since this process started
+	live       []*taskEntry                    // all live tasks, in order of arrival
+	containers map[ids.ContainerID]parentOwner // all live tasks, executors and task groups, by their container
+	nested     *nested.Tree                    // containers that callers launched in these, and standalone ones
+	operations operation.Tracker               // statuses that the master has not acknowledged
+	memory     *recent.Memory[*framework]      // bytes that completed tasks take, by framework
+	counters   Counters                        // totals for the metrics, since this process started
 
-	lastArrived int64   // the newest number given to a task or an executor; see entry.arrived
+	lastArrived int64   // the newest number given to a task or an executor; see taskEntry.arrived
 	unsaved     []saver // objects whose records on disk are out of date, each once; empty between steps
 
 	now     time.Time // time of the current Step
 	effects []Effect  // effects of the current Step, in order
 }
 
-// acknowledgeTimeout is how long an agent that ends waits for the last acknowledgements once no
-// container is left. A framework that is connected answers at once.
+// acknowledgeTimeout is how long a stopping agent waits for outstanding acknowledgements after its
+// last container is gone. It is short because a connected framework acknowledges immediately.
 const acknowledgeTimeout = time.Second
 
 // stopping is the state of an agent that is shutting down.
@@ -83,16 +85,18 @@ type stopping struct {
 	exited   bool      // exit was emitted
 }
 
-// New makes the core of an agent that runs nothing.
+// New creates a Core without any tasks. After an agent restart, call Reserve and Recover before the
+// first Step.
 func New(cfg Config) *Core {
 	return &Core{
-		cfg: cfg, agent: cfg.Agent, containers: make(map[ids.ContainerID]outer),
+		cfg: cfg, agent: cfg.Agent, containers: make(map[ids.ContainerID]parentOwner),
 		nested: nested.New(), memory: recent.New[*framework](maxCompletedBytes),
 	}
 }
 
-// Step applies an event that happened at the time now, and returns what the shell must do. The
-// effects that save something come first: the others rely on them.
+// Step applies an event that happened at time now, and returns the effects that the shell must
+// perform, in order. The Save effects for frameworks, tasks, executors and containers come first, so
+// that a change is on disk before anything acts on it.
 func (c *Core) Step(now time.Time, ev Event) []Effect {
 	c.now, c.effects = now, nil
 	switch ev := ev.(type) {
@@ -101,23 +105,23 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	case Detached:
 		c.attached = false
 	case ExecutorSubscribed:
-		c.subscribed(ev)
+		c.handleExecutorSubscribed(ev)
 	case ExecutorDetached:
-		c.detached(ev)
+		c.handleExecutorDetached(ev)
 	case ExecutorUpdate:
 		if x := c.executorIn(ev.Container); x != nil {
-			c.updateFrom(x, ev.Status)
+			c.handleExecutorUpdate(x, ev.Status)
 		}
 	case ExecutorMessage:
-		c.messageScheduler(ev)
+		c.forwardToScheduler(ev)
 	case Message:
-		c.message(ev.Message)
+		c.handleMessage(ev.Message)
 	case Launched:
 		if o := c.ownerOf(ev.Container, "launched"); o != nil {
 			o.launched(c, ev)
 		}
 	case Progressed:
-		c.progressed(ev)
+		c.handleProgress(ev)
 	case LaunchFailed:
 		if o := c.ownerOf(ev.Container, "launch failed"); o != nil {
 			o.launchFailed(c, ev)
@@ -131,27 +135,27 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	case LaunchContainer:
 		c.launchNested(ev)
 	case WaitContainer:
-		c.perform(c.nested.Wait(ev.Call, ev.ID))
+		c.performNested(c.nested.Wait(ev.Call, ev.ID))
 	case KillContainer:
-		c.perform(c.nested.Kill(ev.Call, ev.ID, ev.Signal))
+		c.performNested(c.nested.Kill(ev.Call, ev.ID, ev.Signal))
 	case RemoveContainer:
-		c.perform(c.nested.Remove(ev.Call, ev.ID))
+		c.performNested(c.nested.Remove(ev.Call, ev.ID))
 	case SandboxRemoved:
-		c.perform(c.nested.SandboxRemoved(ev.Container, ev.Err))
+		c.performNested(c.nested.SandboxRemoved(ev.Container, ev.Err))
 	case HungUp:
 		c.nested.HungUp(ev.Call)
 	case Stop:
 		c.stop(Exit{Why: ev.Why})
 	case Probed:
-		c.probed(ev)
+		c.handleProbeResult(ev)
 	case Evict:
 		c.evict(ev)
-	case Tick:
+	case Tick: // timers are checked below, after every event
 	}
 	c.fireTimers()
-	c.flush()
-	c.leave()
-	effects := append(c.saves(), c.effects...)
+	c.sendDueUpdates()
+	c.maybeExit()
+	effects := append(c.saveEffects(), c.effects...)
 	c.effects = nil
 	return effects
 }
@@ -160,38 +164,39 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 func (c *Core) NextWake() (time.Time, bool) {
 	var next time.Time
 	found := false
-	earlier := func(at time.Time, ok bool) {
+	consider := func(at time.Time, ok bool) {
 		if ok && (!found || at.Before(next)) {
 			next, found = at, true
 		}
 	}
 	if s := c.stopping; s != nil {
-		earlier(s.deadline, !s.exited && !s.deadline.IsZero())
+		consider(s.deadline, !s.exited && !s.deadline.IsZero())
 	}
 	for _, f := range c.frameworks {
 		for _, x := range f.executors {
 			if !x.group {
-				earlier(x.life.Deadline, !x.life.Deadline.IsZero())
+				consider(x.life.Deadline, !x.life.Deadline.IsZero())
 			}
 		}
 	}
 	for _, e := range c.live {
-		earlier(e.life.NextWake())
+		consider(e.life.NextWake())
 		if e.life.State() == task.Running {
-			earlier(e.probes.NextWake())
+			consider(e.probes.NextWake())
 		}
 		if c.attached && !e.framework.removed {
-			earlier(e.stream.NextWake())
+			consider(e.stream.NextWake())
 		}
 	}
 	if c.attached {
-		earlier(c.operations.NextWake())
+		consider(c.operations.NextWake())
 	}
 	return next, found
 }
 
-// Hello returns the first message on a stream to a master: everything that runs here. If it
-// would be larger than a master accepts, the longest descriptions are shortened.
+// Hello returns the first message on a stream to a master, which lists everything that runs on this
+// agent. If the message would be too large for the master, the longest task descriptions are
+// shortened.
 func (c *Core) Hello() *link.Hello {
 	h := &link.Hello{Agent: c.agent, Version: c.cfg.Version, Address: c.cfg.Address, Capabilities: capabilities()}
 	for _, f := range c.frameworks {
@@ -210,15 +215,15 @@ func (c *Core) Hello() *link.Hello {
 	return h
 }
 
-// helloSlack is room for the framing of a Hello's parts.
+// helloSlack is the number of bytes reserved for framing overhead when a Hello is sent.
 const helloSlack = 1 << 20
 
-// shortenTasks shortens the descriptions of tasks, the longest first, until h fits into the given number
-// of bytes.
-func shortenTasks(h *link.Hello, most int) {
-	for each := bounds.MaxTaskReport; proto.Size(h) > most && each > bounds.KiB; each /= 2 {
+// shortenTasks truncates the task descriptions in h until h fits into maxBytes. It halves the size
+// allowed per task in each round, so the longest descriptions are cut first, and gives up at 1 KiB.
+func shortenTasks(h *link.Hello, maxBytes int) {
+	for perTask := bounds.MaxTaskReport; proto.Size(h) > maxBytes && perTask > bounds.KiB; perTask /= 2 {
 		for i, t := range h.Tasks {
-			h.Tasks[i] = bounds.ShortTask(t, each)
+			h.Tasks[i] = bounds.ShortTask(t, perTask)
 		}
 	}
 }
@@ -248,8 +253,8 @@ func CapabilityNames() []string {
 	return names
 }
 
-// attach takes over the ID that the master gave the agent. All updates that are not acknowledged
-// are due at once.
+// attach handles a new stream to the master. It adopts the agent ID that the master assigned, and
+// makes unacknowledged updates due immediately.
 func (c *Core) attach(w *link.Welcome) {
 	c.agent = proto.CloneOf(c.agent)
 	c.agent.Id = w.GetAgentId()
@@ -261,32 +266,34 @@ func (c *Core) attach(w *link.Welcome) {
 	c.trace(Info, "registered with master", Attr{"agent_id", c.agentID()}, Attr{"master", w.GetMaster().GetHostname()})
 }
 
-// stop ends every task, for the given reason.
-func (c *Core) stop(x Exit) {
+// stop begins the agent's shutdown by killing all tasks and executors. maybeExit emits exit once
+// they are gone.
+func (c *Core) stop(exit Exit) {
 	if c.stopping != nil {
 		return
 	}
-	c.stopping = &stopping{exit: x}
+	c.stopping = &stopping{exit: exit}
 	for _, e := range c.live {
 		if e.executor == nil {
-			c.step(e, c.shutdownKill(e, task.End{Message: x.Why}))
+			c.stepTask(e, c.shutdownKill(e, task.End{Message: exit.Why}))
 		}
 	}
 	for _, f := range slices.Clone(c.frameworks) {
-		for _, own := range slices.Clone(f.executors) {
-			c.endExecutor(own, min(own.grace(c.cfg), c.cfg.ShutdownGrace), task.End{Message: x.Why})
+		for _, executor := range slices.Clone(f.executors) {
+			c.endExecutor(executor, min(executor.grace(c.cfg), c.cfg.ShutdownGrace), task.End{Message: exit.Why})
 		}
 	}
 }
 
-// leave emits Exit once a stopping agent has no container left, and no update that the master could still
-// deliver.
-func (c *Core) leave() {
+// maybeExit advances the shutdown of a stopping agent. Once the containers of all tasks and
+// executors are gone, it ends the standalone containers. It then waits up to acknowledgeTimeout for
+// outstanding acknowledgements, if the master can still deliver them, and finally emits Exit.
+func (c *Core) maybeExit() {
 	s := c.stopping
 	if s == nil || s.exited {
 		return
 	}
-	owed := false
+	awaitingAck := false
 	for _, f := range c.frameworks {
 		for _, x := range f.executors {
 			if x.container.exists || c.nested.HasInside(x.container.id) {
@@ -298,16 +305,16 @@ func (c *Core) leave() {
 		if e.container.exists {
 			return
 		}
-		owed = owed || !e.framework.removed
+		awaitingAck = awaitingAck || !e.framework.removed
 	}
-	c.perform(c.nested.EndInside("")) // the standalone ones last, as tasks may use them
+	c.performNested(c.nested.EndInside("")) // standalone containers go last, because tasks may use them
 	if c.nested.HasInside("") {
 		return
 	}
 	if s.deadline.IsZero() {
 		s.deadline = c.now.Add(acknowledgeTimeout)
 	}
-	if owed && c.attached && !s.exit.Removed && c.now.Before(s.deadline) {
+	if awaitingAck && c.attached && !s.exit.Removed && c.now.Before(s.deadline) {
 		return
 	}
 	s.exited = true
@@ -317,18 +324,19 @@ func (c *Core) leave() {
 // fireTimers steps all tasks and executors whose deadline has passed, and starts the checks that
 // are due.
 func (c *Core) fireTimers() {
-	c.fireExecutors()
+	c.fireExecutorTimers()
 	for _, e := range c.live {
 		for ev, ok := e.life.Due(c.now); ok; ev, ok = e.life.Due(c.now) {
-			c.step(e, ev)
+			c.stepTask(e, ev)
 		}
 		c.fireProbes(e)
 	}
 }
 
-// flush sends all updates that are due. The master also learns the newest state of a task whose
-// framework has not acknowledged an earlier one, because the end of a task frees resources.
-func (c *Core) flush() {
+// sendDueUpdates sends the task and operation updates that are due. If a task's newest state is
+// queued behind an unacknowledged update, the master still receives it right away, because a
+// terminal state frees resources.
+func (c *Core) sendDueUpdates() {
 	if !c.attached {
 		return
 	}
@@ -337,10 +345,10 @@ func (c *Core) flush() {
 			continue
 		}
 		if u, ok := e.stream.Due(c.now); ok {
-			c.send(e, u, false)
+			c.sendUpdate(e, u, false)
 		} else if e.stream.Ahead() {
 			u, _ := e.stream.Head()
-			c.send(e, u, true)
+			c.sendUpdate(e, u, true) // the master already has u; only the newest state is new
 		}
 	}
 	for _, o := range c.operations.Due(c.now) {

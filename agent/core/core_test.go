@@ -1,8 +1,5 @@
 package core
 
-// Goal: what the agent does and says, event by event. Method: scripts in
-// testdata step one core and print its effects; Check runs after every step.
-
 import (
 	"errors"
 	"fmt"
@@ -24,7 +21,8 @@ import (
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// newTestCore counts its ids: containers and updates are 1, 2, 3 ….
+// newTestCore returns a core with predictable IDs: containers and updates are numbered 1, 2, 3 …
+// from one shared counter.
 func newTestCore() *Core {
 	n := byte(0)
 	return New(Config{
@@ -40,7 +38,8 @@ func newTestCore() *Core {
 	})
 }
 
-// refuseURIs refuses any URI, with its value as the reason: tests refuse tasks with it.
+// refuseURIs is a Config.CheckURIs that rejects every URI, using the URI as the error text. Tests
+// add a URI to a task to have it refused.
 func refuseURIs(uris []*v1.CommandInfo_URI) error {
 	for _, u := range uris {
 		return errors.New(u.GetValue())
@@ -48,11 +47,13 @@ func refuseURIs(uris []*v1.CommandInfo_URI) error {
 	return nil
 }
 
-// runTask is the master's message.
+// runTask wraps m in the event that delivers it from the master.
 func runTask(m *link.RunTask) Message {
 	return Message{&link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: m}}}
 }
 
+// TestScripts checks the effects of the core event by event, using the scripts in testdata. Most
+// commands apply one event and print its effects. The invariants are checked after every step.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &script{core: newTestCore(), now: epoch}
@@ -60,23 +61,25 @@ func TestScripts(t *testing.T) {
 	})
 }
 
+// script is the state of one running test script.
 type script struct {
 	core *Core
 	now  time.Time
 }
 
+// run executes one command and returns its output. The argument "at" sets the clock first.
 func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	if d.HasArg("at") {
-		s.now = epoch.Add(duration(t, d, "at"))
+		s.now = epoch.Add(durationArg(t, d, "at"))
 	}
 	switch d.Cmd {
 	case "new":
 		s.core, s.now = newTestCore(), epoch
 		return ""
 	case "hello":
-		return hello(s.core.Hello())
+		return formatHello(s.core.Hello())
 	case "view":
-		return view(s.core.View())
+		return formatView(s.core.View())
 	}
 	effects := s.core.Step(s.now, s.event(t, d))
 	if err := s.core.Check(); err != nil {
@@ -87,10 +90,10 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		if x, ok := e.(Trace); ok && x.Level == Debug {
 			continue
 		}
-		if _, ok := e.(Save); ok { // TestRandomWorld tries them
+		if _, ok := e.(Save); ok { // TestRandomWorld covers saving and recovery
 			continue
 		}
-		fmt.Fprintln(&out, describe(e))
+		fmt.Fprintln(&out, formatEffect(e))
 	}
 	if at, ok := s.core.NextWake(); ok {
 		fmt.Fprintf(&out, "wake at %v\n", at.Sub(epoch))
@@ -98,9 +101,17 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	return out.String()
 }
 
+// event converts a script command to an event. The common arguments are:
+//
+//	f, t  the framework ID and the task ID
+//	c     a container: the last two digits of its ID, or "/" and the path of a caller's container
+//	u     the number of a status update
+//
+// The command's input is the text of an error or message. For "run", any input causes the task to be
+// refused with that text.
 func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 	t.Helper()
-	why := strings.TrimSpace(d.Input)
+	input := strings.TrimSpace(d.Input)
 	arg := func(key string) string {
 		var v string
 		d.MaybeScanArgs(t, key, &v)
@@ -110,7 +121,7 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 	container := ids.ContainerID("00000000-0000-0000-0000-0000000000" + arg("c"))
 	var policy *v1.KillPolicy
 	if d.HasArg("grace") {
-		policy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(duration(t, d, "grace")))}}
+		policy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(durationArg(t, d, "grace")))}}
 	}
 	// Calls about containers; their IDs are paths such as c01/inner.
 	var call CallID
@@ -125,7 +136,7 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 	}
 	switch d.Cmd {
 	case "launch-container":
-		names[nested.Name(id)] = arg("id")
+		nestedPaths[nested.Name(id)] = arg("id")
 		return LaunchContainer{call, &agent.Call_LaunchContainer{ContainerId: id, Command: &v1.CommandInfo{Value: proto.String("x")}}}
 	case "wait-container":
 		return WaitContainer{call, id}
@@ -153,32 +164,34 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 		if d.HasArg("killing") {
 			ev.Framework.Capabilities = []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_TASK_KILLING_STATE.Enum()}}
 		}
-		if why != "" {
-			ev.Task.Command.Uris = []*v1.CommandInfo_URI{{Value: &why}}
+		if input != "" {
+			ev.Task.Command.Uris = []*v1.CommandInfo_URI{{Value: &input}}
 		}
 		return runTask(ev)
 	case "launched":
 		return Launched{Container: container, PID: 42}
 	case "progressed":
-		return Progressed{Container: container, What: why}
+		return Progressed{Container: container, What: input}
 	case "launch-failed":
-		return LaunchFailed{Container: container, Err: errors.New(why)}
+		return LaunchFailed{Container: container, Err: errors.New(input)}
 	case "exited":
 		var code int
 		d.MaybeScanArgs(t, "code", &code)
 		return Exited{Container: container, Exit: task.Exited{Code: code}}
 	case "destroyed":
 		ev := Destroyed{Container: container}
-		if why != "" {
-			ev.Err = errors.New(why)
+		if input != "" {
+			ev.Err = errors.New(input)
 		}
 		return ev
 	case "stop":
-		return Stop{Why: why}
+		return Stop{Why: input}
 	case "tick":
 		return Tick{}
 	case "kill":
-		return Message{&link.FromMaster{Message: &link.FromMaster_KillTask{KillTask: &link.KillTask{FrameworkId: fid, TaskId: tid, KillPolicy: policy}}}}
+		return Message{&link.FromMaster{Message: &link.FromMaster_KillTask{
+			KillTask: &link.KillTask{FrameworkId: fid, TaskId: tid, KillPolicy: policy},
+		}}}
 	case "ack":
 		var n byte
 		d.ScanArgs(t, "u", &n)
@@ -191,9 +204,11 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 	case "resend":
 		return Message{&link.FromMaster{Message: &link.FromMaster_ResendUpdates{ResendUpdates: &link.ResendUpdates{FrameworkId: fid}}}}
 	case "shutdown-framework":
-		return Message{&link.FromMaster{Message: &link.FromMaster_ShutdownFramework{ShutdownFramework: &link.ShutdownFramework{FrameworkId: fid}}}}
+		return Message{&link.FromMaster{Message: &link.FromMaster_ShutdownFramework{
+			ShutdownFramework: &link.ShutdownFramework{FrameworkId: fid},
+		}}}
 	case "shutdown":
-		return Message{&link.FromMaster{Message: &link.FromMaster_Shutdown{Shutdown: &link.Shutdown{Message: why}}}}
+		return Message{&link.FromMaster{Message: &link.FromMaster_Shutdown{Shutdown: &link.Shutdown{Message: input}}}}
 	case "ping":
 		return Message{&link.FromMaster{Message: &link.FromMaster_Ping{Ping: &link.Ping{}}}}
 	case "nonsense":
@@ -203,7 +218,7 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 	return nil
 }
 
-func duration(t *testing.T, d *datadriven.TestData, key string) time.Duration {
+func durationArg(t *testing.T, d *datadriven.TestData, key string) time.Duration {
 	t.Helper()
 	var text string
 	d.ScanArgs(t, key, &text)
@@ -214,8 +229,8 @@ func duration(t *testing.T, d *datadriven.TestData, key string) time.Duration {
 	return v
 }
 
-// containerPath makes the ID of a nested container, with its parents; c01 is the first that the
-// core made for itself.
+// containerPath converts a path such as "c01/inner" to a container ID with its parents. A part "cNN"
+// stands for the ID that newTestCore generates with the number NN.
 func containerPath(path string) (id *v1.ContainerID) {
 	for part := range strings.SplitSeq(path, "/") {
 		if number, ok := strings.CutPrefix(part, "c"); ok {
@@ -226,21 +241,22 @@ func containerPath(path string) (id *v1.ContainerID) {
 	return id
 }
 
-// names are of nested containers that scripts launched.
-var names = map[ids.ContainerID]string{}
+// nestedPaths maps the names of the containers that scripts launched to their paths.
+var nestedPaths = map[ids.ContainerID]string{}
 
-// short is a container's id without its zeros, or the path of a nested one.
-func short(id ids.ContainerID) string {
-	if name := names[id]; name != "" {
+// shortID abbreviates a container ID to "cNN", or to its path if a caller launched it.
+func shortID(id ids.ContainerID) string {
+	if name := nestedPaths[id]; name != "" {
 		return name
 	}
 	return "c" + string(id[len(id)-2:])
 }
 
-func describe(e Effect) string {
+// formatEffect formats an effect as one line of script output.
+func formatEffect(e Effect) string {
 	switch e := e.(type) {
 	case Send:
-		return "send " + message(e.Message)
+		return "send " + formatMessage(e.Message)
 	case Answer:
 		s := fmt.Sprintf("answer %d", e.Call)
 		switch {
@@ -253,18 +269,18 @@ func describe(e Effect) string {
 		}
 		return s
 	case Signal:
-		return fmt.Sprintf("send signal %d to %s for call %d", e.Signal, short(e.Container), e.Call)
+		return fmt.Sprintf("send signal %d to %s for call %d", e.Signal, shortID(e.Container), e.Call)
 	case RemoveSandbox:
-		return "remove sandbox of " + short(e.Container)
+		return "remove sandbox of " + shortID(e.Container)
 	case Launch:
 		if e.Owner.Nested {
-			return "launch " + short(e.Container)
+			return "launch " + shortID(e.Container)
 		}
-		return fmt.Sprintf("launch %s on %s: %s/%s", short(e.Container), e.Run.Agent, e.Owner.Framework, e.Owner.Task)
+		return fmt.Sprintf("launch %s on %s: %s/%s", shortID(e.Container), e.Run.Agent, e.Owner.Framework, e.Owner.Task)
 	case Act:
-		return e.Do.String() + " " + short(e.Container)
+		return e.Do.String() + " " + shortID(e.Container)
 	case Ended:
-		return "ended " + short(e.Task.Container)
+		return "ended " + shortID(e.Task.Container)
 	case Exit:
 		return fmt.Sprintf("exit %q removed=%v", e.Why, e.Removed)
 	case Trace:
@@ -272,7 +288,7 @@ func describe(e Effect) string {
 		for _, a := range e.Attrs {
 			switch a[0] {
 			case "container_id":
-				s += " " + a[0] + "=" + short(ids.ContainerID(a[1]))
+				s += " " + a[0] + "=" + shortID(ids.ContainerID(a[1]))
 			default:
 				s += " " + a[0] + "=" + a[1]
 			}
@@ -282,15 +298,16 @@ func describe(e Effect) string {
 	return fmt.Sprintf("%T", e)
 }
 
-func message(m *link.FromAgent) string {
+func formatMessage(m *link.FromAgent) string {
 	switch m := m.GetMessage().(type) {
 	case *link.FromAgent_Pong:
 		return "pong"
 	case *link.FromAgent_StatusUpdate:
 		u := m.StatusUpdate
-		s := fmt.Sprintf("update %s/%s %s", u.GetFrameworkId().GetValue(), u.GetStatus().GetTaskId().GetValue(), status(u.GetStatus()))
+		s := fmt.Sprintf("update %s/%s %s",
+			u.GetFrameworkId().GetValue(), u.GetStatus().GetTaskId().GetValue(), formatStatus(u.GetStatus()))
 		if u.Latest != nil {
-			s += ", latest " + status(u.Latest)
+			s += ", latest " + formatStatus(u.Latest)
 		}
 		if u.GetKnown() {
 			s += ", known"
@@ -300,7 +317,7 @@ func message(m *link.FromAgent) string {
 	return fmt.Sprintf("%T", m)
 }
 
-func status(s *v1.TaskStatus) string {
+func formatStatus(s *v1.TaskStatus) string {
 	out := fmt.Sprintf("%d %s", s.GetUuid()[15], s.GetState())
 	if s.Message != nil {
 		out += fmt.Sprintf(" %q", s.GetMessage())
@@ -309,12 +326,12 @@ func status(s *v1.TaskStatus) string {
 		out += fmt.Sprintf(" exit %d", code)
 	}
 	if c := s.GetContainerStatus(); c != nil {
-		out += fmt.Sprintf(" in %s pid %d", short(ids.ContainerID(c.GetContainerId().GetValue())), c.GetExecutorPid())
+		out += fmt.Sprintf(" in %s pid %d", shortID(ids.ContainerID(c.GetContainerId().GetValue())), c.GetExecutorPid())
 	}
 	return out
 }
 
-func hello(h *link.Hello) string {
+func formatHello(h *link.Hello) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "agent %q at %s\n", h.GetAgent().GetId().GetValue(), h.GetAddress())
 	for _, f := range h.GetFrameworks() {
@@ -326,21 +343,22 @@ func hello(h *link.Hello) string {
 	return out.String()
 }
 
-func view(v *View) string {
+func formatView(v *View) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "agent %q registered=%v %+v\n", v.Agent.GetId().GetValue(), v.Registered, v.Counters)
-	print := func(kind string, list []Framework) {
+	printFrameworks := func(kind string, list []Framework) {
 		for _, f := range list {
 			fmt.Fprintf(&out, "%s framework %s\n", kind, f.Info.GetId().GetValue())
 			for _, x := range f.Tasks {
-				fmt.Fprintf(&out, "  %s %s %s held=%v of %d\n", x.Task.GetTaskId().GetValue(), x.State, x.Task.GetState(), x.Exists, len(x.Task.GetStatuses()))
+				fmt.Fprintf(&out, "  %s %s %s held=%v of %d\n",
+					x.Task.GetTaskId().GetValue(), x.State, x.Task.GetState(), x.Exists, len(x.Task.GetStatuses()))
 			}
 			for _, x := range f.Completed {
 				fmt.Fprintf(&out, "  completed %s %s\n", x.Task.GetTaskId().GetValue(), x.Task.GetState())
 			}
 		}
 	}
-	print("live", v.Frameworks)
-	print("past", v.Completed)
+	printFrameworks("live", v.Frameworks)
+	printFrameworks("past", v.Completed)
 	return out.String()
 }

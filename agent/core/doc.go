@@ -1,21 +1,26 @@
-// Package core decides everything that an agent does: which tasks, executors and containers
-// run, what their frameworks learn, what is saved. Events and the time go in, effects come
-// out. It is pure: no I/O, clock, goroutine, lock, randomness or log, and the same events
-// give the same effects. The shell (mezzo/agent) owns a Core from one goroutine.
+// Package core contains the agent's decision logic: which tasks, executors and containers run, which
+// updates frameworks receive, and what is saved to disk. Core.Step takes an event and the time, and
+// returns effects. The package is pure: it uses no I/O, clock, goroutine, lock, randomness or
+// logger, so the same events always produce the same effects. The shell (mezzo/agent) calls a Core
+// from a single goroutine and performs the effects.
 //
 // # Containers
 //
-// Every container has an owner: a task, an executor, a task group, or a caller of the operator
-// API that launched it, nested in another container or standalone. All have the same life
+// Every container has an owner: a task, an executor, a task group, or the caller of the operator API
+// that launched it as a nested or standalone container. All containers have the same life cycle
 // (container.go):
 //
 //	Launch ──▶ Launched ──▶ Exited ──▶ all inside ended ──▶ Destroy ──▶ Destroyed
 //	   └─────▶ LaunchFailed
 //
-// The owner decides what an event means. For a task and an executor that is a table in
-// mezzo/agent/task; for a container of a caller it is mezzo/agent/nested.
+// The owner decides how to react to each event. Tasks and executors use the state machines in
+// mezzo/agent/task, and callers' containers are handled by mezzo/agent/nested.
 //
 // # Tasks
+//
+// There are three kinds of task. A command task runs in its own container, with the agent acting as
+// its executor. So does each task of a task group. Any other task is sent to a custom executor, a
+// process that the framework provides, and has no container of its own.
 //
 //	RunTask ─▶ live ─▶ completed (bounded) ─▶ forgotten
 //
@@ -25,13 +30,13 @@
 // # Invariants, verified by Check
 //
 //  1. A live task belongs to a live framework, and no two containers have the same ID.
-//  2. A task is live if and only if its container exists or an update is not acknowledged.
-//     Nobody waits for updates of a framework that was shut down.
-//  3. While detached, nothing is sent. After attaching, the oldest unacknowledged update of
-//     every live task is sent at once.
+//  2. A task is live if and only if it has not ended, its container exists, or an update is not
+//     acknowledged. The updates of a framework that was shut down need no acknowledgement.
+//  3. While the agent has no stream to a master, nothing is sent. On a new stream, the oldest
+//     unacknowledged update of every live task is sent at once.
 //  4. A container is destroyed after all containers that are nested in it.
 //  5. Every call gets one answer, unless its caller hangs up.
 //  6. Every list of completed tasks or frameworks has a limit.
 //
-// Messages in effects and views are shared and never changed.
+// The protobuf messages in effects and views are shared with the core and must not be modified.
 package core

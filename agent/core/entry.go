@@ -19,29 +19,30 @@ import (
 	"mezzo/isolator"
 )
 
-// entry is one task. A live one is in Core.live, its framework's tasks and Core.containers; a
-// completed one is in its framework's completed only.
-type entry struct {
+// taskEntry is the core's record of one task. It ties together the task's state machine, its
+// container and its queue of status updates. A live task is listed in Core.live, Core.containers and
+// framework.tasks. A completed task is listed only in framework.completed.
+type taskEntry struct {
 	framework *framework   // the framework that launched the task
 	info      *v1.TaskInfo // the task as the master sent it, with the grace period of its docker options
 	arrived   int64        // arrival number, unique among all tasks and executors
 
 	life      *task.Task      // the task's state machine
-	container container       // does not exist if an executor of the framework runs the task
+	container container       // never launched if a custom executor runs the task
 	limits    isolator.Limits // the CPU and memory that the task is guaranteed and may use
 	plan      *launch.Plan    // the container's plan; set from the task's arrival until the launch
 	grace     time.Duration   // time from SIGTERM to SIGKILL
 	probes    probe.Probes    // its health check and general check, with their newest results
 
-	stream   updates.Stream   // status updates that the framework has not acknowledged
-	statuses []*v1.TaskStatus // past statuses; of consecutive ones with the same state only the newest (bounds.KeepStatus)
-	report   *v1.Task         // cached result of proto; nil until it is needed, and after each change
+	stream      updates.Stream   // status updates that the framework has not acknowledged
+	statuses    []*v1.TaskStatus // past statuses; of consecutive ones with the same state only the newest (bounds.KeepStatus)
+	cachedProto *v1.Task         // cached result of proto; nil until it is needed, and after each change
 
 	executor    *executor // the executor that runs the task or its task group; nil for a command task
-	groupNumber int64     // tasks with the same number live and die together; 0 if it is in no group
+	groupNumber int64     // shared by the tasks of one task group; 0 if it is in no group
 	killing     bool      // the executor was asked to kill it
 
-	secrets secrets.Values // values for a framework's own executor until it has the task; nil after a restart
+	secrets secrets.Values // secret values, kept until the task's custom executor has received them; nil after a restart
 
 	completedAt time.Time // when the container was gone and the last update acknowledged; zero before
 	bytes       int       // what it adds to Core.memory once it is completed
@@ -52,23 +53,24 @@ type entry struct {
 	endEmitted bool // Ended was emitted, by this process or an earlier one
 }
 
-func (e *entry) id() string { return e.info.GetTaskId().GetValue() }
+func (e *taskEntry) id() string { return e.info.GetTaskId().GetValue() }
 
-func (e *entry) attrs(more ...Attr) []Attr {
+func (e *taskEntry) attrs(more ...Attr) []Attr {
 	return append([]Attr{
 		{"framework_id", e.framework.id()}, {"task_id", e.id()}, {"container_id", string(e.container.id)},
 	}, more...)
 }
 
-// newEntry makes a live task and plans its container; refusal says why the task can never
-// run here. For a task in a group, group is the group's executor.
-func (c *Core) newEntry(f *framework, info *v1.TaskInfo, group *executor, values secrets.Values) (e *entry, refusal error) {
+// newEntry adds a live task and plans its container. For a task in a group, group is the group's
+// executor. If the task can never run on this agent, refusal says why. The task is added even then,
+// so that the caller can report the error in a status update.
+func (c *Core) newEntry(f *framework, info *v1.TaskInfo, group *executor, values secrets.Values) (e *taskEntry, refusal error) {
 	c.lastArrived = max(c.lastArrived+1, c.now.UnixNano())
-	e = &entry{
+	e = &taskEntry{
 		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID())},
 		executor: group, arrived: c.lastArrived,
 	}
-	if info.GetExecutor() != nil && group == nil { // it has no container of its own
+	if info.GetExecutor() != nil && group == nil { // a custom executor runs it, so there is no container to plan
 		e.secrets = values
 		if e.limits, refusal = launch.Limits(info); refusal == nil {
 			refusal = bounds.CheckTask(info)
@@ -93,7 +95,7 @@ func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.
 		MaxCompletion: durationFromNanos(i.GetMaxCompletionTime().GetNanoseconds()),
 		MemLimitBytes: l.MemLimitBytes,
 		DiskBytes:     diskBytes(i.GetResources()),
-		SendKilling:   f.has(v1.FrameworkInfo_Capability_TASK_KILLING_STATE),
+		SendKilling:   f.hasCapability(v1.FrameworkInfo_Capability_TASK_KILLING_STATE),
 	}
 }
 
@@ -109,9 +111,9 @@ func containerID(b [16]byte) ids.ContainerID {
 	return ids.ContainerID(fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:]))
 }
 
-// step applies an event to the task's state machine and performs the resulting effects.
-func (c *Core) step(e *entry, ev task.Event) {
-	c.save(e)
+// stepTask applies an event to the task's state machine and performs the resulting effects.
+func (c *Core) stepTask(e *taskEntry, ev task.Event) {
+	c.markUnsaved(e)
 	from := e.life.State()
 	effects, err := e.life.Step(c.now, ev)
 	if err != nil {
@@ -121,7 +123,7 @@ func (c *Core) step(e *entry, ev task.Event) {
 	for _, effect := range effects {
 		switch effect := effect.(type) {
 		case task.Update:
-			c.update(e, effect)
+			c.addUpdate(e, effect)
 		case task.Launch:
 			e.container.exists = true
 			c.launchTask(e)
@@ -133,32 +135,33 @@ func (c *Core) step(e *entry, ev task.Event) {
 		}
 	}
 	if e.life.State() == task.Done {
-		c.overIfDone(e)
+		c.detachIfDone(e)
 	}
 	if to := e.life.State(); to != from {
 		c.trace(Debug, "task moved", e.attrs(Attr{"from", from.String()}, Attr{"to", to.String()})...)
 	}
 }
 
-// launchTask asks for the task's container.
-func (c *Core) launchTask(e *entry) {
+// launchTask emits the Launch effect for the task's container, or ends the task if it can no longer
+// be launched.
+func (c *Core) launchTask(e *taskEntry) {
 	p := e.plan
-	if e.plan = nil; p == nil { // an earlier process planned it
-		again, err := c.planTask(e, nil)
+	if e.plan = nil; p == nil { // plans are not saved, so plan again after a restart
+		replanned, err := c.planTask(e, nil)
 		if err != nil {
 			e.launchFailed(c, LaunchFailed{Container: e.container.id, Err: err})
 			return
 		}
-		p = &again
+		p = &replanned
 	}
 	if p.Forgotten {
-		c.loseForgotten(e)
+		c.dropForLostSecrets(e)
 		return
 	}
-	c.emit(Launch{Container: e.container.id, Owner: e.owner(), Run: e.run(), Plan: *p, DiskBytes: diskBytes(e.info.GetResources())})
+	c.emit(Launch{Container: e.container.id, Owner: e.owner(), Run: e.sandbox(), Plan: *p, DiskBytes: diskBytes(e.info.GetResources())})
 }
 
-func (e *entry) owner() Owner {
+func (e *taskEntry) owner() Owner {
 	o := Owner{Framework: ids.FrameworkID(e.framework.id()), Task: ids.TaskID(e.id()), Limits: e.limits}
 	if e.executor != nil {
 		o.Group = e.executor.container.id
@@ -166,19 +169,21 @@ func (e *entry) owner() Owner {
 	return o
 }
 
-// update converts u to a status and adds it to the task's updates.
-func (c *Core) update(e *entry, u task.Update) {
+// addUpdate queues an update from the task's state machine. If the task has ended unsuccessfully, it
+// also kills the rest of the task's group.
+func (c *Core) addUpdate(e *taskEntry, u task.Update) {
 	id := c.cfg.NewID()
-	s := c.status(e, u)
+	s := c.buildStatus(e, u)
 	s.Uuid = id[:]
-	c.record(e, s, id, u)
+	c.recordStatus(e, s, id, u)
 	if e.life.State() == task.Done {
-		c.endGroup(e)
+		c.killGroupOnFailure(e)
 	}
 }
 
-// record adds a status to the task's updates.
-func (c *Core) record(e *entry, s *v1.TaskStatus, id updates.UUID, u task.Update) {
+// recordStatus queues s for delivery and adds it to the task's status history. u summarizes s for
+// the counters and the log.
+func (c *Core) recordStatus(e *taskEntry, s *v1.TaskStatus, id updates.UUID, u task.Update) {
 	if _, err := e.stream.Add(updates.Update{UUID: id, Status: s, Terminal: task.Terminal(u.State)}); err != nil {
 		c.trace(Warn, "dropped a status", e.attrs(Attr{"state", u.State.String()}, Attr{"err", err.Error()})...)
 		return
@@ -187,8 +192,8 @@ func (c *Core) record(e *entry, s *v1.TaskStatus, id updates.UUID, u task.Update
 		e.statuses = e.statuses[:n-1]
 	}
 	e.statuses = bounds.KeepStatus(e.statuses, s)
-	e.changed()
-	c.counters.count(u)
+	e.invalidateProto()
+	c.counters.countUpdate(u)
 	attrs := e.attrs(Attr{"state", u.State.String()})
 	if u.Reason != nil {
 		attrs = append(attrs, Attr{"reason", u.Reason.String()})
@@ -199,8 +204,8 @@ func (c *Core) record(e *entry, s *v1.TaskStatus, id updates.UUID, u task.Update
 	c.trace(Info, "task state changed", attrs...)
 }
 
-// status returns u as the framework will read it.
-func (c *Core) status(e *entry, u task.Update) *v1.TaskStatus {
+// buildStatus converts u to the TaskStatus that the framework receives, except for the UUID.
+func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	s := &v1.TaskStatus{
 		TaskId:     e.info.GetTaskId(),
 		State:      u.State.Enum(),
@@ -228,8 +233,8 @@ func (c *Core) status(e *entry, u task.Update) *v1.TaskStatus {
 }
 
 // containerStatus returns the ID, process and address of a task's container. While the task is
-// starting, that container is still being made.
-func (c *Core) containerStatus(e *entry) *v1.ContainerStatus {
+// starting, that container is still being created.
+func (c *Core) containerStatus(e *taskEntry) *v1.ContainerStatus {
 	id, pid := e.container.id.Proto(), e.container.pid
 	switch x := e.executor; {
 	case x == nil:
@@ -250,9 +255,9 @@ func (c *Core) containerStatus(e *entry) *v1.ContainerStatus {
 	return s
 }
 
-// send sends an update to the master, with the task's newest state if that is another one. If the
-// master has u already, known is true and the framework gets no second copy.
-func (c *Core) send(e *entry, u updates.Update, known bool) {
+// sendUpdate sends u to the master, along with the task's newest status if that is a different one.
+// known means that the master already has u and must not forward it to the framework again.
+func (c *Core) sendUpdate(e *taskEntry, u updates.Update, known bool) {
 	m := &link.StatusUpdate{FrameworkId: e.framework.info.GetId(), Status: u.Status, Known: known}
 	if newest, _ := e.stream.Latest(); newest.UUID != u.UUID {
 		m.Latest = newest.Status
@@ -261,20 +266,22 @@ func (c *Core) send(e *entry, u updates.Update, known bool) {
 }
 
 // executorID returns the ID of the task's executor. A command task is its own executor.
-func (e *entry) executorID() ids.ExecutorID {
+func (e *taskEntry) executorID() ids.ExecutorID {
 	if e.executor != nil {
 		return ids.ExecutorID(e.executor.id())
 	}
 	return ids.ExecutorID(e.id())
 }
 
-// changed must be called after each change of the statuses or updates.
-func (e *entry) changed() { e.report = nil }
+// invalidateProto drops the cached result of proto. It must be called after every change to
+// e.statuses or e.stream.
+func (e *taskEntry) invalidateProto() { e.cachedProto = nil }
 
-// proto returns the task as masters and readers see it.
-func (e *entry) proto() *v1.Task {
-	if e.report != nil {
-		return e.report
+// proto returns the task as it is reported to the master and in the API. The result is cached and
+// must not be modified.
+func (e *taskEntry) proto() *v1.Task {
+	if e.cachedProto != nil {
+		return e.cachedProto
 	}
 	t := &v1.Task{
 		Name:        proto.String(e.info.GetName()),
@@ -303,8 +310,8 @@ func (e *entry) proto() *v1.Task {
 	} else if user := e.framework.info.GetUser(); user != "" {
 		t.User = proto.String(user)
 	}
-	e.report = bounds.ShortTask(t, bounds.MaxTaskReport)
-	return e.report
+	e.cachedProto = bounds.ShortTask(t, bounds.MaxTaskReport)
+	return e.cachedProto
 }
 
 // unixSeconds converts a time to seconds since 1970, the form of timestamps in messages.

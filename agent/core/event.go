@@ -13,12 +13,11 @@ import (
 	"mezzo/isolator"
 )
 
-// Event is something that happened. The messages in it belong to the core from
-// then on.
+// Event is an input to Core.Step. The core takes ownership of the protobuf messages in an event.
 type Event interface{ isEvent() }
 
 type (
-	// Attached reports that a master welcomed the agent on a new stream, which ends the one before.
+	// Attached reports that a master welcomed the agent on a new stream, which replaces any earlier one.
 	Attached struct{ Welcome *link.Welcome }
 
 	// Detached reports that the stream to the master ended.
@@ -41,13 +40,13 @@ type (
 		Status    *v1.TaskStatus
 	}
 
-	// ExecutorMessage is from an executor to its scheduler.
+	// ExecutorMessage carries a message from an executor to its scheduler.
 	ExecutorMessage struct {
 		Container ids.ContainerID
 		Data      []byte
 	}
 
-	// Message is what the master sends after its Welcome.
+	// Message carries any message from the master other than the Welcome.
 	Message struct{ Message *link.FromMaster }
 
 	// Launched reports that a container runs.
@@ -56,7 +55,7 @@ type (
 		PID       uint32
 	}
 
-	// Progressed reports how far a launch has come, in words.
+	// Progressed reports the progress of a launch as human-readable text.
 	Progressed struct {
 		Container ids.ContainerID
 		What      string
@@ -82,7 +81,7 @@ type (
 		Err       error
 	}
 
-	// Probed answers Probe.
+	// Probed reports the result of the effect Probe.
 	Probed struct {
 		Container ids.ContainerID
 		Kind      probe.Kind
@@ -90,8 +89,8 @@ type (
 		Outcome   probe.Outcome
 	}
 
-	// Evict reports that a container must end at once, because it uses more than it may or because others need
-	// its resources. End is what its task becomes.
+	// Evict requests that a container be killed without a grace period, because it exceeds a limit
+	// or other tasks need its resources. End is the terminal status to report for its task.
 	Evict struct {
 		Container ids.ContainerID
 		End       task.End
@@ -100,7 +99,7 @@ type (
 	// Tick reports that the time of NextWake has come.
 	Tick struct{}
 
-	// Stop asks for the end of every task; Exit follows once they are gone.
+	// Stop shuts the agent down. The core kills all tasks, and emits Exit once they are gone.
 	Stop struct{ Why string }
 )
 
@@ -122,7 +121,7 @@ func (Evict) isEvent()              {}
 func (Tick) isEvent()               {}
 func (Stop) isEvent()               {}
 
-// Owner identifies the owner of a container, and has the container's limits.
+// Owner identifies the owner of a container, and carries the container's limits.
 type Owner struct {
 	Framework ids.FrameworkID
 	Task      ids.TaskID      // empty for an executor's container
@@ -132,14 +131,15 @@ type Owner struct {
 	Limits    isolator.Limits
 }
 
-// Effect is something that the shell must do, in the given order.
+// Effect is an output of Core.Step: something that the shell (package mezzo/agent) must do. Effects
+// must be performed in order.
 type Effect interface{ isEffect() }
 
 type (
 	// Send sends a message to the master.
 	Send struct{ Message *link.FromAgent }
 
-	// Launch asks for a container; Launched or LaunchFailed answers.
+	// Launch launches a container. The result comes back as Launched or LaunchFailed.
 	Launch struct {
 		Container ids.ContainerID
 		Owner     Owner
@@ -149,7 +149,7 @@ type (
 		DiskBytes int64 // disk space that the sandbox may use; 0: no limit
 	}
 
-	// Adopt asks to wait for the end of a container that an earlier process launched.
+	// Adopt starts watching for the exit of a container that an earlier agent process launched.
 	Adopt struct {
 		Container ids.ContainerID
 		Owner     Owner
@@ -167,15 +167,15 @@ type (
 		Event     *wire.Event
 	}
 
-	// Act asks for an action on a container. LaunchFailed or Launched answers
-	// task.AbortLaunch, Destroyed answers task.Destroy.
+	// Act performs an action on a container. task.AbortLaunch is followed by the event LaunchFailed
+	// or Launched, and task.Destroy by Destroyed.
 	Act struct {
 		Container ids.ContainerID
 		Do        task.Action
 	}
 
-	// Probe asks for an attempt of a task's check; Probed answers, within the
-	// attempt's timeout.
+	// Probe runs one attempt of a task's health check or general check. The result comes back as
+	// Probed within the attempt's timeout.
 	Probe struct {
 		Container ids.ContainerID
 		PID       uint32 // ID of the container's first process; 0 if it is not known
@@ -192,8 +192,8 @@ type (
 		Task      Task
 	}
 
-	// Exit asks the agent to end: no container is left. If the master has removed the agent,
-	// it will not accept it again under its ID.
+	// Exit tells the shell that no container is left and the agent should exit. Removed is true if
+	// the master has removed the agent and will not accept its ID again.
 	Exit struct {
 		Why     string
 		Removed bool
@@ -214,7 +214,7 @@ func (Ended) isEffect()      {}
 func (Exit) isEffect()       {}
 func (Trace) isEffect()      {}
 
-// The parts of a Trace, by the names that this package uses.
+// Aliases for the types that make up a Trace.
 type (
 	Level = trace.Level
 	Attr  = trace.Attr

@@ -6,13 +6,14 @@ import (
 	"mezzo/resources"
 )
 
-// evict ends a task or an executor at once, without a grace period.
+// evict kills a task or an executor without a grace period, because it exceeds a limit or other
+// tasks need its resources.
 func (c *Core) evict(ev Evict) {
 	if x := c.executorIn(ev.Container); x != nil {
-		if !x.usable() || x.group {
+		if !x.acceptsTasks() || x.group {
 			return // it is already ending, or is a group, which has no process
 		}
-		c.counters.preempt(ev.End)
+		c.counters.countEviction(ev.End)
 		x.life.End = task.ExecutorEnd{Reason: ev.End.Reason, Message: ev.End.Message}
 		c.stepExecutor(x, task.ExecutorShutdown, 0)
 		return
@@ -21,34 +22,35 @@ func (c *Core) evict(ev Evict) {
 	if e == nil || e.life.State() != task.Running {
 		return
 	}
-	c.counters.preempt(ev.End)
+	c.counters.countEviction(ev.End)
 	if isPreempted(ev.End.Reason) {
-		ev.End.State = e.framework.preempted()
+		ev.End.State = e.framework.preemptedState()
 	}
-	none := durationFromNanos(0)
-	c.step(e, task.Kill{Grace: &none, End: ev.End})
+	noGrace := durationFromNanos(0)
+	c.stepTask(e, task.Kill{Grace: &noGrace, End: ev.End})
 }
 
 func isPreempted(r *v1.TaskStatus_Reason) bool {
 	return r != nil && *r == v1.TaskStatus_REASON_CONTAINER_PREEMPTED
 }
 
-// preempted returns the state that this framework's tasks get when they are evicted in favor of others.
+// preemptedState returns the state that this framework's tasks get when they are evicted in favor of others.
 //
 // Source: mesos slave/slave.cpp, qosCorrections.
-func (f *framework) preempted() v1.TaskState {
-	if f.has(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
+func (f *framework) preemptedState() v1.TaskState {
+	if f.hasCapability(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
 		return v1.TaskState_TASK_GONE
 	}
 	return v1.TaskState_TASK_LOST
 }
 
-// diskBytes returns the disk among resources; 0 if there is none, which means no limit.
+// diskBytes returns the disk space in list. The result 0 means no limit.
 func diskBytes(list []*v1.Resource) int64 {
 	return resourcesOf(list).DiskBytes()
 }
 
-// resourcesOf parses resources. It returns none if they are invalid; such a task was refused.
+// resourcesOf parses list, and returns empty resources if it is invalid. The error can be ignored
+// because a task with invalid resources was refused when it arrived.
 func resourcesOf(list []*v1.Resource) resources.Resources {
 	r, err := resources.FromProto(list)
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 type framework struct {
 	info      *v1.FrameworkInfo // the newest description from the master
 	executors []*executor       // executors that exist or have tasks, in order of arrival
-	tasks     []*entry          // live tasks, in order of arrival
-	completed []*entry          // completed tasks, the oldest first; at most MaxCompletedTasksPerFramework
+	tasks     []*taskEntry      // live tasks, in order of arrival
+	completed []*taskEntry      // completed tasks, the oldest first; at most MaxCompletedTasksPerFramework
 	memory    *memoryShare      // the share of Core.memory that the completed tasks take
 
-	removed   bool // the master shut it down: its tasks end, and nobody waits for their updates
+	removed   bool // the master shut it down: its tasks are killed, and their updates are not sent
 	unsaved   bool // it is listed in Core.unsaved
 	forgotten bool // its record is to be removed
 }
@@ -31,8 +31,8 @@ func newFramework() *framework {
 
 func (f *framework) id() string { return f.info.GetId().GetValue() }
 
-// find returns the live task of that id, or nil.
-func (f *framework) find(id ids.TaskID) *entry {
+// find returns the live task with the given ID, or nil.
+func (f *framework) find(id ids.TaskID) *taskEntry {
 	for _, e := range f.tasks {
 		if e.id() == string(id) {
 			return e
@@ -41,14 +41,14 @@ func (f *framework) find(id ids.TaskID) *entry {
 	return nil
 }
 
-// has reports whether the framework has a capability.
-func (f *framework) has(want v1.FrameworkInfo_Capability_Type) bool {
+// hasCapability reports whether the framework has a capability.
+func (f *framework) hasCapability(want v1.FrameworkInfo_Capability_Type) bool {
 	return slices.ContainsFunc(f.info.GetCapabilities(), func(c *v1.FrameworkInfo_Capability) bool {
 		return c.GetType() == want
 	})
 }
 
-// findFramework returns the live framework of that id, or nil.
+// findFramework returns the live framework with the given ID, or nil.
 func (c *Core) findFramework(id ids.FrameworkID) *framework {
 	for _, f := range c.frameworks {
 		if f.id() == string(id) {
@@ -58,7 +58,7 @@ func (c *Core) findFramework(id ids.FrameworkID) *framework {
 	return nil
 }
 
-func (c *Core) findTask(fid *v1.FrameworkID, tid *v1.TaskID) *entry {
+func (c *Core) findTask(fid *v1.FrameworkID, tid *v1.TaskID) *taskEntry {
 	f := c.findFramework(ids.FrameworkID(fid.GetValue()))
 	if f == nil {
 		return nil
@@ -66,28 +66,31 @@ func (c *Core) findTask(fid *v1.FrameworkID, tid *v1.TaskID) *entry {
 	return f.find(ids.TaskID(tid.GetValue()))
 }
 
-// frameworkOf returns the live framework of info, and updates its description. A completed framework
-// becomes live again. It returns nil if a live framework of another principal has the same ID.
-func (c *Core) frameworkOf(info *v1.FrameworkInfo) *framework {
+// ensureFramework returns the live framework with info's ID, creating it if necessary, and stores
+// info as its description. A completed framework becomes live again. It returns nil if a live
+// framework of another principal has the same ID.
+func (c *Core) ensureFramework(info *v1.FrameworkInfo) *framework {
 	if f := c.findFramework(ids.FrameworkID(info.GetId().GetValue())); f != nil {
-		if f.isOfAnother(info) {
+		if f.hasOtherPrincipal(info) {
 			c.trace(Warn, "ignored a launch: another principal's framework still has this ID", Attr{"framework_id", f.id()})
 			return nil
 		}
 		if !proto.Equal(f.info, info) {
 			f.info = info
-			c.save(f)
+			c.markUnsaved(f)
 		}
 		return f
 	}
 	f := newFramework()
-	for i, p := range c.completed {
-		if p.id() == info.GetId().GetValue() {
-			// A framework can choose the ID of one that the master has forgotten. It must not get that one's sandboxes.
-			for p.isOfAnother(info) && len(p.completed) > 0 {
-				c.forgetOldest(p)
+	for i, previous := range c.completed {
+		if previous.id() == info.GetId().GetValue() {
+			// A framework can reuse an ID that the master has forgotten. If the ID belonged to
+			// another principal, drop the completed tasks, so that the new framework can't access
+			// their sandboxes.
+			for previous.hasOtherPrincipal(info) && len(previous.completed) > 0 {
+				c.forgetOldest(previous)
 			}
-			f.completed, f.memory = p.completed, p.memory
+			f.completed, f.memory = previous.completed, previous.memory
 			f.memory.Of = f
 			for _, e := range f.completed {
 				e.framework = f
@@ -97,36 +100,36 @@ func (c *Core) frameworkOf(info *v1.FrameworkInfo) *framework {
 		}
 	}
 	f.info = info
-	c.save(f)
+	c.markUnsaved(f)
 	c.frameworks = append(c.frameworks, f)
 	return f
 }
 
-// isOfAnother reports whether f belongs to another principal than the framework that info describes.
-func (f *framework) isOfAnother(info *v1.FrameworkInfo) bool {
+// hasOtherPrincipal reports whether f has a principal and it differs from the one in info.
+func (f *framework) hasOtherPrincipal(info *v1.FrameworkInfo) bool {
 	return f.info.GetPrincipal() != "" && f.info.GetPrincipal() != info.GetPrincipal()
 }
 
-// retire moves a task to the completed ones, if its container is gone and its last update is
-// acknowledged.
-func (c *Core) retire(e *entry) {
+// maybeRetire moves a task from the live to the completed tasks if canRetire allows it. It is
+// idempotent.
+func (c *Core) maybeRetire(e *taskEntry) {
 	f := e.framework
-	c.overIfDone(e)
-	if !e.finished() || c.taskIn(e.container.id) != e {
+	c.detachIfDone(e)
+	if !e.canRetire() || c.taskIn(e.container.id) != e {
 		return
 	}
 	c.live = without(c.live, e)
 	f.tasks = without(f.tasks, e)
 	delete(c.containers, e.container.id)
 	e.completedAt, e.secrets = c.now, nil
-	c.save(e)
-	c.complete(e)
+	c.markUnsaved(e)
+	c.addCompleted(e)
 	c.completeIfIdle(f)
 }
 
-// finished reports whether nothing more happens to the task: it has ended, its container is gone,
-// and no update waits for its framework.
-func (e *entry) finished() bool {
+// canRetire reports whether the agent is done with the task: it has ended, its container is gone,
+// and no update awaits an acknowledgement.
+func (e *taskEntry) canRetire() bool {
 	running := e.container.exists || e.executor != nil && e.life.State() != task.Done
 	return !running && (e.stream.Closed() || e.framework.removed)
 }
@@ -144,12 +147,13 @@ func (c *Core) completeIfIdle(f *framework) {
 			c.forgetOldest(oldest)
 		}
 		oldest.forgotten = true
-		c.save(oldest)
+		c.markUnsaved(oldest)
 		c.completed = c.completed[1:]
 	}
 }
 
-// without returns a new list, so that a loop over the old one goes on unharmed.
+// without returns a copy of list without x. It must not modify list, because a caller further up the
+// stack may be iterating over it.
 func without[T comparable](list []T, x T) []T {
 	out := make([]T, 0, len(list))
 	for _, y := range list {

@@ -11,13 +11,15 @@ import (
 	"mezzo/internal/errs"
 )
 
-// runGroup accepts tasks that live and die together.
+// runGroup handles the master's RunTaskGroup message. A task group is a set of tasks that are
+// launched together and fail together. The agent acts as their executor and runs each in its own
+// container. If any task is invalid, none is started.
 func (c *Core) runGroup(m *link.RunTaskGroup) {
 	if m.GetFramework() == nil || m.GetExecutor() == nil || len(m.GetGroup().GetTasks()) == 0 {
 		c.trace(Warn, "ignored a task group without framework, executor or tasks")
 		return
 	}
-	f := c.frameworkOf(m.Framework)
+	f := c.ensureFramework(m.Framework)
 	if f == nil {
 		return
 	}
@@ -25,7 +27,7 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		c.trace(Warn, "ignored a task group whose framework is being removed", Attr{"framework_id", f.id()})
 		return
 	}
-	values := valuesOf(m.GetSecrets())
+	values := secretValues(m.GetSecrets())
 	var refusal error
 	x := f.findExecutor(m.Executor.GetExecutorId().GetValue())
 	switch {
@@ -36,8 +38,8 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		refusal = fmt.Errorf("executor %q is one of the framework's own: %w", x.id(), errs.Invalid)
 	}
 	c.lastArrived = max(c.lastArrived+1, c.now.UnixNano())
-	number := c.lastArrived
-	var tasks []*entry
+	groupNumber := c.lastArrived
+	var tasks []*taskEntry
 	for _, info := range m.GetGroup().GetTasks() {
 		id := info.GetTaskId().GetValue()
 		if f.find(ids.TaskID(id)) != nil {
@@ -48,34 +50,35 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		if err != nil && refusal == nil {
 			refusal = fmt.Errorf("task %q: %w", id, err)
 		}
-		e.groupNumber = number
+		e.groupNumber = groupNumber
 		x.tasks = append(x.tasks, e)
 		tasks = append(tasks, e)
 	}
 	for _, e := range tasks {
 		switch {
 		case c.stopping != nil:
-			c.step(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
+			c.stepTask(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
 		case refusal != nil:
-			c.step(e, task.Refuse{Why: errs.Text(refusal), Reason: v1.TaskStatus_REASON_TASK_GROUP_INVALID})
+			c.stepTask(e, task.Refuse{Why: errs.Text(refusal), Reason: v1.TaskStatus_REASON_TASK_GROUP_INVALID})
 		default:
-			c.step(e, task.Start{})
+			c.stepTask(e, task.Start{})
 		}
-		c.overIfDone(e)
+		c.detachIfDone(e)
 	}
-	c.retireExecutor(x)
+	c.maybeRetireExecutor(x)
 }
 
-// endGroup kills the other tasks of a group when one of them did not finish.
-func (c *Core) endGroup(e *entry) {
+// killGroupOnFailure kills the other tasks in the group of e, which has just ended, unless e's state
+// is TASK_FINISHED.
+func (c *Core) killGroupOnFailure(e *taskEntry) {
 	if e.groupNumber == 0 || e.statuses[len(e.statuses)-1].GetState() == v1.TaskState_TASK_FINISHED {
 		return
 	}
-	for _, o := range slices.Clone(e.executor.tasks) {
-		ending := o.life.State() == task.Done || o.life.State() == task.Killing || o.life.State() == task.Aborting
-		if o.groupNumber == e.groupNumber && o != e && !ending {
-			c.step(o, task.Kill{End: task.End{Message: fmt.Sprintf("Task %q of its group did not finish", e.id())}})
-			c.overIfDone(o)
+	for _, other := range slices.Clone(e.executor.tasks) {
+		ending := other.life.State() == task.Done || other.life.State() == task.Killing || other.life.State() == task.Aborting
+		if other.groupNumber == e.groupNumber && other != e && !ending {
+			c.stepTask(other, task.Kill{End: task.End{Message: fmt.Sprintf("Task %q of its group did not finish", e.id())}})
+			c.detachIfDone(other)
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// message does what the master asks for.
-func (c *Core) message(m *link.FromMaster) {
+// handleMessage dispatches a message from the master.
+func (c *Core) handleMessage(m *link.FromMaster) {
 	switch m := m.GetMessage().(type) {
 	case *link.FromMaster_Ping:
 		if c.attached {
@@ -36,7 +36,7 @@ func (c *Core) message(m *link.FromMaster) {
 	case *link.FromMaster_ShutdownExecutor:
 		c.shutdownExecutor(m.ShutdownExecutor)
 	case *link.FromMaster_ExecutorMessage:
-		c.messageExecutor(m.ExecutorMessage)
+		c.forwardToExecutor(m.ExecutorMessage)
 	case *link.FromMaster_ApplyOperation:
 		c.applyOperation(m.ApplyOperation)
 	case *link.FromMaster_AcknowledgeOperation:
@@ -51,14 +51,15 @@ func (c *Core) message(m *link.FromMaster) {
 	}
 }
 
-// runTask accepts a task that the agent or an executor of the framework runs. It also accepts a task that
-// can't run here, to report that to its framework.
+// runTask handles the master's RunTask message. It starts a command task, or queues a task for its
+// custom executor. A task that can't run on this agent is recorded too, so that its terminal update
+// reaches the framework reliably.
 func (c *Core) runTask(m *link.RunTask) {
 	if m.GetFramework() == nil || m.GetTask() == nil {
 		c.trace(Warn, "ignored a task without framework or task")
 		return
 	}
-	f := c.frameworkOf(m.Framework)
+	f := c.ensureFramework(m.Framework)
 	if f == nil {
 		return
 	}
@@ -68,35 +69,35 @@ func (c *Core) runTask(m *link.RunTask) {
 			Attr{"framework_id", f.id()}, Attr{"task_id", string(id)})
 		return
 	}
-	values := valuesOf(m.GetSecrets())
+	values := secretValues(m.GetSecrets())
 	e, refusal := c.newEntry(f, m.Task, nil, values)
-	own := m.Task.GetExecutor()
-	x := f.findExecutor(own.GetExecutorId().GetValue())
-	if own != nil && x == nil {
+	executorInfo := m.Task.GetExecutor()
+	x := f.findExecutor(executorInfo.GetExecutorId().GetValue())
+	if executorInfo != nil && x == nil {
 		var err error
-		if x, err = c.newExecutor(f, own, false, values); err != nil {
+		if x, err = c.newExecutor(f, executorInfo, false, values); err != nil {
 			refusal = err
 		}
 	}
 	switch {
 	case c.stopping != nil:
-		c.step(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
+		c.stepTask(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
 	case refusal != nil:
-		c.step(e, task.Refuse{Why: errs.Text(refusal)})
+		c.stepTask(e, task.Refuse{Why: errs.Text(refusal)})
 	case m.Task.GetAgentId().GetValue() != c.agentID():
-		c.step(e, task.Refuse{Why: fmt.Sprintf("Task is for agent %q, this is %q", m.Task.GetAgentId().GetValue(), c.agentID())})
-	case own != nil:
+		c.stepTask(e, task.Refuse{Why: fmt.Sprintf("Task is for agent %q, this is %q", m.Task.GetAgentId().GetValue(), c.agentID())})
+	case executorInfo != nil:
 		c.queueTask(e, x)
 	default:
-		c.step(e, task.Start{})
+		c.stepTask(e, task.Start{})
 	}
-	if own != nil && f.findExecutor(own.GetExecutorId().GetValue()) == nil {
-		c.sendExited(f, own.GetExecutorId(), -1) // the master assumes that it was started
+	if executorInfo != nil && f.findExecutor(executorInfo.GetExecutorId().GetValue()) == nil {
+		c.sendExited(f, executorInfo.GetExecutorId(), -1) // the executor never started, but the master assumes it did
 	}
 }
 
-// killTask kills a task, or shortens the grace period of one that is being killed. If the task is
-// not here, the master has learned that from the Hello, which lists all tasks.
+// killTask kills a task, or shortens its grace period if it is already being killed. An unknown task
+// needs no reply, because the Hello has told the master which tasks this agent has.
 func (c *Core) killTask(m *link.KillTask) {
 	e := c.findTask(m.GetFrameworkId(), m.GetTaskId())
 	if e == nil {
@@ -109,7 +110,7 @@ func (c *Core) killTask(m *link.KillTask) {
 		grace := time.Duration(max(0, g.GetNanoseconds()))
 		k.Grace = &grace
 	}
-	c.step(e, k)
+	c.stepTask(e, k)
 }
 
 // acknowledge removes an update that the framework has acknowledged.
@@ -132,13 +133,13 @@ func (c *Core) acknowledge(m *link.Acknowledge) {
 		c.trace(Warn, "ignored an acknowledgement", append(attrs, Attr{"err", err.Error()})...)
 	default:
 		c.counters.ValidUpdates++
-		e.changed()
-		c.save(e)
-		c.retire(e)
+		e.invalidateProto()
+		c.markUnsaved(e)
+		c.maybeRetire(e)
 	}
 }
 
-// resendUpdates makes all updates due that a framework has not acknowledged.
+// resendUpdates makes a framework's unacknowledged updates due immediately.
 func (c *Core) resendUpdates(id ids.FrameworkID) {
 	if f := c.findFramework(id); f != nil {
 		for _, e := range f.tasks {
@@ -148,7 +149,8 @@ func (c *Core) resendUpdates(id ids.FrameworkID) {
 	c.operations.RewindFramework(id)
 }
 
-// shutdownFramework ends a framework's tasks. Nobody waits for their updates any more.
+// shutdownFramework kills a framework's tasks and executors. Their status updates are no longer
+// sent, and need no acknowledgement.
 func (c *Core) shutdownFramework(id ids.FrameworkID) {
 	for _, o := range c.operations.Forget(id) {
 		c.emit(removeOperation(o))
@@ -160,27 +162,27 @@ func (c *Core) shutdownFramework(id ids.FrameworkID) {
 	}
 	c.trace(Info, "framework shut down", Attr{"framework_id", string(id)})
 	f.removed = true
-	c.save(f)
+	c.markUnsaved(f)
 	for _, x := range slices.Clone(f.executors) {
 		c.endExecutor(x, min(x.grace(c.cfg), c.cfg.ShutdownGrace), task.End{
 			Reason: v1.TaskStatus_REASON_FRAMEWORK_REMOVED.Enum(), Message: "The framework was removed",
 		})
 	}
-	for _, e := range append([]*entry(nil), f.tasks...) {
+	for _, e := range append([]*taskEntry(nil), f.tasks...) {
 		if e.executor != nil {
-			c.retire(e)
+			c.maybeRetire(e)
 			continue
 		}
-		c.step(e, c.shutdownKill(e, task.End{
+		c.stepTask(e, c.shutdownKill(e, task.End{
 			Reason:  v1.TaskStatus_REASON_FRAMEWORK_REMOVED.Enum(),
 			Message: "The framework was removed",
 		}))
-		c.retire(e)
+		c.maybeRetire(e)
 	}
 }
 
-// shutdownKill returns a kill with the task's grace period, at most ShutdownGrace.
-func (c *Core) shutdownKill(e *entry, end task.End) task.Kill {
+// shutdownKill returns a Kill event with the task's grace period, capped at Config.ShutdownGrace.
+func (c *Core) shutdownKill(e *taskEntry, end task.End) task.Kill {
 	grace := min(e.grace, c.cfg.ShutdownGrace)
 	return task.Kill{Grace: &grace, End: end}
 }

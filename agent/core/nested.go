@@ -15,11 +15,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Package nested decides the life of the containers that callers launch. Only the core knows whether
-// they may be launched: what the container around one is, and what it may use.
+// This file connects the core to package nested, which manages the life cycle of the containers that
+// callers launch through the operator API. Launches are validated and planned here, because only the
+// core knows the tasks and executors that can be parents, and what a container may use.
 
-// launchNested launches a container for a caller. If a container of that ID is there
-// already, a caller that repeats its call learns that.
+// launchNested handles a call to launch a nested or standalone container. The call is idempotent: if
+// the ID is already in use, the Answer has Existed set.
 func (c *Core) launchNested(ev LaunchContainer) {
 	id := ev.What.GetContainerId()
 	if err := nested.Check(id); err != nil {
@@ -34,57 +35,58 @@ func (c *Core) launchNested(ev LaunchContainer) {
 		c.emit(Answer{Call: ev.Call, Err: fmt.Errorf("launch container %q: the agent ends: %w", nested.Path(id), errs.Unavailable)})
 		return
 	}
-	n, l, err := c.planNested(ev.What)
+	n, effect, err := c.planNested(ev.What)
 	if err != nil {
 		c.emit(Answer{Call: ev.Call, Err: err})
 		return
 	}
 	c.nested.Add(n, ev.Call)
-	c.emit(l)
+	c.emit(effect)
 }
 
-// planNested plans a container for a caller.
+// planNested validates a launch call. It returns the container to add to the tree, and the effect
+// that launches it.
 func (c *Core) planNested(call *agent.Call_LaunchContainer) (*nested.Container, Launch, error) {
 	id := call.GetContainerId()
-	n := &nested.Container{ID: id, Name: nested.Name(id), Resources: call.GetResources(), Ceilings: call.GetLimits()}
-	l := Launch{Container: n.Name, Dir: n.Dir()}
-	p := launch.Nested{
-		Name: n.Name, Path: nested.Path(id), Agent: ids.AgentID(c.agentID()), Endpoint: c.cfg.Address, Permit: c.cfg.Permit,
-		Sandbox: filepath.Join(c.cfg.WorkDir, l.Dir), Command: call.GetCommand(), Container: call.GetContainer(),
-		Resources: n.Resources, Ceilings: n.Ceilings,
+	child := &nested.Container{ID: id, Name: nested.Name(id), Resources: call.GetResources(), Ceilings: call.GetLimits()}
+	effect := Launch{Container: child.Name, Dir: child.Dir()}
+	params := launch.Nested{
+		Name: child.Name, Path: nested.Path(id), Agent: ids.AgentID(c.agentID()), Endpoint: c.cfg.Address, Permit: c.cfg.Permit,
+		Sandbox: filepath.Join(c.cfg.WorkDir, effect.Dir), Command: call.GetCommand(), Container: call.GetContainer(),
+		Resources: child.Resources, Ceilings: child.Ceilings,
 	}
 	var err error
 	if id.GetParent() != nil {
-		if n.Place, err = c.placeIn(id.GetParent()); err != nil {
-			return nil, l, err
+		if child.Place, err = c.placeIn(id.GetParent()); err != nil {
+			return nil, effect, err
 		}
-		if err := c.nested.CheckRoom(n.Outermost); err != nil {
-			return nil, l, err
+		if err := c.nested.CheckRoom(child.Outermost); err != nil {
+			return nil, effect, err
 		}
-		if f := c.findFramework(n.Framework); f != nil {
-			p.Framework = f.info
+		if f := c.findFramework(child.Framework); f != nil {
+			params.Framework = f.info
 		}
-		p.Role, p.Executor, p.Within = c.roleIn(n.Outermost), n.Executor, n.Within
-		// Only a group's sandbox may be shared: a task could plant a link in its own sandbox
+		params.Role, params.Executor, params.Within = c.roleIn(child.Outermost), child.Executor, child.Within
+		// Only a group's sandbox may be shared: a task could plant a symlink in its own sandbox
 		// and redirect the mount.
-		if n.InGroup {
-			x := c.executorIn(n.Within)
-			l.Run = x.run()
-			p.Within, p.Group, p.Own, p.Parent = "", x.container.id, x.limits, l.Run.Path(c.cfg.WorkDir)
+		if child.InGroup {
+			x := c.executorIn(child.Within)
+			effect.Run = x.sandbox()
+			params.Within, params.Group, params.Own, params.Parent = "", x.container.id, x.limits, effect.Run.Path(c.cfg.WorkDir)
 		}
 	}
-	p.Secrets = secretsIn(&p)
-	if l.Plan, err = launch.NewNested(p); err == nil {
-		err = c.cfg.CheckURIs(l.Plan.URIs)
+	params.Secrets = extractSecrets(&params)
+	if effect.Plan, err = launch.NewNested(params); err == nil {
+		err = c.cfg.CheckURIs(effect.Plan.URIs)
 	}
-	n.Limits = l.Plan.Spec.Limits
-	l.Owner = Owner{Nested: true, Limits: n.Limits}
-	return n, l, err
+	child.Limits = effect.Plan.Spec.Limits
+	effect.Owner = Owner{Nested: true, Limits: child.Limits}
+	return child, effect, err
 }
 
 // roleIn returns the role for which a task or an executor runs.
 func (c *Core) roleIn(id ids.ContainerID) string {
-	if e, ok := c.containers[id].(*entry); ok {
+	if e, ok := c.containers[id].(*taskEntry); ok {
 		return workdir.RoleOf(e.info.GetResources())
 	}
 	if x := c.executorIn(id); x != nil {
@@ -93,7 +95,8 @@ func (c *Core) roleIn(id ids.ContainerID) string {
 	return ""
 }
 
-// placeIn returns the place of a container that is to be nested in the one with this ID.
+// placeIn returns the Place for a new child of container id. It looks for that parent first among
+// callers' containers, and then among tasks and executors.
 //
 // Errors: errs.NotFound; errs.Conflict if that container does not run.
 func (c *Core) placeIn(id *v1.ContainerID) (nested.Place, error) {
@@ -105,14 +108,14 @@ func (c *Core) placeIn(id *v1.ContainerID) (nested.Place, error) {
 	if o == nil || !nested.Same(o.fullID(), id) {
 		return place, err
 	}
-	if !o.runs() {
+	if !o.isRunning() {
 		return place, fmt.Errorf("container %q does not run: %w", nested.Path(id), errs.Conflict)
 	}
-	return o.inside(), nil
+	return o.childPlace(), nil
 }
 
-// perform does what package nested decided.
-func (c *Core) perform(effects []nested.Effect) {
+// performNested translates the effects of package nested into those of the core.
+func (c *Core) performNested(effects []nested.Effect) {
 	for _, e := range effects {
 		switch e := e.(type) {
 		case nested.Act:
@@ -127,25 +130,30 @@ func (c *Core) perform(effects []nested.Effect) {
 			c.emit(Adopt{e.Container.Name, Owner{Nested: true, Limits: e.Container.Limits}})
 		case nested.Emptied:
 			if x := c.executorIn(e.Container); x != nil {
-				c.retireExecutor(x)
+				c.maybeRetireExecutor(x)
 			}
 		}
 	}
 }
 
-// callers owns a container that a caller launched.
-type callers struct{ *nested.Container }
+// callerContainer implements owner for a container that a caller launched, by forwarding the
+// container's events to package nested.
+type callerContainer struct{ *nested.Container }
 
-func (o callers) launched(c *Core, ev Launched) { c.perform(c.nested.Launched(o.Name, ev.PID)) }
-
-func (o callers) launchFailed(c *Core, ev LaunchFailed) {
-	c.perform(c.nested.LaunchFailed(o.Name, ev.Err))
+func (o callerContainer) launched(c *Core, ev Launched) {
+	c.performNested(c.nested.Launched(o.Name, ev.PID))
 }
 
-func (o callers) exited(c *Core, exit task.Exited) { c.perform(c.nested.Exited(o.Name, exit)) }
+func (o callerContainer) launchFailed(c *Core, ev LaunchFailed) {
+	c.performNested(c.nested.LaunchFailed(o.Name, ev.Err))
+}
 
-func (o callers) destroyed(c *Core) { c.perform(c.nested.Destroyed(o.Name)) }
+func (o callerContainer) exited(c *Core, exit task.Exited) {
+	c.performNested(c.nested.Exited(o.Name, exit))
+}
 
-func (o callers) attrs(more ...Attr) []Attr {
+func (o callerContainer) destroyed(c *Core) { c.performNested(c.nested.Destroyed(o.Name)) }
+
+func (o callerContainer) attrs(more ...Attr) []Attr {
 	return append([]Attr{{"container_id", string(o.Name)}, {"name", nested.Path(o.ID)}}, more...)
 }

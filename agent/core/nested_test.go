@@ -14,8 +14,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestRecoverNested: goal, that records as every release wrote them are understood, and that
-// damaged ones are reported; method, records written out by hand.
+// TestRecoverNested checks the recovery of nested and standalone containers that are running, have
+// ended, were lost or have lost their parent, and that damaged records are reported. The records are
+// written by hand, so that the test pins the format that released versions have saved.
 func TestRecoverNested(t *testing.T) {
 	id := func(parts ...string) (id *v1.ContainerID) {
 		for _, p := range parts {
@@ -29,20 +30,22 @@ func TestRecoverNested(t *testing.T) {
 	ended := record("", "ended")
 	ended.Ended, ended.ExitStatus, ended.Message = true, proto.Int32(256), "why"
 	ended.Reason = proto.Int32(int32(v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY))
-	alone := record("", "alone")
-	alone.Pid = 7
-	inner := record(alone.Name, "alone", "inner")
+	standalone := record("", "alone")
+	standalone.Pid = 7
+	inner := record(standalone.Name, "alone", "inner")
 	orphan := record("gone", "gone", "orphan")
-	noID, otherName, noParent := record("", "a"), record("", "b"), record("", "c", "d")
-	noID.ContainerId, otherName.Name = nil, "x"
+	// These three records are damaged.
+	noID, wrongName, noParent := record("", "a"), record("", "b"), record("", "c", "d")
+	noID.ContainerId, wrongName.Name = nil, "x"
 
 	c := newTestCore()
 	effects, problems := c.Recover(epoch, Recovered{Nested: []nested.Recovered{
-		{Nested: orphan, Found: true}, {Nested: inner, Found: true}, {Nested: alone, Found: true},
-		{Nested: ended}, {Nested: noID, Found: true}, {Nested: otherName, Found: true}, {Nested: noParent, Found: true}, {Nested: record("", "lost")},
+		{Nested: orphan, Found: true}, {Nested: inner, Found: true}, {Nested: standalone, Found: true},
+		{Nested: ended}, {Nested: noID, Found: true}, {Nested: wrongName, Found: true}, {Nested: noParent, Found: true},
+		{Nested: record("", "lost")},
 	}})
 	if len(problems) != 3 || !errors.Is(errors.Join(problems...), errs.Corrupt) {
-		t.Errorf("problems: %v", problems)
+		t.Errorf("got problems %v, want 3 that are errs.Corrupt", problems)
 	}
 	var adopted int
 	for _, e := range effects {
@@ -51,14 +54,14 @@ func TestRecoverNested(t *testing.T) {
 			adopted++
 		case Act:
 			if e.Do != task.Destroy || e.Container != ids.ContainerID(orphan.Name) {
-				t.Errorf("%s %s", e.Do, e.Container)
+				t.Errorf("unexpected action %q on %s; only the orphan should be destroyed", e.Do, e.Container)
 			}
 		}
 	}
 	if adopted != 3 {
-		t.Errorf("%d containers are waited for, want 3", adopted)
+		t.Errorf("%d containers were adopted, want 3", adopted)
 	}
-	end := func(name string) *nested.End {
+	wait := func(name string) *nested.End {
 		for _, e := range c.Step(epoch, WaitContainer{Call: 1, ID: id(name)}) {
 			if a, ok := e.(Answer); ok {
 				return a.End
@@ -66,16 +69,17 @@ func TestRecoverNested(t *testing.T) {
 		}
 		return nil
 	}
-	if e := end("ended"); e == nil || *e.Status != 256 || *e.Reason != v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY || e.Message != "why" {
-		t.Errorf("the ended one: %+v", e)
+	if e := wait("ended"); e == nil || *e.Status != 256 || *e.Reason != v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY ||
+		e.Message != "why" {
+		t.Errorf("ended container: got %+v, want its saved exit status", e)
 	}
-	if e := end("lost"); e == nil || e.Status != nil || e.Message == "" {
-		t.Errorf("the lost one: %+v", e)
+	if e := wait("lost"); e == nil || e.Status != nil || e.Message == "" {
+		t.Errorf("lost container: got %+v, want a message and no exit status", e)
 	}
-	if e := end("alone"); e != nil {
-		t.Errorf("the running one ended: %+v", e)
+	if e := wait("alone"); e != nil {
+		t.Errorf("the running container is reported as ended: %+v", e)
 	}
-	if v := c.View(); len(v.Nested) != 5 || v.Nested[1].Outermost != ids.ContainerID(alone.Name) {
-		t.Errorf("view: %+v", v.Nested)
+	if v := c.View(); len(v.Nested) != 5 || v.Nested[1].Outermost != ids.ContainerID(standalone.Name) {
+		t.Errorf("wrong containers in the view: %+v", v.Nested)
 	}
 }

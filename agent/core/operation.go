@@ -14,16 +14,18 @@ import (
 	"mezzo/resources"
 )
 
-// Volumes asks for the directories of new persistent volumes, and for the removal of destroyed ones
-// with their data.
+// Volumes is the effect that creates the directories of new persistent volumes (Made), and deletes
+// destroyed volumes with their data (Gone).
 type Volumes struct{ Made, Gone resources.Resources }
 
 func (Volumes) isEffect() {}
 
-// applyOperation converts resources of the agent, and reports the outcome.
+// applyOperation applies an offer operation, such as RESERVE or CREATE, to the agent's resources and
+// reports the status to the master. If the operation has an ID, the status is saved and retried
+// until it is acknowledged. Otherwise it is sent at most once.
 func (c *Core) applyOperation(m *link.ApplyOperation) {
 	if c.operations.Has(m.GetUuid()) {
-		return // its status is sent again anyway
+		return // a duplicate; its status is already being retried
 	}
 	status := &v1.OperationStatus{
 		OperationId: m.GetOperationId(), State: v1.OperationState_OPERATION_FINISHED.Enum(), AgentId: c.agent.GetId(),
@@ -43,7 +45,7 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 		c.trace(Info, "operation applied", attrs...)
 	}
 	o := &operation.Operation{Framework: ids.FrameworkID(m.GetFrameworkId().GetValue()), UUID: m.GetUuid(), Status: status}
-	if m.GetOperationId() == nil { // nobody will acknowledge it
+	if m.GetOperationId() == nil { // operations without an ID are not acknowledged
 		if c.attached {
 			c.emit(sendOperation(o))
 		}
@@ -58,17 +60,19 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 // userOf describes a task that uses a volume; "" if there is none.
 func (c *Core) userOf(volume resources.Resource) string {
 	for _, e := range c.live {
-		if !e.ended() && resourcesOf(e.info.GetResources()).HasVolume(volume) {
+		if !e.hasTerminalStatus() && resourcesOf(e.info.GetResources()).HasVolume(volume) {
 			return fmt.Sprintf("task %q", e.id())
 		}
 	}
 	return ""
 }
 
+// sendOperation returns the effect that sends o's status to the master.
 func sendOperation(o *operation.Operation) Send {
 	return Send{&link.FromAgent{Message: &link.FromAgent_OperationUpdate{OperationUpdate: o.Update()}}}
 }
 
+// removeOperation returns the effect that deletes o's record.
 func removeOperation(o *operation.Operation) Save { return Save{Key: Key{OperationRecord, o.Key()}} }
 
 // withResources returns a copy of an agent's description with other resources.

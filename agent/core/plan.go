@@ -13,11 +13,12 @@ import (
 	"mezzo/isolator"
 )
 
-// A container is planned once, when its task or executor arrives: the plan shows whether the
-// container can ever run here, and travels with the Launch effect. Only an agent that
-// recovers plans again what an earlier process had not launched yet.
+// This file gathers the inputs from which package launch computes a container's plan: its command,
+// mounts, limits and user. Planning happens once, when the task or executor arrives, and doubles as
+// validation. The plan is then passed to the shell in the Launch effect. Plans are not saved, so a
+// restarted agent plans again any container that it still has to launch.
 
-// Executors wait recoveryTimeout for an agent that is away, and at most
+// Executors wait recoveryTimeout for an unreachable agent, and at most
 // subscriptionBackoffMax between two attempts to subscribe.
 //
 // Source: mesos slave/flags.cpp, slave/constants.hpp.
@@ -26,9 +27,9 @@ const (
 	subscriptionBackoffMax = 2 * time.Second
 )
 
-// run identifies the task's sandbox. A task that an executor of its framework runs has the
-// executor's.
-func (e *entry) run() workdir.Run {
+// sandbox identifies the task's sandbox. A task that a custom executor runs shares that executor's
+// sandbox.
+func (e *taskEntry) sandbox() workdir.Run {
 	r := workdir.Run{
 		Agent: e.container.agent, Framework: ids.FrameworkID(e.framework.id()), Executor: e.executorID(), Container: e.container.id,
 	}
@@ -41,27 +42,28 @@ func (e *entry) run() workdir.Run {
 	return r
 }
 
-// run identifies the executor's sandbox.
-func (x *executor) run() workdir.Run {
+// sandbox identifies the executor's sandbox.
+func (x *executor) sandbox() workdir.Run {
 	return workdir.Run{
 		Agent: x.container.agent, Framework: ids.FrameworkID(x.framework.id()), Executor: ids.ExecutorID(x.id()), Container: x.container.id,
 	}
 }
 
-// planTask plans the container of a command task or of a task in a group. values is nil after a restart.
+// planTask plans the container of a command task or of a task in a group. values holds the task's
+// secrets, and is nil after a restart.
 //
 // Errors: errs.Invalid or errs.Unsupported if the task can never run here.
-func (c *Core) planTask(e *entry, values secrets.Values) (launch.Plan, error) {
+func (c *Core) planTask(e *taskEntry, values secrets.Values) (launch.Plan, error) {
 	t := launch.Task{
 		Container: e.container.id, Agent: e.container.agent, Endpoint: c.cfg.Address, Framework: e.framework.info, Info: e.info,
-		Sandbox: e.run().Path(c.cfg.WorkDir), Volumes: c.volumesIn(e.info.GetResources()),
+		Sandbox: e.sandbox().Path(c.cfg.WorkDir), Volumes: c.volumesIn(e.info.GetResources()),
 		Named:  workdir.Named(c.cfg.WorkDir, workdir.OwnerOf(e.framework.info, e.info.GetResources())),
 		Permit: c.cfg.Permit, Environment: c.cfg.Environment, Library: c.cfg.Library, Secrets: values,
 	}
 	outermost := e.container.id
 	if x := e.executor; x != nil {
 		outermost = x.container.id
-		t.Executor, t.Parent = ids.ExecutorID(x.id()), x.run().Path(c.cfg.WorkDir)
+		t.Executor, t.Parent = ids.ExecutorID(x.id()), x.sandbox().Path(c.cfg.WorkDir)
 		t.Group = &isolator.Group{ID: x.container.id, Own: x.limits}
 	}
 	t.Token = c.token(e.framework.id(), string(e.executorID()), outermost)
@@ -75,14 +77,14 @@ func (c *Core) planTask(e *entry, values secrets.Values) (launch.Plan, error) {
 	return p, err
 }
 
-// planExecutor plans the container of a framework's own executor, without what its tasks
-// add to it. values is nil after a restart.
+// planExecutor plans the container of a custom executor, without the resources of its tasks. values
+// holds the executor's secrets, and is nil after a restart.
 //
 // Errors: errs.Invalid or errs.Unsupported if the executor can never run here.
 func (c *Core) planExecutor(x *executor, values secrets.Values) (launch.Plan, error) {
 	p, err := launch.NewExecutor(launch.Executor{
 		Container: x.container.id, Agent: x.container.agent, Endpoint: c.cfg.Address, Framework: x.framework.info, Info: x.info,
-		Sandbox: x.run().Path(c.cfg.WorkDir), Volumes: c.volumesIn(x.info.GetResources()),
+		Sandbox: x.sandbox().Path(c.cfg.WorkDir), Volumes: c.volumesIn(x.info.GetResources()),
 		Named: workdir.Named(c.cfg.WorkDir, workdir.OwnerOf(x.framework.info, x.info.GetResources())),
 		Times: launch.Times{
 			Recovery: recoveryTimeout, SubscriptionBackoffMax: subscriptionBackoffMax, ShutdownGrace: c.cfg.ShutdownGrace,
@@ -96,7 +98,8 @@ func (c *Core) planExecutor(x *executor, values secrets.Values) (launch.Plan, er
 	return p, err
 }
 
-// token returns the token of a container and those inside it; empty if there are no tokens.
+// token returns the API token for a container and the containers nested in it, or "" if the agent
+// issues no tokens.
 func (c *Core) token(framework, executor string, outermost ids.ContainerID) string {
 	if c.cfg.Token == nil {
 		return ""
@@ -104,18 +107,19 @@ func (c *Core) token(framework, executor string, outermost ids.ContainerID) stri
 	return c.cfg.Token(access.Container{Framework: ids.FrameworkID(framework), Executor: ids.ExecutorID(executor), ID: outermost})
 }
 
-// asTask describes an executor as the task that would run the same.
+// asTask wraps an executor's command, container and resources in a TaskInfo, for functions that take
+// a task.
 func asTask(x *v1.ExecutorInfo) *v1.TaskInfo {
 	return &v1.TaskInfo{Command: x.GetCommand(), Container: x.GetContainer(), Resources: x.GetResources()}
 }
 
 // volumesIn returns the persistent volumes among resources.
-func (c *Core) volumesIn(given []*v1.Resource) (all []launch.Volume) {
-	for v := range resourcesOf(given).Volumes().All() {
-		use := v.Disk().GetVolume()
+func (c *Core) volumesIn(list []*v1.Resource) (all []launch.Volume) {
+	for v := range resourcesOf(list).Volumes().All() {
+		volume := v.Disk().GetVolume()
 		all = append(all, launch.Volume{
-			Host: workdir.Volume(c.cfg.WorkDir, v), Container: use.GetContainerPath(),
-			ReadOnly: use.GetMode() == v1.Volume_RO, Shared: v.Shared(),
+			Host: workdir.Volume(c.cfg.WorkDir, v), Container: volume.GetContainerPath(),
+			ReadOnly: volume.GetMode() == v1.Volume_RO, Shared: v.Shared(),
 		})
 	}
 	return all

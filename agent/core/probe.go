@@ -6,8 +6,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// fireProbes starts the attempts that are due.
-func (c *Core) fireProbes(e *entry) {
+// fireProbes emits a Probe effect for each of a running task's probes that is due. A probe is a
+// health check or a general check; package probe schedules them and interprets their results.
+func (c *Core) fireProbes(e *taskEntry) {
 	if e.life.State() == task.Running {
 		e.probes.Due(c.now, func(k probe.Kind, a probe.Attempt) {
 			c.emit(Probe{
@@ -17,8 +18,9 @@ func (c *Core) fireProbes(e *entry) {
 	}
 }
 
-// probed takes the outcome of an attempt. It no longer matters once the task is being killed.
-func (c *Core) probed(ev Probed) {
+// handleProbeResult processes the result of one attempt, which may cause a status update or kill an
+// unhealthy task. The result is ignored if the task is no longer in state Running.
+func (c *Core) handleProbeResult(ev Probed) {
 	e := c.taskIn(ev.Container)
 	if e == nil || e.life.State() != task.Running {
 		return
@@ -26,9 +28,9 @@ func (c *Core) probed(ev Probed) {
 	switch news := e.probes.Result(c.now, ev.Kind, ev.Number, ev.Outcome); {
 	case news == nil:
 	case news.Kill:
-		c.step(e, task.Kill{End: task.End{Reason: news.Reason.Enum(), Message: news.Message}})
+		c.stepTask(e, task.Kill{End: task.End{Reason: news.Reason.Enum(), Message: news.Message}})
 	default:
 		e.stream.Supersede(v1.TaskState_TASK_RUNNING) // the framework needs only the newest result
-		c.step(e, task.News{Reason: news.Reason, Message: news.Message})
+		c.stepTask(e, task.News{Reason: news.Reason, Message: news.Message})
 	}
 }

@@ -13,41 +13,44 @@ import (
 	"mezzo/api/mesos/v1/agent"
 )
 
-// nestedWorld is the part of the random world that calls about containers: every call gets one
-// answer, and a container is destroyed after those inside it.
+// nestedWorld is the part of TestRandomWorld's simulation (see random_test.go) that makes API calls
+// about nested and standalone containers. It checks that every call gets exactly one answer, and
+// that a container is destroyed only after those nested in it.
 type nestedWorld struct {
-	nested   []*v1.ContainerID // that callers ever named
-	calls    map[CallID]string // without an answer yet, and what they are
+	nested   []*v1.ContainerID // every ID that a caller has tried to launch
+	calls    map[CallID]string // unanswered calls and their kinds, such as "wait"
 	lastCall CallID
-	within   map[ids.ContainerID]ids.ContainerID // of launched containers, the one around each
-	cleaning []ids.ContainerID                   // whose sandboxes are being removed
+	parentOf map[ids.ContainerID]ids.ContainerID // the parent of each launched container
+	cleaning []ids.ContainerID                   // containers whose sandboxes are being removed
 }
 
 func newNestedWorld() nestedWorld {
-	return nestedWorld{calls: make(map[CallID]string), within: make(map[ids.ContainerID]ids.ContainerID)}
+	return nestedWorld{calls: make(map[CallID]string), parentOf: make(map[ids.ContainerID]ids.ContainerID)}
 }
 
-func (w *world) call(what string) CallID {
+// newCall allocates a call ID and records that the call awaits an answer.
+func (w *world) newCall(kind string) CallID {
 	w.lastCall++
-	w.calls[w.lastCall] = what
+	w.calls[w.lastCall] = kind
 	return w.lastCall
 }
 
-func (w *world) answered(t failer, a Answer) {
+// checkAnswer checks that a belongs to a pending call, and marks that call as answered.
+func (w *world) checkAnswer(t failer, a Answer) {
 	if a.Call == 0 {
 		return
 	}
-	what, waits := w.calls[a.Call]
-	if !waits {
-		t.Fatalf("answer %+v to no call", a)
+	kind, pending := w.calls[a.Call]
+	if !pending {
+		t.Fatalf("answer %+v matches no pending call", a)
 	}
-	if what == "wait" && a.Err == nil && a.End == nil {
-		t.Fatalf("a caller that waits learned nothing")
+	if kind == "wait" && a.Err == nil && a.End == nil {
+		t.Fatalf("the answer to a wait call has neither an error nor an End")
 	}
 	delete(w.calls, a.Call)
 }
 
-// drawParent picks a container in which another can be nested, or none.
+// drawParent picks a random parent for a new container, or nil for a standalone container.
 func (w *world) drawParent(t *rapid.T) *v1.ContainerID {
 	parents := []*v1.ContainerID{nil}
 	for _, id := range w.nested {
@@ -68,6 +71,8 @@ func (w *world) drawParent(t *rapid.T) *v1.ContainerID {
 	return rapid.SampledFrom(parents).Draw(t, "parent")
 }
 
+// launchNested launches a container in parent. There are only two names to draw from, so IDs often
+// repeat.
 func (w *world) launchNested(t *rapid.T, parent *v1.ContainerID) {
 	id := &v1.ContainerID{Value: proto.String(fmt.Sprint("n", rapid.IntRange(0, 1).Draw(t, "name"))), Parent: parent}
 	if !slices.ContainsFunc(w.nested, func(o *v1.ContainerID) bool { return nested.Same(o, id) }) {
@@ -77,37 +82,40 @@ func (w *world) launchNested(t *rapid.T, parent *v1.ContainerID) {
 	if !w.core.nested.Has(nested.Name(id)) && !w.exists[nested.Name(id)] {
 		delete(w.everRan, nested.Name(id))
 	}
-	w.step(t, LaunchContainer{Call: w.call("launch"), What: &agent.Call_LaunchContainer{
+	w.step(t, LaunchContainer{Call: w.newCall("launch"), What: &agent.Call_LaunchContainer{
 		ContainerId: id, Command: &v1.CommandInfo{Value: proto.String("x")},
 		Resources: []*v1.Resource{{Name: proto.String("cpus"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(1)}}},
 	}})
 	if n := w.core.nested.Find(nested.Name(id)); n != nil && n.Within != "" {
-		w.within[n.Name] = n.Within
+		w.parentOf[n.Name] = n.Within
 	}
 }
 
-func (w *world) askNested(t failer, id *v1.ContainerID, call int) {
-	switch call {
+// callNested waits for (choice 0), kills (1) or removes (2) a container.
+func (w *world) callNested(t failer, id *v1.ContainerID, choice int) {
+	switch choice {
 	case 0:
-		w.step(t, WaitContainer{Call: w.call("wait"), ID: id})
+		w.step(t, WaitContainer{Call: w.newCall("wait"), ID: id})
 	case 1:
-		w.step(t, KillContainer{Call: w.call("kill"), ID: id, Signal: 9})
+		w.step(t, KillContainer{Call: w.newCall("kill"), ID: id, Signal: 9})
 	default:
-		w.step(t, RemoveContainer{Call: w.call("remove"), ID: id})
+		w.step(t, RemoveContainer{Call: w.newCall("remove"), ID: id})
 	}
 }
 
+// hangUp disconnects the caller of the oldest unanswered call.
 func (w *world) hangUp(t *rapid.T) {
-	for call := CallID(1); call <= w.lastCall; call++ {
-		if _, waits := w.calls[call]; waits {
-			delete(w.calls, call)
-			w.step(t, HungUp{call})
+	for id := CallID(1); id <= w.lastCall; id++ {
+		if _, pending := w.calls[id]; pending {
+			delete(w.calls, id)
+			w.step(t, HungUp{id})
 			return
 		}
 	}
 }
 
-// destroy begins to destroy a container. A nested one may still run.
+// destroy checks that a Destroy action is legal, and marks the container as being destroyed. Only a
+// caller's container may be destroyed while it is running.
 func (w *world) destroy(t failer, c ids.ContainerID) {
 	if w.core.nested.Has(c) {
 		w.running = slices.DeleteFunc(w.running, func(r ids.ContainerID) bool { return r == c })
@@ -115,7 +123,7 @@ func (w *world) destroy(t failer, c ids.ContainerID) {
 	if slices.Contains(w.destroying, c) || slices.Contains(w.running, c) {
 		t.Fatalf("destroy of %s twice or while it runs", c)
 	}
-	for inner, outer := range w.within {
+	for inner, outer := range w.parentOf {
 		if outer == c && w.exists[inner] {
 			t.Fatalf("destroy of %s before %s, which is nested in it", c, inner)
 		}
@@ -123,12 +131,13 @@ func (w *world) destroy(t failer, c ids.ContainerID) {
 	w.destroying = append(w.destroying, c)
 }
 
-// healNested removes every container that callers launched.
-func (w *world) healNested(t failer) {
+// removeAllNested completes pending sandbox removals, and calls RemoveContainer for every container
+// that callers launched.
+func (w *world) removeAllNested(t failer) {
 	for _, c := range drain(&w.cleaning) {
 		w.step(t, SandboxRemoved{Container: c})
 	}
 	for _, id := range w.nested {
-		w.askNested(t, id, 2)
+		w.callNested(t, id, 2) // remove
 	}
 }

@@ -1,11 +1,5 @@
 package core
 
-// Goal: whatever happens in whatever order, the invariants hold, each task's
-// framework reads its states in order with exactly one end, and once the world
-// answers again nothing is left. Method: rapid plays a master that forgets and
-// repeats, a containerizer that fails, and an agent whose process dies between
-// what it saved and what it did about it; then everything is let through.
-
 import (
 	"errors"
 	"fmt"
@@ -26,39 +20,41 @@ import (
 	wire "mezzo/api/mesos/v1/executor"
 )
 
-// world is what surrounds a core.
+// world simulates everything around a core for TestRandomWorld: the master, frameworks, executors,
+// the containerizer, the disk and the clock.
 type world struct {
 	core       *Core
 	now        time.Time
 	launching  []ids.ContainerID
 	running    []ids.ContainerID
 	destroying []ids.ContainerID
-	sent       []*link.StatusUpdate // all, in order
-	received   map[string][]v1.TaskState
-	uuids      map[[16]byte]bool // acknowledged
-	tasks      int
-	exited     bool
-	ids        uint32
+	sent       []*link.StatusUpdate      // every update that the core sent, in order
+	received   map[string][]v1.TaskState // states that frameworks received, by "framework/task"
+	acked      map[[16]byte]bool         // UUIDs of acknowledged updates
+	tasks      int                       // number of tasks created so far
+	exited     bool                      // the core has emitted Exit
+	lastID     uint32
 	disk       map[Key]proto.Message
 	exists     map[ids.ContainerID]bool // containers that were started and not destroyed
 	everRan    map[ids.ContainerID]bool
-	programs   map[ids.ContainerID]*program // of executors, by container
+	executors  map[ids.ContainerID]*fakeExecutor // by container
 	nestedWorld
 }
 
-// program plays a framework's own executor.
-type program struct {
-	subscribed bool
-	has        []string // tasks that it believes to have
-	unheard    []*v1.TaskInfo
-	unacked    []*v1.TaskStatus
+// fakeExecutor simulates a custom executor. When it subscribes, it reports the tasks and updates for
+// which it has seen no acknowledgement.
+type fakeExecutor struct {
+	subscribed     bool
+	tasks          []string // IDs of the tasks that it is running
+	unackedTasks   []*v1.TaskInfo
+	unackedUpdates []*v1.TaskStatus
 }
 
 func newWorld() *world {
 	w := &world{
-		now: epoch, received: make(map[string][]v1.TaskState), uuids: make(map[[16]byte]bool),
+		now: epoch, received: make(map[string][]v1.TaskState), acked: make(map[[16]byte]bool),
 		disk: make(map[Key]proto.Message), exists: make(map[ids.ContainerID]bool), everRan: make(map[ids.ContainerID]bool),
-		programs: make(map[ids.ContainerID]*program), nestedWorld: newNestedWorld(),
+		executors: make(map[ids.ContainerID]*fakeExecutor), nestedWorld: newNestedWorld(),
 	}
 	w.core = w.newCore()
 	return w
@@ -70,8 +66,8 @@ func (w *world) newCore() *Core {
 		ExecutorRegistrationTimeout: time.Minute, ExecutorReregistrationTimeout: 2 * time.Second,
 		MaxCompletedFrameworks: 1, MaxCompletedTasksPerFramework: 2, WorkDir: "/work", CheckURIs: refuseURIs,
 		NewID: func() [16]byte {
-			w.ids++
-			n := w.ids
+			w.lastID++
+			n := w.lastID
 			return [16]byte{12: byte(n >> 24), 13: byte(n >> 16), 14: byte(n >> 8), 15: byte(n)}
 		},
 	})
@@ -85,6 +81,8 @@ func (w *world) step(t failer, ev Event) {
 	w.perform(t, w.core.Step(w.now, ev), ev, attached)
 }
 
+// perform simulates the effects of ev, and checks that each is legal and that the core's invariants
+// hold. attached says whether the core had a stream to the master before ev.
 func (w *world) perform(t failer, effects []Effect, ev Event, attached bool) {
 	for _, e := range effects {
 		switch e := e.(type) {
@@ -96,7 +94,7 @@ func (w *world) perform(t failer, effects []Effect, ev Event, attached bool) {
 			}
 		case Adopt:
 			if !w.exists[e.Container] {
-				t.Fatalf("adopted %s, which is not there", e.Container)
+				t.Fatalf("adopted %s, which does not exist", e.Container)
 			}
 			w.running = append(w.running, e.Container)
 		case Launch:
@@ -105,25 +103,25 @@ func (w *world) perform(t failer, effects []Effect, ev Event, attached bool) {
 			}
 			w.launching = append(w.launching, e.Container)
 			if e.Owner.Executor != "" {
-				w.programs[e.Container] = &program{}
+				w.executors[e.Container] = &fakeExecutor{}
 			}
 		case Resize:
 		case ToExecutor:
-			w.tell(t, e)
+			w.deliverToExecutor(t, e)
 		case Act:
 			if e.Do == task.Destroy {
 				w.destroy(t, e.Container)
 			}
 		case Answer:
-			w.answered(t, e)
+			w.checkAnswer(t, e)
 		case Signal:
 			if !w.exists[e.Container] {
 				t.Fatalf("signal to %s, which does not run", e.Container)
 			}
-			w.answered(t, Answer{Call: e.Call})
+			w.checkAnswer(t, Answer{Call: e.Call})
 		case RemoveSandbox:
 			if w.exists[e.Container] {
-				t.Fatalf("removal of the sandbox of %s, which is there", e.Container)
+				t.Fatalf("removal of the sandbox of %s, which still exists", e.Container)
 			}
 			w.cleaning = append(w.cleaning, e.Container)
 		case Exit:
@@ -145,38 +143,41 @@ func (w *world) perform(t failer, effects []Effect, ev Event, attached bool) {
 	}
 }
 
-// tell is what an executor hears; without a stream it hears nothing.
-func (w *world) tell(t failer, e ToExecutor) {
-	p := w.programs[e.Container]
-	if p == nil || !p.subscribed {
+// deliverToExecutor passes an event to a fake executor. The event is lost if the executor is not
+// subscribed.
+func (w *world) deliverToExecutor(t failer, e ToExecutor) {
+	x := w.executors[e.Container]
+	if x == nil || !x.subscribed {
 		return
 	}
 	switch ev := e.Event; ev.GetType() {
 	case wire.Event_LAUNCH:
 		id := ev.GetLaunch().GetTask().GetTaskId().GetValue()
-		if slices.Contains(p.has, id) {
+		if slices.Contains(x.tasks, id) {
 			t.Fatalf("task %s was launched twice", id)
 		}
-		p.has = append(p.has, id)
-		p.unheard = append(p.unheard, ev.GetLaunch().GetTask())
+		x.tasks = append(x.tasks, id)
+		x.unackedTasks = append(x.unackedTasks, ev.GetLaunch().GetTask())
 	case wire.Event_ACKNOWLEDGED:
-		p.unacked = slices.DeleteFunc(p.unacked, func(s *v1.TaskStatus) bool { return string(s.GetUuid()) == string(ev.GetAcknowledged().GetUuid()) })
+		x.unackedUpdates = slices.DeleteFunc(x.unackedUpdates, func(s *v1.TaskStatus) bool {
+			return string(s.GetUuid()) == string(ev.GetAcknowledged().GetUuid())
+		})
 		id := ev.GetAcknowledged().GetTaskId().GetValue()
-		p.unheard = slices.DeleteFunc(p.unheard, func(i *v1.TaskInfo) bool { return i.GetTaskId().GetValue() == id })
+		x.unackedTasks = slices.DeleteFunc(x.unackedTasks, func(i *v1.TaskInfo) bool { return i.GetTaskId().GetValue() == id })
 	}
 }
 
-// says lets an executor tell a state of one of its tasks.
-func (w *world) says(t failer, c ids.ContainerID, id string, state v1.TaskState) {
-	p := w.programs[c]
+// reportState makes the executor in container c report a state for task id.
+func (w *world) reportState(t failer, c ids.ContainerID, id string, state v1.TaskState) {
+	x := w.executors[c]
 	uuid := w.core.cfg.NewID()
 	s := &v1.TaskStatus{TaskId: ids.TaskID(id).Proto(), State: state.Enum(), Uuid: uuid[:]}
 	if task.Terminal(state) {
-		p.has = slices.DeleteFunc(p.has, func(x string) bool { return x == id })
+		x.tasks = slices.DeleteFunc(x.tasks, func(x string) bool { return x == id })
 	}
-	p.unacked = append(p.unacked, s)
-	if !p.subscribed {
-		return // it says so when it subscribes
+	x.unackedUpdates = append(x.unackedUpdates, s)
+	if !x.subscribed {
+		return // the update is sent with the next subscription
 	}
 	if err := w.core.CheckUpdate(c, s); err != nil {
 		t.Fatalf("update of %s by its executor: %v", id, err)
@@ -185,14 +186,14 @@ func (w *world) says(t failer, c ids.ContainerID, id string, state v1.TaskState)
 }
 
 func (w *world) subscribe(t failer, c ids.ContainerID) {
-	p := w.programs[c]
-	p.subscribed = true
-	w.step(t, ExecutorSubscribed{Container: c, Tasks: slices.Clone(p.unheard), Updates: slices.Clone(p.unacked)})
+	x := w.executors[c]
+	x.subscribed = true
+	w.step(t, ExecutorSubscribed{Container: c, Tasks: slices.Clone(x.unackedTasks), Updates: slices.Clone(x.unackedUpdates)})
 }
 
-// executors are the containers of executors that were started.
-func (w *world) executorsThere() (all []ids.ContainerID) {
-	for c := range w.programs {
+// runningExecutors returns the containers of the running executors, sorted.
+func (w *world) runningExecutors() (all []ids.ContainerID) {
+	for c := range w.executors {
 		if w.exists[c] && slices.Contains(w.running, c) {
 			all = append(all, c)
 		}
@@ -201,12 +202,13 @@ func (w *world) executorsThere() (all []ids.ContainerID) {
 	return all
 }
 
-// ack answers an update that was sent, and books what the framework read.
+// ack acknowledges an update that was sent and, the first time, records that the framework received
+// it.
 func (w *world) ack(t failer, u *link.StatusUpdate) {
 	id := [16]byte(u.GetStatus().GetUuid())
 	key := u.GetFrameworkId().GetValue() + "/" + u.GetStatus().GetTaskId().GetValue()
-	if !w.uuids[id] {
-		w.uuids[id] = true
+	if !w.acked[id] {
+		w.acked[id] = true
 		w.received[key] = append(w.received[key], u.GetStatus().GetState())
 	}
 	w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_Acknowledge{Acknowledge: &link.Acknowledge{
@@ -218,10 +220,11 @@ func (w *world) attach(t failer) {
 	w.step(t, Attached{&link.Welcome{AgentId: &v1.AgentID{Value: proto.String("a1")}}})
 }
 
-func (w *world) run(t failer, refused bool) { w.step(t, runTask(w.task(refused))) }
+func (w *world) run(t failer, refused bool) { w.step(t, runTask(w.nextTask(refused))) }
 
-// task is the next task; one that is refused has no command.
-func (w *world) task(refused bool) *link.RunTask {
+// nextTask returns a new task. Tasks alternate between the frameworks f0 and f1. If refused is true,
+// the task has no command, so the core refuses it.
+func (w *world) nextTask(refused bool) *link.RunTask {
 	w.tasks++
 	m := &link.RunTask{
 		Framework: &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: proto.String(fmt.Sprint("f", w.tasks%2))}},
@@ -235,19 +238,19 @@ func (w *world) task(refused bool) *link.RunTask {
 	return m
 }
 
-// runIn launches a task for an executor of its framework's.
-func (w *world) runIn(t failer, refused bool) {
-	m := w.task(refused)
+// runInExecutor launches a task for its framework's custom executor.
+func (w *world) runInExecutor(t failer, refused bool) {
+	m := w.nextTask(refused)
 	m.Task.Executor = &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("x").Proto(), Command: m.Task.Command}
 	m.Task.Command = nil
 	w.step(t, runTask(m))
 }
 
-// runGroup launches two tasks that live and die together.
+// runGroup launches a group of two tasks. If refused is true, the second is invalid.
 func (w *world) runGroup(t failer, refused bool) {
-	first := w.task(false)
+	first := w.nextTask(false)
 	w.tasks++ // the same framework
-	second := w.task(refused)
+	second := w.nextTask(refused)
 	w.tasks--
 	second.Task.TaskId = ids.TaskID(fmt.Sprint("t", w.tasks)).Proto()
 	w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_RunTaskGroup{RunTaskGroup: &link.RunTaskGroup{
@@ -256,8 +259,8 @@ func (w *world) runGroup(t failer, refused bool) {
 	}}}})
 }
 
-// take removes a random element.
-func take(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
+// takeRandom removes and returns a random element. It skips the action if the list is empty.
+func takeRandom(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
 	if len(*list) == 0 {
 		t.Skip()
 	}
@@ -267,6 +270,10 @@ func take(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
 	return c
 }
 
+// TestRandomWorld checks that the core's invariants hold for any order of events. The random events
+// include lost and duplicate acknowledgements, failed launches, clock jumps, and crashes between
+// saving a step and acting on it. Afterwards all pending work is completed. Each task's framework
+// must then have received exactly one terminal state, as the last, and nothing may be left over.
 func TestRandomWorld(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
@@ -277,7 +284,7 @@ func TestRandomWorld(t *testing.T) {
 		maps.Copy(all, w.callerActions())
 		maps.Copy(all, w.machineActions())
 		t.Repeat(all)
-		w.heal(t)
+		w.settle(t)
 		w.checkAllEnded(t)
 		w.step(t, Stop{Why: "end"})
 		if !w.exited {
@@ -304,7 +311,7 @@ func (w *world) masterActions() actions {
 			if !w.core.attached {
 				t.Skip()
 			}
-			w.runIn(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
+			w.runInExecutor(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
 		},
 		"run group": func(t *rapid.T) {
 			if !w.core.attached {
@@ -338,22 +345,24 @@ func (w *world) masterActions() actions {
 func (w *world) executorActions() actions {
 	return actions{
 		"subscribe": func(t *rapid.T) {
-			if all := w.executorsThere(); len(all) > 0 {
+			if all := w.runningExecutors(); len(all) > 0 {
 				w.subscribe(t, rapid.SampledFrom(all).Draw(t, "who"))
 			}
 		},
 		"detach executor": func(t *rapid.T) {
-			if all := w.executorsThere(); len(all) > 0 {
+			if all := w.runningExecutors(); len(all) > 0 {
 				c := rapid.SampledFrom(all).Draw(t, "who")
-				w.programs[c].subscribed = false
+				w.executors[c].subscribed = false
 				w.step(t, ExecutorDetached{c})
 			}
 		},
-		"say": func(t *rapid.T) {
-			for _, c := range w.executorsThere() {
-				if p := w.programs[c]; len(p.has) > 0 {
-					state := rapid.SampledFrom([]v1.TaskState{v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FAILED}).Draw(t, "state")
-					w.says(t, c, rapid.SampledFrom(p.has).Draw(t, "task"), state)
+		"executor update": func(t *rapid.T) {
+			for _, c := range w.runningExecutors() {
+				if x := w.executors[c]; len(x.tasks) > 0 {
+					state := rapid.SampledFrom([]v1.TaskState{
+						v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FAILED,
+					}).Draw(t, "state")
+					w.reportState(t, c, rapid.SampledFrom(x.tasks).Draw(t, "task"), state)
 					return
 				}
 			}
@@ -364,15 +373,17 @@ func (w *world) executorActions() actions {
 // containerActions returns the shell's reports about containers.
 func (w *world) containerActions() actions {
 	return actions{
-		"launched": func(t *rapid.T) { w.launched(t, take(t, &w.launching)) },
+		"launched": func(t *rapid.T) { w.launched(t, takeRandom(t, &w.launching)) },
 		"progressed": func(t *rapid.T) {
 			if len(w.launching) > 0 {
 				w.step(t, Progressed{Container: w.launching[0], What: "x"})
 			}
 		},
-		"launch failed": func(t *rapid.T) { w.step(t, LaunchFailed{Container: take(t, &w.launching), Err: errors.New("x")}) },
+		"launch failed": func(t *rapid.T) {
+			w.step(t, LaunchFailed{Container: takeRandom(t, &w.launching), Err: errors.New("x")})
+		},
 		"exited": func(t *rapid.T) {
-			w.step(t, Exited{take(t, &w.running), task.Exited{Code: rapid.IntRange(0, 1).Draw(t, "code")}})
+			w.step(t, Exited{takeRandom(t, &w.running), task.Exited{Code: rapid.IntRange(0, 1).Draw(t, "code")}})
 		},
 		"evict": func(t *rapid.T) {
 			if len(w.running) > 0 {
@@ -381,7 +392,7 @@ func (w *world) containerActions() actions {
 				}})
 			}
 		},
-		"destroyed": func(t *rapid.T) { w.destroyed(t, take(t, &w.destroying)) },
+		"destroyed": func(t *rapid.T) { w.destroyed(t, takeRandom(t, &w.destroying)) },
 	}
 }
 
@@ -391,12 +402,12 @@ func (w *world) callerActions() actions {
 		"launch container": func(t *rapid.T) { w.launchNested(t, w.drawParent(t)) },
 		"ask about container": func(t *rapid.T) {
 			if len(w.nested) > 0 {
-				w.askNested(t, rapid.SampledFrom(w.nested).Draw(t, "container"), rapid.IntRange(0, 2).Draw(t, "call"))
+				w.callNested(t, rapid.SampledFrom(w.nested).Draw(t, "container"), rapid.IntRange(0, 2).Draw(t, "call"))
 			}
 		},
 		"hang up": func(t *rapid.T) { w.hangUp(t) },
 		"sandbox removed": func(t *rapid.T) {
-			ev := SandboxRemoved{Container: take(t, &w.cleaning)}
+			ev := SandboxRemoved{Container: takeRandom(t, &w.cleaning)}
 			if rapid.IntRange(0, 3).Draw(t, "fails") == 0 {
 				ev.Err = errors.New("x")
 			}
@@ -412,15 +423,15 @@ func (w *world) machineActions() actions {
 			w.crash(t, rapid.IntRange(0, 4).Draw(t, "reboot") == 0, rapid.Bool().Draw(t, "started"))
 		},
 		"crash before acting": func(t *rapid.T) {
-			// The step is saved, and nothing is done about it.
+			// Perform only the Save effects of a step, then crash.
 			var ev Event = Stop{}
 			switch {
 			case len(w.launching) > 0 && rapid.Bool().Draw(t, "launch"):
-				c := take(t, &w.launching)
+				c := takeRandom(t, &w.launching)
 				w.exists[c], w.everRan[c] = true, true
 				ev = Launched{Container: c, PID: 1}
 			case len(w.running) > 0:
-				ev = Exited{Container: take(t, &w.running)}
+				ev = Exited{Container: takeRandom(t, &w.running)}
 			default:
 				t.Skip()
 			}
@@ -429,9 +440,9 @@ func (w *world) machineActions() actions {
 					w.perform(t, []Effect{s}, ev, true)
 				}
 			}
-			w.crash(t, false, false)
+			w.crash(t, false, false) // no reboot, and pending launches have not started
 		},
-		"clock jumps": func(t *rapid.T) { // as that of a machine does when it is set
+		"clock jumps": func(t *rapid.T) { // as when someone sets the system clock
 			w.now = w.now.Add(time.Duration(rapid.Int64Range(-int64(time.Hour), int64(time.Hour)).Draw(t, "by")))
 			w.step(t, Tick{})
 		},
@@ -442,17 +453,17 @@ func (w *world) machineActions() actions {
 	}
 }
 
-// checkAllEnded checks, after heal, that every task ended exactly once and that nothing is left over.
+// checkAllEnded checks, after settle, that every task ended exactly once and that nothing is left over.
 func (w *world) checkAllEnded(t *rapid.T) {
 	for key, states := range w.received {
 		for i, s := range states {
 			if task.Terminal(s) != (i == len(states)-1) {
-				t.Fatalf("framework read %v of %s", states, key)
+				t.Fatalf("framework received %v for %s, want one terminal state, at the end", states, key)
 			}
 		}
 	}
 	if len(w.received) != w.tasks {
-		t.Fatalf("%d tasks, %d of them ended at their frameworks", w.tasks, len(w.received))
+		t.Fatalf("%d tasks were launched, but frameworks received the end of %d", w.tasks, len(w.received))
 	}
 	if len(w.exists) > 0 || len(w.calls) > 0 {
 		t.Fatalf("containers are left: %v, calls without an answer: %v", w.exists, w.calls)
@@ -462,12 +473,14 @@ func (w *world) checkAllEnded(t *rapid.T) {
 			t.Fatalf("record %v is of a task that is not complete: %v", key, life)
 		}
 	}
-	if n := len(w.disk); n > 2*2*2+2 { // completed tasks, twice; frameworks
+	if n := len(w.disk); n > 2*2*2+2 { // 2 frameworks × 2 completed tasks × 2 records, plus 2 framework records
 		t.Fatalf("%d records are kept: %v", n, w.disk)
 	}
 }
 
-// crash ends the process of the agent, or the machine, and starts it again.
+// crash simulates an agent crash, and recovers a new core from the saved records. If started is
+// true, the launches in progress had already started their containers. If reboot is true, all
+// containers are lost.
 func (w *world) crash(t failer, reboot, started bool) {
 	for _, c := range w.launching {
 		if started {
@@ -479,8 +492,8 @@ func (w *world) crash(t failer, reboot, started bool) {
 	}
 	w.launching, w.running, w.destroying, w.cleaning, w.exited = nil, nil, nil, nil, false
 	clear(w.calls)
-	for _, p := range w.programs {
-		p.subscribed = false
+	for _, x := range w.executors {
+		x.subscribed = false
 	}
 	r := Recovered{Rebooted: reboot}
 	for key, rec := range w.disk {
@@ -491,7 +504,7 @@ func (w *world) crash(t failer, reboot, started bool) {
 			r.Executors = append(r.Executors, RecoveredExecutor{Executor: proto.CloneOf(rec), Found: w.exists[ids.ContainerID(key.ID)]})
 		case *checkpoint.Nested:
 			r.Nested = append(r.Nested, nested.Recovered{Nested: proto.CloneOf(rec), Found: !rec.GetEnded() && w.exists[ids.ContainerID(key.ID)]})
-			if rec.GetEnded() { // the shell removes its remains
+			if rec.GetEnded() { // the shell cleans up containers that had ended
 				delete(w.exists, ids.ContainerID(key.ID))
 			}
 		case *checkpoint.Task:
@@ -506,7 +519,7 @@ func (w *world) crash(t failer, reboot, started bool) {
 		t.Fatalf("recover: %v", problems)
 	}
 	w.perform(t, effects, nil, false)
-	// Those without a record were never told of: the shell removes them.
+	// Like the real shell, remove the containers that the recovered core does not know.
 	for c := range w.exists {
 		if w.core.containers[c] == nil && !w.core.nested.Has(c) {
 			delete(w.exists, c)
@@ -528,8 +541,9 @@ func (w *world) launched(t failer, c ids.ContainerID) {
 	w.step(t, Launched{Container: c, PID: 1})
 }
 
-// heal lets everything through until nothing is owed.
-func (w *world) heal(t failer) {
+// settle completes every launch, exit, removal and acknowledgement, until the core has no live tasks
+// or containers.
+func (w *world) settle(t failer) {
 	w.attach(t)
 	for range 10 * (w.tasks + len(w.nested) + 1) {
 		for _, c := range drain(&w.launching) {
@@ -544,12 +558,13 @@ func (w *world) heal(t failer) {
 		for _, u := range slices.Clone(w.sent) {
 			w.ack(t, u)
 		}
-		w.healNested(t)
+		w.removeAllNested(t)
 		if len(w.core.live) == 0 && len(w.core.containers) == 0 && len(w.core.nested.All()) == 0 {
 			return
 		}
 	}
-	t.Fatalf("%d tasks and %d containers never left", len(w.core.live), len(w.core.containers)+len(w.core.nested.All()))
+	t.Fatalf("%d tasks and %d containers remain after all pending work was completed",
+		len(w.core.live), len(w.core.containers)+len(w.core.nested.All()))
 }
 
 func drain(list *[]ids.ContainerID) []ids.ContainerID {

@@ -18,14 +18,15 @@ import (
 	"mezzo/resources"
 )
 
-// Recovered is what an earlier process saved, and which of its containers were found.
+// Recovered is the input of Core.Recover: the records that the previous agent process saved, and
+// which of their containers the shell found.
 type Recovered struct {
 	Frameworks []*checkpoint.Framework
 	Executors  []RecoveredExecutor
 	Tasks      []RecoveredTask
 	Nested     []nested.Recovered
 	Operations []*checkpoint.Operation
-	// Rebooted is true if the machine was rebooted since: no container is left.
+	// Rebooted is true if the machine was rebooted in the meantime, so that no container is left.
 	Rebooted bool
 }
 
@@ -42,8 +43,9 @@ type RecoveredExecutor struct {
 	Found    bool // its container was started; whether it still runs is not known
 }
 
-// Recover takes over what an earlier process saved. It comes before the first Step. Frameworks
-// learn what was lost by the same updates as if this process had seen it happen.
+// Recover rebuilds the core's state after an agent restart. It must be called before the first Step.
+// It first restores all records, and then reconciles each task and executor with the containers that
+// were found. Frameworks learn about lost tasks through ordinary status updates.
 //
 // Errors: errs.Corrupt for each invalid record, which is skipped.
 func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems []error) {
@@ -53,9 +55,9 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 			problems = append(problems, fmt.Errorf("recover framework: %w: %w", err, errs.Corrupt))
 			continue
 		}
-		known := newFramework()
-		known.info, known.removed = f.GetInfo(), f.GetRemoved()
-		c.frameworks = append(c.frameworks, known)
+		restored := newFramework()
+		restored.info, restored.removed = f.GetInfo(), f.GetRemoved()
+		c.frameworks = append(c.frameworks, restored)
 	}
 	slices.SortFunc(r.Executors, func(a, b RecoveredExecutor) int {
 		return cmp.Or(cmp.Compare(a.Executor.GetArrived(), b.Executor.GetArrived()),
@@ -63,42 +65,42 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 	})
 	c.operations.Recover(r.Operations)
 	foundExecutors := map[*executor]bool{}
-	for _, t := range r.Executors {
-		x, err := c.recoverExecutor(t)
+	for _, saved := range r.Executors {
+		x, err := c.recoverExecutor(saved)
 		if err != nil {
 			problems = append(problems, fmt.Errorf("recover executor %q in container %q: %w",
-				t.Executor.GetInfo().GetExecutorId().GetValue(), t.Executor.GetContainerId(), err))
+				saved.Executor.GetInfo().GetExecutorId().GetValue(), saved.Executor.GetContainerId(), err))
 			continue
 		}
-		foundExecutors[x] = t.Found
+		foundExecutors[x] = saved.Found
 	}
 	slices.SortFunc(r.Tasks, func(a, b RecoveredTask) int {
 		return cmp.Or(cmp.Compare(a.Task.GetArrived(), b.Task.GetArrived()),
 			cmp.Compare(a.Task.GetContainerId(), b.Task.GetContainerId()))
 	})
-	var all []*entry
-	found := map[*entry]bool{}
-	for _, t := range r.Tasks {
-		e, err := c.recoverTask(t)
+	var tasks []*taskEntry
+	foundTasks := map[*taskEntry]bool{}
+	for _, saved := range r.Tasks {
+		e, err := c.recoverTask(saved)
 		if err != nil {
 			problems = append(problems, fmt.Errorf("recover task %q in container %q: %w",
-				t.Task.GetInfo().GetTaskId().GetValue(), t.Task.GetContainerId(), err))
+				saved.Task.GetInfo().GetTaskId().GetValue(), saved.Task.GetContainerId(), err))
 			continue
 		}
-		all = append(all, e)
-		found[e] = t.Found
+		tasks = append(tasks, e)
+		foundTasks[e] = saved.Found
 	}
-	c.settleCompleted(all)
+	c.restoreCompleted(tasks)
 	// Recover nested containers after the tasks and executors that may contain them, but before those resume:
 	// a task or executor that can't resume destroys the containers nested in it.
-	following, damaged := c.nested.Recover(r.Nested, r.Rebooted, func(id ids.ContainerID) (nested.Place, bool) {
+	nestedEffects, nestedProblems := c.nested.Recover(r.Nested, r.Rebooted, func(id ids.ContainerID) (nested.Place, bool) {
 		if o := c.containers[id]; o != nil && o.exists() {
-			return o.inside(), true
+			return o.childPlace(), true
 		}
 		return nested.Place{}, false
 	})
-	c.perform(following)
-	problems = append(problems, damaged...)
+	c.performNested(nestedEffects)
+	problems = append(problems, nestedProblems...)
 	for _, f := range slices.Clone(c.frameworks) {
 		for _, x := range slices.Clone(f.executors) {
 			if !x.group {
@@ -111,24 +113,24 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 			continue // its executor handles it
 		}
 		if r.Rebooted {
-			c.lose(e)
+			c.loseAfterReboot(e)
 		} else {
-			c.resume(e, found[e])
+			c.resumeTask(e, foundTasks[e])
 		}
 	}
 	for _, f := range slices.Clone(c.frameworks) {
 		for _, x := range slices.Clone(f.executors) {
-			c.retireExecutor(x)
+			c.maybeRetireExecutor(x)
 		}
 	}
-	out := append(c.saves(), c.effects...)
+	out := append(c.saveEffects(), c.effects...)
 	c.effects = nil
 	return out, problems
 }
 
-// recoverExecutor restores the executor of a record.
-func (c *Core) recoverExecutor(t RecoveredExecutor) (*executor, error) {
-	r := t.Executor
+// recoverExecutor restores an executor from its record.
+func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
+	r := saved.Executor
 	f := c.findFramework(ids.FrameworkID(r.GetFrameworkId().GetValue()))
 	switch {
 	case f == nil:
@@ -149,10 +151,10 @@ func (c *Core) recoverExecutor(t RecoveredExecutor) (*executor, error) {
 		container: container{
 			id: ids.ContainerID(r.GetContainerId()), agent: ids.AgentID(r.GetAgentId().GetValue()), pid: r.GetPid(), exists: r.GetHeld(),
 		},
-		group: r.GetGroup(), given: r.GetGiven(),
-		arrived: r.GetArrived(), exit: -1,
+		group: r.GetGroup(), taskSent: r.GetGiven(),
+		arrived: r.GetArrived(), exitStatus: -1,
 	}
-	if err := c.describeExecutor(x, nil); err != nil {
+	if err := c.prepareExecutor(x, nil); err != nil {
 		c.trace(Warn, "executor can't be planned any more", x.attrs(Attr{"err", err.Error()})...)
 	}
 	if !x.group {
@@ -168,7 +170,9 @@ func (c *Core) recoverExecutor(t RecoveredExecutor) (*executor, error) {
 	return x, nil
 }
 
-// resumeExecutor continues with an executor, depending on whether its container was found.
+// resumeExecutor reconciles a recovered custom executor with its container. It adopts a container
+// that was found, and repeats a launch that was interrupted. Otherwise the executor has ended, and
+// so have its tasks.
 func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 	state := x.life.State
 	switch {
@@ -184,7 +188,7 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 		end := task.End{
 			State: v1.TaskState_TASK_LOST, Reason: v1.TaskStatus_REASON_AGENT_RESTARTED.Enum(), Message: "The machine was rebooted",
 		}
-		if x.framework.has(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
+		if x.framework.hasCapability(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
 			end.State = v1.TaskState_TASK_GONE
 		}
 		c.loseTasks(x, end)
@@ -201,69 +205,72 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 		x.exited(c, task.Exited{Unknown: true})
 		return
 	}
+	// The container was found and has been adopted.
 	switch state {
 	case task.ExecutorStarting, task.ExecutorAborting:
 		x.launched(c, Launched{Container: x.container.id, PID: x.container.pid})
 	case task.ExecutorRegistering, task.ExecutorRunning:
-		// It subscribes again.
+		// The restart closed its stream, so it must subscribe again.
 		x.life.State, x.life.Timeout = task.ExecutorRegistering, c.cfg.ExecutorReregistrationTimeout
 		x.life.Deadline = c.now.Add(x.life.Timeout)
 		if state == task.ExecutorRunning {
 			x.life.TimeoutReason = v1.TaskStatus_REASON_EXECUTOR_REREGISTRATION_TIMEOUT
 		}
-		c.save(x)
+		c.markUnsaved(x)
 	case task.ExecutorEnding:
 		c.act(&x.container, task.SendTERM) // its stream is gone, and the SHUTDOWN may be lost with it
 	case task.ExecutorGone:
 	}
 }
 
-// recoverTask restores the task of a record.
-func (c *Core) recoverTask(t RecoveredTask) (*entry, error) {
-	f := c.findFramework(ids.FrameworkID(t.Task.GetFrameworkId().GetValue()))
-	id := t.Task.GetContainerId()
+// recoverTask restores a task from its records and, unless it was completed, adds it to the live
+// tasks.
+func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
+	f := c.findFramework(ids.FrameworkID(saved.Task.GetFrameworkId().GetValue()))
+	id := saved.Task.GetContainerId()
 	switch {
 	case f == nil:
-		return nil, fmt.Errorf("framework %q is not known: %w", t.Task.GetFrameworkId().GetValue(), errs.Corrupt)
+		return nil, fmt.Errorf("framework %q is not known: %w", saved.Task.GetFrameworkId().GetValue(), errs.Corrupt)
 	case c.containers[ids.ContainerID(id)] != nil:
 		return nil, fmt.Errorf("it is there twice: %w", errs.Corrupt)
-	case t.Life == nil:
+	case saved.Life == nil:
 		return nil, fmt.Errorf("nothing is known of its life: %w", errs.Corrupt)
 	}
 	if err := ids.Validate("container", id); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
-	if err := ids.Validate("task", t.Task.GetInfo().GetTaskId().GetValue()); err != nil {
+	if err := ids.Validate("task", saved.Task.GetInfo().GetTaskId().GetValue()); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
-	t.Task.Info.Resources = bounds.ShortResources(t.Task.Info.Resources)
-	e := &entry{
-		framework: f, info: t.Task.GetInfo(),
-		container: container{id: ids.ContainerID(id), agent: ids.AgentID(t.Task.GetAgentId().GetValue())},
-		grace:     graceOf(t.Task.GetInfo()),
-		arrived:   t.Task.GetArrived(), infoSaved: true,
+	saved.Task.Info.Resources = bounds.ShortResources(saved.Task.Info.Resources)
+	e := &taskEntry{
+		framework: f, info: saved.Task.GetInfo(),
+		container: container{id: ids.ContainerID(id), agent: ids.AgentID(saved.Task.GetAgentId().GetValue())},
+		grace:     graceOf(saved.Task.GetInfo()),
+		arrived:   saved.Task.GetArrived(), infoSaved: true,
 	}
-	if id := t.Task.GetExecutorContainerId(); id != "" {
-		if e.executor = c.executorIn(ids.ContainerID(id)); e.executor == nil { // it has ended
+	if id := saved.Task.GetExecutorContainerId(); id != "" {
+		if e.executor = c.executorIn(ids.ContainerID(id)); e.executor == nil {
+			// The executor is gone. A placeholder keeps its IDs available to the task.
 			e.executor = &executor{
-				framework: f, container: container{id: ids.ContainerID(id)}, group: t.Task.GetGroup() != 0,
-				info: &v1.ExecutorInfo{ExecutorId: ids.ExecutorID(t.Task.GetExecutorId()).Proto()},
+				framework: f, container: container{id: ids.ContainerID(id)}, group: saved.Task.GetGroup() != 0,
+				info: &v1.ExecutorInfo{ExecutorId: ids.ExecutorID(saved.Task.GetExecutorId()).Proto()},
 			}
 		}
-		e.groupNumber = t.Task.GetGroup()
+		e.groupNumber = saved.Task.GetGroup()
 	}
 	c.lastArrived = max(c.lastArrived, e.arrived)
-	if limits, err := launch.Limits(e.info); err == nil { // else the task was refused for them
+	if limits, err := launch.Limits(e.info); err == nil { // a task with invalid limits was refused on arrival
 		e.limits = limits
 	}
-	if err := e.restore(c.taskConfig(f, e.info, e.limits), t.Life); err != nil {
+	if err := e.restore(c.taskConfig(f, e.info, e.limits), saved.Life); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
 	e.probes = probe.ForTask(e.info)
 	if n := len(e.statuses); n > 0 {
 		e.probes.Restore(e.statuses[n-1])
 	}
-	if (e.life.State() == task.Done) != e.ended() {
+	if (e.life.State() == task.Done) != e.hasTerminalStatus() {
 		return nil, fmt.Errorf("its state is %s, its updates say otherwise: %w", e.life.State(), errs.Corrupt)
 	}
 	if !e.completedAt.IsZero() {
@@ -281,31 +288,33 @@ func (c *Core) recoverTask(t RecoveredTask) (*entry, error) {
 	return e, nil
 }
 
-// settleCompleted puts completed tasks in the order of their completion, and moves frameworks
-// without live ones to the completed ones.
-func (c *Core) settleCompleted(all []*entry) {
-	slices.SortStableFunc(all, func(a, b *entry) int { return a.completedAt.Compare(b.completedAt) })
+// restoreCompleted rebuilds the lists of completed tasks and completed frameworks, in order of
+// completion.
+func (c *Core) restoreCompleted(all []*taskEntry) {
+	slices.SortStableFunc(all, func(a, b *taskEntry) int { return a.completedAt.Compare(b.completedAt) })
 	for _, e := range all {
 		if !e.completedAt.IsZero() {
-			c.complete(e)
+			c.addCompleted(e)
 		}
 	}
 	byEnd := slices.Clone(c.frameworks)
-	slices.SortStableFunc(byEnd, func(a, b *framework) int { return a.lastEnd().Compare(b.lastEnd()) })
+	slices.SortStableFunc(byEnd, func(a, b *framework) int { return a.lastCompletedAt().Compare(b.lastCompletedAt()) })
 	for _, f := range byEnd {
 		c.completeIfIdle(f)
 	}
 }
 
-func (f *framework) lastEnd() time.Time {
+func (f *framework) lastCompletedAt() time.Time {
 	if n := len(f.completed); n > 0 {
 		return f.completed[n-1].completedAt
 	}
 	return time.Time{}
 }
 
-// resume continues with a task, depending on whether its container was found.
-func (c *Core) resume(e *entry, found bool) {
+// resumeTask reconciles a recovered task with its container. It adopts a container that was found.
+// Because the previous process may have crashed between saving a state and acting on it, resumeTask
+// also repeats the action that belongs to that state.
+func (c *Core) resumeTask(e *taskEntry, found bool) {
 	if found && e.life.State() != task.Done {
 		c.emit(Adopt{e.container.id, e.owner()})
 	}
@@ -314,68 +323,69 @@ func (c *Core) resume(e *entry, found bool) {
 		// The container may be running or half created; it was never reported as running.
 		switch {
 		case found:
-			c.step(e, task.Launched{})
+			c.stepTask(e, task.Launched{})
 		case e.life.State() == task.Starting:
 			c.launchTask(e)
 		default:
-			c.step(e, task.LaunchFailed{})
+			c.stepTask(e, task.LaunchFailed{})
 			e.container.exists = false
 		}
 	case task.Running:
 		if !found {
-			c.step(e, task.Exited{Unknown: true})
+			c.stepTask(e, task.Exited{Unknown: true})
 		}
 	case task.Killing:
 		if found {
-			c.act(&e.container, task.SendTERM) // it may not have been sent
+			c.act(&e.container, task.SendTERM) // the previous process may not have sent it
 		} else {
-			c.step(e, task.Exited{Unknown: true})
+			c.stepTask(e, task.Exited{Unknown: true})
 		}
 	case task.Done:
 		if e.container.exists {
 			c.act(&e.container, task.Destroy)
 		}
 	case task.Staging:
-		c.step(e, task.Start{})
+		c.stepTask(e, task.Start{})
 	case task.Queued, task.Given: // its executor decides
 	}
 	if e.life.State() == task.Running {
 		e.probes.Resume(c.now)
 	}
-	c.save(e)
-	c.retire(e)
+	c.markUnsaved(e)
+	c.maybeRetire(e)
 }
 
-// lose ends a task whose machine was rebooted.
-func (c *Core) lose(e *entry) {
+// loseAfterReboot ends a task whose machine was rebooted.
+func (c *Core) loseAfterReboot(e *taskEntry) {
 	switch e.life.State() {
 	case task.Done:
 		e.container.exists = false
 	default:
 		state := v1.TaskState_TASK_LOST
-		if e.framework.has(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
+		if e.framework.hasCapability(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
 			state = v1.TaskState_TASK_GONE
 		}
-		c.step(e, task.Lost{End: task.End{
+		c.stepTask(e, task.Lost{End: task.End{
 			State: state, Reason: v1.TaskStatus_REASON_AGENT_RESTARTED.Enum(), Message: "The machine was rebooted",
 		}})
 	}
-	c.save(e)
-	c.retire(e)
+	c.markUnsaved(e)
+	c.maybeRetire(e)
 }
 
-// Fits returns an error if the tasks here need more than the agent has now.
+// Fits returns an error if the recovered tasks and executors need more resources than total. That
+// can happen when an agent is restarted with smaller --resources.
 //
-// Errors: errs.Conflict, with the tasks.
+// Errors: errs.Conflict; the message lists the tasks and executors.
 func (c *Core) Fits(total resources.Resources) error {
 	var used resources.Resources
-	running := ""
+	details := ""
 	for _, f := range c.frameworks {
 		for _, x := range f.executors {
-			if r, err := resources.FromProto(x.info.GetResources()); err == nil && !r.IsEmpty() { // else it was refused
+			if r, err := resources.FromProto(x.info.GetResources()); err == nil && !r.IsEmpty() { // invalid ones were refused on arrival
 				r = r.NonRevocable().Unallocated().WithoutReservations()
 				used = used.Add(r)
-				running += fmt.Sprintf("\n  executor %s of framework %s: %s", x.id(), f.id(), r)
+				details += fmt.Sprintf("\n  executor %s of framework %s: %s", x.id(), f.id(), r)
 			}
 		}
 	}
@@ -385,21 +395,22 @@ func (c *Core) Fits(total resources.Resources) error {
 		}
 		r, err := resources.FromProto(e.info.GetResources())
 		if err != nil {
-			continue // it was refused for that
+			continue // the task was refused on arrival
 		}
 		r = r.NonRevocable().Unallocated().WithoutReservations()
 		used = used.Add(r)
-		running += fmt.Sprintf("\n  task %s of framework %s: %s", e.id(), e.framework.id(), r)
+		details += fmt.Sprintf("\n  task %s of framework %s: %s", e.id(), e.framework.id(), r)
 	}
 	if total = total.WithoutReservations(); total.Contains(used) {
 		return nil
 	}
 	return fmt.Errorf("what runs here needs %s, more than the %s this agent has now; "+
 		"start it with enough --resources, end these tasks, and only then reduce --resources:%s\n%w",
-		used, total, running, errs.Conflict)
+		used, total, details, errs.Conflict)
 }
 
-// Records have times in nanoseconds since 1970; 0 stands for no time.
+// toNanos converts a time to the form used in records: nanoseconds since 1970, or 0 for the zero
+// time.
 func toNanos(t time.Time) int64 {
 	if t.IsZero() {
 		return 0

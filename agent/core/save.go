@@ -12,6 +12,10 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
+// This file converts the core's state to checkpoint records. Code that changes a framework, executor
+// or task calls markUnsaved. At the end of the step, saveEffects turns each marked object into Save
+// effects, which the shell writes to disk. recover.go rebuilds the state after a restart.
+
 // Key names a record on the agent's disk.
 type Key struct {
 	Kind RecordKind
@@ -21,7 +25,8 @@ type Key struct {
 // RecordKind is the type of a record.
 type RecordKind int
 
-// Kinds of records, each a message of api/checkpoint. There is one ConvertedRecord.
+// Kinds of records, each a message of api/checkpoint. There is only one ConvertedRecord, which holds
+// all reservations and volumes that operations have created.
 const (
 	FrameworkRecord RecordKind = iota
 	TaskRecord                 // the part of a task that never changes
@@ -43,31 +48,31 @@ func (Save) isEffect() {}
 
 // saver is an object whose state is saved in records, so that it outlives the agent's process.
 type saver interface {
-	// isUnsaved returns the flag that is set while the saver is in Core.unsaved.
-	isUnsaved() *bool
-	// records returns the records as they must be now.
+	// unsavedFlag returns the flag that is set while the saver is in Core.unsaved.
+	unsavedFlag() *bool
+	// records returns the effects that bring the object's records up to date.
 	records(now time.Time) []Save
 }
 
-func (f *framework) isUnsaved() *bool { return &f.unsaved }
-func (x *executor) isUnsaved() *bool  { return &x.unsaved }
-func (e *entry) isUnsaved() *bool     { return &e.unsaved }
+func (f *framework) unsavedFlag() *bool { return &f.unsaved }
+func (x *executor) unsavedFlag() *bool  { return &x.unsaved }
+func (e *taskEntry) unsavedFlag() *bool { return &e.unsaved }
 
-// save marks s, so that its records are saved at the end of this step.
-func (c *Core) save(s saver) {
-	if flag := s.isUnsaved(); !*flag {
+// markUnsaved marks s, so that its records are saved at the end of this step.
+func (c *Core) markUnsaved(s saver) {
+	if flag := s.unsavedFlag(); !*flag {
 		*flag = true
 		c.unsaved = append(c.unsaved, s)
 	}
 }
 
-// saves returns the effects that save what changed in this step, and then Ended for each task
+// saveEffects returns the effects that save what changed in this step, and then Ended for each task
 // that ended.
-func (c *Core) saves() (out []Effect) {
+func (c *Core) saveEffects() (out []Effect) {
 	var ended []Effect
 	for _, s := range c.unsaved {
-		*s.isUnsaved() = false
-		if e, ok := s.(*entry); ok && !e.endEmitted && e.over() {
+		*s.unsavedFlag() = false
+		if e, ok := s.(*taskEntry); ok && !e.endEmitted && e.isDoneAndDestroyed() {
 			e.endEmitted = true
 			ended = append(ended, Ended{e.framework.info, e.view()})
 		}
@@ -82,8 +87,10 @@ func (c *Core) saves() (out []Effect) {
 	return append(out, ended...)
 }
 
-// over reports whether the task has ended and its container is gone.
-func (e *entry) over() bool { return !e.container.exists && e.life.State() == task.Done }
+// isDoneAndDestroyed reports whether the task has ended and its container is gone.
+func (e *taskEntry) isDoneAndDestroyed() bool {
+	return !e.container.exists && e.life.State() == task.Done
+}
 
 func (f *framework) records(time.Time) []Save {
 	key := Key{FrameworkRecord, f.id()}
@@ -100,11 +107,11 @@ func (x *executor) records(now time.Time) []Save {
 	}
 	r := &checkpoint.Executor{
 		FrameworkId: x.framework.info.GetId(), ContainerId: string(x.container.id), AgentId: x.container.agent.Proto(),
-		Info: x.info, Arrived: x.arrived, Group: x.group, Pid: x.container.pid, Held: x.container.exists, Given: x.given,
+		Info: x.info, Arrived: x.arrived, Group: x.group, Pid: x.container.pid, Held: x.container.exists, Given: x.taskSent,
 	}
 	if !x.group {
 		r.State, r.Deadline, r.EndMessage = uint32(x.life.State), toNanos(x.life.Deadline), x.life.End.Message
-		r.Left = left(now, x.life.Deadline)
+		r.Left = timeLeft(now, x.life.Deadline)
 		if reason := x.life.End.Reason; reason != nil {
 			r.EndReason = proto.Int32(int32(*reason))
 		}
@@ -112,7 +119,7 @@ func (x *executor) records(now time.Time) []Save {
 	return []Save{{key, r}}
 }
 
-func (e *entry) records(now time.Time) (out []Save) {
+func (e *taskEntry) records(now time.Time) (out []Save) {
 	life, info := Key{LifeRecord, string(e.container.id)}, Key{TaskRecord, string(e.container.id)}
 	if e.forgotten {
 		return []Save{{Key: life}, {Key: info}}
@@ -124,16 +131,16 @@ func (e *entry) records(now time.Time) (out []Save) {
 	return append(out, Save{life, e.lifeRecord(now)})
 }
 
-// left returns the time that remains until a deadline; nil if there is none. The shell saves the time
+// timeLeft returns the time that remains until a deadline; nil if there is none. The shell saves the time
 // since boot with it, because the wall clock may be changed before the record is read.
-func left(now, deadline time.Time) *checkpoint.Left {
+func timeLeft(now, deadline time.Time) *checkpoint.Left {
 	if deadline.IsZero() {
 		return nil
 	}
 	return &checkpoint.Left{Time: int64(deadline.Sub(now))}
 }
 
-func (e *entry) infoRecord() *checkpoint.Task {
+func (e *taskEntry) infoRecord() *checkpoint.Task {
 	t := &checkpoint.Task{
 		FrameworkId: e.framework.info.GetId(), ContainerId: string(e.container.id), AgentId: e.container.agent.Proto(),
 		Info: e.info, Arrived: e.arrived, Group: e.groupNumber,
@@ -144,11 +151,11 @@ func (e *entry) infoRecord() *checkpoint.Task {
 	return t
 }
 
-func (e *entry) lifeRecord(now time.Time) *checkpoint.Life {
+func (e *taskEntry) lifeRecord(now time.Time) *checkpoint.Life {
 	life, stream := e.life.Save(), e.stream.Save()
 	r := &checkpoint.Life{
 		State: uint32(life.State), EndState: int32(life.End.State), EndMessage: life.End.Message,
-		Grace: int64(life.Grace), Deadline: toNanos(life.Deadline), Left: left(now, life.Deadline),
+		Grace: int64(life.Grace), Deadline: toNanos(life.Deadline), Left: timeLeft(now, life.Deadline),
 		Statuses: e.statuses, Ended: stream.Ended, Pid: e.container.pid, Held: e.container.exists,
 		Completed: toNanos(e.completedAt), Killing: e.killing,
 	}
@@ -165,7 +172,7 @@ func (e *entry) lifeRecord(now time.Time) *checkpoint.Life {
 }
 
 // restore restores the task's state from its LifeRecord.
-func (e *entry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
+func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 	saved := task.Saved{
 		State: task.State(r.GetState()), Grace: durationFromNanos(r.GetGrace()), Deadline: fromNanos(r.GetDeadline()),
 		End: task.End{State: v1.TaskState(r.GetEndState()), Message: r.GetEndMessage()},
@@ -196,7 +203,8 @@ func (e *entry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 	for _, s := range r.GetStatuses()[max(0, len(r.GetStatuses())-bounds.MaxStatuses):] {
 		e.statuses = bounds.KeepStatus(e.statuses, s)
 	}
-	defer func() { e.endEmitted = e.over() }()
+	// Deferred because it depends on container.exists, which is set below.
+	defer func() { e.endEmitted = e.isDoneAndDestroyed() }()
 	e.container.pid, e.container.exists = r.GetPid(), r.GetHeld()
 	e.completedAt, e.killing = fromNanos(r.GetCompleted()), r.GetKilling()
 	return nil

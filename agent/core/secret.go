@@ -10,15 +10,17 @@ import (
 	"mezzo/api/secrets"
 )
 
-// The values of secrets are in memory only, from the arrival of a task until its container runs, or until
-// its executor has it. They are in no record, message to a master or log. If the agent restarts in between,
-// they are gone: the task ends without having run, and its framework launches it again.
+// Secret values are kept only in memory, from the arrival of a task until its container is launched
+// or its executor has received it. They must never appear in a record, a message to the master or
+// the log. If the agent restarts during that time, the values are lost. The task then ends without
+// having run, and its framework has to launch it again.
 
-// forgotten is the status message of a task whose secrets were lost in a restart.
-const forgotten = "The agent restarted before the task started, and it saves no secrets. Launch the task again"
+// secretsLostMessage is the status message of a task whose secrets were lost in a restart.
+const secretsLostMessage = "The agent restarted before the task started, and it saves no secrets. Launch the task again"
 
-// valuesOf returns the secrets that came with a task. It is never nil.
-func valuesOf(list []*link.Secret) secrets.Values {
+// secretValues returns the secrets that came with a task. The result is never nil, because nil means
+// that the values were lost in a restart.
+func secretValues(list []*link.Secret) secrets.Values {
 	values := make(secrets.Values, len(list))
 	for _, s := range list {
 		values[s.GetKey()] = s.GetValue()
@@ -26,18 +28,18 @@ func valuesOf(list []*link.Secret) secrets.Values {
 	return values
 }
 
-// loseForgotten ends a task whose secrets are gone.
-func (c *Core) loseForgotten(e *entry) {
-	c.step(e, task.Lost{End: task.End{
-		State: c.dropped(e.framework), Reason: v1.TaskStatus_REASON_AGENT_RESTARTED.Enum(), Message: forgotten,
+// dropForLostSecrets ends a task whose secrets were lost in a restart.
+func (c *Core) dropForLostSecrets(e *taskEntry) {
+	c.stepTask(e, task.Lost{End: task.End{
+		State: c.droppedState(e.framework), Reason: v1.TaskStatus_REASON_AGENT_RESTARTED.Enum(), Message: secretsLostMessage,
 	}})
 }
 
-// forExecutor returns a task as its executor gets it, with the values of its secrets. It returns nil if they
-// are gone.
-func (e *entry) forExecutor(x *v1.ExecutorInfo) *v1.TaskInfo {
+// forExecutor returns the TaskInfo to send to executor x, with the secret values filled in. It
+// returns nil if the values were lost in a restart.
+func (e *taskEntry) forExecutor(x *v1.ExecutorInfo) *v1.TaskInfo {
 	info := proto.CloneOf(e.info)
-	info.Executor = nil
+	info.Executor = nil // the executor's own secrets are neither needed nor filled in here
 	if e.secrets == nil && len(secrets.All(info)) > 0 {
 		return nil
 	}
@@ -46,8 +48,9 @@ func (e *entry) forExecutor(x *v1.ExecutorInfo) *v1.TaskInfo {
 	return info
 }
 
-// secretsIn returns the values in the description of a container that a caller launches.
-func secretsIn(l *launch.Nested) secrets.Values {
+// extractSecrets returns the secret values in a caller's launch request, and replaces them in l with
+// placeholders.
+func extractSecrets(l *launch.Nested) secrets.Values {
 	values := secrets.Values{}
 	values.Withhold(l.Command, "the command")
 	values.Withhold(l.Container, "the container")

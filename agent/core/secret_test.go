@@ -1,8 +1,5 @@
 package core
 
-// Goal: secrets reach containers and executors, and no record or message to a master. Method: tasks with
-// secrets; then an agent that recovers from what the first one saved.
-
 import (
 	"fmt"
 	"strings"
@@ -18,12 +15,13 @@ import (
 	"mezzo/api/secrets"
 )
 
-// withSecret returns a task with a secret, and the message that launches it.
-func withSecret(t *testing.T, id string, executor *v1.ExecutorInfo) *link.RunTask {
+// taskWithSecret returns the RunTask message for a task whose variable S is the secret "hunter2". As
+// in a message from the master, the value is separate from the TaskInfo.
+func taskWithSecret(t *testing.T, id string, executor *v1.ExecutorInfo) *link.RunTask {
 	t.Helper()
 	task := &v1.TaskInfo{Name: &id, TaskId: &v1.TaskID{Value: &id}, AgentId: &v1.AgentID{Value: proto.String("a")}}
 	err := (prototext.UnmarshalOptions{AllowPartial: true}).Unmarshal([]byte(`
-		value: "true" environment { variables { name: "S" type: SECRET secret { type: VALUE value { data: "hunter2" } } } }`), commandOf(task))
+		value: "true" environment { variables { name: "S" type: SECRET secret { type: VALUE value { data: "hunter2" } } } }`), newCommand(task))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,33 +35,37 @@ func withSecret(t *testing.T, id string, executor *v1.ExecutorInfo) *link.RunTas
 	return m
 }
 
-func commandOf(t *v1.TaskInfo) *v1.CommandInfo {
+// newCommand gives t an empty command and returns it.
+func newCommand(t *v1.TaskInfo) *v1.CommandInfo {
 	t.Command = &v1.CommandInfo{}
 	return t.Command
 }
 
-// patientCore waits for executors to subscribe.
-func patientCore() *Core {
+// newCoreWithTimeouts returns a test core that gives executors a minute to subscribe.
+func newCoreWithTimeouts() *Core {
 	c := newTestCore()
 	c.cfg.ExecutorRegistrationTimeout, c.cfg.ExecutorReregistrationTimeout = time.Minute, time.Minute
 	return c
 }
 
+// TestSecrets checks that secret values reach containers and executors, but never a record, the log
+// or a message to the master. It then recovers a second core from the saved records, and checks that
+// tasks whose values were lost become TASK_LOST instead of running without them.
 func TestSecrets(t *testing.T) {
-	c := patientCore()
+	c := newCoreWithTimeouts()
 	c.Step(epoch, Attached{&link.Welcome{AgentId: &v1.AgentID{Value: proto.String("a")}}})
-	own := &v1.ExecutorInfo{
+	executorInfo := &v1.ExecutorInfo{
 		Type: v1.ExecutorInfo_CUSTOM.Enum(), ExecutorId: &v1.ExecutorID{Value: proto.String("e")},
 		Command: &v1.CommandInfo{Value: proto.String("x")},
 	}
-	effects := append(c.Step(epoch, runTask(withSecret(t, "t1", nil))), c.Step(epoch, runTask(withSecret(t, "t2", own)))...)
+	effects := append(c.Step(epoch, runTask(taskWithSecret(t, "t1", nil))), c.Step(epoch, runTask(taskWithSecret(t, "t2", executorInfo)))...)
 	var saved Recovered
 	lives, launched := map[string]*checkpoint.Life{}, 0
 	for _, e := range effects {
 		switch e := e.(type) {
 		case Save:
 			if text := prototext.Format(e.Record); strings.Contains(text, "hunter2") {
-				t.Errorf("a record has the secret: %s", text)
+				t.Errorf("a record contains the secret: %s", text)
 			}
 			switch r := e.Record.(type) {
 			case *checkpoint.Framework:
@@ -77,16 +79,16 @@ func TestSecrets(t *testing.T) {
 			}
 		case Launch:
 			if launched++; strings.Contains(strings.Join(e.Plan.Spec.Env, " "), "S=hunter2") != (e.Owner.Task != "") {
-				t.Errorf("%+v has the variables %v", e.Owner, e.Plan.Spec.Env)
+				t.Errorf("%+v has the environment %v; want the secret in the command task's only", e.Owner, e.Plan.Spec.Env)
 			}
 		case Send, Trace:
 			if text := fmt.Sprint(e); strings.Contains(text, "hunter2") {
-				t.Errorf("%T has the secret: %s", e, text)
+				t.Errorf("%T contains the secret: %s", e, text)
 			}
 		}
 	}
 	if launched != 2 || len(saved.Tasks) != 2 || strings.Contains(prototext.Format(c.Hello()), "hunter2") {
-		t.Fatalf("%d launches, %d tasks", launched, len(saved.Tasks))
+		t.Fatalf("got %d launches and %d saved tasks, want 2 of each and no secret in the Hello", launched, len(saved.Tasks))
 	}
 	for i := range saved.Tasks {
 		saved.Tasks[i].Life = proto.CloneOf(lives[saved.Tasks[i].Task.GetContainerId()])
@@ -98,33 +100,33 @@ func TestSecrets(t *testing.T) {
 
 	// The executor gets the value with its task.
 	c.Step(epoch, Launched{Container: executor})
-	got := taskFor(c, ExecutorSubscribed{Container: executor})
+	got := subscribeAndGetTask(c, ExecutorSubscribed{Container: executor})
 	if all := secrets.All(got); len(all) != 1 || string(all[0].GetValue().GetData()) != "hunter2" {
-		t.Errorf("the executor gets %v", got)
+		t.Errorf("the executor received %v, want the task with its secret value", got)
 	}
 
-	// The next agent process has no values, and neither container was launched with one.
-	next := patientCore()
-	_, problems := next.Recover(epoch, saved)
+	// Recover from the records saved before either task had started. The values are now lost.
+	restarted := newCoreWithTimeouts()
+	_, problems := restarted.Recover(epoch, saved)
 	if len(problems) > 0 {
 		t.Fatal(problems)
 	}
-	if got := taskFor(next, ExecutorSubscribed{Container: executor}); got != nil {
+	if got := subscribeAndGetTask(restarted, ExecutorSubscribed{Container: executor}); got != nil {
 		t.Errorf("the executor gets a task without its secret: %v", got)
 	}
-	for _, task := range next.Hello().GetTasks() {
+	for _, task := range restarted.Hello().GetTasks() {
 		last := task.GetStatuses()[len(task.GetStatuses())-1].GetMessage()
 		if task.GetState() != v1.TaskState_TASK_LOST || !strings.Contains(last, "saves no secrets") {
 			t.Errorf("task %s is %s: %v", task.GetTaskId().GetValue(), task.GetState(), task.GetStatuses())
 		}
 	}
-	if err := next.Check(); err != nil || len(next.Hello().GetTasks()) != 2 {
-		t.Errorf("%d tasks, %v", len(next.Hello().GetTasks()), err)
+	if err := restarted.Check(); err != nil || len(restarted.Hello().GetTasks()) != 2 {
+		t.Errorf("got %d tasks, want 2; Check: %v", len(restarted.Hello().GetTasks()), err)
 	}
 }
 
-// taskFor returns the task that an executor gets when it subscribes, or nil.
-func taskFor(c *Core, ev ExecutorSubscribed) *v1.TaskInfo {
+// subscribeAndGetTask returns the task that an executor gets when it subscribes, or nil.
+func subscribeAndGetTask(c *Core, ev ExecutorSubscribed) *v1.TaskInfo {
 	for _, e := range c.Step(epoch, ev) {
 		if m, ok := e.(ToExecutor); ok && m.Event.GetLaunch() != nil {
 			return m.Event.GetLaunch().GetTask()

@@ -8,8 +8,8 @@ import (
 	"mezzo/isolator"
 )
 
-// View is the whole state at one moment, for readers. It shares messages with the core, and nobody
-// changes them.
+// View is a snapshot of the core's state, for readers such as the HTTP API. It shares protobuf
+// messages with the core, so they must not be modified.
 type View struct {
 	Agent      *v1.AgentInfo
 	Master     *v1.MasterInfo // the last master that welcomed the agent; nil before the first
@@ -25,7 +25,7 @@ type View struct {
 type Nested struct {
 	ID        *v1.ContainerID // the ID with its parents
 	Container ids.ContainerID
-	Outermost ids.ContainerID // of the task, executor or group that it is in; its own if it is standalone
+	Outermost ids.ContainerID // the enclosing task, executor or group; the container itself if it is standalone
 	Framework ids.FrameworkID // framework of Outermost; empty if it is standalone
 	Executor  ids.ExecutorID  // executor of Outermost; empty if it is standalone
 	Dir       string          // its sandbox, below the work_dir
@@ -42,8 +42,8 @@ type Framework struct {
 	Completed []Task
 }
 
-// Executor is one executor of a View: a framework's own, or that of task groups, whose container is
-// only a name.
+// Executor is one executor of a View. If Group is set, it is the executor of task groups, which has
+// a container ID but no process. Otherwise it is a framework's custom executor.
 type Executor struct {
 	Info       *v1.ExecutorInfo
 	Run        workdir.Run // its sandbox
@@ -52,7 +52,7 @@ type Executor struct {
 	Limits     isolator.Limits // limits of the executor and its tasks together
 	DiskBytes  int64           // disk limit of the executor and its tasks together; 0: no limit
 	PID        uint32          // ID of the first process; 0 before the launch
-	Exists     bool            // a container exists, or a launch may still make one
+	Exists     bool            // a container exists, or is being launched
 	State      task.ExecutorState
 	Subscribed bool
 }
@@ -61,15 +61,15 @@ type Executor struct {
 type Task struct {
 	Info      *v1.TaskInfo    // the description that the task was launched with
 	Task      *v1.Task        // the task as the API shows it, with its statuses
-	Run       workdir.Run     // its sandbox, or that of the executor that has it
+	Run       workdir.Run     // its sandbox, or that of its custom executor
 	Container ids.ContainerID // the task's container; not valid if Custom is set
-	Executor  ids.ExecutorID  // the task's own id, if no executor has it
-	Parent    ids.ContainerID // container of the executor that has it; empty: none
-	Custom    bool            // the executor is the framework's own, and so is the container
+	Executor  ids.ExecutorID  // for a command task, the task's own ID
+	Parent    ids.ContainerID // container of its executor; empty for a command task
+	Custom    bool            // a custom executor runs the task in the executor's container
 	Limits    isolator.Limits // the CPU and memory that it is guaranteed and may use
 	DiskBytes int64           // disk limit; 0: no limit
 	PID       uint32          // ID of the first process; 0 before the launch
-	Exists    bool            // a container exists, or a launch may still make one
+	Exists    bool            // a container exists, or is being launched
 	State     task.State      // the state of its state machine
 }
 
@@ -81,13 +81,13 @@ type Counters struct {
 	ValidUpdates, InvalidUpdates    int // acknowledgements that were accepted and refused
 }
 
-func (n *Counters) preempt(end task.End) {
+func (n *Counters) countEviction(end task.End) {
 	if isPreempted(end.Reason) {
 		n.Preempted++
 	}
 }
 
-func (n *Counters) count(u task.Update) {
+func (n *Counters) countUpdate(u task.Update) {
 	switch u.State {
 	case v1.TaskState_TASK_FINISHED:
 		n.Finished++
@@ -97,7 +97,7 @@ func (n *Counters) count(u task.Update) {
 		n.Killed++
 	case v1.TaskState_TASK_ERROR:
 		n.Error++
-	default: // not an end
+	default: // other states are not counted
 	}
 }
 
@@ -136,9 +136,9 @@ func (f *framework) view() Framework {
 	return v
 }
 
-func (e *entry) view() Task {
+func (e *taskEntry) view() Task {
 	t := Task{
-		Info: e.info, Task: e.proto(), Run: e.run(), Container: e.container.id,
+		Info: e.info, Task: e.proto(), Run: e.sandbox(), Container: e.container.id,
 		Limits: e.limits, DiskBytes: diskBytes(e.info.GetResources()),
 		PID: e.container.pid, Exists: e.container.exists, State: e.life.State(), Executor: e.executorID(),
 	}
@@ -150,8 +150,8 @@ func (e *entry) view() Task {
 
 func (x *executor) view() Executor {
 	v := Executor{
-		Info: x.info, Run: x.run(), Container: x.container.id, Group: x.group,
-		Limits: x.sum(), DiskBytes: x.diskBytes(), PID: x.container.pid, Exists: x.container.exists,
+		Info: x.info, Run: x.sandbox(), Container: x.container.id, Group: x.group,
+		Limits: x.totalLimits(), DiskBytes: x.diskBytes(), PID: x.container.pid, Exists: x.container.exists,
 		State: task.ExecutorRunning, Subscribed: x.attached,
 	}
 	if !x.group {
