@@ -1,6 +1,9 @@
-// Package task is the life of one task on its agent, as a table: a state and an event in, the next
-// state and effects out. It is pure. The owner of a Task steps it from one goroutine, passes the
-// time in, and performs the effects.
+// Package task implements the state machines of a task and of an executor on an agent. Each is a
+// transition table that maps a state and an event to the next state and a list of effects. The
+// package is pure: it does no I/O and reads no clock. Its caller, mezzo/agent/core, calls Step from
+// one goroutine, passes in the time, and performs the effects.
+//
+// A task that runs in its own container goes through these states:
 //
 //	                  Progress
 //	                    ┌─┐
@@ -14,14 +17,16 @@
 //	   │                 │ LaunchFailed      └─┘ Kill, GraceOver    │
 //	   └─────────────────┴──────────────────────────────────────────┘
 //
-// A task that an executor of its framework runs has another life: it is Queued until the executor is
-// subscribed, then Given, and from then on the executor reports its states, up to a terminal one.
+// A task that is run by its framework's custom executor takes a different path. It is Queued until
+// the executor has subscribed, and Given once it has been sent to the executor. From then on the
+// executor reports the task's states, and a terminal one moves the task to Done.
 //
-// News reports a change of a running task, such as its health, and leads to no other state. Lost
-// leads to Done from every state in which a container may exist: nobody saw its end. A Task can be
-// saved in any state, and restored by another process.
+// The diagram omits two events. News reports a change in a running task, such as its health, and
+// leaves the state unchanged. Lost means that the task ended without an observed exit, and leads to
+// Done from every state in which a container may be running. A Task can be saved in any state and
+// restored by another process.
 //
-// The life of a framework's own executor is another table (executor.go).
+// The state machine of a custom executor is in executor.go.
 //
 // # Invariants
 //

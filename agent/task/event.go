@@ -35,7 +35,7 @@ var kindNames = [numKinds]string{
 	"expired", "grace over", "lost", "news", "queue", "give", "reported",
 }
 
-// String names k for messages.
+// String returns the name of k, for use in messages.
 func (k Kind) String() string {
 	if k < 0 || k >= numKinds {
 		return fmt.Sprintf("kind %d", int(k))
@@ -43,14 +43,15 @@ func (k Kind) String() string {
 	return kindNames[k]
 }
 
-// Event is something that happened to a task.
+// Event is an input to Task.Step: something that happened to a task.
 type Event interface{ Kind() Kind }
 
 type (
-	// Start lets the task begin.
+	// Start begins the launch of a task that runs in its own container.
 	Start struct{}
 
-	// Refuse reports why the task can never run here. Reason 0 stands for REASON_TASK_INVALID.
+	// Refuse rejects a task that can never run on this agent, with TASK_ERROR. Why becomes the
+	// status message. A zero Reason means REASON_TASK_INVALID.
 	Refuse struct {
 		Why    string
 		Reason v1.TaskStatus_Reason
@@ -69,8 +70,8 @@ type (
 		ExitCode *int
 	}
 
-	// Kill ends the task. Grace, if set, replaces the task's own grace period. End says what the
-	// task becomes; its zero value stands for TASK_KILLED without a reason.
+	// Kill requests that the task be killed. Grace, if set, overrides the task's own grace period.
+	// End is the terminal status to report; its zero value means TASK_KILLED without a reason.
 	Kill struct {
 		Grace *time.Duration
 		End   End
@@ -80,7 +81,7 @@ type (
 	Exited struct {
 		Code       int  // exit code, or 128 plus the number of the signal that killed it
 		Unknown    bool // the exit code was lost; Code has no meaning
-		Unstarted  bool // containerd ended during the start; Code has no meaning
+		Unstarted  bool // containerd exited while starting the container; Code has no meaning
 		Limitation *isolator.Limitation
 	}
 
@@ -102,11 +103,13 @@ type (
 	// Give reports that the task is sent to its executor.
 	Give struct{}
 
-	// Reported carries a state from the executor. The agent's core forwards the update.
+	// Reported carries a state that the task's executor has reported. It produces no Update, because
+	// the agent's core forwards the executor's own update.
 	Reported struct{ State v1.TaskState }
 
-	// Lost reports that the container is gone and nobody saw its end, because the machine was rebooted; or
-	// that the executor of the task has ended. End says what the task becomes, unless it was being killed.
+	// Lost reports that the task ended without an observed exit, for example because the machine was
+	// rebooted or the task's executor exited. End is the terminal status to report, unless the task
+	// is in state Aborting or Killing.
 	Lost struct{ End End }
 )
 
@@ -133,7 +136,7 @@ type End struct {
 	Message string // precedes the exit status in the task's message; may be empty
 }
 
-// Effect is something that the owner must do, in the given order.
+// Effect is something that the caller of Step must do. Effects must be performed in order.
 type Effect interface{ isEffect() }
 
 type (
@@ -147,28 +150,29 @@ type (
 		ExitCode   *int           // exit code of the command, if it has one
 	}
 
-	// Launch asks for the container; Launched or LaunchFailed answers.
+	// Launch requests the launch of the task's container. The result comes back as Launched or
+	// LaunchFailed.
 	Launch struct{}
 
 	// PassKill asks the executor to kill the task.
 	PassKill struct{ Grace *time.Duration }
 )
 
-// Action is what must be done to a container. Tasks and executors have the same ones, and
-// the agent's core passes them on as they are.
+// Action is an effect that operates on a container. Both tasks and executors emit Actions, and the
+// agent's core forwards them unchanged.
 type Action int
 
 // Actions.
 const (
-	AbortLaunch Action = iota // end a launch under way; Launched or LaunchFailed answers
-	SendTERM                  // ask the first process to end
-	SendKILL                  // end every process
+	AbortLaunch Action = iota // cancel the launch; Launched or LaunchFailed still follows
+	SendTERM                  // ask the first process to exit
+	SendKILL                  // kill every process
 	Destroy                   // remove what is left of the container
 )
 
 var actionNames = [...]string{"abort launch", "send SIGTERM", "send SIGKILL", "destroy"}
 
-// String names a for messages.
+// String returns the name of a, for use in messages.
 func (a Action) String() string { return actionNames[a] }
 
 func (Update) isEffect()   {}

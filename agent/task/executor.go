@@ -8,23 +8,23 @@ import (
 	"mezzo/internal/errs"
 )
 
-// ExecutorState is a stage in an executor's life, and a row of the transition table executorArrows.
+// ExecutorState is a stage in an executor's life, and a row of the transition table executorTransitions.
 type ExecutorState int
 
-// States of an executor. In ExecutorAborting it was shut down before its container ran.
+// States of an executor. Their numbers are saved in checkpoints and must not change.
 const (
-	ExecutorStarting ExecutorState = iota
-	ExecutorAborting
-	ExecutorRegistering
-	ExecutorRunning
-	ExecutorEnding
-	ExecutorGone
+	ExecutorStarting    ExecutorState = iota // its container is being launched
+	ExecutorAborting                         // shut down while its container was being launched
+	ExecutorRegistering                      // its container runs, but it has not subscribed yet
+	ExecutorRunning                          // it has subscribed
+	ExecutorEnding                           // shut down or killed, but it has not exited yet
+	ExecutorGone                             // it has exited, was lost, or failed to launch
 	numExecutorStates
 )
 
 var executorStateNames = [numExecutorStates]string{"starting", "aborting", "registering", "running", "ending", "gone"}
 
-// String names s for messages.
+// String returns the name of s, for use in messages.
 func (s ExecutorState) String() string {
 	if s < 0 || s >= numExecutorStates {
 		return fmt.Sprintf("state %d", int(s))
@@ -32,7 +32,7 @@ func (s ExecutorState) String() string {
 	return executorStateNames[s]
 }
 
-// ExecutorKind is the type of an event, and a column of the transition table executorArrows.
+// ExecutorKind is the type of an event, and a column of the transition table executorTransitions.
 type ExecutorKind int
 
 // Kinds of events.
@@ -41,15 +41,15 @@ const (
 	ExecutorLaunchFailed
 	ExecutorSubscribed
 	ExecutorShutdown // the executor must end within a grace period
-	ExecutorOverdue  // the deadline has passed; comes after Overdue
+	ExecutorOverdue  // the deadline has passed; see Executor.Overdue
 	ExecutorExited
-	ExecutorLost // nobody saw its end, because the machine was rebooted
+	ExecutorLost // its exit was not observed, because the machine was rebooted
 	numExecutorKinds
 )
 
 var executorKindNames = [numExecutorKinds]string{"launched", "launch failed", "subscribed", "shutdown", "overdue", "exited", "lost"}
 
-// String names k for messages.
+// String returns the name of k, for use in messages.
 func (k ExecutorKind) String() string {
 	if k < 0 || k >= numExecutorKinds {
 		return fmt.Sprintf("kind %d", int(k))
@@ -57,90 +57,96 @@ func (k ExecutorKind) String() string {
 	return executorKindNames[k]
 }
 
-// AskShutdown asks an executor, over its event stream, to end.
+// AskShutdown is the effect that sends SHUTDOWN to an executor over its event stream.
 type AskShutdown struct{}
 
 func (AskShutdown) isEffect() {}
 
-// ExecutorEnd is the reason for the end of an executor's tasks.
+// ExecutorEnd is the reason and message to report for the tasks that an executor leaves behind when
+// it exits.
 type ExecutorEnd struct {
 	Reason  *v1.TaskStatus_Reason
 	Message string
 }
 
-// Executor is the state machine of a framework's own executor. It is not safe for concurrent use.
+// Executor is the state machine of a custom executor, that is, one that a framework provides. The
+// fields are exported so that the agent's core can save and restore them. It is not safe for
+// concurrent use.
 type Executor struct {
 	State    ExecutorState
-	Deadline time.Time // when it must have subscribed, or its grace period ends; zero if there is none
-	End      ExecutorEnd
+	Deadline time.Time   // when it must have subscribed, or its grace period ends; zero if there is none
+	End      ExecutorEnd // why the agent killed it; if set, it is reported instead of the exit status
 	// Timeout is how long the executor may take to subscribe, once it runs.
 	Timeout       time.Duration
-	TimeoutReason v1.TaskStatus_Reason
+	TimeoutReason v1.TaskStatus_Reason // the reason to report if Timeout expires
 }
 
-// NewExecutor makes the state machine of an executor that is being launched.
+// NewExecutor creates the state machine of an executor that is being launched.
 func NewExecutor(timeout time.Duration) *Executor {
 	return &Executor{Timeout: timeout, TimeoutReason: v1.TaskStatus_REASON_EXECUTOR_REGISTRATION_TIMEOUT}
 }
 
-type executorEdge struct {
+type executorTransitionKey struct {
 	from ExecutorState
 	kind ExecutorKind
 }
 
-type executorArrow struct {
+// executorTransition is an entry in the table: the next state, and the action that produces the
+// effects.
+type executorTransition struct {
 	to ExecutorState
 	do func(x *Executor, now time.Time, grace time.Duration) []Effect
 }
 
-// executorArrows is the transition table. Events that it does not list for a state are refused.
-var executorArrows = map[executorEdge]executorArrow{
+// executorTransitions is the transition table. Events that it does not list for a state are refused.
+var executorTransitions = map[executorTransitionKey]executorTransition{
 	{ExecutorStarting, ExecutorLaunched}:     {ExecutorRegistering, (*Executor).awaitSubscription},
-	{ExecutorStarting, ExecutorLaunchFailed}: {ExecutorGone, (*Executor).rest},
+	{ExecutorStarting, ExecutorLaunchFailed}: {ExecutorGone, (*Executor).clearDeadline},
 	{ExecutorStarting, ExecutorShutdown}:     {ExecutorAborting, (*Executor).abort},
-	{ExecutorStarting, ExecutorLost}:         {ExecutorGone, (*Executor).bury},
+	{ExecutorStarting, ExecutorLost}:         {ExecutorGone, (*Executor).destroy},
 
 	{ExecutorAborting, ExecutorLaunched}:     {ExecutorEnding, (*Executor).forceKill},
-	{ExecutorAborting, ExecutorLaunchFailed}: {ExecutorGone, (*Executor).rest},
-	{ExecutorAborting, ExecutorShutdown}:     {ExecutorAborting, (*Executor).rest},
-	{ExecutorAborting, ExecutorLost}:         {ExecutorGone, (*Executor).bury},
+	{ExecutorAborting, ExecutorLaunchFailed}: {ExecutorGone, (*Executor).clearDeadline},
+	{ExecutorAborting, ExecutorShutdown}:     {ExecutorAborting, (*Executor).clearDeadline},
+	{ExecutorAborting, ExecutorLost}:         {ExecutorGone, (*Executor).destroy},
 
-	{ExecutorRegistering, ExecutorSubscribed}: {ExecutorRunning, (*Executor).rest},
+	{ExecutorRegistering, ExecutorSubscribed}: {ExecutorRunning, (*Executor).clearDeadline},
 	{ExecutorRegistering, ExecutorShutdown}:   {ExecutorEnding, (*Executor).terminate},
-	{ExecutorRegistering, ExecutorOverdue}:    {ExecutorEnding, (*Executor).giveUp},
-	{ExecutorRegistering, ExecutorExited}:     {ExecutorGone, (*Executor).bury},
-	{ExecutorRegistering, ExecutorLost}:       {ExecutorGone, (*Executor).bury},
+	{ExecutorRegistering, ExecutorOverdue}:    {ExecutorEnding, (*Executor).killAfterTimeout},
+	{ExecutorRegistering, ExecutorExited}:     {ExecutorGone, (*Executor).destroy},
+	{ExecutorRegistering, ExecutorLost}:       {ExecutorGone, (*Executor).destroy},
 
-	{ExecutorRunning, ExecutorSubscribed}: {ExecutorRunning, (*Executor).rest},
-	{ExecutorRunning, ExecutorShutdown}:   {ExecutorEnding, (*Executor).ask},
-	{ExecutorRunning, ExecutorExited}:     {ExecutorGone, (*Executor).bury},
-	{ExecutorRunning, ExecutorLost}:       {ExecutorGone, (*Executor).bury},
+	{ExecutorRunning, ExecutorSubscribed}: {ExecutorRunning, (*Executor).clearDeadline},
+	{ExecutorRunning, ExecutorShutdown}:   {ExecutorEnding, (*Executor).askShutdown},
+	{ExecutorRunning, ExecutorExited}:     {ExecutorGone, (*Executor).destroy},
+	{ExecutorRunning, ExecutorLost}:       {ExecutorGone, (*Executor).destroy},
 
-	{ExecutorEnding, ExecutorSubscribed}: {ExecutorEnding, (*Executor).askAgain},
-	{ExecutorEnding, ExecutorShutdown}:   {ExecutorEnding, (*Executor).shorten},
+	{ExecutorEnding, ExecutorSubscribed}: {ExecutorEnding, (*Executor).repeatShutdown},
+	{ExecutorEnding, ExecutorShutdown}:   {ExecutorEnding, (*Executor).shortenGrace},
 	{ExecutorEnding, ExecutorOverdue}:    {ExecutorEnding, (*Executor).forceKill},
-	{ExecutorEnding, ExecutorExited}:     {ExecutorGone, (*Executor).bury},
-	{ExecutorEnding, ExecutorLost}:       {ExecutorGone, (*Executor).bury},
+	{ExecutorEnding, ExecutorExited}:     {ExecutorGone, (*Executor).destroy},
+	{ExecutorEnding, ExecutorLost}:       {ExecutorGone, (*Executor).destroy},
 
-	// These may be on their way while the executor ends.
-	{ExecutorGone, ExecutorShutdown}:   {ExecutorGone, (*Executor).rest},
-	{ExecutorGone, ExecutorSubscribed}: {ExecutorGone, (*Executor).rest},
+	// These events can race with the executor's exit, so they are ignored rather than refused.
+	{ExecutorGone, ExecutorShutdown}:   {ExecutorGone, (*Executor).clearDeadline},
+	{ExecutorGone, ExecutorSubscribed}: {ExecutorGone, (*Executor).clearDeadline},
 }
 
 // Step applies an event. grace is the grace period of an ExecutorShutdown.
 //
 // Errors: errs.Conflict if the table does not list the event for this state; nothing changes.
 func (x *Executor) Step(now time.Time, kind ExecutorKind, grace time.Duration) ([]Effect, error) {
-	a, ok := executorArrows[executorEdge{x.State, kind}]
+	next, ok := executorTransitions[executorTransitionKey{x.State, kind}]
 	if !ok {
 		return nil, fmt.Errorf("event %q of an executor in state %q: %w", kind, x.State, errs.Conflict)
 	}
-	effects := a.do(x, now, grace)
-	x.State = a.to
+	effects := next.do(x, now, grace)
+	x.State = next.to
 	return effects, nil
 }
 
-// Overdue reports whether the deadline has passed. Step with ExecutorOverdue must follow.
+// Overdue reports whether the deadline has passed. If so, the caller must call Step with
+// ExecutorOverdue.
 func (x *Executor) Overdue(now time.Time) bool {
 	return !x.Deadline.IsZero() && !now.Before(x.Deadline)
 }
@@ -150,33 +156,37 @@ func (x *Executor) awaitSubscription(now time.Time, _ time.Duration) []Effect {
 	return nil
 }
 
-func (x *Executor) rest(time.Time, time.Duration) []Effect {
+func (x *Executor) clearDeadline(time.Time, time.Duration) []Effect {
 	x.Deadline = time.Time{}
 	return nil
 }
 
 func (x *Executor) abort(time.Time, time.Duration) []Effect { return []Effect{AbortLaunch} }
 
+// terminate shuts down an executor that has not subscribed. It uses SIGTERM, because there is no
+// stream on which to send SHUTDOWN.
 func (x *Executor) terminate(now time.Time, grace time.Duration) []Effect {
 	x.Deadline = now.Add(grace)
 	return []Effect{SendTERM}
 }
 
-func (x *Executor) ask(now time.Time, grace time.Duration) []Effect {
+func (x *Executor) askShutdown(now time.Time, grace time.Duration) []Effect {
 	x.Deadline = now.Add(grace)
 	return []Effect{AskShutdown{}}
 }
 
-func (x *Executor) askAgain(time.Time, time.Duration) []Effect { return []Effect{AskShutdown{}} }
+// repeatShutdown resends SHUTDOWN to an executor that subscribes while it is ending.
+func (x *Executor) repeatShutdown(time.Time, time.Duration) []Effect { return []Effect{AskShutdown{}} }
 
-func (x *Executor) shorten(now time.Time, grace time.Duration) []Effect {
+func (x *Executor) shortenGrace(now time.Time, grace time.Duration) []Effect {
 	if d := now.Add(grace); d.Before(x.Deadline) {
 		x.Deadline = d
 	}
 	return nil
 }
 
-func (x *Executor) giveUp(now time.Time, grace time.Duration) []Effect {
+// killAfterTimeout kills an executor that did not subscribe in time.
+func (x *Executor) killAfterTimeout(now time.Time, grace time.Duration) []Effect {
 	x.End = ExecutorEnd{x.TimeoutReason.Enum(), fmt.Sprintf("Executor did not subscribe within %v", x.Timeout)}
 	return x.forceKill(now, grace)
 }
@@ -186,7 +196,7 @@ func (x *Executor) forceKill(now time.Time, _ time.Duration) []Effect {
 	return []Effect{SendKILL}
 }
 
-func (x *Executor) bury(time.Time, time.Duration) []Effect {
+func (x *Executor) destroy(time.Time, time.Duration) []Effect {
 	x.Deadline = time.Time{}
 	return []Effect{Destroy}
 }

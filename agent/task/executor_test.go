@@ -10,8 +10,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestEveryExecutorMeetsEveryEvent: as for tasks, the expectation is written
-// apart from the table.
+// TestEveryExecutorMeetsEveryEvent checks every combination of executor state and event against a
+// list that is written independently of the transition table. Each entry maps "state, event" to the
+// next state, the effects and the deadline ("wake"). Unlisted combinations must be refused.
 func TestEveryExecutorMeetsEveryEvent(t *testing.T) {
 	legal := map[string]string{
 		"starting, launched":      "registering: wake 1m0s",
@@ -44,7 +45,7 @@ func TestEveryExecutorMeetsEveryEvent(t *testing.T) {
 		"gone, shutdown":   "gone:",
 		"gone, subscribed": "gone:",
 	}
-	met := 0
+	covered := 0
 	for s := range numExecutorStates {
 		for k := range numExecutorKinds {
 			x := NewExecutor(time.Minute)
@@ -55,7 +56,7 @@ func TestEveryExecutorMeetsEveryEvent(t *testing.T) {
 			effects, err := x.Step(epoch, k, 3*time.Second)
 			got := fmt.Sprintf("%s:", x.State)
 			if len(effects) > 0 {
-				got += " " + brief(effects)
+				got += " " + summarize(effects)
 			}
 			if !x.Deadline.IsZero() {
 				got += fmt.Sprintf(" wake %v", x.Deadline.Sub(epoch))
@@ -63,16 +64,16 @@ func TestEveryExecutorMeetsEveryEvent(t *testing.T) {
 			want, ok := legal[fmt.Sprintf("%s, %s", s, k)]
 			switch {
 			case ok:
-				met++
+				covered++
 				if err != nil || strings.TrimSpace(got) != want {
 					t.Errorf("%s, %s: got %q, %v, want %q", s, k, got, err, want)
 				}
 			case !errors.Is(err, errs.Conflict) || x.State != s:
-				t.Errorf("%s, %s: %v, %q", s, k, err, got)
+				t.Errorf("%s, %s: got %v, %q; want errs.Conflict and no change of state", s, k, err, got)
 			}
 		}
 	}
-	if met != len(legal) {
-		t.Errorf("%d of %d met", met, len(legal))
+	if covered != len(legal) {
+		t.Errorf("only %d of the %d expected transitions were exercised", covered, len(legal))
 	}
 }

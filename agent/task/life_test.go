@@ -1,8 +1,5 @@
 package task
 
-// Goal: what a framework reads, and when timers act. Method: scripts in
-// testdata; each command steps one task and prints its effects in full.
-
 import (
 	"fmt"
 	"strconv"
@@ -16,6 +13,9 @@ import (
 	"mezzo/isolator"
 )
 
+// TestLives checks the status updates that a framework receives, and when timers fire. It runs the
+// scripts in testdata. The command "new" creates a task; every other command applies one event and
+// prints the effects and the new state. The argument "at" sets the clock first.
 func TestLives(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		var task *Task
@@ -25,22 +25,22 @@ func TestLives(t *testing.T) {
 				now = epoch
 				task = New(Config{
 					What:          `command "x"`,
-					Grace:         duration(t, d, "grace", DefaultGrace),
-					MaxCompletion: duration(t, d, "max", 0),
+					Grace:         durationArg(t, d, "grace", DefaultGrace),
+					MaxCompletion: durationArg(t, d, "max", 0),
 					MemLimitBytes: 64 << 20,
 					SendKilling:   d.HasArg("killing"),
 				})
-				return wake(task)
+				return formatState(task)
 			}
 			if d.HasArg("at") {
-				now = epoch.Add(duration(t, d, "at", 0))
+				now = epoch.Add(durationArg(t, d, "at", 0))
 			}
 			var out strings.Builder
-			ev := parse(t, d)
+			ev := parseEvent(t, d)
 			if ev == nil {
 				due, ok := task.Due(now)
 				if !ok {
-					return "nothing due\n" + wake(task)
+					return "nothing due\n" + formatState(task)
 				}
 				ev = due
 			}
@@ -49,14 +49,16 @@ func TestLives(t *testing.T) {
 				fmt.Fprintln(&out, err)
 			}
 			for _, e := range effects {
-				fmt.Fprintln(&out, describe(e))
+				fmt.Fprintln(&out, formatEffect(e))
 			}
-			return out.String() + wake(task)
+			return out.String() + formatState(task)
 		})
 	})
 }
 
-func parse(t *testing.T, d *datadriven.TestData) Event {
+// parseEvent converts a script command to an event. It returns nil for "tick", whose event comes
+// from Task.Due.
+func parseEvent(t *testing.T, d *datadriven.TestData) Event {
 	t.Helper()
 	why := strings.TrimSpace(d.Input)
 	switch d.Cmd {
@@ -71,7 +73,7 @@ func parse(t *testing.T, d *datadriven.TestData) Event {
 	case "kill":
 		k := Kill{End: End{Message: why}}
 		if d.HasArg("grace") {
-			g := duration(t, d, "grace", 0)
+			g := durationArg(t, d, "grace", 0)
 			k.Grace = &g
 		}
 		if d.HasArg("reason") {
@@ -101,7 +103,8 @@ func parse(t *testing.T, d *datadriven.TestData) Event {
 	return nil
 }
 
-func duration(t *testing.T, d *datadriven.TestData, key string, def time.Duration) time.Duration {
+// durationArg returns the command's argument key as a duration, or def if it is absent.
+func durationArg(t *testing.T, d *datadriven.TestData, key string, def time.Duration) time.Duration {
 	t.Helper()
 	if !d.HasArg(key) {
 		return def
@@ -115,10 +118,11 @@ func duration(t *testing.T, d *datadriven.TestData, key string, def time.Duratio
 	return v
 }
 
-func describe(e Effect) string {
+// formatEffect formats an effect, with all fields if it is an Update.
+func formatEffect(e Effect) string {
 	u, ok := e.(Update)
 	if !ok {
-		return brief([]Effect{e})
+		return summarize([]Effect{e})
 	}
 	s := fmt.Sprintf("%s by %s", u.State, u.Source)
 	if u.Reason != nil {
@@ -136,7 +140,8 @@ func describe(e Effect) string {
 	return s
 }
 
-func wake(task *Task) string {
+// formatState formats the task's state and its next deadline, if any.
+func formatState(task *Task) string {
 	s := task.State().String()
 	if at, ok := task.NextWake(); ok {
 		s += fmt.Sprintf(", wake at %v", at.Sub(epoch))

@@ -7,9 +7,12 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// These are the actions of the table, in its order. Each returns the effects of an arrow. Step sets
-// the state.
+// This file contains the actions that the transition table in table.go refers to. Each action
+// returns the effects of one transition. Step changes the state afterwards, so t.state is still the
+// old state while an action runs. The table guarantees the type of the event.
 
+// Sources of status updates. The agent acts as the executor of the tasks that it runs itself, so it
+// reports their normal progress with SOURCE_EXECUTOR.
 const (
 	byAgent    = v1.TaskStatus_SOURCE_AGENT
 	byExecutor = v1.TaskStatus_SOURCE_EXECUTOR
@@ -20,35 +23,36 @@ func (t *Task) start(time.Time, Event) []Effect {
 }
 
 func (t *Task) refuse(_ time.Time, ev Event) []Effect {
-	why := ev.(Refuse)
-	if why.Reason == 0 {
-		why.Reason = v1.TaskStatus_REASON_TASK_INVALID
+	refusal := ev.(Refuse)
+	if refusal.Reason == 0 {
+		refusal.Reason = v1.TaskStatus_REASON_TASK_INVALID
 	}
 	return []Effect{Update{
 		State:   v1.TaskState_TASK_ERROR,
-		Reason:  why.Reason.Enum(),
-		Message: why.Why,
+		Reason:  refusal.Reason.Enum(),
+		Message: refusal.Why,
 		Source:  byAgent,
 	}}
 }
 
-func (t *Task) drop(_ time.Time, ev Event) []Effect {
+// killUnstarted kills a task that has neither been launched nor sent to an executor.
+func (t *Task) killUnstarted(_ time.Time, ev Event) []Effect {
 	t.end = ev.(Kill).End
-	return []Effect{t.killedDuringLaunch()}
+	return []Effect{t.abortedUpdate()}
 }
 
-func (t *Task) tell(_ time.Time, ev Event) []Effect {
+func (t *Task) reportProgress(_ time.Time, ev Event) []Effect {
 	return []Effect{Update{State: v1.TaskState_TASK_STARTING, Message: ev.(Progress).What, Source: byExecutor}}
 }
 
-func (t *Task) run(now time.Time, _ Event) []Effect {
+func (t *Task) reportRunning(now time.Time, _ Event) []Effect {
 	if t.cfg.MaxCompletion > 0 {
 		t.deadline = now.Add(t.cfg.MaxCompletion)
 	}
 	return []Effect{Update{State: v1.TaskState_TASK_RUNNING, Source: byExecutor}}
 }
 
-func (t *Task) tellNews(_ time.Time, ev Event) []Effect {
+func (t *Task) reportNews(_ time.Time, ev Event) []Effect {
 	news := ev.(News)
 	return []Effect{Update{State: v1.TaskState_TASK_RUNNING, Source: byExecutor, Reason: news.Reason.Enum(), Message: news.Message}}
 }
@@ -65,23 +69,24 @@ func (t *Task) failLaunch(_ time.Time, ev Event) []Effect {
 }
 
 func (t *Task) abort(_ time.Time, ev Event) []Effect {
-	t.accept(ev.(Kill))
+	t.recordKill(ev.(Kill))
 	return []Effect{AbortLaunch}
 }
 
 // killLaunched kills a container that was launched before the launch could be aborted.
 func (t *Task) killLaunched(now time.Time, _ Event) []Effect { return t.terminate(now) }
 
-func (t *Task) aborted(time.Time, Event) []Effect { return []Effect{t.killedDuringLaunch()} }
+func (t *Task) reportAborted(time.Time, Event) []Effect { return []Effect{t.abortedUpdate()} }
 
 func (t *Task) kill(now time.Time, ev Event) []Effect {
-	t.accept(ev.(Kill))
+	t.recordKill(ev.(Kill))
 	return t.terminate(now)
 }
 
-// expire kills without a grace period, as in Mesos.
+// expire kills a task that has exceeded its max_completion_time. As in Mesos, there is no grace
+// period.
 func (t *Task) expire(now time.Time, _ Event) []Effect {
-	t.accept(Kill{Grace: new(time.Duration), End: End{
+	t.recordKill(Kill{Grace: new(time.Duration), End: End{
 		State:   v1.TaskState_TASK_FAILED,
 		Reason:  v1.TaskStatus_REASON_MAX_COMPLETION_TIME_REACHED.Enum(),
 		Message: fmt.Sprintf("Ran longer than max_completion_time (%v)", t.cfg.MaxCompletion),
@@ -89,8 +94,8 @@ func (t *Task) expire(now time.Time, _ Event) []Effect {
 	return t.terminate(now)
 }
 
-// shorten shortens the grace period of a task that is being killed; it never extends it.
-func (t *Task) shorten(now time.Time, ev Event) []Effect {
+// shortenGrace shortens the grace period of a task that is being killed; it never extends it.
+func (t *Task) shortenGrace(now time.Time, ev Event) []Effect {
 	grace := ev.(Kill).Grace
 	if grace == nil {
 		return nil
@@ -111,14 +116,14 @@ func (t *Task) forceKill(now time.Time, _ Event) []Effect {
 
 func (t *Task) exit(_ time.Time, ev Event) []Effect {
 	t.deadline = time.Time{}
-	return []Effect{t.verdict(ev.(Exited)), Destroy}
+	return []Effect{t.exitUpdate(ev.(Exited)), Destroy}
 }
 
 func (t *Task) exitKilled(_ time.Time, ev Event) []Effect {
 	t.deadline = time.Time{}
 	e := ev.(Exited)
-	u := t.killed()
-	u.Message, u.ExitCode = sentences(t.end.Message, how(e)), e.code()
+	u := t.killedUpdate()
+	u.Message, u.ExitCode = joinMessages(t.end.Message, describeExit(e)), e.code()
 	return []Effect{u, Destroy}
 }
 
@@ -132,13 +137,14 @@ func (t *Task) lose(_ time.Time, ev Event) []Effect {
 // asked for.
 func (t *Task) loseKilled(_ time.Time, ev Event) []Effect {
 	t.deadline = time.Time{}
-	u := t.killed()
-	u.Source, u.Message = byAgent, sentences(t.end.Message, ev.(Lost).End.Message)
+	u := t.killedUpdate()
+	u.Source, u.Message = byAgent, joinMessages(t.end.Message, ev.(Lost).End.Message)
 	return []Effect{u, Destroy}
 }
 
-// loseGiven ends a task that an executor had. There is no container to destroy.
-func (t *Task) loseGiven(_ time.Time, ev Event) []Effect {
+// loseExecutorTask ends a task that was queued for or sent to a custom executor. Such a task has no
+// container of its own to destroy.
+func (t *Task) loseExecutorTask(_ time.Time, ev Event) []Effect {
 	end := ev.(Lost).End
 	return []Effect{Update{State: end.State, Reason: end.Reason, Message: end.Message, Source: byAgent}}
 }
@@ -147,10 +153,10 @@ func (t *Task) passKill(_ time.Time, ev Event) []Effect {
 	return []Effect{PassKill{ev.(Kill).Grace}}
 }
 
-func (t *Task) nothing(time.Time, Event) []Effect { return nil }
+func (t *Task) noop(time.Time, Event) []Effect { return nil }
 
-// accept notes the end and the grace period that a kill asks for.
-func (t *Task) accept(k Kill) {
+// recordKill records the terminal status and the grace period that a kill requests.
+func (t *Task) recordKill(k Kill) {
 	t.end = k.End
 	t.grace = t.cfg.Grace
 	if k.Grace != nil {
@@ -158,7 +164,7 @@ func (t *Task) accept(k Kill) {
 	}
 }
 
-// terminate begins the grace period.
+// terminate sends SIGTERM and starts the grace period.
 func (t *Task) terminate(now time.Time) []Effect {
 	t.deadline = now.Add(t.grace)
 	if !t.cfg.SendKilling {

@@ -2,48 +2,52 @@ package task
 
 import "time"
 
-type edge struct {
+// transitionKey identifies an entry in the transition table.
+type transitionKey struct {
 	from State
 	kind Kind
 }
 
-// arrow is the state that an event leads to, and the action on the way.
-type arrow struct {
+// transition is an entry in the table: the next state, and the action (see step.go) that produces
+// the effects.
+type transition struct {
 	to State
 	do func(*Task, time.Time, Event) []Effect
 }
 
-// arrow returns where an event leads from the task's state.
-func (t *Task) arrow(ev Event) (arrow, bool) {
+// transition looks up the transition for ev in the task's current state. It returns false if the
+// event is not allowed in that state.
+func (t *Task) transition(ev Event) (transition, bool) {
 	if r, ok := ev.(Reported); ok && t.state == Given && Terminal(r.State) {
-		return arrow{Done, (*Task).nothing}, true
+		return transition{Done, (*Task).noop}, true
 	}
-	a, ok := arrows[edge{t.state, ev.Kind()}]
-	return a, ok
+	next, ok := transitions[transitionKey{t.state, ev.Kind()}]
+	return next, ok
 }
 
-// arrows is the transition table. Events that it does not list for a state are refused. Reported leads
-// from Given to Done if the reported state is terminal.
-var arrows = map[edge]arrow{
+// transitions is the table that drives Task.Step; doc.go shows it as a diagram. Events that it does
+// not list for a state are refused. One transition depends on the event's contents and is therefore
+// in Task.transition instead: Reported leads from Given to Done if the reported state is terminal.
+var transitions = map[transitionKey]transition{
 	{Staging, KindStart}:  {Starting, (*Task).start},
 	{Staging, KindRefuse}: {Done, (*Task).refuse},
-	{Staging, KindKill}:   {Done, (*Task).drop},
+	{Staging, KindKill}:   {Done, (*Task).killUnstarted},
 
-	{Starting, KindProgress}:     {Starting, (*Task).tell},
-	{Starting, KindLaunched}:     {Running, (*Task).run},
+	{Starting, KindProgress}:     {Starting, (*Task).reportProgress},
+	{Starting, KindLaunched}:     {Running, (*Task).reportRunning},
 	{Starting, KindLaunchFailed}: {Done, (*Task).failLaunch},
 	{Starting, KindKill}:         {Aborting, (*Task).abort},
 
 	{Aborting, KindLaunched}:     {Killing, (*Task).killLaunched},
-	{Aborting, KindLaunchFailed}: {Done, (*Task).aborted},
-	{Aborting, KindKill}:         {Aborting, (*Task).shorten},
+	{Aborting, KindLaunchFailed}: {Done, (*Task).reportAborted},
+	{Aborting, KindKill}:         {Aborting, (*Task).shortenGrace},
 
 	{Running, KindKill}:    {Killing, (*Task).kill},
 	{Running, KindExpired}: {Killing, (*Task).expire},
 	{Running, KindExited}:  {Done, (*Task).exit},
-	{Running, KindNews}:    {Running, (*Task).tellNews},
+	{Running, KindNews}:    {Running, (*Task).reportNews},
 
-	{Killing, KindKill}:      {Killing, (*Task).shorten},
+	{Killing, KindKill}:      {Killing, (*Task).shortenGrace},
 	{Killing, KindGraceOver}: {Killing, (*Task).forceKill},
 	{Killing, KindExited}:    {Done, (*Task).exitKilled},
 
@@ -52,14 +56,14 @@ var arrows = map[edge]arrow{
 	{Running, KindLost}:  {Done, (*Task).lose},
 	{Killing, KindLost}:  {Done, (*Task).loseKilled},
 
-	{Staging, KindQueue}:  {Queued, (*Task).nothing},
-	{Queued, KindGive}:    {Given, (*Task).nothing},
-	{Queued, KindKill}:    {Done, (*Task).drop},
-	{Queued, KindLost}:    {Done, (*Task).loseGiven},
-	{Given, KindReported}: {Given, (*Task).nothing},
+	{Staging, KindQueue}:  {Queued, (*Task).noop},
+	{Queued, KindGive}:    {Given, (*Task).noop},
+	{Queued, KindKill}:    {Done, (*Task).killUnstarted},
+	{Queued, KindLost}:    {Done, (*Task).loseExecutorTask},
+	{Given, KindReported}: {Given, (*Task).noop},
 	{Given, KindKill}:     {Given, (*Task).passKill},
-	{Given, KindLost}:     {Done, (*Task).loseGiven},
+	{Given, KindLost}:     {Done, (*Task).loseExecutorTask},
 
-	// A kill may be on its way while the task ends.
-	{Done, KindKill}: {Done, (*Task).nothing},
+	// A kill can race with the end of the task, so it is ignored rather than refused.
+	{Done, KindKill}: {Done, (*Task).noop},
 }

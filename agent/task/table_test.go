@@ -1,9 +1,5 @@
 package task
 
-// Goal: the table is exactly what its documentation draws. Method: every state
-// meets every kind of event; the expectation below is written apart from the
-// table, and what it does not list must be refused and change nothing.
-
 import (
 	"errors"
 	"fmt"
@@ -19,8 +15,8 @@ import (
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// roads lead a new task into each state.
-var roads = [numStates][]Event{
+// pathTo lists, for each state, the events that bring a new task into it.
+var pathTo = [numStates][]Event{
 	Staging:  {},
 	Starting: {Start{}},
 	Aborting: {Start{}, Kill{}},
@@ -31,14 +27,17 @@ var roads = [numStates][]Event{
 	Done:     {Start{}, Launched{}, Exited{}},
 }
 
-var sample = [numKinds]Event{
+// sampleEvents contains one event of each kind.
+var sampleEvents = [numKinds]Event{
 	KindStart: Start{}, KindRefuse: Refuse{Why: "why"}, KindProgress: Progress{What: "what"}, KindLaunched: Launched{},
 	KindLaunchFailed: LaunchFailed{Why: "why"}, KindKill: Kill{}, KindExited: Exited{Code: 1},
 	KindExpired: Expired{}, KindGraceOver: GraceOver{}, KindLost: Lost{End{State: v1.TaskState_TASK_GONE}}, KindNews: News{Message: "what"},
 	KindQueue: Queue{}, KindGive: Give{}, KindReported: Reported{State: v1.TaskState_TASK_RUNNING},
 }
 
-var legal = map[string]string{
+// wantTransitions maps "state, event" to "next state: effects". It is deliberately written
+// independently of the table under test.
+var wantTransitions = map[string]string{
 	"staging, start":  "starting: TASK_STARTING launch",
 	"staging, refuse": "done: TASK_ERROR",
 	"staging, kill":   "done: TASK_KILLED",
@@ -77,19 +76,21 @@ var legal = map[string]string{
 	"done, kill": "done:",
 }
 
+// TestEveryStateMeetsEveryEvent checks every combination of state and event against wantTransitions.
+// An unlisted combination must be refused and leave the task unchanged.
 func TestEveryStateMeetsEveryEvent(t *testing.T) {
 	listed := 0
 	for s := range numStates {
 		for k := range numKinds {
 			name := fmt.Sprintf("%s, %s", s, k)
-			want, ok := legal[name]
+			want, ok := wantTransitions[name]
 			if ok {
 				listed++
 			}
 			t.Run(name, func(t *testing.T) {
-				task := arrive(t, s)
+				task := newTaskIn(t, s)
 				before := *task
-				effects, err := task.Step(epoch, sample[k])
+				effects, err := task.Step(epoch, sampleEvents[k])
 				if !ok {
 					if !errors.Is(err, errs.Conflict) || len(effects) > 0 {
 						t.Errorf("got %v, %v; want a refusal", effects, err)
@@ -99,34 +100,36 @@ func TestEveryStateMeetsEveryEvent(t *testing.T) {
 					}
 					return
 				}
-				got := strings.TrimSpace(task.State().String() + ": " + brief(effects))
+				got := strings.TrimSpace(task.State().String() + ": " + summarize(effects))
 				if err != nil || got != want {
 					t.Errorf("got %q, %v; want %q", got, err, want)
 				}
 			})
 		}
 	}
-	if listed != len(legal) || len(legal) != len(arrows) {
-		t.Errorf("%d arrows are expected, %d of them met, the table has %d", len(legal), listed, len(arrows))
+	if listed != len(wantTransitions) || len(wantTransitions) != len(transitions) {
+		t.Errorf("want %d transitions, but %d were exercised and the table has %d",
+			len(wantTransitions), listed, len(transitions))
 	}
 }
 
-// arrive takes a new task down the road to s.
-func arrive(t *testing.T, s State) *Task {
+// newTaskIn returns a new task in state s.
+func newTaskIn(t *testing.T, s State) *Task {
 	t.Helper()
 	task := New(Config{What: "it", Grace: DefaultGrace, SendKilling: true})
-	for _, ev := range roads[s] {
+	for _, ev := range pathTo[s] {
 		if _, err := task.Step(epoch, ev); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if task.State() != s {
-		t.Fatalf("the road leads to %s, not %s", task.State(), s)
+		t.Fatalf("pathTo leads to state %s, want %s", task.State(), s)
 	}
 	return task
 }
 
-func brief(effects []Effect) string {
+// summarize formats effects on one line. Of an Update it shows only the state.
+func summarize(effects []Effect) string {
 	var words []string
 	for _, e := range effects {
 		if u, ok := e.(Update); ok {
@@ -142,16 +145,16 @@ func brief(effects []Effect) string {
 	return strings.Join(words, " ")
 }
 
-// TestAllShortLives: whatever happens in whatever order, at most one update is
-// terminal and nothing but a kill's echo follows it, and a container that was
-// launched is destroyed at most once.
+// TestAllShortLives checks the package's invariants for every sequence of five events after Start:
+// at most one update is terminal, no effect other than Destroy follows it, and the container is
+// destroyed at most once.
 func TestAllShortLives(t *testing.T) {
-	// Every sequence of five events, each kind in each place.
+	// walk tries every kind of event at position n, and recurses.
 	var seq [5]Kind
 	var walk func(n int)
 	walk = func(n int) {
 		if n == len(seq) {
-			live(t, seq[:])
+			checkSequence(t, seq[:])
 			return
 		}
 		for seq[n] = range numKinds {
@@ -161,13 +164,13 @@ func TestAllShortLives(t *testing.T) {
 	walk(0)
 }
 
-// live plays one sequence.
-func live(t *testing.T, seq []Kind) {
+// checkSequence applies Start and then seq to a new task, and checks the invariants.
+func checkSequence(t *testing.T, seq []Kind) {
 	t.Helper()
 	task := New(Config{SendKilling: true})
 	terminal, destroyed := 0, 0
 	for _, k := range append([]Kind{KindStart}, seq...) {
-		effects, _ := task.Step(epoch, sample[k])
+		effects, _ := task.Step(epoch, sampleEvents[k])
 		for _, e := range effects {
 			if terminal > 0 {
 				if e != Destroy {
@@ -183,17 +186,19 @@ func live(t *testing.T, seq []Kind) {
 		}
 	}
 	if done := task.State() == Done; terminal > 1 || destroyed > 1 || done != (terminal == 1) {
-		t.Fatalf("%v: %d terminal updates, %d destroys, in the end %s", seq, terminal, destroyed, task.State())
+		t.Fatalf("%v: %d terminal updates, %d destroys, final state %s", seq, terminal, destroyed, task.State())
 	}
 }
 
+// TestStringsOfStrangers checks that String handles out-of-range states and kinds.
 func TestStringsOfStrangers(t *testing.T) {
 	if got := State(99).String() + Kind(-1).String(); got != "state 99kind -1" {
 		t.Errorf("got %q", got)
 	}
 }
 
-// TestReported: an executor's word on an end is the end.
+// TestReported checks that a task moves to Done if its executor reports a terminal state, and stays
+// in Given otherwise.
 func TestReported(t *testing.T) {
 	for state, want := range map[v1.TaskState]State{
 		v1.TaskState_TASK_STARTING: Given, v1.TaskState_TASK_RUNNING: Given, v1.TaskState_TASK_KILLING: Given,

@@ -10,23 +10,23 @@ import (
 // State is a stage in a task's life, and a row of the transition table in table.go.
 type State int
 
-// States. In Aborting the task was killed before its container ran. A task is Queued or Given if an
-// executor of its framework runs it.
+// States of a task. Queued and Given apply only to tasks that a custom executor runs. The numbers
+// are saved in checkpoints and must not change.
 const (
-	Staging State = iota
-	Starting
-	Aborting
-	Running
-	Killing
-	Queued
-	Given
-	Done
+	Staging  State = iota // just arrived
+	Starting              // its container is being launched
+	Aborting              // killed while its container was being launched
+	Running               // its container is running
+	Killing               // signalled, but it has not exited yet
+	Queued                // waiting for its executor to subscribe
+	Given                 // sent to its executor
+	Done                  // in a terminal state
 	numStates
 )
 
 var stateNames = [numStates]string{"staging", "starting", "aborting", "running", "killing", "queued", "given", "done"}
 
-// String names s for messages.
+// String returns the name of s, for use in messages.
 func (s State) String() string {
 	if s < 0 || s >= numStates {
 		return fmt.Sprintf("state %d", int(s))
@@ -41,7 +41,7 @@ const DefaultGrace = 3 * time.Second
 // have ended before it delivered the signal.
 const killRetry = 10 * time.Second
 
-// Config is what the agent knows of a task before its life begins.
+// Config holds the settings of a task, which are fixed when it arrives.
 type Config struct {
 	What          string        // describes the task in messages: `command "sleep 1" in image "busybox"`
 	Grace         time.Duration // time from SIGTERM to SIGKILL
@@ -51,16 +51,16 @@ type Config struct {
 	SendKilling   bool          // the framework understands TASK_KILLING
 }
 
-// Task is the state machine of one task. New makes one. It is not safe for concurrent use.
+// Task is the state machine of one task. Create one with New. It is not safe for concurrent use.
 type Task struct {
 	cfg      Config
 	state    State
-	end      End           // what the task becomes; set by a kill
+	end      End           // the terminal status to report; set by a kill
 	grace    time.Duration // grace period; set by a kill
 	deadline time.Time     // when Due returns Expired or GraceOver; zero for never
 }
 
-// New makes a task in Staging.
+// New creates a task in state Staging.
 func New(cfg Config) *Task { return &Task{cfg: cfg} }
 
 // Saved is the part of a Task that changes and must outlive the process.
@@ -71,12 +71,12 @@ type Saved struct {
 	Deadline time.Time
 }
 
-// Save returns what must be saved.
+// Save returns the state that Restore needs after an agent restart.
 func (t *Task) Save() Saved { return Saved{t.state, t.end, t.grace, t.deadline} }
 
-// Restore makes a Task from what was saved.
+// Restore rebuilds a Task from the result of Save.
 //
-// Errors: errs.Corrupt if there is no such state.
+// Errors: errs.Corrupt if s.State is out of range.
 func Restore(cfg Config, s Saved) (*Task, error) {
 	if s.State < Staging || s.State >= numStates {
 		return nil, fmt.Errorf("restore task: %s: %w", s.State, errs.Corrupt)
@@ -87,20 +87,21 @@ func Restore(cfg Config, s Saved) (*Task, error) {
 // State returns the task's state.
 func (t *Task) State() State { return t.state }
 
-// Step applies an event.
+// Step applies an event and returns the effects that the caller must perform.
 //
 // Errors: errs.Conflict if the table does not list the event for this state; nothing changes.
 func (t *Task) Step(now time.Time, ev Event) ([]Effect, error) {
-	a, ok := t.arrow(ev)
+	next, ok := t.transition(ev)
 	if !ok {
 		return nil, fmt.Errorf("event %q in state %q: %w", ev.Kind(), t.state, errs.Conflict)
 	}
-	effects := a.do(t, now, ev)
-	t.state = a.to
+	effects := next.do(t, now, ev)
+	t.state = next.to
 	return effects, nil
 }
 
-// Due returns Expired or GraceOver once its time has come. Step with that event must follow.
+// Due returns Expired or GraceOver if the task's deadline has passed. The caller must then pass that
+// event to Step.
 func (t *Task) Due(now time.Time) (Event, bool) {
 	if t.deadline.IsZero() || now.Before(t.deadline) {
 		return nil, false

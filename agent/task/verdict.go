@@ -10,16 +10,17 @@ import (
 	"mezzo/isolator"
 )
 
-// verdict returns the terminal update of a task that was not killed.
-func (t *Task) verdict(e Exited) Update {
-	u := Update{State: v1.TaskState_TASK_FAILED, Message: how(e), Source: byExecutor, ExitCode: e.code()}
+// exitUpdate returns the terminal update of a task whose container exited without a kill request.
+// The task is TASK_FINISHED only if it exited with code 0 and hit no resource limit.
+func (t *Task) exitUpdate(e Exited) Update {
+	u := Update{State: v1.TaskState_TASK_FAILED, Message: describeExit(e), Source: byExecutor, ExitCode: e.code()}
 	switch {
 	case e.Limitation != nil:
 		u.Source = byAgent
 		u.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION.Enum()
 		if e.Limitation.Cause == isolator.CauseMemory {
 			u.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum()
-			u.Limitation = []*v1.Resource{mebibytes("mem", t.cfg.MemLimitBytes)}
+			u.Limitation = []*v1.Resource{resourceInMiB("mem", t.cfg.MemLimitBytes)}
 		}
 	case e.Unstarted:
 		u.Source = byAgent
@@ -33,32 +34,32 @@ func (t *Task) verdict(e Exited) Update {
 	return u
 }
 
-// killed returns the terminal update of a killed task, without a message.
-func (t *Task) killed() Update {
+// killedUpdate returns the terminal update of a killed task, without a message.
+func (t *Task) killedUpdate() Update {
 	u := Update{State: t.end.State, Reason: t.end.Reason, Source: byExecutor}
 	if u.State == 0 {
 		u.State = v1.TaskState_TASK_KILLED
 	}
 	if u.Reason != nil && *u.Reason == v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK {
 		u.Source = byAgent
-		u.Limitation = []*v1.Resource{mebibytes("disk", t.cfg.DiskBytes)}
+		u.Limitation = []*v1.Resource{resourceInMiB("disk", t.cfg.DiskBytes)}
 	}
 	return u
 }
 
-// killedDuringLaunch returns the terminal update of a task that was killed before it ran.
-func (t *Task) killedDuringLaunch() Update {
-	u := t.killed()
+// abortedUpdate returns the terminal update of a task that was killed before it ran.
+func (t *Task) abortedUpdate() Update {
+	u := t.killedUpdate()
 	u.Source = byAgent
-	u.Message = sentences(t.end.Message, "Killed before its container ran")
+	u.Message = joinMessages(t.end.Message, "Killed before its container ran")
 	if u.Reason == nil {
 		u.Reason = v1.TaskStatus_REASON_TASK_KILLED_DURING_LAUNCH.Enum()
 	}
 	return u
 }
 
-// mebibytes returns a number of bytes as a resource, which is in MiB.
-func mebibytes(name string, bytes int64) *v1.Resource {
+// resourceInMiB converts a number of bytes to a scalar resource, whose unit is MiB.
+func resourceInMiB(name string, bytes int64) *v1.Resource {
 	return &v1.Resource{
 		Name:   &name,
 		Type:   v1.Value_SCALAR.Enum(),
@@ -74,9 +75,10 @@ func (e Exited) code() *int {
 	return &e.Code
 }
 
-// Verdict returns the reason for the end of the tasks that an executor had in the container.
+// Verdict returns the reason and message to report for the remaining tasks of an executor whose
+// container exited as e describes.
 func (e Exited) Verdict() ExecutorEnd {
-	end := ExecutorEnd{v1.TaskStatus_REASON_EXECUTOR_TERMINATED.Enum(), "Executor ended; " + how(e)}
+	end := ExecutorEnd{v1.TaskStatus_REASON_EXECUTOR_TERMINATED.Enum(), "Executor ended; " + describeExit(e)}
 	if e.Limitation != nil {
 		end.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION.Enum()
 		if e.Limitation.Cause == isolator.CauseMemory {
@@ -86,7 +88,8 @@ func (e Exited) Verdict() ExecutorEnd {
 	return end
 }
 
-// WaitStatus returns an exit code as wait(2) reports it.
+// WaitStatus converts a shell-style exit code to a wait(2) status. A code from 129 to 192 is taken
+// to mean that the process was killed by signal code-128.
 func WaitStatus(code int) int32 {
 	if sig := code - 128; sig > 0 && sig < 65 {
 		return int32(sig)
@@ -94,10 +97,10 @@ func WaitStatus(code int) int32 {
 	return int32(code&0xff) << 8
 }
 
-// how describes in a sentence how a container ended.
-func how(e Exited) string {
+// describeExit describes in a sentence how a container ended.
+func describeExit(e Exited) string {
 	var status string
-	switch sig, signalled := signals[e.Code-128]; {
+	switch sig, signalled := signalNames[e.Code-128]; {
 	case e.Unstarted:
 		status = "The start of its container was cut short by the end of containerd"
 	case e.Unknown:
@@ -110,29 +113,29 @@ func how(e Exited) string {
 	if e.Limitation == nil {
 		return status
 	}
-	return sentences(e.Limitation.Message, status)
+	return joinMessages(e.Limitation.Message, status)
 }
 
-// sentences joins sentences, and leaves out empty ones.
-func sentences(s ...string) string {
-	var said []string
+// joinMessages joins the non-empty strings in s with "; ".
+func joinMessages(s ...string) string {
+	var parts []string
 	for _, x := range s {
 		if x != "" {
-			said = append(said, x)
+			parts = append(parts, x)
 		}
 	}
-	return strings.Join(said, "; ")
+	return strings.Join(parts, "; ")
 }
 
-// signals has the signals that end a process by default (signal(7), generic numbers). An exit code is 128
-// plus the signal's number, as in a shell.
-var signals = map[int]string{
+// signalNames names common signals that terminate a process by default (signal(7), generic numbers).
+// As in a shell, the exit code of such a process is 128 plus the signal's number.
+var signalNames = map[int]string{
 	1: "SIGHUP", 2: "SIGINT", 3: "SIGQUIT", 4: "SIGILL", 5: "SIGTRAP", 6: "SIGABRT", 7: "SIGBUS",
 	8: "SIGFPE", 9: "SIGKILL", 10: "SIGUSR1", 11: "SIGSEGV", 12: "SIGUSR2", 13: "SIGPIPE",
 	14: "SIGALRM", 15: "SIGTERM", 24: "SIGXCPU", 25: "SIGXFSZ", 31: "SIGSYS",
 }
 
-// Terminal reports whether s is a task's last state.
+// Terminal reports whether s is a terminal state, which a task never leaves.
 func Terminal(s v1.TaskState) bool {
 	switch s {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING,
