@@ -23,49 +23,50 @@ const (
 	ended // its exit status is kept until a call removes the container
 )
 
-// Container is a container that a caller launched.
+// Container is a nested or standalone container that a caller launched through the operator API. It
+// belongs to a Tree, which drives its life cycle.
 type Container struct {
 	ID   *v1.ContainerID // the ID with its parents, as callers name it
 	Name ids.ContainerID // unique on the agent; the function Name derives it from ID
 	Place
 
-	Resources []*v1.Resource              // its own resources; without any, it shares those of the container around it
+	Resources []*v1.Resource              // its own resources; without any, it shares those of its parent
 	Ceilings  map[string]*v1.Value_Scalar // the limits that the caller asked for, by resource name
 	Limits    isolator.Limits             // computed from Resources and Ceilings
 	PID       uint32                      // ID of the first process; 0 if it never ran
 
-	state state // how far the container has come in its life
+	state state // the current stage of its life cycle
 	end   End   // set once state is ended
 	// exists is true from Add until LaunchFailed or Destroyed: in between, containerd may have
 	// the container.
 	exists bool
-	// ending is true once the container ends because the one around it does, or the agent.
-	// It is forgotten as soon as nothing is left of it.
+	// ending is true once the container is being torn down because its parent ended or the agent is
+	// shutting down. The Tree then forgets it as soon as it has been destroyed.
 	ending bool
-	// cleaning is true while the sandbox is being removed.
-	cleaning bool
+	// removingSandbox is true while the sandbox is being removed.
+	removingSandbox bool
 
 	// These calls wait for an Answer.
-	launching        CallID   // waits until the container runs; 0 if there is no such call
-	waiting, removal []CallID // wait until it has ended, and until it is removed
-	signals          []Signal // wait until it runs, to send it a signal
+	launchCall             CallID   // waits until the container runs; 0 if there is no such call
+	waitCalls, removeCalls []CallID // wait until it has ended, and until it is removed
+	signals                []Signal // wait until it runs, to send it a signal
 
 	unsaved   bool // it is listed in Tree.unsaved
 	forgotten bool // no longer in the Tree; its record is to be removed
 }
 
-// Place identifies the container that another one is nested in, and its owner. It is empty for a
-// standalone container.
+// Place says where a nested container is: in which parent, and under which framework and executor.
+// It is the zero value for a standalone container.
 type Place struct {
-	Within    ids.ContainerID // the container right around it
-	InGroup   bool            // Within is the container of a task group, which is only a name
-	Outermost ids.ContainerID // the container of the task, executor or group that it is in
+	Within    ids.ContainerID // the direct parent
+	InGroup   bool            // Within is a task group, which has an ID but no real container
+	Outermost ids.ContainerID // the enclosing task, executor, task group or standalone container
 	Framework ids.FrameworkID // framework of Outermost
 	Executor  ids.ExecutorID  // executor of Outermost
 }
 
-// inside returns the place of the containers that are nested in n.
-func (n *Container) inside() Place {
+// childPlace returns the place of the containers that are nested in n.
+func (n *Container) childPlace() Place {
 	return Place{Within: n.Name, Outermost: n.OutermostOrSelf(), Framework: n.Framework, Executor: n.Executor}
 }
 
@@ -88,8 +89,9 @@ func (n *Container) Dir() string {
 	return workdir.Nested(n.Name)
 }
 
-// around describes what encloses the container, for use in messages: its parent, or the agent if it is standalone.
-func (n *Container) around() string {
+// describeParent describes what encloses the container, for use in messages: its parent, or the
+// agent if it is standalone.
+func (n *Container) describeParent() string {
 	if n.ID.GetParent() == nil {
 		return "the agent"
 	}
@@ -120,7 +122,7 @@ func endOf(exit task.Exited) End {
 type Effect interface{ isEffect() }
 
 type (
-	// Answer answers a call.
+	// Answer is the reply to a call of the operator API.
 	Answer struct {
 		Call    CallID
 		Err     error
@@ -143,14 +145,15 @@ type (
 		Dir       string
 	}
 
-	// Act asks to abort the launch of a container, or to destroy it. The container is either in the Tree, or was
-	// passed to Tree.Destroy.
+	// Act asks to abort the launch of a container, or to destroy it. The container is either in the
+	// Tree, or was passed to Tree.Destroy.
 	Act struct {
 		Container ids.ContainerID
 		Do        task.Action
 	}
 
-	// Adopt asks to wait for the end of a container that an earlier process launched.
+	// Adopt asks the agent to watch for the exit of a container that an earlier agent process
+	// launched.
 	Adopt struct{ Container *Container }
 
 	// Emptied reports that the last nested container of a task, an executor or a task group is gone.

@@ -1,17 +1,19 @@
-// Package nested decides the life of the containers that callers of the agent's API launch: nested in
-// that of a task, an executor or a task group, nested in another nested one, or standalone. It is pure:
-// mezzo/agent/core tells a Tree what happened, and performs the effects that it returns.
+// Package nested manages the life cycle of the containers that callers launch through the agent's
+// operator API. Such a container is either standalone, or nested in the container of a task, an
+// executor, a task group or another call. The package is pure: mezzo/agent/core reports events to a
+// Tree, and performs the effects that the Tree returns.
 //
 //	Add ──▶ Launched ──▶ Exited ──▶ all inside ended ──▶ Destroyed ──▶ Remove ──▶ forgotten
 //	 └────▶ LaunchFailed ──▶ forgotten
 //
-// When the container around it ends, a container is destroyed and forgotten at once.
+// When a container's parent ends, the container is destroyed and forgotten without waiting for
+// Remove.
 //
 // # Invariants, verified by Check
 //
-//  1. A container is destroyed after all that are nested in it.
+//  1. A container is destroyed only after all containers nested in it.
 //  2. Every call gets one Answer, unless its caller hung up.
 //
-// Callers choose IDs, which are unique within one parent only; id.go makes names of them that are unique
-// on the agent.
+// Callers choose the IDs of their containers, so an ID is unique only within its parent. The
+// function Name derives a name from it that is unique on the agent.
 package nested

@@ -33,8 +33,8 @@ func Depth(id *v1.ContainerID) (n int) {
 	return n
 }
 
-// Path joins an ID and its parents with dots, the outermost first. The result can be ambiguous, because an ID may
-// itself contain dots.
+// Path joins an ID and its parents with dots, the outermost first. The result can be ambiguous,
+// because an ID may itself contain dots.
 func Path(id *v1.ContainerID) string {
 	if id.GetParent() == nil {
 		return id.GetValue()
@@ -42,8 +42,8 @@ func Path(id *v1.ContainerID) string {
 	return Path(id.GetParent()) + "." + id.GetValue()
 }
 
-// Name derives a name that is unique on the agent from an ID and its parents. The ID alone is not enough: callers
-// choose it, and it is unique only within its parent.
+// Name derives a name that is unique on the agent from an ID and its parents. The ID alone is not
+// enough: callers choose it, and it is unique only within its parent.
 func Name(id *v1.ContainerID) ids.ContainerID {
 	kind := "nested-"
 	if id.GetParent() == nil {
@@ -51,6 +51,7 @@ func Name(id *v1.ContainerID) ids.ContainerID {
 	}
 	h := sha256.New()
 	for at := id; at != nil; at = at.GetParent() {
+		// The length prefix keeps different paths from producing the same input.
 		fmt.Fprintf(h, "%d:%s", len(at.GetValue()), at.GetValue())
 	}
 	return ids.ContainerID(kind + hex.EncodeToString(h.Sum(nil))[:32])

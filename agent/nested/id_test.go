@@ -12,7 +12,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// id makes one of the outermost part first.
+// id builds a container ID from its parts, outermost first.
 func id(parts ...string) (out *v1.ContainerID) {
 	for _, p := range parts {
 		out = &v1.ContainerID{Value: proto.String(p), Parent: out}
@@ -20,19 +20,24 @@ func id(parts ...string) (out *v1.ContainerID) {
 	return out
 }
 
+// TestNamesDiffer checks that Name distinguishes IDs that look alike when their parts are joined,
+// and that no name is longer than 63 bytes.
 func TestNamesDiffer(t *testing.T) {
 	seen := make(map[ids.ContainerID]string)
-	for _, parts := range [][]string{{"a"}, {"a", "b"}, {"a.b"}, {"b", "a"}, {"a", "b", "c"}, {"a.b", "c"}, {"a", "b.c"}, {"1:a", "b"}, {"a1", "b"}} {
-		name, what := Name(id(parts...)), strings.Join(parts, " / ")
-		if other, there := seen[name]; there {
-			t.Errorf("%q and %q have the same name %s", what, other, name)
+	for _, parts := range [][]string{
+		{"a"}, {"a", "b"}, {"a.b"}, {"b", "a"}, {"a", "b", "c"}, {"a.b", "c"}, {"a", "b.c"}, {"1:a", "b"}, {"a1", "b"},
+	} {
+		name, path := Name(id(parts...)), strings.Join(parts, " / ")
+		if other, ok := seen[name]; ok {
+			t.Errorf("%q and %q have the same name %s", path, other, name)
 		}
-		if seen[name] = what; len(name) > 63 {
-			t.Errorf("%q: a name of %d bytes", what, len(name))
+		if seen[name] = path; len(name) > 63 {
+			t.Errorf("%q: the name is %d bytes long, want at most 63", path, len(name))
 		}
 	}
 }
 
+// TestSame checks that Same compares IDs level by level, including their parents.
 func TestSame(t *testing.T) {
 	for _, c := range []struct {
 		a, b *v1.ContainerID
@@ -42,11 +47,12 @@ func TestSame(t *testing.T) {
 		{id("b"), id("a", "b"), false}, {id("a", "b"), id("b"), false}, {id("a", "b"), id("x", "b"), false},
 	} {
 		if got := Same(c.a, c.b); got != c.same {
-			t.Errorf("%v and %v: %t", c.a, c.b, got)
+			t.Errorf("Same(%v, %v) = %t, want the opposite", c.a, c.b, got)
 		}
 	}
 }
 
+// TestCheck checks that Check rejects IDs that are missing, malformed or nested too deeply.
 func TestCheck(t *testing.T) {
 	deep := id(strings.Split(strings.Repeat("x", MaxDepth), "")...)
 	for _, c := range []struct {
@@ -54,9 +60,9 @@ func TestCheck(t *testing.T) {
 		id   *v1.ContainerID
 		ok   bool
 	}{
-		{"one", id("a"), true}, {"in another", id("a", "b"), true}, {"as deep as can be", deep, true},
-		{"deeper", &v1.ContainerID{Value: proto.String("y"), Parent: deep}, false},
-		{"none", nil, false}, {"empty", id(""), false}, {"parent's is a path", id("../a", "b"), false},
+		{"no parent", id("a"), true}, {"nested", id("a", "b"), true}, {"maximum depth", deep, true},
+		{"too deep", &v1.ContainerID{Value: proto.String("y"), Parent: deep}, false},
+		{"none", nil, false}, {"empty", id(""), false}, {"parent ID contains a slash", id("../a", "b"), false},
 	} {
 		if err := Check(c.id); (err == nil) != c.ok || err != nil && !errors.Is(err, errs.Invalid) {
 			t.Errorf("%s: got %v", c.name, err)

@@ -7,11 +7,11 @@ import (
 	"mezzo/internal/errs"
 )
 
-// MaxInside is how many containers may be nested in one task or executor, at all depths together. They need no
-// resources, so nothing else bounds them.
+// MaxInside is the maximum number of containers nested in one task or executor, counting all levels.
+// Nested containers need no resources of their own, so nothing else limits their number.
 const MaxInside = 256
 
-// CheckRoom returns an error if no further container may be nested in the outermost one.
+// CheckRoom returns an error if outermost already contains MaxInside nested containers.
 //
 // Errors: errs.Exhausted.
 func (t *Tree) CheckRoom(outermost ids.ContainerID) error {

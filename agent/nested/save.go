@@ -14,8 +14,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// save marks a container as changed, so that Unsaved returns it.
-func (t *Tree) save(n *Container) {
+// markUnsaved marks a container as changed, so that Unsaved returns it.
+func (t *Tree) markUnsaved(n *Container) {
 	if !n.unsaved {
 		n.unsaved = true
 		t.unsaved = append(t.unsaved, n)
@@ -32,7 +32,7 @@ func (t *Tree) Unsaved() []*Container {
 	return all
 }
 
-// Record returns the record of a container; nil if it is to be removed.
+// Record returns the container's checkpoint record, or nil if the record must be deleted.
 func (n *Container) Record() proto.Message {
 	if n.forgotten {
 		return nil
@@ -57,13 +57,14 @@ type Recovered struct {
 	Found  bool // it was started; whether it still runs is not known
 }
 
-// Recover takes over the containers of an earlier agent process. placeIn returns the Place for a container nested
-// in a task, an executor or a task group, or false if that parent can no longer have nested containers.
+// Recover takes over the containers of an earlier agent process. placeIn returns the Place for a
+// container nested in a task, an executor or a task group, or false if that parent can no longer
+// have nested containers.
 //
 // Errors: errs.Corrupt for each invalid record, which is skipped.
 func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.ContainerID) (Place, bool)) (effects []Effect, problems []error) {
 	var orphans []*Container // containers whose parent no longer exists
-	// The outer ones first.
+	// Sort by depth, so that each parent is restored before its children.
 	slices.SortFunc(list, func(a, b Recovered) int {
 		outer := cmp.Compare(Depth(a.Nested.GetContainerId()), Depth(b.Nested.GetContainerId()))
 		return cmp.Or(outer, cmp.Compare(a.Nested.GetName(), b.Nested.GetName()))
@@ -74,26 +75,27 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 			problems = append(problems, fmt.Errorf("recover container %q: %w: %w", Path(r.Nested.GetContainerId()), err, errs.Corrupt))
 			continue
 		}
-		place, isThere := Place{}, true
+		place, parentExists := Place{}, true
 		if within := ids.ContainerID(r.Nested.GetWithin()); within == "" {
+			// A standalone container has no parent to look up.
 		} else if outer := t.all[within]; outer != nil {
-			place, isThere = outer.inside(), outer.state != ended
+			place, parentExists = outer.childPlace(), outer.state != ended
 		} else {
-			place, isThere = placeIn(within)
+			place, parentExists = placeIn(within)
 		}
-		if rebooted || !isThere && !r.Found {
+		if rebooted || !parentExists && !r.Found {
 			n.forgotten = true
-			t.save(n)
+			t.markUnsaved(n)
 			continue
 		}
-		if isThere {
+		if parentExists {
 			n.Place = place
 		} else {
 			orphans = append(orphans, n)
 		}
 		t.put(n)
 		switch {
-		case n.state == ended: // the shell removes its remains
+		case n.state == ended: // the agent's shell cleans up what is left of the container
 		case r.Found:
 			n.state, n.exists = running, true
 			t.emit(Adopt{n})
@@ -102,13 +104,13 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 		}
 	}
 	for _, n := range orphans {
-		t.endWithOuter(n)
+		t.endWithParent(n)
 	}
-	return t.take(), problems
+	return t.takeEffects(), problems
 }
 
 // restore rebuilds a container from its record, in state launching unless it had ended. The caller sets
-// what it is nested in.
+// its Place.
 func restore(r *checkpoint.Nested) (*Container, error) {
 	id := r.GetContainerId()
 	if err := Check(id); err != nil {

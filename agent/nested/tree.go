@@ -13,41 +13,47 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Tree has the containers that callers launched, and knows what each is nested in. Create one with New.
+// Tree tracks the containers that callers launched through the operator API, and how they are
+// nested. Create one with New. It is not safe for concurrent use.
+//
+// The agent's core passes it both API calls (Wait, Kill, Remove) and container events (Launched,
+// Exited, Destroyed and so on), and performs the effects that these methods return. Tasks and
+// executors appear only as the names of parents, but their containers are also destroyed through the
+// Tree, so that children are always destroyed first.
 type Tree struct {
-	// all has every container until it is forgotten.
+	// all contains every container until it is forgotten.
 	all map[ids.ContainerID]*Container
-	// inside has the same containers by their parent, in the order of their launches. Standalone ones are
+	// children indexes the same containers by parent, in launch order. Standalone containers are
 	// under "". No list is empty.
-	inside map[ids.ContainerID][]*Container
-	// destroying are containers, also those of tasks and executors, that are to be destroyed once
-	// nothing is inside.
-	destroying map[ids.ContainerID]bool
+	children map[ids.ContainerID][]*Container
+	// pendingDestroy contains the containers that will be destroyed once their last child is gone.
+	// They may also belong to tasks and executors.
+	pendingDestroy map[ids.ContainerID]bool
 	// unsaved are the containers whose record on disk is out of date, each once.
 	unsaved []*Container
-	// effects are those of the current call, in order.
+	// effects collects the effects of the method that is running, in order.
 	effects []Effect
 }
 
 // New returns a Tree without containers.
 func New() *Tree {
 	return &Tree{
-		all: map[ids.ContainerID]*Container{}, inside: map[ids.ContainerID][]*Container{}, destroying: map[ids.ContainerID]bool{},
+		all: map[ids.ContainerID]*Container{}, children: map[ids.ContainerID][]*Container{}, pendingDestroy: map[ids.ContainerID]bool{},
 	}
 }
 
 func (t *Tree) emit(e Effect) { t.effects = append(t.effects, e) }
 
-// answer emits an Answer that contains only err, which may be nil. It does nothing if call is 0, which means that
-// no caller waits.
+// answer emits an Answer that contains only err, which may be nil. It does nothing if call is 0,
+// which means that no caller waits.
 func (t *Tree) answer(call CallID, err error) {
 	if call != 0 {
 		t.emit(Answer{Call: call, Err: err})
 	}
 }
 
-// take returns the effects emitted so far, and clears the list.
-func (t *Tree) take() []Effect {
+// takeEffects returns the effects emitted so far, and clears the list.
+func (t *Tree) takeEffects() []Effect {
 	effects := t.effects
 	t.effects = nil
 	return effects
@@ -61,7 +67,7 @@ func (t *Tree) Find(name ids.ContainerID) *Container { return t.all[name] }
 
 // HasInside reports whether containers are nested in the one with this name. The empty name asks for
 // standalone containers.
-func (t *Tree) HasInside(name ids.ContainerID) bool { return len(t.inside[name]) > 0 }
+func (t *Tree) HasInside(name ids.ContainerID) bool { return len(t.children[name]) > 0 }
 
 // All returns the containers sorted by path.
 func (t *Tree) All() []*Container {
@@ -78,26 +84,26 @@ func (t *Tree) PlaceIn(id *v1.ContainerID) (Place, error) {
 	case n.state != running || n.ending:
 		return Place{}, fmt.Errorf("container %q does not run: %w", Path(id), errs.Conflict)
 	default:
-		return n.inside(), nil
+		return n.childPlace(), nil
 	}
 }
 
 // Add adds a container that is being launched. The call is answered when the launch succeeds or fails.
 func (t *Tree) Add(n *Container, call CallID) {
-	n.exists, n.launching = true, call
+	n.exists, n.launchCall = true, call
 	t.put(n)
-	t.save(n)
+	t.markUnsaved(n)
 }
 
 func (t *Tree) put(n *Container) {
 	t.all[n.Name] = n
-	t.inside[n.Within] = append(t.inside[n.Within], n)
+	t.children[n.Within] = append(t.children[n.Within], n)
 }
 
-// named returns the container that a call names.
+// lookup validates id and returns its container.
 //
 // Errors: errs.Invalid, errs.NotFound.
-func (t *Tree) named(id *v1.ContainerID) (*Container, error) {
+func (t *Tree) lookup(id *v1.ContainerID) (*Container, error) {
 	if err := Check(id); err != nil {
 		return nil, err
 	}
@@ -109,24 +115,24 @@ func (t *Tree) named(id *v1.ContainerID) (*Container, error) {
 
 // Wait answers a call with how a container ended. If it has not ended yet, the answer comes when it does.
 func (t *Tree) Wait(call CallID, id *v1.ContainerID) []Effect {
-	switch n, err := t.named(id); {
+	switch n, err := t.lookup(id); {
 	case err != nil:
 		t.answer(call, err)
 	case n.state == ended:
 		t.emit(Answer{Call: call, End: &n.end})
 	default:
-		n.waiting = append(n.waiting, call)
+		n.waitCalls = append(n.waitCalls, call)
 	}
-	return t.take()
+	return t.takeEffects()
 }
 
-// Kill sends a signal to the first process of a container. If the container is still launching, the signal is sent
-// once it runs.
+// Kill sends a signal to the first process of a container. If the container is still launching, the
+// signal is sent once it runs.
 func (t *Tree) Kill(call CallID, id *v1.ContainerID, signal int) []Effect {
-	n, err := t.named(id)
+	n, err := t.lookup(id)
 	if err != nil || n.state == ended {
 		t.answer(call, err)
-		return t.take()
+		return t.takeEffects()
 	}
 	s := Signal{Container: n.Name, Signal: signal, Call: call}
 	if n.state == launching {
@@ -134,12 +140,12 @@ func (t *Tree) Kill(call CallID, id *v1.ContainerID, signal int) []Effect {
 	} else {
 		t.emit(s)
 	}
-	return t.take()
+	return t.takeEffects()
 }
 
-// Remove removes a container that has ended. As in Mesos, a caller may repeat the call.
+// Remove removes a container that has ended. As in Mesos, the call is idempotent.
 func (t *Tree) Remove(call CallID, id *v1.ContainerID) []Effect {
-	n, err := t.named(id)
+	n, err := t.lookup(id)
 	switch {
 	case errors.Is(err, errs.NotFound):
 		t.answer(call, nil)
@@ -148,16 +154,17 @@ func (t *Tree) Remove(call CallID, id *v1.ContainerID) []Effect {
 	case n.state != ended:
 		t.answer(call, fmt.Errorf("container %q runs, kill it first: %w", Path(id), errs.Conflict))
 	default:
-		n.removal = append(n.removal, call)
-		t.clean(n)
+		n.removeCalls = append(n.removeCalls, call)
+		t.maybeRemoveSandbox(n)
 	}
-	return t.take()
+	return t.takeEffects()
 }
 
-// clean asks for the removal of n's sandbox, if a caller has requested that and the container is destroyed.
-func (t *Tree) clean(n *Container) {
-	if len(n.removal) > 0 && !n.exists && !n.cleaning {
-		n.cleaning = true
+// maybeRemoveSandbox requests the removal of n's sandbox if a caller has asked for it and the
+// container has been destroyed.
+func (t *Tree) maybeRemoveSandbox(n *Container) {
+	if len(n.removeCalls) > 0 && !n.exists && !n.removingSandbox {
+		n.removingSandbox = true
 		t.emit(RemoveSandbox{Container: n.Name, Dir: n.Dir()})
 	}
 }
@@ -166,30 +173,31 @@ func (t *Tree) clean(n *Container) {
 func (t *Tree) SandboxRemoved(name ids.ContainerID, err error) []Effect {
 	n := t.all[name]
 	if n == nil {
-		return nil // it ended with the container around it
+		return nil // it was already forgotten when its parent ended
 	}
-	n.cleaning = false
+	n.removingSandbox = false
 	if err == nil {
 		t.forget(n, nil)
-		return t.take()
+		return t.takeEffects()
 	}
-	for _, call := range n.removal {
+	for _, call := range n.removeCalls {
 		t.answer(call, err)
 	}
-	n.removal = nil
-	return t.take()
+	n.removeCalls = nil
+	return t.takeEffects()
 }
 
-// HungUp forgets a call whose caller has disconnected. Work that has already started for the call continues.
+// HungUp forgets a call whose caller has disconnected. Work that has already started for the call
+// continues.
 func (t *Tree) HungUp(call CallID) {
-	is := func(other CallID) bool { return other == call }
+	isCall := func(other CallID) bool { return other == call }
 	for _, n := range t.all {
-		if n.launching == call {
-			n.launching = 0
+		if n.launchCall == call {
+			n.launchCall = 0
 		}
-		n.waiting, n.removal = slices.DeleteFunc(n.waiting, is), slices.DeleteFunc(n.removal, is)
+		n.waitCalls, n.removeCalls = slices.DeleteFunc(n.waitCalls, isCall), slices.DeleteFunc(n.removeCalls, isCall)
 		for i := range n.signals {
-			if is(n.signals[i].Call) {
+			if isCall(n.signals[i].Call) {
 				n.signals[i].Call = 0
 			}
 		}
@@ -200,18 +208,18 @@ func (t *Tree) HungUp(call CallID) {
 func (t *Tree) Launched(name ids.ContainerID, pid uint32) []Effect {
 	n := t.all[name]
 	n.PID, n.state = pid, running
-	if n.ending { // the launch was over before it could be aborted
+	if n.ending { // the launch completed before it could be aborted
 		t.destroy(name)
-		return t.take()
+		return t.takeEffects()
 	}
-	t.save(n)
-	t.answer(n.launching, nil)
-	n.launching = 0
+	t.markUnsaved(n)
+	t.answer(n.launchCall, nil)
+	n.launchCall = 0
 	for _, s := range n.signals {
 		t.emit(s)
 	}
 	n.signals = nil
-	return t.take()
+	return t.takeEffects()
 }
 
 // LaunchFailed records that a container could not be started, and forgets the container.
@@ -219,10 +227,10 @@ func (t *Tree) LaunchFailed(name ids.ContainerID, err error) []Effect {
 	n := t.all[name]
 	n.exists = false
 	if n.ending {
-		err = fmt.Errorf("launch container %q: %s ended: %w", Path(n.ID), n.around(), errs.Conflict)
+		err = fmt.Errorf("launch container %q: %s ended: %w", Path(n.ID), n.describeParent(), errs.Conflict)
 	}
 	t.forget(n, err)
-	return t.take()
+	return t.takeEffects()
 }
 
 // Exited records how the first process of a container ended, and starts to destroy the container.
@@ -233,17 +241,17 @@ func (t *Tree) Exited(name ids.ContainerID, exit task.Exited) []Effect {
 	}
 	t.finish(n, endOf(exit))
 	t.destroy(name)
-	return t.take()
+	return t.takeEffects()
 }
 
 // finish records how a container ended, and answers the calls that wait for its end.
 func (t *Tree) finish(n *Container, end End) {
 	n.state, n.end = ended, end
-	t.save(n)
-	for _, call := range n.waiting {
+	t.markUnsaved(n)
+	for _, call := range n.waitCalls {
 		t.emit(Answer{Call: call, End: &n.end})
 	}
-	n.waiting = nil
+	n.waitCalls = nil
 }
 
 // Destroyed records that a container has been destroyed. Only its sandbox is left.
@@ -252,52 +260,55 @@ func (t *Tree) Destroyed(name ids.ContainerID) []Effect {
 	if n.exists = false; n.ending {
 		t.forget(n, nil)
 	} else {
-		t.clean(n)
+		t.maybeRemoveSandbox(n)
 	}
-	return t.take()
+	return t.takeEffects()
 }
 
-// Destroy ends all containers nested in the container of a task or an executor, and then destroys that container.
+// Destroy ends all containers nested in the container of a task or an executor, and then destroys
+// that container.
 func (t *Tree) Destroy(name ids.ContainerID) []Effect {
 	t.destroy(name)
-	return t.take()
+	return t.takeEffects()
 }
 
-// EndInside ends the containers that are nested in the named one. An empty name ends the standalone containers,
-// for when the agent shuts down.
+// EndInside ends the containers that are nested in the named one. An empty name ends the standalone
+// containers, for when the agent shuts down.
 func (t *Tree) EndInside(name ids.ContainerID) []Effect {
 	t.endInside(name)
-	return t.take()
+	return t.takeEffects()
 }
 
+// destroy ends the children of a container, and destroys the container once they are gone.
 func (t *Tree) destroy(name ids.ContainerID) {
-	t.destroying[name] = true
+	t.pendingDestroy[name] = true
 	t.endInside(name)
-	t.destroyEmpty(name)
+	t.destroyIfEmpty(name)
 }
 
-// destroyEmpty destroys a container if it is marked in t.destroying and no nested containers are left in it.
-func (t *Tree) destroyEmpty(name ids.ContainerID) {
-	if t.destroying[name] && !t.HasInside(name) {
-		delete(t.destroying, name)
+// destroyIfEmpty destroys a container if it is in t.pendingDestroy and has no children left.
+func (t *Tree) destroyIfEmpty(name ids.ContainerID) {
+	if t.pendingDestroy[name] && !t.HasInside(name) {
+		delete(t.pendingDestroy, name)
 		t.emit(Act{name, task.Destroy})
 	}
 }
 
 func (t *Tree) endInside(name ids.ContainerID) {
-	for _, n := range slices.Clone(t.inside[name]) {
-		t.endWithOuter(n)
+	for _, n := range slices.Clone(t.children[name]) {
+		t.endWithParent(n)
 	}
 }
 
-// endWithOuter ends a container because its parent is ending or, for a standalone container, because the agent is.
-func (t *Tree) endWithOuter(n *Container) {
-	begun := n.ending
+// endWithParent ends a container because its parent is ending or, for a standalone container,
+// because the agent is.
+func (t *Tree) endWithParent(n *Container) {
+	alreadyEnding := n.ending
 	n.ending = true
 	switch {
 	case !n.exists:
 		t.forget(n, nil)
-	case begun || n.state == ended: // it is being destroyed
+	case alreadyEnding || n.state == ended: // it is being destroyed
 	case n.state == launching:
 		t.emit(Act{n.Name, task.AbortLaunch})
 	default:
@@ -305,39 +316,39 @@ func (t *Tree) endWithOuter(n *Container) {
 	}
 }
 
-// forget removes a container that no longer exists from the Tree, and answers all calls that still wait for it. If
-// the launch call is among them, it gets err. The sandbox is not removed.
+// forget removes a container that no longer exists from the Tree, and answers all calls that still
+// wait for it. If the launch call is among them, it gets err. The sandbox is not removed.
 func (t *Tree) forget(n *Container, err error) {
 	n.forgotten = true
-	t.save(n)
-	t.answer(n.launching, err)
-	end := End{Message: "It ended with " + n.around()}
+	t.markUnsaved(n)
+	t.answer(n.launchCall, err)
+	end := End{Message: "It ended with " + n.describeParent()}
 	if err != nil && !n.ending {
 		end.Message = "It was not launched: " + errs.Text(err)
 	}
-	for _, call := range n.waiting {
+	for _, call := range n.waitCalls {
 		t.emit(Answer{Call: call, End: &end})
 	}
 	for _, s := range n.signals {
 		t.answer(s.Call, nil)
 	}
-	for _, call := range n.removal {
+	for _, call := range n.removeCalls {
 		t.answer(call, nil)
 	}
 	t.drop(n)
 }
 
-// drop removes n from the Tree's maps. If n was the last container in its parent, a pending destruction of the
-// parent proceeds.
+// drop removes n from the Tree's maps. If n was the last container in its parent, a pending
+// destruction of the parent proceeds.
 func (t *Tree) drop(n *Container) {
 	delete(t.all, n.Name)
-	left := slices.DeleteFunc(t.inside[n.Within], func(o *Container) bool { return o == n })
-	if len(left) > 0 {
-		t.inside[n.Within] = left
+	siblings := slices.DeleteFunc(t.children[n.Within], func(o *Container) bool { return o == n })
+	if len(siblings) > 0 {
+		t.children[n.Within] = siblings
 		return
 	}
-	delete(t.inside, n.Within)
-	t.destroyEmpty(n.Within)
+	delete(t.children, n.Within)
+	t.destroyIfEmpty(n.Within)
 	if n.Within != "" && !t.Has(n.Within) {
 		t.emit(Emptied{n.Within})
 	}
@@ -347,13 +358,13 @@ func (t *Tree) drop(n *Container) {
 func (t *Tree) Check() error {
 	var problems []error
 	count := 0
-	for within, list := range t.inside {
+	for within, list := range t.children {
 		count += len(list)
 		for _, n := range list {
 			if n.Within != within || t.all[n.Name] != n {
 				problems = append(problems, fmt.Errorf("container %s is not nested in %q", n.Name, within))
 			}
-			if n.state == ended && len(n.waiting) > 0 {
+			if n.state == ended && len(n.waitCalls) > 0 {
 				problems = append(problems, fmt.Errorf("calls wait for the end of %s, which has ended", n.Name))
 			}
 		}
@@ -364,7 +375,7 @@ func (t *Tree) Check() error {
 	if count != len(t.all) {
 		problems = append(problems, fmt.Errorf("%d containers, %d of them in their places", len(t.all), count))
 	}
-	for name := range t.destroying {
+	for name := range t.pendingDestroy {
 		if !t.HasInside(name) {
 			problems = append(problems, fmt.Errorf("container %s is not destroyed, though nothing is inside", name))
 		}

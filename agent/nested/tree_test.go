@@ -1,9 +1,5 @@
 package nested
 
-// Goal: whatever happens in whatever order, containers end from the inside out, and every call gets one
-// answer. Method: rapid plays callers and a containerizer around one task's container, "task"; then the
-// task ends, and everything that was asked for happens.
-
 import (
 	"errors"
 	"fmt"
@@ -20,65 +16,68 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// machine performs the effects of a Tree.
-type machine struct {
+// fakeAgent drives a Tree and simulates its effects. It plays the API callers, the containerizer and
+// the checkpoint.
+type fakeAgent struct {
 	tree *Tree
-	// Of callers' containers: those whose launch is under way, those that run, and those that are to be
-	// destroyed. A container is in one list at most.
+	// The nested containers that are being launched, are running, or are being destroyed. A
+	// container is in at most one of these lists.
 	launching, running, destroying []ids.ContainerID
-	cleaning                       []ids.ContainerID // whose sandboxes are being removed
+	cleaning                       []ids.ContainerID // containers whose sandboxes are being removed
 	taskDestroyed                  bool
 	lastCall                       CallID
 	pending                        map[CallID]bool // calls without an answer
 	disk                           map[ids.ContainerID]*checkpoint.Nested
 }
 
-func (m *machine) call() CallID {
-	m.lastCall++
-	m.pending[m.lastCall] = true
-	return m.lastCall
+// newCall allocates a call ID and records that the call awaits an answer.
+func (agent *fakeAgent) newCall() CallID {
+	agent.lastCall++
+	agent.pending[agent.lastCall] = true
+	return agent.lastCall
 }
 
-func (m *machine) perform(t *rapid.T, effects []Effect) {
+// perform simulates the effects, saves the changed records and checks the Tree's invariants.
+func (agent *fakeAgent) perform(t *rapid.T, effects []Effect) {
 	for _, e := range effects {
 		switch e := e.(type) {
 		case Answer:
-			if !m.pending[e.Call] {
-				t.Fatalf("answer %+v to no call", e)
+			if !agent.pending[e.Call] {
+				t.Fatalf("answer %+v matches no pending call", e)
 			}
-			delete(m.pending, e.Call)
+			delete(agent.pending, e.Call)
 		case Signal:
 			if e.Call != 0 {
-				m.perform(t, []Effect{Answer{Call: e.Call}})
+				agent.perform(t, []Effect{Answer{Call: e.Call}})
 			}
 		case RemoveSandbox:
-			m.cleaning = append(m.cleaning, e.Container)
+			agent.cleaning = append(agent.cleaning, e.Container)
 		case Act:
 			switch {
 			case e.Do != task.Destroy:
-			case m.tree.HasInside(e.Container):
-				t.Fatalf("%s is destroyed before those inside", e.Container)
+			case agent.tree.HasInside(e.Container):
+				t.Fatalf("%s is destroyed before its children", e.Container)
 			case e.Container == "task":
-				m.taskDestroyed = true
+				agent.taskDestroyed = true
 			default:
-				m.running = slices.DeleteFunc(m.running, func(c ids.ContainerID) bool { return c == e.Container })
-				m.destroying = append(m.destroying, e.Container)
+				agent.running = slices.DeleteFunc(agent.running, func(c ids.ContainerID) bool { return c == e.Container })
+				agent.destroying = append(agent.destroying, e.Container)
 			}
 		}
 	}
-	for _, n := range m.tree.Unsaved() {
-		delete(m.disk, n.Name)
+	for _, n := range agent.tree.Unsaved() {
+		delete(agent.disk, n.Name)
 		if r, ok := n.Record().(*checkpoint.Nested); ok {
-			m.disk[n.Name] = r
+			agent.disk[n.Name] = r
 		}
 	}
-	if err := m.tree.Check(); err != nil {
+	if err := agent.tree.Check(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// take removes a random element.
-func take(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
+// takeRandom removes and returns a random element. It skips the action if the list is empty.
+func takeRandom(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
 	if len(*list) == 0 {
 		t.Skip()
 	}
@@ -88,101 +87,110 @@ func take(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
 	return c
 }
 
-func (m *machine) launch(t *rapid.T) {
+// launch adds a container, nested either in the task or in a random other container.
+func (agent *fakeAgent) launch(t *rapid.T) {
 	place, parent := Place{Within: "task", Outermost: "task"}, &v1.ContainerID{Value: proto.String("task")}
-	if all := m.tree.All(); len(all) > 0 && rapid.Bool().Draw(t, "deeper") {
+	if all := agent.tree.All(); len(all) > 0 && rapid.Bool().Draw(t, "deeper") {
 		parent = rapid.SampledFrom(all).Draw(t, "parent").ID
 		var err error
-		if place, err = m.tree.PlaceIn(parent); err != nil {
+		if place, err = agent.tree.PlaceIn(parent); err != nil {
 			return
 		}
 	}
 	id := &v1.ContainerID{Value: proto.String(fmt.Sprint("n", rapid.IntRange(0, 2).Draw(t, "name"))), Parent: parent}
-	if m.tree.Has(Name(id)) || Check(id) != nil {
+	if agent.tree.Has(Name(id)) || Check(id) != nil {
 		return
 	}
-	m.tree.Add(&Container{ID: id, Name: Name(id), Place: place}, m.call())
-	m.launching = append(m.launching, Name(id))
-	m.perform(t, nil)
+	agent.tree.Add(&Container{ID: id, Name: Name(id), Place: place}, agent.newCall())
+	agent.launching = append(agent.launching, Name(id))
+	agent.perform(t, nil)
 }
 
-func (m *machine) ask(t *rapid.T) {
-	all := m.tree.All()
+// randomCall calls Wait, Kill or Remove on a random container.
+func (agent *fakeAgent) randomCall(t *rapid.T) {
+	all := agent.tree.All()
 	if len(all) == 0 {
 		t.Skip()
 	}
 	id := rapid.SampledFrom(all).Draw(t, "container").ID
 	switch rapid.IntRange(0, 2).Draw(t, "call") {
 	case 0:
-		m.perform(t, m.tree.Wait(m.call(), id))
+		agent.perform(t, agent.tree.Wait(agent.newCall(), id))
 	case 1:
-		m.perform(t, m.tree.Kill(m.call(), id, 9))
+		agent.perform(t, agent.tree.Kill(agent.newCall(), id, 9))
 	default:
-		m.perform(t, m.tree.Remove(m.call(), id))
+		agent.perform(t, agent.tree.Remove(agent.newCall(), id))
 	}
 }
 
-func (m *machine) launched(t *rapid.T, c ids.ContainerID) {
-	m.running = append(m.running, c)
-	m.perform(t, m.tree.Launched(c, 1))
+func (agent *fakeAgent) launched(t *rapid.T, c ids.ContainerID) {
+	agent.running = append(agent.running, c)
+	agent.perform(t, agent.tree.Launched(c, 1))
 }
 
+// TestRandomTree checks that, in any order of events, children are destroyed before their parents
+// and every call gets exactly one answer. It applies random calls, container events and restarts
+// below one task's container, named "task". Then it destroys that container, completes all pending
+// work, and checks that nothing is left.
 func TestRandomTree(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &machine{tree: New(), pending: map[CallID]bool{}, disk: map[ids.ContainerID]*checkpoint.Nested{}}
+		agent := &fakeAgent{tree: New(), pending: map[CallID]bool{}, disk: map[ids.ContainerID]*checkpoint.Nested{}}
 		t.Repeat(map[string]func(*rapid.T){
-			"launch":        m.launch,
-			"ask":           m.ask,
-			"launched":      func(t *rapid.T) { m.launched(t, take(t, &m.launching)) },
-			"launch failed": func(t *rapid.T) { m.perform(t, m.tree.LaunchFailed(take(t, &m.launching), errors.New("x"))) },
-			"exited": func(t *rapid.T) {
-				m.perform(t, m.tree.Exited(take(t, &m.running), task.Exited{}))
+			"launch":   agent.launch,
+			"ask":      agent.randomCall,
+			"launched": func(t *rapid.T) { agent.launched(t, takeRandom(t, &agent.launching)) },
+			"launch failed": func(t *rapid.T) {
+				agent.perform(t, agent.tree.LaunchFailed(takeRandom(t, &agent.launching), errors.New("x")))
 			},
-			"destroyed": func(t *rapid.T) { m.perform(t, m.tree.Destroyed(take(t, &m.destroying))) },
+			"exited": func(t *rapid.T) {
+				agent.perform(t, agent.tree.Exited(takeRandom(t, &agent.running), task.Exited{}))
+			},
+			"destroyed": func(t *rapid.T) { agent.perform(t, agent.tree.Destroyed(takeRandom(t, &agent.destroying))) },
 			"sandbox removed": func(t *rapid.T) {
-				c := take(t, &m.cleaning)
+				c := takeRandom(t, &agent.cleaning)
 				if rapid.Bool().Draw(t, "fails") {
-					m.perform(t, m.tree.SandboxRemoved(c, errors.New("x")))
+					agent.perform(t, agent.tree.SandboxRemoved(c, errors.New("x")))
 				} else {
-					m.perform(t, m.tree.SandboxRemoved(c, nil))
+					agent.perform(t, agent.tree.SandboxRemoved(c, nil))
 				}
 			},
 			"hang up": func(t *rapid.T) {
-				for call := CallID(1); call <= m.lastCall; call++ {
-					if m.pending[call] {
-						delete(m.pending, call)
-						m.tree.HungUp(call)
+				for call := CallID(1); call <= agent.lastCall; call++ {
+					if agent.pending[call] {
+						delete(agent.pending, call)
+						agent.tree.HungUp(call)
 						return
 					}
 				}
 			},
-			"recover": func(t *rapid.T) { m.restart(t) },
+			"recover": func(t *rapid.T) { agent.restart(t) },
 		})
-		m.perform(t, m.tree.Destroy("task"))
-		for len(m.launching)+len(m.destroying) > 0 {
-			for len(m.launching) > 0 {
-				m.launched(t, take(t, &m.launching))
+		agent.perform(t, agent.tree.Destroy("task"))
+		for len(agent.launching)+len(agent.destroying) > 0 {
+			for len(agent.launching) > 0 {
+				agent.launched(t, takeRandom(t, &agent.launching))
 			}
-			for len(m.destroying) > 0 {
-				m.perform(t, m.tree.Destroyed(take(t, &m.destroying)))
+			for len(agent.destroying) > 0 {
+				agent.perform(t, agent.tree.Destroyed(takeRandom(t, &agent.destroying)))
 			}
 		}
-		if !m.taskDestroyed || len(m.tree.All()) > 0 || len(m.pending) > 0 {
-			t.Fatalf("task's container destroyed: %v; %d inside and %d calls are left", m.taskDestroyed, len(m.tree.All()), len(m.pending))
+		if !agent.taskDestroyed || len(agent.tree.All()) > 0 || len(agent.pending) > 0 {
+			t.Fatalf("task's container destroyed: %v; %d nested containers and %d calls are left",
+				agent.taskDestroyed, len(agent.tree.All()), len(agent.pending))
 		}
 	})
 }
 
-// restart gives the saved records to a new Tree, as an agent does that starts again.
-func (m *machine) restart(t *rapid.T) {
+// restart simulates an agent restart by recovering a new Tree from the saved records.
+func (agent *fakeAgent) restart(t *rapid.T) {
 	var list []Recovered
-	exists := slices.Concat(m.launching, m.running, m.destroying)
-	for _, name := range sorted.Keys(m.disk) {
-		list = append(list, Recovered{Nested: m.disk[name], Found: !m.disk[name].GetEnded() && slices.Contains(exists, name)})
+	exists := slices.Concat(agent.launching, agent.running, agent.destroying)
+	for _, name := range sorted.Keys(agent.disk) {
+		list = append(list, Recovered{Nested: agent.disk[name], Found: !agent.disk[name].GetEnded() && slices.Contains(exists, name)})
 	}
-	m.tree, m.launching, m.running, m.destroying, m.cleaning = New(), nil, nil, nil, nil
-	clear(m.pending) // the callers' connections are gone
-	effects, problems := m.tree.Recover(list, false, func(c ids.ContainerID) (Place, bool) {
+	agent.tree, agent.launching, agent.running, agent.destroying, agent.cleaning = New(), nil, nil, nil, nil
+	clear(agent.pending) // the callers' connections are gone
+	effects, problems := agent.tree.Recover(list, false, func(c ids.ContainerID) (Place, bool) {
 		return Place{Within: c, Outermost: c}, c == "task"
 	})
 	if len(problems) > 0 {
@@ -190,8 +198,8 @@ func (m *machine) restart(t *rapid.T) {
 	}
 	for _, e := range effects {
 		if a, ok := e.(Adopt); ok {
-			m.running = append(m.running, a.Container.Name)
+			agent.running = append(agent.running, a.Container.Name)
 		}
 	}
-	m.perform(t, effects)
+	agent.perform(t, effects)
 }
