@@ -13,10 +13,11 @@ import (
 // defaultPath is the PATH of commands without an image.
 const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// command sets the command line, the user and the environment.
-func command(s *containerizer.Spec, t Task) error {
+// applyCommand sets the command line, the user and the environment in s from the task's CommandInfo.
+// s.Image must already be set, because the defaults depend on it.
+func applyCommand(s *containerizer.Spec, t Task) error {
 	c := t.Info.GetCommand()
-	if err := argv(s, t.Info); err != nil {
+	if err := applyArgv(s, t.Info); err != nil {
 		return err
 	}
 	s.User = c.GetUser()
@@ -26,14 +27,14 @@ func command(s *containerizer.Spec, t Task) error {
 	if strings.ContainsRune(s.User, 0) {
 		return invalid("user %q has a NUL", s.User)
 	}
-	return environment(s, t)
+	return applyEnvironment(s, t)
 }
 
-// argv sets the command line by the rules of the container's type.
+// applyArgv sets the command line by the rules of the container's type.
 //
 // Source: mesos docs/container-image.md (MESOS), docker/docker.cpp (DOCKER).
-func argv(s *containerizer.Spec, i *v1.TaskInfo) error {
-	c := i.GetCommand()
+func applyArgv(s *containerizer.Spec, info *v1.TaskInfo) error {
+	c := info.GetCommand()
 	s.Shell, s.Value, s.Args = c.GetShell(), c.GetValue(), c.GetArguments()
 	for _, a := range append([]string{s.Value}, s.Args...) {
 		if strings.ContainsRune(a, 0) {
@@ -45,7 +46,7 @@ func argv(s *containerizer.Spec, i *v1.TaskInfo) error {
 		return invalid("command.value is missing, and command.shell is true")
 	case s.Shell:
 		s.Args = nil
-	case isDocker(i.GetContainer()):
+	case isDocker(info.GetContainer()):
 		// Value and arguments go to the image's entry point.
 		if s.Value != "" {
 			s.Args = append([]string{s.Value}, s.Args...)
@@ -57,12 +58,13 @@ func argv(s *containerizer.Spec, i *v1.TaskInfo) error {
 	return nil
 }
 
-// environment sets a task's variables. Those of its scheduler take precedence over those that describe
-// the task, then come those of the image, and last those of the agent's operator (BaseEnv).
-func environment(s *containerizer.Spec, t Task) error {
-	inside := s.Sandbox
+// applyEnvironment sets a task's environment variables. In order of decreasing precedence, they come
+// from the scheduler, from the agent (the MESOS_* variables), from the image, and from the agent's
+// operator (Spec.BaseEnv).
+func applyEnvironment(s *containerizer.Spec, t Task) error {
+	sandboxInContainer := s.Sandbox
 	if s.Image != "" {
-		inside = containerizer.SandboxPath
+		sandboxInContainer = containerizer.SandboxPath
 	}
 	task := t.Info.GetTaskId().GetValue()
 	executor := string(t.Executor)
@@ -70,7 +72,7 @@ func environment(s *containerizer.Spec, t Task) error {
 		executor = task
 	}
 	env := []string{
-		"MESOS_SANDBOX=" + inside,
+		"MESOS_SANDBOX=" + sandboxInContainer,
 		"MESOS_DIRECTORY=" + s.Sandbox,
 		"MESOS_TASK_ID=" + task,
 		"MESOS_EXECUTOR_ID=" + executor,
@@ -95,7 +97,7 @@ func environment(s *containerizer.Spec, t Task) error {
 		env = append(env, "MESOS_ALLOCATION_ROLE="+r[0].GetAllocationInfo().GetRole())
 	}
 	for _, v := range t.Info.GetCommand().GetEnvironment().GetVariables() {
-		value, err := variable(v, t.Secrets)
+		value, err := variableValue(v, t.Secrets)
 		if err != nil {
 			return fmt.Errorf("command.environment: variable %q: %w", v.GetName(), err)
 		}

@@ -7,15 +7,17 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// maxHostname is the length of the longest host name of the kernel (sethostname(2), Linux).
+// maxHostname is the maximum length of a host name on Linux (sethostname(2)).
 const maxHostname = 64
 
-// container applies a ContainerInfo. Without one, the command runs on the host's files.
-func container(p *Plan, c *v1.ContainerInfo) error {
+// applyContainer validates a ContainerInfo and applies it to the plan: image, host name, terminal,
+// capabilities, seccomp, rlimits and volumes. If c is nil, the command runs on the host's file
+// system.
+func applyContainer(p *Plan, c *v1.ContainerInfo) error {
 	if c == nil {
 		return nil
 	}
-	var named []*v1.Volume // volumes that docker's options name
+	var optionVolumes []*v1.Volume // volumes from docker parameters such as --volume
 	switch c.GetType() {
 	case v1.ContainerInfo_MESOS:
 		if err := checkMesos(c); err != nil {
@@ -24,7 +26,7 @@ func container(p *Plan, c *v1.ContainerInfo) error {
 		p.Spec.AlwaysPull = !c.GetMesos().GetImage().GetCached()
 		if login := c.GetMesos().GetImage().GetDocker().GetConfig(); login != nil {
 			var err error
-			if p.Spec.ImageLogin, err = secret(login, p.secrets); err != nil {
+			if p.Spec.ImageLogin, err = secretValue(login, p.secrets); err != nil {
 				return fmt.Errorf("container.mesos.image.docker.config: %w", err)
 			}
 		}
@@ -33,16 +35,16 @@ func container(p *Plan, c *v1.ContainerInfo) error {
 			return invalid("container.docker.image is missing")
 		}
 		var err error
-		if p.docker, named, err = docker(p, c); err != nil {
+		if p.docker, optionVolumes, err = applyDocker(p, c); err != nil {
 			return err
 		}
 	default:
 		return invalid("container.type %s is not known", c.GetType())
 	}
-	if err := checkRest(c); err != nil {
+	if err := checkUnsupported(c); err != nil {
 		return err
 	}
-	p.Spec.Image = image(c)
+	p.Spec.Image = imageOf(c)
 	if c.GetHostname() != "" {
 		p.Spec.Hostname = c.GetHostname()
 	}
@@ -56,21 +58,21 @@ func container(p *Plan, c *v1.ContainerInfo) error {
 		}
 		p.Spec.TTY = &w
 	}
-	asked, err := capabilities(c.GetLinuxInfo())
+	requested, err := requestedCapabilities(c.GetLinuxInfo())
 	if err != nil {
 		return err
 	}
-	if err := p.permit.capabilities("container.linux_info: capability", asked); err != nil {
+	if err := p.permit.checkCapabilities("container.linux_info: capability", requested); err != nil {
 		return err
 	}
-	p.Spec.Capabilities = asked
+	p.Spec.Capabilities = requested
 	if p.docker != nil {
-		p.Spec.Capabilities = append(asked, p.docker.AddedCapabilities...)
+		p.Spec.Capabilities = append(requested, p.docker.AddedCapabilities...)
 	}
-	if err := seccomp(p, c.GetLinuxInfo().GetSeccomp()); err != nil {
+	if err := applySeccomp(p, c.GetLinuxInfo().GetSeccomp()); err != nil {
 		return err
 	}
-	limits, err := rlimits(c.GetRlimitInfo(), p.permit)
+	limits, err := parseRlimits(c.GetRlimitInfo(), p.permit)
 	if err != nil {
 		return err
 	}
@@ -80,14 +82,15 @@ func container(p *Plan, c *v1.ContainerInfo) error {
 	if mib := c.GetLinuxInfo().GetShmSize(); mib > 0 {
 		p.Spec.ShmBytes = int64(mib) << 20
 	}
-	return volumes(p, append(c.GetVolumes()[:len(c.GetVolumes()):len(c.GetVolumes())], named...))
+	// Capping the capacity keeps append from writing into the caller's message.
+	return addVolumes(p, append(c.GetVolumes()[:len(c.GetVolumes()):len(c.GetVolumes())], optionVolumes...))
 }
 
 // HasImage reports whether a container has a root file system of its own.
-func HasImage(c *v1.ContainerInfo) bool { return image(c) != "" }
+func HasImage(c *v1.ContainerInfo) bool { return imageOf(c) != "" }
 
-// image returns the reference of the container's image; empty if it has none.
-func image(c *v1.ContainerInfo) string {
+// imageOf returns the reference of the container's image; empty if it has none.
+func imageOf(c *v1.ContainerInfo) string {
 	if isDocker(c) {
 		return c.GetDocker().GetImage()
 	}
@@ -98,6 +101,7 @@ func isDocker(c *v1.ContainerInfo) bool {
 	return c != nil && c.GetType() == v1.ContainerInfo_DOCKER
 }
 
+// checkMesos validates the image of a container of type MESOS.
 func checkMesos(c *v1.ContainerInfo) error {
 	switch img := c.GetMesos().GetImage(); {
 	case img == nil && c.GetDocker().GetImage() != "":
@@ -114,8 +118,9 @@ func checkMesos(c *v1.ContainerInfo) error {
 	return nil
 }
 
-// checkRest refuses settings that no type of container can have here.
-func checkRest(c *v1.ContainerInfo) error {
+// checkUnsupported rejects network and Linux settings that mezzo supports for neither container
+// type.
+func checkUnsupported(c *v1.ContainerInfo) error {
 	for _, n := range c.GetNetworkInfos() {
 		// A network's name matters only for docker's network USER.
 		if n.GetName() != "" && !isDocker(c) || len(n.GetPortMappings()) > 0 || len(n.GetIpAddresses()) > 0 {
@@ -133,8 +138,9 @@ func checkRest(c *v1.ContainerInfo) error {
 	return nil
 }
 
-// seccomp sets the filter of system calls. Only the agent's operator can add a profile.
-func seccomp(p *Plan, s *v1.SeccompInfo) error {
+// applySeccomp selects the seccomp profile. A task can only name a profile, which the agent's
+// operator must have installed, or ask to run unconfined.
+func applySeccomp(p *Plan, s *v1.SeccompInfo) error {
 	const field = "container.linux_info.seccomp"
 	switch {
 	case s.GetUnconfined() && s.ProfileName != nil:
@@ -149,14 +155,14 @@ func seccomp(p *Plan, s *v1.SeccompInfo) error {
 	return nil
 }
 
-// capabilities returns the capabilities that a task asks for, beside the default ones.
-func capabilities(l *v1.LinuxInfo) ([]string, error) {
-	asked := l.GetEffectiveCapabilities()
-	if asked == nil {
-		asked = l.GetCapabilityInfo() // clients older than effective_capabilities set it
+// requestedCapabilities returns the capabilities that a task requests in addition to the defaults.
+func requestedCapabilities(l *v1.LinuxInfo) ([]string, error) {
+	requested := l.GetEffectiveCapabilities()
+	if requested == nil {
+		requested = l.GetCapabilityInfo() // the deprecated field, which older clients set
 	}
 	var names []string
-	for _, c := range asked.GetCapabilities() {
+	for _, c := range requested.GetCapabilities() {
 		if _, known := v1.CapabilityInfo_Capability_name[int32(c)]; !known || c == v1.CapabilityInfo_UNKNOWN {
 			return nil, invalid("container.linux_info: capability %s is not known", c)
 		}

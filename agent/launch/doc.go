@@ -1,7 +1,8 @@
-// Package launch plans containers: from a task, an executor or a call as its caller wrote it, it makes
-// the Spec that a containerizer starts. It is pure: it looks nothing up and starts nothing.
+// Package launch validates a task, an executor or a LAUNCH_CONTAINER call and translates it into a
+// Plan, which contains the Spec that the containerizer starts. The main entry points are New,
+// NewExecutor and NewNested. The package is pure: it looks nothing up and starts nothing.
 //
-// It never ignores what the agent can't do, because that would mislead the scheduler that asked for
-// it. Errors name the field. They are errs.Invalid for what no agent accepts, and errs.Unsupported
-// for what this one lacks.
+// A setting that the agent can't honor is rejected rather than ignored, because ignoring it would
+// mislead the scheduler. Errors name the offending field. They wrap errs.Invalid if the setting is
+// malformed or not permitted, and errs.Unsupported if mezzo does not implement it.
 package launch

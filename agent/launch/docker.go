@@ -14,63 +14,68 @@ import (
 	"mezzo/isolator"
 )
 
-// docker applies a DockerInfo, except for its image, to the plan. It returns the
-// volumes that its parameters name, and the parsed parameters for dockerCommand.
-func docker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume, error) {
+// applyDocker applies a DockerInfo, except for its image, to the plan. mezzo does not run Docker:
+// the DockerInfo's parameters are options of `docker run`, which package dockerrun parses and this
+// file translates into container settings.
+//
+// It returns the parsed options, which applyDockerCommand needs later, and the volumes that they
+// define.
+func applyDocker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume, error) {
 	d := c.GetDocker()
-	ps := make([]dockerrun.Parameter, 0, len(d.GetParameters()))
+	params := make([]dockerrun.Parameter, 0, len(d.GetParameters()))
 	for _, parameter := range d.GetParameters() {
-		ps = append(ps, dockerrun.Parameter{Key: parameter.GetKey(), Value: parameter.GetValue()})
+		params = append(params, dockerrun.Parameter{Key: parameter.GetKey(), Value: parameter.GetValue()})
 	}
-	o, err := dockerrun.Parse(ps)
+	opts, err := dockerrun.Parse(params)
 	if err != nil {
 		return nil, nil, fmt.Errorf("container.docker.parameters: %w", err)
 	}
-	if o.NoNetwork, err = isolated(d, o.Network); err != nil {
+	if opts.NoNetwork, err = isLoopbackOnly(d, opts.Network); err != nil {
 		return nil, nil, err
 	}
 	if driver := d.GetVolumeDriver(); driver != "" && driver != "local" {
 		return nil, nil, unsupported("container.docker.volume_driver %.40q is not supported, only local", driver)
 	}
 	if d.GetPrivileged() {
-		o.Privileged = true
+		opts.Privileged = true
 	}
-	if err := dockerPermitted(p.permit, o); err != nil {
+	if err := checkDockerPermitted(p.permit, opts); err != nil {
 		return nil, nil, err
 	}
-	if err := amounts(&p.Spec.Limits, o, p.permit); err != nil {
+	if err := applyDockerLimits(&p.Spec.Limits, opts, p.permit); err != nil {
 		return nil, nil, fmt.Errorf("container.docker.parameters: %w", err)
 	}
-	p.Spec.Settings = o.Settings
-	p.Spec.AlwaysPull = d.GetForcePullImage() || o.AlwaysPull
-	p.Spec.WorkingDir, p.Spec.Hostname, p.Spec.StopSignal = o.WorkingDir, o.Hostname, o.StopSignal
-	p.StopTimeout = o.StopTimeout
-	for name, text := range o.Labels {
+	p.Spec.Settings = opts.Settings
+	p.Spec.AlwaysPull = d.GetForcePullImage() || opts.AlwaysPull
+	p.Spec.WorkingDir, p.Spec.Hostname, p.Spec.StopSignal = opts.WorkingDir, opts.Hostname, opts.StopSignal
+	p.StopTimeout = opts.StopTimeout
+	for name, text := range opts.Labels {
 		p.Spec.Labels[name] = text
 	}
-	if o.Terminal {
+	if opts.Terminal {
 		w := defaultWindow
 		p.Spec.TTY = &w
 	}
-	if o.Stdin && !o.Terminal && c.GetTtyInfo() == nil {
+	if opts.Stdin && !opts.Terminal && c.GetTtyInfo() == nil {
 		return nil, nil, unsupported("container.docker.parameters: --interactive: input is typed into a terminal: " +
 			"add tty=true, or container.tty_info")
 	}
-	return o, dockerVolumes(o.Volumes), nil
+	return opts, dockerVolumes(opts.Volumes), nil
 }
 
-// isolated reports whether a container has only the loopback device. Containers that ask for a bridge
-// get the host's network, which works if all ports that they map have the same number inside and
-// outside.
-func isolated(d *v1.ContainerInfo_DockerInfo, named string) (bool, error) {
+// isLoopbackOnly validates the network settings, and reports whether the container gets only a
+// loopback device instead of the host's network. networkOption is the value of --network; "host" and
+// "none" override d's mode. A container that asks for a bridge gets the host's network, provided
+// that it maps ports and each has the same number inside and outside.
+func isLoopbackOnly(d *v1.ContainerInfo_DockerInfo, networkOption string) (bool, error) {
 	mode := d.GetNetwork()
-	switch named {
+	switch networkOption {
 	case "host":
 		mode = v1.ContainerInfo_DockerInfo_HOST
 	case "none":
 		mode = v1.ContainerInfo_DockerInfo_NONE
 	}
-	const fix = "tasks are on the host's network: ask for the network HOST, and let the program listen on a port that the task was given"
+	const hint = "tasks are on the host's network: ask for the network HOST, and let the program listen on a port that the task was given"
 	switch mode {
 	case v1.ContainerInfo_DockerInfo_NONE:
 		if len(d.GetPortMappings()) > 0 {
@@ -78,25 +83,25 @@ func isolated(d *v1.ContainerInfo_DockerInfo, named string) (bool, error) {
 		}
 		return true, nil
 	case v1.ContainerInfo_DockerInfo_USER:
-		return false, unsupported("container.docker.network USER: there are no networks by name, %s", fix)
+		return false, unsupported("container.docker.network USER: there are no networks by name, %s", hint)
 	case v1.ContainerInfo_DockerInfo_BRIDGE:
 		if len(d.GetPortMappings()) == 0 {
-			return false, unsupported("container.docker.network BRIDGE without port_mappings: there is no bridge that keeps others out, %s", fix)
+			return false, unsupported("container.docker.network BRIDGE without port_mappings: there is no bridge that keeps others out, %s", hint)
 		}
 	case v1.ContainerInfo_DockerInfo_HOST:
 	}
 	for i, m := range d.GetPortMappings() {
 		if m.GetHostPort() != m.GetContainerPort() {
 			return false, unsupported("container.docker.port_mappings[%d]: port %d of the host can't lead to port %d of the container, %s",
-				i, m.GetHostPort(), m.GetContainerPort(), fix)
+				i, m.GetHostPort(), m.GetContainerPort(), hint)
 		}
 	}
 	return false, nil
 }
 
-// dockerPermitted refuses options that give a task the whole machine, unless the agent permits them,
-// and limits above the agent's own.
-func dockerPermitted(p Permit, o *dockerrun.Options) error {
+// checkDockerPermitted rejects options that give a task control of the machine, and rlimits above
+// the agent's own, unless p permits them.
+func checkDockerPermitted(p Permit, o *dockerrun.Options) error {
 	const field = "container.docker.parameters: "
 	if !p.Privileged {
 		switch {
@@ -111,7 +116,7 @@ func dockerPermitted(p Permit, o *dockerrun.Options) error {
 		}
 	}
 	for _, l := range o.Rlimits {
-		if err := p.rlimit(field+"--ulimit", l); err != nil {
+		if err := p.checkRlimit(field+"--ulimit", l); err != nil {
 			return err
 		}
 	}
@@ -121,15 +126,16 @@ func dockerPermitted(p Permit, o *dockerrun.Options) error {
 				"set it there, or ask for the network NONE", name)
 		}
 	}
-	return p.capabilities(field+"--cap-add", o.AddedCapabilities)
+	return p.checkCapabilities(field+"--cap-add", o.AddedCapabilities)
 }
 
 // defaultPids is the isolators' default for the number of processes.
 const defaultPids = 4096
 
-// amounts lowers the task's limits. Options can't raise them: only resources and limits can, for which
-// the master accounts.
-func amounts(l *isolator.Limits, o *dockerrun.Options, p Permit) error {
+// applyDockerLimits applies options such as --memory, --cpus and --pids-limit to l. They can only
+// lower the task's CPU and memory. To get more, a task must use its resources and limits, which the
+// master accounts for.
+func applyDockerLimits(l *isolator.Limits, o *dockerrun.Options, p Permit) error {
 	lower := func(option string, value int64, limit *int64, unit string) error {
 		if value == 0 {
 			return nil
@@ -140,7 +146,7 @@ func amounts(l *isolator.Limits, o *dockerrun.Options, p Permit) error {
 		*limit = value
 		return nil
 	}
-	shares := o.CPUShares * 1000 / 1024
+	shares := o.CPUShares * 1000 / 1024 // in thousandths of a CPU; 1024 shares are one CPU
 	for _, err := range []error{
 		lower("memory", o.MemoryBytes, &l.MemLimitBytes, "bytes"),
 		lower("memory-reservation", o.ReservationBytes, &l.MemRequestBytes, "bytes"),
@@ -164,11 +170,12 @@ func amounts(l *isolator.Limits, o *dockerrun.Options, p Permit) error {
 		}
 	}
 	l.PidsLimit = o.Pids
-	return swap(l, o.MemorySwapBytes, p)
+	return applySwap(l, o.MemorySwapBytes, p)
 }
 
-// swap sets the task's swap. As in docker, total is memory and swap together.
-func swap(l *isolator.Limits, total int64, p Permit) error {
+// applySwap sets the task's swap limit from --memory-swap. As in docker, total is the sum of memory
+// and swap.
+func applySwap(l *isolator.Limits, total int64, p Permit) error {
 	extra := total - l.MemLimitBytes
 	switch {
 	case total == 0 || l.MemLimitBytes == isolator.Unlimited:
@@ -202,7 +209,7 @@ func dockerVolumes(vs []dockerrun.Volume) (all []*v1.Volume) {
 				out.Source.DockerVolume.DriverOptions = &v1.Parameters{Parameter: []*v1.Parameter{{Key: proto.String(noCopy), Value: proto.String("")}}}
 			}
 		default:
-			out.HostPath = proto.String(fmt.Sprintf("docker-volumes/%d", i)) // relative to the sandbox
+			out.HostPath = proto.String(fmt.Sprintf("docker-volumes/%d", i)) // an anonymous volume lives in the sandbox
 		}
 		all = append(all, out)
 	}
@@ -212,8 +219,9 @@ func dockerVolumes(vs []dockerrun.Volume) (all []*v1.Volume) {
 // noCopy is the only driver option of named volumes.
 const noCopy = "nocopy"
 
-// named returns the mount of a named volume: a directory of the agent that outlives the task.
-func named(p *Plan, m containerizer.Mount, v *v1.Volume_Source_DockerVolume) (_ containerizer.Mount, err error) {
+// namedVolumeMount completes m for a named volume, which is a directory that the agent manages and
+// that outlives the task. It also adds the volume to p.Named.
+func namedVolumeMount(p *Plan, m containerizer.Mount, v *v1.Volume_Source_DockerVolume) (_ containerizer.Mount, err error) {
 	if d := v.GetDriver(); d != "" && d != "local" {
 		return m, unsupported("source.docker_volume.driver %.40q is not supported, only local", d)
 	}
@@ -224,9 +232,9 @@ func named(p *Plan, m containerizer.Mount, v *v1.Volume_Source_DockerVolume) (_ 
 		}
 		m.Fill = false
 	}
-	if strings.HasPrefix(v.GetName(), "/") { // for docker this is a path
+	if strings.HasPrefix(v.GetName(), "/") { // docker treats such a name as a host path
 		m.Make, m.Fill = false, false
-		m.Source, err = absolute("source.docker_volume.name", v.GetName())
+		m.Source, err = cleanAbsolute("source.docker_volume.name", v.GetName())
 		return m, err
 	}
 	if err := dockerrun.CheckVolumeName(v.GetName()); err != nil {
@@ -244,12 +252,12 @@ func named(p *Plan, m containerizer.Mount, v *v1.Volume_Source_DockerVolume) (_ 
 
 // NamedVolumes returns the names of the named volumes that a container uses.
 func NamedVolumes(c *v1.ContainerInfo) (names []string) {
-	var ps []dockerrun.Parameter
+	var params []dockerrun.Parameter
 	for _, parameter := range c.GetDocker().GetParameters() {
-		ps = append(ps, dockerrun.Parameter{Key: parameter.GetKey(), Value: parameter.GetValue()})
+		params = append(params, dockerrun.Parameter{Key: parameter.GetKey(), Value: parameter.GetValue()})
 	}
 	vs := c.GetVolumes()
-	if o, err := dockerrun.Parse(ps); err == nil { // else it was never launched
+	if o, err := dockerrun.Parse(params); err == nil { // a container with invalid parameters was never launched
 		vs = append(vs[:len(vs):len(vs)], dockerVolumes(o.Volumes)...)
 	}
 	for _, v := range vs {
@@ -263,17 +271,18 @@ func NamedVolumes(c *v1.ContainerInfo) (names []string) {
 // NamedPath returns where the data of a named volume is, below its owner's directory.
 func NamedPath(owner, name string) string { return owner + "/" + name + "/data" }
 
-// dockerCommand applies docker's options about the command to the spec.
-func dockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.CommandInfo) error {
+// applyDockerCommand applies --user, --env and --entrypoint to the spec. It must run after
+// applyCommand. The user and the variables in c take precedence over these options.
+func applyDockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.CommandInfo) error {
 	if s.User == "" {
 		s.User = o.User
 	}
 	for _, kv := range o.Env {
 		name, _, _ := strings.Cut(kv, "=")
-		if names(c, name) {
+		if setsVariable(c, name) {
 			continue
 		}
-		s.Env = slices.DeleteFunc(s.Env, func(had string) bool { return strings.HasPrefix(had, name+"=") })
+		s.Env = slices.DeleteFunc(s.Env, func(existing string) bool { return strings.HasPrefix(existing, name+"=") })
 		s.Env = append(s.Env, kv)
 	}
 	switch {
@@ -290,8 +299,8 @@ func dockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.CommandInf
 	return nil
 }
 
-// KillPolicy returns the task with the grace period of its docker options, unless the task sets one
-// itself.
+// KillPolicy returns a copy of i whose grace period is docker's --stop-timeout. It returns i itself
+// if that option is absent or the task sets its own grace period.
 func (p Plan) KillPolicy(i *v1.TaskInfo) *v1.TaskInfo {
 	if p.StopTimeout == nil || i.GetKillPolicy().GetGracePeriod() != nil {
 		return i

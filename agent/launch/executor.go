@@ -8,16 +8,17 @@ import (
 	"mezzo/internal/flags"
 )
 
-// executorEnvironment adds the variables that describe an executor and its agent to those of a task.
+// executorEnvironment turns env, which was built as if for a task, into the environment of a custom
+// executor. It removes MESOS_TASK_ID and adds the variables that Mesos executors expect.
 //
 // Source: mesos slave/slave.cpp, executorEnvironment.
 func executorEnvironment(env []string, x Executor) []string {
-	scheduler := make(map[string]bool) // variables that the scheduler set, which stay
+	setByScheduler := make(map[string]bool) // these are never overridden
 	for _, v := range x.Info.GetCommand().GetEnvironment().GetVariables() {
-		scheduler[v.GetName()] = true
+		setByScheduler[v.GetName()] = true
 	}
 	set := func(name, value string) {
-		if scheduler[name] {
+		if setByScheduler[name] {
 			return
 		}
 		env = slices.DeleteFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
@@ -28,7 +29,7 @@ func executorEnvironment(env []string, x Executor) []string {
 		grace = time.Duration(g.GetNanoseconds())
 	}
 	env = slices.DeleteFunc(env, func(kv string) bool {
-		return strings.HasPrefix(kv, "MESOS_TASK_ID=") && !scheduler["MESOS_TASK_ID"]
+		return strings.HasPrefix(kv, "MESOS_TASK_ID=") && !setByScheduler["MESOS_TASK_ID"]
 	})
 	set("MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD", flags.FormatDuration(grace))
 	set("MESOS_CHECKPOINT", "1") // this agent always checkpoints
@@ -36,7 +37,7 @@ func executorEnvironment(env []string, x Executor) []string {
 	set("MESOS_SUBSCRIPTION_BACKOFF_MAX", flags.FormatDuration(x.Times.SubscriptionBackoffMax))
 	set("MESOS_HTTP_COMMAND_EXECUTOR", "0")
 	if i := strings.LastIndexByte(x.Endpoint, ':'); i > 0 {
-		if _, named := x.Environment["LIBPROCESS_IP"]; !named {
+		if _, setByOperator := x.Environment["LIBPROCESS_IP"]; !setByOperator {
 			set("LIBPROCESS_IP", strings.Trim(x.Endpoint[:i], "[]"))
 		}
 		set("LIBPROCESS_PORT", "0")

@@ -9,15 +9,17 @@ import (
 	"mezzo/containerizer"
 )
 
-// libraryVariables say where libmesos.so is, for Mesos's Java classes. Old releases read the second.
+// libraryVariables are the environment variables through which Mesos's Java classes find
+// libmesos.so. Old releases read the second one.
 var libraryVariables = []string{"MESOS_NATIVE_JAVA_LIBRARY", "MESOS_NATIVE_LIBRARY"}
 
-// library sets the variables for libmesos.so, unless the scheduler or the agent's operator did. In a
-// container with an image, the host's library is mounted read-only at the same path, but only if the
-// framework itself uses it: no other task needs it.
+// provideLibmesos points libraryVariables at mezzo's libmesos.so, unless the scheduler or the
+// agent's operator has set them. A container with an image also needs the file, so the host's
+// library is mounted read-only at the same path. Such a container gets neither the mount nor the
+// variables if its framework does not use libmesos, or if one of its volumes covers that path.
 //
 // Source: mesos slave/containerizer/containerizer.cpp, executorEnvironment.
-func library(p *Plan, t Task) {
+func provideLibmesos(p *Plan, t Task) {
 	if t.Library == "" {
 		return
 	}
@@ -31,10 +33,10 @@ func library(p *Plan, t Task) {
 			return
 		}
 		s.Mounts = append(s.Mounts, containerizer.Mount{Source: t.Library, Target: t.Library, ReadOnly: true})
-		env = &s.Env // the image may set them to a library of Mesos, which can't talk to mezzo
+		env = &s.Env // override the image, which may name Apache Mesos's library; that one can't talk to mezzo
 	}
 	for _, name := range libraryVariables {
-		if _, named := t.Environment[name]; !named && !isSet(s.Env, name) {
+		if _, setByOperator := t.Environment[name]; !setByOperator && !isSet(s.Env, name) {
 			*env = append(*env, name+"="+t.Library)
 		}
 	}

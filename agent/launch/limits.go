@@ -13,10 +13,11 @@ import (
 	"mezzo/resources"
 )
 
-// Limits returns what a task is guaranteed (its resources), and the most that it may use (its limits,
-// or else its resources).
-func Limits(i *v1.TaskInfo) (isolator.Limits, error) {
-	r, err := resources.FromProto(i.GetResources())
+// Limits computes a task's CPU and memory requests and limits. The requests, which are guaranteed,
+// are the task's resources. The limits come from TaskInfo.limits and default to the requests. An
+// infinite limit becomes isolator.Unlimited.
+func Limits(info *v1.TaskInfo) (isolator.Limits, error) {
+	r, err := resources.FromProto(info.GetResources())
 	if err != nil {
 		return isolator.Limits{}, fmt.Errorf("resources: %w", err)
 	}
@@ -25,8 +26,8 @@ func Limits(i *v1.TaskInfo) (isolator.Limits, error) {
 		MemRequestBytes: r.MemBytes(), MemLimitBytes: r.MemBytes(),
 		Revocable: r.Revocable().CPUMilli() > 0,
 	}
-	for _, name := range slices.Sorted(maps.Keys(i.GetLimits())) {
-		value := i.GetLimits()[name].GetValue()
+	for _, name := range slices.Sorted(maps.Keys(info.GetLimits())) {
+		value := info.GetLimits()[name].GetValue()
 		var request int64
 		var limit *int64
 		var amount func(resources.Resources) int64

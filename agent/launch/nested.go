@@ -19,17 +19,17 @@ type Nested struct {
 	Path      string                      // the ID that the caller chose, with its parents
 	Agent     ids.AgentID                 // the ID of this agent
 	Endpoint  string                      // address of the agent's HTTP API, "ip:port"
-	Framework *v1.FrameworkInfo           // framework of the container around it; nil if it is standalone
-	Role      string                      // role for which the container around it runs; empty if it is standalone
-	Executor  ids.ExecutorID              // executor of the container around it
+	Framework *v1.FrameworkInfo           // framework of the parent container; nil if it is standalone
+	Role      string                      // role of the parent container; empty if it is standalone
+	Executor  ids.ExecutorID              // executor of the parent container
 	Command   *v1.CommandInfo             // the command from the call; nil to run the image's
 	Container *v1.ContainerInfo           // image, volumes and other settings from the call
 	Resources []*v1.Resource              // the resources that the caller asked for
 	Ceilings  map[string]*v1.Value_Scalar // the limits that the caller asked for, by resource name
 	Sandbox   string                      // path of the sandbox on the host
 
-	Within ids.ContainerID // the container around it; empty if it is standalone or in a task group
-	Group  ids.ContainerID // the task group around it; empty if it is in none
+	Within ids.ContainerID // the parent container; empty if it is standalone or in a task group
+	Group  ids.ContainerID // the enclosing task group; empty if it is in none
 	Own    isolator.Limits // limits of Group, without those of its tasks
 	Parent string          // sandbox of Group
 	Permit Permit          // what it may ask for beyond the defaults
@@ -37,25 +37,25 @@ type Nested struct {
 	Secrets secrets.Values // see Task.Secrets
 }
 
-// LabelNested is the label with Nested.Path.
+// LabelNested is the containerd label whose value is Nested.Path.
 const LabelNested = "mezzo/nested"
 
 // NewNested checks n and plans its container. A nested container without resources of its own shares
-// those of the container around it.
+// those of its parent.
 func NewNested(n Nested) (Plan, error) {
 	command := n.Command
-	if command == nil { // the image names one
+	if command == nil { // run the image's default command
 		command = &v1.CommandInfo{Shell: proto.Bool(false)}
 	}
-	as := &v1.TaskInfo{
+	info := &v1.TaskInfo{
 		TaskId: ids.TaskID(n.Name).Proto(), Command: command, Container: n.Container, Resources: n.Resources, Limits: n.Ceilings,
 	}
 	limits, err := NestedLimits(n.Resources, n.Ceilings, n.Within+n.Group != "")
 	if err != nil {
 		return Plan{}, err
 	}
-	p, err := plan(Task{
-		Container: n.Name, Agent: n.Agent, Endpoint: n.Endpoint, Framework: n.Framework, Info: as,
+	p, err := buildPlan(Task{
+		Container: n.Name, Agent: n.Agent, Endpoint: n.Endpoint, Framework: n.Framework, Info: info,
 		Sandbox: n.Sandbox, Role: n.Role, Executor: n.Executor, Parent: n.Parent, Permit: n.Permit, Secrets: n.Secrets,
 	}, limits)
 	if err != nil {
@@ -68,10 +68,12 @@ func NewNested(n Nested) (Plan, error) {
 	if p.Spec.Within = n.Within; n.Group != "" {
 		p.Spec.Group = &isolator.Group{ID: n.Group, Own: n.Own, Uncounted: true}
 	}
+	// The container was planned as if it were a task. Remove the variables that don't apply to it,
+	// unless the caller set them.
 	p.Spec.Env = slices.DeleteFunc(p.Spec.Env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		of := name == "MESOS_FRAMEWORK_ID" || name == "MESOS_EXECUTOR_ID" || name == "MESOS_CHECKPOINT"
-		return (name == "MESOS_TASK_ID" || of && n.Framework == nil) && !names(command, name)
+		isFrameworkVar := name == "MESOS_FRAMEWORK_ID" || name == "MESOS_EXECUTOR_ID" || name == "MESOS_CHECKPOINT"
+		return (name == "MESOS_TASK_ID" || isFrameworkVar && n.Framework == nil) && !setsVariable(command, name)
 	})
 	return p, nil
 }
@@ -85,7 +87,7 @@ func NestedLimits(own []*v1.Resource, ceilings map[string]*v1.Value_Scalar, isNe
 	return Limits(&v1.TaskInfo{Resources: own, Limits: ceilings})
 }
 
-// names reports whether the environment in a CommandInfo has this variable.
-func names(c *v1.CommandInfo, name string) bool {
+// setsVariable reports whether c sets the environment variable name.
+func setsVariable(c *v1.CommandInfo, name string) bool {
 	return slices.ContainsFunc(c.GetEnvironment().GetVariables(), func(v *v1.Environment_Variable) bool { return v.GetName() == name })
 }

@@ -9,24 +9,26 @@ import (
 	"mezzo/containerizer"
 )
 
-// Permit is what tasks may ask for beyond the defaults.
+// Permit is the agent's policy on what a container may request beyond the defaults.
 type Permit struct {
-	// Privileged permits settings that give a task the whole machine: docker's privileged, devices,
-	// capabilities that reach out of a container, no filter of system calls.
+	// Privileged (--allow_privileged) permits settings that give a task control of the machine:
+	// docker's privileged mode, devices, capabilities that reach beyond the container, and running
+	// without seccomp.
 	Privileged bool
-	// Rlimits has the agent's own hard limits by name, such as RLIMIT_NOFILE. Tasks may raise theirs
+	// Rlimits contains the agent's own hard limits by name, such as RLIMIT_NOFILE. Tasks may raise theirs
 	// up to these. A limit that is missing here has no bound.
 	Rlimits map[string]uint64
-	// Fixed says that the agent can't raise a limit above its own: it lacks
-	// CAP_SYS_RESOURCE, as in most containers.
+	// Fixed is true if the agent can't grant an rlimit above its own because it lacks
+	// CAP_SYS_RESOURCE, as is usual when the agent itself runs in a container.
 	Fixed bool
 }
 
-// needsPrivileged ends the errors about settings that need Permit.Privileged.
+// needsPrivileged is the explanation in errors about settings that need Permit.Privileged.
 const needsPrivileged = "it gives a task the whole machine, so the agent must run with --allow_privileged"
 
-// capabilities refuses capabilities that affect more than the container.
-func (p Permit) capabilities(field string, names []string) error {
+// checkCapabilities rejects capabilities that affect more than the container, unless p.Privileged is
+// set. field is the prefix of the error message.
+func (p Permit) checkCapabilities(field string, names []string) error {
 	for _, c := range names {
 		if !p.Privileged && !slices.Contains(access.ContainedCapabilities, c) {
 			return invalid("%s %s: %s", field, strings.TrimPrefix(c, "CAP_"), needsPrivileged)
@@ -35,35 +37,36 @@ func (p Permit) capabilities(field string, names []string) error {
 	return nil
 }
 
-// bounded has the rlimits that a task may raise freely, because the container's limits on memory and
-// CPU apply in any case.
-var bounded = []string{
+// harmlessRlimits lists the rlimits that a task may raise freely, because the container's memory and
+// CPU limits still apply.
+var harmlessRlimits = []string{
 	"RLIMIT_AS", "RLIMIT_CORE", "RLIMIT_CPU", "RLIMIT_DATA", "RLIMIT_FSIZE", "RLIMIT_MEMLOCK", "RLIMIT_RSS", "RLIMIT_STACK",
 }
 
-// rlimit refuses a limit above the agent's own.
-func (p Permit) rlimit(field string, l containerizer.Rlimit) error {
-	most, known := p.Rlimits[l.Type]
+// checkRlimit rejects an rlimit above the agent's own hard limit, unless the agent is able to raise
+// it and the rlimit is harmless or p.Privileged is set.
+func (p Permit) checkRlimit(field string, l containerizer.Rlimit) error {
+	agentLimit, known := p.Rlimits[l.Type]
 	name := strings.TrimPrefix(l.Type, "RLIMIT_")
 	switch {
-	case !known || l.Hard <= most:
+	case !known || l.Hard <= agentLimit:
 		return nil
 	case p.Fixed:
 		return invalid("%s: %s may be %d at most: the agent has this limit itself, and lacks the capability SYS_RESOURCE to raise it",
-			field, strings.ToLower(name), most)
-	case p.Privileged || slices.Contains(bounded, l.Type):
+			field, strings.ToLower(name), agentLimit)
+	case p.Privileged || slices.Contains(harmlessRlimits, l.Type):
 		return nil
 	}
 	return invalid("%s: %s may be %d at most, the agent's own hard limit: "+
 		"raise that (systemd: Limit%s=), or run the agent with --allow_privileged",
-		field, strings.ToLower(name), most, name)
+		field, strings.ToLower(name), agentLimit, name)
 }
 
 // unlimited is RLIM_INFINITY.
 const unlimited = ^uint64(0)
 
-// rlimits returns the limits that a task asks for.
-func rlimits(i *v1.RLimitInfo, p Permit) (all []containerizer.Rlimit, err error) {
+// parseRlimits validates and converts the rlimits that a task requests.
+func parseRlimits(i *v1.RLimitInfo, p Permit) (all []containerizer.Rlimit, err error) {
 	for _, r := range i.GetRlimits() {
 		name := r.GetType().String()
 		if _, known := v1.RLimitInfo_RLimit_Type_name[int32(r.GetType())]; !known || r.GetType() == v1.RLimitInfo_RLimit_UNKNOWN {
@@ -82,7 +85,7 @@ func rlimits(i *v1.RLimitInfo, p Permit) (all []containerizer.Rlimit, err error)
 		if slices.ContainsFunc(all, func(o containerizer.Rlimit) bool { return o.Type == l.Type }) {
 			return nil, invalid("container.rlimit_info: %s is listed twice", name)
 		}
-		if err := p.rlimit("container.rlimit_info", l); err != nil {
+		if err := p.checkRlimit("container.rlimit_info", l); err != nil {
 			return nil, err
 		}
 		all = append(all, l)

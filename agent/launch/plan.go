@@ -14,12 +14,13 @@ import (
 	"mezzo/isolator"
 )
 
-// Task describes the container of a command task, or of a task in a group.
+// Task is the input of New. It describes a task that gets its own container: a command task or a
+// task in a group.
 type Task struct {
 	Container ids.ContainerID   // the ID of the new container
 	Agent     ids.AgentID       // the ID of this agent
 	Endpoint  string            // address of the agent's HTTP API, "ip:port"
-	Token     string            // opens the container's own part of that API; empty: there is none
+	Token     string            // grants access to the container's own part of that API; may be empty
 	Framework *v1.FrameworkInfo // the framework that launched the task
 	Info      *v1.TaskInfo      // the task as its framework described it
 	Sandbox   string            // path of the sandbox on the host
@@ -27,25 +28,25 @@ type Task struct {
 	Environment map[string]string // set by the agent's operator; all other variables take precedence
 	Library     string            // path of libmesos.so on the host; empty if there is none
 
-	Role     string          // role of the container around it; if empty, the role of Info's resources
+	Role     string          // role of the parent container; if empty, the role of Info's resources
 	Executor ids.ExecutorID  // executor of the task's group; empty if it is in none
 	Parent   string          // sandbox of the group
 	Group    *isolator.Group // the group whose limits the task shares
 	Volumes  []Volume        // the task's persistent volumes
 	Named    string          // directory of its owner's named volumes
 	Permit   Permit          // what it may ask for beyond the defaults
-	Secrets  secrets.Values  // values of the secrets in Info; nil if they are not known any more
+	Secrets  secrets.Values  // values of the secrets in Info; nil after an agent restart
 }
 
-// Volume is a persistent volume as a task has it.
+// Volume describes how a persistent volume is mounted into a container.
 type Volume struct {
-	Host      string // path of its data
+	Host      string // path of its data on the host
 	Container string // path in the container; a relative one is below the sandbox
 	ReadOnly  bool
 	Shared    bool // other tasks use it too, perhaps as other users
 }
 
-// Executor describes the container of a framework's own executor.
+// Executor is the input of NewExecutor. It describes a framework's custom executor.
 type Executor struct {
 	Container   ids.ContainerID   // the ID of the new container
 	Agent       ids.AgentID       // the ID of this agent
@@ -79,10 +80,10 @@ type Plan struct {
 	Named      []string // named volumes that must exist before the launch
 	NamedDir   string   // directory of the owner's named volumes; empty if the container can have none
 
-	// Principal is that of the container's framework; empty if there is none.
+	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string
-	// Forgotten is true if the container needs secrets whose values are not known any more. It can't be
-	// launched.
+	// Forgotten is true if the container needs secrets whose values were lost in an agent restart.
+	// Such a plan must not be launched.
 	Forgotten bool
 
 	StopTimeout *time.Duration // grace period from docker's options
@@ -93,7 +94,7 @@ type Plan struct {
 	docker  *dockerrun.Options // nil unless it is a DOCKER container
 }
 
-// Labels of containers in containerd, for people who look there.
+// Labels that identify a container to someone who inspects containerd directly.
 const (
 	LabelAgent     = "mezzo/agent"
 	LabelFramework = "mezzo/framework"
@@ -103,18 +104,19 @@ const (
 
 // New checks t and plans its container.
 func New(t Task) (Plan, error) {
-	if err := check(t); err != nil {
+	if err := checkTask(t); err != nil {
 		return Plan{}, err
 	}
 	limits, err := Limits(t.Info)
 	if err != nil {
 		return Plan{}, err
 	}
-	return plan(t, limits)
+	return buildPlan(t, limits)
 }
 
-// plan plans the container of a task that was checked.
-func plan(t Task, limits isolator.Limits) (Plan, error) {
+// buildPlan plans the container of a validated task. The order of the steps matters, because later
+// ones depend on the image, the mounts and the environment that earlier ones set.
+func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	p := Plan{Spec: containerizer.Spec{
 		ID: t.Container,
 		Labels: map[string]string{
@@ -128,23 +130,23 @@ func plan(t Task, limits isolator.Limits) (Plan, error) {
 	}, NamedDir: t.Named, parent: t.Parent, permit: t.Permit, secrets: t.Secrets}
 	p.Principal = t.Framework.GetPrincipal()
 	p.Forgotten = t.Secrets == nil && len(secrets.All(t.Info)) > 0
-	if err := container(&p, t.Info.GetContainer()); err != nil {
+	if err := applyContainer(&p, t.Info.GetContainer()); err != nil {
 		return Plan{}, err
 	}
-	if err := persistent(&p, t.Volumes); err != nil {
+	if err := addPersistentVolumes(&p, t.Volumes); err != nil {
 		return Plan{}, err
 	}
-	privateTmp(&p)
-	if err := command(&p.Spec, t); err != nil {
+	addPrivateTmp(&p)
+	if err := applyCommand(&p.Spec, t); err != nil {
 		return Plan{}, err
 	}
 	if p.docker != nil {
-		if err := dockerCommand(&p.Spec, p.docker, t.Info.GetCommand()); err != nil {
+		if err := applyDockerCommand(&p.Spec, p.docker, t.Info.GetCommand()); err != nil {
 			return Plan{}, err
 		}
 	}
-	library(&p, t)
-	p.Spec.Tenant = tenant(&p, t.Framework, roleOf(t))
+	provideLibmesos(&p, t)
+	p.Spec.Tenant = tenantOf(&p, t.Framework, roleOf(t))
 	p.URIs = t.Info.GetCommand().GetUris()
 	return p, nil
 }
@@ -176,8 +178,8 @@ func NewExecutor(x Executor) (Plan, error) {
 	return p, nil
 }
 
-// check refuses a task whose fields are invalid.
-func check(t Task) error {
+// checkTask validates a task's IDs, durations and checks, and that it has a command.
+func checkTask(t Task) error {
 	i := t.Info
 	if err := ids.Validate("framework", t.Framework.GetId().GetValue()); err != nil {
 		return err
@@ -205,9 +207,9 @@ func Describe(i *v1.TaskInfo) string {
 			what = strings.TrimSpace(c.GetValue() + " " + args)
 		}
 	}
-	what = short(what, 60)
-	// A reference with a digest fits into 400 letters.
-	switch img := short(image(i.GetContainer()), 400); {
+	what = truncate(what, 60)
+	// 400 characters are enough for an image reference with a digest.
+	switch img := truncate(imageOf(i.GetContainer()), 400); {
 	case img == "":
 		return fmt.Sprintf("command %q", what)
 	case what == "":
@@ -217,8 +219,8 @@ func Describe(i *v1.TaskInfo) string {
 	}
 }
 
-// short returns the first n letters of s.
-func short(s string, n int) string {
+// truncate shortens s to at most n runes, ending it with an ellipsis if it was longer.
+func truncate(s string, n int) string {
 	if r := []rune(s); len(r) > n {
 		return string(r[:n-1]) + "…"
 	}

@@ -1,9 +1,5 @@
 package launch
 
-// Goal: what a scheduler writes becomes exactly this container, or is refused
-// by the name of its field. Method: scripts in testdata; the input of "plan" is
-// a TaskInfo, that of "framework" a FrameworkInfo, in protobuf's text format.
-
 import (
 	"encoding/json"
 	"errors"
@@ -25,28 +21,36 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestPlans checks that a task or executor is translated into exactly the expected container, or is
+// rejected with an error that names the field. It runs the scripts in testdata. The input of each
+// command is a message in protobuf text format:
+//
+//	framework  a FrameworkInfo, merged into the one that later commands use
+//	executor   an ExecutorInfo
+//	pod        the TaskInfo of a task in a group
+//	plan       the TaskInfo of a command task
 func TestPlans(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		framework := &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: proto.String("f1")}}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "framework":
-				parse(t, d, framework)
+				mergeInput(t, d, framework)
 				return ""
 			case "executor":
 				info := &v1.ExecutorInfo{ExecutorId: &v1.ExecutorID{Value: proto.String("e1")}}
-				parse(t, d, info)
+				mergeInput(t, d, info)
 				p, err := NewExecutor(Executor{
 					Container: "c1", Agent: "a1", Endpoint: "10.0.0.1:5051", Framework: framework, Info: info, Sandbox: "/work/c1",
-					Times: Times{15 * time.Minute, 2 * time.Second, 5 * time.Second}, Library: word(t, d, "library"),
+					Times: Times{15 * time.Minute, 2 * time.Second, 5 * time.Second}, Library: stringArg(t, d, "library"),
 				})
 				if err != nil {
 					return fmt.Sprintf("error: %v\n", err)
 				}
-				return print(p, true)
+				return formatPlan(p, true)
 			case "pod":
 				info := &v1.TaskInfo{TaskId: &v1.TaskID{Value: proto.String("t1")}}
-				parse(t, d, info)
+				mergeInput(t, d, info)
 				p, err := New(Task{
 					Container: "c1", Agent: "a1", Endpoint: "10.0.0.1:5051", Framework: framework, Info: info,
 					Sandbox: "/work/p1/tasks/t1", Executor: "e1", Parent: "/work/p1",
@@ -54,20 +58,20 @@ func TestPlans(t *testing.T) {
 				if err != nil {
 					return fmt.Sprintf("error: %v\n", err)
 				}
-				return print(p, d.HasArg("env")) + fmt.Sprintf("in parent %q\n", p.ParentDirs)
+				return formatPlan(p, d.HasArg("env")) + fmt.Sprintf("in parent %q\n", p.ParentDirs)
 			case "plan":
 				info := &v1.TaskInfo{TaskId: &v1.TaskID{Value: proto.String("t1")}}
-				parse(t, d, info)
+				mergeInput(t, d, info)
 				p, err := New(Task{
 					Container: "c1", Agent: "a1", Endpoint: "10.0.0.1:5051",
 					Framework: framework, Info: info, Sandbox: "/work/c1",
-					Named: "/volumes/me", Library: word(t, d, "library"),
+					Named: "/volumes/me", Library: stringArg(t, d, "library"),
 					Permit: Permit{Privileged: d.HasArg("privileged"), Rlimits: map[string]uint64{"RLIMIT_NOFILE": 4096, "RLIMIT_MEMLOCK": 8192}},
 				})
 				if err != nil {
 					return fmt.Sprintf("error: %v\n", err)
 				}
-				return Describe(info) + "\n" + print(p, d.HasArg("env"))
+				return Describe(info) + "\n" + formatPlan(p, d.HasArg("env"))
 			}
 			d.Fatalf(t, "unknown command")
 			return ""
@@ -75,13 +79,14 @@ func TestPlans(t *testing.T) {
 	})
 }
 
-// word is the value of an argument; empty if it is not there.
-func word(t *testing.T, d *datadriven.TestData, name string) (value string) {
+// stringArg returns the value of a command's argument, or "" if it is absent.
+func stringArg(t *testing.T, d *datadriven.TestData, name string) (value string) {
 	d.MaybeScanArgs(t, name, &value)
 	return value
 }
 
-func parse(t *testing.T, d *datadriven.TestData, m proto.Message) {
+// mergeInput parses the command's input and merges it into m.
+func mergeInput(t *testing.T, d *datadriven.TestData, m proto.Message) {
 	t.Helper()
 	fresh := m.ProtoReflect().New().Interface()
 	if err := (prototext.UnmarshalOptions{AllowPartial: true}).Unmarshal([]byte(d.Input), fresh); err != nil {
@@ -90,7 +95,8 @@ func parse(t *testing.T, d *datadriven.TestData, m proto.Message) {
 	proto.Merge(m, fresh)
 }
 
-func print(p Plan, env bool) string {
+// formatPlan formats p as script output. If env is true, it includes the labels and the environment.
+func formatPlan(p Plan, env bool) string {
 	var out strings.Builder
 	s := p.Spec
 	fmt.Fprintf(&out, "run shell=%v value=%q args=%q image=%q\n", s.Shell, s.Value, s.Args, s.Image)
@@ -112,7 +118,7 @@ func print(p Plan, env bool) string {
 		fmt.Fprintf(&out, "terminal %dx%d\n", s.TTY.Columns, s.TTY.Rows)
 	}
 	if set := fmt.Sprintf("%+v", s.Settings); set != fmt.Sprintf("%+v", containerizer.Settings{}) {
-		out.WriteString("settings " + settings(s.Settings) + "\n")
+		out.WriteString("settings " + formatSettings(s.Settings) + "\n")
 	}
 	for _, m := range s.Mounts {
 		fmt.Fprintf(&out, "mount %s at %s ro=%v", m.Source, m.Target, m.ReadOnly)
@@ -133,8 +139,8 @@ func print(p Plan, env bool) string {
 	return out.String()
 }
 
-// settings are those that are set, as JSON.
-func settings(s containerizer.Settings) string {
+// formatSettings encodes s as JSON.
+func formatSettings(s containerizer.Settings) string {
 	b, err := json.Marshal(s)
 	if err != nil {
 		return err.Error()
@@ -142,8 +148,8 @@ func settings(s containerizer.Settings) string {
 	return string(b)
 }
 
-// FuzzVolume: no path of a volume leaves the sandbox or reaches the kernel's
-// directories, whatever is written.
+// FuzzVolume checks that every accepted volume has clean absolute paths, is not mounted at / or in
+// /proc, and does not escape the sandbox if its host path is relative.
 func FuzzVolume(f *testing.F) {
 	for _, p := range [][2]string{
 		{"/data", "/srv"}, {"data", "data"}, {"..", "a/../../b"}, {"/a/../proc", "/.."}, {"", ""}, {"/", "."}, {"a\x00", "//x"},
@@ -155,28 +161,30 @@ func FuzzVolume(f *testing.F) {
 		if withImage {
 			p.Spec.Image = "i"
 		}
-		m, dir, err := mount(&p, &v1.Volume{ContainerPath: &containerPath, HostPath: &hostPath, Mode: v1.Volume_RW.Enum()})
+		m, dir, err := volumeMount(&p, &v1.Volume{ContainerPath: &containerPath, HostPath: &hostPath, Mode: v1.Volume_RW.Enum()})
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) {
-				t.Fatalf("class of %v", err)
+				t.Fatalf("got %v, want errs.Invalid", err)
 			}
 			return
 		}
 		for _, p := range []string{m.Source, m.Target} {
 			if !path.IsAbs(p) || path.Clean(p) != p || p == "/" && p == m.Target || strings.ContainsRune(p, 0) {
-				t.Fatalf("path %q of %q, %q", p, containerPath, hostPath)
+				t.Fatalf("unsafe path %q from container_path %q and host_path %q", p, containerPath, hostPath)
 			}
 		}
 		if strings.HasPrefix(m.Target+"/", "/proc/") {
-			t.Fatalf("target %q", m.Target)
+			t.Fatalf("target %q is in /proc", m.Target)
 		}
 		if dir != "" && (!filepath.IsLocal(dir) || m.Source != "/work/c1/"+dir) {
-			t.Fatalf("directory %q, source %q", dir, m.Source)
+			t.Fatalf("directory %q with source %q escapes the sandbox", dir, m.Source)
 		}
 	})
 }
 
-// TestSecrets: a container gets the values that came with its task, as variables and as files.
+// TestSecrets checks that a container receives the secret values that came with its task, as
+// variables and as files. It also checks the handling of missing values, and that an error does not
+// leak a value.
 func TestSecrets(t *testing.T) {
 	info := &v1.TaskInfo{}
 	err := prototext.Unmarshal([]byte(`
@@ -194,23 +202,23 @@ func TestSecrets(t *testing.T) {
 	framework := &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: proto.String("f1")}}
 	task := Task{Container: "c1", Agent: "a1", Framework: framework, Info: info, Sandbox: "/work/c1", Secrets: values}
 	if _, err := New(task); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), `volumes[0] at "keys/db": only masters know`) {
-		t.Errorf("the agent does not know a secret by name: %v", err)
+		t.Errorf("unresolved secret reference: got %v, want errs.Unsupported", err)
 	}
 	values[secrets.Key(info.Command.Environment.Variables[1].Secret)] = []byte("two")
 	p, err := New(task)
 	if err != nil || !slices.Contains(p.Spec.Env, "OWN=one") || !slices.Contains(p.Spec.Env, "DB=two") || p.Forgotten {
-		t.Fatalf("%v, %v", p.Spec.Env, err)
+		t.Fatalf("got environment %v, error %v; want OWN=one and DB=two", p.Spec.Env, err)
 	}
 	if m := p.Spec.Mounts[1]; m.Target != "/work/c1/keys/db" || string(m.Content) != "two" || !m.Secret || !m.ReadOnly {
-		t.Errorf("the file: %+v", m)
+		t.Errorf("wrong mount for the secret volume: %+v", m)
 	}
 	task.Secrets = nil
 	if p, err := New(task); err != nil || !p.Forgotten {
-		t.Errorf("the values are gone: %v, forgotten %v", err, p.Forgotten)
+		t.Errorf("without values: got error %v, Forgotten %v; want nil, true", err, p.Forgotten)
 	}
 	values[secrets.Key(info.Command.Environment.Variables[1].Secret)] = []byte("hunter\x00")
 	task.Secrets = values
 	if _, err := New(task); !errors.Is(err, errs.Invalid) || strings.Contains(err.Error(), "hunter") {
-		t.Errorf("a variable with a NUL: %v", err)
+		t.Errorf("a variable with a NUL: got %v, want errs.Invalid without the value", err)
 	}
 }

@@ -6,13 +6,13 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// checkProbes refuses health checks and other checks that are invalid.
+// checkProbes validates a task's probes: its health check and its general check (TaskInfo.check).
 func checkProbes(i *v1.TaskInfo) error {
 	if h := i.GetHealthCheck(); h != nil {
-		set := map[v1.HealthCheck_Type]bool{
+		hasConfig := map[v1.HealthCheck_Type]bool{
 			v1.HealthCheck_COMMAND: h.GetCommand().GetValue() != "", v1.HealthCheck_HTTP: h.Http != nil, v1.HealthCheck_TCP: h.Tcp != nil,
 		}[h.GetType()]
-		if !set {
+		if !hasConfig {
 			return invalid("health_check: type %s is unknown, or the field for that type is missing", h.GetType())
 		}
 		err := checkTimes("health_check", h.GetDelaySeconds(), h.GetIntervalSeconds(), h.GetTimeoutSeconds(), h.GetGracePeriodSeconds())
@@ -28,10 +28,10 @@ func checkProbes(i *v1.TaskInfo) error {
 	}
 	if c := i.GetCheck(); c != nil {
 		command := c.GetCommand().GetCommand()
-		set := map[v1.CheckInfo_Type]bool{
+		hasConfig := map[v1.CheckInfo_Type]bool{
 			v1.CheckInfo_COMMAND: command.GetValue() != "", v1.CheckInfo_HTTP: c.Http != nil, v1.CheckInfo_TCP: c.Tcp != nil,
 		}[c.GetType()]
-		if !set {
+		if !hasConfig {
 			return invalid("check: type %s is unknown, or the field for that type is missing", c.GetType())
 		}
 		if err := checkTimes("check", c.GetDelaySeconds(), c.GetIntervalSeconds(), c.GetTimeoutSeconds()); err != nil {
@@ -47,12 +47,13 @@ func checkProbes(i *v1.TaskInfo) error {
 	return nil
 }
 
-// maxSeconds is the longest time in a check, more than a century. A time.Duration can hold it.
+// maxSeconds is the longest duration allowed in a check. It is more than a century, but still fits
+// into a time.Duration.
 const maxSeconds = 4e9
 
 func checkTimes(field string, seconds ...float64) error {
 	for _, s := range seconds {
-		if !(s >= 0 && s <= maxSeconds) {
+		if !(s >= 0 && s <= maxSeconds) { // this form also rejects NaN
 			return invalid("%s: %v is not a time in seconds", field, s)
 		}
 	}
@@ -68,7 +69,8 @@ func checkPorts(field string, ports ...uint32) error {
 	return nil
 }
 
-// checkCommand refuses an invalid command of a check, and returns its environment.
+// checkCommand validates a command that runs in an existing container, such as that of a check, and
+// returns its environment as NAME=value pairs.
 func checkCommand(field string, c *v1.CommandInfo) (env []string, err error) {
 	for _, v := range c.GetEnvironment().GetVariables() {
 		if v.GetType() != v1.Environment_Variable_VALUE {
@@ -84,6 +86,6 @@ func checkCommand(field string, c *v1.CommandInfo) (env []string, err error) {
 
 // Environment returns the variables of a check's command, which are added to the task's own.
 func Environment(c *v1.CommandInfo) []string {
-	env, _ := checkCommand("", c) // it was checked
+	env, _ := checkCommand("", c) // checkProbes has already validated c
 	return env
 }

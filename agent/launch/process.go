@@ -7,18 +7,18 @@ import (
 	"mezzo/containerizer"
 )
 
-// defaultWindow is the size of a terminal whose client names none.
+// defaultWindow is the size of a terminal if the client does not specify one.
 var defaultWindow = containerizer.Window{Rows: 24, Columns: 80}
 
-// Process returns an extra process in a task's container, as a call describes it. It refuses settings that
-// would need a separate container.
-func Process(c *v1.CommandInfo, box *v1.ContainerInfo) (containerizer.ExecSpec, error) {
+// Process builds the spec of an additional process that an API call runs in a task's existing
+// container, like `docker exec`. It rejects settings that would need a separate container.
+func Process(c *v1.CommandInfo, info *v1.ContainerInfo) (containerizer.ExecSpec, error) {
 	switch {
 	case c.GetValue() == "":
 		return containerizer.ExecSpec{}, invalid("command.value is missing")
 	case len(c.GetUris()) > 0:
 		return containerizer.ExecSpec{}, unsupported("command.uris: nothing is fetched for a command in a task's container")
-	case box.GetMesos().GetImage() != nil || box.GetDocker() != nil || len(box.GetVolumes()) > 0:
+	case info.GetMesos().GetImage() != nil || info.GetDocker() != nil || len(info.GetVolumes()) > 0:
 		return containerizer.ExecSpec{}, unsupported("container: the command runs in the task's own container")
 	}
 	env, err := checkCommand("command.environment", c)
@@ -26,8 +26,8 @@ func Process(c *v1.CommandInfo, box *v1.ContainerInfo) (containerizer.ExecSpec, 
 		return containerizer.ExecSpec{}, err
 	}
 	s := containerizer.ExecSpec{Shell: c.GetShell(), Value: c.GetValue(), Args: c.GetArguments(), Env: env, User: c.GetUser()}
-	if box.GetTtyInfo() != nil {
-		w, err := Window(box.GetTtyInfo())
+	if info.GetTtyInfo() != nil {
+		w, err := Window(info.GetTtyInfo())
 		if err != nil {
 			return containerizer.ExecSpec{}, err
 		}
@@ -39,7 +39,7 @@ func Process(c *v1.CommandInfo, box *v1.ContainerInfo) (containerizer.ExecSpec, 
 	return s, nil
 }
 
-// Window returns the size that a client asks for. It may be 0×0: to make a program
+// Window returns the terminal size that a client asks for. It may be 0×0: to make a program
 // redraw, clients set 0×0 and then the old size again.
 func Window(t *v1.TTYInfo) (containerizer.Window, error) {
 	if t.GetWindowSize() == nil {

@@ -5,11 +5,12 @@ import (
 	"mezzo/api/secrets"
 )
 
-// secret returns the value of a secret. If values is nil, the container can't be launched (see
-// Plan.Forgotten), and the value is empty.
+// secretValue looks up s among the values that came with the task. If values is nil, they were lost
+// in an agent restart. It then returns an empty value so that planning can finish, and
+// Plan.Forgotten prevents the launch.
 //
-// Errors: errs.Unsupported if the value is missing; errs.Invalid.
-func secret(s *v1.Secret, values secrets.Values) ([]byte, error) {
+// Errors: errs.Unsupported if the value is missing; errs.Invalid if s is nil.
+func secretValue(s *v1.Secret, values secrets.Values) ([]byte, error) {
 	if s == nil {
 		return nil, invalid("its secret is missing")
 	}
@@ -20,13 +21,13 @@ func secret(s *v1.Secret, values secrets.Values) ([]byte, error) {
 	return value, nil
 }
 
-// variable returns the value of a variable.
-func variable(v *v1.Environment_Variable, values secrets.Values) (string, error) {
+// variableValue returns the value of an environment variable, which is either literal or a secret.
+func variableValue(v *v1.Environment_Variable, values secrets.Values) (string, error) {
 	switch v.GetType() {
 	case v1.Environment_Variable_VALUE:
 		return v.GetValue(), nil
 	case v1.Environment_Variable_SECRET:
-		value, err := secret(v.GetSecret(), values)
+		value, err := secretValue(v.GetSecret(), values)
 		return string(value), err
 	default:
 		return "", unsupported("type %s is not known", v.GetType())

@@ -9,8 +9,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestTenant: tasks of one principal and role share the users of a namespace, others don't. Those that were
-// given access to the host have the host's users.
+// TestTenant checks that a task's tenant, which selects the IDs of its user namespace, is derived
+// from its role and principal. A task with access to the host must have no tenant, so that it uses
+// the host's user IDs.
 func TestTenant(t *testing.T) {
 	const image = `mesos { image { type: DOCKER docker { name: "x" } } }`
 	for _, row := range []struct{ principal, role, container, want string }{

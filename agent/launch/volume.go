@@ -12,11 +12,12 @@ import (
 	"mezzo/containerizer"
 )
 
-// volumes adds volumes to the mounts, and the directories in the sandbox that they need.
-func volumes(p *Plan, vs []*v1.Volume) error {
+// addVolumes adds a mount to the plan for each volume of a ContainerInfo, along with the sandbox
+// directories that those mounts need.
+func addVolumes(p *Plan, vs []*v1.Volume) error {
 	seen := make(map[string]bool)
 	for i, v := range vs {
-		m, dir, err := mount(p, v)
+		m, dir, err := volumeMount(p, v)
 		if err != nil {
 			return fmt.Errorf("container.volumes[%d] at %q: %w", i, v.GetContainerPath(), err)
 		}
@@ -32,16 +33,18 @@ func volumes(p *Plan, vs []*v1.Volume) error {
 	return nil
 }
 
-// mount returns the mount of a volume, and the directory in the sandbox that it needs, if any.
-func mount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err error) {
+// volumeMount validates a volume and returns its mount. If the data is in the sandbox, dir is the
+// directory to create there. Named volumes and directories in a group's sandbox are recorded in p
+// instead.
+func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err error) {
 	s := &p.Spec
 	m.ReadOnly = v.GetMode() == v1.Volume_RO
-	if m.Target, err = target(s, v.GetContainerPath()); err != nil {
+	if m.Target, err = volumeTarget(s, v.GetContainerPath()); err != nil {
 		return m, "", err
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_SECRET && v.HostPath == nil {
 		m.Secret, m.ReadOnly = true, true
-		m.Content, err = secret(src.GetSecret(), p.secrets)
+		m.Content, err = secretValue(src.GetSecret(), p.secrets)
 		return m, "", err
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_SANDBOX_PATH &&
@@ -49,13 +52,13 @@ func mount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err error)
 		if p.parent == "" {
 			return m, "", unsupported("source.sandbox_path.type PARENT: the task has no parent")
 		}
-		inParent, err := relative("source.sandbox_path.path", src.GetSandboxPath().GetPath())
+		inParent, err := cleanRelative("source.sandbox_path.path", src.GetSandboxPath().GetPath())
 		if err == nil && strings.Contains(inParent, "/") {
-			// A task could plant a link there and redirect the next task's mount.
+			// A task could plant a symlink along a deeper path and redirect the next task's mount.
 			return m, "", unsupported("source.sandbox_path.path %q: tasks can share only a directory directly in the group's sandbox", inParent)
 		}
 		if inParent == workdir.Tasks {
-			// A task could replace a sandbox there by a link, which the agent would follow as root.
+			// A task could replace a sandbox there with a symlink, which the agent would follow as root.
 			return m, "", invalid("source.sandbox_path.path %q holds the sandboxes of the group: choose another name", inParent)
 		}
 		p.ParentDirs = append(p.ParentDirs, inParent)
@@ -63,10 +66,10 @@ func mount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err error)
 		return m, "", err
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_DOCKER_VOLUME && v.HostPath == nil {
-		m, err = named(p, m, src.GetDockerVolume())
+		m, err = namedVolumeMount(p, m, src.GetDockerVolume())
 		return m, "", err
 	}
-	host, inSandbox, err := source(v)
+	host, inSandbox, err := volumeSource(v)
 	if err != nil {
 		return m, "", err
 	}
@@ -78,28 +81,28 @@ func mount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err error)
 	return m, inSandbox, nil
 }
 
-// persistent adds persistent volumes to the mounts.
-func persistent(p *Plan, vs []Volume) error {
+// addPersistentVolumes adds persistent volumes to the mounts.
+func addPersistentVolumes(p *Plan, vs []Volume) error {
 	p.Volumes = vs
 	for _, v := range vs {
-		at, err := target(&p.Spec, v.Container)
+		mountPoint, err := volumeTarget(&p.Spec, v.Container)
 		if err != nil {
 			return fmt.Errorf("persistent volume at %q: %w", v.Container, err)
 		}
 		for _, m := range p.Spec.Mounts {
-			if m.Target == at {
+			if m.Target == mountPoint {
 				return invalid("persistent volume at %q: it has a volume already", v.Container)
 			}
 		}
-		p.Spec.Mounts = append(p.Spec.Mounts, containerizer.Mount{Source: v.Host, Target: at, ReadOnly: v.ReadOnly, Own: !v.Shared})
+		p.Spec.Mounts = append(p.Spec.Mounts, containerizer.Mount{Source: v.Host, Target: mountPoint, ReadOnly: v.ReadOnly, Own: !v.Shared})
 	}
 	return nil
 }
 
-// privateTmp gives a container without an image a /tmp of its own, in its sandbox, unless it has a
+// addPrivateTmp gives a container without an image a /tmp of its own, in its sandbox, unless it has a
 // volume there. Many programs put their process ID into the names of files in /tmp, and containers
 // have process IDs of their own, which would collide: see docs/design/012-private-tmp.md.
-func privateTmp(p *Plan) {
+func addPrivateTmp(p *Plan) {
 	const tmp = "/tmp"
 	if p.Spec.Image != "" || slices.ContainsFunc(p.Spec.Mounts, func(m containerizer.Mount) bool { return m.Target == tmp }) {
 		return
@@ -109,8 +112,8 @@ func privateTmp(p *Plan) {
 	p.Dirs = append(p.Dirs, workdir.Tmp)
 }
 
-// source returns where a volume's data is: at a path of the host, or in a directory of the sandbox.
-func source(v *v1.Volume) (host, inSandbox string, err error) {
+// volumeSource returns where a volume's data is: at a path of the host, or in a directory of the sandbox.
+func volumeSource(v *v1.Volume) (host, inSandbox string, err error) {
 	src := v.GetSource()
 	switch {
 	case v.GetImage() != nil:
@@ -121,10 +124,10 @@ func source(v *v1.Volume) (host, inSandbox string, err error) {
 		return "", "", invalid("both host_path and source are set")
 	case src == nil && !path.IsAbs(v.GetHostPath()):
 		// As in Mesos, a relative host_path is below the sandbox.
-		inSandbox, err = relative("host_path", v.GetHostPath())
+		inSandbox, err = cleanRelative("host_path", v.GetHostPath())
 		return "", inSandbox, err
 	case src == nil:
-		host, err = absolute("host_path", v.GetHostPath())
+		host, err = cleanAbsolute("host_path", v.GetHostPath())
 		return host, "", err
 	}
 	switch src.GetType() {
@@ -132,26 +135,26 @@ func source(v *v1.Volume) (host, inSandbox string, err error) {
 		if src.GetHostPath().GetMountPropagation().GetMode() != v1.MountPropagation_UNKNOWN {
 			return "", "", unsupported("source.host_path.mount_propagation is not supported")
 		}
-		host, err = absolute("source.host_path.path", src.GetHostPath().GetPath())
+		host, err = cleanAbsolute("source.host_path.path", src.GetHostPath().GetPath())
 		return host, "", err
 	case v1.Volume_Source_SANDBOX_PATH:
-		inSandbox, err = relative("source.sandbox_path.path", src.GetSandboxPath().GetPath())
+		inSandbox, err = cleanRelative("source.sandbox_path.path", src.GetSandboxPath().GetPath())
 		return "", inSandbox, err
 	default:
 		return "", "", unsupported("source.type %s is not supported", src.GetType())
 	}
 }
 
-// target returns where a volume is in the container. A relative path is below the sandbox.
-func target(s *containerizer.Spec, p string) (string, error) {
+// volumeTarget returns the mount point for container_path p. A relative path is below the sandbox.
+func volumeTarget(s *containerizer.Spec, p string) (string, error) {
 	if !path.IsAbs(p) {
-		rel, err := relative("container_path", p)
+		rel, err := cleanRelative("container_path", p)
 		if s.Image == "" {
 			return filepath.Join(s.Sandbox, rel), err
 		}
 		return path.Join(containerizer.SandboxPath, rel), err
 	}
-	abs, err := absolute("container_path", p)
+	abs, err := cleanAbsolute("container_path", p)
 	if err != nil {
 		return "", err
 	}
@@ -163,16 +166,17 @@ func target(s *containerizer.Spec, p string) (string, error) {
 	return abs, nil
 }
 
-// absolute refuses a path unless it is absolute and without "..".
-func absolute(field, p string) (string, error) {
+// cleanAbsolute returns the cleaned path p. It fails unless p is absolute and contains no "..".
+func cleanAbsolute(field, p string) (string, error) {
 	if !path.IsAbs(p) || strings.ContainsRune(p, 0) || hasDotDot(p) {
 		return "", invalid("%s %q is not an absolute path without ..", field, p)
 	}
 	return path.Clean(p), nil
 }
 
-// relative refuses a path unless it stays below its starting point.
-func relative(field, p string) (string, error) {
+// cleanRelative returns the cleaned path p. It fails unless p is relative and strictly below its
+// base directory. The check is lexical, so it does not detect symlinks.
+func cleanRelative(field, p string) (string, error) {
 	c := path.Clean(p)
 	if p == "" || path.IsAbs(p) || c == "." || strings.ContainsRune(p, 0) || hasDotDot(p) {
 		return "", invalid("%s %q is not a path below the sandbox", field, p)
