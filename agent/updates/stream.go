@@ -20,7 +20,7 @@ const (
 // UUID identifies an update.
 type UUID [16]byte
 
-// ParseUUID reads the 16 bytes of a message.
+// ParseUUID converts the uuid field of a message, which must be exactly 16 bytes long.
 func ParseUUID(b []byte) (UUID, error) {
 	if len(b) != len(UUID{}) {
 		return UUID{}, fmt.Errorf("uuid of %d bytes, not %d: %w", len(b), len(UUID{}), errs.Invalid)
@@ -32,12 +32,13 @@ func ParseUUID(b []byte) (UUID, error) {
 type Update struct {
 	UUID     UUID
 	Status   *v1.TaskStatus
-	Terminal bool // it is the task's last
+	Terminal bool // it is the task's last update
 }
 
-// Stream has the updates of one task. The zero value is empty and ready to use.
+// Stream queues the unacknowledged status updates of one task. Only the oldest, called the head, is
+// sent, and it is retried until the framework acknowledges it. The zero value is an empty stream.
 //
-// Concurrency: none; one owner.
+// Concurrency: a Stream is not safe for concurrent use.
 type Stream struct {
 	queue []Update          // updates that are not acknowledged, the oldest first; the first is the head
 	bytes int               // size of the statuses in queue
@@ -45,15 +46,15 @@ type Stream struct {
 	acked []UUID            // updates that were acknowledged, the oldest first; at most maxAcked
 	ended bool              // the terminal update was added
 
-	retry time.Duration // time between the last two times that the head was due; 0 if it was not sent
-	due   time.Time     // when to send the head; zero for at once
-	shown v1.TaskState  // newest state that the master has; 0 if it has none
+	backoff       time.Duration // current retry interval; 0 if the head has not been sent
+	due           time.Time     // when to send the head; zero means immediately
+	reportedState v1.TaskState  // newest state reported to the master; 0 if none
 }
 
 // Add appends an update. If its UUID was seen before, it returns false and changes nothing.
 //
 // Errors: errs.Conflict after a terminal update.
-func (s *Stream) Add(u Update) (fresh bool, err error) {
+func (s *Stream) Add(u Update) (added bool, err error) {
 	if _, ok := s.seen[u.UUID]; ok {
 		return false, nil
 	}
@@ -70,7 +71,8 @@ func (s *Stream) Add(u Update) (fresh bool, err error) {
 	return true, nil
 }
 
-// Seen reports whether an update with this UUID was added, as far as that is remembered.
+// Seen reports whether an update with this UUID is queued or was recently acknowledged (see
+// maxAcked).
 func (s *Stream) Seen(id UUID) bool {
 	_, ok := s.seen[id]
 	return ok
@@ -100,8 +102,9 @@ func (s *Stream) Ack(id UUID) error {
 	return fmt.Errorf("acknowledge update %x: %w", id, errs.Exists)
 }
 
-// Supersede removes the newest update if it was never sent and has the same state as the one that is
-// about to be added: the framework needs only the newest of them.
+// Supersede removes the newest update if it has the given state. Call it before adding an update
+// that makes the previous one obsolete, such as a newer health check result. It never removes the
+// head, which may have been sent, or a terminal update.
 func (s *Stream) Supersede(state v1.TaskState) {
 	n := len(s.queue) - 1
 	if n < 1 || s.ended || s.queue[n].Status.GetState() != state {
@@ -112,8 +115,9 @@ func (s *Stream) Supersede(state v1.TaskState) {
 	s.queue = s.queue[:n:n]
 }
 
-// maxAcked is how many acknowledged updates are remembered. Repetitions come soon, and the stream of
-// a task that reports its health for years must not grow.
+// maxAcked is how many acknowledged UUIDs are remembered to detect duplicates. A limited number is
+// enough because duplicates arrive soon after the original. Without a limit, the stream of a task
+// that reports its health for years would keep growing.
 const maxAcked = 256
 
 func (s *Stream) remember(id UUID) {
@@ -131,10 +135,11 @@ type Saved struct {
 	Ended bool
 }
 
-// Save returns what must be saved of s. The caller must not change it.
+// Save returns the state that Restore needs. It shares slices with s, so the caller must not modify
+// it.
 func (s *Stream) Save() Saved { return Saved{s.queue, s.acked, s.ended} }
 
-// Restore makes a stream from what was saved. Its head is due at once.
+// Restore rebuilds a stream from the result of Save. Its head is due immediately.
 func Restore(from Saved) Stream {
 	s := Stream{queue: from.Queue, ended: from.Ended, seen: make(map[UUID]struct{})}
 	for _, u := range from.Queue {
@@ -148,34 +153,36 @@ func Restore(from Saved) Stream {
 	return s
 }
 
-// Due returns the head if it is time to send it, and then expects that it is sent.
+// Due returns the head if it is time to send it, and schedules the next retry. The caller must send
+// the head, together with the Latest update if that is a different one.
 func (s *Stream) Due(now time.Time) (Update, bool) {
 	if len(s.queue) == 0 || now.Before(s.due) {
 		return Update{}, false
 	}
-	s.retry = min(max(2*s.retry, FirstRetry), LastRetry)
-	s.due = now.Add(s.retry)
-	s.shown = s.newest()
+	s.backoff = min(max(2*s.backoff, FirstRetry), LastRetry)
+	s.due = now.Add(s.backoff)
+	s.reportedState = s.newest()
 	return s.queue[0], true
 }
 
 // Ahead reports whether the newest update has a state that the master does not know yet, because an
 // earlier update is not acknowledged. It returns true once for each such state.
 func (s *Stream) Ahead() bool {
-	if s.retry == 0 || len(s.queue) < 2 || s.newest() == s.shown {
+	if s.backoff == 0 || len(s.queue) < 2 || s.newest() == s.reportedState {
 		return false
 	}
-	s.shown = s.newest()
+	s.reportedState = s.newest()
 	return true
 }
 
 func (s *Stream) newest() v1.TaskState { return s.queue[len(s.queue)-1].Status.GetState() }
 
-// NextWake returns when Due will return the head; the zero time stands for at once.
+// NextWake returns when Due will return the head; the zero time means immediately. It returns
+// false if the stream is empty.
 func (s *Stream) NextWake() (time.Time, bool) { return s.due, len(s.queue) > 0 }
 
-// Rewind makes the head due at once, for a new connection.
-func (s *Stream) Rewind() { s.retry, s.due = 0, time.Time{} }
+// Rewind resets the backoff and makes the head due immediately, for example after a reconnection.
+func (s *Stream) Rewind() { s.backoff, s.due = 0, time.Time{} }
 
 // Latest returns the newest update that is not acknowledged.
 func (s *Stream) Latest() (Update, bool) {

@@ -1,8 +1,5 @@
 package updates
 
-// Goal: order, retries, duplicates and closing of one stream. Method: scripts
-// in testdata, and random lives of a stream against its stated invariants.
-
 import (
 	"errors"
 	"fmt"
@@ -19,6 +16,9 @@ import (
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
+// TestStreams checks the ordering, retries, deduplication and closing of a stream. It runs the
+// scripts in testdata, in which each command calls one method. The argument "at" sets the clock
+// first.
 func TestStreams(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &Stream{}
@@ -37,7 +37,7 @@ func TestStreams(t *testing.T) {
 			case "new":
 				s, now = &Stream{}, epoch
 			case "add":
-				u := Update{UUID: id(t, d), Terminal: d.HasArg("terminal"), Status: &v1.TaskStatus{State: v1.TaskState_TASK_RUNNING.Enum()}}
+				u := Update{UUID: uuidArg(t, d), Terminal: d.HasArg("terminal"), Status: &v1.TaskStatus{State: v1.TaskState_TASK_RUNNING.Enum()}}
 				if u.Terminal {
 					u.Status.State = v1.TaskState_TASK_FINISHED.Enum()
 				}
@@ -49,7 +49,7 @@ func TestStreams(t *testing.T) {
 					return "dropped\n"
 				}
 			case "ack":
-				if err := s.Ack(id(t, d)); err != nil {
+				if err := s.Ack(uuidArg(t, d)); err != nil {
 					return err.Error() + "\n"
 				}
 			case "rewind":
@@ -57,23 +57,25 @@ func TestStreams(t *testing.T) {
 			case "ahead":
 				return fmt.Sprintln(s.Ahead())
 			case "due":
-				return due(s, now)
+				return runDue(s, now)
 			default:
 				d.Fatalf(t, "unknown command")
 			}
-			return state(s)
+			return formatStream(s)
 		})
 	})
 }
 
-func id(t *testing.T, d *datadriven.TestData) UUID {
+// uuidArg returns the UUID whose first byte is the command's argument "id".
+func uuidArg(t *testing.T, d *datadriven.TestData) UUID {
 	t.Helper()
 	var n int
 	d.ScanArgs(t, "id", &n)
 	return UUID{byte(n)}
 }
 
-func due(s *Stream, now time.Time) string {
+// runDue calls Due and formats the update to send and the time of its retry.
+func runDue(s *Stream, now time.Time) string {
 	u, ok := s.Due(now)
 	if !ok {
 		return "nothing\n"
@@ -82,7 +84,7 @@ func due(s *Stream, now time.Time) string {
 	return fmt.Sprintf("send %d, again at %v\n", u.UUID[0], at.Sub(epoch))
 }
 
-func state(s *Stream) string {
+func formatStream(s *Stream) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "pending %d", s.Pending())
 	if u, ok := s.Latest(); ok {
@@ -94,8 +96,9 @@ func state(s *Stream) string {
 	return b.String() + "\n"
 }
 
-// TestRandomStream: acknowledgements come back for whatever was sent, late or
-// twice; every update is delivered in order, and none after the terminal one.
+// TestRandomStream checks that updates are sent and acknowledged in order, that duplicates are
+// dropped, and that no update is accepted after the terminal one. It calls the methods in random
+// order, and acknowledges random UUIDs.
 func TestRandomStream(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s Stream
@@ -120,27 +123,27 @@ func TestRandomStream(t *testing.T) {
 				}
 				u := Update{UUID: rapid.SampledFrom(added).Draw(t, "again")}
 				if fresh, err := s.Add(u); fresh || err != nil {
-					t.Fatalf("duplicate taken: %v, %v", fresh, err)
+					t.Fatalf("Add of a duplicate = %v, %v; want false, nil", fresh, err)
 				}
 			},
 			"due": func(t *rapid.T) {
 				now = now.Add(time.Duration(rapid.Int64Range(0, int64(LastRetry)).Draw(t, "later")))
 				u, ok := s.Due(now)
 				if ok && u.UUID != added[len(acked)] {
-					t.Fatalf("sent %d, its turn was %d", u.UUID[0], added[len(acked)][0])
+					t.Fatalf("sent update %d, want %d", u.UUID[0], added[len(acked)][0])
 				}
 				if at, pending := s.NextWake(); ok && (!pending || !at.After(now) || at.Sub(now) > LastRetry) {
-					t.Fatalf("next sending at %v of now %v", at, now)
+					t.Fatalf("next retry at %v, want it within LastRetry after %v", at, now)
 				}
 			},
 			"ack": func(t *rapid.T) {
-				who := UUID{rapid.Byte().Draw(t, "who")}
-				if err := s.Ack(who); err == nil {
-					acked = append(acked, who)
+				uuid := UUID{rapid.Byte().Draw(t, "uuid")}
+				if err := s.Ack(uuid); err == nil {
+					acked = append(acked, uuid)
 				}
 			},
 			"rewind": func(*rapid.T) { s.Rewind() },
-			"": func(t *rapid.T) {
+			"": func(t *rapid.T) { // rapid runs this after every action
 				if len(acked)+s.Pending() != len(added) {
 					t.Fatalf("%d added, %d acknowledged, %d pending", len(added), len(acked), s.Pending())
 				}
@@ -157,6 +160,7 @@ func TestRandomStream(t *testing.T) {
 	})
 }
 
+// TestParseUUID checks that ParseUUID accepts exactly 16 bytes.
 func TestParseUUID(t *testing.T) {
 	want := UUID{1, 2, 15: 3}
 	if got, err := ParseUUID(want[:]); err != nil || got != want {
