@@ -14,11 +14,12 @@ import (
 type Change struct {
 	resources.Conversion
 	Total      resources.Resources // all resources of the agent afterwards
-	Made, Gone resources.Resources // persistent volumes that are new, and that are destroyed
+	Made, Gone resources.Resources // persistent volumes that the operation creates, and that it destroys
 }
 
-// Convert computes how an operation changes total, the agent's resources. userOf names the user of a volume, or
-// returns "" if it is unused. Even after an error, c.Conversion contains the parts of m that could be parsed.
+// Convert computes how an operation changes total, the agent's resources. userOf names the user of a
+// volume, or returns "" if it is unused. Even after an error, c.Conversion contains the parts of m
+// that could be parsed.
 //
 // Errors: errs.Conflict if the agent lacks the resources, or if the operation destroys a volume that is
 // in use.
@@ -52,7 +53,7 @@ func volumesOnlyIn(a, b resources.Resources) resources.Resources {
 // Reconvert returns the resources of a restarted agent: total, with the reservations and volumes in
 // converted applied again.
 //
-// Errors: errs.Corrupt; errs.Conflict if total is no longer enough.
+// Errors: errs.Corrupt; errs.Conflict if total is now too small for them.
 func Reconvert(total, converted []*v1.Resource) (resources.Resources, error) {
 	to, err := resources.FromProto(bounds.ShortResources(converted))
 	if err != nil {

@@ -1,8 +1,9 @@
-// Package operation converts the resources of an agent as operations ask for it, from RESERVE to
-// SHRINK_VOLUME, and repeats the outcome of each until it is acknowledged.
+// Package operation applies offer operations, from RESERVE to SHRINK_VOLUME, to the resources of an
+// agent, and resends the status of each until it is acknowledged.
 //
-//	Convert ─▶ Add ─▶ Due (sent to the master, again and again) ─▶ Acknowledge
+//	Convert ─▶ Add ─▶ Due (sent to the master, with retries) ─▶ Acknowledge
 //
-// The agent decides what is reserved on it: docs/design/009-operations.md says why. The package is
-// pure; mezzo/agent/core owns the Tracker and the agent's resources, sends and saves.
+// The agent, not the master, is the source of truth for its reservations;
+// docs/design/009-operations.md explains why. The package is pure: mezzo/agent/core owns the Tracker
+// and the agent's resources, and arranges for statuses to be sent and saved.
 package operation

@@ -19,11 +19,13 @@ type Operation struct {
 	UUID      []byte          // assigned by the master
 	Status    *v1.OperationStatus
 
-	due   time.Time     // when to send the status; zero for at once
-	retry time.Duration // time between the last two times that it was due; 0 if it was not sent
+	due     time.Time     // when to send the status; zero means immediately
+	backoff time.Duration // current retry interval; 0 if the status has not been sent
 }
 
-// Tracker has the operations of an agent whose statuses are not acknowledged. The zero value has none.
+// Tracker holds the operations whose statuses have not been acknowledged, and schedules their
+// retries with exponential backoff. The agent's core calls Due after each event and sends the result
+// to the master. The zero value is an empty Tracker.
 type Tracker struct {
 	pending []*Operation // in order of arrival; no two have the same UUID
 }
@@ -50,7 +52,8 @@ func (t *Tracker) Acknowledge(f ids.FrameworkID, uuid []byte) *Operation {
 	return o
 }
 
-// Forget removes the operations of a framework and returns them: nobody will acknowledge them.
+// Forget removes and returns the operations of a framework that was shut down and will therefore
+// never acknowledge them.
 func (t *Tracker) Forget(f ids.FrameworkID) (forgotten []*Operation) {
 	t.pending = slices.DeleteFunc(t.pending, func(o *Operation) bool {
 		if o.Framework == f {
@@ -77,7 +80,7 @@ func (t *Tracker) RewindFramework(f ids.FrameworkID) {
 	}
 }
 
-func (o *Operation) rewind() { o.due, o.retry = time.Time{}, 0 }
+func (o *Operation) rewind() { o.due, o.backoff = time.Time{}, 0 }
 
 // Due returns the operations whose status the caller must send now, and schedules the next retry of each.
 func (t *Tracker) Due(now time.Time) (due []*Operation) {
@@ -85,8 +88,8 @@ func (t *Tracker) Due(now time.Time) (due []*Operation) {
 		if now.Before(o.due) {
 			continue
 		}
-		o.retry = min(max(2*o.retry, updates.FirstRetry), updates.LastRetry)
-		o.due = now.Add(o.retry)
+		o.backoff = min(max(2*o.backoff, updates.FirstRetry), updates.LastRetry)
+		o.due = now.Add(o.backoff)
 		due = append(due, o)
 	}
 	return due
@@ -102,7 +105,8 @@ func (t *Tracker) NextWake() (next time.Time, ok bool) {
 	return next, len(t.pending) > 0
 }
 
-// Recover adds the operations of an earlier process.
+// Recover adds the operations that an earlier agent process saved. Their order of arrival is not
+// saved, so they are sorted by UUID.
 func (t *Tracker) Recover(records []*checkpoint.Operation) {
 	for _, r := range records {
 		if r.Status != nil {
@@ -130,7 +134,8 @@ func (o *Operation) Update() *link.OperationUpdate {
 	return u
 }
 
-// Proto converts the operation to the v1 API's message. Its type is UNKNOWN, because only the master has the original request.
+// Proto converts the operation to the v1 API's message. Its type is UNKNOWN, because only the master
+// has the original request.
 func (o *Operation) Proto() *v1.Operation {
 	p := &v1.Operation{
 		AgentId:      o.Status.GetAgentId(),
