@@ -20,13 +20,14 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Store is an open file of records.
+// Store is an open checkpoint file: a key-value store with atomic commits. It detects a damaged
+// record by the record's checksum, and a missing record by a digest of all records.
 //
 // Concurrency: Load and Commit must not overlap. Get may be called at any time.
 type Store struct {
-	db    *bbolt.DB
-	path  string
-	total uint64 // exclusive or of the digests of all records, as of Load or the last Commit
+	db          *bbolt.DB
+	path        string
+	totalDigest uint64 // XOR of the digests of all records, as of Load or the last Commit
 }
 
 // Change sets a record, or removes it if Value is nil.
@@ -35,41 +36,45 @@ type Change struct {
 	Value []byte
 }
 
-// barrier begins the keys of records that stop agents that are too old for the file. These records have no
-// checksum: old agents report them as damaged, with the key, and end. Load leaves them out.
-const barrier = "!"
+// barrierPrefix starts the key of every barrier record. See Barrier.
+const barrierPrefix = "!"
 
-// Barrier returns the change that sets a barrier with a text, or removes it.
-func Barrier(text string, up bool) Change {
-	if !up {
-		return Change{Key: barrier + text}
+// Barrier returns the change that sets a barrier or, if set is false, removes it.
+//
+// A barrier is a record that stops an agent that is too old to understand the file. It deliberately
+// has no checksum, so an old agent reports it as damaged and exits. That error quotes the key, which
+// is how text reaches the operator. This version's Load skips barriers.
+func Barrier(text string, set bool) Change {
+	if !set {
+		return Change{Key: barrierPrefix + text}
 	}
-	return Change{Key: barrier + text, Value: []byte{}}
+	return Change{Key: barrierPrefix + text, Value: []byte{}}
 }
 
-// bucket contains all records; its name is the version of the format. The key whole stores the exclusive
-// or of all records' digests (8 bytes), so that a missing record is noticed.
+// bucket contains all records, and its name includes the format version. totalDigestKey stores the
+// XOR of the digests of all other records (8 bytes), so that Load can detect a missing record. XOR
+// lets Commit update that value without reading the unchanged records.
 var (
-	bucket = []byte("records-1")
-	whole  = []byte("\x00whole")
+	bucket         = []byte("records-1")
+	totalDigestKey = []byte("\x00whole")
 )
 
 const (
 	// lockTimeout is how long to wait for a file that another process has open.
 	lockTimeout = 5 * time.Second
-	// allocBytes is by how many bytes the file grows each time.
+	// allocBytes is the increment by which the file grows.
 	allocBytes = 1 << 20
 )
 
 // Open opens the file at path, or creates it.
 //
-// Errors: errs.Corrupt if the file is damaged or something else; errs.Conflict if another process is using
-// it.
+// Errors: errs.Corrupt if the file is damaged or is not a bbolt database; errs.Conflict if another
+// process has it open.
 func Open(path string) (*Store, error) {
 	_, err := os.Stat(path)
-	fresh := errors.Is(err, fs.ErrNotExist)
+	isNew := errors.Is(err, fs.ErrNotExist)
 	s := &Store{path: path}
-	err = guard(func() (err error) {
+	err = catchFaults(func() (err error) {
 		if s.db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, FreelistType: bbolt.FreelistMapType}); err != nil {
 			return err
 		}
@@ -84,7 +89,7 @@ func Open(path string) (*Store, error) {
 		err = fmt.Errorf("another process has it: %w", errs.Conflict)
 	case errors.Is(err, berrors.ErrInvalid), errors.Is(err, berrors.ErrChecksum), errors.Is(err, berrors.ErrVersionMismatch):
 		err = fmt.Errorf("%w: %w", err, errs.Corrupt)
-	case err == nil && fresh:
+	case err == nil && isNew:
 		err = syncDir(filepath.Dir(path))
 	}
 	if err != nil {
@@ -93,28 +98,28 @@ func Open(path string) (*Store, error) {
 	return s, nil
 }
 
-// Load returns all records, and a problem for each damaged one. It returns an error if the file as a whole
-// can't be read.
+// Load returns all intact records. Damaged and missing records are reported in problems; err is set
+// only if the file as a whole can't be read.
 //
 // Errors: errs.Corrupt.
 func (s *Store) Load() (records map[string][]byte, problems []error, err error) {
 	records = make(map[string][]byte)
-	err = guard(func() error {
+	err = catchFaults(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			b := tx.Bucket(bucket)
 			if b == nil {
 				return fmt.Errorf("it has no records of this version: %w", errs.Corrupt)
 			}
-			s.total = 0
+			s.totalDigest = 0
 			err := b.ForEach(func(k, v []byte) error {
-				if bytes.Equal(k, whole) {
+				if bytes.Equal(k, totalDigestKey) {
 					return nil
 				}
-				s.total ^= digest(k, v)
-				if bytes.HasPrefix(k, []byte(barrier)) {
+				s.totalDigest ^= digest(k, v)
+				if bytes.HasPrefix(k, []byte(barrierPrefix)) {
 					return nil
 				}
-				value, err := open(string(k), v)
+				value, err := decodeRecord(string(k), v)
 				if err != nil {
 					problems = append(problems, fmt.Errorf("record %q of checkpoint %q: %w", k, s.path, err))
 					return nil
@@ -122,8 +127,9 @@ func (s *Store) Load() (records map[string][]byte, problems []error, err error) 
 				records[string(k)] = value
 				return nil
 			})
-			if want := b.Get(whole); err == nil && len(problems) == 0 && (len(records) > 0 || want != nil) &&
-				(len(want) != 8 || binary.BigEndian.Uint64(want) != s.total) {
+			// Check for missing records, unless damage was already found or the file is still new.
+			if want := b.Get(totalDigestKey); err == nil && len(problems) == 0 && (len(records) > 0 || want != nil) &&
+				(len(want) != 8 || binary.BigEndian.Uint64(want) != s.totalDigest) {
 				problems = append(problems, fmt.Errorf("checkpoint %q: records are missing from it: %w", s.path, errs.Corrupt))
 			}
 			return err
@@ -139,13 +145,13 @@ func (s *Store) Load() (records map[string][]byte, problems []error, err error) 
 //
 // Errors: errs.Corrupt.
 func (s *Store) Get(key string) (value []byte, err error) {
-	err = guard(func() error {
+	err = catchFaults(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
-			sealed := tx.Bucket(bucket).Get([]byte(key))
-			if sealed == nil {
+			encoded := tx.Bucket(bucket).Get([]byte(key))
+			if encoded == nil {
 				return nil
 			}
-			value, err = open(key, sealed)
+			value, err = decodeRecord(key, encoded)
 			return err
 		})
 	})
@@ -155,16 +161,17 @@ func (s *Store) Get(key string) (value []byte, err error) {
 	return value, nil
 }
 
-// Commit saves changes: all of them, or after an error none. Load must come before the first Commit.
+// Commit applies changes atomically. Load must be called before the first Commit, because it
+// computes the digest that Commit updates.
 func (s *Store) Commit(changes []Change) error {
-	total := s.total
-	err := guard(func() error {
+	totalDigest := s.totalDigest
+	err := catchFaults(func() error {
 		return s.db.Update(func(tx *bbolt.Tx) error {
 			b := tx.Bucket(bucket)
 			for _, c := range changes {
 				key := []byte(c.Key)
 				if old := b.Get(key); old != nil {
-					total ^= digest(key, old)
+					totalDigest ^= digest(key, old)
 				}
 				if c.Value == nil {
 					if err := b.Delete(key); err != nil {
@@ -172,22 +179,22 @@ func (s *Store) Commit(changes []Change) error {
 					}
 					continue
 				}
-				sealed := []byte{}
-				if !strings.HasPrefix(c.Key, barrier) {
-					sealed = seal(c.Key, c.Value)
+				encoded := []byte{}
+				if !strings.HasPrefix(c.Key, barrierPrefix) {
+					encoded = encodeRecord(c.Key, c.Value)
 				}
-				total ^= digest(key, sealed)
-				if err := b.Put(key, sealed); err != nil {
+				totalDigest ^= digest(key, encoded)
+				if err := b.Put(key, encoded); err != nil {
 					return fmt.Errorf("write record %q: %w", c.Key, err)
 				}
 			}
-			return b.Put(whole, binary.BigEndian.AppendUint64(nil, total))
+			return b.Put(totalDigestKey, binary.BigEndian.AppendUint64(nil, totalDigest))
 		})
 	})
 	if err != nil {
 		return fmt.Errorf("write checkpoint %q: %w", s.path, err)
 	}
-	s.total = total
+	s.totalDigest = totalDigest
 	return nil
 }
 
@@ -205,29 +212,33 @@ var (
 )
 
 // digest returns a hash of a record as it is on disk.
-func digest(key, sealed []byte) uint64 {
-	return crc64.Update(crc64.Checksum(key, ecma), ecma, sealed)
+func digest(key, encoded []byte) uint64 {
+	return crc64.Update(crc64.Checksum(key, ecma), ecma, encoded)
 }
 
-// sum returns the checksum of a record. It includes the key, so that records can't be confused.
-func sum(key string, value []byte) uint32 {
+// checksum returns the CRC of a record. It covers the key, so a value under the wrong key is
+// detected too.
+func checksum(key string, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum([]byte(key), castagnoli), castagnoli, value)
 }
 
-func seal(key string, value []byte) []byte {
-	return append(binary.BigEndian.AppendUint32(make([]byte, 0, len(value)+4), sum(key, value)), value...)
+// encodeRecord returns the on-disk form of a value: a 4-byte checksum followed by the value.
+func encodeRecord(key string, value []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(make([]byte, 0, len(value)+4), checksum(key, value)), value...)
 }
 
-func open(key string, sealed []byte) ([]byte, error) {
-	if len(sealed) < 4 || binary.BigEndian.Uint32(sealed) != sum(key, sealed[4:]) {
+// decodeRecord verifies the checksum and returns a copy of the value. The copy is necessary because
+// bbolt's memory is valid only during the transaction.
+func decodeRecord(key string, encoded []byte) ([]byte, error) {
+	if len(encoded) < 4 || binary.BigEndian.Uint32(encoded) != checksum(key, encoded[4:]) {
 		return nil, fmt.Errorf("its checksum does not fit: %w", errs.Corrupt)
 	}
-	return append([]byte{}, sealed[4:]...), nil
+	return append([]byte{}, encoded[4:]...), nil
 }
 
-// guard converts panics and memory faults into errors. bbolt causes them when a file is damaged, because it
-// trusts its pages, which are mapped into memory.
-func guard(f func() error) (err error) {
+// catchFaults calls f and converts panics and memory faults into errors. A damaged file can cause
+// both, because bbolt trusts the contents of its memory-mapped pages.
+func catchFaults(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -237,6 +248,7 @@ func guard(f func() error) (err error) {
 	return f()
 }
 
+// syncDir fsyncs a directory, so that a file created in it survives a crash.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

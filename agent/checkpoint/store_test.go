@@ -1,9 +1,5 @@
 package checkpoint
 
-// Goal: what was committed is read again, all or nothing; damage is an error and
-// never more. Method: a naive map beside the store, copies of the file taken at
-// any moment, and files with bytes changed anywhere.
-
 import (
 	"bytes"
 	"errors"
@@ -21,18 +17,20 @@ import (
 	"mezzo/internal/errs"
 )
 
+// mustOpen opens and loads a store, so that it is ready for Commit.
 func mustOpen(t testing.TB, path string) *Store {
 	t.Helper()
 	s, err := Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = s.Close() }) // it may be closed
-	load(t, s)
+	t.Cleanup(func() { _ = s.Close() }) // the test may have closed it already
+	mustLoad(t, s)
 	return s
 }
 
-func load(t testing.TB, s *Store) map[string][]byte {
+// mustLoad returns all records, and fails the test if any is damaged.
+func mustLoad(t testing.TB, s *Store) map[string][]byte {
 	t.Helper()
 	all, problems, err := s.Load()
 	if err != nil || len(problems) > 0 {
@@ -41,6 +39,8 @@ func load(t testing.TB, s *Store) map[string][]byte {
 	return all
 }
 
+// TestCommits checks that Load returns what was committed, also after the file is reopened. It
+// applies the same random changes to a store and to a map.
 func TestCommits(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	s := mustOpen(t, path)
@@ -67,14 +67,14 @@ func TestCommits(t *testing.T) {
 			}
 			s = mustOpen(t, path)
 		}
-		if got := load(t, s); !maps.EqualFunc(got, want, bytes.Equal) {
+		if got := mustLoad(t, s); !maps.EqualFunc(got, want, bytes.Equal) {
 			t.Fatalf("got %d records, want %d", len(got), len(want))
 		}
 	}
 }
 
-// TestImages: the file as it is between commits, as a process finds it that
-// comes after one which was killed.
+// TestImages checks that a commit is in the file even if the store is never closed. After each
+// commit it opens a copy of the file, which is what the next process would find after a kill.
 func TestImages(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
@@ -91,13 +91,15 @@ func TestImages(t *testing.T) {
 		if err := os.WriteFile(copied, image, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got := load(t, mustOpen(t, copied))
+		got := mustLoad(t, mustOpen(t, copied))
 		if want := fmt.Sprint(i); string(got["a"]) != want || string(got["b"]) != want {
 			t.Fatalf("after commit %d: %q", i, got)
 		}
 	}
 }
 
+// TestDamage checks that corruption never causes a panic, a wrong value or the silent loss of a
+// record. It loads 400 randomly damaged copies of one file.
 func TestDamage(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
@@ -107,45 +109,47 @@ func TestDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := load(t, s)
+	want := mustLoad(t, s)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	sound, err := os.ReadFile(path)
+	intact, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	rng := rand.New(rand.NewPCG(3, 4))
 	outcomes := map[string]int{}
 	for i := range 400 {
-		// A file that made bbolt panic while it was opened stays locked.
+		// Use a new path each time, because a file stays locked if bbolt panics while opening it.
 		path := filepath.Join(dir, fmt.Sprint("damaged", i))
-		damaged := slices.Clone(sound)
+		damaged := slices.Clone(intact)
 		switch rng.IntN(3) {
-		case 0: // a few bytes
+		case 0: // change a few bytes
 			for range 1 + rng.IntN(4) {
 				damaged[rng.IntN(len(damaged))] ^= byte(1 + rng.IntN(255))
 			}
-		case 1: // a stretch
+		case 1: // overwrite a range
 			from := rng.IntN(len(damaged))
 			for i := range damaged[from:min(len(damaged), from+rng.IntN(9000))] {
 				damaged[from+i] = byte(rng.Uint32())
 			}
-		case 2: // the end is missing
+		case 2: // truncate
 			damaged = damaged[:rng.IntN(len(damaged))]
 		}
 		if err := os.WriteFile(path, damaged, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		outcomes[damage(t, path, want)]++
+		outcomes[loadDamaged(t, path, want)]++
 	}
 	t.Log(outcomes)
 	if outcomes["problems"] == 0 || outcomes["error"] == 0 {
-		t.Errorf("damage was never seen: %v", outcomes)
+		t.Errorf("want both damaged records and unreadable files among the outcomes: %v", outcomes)
 	}
 }
 
-func damage(t *testing.T, path string, want map[string][]byte) string {
+// loadDamaged loads a damaged file and classifies the outcome as "error", "problems" or "fine". It
+// fails the test if a record is wrong, or is missing without a reported problem.
+func loadDamaged(t *testing.T, path string, want map[string][]byte) string {
 	s, err := Open(path)
 	if err != nil {
 		return "error"
@@ -157,18 +161,19 @@ func damage(t *testing.T, path string, want map[string][]byte) string {
 	}
 	for k, v := range got {
 		if !bytes.Equal(want[k], v) {
-			t.Fatalf("record %q was read as what it never was", k)
+			t.Fatalf("record %q has a value that was never committed", k)
 		}
 	}
 	if len(problems) > 0 {
 		return "problems"
 	}
 	if len(got) != len(want) {
-		t.Fatalf("%d of %d records are missing without a word", len(want)-len(got), len(want))
+		t.Fatalf("%d of %d records are missing, but Load reported no problem", len(want)-len(got), len(want))
 	}
 	return "fine"
 }
 
+// TestOpenRefuses checks that Open fails if the file is not a database or its directory is missing.
 func TestOpenRefuses(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
@@ -176,10 +181,10 @@ func TestOpenRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open(path); !errors.Is(err, errs.Corrupt) {
-		t.Errorf("a text: %v", err)
+		t.Errorf("Open of a text file: got %v, want errs.Corrupt", err)
 	}
 	if _, err := Open(filepath.Join(dir, "none", "db")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("no directory: %v", err)
+		t.Errorf("Open in a missing directory: got %v, want os.ErrNotExist", err)
 	}
 }
 
@@ -193,28 +198,28 @@ func BenchmarkCommit(b *testing.B) {
 	}
 }
 
-// TestBarrier: goal, that a barrier stops agents that do not know what one is, and no
-// others; method, what such agents did with each record.
+// TestBarrier checks that Load ignores a barrier, whereas an agent that predates barriers fails with
+// the barrier's text. It imitates such an agent by verifying the checksum of every record.
 func TestBarrier(t *testing.T) {
 	s := mustOpen(t, filepath.Join(t.TempDir(), "db"))
-	for _, up := range []bool{true, false} {
-		if err := s.Commit([]Change{{"a", []byte("1")}, Barrier("too old", up)}); err != nil {
+	for _, set := range []bool{true, false} {
+		if err := s.Commit([]Change{{"a", []byte("1")}, Barrier("too old", set)}); err != nil {
 			t.Fatal(err)
 		}
-		if all := load(t, s); len(all) != 1 {
+		if all := mustLoad(t, s); len(all) != 1 {
 			t.Errorf("got %v", all)
 		}
-		var stopped error
+		var oldAgentErr error
 		err := s.db.View(func(tx *bbolt.Tx) error {
 			return tx.Bucket(bucket).ForEach(func(k, v []byte) error {
-				if _, err := open(string(k), v); err != nil && !bytes.Equal(k, whole) {
-					stopped = fmt.Errorf("record %q: %w", k, err)
+				if _, err := decodeRecord(string(k), v); err != nil && !bytes.Equal(k, totalDigestKey) {
+					oldAgentErr = fmt.Errorf("record %q: %w", k, err)
 				}
 				return nil
 			})
 		})
-		if err != nil || up != (stopped != nil) || up && !strings.Contains(stopped.Error(), "too old") {
-			t.Errorf("up %v: %v, %v", up, stopped, err)
+		if err != nil || set != (oldAgentErr != nil) || set && !strings.Contains(oldAgentErr.Error(), "too old") {
+			t.Errorf("barrier set = %v: old agent's error = %v, read error = %v", set, oldAgentErr, err)
 		}
 	}
 }
