@@ -19,16 +19,19 @@ import (
 	"mezzo/master/core"
 )
 
-// guardConfig is the configuration of the guard, with the names that the master has itself.
+// guardConfig returns c.Guard with the master's own host name and advertised IP added to Hosts.
 func (c *Config) guardConfig() guard.Config {
 	g := c.Guard
 	g.Hosts = append([]string{c.Hostname, c.AdvertiseIP}, g.Hosts...)
 	return g
 }
 
-// guarded puts the guard before each handler. A path that package access does not know is
-// refused, so each new path needs an entry there that says who may use it.
-func (m *Master) guarded(handlers map[string]http.HandlerFunc) map[string]http.HandlerFunc {
+// withGuard wraps each handler in the guard (package access/guard), which authenticates the caller
+// and checks that it may use the path. Checks that depend on the content of a call come later, in
+// the may… methods below.
+//
+// A path without an entry in access.MasterPaths is always rejected, so every new path needs one.
+func (m *Master) withGuard(handlers map[string]http.HandlerFunc) map[string]http.HandlerFunc {
 	out := make(map[string]http.HandlerFunc, len(handlers))
 	for path, next := range handlers {
 		rule, known := access.MasterPaths[path]
@@ -43,20 +46,21 @@ func (m *Master) guarded(handlers map[string]http.HandlerFunc) map[string]http.H
 	return out
 }
 
-// mayCall reports whether the caller of r may make an operator's call. If not, it answers r.
+// mayCall reports whether the caller of r is authorized to make a call of the operator API. If not,
+// it writes the error response.
 func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Call) bool {
 	area := access.Read
-	_, changing := changes[call.GetType()]
-	_, ofMachines := machineChanges[call.GetType()]
-	if changing || ofMachines || isSecretChange(call) || call.GetType() == master.Call_SET_LOGGING_LEVEL {
+	_, changesState := stateChanges[call.GetType()]
+	_, changesMachines := machineChanges[call.GetType()]
+	if changesState || changesMachines || isSecretChange(call) || call.GetType() == master.Call_SET_LOGGING_LEVEL {
 		area = access.Write
 	}
 	if !m.guard.LoggedIn(w, r, area) {
 		return false
 	}
-	needs, known := access.MasterCall(call, cluster{m})
+	needs, known := access.MasterCall(call, clusterLookup{m})
 	if !known {
-		return true // the master does not know it either, and says so
+		return true // the handler rejects the call as unsupported
 	}
 	if err := access.CheckClaims(guard.Caller(r.Context()).Principal, access.OperationOf(call)); err != nil {
 		m.guard.Refused(r, errs.Text(err))
@@ -66,11 +70,13 @@ func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Ca
 	return m.guard.Allow(w, r, needs...)
 }
 
-// cluster answers what rules ask about frameworks and agents.
-type cluster struct{ m *Master }
+// clusterLookup implements access.Cluster. Calls identify frameworks and agents by ID, whereas ACLs
+// match on users, principals and host names, which clusterLookup finds in a snapshot of the state.
+// Its methods return empty strings if the ID is unknown or no snapshot is available.
+type clusterLookup struct{ m *Master }
 
 // Framework implements access.Cluster.
-func (c cluster) Framework(id ids.FrameworkID) (user, principal string) {
+func (c clusterLookup) Framework(id ids.FrameworkID) (user, principal string) {
 	s, err := c.m.loop().read()
 	if err != nil {
 		return "", ""
@@ -86,7 +92,7 @@ func (c cluster) Framework(id ids.FrameworkID) (user, principal string) {
 }
 
 // Hostname implements access.Cluster.
-func (c cluster) Hostname(id ids.AgentID) string {
+func (c clusterLookup) Hostname(id ids.AgentID) string {
 	s, err := c.m.loop().read()
 	if err != nil {
 		return ""
@@ -99,9 +105,9 @@ func (c cluster) Hostname(id ids.AgentID) string {
 	return ""
 }
 
-// mayRegister returns an error if the rules keep an agent out. The principal of an agent is the ID in
-// its certificate. If no rule decides, an agent with a certificate may register: an operator let
-// its machine join.
+// mayRegister returns an error if the ACLs forbid an agent to register. The principal of an agent is
+// the ID in its certificate. If no ACL applies, an agent with a certificate may register, because an
+// operator has already let its machine join the cluster.
 func (m *Master) mayRegister(ctx context.Context, a *v1.AgentInfo) error {
 	caller := access.Caller{}
 	if machine := machineOf(ctx); machine.ID != "" {
@@ -117,11 +123,13 @@ func (m *Master) mayRegister(ctx context.Context, a *v1.AgentInfo) error {
 	return nil
 }
 
-// subscriber is what the guard remembers of a framework while it is subscribed.
+// subscriber identifies the owner of a framework's open stream. It is kept in Master.subscribers, so
+// that handlers can authorize the framework's calls without asking the loop.
 type subscriber struct{ principal, user string }
 
-// maySubscribe reports whether the caller of r may subscribe a framework. If not, it answers
-// r. A framework belongs to the principal that it logged in with: that name goes into info.
+// maySubscribe reports whether the caller of r may subscribe a framework. If not, it writes the
+// error response. A framework belongs to the principal that it logged in with, so maySubscribe also
+// sets info.Principal.
 func (m *Master) maySubscribe(w http.ResponseWriter, r *http.Request, info *v1.FrameworkInfo) bool {
 	caller := guard.Caller(r.Context())
 	if caller.Principal != "" {
@@ -137,10 +145,12 @@ func (m *Master) maySubscribe(w http.ResponseWriter, r *http.Request, info *v1.F
 	return m.guard.Allow(w, r, access.Subscription(info)...)
 }
 
-// mayContinue reports whether the caller of r may send a call for a subscribed framework.
-// If not, it answers r. Of an ACCEPT, some parts alone may be forbidden: they are returned
-// with the reasons.
-func (m *Master) mayContinue(
+// maySendCall reports, in ok, whether the caller of r may send a call on behalf of a subscribed
+// framework. If not, it writes the error response.
+//
+// An ACCEPT may be allowed only in part. In that case forbidden maps each denied operation or task
+// (a pointer into call) to the reason, and the core carries out only the rest.
+func (m *Master) maySendCall(
 	w http.ResponseWriter, r *http.Request, framework subscriber, call *scheduler.Call,
 ) (forbidden map[proto.Message]string, ok bool) {
 	caller := guard.Caller(r.Context())

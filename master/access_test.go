@@ -1,8 +1,7 @@
 package master_test
 
-// Goal: tenants of one master can't act for each other, and each refusal says why.
-// Method: the framework "web" and the operator "ann" log in; rules forbid some of what they
-// try. Each row was possible for anybody who reached the port before there were logins.
+// These tests check that tenants of one master cannot act on each other's behalf, and that every
+// rejection states its reason. withLogins defines the principals that they use.
 
 import (
 	"fmt"
@@ -23,8 +22,10 @@ import (
 	"mezzo/master"
 )
 
-// closed is a configuration with logins for web, ads and ann.
-func closed(t *testing.T, rules string) func(*master.Config) {
+// withLogins returns an option for startMaster that requires a login and applies rules, which are
+// ACLs in JSON. The logins, as principal:secret, are web:w and ads:a with framework access, and
+// ann:x with viewer access.
+func withLogins(t *testing.T, rules string) func(*master.Config) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "credentials")
 	text := `{"credentials": [{"principal": "web", "secret": "w"}, {"principal": "ads", "secret": "a"}, {"principal": "ann", "secret": "x", "access": "viewer"}]}`
@@ -32,14 +33,19 @@ func closed(t *testing.T, rules string) func(*master.Config) {
 		t.Fatal(err)
 	}
 	return func(c *master.Config) {
-		c.Guard = guard.Config{Login: guard.Logins{Read: true, Write: true, Schedulers: true}, Credentials: path, Level: access.Framework, Rules: rules}
+		c.Guard = guard.Config{
+			Login: guard.Logins{Read: true, Write: true, Schedulers: true}, Credentials: path, Level: access.Framework, Rules: rules,
+		}
 	}
 }
 
+// TestLogins checks the status and message of requests by anonymous callers, by the owner of a
+// framework (web), by another tenant (ads) and by a viewer (ann). The cases run in order. Those with
+// "stream" in their name send web's stream ID.
 func TestLogins(t *testing.T) {
-	m := start(t, closed(t, `{"register_frameworks": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
+	m := startMaster(t, withLogins(t, `{"register_frameworks": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
 		"view_roles": [{"principals": {"type": "NONE"}, "roles": {"values": ["*"]}}]}`))
-	register(t, m, "a1", "cpus:4;mem:4096")
+	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	web := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}, "web", "w")
 	framework := fmt.Sprintf(`"framework_id":{"value":%q}`, web.id.GetValue())
 	subscription := func(more string) string {
@@ -47,62 +53,77 @@ func TestLogins(t *testing.T) {
 	}
 	const schedulerPath, operatorPath = "/api/v1/scheduler", "/api/v1"
 	for _, row := range []struct {
-		name, who, path, body string
-		status                int
-		says                  string
+		name, login, path, body string
+		status                  int
+		wantBody                string
 	}{
-		{"nobody subscribes", "", schedulerPath, subscription(""), 401, "log in"},
+		{"anonymous SUBSCRIBE", "", schedulerPath, subscription(""), 401, "log in"},
 		{"a wrong secret", "web:x", schedulerPath, subscription(""), 401, "wrong principal or secret"},
-		{"with another's name", "ads:a", schedulerPath, subscription(`,"principal":"web"`), 403, `names the principal "web", but you logged in as "ads"`},
-		{"in a forbidden role", "ads:a", schedulerPath, subscription(`,"role":"secret"`), 403, `ads may not register_frameworks for roles "secret"`},
-		{"in another's role", "ads:a", schedulerPath, subscription(`,"role":"web"`), 403, "has the roles *, ads and ads/…"},
-		{"in a role that begins like its own", "ads:a", schedulerPath, subscription(`,"role":"adsense"`), 403, "may not register"},
-		{"on another's stream", "ads:a", schedulerPath, `{"type":"TEARDOWN",` + framework + `}`, 403, `belongs to the principal "web"`},
-		{"on its own stream, without its name", "web:w", schedulerPath, `{"type":"UPDATE_FRAMEWORK",` + framework +
+		{"SUBSCRIBE as another principal", "ads:a", schedulerPath, subscription(`,"principal":"web"`),
+			403, `names the principal "web", but you logged in as "ads"`},
+		{"SUBSCRIBE in a forbidden role", "ads:a", schedulerPath, subscription(`,"role":"secret"`),
+			403, `ads may not register_frameworks for roles "secret"`},
+		{"SUBSCRIBE in another tenant's role", "ads:a", schedulerPath, subscription(`,"role":"web"`),
+			403, "has the roles *, ads and ads/…"},
+		{"SUBSCRIBE in a role that only shares a prefix", "ads:a", schedulerPath, subscription(`,"role":"adsense"`),
+			403, "may not register"},
+		{"call on another tenant's stream", "ads:a", schedulerPath, `{"type":"TEARDOWN",` + framework + `}`,
+			403, `belongs to the principal "web"`},
+		{"update on own stream, principal omitted", "web:w", schedulerPath, `{"type":"UPDATE_FRAMEWORK",` + framework +
 			`,"update_framework":{"framework_info":{"id":{"value":"` + web.id.GetValue() + `"},"user":"nobody","name":"test"}}}`, 200, ""},
-		{"nobody looks", "", operatorPath, `{"type":"GET_STATE"}`, 401, "log in"},
-		{"nobody ends a framework", "", "/teardown", "frameworkId=" + web.id.GetValue(), 401, "log in"},
-		{"another ends it", "ads:a", "/teardown", "frameworkId=" + web.id.GetValue(), 403, `ads may not teardown_frameworks for framework_principals "web"`},
-		{"a viewer ends it", "ann:x", operatorPath, `{"type":"TEARDOWN","teardown":{` + framework + `}}`, 403, "ann may not teardown_frameworks"},
-		{"a viewer looks", "ann:x", operatorPath, `{"type":"GET_AGENTS"}`, 200, "a1"},
-		{"its owner sees it", "web:w", operatorPath, `{"type":"GET_FRAMEWORKS"}`, 200, web.id.GetValue()},
-		{"another does not", "ads:a", operatorPath, `{"type":"GET_FRAMEWORKS"}`, 200, `{"type":"GET_FRAMEWORKS","get_frameworks":{}}`},
-		{"nor by older endpoints", "ads:a", "/frameworks", "", 200, `"frameworks":[]`},
-		{"a framework sets quota", "web:w", operatorPath, `{"type":"UPDATE_QUOTA","update_quota":{"quota_configs":[{"role":"web"}]}}`, 403, "web may not update_quotas"},
-		{"a framework reserves without an offer", "web:w", operatorPath, `{"type":"RESERVE_RESOURCES","reserve_resources":{"agent_id":{"value":"x"},"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":1},"reservations":[{"type":"DYNAMIC","role":"ads","principal":"web"}]}]}}`, 403, `web may not reserve_resources for roles "ads"`},
-		{"a framework drains an agent", "web:w", operatorPath, `{"type":"DRAIN_AGENT","drain_agent":{"agent_id":{"value":"x"}}}`, 403, "web may not drain_agents"},
-		{"a role that a rule hides", "ann:x", "/roles", "", 200, `"roles":[]`},
-		{"the same by call", "ann:x", operatorPath, `{"type":"GET_ROLES"}`, 200, `"get_roles":{}`},
+		{"anonymous read", "", operatorPath, `{"type":"GET_STATE"}`, 401, "log in"},
+		{"anonymous teardown", "", "/teardown", "frameworkId=" + web.id.GetValue(), 401, "log in"},
+		{"teardown by another tenant", "ads:a", "/teardown", "frameworkId=" + web.id.GetValue(),
+			403, `ads may not teardown_frameworks for framework_principals "web"`},
+		{"teardown by a viewer", "ann:x", operatorPath, `{"type":"TEARDOWN","teardown":{` + framework + `}}`,
+			403, "ann may not teardown_frameworks"},
+		{"read by a viewer", "ann:x", operatorPath, `{"type":"GET_AGENTS"}`, 200, "a1"},
+		{"framework visible to its owner", "web:w", operatorPath, `{"type":"GET_FRAMEWORKS"}`, 200, web.id.GetValue()},
+		{"framework hidden from another tenant", "ads:a", operatorPath, `{"type":"GET_FRAMEWORKS"}`,
+			200, `{"type":"GET_FRAMEWORKS","get_frameworks":{}}`},
+		{"framework hidden in /frameworks", "ads:a", "/frameworks", "", 200, `"frameworks":[]`},
+		{"a framework sets quota", "web:w", operatorPath,
+			`{"type":"UPDATE_QUOTA","update_quota":{"quota_configs":[{"role":"web"}]}}`, 403, "web may not update_quotas"},
+		{"a framework reserves without an offer", "web:w", operatorPath,
+			`{"type":"RESERVE_RESOURCES","reserve_resources":{"agent_id":{"value":"x"},"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":1},"reservations":[{"type":"DYNAMIC","role":"ads","principal":"web"}]}]}}`,
+			403, `web may not reserve_resources for roles "ads"`},
+		{"a framework drains an agent", "web:w", operatorPath, `{"type":"DRAIN_AGENT","drain_agent":{"agent_id":{"value":"x"}}}`,
+			403, "web may not drain_agents"},
+		{"role hidden in /roles", "ann:x", "/roles", "", 200, `"roles":[]`},
+		{"role hidden in GET_ROLES", "ann:x", operatorPath, `{"type":"GET_ROLES"}`, 200, `"get_roles":{}`},
 		{"a viewer sees flags", "ann:x", "/state", "", 200, `"flags":{`},
-		{"health is for all", "", "/health", "", 200, ""},
-		{"its owner ends it", "web:w", "/teardown", "frameworkId=" + web.id.GetValue(), 200, ""},
+		{"anonymous health check", "", "/health", "", 200, ""},
+		{"teardown by the owner", "web:w", "/teardown", "frameworkId=" + web.id.GetValue(), 200, ""},
 	} {
 		header := map[string]string{"Content-Type": "application/json"}
 		if strings.Contains(row.name, "stream") {
 			header["Mesos-Stream-Id"] = web.stream
 		}
-		at := m.Addr()
-		if row.who != "" {
-			at = row.who + "@" + at
+		addr := m.Addr()
+		if row.login != "" {
+			addr = row.login + "@" + addr
 		}
-		resp, body := do(t, "POST", "http://"+at+row.path, header, []byte(row.body))
-		if resp.StatusCode != row.status || !strings.Contains(body, row.says) {
-			t.Errorf("%s: %d %q, want %d with %q", row.name, resp.StatusCode, body, row.status, row.says)
+		resp, body := do(t, "POST", "http://"+addr+row.path, header, []byte(row.body))
+		if resp.StatusCode != row.status || !strings.Contains(body, row.wantBody) {
+			t.Errorf("%s: %d %q, want %d with %q", row.name, resp.StatusCode, body, row.status, row.wantBody)
 		}
 	}
 }
 
-// TestRulesAboutAgents: rules decide which agents may register, and who sees what is reserved on them.
+// TestRulesAboutAgents checks that ACLs decide which agents may register, and which callers see
+// their reservations.
 func TestRulesAboutAgents(t *testing.T) {
-	m := start(t, closed(t, `{"register_agents": [{"principals": {"type": "NONE"}, "agents": {"values": ["bad"]}}],
+	m := startMaster(t, withLogins(t, `{"register_agents": [{"principals": {"type": "NONE"}, "agents": {"values": ["bad"]}}],
 		"view_roles": [{"principals": {"values": ["ads"]}, "roles": {"type": "NONE"}}]}`))
-	register(t, m, "good", "cpus:4;mem(secret):4096")
-	if a := attach(t, m, helloOf(t, "bad", "cpus:4")); a.next() != nil || !strings.Contains(fmt.Sprint(a.err), `anonymous may not register_agents for agents "bad"`) {
-		t.Errorf("the bad agent: %v", a.err)
+	registerAgent(t, m, "good", "cpus:4;mem(secret):4096")
+	if a := attachAgent(t, m, newHello(t, "bad", "cpus:4")); a.next() != nil ||
+		!strings.Contains(fmt.Sprint(a.err), `anonymous may not register_agents for agents "bad"`) {
+		t.Errorf("forbidden agent: got error %v, want a rejection by register_agents", a.err)
 	}
 	for _, login := range []string{"ann:x", "ads:a"} {
 		_, state := do(t, "GET", "http://"+login+"@"+m.Addr()+"/state", nil, nil)
-		_, agents := do(t, "POST", "http://"+login+"@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/json"}, []byte(`{"type":"GET_AGENTS"}`))
+		_, agents := do(t, "POST", "http://"+login+"@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/json"},
+			[]byte(`{"type":"GET_AGENTS"}`))
 		sees := login == "ann:x"
 		if !strings.Contains(state, "good") || strings.Contains(state, `"secret"`) != sees || strings.Contains(agents, `"secret"`) != sees {
 			t.Errorf("%s sees %s and %s", login, state, agents)
@@ -113,22 +134,23 @@ func TestRulesAboutAgents(t *testing.T) {
 	}
 }
 
-// TestForbiddenTasks: what a framework may not launch ends with the reason, and the rest of
-// the same call runs.
+// TestForbiddenTasks checks that an unauthorized task fails with TASK_ERROR and the reason, while
+// the other task of the same ACCEPT is launched.
 func TestForbiddenTasks(t *testing.T) {
-	m := start(t, closed(t, `{"run_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}],
+	m := startMaster(t, withLogins(t, `{"run_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}],
 		"use_host": [{"principals": {"type": "ANY"}, "features": {"values": ["files"]}}]}`))
-	a := register(t, m, "a1", "cpus:4;mem:4096")
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("web")}, "web", "w")
 	offer := s.offer()
 	task := func(id, user string) *v1.TaskInfo {
 		return &v1.TaskInfo{
-			Name: &id, TaskId: &v1.TaskID{Value: &id}, AgentId: offer.GetAgentId(), Resources: parse(t, "cpus:1"),
+			Name: &id, TaskId: &v1.TaskID{Value: &id}, AgentId: offer.GetAgentId(), Resources: parseResources(t, "cpus:1"),
 			Command: &v1.CommandInfo{Value: proto.String("true"), User: &user},
 		}
 	}
 	s.acceptTasks(offer, nil, task("bad", "root"), task("good", "joe"))
-	if got := s.awaitState("bad", v1.TaskState_TASK_ERROR); got.GetReason() != v1.TaskStatus_REASON_TASK_UNAUTHORIZED || !strings.Contains(got.GetMessage(), `web may not run_tasks for users "root"`) {
+	if got := s.awaitState("bad", v1.TaskState_TASK_ERROR); got.GetReason() != v1.TaskStatus_REASON_TASK_UNAUTHORIZED ||
+		!strings.Contains(got.GetMessage(), `web may not run_tasks for users "root"`) {
 		t.Errorf("status is %v", got)
 	}
 	if run := a.next().GetRunTask(); run.GetTask().GetTaskId().GetValue() != "good" || run.GetFramework().GetPrincipal() != "web" {
@@ -136,26 +158,31 @@ func TestForbiddenTasks(t *testing.T) {
 	}
 }
 
-// TestFrameworkKeepsUser: a framework that subscribes again as another user still runs its tasks as
-// the first one, and the rules are about that.
+// TestFrameworkKeepsUser checks that a framework cannot evade an ACL by resubscribing as another
+// user. Its tasks still run as the original user, so they must be authorized as that user.
 func TestFrameworkKeepsUser(t *testing.T) {
-	m := start(t, closed(t, `{"run_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}],
+	m := startMaster(t, withLogins(t, `{"run_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}],
 		"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`))
-	register(t, m, "a1", "cpus:4;mem:4096")
-	first := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("root"), Name: proto.String("web"), FailoverTimeout: proto.Float64(60)}, "web", "w")
-	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{Id: first.id, User: proto.String("joe"), Name: proto.String("web"), FailoverTimeout: proto.Float64(60)}, "web", "w")
+	registerAgent(t, m, "a1", "cpus:4;mem:4096")
+	first := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
+		User: proto.String("root"), Name: proto.String("web"), FailoverTimeout: proto.Float64(60),
+	}, "web", "w")
+	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
+		Id: first.id, User: proto.String("joe"), Name: proto.String("web"), FailoverTimeout: proto.Float64(60),
+	}, "web", "w")
 	offer := s.offer()
 	s.acceptTasks(offer, nil, &v1.TaskInfo{
-		Name: proto.String("t"), TaskId: &v1.TaskID{Value: proto.String("t")}, AgentId: offer.GetAgentId(), Resources: parse(t, "cpus:1"),
-		Command: &v1.CommandInfo{Value: proto.String("true")},
+		Name: proto.String("t"), TaskId: &v1.TaskID{Value: proto.String("t")}, AgentId: offer.GetAgentId(),
+		Resources: parseResources(t, "cpus:1"),
+		Command:   &v1.CommandInfo{Value: proto.String("true")},
 	})
 	if got := s.awaitState("t", v1.TaskState_TASK_ERROR); got.GetReason() != v1.TaskStatus_REASON_TASK_UNAUTHORIZED {
 		t.Errorf("status is %v", got)
 	}
 }
 
-// TestEveryPathIsKnown: a path that somebody adds is refused until package access says who
-// may use it.
+// TestEveryPathIsKnown checks that the master's routes match access.MasterPaths. A route that is
+// missing there would reject all requests.
 func TestEveryPathIsKnown(t *testing.T) {
 	paths := master.Paths()
 	for _, path := range paths {
@@ -168,34 +195,38 @@ func TestEveryPathIsKnown(t *testing.T) {
 	}
 }
 
-// TestCallOvertakesClose: a framework closes its stream and launches a task at the same moment. The launch
-// can reach the core first, when nobody knows any more what the framework may do.
+// TestCallOvertakesClose checks the race between an ACCEPT and the closing of the framework's
+// stream. The handler has already forgotten the stream and cannot authorize the call, while the core
+// still considers the stream open. The call must be rejected.
 func TestCallOvertakesClose(t *testing.T) {
-	m := start(t, closed(t, ""))
-	register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, withLogins(t, ""))
+	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
 	offer := s.offer()
 	m.ForgetStreams()
 	asRoot := &v1.TaskInfo{
-		Name: new("t"), TaskId: &v1.TaskID{Value: new("t")}, AgentId: offer.GetAgentId(), Resources: parse(t, "cpus:1"),
+		Name: new("t"), TaskId: &v1.TaskID{Value: new("t")}, AgentId: offer.GetAgentId(), Resources: parseResources(t, "cpus:1"),
 		Command: &v1.CommandInfo{Value: new("true"), User: new("root")},
 	}
-	launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{asRoot}}}
+	launch := &v1.Offer_Operation{
+		Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{asRoot}},
+	}
 	accept := &scheduler.Call_Accept{OfferIds: []*v1.OfferID{offer.Id}, Operations: []*v1.Offer_Operation{launch}}
 	if status := s.call(&scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), Accept: accept}); status != http.StatusForbidden {
-		t.Errorf("the launch as root of the host: status %d", status)
+		t.Errorf("launch on a closed stream: status %d, want 403", status)
 	}
 }
 
-// TestAuditOfFrameworks: the audit log has what a framework launches, and why it may not.
+// TestAuditOfFrameworks checks that the audit log records a framework's subscription, its launch,
+// and the reason why the launch was denied.
 func TestAuditOfFrameworks(t *testing.T) {
 	file, err := os.Create(filepath.Join(t.TempDir(), "audit"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	m := start(t, closed(t, ""), func(d *master.Deps) { d.Audit = slog.New(slog.NewJSONHandler(file, nil)) })
-	register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, withLogins(t, ""), func(d *master.Deps) { d.Audit = slog.New(slog.NewJSONHandler(file, nil)) })
+	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
 	s.launch(s.offer(), "t1", "cpus:1")
 	text, _ := os.ReadFile(file.Name())
@@ -206,34 +237,37 @@ func TestAuditOfFrameworks(t *testing.T) {
 	}
 }
 
-// TestUpdateOfAnotherAgent: an agent can't report the end of a task that runs elsewhere.
+// TestUpdateOfAnotherAgent checks that the master drops an agent's update for a task that runs on
+// another agent. A second update serves as a marker: it must be the first to reach the framework.
 func TestUpdateOfAnotherAgent(t *testing.T) {
-	m := start(t, nil)
-	register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, nil)
+	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t1", "cpus:1")
-	thief := register(t, m, "a2", "cpus:4;mem:4096")
-	thief.update(s.id, "t1", v1.TaskState_TASK_FAILED)
-	thief.update(s.id, "marker", v1.TaskState_TASK_FAILED)
+	otherAgent := registerAgent(t, m, "a2", "cpus:4;mem:4096")
+	otherAgent.update(s.id, "t1", v1.TaskState_TASK_FAILED)
+	otherAgent.update(s.id, "marker", v1.TaskState_TASK_FAILED)
 	if got := s.await(scheduler.Event_UPDATE).GetUpdate().GetStatus(); got.GetTaskId().GetValue() != "marker" {
 		t.Errorf("the framework gets %v", got)
 	}
 }
 
-// TestReturningTasksOfAnother: an agent returns with a task of a forgotten framework, whose ID another tenant has taken.
+// TestReturningTasksOfAnother checks that a tenant cannot adopt another tenant's tasks by reusing a
+// framework ID. An agent reregisters with a task of web under an ID that now belongs to ads, and
+// must be told to shut the framework down.
 func TestReturningTasksOfAnother(t *testing.T) {
-	m := start(t, closed(t, ""))
+	m := startMaster(t, withLogins(t, ""))
 	ads := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "ads", "a")
-	hello := helloOf(t, "a1", "cpus:4;mem:4096")
+	hello := newHello(t, "a1", "cpus:4;mem:4096")
 	hello.Agent.Id = &v1.AgentID{Value: new("old")}
 	hello.Frameworks = []*v1.FrameworkInfo{{Id: ads.id, Name: new("n"), User: new("u"), Principal: new("web")}}
-	used := parse(t, "cpus:1")
+	used := parseResources(t, "cpus:1")
 	used[0].AllocationInfo = &v1.Resource_AllocationInfo{Role: new("*")}
 	hello.Tasks = []*v1.Task{{
 		Name: new("private"), TaskId: &v1.TaskID{Value: new("t")}, FrameworkId: ads.id, AgentId: hello.Agent.Id,
 		State: v1.TaskState_TASK_RUNNING.Enum(), Resources: used,
 	}}
-	if a := attach(t, m, hello); a.next().GetWelcome() == nil || a.next().GetShutdownFramework() == nil {
+	if a := attachAgent(t, m, hello); a.next().GetWelcome() == nil || a.next().GetShutdownFramework() == nil {
 		t.Errorf("the agent is not asked to end the task: %v", a.err)
 	}
 }

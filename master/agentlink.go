@@ -24,38 +24,41 @@ import (
 const (
 	// helloTimeout is the time in which an agent must send its Hello, or the next part of it.
 	helloTimeout = 10 * time.Second
-	// farewellTimeout is the time that an agent has to read what was sent before its stream was
+	// closeTimeout is the time that an agent has to read what was sent before its stream was
 	// closed.
-	farewellTimeout = 5 * time.Second
+	closeTimeout = 5 * time.Second
 )
 
-// agentLink implements link.AgentLinkServer.
+// agentLink implements link.AgentLinkServer, the master's end of the gRPC stream that each agent
+// keeps open. It passes the agent's messages to the loop as events, and sends the agent the messages
+// that the loop queues for it.
 type agentLink struct {
 	link.UnimplementedAgentLinkServer
-	m    *Master
-	last atomic.Uint64 // ConnID of the newest stream
-	// joining is the size of all HelloParts whose Hello is not complete, in bytes.
-	joining atomic.Int64
+	m          *Master
+	lastConnID atomic.Uint64 // ConnID of the newest stream
+	// partialHelloBytes is the size of all HelloParts whose Hello is not complete, in bytes.
+	partialHelloBytes atomic.Int64
 }
 
-// Attach serves one agent's stream until it ends. Reading and writing have a goroutine each,
-// since both block; they end soon after Attach returns.
+// Attach serves one agent's stream until it ends. The agent must first be admitted (see door).
+// Reading and writing both block, so each runs in its own goroutine; these exit soon after Attach
+// returns.
 func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]) error {
-	leave, err := s.m.door.admit(stream.Context())
-	defer leave()
+	release, err := s.m.door.admit(stream.Context())
+	defer release()
 	l := s.m.loop()
 	if err == nil && !l.leads() {
 		err = refusal{reason: "this master no longer leads"}
 	}
 	if err != nil {
-		return refused(stream, err)
+		return refuseStream(stream, err)
 	}
-	conn := core.ConnID(s.last.Add(1))
+	conn := core.ConnID(s.lastConnID.Add(1))
 	out := s.m.toAgents.NewQueue()
 	defer out.Cut(nil)
 	read, written := make(chan error, 1), make(chan error, 1)
 	s.m.streams.Go(func() { read <- s.read(l, stream, conn, out) })
-	s.m.streams.Go(func() { written <- write(stream, out, leave) })
+	s.m.streams.Go(func() { written <- writeToAgent(stream, out, release) })
 	select {
 	case err = <-read:
 		out.Cut(nil) // ends the writer
@@ -63,7 +66,7 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	case <-out.Ended():
 		select {
 		case err = <-written:
-		case <-time.After(farewellTimeout):
+		case <-time.After(closeTimeout):
 			err = errSlow
 		}
 	}
@@ -71,7 +74,8 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	return rpcError(err)
 }
 
-// read gives the agent's messages to the loop. It reads no faster than the loop takes them.
+// read receives and authorizes the agent's Hello, and then forwards the agent's messages to the
+// loop. It blocks while the loop's inbox is full, which applies backpressure to the agent.
 func (s *agentLink) read(
 	l *loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID, out *agentQueue,
 ) error {
@@ -86,33 +90,33 @@ func (s *agentLink) read(
 	err = l.send(request{event: core.AgentHello{Conn: conn, IP: peerIP(ctx), Machine: machineOf(ctx).ID, Hello: hello}, agent: out})
 	for err == nil {
 		var m *link.FromAgent
-		if m, err = stream.Recv(); err == nil && !s.m.isAnswer(m) {
+		if m, err = stream.Recv(); err == nil && !s.m.deliverHistoryAnswer(m) {
 			err = l.send(request{event: core.AgentMessage{Conn: conn, Message: m}})
 		}
 	}
 	return err
 }
 
-// maxJoiningBytes bounds the parts of Hellos that wait for their last part, of all
-// agents together.
-const maxJoiningBytes = 2 * link.MaxHelloBytes
+// maxPartialHelloBytes limits the total size of partly received Hellos, across all agents.
+const maxPartialHelloBytes = 2 * link.MaxHelloBytes
 
-// receiveHello returns the Hello that opens a stream, which an agent sends whole or in parts. If
-// both results are nil, out was cut with the reason.
+// receiveHello returns the Hello that opens a stream. An agent sends it either as one message or as
+// a sequence of HelloParts. It returns nil, nil if a message arrives after the timeout; the timer
+// has then already closed the queue with an error.
 func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *agentQueue) (*link.Hello, error) {
-	late := time.AfterFunc(helloTimeout, func() {
+	timer := time.AfterFunc(helloTimeout, func() {
 		out.Cut(status.Error(codes.DeadlineExceeded, "the agent did not send its Hello within "+helloTimeout.String()))
 	})
-	defer late.Stop()
+	defer timer.Stop()
 	var joined link.Joined
 	var receivedBytes int64 // this stream's part of s.joining
-	defer func() { s.joining.Add(-receivedBytes) }()
+	defer func() { s.partialHelloBytes.Add(-receivedBytes) }()
 	for {
 		m, err := stream.Recv()
 		if err != nil {
 			return nil, err
 		}
-		if !late.Stop() {
+		if !timer.Stop() {
 			return nil, nil
 		}
 		if m.GetHello() != nil && receivedBytes == 0 {
@@ -123,24 +127,25 @@ func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent,
 		}
 		size := int64(proto.Size(m))
 		receivedBytes += size
-		if s.joining.Add(size) > maxJoiningBytes {
+		if s.partialHelloBytes.Add(size) > maxPartialHelloBytes {
 			return nil, fmt.Errorf("other agents are sending large Hellos, try again: %w", errs.Exhausted)
 		}
-		switch whole, err := joined.Add(m.GetHelloPart()); {
+		switch complete, err := joined.Add(m.GetHelloPart()); {
 		case err != nil:
 			return nil, err
-		case whole:
+		case complete:
 			return &joined.Hello, nil
 		}
-		late.Reset(helloTimeout)
+		timer.Reset(helloTimeout)
 	}
 }
 
-// write sends the messages in out until the queue is closed. The first message ends the
-// agent's registration: it calls leave.
-func write(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *agentQueue, leave func()) error {
+// writeToAgent sends the messages in out until the queue is closed. The first message is the reply
+// to the agent's Hello, so writeToAgent calls release to let the next agent register. release must
+// be idempotent.
+func writeToAgent(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *agentQueue, release func()) error {
 	for range out.Ready() {
-		leave()
+		release()
 		batch, closed, err := out.Take()
 		for _, m := range batch {
 			if err := stream.Send(m); err != nil {
@@ -154,19 +159,20 @@ func write(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out
 	return nil
 }
 
-// refused returns err as a gRPC error. Further details of a refusal go into the trailer.
-func refused(stream grpc.ServerStream, err error) error {
+// refuseStream converts err to a gRPC error. If err is a refusal, the leader's address and the retry
+// delay are sent in the stream's trailer.
+func refuseStream(stream grpc.ServerStream, err error) error {
 	var r refusal
 	if errors.As(err, &r) && r.leader != "" {
 		stream.SetTrailer(metadata.Pairs(link.LeaderTrailer, r.leader))
 	}
-	if r.comeBack > 0 {
-		stream.SetTrailer(link.ComeBack(r.comeBack))
+	if r.retryAfter > 0 {
+		stream.SetTrailer(link.ComeBack(r.retryAfter))
 	}
 	return rpcError(err)
 }
 
-// rpcError returns err with the gRPC code of its class.
+// rpcError converts err to a gRPC error whose code matches its class in package errs.
 func rpcError(err error) error {
 	if errors.Is(err, io.EOF) {
 		return nil // the agent closed its side

@@ -10,6 +10,9 @@ import (
 	"mezzo/resources"
 )
 
+// agentModel is the JSON form of an agent in /state, /state-summary and /slaves (see model.go).
+// Fields that end in Full list complete Resource messages; the other resource fields hold one total
+// per resource name.
 type agentModel struct {
 	ID                      string                       `json:"id"`
 	Hostname                string                       `json:"hostname"`
@@ -44,32 +47,32 @@ func modelAgent(a *core.Agent) agentModel {
 		ID:                      string(a.ID),
 		Hostname:                a.Info.GetHostname(),
 		Port:                    a.Info.GetPort(),
-		Attributes:              attributes(a.Info.GetAttributes()),
-		Domain:                  raw(a.Info.GetDomain()),
+		Attributes:              modelAttributes(a.Info.GetAttributes()),
+		Domain:                  rawJSON(a.Info.GetDomain()),
 		PID:                     agentPID(a.Address),
 		RegisteredTime:          core.Seconds(a.Registered),
-		Resources:               amounts(a.Total),
-		UsedResources:           amounts(a.Used),
-		OfferedResources:        amounts(a.Offered),
-		ReservedResources:       reserved(a.Total, amounts),
-		UnreservedResources:     amounts(a.Total.Unreserved()),
-		ReservedResourcesFull:   reserved(a.Total, full),
-		UnreservedResourcesFull: full(a.Total.Unreserved()),
-		ReservedAllocated:       reserved(a.Used, amounts),
-		UnreservedAllocated:     amounts(a.Used.Unreserved()),
-		UsedResourcesFull:       full(a.Used),
-		OfferedResourcesFull:    full(a.Offered),
+		Resources:               modelAmounts(a.Total),
+		UsedResources:           modelAmounts(a.Used),
+		OfferedResources:        modelAmounts(a.Offered),
+		ReservedResources:       reservedByRole(a.Total, modelAmounts),
+		UnreservedResources:     modelAmounts(a.Total.Unreserved()),
+		ReservedResourcesFull:   reservedByRole(a.Total, modelFullResources),
+		UnreservedResourcesFull: modelFullResources(a.Total.Unreserved()),
+		ReservedAllocated:       reservedByRole(a.Used, modelAmounts),
+		UnreservedAllocated:     modelAmounts(a.Used.Unreserved()),
+		UsedResourcesFull:       modelFullResources(a.Used),
+		OfferedResourcesFull:    modelFullResources(a.Offered),
 		Active:                  a.Active(),
 		Deactivated:             a.Deactivated,
 		Version:                 a.Version,
 		Capabilities:            []string{},
-		Unavailability:          raw(a.Unavailability),
+		Unavailability:          rawJSON(a.Unavailability),
 	}
 	if !a.Reregistered.IsZero() {
 		m.ReregisteredTime = optionalUnixSeconds(a.Reregistered)
 	}
 	if a.Drain != nil {
-		m.DrainInfo, m.DrainStart = raw(a.Drain), optionalUnixSeconds(a.DrainStarted)
+		m.DrainInfo, m.DrainStart = rawJSON(a.Drain), optionalUnixSeconds(a.DrainStarted)
 	}
 	for _, c := range a.Capabilities {
 		m.Capabilities = append(m.Capabilities, c.GetType().String())
@@ -77,8 +80,8 @@ func modelAgent(a *core.Agent) agentModel {
 	return m
 }
 
-// modelRecovered returns the recovered agents, of which only their AgentInfo is known: all, or
-// the one with that id.
+// modelRecovered returns the JSON form of recovered agents. These have not reregistered since the
+// last failover, so only their AgentInfo is known. A non-empty id selects a single agent.
 func modelRecovered(all []*v1.AgentInfo, id string) []agentModel {
 	out := []agentModel{}
 	for _, info := range all {
@@ -90,7 +93,7 @@ func modelRecovered(all []*v1.AgentInfo, id string) []agentModel {
 	return out
 }
 
-// unreachableModel is an unreachable agent.
+// unreachableModel is the JSON form of an unreachable agent in /slaves.
 type unreachableModel struct {
 	ID          string  `json:"id"`
 	Hostname    string  `json:"hostname"`
@@ -99,6 +102,8 @@ type unreachableModel struct {
 	Deactivated bool    `json:"deactivated"`
 }
 
+// modelUnreachable returns the JSON form of unreachable agents. A non-empty id selects a single
+// agent.
 func modelUnreachable(all []roster.Agent, id string) []unreachableModel {
 	out := []unreachableModel{}
 	for _, a := range all {

@@ -7,9 +7,10 @@ import (
 	"mezzo/resources"
 )
 
-// amounts returns resources as the older endpoints show them: a number for each name, or text
-// for ranges and sets. Revocable resources have names of their own, such as cpus_revocable.
-func amounts(r resources.Resources) map[string]any {
+// modelAmounts summarizes resources for the legacy endpoints such as /state. Each name maps to a
+// number, or to a string for ranges and sets: {"cpus": 4, "ports": "[31000-31009]"}. The keys cpus,
+// gpus, mem and disk are always present. Revocable resources get a suffix, as in cpus_revocable.
+func modelAmounts(r resources.Resources) map[string]any {
 	out := map[string]any{"cpus": 0.0, "gpus": 0.0, "mem": 0.0, "disk": 0.0}
 	for _, part := range []struct {
 		suffix string
@@ -33,8 +34,8 @@ func amounts(r resources.Resources) map[string]any {
 	return out
 }
 
-// reserved returns the reserved part of r, for each role.
-func reserved[T any](r resources.Resources, show func(resources.Resources) T) map[string]T {
+// reservedByRole groups the reserved resources in r by role, and formats each group with show.
+func reservedByRole[T any](r resources.Resources, show func(resources.Resources) T) map[string]T {
 	out := map[string]T{}
 	for item := range r.Reserved("").All() {
 		if role := item.ReservedTo(); role != "" {
@@ -46,17 +47,17 @@ func reserved[T any](r resources.Resources, show func(resources.Resources) T) ma
 	return out
 }
 
-// full returns resources as messages of the v1 API, in JSON.
-func full(r resources.Resources) []json.RawMessage {
+// modelFullResources encodes each resource in r as a v1.Resource in JSON.
+func modelFullResources(r resources.Resources) []json.RawMessage {
 	out := []json.RawMessage{}
 	for _, p := range operatorProto(r) {
-		out = append(out, raw(p))
+		out = append(out, rawJSON(p))
 	}
 	return out
 }
 
-// operatorProto returns resources as operators get them: reservations are in the old fields
-// and in the new ones.
+// operatorProto converts resources for responses to operators. Where possible, a reservation appears
+// both in the legacy fields (role, reservation) and in the reservations list.
 func operatorProto(r resources.Resources) []*v1.Resource {
 	out, err := r.ProtoAs(resources.Endpoint)
 	if err != nil {
@@ -65,8 +66,8 @@ func operatorProto(r resources.Resources) []*v1.Resource {
 	return out
 }
 
-// attributes returns an agent's attributes as the older endpoints show them.
-func attributes(list []*v1.Attribute) map[string]any {
+// modelAttributes returns an agent's attributes as the legacy endpoints show them.
+func modelAttributes(list []*v1.Attribute) map[string]any {
 	out := map[string]any{}
 	for _, a := range list {
 		switch a.GetType() {

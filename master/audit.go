@@ -49,11 +49,11 @@ func (m *Master) auditText(call *scheduler.Call) string {
 	return text
 }
 
-// audit writes the audit lines of a framework's call: what it asked for, unless that is empty, and one
-// line for all parts that were forbidden.
-func (m *Master) audit(r *http.Request, what string, forbidden map[proto.Message]string) {
-	if what != "" {
-		m.guard.Changed(r, what)
+// audit logs a framework's call. It writes one line with text, unless text is empty, and one line
+// with the reasons for all forbidden operations and tasks, if there are any.
+func (m *Master) audit(r *http.Request, text string, forbidden map[proto.Message]string) {
+	if text != "" {
+		m.guard.Changed(r, text)
 	}
 	if len(forbidden) > 0 {
 		m.guard.Refused(r, strings.Join(slices.Compact(slices.Sorted(maps.Values(forbidden))), "; "))

@@ -15,15 +15,17 @@ import (
 	"mezzo/master/core"
 )
 
-// machineChanges are the operator's calls that change which machines belong to the cluster. Each
-// returns the response and the text for the audit log.
+// machineChanges maps the operator calls that manage the cluster's certificate authority to their
+// implementations. These calls go to the enroll.Registrar and bypass the core. Each function returns
+// the response (nil for an empty body) and details for the audit log.
 var machineChanges = map[master.Call_Type]func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, string, error){
 	master.Call_ROTATE_AUTHORITY:  rotateAuthority,
 	master.Call_REVOKE_MACHINE:    revokeMachine,
 	master.Call_ROTATE_JOIN_TOKEN: rotateJoinToken,
 }
 
-// changeMachines serves a call in machineChanges.
+// changeMachines runs one of machineChanges and writes its response. The call must already be
+// authorized.
 func (m *Master) changeMachines(
 	w http.ResponseWriter, r *http.Request, call *master.Call, out codec.Codec,
 	change func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, string, error),
@@ -32,12 +34,12 @@ func (m *Master) changeMachines(
 		fail(w, errNoMachines)
 		return
 	}
-	response, what, err := change(r.Context(), m.deps.Registrar, call)
+	response, auditText, err := change(r.Context(), m.deps.Registrar, call)
 	if err != nil {
 		fail(w, err)
 		return
 	}
-	m.guard.Changed(r, call.GetType().String()+" "+what)
+	m.guard.Changed(r, call.GetType().String()+" "+auditText)
 	if response == nil {
 		w.WriteHeader(http.StatusOK)
 		return
@@ -52,16 +54,16 @@ func (m *Master) changeMachines(
 
 var errNoMachines = fmt.Errorf("machines have no certificates here: this master runs open, without certificates: %w", errs.Invalid)
 
-func rotateAuthority(ctx context.Context, g *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
-	return nil, "", g.Rotate(ctx, call.GetRotateAuthority().GetNotice().AsDuration(), call.GetRotateAuthority().GetSkipSilent())
+func rotateAuthority(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
+	return nil, "", registrar.Rotate(ctx, call.GetRotateAuthority().GetNotice().AsDuration(), call.GetRotateAuthority().GetSkipSilent())
 }
 
-func revokeMachine(ctx context.Context, g *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
+func revokeMachine(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
 	name := call.GetRevokeMachine().GetMachine()
 	if name == "" {
 		return nil, "", fmt.Errorf("revoke_machine.machine is missing: %w", errs.Invalid)
 	}
-	s, err := g.Revoke(ctx, name)
+	s, err := registrar.Revoke(ctx, name)
 	if err != nil {
 		return nil, "", err
 	}
@@ -71,12 +73,12 @@ func revokeMachine(ctx context.Context, g *enroll.Registrar, call *master.Call) 
 	}, s.Machine.String(), nil
 }
 
-func rotateJoinToken(ctx context.Context, g *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
+func rotateJoinToken(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
 	kind := authority.Kind(call.GetRotateJoinToken().GetKind())
 	if kind != authority.Agent && kind != authority.Master {
 		return nil, "", fmt.Errorf("rotate_join_token.kind is %q: want agent or master: %w", kind, errs.Invalid)
 	}
-	t, err := g.RotateToken(ctx, kind)
+	t, err := registrar.RotateToken(ctx, kind)
 	return &master.Response{
 		Type: master.Response_ROTATE_JOIN_TOKEN.Enum(), RotateJoinToken: &master.Response_RotateJoinToken{Token: proto.String(t.String())},
 	}, string(kind), err
@@ -107,6 +109,7 @@ func (m *Master) getAuthority(ctx context.Context) (*master.Response, error) {
 	return &master.Response{Type: master.Response_GET_AUTHORITY.Enum(), GetAuthority: answer}, nil
 }
 
+// showMachine converts a machine's state to its API message. Empty strings are left unset.
 func showMachine(s enroll.MachineState) *master.Response_GetAuthority_Machine {
 	out := &master.Response_GetAuthority_Machine{Behind: &s.Behind, Revoked: &s.Revoked}
 	for field, value := range map[**string]string{&out.Id: s.ID, &out.Kind: string(s.Kind), &out.Name: s.Name} {

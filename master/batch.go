@@ -6,14 +6,15 @@ import (
 	"net/http"
 )
 
-// batchConn is the connection of an HTTP client. While a batch is open, it collects what is
-// written, and sends it with few system calls: after a failover a framework receives an
-// update for each of its tasks, thousands in a row. Each event stays an HTTP chunk of its own.
+// batchConn is an HTTP client's connection with optional write buffering. During writeBatch it
+// buffers writes to save system calls, which matters after a failover, when a framework receives
+// thousands of task updates in a row. The buffer is below net/http, so each event remains a separate
+// HTTP chunk.
 //
-// Only the goroutine that answers the connection's request opens a batch and writes meanwhile.
+// batchConn needs no lock: while a batch is open, only the handler that opened it writes.
 type batchConn struct {
-	*begun
-	open    bool
+	*peekedConn
+	open    bool   // a writeBatch call is in progress
 	pending []byte // written while open, and not yet sent; at most maxPendingBytes
 }
 
@@ -22,39 +23,41 @@ const maxPendingBytes = 64 << 10
 // Write implements net.Conn.
 func (c *batchConn) Write(b []byte) (int, error) {
 	if !c.open {
-		return c.begun.Write(b)
+		return c.peekedConn.Write(b)
 	}
 	if len(c.pending)+len(b) > maxPendingBytes {
-		if err := c.send(); err != nil {
+		if err := c.flush(); err != nil {
 			return 0, err
 		}
 		if len(b) > maxPendingBytes {
-			return c.begun.Write(b)
+			return c.peekedConn.Write(b)
 		}
 	}
 	c.pending = append(c.pending, b...)
 	return len(b), nil
 }
 
-// send empties pending.
-func (c *batchConn) send() error {
+// flush writes the buffered bytes to the connection.
+func (c *batchConn) flush() error {
 	if len(c.pending) == 0 {
 		return nil
 	}
-	_, err := c.begun.Write(c.pending)
+	_, err := c.peekedConn.Write(c.pending)
 	c.pending = c.pending[:0]
 	return err
 }
 
 type batchKey struct{}
 
-// withBatch makes c known to writeBatch, by the contexts of its requests.
-func withBatch(ctx context.Context, c net.Conn) context.Context {
+// withBatchConn stores c in the context of its requests, where writeBatch finds it. It is meant for
+// http.Server.ConnContext.
+func withBatchConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, batchKey{}, c)
 }
 
-// writeBatch calls write, which writes several parts of the answer to r, and sends them
-// together. HTTP/2 does so by itself.
+// writeBatch calls write with buffering enabled on r's connection, and flushes afterwards. For
+// HTTP/2, which does its own buffering, and for connections other than a batchConn, it just calls
+// write.
 func writeBatch(r *http.Request, write func() error) error {
 	c, ok := r.Context().Value(batchKey{}).(*batchConn)
 	if !ok || r.ProtoMajor != 1 {
@@ -63,9 +66,9 @@ func writeBatch(r *http.Request, write func() error) error {
 	c.open = true
 	err := write()
 	c.open = false
-	if failed := c.send(); err == nil {
-		err = failed
+	if flushErr := c.flush(); err == nil {
+		err = flushErr
 	}
-	c.pending = nil // most frameworks are idle most of the time
+	c.pending = nil // free the buffer: most frameworks are idle most of the time
 	return err
 }

@@ -24,16 +24,16 @@ func (c countingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// TestBatchKeepsChunks: goal, that many events reach a framework with few system calls, and
-// each still as a chunk of its own, which simple clients rely on; method, a server whose
-// writes are counted, and a client that reads the chunks as they were sent.
+// TestBatchKeepsChunks checks that writeBatch sends many events with few writes, and that each event
+// is still a separate HTTP chunk, which simple clients rely on. The test counts the server's writes
+// and parses the chunked encoding by hand.
 func TestBatchKeepsChunks(t *testing.T) {
 	const events, size = 5000, 100
 	client, server := net.Pipe()
 	var writes atomic.Int64
-	l := &entry{conns: make(chan net.Conn, 1), closed: make(chan struct{})}
-	l.offer(&batchConn{begun: &begun{countingConn{server, &writes}, nil}})
-	srv := &http.Server{ConnContext: withBatch, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	l := &subListener{conns: make(chan net.Conn, 1), closed: make(chan struct{})}
+	l.deliver(&batchConn{peekedConn: &peekedConn{countingConn{server, &writes}, nil}})
+	srv := &http.Server{ConnContext: withBatchConn, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s := openStream(w, codec.JSON)
 		if err := writeBatch(r, func() error {
 			for i := range events {
@@ -60,11 +60,13 @@ func TestBatchKeepsChunks(t *testing.T) {
 		}
 		return strings.TrimSpace(s)
 	}
-	for line() != "" { // the headers
+	for line() != "" { // skip the headers
 	}
 	for i := range events {
-		got := []string{line(), line(), line()}
-		if want := []string{fmt.Sprintf("%x", size+len("100\n")), fmt.Sprint(size), fmt.Sprintf("%0*d", size, i)}; fmt.Sprint(got) != fmt.Sprint(want) {
+		got := []string{line(), line(), line()} // chunk size, record size, record
+		if want := []string{
+			fmt.Sprintf("%x", size+len("100\n")), fmt.Sprint(size), fmt.Sprintf("%0*d", size, i),
+		}; fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Fatalf("event %d arrives as chunk %q, want %q", i, got, want)
 		}
 	}

@@ -1,7 +1,7 @@
 package master_test
 
-// Goal: clients that read too slowly, send rubbish or come by the thousand don't harm the
-// others, and a master that stops ends all streams.
+// These tests check that slow, malformed or oversized requests do not harm other clients. They also
+// cover the master's configuration, startup and shutdown.
 
 import (
 	"bufio"
@@ -28,12 +28,14 @@ import (
 	"mezzo/master"
 )
 
-// TestSlowReader asks for far more than it reads, while another is served.
+// TestSlowReader checks that a framework that does not read its events is disconnected with an
+// explanation, while another framework is still served. Large RECONCILE calls fill the slow
+// framework's queue.
 func TestSlowReader(t *testing.T) {
 	testenv.NotShort(t, "sends more than the master keeps for one framework")
-	m := start(t, nil)
+	m := startMaster(t, nil)
 	slow := rawSubscribe(t, m)
-	busy := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
+	fast := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	var list []*scheduler.Call_Reconcile_Task
 	for n := range 20_000 {
 		list = append(list, &scheduler.Call_Reconcile_Task{TaskId: &v1.TaskID{Value: proto.String(fmt.Sprintf("%0200d", n))}})
@@ -52,10 +54,10 @@ func TestSlowReader(t *testing.T) {
 		}
 		resp, _ := post(t, "http://"+m.Addr()+"/api/v1/scheduler", header, body)
 		code = resp.StatusCode
-		busy.mustCall(&scheduler.Call{Type: scheduler.Call_RECONCILE.Enum(), Reconcile: &scheduler.Call_Reconcile{
+		fast.mustCall(&scheduler.Call{Type: scheduler.Call_RECONCILE.Enum(), Reconcile: &scheduler.Call_Reconcile{
 			Tasks: []*scheduler.Call_Reconcile_Task{{TaskId: &v1.TaskID{Value: proto.String("x")}}},
 		}})
-		busy.await(scheduler.Event_UPDATE)
+		fast.await(scheduler.Event_UPDATE)
 	}
 	if code == http.StatusAccepted {
 		t.Fatal("a framework that reads nothing is still subscribed")
@@ -66,7 +68,7 @@ func TestSlowReader(t *testing.T) {
 	}
 }
 
-// rawSubscriber subscribes and then reads nothing but its own id.
+// rawSubscriber is a framework that reads nothing after the SUBSCRIBED event.
 type rawSubscriber struct {
 	body   io.Reader
 	id     *v1.FrameworkID
@@ -81,7 +83,8 @@ func rawSubscribe(t *testing.T, m *master.Master) *rawSubscriber {
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	body := `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n"}}}`
-	_, err = fmt.Fprintf(conn, "POST /api/v1/scheduler HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+	_, err = fmt.Fprintf(conn,
+		"POST /api/v1/scheduler HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,13 +100,17 @@ func rawSubscribe(t *testing.T, m *master.Master) *rawSubscriber {
 	return &rawSubscriber{body: resp.Body, id: ev.GetSubscribed().GetFrameworkId(), stream: resp.Header.Get("Mesos-Stream-Id")}
 }
 
-// TestCrowd has many talk nonsense at once while one task runs its course.
+// TestCrowd checks that a task runs to completion while other clients flood both APIs with invalid
+// calls.
 func TestCrowd(t *testing.T) {
-	m := start(t, nil)
-	a := register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, nil)
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	var crowd sync.WaitGroup
 	stop := make(chan struct{})
-	for n, body := range []string{"{", `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n","roles":["x"]}}}`, "\x00\xff", `{"type":"GET_STATE"}`} {
+	for n, body := range []string{
+		"{", `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n","roles":["x"]}}}`, "\x00\xff",
+		`{"type":"GET_STATE"}`,
+	} {
 		for _, path := range []string{"/api/v1/scheduler", "/api/v1"} {
 			crowd.Go(func() {
 				kind := []string{jsonType, protobufType}[n%2]
@@ -130,28 +137,30 @@ func TestCrowd(t *testing.T) {
 	crowd.Wait()
 }
 
-// TestStop: streams end without an ERROR, so that everybody looks for the next
-// master. The rest is the fixture's: Run returns, no goroutine is left.
+// TestStop checks that a framework gets no ERROR and an agent no Shutdown when a test's master is
+// torn down, because either would keep them from looking for the next leader. The cleanup of
+// startMaster checks that Run returns and leaks no goroutines.
 func TestStop(t *testing.T) {
 	var s *testScheduler
 	var a *testAgent
 	t.Run("master", func(t *testing.T) {
-		m := start(t, nil)
-		a = register(t, m, "a1", "cpus:1;mem:32")
+		m := startMaster(t, nil)
+		a = registerAgent(t, m, "a1", "cpus:1;mem:32")
 		s = subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	})
 	for ev := range s.events {
 		if ev.GetType() == scheduler.Event_ERROR {
-			t.Errorf("stopping says %v", ev)
+			t.Errorf("the framework received %v during shutdown", ev)
 		}
 	}
-	for m := range a.heard {
+	for m := range a.received {
 		if m.GetShutdown() != nil {
-			t.Errorf("stopping says %v", m)
+			t.Errorf("the agent received %v during shutdown", m)
 		}
 	}
 }
 
+// TestBusyPort checks that New fails, naming the address, if the port is in use.
 func TestBusyPort(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -166,16 +175,21 @@ func TestBusyPort(t *testing.T) {
 	}
 }
 
+// TestConfig checks that the default configuration is valid, and that Validate reports all invalid
+// fields at once.
 func TestConfig(t *testing.T) {
-	right := master.Default()
-	if err := right.Validate(); err != nil || right.Port != master.DefaultPort {
+	valid := master.Default()
+	if err := valid.Validate(); err != nil || valid.Port != master.DefaultPort {
 		t.Errorf("defaults: %v", err)
 	}
-	wrong := master.Config{IP: "x", AdvertiseIP: "y", Port: 70000, AdvertisePort: -1, OfferTimeout: -1, Roles: []string{""}}
-	err := wrong.Validate()
-	for _, word := range []string{"ip", "advertise_ip", "port", "advertise_port", "hostname", "allocation_interval", "offer_timeout", "agent_ping_timeout", "max_agent_ping_timeouts", "roles"} {
+	invalid := master.Config{IP: "x", AdvertiseIP: "y", Port: 70000, AdvertisePort: -1, OfferTimeout: -1, Roles: []string{""}}
+	err := invalid.Validate()
+	for _, word := range []string{
+		"ip", "advertise_ip", "port", "advertise_port", "hostname", "allocation_interval", "offer_timeout", "agent_ping_timeout",
+		"max_agent_ping_timeouts", "roles",
+	} {
 		if err == nil || !strings.Contains(err.Error(), word) {
-			t.Errorf("%s is not complained about: %v", word, err)
+			t.Errorf("the error does not mention %s: %v", word, err)
 		}
 	}
 	if !errors.Is(err, errs.Invalid) {
@@ -183,44 +197,48 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestHelloInParts: an agent with more tasks than fit one message is admitted with all
-// of them; one that begins with anything else is not.
+// TestHelloInParts checks that a Hello sent in several parts registers the agent with all its tasks,
+// and that an agent is rejected if another message interrupts the parts.
 func TestHelloInParts(t *testing.T) {
-	m := start(t, nil)
-	hello := helloOf(t, "a1", "cpus:4")
+	m := startMaster(t, nil)
+	hello := newHello(t, "a1", "cpus:4")
 	hello.Agent.Id = &v1.AgentID{Value: proto.String("a1")}
-	hello.Frameworks = []*v1.FrameworkInfo{{User: proto.String("u"), Name: proto.String("n"), Id: &v1.FrameworkID{Value: proto.String("f")}}}
-	a := attach(t, m, nil)
+	hello.Frameworks = []*v1.FrameworkInfo{
+		{User: proto.String("u"), Name: proto.String("n"), Id: &v1.FrameworkID{Value: proto.String("f")}},
+	}
+	a := attachAgent(t, m, nil)
 	part := func(h *link.Hello, last bool) {
 		a.send(&link.FromAgent{Message: &link.FromAgent_HelloPart{HelloPart: &link.HelloPart{Hello: h, Last: last}}})
 	}
 	part(hello, false)
 	for n := range 3 {
 		task := &v1.Task{
-			Name: proto.String("n"), TaskId: &v1.TaskID{Value: proto.String(fmt.Sprint("t", n))}, FrameworkId: hello.Frameworks[0].Id, AgentId: hello.Agent.Id,
-			State: v1.TaskState_TASK_RUNNING.Enum(), Resources: parse(t, "cpus:1"),
+			Name: proto.String("n"), TaskId: &v1.TaskID{Value: proto.String(fmt.Sprint("t", n))},
+			FrameworkId: hello.Frameworks[0].Id, AgentId: hello.Agent.Id,
+			State: v1.TaskState_TASK_RUNNING.Enum(), Resources: parseResources(t, "cpus:1"),
 		}
 		task.Resources[0].AllocationInfo = &v1.Resource_AllocationInfo{Role: proto.String("*")}
 		part(&link.Hello{Tasks: []*v1.Task{task}}, n == 2)
 	}
 	if a.next().GetWelcome() == nil {
-		t.Fatalf("the agent is not welcome: %v", a.err)
+		t.Fatalf("the agent got no Welcome: %v", a.err)
 	}
-	if tasks := state(t, m).GetGetTasks().GetTasks(); len(tasks) != 3 {
-		t.Errorf("the master knows %v", tasks)
+	if tasks := getState(t, m).GetGetTasks().GetTasks(); len(tasks) != 3 {
+		t.Errorf("got tasks %v, want 3", tasks)
 	}
-	a = attach(t, m, nil)
+	a = attachAgent(t, m, nil)
 	part(&link.Hello{}, false)
 	a.send(&link.FromAgent{Message: &link.FromAgent_Pong{}})
 	if a.next() != nil || a.err == nil {
-		t.Errorf("a Hello that does not go on is taken: %v", a.err)
+		t.Errorf("an incomplete Hello was accepted: %v", a.err)
 	}
 }
 
-// TestLargeFramework: a description that each task would carry to its agent is refused.
+// TestLargeFramework checks that an oversized FrameworkInfo is rejected, because it would be sent to
+// an agent with every task.
 func TestLargeFramework(t *testing.T) {
-	m := start(t, nil)
-	s := open(t, m, codec.JSON, &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String(strings.Repeat("x", 300_000))})
+	m := startMaster(t, nil)
+	s := openScheduler(t, m, codec.JSON, &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String(strings.Repeat("x", 300_000))})
 	if ev := s.next(); !strings.Contains(ev.GetError().GetMessage(), "FrameworkInfo: 300") {
 		t.Errorf("answered with %v", ev)
 	}

@@ -19,19 +19,19 @@ import (
 const (
 	// maxFormBytes bounds the bodies of requests to paths other than /api/v1.
 	maxFormBytes = 4 << 20
-	// callRoom bounds the memory for the bodies of all calls under way, in bytes. Decoded
-	// calls may take as much again.
-	callRoom = 512 << 20
+	// maxInFlightCallBytes limits the total size of the bodies of all calls in progress. Their
+	// decoded messages may use the same amount of memory again.
+	maxInFlightCallBytes = 512 << 20
 )
 
-// refuse answers with a status and a sentence that says why.
+// refuse writes an error response with the given status and a plain-text explanation.
 func refuse(w http.ResponseWriter, status int, format string, args ...any) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)
 	_, _ = fmt.Fprintf(w, format+"\n", args...)
 }
 
-// statuses has the HTTP status for each class of errors.
+// statuses maps the error classes of package errs to HTTP statuses. The first match wins.
 var statuses = []struct {
 	class  error
 	status int
@@ -44,9 +44,9 @@ var statuses = []struct {
 	{errs.Unavailable, http.StatusServiceUnavailable},
 }
 
-// fail answers with an error, and the status of its class.
+// fail writes an error response for err, with the HTTP status of err's class.
 func fail(w http.ResponseWriter, err error) {
-	if errors.As(err, &excess{}) {
+	if errors.As(err, &limitError{}) {
 		w.Header().Set("Retry-After", "1")
 		refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
 		return
@@ -60,12 +60,14 @@ func fail(w http.ResponseWriter, err error) {
 	refuse(w, http.StatusInternalServerError, "%v", err)
 }
 
-// decode reads a call, checking in the order that Mesos does: method, presence of the
-// content type, its kind, the body. Before it decodes the body, it calls turn, unless that is nil,
-// which may delay the call or refuse it. If something is wrong, decode answers the request itself
-// and returns nil. The caller calls Done once it no longer uses call.
+// decode reads the body of a scheduler or operator API request into call. It checks the request in
+// the same order as Mesos: method, presence of Content-Type, its value, body. throttle, if not nil,
+// runs between reading and decoding the body, and may delay or reject the call.
+//
+// The result accounts for the call's memory; the caller must call its Done method once it no longer
+// uses call. On failure, decode writes the error response and returns nil.
 func (m *Master) decode(
-	w http.ResponseWriter, r *http.Request, call proto.Message, turn func(http.ResponseWriter, *http.Request) bool,
+	w http.ResponseWriter, r *http.Request, call proto.Message, throttle func(http.ResponseWriter, *http.Request) bool,
 ) *intake.Call {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
@@ -83,13 +85,13 @@ func (m *Master) decode(
 		refuse(w, http.StatusUnsupportedMediaType, "expecting Content-Type %s or %s", codec.JSON.ContentType(), codec.Protobuf.ContentType())
 		return nil
 	}
-	principal, _ := m.payer(r)
+	principal, _ := m.accountedPrincipal(r)
 	c, err := m.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), m.limiter.account(principal))
 	if err != nil {
 		failRead(w, err)
 		return nil
 	}
-	if turn != nil && !turn(w, r) {
+	if throttle != nil && !throttle(w, r) {
 		c.Done()
 		return nil
 	}
@@ -114,7 +116,8 @@ func failRead(w http.ResponseWriter, err error) {
 	}
 }
 
-// readBody reads the body of a request. If that fails, it answers the request itself.
+// readBody reads a request body of at most maxFormBytes. On failure it writes the error response and
+// returns false.
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, bool) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxFormBytes))
 	if err != nil {
@@ -124,8 +127,8 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, bool) {
 	return body, true
 }
 
-// negotiate returns the codec for the response, as the Accept header wants it. If there is none,
-// it answers the request itself.
+// negotiate selects the codec for the response from the Accept header. If no codec is acceptable, it
+// responds with 406 and returns false.
 func negotiate(w http.ResponseWriter, r *http.Request) (codec.Codec, bool) {
 	out, ok := codec.Negotiate(strings.Join(r.Header.Values("Accept"), ","))
 	if !ok {

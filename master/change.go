@@ -11,11 +11,11 @@ import (
 	"mezzo/master/core"
 )
 
-// changes are the operator's calls that change the state: the event that the core gets, and the
-// HTTP status of success.
-var changes = map[master.Call_Type]struct {
-	event func(*master.Call) (core.Event, error)
-	done  int
+// stateChanges lists the operator calls that change the core's state. Each entry holds the function
+// that converts the call to a core event, and the HTTP status to return on success.
+var stateChanges = map[master.Call_Type]struct {
+	event         func(*master.Call) (core.Event, error)
+	successStatus int
 }{
 	master.Call_KILL_TASK:        {killTask, http.StatusAccepted},
 	master.Call_UPDATE_QUOTA:     {updateQuota, http.StatusOK},
@@ -40,11 +40,11 @@ var changes = map[master.Call_Type]struct {
 	master.Call_STOP_MAINTENANCE:            {stopMaintenance, http.StatusOK},
 }
 
-// change performs an operator's call that changes the state, and answers the request. The older
-// endpoints first translate their request into a call; unread is the error of that translation, or
-// nil.
-func (m *Master) change(w http.ResponseWriter, r *http.Request, call *master.Call, unread error) {
-	c, err := changes[call.GetType()], unread
+// change authorizes and applies a call in stateChanges, and writes the response. The legacy
+// endpoints use it too, after parsing their request into a call. They pass any error from that step
+// as parseErr, which change then reports instead of applying the call.
+func (m *Master) change(w http.ResponseWriter, r *http.Request, call *master.Call, parseErr error) {
+	c, err := stateChanges[call.GetType()], parseErr
 	var ev core.Event
 	if err == nil {
 		ev, err = c.event(call)
@@ -56,14 +56,14 @@ func (m *Master) change(w http.ResponseWriter, r *http.Request, call *master.Cal
 		err = m.loop().ask(request{event: ev})
 	}
 	switch {
-	case errors.Is(err, errs.Conflict): // schedulers get 403, as in Mesos
+	case errors.Is(err, errs.Conflict): // fail would send 403, which Mesos uses for schedulers
 		refuse(w, http.StatusConflict, "%s", errs.Text(err))
 	case err != nil:
 		fail(w, err)
 	default:
 		m.guard.Changed(r, call.GetType().String())
-		m.loop().cached.Store(nil) // the caller's next request sees the change
-		w.WriteHeader(c.done)
+		m.loop().cached.Store(nil) // so that the caller's next read sees the change
+		w.WriteHeader(c.successStatus)
 	}
 }
 

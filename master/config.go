@@ -18,19 +18,19 @@ import (
 	"mezzo/resources"
 )
 
-// Config sets a master up. Each field that has a flag is called like it: AgentPingTimeout is
+// Config configures a master. Fields are named after their flags: AgentPingTimeout is set by
 // --agent_ping_timeout.
 type Config struct {
 	IP            string // address to listen on; all interfaces when empty
-	Port          int    // 0 takes a free port; the flag's default is DefaultPort
+	Port          int    // 0 picks a free port; the flag's default is DefaultPort
 	AdvertiseIP   string // address that others use, if it is not IP
 	AdvertisePort int    // port that others use, if it is not Port
 	Hostname      string // name that others use; empty: the machine's own
-	Cluster       string // name of the cluster, for people
+	Cluster       string // human-readable name of the cluster
 	WorkDir       string // directory of the replicated log
 
 	AllocationInterval   time.Duration // time between two cycles of the allocator over all agents
-	OfferTimeout         time.Duration // how long an offer may stay unanswered; 0: for ever
+	OfferTimeout         time.Duration // how long an offer may stay unanswered; 0: no limit
 	AgentPingTimeout     time.Duration // time between two pings, and until an answer counts as missing
 	MaxAgentPingTimeouts int           // pings without an answer after which an agent is unreachable
 
@@ -49,8 +49,8 @@ type Config struct {
 	RoleSorter, FrameworkSorter      string                 // drf or random; empty: drf
 
 	AgentReregisterTimeout    time.Duration // how long agents may take to reregister after a failover
-	RecoveryAgentRemovalLimit float64       // if a larger fraction of them (0 to 1) stays away, the master exits
-	AgentRemovalGap           time.Duration // least time between two removals of agents that don't answer; 0: none
+	RecoveryAgentRemovalLimit float64       // the master exits if a larger fraction (0 to 1) of agents fails to reregister
+	AgentRemovalGap           time.Duration // minimum time between two removals of agents that don't answer; 0: none
 
 	RegistryStoreTimeout  time.Duration // how long saving a change may take before the term ends
 	RegistryGCInterval    time.Duration // time between two searches for agents past RegistryMaxAgentAge
@@ -64,10 +64,10 @@ type Config struct {
 	MaxFrameworksPerPrincipal int           // how many frameworks one principal may have registered; 0: any number
 	Limits                    limits.Config // the other limits for each principal
 
-	Guard   guard.Config // which callers may do what; its Hosts gets Hostname and AdvertiseIP too
+	Guard   guard.Config // which callers may do what; Hostname and AdvertiseIP are added to its Hosts
 	Warning string       // shown on the web page; empty: none
 
-	MaxOperatorEventStreamSubscribers int // the oldest subscription ends when there are more
+	MaxOperatorEventStreamSubscribers int // beyond this, the principal with the most subscriptions loses its oldest
 	MaxUsageSamplesPerSecond          int // limit for all agents together: with more tasks, agents report less often
 }
 
@@ -82,50 +82,50 @@ const DefaultPort = 5050
 func Default() Config {
 	c := Config{
 		Port: DefaultPort, RootSubmissions: true, FilterGPUResources: true, OfferTimeout: DefaultOfferTimeout,
-		// There are more streams than frameworks because of lost connections, and for operators.
+		// Allow more streams than frameworks: dead connections and operator subscriptions count too.
 		MaxFrameworksPerPrincipal: 1000, Limits: limits.Config{Bytes: 256 << 20, Streams: 2000},
 	}
 	c.SetDefaults()
 	return c
 }
 
-// SetDefaults sets each zero field that has a default, unless zero has a meaning: Default sets
-// those.
+// SetDefaults replaces zero values with defaults. It skips fields for which zero is a valid setting,
+// such as Port and OfferTimeout; only Default sets those.
 func (c *Config) SetDefaults() {
 	if c.Hostname == "" {
-		c.Hostname, _ = os.Hostname() // without one, Validate complains
+		c.Hostname, _ = os.Hostname() // Validate reports an empty host name
 	}
-	setDuration(&c.AllocationInterval, time.Second)
-	setDuration(&c.AgentPingTimeout, 15*time.Second)
-	setInt(&c.MaxAgentPingTimeouts, 5)
-	setDuration(&c.AgentReregisterTimeout, 10*time.Minute)
-	setDuration(&c.RegistryStoreTimeout, 20*time.Second)
-	setDuration(&c.RegistryGCInterval, 15*time.Minute)
-	setDuration(&c.RegistryMaxAgentAge, 14*24*time.Hour)
-	setInt(&c.RegistryMaxAgentCount, 100*1024)
+	defaultDuration(&c.AllocationInterval, time.Second)
+	defaultDuration(&c.AgentPingTimeout, 15*time.Second)
+	defaultInt(&c.MaxAgentPingTimeouts, 5)
+	defaultDuration(&c.AgentReregisterTimeout, 10*time.Minute)
+	defaultDuration(&c.RegistryStoreTimeout, 20*time.Second)
+	defaultDuration(&c.RegistryGCInterval, 15*time.Minute)
+	defaultDuration(&c.RegistryMaxAgentAge, 14*24*time.Hour)
+	defaultInt(&c.RegistryMaxAgentCount, 100*1024)
 	if c.RecoveryAgentRemovalLimit == 0 {
 		c.RecoveryAgentRemovalLimit = 1
 	}
-	setInt(&c.MaxCompletedFrameworks, 50)
-	setInt(&c.MaxCompletedTasksPerFramework, 1000)
-	setInt(&c.MaxUnreachableTasksPerFramework, 1000)
-	setInt(&c.MaxOperatorEventStreamSubscribers, 1000)
-	setInt(&c.MaxUsageSamplesPerSecond, 10_000)
+	defaultInt(&c.MaxCompletedFrameworks, 50)
+	defaultInt(&c.MaxCompletedTasksPerFramework, 1000)
+	defaultInt(&c.MaxUnreachableTasksPerFramework, 1000)
+	defaultInt(&c.MaxOperatorEventStreamSubscribers, 1000)
+	defaultInt(&c.MaxUsageSamplesPerSecond, 10_000)
 }
 
-func setDuration(d *time.Duration, v time.Duration) {
+func defaultDuration(d *time.Duration, v time.Duration) {
 	if *d == 0 {
 		*d = v
 	}
 }
 
-func setInt(n *int, v int) {
+func defaultInt(n *int, v int) {
 	if *n == 0 {
 		*n = v
 	}
 }
 
-// Validate returns all problems of c, as errs.Invalid.
+// Validate checks c and returns all problems joined into one error, which matches errs.Invalid.
 func (c *Config) Validate() error {
 	var problems []error
 	check := func(ok bool, format string, args ...any) {
@@ -167,13 +167,15 @@ func (c *Config) Validate() error {
 		}
 	}
 	if d := c.Domain; d != nil {
-		place := d.GetFaultDomain()
-		check(place.GetRegion().GetName() != "" && place.GetZone().GetName() != "", "domain needs a fault_domain with a region and a zone")
+		faultDomain := d.GetFaultDomain()
+		check(faultDomain.GetRegion().GetName() != "" && faultDomain.GetZone().GetName() != "",
+			"domain needs a fault_domain with a region and a zone")
 	}
 	return errors.Join(problems...)
 }
 
-// coreConfig returns the part of the configuration that is the core's, for one term.
+// coreConfig returns the configuration of the core for one term. seed seeds the allocator's random
+// choices.
 func (m *Master) coreConfig(info *v1.MasterInfo, seed uint64) core.Config {
 	return core.Config{
 		Master:                          info,
@@ -201,8 +203,7 @@ func (m *Master) coreConfig(info *v1.MasterInfo, seed uint64) core.Config {
 	}
 }
 
-// allocatorConfig returns the part that is the allocator's. Fields that are not set get its
-// defaults.
+// allocatorConfig returns the configuration of the allocator, with defaults for unset fields.
 func (m *Master) allocatorConfig(seed uint64) allocator.Config {
 	c := allocator.Config{
 		Seed:                             seed,

@@ -10,41 +10,42 @@ import (
 	"mezzo/master/registry"
 )
 
-// Contender decides which of several masters leads. ensemble.Ensemble is the one that
-// clusters use.
+// Contender runs leader election on behalf of a master. The production implementation is
+// ensemble.Ensemble.
 type Contender interface {
-	// Contend makes this master known as info, and returns the term once it leads.
+	// Contend enters the election under the identity info, blocks until this master is elected, and
+	// returns the new term.
 	//
-	// Errors: ctx's cause, or one that another try can't mend.
+	// Errors: the cause of ctx, or a permanent error that retrying cannot fix.
 	Contend(ctx context.Context, info *v1.MasterInfo) (Term, error)
-	// Alone reports that there are no other masters, so that this one leads at once.
+	// Alone reports whether this is the only master, which is then elected immediately.
 	Alone() bool
 	// Replicas returns how many replicas of the log vote, and whether this master's
 	// replica has joined them.
 	Replicas() (voters int, recovered bool)
 	// Leader returns the address, host:port, of the leader; "" if none is known.
 	Leader() string
-	// OtherLeader returns the address, host:port, of the master that leads, or "" if it is
-	// this one. It waits until that is certain: Leader may still name one that just died.
+	// OtherLeader returns the leader's address, host:port, or "" if this master is the leader. It
+	// blocks until the answer is certain, whereas Leader may return a master that just died.
 	OtherLeader(ctx context.Context) (addr string, err error)
 }
 
-// Term is one period in which this master leads, with the registry, which only the
-// leader may change.
+// Term is one period in which this master is the leader. It gives access to the registry, the
+// masters' persistent state, which only the leader may change.
 type Term interface {
 	election.Term
 	// Load returns the registry as earlier terms left it.
 	Load() iter.Seq2[registry.Change, error]
-	// Commit saves changes, in the order of the calls, and calls done for each call, in
-	// that order, once they are durable. After an error it is not known whether they
-	// are, and the term is over. Commit may block until ctx ends.
+	// Commit saves changes and calls done once they are durable. Commits are saved, and their
+	// callbacks run, in the order of the calls. If done receives an error, the changes may or may
+	// not have been saved, and the term is over. Commit may block until ctx ends.
 	Commit(ctx context.Context, changes []registry.Change, done func(error))
 	// SizeBytes returns the size of the registry, names and values.
 	SizeBytes() int64
 }
 
-// endlessTerm is the term of a master without a Contender. It saves nothing. Tests use
-// it, and New, to try the configuration out.
+// endlessTerm is the Term of a master without a Contender, as in tests. It lasts as long as ctx and
+// saves nothing. New also uses it to check that the core accepts the configuration.
 type endlessTerm struct{ ctx context.Context }
 
 func (t endlessTerm) Context() context.Context { return t.ctx }

@@ -14,6 +14,10 @@ import (
 	"mezzo/master/workload"
 )
 
+// A document is a large response that describes the cluster, such as /state or GET_STATE. This
+// file defines the formats of documents and the layout of those in the v1 API. Package documents
+// encodes them, and caches the encoded tasks, executors and agents that have not changed.
+
 // legacyFormat is the JSON of /state and of the other endpoints from before the v1 API.
 var legacyFormat = &documents.Format{
 	Marshal:  json.Marshal,
@@ -22,7 +26,7 @@ var legacyFormat = &documents.Format{
 	Agent:    func(a *core.Agent) any { return modelAgent(a) },
 }
 
-// v1Formats are those of the v1 API.
+// v1Formats holds the document format for each encoding of the v1 API.
 var v1Formats = map[codec.Codec]*documents.Format{codec.JSON: v1Format(codec.JSON), codec.Protobuf: v1Format(codec.Protobuf)}
 
 func v1Format(c codec.Codec) *documents.Format {
@@ -36,7 +40,8 @@ func v1Format(c codec.Codec) *documents.Format {
 	}
 }
 
-// sharedAnswers are the calls whose answers are large and the same for all callers.
+// sharedAnswers maps the operator calls with large responses to the functions that write them. All
+// callers that may see the whole state share one encoded response (see documentOf).
 var sharedAnswers = map[master.Call_Type]func(*documents.Writer, *core.Snapshot){
 	master.Call_GET_STATE: func(w *documents.Writer, s *core.Snapshot) {
 		w.Fields(&master.Response{Type: master.Response_GET_STATE.Enum()})
@@ -62,8 +67,8 @@ var sharedAnswers = map[master.Call_Type]func(*documents.Writer, *core.Snapshot)
 	},
 }
 
-// writeSubscribed writes the event that begins an operator's subscription: the state that
-// later events change.
+// writeSubscribed writes SUBSCRIBED, the first event of an operator's subscription. It contains the
+// full state; later events describe changes to it.
 func writeSubscribed(w *documents.Writer, s *core.Snapshot) {
 	w.Fields(&master.Event{Type: master.Event_SUBSCRIBED.Enum()})
 	w.Object("subscribed", func() {
@@ -103,8 +108,8 @@ func writeAgents(w *documents.Writer, s *core.Snapshot) {
 	w.Fields(rest)
 }
 
-// respondLegacy answers with a JSON document that shows the state. If name is not empty,
-// all clients that ask for the same name share the document.
+// respondLegacy responds with the document that write produces, in legacyFormat. name is the
+// document's cache key; an empty name means that the document is not shared between requests.
 func (m *Master) respondLegacy(w http.ResponseWriter, r *http.Request, name string, write func(*documents.Writer, *core.Snapshot)) {
 	d, err := m.document(r.Context(), legacyFormat, name, write)
 	switch {
@@ -127,6 +132,7 @@ func (m *Master) respondShared(w http.ResponseWriter, r *http.Request, call mast
 	sendDocument(w, r, out.ContentType(), d)
 }
 
+// sendDocument writes d as the response, compressed if it is large and the client accepts gzip.
 func sendDocument(w http.ResponseWriter, r *http.Request, contentType string, d *documents.Document) {
 	w.Header().Set("Content-Type", contentType)
 	if d.Size() < gzipMinBytes || !acceptsGzip(r) {
@@ -134,6 +140,6 @@ func sendDocument(w http.ResponseWriter, r *http.Request, contentType string, d 
 		_ = d.Text().Write(w)
 		return
 	}
-	announceGzip(w)
+	setGzipHeaders(w)
 	_, _ = w.Write(d.Gzip())
 }

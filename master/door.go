@@ -17,43 +17,44 @@ import (
 	"mezzo/master/admission"
 )
 
-// door decides when an agent that connects may register. All methods are safe for
-// concurrent use.
+// door is the admission control for agents. It limits how many register at the same time, so that
+// a new leader is not overloaded when all agents reconnect. It is safe for concurrent use.
 //
-// An agent passes it before anything else is done for its connection. While it waits it
-// costs a socket and a goroutine that sleeps:
+// port.dispatch calls enter before it hands a connection to gRPC, so a waiting agent costs only a
+// socket and a blocked goroutine. What happens to the agent depends on the election:
 //
 //	no master leads yet        → it waits until one does
-//	this master leads          → it waits in line until few others register (package admission)
+//	this master leads          → it waits in line for a registration slot (package admission)
 //	another master leads       → it is refused at once, with the address of the leader
 type door struct {
 	// otherLeader returns the address of the master that leads, or "" if it is this one.
 	// It blocks until that is certain.
 	otherLeader func(context.Context) (addr string, err error)
 	lookups     singleflight.Group // lets all agents that wait share one call of otherLeader
-	refusals    chan struct{}      // holds one token for each agent that is being refused
+	refusals    chan struct{}      // semaphore that limits concurrent refusals to maxRefusals
 	timeout     time.Duration      // registerTimeout, except in tests
 
-	mu    sync.Mutex
-	line  *admission.Line
-	last  admission.ID                   // the newest ID
-	turns map[admission.ID]chan struct{} // one for each agent in line; closed when it may register
+	mu     sync.Mutex
+	line   *admission.Line
+	lastID admission.ID                   // the newest ID
+	turns  map[admission.ID]chan struct{} // one for each agent in line; closed when it may register
 }
 
 const (
-	// maxWait bounds the whole wait of an agent: its gRPC client closes a connection on
-	// which nothing arrives for 20 s.
-	maxWait = 18 * time.Second
+	// maxAdmissionWait limits the total time that an agent waits. It must stay below 20 s, after
+	// which the agent's gRPC client closes a connection on which nothing has arrived.
+	maxAdmissionWait = 18 * time.Second
 	// lookupTimeout bounds the wait for a leader. Then the agent tries another master: this
 	// one may be cut off from the others.
 	lookupTimeout = 5 * time.Second
-	// registerTimeout is how long an agent may register before the next one in line begins.
+	// registerTimeout is how long an agent may hold a registration slot. After that the slot goes to
+	// the next agent in line, even if the registration has not finished.
 	registerTimeout = 3 * time.Second
 	// maxRefusals is how many agents are refused at the same time.
 	maxRefusals = 64
 )
 
-const crowded = "too many agents are registering"
+const reasonOverloaded = "too many agents are registering"
 
 func newDoor(otherLeader func(context.Context) (string, error)) *door {
 	return &door{
@@ -62,21 +63,21 @@ func newDoor(otherLeader func(context.Context) (string, error)) *door {
 	}
 }
 
-// enter returns once the agent may register, or must be refused with err. In both cases
-// the caller calls leave, at least once, as soon as the agent is registered, refused or
-// gone.
+// enter blocks until the agent may register (err is nil) or must be refused with err. In both cases
+// the caller must call release as soon as the agent is registered, refused or disconnected. release
+// is idempotent.
 //
 // Errors: a refusal; the cause of ctx.
-func (d *door) enter(ctx context.Context) (leave func(), err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, maxWait, refusal{reason: crowded})
+func (d *door) enter(ctx context.Context) (release func(), err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, maxAdmissionWait, refusal{reason: reasonOverloaded})
 	defer cancel()
 	leader, err := d.findLeader(ctx)
 	if err == nil && leader != "" {
 		err = refusal{reason: "this master does not lead", leader: leader}
 	}
 	if err == nil {
-		if leave, err = d.queue(ctx); err == nil {
-			return leave, nil
+		if release, err = d.waitInLine(ctx); err == nil {
+			return release, nil
 		}
 	}
 	select {
@@ -105,27 +106,28 @@ func (d *door) findLeader(ctx context.Context) (addr string, err error) {
 	}
 }
 
-// queue returns when the agent's turn to register has come.
-func (d *door) queue(ctx context.Context) (leave func(), err error) {
+// waitInLine blocks until the agent gets a registration slot, which release frees. It returns an
+// error if the line is full or ctx ends first.
+func (d *door) waitInLine(ctx context.Context) (release func(), err error) {
 	d.mu.Lock()
-	d.last++
-	id := d.last
-	now, comeBack := d.line.Arrive(time.Now(), id)
+	d.lastID++
+	id := d.lastID
+	admitted, retryAfter := d.line.Arrive(time.Now(), id)
 	var turn chan struct{}
-	if !now && comeBack == 0 {
+	if !admitted && retryAfter == 0 {
 		turn = make(chan struct{})
 		d.turns[id] = turn
 	}
 	d.mu.Unlock()
-	if comeBack > 0 {
-		return nil, refusal{reason: crowded, comeBack: comeBack}
+	if retryAfter > 0 {
+		return nil, refusal{reason: reasonOverloaded, retryAfter: retryAfter}
 	}
 	if turn != nil {
 		select {
 		case <-turn:
 		case <-ctx.Done():
 			d.giveUp(id)
-			return nil, d.late(context.Cause(ctx))
+			return nil, d.withRetryDelay(context.Cause(ctx))
 		}
 	}
 	done := sync.OnceFunc(func() { d.done(id) })
@@ -133,18 +135,19 @@ func (d *door) queue(ctx context.Context) (leave func(), err error) {
 	return sync.OnceFunc(func() { timeout.Stop(); done() }), nil
 }
 
-// late adds the time to come back to the refusal of an agent whose turn did not come.
-func (d *door) late(err error) error {
+// withRetryDelay adds a retry delay to the refusal of an agent that timed out in line. It returns
+// other errors unchanged.
+func (d *door) withRetryDelay(err error) error {
 	if r := (refusal{}); errors.As(err, &r) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		r.comeBack = d.line.SendAway(time.Now())
+		r.retryAfter = d.line.SendAway(time.Now())
 		return r
 	}
 	return err
 }
 
-// done lets the next agent in line register.
+// done frees the slot of agent id and passes it to the next agent in line.
 func (d *door) done(id admission.ID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -154,69 +157,71 @@ func (d *door) done(id admission.ID) {
 	}
 }
 
-// giveUp removes an agent from the line. Its turn may have come at the same moment.
+// giveUp removes an agent from the line. If the agent was granted a slot concurrently, giveUp frees
+// the slot.
 func (d *door) giveUp(id admission.ID) {
 	d.mu.Lock()
-	_, waits := d.turns[id]
-	if waits {
+	_, waiting := d.turns[id]
+	if waiting {
 		delete(d.turns, id)
 		d.line.Leave(id)
 	}
 	d.mu.Unlock()
-	if !waits {
+	if !waiting {
 		d.done(id)
 	}
 }
 
-// refusal tells an agent why it can't register now, and what to do instead. With neither
-// leader nor comeBack it tries the next master of its list.
+// refusal is the error that explains why an agent cannot register now, and what it should do
+// instead. If neither leader nor retryAfter is set, the agent tries the next master on its list.
 type refusal struct {
-	reason   string
-	leader   string        // address of the master that leads, if that is another one
-	comeBack time.Duration // when to come back to this master
+	reason     string
+	leader     string        // address of the master that leads, if that is another one
+	retryAfter time.Duration // delay before the agent should try this master again
 }
 
 func (r refusal) Error() string {
 	switch {
 	case r.leader != "":
 		return fmt.Sprintf("%s: go to %s", r.reason, r.leader)
-	case r.comeBack > 0:
-		return fmt.Sprintf("%s: come back in %v", r.reason, r.comeBack)
+	case r.retryAfter > 0:
+		return fmt.Sprintf("%s: come back in %v", r.reason, r.retryAfter)
 	}
 	return r.reason
 }
 
-// GRPCStatus is what gRPC sends.
+// GRPCStatus lets package status convert a refusal to the code Unavailable.
 func (r refusal) GRPCStatus() *status.Status { return status.New(codes.Unavailable, r.reason) }
 
-// pass is the remote address of a connection that went through the door. It carries the
-// door's answer to the server, which knows nothing else of the connection.
-type pass struct {
+// ticket carries the result of door.enter from the connection to the gRPC handler. It poses as the
+// connection's remote address, because gRPC gives handlers the address but not the connection.
+type ticket struct {
 	net.Addr
-	leave   func()
-	refusal error // the agent must be refused
+	release func()
+	refusal error // if not nil, the handler must refuse the agent with this error
 }
 
-// passing is a connection with a pass.
-type passing struct {
+// ticketConn is a connection whose remote address is a ticket. Closing it releases the agent's slot.
+type ticketConn struct {
 	net.Conn
-	pass *pass
+	ticket *ticket
 }
 
 // RemoteAddr implements net.Conn. gRPC passes it on to the function that serves a stream.
-func (c *passing) RemoteAddr() net.Addr { return c.pass }
+func (c *ticketConn) RemoteAddr() net.Addr { return c.ticket }
 
 // Close implements net.Conn.
-func (c *passing) Close() error {
-	c.pass.leave()
+func (c *ticketConn) Close() error {
+	c.ticket.release()
 	return c.Conn.Close()
 }
 
-// admit is enter for a stream. Most connections went through the door already.
-func (d *door) admit(ctx context.Context) (leave func(), err error) {
+// admit returns the admission result for the gRPC stream of ctx. Most connections have a ticket
+// already; for the others, such as those that net/http serves, admit calls enter.
+func (d *door) admit(ctx context.Context) (release func(), err error) {
 	if from, ok := peer.FromContext(ctx); ok {
-		if p, ok := from.Addr.(*pass); ok {
-			return p.leave, p.refusal
+		if p, ok := from.Addr.(*ticket); ok {
+			return p.release, p.refusal
 		}
 	}
 	return d.enter(ctx)

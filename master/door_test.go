@@ -10,22 +10,22 @@ import (
 	"mezzo/master/admission"
 )
 
-// leadsItself is the otherLeader of a master that leads.
-func leadsItself(context.Context) (string, error) { return "", nil }
+// selfIsLeader is a door.otherLeader function for a master that is itself the leader.
+func selfIsLeader(context.Context) (string, error) { return "", nil }
 
-// TestFollowerKeepsNoAgentWaiting: goal, that a master that does not lead sends every agent
-// to the leader at once; method, a thousand agents that come together, to a door behind
-// which only one could register, and never ends to.
+// TestFollowerKeepsNoAgentWaiting checks that a follower redirects a thousand concurrent agents to
+// the leader without putting them in line. The door has a single registration slot, which does not
+// time out during the test.
 func TestFollowerKeepsNoAgentWaiting(t *testing.T) {
 	d := newDoor(func(context.Context) (string, error) { return "leader:5050", nil })
 	d.timeout, d.line = time.Hour, admission.New(admission.Config{Most: 1})
 	var agents sync.WaitGroup
 	for range 1000 {
 		agents.Go(func() {
-			leave, err := d.enter(t.Context())
-			defer leave()
-			if r := (refusal{}); !errors.As(err, &r) || r.leader != "leader:5050" || r.comeBack != 0 {
-				t.Errorf("an agent gets the answer %v", err)
+			release, err := d.enter(t.Context())
+			defer release()
+			if r := (refusal{}); !errors.As(err, &r) || r.leader != "leader:5050" || r.retryAfter != 0 {
+				t.Errorf("enter returned %v, want a redirect to the leader", err)
 			}
 		})
 	}
@@ -35,8 +35,8 @@ func TestFollowerKeepsNoAgentWaiting(t *testing.T) {
 	}
 }
 
-// TestAgentsWaitForTheElection: goal, that agents that come before a master leads need not
-// come again; method, agents that wait at the door until this master was elected.
+// TestAgentsWaitForTheElection checks that agents that connect during an election wait, and are
+// admitted without reconnecting once this master is elected.
 func TestAgentsWaitForTheElection(t *testing.T) {
 	asked, elected := make(chan struct{}), make(chan struct{})
 	ask := sync.OnceFunc(func() { close(asked) })
@@ -45,17 +45,17 @@ func TestAgentsWaitForTheElection(t *testing.T) {
 		<-elected
 		return "", nil
 	})
-	const crowd = 100
-	answers := make(chan error, crowd)
+	const numAgents = 100
+	answers := make(chan error, numAgents)
 	var agents sync.WaitGroup
 	enter := func() {
-		leave, err := d.enter(t.Context())
-		defer leave()
+		release, err := d.enter(t.Context())
+		defer release()
 		answers <- err
 	}
 	agents.Go(enter)
 	<-asked
-	for range crowd - 1 {
+	for range numAgents - 1 {
 		agents.Go(enter)
 	}
 	if len(answers) > 0 {
@@ -64,7 +64,7 @@ func TestAgentsWaitForTheElection(t *testing.T) {
 
 	close(elected)
 	agents.Wait()
-	for range crowd {
+	for range numAgents {
 		if err := <-answers; err != nil {
 			t.Errorf("an agent was refused: %v", err)
 		}

@@ -10,6 +10,7 @@ import (
 // health serves GET /health. It is always 200: a master that answers is healthy.
 func (m *Master) health(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }
 
+// versionModel is the JSON of /version. Its fields also appear in /state.
 type versionModel struct {
 	Version   string  `json:"version"`
 	GitSHA    string  `json:"git_sha,omitempty"`
@@ -43,6 +44,7 @@ func (m *Master) flags(w http.ResponseWriter, r *http.Request) {
 	respondJSON(w, r, map[string]any{"flags": m.flagMap()})
 }
 
+// flagMap returns a copy of the master's flags. It is never nil, so it encodes as a JSON object.
 func (m *Master) flagMap() map[string]string {
 	flags := map[string]string{}
 	maps.Copy(flags, m.deps.Flags)

@@ -7,7 +7,8 @@ import (
 	"mezzo/master/workload"
 )
 
-// executorModel is an executor in /state. Command tasks have none.
+// executorModel is the JSON form of an executor in /state and /frameworks (see model.go). Command
+// tasks have no executor.
 type executorModel struct {
 	ExecutorID  string          `json:"executor_id"`
 	Name        string          `json:"name"`
@@ -22,10 +23,11 @@ type executorModel struct {
 func modelExecutor(x *workload.Executor) executorModel {
 	return executorModel{
 		ExecutorID: string(x.ID), Name: x.Info.GetName(), FrameworkID: string(x.Framework), Source: x.Info.GetSource(),
-		AgentID: string(x.Agent), Command: raw(x.Info.Command), Resources: amounts(x.Resources), Labels: labels(x.Info.GetLabels()),
+		AgentID: string(x.Agent), Command: rawJSON(x.Info.Command), Resources: modelAmounts(x.Resources), Labels: modelLabels(x.Info.GetLabels()),
 	}
 }
 
+// showExecutor converts an executor to its entry in the response to GET_EXECUTORS.
 func showExecutor(x *workload.Executor) *master.Response_GetExecutors_Executor {
 	return &master.Response_GetExecutors_Executor{ExecutorInfo: x.Info, AgentId: x.Agent.Proto()}
 }

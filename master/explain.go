@@ -13,7 +13,8 @@ import (
 	"mezzo/master/core"
 )
 
-// explain answers the EXPLAIN call.
+// explain answers EXPLAIN, a mezzo extension that reports why a framework does or does not receive
+// offers. The core computes the explanation; the functions below convert it to API messages.
 func (m *Master) explain(call *master.Call_Explain) (*master.Response, error) {
 	if call == nil {
 		return nil, fmt.Errorf("explain is missing: %w", errs.Invalid)
@@ -33,7 +34,7 @@ func showExplanation(e *core.Explanation) *master.Response_Explain {
 	out := &master.Response_Explain{
 		FrameworkId: e.Framework.Proto(),
 		Name:        &e.Name,
-		OffersHeld:  count(e.OffersHeld),
+		OffersHeld:  protoCount(e.OffersHeld),
 		OldestOffer: core.TimeInfo(e.OldestOffer),
 	}
 	for i := range e.Standings {
@@ -44,15 +45,16 @@ func showExplanation(e *core.Explanation) *master.Response_Explain {
 		out.Holders = append(out.Holders, &master.Response_Explain_Holder{
 			FrameworkId: h.Framework.Proto(),
 			Name:        &h.Name,
-			Agents:      count(h.Agents),
-			OffersHeld:  count(h.OffersHeld),
-			Tasks:       count(h.Tasks),
+			Agents:      protoCount(h.Agents),
+			OffersHeld:  protoCount(h.OffersHeld),
+			Tasks:       protoCount(h.Tasks),
 			OldestOffer: core.TimeInfo(h.OldestOffer),
 		})
 	}
 	return out
 }
 
+// showStanding converts the allocator's explanation for one of the framework's roles.
 func showStanding(s *allocator.Explanation) *master.Response_Explain_Standing {
 	out := &master.Response_Explain_Standing{
 		Role:     &s.Role,
@@ -69,7 +71,7 @@ func showStanding(s *allocator.Explanation) *master.Response_Explain_Standing {
 		out.Reasons = append(out.Reasons, &master.Response_Explain_Reason{
 			Why:     proto.String(string(r.Why)),
 			Detail:  &r.Detail,
-			Agents:  count(r.Agents),
+			Agents:  protoCount(r.Agents),
 			Example: r.Example.Proto(),
 			Until:   core.TimeInfo(r.Until),
 		})
@@ -77,7 +79,7 @@ func showStanding(s *allocator.Explanation) *master.Response_Explain_Standing {
 	return out
 }
 
-// showRequests returns a framework's requests as the API has them.
+// showRequests converts a framework's outstanding resource requests to API messages.
 func showRequests(list []allocator.Request) []*v1.Request {
 	var out []*v1.Request
 	for _, r := range list {
@@ -90,4 +92,4 @@ func showRequests(list []allocator.Request) []*v1.Request {
 	return out
 }
 
-func count(n int) *uint32 { return proto.Uint32(uint32(n)) }
+func protoCount(n int) *uint32 { return proto.Uint32(uint32(n)) }

@@ -8,5 +8,6 @@ import (
 // Paths returns the paths of the HTTP API.
 func Paths() []string { return slices.Collect(maps.Keys((&Master{}).routes())) }
 
-// ForgetStreams does what the handlers of all frameworks' streams do last, and does not inform the core.
+// ForgetStreams removes all frameworks' streams from m.subscribers without informing the core. It
+// simulates the moment at which a stream has closed but the core has not yet applied StreamClosed.
 func (m *Master) ForgetStreams() { m.subscribers.Clear() }

@@ -13,26 +13,28 @@ import (
 	"mezzo/internal/files"
 )
 
-// logPath is the path of the master's log in the API. It has no other files.
+// logPath is the virtual path of the master's log in the files API (/files/…, LIST_FILES and
+// READ_FILE). The log is the only file that a master exposes.
 const logPath = "/master/log"
 
-// place returns the file at a path of the API.
+// resolveFile maps a virtual path of the files API to a file on disk.
 //
 // Errors: errs.NotFound.
-func (m *Master) place(p string) (files.Place, error) {
+func (m *Master) resolveFile(p string) (files.Place, error) {
 	if path.Clean(p) != logPath {
 		return files.Place{}, fmt.Errorf("no file %q: a master only has %s: %w", p, logPath, errs.NotFound)
 	}
 	return files.Log(m.deps.LogFile, logPath)
 }
 
-// file serves the paths below /files, for the file that the query names.
-func (m *Master) file(answer func(http.ResponseWriter, *http.Request, files.Place) error) http.HandlerFunc {
+// fileHandler returns the handler of an endpoint under /files. It resolves the query's path
+// parameter, calls answer with the file, and turns any error into an error response.
+func (m *Master) fileHandler(answer func(http.ResponseWriter, *http.Request, files.Place) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		name, err := files.PathOf(r.URL.Query())
 		var p files.Place
 		if err == nil {
-			p, err = m.place(name)
+			p, err = m.resolveFile(name)
 		}
 		if err == nil {
 			err = answer(w, r, p)
@@ -59,8 +61,8 @@ func readFile(w http.ResponseWriter, r *http.Request, p files.Place) error {
 	return err
 }
 
-// attached serves GET /files/debug: the files behind the paths of the API.
-func (m *Master) attached(w http.ResponseWriter, r *http.Request) {
+// debugFiles serves GET /files/debug, which maps virtual paths to paths on disk.
+func (m *Master) debugFiles(w http.ResponseWriter, r *http.Request) {
 	all := map[string]string{}
 	if m.deps.LogFile != "" {
 		all[logPath] = m.deps.LogFile
@@ -73,7 +75,7 @@ func (m *Master) listFiles(c *master.Call_ListFiles) (*master.Response, error) {
 	if c == nil {
 		return nil, fmt.Errorf("list_files is missing: %w", errs.Invalid)
 	}
-	p, err := m.place(c.GetPath())
+	p, err := m.resolveFile(c.GetPath())
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +95,7 @@ func (m *Master) readFile(c *master.Call_ReadFile) (*master.Response, error) {
 	if c == nil {
 		return nil, fmt.Errorf("read_file is missing: %w", errs.Invalid)
 	}
-	p, err := m.place(c.GetPath())
+	p, err := m.resolveFile(c.GetPath())
 	if err != nil {
 		return nil, err
 	}

@@ -2,12 +2,12 @@ package master_test
 
 import "testing"
 
-// TestFiles: goal, that the master's log can be read as tools read it, and nothing
-// else of the machine.
+// TestFiles checks that the files API serves the master's log and no other file. The log contains
+// "what was logged" (see logFile).
 func TestFiles(t *testing.T) {
-	m := start(t, nil)
-	call := func(kind, body string) string { return callText(kind, body) }
-	asks(t, m, []row{
+	m := startMaster(t, nil)
+	call := func(kind, body string) string { return jsonCall(kind, body) }
+	checkRequests(t, m, []requestCase{
 		{"GET", "/files/read?path=/master/log&offset=5&length=3", "", 200, `{"data":"was","offset":5}`},
 		{"GET", "/master/files/read.json?path=/master/log", "", 200, `{"data":"","offset":15}`},
 		{"GET", "/files/read?path=/master/log&offset=x", "", 400, "not a number"},

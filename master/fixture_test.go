@@ -1,7 +1,7 @@
 package master_test
 
-// What the tests of this package share: a real master on loopback, a scheduler
-// that speaks the v1 API as bytes, and an agent that speaks the link.
+// This file contains the helpers that start a real master on loopback and send it requests. The
+// other fixture*_test.go files contain fake agents, schedulers and watchers that connect to it.
 
 import (
 	"bytes"
@@ -25,18 +25,18 @@ import (
 	"mezzo/resources"
 )
 
-// patience is how long a test waits for what has to come.
-const patience = time.Minute
+// waitTimeout is how long a test waits for an expected event before it fails.
+const waitTimeout = time.Minute
 
-// start runs a master until the test ends, and then sees that nothing of it is
-// left.
-func start(t testing.TB, change func(*master.Config), with ...func(*master.Deps)) *master.Master {
+// startMaster runs a master until the test ends, and then checks that it stops without leaking
+// goroutines. configure, which may be nil, and depOptions adjust the defaults.
+func startMaster(t testing.TB, configure func(*master.Config), depOptions ...func(*master.Deps)) *master.Master {
 	t.Helper()
 	before := runtime.NumGoroutine()
 	cfg := master.Config{IP: "127.0.0.1", RootSubmissions: true, AllocationInterval: 50 * time.Millisecond}
 	cfg.SetDefaults()
-	if change != nil {
-		change(&cfg)
+	if configure != nil {
+		configure(&cfg)
 	}
 	deps := master.Deps{
 		Log:     slog.New(slog.DiscardHandler),
@@ -44,7 +44,7 @@ func start(t testing.TB, change func(*master.Config), with ...func(*master.Deps)
 		Flags:   map[string]string{"ip": "127.0.0.1", "port": "0"},
 		Version: &v1.VersionInfo{Version: proto.String("1.2.3"), GitSha: proto.String("abc")},
 	}
-	for _, set := range with {
+	for _, set := range depOptions {
 		set(&deps)
 	}
 	m, err := master.New(cfg, deps)
@@ -61,7 +61,7 @@ func start(t testing.TB, change func(*master.Config), with ...func(*master.Deps)
 			if err != nil {
 				t.Errorf("run: %v", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("master does not stop")
 		}
 		http.DefaultClient.CloseIdleConnections()
@@ -73,7 +73,7 @@ func start(t testing.TB, change func(*master.Config), with ...func(*master.Deps)
 	return m
 }
 
-// logFile is one as a master might have.
+// logFile creates a file that stands in for the master's log, and returns its path.
 func logFile(t testing.TB) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "mezzo-master.log")
@@ -83,12 +83,13 @@ func logFile(t testing.TB) string {
 	return name
 }
 
-// post sends a request and returns the answer with its body read.
+// post is do with the method POST.
 func post(t testing.TB, url string, header map[string]string, body []byte) (*http.Response, string) {
 	t.Helper()
 	return do(t, http.MethodPost, url, header, body)
 }
 
+// do sends an HTTP request, without following redirects, and returns the response and its body.
 func do(t testing.TB, method, url string, header map[string]string, body []byte) (*http.Response, string) {
 	t.Helper()
 	req, err := http.NewRequest(method, url, bytes.NewReader(body))
@@ -99,7 +100,7 @@ func do(t testing.TB, method, url string, header map[string]string, body []byte)
 		req.Header.Set(k, v)
 	}
 	client := &http.Client{
-		Timeout:       patience,
+		Timeout:       waitTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	resp, err := client.Do(req)
@@ -114,7 +115,8 @@ func do(t testing.TB, method, url string, header map[string]string, body []byte)
 	return resp, string(text)
 }
 
-func parse(t testing.TB, text string) []*v1.Resource {
+// parseResources parses resources such as "cpus:4;mem:4096".
+func parseResources(t testing.TB, text string) []*v1.Resource {
 	t.Helper()
 	r, err := resources.Parse(text, resources.DefaultRole)
 	if err != nil {
@@ -123,8 +125,9 @@ func parse(t testing.TB, text string) []*v1.Resource {
 	return r.Proto()
 }
 
-// operator asks the operator API.
-func operator(t testing.TB, m *master.Master, call *masterapi.Call) (*masterapi.Response, int) {
+// callOperator sends a call to the operator API in protobuf, and returns the response and the HTTP
+// status.
+func callOperator(t testing.TB, m *master.Master, call *masterapi.Call) (*masterapi.Response, int) {
 	t.Helper()
 	body, err := codec.Protobuf.Marshal(call)
 	if err != nil {
@@ -142,15 +145,17 @@ func operator(t testing.TB, m *master.Master, call *masterapi.Call) (*masterapi.
 	return out, resp.StatusCode
 }
 
-func state(t testing.TB, m *master.Master) *masterapi.Response_GetState {
+// getState returns the result of GET_STATE.
+func getState(t testing.TB, m *master.Master) *masterapi.Response_GetState {
 	t.Helper()
-	out, status := operator(t, m, &masterapi.Call{Type: masterapi.Call_GET_STATE.Enum()})
+	out, status := callOperator(t, m, &masterapi.Call{Type: masterapi.Call_GET_STATE.Enum()})
 	if status != http.StatusOK {
 		t.Fatalf("state: %d", status)
 	}
 	return out.GetGetState()
 }
 
+// fetch sends a GET request and returns the status and the body.
 func fetch(t testing.TB, m *master.Master, path string) (int, string) {
 	t.Helper()
 	resp, body := do(t, http.MethodGet, "http://"+m.Addr()+path, nil, nil)

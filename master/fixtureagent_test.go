@@ -15,24 +15,26 @@ import (
 	"mezzo/master"
 )
 
-// testAgent is an agent. The master's messages come out of heard.
+// testAgent is a fake agent that talks to the master over a real gRPC stream. It answers pings
+// itself; the test reads all other messages with next.
 type testAgent struct {
-	t      testing.TB
-	id     *v1.AgentID
-	stream grpc.BidiStreamingClient[link.FromAgent, link.FromMaster]
-	heard  chan *link.FromMaster // closed at the end of the stream
-	err    error                 // why, once heard is closed
+	t        testing.TB
+	id       *v1.AgentID
+	stream   grpc.BidiStreamingClient[link.FromAgent, link.FromMaster]
+	received chan *link.FromMaster // closed at the end of the stream
+	err      error                 // why the stream ended; valid once received is closed
 }
 
-// attach opens a stream; it answers pings.
-func attach(t testing.TB, m *master.Master, hello *link.Hello) *testAgent {
+// attachAgent connects a fake agent to m and sends hello, unless it is nil. It does not wait for a
+// reply.
+func attachAgent(t testing.TB, m *master.Master, hello *link.Hello) *testAgent {
 	t.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+m.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	a := &testAgent{t: t, heard: make(chan *link.FromMaster, 1000)}
+	a := &testAgent{t: t, received: make(chan *link.FromMaster, 1000)}
 	if a.stream, err = link.NewAgentLinkClient(conn).Attach(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +48,7 @@ func attach(t testing.TB, m *master.Master, hello *link.Hello) *testAgent {
 }
 
 func (a *testAgent) read() {
-	defer close(a.heard)
+	defer close(a.received)
 	for {
 		m, err := a.stream.Recv()
 		if err != nil {
@@ -57,37 +59,39 @@ func (a *testAgent) read() {
 			_ = a.stream.Send(&link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}})
 			continue
 		}
-		a.heard <- m
+		a.received <- m
 	}
 }
 
-// register attaches a new agent and waits for its Welcome.
-func register(t testing.TB, m *master.Master, host, res string) *testAgent {
+// registerAgent attaches a new agent and waits for its Welcome.
+func registerAgent(t testing.TB, m *master.Master, host, res string) *testAgent {
 	t.Helper()
-	a := attach(t, m, helloOf(t, host, res))
+	a := attachAgent(t, m, newHello(t, host, res))
 	a.id = a.next().GetWelcome().GetAgentId()
 	if a.id == nil {
-		t.Fatalf("agent %s is not welcome: %v", host, a.err)
+		t.Fatalf("agent %s got no Welcome: %v", host, a.err)
 	}
 	return a
 }
 
-func helloOf(t testing.TB, host, res string) *link.Hello {
+// newHello returns the Hello of a new agent with the resources res. It announces no features, like
+// an agent of an old release.
+func newHello(t testing.TB, host, res string) *link.Hello {
 	return &link.Hello{
-		Agent:   &v1.AgentInfo{Hostname: &host, Resources: parse(t, res)},
+		Agent:   &v1.AgentInfo{Hostname: &host, Resources: parseResources(t, res)},
 		Version: "1.2.3",
 		Address: host + ":5051",
 	}
 }
 
-// next is what the agent hears next; nil at the end of the stream.
+// next returns the next message from the master, or nil at the end of the stream.
 func (a *testAgent) next() *link.FromMaster {
 	a.t.Helper()
 	select {
-	case m := <-a.heard:
+	case m := <-a.received:
 		return m
-	case <-time.After(patience):
-		a.t.Fatal("agent hears nothing")
+	case <-time.After(waitTimeout):
+		a.t.Fatal("timed out waiting for a message to the agent")
 		return nil
 	}
 }
@@ -95,11 +99,11 @@ func (a *testAgent) next() *link.FromMaster {
 func (a *testAgent) send(m *link.FromAgent) {
 	a.t.Helper()
 	if err := a.stream.Send(m); err != nil {
-		a.t.Fatalf("agent cannot say %v: %v", m, err)
+		a.t.Fatalf("agent cannot send %v: %v", m, err)
 	}
 }
 
-// update reports a state of a task.
+// update sends a status update for a task.
 func (a *testAgent) update(framework *v1.FrameworkID, task string, state v1.TaskState) {
 	a.t.Helper()
 	id := uuid.New()

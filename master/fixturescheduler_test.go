@@ -16,12 +16,12 @@ import (
 	"mezzo/master"
 )
 
-// testScheduler is a framework.
+// testScheduler is a fake framework that uses the v1 scheduler API over plain HTTP requests.
 type testScheduler struct {
 	t      testing.TB
 	url    string
 	codec  codec.Codec
-	stream string
+	stream string // value of the Mesos-Stream-Id header
 	id     *v1.FrameworkID
 	resp   *http.Response
 	events chan *scheduler.Event // closed at the end of the stream
@@ -31,19 +31,21 @@ type testScheduler struct {
 // and its secret are given.
 func subscribe(t testing.TB, m *master.Master, c codec.Codec, info *v1.FrameworkInfo, login ...string) *testScheduler {
 	t.Helper()
-	s := open(t, m, c, info, login...)
+	s := openScheduler(t, m, c, info, login...)
 	ev := s.await(scheduler.Event_SUBSCRIBED)
 	s.id = ev.GetSubscribed().GetFrameworkId()
 	return s
 }
 
-func open(t testing.TB, m *master.Master, c codec.Codec, info *v1.FrameworkInfo, login ...string) *testScheduler {
+// openScheduler is like subscribe, but does not wait for the first event. If info has no user, it
+// sets a default user and name.
+func openScheduler(t testing.TB, m *master.Master, c codec.Codec, info *v1.FrameworkInfo, login ...string) *testScheduler {
 	t.Helper()
-	at := m.Addr()
+	addr := m.Addr()
 	if len(login) == 2 {
-		at = login[0] + ":" + login[1] + "@" + at
+		addr = login[0] + ":" + login[1] + "@" + addr
 	}
-	s := &testScheduler{t: t, url: "http://" + at + "/api/v1/scheduler", codec: c, events: make(chan *scheduler.Event, 1000)}
+	s := &testScheduler{t: t, url: "http://" + addr + "/api/v1/scheduler", codec: c, events: make(chan *scheduler.Event, 1000)}
 	if info.User == nil {
 		info.User, info.Name = proto.String("nobody"), proto.String("test")
 	}
@@ -95,10 +97,10 @@ func (s *testScheduler) read() {
 	}
 }
 
-// next is the next event that is no heartbeat; nil at the end of the stream.
+// next returns the next event other than a heartbeat, or nil at the end of the stream.
 func (s *testScheduler) next() *scheduler.Event {
 	s.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		select {
 		case ev := <-s.events:
@@ -106,12 +108,12 @@ func (s *testScheduler) next() *scheduler.Event {
 				return ev
 			}
 		case <-deadline:
-			s.t.Fatal("no event came")
+			s.t.Fatal("timed out waiting for an event")
 		}
 	}
 }
 
-// await skips events up to one of type kind.
+// await returns the next event of the given type, discarding all events before it.
 func (s *testScheduler) await(kind scheduler.Event_Type) *scheduler.Event {
 	s.t.Helper()
 	for {
@@ -125,7 +127,7 @@ func (s *testScheduler) await(kind scheduler.Event_Type) *scheduler.Event {
 	}
 }
 
-// awaitState skips events up to an update of a task to state.
+// awaitState waits for the update that reports task in state, discarding all events before it.
 func (s *testScheduler) awaitState(task string, state v1.TaskState) *v1.TaskStatus {
 	s.t.Helper()
 	for {
@@ -136,7 +138,7 @@ func (s *testScheduler) awaitState(task string, state v1.TaskState) *v1.TaskStat
 	}
 }
 
-// offer waits for an offer of an agent.
+// offer waits for the next OFFERS event and returns its first offer.
 func (s *testScheduler) offer() *v1.Offer {
 	s.t.Helper()
 	return s.await(scheduler.Event_OFFERS).GetOffers().GetOffers()[0]
@@ -164,20 +166,21 @@ func (s *testScheduler) mustCall(call *scheduler.Call) {
 	}
 }
 
-// launch accepts an offer with one task, and wants to hear of the rest again.
+// launch accepts an offer with one task. It sets a zero filter, so that the unused resources are
+// offered again.
 func (s *testScheduler) launch(o *v1.Offer, task, res string) {
 	s.t.Helper()
 	s.accept(o, &v1.Filters{RefuseSeconds: proto.Float64(0)}, res, task)
 }
 
-// accept accepts an offer with some tasks of the same resources.
+// accept accepts an offer with one task per ID in tasks, each using the resources res.
 func (s *testScheduler) accept(o *v1.Offer, filters *v1.Filters, res string, tasks ...string) {
 	s.t.Helper()
 	var infos []*v1.TaskInfo
 	for _, task := range tasks {
 		infos = append(infos, &v1.TaskInfo{
 			Name: &task, TaskId: &v1.TaskID{Value: &task}, AgentId: o.GetAgentId(),
-			Resources: parse(s.t, res), Command: &v1.CommandInfo{Value: proto.String("true")},
+			Resources: parseResources(s.t, res), Command: &v1.CommandInfo{Value: proto.String("true")},
 		})
 	}
 	s.acceptTasks(o, filters, infos...)

@@ -13,16 +13,17 @@ import (
 	"mezzo/master"
 )
 
-// testWatcher is an operator's client that has subscribed.
+// testWatcher is a client of the operator API's event stream. It reads only when the test calls next
+// or await, so it can also act as a slow reader.
 type testWatcher struct {
-	t       testing.TB
-	codec   codec.Codec
-	body    *http.Response
-	records *recordio.Reader
-	end     func()
+	t          testing.TB
+	codec      codec.Codec
+	resp       *http.Response
+	records    *recordio.Reader
+	disconnect func()
 }
 
-// subscribeOperator opens the stream, of which nothing is read yet.
+// subscribeOperator sends SUBSCRIBE to the operator API. It does not read any event.
 func subscribeOperator(t testing.TB, m *master.Master, c codec.Codec) *testWatcher {
 	t.Helper()
 	return subscribeOperatorAt(t, m.Addr(), c)
@@ -47,24 +48,25 @@ func subscribeOperatorAt(t testing.TB, addr string, c codec.Codec) *testWatcher 
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &testWatcher{t: t, codec: c, body: resp, records: recordio.NewReader(resp.Body, 16<<20)}
-	w.end = func() {
+	w := &testWatcher{t: t, codec: c, resp: resp, records: recordio.NewReader(resp.Body, 16<<20)}
+	w.disconnect = func() {
 		cancel()
 		_ = resp.Body.Close()
 		transport.CloseIdleConnections()
 	}
-	t.Cleanup(w.end)
+	t.Cleanup(w.disconnect)
 	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != c.ContentType() {
 		t.Fatalf("subscribe: %s, %s", resp.Status, resp.Header.Get("Content-Type"))
 	}
 	return w
 }
 
-// next returns the next event that is no heartbeat; nil at the end of the stream.
+// next returns the next event other than a heartbeat. It returns nil at the end of the stream or
+// after waitTimeout.
 func (w *testWatcher) next() *masterapi.Event {
 	w.t.Helper()
-	late := time.AfterFunc(patience, w.end)
-	defer late.Stop()
+	timer := time.AfterFunc(waitTimeout, w.disconnect)
+	defer timer.Stop()
 	for {
 		data, err := w.records.Next()
 		if err != nil {
@@ -80,7 +82,7 @@ func (w *testWatcher) next() *masterapi.Event {
 	}
 }
 
-// await returns the next event, which has to be of a kind.
+// await returns the next event, and fails the test unless the event has the given type.
 func (w *testWatcher) await(kind masterapi.Event_Type) *masterapi.Event {
 	w.t.Helper()
 	ev := w.next()

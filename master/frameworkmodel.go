@@ -9,6 +9,7 @@ import (
 	"mezzo/master/offer"
 )
 
+// offerModel is the JSON form of an outstanding offer.
 type offerModel struct {
 	ID             string          `json:"id"`
 	FrameworkID    string          `json:"framework_id"`
@@ -21,12 +22,15 @@ type allocationModel struct {
 	Role string `json:"role"`
 }
 
+// requestModel is the JSON form of a framework's outstanding resource request.
 type requestModel struct {
 	AgentID   string             `json:"slave_id,omitempty"`
 	Resources map[string]float64 `json:"resources"`
 }
 
-// frameworkModel has the fields before a framework's tasks.
+// frameworkModel is the first part of a framework's JSON object in /state and /frameworks (see
+// model.go). The object is split because documents.Writer writes the tasks and executors in the
+// middle from its cache; writeFrameworks puts the parts together.
 type frameworkModel struct {
 	ID               string         `json:"id"`
 	Name             string         `json:"name"`
@@ -50,20 +54,20 @@ type frameworkModel struct {
 	Roles            []string       `json:"roles,omitempty"`
 }
 
-// frameworkRestModel has the fields after a framework's executors.
+// frameworkRestModel is the last part of a framework's JSON object, after the executors.
 type frameworkRestModel struct {
 	Labels           []labelModel    `json:"labels,omitempty"`
 	OfferConstraints json.RawMessage `json:"offer_constraints,omitempty"`
-	Requests         []requestModel  `json:"requests,omitempty"`          // mezzo's own
-	OldestOfferTime  *float64        `json:"oldest_offer_time,omitempty"` // mezzo's own
+	Requests         []requestModel  `json:"requests,omitempty"`          // mezzo extension
+	OldestOfferTime  *float64        `json:"oldest_offer_time,omitempty"` // mezzo extension
 }
 
-// writeFrameworks writes a list of frameworks with their tasks, offers and executors: all,
-// or the one with that id.
+// writeFrameworks writes frameworks, with their tasks, offers and executors, as the array field
+// name. A non-empty id selects a single framework.
 func writeFrameworks(w *documents.Writer, name string, list []core.FrameworkView, id string) {
 	if id != "" {
 		i := slices.IndexFunc(list, func(f core.FrameworkView) bool { return string(f.ID) == id })
-		list = list[max(i, 0) : i+1] // empty if there is none
+		list = list[max(i, 0) : i+1] // empty if not found (i is -1)
 	}
 	w.Objects(name, len(list), func(i int) {
 		f := &list[i]
@@ -84,8 +88,8 @@ func modelFramework(f *core.FrameworkView) *frameworkModel {
 	m := &frameworkModel{
 		ID:               string(f.ID),
 		Name:             f.Info.GetName(),
-		UsedResources:    amounts(used),
-		OfferedResources: amounts(offered),
+		UsedResources:    modelAmounts(used),
+		OfferedResources: modelAmounts(offered),
 		Capabilities:     []string{},
 		Hostname:         f.Info.GetHostname(),
 		WebUIURL:         f.Info.GetWebuiUrl(),
@@ -98,7 +102,7 @@ func modelFramework(f *core.FrameworkView) *frameworkModel {
 		RegisteredTime:   core.Seconds(f.Registered),
 		UnregisteredTime: core.Seconds(f.Unregistered),
 		Principal:        f.Info.Principal,
-		Resources:        amounts(used.Add(offered)),
+		Resources:        modelAmounts(used.Add(offered)),
 	}
 	if !f.Reregistered.Equal(f.Registered) {
 		m.ReregisteredTime = optionalUnixSeconds(f.Reregistered)
@@ -116,7 +120,7 @@ func modelFramework(f *core.FrameworkView) *frameworkModel {
 }
 
 func modelFrameworkRest(f *core.FrameworkView) *frameworkRestModel {
-	m := &frameworkRestModel{Labels: labels(f.Info.GetLabels()), OfferConstraints: raw(f.Constraints)}
+	m := &frameworkRestModel{Labels: modelLabels(f.Info.GetLabels()), OfferConstraints: rawJSON(f.Constraints)}
 	for _, r := range f.Requests {
 		m.Requests = append(m.Requests, requestModel{string(r.Agent), modelQuantities(r.Amount)})
 	}
@@ -129,7 +133,7 @@ func modelFrameworkRest(f *core.FrameworkView) *frameworkRestModel {
 func modelOffers(list []*offer.Offer) []offerModel {
 	out := make([]offerModel, len(list))
 	for i, o := range list {
-		out[i] = offerModel{string(o.ID), string(o.Framework), allocationModel{o.Role}, string(o.Agent), amounts(o.Resources)}
+		out[i] = offerModel{string(o.ID), string(o.Framework), allocationModel{o.Role}, string(o.Agent), modelAmounts(o.Resources)}
 	}
 	return out
 }

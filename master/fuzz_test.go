@@ -1,8 +1,7 @@
 package master_test
 
-// Goal: no request, whatever its bytes, does harm: the answer is a status that
-// the API knows, and the master goes on serving. Method: native fuzzing through
-// a real listener; the seeds run with every test.
+// These fuzz tests send arbitrary requests to a real master. Their seed inputs also run as ordinary
+// tests.
 
 import (
 	"net/http"
@@ -17,8 +16,12 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 )
 
-var known = map[int]bool{200: true, 202: true, 307: true, 400: true, 403: true, 404: true, 405: true, 406: true, 413: true, 415: true, 501: true}
+var allowedStatuses = map[int]bool{
+	200: true, 202: true, 307: true, 400: true, 403: true, 404: true, 405: true, 406: true, 413: true, 415: true, 501: true,
+}
 
+// FuzzCalls checks that any body sent to the scheduler or operator API gets one of allowedStatuses,
+// and that the master keeps serving.
 func FuzzCalls(f *testing.F) {
 	seeds := []*scheduler.Call{
 		{Type: scheduler.Call_REVIVE.Enum()},
@@ -48,7 +51,9 @@ func FuzzCalls(f *testing.F) {
 			f.Add(body, c == codec.JSON, false)
 		}
 	}
-	for _, call := range []masterapi.Call_Type{masterapi.Call_GET_STATE, masterapi.Call_GET_METRICS, masterapi.Call_KILL_TASK, masterapi.Call_READ_FILE} {
+	for _, call := range []masterapi.Call_Type{
+		masterapi.Call_GET_STATE, masterapi.Call_GET_METRICS, masterapi.Call_KILL_TASK, masterapi.Call_READ_FILE,
+	} {
 		body, err := codec.Protobuf.Marshal(&masterapi.Call{Type: call.Enum()})
 		if err != nil {
 			f.Fatal(err)
@@ -57,8 +62,8 @@ func FuzzCalls(f *testing.F) {
 	}
 	f.Add([]byte("{"), true, false)
 	f.Add([]byte("\xff\xff"), false, true)
-	m := start(f, nil)
-	register(f, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(f, nil)
+	registerAgent(f, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(f, m, codec.Protobuf, &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: proto.String("fuzz")}})
 	go func() {
 		for range s.events { // until the stream ends
@@ -72,12 +77,12 @@ func FuzzCalls(f *testing.F) {
 		if operatorCall {
 			path = "/api/v1"
 		}
-		if hasItsOwnTest(in, body, operatorCall) {
+		if disruptsFuzzing(in, body, operatorCall) {
 			return
 		}
 		header := map[string]string{"Content-Type": in.ContentType(), "Mesos-Stream-Id": s.stream}
 		resp, _ := post(t, "http://"+m.Addr()+path, header, body)
-		if !known[resp.StatusCode] {
+		if !allowedStatuses[resp.StatusCode] {
 			t.Errorf("%q: %s", body, resp.Status)
 		}
 		if code, _ := fetch(t, m, "/health"); code != http.StatusOK {
@@ -86,9 +91,9 @@ func FuzzCalls(f *testing.F) {
 	})
 }
 
-// hasItsOwnTest tells whether body is a call after which all others would be
-// refused, or a stream opened.
-func hasItsOwnTest(c codec.Codec, body []byte, operatorCall bool) bool {
+// disruptsFuzzing reports whether body is a call that FuzzCalls must skip. SUBSCRIBE opens an
+// endless stream, and after a scheduler's TEARDOWN all later calls would be rejected.
+func disruptsFuzzing(c codec.Codec, body []byte, operatorCall bool) bool {
 	if operatorCall {
 		call := &masterapi.Call{}
 		return c.Unmarshal(body, call) == nil && call.GetType() == masterapi.Call_SUBSCRIBE
@@ -97,11 +102,15 @@ func hasItsOwnTest(c codec.Codec, body []byte, operatorCall bool) bool {
 	return c.Unmarshal(body, call) == nil && (call.GetType() == scheduler.Call_SUBSCRIBE || call.GetType() == scheduler.Call_TEARDOWN)
 }
 
+// FuzzPaths checks that a GET of any path gets one of allowedStatuses.
 func FuzzPaths(f *testing.F) {
-	for _, path := range []string{"/", "//", "/master", "/master/", "/master/master/state", "/state.json.json", "/%2e%2e/x", "/redirect", "/tasks?limit=9999999999999999999", "/state?jsonp=%00", "/metrics/snapshot?timeout=1e400secs"} {
+	for _, path := range []string{
+		"/", "//", "/master", "/master/", "/master/master/state", "/state.json.json", "/%2e%2e/x", "/redirect",
+		"/tasks?limit=9999999999999999999", "/state?jsonp=%00", "/metrics/snapshot?timeout=1e400secs",
+	} {
 		f.Add(path)
 	}
-	m := start(f, nil)
+	m := startMaster(f, nil)
 	f.Fuzz(func(t *testing.T, path string) {
 		req, err := http.NewRequest(http.MethodGet, "http://"+m.Addr(), nil)
 		if err != nil {
@@ -109,15 +118,17 @@ func FuzzPaths(f *testing.F) {
 		}
 		req.URL.Opaque = "//" + m.Addr() + "/" + strings.TrimPrefix(path, "/")
 		if strings.ContainsFunc(path, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
-			return // never leaves a client, nor reaches a handler
+			return // not valid in a request line
 		}
-		client := &http.Client{Timeout: patience, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+		client := &http.Client{
+			Timeout: waitTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}
 		resp, err := client.Do(req)
 		if err != nil {
 			t.Skip(err)
 		}
 		_ = resp.Body.Close()
-		if !known[resp.StatusCode] {
+		if !allowedStatuses[resp.StatusCode] {
 			t.Errorf("%q: %s", path, resp.Status)
 		}
 	})

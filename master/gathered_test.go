@@ -13,13 +13,13 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestGathered: goal, that the newest records of all agents are returned though later
-// agents are asked for fewer; method, agents that answer in turn, and all their records
-// sorted.
+// TestGathered checks that historyCollector returns the newest records of all agents, even though it
+// narrows the query for later agents, and that narrowing saves most of the traffic. The expected
+// result comes from sorting all records.
 func TestGathered(t *testing.T) {
 	const limit = 20
 	rng := rand.New(rand.NewPCG(1, 2))
-	g, sent, all := gathered{limit: limit}, 0, []int64(nil)
+	g, sent, all := historyCollector{limit: limit}, 0, []int64(nil)
 	for agent := range 100 {
 		q := g.narrow(&history.Query{Limit: proto.Uint32(limit)})
 		answer := &link.HistoryAnswer{}

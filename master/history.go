@@ -28,38 +28,41 @@ import (
 // not answer.
 
 const (
-	// historyTimeout is how long agents have to answer, all together.
+	// historyTimeout limits the duration of a whole GET_HISTORY call.
 	historyTimeout = 5 * time.Second
-	// maxHistoryCalls are answered at the same time; others wait, at most
+	// maxHistoryCalls limits concurrent GET_HISTORY calls. Further calls wait, for at most
 	// historyTimeout.
 	maxHistoryCalls = 4
 	// historyFanOut is how many agents are asked at the same time by one call.
 	historyFanOut = 64
-	// maxHistoryBytes bounds an answer.
+	// maxHistoryBytes limits the total size of the records in a response.
 	maxHistoryBytes = 16 << 20
-	// maxUnheard is how many silent agents an answer names.
+	// maxUnheard limits how many unheard agents a response lists. An agent is unheard if it could
+	// not be queried or did not answer.
 	maxUnheard = 100
-	// maxHistoryAgents may be named in a call. One that names none asks all.
+	// maxHistoryAgents limits the number of agent IDs in a call. A call without any queries all
+	// agents.
 	maxHistoryAgents = 1000
 	// maxIDBytes bounds an id or a name in a query.
 	maxIDBytes = 255
 )
 
-// queries are the queries that agents have not answered yet.
-type queries struct {
-	calls chan struct{} // holds one token for each GET_HISTORY under way
+// historyQueries matches the answers of agents to the GET_HISTORY calls that wait for them.
+type historyQueries struct {
+	calls chan struct{} // semaphore that limits concurrent calls to maxHistoryCalls
 
 	mu      sync.Mutex
-	waiting map[uint64]chan<- *link.HistoryAnswer // by number; capacity 1
+	waiting map[uint64]chan<- *link.HistoryAnswer // unanswered queries by number; each channel has capacity 1
 }
 
-func newQueries() *queries {
-	return &queries{calls: make(chan struct{}, maxHistoryCalls), waiting: map[uint64]chan<- *link.HistoryAnswer{}}
+func newHistoryQueries() *historyQueries {
+	return &historyQueries{calls: make(chan struct{}, maxHistoryCalls), waiting: map[uint64]chan<- *link.HistoryAnswer{}}
 }
 
-// begin returns a number for a query, which other agents can't guess, and the channel
-// for its answer. end removes the query.
-func (q *queries) begin() (number uint64, answer <-chan *link.HistoryAnswer, end func()) {
+// begin registers a query and returns its number and the channel for its answer. The number is
+// random, so that other agents cannot forge the answer. The caller must call end to unregister the
+// query.
+func (q *historyQueries) begin() (number uint64, answer <-chan *link.HistoryAnswer, end func()) {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails: crypto/rand
 	number = binary.BigEndian.Uint64(b[:])
@@ -74,8 +77,8 @@ func (q *queries) begin() (number uint64, answer <-chan *link.HistoryAnswer, end
 	}
 }
 
-// answered passes an agent's answer to the call that waits for it, or drops it if none does.
-func (q *queries) answered(a *link.HistoryAnswer) {
+// deliver passes an agent's answer to the call that waits for it, or drops it if none does.
+func (q *historyQueries) deliver(a *link.HistoryAnswer) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if c, ok := q.waiting[a.GetNumber()]; ok {
@@ -84,7 +87,8 @@ func (q *queries) answered(a *link.HistoryAnswer) {
 	}
 }
 
-// getHistory is the GET_HISTORY call.
+// getHistory answers the GET_HISTORY call. It queries the agents in parallel and merges their newest
+// records. The caller must filter the result with hideRecords.
 func (m *Master) getHistory(ctx context.Context, call *master.Call_GetHistory) (*master.Response, error) {
 	query := call.GetQuery()
 	if query == nil {
@@ -106,25 +110,25 @@ func (m *Master) getHistory(ctx context.Context, call *master.Call_GetHistory) (
 	if err != nil {
 		return nil, err
 	}
-	asked, unheard := historians(s, call.GetAgentIds())
-	out := gathered{limit: query.Most()}
+	targets, unheard := selectHistoryAgents(s, call.GetAgentIds())
+	out := historyCollector{limit: query.Most()}
 	var g errgroup.Group
 	g.SetLimit(historyFanOut)
-	for _, a := range asked {
+	for _, a := range targets {
 		g.Go(func() error {
 			answer, err := m.askAgent(ctx, l, ids.AgentID(a.GetAgentId().GetValue()), out.narrow(query))
 			if err != nil {
 				a.Why = proto.String(errs.Text(err))
-				out.missed(a)
+				out.addUnheard(a)
 				return nil
 			}
 			out.add(answer)
 			return nil
 		})
 	}
-	_ = g.Wait() // it has no errors: out has the agents that did not answer
+	_ = g.Wait() // always nil: failures are recorded in out
 	for _, a := range unheard {
-		out.missed(a)
+		out.addUnheard(a)
 	}
 	return &master.Response{Type: master.Response_GET_HISTORY.Enum(), GetHistory: out.answer()}, nil
 }
@@ -133,29 +137,31 @@ func (m *Master) getHistory(ctx context.Context, call *master.Call_GetHistory) (
 func checkHistory(call *master.Call_GetHistory, q *history.Query) error {
 	for _, b := range []struct {
 		field      string
-		have, most int
+		got, limit int
 	}{
 		{"get_history.query.limit", int(q.GetLimit()), history.MaxLimit},
 		{"length of get_history.query.task", len(q.GetTask()), maxIDBytes},
 		{"length of get_history.query.framework_id", len(q.GetFrameworkId().GetValue()), maxIDBytes},
 		{"number of get_history.agent_ids", len(call.GetAgentIds()), maxHistoryAgents},
 	} {
-		if b.have > b.most {
-			return fmt.Errorf("%s is %d, more than %d: %w", b.field, b.have, b.most, errs.Invalid)
+		if b.got > b.limit {
+			return fmt.Errorf("%s is %d, more than %d: %w", b.field, b.got, b.limit, errs.Invalid)
 		}
 	}
 	return nil
 }
 
-// historians returns the agents to ask, and the others with the reason why they can't be asked.
-func historians(s *core.Snapshot, only []*v1.AgentID) (asked, unheard []*master.Response_GetHistory_Unheard) {
+// selectHistoryAgents returns the agents to query, and the agents that cannot be queried, each with
+// the reason. If only is not empty, it considers just those agents. Targets also use the Unheard
+// message, so that a failed query only has to fill in Why.
+func selectHistoryAgents(s *core.Snapshot, only []*v1.AgentID) (targets, unheard []*master.Response_GetHistory_Unheard) {
 	named := map[string]bool{}
 	for _, id := range only {
 		named[id.GetValue()] = true
 	}
 	wanted := func(id *v1.AgentID) bool { return len(only) == 0 || named[id.GetValue()] }
-	place := func(host string, port int32) string { return fmt.Sprint(host, ":", port) }
-	there := map[string]bool{}
+	hostPortOf := func(host string, port int32) string { return fmt.Sprint(host, ":", port) }
+	registeredAddrs := map[string]bool{}
 	known := map[string]bool{}
 	entry := func(id *v1.AgentID, host *string, why string) *master.Response_GetHistory_Unheard {
 		known[id.GetValue()] = true
@@ -163,9 +169,9 @@ func historians(s *core.Snapshot, only []*v1.AgentID) (asked, unheard []*master.
 	}
 	for i := range s.Agents {
 		info := s.Agents[i].Info
-		there[place(info.GetHostname(), info.GetPort())] = true
+		registeredAddrs[hostPortOf(info.GetHostname(), info.GetPort())] = true
 		if wanted(info.GetId()) {
-			asked = append(asked, entry(info.GetId(), info.Hostname, ""))
+			targets = append(targets, entry(info.GetId(), info.Hostname, ""))
 		}
 	}
 	for _, info := range s.Recovered {
@@ -174,8 +180,8 @@ func historians(s *core.Snapshot, only []*v1.AgentID) (asked, unheard []*master.
 		}
 	}
 	for _, a := range s.Unreachable {
-		// A new agent at the same place has the old one's records.
-		if wanted(a.Info.GetId()) && (len(only) > 0 || !there[place(a.Info.GetHostname(), a.Info.GetPort())]) {
+		// A new agent at the same address has the old agent's records, so nothing is missing.
+		if wanted(a.Info.GetId()) && (len(only) > 0 || !registeredAddrs[hostPortOf(a.Info.GetHostname(), a.Info.GetPort())]) {
 			unheard = append(unheard, entry(a.Info.GetId(), a.Info.Hostname, "it is unreachable"))
 		}
 	}
@@ -184,10 +190,10 @@ func historians(s *core.Snapshot, only []*v1.AgentID) (asked, unheard []*master.
 			unheard = append(unheard, entry(id, nil, "no such agent is registered"))
 		}
 	}
-	return asked, unheard
+	return targets, unheard
 }
 
-// askAgent returns one agent's answer.
+// askAgent sends query to one agent, through the loop, and waits for the answer.
 func (m *Master) askAgent(ctx context.Context, l *loop, agent ids.AgentID, query *history.Query) (*link.HistoryAnswer, error) {
 	number, answer, end := m.queries.begin()
 	defer end()
@@ -206,87 +212,93 @@ func (m *Master) askAgent(ctx context.Context, l *loop, agent ids.AgentID, query
 	}
 }
 
-// gathered are the records from all answers so far, never many more than the call may return.
-type gathered struct {
-	limit int
+// historyCollector merges the agents' answers to one GET_HISTORY call, keeping the newest records.
+// To bound its memory, it trims the records whenever they exceed twice the count or size that the
+// call may return.
+type historyCollector struct {
+	limit int // maximum number of records to return
 
-	mu      sync.Mutex
-	records []*history.Record
-	sizes   int   // total size of records, in bytes
-	floor   int64 // when the oldest record ended that may still be returned; 0: not known yet
-	more    bool
-	silent  []*master.Response_GetHistory_Unheard
+	mu          sync.Mutex
+	records     []*history.Record
+	totalBytes  int   // total size of records, in bytes
+	cutoffNanos int64 // records that ended earlier cannot be in the result; 0 until trim drops some
+	more        bool
+	unheard     []*master.Response_GetHistory_Unheard
 }
 
-func (g *gathered) missed(a *master.Response_GetHistory_Unheard) {
+func (g *historyCollector) addUnheard(a *master.Response_GetHistory_Unheard) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.silent = append(g.silent, a)
+	g.unheard = append(g.unheard, a)
 }
 
-func (g *gathered) add(a *link.HistoryAnswer) {
+func (g *historyCollector) add(a *link.HistoryAnswer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.more = g.more || a.GetMore()
 	for _, r := range a.GetRecords() {
 		if r.GetTask() != nil {
 			g.records = append(g.records, r)
-			g.sizes += proto.Size(r)
+			g.totalBytes += proto.Size(r)
 		}
 	}
-	if len(g.records) > 2*g.limit || g.sizes > 2*maxHistoryBytes {
+	if len(g.records) > 2*g.limit || g.totalBytes > 2*maxHistoryBytes {
 		g.trim()
 	}
 }
 
-// narrow returns q limited to records that can still be among the newest. So most of
-// ten thousand agents send next to nothing.
-func (g *gathered) narrow(q *history.Query) *history.Query {
+// narrow returns q restricted to records that can still be among the newest. The cutoff rises as
+// answers arrive, so in a large cluster most agents send few records or none.
+func (g *historyCollector) narrow(q *history.Query) *history.Query {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.floor <= q.GetSince().GetNanoseconds() {
+	if g.cutoffNanos <= q.GetSince().GetNanoseconds() {
 		return q
 	}
 	q = proto.CloneOf(q)
-	q.Since = &v1.TimeInfo{Nanoseconds: proto.Int64(g.floor)}
+	q.Since = &v1.TimeInfo{Nanoseconds: proto.Int64(g.cutoffNanos)}
 	return q
 }
 
-// trim keeps the newest records.
-func (g *gathered) trim() {
+// trim sorts the records newest first, drops those beyond limit or maxHistoryBytes, and raises the
+// cutoff. The size limit never drops the first record. The caller must hold mu or be the only user
+// of g.
+func (g *historyCollector) trim() {
 	slices.SortFunc(g.records, func(a, b *history.Record) int {
 		return cmp.Or(cmp.Compare(b.GetEnded().GetNanoseconds(), a.GetEnded().GetNanoseconds()),
 			cmp.Compare(a.GetContainerId(), b.GetContainerId()))
 	})
-	g.sizes = 0
+	g.totalBytes = 0
 	for i, r := range g.records {
-		if g.sizes += proto.Size(r); i == g.limit || i > 0 && g.sizes > maxHistoryBytes {
-			g.sizes -= proto.Size(r)
+		if g.totalBytes += proto.Size(r); i == g.limit || i > 0 && g.totalBytes > maxHistoryBytes {
+			g.totalBytes -= proto.Size(r)
 			clear(g.records[i:])
 			g.records, g.more = g.records[:i], true
 			if i > 0 {
-				g.floor = g.records[i-1].GetEnded().GetNanoseconds()
+				g.cutoffNanos = g.records[i-1].GetEnded().GetNanoseconds()
 			}
 			return
 		}
 	}
 }
 
-func (g *gathered) answer() *master.Response_GetHistory {
+// answer returns the merged result. It does not lock, so all queries must have finished.
+func (g *historyCollector) answer() *master.Response_GetHistory {
 	g.trim()
-	slices.SortFunc(g.silent, func(a, b *master.Response_GetHistory_Unheard) int {
+	slices.SortFunc(g.unheard, func(a, b *master.Response_GetHistory_Unheard) int {
 		return strings.Compare(a.GetAgentId().GetValue(), b.GetAgentId().GetValue())
 	})
 	return &master.Response_GetHistory{
-		Records: g.records, More: &g.more, UnheardCount: count(len(g.silent)), Unheard: g.silent[:min(len(g.silent), maxUnheard)],
+		Records: g.records, More: &g.more, UnheardCount: protoCount(len(g.unheard)), Unheard: g.unheard[:min(len(g.unheard), maxUnheard)],
 	}
 }
 
-// isAnswer handles m if it is an agent's answer to a query, which is not for the core.
-func (m *Master) isAnswer(from *link.FromAgent) bool {
+// deliverHistoryAnswer reports whether an agent's message is the answer to a history query, and if
+// so passes it to the waiting call. Such messages bypass the core.
+func (m *Master) deliverHistoryAnswer(from *link.FromAgent) bool {
 	a := from.GetHistoryAnswer()
 	if a != nil {
-		m.queries.answered(a)
+		m.queries.deliver(a)
 	}
 	return a != nil
 }

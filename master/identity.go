@@ -10,11 +10,12 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// advertise returns the address by which others reach this master: the configured one, or the
-// one that the listener is bound to, or an address of this machine.
-func advertise(cfg Config, bound net.Addr) netip.AddrPort {
-	at := netip.MustParseAddrPort(bound.String())
-	ip, port := at.Addr().Unmap(), at.Port()
+// advertisedAddr returns the address at which others reach this master. It prefers the configured
+// AdvertiseIP and AdvertisePort, then the listener's address. A wildcard IP is replaced by one of
+// this machine's addresses.
+func advertisedAddr(cfg Config, bound net.Addr) netip.AddrPort {
+	addr := netip.MustParseAddrPort(bound.String())
+	ip, port := addr.Addr().Unmap(), addr.Port()
 	if given, err := netip.ParseAddr(cfg.AdvertiseIP); err == nil {
 		ip = given
 	}
@@ -34,7 +35,7 @@ func (c *Config) Advertised() string {
 	if ip == nil {
 		ip = net.IPv4zero
 	}
-	return advertise(*c, &net.TCPAddr{IP: ip, Port: c.Port}).String()
+	return advertisedAddr(*c, &net.TCPAddr{IP: ip, Port: c.Port}).String()
 }
 
 // ownAddress returns the first IPv4 address of this machine that others can reach, or 127.0.0.1.
@@ -51,30 +52,32 @@ func ownAddress() netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
-// identity returns how a master introduces itself to frameworks, agents and operators.
-func identity(id string, cfg Config, at netip.AddrPort, version string) *v1.MasterInfo {
+// newMasterInfo returns the MasterInfo that identifies this master to frameworks, agents and
+// operators.
+func newMasterInfo(id string, cfg Config, addr netip.AddrPort, version string) *v1.MasterInfo {
 	info := &v1.MasterInfo{
 		Id:       &id,
 		Ip:       proto.Uint32(0),
-		Port:     proto.Uint32(uint32(at.Port())),
-		Pid:      proto.String("master@" + at.String()),
+		Port:     proto.Uint32(uint32(addr.Port())),
+		Pid:      proto.String("master@" + addr.String()),
 		Hostname: &cfg.Hostname,
 		Version:  &version,
 		Domain:   cfg.Domain,
 		Address: &v1.Address{
 			Hostname: &cfg.Hostname,
-			Ip:       proto.String(at.Addr().String()),
-			Port:     proto.Int32(int32(at.Port())),
+			Ip:       proto.String(addr.Addr().String()),
+			Port:     proto.Int32(int32(addr.Port())),
 		},
 	}
-	if at.Addr().Is4() {
-		// Mesos reads the bytes of the address, in network order, as an integer of the
-		// machine. All machines that run mezzo are little-endian.
-		b := at.Addr().As4()
+	if addr.Addr().Is4() {
+		// Mesos reads the bytes of the address, in network order, as a native-endian
+		// integer. All machines that run mezzo are little-endian.
+		b := addr.Addr().As4()
 		info.Ip = proto.Uint32(binary.LittleEndian.Uint32(b[:]))
 	}
 	return info
 }
 
-// agentPID returns an agent's address as libprocess writes it. Older tools parse it.
+// agentPID formats an agent's address as a process ID of libprocess, Mesos's messaging library.
+// Older tools parse this format.
 func agentPID(address string) string { return "slave(1)@" + address }

@@ -11,7 +11,8 @@ import (
 	"mezzo/master/core"
 )
 
-// limiter bounds what each principal uses of this master. All methods are safe for concurrent use.
+// limiter enforces the per-principal limits on call rate, memory and open streams. It wraps
+// limits.Tracker in a mutex, and is safe for concurrent use.
 type limiter struct {
 	mu      sync.Mutex
 	tracker *limits.Tracker
@@ -19,7 +20,7 @@ type limiter struct {
 
 func newLimiter(c limits.Config) *limiter { return &limiter{tracker: limits.New(c)} }
 
-// account returns the account for a principal's calls.
+// account returns the account that is charged for the memory of a principal's calls.
 func (l *limiter) account(principal string) intake.Account { return account{l, principal} }
 
 // account implements intake.Account.
@@ -31,7 +32,7 @@ type account struct {
 func (a account) Take(own, n int64) error {
 	a.limiter.mu.Lock()
 	defer a.limiter.mu.Unlock()
-	return excessive(a.limiter.tracker.Take(a.principal, own, n))
+	return asLimitError(a.limiter.tracker.Take(a.principal, own, n))
 }
 
 func (a account) Return(n int64) {
@@ -47,7 +48,7 @@ func (l *limiter) open(principal string) (done func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.tracker.Open(principal); err != nil {
-		return nil, excessive(err)
+		return nil, asLimitError(err)
 	}
 	return func() {
 		l.mu.Lock()
@@ -62,9 +63,10 @@ func (l *limiter) counts() map[string]limits.Count {
 	return l.tracker.Counts()
 }
 
-// payer returns the principal whose limits apply to a request: the one that logged in, or the one
-// of the framework's stream. known is false if the request has neither.
-func (m *Master) payer(r *http.Request) (principal string, known bool) {
+// accountedPrincipal returns the principal whose limits apply to a request: the authenticated
+// caller, or else the owner of the stream in the Mesos-Stream-Id header. known is false if the
+// request has neither.
+func (m *Master) accountedPrincipal(r *http.Request) (principal string, known bool) {
 	if p := guard.Caller(r.Context()).Principal; p != "" {
 		return p, true
 	}
@@ -73,11 +75,11 @@ func (m *Master) payer(r *http.Request) (principal string, known bool) {
 	return framework.principal, known
 }
 
-// awaitTurn delays a framework's call as --rate_limits says. If the call can't be served, it answers
-// r and returns false. As in Mesos, a framework that has not subscribed does not have to wait, unless
-// it logged in.
-func (m *Master) awaitTurn(w http.ResponseWriter, r *http.Request) bool {
-	principal, known := m.payer(r)
+// throttle delays a framework's call according to --rate_limits. If the call is rejected or
+// canceled, throttle writes the error response and returns false. As in Mesos, a framework that has
+// neither subscribed nor logged in is not throttled.
+func (m *Master) throttle(w http.ResponseWriter, r *http.Request) bool {
+	principal, known := m.accountedPrincipal(r)
 	if !known {
 		return true
 	}
@@ -87,7 +89,7 @@ func (m *Master) awaitTurn(w http.ResponseWriter, r *http.Request) bool {
 	l.mu.Unlock()
 	if err != nil {
 		m.log.Debug("call refused", "principal", principal, "err", err)
-		fail(w, excessive(err))
+		fail(w, asLimitError(err))
 		return false
 	}
 	if wait == 0 {
@@ -99,10 +101,10 @@ func (m *Master) awaitTurn(w http.ResponseWriter, r *http.Request) bool {
 		l.tracker.Leave(principal)
 	}()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // the whole request has arrived
-	turn := time.NewTimer(wait)
-	defer turn.Stop()
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
 	select {
-	case <-turn.C:
+	case <-timer.C:
 		return true
 	case <-r.Context().Done(): // the client is gone, or the master stops
 		fail(w, errStopped)
@@ -110,16 +112,16 @@ func (m *Master) awaitTurn(w http.ResponseWriter, r *http.Request) bool {
 	}
 }
 
-// excess is the error of a principal that uses too much. Clients get 429, not 503: the master has
-// enough for others.
-type excess struct{ error }
+// limitError marks an error caused by a principal exceeding its own limits. fail responds with 429
+// instead of 503, because the master itself is not overloaded.
+type limitError struct{ error }
 
-func (e excess) Unwrap() error { return e.error }
+func (e limitError) Unwrap() error { return e.error }
 
-// excessive returns an error of package limits as an excess.
-func excessive(err error) error {
+// asLimitError wraps an error of package limits in a limitError. It returns nil if err is nil.
+func asLimitError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return excess{err}
+	return limitError{err}
 }

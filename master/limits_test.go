@@ -1,7 +1,6 @@
 package master_test
 
-// Goal: one tenant can't use up the master for the others. Method: two tenants log in, and one
-// of them sends more than it may.
+// These tests check the per-principal limits that keep one tenant from exhausting the master.
 
 import (
 	"net/http"
@@ -19,9 +18,11 @@ import (
 
 func revive() *scheduler.Call { return &scheduler.Call{Type: scheduler.Call_REVIVE.Enum()} }
 
+// TestRateLimits checks that a principal over its rate limit gets 429 with Retry-After, that another
+// principal is unaffected, and that the metrics count the calls.
 func TestRateLimits(t *testing.T) {
-	login := closed(t, "")
-	m := start(t, func(c *master.Config) {
+	login := withLogins(t, "")
+	m := startMaster(t, func(c *master.Config) {
 		login(c)
 		c.Limits.Rates = &v1.RateLimits{Limits: []*v1.RateLimit{{
 			Principal: proto.String("web"), Qps: proto.Float64(0.001), Capacity: proto.Uint64(0),
@@ -33,21 +34,23 @@ func TestRateLimits(t *testing.T) {
 		ads.mustCall(revive())
 	}
 	if status := web.call(revive()); status != http.StatusTooManyRequests {
-		t.Errorf("status of the call too many is %d", status)
+		t.Errorf("call over the limit: status %d, want 429", status)
 	}
 	resp, text := post(t, web.url, map[string]string{"Content-Type": "application/json"}, nil)
 	if resp.Header.Get("Retry-After") == "" || !strings.Contains(text, "web may send 0.001 calls per second") {
 		t.Errorf("the answer is %v %s", resp.Header, text)
 	}
 	_, values := do(t, http.MethodGet, "http://ann:x@"+m.Addr()+"/metrics/snapshot", nil, nil)
-	if !strings.Contains(values, `"frameworks/ads/messages_received":4`) || !strings.Contains(values, `"frameworks/web/messages_processed":1`) {
+	if !strings.Contains(values, `"frameworks/ads/messages_received":4`) ||
+		!strings.Contains(values, `"frameworks/web/messages_processed":1`) {
 		t.Errorf("metrics are %s", values)
 	}
 }
 
-// TestWaitingForATurn: calls beyond the rate are served later.
+// TestWaitingForATurn checks that calls above the rate are accepted, not rejected, if no capacity is
+// configured.
 func TestWaitingForATurn(t *testing.T) {
-	m := start(t, func(c *master.Config) {
+	m := startMaster(t, func(c *master.Config) {
 		c.Limits.Rates = &v1.RateLimits{AggregateDefaultQps: proto.Float64(20)}
 	})
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
@@ -56,15 +59,16 @@ func TestWaitingForATurn(t *testing.T) {
 	}
 }
 
-// TestStreamsOfOnePrincipal: a stream counts until it is closed.
+// TestStreamsOfOnePrincipal checks that the stream limit applies per principal, and that closing a
+// stream frees its slot.
 func TestStreamsOfOnePrincipal(t *testing.T) {
-	login := closed(t, "")
-	m := start(t, func(c *master.Config) {
+	login := withLogins(t, "")
+	m := startMaster(t, func(c *master.Config) {
 		login(c)
 		c.Limits.Streams = 1
 	})
 	web := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}, "web", "w")
-	again := func(login string) int {
+	trySubscribe := func(login string) int {
 		resp, err := http.Post("http://"+login+"@"+m.Addr()+"/api/v1/scheduler", "application/json",
 			strings.NewReader(`{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n"}}}`))
 		if err != nil {
@@ -73,12 +77,12 @@ func TestStreamsOfOnePrincipal(t *testing.T) {
 		_ = resp.Body.Close()
 		return resp.StatusCode
 	}
-	if got := again("web:w"); got != http.StatusTooManyRequests {
-		t.Errorf("the second stream of web: %d", got)
+	if got := trySubscribe("web:w"); got != http.StatusTooManyRequests {
+		t.Errorf("second stream of web: status %d, want 429", got)
 	}
-	if got := again("ads:a"); got != http.StatusOK {
-		t.Errorf("the first of ads: %d", got)
+	if got := trySubscribe("ads:a"); got != http.StatusOK {
+		t.Errorf("first stream of ads: status %d, want 200", got)
 	}
 	_ = web.resp.Body.Close()
-	testenv.Until(t, "the place of the closed stream to be free", func() bool { return again("web:w") == http.StatusOK })
+	testenv.Until(t, "the slot of the closed stream to be free", func() bool { return trySubscribe("web:w") == http.StatusOK })
 }

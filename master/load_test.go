@@ -17,17 +17,17 @@ import (
 	"mezzo/master"
 )
 
-// TestManyTasks: goal, that readers of a large state get it whole, each time, while
-// offers go on; method, 10,000 tasks, readers that never rest, a framework that is
-// offered something, refuses it for no time at all, and is offered it again.
+// TestManyTasks checks that concurrent readers of a state with 10,000 tasks always get complete
+// responses, and do not stop the flow of offers. While the readers poll continuously, a framework
+// repeatedly declines its offers with a zero filter and waits for new ones.
 func TestManyTasks(t *testing.T) {
 	testenv.NotShort(t, "has as many tasks as a large cluster")
-	const agents, each, readers, offers = 1000, 10, 4, 40
-	m := start(t, func(c *master.Config) { c.AllocationInterval = 100 * time.Millisecond }) // each offer waits for a cycle
+	const agents, tasksPerAgent, readers, offers = 1000, 10, 4, 40
+	m := startMaster(t, func(c *master.Config) { c.AllocationInterval = 100 * time.Millisecond }) // each offer waits for a cycle
 	id := &v1.FrameworkID{Value: proto.String("many")}
 	var group sync.WaitGroup
 	for n := range agents {
-		group.Go(func() { attachLoaded(t, m, fmt.Sprintf("h%04d", n), id) })
+		group.Go(func() { attachWithTasks(t, m, fmt.Sprintf("h%04d", n), id) })
 	}
 	group.Wait()
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
@@ -43,8 +43,8 @@ func TestManyTasks(t *testing.T) {
 				default:
 				}
 				code, body := fetch(t, m, path)
-				if code != http.StatusOK || countTasks(t, body) != agents*each {
-					t.Errorf("%s: %d with %d tasks, want %d", path, code, countTasks(t, body), agents*each)
+				if code != http.StatusOK || countTasks(t, body) != agents*tasksPerAgent {
+					t.Errorf("%s: %d with %d tasks, want %d", path, code, countTasks(t, body), agents*tasksPerAgent)
 					return
 				}
 				read[n]++
@@ -53,7 +53,9 @@ func TestManyTasks(t *testing.T) {
 	}
 	for range offers {
 		list := s.await(scheduler.Event_OFFERS).GetOffers().GetOffers()
-		decline := &scheduler.Call{Type: scheduler.Call_DECLINE.Enum(), Decline: &scheduler.Call_Decline{Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}}}
+		decline := &scheduler.Call{
+			Type: scheduler.Call_DECLINE.Enum(), Decline: &scheduler.Call_Decline{Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}},
+		}
 		for _, o := range list {
 			decline.Decline.OfferIds = append(decline.Decline.OfferIds, o.GetId())
 		}
@@ -69,7 +71,7 @@ func TestManyTasks(t *testing.T) {
 	}
 }
 
-// countTasks counts the tasks of a document.
+// countTasks counts the tasks in a response from /state or /tasks.
 func countTasks(t *testing.T, body string) int {
 	t.Helper()
 	type list []struct{ ID string }

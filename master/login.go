@@ -12,12 +12,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// tokenLife is how long the token lasts that a caller gets when it logs in.
-const tokenLife = 12 * time.Hour
+// tokenLifetime is how long a login token is valid.
+const tokenLifetime = 12 * time.Hour
 
-// tokens returns the check of the tokens that the masters gave to callers; nil if the cluster
-// has no authority, and so no tokens.
-func tokens(r *enroll.Registrar) func(string) (access.Caller, error) {
+// tokenVerifier returns the function with which the guard verifies tokens that the masters issued.
+// It returns nil if the cluster has no certificate authority, and therefore no tokens.
+func tokenVerifier(r *enroll.Registrar) func(string) (access.Caller, error) {
 	if r == nil {
 		return nil
 	}
@@ -30,31 +30,36 @@ func tokens(r *enroll.Registrar) func(string) (access.Caller, error) {
 	}
 }
 
-// login serves /login: a caller that has a password or a certificate gets a token, which agents accept too.
-// A token gets no new one, so that a stolen token expires, and so does that of a login which was removed.
+// login serves /login, which exchanges a password or a client certificate for a token that masters
+// and agents accept. A token cannot be exchanged for a new one; otherwise a stolen token, or that of
+// a removed login, could be renewed forever.
 func (m *Master) login(w http.ResponseWriter, r *http.Request) {
 	caller := guard.Caller(r.Context())
-	_, _, password := r.BasicAuth()
-	byConnection := r.Header.Get("Authorization") == "" && r.Method == http.MethodPost // others can make a program GET a URL
+	_, _, hasPassword := r.BasicAuth()
+	// The connection itself can authenticate the caller. This requires POST, because an attacker
+	// could trick a program into sending a GET.
+	byConnection := r.Header.Get("Authorization") == "" && r.Method == http.MethodPost
 	if byConnection && caller.Principal == "" {
 		// With the token, root of a master's machine can use all masters and agents.
 		caller = access.Caller{Principal: guard.User(r), Level: access.Admin}
 	}
 	switch {
-	case caller.Principal != "" && (password || byConnection):
-		m.issueToken(w, r, caller, "", tokenLife)
+	case caller.Principal != "" && (hasPassword || byConnection):
+		m.issueToken(w, r, caller, "", tokenLifetime)
 	default:
 		m.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that the master's credentials list"))
 	}
 }
 
-// agentTokenLife is how long a token for one agent lasts. Clocks may differ by less than that.
-const agentTokenLife = time.Hour
+// agentTokenLifetime is how long a token for a single agent is valid. It must exceed the clock skew
+// between machines.
+const agentTokenLifetime = time.Hour
 
 // maxHostBytes is the length of the longest host name.
 const maxHostBytes = 253
 
-// loginAtAgent serves /login/agent?host=H: a caller that has logged in gets a token that only the agent at H accepts.
+// loginAtAgent serves /login/agent?host=H. It gives an authenticated caller a token that only the
+// agent at host H accepts.
 func (m *Master) loginAtAgent(w http.ResponseWriter, r *http.Request) {
 	switch caller, host := guard.Caller(r.Context()), r.URL.Query().Get("host"); {
 	case caller.Principal == "":
@@ -62,7 +67,7 @@ func (m *Master) loginAtAgent(w http.ResponseWriter, r *http.Request) {
 	case host == "" || len(host) > maxHostBytes:
 		refuse(w, http.StatusBadRequest, "expecting ?host= with the name or address under which you call the agent")
 	default:
-		m.issueToken(w, r, caller, host, agentTokenLife)
+		m.issueToken(w, r, caller, host, agentTokenLifetime)
 	}
 }
 
@@ -91,12 +96,13 @@ func (m *Master) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		m.guard.Unauthorized(w, r, err)
 	default:
-		m.issueToken(w, r, caller, "", tokenLife)
+		m.issueToken(w, r, caller, "", tokenLifetime)
 	}
 }
 
-// issueToken answers a login with a token for its caller. agent is that of token.Sign.
-func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, life time.Duration) {
+// issueToken responds with a new token for caller. If agent is not empty, the token is valid only at
+// the agent with that host name or address.
+func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, lifetime time.Duration) {
 	if m.deps.Registrar == nil {
 		refuse(w, http.StatusBadRequest, "there are no tokens: this master runs open, without certificates")
 		return
@@ -107,7 +113,7 @@ func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller acces
 		fail(w, err)
 		return
 	}
-	expires := time.Now().Add(life)
+	expires := time.Now().Add(lifetime)
 	text, err := token.Sign(key, caller, agent, expires)
 	if err != nil {
 		fail(w, err)

@@ -1,7 +1,5 @@
 package master
 
-// Goal: a password gets a token, and a token gets no other. Method: requests that a guard let in.
-
 import (
 	"log/slog"
 	"net/http"
@@ -17,6 +15,8 @@ import (
 	"mezzo/access/guard"
 )
 
+// TestLogin checks that /login issues a token for a password, but neither for another token nor for
+// an anonymous request.
 func TestLogin(t *testing.T) {
 	a, err := authority.New(time.Now())
 	if err != nil {
@@ -34,7 +34,10 @@ func TestLogin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for header, want := range map[string]int{"Basic YW5uOng=": http.StatusOK, "Bearer x": http.StatusUnauthorized, "": http.StatusUnauthorized} {
+	// YW5uOng= is "ann:x" in base64.
+	for header, want := range map[string]int{
+		"Basic YW5uOng=": http.StatusOK, "Bearer x": http.StatusUnauthorized, "": http.StatusUnauthorized,
+	} {
 		r, w := httptest.NewRequest(http.MethodPost, "/login", nil), httptest.NewRecorder()
 		r.Header.Set("Authorization", header)
 		if r = g.Enter(w, r, access.MasterPaths["/login"]); r == nil {

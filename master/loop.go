@@ -25,8 +25,9 @@ var (
 	errSlow    = fmt.Errorf("events were not read fast enough: %w", errs.Exhausted)
 )
 
-// request asks the loop for one of four things: to apply event, to return a view, to use the vault,
-// or, with unwatch, to end a watcher's subscription.
+// request is a message to the loop. Depending on which fields are set, it asks the loop to apply an
+// event, return a view of the state, access the vault of secrets, or unsubscribe a watcher (see
+// watch.go).
 type request struct {
 	event     core.Event
 	values    launchValues      // the values of the secrets in the tasks that event launches
@@ -36,15 +37,15 @@ type request struct {
 
 	view    chan<- *view  // gets the view; capacity 1
 	watcher *watcherQueue // with view: gets the events that follow the view
-	unwatch bool
+	unwatch bool          // unsubscribe watcher
 
-	// vault reads or changes the secrets. It returns the changes to save, after which reply gets the
-	// answer.
+	// vault runs on the loop and reads or changes the secrets. It returns the changes to save; reply
+	// receives its error once they are saved.
 	vault func(*vault.Vault) ([]registry.Change, error)
 }
 
-// output is what the loop does once the gate lets it through: carry out an effect, or return
-// a view.
+// output is an externally visible action of the loop: performing an effect or returning a view.
+// Every output goes through the gate, so that nobody observes state that a failover could lose.
 type output struct {
 	effect core.Effect
 	reply  chan<- core.Reply // gets the reply to the event that led to effect
@@ -54,8 +55,9 @@ type output struct {
 	watcher *watcherQueue
 }
 
-// loop owns the core of one term. All methods run in the goroutine of run, except where they
-// say otherwise.
+// loop is the event loop of one term, and the only user of that term's core. Handlers submit
+// requests with ask, query and send; the loop applies them one at a time and performs the resulting
+// effects. Unless documented otherwise, methods must be called on the goroutine of run.
 type loop struct {
 	info     *v1.MasterInfo // how this master introduces itself in the term
 	elected  time.Time      // when the term began; zero if this master is a follower
@@ -67,22 +69,23 @@ type loop struct {
 	gate  *gate.Gate[output] // delays outputs until the changes before them are saved
 	log   *slog.Logger       // the master's log
 
-	// Calls and readers are refused when their inbox is full. Agents have another one, and
-	// wait when it is full. So a flood from agents keeps no call out.
+	// Calls and reads use inbox, and fail with errBusy when it is full. Agents, and other callers of
+	// send, use agentInbox and block instead. The inboxes are separate so that a flood of agent
+	// messages cannot crowd out calls.
 	inbox      chan request
 	agentInbox chan request
 	done       chan struct{} // closed when run has returned
 
 	steps   atomic.Uint64        // number of events that the core applied
-	cached  atomic.Pointer[view] // the last view that a reader got; nil if it is out of date
+	cached  atomic.Pointer[view] // the last view given to a reader, possibly stale; nil forces a new one
 	cycles  metrics.Timing       // duration of the steps in which the allocator made offers
 	delays  metrics.Timing       // how late these steps began
 	commits metrics.Timing       // how long it took to save changes of the registry
 
-	streams  streams      // the queues to frameworks and agents
-	watchers watchers     // the queues to operators that subscribed to events
-	later    []core.Event // events that follow from effects; applied before the next request
-	fatal    error        // ends the loop
+	streams   streams      // the queues to frameworks and agents
+	watchers  watchers     // the queues to operators that subscribed to events
+	followUps []core.Event // events that follow from effects; applied before the next request
+	fatal     error        // ends the loop
 }
 
 func newLoop(c *core.Core, log *slog.Logger, maxWatchers int) *loop {
@@ -97,11 +100,12 @@ func newLoop(c *core.Core, log *slog.Logger, maxWatchers int) *loop {
 	}
 }
 
-// leads reports whether this is the loop of a term. It may be called from anywhere.
+// leads reports whether l belongs to a term, as opposed to being a follower's placeholder. It may be
+// called from any goroutine.
 func (l *loop) leads() bool { return !l.elected.IsZero() }
 
-// run applies requests until ctx ends, and closes all streams then, so that frameworks and
-// agents look for the next leader. It returns an error if it can't go on.
+// run handles requests until ctx ends or a fatal error occurs, which it returns. On exit it closes
+// all streams, so that frameworks and agents look for the next leader.
 func (l *loop) run(ctx context.Context) error {
 	defer close(l.done)
 	defer l.watchers.close()
@@ -120,7 +124,7 @@ func (l *loop) run(ctx context.Context) error {
 		case <-timer.C:
 			l.apply(request{event: core.Tick{}})
 		}
-		if l.free(); l.fatal != nil {
+		if l.performReleased(); l.fatal != nil {
 			return l.fatal
 		}
 		wait := time.Until(l.core.NextWake())
@@ -136,15 +140,15 @@ func (l *loop) handle(r request) {
 	case r.unwatch:
 		l.unwatch(r.watcher)
 	case r.view != nil && r.watcher != nil:
-		l.pass(output{view: l.watch(), viewer: r.view, watcher: r.watcher})
+		l.performOrHold(output{view: l.watch(), viewer: r.view, watcher: r.watcher})
 	case r.view != nil:
-		l.pass(output{view: l.recentView(), viewer: r.view})
+		l.performOrHold(output{view: l.recentView(), viewer: r.view})
 	case r.vault != nil:
 		changes, err := r.vault(l.vault)
 		if len(changes) > 0 {
 			l.gate.Store(changes)
 		}
-		l.pass(output{effect: core.Reply{Err: err}, reply: r.reply})
+		l.performOrHold(output{effect: core.Reply{Err: err}, reply: r.reply})
 	default:
 		l.streams.update(r)
 		l.apply(r)
@@ -154,17 +158,19 @@ func (l *loop) handle(r request) {
 // apply applies r's event, and then the events that follow from its effects.
 func (l *loop) apply(r request) {
 	l.step(r)
-	l.applyLater()
+	l.applyFollowUps()
 }
 
-func (l *loop) applyLater() {
-	for len(l.later) > 0 {
-		ev := l.later[0]
-		l.later = l.later[1:]
+func (l *loop) applyFollowUps() {
+	for len(l.followUps) > 0 {
+		ev := l.followUps[0]
+		l.followUps = l.followUps[1:]
 		l.step(request{event: ev})
 	}
 }
 
+// step applies one event to the core. Changes to the registry go to the gate to be saved, and all
+// other effects go to performOrHold, in the order in which the core returned them.
 func (l *loop) step(r request) {
 	start := time.Now()
 	before, _ := l.core.LastCycle()
@@ -178,30 +184,32 @@ func (l *loop) step(r request) {
 		if s, ok := e.(core.Store); ok {
 			l.gate.Store(s.Changes)
 		} else {
-			l.pass(output{effect: r.values.addTo(e), reply: r.reply})
+			l.performOrHold(output{effect: r.values.addTo(e), reply: r.reply})
 		}
 	}
 }
 
-// pass performs o now, or leaves it with the gate until it may be seen.
-func (l *loop) pass(o output) {
+// performOrHold performs o immediately if all earlier changes are saved and this master is certain
+// to be the leader. Otherwise the gate holds o for performReleased.
+func (l *loop) performOrHold(o output) {
 	if l.gate.Pass(o) {
 		l.perform(o)
 	}
 }
 
-// free performs the outputs that the gate no longer has to hold back.
-func (l *loop) free() {
+// performReleased performs the outputs that the gate no longer has to hold back.
+func (l *loop) performReleased() {
 	outputs, err := l.gate.Free()
 	for _, o := range outputs {
 		l.perform(o)
 	}
-	l.applyLater()
+	l.applyFollowUps()
 	if err != nil && l.fatal == nil {
 		l.fatal = err
 	}
 }
 
+// perform carries out an output that has passed the gate. It never waits for a peer.
 func (l *loop) perform(o output) {
 	if o.viewer != nil {
 		if o.watcher != nil {
@@ -213,7 +221,7 @@ func (l *loop) perform(o output) {
 	}
 	if lost, ok := l.streams.perform(o.effect); ok {
 		if lost != nil {
-			l.later = append(l.later, lost)
+			l.followUps = append(l.followUps, lost)
 		}
 		return
 	}
@@ -231,14 +239,14 @@ func (l *loop) perform(o output) {
 	}
 }
 
-// ask applies r's event and returns when its effects may be seen. It fails at once if the
-// inbox is full. It may be called from anywhere.
+// ask submits r and waits for the reply, which arrives once the resulting changes are saved. It
+// fails immediately with errBusy if the inbox is full. It may be called from any goroutine.
 func (l *loop) ask(r request) error {
 	_, err := l.query(r)
 	return err
 }
 
-// query is ask for events whose reply has more than an error.
+// query is like ask, but also returns the core's reply.
 func (l *loop) query(r request) (core.Reply, error) {
 	reply := make(chan core.Reply, 1)
 	r.reply = reply
@@ -255,8 +263,8 @@ func (l *loop) query(r request) (core.Reply, error) {
 	}
 }
 
-// send gives r to the loop as soon as there is room, and does not wait for its effects. It
-// fails only if the loop has ended. It may be called from anywhere.
+// send submits r without waiting for its effects. It blocks while agentInbox is full, and fails only
+// if the loop has exited. It may be called from any goroutine.
 func (l *loop) send(r request) error {
 	select {
 	case l.agentInbox <- r:

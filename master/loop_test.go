@@ -9,8 +9,9 @@ import (
 	"mezzo/master/core"
 )
 
-// TestInboxes: goal, that agents that send much keep no reader and no call out; method, a
-// loop that does not run, so that all inboxes fill.
+// TestInboxes checks that a full agent inbox does not block calls and reads, that calls fail when
+// their own inbox is full, and that all waiting requests fail when the loop exits. The loop never
+// runs, so the inboxes fill up.
 func TestInboxes(t *testing.T) {
 	l := newLoop(nil, slog.New(slog.DiscardHandler), 0)
 	message := request{event: core.AgentMessage{}}
@@ -20,7 +21,7 @@ func TestInboxes(t *testing.T) {
 		}
 	}
 	ended := make(chan error, 2+inboxSize)
-	go func() { ended <- l.send(message) }() // waits
+	go func() { ended <- l.send(message) }() // blocks, because the agent inbox is full
 	go func() {
 		_, err := l.readView()
 		ended <- err
@@ -31,17 +32,17 @@ func TestInboxes(t *testing.T) {
 	for len(l.inbox) < inboxSize {
 		select {
 		case err := <-ended:
-			t.Fatalf("with room for it: %v", err)
+			t.Fatalf("a request returned before the inbox was full: %v", err)
 		default:
 		}
 	}
 	if err := l.ask(request{event: core.SetWeights{}}); !errors.Is(err, errs.Exhausted) {
-		t.Errorf("without room: %v", err)
+		t.Errorf("full inbox: got %v, want errs.Exhausted", err)
 	}
 	close(l.done)
 	for range inboxSize + 1 {
 		if err := <-ended; !errors.Is(err, errStopped) {
-			t.Errorf("at the end: %v", err)
+			t.Errorf("after the loop exited: got %v, want errStopped", err)
 		}
 	}
 }

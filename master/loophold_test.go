@@ -13,7 +13,8 @@ import (
 	"mezzo/master/registry"
 )
 
-// slowTerm is a term in which changes are durable when the test calls what Commit got.
+// slowTerm is a Term whose commits the test completes by hand, by calling the callback that it
+// receives from commits.
 type slowTerm struct {
 	endlessTerm
 	commits chan func(error)
@@ -21,8 +22,8 @@ type slowTerm struct {
 
 func (t slowTerm) Commit(_ context.Context, _ []registry.Change, done func(error)) { t.commits <- done }
 
-// TestLoopHolds: goal, that a loop answers no request before the changes behind it are
-// durable, not even a reader's, and ends if they never are.
+// TestLoopHolds checks that the loop answers neither a call nor a read until the preceding changes
+// are durable, and that it exits if a commit fails.
 func TestLoopHolds(t *testing.T) {
 	cfg := Config{IP: "127.0.0.1"}
 	cfg.SetDefaults()
@@ -52,10 +53,10 @@ func TestLoopHolds(t *testing.T) {
 	}()
 	select {
 	case err := <-answered:
-		t.Fatalf("answered before it is durable: %v", err)
+		t.Fatalf("the call returned before its change was durable: %v", err)
 	case <-seen:
-		t.Fatal("shown before it is durable")
-	case <-time.After(50 * time.Millisecond): // what must not happen has no end to wait for
+		t.Fatal("a read returned before the change was durable")
+	case <-time.After(50 * time.Millisecond): // only a timeout can show that nothing happens
 	}
 	commit(nil)
 	if err := <-answered; err != nil {
@@ -72,6 +73,6 @@ func TestLoopHolds(t *testing.T) {
 		t.Errorf("loop ended with %v", err)
 	}
 	if err := <-answered; !errors.Is(err, errs.Unavailable) {
-		t.Errorf("answered %v", err)
+		t.Errorf("the call returned %v, want errs.Unavailable", err)
 	}
 }

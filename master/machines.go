@@ -19,17 +19,18 @@ import (
 	replica "mezzo/api/replog"
 )
 
-// callers says which machines may call each gRPC service. The empty kind stands for everybody:
-// that service checks its callers itself.
-var callers = map[string]authority.Kind{
+// allowedCallers maps each gRPC service to the kind of machine certificate that its callers need. An
+// empty kind means that the service authenticates callers itself. In a closed cluster, services that
+// are not listed reject all calls.
+var allowedCallers = map[string]authority.Kind{
 	link.AgentLink_ServiceDesc.ServiceName:  authority.Agent,
 	replica.Replica_ServiceDesc.ServiceName: authority.Master,
 	replica.State_ServiceDesc.ServiceName:   "", // tokens: --state_access
 }
 
-// machines checks gRPC's callers in a closed cluster. It does so before their message is read, which may
-// have many megabytes.
-type machines struct {
+// rpcGuard authenticates gRPC calls in a closed cluster, one in which machines need certificates. It
+// runs before the request message is read, because that message may be many megabytes long.
+type rpcGuard struct {
 	secure bool        // the cluster is closed
 	state  StateServer // nil: there is none
 }
@@ -37,19 +38,21 @@ type machines struct {
 // StateServer serves variables in the log to other programs.
 type StateServer interface {
 	replica.StateServer
-	// Authenticate returns an error unless the call of ctx has a token for any variable at all.
+	// Authenticate returns an error unless the call carries a token that grants access to at least
+	// one variable.
 	Authenticate(ctx context.Context) error
 }
 
-func machinesOnly(d Deps) machines { return machines{d.Channel.TLS != nil && !d.AnyMachine, d.State} }
+func newRPCGuard(d Deps) rpcGuard { return rpcGuard{d.Channel.TLS != nil && !d.AnyMachine, d.State} }
 
-// tap checks a call on a connection that gRPC serves.
-func (m machines) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
+// tap is the grpc.InTapHandle hook. It checks calls on connections that gRPC serves directly.
+func (m rpcGuard) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
 	return ctx, m.check(metadata.NewIncomingContext(ctx, info.Header), info.FullMethodName)
 }
 
-// admit checks a call on a connection that net/http serves. If it returns false, it has answered the call.
-func (m machines) admit(w http.ResponseWriter, r *http.Request) bool {
+// admit checks a gRPC call on a connection that net/http serves, where tap does not run. If it
+// returns false, it has set the gRPC error in the response headers.
+func (m rpcGuard) admit(w http.ResponseWriter, r *http.Request) bool {
 	err := m.check(metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")}), r.URL.Path)
 	if err != nil {
 		w.Header().Set("Content-Type", "application/grpc")
@@ -60,34 +63,35 @@ func (m machines) admit(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // check returns an error unless the caller may use a method, "/service/name".
-func (m machines) check(ctx context.Context, method string) error {
+func (m rpcGuard) check(ctx context.Context, method string) error {
 	if !m.secure {
 		return nil
 	}
 	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
-	kind, known := callers[service]
+	kind, known := allowedCallers[service]
 	if !known {
 		return status.Errorf(codes.PermissionDenied, "nobody may call %s: package master lists no callers for it", service)
 	}
 	if kind == "" && m.state != nil {
 		return m.state.Authenticate(ctx)
 	}
-	if n := machineOf(ctx); kind != "" && n.Kind != kind {
+	if machine := machineOf(ctx); kind != "" && machine.Kind != kind {
 		return status.Errorf(codes.PermissionDenied, "only a machine that joined this cluster as %s may do this: "+
 			"start it with --join=TOKEN", kind)
 	}
 	return nil
 }
 
-// machineOf returns the machine that calls, the zero Machine if it showed no certificate.
+// machineOf returns the machine identified by the caller's certificate, or the zero Machine if the
+// caller presented none.
 func machineOf(ctx context.Context) authority.Machine {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
 		return channel.From(ctx).Machine // the call has not reached gRPC yet
 	}
 	addr := p.Addr
-	if through, ok := addr.(*pass); ok {
-		addr = through.Addr
+	if t, ok := addr.(*ticket); ok {
+		addr = t.Addr
 	}
 	a, direct := addr.(channel.Addr)
 	if !direct {

@@ -1,8 +1,5 @@
 package master
 
-// Goal: only machines of the cluster reach the services of machines, and a service that
-// somebody adds is refused until callers has it. Method: contexts as gRPC makes them.
-
 import (
 	"context"
 	"crypto/tls"
@@ -24,18 +21,20 @@ import (
 	"mezzo/internal/preface"
 )
 
+// TestMachines checks that allowedCallers lists every registered gRPC service, and that rpcGuard
+// admits only the right kind of machine to each. It rejects unlisted services.
 func TestMachines(t *testing.T) {
-	all, _ := newServers(welcoming{}, Deps{Replica: answering{}, State: noTokens{}})
+	all, _ := newServers(fakeAgentLink{}, Deps{Replica: fakeReplica{}, State: denyingStateServer{}})
 	for service := range all.GetServiceInfo() {
-		if _, ok := callers[service]; !ok {
-			t.Errorf("callers has no %s", service)
+		if _, ok := allowedCallers[service]; !ok {
+			t.Errorf("allowedCallers has no entry for %s", service)
 		}
 	}
 	for _, row := range []struct {
-		method string
-		kind   authority.Kind
-		open   bool // the master speaks in clear text
-		may    bool
+		method  string
+		kind    authority.Kind
+		open    bool // the master requires no certificates
+		allowed bool
 	}{
 		{"/mezzo.link.v1.AgentLink/Attach", authority.Agent, false, true},
 		{"/mezzo.link.v1.AgentLink/Attach", authority.Master, false, false},
@@ -47,29 +46,30 @@ func TestMachines(t *testing.T) {
 		{"/new.Service/Call", authority.Master, false, false},
 	} {
 		addr := channel.Addr{Machine: authority.Machine{Kind: row.kind, ID: "x"}}
-		ctx := peer.NewContext(context.Background(), &peer.Peer{Addr: &pass{Addr: addr}})
-		if err := (machines{secure: !row.open}).check(ctx, row.method); (err == nil) != row.may {
+		ctx := peer.NewContext(context.Background(), &peer.Peer{Addr: &ticket{Addr: addr}})
+		if err := (rpcGuard{secure: !row.open}).check(ctx, row.method); (err == nil) != row.allowed {
 			t.Errorf("%q calls %s: %v", row.kind, strings.TrimPrefix(row.method, "/"), err)
 		}
 	}
 }
 
-// noTokens is a StateServer that knows no caller.
-type noTokens struct {
+// denyingStateServer is a StateServer that rejects every caller.
+type denyingStateServer struct {
 	replica.UnimplementedStateServer
 }
 
-func (noTokens) Authenticate(context.Context) error {
+func (denyingStateServer) Authenticate(context.Context) error {
 	return status.Error(codes.PermissionDenied, "no token")
 }
 
-// TestStrangersCostNothing: a caller without a certificate is refused before it has sent its message, and takes
-// no place at the door.
+// TestStrangersCostNothing checks that a caller without a certificate is rejected before it sends a
+// message, and never enters the agents' admission line (see door).
 func TestStrangersCostNothing(t *testing.T) {
 	cfg := Config{IP: "127.0.0.1"}
 	cfg.SetDefaults()
 	m, err := New(cfg, Deps{
-		Log: slog.New(slog.DiscardHandler), Replica: answering{}, State: noTokens{}, Channel: channel.Config{TLS: &tls.Config{}},
+		Log: slog.New(slog.DiscardHandler), Replica: fakeReplica{}, State: denyingStateServer{},
+		Channel: channel.Config{TLS: &tls.Config{}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func TestStrangersCostNothing(t *testing.T) {
 	}
 	m.door.mu.Lock()
 	defer m.door.mu.Unlock()
-	if m.door.last != 0 {
-		t.Error("a stranger went through the door")
+	if m.door.lastID != 0 {
+		t.Error("a caller without a certificate entered the admission line")
 	}
 }

@@ -37,7 +37,8 @@ func stopMaintenance(call *master.Call) (core.Event, error) {
 	return core.StopMaintenance{Machines: call.GetStopMaintenance().GetMachines()}, nil
 }
 
-// showMaintenance returns the machines that drain or are down, in the order of the schedule.
+// showMaintenance returns the machines that are draining or down, in schedule order. Draining
+// machines include the frameworks' responses to inverse offers.
 func showMaintenance(s *core.Snapshot) *maintenance.ClusterStatus {
 	out := &maintenance.ClusterStatus{}
 	for _, m := range s.Machines {
@@ -61,7 +62,7 @@ func (m *Master) getSchedule(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	respondJSON(w, r, raw(s.Schedule))
+	respondJSON(w, r, rawJSON(s.Schedule))
 }
 
 // postSchedule serves POST /maintenance/schedule: a Schedule as JSON.
@@ -85,7 +86,7 @@ func (m *Master) maintenanceStatus(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	respondJSON(w, r, raw(showMaintenance(s)))
+	respondJSON(w, r, rawJSON(showMaintenance(s)))
 }
 
 // machineDown serves POST /machine/down: a list of MachineID as JSON.
@@ -106,7 +107,8 @@ func (m *Master) machineUp(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// readMachines reads a list of machines. If that fails, it answers the request itself.
+// readMachines parses the request body as a JSON array of MachineID. On failure it writes the error
+// response and returns false.
 func readMachines(w http.ResponseWriter, r *http.Request) ([]*v1.MachineID, bool) {
 	body, ok := readBody(w, r)
 	if !ok {

@@ -33,7 +33,7 @@ import (
 	"mezzo/master/outbox"
 )
 
-// Deps are what a master needs from its process. Only Log is required.
+// Deps holds the dependencies that the calling program provides to a master. Only Log is required.
 type Deps struct {
 	Log       *slog.Logger          // the master's log
 	LogLevel  *loglevel.Level       // the level of Log; nil: clients can't change it
@@ -45,42 +45,44 @@ type Deps struct {
 	Channel   channel.Config        // which connections the port accepts; zero: all, without TLS
 	Registrar *enroll.Registrar     // lets machines join the cluster; nil: they need no certificate
 	OpenID    *openid.Provider      // checks the ID tokens of single sign-on; nil: there is none
-	// AnyMachine lets agents and masters without a certificate in, also if Channel has TLS.
+	// AnyMachine admits agents and masters without a certificate, even if Channel enables TLS.
 	AnyMachine bool
-	// Lock encrypts the secrets of tasks in the log; all masters have the same. nil: tasks can't have any that
-	// are stored.
+	// Lock is the key that encrypts task secrets in the replicated log. All masters must use the
+	// same key. If it is nil, secrets cannot be stored.
 	Lock *authority.LockKey
-	// Local opens the socket for administrators of this machine, beside the port at an address; nil:
-	// there is none.
+	// Local opens the unix socket for administrators of this machine. It receives the address of the
+	// master's TCP listener. If it is nil, there is no such socket.
 	Local   func(net.Addr) (net.Listener, error)
 	Flags   map[string]string // the values that /flags shows
 	Version *v1.VersionInfo   // describes the program; clients parse its version as "x.y.z"
 }
 
-// Master is a master: one port, and everything behind it.
+// Master is a master server. It serves the HTTP API and gRPC on one port, takes part in leader
+// election, and runs a loop for each term in which it leads. Create it with New and start it with
+// Run.
 type Master struct {
-	cfg        Config         // the settings; never changed after New
-	deps       Deps           // the parts that the process provides
-	log        *slog.Logger   // the master's log
-	contender  Contender      // nil: this master always leads
-	listener   net.Listener   // the master's port
-	local      net.Listener   // see Deps.Local; nil: none
-	at         netip.AddrPort // the address by which others reach this master
-	advertised string         // at, as "ip:port"
-	started    time.Time      // when this master was created
+	cfg            Config         // the settings; never changed after New
+	deps           Deps           // the parts that the process provides
+	log            *slog.Logger   // the master's log
+	contender      Contender      // nil: this master always leads
+	listener       net.Listener   // the master's port
+	local          net.Listener   // see Deps.Local; nil: none
+	advertisedAddr netip.AddrPort // the address by which others reach this master
+	advertised     string         // advertisedAddr, as "ip:port"
+	started        time.Time      // when this master was created
 
-	current atomic.Pointer[loop] // the loop of the current term, or an ended one in a follower; never nil
-	led     chan struct{}        // closed when the first term begins
-	ledOnce sync.Once            // closes led
+	current       atomic.Pointer[loop] // the loop of the current term, or a followerLoop; never nil
+	firstTerm     chan struct{}        // closed when the first term begins
+	firstTermOnce sync.Once            // closes firstTerm
 
 	// Requests.
 	guard     *guard.Guard                // decides which callers may use the HTTP API
 	intake    *intake.Intake              // bounds the memory of calls under way
 	limiter   *limiter                    // bounds what each principal uses
 	handlers  map[string]http.HandlerFunc // the handlers of the HTTP API, by path
-	api       http.Handler                // the HTTP API: handlers, within time limits
-	documents *documents.Cache            // large responses
-	queries   *queries                    // history queries that agents have not answered yet
+	api       http.Handler                // the HTTP API: handlers, wrapped in read and write deadlines
+	documents *documents.Cache            // cache of large encoded responses
+	queries   *historyQueries             // history queries that agents have not answered yet
 	whitelist *whitelist                  // nil: the resources of all agents are offered
 
 	separateAudit bool // the audit log is not part of log
@@ -93,12 +95,12 @@ type Master struct {
 	toFrameworks *outbox.Group[*scheduler.Event] // bounds the queues to all frameworks together
 	toAgents     *outbox.Group[*link.FromMaster] // the same for agents
 	toWatchers   *outbox.Group[*watcherEvent]    // the same for operators that subscribed to events
-	streams      sync.WaitGroup                  // goroutines of gRPC
+	streams      sync.WaitGroup                  // goroutines of the gRPC servers and agent streams
 }
 
-// New returns a master that listens on its port, and serves nothing before Run.
+// New creates a master and opens its port. Connections are not served until Run is called.
 //
-// Errors: errs.Invalid if cfg is wrong; the port is in use.
+// Errors: errs.Invalid if cfg is invalid; the listener's error if the port is in use.
 func New(cfg Config, d Deps) (*Master, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)
@@ -107,7 +109,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 	if !separateAudit {
 		d.Audit = d.Log.With("component", "audit")
 	}
-	entrance, err := guard.New(cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: tokens(d.Registrar)})
+	httpGuard, err := guard.New(cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: tokenVerifier(d.Registrar)})
 	if err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)
 	}
@@ -116,35 +118,35 @@ func New(cfg Config, d Deps) (*Master, error) {
 		return nil, fmt.Errorf("open master's port: %w", err)
 	}
 	m := &Master{
-		cfg:           cfg,
-		deps:          d,
-		log:           d.Log.With("component", "master"),
-		contender:     d.Contender,
-		listener:      listener,
-		at:            advertise(cfg, listener.Addr()),
-		started:       time.Now(),
-		led:           make(chan struct{}),
-		guard:         entrance,
-		separateAudit: separateAudit,
-		queries:       newQueries(),
-		documents:     documents.NewCache(),
-		toFrameworks:  frameworkQueues(),
-		toAgents:      agentQueues(),
-		toWatchers:    watcherQueues(),
-		intake:        intake.New(callRoom),
-		limiter:       newLimiter(cfg.Limits),
+		cfg:            cfg,
+		deps:           d,
+		log:            d.Log.With("component", "master"),
+		contender:      d.Contender,
+		listener:       listener,
+		advertisedAddr: advertisedAddr(cfg, listener.Addr()),
+		started:        time.Now(),
+		firstTerm:      make(chan struct{}),
+		guard:          httpGuard,
+		separateAudit:  separateAudit,
+		queries:        newHistoryQueries(),
+		documents:      documents.NewCache(),
+		toFrameworks:   newFrameworkQueues(),
+		toAgents:       newAgentQueues(),
+		toWatchers:     newWatcherQueues(),
+		intake:         intake.New(maxInFlightCallBytes),
+		limiter:        newLimiter(cfg.Limits),
 	}
-	m.advertised = m.at.String()
+	m.advertised = m.advertisedAddr.String()
 	m.door = newDoor(m.otherLeader)
 	if cfg.Whitelist != "" {
 		m.whitelist = &whitelist{path: cfg.Whitelist}
-		if _, _, err = m.whitelist.look(); err != nil {
+		if _, _, err = m.whitelist.reload(); err != nil {
 			_ = listener.Close()
 			return nil, fmt.Errorf("configure master: %w", err)
 		}
 	}
-	// The first loop shows whether the core accepts the configuration. A master without a
-	// Contender keeps it.
+	// Create a loop now to check that the core accepts the configuration. Only a master without a
+	// Contender goes on to run this loop.
 	first, err := m.load(m.newIdentity(), endlessTerm{context.Background()})
 	if err != nil {
 		_ = listener.Close()
@@ -152,11 +154,11 @@ func New(cfg Config, d Deps) (*Master, error) {
 	}
 	m.current.Store(first)
 	if m.contender != nil {
-		m.current.Store(m.follower())
+		m.current.Store(m.followerLoop())
 	}
 	m.grpc, m.replicas = newServers(&agentLink{m: m}, d)
-	m.handlers = m.guarded(m.routes())
-	m.api = deadline.Handler(http.HandlerFunc(m.serveAPI), dawdleTimeout)
+	m.handlers = m.withGuard(m.routes())
+	m.api = deadline.Handler(http.HandlerFunc(m.serveAPI), slowClientTimeout)
 	if d.Local != nil {
 		if m.local, err = d.Local(listener.Addr()); err != nil {
 			m.local = nil
@@ -166,8 +168,8 @@ func New(cfg Config, d Deps) (*Master, error) {
 	return m, nil
 }
 
-// loop returns the loop of this master's term. If the master is a follower, it is one that
-// has ended, so that requests to it fail.
+// loop returns the loop of the current term. In a follower it returns a placeholder that fails all
+// requests.
 func (m *Master) loop() *loop { return m.current.Load() }
 
 // Addr returns the address on which the master listens, "ip:port".
@@ -179,17 +181,18 @@ func (m *Master) Advertised() string { return m.advertised }
 const (
 	// stopTimeout is the time that responses and streams have to end when the master stops.
 	stopTimeout = time.Second
-	// headStart is how long the only master of a cluster waits for its first term before it
+	// firstTermTimeout is how long the only master of a cluster waits for its first term before it
 	// accepts connections. Otherwise the first callers would be refused.
-	headStart = 2 * time.Second
-	// maxIdle is the number of connections that may be open without a request.
-	maxIdle = 4096
-	// dawdleTimeout is the time in which a request must arrive, and in which a client must read
+	firstTermTimeout = 2 * time.Second
+	// maxIdleConns is the number of connections that may be open without a request.
+	maxIdleConns = 4096
+	// slowClientTimeout is the time in which a request must arrive, and in which a client must read
 	// each part of the response.
-	dawdleTimeout = 30 * time.Second
+	slowClientTimeout = 30 * time.Second
 )
 
-// Run serves until ctx ends, and closes all streams then. It returns an error if it can't go on.
+// Run serves until ctx ends or a fatal error occurs, which it returns. It closes all streams before
+// returning.
 func (m *Master) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	protocols := &http.Protocols{}
@@ -200,9 +203,9 @@ func (m *Master) Run(ctx context.Context) error {
 		Protocols:         protocols,
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
-		ConnState:         deadline.NewIdle(maxIdle).ConnState,
+		ConnState:         deadline.NewIdle(maxIdleConns).ConnState,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return withBatch(channel.ConnContext(ctx, c), c)
+			return withBatchConn(channel.ConnContext(ctx, c), c)
 		},
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		ErrorLog:    slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
@@ -218,15 +221,15 @@ func (m *Master) Run(ctx context.Context) error {
 		group.Go(func() error { m.watchWhitelist(ctx, m.whitelist); return nil })
 	}
 	port := newPort(m.listener, m.log, m.door)
-	port.channel, port.closed = m.deps.Channel, machinesOnly(m.deps).secure
+	port.channel, port.requireCert = m.deps.Channel, newRPCGuard(m.deps).secure
 	group.Go(func() error {
-		m.awaitTerm(ctx)
+		m.awaitFirstTerm(ctx)
 		port.run(ctx)
 		return nil
 	})
 	if m.local != nil {
 		group.Go(func() error {
-			m.awaitTerm(ctx)
+			m.awaitFirstTerm(ctx)
 			if err := srv.Serve(m.local); !errors.Is(err, http.ErrServerClosed) {
 				return fmt.Errorf("serve callers of this machine: %w", err)
 			}
@@ -234,20 +237,20 @@ func (m *Master) Run(ctx context.Context) error {
 		})
 	}
 	group.Go(func() error {
-		if err := srv.Serve(port.entries[preface.Other]); !errors.Is(err, http.ErrServerClosed) {
+		if err := srv.Serve(port.subListeners[preface.Other]); !errors.Is(err, http.ErrServerClosed) {
 			return fmt.Errorf("serve HTTP: %w", err)
 		}
 		return nil
 	})
 	// Both servers are stopped below.
-	m.streams.Go(func() { _ = m.grpc.Serve(port.entries[preface.Agent]) })
-	m.streams.Go(func() { _ = m.replicas.Serve(port.entries[preface.Replica]) })
+	m.streams.Go(func() { _ = m.grpc.Serve(port.subListeners[preface.Agent]) })
+	m.streams.Go(func() { _ = m.replicas.Serve(port.subListeners[preface.Replica]) })
 	group.Go(func() error {
 		<-ctx.Done()
 		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
 		defer context.AfterFunc(stopping, m.grpc.Stop)()
-		m.grpc.GracefulStop() // agents get the reason
+		m.grpc.GracefulStop() // lets agents receive the reason why their streams end
 		if err := srv.Shutdown(stopping); err != nil {
 			return srv.Close()
 		}
@@ -260,14 +263,15 @@ func (m *Master) Run(ctx context.Context) error {
 	return err
 }
 
-// awaitTerm gives the only master of a cluster a head start.
-func (m *Master) awaitTerm(ctx context.Context) {
+// awaitFirstTerm waits, for at most firstTermTimeout, until a cluster's only master has been
+// elected. It returns immediately if there are other masters or no Contender.
+func (m *Master) awaitFirstTerm(ctx context.Context) {
 	if m.contender == nil || !m.contender.Alone() {
 		return
 	}
 	select {
-	case <-m.led:
-	case <-time.After(headStart):
+	case <-m.firstTerm:
+	case <-time.After(firstTermTimeout):
 	case <-ctx.Done():
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"mezzo/master/metrics"
 )
 
-// metricsSnapshot serves GET /metrics/snapshot[?timeout=100ms]. It never has to wait for a value, so
-// the timeout is only checked.
+// metricsSnapshot serves GET /metrics/snapshot[?timeout=100ms]. The timeout parameter of Mesos is
+// validated but otherwise ignored, because no individual metric can block.
 func (m *Master) metricsSnapshot(w http.ResponseWriter, r *http.Request) {
 	if text := r.URL.Query().Get("timeout"); text != "" {
 		if _, err := flags.ParseDuration(text); err != nil {
@@ -30,7 +30,7 @@ func (m *Master) metricsSnapshot(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	respondJSON(w, r, m.readings(s))
+	respondJSON(w, r, m.metricValues(s))
 }
 
 // snapshot returns the state for metrics. It is empty if this master is a follower.
@@ -53,38 +53,38 @@ func (m *Master) prometheus(w http.ResponseWriter, r *http.Request) {
 		known[d.Name] = d
 	}
 	var samples []prom.Sample
-	for name, value := range m.readings(s) {
+	for name, value := range m.metricValues(s) {
 		samples = append(samples, prom.Sample{Name: name, Value: value, Help: known[name].Help, Kind: known[name].Kind})
 	}
 	prom.Serve(w, r, samples)
 }
 
-// metricList returns the metrics as GET_METRICS has them, sorted by name.
+// metricList returns the metrics for GET_METRICS, sorted by name.
 func (m *Master) metricList(s *core.Snapshot) []*v1.Metric {
 	var list []*v1.Metric
-	for name, value := range m.readings(s) {
+	for name, value := range m.metricValues(s) {
 		list = append(list, &v1.Metric{Name: &name, Value: proto.Float64(value)})
 	}
 	slices.SortFunc(list, func(a, b *v1.Metric) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return list
 }
 
-// readings returns the values of all metrics, by name.
-func (m *Master) readings(s *core.Snapshot) map[string]float64 {
+// metricValues returns the values of all metrics, by name.
+func (m *Master) metricValues(s *core.Snapshot) map[string]float64 {
 	l := m.loop()
-	from := metrics.Sources{
+	sources := metrics.Sources{
 		Snapshot: s, Started: m.started, Now: time.Now(), Leads: l.leads(), LoadTime: l.loadTime,
 		Inbox: len(l.inbox) + len(l.agentInbox), Watchers: l.watchers.count.Load(),
 		Cycles: &l.cycles, Delays: &l.delays, Commits: &l.commits,
 		Calls: m.limiter.counts(),
 	}
 	if l.leads() {
-		from.QueuedStores, from.RegistryBytes = l.gate.Queued(), l.term.SizeBytes()
+		sources.QueuedStores, sources.RegistryBytes = l.gate.Queued(), l.term.SizeBytes()
 	}
 	if m.contender != nil {
-		from.Replicas, from.Recovered = m.contender.Replicas()
+		sources.Replicas, sources.Recovered = m.contender.Replicas()
 	}
-	return metrics.Read(from)
+	return metrics.Read(sources)
 }
 
 // systemStats serves GET /system/stats: the machine's load, processors and memory.

@@ -8,11 +8,12 @@ import (
 	"mezzo/master/core"
 )
 
-// The …Model types are the JSON of the older endpoints, which exporters, DNS servers and load
-// balancers read. Their keys are those of Mesos.
+// The …Model types define the JSON of the legacy endpoints, such as /state, which predate the v1
+// API. Exporters, DNS servers and load balancers parse it, so the keys must match those of Mesos.
+// Functions named model… build this JSON; functions named show… build messages of the v1 API.
 
-// number is a double that a client sent. JSON has no numbers for NaN and infinity, so they are
-// written as text, as in the v1 API.
+// number is a float64 that came from a client and may therefore be NaN or infinite. JSON cannot
+// represent these as numbers, so they are encoded as strings, as in the v1 API.
 type number float64
 
 // MarshalJSON implements json.Marshaler.

@@ -15,10 +15,14 @@ import (
 	"mezzo/master/core"
 )
 
+// Operators can reserve resources and manage volumes without an offer. Each such call becomes the
+// same Offer.Operation that a framework would send in ACCEPT. The legacy endpoints, such as
+// /reserve, first convert their form to the equivalent call.
+
 // reserveResources returns the event for the RESERVE_RESOURCES call.
 func reserveResources(call *master.Call) (core.Event, error) {
 	c := call.GetReserveResources()
-	return operate(c != nil, "reserve_resources", c.GetAgentId(), &v1.Offer_Operation{
+	return operationEvent(c != nil, "reserve_resources", c.GetAgentId(), &v1.Offer_Operation{
 		Type: v1.Offer_Operation_RESERVE.Enum(), Reserve: &v1.Offer_Operation_Reserve{Resources: c.GetResources(), Source: c.GetSource()},
 	})
 }
@@ -26,7 +30,7 @@ func reserveResources(call *master.Call) (core.Event, error) {
 // unreserveResources returns the event for the UNRESERVE_RESOURCES call.
 func unreserveResources(call *master.Call) (core.Event, error) {
 	c := call.GetUnreserveResources()
-	return operate(c != nil, "unreserve_resources", c.GetAgentId(), &v1.Offer_Operation{
+	return operationEvent(c != nil, "unreserve_resources", c.GetAgentId(), &v1.Offer_Operation{
 		Type: v1.Offer_Operation_UNRESERVE.Enum(), Unreserve: &v1.Offer_Operation_Unreserve{Resources: c.GetResources()},
 	})
 }
@@ -34,7 +38,7 @@ func unreserveResources(call *master.Call) (core.Event, error) {
 // createVolumes returns the event for the CREATE_VOLUMES call.
 func createVolumes(call *master.Call) (core.Event, error) {
 	c := call.GetCreateVolumes()
-	return operate(c != nil, "create_volumes", c.GetAgentId(), &v1.Offer_Operation{
+	return operationEvent(c != nil, "create_volumes", c.GetAgentId(), &v1.Offer_Operation{
 		Type: v1.Offer_Operation_CREATE.Enum(), Create: &v1.Offer_Operation_Create{Volumes: c.GetVolumes()},
 	})
 }
@@ -42,7 +46,7 @@ func createVolumes(call *master.Call) (core.Event, error) {
 // destroyVolumes returns the event for the DESTROY_VOLUMES call.
 func destroyVolumes(call *master.Call) (core.Event, error) {
 	c := call.GetDestroyVolumes()
-	return operate(c != nil, "destroy_volumes", c.GetAgentId(), &v1.Offer_Operation{
+	return operationEvent(c != nil, "destroy_volumes", c.GetAgentId(), &v1.Offer_Operation{
 		Type: v1.Offer_Operation_DESTROY.Enum(), Destroy: &v1.Offer_Operation_Destroy{Volumes: c.GetVolumes()},
 	})
 }
@@ -50,7 +54,7 @@ func destroyVolumes(call *master.Call) (core.Event, error) {
 // growVolume returns the event for the GROW_VOLUME call.
 func growVolume(call *master.Call) (core.Event, error) {
 	c := call.GetGrowVolume()
-	return operate(c != nil, "grow_volume", c.GetAgentId(), &v1.Offer_Operation{
+	return operationEvent(c != nil, "grow_volume", c.GetAgentId(), &v1.Offer_Operation{
 		Type: v1.Offer_Operation_GROW_VOLUME.Enum(), GrowVolume: &v1.Offer_Operation_GrowVolume{Volume: c.GetVolume(), Addition: c.GetAddition()},
 	})
 }
@@ -58,17 +62,19 @@ func growVolume(call *master.Call) (core.Event, error) {
 // shrinkVolume returns the event for the SHRINK_VOLUME call.
 func shrinkVolume(call *master.Call) (core.Event, error) {
 	c := call.GetShrinkVolume()
-	return operate(c != nil, "shrink_volume", c.GetAgentId(), &v1.Offer_Operation{
+	return operationEvent(c != nil, "shrink_volume", c.GetAgentId(), &v1.Offer_Operation{
 		Type:         v1.Offer_Operation_SHRINK_VOLUME.Enum(),
 		ShrinkVolume: &v1.Offer_Operation_ShrinkVolume{Volume: c.GetVolume(), Subtract: c.GetSubtract()},
 	})
 }
 
-func operate(there bool, part string, on *v1.AgentID, op *v1.Offer_Operation) (core.Event, error) {
-	if !there {
-		return nil, fmt.Errorf("%s is missing: %w", part, errs.Invalid)
+// operationEvent returns the event that applies op to an agent. present reports whether the call
+// contained its payload; field is the payload's name, for the error message.
+func operationEvent(present bool, field string, agent *v1.AgentID, op *v1.Offer_Operation) (core.Event, error) {
+	if !present {
+		return nil, fmt.Errorf("%s is missing: %w", field, errs.Invalid)
 	}
-	return core.Operate{Agent: ids.AgentID(on.GetValue()), Operation: op}, nil
+	return core.Operate{Agent: ids.AgentID(agent.GetValue()), Operation: op}, nil
 }
 
 // teardown returns the event for the TEARDOWN call.
@@ -79,8 +85,8 @@ func teardown(call *master.Call) (core.Event, error) {
 	return core.Teardown{Framework: ids.FrameworkID(call.GetTeardown().GetFrameworkId().GetValue())}, nil
 }
 
-// maxForm bounds the forms that the older endpoints accept, in bytes.
-const maxForm = 1 << 20
+// maxURLEncodedBytes bounds the forms that the legacy endpoints accept, in bytes.
+const maxURLEncodedBytes = 1 << 20
 
 // postTeardown serves POST /teardown: a form with frameworkId.
 func (m *Master) postTeardown(w http.ResponseWriter, r *http.Request) {
@@ -91,8 +97,9 @@ func (m *Master) postTeardown(w http.ResponseWriter, r *http.Request) {
 	}, err)
 }
 
-// postOperation serves POST /reserve and its like: a form with slaveId and, in the
-// field named, a list of resources as JSON.
+// postOperation returns the handler for POST /reserve, /unreserve, /create-volumes or
+// /destroy-volumes. The request is a form with slaveId and, under the key field, a JSON array of
+// resources. call builds the equivalent v1 call.
 func (m *Master) postOperation(field string, call func(*v1.AgentID, []*v1.Resource) *master.Call) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		form, err := readForm(w, r, "slaveId", field)
@@ -104,9 +111,9 @@ func (m *Master) postOperation(field string, call func(*v1.AgentID, []*v1.Resour
 	}
 }
 
-// readForm reads a form that must have all of fields.
+// readForm parses the request body as a URL-encoded form in which all the given fields must be set.
 func readForm(w http.ResponseWriter, r *http.Request, fields ...string) (url.Values, error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxForm))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxURLEncodedBytes))
 	if err != nil {
 		return nil, fmt.Errorf("read form: %w: %w", err, errs.Invalid)
 	}
@@ -137,24 +144,24 @@ func readResources(text string) ([]*v1.Resource, error) {
 	return list, nil
 }
 
-func reserveForm(on *v1.AgentID, list []*v1.Resource) *master.Call {
+func reserveCall(agent *v1.AgentID, list []*v1.Resource) *master.Call {
 	return &master.Call{
-		Type: master.Call_RESERVE_RESOURCES.Enum(), ReserveResources: &master.Call_ReserveResources{AgentId: on, Resources: list},
+		Type: master.Call_RESERVE_RESOURCES.Enum(), ReserveResources: &master.Call_ReserveResources{AgentId: agent, Resources: list},
 	}
 }
 
-func unreserveForm(on *v1.AgentID, list []*v1.Resource) *master.Call {
+func unreserveCall(agent *v1.AgentID, list []*v1.Resource) *master.Call {
 	return &master.Call{
-		Type: master.Call_UNRESERVE_RESOURCES.Enum(), UnreserveResources: &master.Call_UnreserveResources{AgentId: on, Resources: list},
+		Type: master.Call_UNRESERVE_RESOURCES.Enum(), UnreserveResources: &master.Call_UnreserveResources{AgentId: agent, Resources: list},
 	}
 }
 
-func createForm(on *v1.AgentID, list []*v1.Resource) *master.Call {
-	return &master.Call{Type: master.Call_CREATE_VOLUMES.Enum(), CreateVolumes: &master.Call_CreateVolumes{AgentId: on, Volumes: list}}
+func createVolumesCall(agent *v1.AgentID, list []*v1.Resource) *master.Call {
+	return &master.Call{Type: master.Call_CREATE_VOLUMES.Enum(), CreateVolumes: &master.Call_CreateVolumes{AgentId: agent, Volumes: list}}
 }
 
-func destroyForm(on *v1.AgentID, list []*v1.Resource) *master.Call {
-	return &master.Call{Type: master.Call_DESTROY_VOLUMES.Enum(), DestroyVolumes: &master.Call_DestroyVolumes{AgentId: on, Volumes: list}}
+func destroyVolumesCall(agent *v1.AgentID, list []*v1.Resource) *master.Call {
+	return &master.Call{Type: master.Call_DESTROY_VOLUMES.Enum(), DestroyVolumes: &master.Call_DestroyVolumes{AgentId: agent, Volumes: list}}
 }
 
 // showOperations returns the operations that have not ended.

@@ -6,10 +6,11 @@ import (
 	"testing"
 )
 
-// TestOperationsHistory: an operator reserves, makes a volume, and takes both back,
-// by calls and by forms.
+// TestOperationsHistory checks a sequence in which an operator reserves resources, creates a volume
+// and undoes both, using v1 calls as well as the legacy form endpoints. It includes invalid
+// requests, also for teardown.
 func TestOperationsHistory(t *testing.T) {
-	m, agent := joined(t)
+	m, agent := startWithAgent(t)
 	id := agent.GetValue()
 	const (
 		plain   = `{"name":"cpus","type":"SCALAR","scalar":{"value":1}%s}`
@@ -18,13 +19,14 @@ func TestOperationsHistory(t *testing.T) {
 		volume  = `,"disk":{"persistence":{"id":"v"},"volume":{"container_path":"data","mode":"RW"}}`
 	)
 	cpus, reserved, vol := fmt.Sprintf(plain, ""), fmt.Sprintf(plain, dynamic), fmt.Sprintf(disk, volume)
-	call := func(kind, field string, of ...string) string {
-		return callText(kind, fmt.Sprintf(`{"agent_id":{"value":%q},%q:[%s]}`, id, field, of[0]))
+	call := func(kind, field string, items ...string) string {
+		return jsonCall(kind, fmt.Sprintf(`{"agent_id":{"value":%q},%q:[%s]}`, id, field, items[0]))
 	}
 	form := func(field, value string) string { return url.Values{"slaveId": {id}, field: {value}}.Encode() }
-	asks(t, m, []row{
+	checkRequests(t, m, []requestCase{
 		{"POST", "/api/v1", `{"type":"RESERVE_RESOURCES"}`, 400, "reserve_resources is missing"},
-		{"POST", "/api/v1", callText("RESERVE_RESOURCES", `{"agent_id":{"value":"nobody"},"resources":[`+reserved+`]}`), 400, `agent "nobody" is not registered`},
+		{"POST", "/api/v1", jsonCall("RESERVE_RESOURCES", `{"agent_id":{"value":"nobody"},"resources":[`+reserved+`]}`),
+			400, `agent "nobody" is not registered`},
 		{"POST", "/api/v1", call("RESERVE_RESOURCES", "resources", cpus), 400, "not dynamically reserved"},
 		{"POST", "/api/v1", call("UNRESERVE_RESOURCES", "resources", reserved), 409, "is not in"},
 		{"POST", "/api/v1", call("RESERVE_RESOURCES", "resources", reserved), 202, ""},
@@ -42,7 +44,7 @@ func TestOperationsHistory(t *testing.T) {
 		{"POST", "/unreserve", `slaveId=%zz`, 400, "read form"},
 		{"GET", "/reserve", "", 405, "POST"},
 		{"POST", "/api/v1", `{"type":"TEARDOWN"}`, 400, "teardown is missing"},
-		{"POST", "/api/v1", callText("TEARDOWN", `{"framework_id":{"value":"nobody"}}`), 400, `framework "nobody"`},
+		{"POST", "/api/v1", jsonCall("TEARDOWN", `{"framework_id":{"value":"nobody"}}`), 400, `framework "nobody"`},
 		{"POST", "/teardown", "frameworkId=nobody", 400, `framework "nobody"`},
 		{"POST", "/teardown", "", 400, "missing 'frameworkId'"},
 	})

@@ -21,14 +21,15 @@ import (
 	"mezzo/resources"
 )
 
-// operator serves POST /api/v1.
+// operator serves POST /api/v1, the operator API. It decodes and authorizes the call, and dispatches
+// it by type. Calls in stateChanges are authorized by change, which the legacy endpoints share.
 func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 	call := &master.Call{}
-	taken := m.decode(w, r, call, nil)
-	if taken == nil {
+	inFlight := m.decode(w, r, call, nil)
+	if inFlight == nil {
 		return
 	}
-	defer taken.Done()
+	defer inFlight.Done()
 	if call.Type == nil {
 		refuse(w, http.StatusBadRequest, "call has no type")
 		return
@@ -37,11 +38,11 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	if _, ok := changes[call.GetType()]; ok {
+	if _, ok := stateChanges[call.GetType()]; ok {
 		m.change(w, r, call, nil)
 		return
 	}
-	nameOwner(call, guard.Caller(r.Context()).Principal)
+	setDefaultSecretOwner(call, guard.Caller(r.Context()).Principal)
 	if !m.mayCall(w, r, call) {
 		return
 	}
@@ -59,7 +60,7 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	taken.Done() // the other calls only read, and the client may read the response slowly
+	inFlight.Done() // release early: only reads remain, and the client may consume the response slowly
 	if call.GetType() == master.Call_SUBSCRIBE {
 		m.watch(w, r, out)
 		return
@@ -136,21 +137,22 @@ func (m *Master) answer(ctx context.Context, call *master.Call) (*master.Respons
 	}
 }
 
-// show answers the calls in shows.
+// show answers a call in snapshotAnswers, omitting what the caller may not see. Any other call is
+// unsupported.
 func (m *Master) show(ctx context.Context, call master.Call_Type) (*master.Response, error) {
-	show, ok := shows[call]
+	show, ok := snapshotAnswers[call]
 	if !ok {
 		return nil, fmt.Errorf("call %v is not supported: %w", call, errs.Unsupported)
 	}
 	read := m.read
-	if call == master.Call_GET_METRICS { // they are sums over the whole cluster
+	if call == master.Call_GET_METRICS { // metrics cover the whole cluster, so they are not filtered
 		read = func(context.Context) (*core.Snapshot, error) { return m.loop().read() }
 	}
 	s, err := read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	response, hidden := show(m, s), m.hiddenRole(ctx)
+	response, hidden := show(m, s), m.hiddenRoleFunc(ctx)
 	if r := response.GetGetRoles(); r != nil {
 		r.Roles = slices.DeleteFunc(r.Roles, func(role *v1.Role) bool { return hidden(role.GetName()) })
 	}
@@ -160,8 +162,9 @@ func (m *Master) show(ctx context.Context, call master.Call_Type) (*master.Respo
 	return response, nil
 }
 
-// shows are the calls that read the state, and whose responses are small.
-var shows = map[master.Call_Type]func(*Master, *core.Snapshot) *master.Response{
+// snapshotAnswers maps operator calls to functions that build the response from a snapshot. Unlike
+// those of sharedAnswers, these responses are small and are not cached.
+var snapshotAnswers = map[master.Call_Type]func(*Master, *core.Snapshot) *master.Response{
 	master.Call_GET_METRICS: func(m *Master, s *core.Snapshot) *master.Response {
 		return &master.Response{Type: master.Response_GET_METRICS.Enum(), GetMetrics: &master.Response_GetMetrics{Metrics: m.metricList(s)}}
 	},
@@ -293,7 +296,7 @@ func clusterUsage(s *core.Snapshot) *usage.Cluster {
 		for _, x := range f.Executors {
 			sample := used.OfExecutor(x)
 			if sample == nil {
-				continue // a task group's, which has no process, or one that has not started
+				continue // it has not started, or is a task group's executor, which has no process
 			}
 			if allocated == nil {
 				allocated = f.UsedByExecutors()

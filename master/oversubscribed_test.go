@@ -1,8 +1,5 @@
 package master_test
 
-// Goal: resources that are allocated and not used are offered as revocable, and taken back.
-// Method: an agent and a scheduler on the wire.
-
 import (
 	"encoding/json"
 	"testing"
@@ -16,36 +13,36 @@ import (
 	"mezzo/master"
 )
 
-// TestOversubscribed: what an agent has of revocable resources is offered, and
-// taken back when it is less.
+// TestOversubscribed checks that the revocable resources that an agent reports are offered, and that
+// the offer is rescinded when the agent withdraws them.
 func TestOversubscribed(t *testing.T) {
-	m := start(t, nil)
-	a := register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, nil)
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
 		User: proto.String("u"), Name: proto.String("n"),
 		Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES.Enum()}},
 	})
 	s.offer()
-	say := func(res string) {
+	reportRevocable := func(res string) {
 		msg := &link.Oversubscribed{}
 		if res != "" {
-			msg.Resources = parse(t, res)
+			msg.Resources = parseResources(t, res)
 		}
 		a.send(&link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: msg}})
 	}
-	say("cpus{REV}:2")
+	reportRevocable("cpus{REV}:2")
 	o := s.offer()
 	if r := o.GetResources(); len(r) != 1 || r[0].Revocable == nil {
 		t.Errorf("offered %v", r)
 	}
 	checkMetrics(t, m, map[string]float64{"master/cpus_revocable_total": 2, "master/messages_update_slave": 1})
-	say("")
+	reportRevocable("")
 	if id := s.await(scheduler.Event_RESCIND).GetRescind().GetOfferId().GetValue(); id != o.GetId().GetValue() {
 		t.Errorf("offer %s is rescinded, not %s", id, o.GetId().GetValue())
 	}
 }
 
-// checkMetrics compares some metrics.
+// checkMetrics checks that the metrics in want have the given values. A missing metric counts as 0.
 func checkMetrics(t *testing.T, m *master.Master, want map[string]float64) {
 	t.Helper()
 	_, body := fetch(t, m, "/metrics/snapshot")

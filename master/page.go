@@ -8,7 +8,8 @@ import (
 	"mezzo/master/overview"
 )
 
-// page serves GET / to browsers. Other clients get a 404, as in Mesos.
+// page serves the HTML overview of the cluster at GET /. serveAPI routes only browsers here; other
+// clients get a 404, as in Mesos.
 func (m *Master) page(w http.ResponseWriter, r *http.Request) {
 	s, err := m.read(r.Context())
 	if err != nil {
@@ -32,5 +33,6 @@ func (m *Master) page(w http.ResponseWriter, r *http.Request) {
 	respond(w, r, "text/html; charset=utf-8", body)
 }
 
-// hostPort matches the Host headers that are valid as --master in a command.
+// hostPort matches Host headers of the form host:port. The page shows the address in example
+// commands, so it must be a valid value for --master.
 var hostPort = regexp.MustCompile(`^[A-Za-z0-9.\[\]:-]+:[0-9]+$`)

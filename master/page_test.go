@@ -12,11 +12,11 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestPage: a browser finds the cluster at the master's address; other clients find
-// what they always did.
+// TestPage checks that a browser gets the HTML overview at /, with names escaped, and that other
+// clients, methods and paths get 404.
 func TestPage(t *testing.T) {
-	m := start(t, nil)
-	register(t, m, "host1", "cpus:4;mem:1024")
+	m := startMaster(t, nil)
+	registerAgent(t, m, "host1", "cpus:4;mem:1024")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
 		User: proto.String("u"), Name: proto.String("<b>run</b>"),
 		Labels: labels.WithWaiting(nil, []labels.Waiting{{TaskID: "web-1", Resources: "cpus:1"}}),
@@ -28,7 +28,10 @@ func TestPage(t *testing.T) {
 		!strings.HasPrefix(resp.Header.Get("Content-Security-Policy"), "default-src 'none'; style-src 'sha256-") {
 		t.Errorf("status %d, header %v", resp.StatusCode, resp.Header)
 	}
-	for _, want := range []string{"<td>host1</td><td>ACTIVE</td><td>4</td>", "<td>web-1</td><td>WAITING</td>", "<td>&lt;b&gt;run&lt;/b&gt;</td>", "export MEZZO_MASTER=" + m.Addr()} {
+	for _, want := range []string{
+		"<td>host1</td><td>ACTIVE</td><td>4</td>", "<td>web-1</td><td>WAITING</td>", "<td>&lt;b&gt;run&lt;/b&gt;</td>",
+		"export MEZZO_MASTER=" + m.Addr(),
+	} {
 		if !strings.Contains(body, want) {
 			t.Errorf("the page lacks %s:\n%s", want, body)
 		}

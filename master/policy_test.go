@@ -1,8 +1,7 @@
 package master_test
 
-// Goal: what operators say of roles, and what frameworks ask for, over the wire:
-// every call and endpoint, in JSON and in protobuf, with its status. Method: one
-// history as a table, each row a request; then what frameworks see of it.
+// These tests cover the APIs that influence allocation: quota, weights, agent deactivation,
+// resource requests and offer constraints.
 
 import (
 	"encoding/json"
@@ -22,56 +21,64 @@ import (
 	"mezzo/master"
 )
 
-// joined is a master with an agent of 4 CPUs and 4096 MiB, and its id.
-func joined(t *testing.T) (*master.Master, *v1.AgentID) {
+// startWithAgent starts a master with one agent, which has 4 CPUs, 4096 MiB of memory and 100 MiB of
+// disk reserved for role eng. It returns the master and the agent's ID.
+func startWithAgent(t *testing.T) (*master.Master, *v1.AgentID) {
 	t.Helper()
-	m := start(t, nil)
-	a := attach(t, m, helloOf(t, "a1", "cpus:4;mem:4096;disk(eng):100"))
+	m := startMaster(t, nil)
+	a := attachAgent(t, m, newHello(t, "a1", "cpus:4;mem:4096;disk(eng):100"))
 	return m, a.next().GetWelcome().GetAgentId()
 }
 
+// TestPolicyHistory checks the responses to valid and invalid requests about quota, weights, EXPLAIN
+// and agent deactivation. The rows run in order, and depend on earlier ones.
 func TestPolicyHistory(t *testing.T) {
-	m, agent := joined(t)
+	m, agent := startWithAgent(t)
 	call := func(kind, payload string) string {
 		return fmt.Sprintf(`{"type":%q,%q:%s}`, kind, strings.ToLower(kind), payload)
 	}
-	eng := func(force, guarantees, limits string) string {
-		return call("UPDATE_QUOTA", fmt.Sprintf(`{"force":%s,"quota_configs":[{"role":"eng","guarantees":{%s},"limits":{%s}}]}`, force, guarantees, limits))
+	engQuota := func(force, guarantees, limits string) string {
+		return call("UPDATE_QUOTA", fmt.Sprintf(`{"force":%s,"quota_configs":[{"role":"eng","guarantees":{%s},"limits":{%s}}]}`,
+			force, guarantees, limits))
 	}
-	const oldCPUs = `{"role":"ops","guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":1}}]}`
+	const legacyQuota = `{"role":"ops","guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":1}}]}`
 	for i, row := range []struct {
 		method, path, body string
 		status             int
-		says               string
+		wantBody           string
 	}{
 		{"POST", "/api/v1", `{"type":"UPDATE_QUOTA"}`, 400, "update_quota is missing"},
 		{"POST", "/api/v1", call("UPDATE_QUOTA", `{}`), 400, "no role is named"},
-		{"POST", "/api/v1", eng("false", `"cpus":{"value":9}`, ``), 409, "the agents have 4"},
-		{"POST", "/api/v1", eng("false", `"cpus":{"value":2}`, `"cpus":{"value":1}`), 400, "above its limit of 1"},
-		{"POST", "/api/v1", eng("false", `"cpus":{"value":-2}`, ``), 400, "negative"},
-		{"POST", "/api/v1", eng("false", ``, `"cpus":{"value":"NaN"}`), 400, "not a finite number"},
+		{"POST", "/api/v1", engQuota("false", `"cpus":{"value":9}`, ``), 409, "the agents have 4"},
+		{"POST", "/api/v1", engQuota("false", `"cpus":{"value":2}`, `"cpus":{"value":1}`), 400, "above its limit of 1"},
+		{"POST", "/api/v1", engQuota("false", `"cpus":{"value":-2}`, ``), 400, "negative"},
+		{"POST", "/api/v1", engQuota("false", ``, `"cpus":{"value":"NaN"}`), 400, "not a finite number"},
 		{"POST", "/api/v1", call("UPDATE_QUOTA", `{"quota_configs":[{"role":"a"},{"role":"a"}]}`), 400, "named twice"},
 		{"POST", "/api/v1", call("UPDATE_QUOTA", `{"quota_configs":[{"role":"/a","limits":{"cpus":{"value":1}}}]}`), 400, "slash"},
 		{"POST", "/api/v1", `{"type":"GET_QUOTA"}`, 200, `"status":{}`},
-		{"POST", "/api/v1", eng("false", `"cpus":{"value":1}`, `"cpus":{"value":2},"mem":{"value":0}`), 200, ""},
-		{"POST", "/api/v1", `{"type":"GET_QUOTA"}`, 200, `"configs":[{"role":"eng","guarantees":{"cpus":{"value":1.0}},"limits":{"cpus":{"value":2.0},"mem":{"value":0.0}}}]`},
+		{"POST", "/api/v1", engQuota("false", `"cpus":{"value":1}`, `"cpus":{"value":2},"mem":{"value":0}`), 200, ""},
+		{"POST", "/api/v1", `{"type":"GET_QUOTA"}`,
+			200, `"configs":[{"role":"eng","guarantees":{"cpus":{"value":1.0}},"limits":{"cpus":{"value":2.0},"mem":{"value":0.0}}}]`},
 		{"GET", "/quota", "", 200, `"infos":[{"role":"eng","guarantee":[{"name":"cpus"`},
 
-		{"POST", "/quota", oldCPUs, 200, ""},
-		{"POST", "/quota", oldCPUs, 400, "UPDATE_QUOTA"},
+		{"POST", "/quota", legacyQuota, 200, ""},
+		{"POST", "/quota", legacyQuota, 400, "UPDATE_QUOTA"},
 		{"POST", "/quota", `{`, 400, "QuotaRequest"},
 		{"POST", "/quota", `{"role":"x","guarantee":[]}`, 400, "not plain amounts"},
-		{"POST", "/quota", `{"role":"x","guarantee":[{"name":"ports","type":"RANGES","ranges":{"range":[{"begin":1,"end":2}]}}]}`, 400, "not plain amounts"},
+		{"POST", "/quota", `{"role":"x","guarantee":[{"name":"ports","type":"RANGES","ranges":{"range":[{"begin":1,"end":2}]}}]}`,
+			400, "not plain amounts"},
 		{"POST", "/quota", `{"role":"x","guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":1}},{"name":"cpus","type":"SCALAR","scalar":{"value":1}}]}`, 400, "twice"},
-		{"POST", "/quota", `{"role":"x","guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":10}}]}`, 409, "all guarantees together"},
+		{"POST", "/quota", `{"role":"x","guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":10}}]}`,
+			409, "all guarantees together"},
 		{"POST", "/quota", `{"role":"x","force":true,"guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":10}}]}`, 200, ""},
 		{"GET", "/roles", "", 200, `"quota":{"role":"ops","guarantee":{"cpus":1},"limit":{"cpus":1},"consumed":{}}`},
 		{"DELETE", "/quota/x", "", 200, ""},
 		{"DELETE", "/master/quota/ops", "", 200, ""},
 		{"DELETE", "/quota/ops", "", 400, "it has none"},
 		{"DELETE", "/quota", "", 400, "role"},
-		{"PUT", "/quota", oldCPUs, 405, "DELETE or GET or POST"},
-		{"POST", "/api/v1", call("SET_QUOTA", `{"quota_request":{"role":"a/b","guarantee":[{"name":"mem","type":"SCALAR","scalar":{"value":64}}]}}`), 200, ""},
+		{"PUT", "/quota", legacyQuota, 405, "DELETE or GET or POST"},
+		{"POST", "/api/v1", call("SET_QUOTA",
+			`{"quota_request":{"role":"a/b","guarantee":[{"name":"mem","type":"SCALAR","scalar":{"value":64}}]}}`), 200, ""},
 		{"POST", "/api/v1", call("REMOVE_QUOTA", `{"role":"a"}`), 400, "it has none"},
 		{"DELETE", "/quota/a/b", "", 200, ""},
 		{"POST", "/api/v1", call("REMOVE_QUOTA", `{"role":"eng"}`), 200, ""},
@@ -101,37 +108,39 @@ func TestPolicyHistory(t *testing.T) {
 		{"GET", "/slaves", "", 200, `"active":true,"deactivated":false`},
 	} {
 		resp, body := do(t, row.method, "http://"+m.Addr()+row.path, map[string]string{"Content-Type": jsonType}, []byte(row.body))
-		if resp.StatusCode != row.status || !strings.Contains(body, row.says) {
-			t.Errorf("row %d, %s %s %s: %d %q, want %d with %q", i, row.method, row.path, row.body, resp.StatusCode, body, row.status, row.says)
+		if resp.StatusCode != row.status || !strings.Contains(body, row.wantBody) {
+			t.Errorf("row %d, %s %s %s: %d %q, want %d with %q", i, row.method, row.path, row.body, resp.StatusCode, body,
+				row.status, row.wantBody)
 		}
 	}
 }
 
-// mustChange makes a change in protobuf.
+// mustChange sends an operator call and fails the test unless the status is 200.
 func mustChange(t *testing.T, m *master.Master, call *masterapi.Call) {
 	t.Helper()
-	if _, status := operator(t, m, call); status != http.StatusOK {
+	if _, status := callOperator(t, m, call); status != http.StatusOK {
 		t.Fatalf("%v: status %d", call.GetType(), status)
 	}
 }
 
-func limitOf(role string, cpus float64) *masterapi.Call {
+// cpuLimitCall returns a call that forces a CPU quota limit on role.
+func cpuLimitCall(role string, cpus float64) *masterapi.Call {
 	return &masterapi.Call{Type: masterapi.Call_UPDATE_QUOTA.Enum(), UpdateQuota: &masterapi.Call_UpdateQuota{
 		Force:        proto.Bool(true),
 		QuotaConfigs: []*quota.QuotaConfig{{Role: &role, Limits: map[string]*v1.Value_Scalar{"cpus": {Value: &cpus}}}},
 	}}
 }
 
-// TestQuotaReachesOffers: the next offers show a limit; what is above it is
-// taken back, and EXPLAIN tells why nothing comes.
+// TestQuotaReachesOffers checks that a new quota limit rescinds an offer that exceeds it and caps
+// the next offer, and that EXPLAIN, /roles and the metrics reflect the result.
 func TestQuotaReachesOffers(t *testing.T) {
-	m, agent := joined(t)
+	m, agent := startWithAgent(t)
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
 		User: proto.String("u"), Name: proto.String("n"), Roles: []string{"eng"},
 		Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()}},
 	})
 	first := s.offer()
-	mustChange(t, m, limitOf("eng", 1))
+	mustChange(t, m, cpuLimitCall("eng", 1))
 	if id := s.await(scheduler.Event_RESCIND).GetRescind().GetOfferId().GetValue(); id != first.GetId().GetValue() {
 		t.Errorf("offer %s is rescinded, not %s", id, first.GetId().GetValue())
 	}
@@ -139,7 +148,9 @@ func TestQuotaReachesOffers(t *testing.T) {
 	if cpus := second.GetResources(); cpus[0].GetName() != "cpus" || cpus[0].GetScalar().GetValue() != 1 {
 		t.Errorf("offered %v", second.GetResources())
 	}
-	explained, status := operator(t, m, &masterapi.Call{Type: masterapi.Call_EXPLAIN.Enum(), Explain: &masterapi.Call_Explain{FrameworkId: s.id, AgentId: agent}})
+	explained, status := callOperator(t, m, &masterapi.Call{
+		Type: masterapi.Call_EXPLAIN.Enum(), Explain: &masterapi.Call_Explain{FrameworkId: s.id, AgentId: agent},
+	})
 	e := explained.GetExplain()
 	if status != http.StatusOK || len(e.GetStandings()) != 1 || e.GetOffersHeld() != 1 || e.GetOldestOffer() == nil {
 		t.Fatalf("explain: %d %v", status, e)
@@ -150,12 +161,12 @@ func TestQuotaReachesOffers(t *testing.T) {
 		t.Errorf("standing is %v", standing)
 	}
 	if standing.GetDominant() != "disk" || standing.GetUsed() != 100 || standing.GetTotal() != 100 {
-		t.Errorf("share is that of %s, %v of %v", standing.GetDominant(), standing.GetUsed(), standing.GetTotal())
+		t.Errorf("dominant resource is %s, %v of %v", standing.GetDominant(), standing.GetUsed(), standing.GetTotal())
 	}
 	if _, body := fetch(t, m, "/roles"); !strings.Contains(body, `"share":{"resource":"disk","used":100,"total":100}`) {
 		t.Errorf("roles are %s", body)
 	}
-	if roles, _ := operator(t, m, &masterapi.Call{Type: masterapi.Call_GET_ROLES.Enum()}); len(roles.GetGetRoles().GetRoles()) != 2 {
+	if roles, _ := callOperator(t, m, &masterapi.Call{Type: masterapi.Call_GET_ROLES.Enum()}); len(roles.GetGetRoles().GetRoles()) != 2 {
 		t.Errorf("roles are %v", roles.GetGetRoles())
 	}
 	_, body := fetch(t, m, "/metrics/snapshot")
@@ -172,51 +183,56 @@ func TestQuotaReachesOffers(t *testing.T) {
 			t.Errorf("%s is %v, want %v", name, have[name], want)
 		}
 	}
-	if have["allocator/mesos/allocation_run_ms/count"] < 2 || have["allocator/mesos/allocation_run_ms/max"] <= 0 || have["master/oldest_offer_secs"] <= 0 {
+	if have["allocator/mesos/allocation_run_ms/count"] < 2 || have["allocator/mesos/allocation_run_ms/max"] <= 0 ||
+		have["master/oldest_offer_secs"] <= 0 {
 		t.Errorf("metrics are %s", body)
 	}
 }
 
-// TestRequest: what can never be is said at once, what can is shown until it is
-// offered.
+// TestRequest checks that a REQUEST that can never be satisfied is rejected immediately, and that a
+// valid one appears in the state until an offer satisfies it.
 func TestRequest(t *testing.T) {
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
-		m, agent := joined(t)
-		mustChange(t, m, &masterapi.Call{Type: masterapi.Call_DEACTIVATE_AGENT.Enum(), DeactivateAgent: &masterapi.Call_DeactivateAgent{AgentId: agent}})
+		m, agent := startWithAgent(t)
+		mustChange(t, m, &masterapi.Call{
+			Type: masterapi.Call_DEACTIVATE_AGENT.Enum(), DeactivateAgent: &masterapi.Call_DeactivateAgent{AgentId: agent},
+		})
 		s := subscribe(t, m, c, &v1.FrameworkInfo{})
-		ask := func(res string, on *v1.AgentID) int {
+		request := func(res string, agentID *v1.AgentID) int {
 			return s.call(&scheduler.Call{Type: scheduler.Call_REQUEST.Enum(), Request: &scheduler.Call_Request{
-				Requests: []*v1.Request{{AgentId: on, Resources: parse(t, res)}},
+				Requests: []*v1.Request{{AgentId: agentID, Resources: parseResources(t, res)}},
 			}})
 		}
 		for res, want := range map[string]int{"cpus:5": 400, "ports:[1-2]": 400, "cpus:2;mem:1024": 202} {
-			if status := ask(res, nil); status != want {
+			if status := request(res, nil); status != want {
 				t.Errorf("request %s: status %d, want %d", res, status, want)
 			}
 		}
-		if status := ask("cpus:1", &v1.AgentID{Value: proto.String("nobody")}); status != 400 {
+		if status := request("cpus:1", &v1.AgentID{Value: proto.String("nobody")}); status != 400 {
 			t.Errorf("request of an unknown agent: status %d", status)
 		}
 		testenv.Until(t, "the request to be shown", func() bool {
-			list := state(t, m).GetGetFrameworks().GetFrameworks()[0].GetRequests()
+			list := getState(t, m).GetGetFrameworks().GetFrameworks()[0].GetRequests()
 			return len(list) == 1 && list[0].GetResources()[0].GetScalar().GetValue() == 2
 		})
 		if _, body := fetch(t, m, "/frameworks"); !strings.Contains(body, `"requests":[{"resources":{"cpus":2,"mem":1024}}]`) {
 			t.Errorf("frameworks are %s", body)
 		}
-		mustChange(t, m, &masterapi.Call{Type: masterapi.Call_REACTIVATE_AGENT.Enum(), ReactivateAgent: &masterapi.Call_ReactivateAgent{AgentId: agent}})
+		mustChange(t, m, &masterapi.Call{
+			Type: masterapi.Call_REACTIVATE_AGENT.Enum(), ReactivateAgent: &masterapi.Call_ReactivateAgent{AgentId: agent},
+		})
 		s.offer()
 		testenv.Until(t, "the request to be answered", func() bool {
-			f := state(t, m).GetGetFrameworks().GetFrameworks()[0]
+			f := getState(t, m).GetGetFrameworks().GetFrameworks()[0]
 			return len(f.GetRequests()) == 0 && f.GetOldestOfferTime() != nil
 		})
 	}
 }
 
-// TestConstraints: what makes no sense is refused in both ways there are; what
-// does decides about offers.
+// TestConstraints checks that an offer constraint with an invalid regular expression is rejected,
+// and that a valid one restricts offers to matching agents and is reported by EXPLAIN.
 func TestConstraints(t *testing.T) {
-	m, _ := joined(t)
+	m, _ := startWithAgent(t)
 	constraints := func(pattern string) *scheduler.OfferConstraints {
 		return &scheduler.OfferConstraints{RoleConstraints: map[string]*scheduler.OfferConstraints_RoleConstraints{"*": {
 			Groups: []*scheduler.OfferConstraints_RoleConstraints_Group{{AttributeConstraints: []*scheduler.AttributeConstraint{{
@@ -240,20 +256,22 @@ func TestConstraints(t *testing.T) {
 		}})
 	}
 	if status := update("b("); status != http.StatusBadRequest {
-		t.Errorf("a wrong pattern: status %d", status)
+		t.Errorf("invalid pattern: status %d, want 400", status)
 	}
 	if status := update("b.*"); status != http.StatusOK {
-		t.Errorf("a pattern: status %d", status)
+		t.Errorf("valid pattern: status %d, want 200", status)
 	}
 	s.mustCall(&scheduler.Call{Type: scheduler.Call_DECLINE.Enum(), Decline: &scheduler.Call_Decline{
 		OfferIds: []*v1.OfferID{offer.GetId()}, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)},
 	}})
-	explained, _ := operator(t, m, &masterapi.Call{Type: masterapi.Call_EXPLAIN.Enum(), Explain: &masterapi.Call_Explain{FrameworkId: s.id}})
+	explained, _ := callOperator(t, m, &masterapi.Call{
+		Type: masterapi.Call_EXPLAIN.Enum(), Explain: &masterapi.Call_Explain{FrameworkId: s.id},
+	})
 	if r := explained.GetExplain().GetStandings()[0].GetReasons(); len(r) != 1 || r[0].GetWhy() != "offer constraints" ||
 		r[0].GetDetail() != `hostname is another, which "b.*" does not match` {
 		t.Errorf("reasons are %v", r)
 	}
-	attach(t, m, helloOf(t, "b1", "cpus:1;mem:64"))
+	attachAgent(t, m, newHello(t, "b1", "cpus:1;mem:64"))
 	if host := s.offer().GetHostname(); host != "b1" {
 		t.Errorf("offered %s", host)
 	}

@@ -12,35 +12,35 @@ import (
 	"mezzo/internal/preface"
 )
 
-// port shares the master's one port between its servers. Agents and replicas of the log,
-// which say by their first bytes what they are, get a gRPC server each; net/http serves the
-// rest.
+// port multiplexes the master's TCP port between three servers. Agents and replicas of the log
+// identify themselves in the first bytes that they send (package preface), and each kind has its own
+// gRPC server. net/http serves all other connections.
 //
-// Agents go through the door before anything else is done for them. Without it thousands of
-// goroutines are ready to run when all agents return at once, and Go runs them in the order
-// in which they became ready: the one that renews the lease on the log waits for more than a
-// second, and the master is deposed. Replicas never wait.
+// Agents must pass admission control (see door) before gRPC sees their connection. Otherwise, when
+// all agents reconnect at once, thousands of goroutines become runnable. Go runs them in order, so
+// the goroutine that renews the leader's lease waits for more than a second, and the master loses
+// leadership. Replicas never wait.
 type port struct {
-	listener net.Listener
-	log      *slog.Logger
-	door     *door
-	entries  [preface.Replica + 1]*entry // by preface.Kind
-	channel  channel.Config              // which connections are taken; set before run
-	closed   bool                        // agents need a certificate; set before run
+	listener     net.Listener
+	log          *slog.Logger
+	door         *door
+	subListeners [preface.Replica + 1]*subListener // by preface.Kind
+	channel      channel.Config                    // which connections are accepted; set before run
+	requireCert  bool                              // agents need a certificate; set before run
 }
 
 const (
-	// prefaceTimeout bounds how long a connection may take to say what it is.
+	// prefaceTimeout bounds how long a connection may take to send the bytes that identify its kind.
 	prefaceTimeout = 10 * time.Second
-	// acceptPause is the wait after a connection could not be accepted, for example
+	// acceptRetryDelay is the wait after a connection could not be accepted, for example
 	// because the process has too many open files.
-	acceptPause = 50 * time.Millisecond
+	acceptRetryDelay = 50 * time.Millisecond
 )
 
 func newPort(l net.Listener, log *slog.Logger, d *door) *port {
 	p := &port{listener: l, log: log, door: d}
-	for i := range p.entries {
-		p.entries[i] = &entry{addr: l.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})}
+	for i := range p.subListeners {
+		p.subListeners[i] = &subListener{addr: l.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})}
 	}
 	return p
 }
@@ -48,28 +48,30 @@ func newPort(l net.Listener, log *slog.Logger, d *door) *port {
 // run accepts connections until ctx ends.
 func (p *port) run(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { _ = p.listener.Close() })()
-	var sorting sync.WaitGroup
-	defer sorting.Wait()
+	var dispatchers sync.WaitGroup
+	defer dispatchers.Wait()
 	for {
 		c, err := p.listener.Accept()
 		switch {
 		case err == nil:
-			sorting.Go(func() { p.sort(ctx, c) })
+			dispatchers.Go(func() { p.dispatch(ctx, c) })
 		case ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			return
 		default:
 			p.log.Warn("can't accept a connection; retrying", "err", err)
 			select {
-			case <-time.After(acceptPause):
+			case <-time.After(acceptRetryDelay):
 			case <-ctx.Done():
 			}
 		}
 	}
 }
 
-// sort gives a connection to the server that it is for.
-func (p *port) sort(ctx context.Context, raw net.Conn) {
-	ctx, cancel := context.WithTimeoutCause(ctx, maxWait, refusal{reason: crowded}) // for the handshake and the door together
+// dispatch completes the TLS handshake, if any, identifies the kind of connection, and hands it to
+// the matching server.
+func (p *port) dispatch(ctx context.Context, raw net.Conn) {
+	// One timeout covers both the handshake and the wait for admission.
+	ctx, cancel := context.WithTimeoutCause(ctx, maxAdmissionWait, refusal{reason: reasonOverloaded})
 	defer cancel()
 	accepted, err := channel.Accept(ctx, raw, p.channel)
 	if err != nil {
@@ -77,6 +79,7 @@ func (p *port) sort(ctx context.Context, raw net.Conn) {
 		return
 	}
 	var c net.Conn = accepted
+	// If ctx ends, a deadline in the past interrupts preface.Read.
 	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
 	_ = c.SetReadDeadline(time.Now().Add(prefaceTimeout))
 	kind, head, err := preface.Read(c)
@@ -85,29 +88,31 @@ func (p *port) sort(ctx context.Context, raw net.Conn) {
 		return
 	}
 	_ = c.SetReadDeadline(time.Time{})
-	if p.closed && accepted.RemoteAddr().(channel.Addr).Machine.Kind == "" {
-		kind = preface.Other // a stranger gets no place at the door; net/http refuses it, and bounds idle connections
+	if p.requireCert && accepted.RemoteAddr().(channel.Addr).Machine.Kind == "" {
+		// A peer without a certificate must not occupy a registration slot. Hand it to net/http,
+		// which rejects its calls as an agent or replica, and limits idle connections.
+		kind = preface.Other
 	}
-	begun := &begun{c, head}
-	switch c = begun; kind {
+	peeked := &peekedConn{c, head}
+	switch c = peeked; kind {
 	case preface.Agent:
-		leave, refusal := p.door.enter(ctx)
-		c = &passing{c, &pass{c.RemoteAddr(), leave, refusal}}
+		release, refusal := p.door.enter(ctx)
+		c = &ticketConn{c, &ticket{c.RemoteAddr(), release, refusal}}
 	case preface.Other:
-		c = &batchConn{begun: begun}
+		c = &batchConn{peekedConn: peeked}
 	case preface.Replica:
 	}
-	p.entries[kind].offer(c)
+	p.subListeners[kind].deliver(c)
 }
 
-// begun is a connection of which something was read.
-type begun struct {
+// peekedConn is a connection whose first bytes were already read to identify it. Read replays them.
+type peekedConn struct {
 	net.Conn
-	head []byte // what was read, and is to be read again
+	head []byte // bytes still to be replayed
 }
 
 // Read implements net.Conn.
-func (c *begun) Read(b []byte) (int, error) {
+func (c *peekedConn) Read(b []byte) (int, error) {
 	if len(c.head) == 0 {
 		return c.Conn.Read(b)
 	}
@@ -118,24 +123,25 @@ func (c *begun) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// CloseWrite is what net/http looks for, so that a peer sees the whole of a last answer.
-func (c *begun) CloseWrite() error {
+// CloseWrite forwards a half-close to the underlying connection. net/http uses it, if available, so
+// that the peer receives the last response in full before the connection closes.
+func (c *peekedConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}
 	return nil
 }
 
-// entry is the listener of one server.
-type entry struct {
+// subListener is the net.Listener through which one server receives its connections from port.
+type subListener struct {
 	addr   net.Addr
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once // closes closed
 }
 
-// offer hands c to the server, or closes it if the server has ended.
-func (e *entry) offer(c net.Conn) {
+// deliver hands c to the server, or closes it if the server has ended.
+func (e *subListener) deliver(c net.Conn) {
 	select {
 	case e.conns <- c:
 	case <-e.closed:
@@ -144,7 +150,7 @@ func (e *entry) offer(c net.Conn) {
 }
 
 // Accept implements net.Listener.
-func (e *entry) Accept() (net.Conn, error) {
+func (e *subListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-e.conns:
 		return c, nil
@@ -154,10 +160,10 @@ func (e *entry) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener. The port itself stays open for the other servers.
-func (e *entry) Close() error {
+func (e *subListener) Close() error {
 	e.once.Do(func() { close(e.closed) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (e *entry) Addr() net.Addr { return e.addr }
+func (e *subListener) Addr() net.Addr { return e.addr }

@@ -28,7 +28,7 @@ func updateQuota(call *master.Call) (core.Event, error) {
 	}
 	quotas := map[string]allocator.Quota{}
 	for _, c := range call.GetUpdateQuota().GetQuotaConfigs() {
-		if _, twice := quotas[c.GetRole()]; twice {
+		if _, duplicate := quotas[c.GetRole()]; duplicate {
 			return nil, fmt.Errorf("role %q is named twice: %w", c.GetRole(), errs.Invalid)
 		}
 		guarantee, err := parseAmounts(c.GetGuarantees(), false)
@@ -44,9 +44,10 @@ func updateQuota(call *master.Call) (core.Event, error) {
 	return core.SetQuotas{Quotas: quotas, Force: call.GetUpdateQuota().GetForce()}, nil
 }
 
-// parseAmounts returns amounts by resource. Amounts of 0 are left out unless zeros is set: a
-// guarantee of 0 means nothing, a limit of 0 allows nothing.
-func parseAmounts(m map[string]*v1.Value_Scalar, zeros bool) (resources.Quantities, error) {
+// parseAmounts converts the guarantees or limits of a QuotaConfig to quantities. Zero amounts are
+// dropped unless keepZeros is set. Limits need keepZeros, because a limit of 0 forbids the resource,
+// whereas a guarantee of 0 has no effect.
+func parseAmounts(m map[string]*v1.Value_Scalar, keepZeros bool) (resources.Quantities, error) {
 	var out resources.Quantities
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		amount, err := resources.ScalarOf(m[name].GetValue())
@@ -55,7 +56,7 @@ func parseAmounts(m map[string]*v1.Value_Scalar, zeros bool) (resources.Quantiti
 			return nil, fmt.Errorf("%s: %w", name, err)
 		case name == "":
 			return nil, fmt.Errorf("a resource has no name: %w", errs.Invalid)
-		case amount > 0 || zeros:
+		case amount > 0 || keepZeros:
 			out = append(out, resources.Quantity{Name: name, Amount: amount})
 		}
 	}
@@ -101,7 +102,8 @@ func removeQuota(call *master.Call) (core.Event, error) {
 	return core.SetQuotas{Quotas: map[string]allocator.Quota{call.GetRemoveQuota().GetRole(): {}}, Before: policy.WithQuota}, nil
 }
 
-// showQuota returns the quota of all roles, also in the older fields.
+// showQuota returns the quotas of all roles, both in Configs and, for roles with a guarantee, in the
+// legacy field Infos.
 func showQuota(s *core.Snapshot) *quota.QuotaStatus {
 	out := &quota.QuotaStatus{}
 	for i := range s.Quotas {

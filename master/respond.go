@@ -12,17 +12,17 @@ import (
 	"mezzo/master/documents"
 )
 
-// gzipMinBytes is the size from which responses are compressed.
+// gzipMinBytes is the size of the smallest response that is compressed.
 //
 // Source: libprocess, GZIP_MINIMUM_BODY_LENGTH.
 const gzipMinBytes = 1024
 
-// callback matches valid jsonp parameters: names of functions, and nothing that a browser would
-// run by itself.
-var callback = regexp.MustCompile(`^[A-Za-z_$][\w$.]*$`)
+// jsonpCallback matches valid values of the jsonp parameter. Only function names are allowed, to
+// prevent script injection.
+var jsonpCallback = regexp.MustCompile(`^[A-Za-z_$][\w$.]*$`)
 
-// respondJSON answers with v as JSON, or as a call of the function that the
-// request's jsonp parameter names.
+// respondJSON writes v as a JSON response. If the request has a jsonp parameter, the JSON is wrapped
+// in a call to that function.
 func respondJSON(w http.ResponseWriter, r *http.Request, v any) {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -34,34 +34,36 @@ func respondJSON(w http.ResponseWriter, r *http.Request, v any) {
 
 // respondJSONText is respondJSON for a body that is JSON already.
 func respondJSONText(w http.ResponseWriter, r *http.Request, body []byte) {
-	kind := "application/json"
+	contentType := "application/json"
 	if name := r.URL.Query().Get("jsonp"); name != "" {
-		if !callback.MatchString(name) {
+		if !jsonpCallback.MatchString(name) {
 			refuse(w, http.StatusBadRequest, "jsonp %q is not the name of a function", name)
 			return
 		}
-		kind = "text/javascript"
+		contentType = "text/javascript"
 		body = append(append([]byte(name+"("), body...), ");"...)
 	}
-	respond(w, r, kind, body)
+	respond(w, r, contentType, body)
 }
 
-// respond answers with body. It is compressed if it is large and the client accepts that.
-func respond(w http.ResponseWriter, r *http.Request, kind string, body []byte) {
-	w.Header().Set("Content-Type", kind)
+// respond writes body as the response, compressed if it is large and the client accepts gzip.
+func respond(w http.ResponseWriter, r *http.Request, contentType string, body []byte) {
+	w.Header().Set("Content-Type", contentType)
 	if len(body) < gzipMinBytes || !acceptsGzip(r) {
 		_, _ = w.Write(body)
 		return
 	}
-	announceGzip(w)
+	setGzipHeaders(w)
 	_, _ = w.Write(documents.Text{body}.Gzip())
 }
 
-func announceGzip(w http.ResponseWriter) {
+func setGzipHeaders(w http.ResponseWriter) {
 	w.Header().Set("Content-Encoding", "gzip")
 	w.Header().Set("Vary", "Accept-Encoding")
 }
 
+// acceptsGzip reports whether Accept-Encoding lists gzip with a quality other than zero (q=0, q=0.0
+// and so on).
 func acceptsGzip(r *http.Request) bool {
 	for item := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
 		name, q, _ := strings.Cut(item, ";")
@@ -72,8 +74,8 @@ func acceptsGzip(r *http.Request) bool {
 	return false
 }
 
-// raw returns a message as JSON to be embedded; nil if m is not set.
-func raw(m proto.Message) json.RawMessage {
+// rawJSON encodes m for embedding in other JSON. It returns nil if m is nil or cannot be encoded.
+func rawJSON(m proto.Message) json.RawMessage {
 	if m == nil || !m.ProtoReflect().IsValid() {
 		return nil
 	}

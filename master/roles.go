@@ -13,11 +13,12 @@ import (
 	"mezzo/resources"
 )
 
-// roleTally is the state of one role. Unless a field says otherwise, roles below it don't count.
+// roleTally collects the state of one role for /roles and GET_ROLES. Fields exclude child roles
+// unless noted otherwise.
 type roleTally struct {
 	name       string
 	weight     policy.Weight
-	frameworks []string // IDs of those that are subscribed in the role
+	frameworks []string // IDs of the frameworks subscribed to the role
 	allocated  resources.Quantities
 	offered    resources.Quantities
 	reserved   resources.Quantities
@@ -30,7 +31,8 @@ type roleTally struct {
 // those that have frameworks, resources, reservations, a weight or a quota.
 func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 	known := map[string]*roleTally{}
-	of := func(name string) *roleTally {
+	// tally returns the role's entry, creating it if necessary.
+	tally := func(name string) *roleTally {
 		t := known[name]
 		if t == nil {
 			t = &roleTally{name: name, weight: cmp.Or(s.Weights[name], policy.DefaultWeight)}
@@ -38,36 +40,36 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 		}
 		return t
 	}
-	of(resources.DefaultRole)
+	tally(resources.DefaultRole)
 	for _, name := range allowed {
-		of(name)
+		tally(name)
 	}
 	for name := range s.Weights {
-		of(name)
+		tally(name)
 	}
 	for i := range s.Quotas {
-		of(s.Quotas[i].Role).quota = s.Quotas[i].Quota
+		tally(s.Quotas[i].Role).quota = s.Quotas[i].Quota
 	}
 	for i := range s.Agents {
 		for item := range s.Agents[i].Total.Reserved("").All() {
 			if name := item.ReservedTo(); item.Kind() == resources.KindScalar {
-				t := of(name)
+				t := tally(name)
 				t.reserved = t.reserved.Add(resources.Quantities{{Name: item.Name(), Amount: item.Scalar()}})
 			} else {
-				of(name)
+				tally(name)
 			}
 		}
 	}
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
 		for _, name := range f.Roles() {
-			of(name).frameworks = append(of(name).frameworks, string(f.ID))
+			tally(name).frameworks = append(tally(name).frameworks, string(f.ID))
 		}
 		for name, part := range f.Used().Allocations() {
-			of(name).allocated = of(name).allocated.Add(part.Quantities())
+			tally(name).allocated = tally(name).allocated.Add(part.Quantities())
 		}
 		for _, o := range f.Offers {
-			of(o.Role).offered = of(o.Role).offered.Add(o.Resources.Quantities())
+			tally(o.Role).offered = tally(o.Role).offered.Add(o.Resources.Quantities())
 		}
 	}
 	for i := range s.Shares {
@@ -83,7 +85,7 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 	return out
 }
 
-// showRoles returns all roles as GET_ROLES has them.
+// showRoles returns all roles for GET_ROLES. allowed is the value of --roles.
 func showRoles(s *core.Snapshot, allowed []string) []*v1.Role {
 	var out []*v1.Role
 	for _, t := range tallyRoles(s, allowed) {
@@ -97,6 +99,7 @@ func showRoles(s *core.Snapshot, allowed []string) []*v1.Role {
 	return out
 }
 
+// roleModel is the JSON form of a role in /roles.
 type roleModel struct {
 	Name       string             `json:"name"`
 	Weight     float64            `json:"weight"`
@@ -109,8 +112,8 @@ type roleModel struct {
 	Share      *shareModel        `json:"share,omitempty"` // missing if the role has nothing
 }
 
-// shareModel is the share of a role, with the roles below it: what it uses of its dominant
-// resource. Only mezzo has it.
+// shareModel describes how much of its dominant resource a role uses, including its child roles. It
+// is a mezzo extension.
 type shareModel struct {
 	Resource string  `json:"resource"`
 	Used     float64 `json:"used"`
@@ -156,7 +159,7 @@ func (m *Master) roles(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	list, hidden := []roleModel{}, m.hiddenRole(r.Context())
+	list, hidden := []roleModel{}, m.hiddenRoleFunc(r.Context())
 	for _, t := range tallyRoles(s, m.cfg.Roles) {
 		if !hidden(t.name) {
 			list = append(list, modelRole(t))

@@ -16,7 +16,9 @@ import (
 // with .json at their end, because older tools use these.
 //
 // Endpoints that only read accept every method, as in Mesos: some clients POST to them.
-// Endpoints that change something name their methods, and GET is never one.
+// Endpoints that change something list their methods, and must never change state on GET.
+//
+// Every path also needs an entry in access.MasterPaths (see withGuard).
 func (m *Master) routes() map[string]http.HandlerFunc {
 	return map[string]http.HandlerFunc{
 		"":                  m.page, // only for browsers
@@ -39,10 +41,10 @@ func (m *Master) routes() map[string]http.HandlerFunc {
 		"/weights":          methods(map[string]http.HandlerFunc{"GET": m.getWeights, "PUT": m.putWeights}),
 		"/usage":            m.usage,
 
-		"/files/browse":   m.file(browseFile),
-		"/files/read":     m.file(readFile),
-		"/files/download": m.file(files.Download),
-		"/files/debug":    m.attached,
+		"/files/browse":   m.fileHandler(browseFile),
+		"/files/read":     m.fileHandler(readFile),
+		"/files/download": m.fileHandler(files.Download),
+		"/files/debug":    m.debugFiles,
 
 		"/maintenance/schedule": methods(map[string]http.HandlerFunc{"GET": m.getSchedule, "POST": m.postSchedule}),
 		"/maintenance/status":   methods(map[string]http.HandlerFunc{"GET": m.maintenanceStatus}),
@@ -50,10 +52,10 @@ func (m *Master) routes() map[string]http.HandlerFunc {
 		"/machine/up":           methods(map[string]http.HandlerFunc{"POST": m.machineUp}),
 
 		"/teardown":        methods(map[string]http.HandlerFunc{"POST": m.postTeardown}),
-		"/reserve":         methods(map[string]http.HandlerFunc{"POST": m.postOperation("resources", reserveForm)}),
-		"/unreserve":       methods(map[string]http.HandlerFunc{"POST": m.postOperation("resources", unreserveForm)}),
-		"/create-volumes":  methods(map[string]http.HandlerFunc{"POST": m.postOperation("volumes", createForm)}),
-		"/destroy-volumes": methods(map[string]http.HandlerFunc{"POST": m.postOperation("volumes", destroyForm)}),
+		"/reserve":         methods(map[string]http.HandlerFunc{"POST": m.postOperation("resources", reserveCall)}),
+		"/unreserve":       methods(map[string]http.HandlerFunc{"POST": m.postOperation("resources", unreserveCall)}),
+		"/create-volumes":  methods(map[string]http.HandlerFunc{"POST": m.postOperation("volumes", createVolumesCall)}),
+		"/destroy-volumes": methods(map[string]http.HandlerFunc{"POST": m.postOperation("volumes", destroyVolumesCall)}),
 
 		"/logging/toggle": m.guard.LogLevel(m.deps.LogLevel),
 
@@ -61,16 +63,16 @@ func (m *Master) routes() map[string]http.HandlerFunc {
 		"/login":       m.login,
 		"/login/oidc":  m.loginOpenID,
 		"/login/agent": m.loginAtAgent,
-		"/join":        m.register((*enroll.Registrar).Join),
-		"/renew":       m.register((*enroll.Registrar).Renew),
-		"/trust":       m.register((*enroll.Registrar).Report),
+		"/join":        m.registrarHandler((*enroll.Registrar).Join),
+		"/renew":       m.registrarHandler((*enroll.Registrar).Renew),
+		"/trust":       m.registrarHandler((*enroll.Registrar).Report),
 	}
 }
 
 // ServeHTTP implements http.Handler: it serves the HTTP API, and gRPC.
 func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if isGRPC(r) {
-		if r.Method != http.MethodPost || machinesOnly(m.deps).admit(w, r) { // gRPC answers other methods with 405
+		if r.Method != http.MethodPost || newRPCGuard(m.deps).admit(w, r) { // gRPC answers other methods with 405
 			m.grpc.ServeHTTP(w, r)
 		}
 		return
@@ -78,7 +80,8 @@ func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.api.ServeHTTP(w, r)
 }
 
-// serveAPI passes a request to its handler.
+// serveAPI routes a request to its handler. A follower redirects most requests to the leader
+// instead.
 func (m *Master) serveAPI(w http.ResponseWriter, r *http.Request) {
 	path := routes.Trim(r.URL.Path, "/master")
 	handler, exact, found := routes.Find(m.handlers, path)
@@ -89,22 +92,23 @@ func (m *Master) serveAPI(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
 		return
 	}
-	if !m.redirected(w, r) {
+	if !m.redirectIfFollower(w, r) {
 		handler(w, r)
 	}
 }
 
-// methods returns a handler that has one for each method. HEAD is served like GET.
-func methods(by map[string]http.HandlerFunc) http.HandlerFunc {
-	named := slices.Sorted(maps.Keys(by))
-	if h := by[http.MethodGet]; h != nil {
-		by[http.MethodHead] = h
+// methods returns a handler that dispatches on the HTTP method, and responds with 405 to methods
+// that are not in byMethod. HEAD is served like GET.
+func methods(byMethod map[string]http.HandlerFunc) http.HandlerFunc {
+	allowed := slices.Sorted(maps.Keys(byMethod))
+	if h := byMethod[http.MethodGet]; h != nil {
+		byMethod[http.MethodHead] = h
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
-		h := by[r.Method]
+		h := byMethod[r.Method]
 		if h == nil {
-			w.Header().Set("Allow", strings.Join(slices.Sorted(maps.Keys(by)), ", "))
-			refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %s", strings.Join(named, " or "), r.Method)
+			w.Header().Set("Allow", strings.Join(slices.Sorted(maps.Keys(byMethod)), ", "))
+			refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %s", strings.Join(allowed, " or "), r.Method)
 			return
 		}
 		h(w, r)
@@ -125,8 +129,9 @@ func (m *Master) redirect(w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusTemporaryRedirect)
 }
 
-// register serves machines that want a certificate.
-func (m *Master) register(answer func(*enroll.Registrar, http.ResponseWriter, *http.Request)) http.HandlerFunc {
+// registrarHandler adapts a method of the Registrar, which issues the machines' certificates, to a
+// handler. The handler rejects all requests if the master runs without certificates.
+func (m *Master) registrarHandler(answer func(*enroll.Registrar, http.ResponseWriter, *http.Request)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if m.deps.Registrar == nil {
 			refuse(w, http.StatusBadRequest, "machines need no certificate here: this master runs open, without certificates")

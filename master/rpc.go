@@ -7,19 +7,20 @@ import (
 	replica "mezzo/api/replog"
 )
 
-// Bounds for one connection of an agent: the memory that it takes while it is idle, and what it
-// may send before the master reads it. With ten thousand agents each counts ten thousand times.
+// Per-connection limits for agents. They bound the memory of an idle connection, and the data that
+// an agent may send before the master reads it. Keep them small: a master may have ten thousand such
+// connections.
 const (
 	agentBufferBytes  = 4 << 10
-	agentWindowBytes  = 1 << 20 // fixed, so that gRPC does not ping to measure a better one
-	maxAgentStreams   = 16      // of one connection; an agent needs one
+	agentWindowBytes  = 1 << 20 // fixed, so that gRPC sends no pings to tune the flow-control window
+	maxAgentStreams   = 16      // per connection; an agent needs one
 	maxRPCHeaderBytes = 64 << 10
 )
 
-// newServers returns the server for agents and other programs that use gRPC, and the one for
-// the replicas of the log.
+// newServers returns the master's two gRPC servers. all offers every service, to agents and other
+// clients. replicas serves only the connections between replicas of the log.
 func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server) {
-	guard := grpc.InTapHandle(machinesOnly(d).tap)
+	guard := grpc.InTapHandle(newRPCGuard(d).tap)
 	all = grpc.NewServer(guard,
 		grpc.MaxRecvMsgSize(link.MaxMessageBytes), grpc.MaxSendMsgSize(link.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes),
 		grpc.MaxConcurrentStreams(maxAgentStreams), grpc.StaticStreamWindowSize(agentWindowBytes), grpc.StaticConnWindowSize(agentWindowBytes),

@@ -14,26 +14,27 @@ import (
 	"mezzo/master/validation"
 )
 
-// streamHeader has the ID of a framework's stream, in the response to SUBSCRIBE and in all later
-// calls.
+// streamHeader carries the ID of a framework's stream, in the response to SUBSCRIBE and in all
+// later calls.
 const streamHeader = "Mesos-Stream-Id"
 
-// scheduler serves POST /api/v1/scheduler.
+// scheduler serves POST /api/v1/scheduler, the API for frameworks. It validates and authorizes a
+// call, and then passes it to the core.
 //
 // Source: the order of the checks is that of mesos master/http.cpp, scheduler.
 func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 	call := &scheduler.Call{}
-	taken := m.decode(w, r, call, m.awaitTurn)
-	if taken == nil {
+	inFlight := m.decode(w, r, call, m.throttle)
+	if inFlight == nil {
 		return
 	}
-	defer taken.Done()
+	defer inFlight.Done()
 	if err := validation.Call(call); err != nil {
 		fail(w, err)
 		return
 	}
 	if call.GetType() == scheduler.Call_SUBSCRIBE {
-		m.subscribe(w, r, call, taken)
+		m.subscribe(w, r, call, inFlight)
 		return
 	}
 	if call.GetType() == scheduler.Call_RECONCILE_OPERATIONS {
@@ -43,16 +44,18 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 	}
 	stream := core.StreamID(r.Header.Get(streamHeader))
 	framework, subscribed := m.subscribers.Load(stream)
-	if !subscribed { // the core knows what is wrong with the stream
+	if !subscribed {
+		// The call cannot be authorized. The core rejects every Unchecked call, and knows the
+		// precise reason to report.
 		fail(w, m.loop().ask(request{event: core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}}))
 		return
 	}
-	forbidden, ok := m.mayContinue(w, r, framework.(subscriber), call)
+	forbidden, ok := m.maySendCall(w, r, framework.(subscriber), call)
 	if !ok {
 		return
 	}
 	values, forbidden, err := m.takeSecrets(r, call.GetAccept(), forbidden)
-	what := m.auditText(call) // before the core changes the call
+	auditText := m.auditText(call) // before the core changes the call
 	if err == nil {
 		creators := m.guard.Policy().VolumeCreators(guard.Caller(r.Context()), call.GetAccept().GetOperations())
 		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators}
@@ -62,7 +65,7 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	m.audit(r, what, forbidden)
+	m.audit(r, auditText, forbidden)
 	if call.GetType() == scheduler.Call_UPDATE_FRAMEWORK {
 		w.WriteHeader(http.StatusOK)
 		return
@@ -70,8 +73,10 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusAccepted)
 }
 
-// subscribe opens a stream and serves it until either side ends it.
-func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *scheduler.Call, taken *intake.Call) {
+// subscribe handles SUBSCRIBE. It opens the framework's event stream and serves it until either side
+// closes it. It releases inFlight once the framework is subscribed, so that the call's memory is not
+// charged for the life of the stream.
+func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *scheduler.Call, inFlight *intake.Call) {
 	out, ok := negotiate(w, r)
 	if !ok {
 		return
@@ -84,12 +89,12 @@ func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *schedul
 	if !m.maySubscribe(w, r, info) {
 		return
 	}
-	closed, err := m.limiter.open(info.GetPrincipal())
+	release, err := m.limiter.open(info.GetPrincipal())
 	if err != nil {
 		fail(w, err)
 		return
 	}
-	defer closed()
+	defer release()
 	id := core.StreamID(uuid.NewString())
 	events := m.toFrameworks.NewQueue()
 	defer events.Cut(nil)
@@ -101,7 +106,7 @@ func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *schedul
 	m.subscribers.Store(id, subscriber{principal: info.GetPrincipal(), user: reply.User})
 	defer m.subscribers.Delete(id)
 	m.audit(r, fmt.Sprintf("SUBSCRIBE of framework %.100q", info.GetName()), nil)
-	taken.Done()
+	inFlight.Done()
 	defer func() { _ = m.loop().send(request{event: core.StreamClosed{Stream: id}}) }()
 	w.Header().Set(streamHeader, string(id))
 	s := &schedulerStream{openStream(w, out)}
@@ -130,6 +135,6 @@ func (s *schedulerStream) heartbeat() error {
 	return s.write(&scheduler.Event{Type: scheduler.Event_HEARTBEAT.Enum()})
 }
 
-func (s *schedulerStream) farewell(message string) {
+func (s *schedulerStream) writeEndReason(message string) {
 	_ = s.write(&scheduler.Event{Type: scheduler.Event_ERROR.Enum(), Error: &scheduler.Event_Error{Message: &message}})
 }

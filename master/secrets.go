@@ -25,18 +25,20 @@ import (
 	"mezzo/master/vault"
 )
 
-// The values of secrets bypass the core, which remembers and shows what it gets:
+// The values of secrets bypass the core, because the core stores tasks and exposes them in the API:
 //
 //	ACCEPT ─▶ takeSecrets ─▶ tasks without values ─▶ core ─▶ RunTask ─▶ addTo ─▶ agent
 //	               └────────────── launchValues ──────────────────────────┘
 //
 // If this master stops leading in between, the values are lost together with the launch.
 
-// launchValues has the values of the secrets that one ACCEPT call launches with: by the TaskInfo, or by
-// the TaskGroupInfo.
+// launchValues holds the secret values for the launches in one ACCEPT call. A key is the pointer to
+// a TaskInfo or TaskGroupInfo, so the core must use the same pointer in its RunTask or RunTaskGroup.
 type launchValues map[proto.Message]secrets.Values
 
-// addTo returns an effect of the call. If the effect launches a task, the values are added to it.
+// addTo returns e with the secret values attached if e launches a task or task group that needs
+// them. It copies the message, so the core's original never contains values. Other effects are
+// returned unchanged.
 func (v launchValues) addTo(e core.Effect) core.Effect {
 	send, ok := e.(core.SendAgent)
 	if !ok || len(v) == 0 {
@@ -62,24 +64,27 @@ func toWire(v secrets.Values) (list []*link.Secret) {
 	return list
 }
 
-// launched is one launch of an ACCEPT call, with the secrets in it.
-type launched struct {
+// launch is one task or task group in an ACCEPT call.
+type launch struct {
 	key   proto.Message // the launch's key in launchValues
 	tasks []*v1.TaskInfo
-	parts []proto.Message // the messages that can name secrets
+	parts []proto.Message // the messages that may contain secrets: the executor and the tasks
 }
 
-// launchesIn returns all launches of a call. It moves the values that the framework sent out of them.
-func launchesIn(accept *scheduler.Call_Accept, values launchValues) (all []launched) {
+// extractLaunches returns all launches in accept. It modifies accept: inline secret values are moved
+// to values, and placeholders take their place.
+func extractLaunches(accept *scheduler.Call_Accept, values launchValues) (all []launch) {
 	take := func(key proto.Message, executor *v1.ExecutorInfo, tasks ...*v1.TaskInfo) {
 		found := secrets.Values{}
-		l := launched{key: key, tasks: tasks, parts: []proto.Message{executor}}
+		l := launch{key: key, tasks: tasks, parts: []proto.Message{executor}}
 		found.Withhold(executor, "executor "+executor.GetExecutorId().GetValue())
 		for _, t := range tasks {
-			own := t.Executor
-			t.Executor = nil // Its label must not depend on the task: later tasks name the same executor.
+			taskExecutor := t.Executor
+			// Detach the executor meanwhile. Its placeholders must not depend on the task, because
+			// later tasks specify the same executor.
+			t.Executor = nil
 			found.Withhold(t, "task "+t.GetTaskId().GetValue())
-			t.Executor = own
+			t.Executor = taskExecutor
 			l.parts = append(l.parts, t)
 		}
 		values[key] = found
@@ -96,8 +101,10 @@ func launchesIn(accept *scheduler.Call_Accept, values launchValues) (all []launc
 	return all
 }
 
-// takeSecrets moves the values of all secrets out of the tasks that a call launches, and adds the values
-// of those that the tasks name. Tasks that can't have a secret are added to forbidden.
+// takeSecrets collects the secret values for an ACCEPT call. It moves inline values out of the
+// tasks, and reads referenced secrets from the vault. It returns the values, and forbidden extended
+// by the tasks whose secrets are denied, missing or invalid. It returns an error only for temporary
+// failures, which reject the whole call.
 func (m *Master) takeSecrets(
 	r *http.Request, accept *scheduler.Call_Accept, forbidden map[proto.Message]string,
 ) (launchValues, map[proto.Message]string, error) {
@@ -106,8 +113,8 @@ func (m *Master) takeSecrets(
 	}
 	values := launchValues{}
 	caller, policy := guard.Caller(r.Context()), m.guard.Policy()
-	known := map[vault.ID][]byte{}
-	for _, l := range launchesIn(accept, values) {
+	cache := map[vault.ID][]byte{}
+	for _, l := range extractLaunches(accept, values) {
 		err := values[l.key].Check()
 		for _, part := range l.parts {
 			for _, n := range access.Uses(caller.Principal, part) {
@@ -122,7 +129,7 @@ func (m *Master) takeSecrets(
 					continue
 				}
 				var value []byte
-				if value, err = m.secret(caller, s.GetReference(), known); err == nil {
+				if value, err = m.secret(caller, s.GetReference(), cache); err == nil {
 					values[l.key][secrets.Key(s)] = value
 				}
 			}
@@ -130,7 +137,7 @@ func (m *Master) takeSecrets(
 		if err == nil {
 			err = values[l.key].Check()
 		}
-		if errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable) { // the framework can repeat the call
+		if errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable) { // the framework can retry the call
 			return nil, nil, err
 		}
 		if err != nil {
@@ -147,14 +154,15 @@ func (m *Master) takeSecrets(
 	return values, forbidden, nil
 }
 
-// secret returns the value of a secret that a task names. known has those that were read for the same
-// call.
+// secret returns the decrypted value of a referenced secret. It does not check permissions. cache
+// holds the secrets already read for the same call.
 //
-// Errors: errs.NotFound and errs.Invalid with what to do; errs.Unavailable if this master stops leading.
-func (m *Master) secret(caller access.Caller, named *v1.Secret_Reference, known map[vault.ID][]byte) ([]byte, error) {
+// Errors: errs.NotFound and errs.Invalid, with advice for the user; errs.Unavailable if this master
+// stops leading.
+func (m *Master) secret(caller access.Caller, ref *v1.Secret_Reference, cache map[vault.ID][]byte) ([]byte, error) {
 	var id vault.ID
-	id.Principal, id.Name = secrets.Split(named.GetName(), caller.Principal)
-	value, ok := known[id]
+	id.Principal, id.Name = secrets.Split(ref.GetName(), caller.Principal)
+	value, ok := cache[id]
 	if !ok {
 		key, err := m.lockKey()
 		if err != nil {
@@ -174,9 +182,9 @@ func (m *Master) secret(caller access.Caller, named *v1.Secret_Reference, known 
 		if value, err = key.Open(sealedName(id), s.GetSealed()); err != nil {
 			return nil, err
 		}
-		known[id] = value
+		cache[id] = value
 	}
-	part, err := secrets.Pick(value, named.GetKey())
+	part, err := secrets.Pick(value, ref.GetKey())
 	if err != nil {
 		return nil, fmt.Errorf("secret %q: %w", id.Name, err)
 	}
@@ -190,7 +198,8 @@ func ownerText(id vault.ID) string {
 	return id.Principal
 }
 
-// sealedName is the name under which a secret is encrypted, so that nobody can exchange two in the log.
+// sealedName returns the name that a secret's ciphertext is bound to. The binding prevents anyone
+// from swapping two encrypted secrets in the log.
 func sealedName(id vault.ID) string { return "secret " + id.String() }
 
 // lockKey returns the key that encrypts the secrets in the log.
@@ -204,8 +213,9 @@ func (m *Master) lockKey() (authority.LockKey, error) {
 	return *m.deps.Lock, nil
 }
 
-// nameOwner puts the caller's principal into a call about a secret that names none.
-func nameOwner(call *master.Call, principal string) {
+// setDefaultSecretOwner sets the principal of a PUT_SECRET or REMOVE_SECRET call if the call
+// specifies none. It must run before the call is authorized.
+func setDefaultSecretOwner(call *master.Call, principal string) {
 	if c := call.PutSecret; c != nil && c.Principal == nil {
 		c.Principal = &principal
 	}
@@ -218,7 +228,7 @@ func isSecretChange(c *master.Call) bool {
 	return c.GetType() == master.Call_PUT_SECRET || c.GetType() == master.Call_REMOVE_SECRET
 }
 
-// changeSecret answers PUT_SECRET and REMOVE_SECRET. The caller has the permission.
+// changeSecret answers PUT_SECRET and REMOVE_SECRET. The call must already be authorized.
 func (m *Master) changeSecret(w http.ResponseWriter, r *http.Request, call *master.Call) {
 	id := vault.ID{Principal: call.GetRemoveSecret().GetPrincipal(), Name: call.GetRemoveSecret().GetName()}
 	change := func(v *vault.Vault) (registry.Change, error) { return v.Remove(id) }
@@ -246,7 +256,7 @@ func (m *Master) changeSecret(w http.ResponseWriter, r *http.Request, call *mast
 	w.WriteHeader(http.StatusOK)
 }
 
-// seal returns a secret as the registry stores it.
+// seal validates and encrypts a secret, and returns the record to store in the registry.
 func (m *Master) seal(id vault.ID, value []byte) (*stored.Secret, error) {
 	key, err := m.lockKey()
 	if err == nil {

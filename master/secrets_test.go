@@ -1,8 +1,7 @@
 package master_test
 
-// Goal: the value of a secret reaches the agent that runs its task, and nobody else.
-// Method: principals store secrets, and launch tasks that name them or bring their own; then all that
-// the master shows, logs and sends to others is searched for the values.
+// These tests check that the value of a secret reaches the agent that runs its task, and nobody
+// else.
 
 import (
 	"bytes"
@@ -26,26 +25,27 @@ import (
 	"mezzo/master"
 )
 
-// transcript is a log that several goroutines write.
-type transcript struct {
+// syncBuffer is a buffer that is safe for concurrent use. It captures the master's log.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *transcript) Write(p []byte) (int, error) {
+func (l *syncBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func (l *transcript) String() string {
+func (l *syncBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
 }
 
-// locked gives a master the key that encrypts secrets.
-func locked(t *testing.T, log *transcript) func(*master.Deps) {
+// withLockKey returns an option for startMaster that provides a key for encrypting secrets and sends
+// the debug log to log.
+func withLockKey(t *testing.T, log *syncBuffer) func(*master.Deps) {
 	t.Helper()
 	key, err := authority.NewLockKey()
 	if err != nil {
@@ -57,39 +57,43 @@ func locked(t *testing.T, log *transcript) func(*master.Deps) {
 	}
 }
 
-// secretTask is a task with one secret in each place that tasks can have them.
-func secretTask(t *testing.T, id string, offer *v1.Offer, named string) *v1.TaskInfo {
+// secretTask returns a task with three inline secrets (a variable, an image's Docker config and a
+// volume). Its second environment variable refers to the stored secret secretName.
+func secretTask(t *testing.T, id string, offer *v1.Offer, secretName string) *v1.TaskInfo {
 	t.Helper()
 	task := &v1.TaskInfo{}
 	err := (prototext.UnmarshalOptions{AllowPartial: true}).Unmarshal([]byte(`
 		command { value: "true" environment {
 			variables { name: "OWN" type: SECRET secret { type: VALUE value { data: "inline-own" } } }
-			variables { name: "DB" type: SECRET secret { type: REFERENCE reference { name: "`+named+`" } } } } }
+			variables { name: "DB" type: SECRET secret { type: REFERENCE reference { name: "`+secretName+`" } } } } }
 		container { type: MESOS
 			mesos { image { type: DOCKER docker { name: "x" config { type: VALUE value { data: "inline-config" } } } } }
 			volumes { container_path: "/f" mode: RO source { type: SECRET secret { type: VALUE value { data: "inline-file" } } } } }`), task)
 	if err != nil {
 		t.Fatal(err)
 	}
-	task.Name, task.TaskId, task.AgentId, task.Resources = &id, &v1.TaskID{Value: &id}, offer.GetAgentId(), parse(t, "cpus:1")
+	task.Name, task.TaskId, task.AgentId, task.Resources = &id, &v1.TaskID{Value: &id}, offer.GetAgentId(), parseResources(t, "cpus:1")
 	return task
 }
 
 var asJSON = map[string]string{"Content-Type": "application/json"}
 
+// TestSecrets checks who may store, list, use and remove a secret, and that the agent receives the
+// values with the task. It then searches the master's log and API responses for leaked values.
 func TestSecrets(t *testing.T) {
-	log := &transcript{}
-	m := start(t, closed(t, `{"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`), locked(t, log))
-	a := registerNew(t, m, "a1", "cpus:8;mem:4096")
-	call := func(who, body string, status int, says string) {
+	log := &syncBuffer{}
+	m := startMaster(t, withLogins(t, `{"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`), withLockKey(t, log))
+	a := registerCurrentAgent(t, m, "a1", "cpus:8;mem:4096")
+	call := func(login, body string, status int, wantBody string) {
 		t.Helper()
-		resp, text := do(t, "POST", "http://"+who+"@"+m.Addr()+"/api/v1", asJSON, []byte(body))
-		if resp.StatusCode != status || !strings.Contains(text, says) {
-			t.Errorf("%s as %s: %d %q, want %d with %q", body, who, resp.StatusCode, text, status, says)
+		resp, text := do(t, "POST", "http://"+login+"@"+m.Addr()+"/api/v1", asJSON, []byte(body))
+		if resp.StatusCode != status || !strings.Contains(text, wantBody) {
+			t.Errorf("%s as %s: %d %q, want %d with %q", body, login, resp.StatusCode, text, status, wantBody)
 		}
 	}
 	put := func(name, value string) string {
-		return fmt.Sprintf(`{"type":"PUT_SECRET","put_secret":{"name":%q,"value":%q}}`, name, base64.StdEncoding.EncodeToString([]byte(value)))
+		return fmt.Sprintf(`{"type":"PUT_SECRET","put_secret":{"name":%q,"value":%q}}`, name,
+			base64.StdEncoding.EncodeToString([]byte(value)))
 	}
 	call("web:w", put("db", "stored-old"), 200, "")
 	call("web:w", put("db", "stored-value"), 200, "")
@@ -102,7 +106,7 @@ func TestSecrets(t *testing.T) {
 	call("ads:a", `{"type":"GET_SECRETS"}`, 200, `"get_secrets":{}`)
 	call("web:w", `{"type":"GET_SECRETS"}`, 200, `"principal":"web","name":"db"`)
 
-	// Its owner uses it; the framework's own values come along.
+	// The owner can use the stored secret. The agent receives it together with the inline values.
 	info := func(name string) *v1.FrameworkInfo {
 		return &v1.FrameworkInfo{User: proto.String("joe"), Name: &name}
 	}
@@ -110,7 +114,7 @@ func TestSecrets(t *testing.T) {
 	offer := web.offer()
 	good, bad := secretTask(t, "good", offer, "db"), secretTask(t, "bad", offer, "none")
 	web.acceptTasks(offer, &v1.Filters{RefuseSeconds: proto.Float64(1000)}, good, bad)
-	web.refused("bad", `there is no secret "none" of web; store it with`)
+	web.awaitTaskError("bad", `there is no secret "none" of web; store it with`)
 	run := a.next().GetRunTask()
 	values := valuesOf(run.GetSecrets())
 	for _, s := range secrets.All(run.GetTask()) {
@@ -126,21 +130,21 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("the agent gets %v", values)
 	}
 
-	// Another principal can't.
+	// Another principal cannot use it.
 	ads := subscribe(t, m, codec.Protobuf, info("ads"), "ads", "a")
 	offer = ads.offer()
 	ads.acceptTasks(offer, nil, secretTask(t, "thief", offer, "web/db"))
-	ads.refused("thief", `ads may not use_secrets for secrets "web/db"`)
+	ads.awaitTaskError("thief", `ads may not use_secrets for secrets "web/db"`)
 
-	// Nothing else has a value.
+	// No value appears in the log, the TaskInfo or the API, whether plain, in base64 or in hex.
 	shown := log.String() + prototext.Format(run.GetTask())
-	for _, who := range []string{"web:w", "ann:x"} {
+	for _, login := range []string{"web:w", "ann:x"} {
 		for _, path := range []string{"/state", "/tasks", "/frameworks", "/flags"} {
-			_, text := do(t, "GET", "http://"+who+"@"+m.Addr()+path, nil, nil)
+			_, text := do(t, "GET", "http://"+login+"@"+m.Addr()+path, nil, nil)
 			shown += text
 		}
 		for _, get := range []string{"GET_STATE", "GET_TASKS", "GET_EXECUTORS", "GET_SECRETS"} {
-			_, text := do(t, "POST", "http://"+who+"@"+m.Addr()+"/api/v1", asJSON, []byte(`{"type":"`+get+`"}`))
+			_, text := do(t, "POST", "http://"+login+"@"+m.Addr()+"/api/v1", asJSON, []byte(`{"type":"`+get+`"}`))
 			shown += text
 		}
 	}
@@ -150,7 +154,7 @@ func TestSecrets(t *testing.T) {
 	for _, value := range []string{"stored-value", "stored-old", "inline-own", "inline-file", "inline-config"} {
 		for _, text := range []string{value, base64.StdEncoding.EncodeToString([]byte(value)), fmt.Sprintf("%x", value)} {
 			if strings.Contains(shown, text) {
-				t.Errorf("%q can be seen", value)
+				t.Errorf("secret value %q leaked", value)
 			}
 		}
 	}
@@ -159,34 +163,36 @@ func TestSecrets(t *testing.T) {
 	call("web:w", `{"type":"GET_SECRETS"}`, 200, `"get_secrets":{}`)
 }
 
-// refused checks that a task ends with an error that has some words.
-func (s *testScheduler) refused(task, words string) {
+// awaitTaskError waits for task to reach TASK_ERROR, and checks that the message contains want.
+func (s *testScheduler) awaitTaskError(task, want string) {
 	s.t.Helper()
-	if got := s.awaitState(task, v1.TaskState_TASK_ERROR); !strings.Contains(got.GetMessage(), words) {
-		s.t.Errorf("task %s: %q, want %q", task, got.GetMessage(), words)
+	if got := s.awaitState(task, v1.TaskState_TASK_ERROR); !strings.Contains(got.GetMessage(), want) {
+		s.t.Errorf("task %s: %q, want %q", task, got.GetMessage(), want)
 	}
 }
 
-// registerNew registers an agent of this release.
-func registerNew(t *testing.T, m *master.Master, host, resources string) *testAgent {
+// registerCurrentAgent is like registerAgent, but the agent announces the features of this release,
+// including secrets.
+func registerCurrentAgent(t *testing.T, m *master.Master, host, resources string) *testAgent {
 	t.Helper()
-	hello := helloOf(t, host, resources)
+	hello := newHello(t, host, resources)
 	hello.Features = features.Link.Speaking("test")
-	a := attach(t, m, hello)
+	a := attachAgent(t, m, hello)
 	a.id = a.next().GetWelcome().GetAgentId()
 	return a
 }
 
-// TestSecretsOfOldAgents: an agent that does not know secrets gets no task that needs one.
+// TestSecretsOfOldAgents checks that a task with secrets is rejected if its agent's release does not
+// support them.
 func TestSecretsOfOldAgents(t *testing.T) {
-	m := start(t, nil)
-	register(t, m, "old", "cpus:8;mem:4096")
+	m := startMaster(t, nil)
+	registerAgent(t, m, "old", "cpus:8;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("web")})
 	offer := s.offer()
 	task := secretTask(t, "t", offer, "x")
 	task.Command.Environment.Variables = task.Command.Environment.Variables[:1]
 	s.acceptTasks(offer, nil, task)
-	s.refused("t", "agent old of an older release can't give to tasks: upgrade the agent")
+	s.awaitTaskError("t", "agent old of an older release can't give to tasks: upgrade the agent")
 }
 
 func valuesOf(list []*link.Secret) secrets.Values {
@@ -197,10 +203,11 @@ func valuesOf(list []*link.Secret) secrets.Values {
 	return values
 }
 
-// TestSecretsOfGroups: the tasks of a group share what the group brings.
+// TestSecretsOfGroups checks that each task of a group gets its own inline value, even for variables
+// of the same name. It also checks that a master without a key rejects PUT_SECRET.
 func TestSecretsOfGroups(t *testing.T) {
-	m := start(t, nil)
-	a := registerNew(t, m, "a1", "cpus:8;mem:4096;disk:1000")
+	m := startMaster(t, nil)
+	a := registerCurrentAgent(t, m, "a1", "cpus:8;mem:4096;disk:1000")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("pods")})
 	offer := s.offer()
 	first, second := secretTask(t, "t1", offer, "x"), secretTask(t, "t2", offer, "x")

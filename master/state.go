@@ -15,6 +15,7 @@ import (
 	"mezzo/master/workload"
 )
 
+// masterModel is the JSON form of the leader in /state (see model.go).
 type masterModel struct {
 	ID       string          `json:"id"`
 	PID      string          `json:"pid"`
@@ -23,7 +24,8 @@ type masterModel struct {
 	Domain   json.RawMessage `json:"domain,omitempty"`
 }
 
-// stateModel has the fields of /state before its agents.
+// stateModel holds the fields of /state that precede the list of agents. Master.state writes the
+// rest.
 type stateModel struct {
 	versionModel
 	StartTime         float64         `json:"start_time"`
@@ -78,11 +80,11 @@ func (m *Master) modelState(s *core.Snapshot, withFlags bool) *stateModel {
 		Hostname:          m.loop().info.GetHostname(),
 		Capabilities:      []string{},
 		UnreachableAgents: len(s.Unreachable),
-		Domain:            raw(m.loop().info.GetDomain()),
+		Domain:            rawJSON(m.loop().info.GetDomain()),
 		Leader:            m.loop().info.GetPid(),
 		LeaderInfo: masterModel{
 			ID: m.loop().info.GetId(), PID: m.loop().info.GetPid(), Port: m.loop().info.GetPort(),
-			Hostname: m.loop().info.GetHostname(), Domain: raw(m.loop().info.GetDomain()),
+			Hostname: m.loop().info.GetHostname(), Domain: rawJSON(m.loop().info.GetDomain()),
 		},
 	}
 	if withFlags {
@@ -99,9 +101,9 @@ func (m *Master) modelState(s *core.Snapshot, withFlags bool) *stateModel {
 	return &out
 }
 
-// shared returns the name of a document that all clients share. It is empty if id selects
-// a part: clients can ask for any number of parts.
-func shared(path, id string) string {
+// cacheName returns the name under which the document at path is cached. If the request filters by
+// id, it returns "" to disable caching, because clients can ask for any number of different IDs.
+func cacheName(path, id string) string {
 	if id != "" {
 		return ""
 	}
@@ -111,16 +113,16 @@ func shared(path, id string) string {
 // slaves serves GET /slaves[?slave_id=ID].
 func (m *Master) slaves(w http.ResponseWriter, r *http.Request) {
 	id := r.URL.Query().Get("slave_id")
-	m.respondLegacy(w, r, shared("/slaves", id), func(w *documents.Writer, s *core.Snapshot) {
+	m.respondLegacy(w, r, cacheName("/slaves", id), func(w *documents.Writer, s *core.Snapshot) {
 		agents := s.Agents
 		if id != "" {
 			i := slices.IndexFunc(agents, func(a core.Agent) bool { return string(a.ID) == id })
-			agents = agents[max(i, 0) : i+1] // empty if there is none
+			agents = agents[max(i, 0) : i+1] // empty if not found (i is -1)
 		}
 		w.Agents("slaves", agents)
 		w.Fields(recoveredModel{modelRecovered(s.Recovered, id)})
 		w.Fields(struct {
-			Unreachable []unreachableModel `json:"unreachable_agents"` // mezzo's own
+			Unreachable []unreachableModel `json:"unreachable_agents"` // mezzo extension
 		}{modelUnreachable(s.Unreachable, id)})
 	})
 }
@@ -128,7 +130,7 @@ func (m *Master) slaves(w http.ResponseWriter, r *http.Request) {
 // frameworks serves GET /frameworks[?framework_id=ID].
 func (m *Master) frameworks(w http.ResponseWriter, r *http.Request) {
 	id := r.URL.Query().Get("framework_id")
-	m.respondLegacy(w, r, shared("/frameworks", id), func(w *documents.Writer, s *core.Snapshot) {
+	m.respondLegacy(w, r, cacheName("/frameworks", id), func(w *documents.Writer, s *core.Snapshot) {
 		writeFrameworks(w, "completed_frameworks", s.Completed, id)
 		writeFrameworks(w, "frameworks", s.Frameworks, id)
 		w.Fields(struct {
@@ -137,8 +139,8 @@ func (m *Master) frameworks(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// tasks serves /tasks[?framework_id=ID][&task_id=ID][&limit=100][&offset=0]
-// [&order=des|asc]: by the time of the first status, the newest first.
+// tasks serves /tasks[?framework_id=ID][&task_id=ID][&limit=100][&offset=0][&order=des|asc]. Tasks
+// are sorted by the time of their first status, by default newest first.
 func (m *Master) tasks(w http.ResponseWriter, r *http.Request) {
 	s, err := m.read(r.Context())
 	if err != nil {
@@ -152,19 +154,19 @@ func (m *Master) tasks(w http.ResponseWriter, r *http.Request) {
 	} else {
 		slices.SortStableFunc(found, func(a, b *workload.Task) int { return compareByStart(b, a) })
 	}
-	respondJSON(w, r, map[string]any{"tasks": modelTasks(page(found, query))})
+	respondJSON(w, r, map[string]any{"tasks": modelTasks(paginate(found, query))})
 }
 
-// page returns the part of list that a query's limit and offset select.
+// paginate returns the part of list that a query's limit and offset select.
 //
 // Source: mesos master/readonly_handler.cpp. A value that is not a number is ignored. A limit
 // below 0 means no limit (the Mesos CLI sends -1). An offset below 0 selects nothing.
-func page[T any](list []T, query url.Values) []T {
-	number := func(name string, otherwise int) int {
+func paginate[T any](list []T, query url.Values) []T {
+	number := func(name string, fallback int) int {
 		if n, err := strconv.Atoi(query.Get(name)); err == nil {
 			return n
 		}
-		return otherwise
+		return fallback
 	}
 	limit, offset := number("limit", 100), number("offset", 0)
 	if offset < 0 || offset > len(list) {
@@ -177,8 +179,8 @@ func page[T any](list []T, query url.Values) []T {
 	return list
 }
 
-// selectTasks returns the tasks of a framework, or those with an ID, in any state. Empty IDs
-// match all.
+// selectTasks returns the tasks, in any state, that match both the framework ID and the task ID. An
+// empty ID matches everything.
 func selectTasks(s *core.Snapshot, framework, task string) []*workload.Task {
 	var found []*workload.Task
 	for _, list := range [][]core.FrameworkView{s.Frameworks, s.Completed} {
@@ -199,12 +201,12 @@ func selectTasks(s *core.Snapshot, framework, task string) []*workload.Task {
 // compareByStart orders tasks by the time of their first status. A task without one comes first,
 // as in Mesos.
 func compareByStart(a, b *workload.Task) int {
-	switch an, bn := len(a.Statuses) == 0, len(b.Statuses) == 0; {
-	case an && bn:
+	switch aEmpty, bEmpty := len(a.Statuses) == 0, len(b.Statuses) == 0; {
+	case aEmpty && bEmpty:
 		return 0
-	case an:
+	case aEmpty:
 		return -1
-	case bn:
+	case bEmpty:
 		return 1
 	}
 	return cmp.Compare(a.Statuses[0].GetTimestamp(), b.Statuses[0].GetTimestamp())

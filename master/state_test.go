@@ -1,7 +1,7 @@
 package master_test
 
-// Goal: what tools read is there, under the names they look for. Method: the
-// lists of names are data; the state has one of everything.
+// These tests check that the read-only endpoints and the metrics provide the keys and values that
+// external tools depend on.
 
 import (
 	"encoding/json"
@@ -23,18 +23,19 @@ import (
 	"mezzo/master/metrics"
 )
 
-// busy is a master with an agent, a framework with an offer, a task that runs
-// and one that is over, and a framework that is gone.
-func busy(t *testing.T) (*master.Master, *testScheduler) {
+// startPopulated starts a master with one agent, one completed framework and one active framework,
+// which it also returns. The active framework has an outstanding offer, a running task and a
+// finished task.
+func startPopulated(t *testing.T) (*master.Master, *testScheduler) {
 	t.Helper()
-	m := start(t, func(c *master.Config) { c.Cluster = "test" })
-	hello := helloOf(t, "a1", "cpus:4;mem:4096;ports:[31000-31009];cpus(eng):1;tags:{x,y}")
+	m := startMaster(t, func(c *master.Config) { c.Cluster = "test" })
+	hello := newHello(t, "a1", "cpus:4;mem:4096;ports:[31000-31009];cpus(eng):1;tags:{x,y}")
 	hello.Agent.Attributes = []*v1.Attribute{
 		{Name: proto.String("rack"), Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: proto.String("r1")}},
 		{Name: proto.String("weight"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(math.Inf(1))}},
 	}
 	hello.Capabilities = []*v1.AgentInfo_Capability{{Type: v1.AgentInfo_Capability_MULTI_ROLE.Enum()}}
-	a := attach(t, m, hello)
+	a := attachAgent(t, m, hello)
 	a.id = a.next().GetWelcome().GetAgentId()
 	gone := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	disconnectAndForget(t, m, gone)
@@ -50,21 +51,26 @@ func busy(t *testing.T) (*master.Master, *testScheduler) {
 	s.acknowledge(s.awaitState("done", v1.TaskState_TASK_FINISHED))
 	a.update(s.id, "running", v1.TaskState_TASK_RUNNING)
 	s.acknowledge(s.awaitState("running", v1.TaskState_TASK_RUNNING))
-	testenv.Until(t, "an offer of what is free", func() bool {
-		all := state(t, m).GetGetFrameworks().GetFrameworks() // of some moment: it may be from before
+	testenv.Until(t, "an offer of the free resources", func() bool {
+		all := getState(t, m).GetGetFrameworks().GetFrameworks() // the snapshot may be stale
 		return len(all) == 1 && len(all[0].GetOffers()) == 1
 	})
 	return m, s
 }
 
+// disconnectAndForget closes the stream of a framework without a failover timeout, and waits until
+// the master has removed the framework.
 func disconnectAndForget(t *testing.T, m *master.Master, s *testScheduler) {
 	t.Helper()
 	_ = s.resp.Body.Close()
-	testenv.Until(t, "the framework to be removed", func() bool { return len(state(t, m).GetGetFrameworks().GetCompletedFrameworks()) == 1 })
+	testenv.Until(t, "the framework to be removed",
+		func() bool { return len(getState(t, m).GetGetFrameworks().GetCompletedFrameworks()) == 1 })
 }
 
+// TestStateKeys checks the keys and selected values of /state, at the top level and for an agent, a
+// framework and a task.
 func TestStateKeys(t *testing.T) {
-	m, _ := busy(t)
+	m, _ := startPopulated(t)
 	var top map[string]any
 	_, body := fetch(t, m, "/state")
 	if err := json.Unmarshal([]byte(body), &top); err != nil {
@@ -104,6 +110,7 @@ func TestStateKeys(t *testing.T) {
 	}
 }
 
+// wantKeys checks that have contains each of the whitespace-separated keys in want.
 func wantKeys(t *testing.T, what string, have map[string]any, want string) {
 	t.Helper()
 	for key := range strings.FieldsSeq(want) {
@@ -113,33 +120,37 @@ func wantKeys(t *testing.T, what string, have map[string]any, want string) {
 	}
 }
 
+// TestQueries checks the query parameters that filter, sort and paginate /tasks, and those that
+// filter /frameworks and /slaves.
 func TestQueries(t *testing.T) {
-	m, s := busy(t)
+	m, s := startPopulated(t)
 	for path, want := range map[string]int{
 		"/tasks": 2, "/tasks?limit=1": 1, "/tasks?limit=0": 0, "/tasks?offset=1": 1, "/tasks?offset=9": 0,
-		// Whatever else the numbers are, Mesos answers.
-		"/tasks?order=asc&limit=-1": 2, "/tasks?limit=-1&offset=1": 1, "/tasks?limit=x&offset=&order=up": 2, "/tasks?offset=-1": 0, "/tasks?limit=9999999999999999999": 2,
-		"/tasks/?task_id=done": 1, "/tasks/below": 2,
+		// As in Mesos, negative or malformed numbers are not errors.
+		"/tasks?order=asc&limit=-1": 2, "/tasks?limit=-1&offset=1": 1, "/tasks?limit=x&offset=&order=up": 2, "/tasks?offset=-1": 0,
+		"/tasks?limit=9999999999999999999": 2,
+		"/tasks/?task_id=done":             1, "/tasks/below": 2,
 		"/tasks?task_id=done": 1, "/tasks?framework_id=nobody": 0,
 		"/tasks?framework_id=" + s.id.GetValue(): 2,
 	} {
-		if got := list(t, m, path, "tasks"); len(got) != want {
-			t.Errorf("%s has %d", path, len(got))
+		if got := fetchList(t, m, path, "tasks"); len(got) != want {
+			t.Errorf("%s returned an unexpected number of tasks: %d", path, len(got))
 		}
 	}
-	newest, oldest := list(t, m, "/tasks", "tasks")[0], list(t, m, "/tasks?order=asc", "tasks")[0]
+	newest, oldest := fetchList(t, m, "/tasks", "tasks")[0], fetchList(t, m, "/tasks?order=asc", "tasks")[0]
 	if newest["id"] != "running" || oldest["id"] != "done" {
 		t.Errorf("newest is %v, oldest %v", newest["id"], oldest["id"])
 	}
-	if got := list(t, m, "/frameworks?framework_id="+s.id.GetValue(), "frameworks"); len(got) != 1 {
+	if got := fetchList(t, m, "/frameworks?framework_id="+s.id.GetValue(), "frameworks"); len(got) != 1 {
 		t.Errorf("frameworks: %v", got)
 	}
-	if got := list(t, m, "/slaves?slave_id=nobody", "slaves"); len(got) != 0 {
+	if got := fetchList(t, m, "/slaves?slave_id=nobody", "slaves"); len(got) != 0 {
 		t.Errorf("slaves: %v", got)
 	}
 }
 
-func list(t *testing.T, m *master.Master, path, key string) []map[string]any {
+// fetchList gets the JSON object at path and returns the array under key.
+func fetchList(t *testing.T, m *master.Master, path, key string) []map[string]any {
 	t.Helper()
 	code, body := fetch(t, m, path)
 	var out map[string][]map[string]any
@@ -149,29 +160,33 @@ func list(t *testing.T, m *master.Master, path, key string) []map[string]any {
 	return out[key]
 }
 
-// TestOperatorCalls has every supported call answer in both encodings, although
-// a framework's user is no UTF-8.
+// TestOperatorCalls checks that the main read-only calls succeed in both encodings, even though a
+// framework's user is not valid UTF-8.
 func TestOperatorCalls(t *testing.T) {
-	m, _ := busy(t)
+	m, _ := startPopulated(t)
 	for _, call := range []masterapi.Call_Type{
-		masterapi.Call_GET_HEALTH, masterapi.Call_GET_FLAGS, masterapi.Call_GET_VERSION, masterapi.Call_GET_METRICS, masterapi.Call_GET_STATE,
-		masterapi.Call_GET_AGENTS, masterapi.Call_GET_FRAMEWORKS, masterapi.Call_GET_TASKS, masterapi.Call_GET_MASTER, masterapi.Call_GET_USAGE,
+		masterapi.Call_GET_HEALTH, masterapi.Call_GET_FLAGS, masterapi.Call_GET_VERSION, masterapi.Call_GET_METRICS,
+		masterapi.Call_GET_STATE,
+		masterapi.Call_GET_AGENTS, masterapi.Call_GET_FRAMEWORKS, masterapi.Call_GET_TASKS, masterapi.Call_GET_MASTER,
+		masterapi.Call_GET_USAGE,
 	} {
-		out, code := operator(t, m, &masterapi.Call{Type: call.Enum()})
+		out, code := callOperator(t, m, &masterapi.Call{Type: call.Enum()})
 		if code != http.StatusOK || out.GetType().String() != call.String() {
 			t.Errorf("%v: %d %v", call, code, out.GetType())
 		}
-		resp, body := post(t, "http://"+m.Addr()+"/api/v1", map[string]string{"Content-Type": jsonType}, []byte(`{"type":"`+call.String()+`"}`))
+		resp, body := post(t, "http://"+m.Addr()+"/api/v1", map[string]string{"Content-Type": jsonType},
+			[]byte(`{"type":"`+call.String()+`"}`))
 		fromJSON := &masterapi.Response{}
-		if err := codec.JSON.Unmarshal([]byte(body), fromJSON); err != nil || resp.StatusCode != http.StatusOK || fromJSON.GetType() != out.GetType() {
+		if err := codec.JSON.Unmarshal([]byte(body), fromJSON); err != nil || resp.StatusCode != http.StatusOK ||
+			fromJSON.GetType() != out.GetType() {
 			t.Errorf("%v in JSON: %d %v", call, resp.StatusCode, err)
 		}
 	}
 }
 
-// telegraf is what telegraf 1.37.2 reads of a master, beside all that begins
-// with allocator/ or master/frameworks/.
-const telegraf = `
+// telegrafMetrics lists the master metrics that Telegraf 1.37.2 reads, apart from those under
+// allocator/ and master/frameworks/. See expand for the braces.
+const telegrafMetrics = `
 master/{cpus,disk,gpus,mem}_{percent,used,total,revocable_percent,revocable_total,revocable_used}
 master/{elected,uptime_secs}
 system/{cpus_total,load_15min,load_5min,load_1min,mem_free_bytes,mem_total_bytes}
@@ -200,7 +215,7 @@ registrar/log/{ensemble_size,recovered}
 
 var braces = regexp.MustCompile(`^(.*)\{(.*)\}(.*)$`)
 
-// expand makes a{b,c}d abd and acd.
+// expand performs shell-style brace expansion: "a{b,c}d" yields "abd" and "acd".
 func expand(pattern string) []string {
 	parts := braces.FindStringSubmatch(pattern)
 	if parts == nil {
@@ -213,14 +228,16 @@ func expand(pattern string) []string {
 	return out
 }
 
+// TestMetrics checks that all of telegrafMetrics exist, and that selected metrics have the right
+// values.
 func TestMetrics(t *testing.T) {
-	m, s := busy(t)
+	m, s := startPopulated(t)
 	code, body := fetch(t, m, "/metrics/snapshot")
 	var have map[string]float64
 	if err := json.Unmarshal([]byte(body), &have); err != nil || code != http.StatusOK {
 		t.Fatalf("%d %v", code, err)
 	}
-	for pattern := range strings.FieldsSeq(telegraf) {
+	for pattern := range strings.FieldsSeq(telegrafMetrics) {
 		for _, name := range expand(pattern) {
 			if _, ok := have[name]; !ok {
 				t.Errorf("no metric %s", name)
@@ -240,7 +257,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// TestMetricsDocumented compares docs/monitoring.md with the metrics that a master has:
+// TestMetricsDocumented checks that docs/monitoring.md lists the master's metrics with the right
 // names, kinds and descriptions.
 func TestMetricsDocumented(t *testing.T) {
 	doc, err := os.ReadFile("../docs/monitoring.md")
@@ -267,8 +284,9 @@ func TestMetricsDocumented(t *testing.T) {
 	}
 }
 
+// TestHTTP2 checks that the API is served over unencrypted HTTP/2.
 func TestHTTP2(t *testing.T) {
-	m := start(t, nil)
+	m := startMaster(t, nil)
 	protocols := &http.Protocols{}
 	protocols.SetUnencryptedHTTP2(true)
 	transport := &http.Transport{Protocols: protocols}

@@ -14,14 +14,15 @@ import (
 // heartbeatInterval is the time between two HEARTBEAT events, which show that a stream is alive.
 const heartbeatInterval = 15 * time.Second
 
-// stream is a response that goes on until either side ends it: a RecordIO record for each event.
+// stream is the long-lived HTTP response to a framework's or operator's SUBSCRIBE call. It carries
+// one RecordIO record per event.
 type stream struct {
 	http    *http.ResponseController
 	records *recordio.Writer
 	codec   codec.Codec
 }
 
-// openStream begins the response.
+// openStream writes the response header and returns the stream for the body.
 func openStream(w http.ResponseWriter, out codec.Codec) *stream {
 	w.Header().Set("Content-Type", out.ContentType())
 	w.WriteHeader(http.StatusOK)
@@ -47,11 +48,12 @@ func (s *stream) writeEncoded(data []byte) error {
 	return s.http.Flush()
 }
 
-// eventWriter writes the events M of one stream.
+// eventWriter writes events of type M to a stream. It is implemented by schedulerStream for
+// frameworks and by watcherStream for operators.
 type eventWriter[M any] interface {
 	event(M) error
 	heartbeat() error
-	farewell(reason string) // the last event, if the API has one for it
+	writeEndReason(reason string) // sends a final error event, if the API defines one
 }
 
 // serve writes events and heartbeats until the queue is closed or the client is gone. It
@@ -61,7 +63,7 @@ func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M]) er
 	defer heartbeat.Stop()
 	end := func(reason error) error {
 		if reason != nil {
-			s.farewell(reason.Error())
+			s.writeEndReason(reason.Error())
 		}
 		return reason
 	}
@@ -78,7 +80,7 @@ func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M]) er
 			err := writeBatch(r, func() error {
 				for _, ev := range batch {
 					if reason := events.Reason(); reason != nil {
-						return end(reason) // the queue was cut: without what was dropped, ev may mislead
+						return end(reason) // the queue was cut; ev could mislead without the dropped events
 					}
 					if err := s.event(ev); err != nil {
 						return err

@@ -14,19 +14,20 @@ type (
 	agentQueue     = outbox.Queue[*link.FromMaster]
 )
 
-// frameworkQueues returns the group of the queues to frameworks.
-func frameworkQueues() *outbox.Group[*scheduler.Event] {
+// newFrameworkQueues returns the group that creates the outgoing queues to frameworks and limits
+// their total size.
+func newFrameworkQueues() *outbox.Group[*scheduler.Event] {
 	return &outbox.Group[*scheduler.Event]{Size: func(ev *scheduler.Event) int { return proto.Size(ev) }}
 }
 
-// agentQueueScale is larger than 1 because a framework's tasks on an agent are bounded
-// themselves (bounds.OnAgent): when a few frameworks launch their largest tasks at once, the
-// agent's stream, which other frameworks need too, must not end.
+// agentQueueScale multiplies the size limit of an agent's queue. An overflow closes the agent's
+// stream, which all frameworks depend on, so the queue must have room for several frameworks
+// launching their largest tasks at once. bounds.OnAgent limits the size of one framework's tasks.
 const agentQueueScale = 8
 
-// agentQueues returns the group of the queues to agents. The description of the framework in
-// a RunTask does not count, since all messages share one copy.
-func agentQueues() *outbox.Group[*link.FromMaster] {
+// newAgentQueues returns the group of the outgoing queues to agents. The FrameworkInfo in a RunTask
+// does not count toward the size, because all messages share one copy.
+func newAgentQueues() *outbox.Group[*link.FromMaster] {
 	return &outbox.Group[*link.FromMaster]{Scale: agentQueueScale, Size: func(m *link.FromMaster) int {
 		if r := m.GetRunTask(); r != nil {
 			n := proto.Size(r.GetTask())
@@ -39,8 +40,9 @@ func agentQueues() *outbox.Group[*link.FromMaster] {
 	}}
 }
 
-// streams has the queue of each stream that the core knows, from the event that opens the
-// stream to the event or effect that closes it. The loop owns it.
+// streams maps the IDs by which the core addresses frameworks and agents to their outgoing queues.
+// An entry exists from the event that opens the stream until the event or effect that closes it.
+// Only the loop uses it.
 type streams struct {
 	frameworks map[core.StreamID]*frameworkQueue
 	agents     map[core.ConnID]*agentQueue
@@ -85,7 +87,7 @@ func (s *streams) perform(e core.Effect) (lost core.Event, ok bool) {
 	case core.SendAgent:
 		q := s.agents[e.Conn]
 		if q != nil && e.Message.GetExecutorMessage() != nil {
-			q.Offer(e.Message) // frameworks and executors know that these can be lost
+			q.Offer(e.Message) // best effort: the API allows these messages to be dropped
 		} else if q != nil && !q.Push(e.Message) {
 			q.Cut(errSlow)
 			delete(s.agents, e.Conn)

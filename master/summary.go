@@ -11,7 +11,7 @@ import (
 	"mezzo/master/workload"
 )
 
-// taskCounts has the number of tasks in each state.
+// taskCounts holds the number of tasks in each state.
 //
 // Source: mesos master/http.cpp, TaskStateSummary.
 type taskCounts struct {
@@ -65,6 +65,7 @@ type frameworkSummary struct {
 	AgentIDs []string `json:"slave_ids"`
 }
 
+// summaryModel is the JSON of /state-summary (see model.go).
 type summaryModel struct {
 	Hostname   string             `json:"hostname"`
 	Cluster    string             `json:"cluster,omitempty"`
@@ -72,8 +73,8 @@ type summaryModel struct {
 	Frameworks []frameworkSummary `json:"frameworks"`
 }
 
-// stateSummary serves GET /state-summary: all agents and frameworks, with numbers of tasks
-// instead of tasks.
+// stateSummary serves GET /state-summary. It lists all agents and frameworks, with task counts
+// instead of the tasks themselves.
 func (m *Master) stateSummary(w http.ResponseWriter, r *http.Request) {
 	s, err := m.read(r.Context())
 	if err != nil {
@@ -83,40 +84,43 @@ func (m *Master) stateSummary(w http.ResponseWriter, r *http.Request) {
 	respondJSON(w, r, summarize(s, m.loop().info.GetHostname(), m.cfg.Cluster))
 }
 
+// summarize counts the tasks in s per agent and per framework, including unreachable and completed
+// tasks. Completed frameworks are left out.
 func summarize(s *core.Snapshot, hostname, cluster string) summaryModel {
 	out := summaryModel{
 		Hostname: hostname, Cluster: cluster, Agents: make([]agentSummary, len(s.Agents)),
 		Frameworks: make([]frameworkSummary, len(s.Frameworks)),
 	}
-	at := make(map[ids.AgentID]*agentSummary, len(s.Agents))
+	agentsByID := make(map[ids.AgentID]*agentSummary, len(s.Agents))
 	for i := range s.Agents {
 		out.Agents[i] = agentSummary{agentModel: modelAgent(&s.Agents[i]), FrameworkIDs: []string{}}
-		at[s.Agents[i].ID] = &out.Agents[i]
+		agentsByID[s.Agents[i].ID] = &out.Agents[i]
 	}
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
 		sum := frameworkSummary{
-			ID: string(f.ID), Name: f.Info.GetName(), UsedResources: amounts(f.Used()), OfferedResources: amounts(f.Offered()),
+			ID: string(f.ID), Name: f.Info.GetName(), UsedResources: modelAmounts(f.Used()), OfferedResources: modelAmounts(f.Offered()),
 			Capabilities: []string{}, Hostname: f.Info.GetHostname(), WebUIURL: f.Info.GetWebuiUrl(),
 			Active: f.Connected, Connected: f.Connected, Recovered: f.Recovered,
 		}
 		for _, c := range f.Info.GetCapabilities() {
 			sum.Capabilities = append(sum.Capabilities, c.GetType().String())
 		}
-		on := make(map[string]bool)
+		agentIDs := make(map[string]bool)
 		for _, list := range [][]*workload.Task{f.Tasks, f.Unreachable, f.Completed} {
 			for _, t := range list {
 				sum.add(t.State)
-				on[string(t.Agent)] = true
-				if a := at[t.Agent]; a != nil {
+				agentIDs[string(t.Agent)] = true
+				if a := agentsByID[t.Agent]; a != nil {
 					a.add(t.State)
+					// Frameworks are visited one by one, so only the last ID can be a duplicate.
 					if n := len(a.FrameworkIDs); n == 0 || a.FrameworkIDs[n-1] != string(f.ID) {
 						a.FrameworkIDs = append(a.FrameworkIDs, string(f.ID))
 					}
 				}
 			}
 		}
-		if sum.AgentIDs = slices.Sorted(maps.Keys(on)); sum.AgentIDs == nil {
+		if sum.AgentIDs = slices.Sorted(maps.Keys(agentIDs)); sum.AgentIDs == nil {
 			sum.AgentIDs = []string{}
 		}
 		out.Frameworks[i] = sum

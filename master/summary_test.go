@@ -13,6 +13,8 @@ import (
 	"mezzo/master/workload"
 )
 
+// TestSummary checks the task counts and cross-references of /state-summary, including a task on an
+// agent that is not registered and a framework without tasks.
 func TestSummary(t *testing.T) {
 	task := func(agent string, state v1.TaskState) *workload.Task {
 		return &workload.Task{Agent: ids.AgentID("a" + agent), State: state, Info: &v1.Task{}}
@@ -55,13 +57,15 @@ func TestSummary(t *testing.T) {
 		t.Errorf("agents (-want +got):\n%s", d)
 	}
 	want = []map[string]any{
-		{"id": "f1", "name": "n", "active": true, "TASK_RUNNING": 2.0, "TASK_UNREACHABLE": 1.0, "TASK_FAILED": 1.0, "slave_ids": []any{"a1", "a2", "a9"}},
+		{"id": "f1", "name": "n", "active": true, "TASK_RUNNING": 2.0, "TASK_UNREACHABLE": 1.0, "TASK_FAILED": 1.0,
+			"slave_ids": []any{"a1", "a2", "a9"}},
 		{"id": "f2", "name": "", "active": false, "TASK_RUNNING": 0.0, "TASK_UNREACHABLE": 0.0, "TASK_FAILED": 0.0, "slave_ids": []any{}},
 	}
-	if d := cmp.Diff(want, pick(got.Frameworks, "id", "name", "active", "TASK_RUNNING", "TASK_UNREACHABLE", "TASK_FAILED", "slave_ids")); d != "" {
+	if d := cmp.Diff(want, pick(got.Frameworks, "id", "name", "active", "TASK_RUNNING", "TASK_UNREACHABLE", "TASK_FAILED",
+		"slave_ids")); d != "" {
 		t.Errorf("frameworks (-want +got):\n%s", d)
 	}
 	if got.Hostname != "host" || got.Cluster != "c" {
-		t.Errorf("of %q, %q", got.Hostname, got.Cluster)
+		t.Errorf("got hostname %q and cluster %q, want host and c", got.Hostname, got.Cluster)
 	}
 }

@@ -1,9 +1,5 @@
 package master_test
 
-// Goal: whatever calls come, valid and broken, the master stays up, answers what the
-// API says, and keeps nothing of them. Method: random calls made of the descriptors,
-// by a framework that is there, by others, and by nobody.
-
 import (
 	"bytes"
 	"context"
@@ -24,16 +20,21 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// TestSurface checks that random scheduler and operator calls, valid or not, never crash the master,
+// produce an unexpected status, or leak memory. The calls are generated from the protobuf
+// descriptors, and some use the ID and stream of a subscribed framework.
 func TestSurface(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
-	m := start(t, nil)
-	agent := register(t, m, "a1", "cpus:4;mem:4096;disk:100;ports:[1-10]")
+	m := startMaster(t, nil)
+	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096;disk:100;ports:[1-10]")
 	go func() {
-		for range agent.heard { // until its stream ends
+		for range agent.received { // until its stream ends
 		}
 	}()
-	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: proto.String("known")}, FailoverTimeout: proto.Float64(1)})
+	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
+		Id: &v1.FrameworkID{Value: proto.String("known")}, FailoverTimeout: proto.Float64(1),
+	})
 	go func() {
 		for range s.events {
 		}
@@ -42,35 +43,35 @@ func TestSurface(t *testing.T) {
 		Rand: rand.New(rand.NewPCG(seed, 3)), Wild: true,
 		Words: []string{agent.id.GetValue(), "cpus", "mem", "disk", "ports", "*", "eng", "eng/a", "t1", "sh", "/master/log", "a1"},
 	}
-	// Memory is looked at twice, the second time after as many calls again: what is
-	// kept of each would double.
+	// Measure the heap after each of two equal rounds. A leak per call shows as growth between them.
 	calls := testenv.Rounds(2500)
-	var held [2]uint64
+	var heapBytes [2]uint64
 	answers := map[int]int{}
-	for round := range held {
+	for round := range heapBytes {
 		for range calls {
-			answers[surfaceCall(t, m.Addr(), s.stream, g)]++
+			answers[sendRandomCall(t, m.Addr(), s.stream, g)]++
 		}
 		runtime.GC()
 		var stats runtime.MemStats
 		runtime.ReadMemStats(&stats)
-		held[round] = stats.HeapAlloc
+		heapBytes[round] = stats.HeapAlloc
 	}
-	t.Logf("%d KiB of heap after %d calls, %d KiB after %d", held[0]>>10, calls, held[1]>>10, 2*calls)
+	t.Logf("%d KiB of heap after %d calls, %d KiB after %d", heapBytes[0]>>10, calls, heapBytes[1]>>10, 2*calls)
 	t.Logf("answers by status: %v", answers)
 	if answers[200] < calls/50 || answers[202] < calls/50 || answers[400] < calls/50 {
-		t.Error("too few of the calls made sense, or too many")
+		t.Error("the generated calls are unbalanced: too few got status 200, 202 or 400")
 	}
-	if held[1] > held[0]+32<<20 {
-		t.Errorf("%d MiB of heap after %d calls, %d MiB after %d", held[0]>>20, calls, held[1]>>20, 2*calls)
+	if heapBytes[1] > heapBytes[0]+32<<20 {
+		t.Errorf("%d MiB of heap after %d calls, %d MiB after %d", heapBytes[0]>>20, calls, heapBytes[1]>>20, 2*calls)
 	}
 	if code, _ := fetch(t, m, "/state"); code != http.StatusOK {
 		t.Errorf("/state: %d", code)
 	}
 }
 
-// surfaceCall makes one call, and returns the status of the answer.
-func surfaceCall(t *testing.T, addr, stream string, g *randproto.Generator) int {
+// sendRandomCall sends one random call, occasionally with a corrupted byte, and returns the HTTP
+// status.
+func sendRandomCall(t *testing.T, addr, stream string, g *randproto.Generator) int {
 	t.Helper()
 	var call proto.Message = &scheduler.Call{}
 	path := "/api/v1/scheduler"
@@ -78,7 +79,7 @@ func surfaceCall(t *testing.T, addr, stream string, g *randproto.Generator) int 
 		call, path = &masterapi.Call{}, "/api/v1"
 	}
 	name := g.FillCall(call.ProtoReflect())
-	// A framework that is torn down, or taken over, would make no more sense.
+	// Never tear down or take over the subscribed framework, because later calls need it.
 	if c, ok := call.(*scheduler.Call); ok && name != "" && name != "TEARDOWN" && name != "SUBSCRIBE" && g.IntN(2) == 0 {
 		c.FrameworkId = &v1.FrameworkID{Value: proto.String("known")}
 	}
@@ -93,7 +94,7 @@ func surfaceCall(t *testing.T, addr, stream string, g *randproto.Generator) int 
 	if g.IntN(8) == 0 && len(body) > 0 {
 		body[g.IntN(len(body))] = byte(g.Uint32())
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+path, bytes.NewReader(body))
 	if err != nil {
@@ -116,7 +117,8 @@ func surfaceCall(t *testing.T, addr, stream string, g *randproto.Generator) int 
 	default:
 		t.Errorf("%.2000v: %s", call, resp.Status)
 	}
-	if _, whole := resp.Header["Content-Length"]; whole || resp.StatusCode != http.StatusOK { // else a stream, perhaps
+	if _, hasLength := resp.Header["Content-Length"]; hasLength ||
+		resp.StatusCode != http.StatusOK { // otherwise it may be an endless stream
 		_, _ = io.Copy(io.Discard, resp.Body)
 	}
 	return resp.StatusCode

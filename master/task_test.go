@@ -1,8 +1,7 @@
 package master_test
 
-// Goal: a task's way through a real master, in both encodings; failures of
-// agents, frameworks and people on that way. Method: the fixtures' scheduler and
-// agent over loopback.
+// These tests follow tasks through a real master, including failures of agents and frameworks. They
+// use testScheduler and testAgent over loopback.
 
 import (
 	"net/http"
@@ -23,6 +22,8 @@ import (
 	"mezzo/master"
 )
 
+// TestTask checks the life cycle of a task in both encodings: offer, launch, status updates,
+// acknowledgements and completion.
 func TestTask(t *testing.T) {
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
 		t.Run(c.ContentType(), func(t *testing.T) { runTask(t, c) })
@@ -30,20 +31,22 @@ func TestTask(t *testing.T) {
 }
 
 func runTask(t *testing.T, c codec.Codec) {
-	m := start(t, nil)
-	a := register(t, m, "a1", "cpus:4;mem:4096;ports:[31000-31009]")
+	m := startMaster(t, nil)
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096;ports:[31000-31009]")
 	s := subscribe(t, m, c, &v1.FrameworkInfo{})
 	offer := s.offer()
-	if offer.AllocationInfo != nil || len(offer.GetResources()) != 3 || offer.GetResources()[0].GetRole() != "*" || offer.GetUrl().GetPath() != "/slave(1)" {
-		t.Errorf("offer to a framework of the old kind: %v", offer)
+	if offer.AllocationInfo != nil || len(offer.GetResources()) != 3 || offer.GetResources()[0].GetRole() != "*" ||
+		offer.GetUrl().GetPath() != "/slave(1)" {
+		t.Errorf("unexpected offer to a framework without MULTI_ROLE: %v", offer)
 	}
 	s.launch(offer, "t1", "cpus:1;mem:64")
 	run := a.next().GetRunTask()
-	if run.GetTask().GetTaskId().GetValue() != "t1" || !proto.Equal(run.GetFramework().GetId(), s.id) || run.GetTask().GetResources()[0].GetAllocationInfo().GetRole() != "*" {
+	if run.GetTask().GetTaskId().GetValue() != "t1" || !proto.Equal(run.GetFramework().GetId(), s.id) ||
+		run.GetTask().GetResources()[0].GetAllocationInfo().GetRole() != "*" {
 		t.Errorf("the agent received %v", run)
 	}
 	if left := s.offer(); left.GetResources()[0].GetScalar().GetValue() != 3 {
-		t.Errorf("left of 4 cpus are %v", left.GetResources())
+		t.Errorf("the next offer contains %v, want 3 cpus", left.GetResources())
 	}
 	for _, state := range []v1.TaskState{v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FINISHED} {
 		a.update(s.id, "t1", state)
@@ -53,21 +56,24 @@ func runTask(t *testing.T, c codec.Codec) {
 		}
 		s.acknowledge(got)
 		if ack := a.next().GetAcknowledge(); string(ack.GetUuid()) != string(got.GetUuid()) {
-			t.Errorf("acknowledged is %v, not %v", ack, got)
+			t.Errorf("acknowledgement %v does not match update %v", ack, got)
 		}
 	}
-	tasks := state(t, m).GetGetTasks()
+	tasks := getState(t, m).GetGetTasks()
 	if len(tasks.GetTasks()) != 0 || len(tasks.GetCompletedTasks()) != 1 || len(tasks.GetCompletedTasks()[0].GetStatuses()) != 3 {
 		t.Errorf("tasks in the end: %v", tasks)
 	}
 }
 
+// TestRefusedTask checks that a task larger than its offer fails with TASK_ERROR, and that the
+// resources are offered again.
 func TestRefusedTask(t *testing.T) {
-	m := start(t, nil)
-	a := register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, nil)
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "big", "cpus:5")
-	if got := s.awaitState("big", v1.TaskState_TASK_ERROR); got.GetReason() != v1.TaskStatus_REASON_TASK_INVALID || !strings.Contains(got.GetMessage(), "cpus") {
+	if got := s.awaitState("big", v1.TaskState_TASK_ERROR); got.GetReason() != v1.TaskStatus_REASON_TASK_INVALID ||
+		!strings.Contains(got.GetMessage(), "cpus") {
 		t.Errorf("status is %v", got)
 	}
 	s.launch(s.offer(), "fits", "cpus:4")
@@ -76,9 +82,11 @@ func TestRefusedTask(t *testing.T) {
 	}
 }
 
+// TestFailover checks that a second scheduler with the same framework ID replaces the first, and
+// that the ID cannot subscribe again after TEARDOWN.
 func TestFailover(t *testing.T) {
-	m := start(t, nil)
-	register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, nil)
+	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	s.offer()
 	next := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{Id: s.id})
@@ -94,31 +102,33 @@ func TestFailover(t *testing.T) {
 	next.offer()
 	next.mustCall(&scheduler.Call{Type: scheduler.Call_TEARDOWN.Enum()})
 	if ev := next.next(); ev != nil {
-		t.Errorf("after TEARDOWN comes %v", ev)
+		t.Errorf("received %v after TEARDOWN", ev)
 	}
-	again := open(t, m, codec.JSON, &v1.FrameworkInfo{Id: s.id})
+	again := openScheduler(t, m, codec.JSON, &v1.FrameworkInfo{Id: s.id})
 	if text := again.await(scheduler.Event_ERROR).GetError().GetMessage(); !strings.Contains(text, "removed") {
 		t.Errorf("a removed framework received %q", text)
 	}
 }
 
+// TestAgentComesBack checks that a disconnected agent's offer is rescinded, and that the agent can
+// reregister with its ID and its task.
 func TestAgentComesBack(t *testing.T) {
-	m := start(t, nil)
-	a := register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, nil)
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t1", "cpus:1")
 	run := a.next().GetRunTask()
 	s.offer()
 	_ = a.stream.CloseSend()
 	s.await(scheduler.Event_RESCIND)
-	hello := helloOf(t, "a1", "cpus:4;mem:4096")
+	hello := newHello(t, "a1", "cpus:4;mem:4096")
 	hello.Agent.Id = a.id
 	hello.Frameworks = []*v1.FrameworkInfo{run.GetFramework()}
 	hello.Tasks = []*v1.Task{{
 		Name: proto.String("t1"), TaskId: run.GetTask().GetTaskId(), AgentId: a.id, FrameworkId: s.id,
 		State: v1.TaskState_TASK_RUNNING.Enum(), Resources: run.GetTask().GetResources(),
 	}}
-	b := attach(t, m, hello)
+	b := attachAgent(t, m, hello)
 	if got := b.next().GetWelcome().GetAgentId(); !proto.Equal(got, a.id) {
 		t.Errorf("welcomed as %v, was %v", got, a.id)
 	}
@@ -126,40 +136,44 @@ func TestAgentComesBack(t *testing.T) {
 	s.awaitState("t1", v1.TaskState_TASK_RUNNING)
 }
 
+// TestBadAgents checks that an invalid or missing Hello is rejected with the right gRPC code, and
+// that meaningless messages do not disconnect a registered agent.
 func TestBadAgents(t *testing.T) {
-	m := start(t, nil)
-	good := register(t, m, "good", "cpus:4;mem:4096")
+	m := startMaster(t, nil)
+	good := registerAgent(t, m, "good", "cpus:4;mem:4096")
 	for name, row := range map[string]struct {
 		hello *link.Hello
 		code  codes.Code
 	}{
-		"no resources that make sense": {&link.Hello{Agent: &v1.AgentInfo{Hostname: proto.String("x"), Resources: []*v1.Resource{{
+		"negative resources": {&link.Hello{Agent: &v1.AgentInfo{Hostname: proto.String("x"), Resources: []*v1.Resource{{
 			Name: proto.String("cpus"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(-1)},
 		}}}}, codes.InvalidArgument},
-		"somebody else's id": {&link.Hello{Agent: &v1.AgentInfo{Hostname: proto.String("x"), Id: good.id}}, codes.FailedPrecondition},
+		"another agent's ID": {&link.Hello{Agent: &v1.AgentInfo{Hostname: proto.String("x"), Id: good.id}}, codes.FailedPrecondition},
 	} {
-		a := attach(t, m, row.hello)
+		a := attachAgent(t, m, row.hello)
 		for a.next() != nil {
 		}
 		if status.Code(a.err) != row.code {
 			t.Errorf("%s: %v, want %v", name, a.err, row.code)
 		}
 	}
-	rude := attach(t, m, nil)
-	rude.send(&link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}})
-	if rude.next() != nil || status.Code(rude.err) != codes.InvalidArgument {
-		t.Errorf("an agent without a Hello received %v", rude.err)
+	noHello := attachAgent(t, m, nil)
+	noHello.send(&link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}})
+	if noHello.next() != nil || status.Code(noHello.err) != codes.InvalidArgument {
+		t.Errorf("an agent without a Hello received %v", noHello.err)
 	}
 	good.update(&v1.FrameworkID{Value: proto.String("nobody")}, "t", v1.TaskState_TASK_RUNNING)
 	good.send(&link.FromAgent{})
-	if agents := state(t, m).GetGetAgents().GetAgents(); len(agents) != 1 || !agents[0].GetActive() {
+	if agents := getState(t, m).GetGetAgents().GetAgents(); len(agents) != 1 || !agents[0].GetActive() {
 		t.Errorf("agents are %v", agents)
 	}
 }
 
+// TestUsageAndKill checks that reported usage appears in GET_USAGE and /usage, that an operator can
+// kill a task, and that the task's last usage remains available afterwards.
 func TestUsageAndKill(t *testing.T) {
-	m := start(t, nil)
-	a := register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, nil)
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t1", "cpus:1;mem:64")
 	task := a.next().GetRunTask().GetTask().GetTaskId()
@@ -178,7 +192,9 @@ func TestUsageAndKill(t *testing.T) {
 	if code, body := fetch(t, m, "/usage"); code != http.StatusOK || !strings.Contains(body, `"rate_cpus":0.25`) {
 		t.Errorf("/usage: %d %s", code, body)
 	}
-	_, code := operator(t, m, &masterapi.Call{Type: masterapi.Call_KILL_TASK.Enum(), KillTask: &masterapi.Call_KillTask{FrameworkId: s.id, TaskId: task}})
+	_, code := callOperator(t, m, &masterapi.Call{
+		Type: masterapi.Call_KILL_TASK.Enum(), KillTask: &masterapi.Call_KillTask{FrameworkId: s.id, TaskId: task},
+	})
 	if code != http.StatusAccepted {
 		t.Errorf("kill: %d", code)
 	}
@@ -188,19 +204,21 @@ func TestUsageAndKill(t *testing.T) {
 	a.update(s.id, "t1", v1.TaskState_TASK_KILLED)
 	s.acknowledge(s.awaitState("t1", v1.TaskState_TASK_KILLED))
 	if got := clusterUsage(t, m).GetTasks()[0]; got.GetState() != v1.TaskState_TASK_KILLED || got.GetUsed() == nil {
-		t.Errorf("after its end: %v", got)
+		t.Errorf("usage of the killed task: %v", got)
 	}
 }
 
 func clusterUsage(t *testing.T, m *master.Master) *usage.Cluster {
 	t.Helper()
-	out, _ := operator(t, m, &masterapi.Call{Type: masterapi.Call_GET_USAGE.Enum()})
+	out, _ := callOperator(t, m, &masterapi.Call{Type: masterapi.Call_GET_USAGE.Enum()})
 	return out.GetGetUsage()
 }
 
+// TestRoles checks that offers to a framework with MULTI_ROLE and RESERVATION_REFINEMENT carry
+// allocation info and omit the legacy reservation fields.
 func TestRoles(t *testing.T) {
-	m := start(t, nil)
-	register(t, m, "a1", "cpus:4;mem:4096;cpus(eng):2")
+	m := startMaster(t, nil)
+	registerAgent(t, m, "a1", "cpus:4;mem:4096;cpus(eng):2")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
 		User: proto.String("u"), Name: proto.String("n"), Roles: []string{"eng"},
 		Capabilities: []*v1.FrameworkInfo_Capability{

@@ -7,6 +7,7 @@ import (
 	"mezzo/master/workload"
 )
 
+// taskModel is the JSON form of a task in /state, /frameworks and /tasks (see model.go).
 type taskModel struct {
 	ID          string            `json:"id"`
 	Name        string            `json:"name"`
@@ -25,6 +26,7 @@ type taskModel struct {
 	HealthCheck json.RawMessage   `json:"health_check,omitempty"`
 }
 
+// statusModel is the JSON form of one of a task's status updates.
 type statusModel struct {
 	State           string          `json:"state"`
 	Timestamp       number          `json:"timestamp"`
@@ -38,7 +40,7 @@ type labelModel struct {
 	Value *string `json:"value,omitempty"`
 }
 
-func labels(l *v1.Labels) []labelModel {
+func modelLabels(l *v1.Labels) []labelModel {
 	var out []labelModel
 	for _, label := range l.GetLabels() {
 		out = append(out, labelModel{label.GetKey(), label.Value})
@@ -54,14 +56,14 @@ func modelTask(t *workload.Task) taskModel {
 		ExecutorID:  t.Info.GetExecutorId().GetValue(),
 		AgentID:     string(t.Agent),
 		State:       t.State.String(),
-		Resources:   amounts(t.Resources),
+		Resources:   modelAmounts(t.Resources),
 		Role:        t.Role(),
 		Statuses:    []statusModel{},
 		User:        t.Info.GetUser(),
-		Labels:      labels(t.Info.GetLabels()),
-		Discovery:   raw(t.Info.GetDiscovery()),
-		Container:   raw(t.Info.GetContainer()),
-		HealthCheck: raw(t.Info.GetHealthCheck()),
+		Labels:      modelLabels(t.Info.GetLabels()),
+		Discovery:   rawJSON(t.Info.GetDiscovery()),
+		Container:   rawJSON(t.Info.GetContainer()),
+		HealthCheck: rawJSON(t.Info.GetHealthCheck()),
 	}
 	for name, limit := range t.Info.GetLimits() {
 		if m.Limits == nil {
@@ -73,8 +75,8 @@ func modelTask(t *workload.Task) taskModel {
 		m.Statuses = append(m.Statuses, statusModel{
 			State:           s.GetState().String(),
 			Timestamp:       number(s.GetTimestamp()),
-			Labels:          labels(s.GetLabels()),
-			ContainerStatus: raw(s.GetContainerStatus()),
+			Labels:          modelLabels(s.GetLabels()),
+			ContainerStatus: rawJSON(s.GetContainerStatus()),
 			Healthy:         s.Healthy,
 		})
 	}

@@ -20,12 +20,12 @@ import (
 	"mezzo/master/vault"
 )
 
-// A master leads in terms. Each term has a new loop, a new core that starts from the registry, and a
-// new master ID. All IDs that the master assigns in the term begin with that ID. Between terms the
-// master is a follower: it redirects callers to the leader.
+// A term is one period in which this master is the leader. Each term has a new loop, a new core
+// that starts from the registry, and a new master ID. All IDs that the master assigns in the term
+// begin with that ID. Between terms the master is a follower and redirects callers to the leader.
 
-// lead contends for a term, serves it to its end, and contends again, until ctx ends or
-// an error occurs that another try can't mend.
+// lead repeatedly runs for election and serves the resulting term. It returns when ctx ends or a
+// permanent error occurs.
 func (m *Master) lead(ctx context.Context) error {
 	for {
 		info := m.newIdentity()
@@ -42,6 +42,8 @@ func (m *Master) lead(ctx context.Context) error {
 	}
 }
 
+// serveTerm loads the registry and acts as the leader until t ends. The master is then a follower
+// again.
 func (m *Master) serveTerm(ctx context.Context, info *v1.MasterInfo, t Term) error {
 	defer t.Resign()
 	l, err := m.load(info, t)
@@ -49,27 +51,26 @@ func (m *Master) serveTerm(ctx context.Context, info *v1.MasterInfo, t Term) err
 		return err
 	}
 	m.current.Store(l)
-	m.ledOnce.Do(func() { close(m.led) })
-	defer m.current.Store(m.follower())
+	m.firstTermOnce.Do(func() { close(m.firstTerm) })
+	defer m.current.Store(m.followerLoop())
 	return m.runLoop(ctx, l, t)
 }
 
-// newIdentity returns how this master introduces itself in one term.
+// newIdentity returns a MasterInfo with a fresh master ID, for use in one term.
 func (m *Master) newIdentity() *v1.MasterInfo {
-	return identity(uuid.NewString(), m.cfg, m.at, m.deps.Version.GetVersion())
+	return newMasterInfo(uuid.NewString(), m.cfg, m.advertisedAddr, m.deps.Version.GetVersion())
 }
 
-// follower returns the loop that stands in between terms. It has ended, so all requests
-// to it fail with errStopped.
-func (m *Master) follower() *loop {
+// followerLoop returns the placeholder that serves as the current loop between terms. It has no core
+// and is marked as done, so all requests to it fail with errStopped.
+func (m *Master) followerLoop() *loop {
 	l := newLoop(nil, m.log, 0)
 	l.info = m.newIdentity()
 	close(l.done)
 	return l
 }
 
-// load returns the loop for term t, whose core starts from the registry. It does not run
-// yet.
+// load reads the registry and creates the core and the loop for term t. It does not start the loop.
 func (m *Master) load(info *v1.MasterInfo, t Term) (*loop, error) {
 	start, saved := time.Now(), registry.NewState()
 	for c, err := range t.Load() {
@@ -103,11 +104,11 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop, error) {
 // should not contend again.
 func (m *Master) runLoop(ctx context.Context, l *loop, t Term) (err error) {
 	m.log.Info("master leads", "id", l.info.GetId(), "advertised", m.advertised)
-	over, end := context.WithCancel(ctx)
-	defer context.AfterFunc(t.Context(), end)()
-	group, over := errgroup.WithContext(over)
-	group.Go(func() error { l.gate.Run(over); return nil })
-	group.Go(func() error { defer end(); return l.run(over) })
+	termCtx, cancel := context.WithCancel(ctx)
+	defer context.AfterFunc(t.Context(), cancel)()
+	group, termCtx := errgroup.WithContext(termCtx)
+	group.Go(func() error { l.gate.Run(termCtx); return nil })
+	group.Go(func() error { defer cancel(); return l.run(termCtx) })
 	if err = group.Wait(); err == nil && ctx.Err() == nil {
 		m.log.Warn("master stopped leading", "id", l.info.GetId(), "reason", context.Cause(t.Context()))
 	}
@@ -118,18 +119,18 @@ func (m *Master) runLoop(ctx context.Context, l *loop, t Term) (err error) {
 	return err
 }
 
-// loadPoll is how often otherLeader looks whether this master has loaded the registry.
-const loadPoll = 10 * time.Millisecond
+// loadPollInterval is how often otherLeader checks whether this master has loaded the registry.
+const loadPollInterval = 10 * time.Millisecond
 
-// otherLeader returns the address of the master that leads, or "" if it is this one and it
-// can register agents. It waits while there is no such master.
+// otherLeader returns the leader's address, or "" if this master is the leader and is ready to
+// register agents. It blocks until one of the two is true.
 func (m *Master) otherLeader(ctx context.Context) (addr string, err error) {
 	for !m.loop().leads() {
 		if addr, err = m.contender.OtherLeader(ctx); addr != "" || err != nil {
 			return addr, err
 		}
-		select { // it was elected, and loads the registry
-		case <-time.After(loadPoll):
+		select { // this master was elected, but is still loading the registry
+		case <-time.After(loadPollInterval):
 		case <-ctx.Done():
 			return "", context.Cause(ctx)
 		}
@@ -145,12 +146,13 @@ var followerPaths = map[string]bool{
 	"/metrics": true, "/metrics/snapshot": true, "/system/stats": true, "/logging/toggle": true,
 	"/files/browse": true, "/files/read": true, "/files/download": true, "/files/debug": true,
 	"/login": true, "/login/oidc": true, "/login/agent": true,
-	"/join": true, "/renew": true, // also while no master leads: the log may need the machine that joins
+	"/join": true, "/renew": true, // must work without a leader: the log may need the joining machine
 }
 
-// redirected answers a request that only the leader can serve, if this master is a
-// follower: with 307 to the leader, or 503 if none is known. It reports whether it did.
-func (m *Master) redirected(w http.ResponseWriter, r *http.Request) bool {
+// redirectIfFollower handles a request that only the leader can serve when this master is a
+// follower. It redirects to the leader with 307, or responds with 503 if no leader is known. It
+// reports whether it wrote a response.
+func (m *Master) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool {
 	if m.loop().leads() || followerPaths[routes.Trim(r.URL.Path, "/master")] {
 		return false
 	}

@@ -1,8 +1,7 @@
 package master_test
 
-// Goal: every rule of the transport that real clients rely on, on the wire.
-// Method: one row per rule against one master; then raw connections, where the
-// bytes matter.
+// These tests check the HTTP behavior that real clients rely on: status codes, headers, content
+// negotiation, path aliases and the framing of streams.
 
 import (
 	"bufio"
@@ -27,14 +26,16 @@ const (
 	protobufType = "application/x-protobuf"
 )
 
+// TestStatusCodes checks the status and message for malformed and unusual requests, and that none of
+// them disturbs a subscribed framework.
 func TestStatusCodes(t *testing.T) {
-	m := start(t, func(c *master.Config) { c.Guard.JSONP = true })
+	m := startMaster(t, func(c *master.Config) { c.Guard.JSONP = true })
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	id := s.id.GetValue()
-	away := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{
+	disconnected := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{
 		User: proto.String("u"), Name: proto.String("away"), FailoverTimeout: proto.Float64(1000),
 	})
-	disconnect(t, m, away)
+	disconnect(t, m, disconnected)
 
 	revive := fmt.Sprintf(`{"framework_id":{"value":%q},"type":"REVIVE"}`, id)
 	const (
@@ -49,7 +50,7 @@ func TestStatusCodes(t *testing.T) {
 		header       header
 		body         string
 		status       int
-		says         string // part of the body
+		wantBody     string // part of the body
 	}{
 		{"wrong method", "GET", schedulerPath, nil, "", 405, "POST"},
 		{"wrong method, operator", "PUT", operatorPath, nil, "", 405, "POST"},
@@ -62,67 +63,79 @@ func TestStatusCodes(t *testing.T) {
 		{"no type", "POST", schedulerPath, header{"Content-Type": jsonType}, "{}", 400, "call has no type"},
 		{"no subscribe", "POST", schedulerPath, header{"Content-Type": jsonType}, `{"type":"SUBSCRIBE"}`, 400, "subscribe is missing"},
 		{"no framework id", "POST", schedulerPath, header{"Content-Type": jsonType}, `{"type":"REVIVE"}`, 400, "framework_id is missing"},
-		{"required field missing", "POST", schedulerPath, header{"Content-Type": jsonType}, `{"type":"KILL","framework_id":{"value":"x"},"kill":{}}`, 400, "task_id"},
+		{"required field missing", "POST", schedulerPath, header{"Content-Type": jsonType},
+			`{"type":"KILL","framework_id":{"value":"x"},"kill":{}}`, 400, "task_id"},
 		{"short uuid", "POST", schedulerPath, header{"Content-Type": jsonType},
-			`{"type":"ACKNOWLEDGE","framework_id":{"value":"x"},"acknowledge":{"agent_id":{"value":"a"},"task_id":{"value":"t"},"uuid":"YWJj"}}`, 400, "uuid"},
-		{"accept neither", "POST", schedulerPath, header{"Content-Type": jsonType, "Accept": "text/html"}, subscription, 406, "Accept"},
-		{"accept is not looked at otherwise", "POST", schedulerPath, header{"Content-Type": jsonType, "Accept": "text/html", "Mesos-Stream-Id": s.stream}, revive, 202, ""},
-		{"stream id on subscribe", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": "x"}, subscription, 400, "Mesos-Stream-Id"},
+			`{"type":"ACKNOWLEDGE","framework_id":{"value":"x"},"acknowledge":{"agent_id":{"value":"a"},"task_id":{"value":"t"},"uuid":"YWJj"}}`,
+			400, "uuid"},
+		{"unsupported Accept", "POST", schedulerPath, header{"Content-Type": jsonType, "Accept": "text/html"}, subscription, 406, "Accept"},
+		{"Accept is ignored for REVIVE", "POST", schedulerPath,
+			header{"Content-Type": jsonType, "Accept": "text/html", "Mesos-Stream-Id": s.stream}, revive, 202, ""},
+		{"stream id on subscribe", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": "x"}, subscription,
+			400, "Mesos-Stream-Id"},
 		{"unknown framework", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": s.stream},
 			`{"framework_id":{"value":"nobody"},"type":"REVIVE"}`, 400, "nobody"},
-		{"framework away", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": away.stream},
-			fmt.Sprintf(`{"framework_id":{"value":%q},"type":"REVIVE"}`, away.id.GetValue()), 403, "not subscribed"},
+		{"disconnected framework", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": disconnected.stream},
+			fmt.Sprintf(`{"framework_id":{"value":%q},"type":"REVIVE"}`, disconnected.id.GetValue()), 403, "not subscribed"},
 		{"no stream id", "POST", schedulerPath, header{"Content-Type": jsonType}, revive, 400, "Mesos-Stream-Id"},
 		{"wrong stream id", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": "wrong"}, revive, 400, "wrong"},
-		{"very long stream id", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": strings.Repeat("x", 5000)}, revive, 400, ""},
+		{"very long stream id", "POST", schedulerPath,
+			header{"Content-Type": jsonType, "Mesos-Stream-Id": strings.Repeat("x", 5000)}, revive, 400, ""},
 		{"header in any case", "POST", schedulerPath, header{"content-type": jsonType, "mesos-stream-id": s.stream}, revive, 202, ""},
-		{"charset", "POST", schedulerPath, header{"Content-Type": jsonType + "; charset=utf-8", "Mesos-Stream-Id": s.stream}, revive, 202, ""},
+		{"charset", "POST", schedulerPath, header{"Content-Type": jsonType + "; charset=utf-8", "Mesos-Stream-Id": s.stream},
+			revive, 202, ""},
 		{"unknown call", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": s.stream},
 			fmt.Sprintf(`{"framework_id":{"value":%q},"type":"UNKNOWN"}`, id), 501, "UNKNOWN"},
-		{"call of the future", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": s.stream},
+		{"call type of a newer API", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": s.stream},
 			fmt.Sprintf(`{"framework_id":{"value":%q},"type":"FLY"}`, id), 501, "UNKNOWN"},
 		{"unknown fields and nulls", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": s.stream},
-			fmt.Sprintf(`{"framework_id":{"value":%q},"type":"DECLINE","decline":{"offer_ids":null,"filters":null},"new":[1]}`, id), 202, ""},
+			fmt.Sprintf(`{"framework_id":{"value":%q},"type":"DECLINE","decline":{"offer_ids":null,"filters":null},"new":[1]}`, id),
+			202, ""},
 		{"no offers to decline", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": s.stream},
 			fmt.Sprintf(`{"framework_id":{"value":%q},"type":"DECLINE","decline":{"offer_ids":[]}}`, id), 202, ""},
 		{"request", "POST", schedulerPath, header{"Content-Type": jsonType, "Mesos-Stream-Id": s.stream},
 			fmt.Sprintf(`{"framework_id":{"value":%q},"type":"REQUEST","request":{}}`, id), 202, ""},
-		{"below /master, with a slash", "POST", "/master/api/v1/scheduler/", header{"Content-Type": jsonType, "Mesos-Stream-Id": s.stream}, revive, 202, ""},
+		{"below /master, with a slash", "POST", "/master/api/v1/scheduler/",
+			header{"Content-Type": jsonType, "Mesos-Stream-Id": s.stream}, revive, 202, ""},
 
 		{"operator without type", "POST", operatorPath, header{"Content-Type": jsonType}, "{}", 400, "type"},
-		{"operator accepts neither", "POST", operatorPath, header{"Content-Type": jsonType, "Accept": "text/html"}, `{"type":"GET_HEALTH"}`, 406, ""},
-		{"health", "POST", operatorPath, header{"Content-Type": jsonType}, `{"type":"GET_HEALTH"}`, 200, `{"type":"GET_HEALTH","get_health":{"healthy":true}}`},
+		{"unsupported Accept, operator", "POST", operatorPath, header{"Content-Type": jsonType, "Accept": "text/html"},
+			`{"type":"GET_HEALTH"}`, 406, ""},
+		{"health", "POST", operatorPath, header{"Content-Type": jsonType}, `{"type":"GET_HEALTH"}`,
+			200, `{"type":"GET_HEALTH","get_health":{"healthy":true}}`},
 		{"unknown", "POST", operatorPath, header{"Content-Type": jsonType}, `{"type":"UNKNOWN"}`, 501, "UNKNOWN is not supported"},
-		{"kill nothing", "POST", operatorPath, header{"Content-Type": jsonType}, `{"type":"KILL_TASK"}`, 400, "kill_task is missing"},
-		{"kill nobody", "POST", operatorPath, header{"Content-Type": jsonType},
+		{"kill without payload", "POST", operatorPath, header{"Content-Type": jsonType}, `{"type":"KILL_TASK"}`,
+			400, "kill_task is missing"},
+		{"kill unknown task", "POST", operatorPath, header{"Content-Type": jsonType},
 			`{"type":"KILL_TASK","kill_task":{"framework_id":{"value":"x"},"task_id":{"value":"y"}}}`, 404, "y"},
 
-		{"a page by another method", "POST", "/state", nil, "", 200, `"frameworks":`},
-		{"nothing there", "GET", "/nothing", nil, "", 404, "/nothing"},
+		{"POST to a read-only endpoint", "POST", "/state", nil, "", 200, `"frameworks":`},
+		{"unknown path", "GET", "/nothing", nil, "", 404, "/nothing"},
 		{"root", "GET", "/", nil, "", 404, ""},
 		{"bad timeout", "GET", "/metrics/snapshot?timeout=soon", nil, "", 400, "soon"},
 		{"bad jsonp", "GET", "/state?jsonp=alert(1)", nil, "", 400, "jsonp"},
-		{"redirect below", "GET", "/redirect/x", nil, "", 404, ""},
+		{"subpath of /redirect", "GET", "/redirect/x", nil, "", 404, ""},
 	} {
 		resp, body := do(t, row.method, "http://"+m.Addr()+row.path, row.header, []byte(row.body))
-		if resp.StatusCode != row.status || !strings.Contains(body, row.says) {
-			t.Errorf("%s: %d %q, want %d with %q", row.name, resp.StatusCode, body, row.status, row.says)
+		if resp.StatusCode != row.status || !strings.Contains(body, row.wantBody) {
+			t.Errorf("%s: %d %q, want %d with %q", row.name, resp.StatusCode, body, row.status, row.wantBody)
 		}
 		if resp.StatusCode == 405 && resp.Header.Get("Allow") == "" {
 			t.Errorf("%s: no Allow header", row.name)
 		}
 	}
 	if status := s.call(&scheduler.Call{Type: scheduler.Call_REVIVE.Enum()}); status != http.StatusAccepted {
-		t.Errorf("the scheduler that did nothing wrong gets %d", status)
+		t.Errorf("valid call after all cases: status %d, want 202", status)
 	}
 }
 
-// TestChangesNeedPOST: goal, that following a link changes nothing, although what only
-// reads answers every method.
+// TestChangesNeedPOST checks that endpoints that change state reject GET and HEAD under every alias,
+// so that following a link cannot change anything.
 func TestChangesNeedPOST(t *testing.T) {
-	m := start(t, nil)
+	m := startMaster(t, nil)
 	for _, path := range []string{
-		"/teardown", "/reserve", "/unreserve", "/create-volumes", "/destroy-volumes", "/machine/down", "/machine/up", "/api/v1", "/api/v1/scheduler",
+		"/teardown", "/reserve", "/unreserve", "/create-volumes", "/destroy-volumes", "/machine/down", "/machine/up", "/api/v1",
+		"/api/v1/scheduler",
 	} {
 		for _, method := range []string{http.MethodGet, http.MethodHead} {
 			for _, form := range []string{path, "/master" + path, path + ".json", path + "/below?frameworkId=x"} {
@@ -135,12 +148,12 @@ func TestChangesNeedPOST(t *testing.T) {
 	}
 }
 
-// disconnect breaks a scheduler's stream and waits until the master knows.
+// disconnect closes a scheduler's stream and waits until the master has noticed.
 func disconnect(t *testing.T, m *master.Master, s *testScheduler) {
 	t.Helper()
 	_ = s.resp.Body.Close()
 	testenv.Until(t, "the framework to be disconnected", func() bool {
-		for _, f := range state(t, m).GetGetFrameworks().GetFrameworks() {
+		for _, f := range getState(t, m).GetGetFrameworks().GetFrameworks() {
 			if proto.Equal(f.GetFrameworkInfo().GetId(), s.id) {
 				return !f.GetConnected()
 			}
@@ -149,33 +162,37 @@ func disconnect(t *testing.T, m *master.Master, s *testScheduler) {
 	})
 }
 
-// TestTooLong goes over the bound by so little that the server still reads the
-// rest: of more, a client may see no answer but a broken connection.
+// TestTooLong checks that an oversized call gets 413. The body is only slightly too long, so that
+// the server still drains it; otherwise the client might see a broken connection instead of the
+// response.
 func TestTooLong(t *testing.T) {
-	m := start(t, nil)
+	m := startMaster(t, nil)
 	resp, body := post(t, "http://"+m.Addr()+"/api/v1", map[string]string{"Content-Type": jsonType}, bytes.Repeat([]byte(" "), 64<<20+1000))
 	if resp.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("more than 64 MiB: %d %q", resp.StatusCode, body)
 	}
 }
 
+// TestNegotiation checks that the Accept header selects the encoding of the response, with JSON as
+// the default.
 func TestNegotiation(t *testing.T) {
-	m := start(t, nil)
+	m := startMaster(t, nil)
 	for accept, want := range map[string]string{
 		"": jsonType, "*/*": jsonType, protobufType: protobufType, "text/html, " + protobufType: protobufType,
 		jsonType + ";q=0.1, " + protobufType: protobufType,
 	} {
-		resp, body := post(t, "http://"+m.Addr()+"/api/v1", map[string]string{"Content-Type": jsonType, "Accept": accept}, []byte(`{"type":"GET_MASTER"}`))
+		resp, body := post(t, "http://"+m.Addr()+"/api/v1", map[string]string{"Content-Type": jsonType, "Accept": accept},
+			[]byte(`{"type":"GET_MASTER"}`))
 		if got := resp.Header.Get("Content-Type"); got != want || resp.StatusCode != http.StatusOK || body == "" {
 			t.Errorf("Accept %q: %d %q", accept, resp.StatusCode, got)
 		}
 	}
 }
 
-// TestRawStream looks at the bytes: chunked although the connection is to close,
-// one record in one chunk, headers exact.
+// TestRawStream checks the raw bytes of the response to SUBSCRIBE: its headers, chunked encoding
+// despite "Connection: close", and a first chunk that holds exactly one record.
 func TestRawStream(t *testing.T) {
-	m := start(t, nil)
+	m := startMaster(t, nil)
 	conn, err := net.Dial("tcp", m.Addr())
 	if err != nil {
 		t.Fatal(err)
@@ -200,7 +217,8 @@ func TestRawStream(t *testing.T) {
 		name, value, _ := strings.Cut(line, ": ")
 		headers[name] = value
 	}
-	if _, ok := headers["HTTP/1.1 200 OK"]; !ok || headers["Content-Type"] != jsonType || headers["Transfer-Encoding"] != "chunked" || headers["Content-Length"] != "" || len(headers["Mesos-Stream-Id"]) != 36 {
+	if _, ok := headers["HTTP/1.1 200 OK"]; !ok || headers["Content-Type"] != jsonType ||
+		headers["Transfer-Encoding"] != "chunked" || headers["Content-Length"] != "" || len(headers["Mesos-Stream-Id"]) != 36 {
 		t.Errorf("headers are %v", headers)
 	}
 	var chunk, record int
@@ -215,8 +233,10 @@ func TestRawStream(t *testing.T) {
 	}
 }
 
+// TestPaths checks the aliases of endpoints (/master prefix, .json suffix, subpaths), /redirect and
+// JSONP.
 func TestPaths(t *testing.T) {
-	m := start(t, func(c *master.Config) { c.Guard.JSONP = true })
+	m := startMaster(t, func(c *master.Config) { c.Guard.JSONP = true })
 	for _, path := range []string{
 		"/state", "/state.json", "/master/state", "/master/state.json", "/state/", "/master/state/", "/state/below",
 		"/metrics/snapshot", "/metrics/snapshot?timeout=100ms", "/master/metrics/snapshot.json", "/flags", "/version",
@@ -236,8 +256,9 @@ func TestPaths(t *testing.T) {
 	}
 }
 
+// TestGzip checks that a large response is compressed only if Accept-Encoding allows gzip.
 func TestGzip(t *testing.T) {
-	m := start(t, nil)
+	m := startMaster(t, nil)
 	for accept, want := range map[string]string{"gzip": "gzip", "br, gzip;q=0.5": "gzip", "identity": "", "gzip;q=0": ""} {
 		resp, _ := do(t, http.MethodGet, "http://"+m.Addr()+"/metrics/snapshot", map[string]string{"Accept-Encoding": accept}, nil)
 		if got := resp.Header.Get("Content-Encoding"); got != want {

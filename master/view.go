@@ -7,19 +7,21 @@ import (
 	"mezzo/master/documents"
 )
 
-// view is a snapshot of the core that all readers share until the state has changed.
+// view is an immutable snapshot of the core's state. The loop creates views on demand and caches the
+// latest, so that many readers share one snapshot and encode it on their own goroutines.
 type view struct {
 	*documents.View
-	step  uint64    // loop.steps when the snapshot was taken
-	until time.Time // readers get this view until then, whatever has changed since
+	step       uint64    // loop.steps when the snapshot was taken
+	reuseUntil time.Time // until then, readers get this view even if it is stale
 }
 
-// viewShare bounds the time that the loop spends on views: at most one part in viewShare.
-const viewShare = 10
+// viewReuseFactor limits the time that the loop spends on snapshots. A view that took d to create is
+// reused for viewReuseFactor*d, so snapshots for readers take at most a tenth of the loop's time.
+const viewReuseFactor = 10
 
 // recentView returns the last view if it is recent enough, or else a new one.
 func (l *loop) recentView() *view {
-	if v := l.cached.Load(); v != nil && (v.step == l.steps.Load() || time.Now().Before(v.until)) {
+	if v := l.cached.Load(); v != nil && (v.step == l.steps.Load() || time.Now().Before(v.reuseUntil)) {
 		return v
 	}
 	return l.newView()
@@ -28,11 +30,12 @@ func (l *loop) recentView() *view {
 func (l *loop) newView() *view {
 	start := time.Now()
 	v := &view{View: documents.NewView(l.core.Snapshot().Sort), step: l.steps.Load()}
-	v.until = start.Add(viewShare * time.Since(start))
+	v.reuseUntil = start.Add(viewReuseFactor * time.Since(start))
 	return v
 }
 
-// read returns the state. It may be called from anywhere.
+// read returns a recent snapshot of the whole state; use Master.read to filter it for a caller. It
+// may be called from any goroutine.
 func (l *loop) read() (*core.Snapshot, error) {
 	v, err := l.readView()
 	if err != nil {
@@ -41,8 +44,8 @@ func (l *loop) read() (*core.Snapshot, error) {
 	return v.Snapshot(), nil
 }
 
-// readView returns a recent view. If nothing has changed since the last one, the loop has
-// nothing to do. It may be called from anywhere.
+// readView returns a recent view. If the cached view is still current, the loop is not involved. It
+// may be called from any goroutine.
 func (l *loop) readView() (*view, error) {
 	if v := l.cached.Load(); v != nil && v.step == l.steps.Load() {
 		return v, nil

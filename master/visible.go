@@ -17,7 +17,11 @@ import (
 	"mezzo/resources"
 )
 
-// read returns what the caller of ctx may see of the state.
+// This file applies the ACLs that control what a caller may see. Snapshots are shared between
+// readers, so the filters copy whatever they change. "The caller of ctx" is the client that the
+// guard authenticated for the request (guard.Caller).
+
+// read returns a recent snapshot, filtered to what the caller of ctx may see.
 func (m *Master) read(ctx context.Context) (*core.Snapshot, error) {
 	s, err := m.loop().read()
 	if err != nil {
@@ -26,7 +30,7 @@ func (m *Master) read(ctx context.Context) (*core.Snapshot, error) {
 	return m.visible(ctx, s), nil
 }
 
-// document returns a document about what the caller of ctx may see of the present state.
+// document is documentOf for a recent view.
 func (m *Master) document(ctx context.Context, f *documents.Format, name string, write documentWriter) (*documents.Document, error) {
 	all, err := m.loop().readView()
 	if err != nil {
@@ -35,11 +39,12 @@ func (m *Master) document(ctx context.Context, f *documents.Format, name string,
 	return m.documentOf(ctx, all, f, name, write)
 }
 
-// documentWriter writes a document about a snapshot.
+// documentWriter encodes a snapshot as a document, a large response such as /state.
 type documentWriter = func(*documents.Writer, *core.Snapshot)
 
-// documentOf returns a document about what the caller of ctx may see of a view. Callers that see everything
-// share the documents that have the same name, unless it is empty.
+// documentOf encodes the part of a view that the caller of ctx may see. For callers that may see
+// everything, the document is cached under name, unless name is empty. Filtered documents are never
+// shared.
 func (m *Master) documentOf(
 	ctx context.Context, all *view, f *documents.Format, name string, write documentWriter,
 ) (*documents.Document, error) {
@@ -49,10 +54,10 @@ func (m *Master) documentOf(
 	return m.documents.Document(all.Part(func() *core.Snapshot { return m.visible(ctx, all.Snapshot()) }), f, "", write)
 }
 
-// visible returns the part of a snapshot that the caller of ctx may see. It returns s itself
-// if that is all of it, so that answers which many callers share stay shared.
+// visible returns the part of a snapshot that the caller of ctx may see, or s itself if nothing is
+// hidden.
 //
-// Agents are shown to everybody, without resources that are reserved for roles which the caller may not see.
+// Every caller sees all agents, but not the resources reserved for roles that are hidden from it.
 func (m *Master) visible(ctx context.Context, s *core.Snapshot) *core.Snapshot {
 	policy, caller := m.guard.Policy(), guard.Caller(ctx)
 	if seesAll(policy, caller) {
@@ -74,13 +79,13 @@ func (m *Master) visible(ctx context.Context, s *core.Snapshot) *core.Snapshot {
 		return !policy.Allows(caller, access.Need{Action: access.GetQuotas, Object: access.Object{Value: q.Role}})
 	})
 	if !policy.AllowsAll(caller, access.ViewRoles) {
-		hideReserved(&out, m.hiddenRole(ctx))
+		hideReserved(&out, m.hiddenRoleFunc(ctx))
 	}
 	return &out
 }
 
 // hideReserved removes the resources that are reserved for hidden roles. Agents without such resources
-// stay as they are, so that their encoded texts can be used again.
+// stay as they are, so that their cached encodings remain valid.
 func hideReserved(s *core.Snapshot, hidden func(role string) bool) {
 	decided := map[string]bool{}
 	isHidden := func(role string) bool {
@@ -101,18 +106,20 @@ func hideReserved(s *core.Snapshot, hidden func(role string) bool) {
 	}
 }
 
-// hideReservedOn removes the resources that are reserved for hidden roles from a copy of an agent.
+// hideReservedOn removes the resources reserved for hidden roles from a. It modifies a, so the
+// caller must pass a copy.
 func hideReservedOn(a *core.Agent, hidden func(role string) bool) {
 	shown := func(r resources.Resource) bool { return r.ReservedTo() == "" || !hidden(r.ReservedTo()) }
 	a.Info = access.HideReserved(a.Info, hidden)
 	a.Total, a.Used, a.Offered = a.Total.Filter(shown), a.Used.Filter(shown), a.Offered.Filter(shown)
 }
 
-// seesChange reports whether a watcher may learn of a change. The rules are those of visible.
+// seesChange reports whether a watcher may receive the event for a change; a nil change is a
+// heartbeat. It must apply the same rules as visible.
 func seesChange(p *access.Policy, c access.Caller, change core.Effect) bool {
-	framework := func(f *v1.FrameworkInfo) bool { return p.Allows(c, viewing(access.ViewFrameworks, f, "")) }
+	framework := func(f *v1.FrameworkInfo) bool { return p.Allows(c, viewNeed(access.ViewFrameworks, f, "")) }
 	task := func(f *v1.FrameworkInfo, t *workload.Task) bool {
-		return framework(f) && p.Allows(c, viewing(access.ViewTasks, f, t.Info.GetUser()))
+		return framework(f) && p.Allows(c, viewNeed(access.ViewTasks, f, t.Info.GetUser()))
 	}
 	switch e := change.(type) {
 	case core.TaskAdded:
@@ -131,14 +138,17 @@ func seesChange(p *access.Policy, c access.Caller, change core.Effect) bool {
 	return seesAll(p, c)
 }
 
-// viewing returns what a caller needs to see something in framework f. user is the one that it runs as, or
-// empty if that is the framework's.
-func viewing(a access.Action, f *v1.FrameworkInfo, user string) access.Need {
+// viewNeed returns the permission required for action a on framework f or one of its tasks or
+// executors. user is the account that the task or executor runs as; empty means the framework's
+// user.
+func viewNeed(a access.Action, f *v1.FrameworkInfo, user string) access.Need {
 	return access.Need{Action: a, Object: access.Object{Value: cmp.Or(user, f.GetUser()), Owner: f.GetPrincipal()}}
 }
 
-// hideRecords removes the records of ended tasks that the caller of ctx may not see. A record names its owner,
-// because another tenant may have the framework's ID by now. If it names none, the framework with that ID decides.
+// hideRecords removes the history records that the caller of ctx may not see, and strips the output
+// from those whose sandbox it may not read. The owner is taken from the record, because another
+// tenant may have taken over the framework ID since. Only if the record has no principal is the
+// framework looked up by ID.
 func (m *Master) hideRecords(ctx context.Context, h *master.Response_GetHistory) error {
 	if p, c := m.guard.Policy(), guard.Caller(ctx); seesAll(p, c) && p.AllowsAll(c, access.AccessSandboxes) {
 		return nil
@@ -154,20 +164,20 @@ func (m *Master) hideRecords(ctx context.Context, h *master.Response_GetHistory)
 		}
 	}
 	h.Records = slices.DeleteFunc(h.Records, func(r *history.Record) bool {
-		of := shown[r.GetTask().GetFrameworkId().GetValue()]
+		owner := shown[r.GetTask().GetFrameworkId().GetValue()]
 		if r.GetPrincipal() != "" {
-			of = &core.FrameworkView{Framework: core.Framework{Info: &v1.FrameworkInfo{Principal: r.Principal, User: r.FrameworkUser}}}
+			owner = &core.FrameworkView{Framework: core.Framework{Info: &v1.FrameworkInfo{Principal: r.Principal, User: r.FrameworkUser}}}
 		}
-		if of != nil && !f.may(access.AccessSandboxes, of, r.GetTask().GetUser()) {
+		if owner != nil && !f.may(access.AccessSandboxes, owner, r.GetTask().GetUser()) {
 			r.Stdout, r.Stderr = nil, nil // they are copies from the sandbox
 		}
-		return of == nil || !f.may(access.ViewFrameworks, of, "") || !f.may(access.ViewTasks, of, r.GetTask().GetUser())
+		return owner == nil || !f.may(access.ViewFrameworks, owner, "") || !f.may(access.ViewTasks, owner, r.GetTask().GetUser())
 	})
 	return nil
 }
 
-// hiddenRole returns a function that reports whether the caller of ctx may not see a role.
-func (m *Master) hiddenRole(ctx context.Context) func(role string) bool {
+// hiddenRoleFunc returns a function that reports whether the caller of ctx may not see a role.
+func (m *Master) hiddenRoleFunc(ctx context.Context) func(role string) bool {
 	return hiddenRoles(m.guard.Policy(), guard.Caller(ctx))
 }
 
@@ -202,10 +212,10 @@ func newFilter(p *access.Policy, c access.Caller) *filter {
 	return &filter{p, c, map[access.Need]bool{}, map[*workload.Executor]bool{}}
 }
 
-// may reports whether the caller may perform action a on something in framework f. user is the one
-// that it runs as, or empty if that is the framework's.
+// may reports whether the caller has the permission viewNeed(a, f.Info, user). It caches the
+// decision.
 func (x *filter) may(a access.Action, f *core.FrameworkView, user string) bool {
-	n := viewing(a, f.Info, user)
+	n := viewNeed(a, f.Info, user)
 	allowed, known := x.decided[n]
 	if !known {
 		allowed = x.policy.Allows(x.caller, n)
@@ -220,7 +230,7 @@ func (x *filter) frameworks(list []core.FrameworkView) []core.FrameworkView {
 	out := make([]core.FrameworkView, 0, len(list))
 	for i := range list {
 		if f := list[i]; x.may(access.ViewFrameworks, &f, "") {
-			user, hidden := "", !x.may(access.ViewTasks, &f, "") // the last decision, which is cheaper than a lookup
+			user, hidden := "", !x.may(access.ViewTasks, &f, "") // remember the last decision to avoid a map lookup per task
 			hidesTask := func(t *workload.Task) bool {
 				if next := t.Info.GetUser(); next != user {
 					user, hidden = next, !x.may(access.ViewTasks, &f, next)

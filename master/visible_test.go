@@ -1,8 +1,5 @@
 package master
 
-// Goal: a caller sees the parts of a framework that no rule hides. Method: a framework with a task
-// and an executor of another user.
-
 import (
 	"testing"
 
@@ -14,6 +11,9 @@ import (
 	"mezzo/master/workload"
 )
 
+// TestFilter checks that each view ACL hides only the matching frameworks, tasks or executors, and
+// that filtering does not modify the snapshot. The framework runs as joe; its executor and one of
+// its two tasks run as bob.
 func TestFilter(t *testing.T) {
 	all := []core.FrameworkView{{
 		Framework: core.Framework{Info: &v1.FrameworkInfo{User: proto.String("joe")}},

@@ -1,7 +1,8 @@
 package master_test
 
-// Goal: a persistent volume belongs to its creator, whatever name another tenant writes into it. Method: web
-// creates a volume in a role that it shares with ads, which is then offered the volume.
+// These tests check that a persistent volume belongs to its creator, whichever principal another
+// tenant specifies in it. The tenant web creates a volume in a role that it shares with the tenant
+// ads, which is then offered the volume.
 
 import (
 	"strings"
@@ -16,9 +17,9 @@ import (
 	"mezzo/master"
 )
 
-// volumeOf returns the test's volume with a creator.
+// volumeOf returns the volume that these tests use, with creator as its claimed principal.
 func volumeOf(t *testing.T, creator string) *v1.Resource {
-	v := parse(t, "disk(db):10")[0]
+	v := parseResources(t, "disk(db):10")[0]
 	v.Disk = &v1.Resource_DiskInfo{
 		Persistence: &v1.Resource_DiskInfo_Persistence{Id: new("v"), Principal: &creator},
 		Volume:      &v1.Volume{ContainerPath: new("data"), Mode: v1.Volume_RW.Enum()},
@@ -34,11 +35,12 @@ func (s *testScheduler) operate(op *v1.Offer_Operation) {
 	}})
 }
 
-// besideVolume returns a cluster with web's volume, and the framework of ads. rules are further ones.
-func besideVolume(t *testing.T, rules string) (*master.Master, *testAgent, *testScheduler) {
-	m := start(t, closed(t, `{"register_frameworks": [{"principals": {"type": "ANY"}, "roles": {"values": ["db"]}}],
+// startWithVolume starts a cluster in which web has created a volume, and returns a scheduler of
+// ads. rules holds additional ACLs as JSON fields, with a leading comma.
+func startWithVolume(t *testing.T, rules string) (*master.Master, *testAgent, *testScheduler) {
+	m := startMaster(t, withLogins(t, `{"register_frameworks": [{"principals": {"type": "ANY"}, "roles": {"values": ["db"]}}],
 		"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]`+rules+`}`))
-	a := register(t, m, "a1", "cpus:4;mem:4096;disk(db):10")
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096;disk(db):10")
 	web := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{Role: new("db")}, "web", "w")
 	web.operate(&v1.Offer_Operation{
 		Type: v1.Offer_Operation_CREATE.Enum(), Create: &v1.Offer_Operation_Create{Volumes: []*v1.Resource{volumeOf(t, "web")}},
@@ -47,37 +49,39 @@ func besideVolume(t *testing.T, rules string) (*master.Master, *testAgent, *test
 	return m, a, subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{Role: new("db")}, "ads", "a")
 }
 
-// mounting returns the launch of a task with the volume.
-func mounting(t *testing.T, a *testAgent, creator string) *v1.Offer_Operation {
+// launchWithVolume returns an operation that launches a task that mounts volumeOf(creator).
+func launchWithVolume(t *testing.T, a *testAgent, creator string) *v1.Offer_Operation {
 	return &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{{
 		Name: new("t"), TaskId: &v1.TaskID{Value: new("t")}, AgentId: a.id, Command: &v1.CommandInfo{Value: new("cat data/*")},
-		Resources: append(parse(t, "cpus:1"), volumeOf(t, creator)),
+		Resources: append(parseResources(t, "cpus:1"), volumeOf(t, creator)),
 	}}}}
 }
 
+// TestVolumeOfAnother checks that ads cannot mount, shrink or destroy web's volume, whichever
+// creator it claims, and that web can destroy it.
 func TestVolumeOfAnother(t *testing.T) {
-	m, a, ads := besideVolume(t, "")
-	for _, named := range []string{"web", "ads", ""} {
-		ads.operate(mounting(t, a, named))
+	m, a, ads := startWithVolume(t, "")
+	for _, creator := range []string{"web", "ads", ""} {
+		ads.operate(launchWithVolume(t, a, creator))
 		if why := ads.awaitState("t", v1.TaskState_TASK_ERROR).GetMessage(); !strings.Contains(why, `belongs to the principal "web"`) {
-			t.Errorf("mounted as a volume of %q: %s", named, why)
+			t.Errorf("mounted as a volume of %q: %s", creator, why)
 		}
 		ads.operate(&v1.Offer_Operation{
-			Type: v1.Offer_Operation_SHRINK_VOLUME.Enum(), Id: &v1.OperationID{Value: new("shrink-" + named)},
-			ShrinkVolume: &v1.Offer_Operation_ShrinkVolume{Volume: volumeOf(t, named), Subtract: &v1.Value_Scalar{Value: new(1.0)}},
+			Type: v1.Offer_Operation_SHRINK_VOLUME.Enum(), Id: &v1.OperationID{Value: new("shrink-" + creator)},
+			ShrinkVolume: &v1.Offer_Operation_ShrinkVolume{Volume: volumeOf(t, creator), Subtract: &v1.Value_Scalar{Value: new(1.0)}},
 		})
 		status := ads.await(scheduler.Event_UPDATE_OPERATION_STATUS).GetUpdateOperationStatus().GetStatus()
 		if !strings.Contains(status.GetMessage(), `the principal "web"`) {
-			t.Errorf("shrunk as a volume of %q: %v", named, status)
+			t.Errorf("shrunk as a volume of %q: %v", creator, status)
 		}
 	}
 	for _, row := range []struct {
-		login, named string
-		status       int
+		login, creator string
+		status         int
 	}{{"ads:a", "web", 403}, {"ads:a", "", 403}, {"ads:a", "ads", 400}, {"web:w", "web", 202}} {
 		body, _ := proto.Marshal(&masterapi.Call{
 			Type:           masterapi.Call_DESTROY_VOLUMES.Enum(),
-			DestroyVolumes: &masterapi.Call_DestroyVolumes{AgentId: a.id, Volumes: []*v1.Resource{volumeOf(t, row.named)}},
+			DestroyVolumes: &masterapi.Call_DestroyVolumes{AgentId: a.id, Volumes: []*v1.Resource{volumeOf(t, row.creator)}},
 		})
 		resp, text := post(t, "http://"+row.login+"@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/x-protobuf"}, body)
 		if resp.StatusCode != row.status {
@@ -86,10 +90,11 @@ func TestVolumeOfAnother(t *testing.T) {
 	}
 }
 
+// TestVolumeSharedByRule checks that a use_volumes ACL lets ads mount web's volume.
 func TestVolumeSharedByRule(t *testing.T) {
-	m, a, ads := besideVolume(t, `, "use_volumes": [{"principals": {"values": ["ads"]}, "creator_principals": {"values": ["web"]}}]`)
+	m, a, ads := startWithVolume(t, `, "use_volumes": [{"principals": {"values": ["ads"]}, "creator_principals": {"values": ["web"]}}]`)
 	events := subscribeOperatorAt(t, "ads:a@"+m.Addr(), codec.JSON)
 	events.await(masterapi.Event_SUBSCRIBED)
-	ads.operate(mounting(t, a, "web"))
+	ads.operate(launchWithVolume(t, a, "web"))
 	events.await(masterapi.Event_TASK_ADDED)
 }

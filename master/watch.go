@@ -20,22 +20,22 @@ import (
 )
 
 // A watcher is an operator's client that has sent SUBSCRIBE: it gets the whole state, and then
-// an event for each change. Its own goroutine removes what it may not see, so rules cost the loop nothing.
+// an event for each change. Events are filtered by ACL on the watcher's own goroutine, which keeps
+// that work off the loop.
 
-var errTooMany = fmt.Errorf("newer subscribers took the place; raise --max_operator_event_stream_subscribers: %w", errs.Exhausted)
+var errTooManyWatchers = fmt.Errorf("newer subscribers took the place; raise --max_operator_event_stream_subscribers: %w", errs.Exhausted)
 
-// watcherQueue has the events that wait for one watcher.
+// watcherQueue holds the events that have not yet been sent to one watcher.
 type watcherQueue struct {
 	*outbox.Queue[*watcherEvent]
 	principal string // the principal of the watcher; empty if it did not log in
 }
 
-func watcherQueues() *outbox.Group[*watcherEvent] {
+func newWatcherQueues() *outbox.Group[*watcherEvent] {
 	return &outbox.Group[*watcherEvent]{Size: func(ev *watcherEvent) int { return ev.size }}
 }
 
-// watcherEvent is one event for all watchers. It is encoded once in each format, for the first
-// watcher that needs it.
+// watcherEvent is an event shared by all watchers. It is encoded lazily, at most once per format.
 type watcherEvent struct {
 	change         core.Effect // what the event reports; nil for a heartbeat
 	size           int         // the event's size in protobuf, in bytes
@@ -56,16 +56,16 @@ func (ev *watcherEvent) encoded(c codec.Codec) ([]byte, error) {
 	return ev.protobuf()
 }
 
-// watchers are the queues to all watchers. The loop owns them, except for count.
+// watchers holds the queues of all watchers. Only the loop may use it, except for reading count.
 type watchers struct {
-	limit  int             // largest allowed number of queues
-	asked  int             // SUBSCRIBE calls that have not ended; the core reports changes while there are any
-	queues []*watcherQueue // oldest first
-	count  atomic.Int64    // number of queues, for metrics
+	limit         int             // largest allowed number of queues
+	subscriptions int             // SUBSCRIBE calls that have not ended; the core reports changes while there are any
+	queues        []*watcherQueue // oldest first
+	count         atomic.Int64    // number of queues, for metrics
 }
 
-// add sends the events from now on to q. If there are too many watchers, the principal that has the
-// most of them loses its oldest one. So a tenant can't displace the watchers of others.
+// add subscribes q to all future events. If that exceeds the limit, the principal with the most
+// watchers loses its oldest one, so that a tenant cannot displace the watchers of others.
 func (w *watchers) add(q *watcherQueue) {
 	w.queues = append(w.queues, q)
 	for len(w.queues) > w.limit {
@@ -73,8 +73,9 @@ func (w *watchers) add(q *watcherQueue) {
 		for _, other := range w.queues {
 			count[other.principal]++
 		}
+		// MaxFunc returns the first of several maximal elements, which is the oldest.
 		oldest := slices.MaxFunc(w.queues, func(a, b *watcherQueue) int { return count[a.principal] - count[b.principal] })
-		oldest.Cut(errTooMany)
+		oldest.Cut(errTooManyWatchers)
 		w.remove(oldest)
 	}
 	w.count.Store(int64(len(w.queues)))
@@ -90,8 +91,7 @@ func (w *watchers) remove(q *watcherQueue) {
 	w.count.Store(int64(len(w.queues)))
 }
 
-// send sends what an effect reports to all watchers, and ends the subscriptions of those that
-// read too slowly.
+// send queues the event for effect e to all watchers, and drops watchers whose queue is full.
 func (w *watchers) send(e core.Effect) {
 	if len(w.queues) == 0 {
 		return
@@ -119,7 +119,8 @@ func (w *watchers) close() {
 	}
 }
 
-// eventOf returns the event by which watchers learn of an effect; nil if there is none.
+// eventOf converts an effect to an event of the operator API. It returns nil if watchers are not
+// notified of the effect.
 func eventOf(e core.Effect) *master.Event {
 	switch e := e.(type) {
 	case core.TaskAdded:
@@ -150,12 +151,12 @@ func eventOf(e core.Effect) *master.Event {
 // watch serves an operator's SUBSCRIBE call until either side ends it.
 func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) {
 	caller := guard.Caller(r.Context())
-	closed, err := m.limiter.open(caller.Principal)
+	release, err := m.limiter.open(caller.Principal)
 	if err != nil {
 		fail(w, err)
 		return
 	}
-	defer closed()
+	defer release()
 	l := m.loop()
 	events := &watcherQueue{m.toWatchers.NewQueue(), caller.Principal}
 	defer events.Cut(nil)
@@ -187,10 +188,12 @@ func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) 
 // watcherStream writes the events of one subscription.
 type watcherStream struct {
 	*stream
-	guard  *guard.Guard // has the current rules
+	guard  *guard.Guard // provides the current ACLs
 	caller access.Caller
 }
 
+// event sends ev if the caller may see it. AGENT_ADDED is encoded separately for a caller that may
+// not see all roles.
 func (s *watcherStream) event(ev *watcherEvent) error {
 	policy := s.guard.Policy()
 	if !seesChange(policy, s.caller, ev.change) {
@@ -211,11 +214,11 @@ var heartbeatEvent = newWatcherEvent(nil, &master.Event{Type: master.Event_HEART
 
 func (s *watcherStream) heartbeat() error { return s.event(heartbeatEvent) }
 
-// farewell writes nothing: the API has no event with a reason for the end.
-func (s *watcherStream) farewell(string) {}
+// writeEndReason writes nothing: the API has no event with a reason for the end.
+func (s *watcherStream) writeEndReason(string) {}
 
-// subscribeWatcher returns the state, and sends all later changes to q. The caller sends a
-// request to unwatch afterwards, unless there is an error. It may be called from anywhere.
+// subscribeWatcher returns the current state and subscribes q to all later changes. If it succeeds,
+// the caller must eventually send an unwatch request. It may be called from any goroutine.
 func (l *loop) subscribeWatcher(q *watcherQueue) (*view, error) {
 	answer := make(chan *view, 1)
 	select {
@@ -231,9 +234,10 @@ func (l *loop) subscribeWatcher(q *watcherQueue) (*view, error) {
 	}
 }
 
-// watch makes the core report changes, and returns the view that they follow.
+// watch makes the core report changes, and returns a view of the current state. Unlike recentView it
+// never returns a stale view, because the watcher would miss the changes made since.
 func (l *loop) watch() *view {
-	if l.watchers.asked++; l.watchers.asked == 1 {
+	if l.watchers.subscriptions++; l.watchers.subscriptions == 1 {
 		l.apply(request{event: core.Watch{On: true}})
 	}
 	if v := l.cached.Load(); v != nil && v.step == l.steps.Load() {
@@ -242,10 +246,10 @@ func (l *loop) watch() *view {
 	return l.newView()
 }
 
-// unwatch ends what watch began.
+// unwatch removes q. When the last subscription ends, the core stops reporting changes.
 func (l *loop) unwatch(q *watcherQueue) {
 	l.watchers.remove(q)
-	if l.watchers.asked--; l.watchers.asked == 0 {
+	if l.watchers.subscriptions--; l.watchers.subscriptions == 0 {
 		l.apply(request{event: core.Watch{}})
 	}
 }

@@ -1,7 +1,6 @@
 package master_test
 
-// Goal: each watcher gets all events in order, however many watchers there are. A watcher that
-// does not read is dropped, and the others don't notice.
+// These tests cover watchers, the clients that subscribe to the event stream of the operator API.
 
 import (
 	"fmt"
@@ -22,6 +21,8 @@ import (
 	"mezzo/master"
 )
 
+// TestWatch checks, in both encodings, that a watcher receives the initial state and then an event
+// for each change to agents, frameworks and tasks.
 func TestWatch(t *testing.T) {
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
 		t.Run(c.ContentType(), func(t *testing.T) { testWatch(t, c) })
@@ -29,27 +30,31 @@ func TestWatch(t *testing.T) {
 }
 
 func testWatch(t *testing.T, c codec.Codec) {
-	m := start(t, nil)
-	before := register(t, m, "a0", "cpus:4;mem:64")
+	m := startMaster(t, nil)
+	firstAgent := registerAgent(t, m, "a0", "cpus:4;mem:64")
 	w := subscribeOperator(t, m, c)
 	first := w.await(masterapi.Event_SUBSCRIBED).GetSubscribed()
-	if list := first.GetGetState().GetGetAgents().GetAgents(); len(list) != 1 || !proto.Equal(list[0].GetAgentInfo().GetId(), before.id) || first.GetHeartbeatIntervalSeconds() != 15 {
+	if list := first.GetGetState().GetGetAgents().GetAgents(); len(list) != 1 ||
+		!proto.Equal(list[0].GetAgentInfo().GetId(), firstAgent.id) || first.GetHeartbeatIntervalSeconds() != 15 {
 		t.Errorf("SUBSCRIBED: %v", first)
 	}
-	agent := register(t, m, "a1", "cpus:4;mem:4096")
-	if a := w.await(masterapi.Event_AGENT_ADDED).GetAgentAdded().GetAgent(); !proto.Equal(a.GetAgentInfo().GetId(), agent.id) || len(a.GetTotalResources()) != 2 || !a.GetActive() {
+	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
+	if a := w.await(masterapi.Event_AGENT_ADDED).GetAgentAdded().GetAgent(); !proto.Equal(a.GetAgentInfo().GetId(), agent.id) ||
+		len(a.GetTotalResources()) != 2 || !a.GetActive() {
 		t.Errorf("AGENT_ADDED: %v", a)
 	}
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{FailoverTimeout: proto.Float64(60)})
-	if f := w.await(masterapi.Event_FRAMEWORK_ADDED).GetFrameworkAdded().GetFramework(); !proto.Equal(f.GetFrameworkInfo().GetId(), s.id) || !f.GetConnected() {
+	if f := w.await(masterapi.Event_FRAMEWORK_ADDED).GetFrameworkAdded().GetFramework(); !proto.Equal(f.GetFrameworkInfo().GetId(),
+		s.id) || !f.GetConnected() {
 		t.Errorf("FRAMEWORK_ADDED: %v", f)
 	}
 	o := s.offer()
-	if proto.Equal(o.GetAgentId(), before.id) {
-		agent = before
+	if proto.Equal(o.GetAgentId(), firstAgent.id) {
+		agent = firstAgent
 	}
 	s.launch(o, "t1", "cpus:1;mem:32")
-	if task := w.await(masterapi.Event_TASK_ADDED).GetTaskAdded().GetTask(); task.GetTaskId().GetValue() != "t1" || task.GetState() != v1.TaskState_TASK_STAGING {
+	if task := w.await(masterapi.Event_TASK_ADDED).GetTaskAdded().GetTask(); task.GetTaskId().GetValue() != "t1" ||
+		task.GetState() != v1.TaskState_TASK_STAGING {
 		t.Errorf("TASK_ADDED: %v", task)
 	}
 	for _, st := range []v1.TaskState{v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FINISHED} {
@@ -63,13 +68,17 @@ func testWatch(t *testing.T, c codec.Codec) {
 	if f := w.await(masterapi.Event_FRAMEWORK_UPDATED).GetFrameworkUpdated().GetFramework(); f.GetConnected() {
 		t.Errorf("FRAMEWORK_UPDATED: %v", f)
 	}
-	if _, code := operator(t, m, &masterapi.Call{Type: masterapi.Call_TEARDOWN.Enum(), Teardown: &masterapi.Call_Teardown{FrameworkId: s.id}}); code != 200 {
+	if _, code := callOperator(t, m, &masterapi.Call{
+		Type: masterapi.Call_TEARDOWN.Enum(), Teardown: &masterapi.Call_Teardown{FrameworkId: s.id},
+	}); code != 200 {
 		t.Errorf("teardown: %d", code)
 	}
 	if f := w.await(masterapi.Event_FRAMEWORK_REMOVED).GetFrameworkRemoved(); !proto.Equal(f.GetFrameworkInfo().GetId(), s.id) {
 		t.Errorf("FRAMEWORK_REMOVED: %v", f)
 	}
-	if _, code := operator(t, m, &masterapi.Call{Type: masterapi.Call_MARK_AGENT_GONE.Enum(), MarkAgentGone: &masterapi.Call_MarkAgentGone{AgentId: agent.id}}); code != 200 {
+	if _, code := callOperator(t, m, &masterapi.Call{
+		Type: masterapi.Call_MARK_AGENT_GONE.Enum(), MarkAgentGone: &masterapi.Call_MarkAgentGone{AgentId: agent.id},
+	}); code != 200 {
 		t.Errorf("mark gone: %d", code)
 	}
 	if a := w.await(masterapi.Event_AGENT_REMOVED).GetAgentRemoved(); !proto.Equal(a.GetAgentId(), agent.id) {
@@ -77,8 +86,8 @@ func testWatch(t *testing.T, c codec.Codec) {
 	}
 }
 
-// watching is how many the master says there are.
-func watching(t testing.TB, m *master.Master) int {
+// watcherCount returns the number of watchers according to the master's metrics.
+func watcherCount(t testing.TB, m *master.Master) int {
 	t.Helper()
 	_, text := fetch(t, m, "/metrics/snapshot")
 	_, rest, _ := strings.Cut(text, `"master/operator_event_stream_subscribers":`)
@@ -93,25 +102,25 @@ func watching(t testing.TB, m *master.Master) int {
 	return int(n)
 }
 
-// TestManyWatchers: a thousand, of whom some read nothing. A further one takes the
-// place of the oldest.
+// TestManyWatchers subscribes a thousand watchers, the default limit, some of which never read. It
+// checks that the others receive all updates in order, and that one more watcher evicts the oldest.
 func TestManyWatchers(t *testing.T) {
-	const many, idle, updates = 1000, 100, 100
-	m := start(t, nil)
-	agent := register(t, m, "a1", "cpus:4;mem:4096")
+	const numWatchers, idle, updates = 1000, 100, 100
+	m := startMaster(t, nil)
+	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t", "cpus:1;mem:32")
 	agent.next()
 	var all []*testWatcher
-	for i := range many {
+	for i := range numWatchers {
 		c := codec.Protobuf
 		if i%10 == 0 {
 			c = codec.JSON
 		}
 		all = append(all, subscribeOperator(t, m, c))
 	}
-	if n := watching(t, m); n != many {
-		t.Errorf("%d watch, want %d", n, many)
+	if n := watcherCount(t, m); n != numWatchers {
+		t.Errorf("got %d watchers, want %d", n, numWatchers)
 	}
 	var wg sync.WaitGroup
 	for _, w := range all[idle:] {
@@ -129,27 +138,27 @@ func TestManyWatchers(t *testing.T) {
 		})
 	}
 	for i := range updates {
-		report(agent, s.id, fmt.Sprint(i))
+		sendUpdate(agent, s.id, fmt.Sprint(i))
 	}
 	wg.Wait()
 	last := subscribeOperator(t, m, codec.JSON)
 	last.await(masterapi.Event_SUBSCRIBED)
-	if n := watching(t, m); n != many {
-		t.Errorf("%d watch, want %d", n, many)
+	if n := watcherCount(t, m); n != numWatchers {
+		t.Errorf("got %d watchers, want %d", n, numWatchers)
 	}
-	for ev := all[0].next(); ev != nil; ev = all[0].next() { // what it was told before, and then the end
+	for ev := all[0].next(); ev != nil; ev = all[0].next() { // drain the events sent before the eviction
 		if ev.GetType() == masterapi.Event_FRAMEWORK_REMOVED {
-			t.Fatal("the oldest still watches")
+			t.Fatal("the oldest watcher was not evicted")
 		}
 	}
 	for _, w := range all {
-		w.end()
+		w.disconnect()
 	}
-	testenv.Until(t, "all but one to be gone", func() bool { return watching(t, m) == 1 })
+	testenv.Until(t, "all but one to be gone", func() bool { return watcherCount(t, m) == 1 })
 }
 
-// report sends an update of task t, with a message.
-func report(a *testAgent, framework *v1.FrameworkID, message string) {
+// sendUpdate sends a TASK_RUNNING update with the given message for the task "t".
+func sendUpdate(a *testAgent, framework *v1.FrameworkID, message string) {
 	id := uuid.New()
 	a.send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
 		FrameworkId: framework,
@@ -160,43 +169,45 @@ func report(a *testAgent, framework *v1.FrameworkID, message string) {
 	}}})
 }
 
-// TestSlowWatcher: a watcher that leaves many megabytes unread is dropped.
+// TestSlowWatcher checks that a watcher that does not read is dropped, without affecting another
+// watcher.
 func TestSlowWatcher(t *testing.T) {
-	m := start(t, nil)
-	agent := register(t, m, "a1", "cpus:4;mem:4096")
+	m := startMaster(t, nil)
+	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t", "cpus:1;mem:32")
 	agent.next()
 	slow, quick := subscribeOperator(t, m, codec.Protobuf), subscribeOperator(t, m, codec.Protobuf)
 	quick.await(masterapi.Event_SUBSCRIBED)
 	big := strings.Repeat("x", 60<<10)
-	const updates = 1450 // 85 MiB: more than may wait, and sockets hold
+	const updates = 1450 // 85 MiB: more than the queue and the socket buffers hold together
 	for range updates {
-		report(agent, s.id, big)
+		sendUpdate(agent, s.id, big)
 		quick.await(masterapi.Event_TASK_UPDATED)
 		s.await(scheduler.Event_UPDATE)
 	}
-	if n := watching(t, m); n != 1 {
+	if n := watcherCount(t, m); n != 1 {
 		t.Errorf("%d watchers are left, want the one that reads", n)
 	}
-	heard := 0
+	received := 0
 	for ev := slow.next(); ev != nil; ev = slow.next() {
-		heard++
+		received++
 	}
-	if heard >= updates {
-		t.Errorf("the slow watcher got %d events", heard)
+	if received >= updates {
+		t.Errorf("the slow watcher got %d events", received)
 	}
-	report(agent, s.id, "after")
+	sendUpdate(agent, s.id, "after")
 	if u := quick.await(masterapi.Event_TASK_UPDATED).GetTaskUpdated(); u.GetStatus().GetMessage() != "after" {
 		t.Errorf("got %v", u)
 	}
 }
 
-// TestTenantsWatch: a tenant gets the events of its own frameworks, and of agents without hidden roles.
+// TestTenantsWatch checks that a tenant receives only the events of its own frameworks, and that
+// agent events omit reservations for roles that it may not see.
 func TestTenantsWatch(t *testing.T) {
-	m := start(t, closed(t, `{"view_roles": [{"principals": {"values": ["ads"]}, "roles": {"type": "NONE"}}],
+	m := startMaster(t, withLogins(t, `{"view_roles": [{"principals": {"values": ["ads"]}, "roles": {"type": "NONE"}}],
 		"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`))
-	agent := register(t, m, "a1", "cpus:4;mem:4096")
+	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
 	web, ads := subscribeOperatorAt(t, "web:w@"+m.Addr(), codec.JSON), subscribeOperatorAt(t, "ads:a@"+m.Addr(), codec.JSON)
 	for w, want := range map[*testWatcher]int{web: 1, ads: 0} {
@@ -211,24 +222,25 @@ func TestTenantsWatch(t *testing.T) {
 	subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
 	web.await(masterapi.Event_FRAMEWORK_ADDED)
 
-	register(t, m, "a2", "cpus:4;mem(secret):4096")
-	for w, want := range map[*testWatcher]bool{web: true, ads: false} { // the first event for ads
+	registerAgent(t, m, "a2", "cpus:4;mem(secret):4096")
+	for w, want := range map[*testWatcher]bool{web: true, ads: false} { // ads must have received none of the events above
 		if got := w.await(masterapi.Event_AGENT_ADDED).String(); strings.Contains(got, "secret") != want {
 			t.Errorf("the reservation should be visible: %t; got %s", want, got)
 		}
 	}
 }
 
-// TestTenantDisplacesOwnWatchers: when there are too many watchers, those of others stay.
+// TestTenantDisplacesOwnWatchers checks that a tenant that exceeds the watcher limit evicts its own
+// oldest watcher, not that of another principal.
 func TestTenantDisplacesOwnWatchers(t *testing.T) {
-	m := start(t, func(c *master.Config) { closed(t, "")(c); c.MaxOperatorEventStreamSubscribers = 2 })
+	m := startMaster(t, func(c *master.Config) { withLogins(t, "")(c); c.MaxOperatorEventStreamSubscribers = 2 })
 	var all []*testWatcher
 	for _, login := range []string{"ann:x@", "ads:a@", "ads:a@"} {
 		w := subscribeOperatorAt(t, login+m.Addr(), codec.JSON)
 		w.await(masterapi.Event_SUBSCRIBED)
 		all = append(all, w)
 	}
-	register(t, m, "a1", "cpus:4")
+	registerAgent(t, m, "a1", "cpus:4")
 	all[0].await(masterapi.Event_AGENT_ADDED)
 	if ev := all[1].next(); ev != nil {
 		t.Errorf("the tenant's older watcher still gets %v", ev)

@@ -33,7 +33,7 @@ func parseWeights(list []*v1.WeightInfo) (core.Event, error) {
 	weights := map[string]policy.Weight{}
 	for _, info := range list {
 		role := info.GetRole()
-		if _, twice := weights[role]; twice {
+		if _, duplicate := weights[role]; duplicate {
 			return nil, fmt.Errorf("role %q is named twice: %w", role, errs.Invalid)
 		}
 		w, err := parseWeight(info.GetWeight())
@@ -45,7 +45,8 @@ func parseWeights(list []*v1.WeightInfo) (core.Event, error) {
 	return core.SetWeights{Weights: weights}, nil
 }
 
-// parseWeight returns a weight, rounded to three decimals.
+// parseWeight converts v to a fixed-point weight with three decimals. It rejects NaN and values out
+// of range.
 func parseWeight(v float64) (policy.Weight, error) {
 	w := math.Round(v * float64(policy.DefaultWeight))
 	if !(w >= 1 && w <= math.MaxUint32) {
@@ -70,10 +71,10 @@ func (m *Master) getWeights(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	list, hidden := []json.RawMessage{}, m.hiddenRole(r.Context())
+	list, hidden := []json.RawMessage{}, m.hiddenRoleFunc(r.Context())
 	for _, info := range showWeights(s) {
 		if !hidden(info.GetRole()) {
-			list = append(list, raw(info))
+			list = append(list, rawJSON(info))
 		}
 	}
 	respondJSON(w, r, list)
@@ -113,7 +114,7 @@ func ParseWeights(text string) (map[string]policy.Weight, error) {
 		if !ok || err != nil {
 			return nil, fmt.Errorf("%q is not role=weight: %w", part, errs.Invalid)
 		}
-		if _, twice := out[role]; twice {
+		if _, duplicate := out[role]; duplicate {
 			return nil, fmt.Errorf("role %q is named twice: %w", role, errs.Invalid)
 		}
 		if err := resources.ValidateRole(role); err != nil {
@@ -126,7 +127,7 @@ func ParseWeights(text string) (map[string]policy.Weight, error) {
 	return out, nil
 }
 
-// FormatWeights returns weights as --weights has them.
+// FormatWeights formats weights in the syntax of --weights. It is the inverse of ParseWeights.
 func FormatWeights(weights map[string]policy.Weight) string {
 	var out []string
 	for _, role := range slices.Sorted(maps.Keys(weights)) {

@@ -18,16 +18,18 @@ import (
 // Source: mesos master/constants.hpp, WHITELIST_WATCH_INTERVAL.
 const whitelistInterval = 5 * time.Second
 
-// whitelist is the file of --whitelist. Each line is a host whose agents are offered.
+// whitelist tracks the file given by --whitelist, which lists one host per line. Only agents on
+// these hosts have their resources offered. It is safe for concurrent use.
 type whitelist struct {
-	path  string
-	mu    sync.Mutex
-	hosts []string // sorted, as last read
-	seen  bool     // hosts has been read
+	path   string
+	mu     sync.Mutex
+	hosts  []string // sorted, as last read
+	loaded bool     // hosts has been read
 }
 
-// look reads the file, and reports whether the hosts have changed.
-func (w *whitelist) look() (core.SetWhitelist, bool, error) {
+// reload reads the file and reports whether the hosts have changed. If so, it also returns the event
+// that updates the core.
+func (w *whitelist) reload() (core.SetWhitelist, bool, error) {
 	content, err := os.ReadFile(w.path)
 	if err != nil {
 		return core.SetWhitelist{}, false, fmt.Errorf("read whitelist: %w: %w", err, errs.Invalid)
@@ -36,22 +38,22 @@ func (w *whitelist) look() (core.SetWhitelist, bool, error) {
 	slices.Sort(hosts)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.seen && slices.Equal(hosts, w.hosts) {
+	if w.loaded && slices.Equal(hosts, w.hosts) {
 		return core.SetWhitelist{}, false, nil
 	}
-	w.hosts, w.seen = hosts, true
+	w.hosts, w.loaded = hosts, true
 	return core.SetWhitelist{Hosts: hosts}, true, nil
 }
 
-// event returns the hosts that were read last. It may be called from anywhere.
+// event returns the event that gives a new core the most recently read hosts.
 func (w *whitelist) event() core.SetWhitelist {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return core.SetWhitelist{Hosts: w.hosts}
 }
 
-// watchWhitelist gives the loop the hosts whenever they change, until ctx ends. While the file
-// can't be read, the last hosts stay.
+// watchWhitelist polls the file until ctx ends, and sends every change to the loop. While the file
+// is unreadable, the previous list stays in effect.
 func (m *Master) watchWhitelist(ctx context.Context, w *whitelist) {
 	tick := time.NewTicker(whitelistInterval)
 	defer tick.Stop()
@@ -61,14 +63,14 @@ func (m *Master) watchWhitelist(ctx context.Context, w *whitelist) {
 			return
 		case <-tick.C:
 		}
-		ev, changed, err := w.look()
+		ev, changed, err := w.reload()
 		if err != nil && !unreadable {
 			m.log.Warn("can't read the whitelist; the previous one still applies", "path", w.path, "err", err)
 		}
 		unreadable = err != nil
 		if changed {
 			m.log.Info("whitelist changed", "path", w.path, "hosts", len(ev.Hosts))
-			_ = m.loop().send(request{event: ev}) // the next term reads the hosts itself
+			_ = m.loop().send(request{event: ev}) // if no term is running, Master.load applies the list later
 		}
 	}
 }

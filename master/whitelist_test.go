@@ -1,7 +1,5 @@
 package master
 
-// Goal: what is small and alone in this package. Method: tables.
-
 import (
 	"errors"
 	"os"
@@ -13,9 +11,11 @@ import (
 	"mezzo/master/policy"
 )
 
+// TestWhitelist checks that reload reports a change only if the list of hosts differs, ignoring
+// order and whitespace, and keeps the last list if the file disappears.
 func TestWhitelist(t *testing.T) {
 	w := &whitelist{path: filepath.Join(t.TempDir(), "hosts")}
-	if _, changed, err := w.look(); changed || !errors.Is(err, errs.Invalid) {
+	if _, changed, err := w.reload(); changed || !errors.Is(err, errs.Invalid) {
 		t.Errorf("no file: %t %v", changed, err)
 	}
 	for _, step := range []struct {
@@ -32,7 +32,7 @@ func TestWhitelist(t *testing.T) {
 		if err := os.WriteFile(w.path, []byte(step.content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		ev, changed, err := w.look()
+		ev, changed, err := w.reload()
 		if err != nil || changed != step.changed || ev.All || !slices.Equal(ev.Hosts, step.hosts) {
 			t.Errorf("%q: %v %t %v", step.content, ev, changed, err)
 		}
@@ -40,11 +40,13 @@ func TestWhitelist(t *testing.T) {
 	if err := os.Remove(w.path); err != nil {
 		t.Fatal(err)
 	}
-	if _, changed, err := w.look(); changed || err == nil || len(w.hosts) != 1 {
+	if _, changed, err := w.reload(); changed || err == nil || len(w.hosts) != 1 {
 		t.Errorf("the file is gone: %t %v, %v", changed, err, w.hosts)
 	}
 }
 
+// TestParseWeights checks that valid values of --weights survive a round trip through ParseWeights
+// and FormatWeights, and that invalid ones are rejected.
 func TestParseWeights(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "", "a=2": "a=2", " b=0.5,a/b=2.001": "a/b=2.001,b=0.5", "a=1": "a=1",
@@ -60,6 +62,6 @@ func TestParseWeights(t *testing.T) {
 		}
 	}
 	if policy.DefaultWeight.Float() != 1 {
-		t.Error("the unit is not 1")
+		t.Error("DefaultWeight is not 1")
 	}
 }
