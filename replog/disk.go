@@ -68,7 +68,8 @@ func entryOf(r wal.Record) paxos.Entry {
 	return paxos.Entry{Position: r.Position, Ballot: paxos.Ballot(r.Ballot), Kind: paxos.Kind(r.Kind), Data: r.Payload}
 }
 
-// records converts the state and entries of a Ready to WAL records.
+// records converts the state and entries of a Ready to WAL records. They must be appended as one
+// batch, which the WAL saves atomically: the state may declare these entries chosen.
 func records(r *paxos.Ready, version byte) []wal.Record {
 	all := make([]wal.Record, 0, len(r.Entries)+1)
 	if r.State != nil {

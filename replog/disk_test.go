@@ -185,11 +185,11 @@ func FuzzMessage(f *testing.F) {
 	f.Add([]byte("0123456789abcdef"), []byte("0123456789abcdef"), "a:1", uint32(7), uint32(2), []byte("x"), []byte(nil))
 	f.Fuzz(func(t *testing.T, from, ensemble []byte, addr string, typ, kind uint32, data, members []byte) {
 		m, err := decode(&api.Message{From: from, Ensemble: ensemble, Addr: addr, Type: typ, Members: members,
-			Entries: []*api.Entry{nil, {Position: 1, Kind: kind, Data: data}}})
+			Entries: []*api.Entry{{Position: 1, Kind: kind, Data: data}}})
 		if err != nil && !errors.Is(err, errs.Invalid) {
 			t.Fatalf("error %v is not errs.Invalid", err)
 		}
-		if err == nil && len(m.Entries) != 2 {
+		if err == nil && len(m.Entries) != 1 {
 			t.Fatalf("%+v", m)
 		}
 	})

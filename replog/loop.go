@@ -260,6 +260,10 @@ func (lp *loop) serve(m paxos.Message) {
 func (lp *loop) shutdown(ctx context.Context) {
 	lp.core.Resign()
 	lp.handle(ctx)
+	for !lp.stalled && lp.issued < len(lp.saves) { // closing the WAL writes only the saves that are issued
+		<-lp.hasResults
+		lp.handleSaved()
+	}
 	for _, p := range lp.peers {
 		close(p.queue)
 	}

@@ -15,8 +15,9 @@ import (
 // saves in loop.saves, issues them to the write-ahead log (WAL), and finishes them in order as the
 // WAL reports them durable.
 type save struct {
-	records []wal.Record
-	then    afterSave
+	records  []wal.Record
+	hasState bool // one of the records is the replica's state
+	then     afterSave
 }
 
 // afterSave is the work that the loop does when a save and all earlier ones are durable.
@@ -31,7 +32,7 @@ func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 	then := afterSave{r.SendAfter, r.Begin, r.Chosen}
 	switch all := records(r, lp.log.wal.version); {
 	case len(all) > 0:
-		lp.saves = append(lp.saves, save{all, then})
+		lp.saves = append(lp.saves, save{records: all, hasState: r.State != nil, then: then})
 		lp.issue()
 	case len(lp.saves) > 0:
 		last := &lp.saves[len(lp.saves)-1].then
@@ -42,8 +43,14 @@ func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 }
 
 // issue passes all saves that are not issued yet to the WAL, unless writing is stalled.
+//
+// A save that contains the state waits until all earlier saves are durable. On a full disk they could
+// fail while the small state still fits, and the state would declare missing entries chosen.
 func (lp *loop) issue() {
 	for !lp.stalled && lp.issued < len(lp.saves) {
+		if lp.issued > 0 && lp.saves[lp.issued].hasState {
+			return
+		}
 		err := lp.log.wal.Append(lp.saves[lp.issued].records, true, lp.onSaved)
 		lp.issued++
 		if err != nil {
@@ -90,6 +97,7 @@ func (lp *loop) handleSaved() {
 			}
 		}
 	}
+	lp.issue()
 }
 
 // retry reissues the unfinished saves after a stall, once the backoff has expired.

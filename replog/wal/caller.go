@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"mezzo/internal/errs"
 )
@@ -27,6 +28,8 @@ type batch struct {
 // are durable too. Without sync they survive a process crash, but not a power failure. An
 // Append without records waits for the earlier ones.
 //
+// A batch that contains a state record is atomic: a crash keeps all of its records or none.
+//
 // The writer calls done once for each Append that returned nil, in the order of the calls. done
 // must neither block nor append.
 //
@@ -37,6 +40,10 @@ type batch struct {
 // that the log is closed or has failed.
 func (w *WAL) Append(records []Record, sync bool, done func(error)) error {
 	b := &batch{records: make([]record, 0, len(records)), sync: sync, done: done}
+	if len(records) > 1 && slices.ContainsFunc(records, func(r Record) bool { return isState(r.Kind) }) {
+		b.records = append(b.records, record{Record: Record{Kind: kindAtomic, Position: uint64(len(records))}})
+		b.bytes += recordHeaderBytes
+	}
 	for _, r := range records {
 		limit := MaxPayload
 		if isState(r.Kind) {

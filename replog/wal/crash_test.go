@@ -29,8 +29,8 @@ func TestTornAnywhere(t *testing.T) {
 			disk := newDisk()
 			w, _ := open(t, disk, smallConfig())
 			from := uint64(1)
-			if reused { // append and truncate until a segment has become a spare
-				for ; w.Stats().Recycled == 0 || w.Stats().Segments > 1; from++ {
+			if reused { // append and truncate until the last segment is a reused file
+				for ; w.Stats().Recycled < 2 || w.Stats().Segments > 1; from++ {
 					must(t, appendWait(w, true, entry(from, 1, payload(from, 1, 50))))
 					must(t, truncate(w, from))
 				}
@@ -245,17 +245,12 @@ func TestMissing(t *testing.T) {
 			t.Errorf("%s, cut: got %v", s.File, err)
 		}
 	}
-	other, _, w := sampleLog(t)
+	foreign, _, w := sampleLog(t) // the same records, but another salt
 	must(t, w.Close())
 	first := r.Segments[0].File
-	cfg := smallConfig()
-	cfg.Member = wal.ID{77}
-	foreign := newDisk()
-	w, _ = open(t, foreign, cfg)
-	must(t, w.Close())
-	other.SetBytes(first, foreign.Bytes("0000000000000001.seg"))
-	if _, err := wal.Verify(other); !errors.Is(err, errs.Corrupt) {
-		t.Errorf("foreign: got %v", err)
+	disk.SetBytes(first, foreign.Bytes(first))
+	if _, err := wal.Verify(disk); !errors.Is(err, errs.Corrupt) || !containsAll(err, []string{"salt"}) {
+		t.Errorf("segment of another log: got %v", err)
 	}
 }
 
@@ -648,15 +643,12 @@ func TestModel(t *testing.T) {
 					batch = append(batch, r)
 				}
 				sync := rapid.Bool().Draw(rt, "sync")
-				// A torn batch may keep its first records.
-				for i := range batch {
+				// A torn batch may keep its first records, unless it contains a state record.
+				atomic := slices.ContainsFunc(batch, func(r wal.Record) bool { return r.Kind >= wal.FirstState })
+				for i := 0; i < len(batch) && !atomic; i++ {
 					part := model{maps.Clone(current.entries), maps.Clone(current.state)}
 					for _, r := range batch[:i] {
-						if r.Kind >= wal.FirstState {
-							part.state[r.Kind] = r
-						} else {
-							part.entries[r.Position] = r
-						}
+						part.entries[r.Position] = r
 					}
 					possible = append(possible, part)
 				}

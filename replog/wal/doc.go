@@ -15,7 +15,9 @@
 //  1. When Append reports success for a batch with sync, the batch and everything appended before
 //     it survive any crash and loss of power.
 //  2. A batch that was not acknowledged may survive a crash in full, in part or not at all. Each
-//     record is atomic, and survives only if all records written before it do.
+//     record is atomic, and survives only if all records written before it do. A batch that
+//     contains a state record survives in full or not at all, because the state may describe the
+//     batch's entries. The log precedes such a batch with a record that gives its length.
 //  3. Everything that Open reports is durable, even if the previous process died during a write.
 //  4. After a write or a sync has failed, the log calls Deps.Fatal and fails all further appends
 //     and reads. It does not retry, because the contents of the disk are unknown.

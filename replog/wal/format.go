@@ -23,6 +23,10 @@ const (
 	// truncated. Their Ballot is the sequence of the first segment that is still needed.
 	kindBegin = 0xfc
 	kindSeal  = 0xfd // the segment ends here, another follows
+
+	// kindAtomic starts an atomic batch. Its Position is the number of records that follow in the
+	// batch. Releases that predate this kind skip the record, so it needs no new version.
+	kindAtomic = 0xfb
 )
 
 // Kinds of records that callers can use, and limits of sizes in bytes.
@@ -40,7 +44,7 @@ var (
 	le            = binary.LittleEndian
 	magic         = [8]byte([]byte("mezzolog"))
 	castagnoli    = crc32.MakeTable(crc32.Castagnoli)
-	internalNames = map[uint8]string{kindBegin: "begin", kindSeal: "seal"}
+	internalNames = map[uint8]string{kindBegin: "begin", kindSeal: "seal", kindAtomic: "atomic"}
 )
 
 // ID identifies an ensemble or one of its members.

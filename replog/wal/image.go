@@ -194,7 +194,7 @@ type SegmentReport struct {
 type Item struct {
 	File   string
 	Offset int64
-	Name   string // "begin" or "seal" for the log's own records
+	Name   string // "begin", "seal" or "atomic" for the log's own records
 	Record
 }
 

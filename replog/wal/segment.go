@@ -64,12 +64,25 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 		return r, ok && (at < s.Base) == (r.synced < s.Base)
 	}
 	s.File, s.Size, s.End, s.syncedEnd = segmentName(s.Sequence), s.Bytes, headerBytes, headerBytes
+	var pending []record // parsed but not visited yet, because their atomic batch is incomplete so far
+	visitedEnd := s.End  // the offset of pending[0]
 	for r, ok := parse(s.End); ok && !s.Sealed && checksum(r.Payload) == r.sum; r, ok = parse(s.End) {
-		visit(s.End, r)
-		s.Records++
 		s.End += slotBytes(len(r.Payload))
 		s.syncedEnd = max(s.syncedEnd, r.synced)
 		s.Sealed = r.Kind == kindSeal
+		pending = append(pending, r)
+		// An incomplete batch counts if a later record shows that it was durable. That happens only if a
+		// release without atomic batches has recovered the log and then appended to it.
+		incomplete := pending[0].Kind == kindAtomic && uint64(len(pending)) <= pending[0].Position
+		if incomplete && r.synced <= visitedEnd {
+			continue
+		}
+		for _, r := range pending {
+			visit(visitedEnd, r)
+			s.Records++
+			visitedEnd += slotBytes(len(r.Payload))
+		}
+		pending = pending[:0]
 	}
 	// Search the rest of the file for valid record headers.
 	durable := s.Base
@@ -85,6 +98,8 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 	if s.End < durable {
 		return fmt.Errorf("record at offset %d is damaged though it was durable: %w", s.End, errs.Corrupt)
 	}
+	s.Torn += s.End - visitedEnd // an incomplete atomic batch is part of the torn write
+	s.End = visitedEnd
 	return nil
 }
 

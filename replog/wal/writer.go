@@ -74,7 +74,7 @@ func (w *WAL) stage(b *batch) error {
 	for _, r := range b.records {
 		if isState(r.Kind) {
 			w.setState(r.Record)
-		} else {
+		} else if isEntry(r.Kind) {
 			w.staged = append(w.staged, w.tail.slotFor(w.tail.end(), r.Record))
 		}
 		w.tail.put(r)
@@ -108,7 +108,7 @@ type tail struct {
 	offset  int64  // position of buf[0] in the file, a multiple of blockBytes
 	buf     []byte // the last, incomplete block, and all later records that are not written yet
 	flushed int    // how many bytes of buf are in the file already
-	synced  int64  // offset up to which the segment is durable; never above offset + clean
+	synced  int64  // offset up to which the segment is durable; never above offset + flushed
 }
 
 // reset makes s the segment to append to. s is durable up to synced, and last holds its contents
