@@ -141,29 +141,29 @@ type subListener struct {
 }
 
 // deliver hands c to the server, or closes it if the server has ended.
-func (e *subListener) deliver(c net.Conn) {
+func (l *subListener) deliver(c net.Conn) {
 	select {
-	case e.conns <- c:
-	case <-e.closed:
+	case l.conns <- c:
+	case <-l.closed:
 		_ = c.Close()
 	}
 }
 
 // Accept implements net.Listener.
-func (e *subListener) Accept() (net.Conn, error) {
+func (l *subListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-e.conns:
+	case c := <-l.conns:
 		return c, nil
-	case <-e.closed:
+	case <-l.closed:
 		return nil, net.ErrClosed
 	}
 }
 
 // Close implements net.Listener. The port itself stays open for the other servers.
-func (e *subListener) Close() error {
-	e.once.Do(func() { close(e.closed) })
+func (l *subListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (e *subListener) Addr() net.Addr { return e.addr }
+func (l *subListener) Addr() net.Addr { return l.addr }

@@ -44,8 +44,8 @@ func testWatch(t *testing.T, c codec.Codec) {
 		t.Errorf("AGENT_ADDED: %v", a)
 	}
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{FailoverTimeout: proto.Float64(60)})
-	if f := w.await(masterapi.Event_FRAMEWORK_ADDED).GetFrameworkAdded().GetFramework(); !proto.Equal(f.GetFrameworkInfo().GetId(),
-		s.id) || !f.GetConnected() {
+	if f := w.await(masterapi.Event_FRAMEWORK_ADDED).GetFrameworkAdded().GetFramework(); !proto.Equal(f.GetFrameworkInfo().GetId(), s.id) ||
+		!f.GetConnected() {
 		t.Errorf("FRAMEWORK_ADDED: %v", f)
 	}
 	o := s.offer()
