@@ -23,13 +23,16 @@ func TestPowerFailsDuringCatchUp(t *testing.T) {
 	for p := range uint64(4) {
 		ready.Entries = append(ready.Entries, paxos.Entry{Position: p, Kind: paxos.Data, Data: []byte{2000: 1}})
 	}
-	written := make(chan error, 1)
-	const sync = false // so that Crash keeps only some of the sectors
-	if err := w.Append(records(ready, stateVersion), sync, func(err error) { written <- err }); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-written; err != nil {
-		t.Fatal(err)
+	// Nothing is synced, so Crash keeps only some sectors. The empty batch comes first because the WAL
+	// initializes and syncs a new file after its first batch.
+	for _, batch := range [][]wal.Record{nil, records(ready, stateVersion)} {
+		written := make(chan error, 1)
+		if err := w.Append(batch, false, func(err error) { written <- err }); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-written; err != nil {
+			t.Fatal(err)
+		}
 	}
 	for seed := range uint64(200) {
 		wantChosenEntries(t, d.Crash(rand.New(rand.NewPCG(seed, 0))))
