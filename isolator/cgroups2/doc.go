@@ -8,10 +8,10 @@
 // exit. So each container has two cgroups:
 //
 //	<root>/               cpu, memory, pids (and hugetlb, where there is one) enabled
-//	  <container id>/     the domain: only this package makes, writes, reads and removes it
+//	  <container id>/     the domain: only this package creates, writes, reads and removes it
 //	    ctr/              the leaf: runc puts the processes here and adds its device rules
 //
-// The domain enforces the limits and counts. The leaf has copies of cpu.max, memory.max and
+// The domain enforces the limits and accounts usage. The leaf has copies of cpu.max, memory.max and
 // memory.swap.max, because the container's cgroup namespace starts there, and programs like Java,
 // Go and .NET read these files to size themselves.
 //
@@ -39,12 +39,12 @@
 //     is dropped: a container starts with all its limits or not at all.
 //  2. If a cgroup no longer exists, reading its usage returns errs.NotFound, never a sample of
 //     zeros.
-//  3. No limit is lowered below what a container can't give back: Update returns an error before
-//     the kernel would kill.
+//  3. A memory limit is never lowered below the container's unreclaimable memory. Update returns
+//     an error instead of provoking an OOM kill.
 //  4. Directories are removed only below the root.
 //
-// Settings and limitation are pure. The rest does I/O in the caller's goroutine; no goroutine
-// outlives a call.
+// The functions Settings and limitation are pure. The rest does I/O synchronously, and no
+// goroutine outlives a call.
 //
 // # Protection of memory
 //

@@ -11,7 +11,8 @@ import (
 	"mezzo/isolator/internal/kfile"
 )
 
-// domain is the cgroup that limits a prepared or adopted container (see the package comment).
+// domain is the outer of a container's two cgroups. It holds the limits and the usage counters, and
+// outlives the container's processes (see the package comment).
 type domain struct {
 	dir string // never changes
 
@@ -54,11 +55,11 @@ func (d *domain) open() (*reader, error) {
 
 // largestSample returns the sample with the highest memory use so far, or the zero sample if there
 // was none.
-func (d *domain) largestSample() sample {
+func (d *domain) largestSample() memorySample {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.reader == nil {
-		return sample{}
+		return memorySample{}
 	}
 	return d.reader.largestSample()
 }
@@ -73,19 +74,20 @@ func (d *domain) close() {
 	}
 }
 
-// evidence collects what limitation needs to decide whether the container ended for lack of memory.
-func (d *domain) evidence() (evidence, error) {
-	e := evidence{largest: d.largestSample()}
+// readOOMEvidence reads the counters from which the function limitation decides whether the
+// container was OOM-killed.
+func (d *domain) readOOMEvidence() (oomEvidence, error) {
+	e := oomEvidence{largest: d.largestSample()}
 	events, err := os.ReadFile(filepath.Join(d.dir, "memory.events"))
 	if err != nil {
-		return e, missing(d.dir, err)
+		return e, classifyMissing(d.dir, err)
 	}
 	if e.oom, e.kills, err = parseMemoryEvents(events); err != nil {
 		return e, fmt.Errorf("%s/memory.events: %w", d.dir, err)
 	}
 	limit, err := os.ReadFile(filepath.Join(d.dir, memoryMaxFile))
 	if err != nil {
-		return e, missing(d.dir, err)
+		return e, classifyMissing(d.dir, err)
 	}
 	if e.limit, e.limited, err = kfile.Limit(limit); err != nil {
 		return e, fmt.Errorf("%s/%s: %w", d.dir, memoryMaxFile, err)

@@ -8,22 +8,25 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/containerd/cgroups/v3"
+	"github.com/google/go-cmp/cmp"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/isolatortest"
-
-	"github.com/containerd/cgroups/v3"
-	"github.com/google/go-cmp/cmp"
-	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// Goal: everything but the kernel: what is written where, which errors come
-// out, what is left behind. Method: directories in which mkdir makes the files
-// that a kernel would; their contents are those of testdata.
+// These tests run the isolator against a fake cgroup file system (see fakeTree), so they need no
+// privileges. They check which values are written where, which errors are returned, and that
+// nothing is left behind. "Domain" and "leaf" are a container's outer and inner cgroup; see the
+// package comment.
 
 const fakeControllers = "cpu memory pids\n"
 
+// fakeTree returns a tree in a temporary directory. Like the kernel, its mkdir creates the cgroup's
+// files and its rmdir deletes them.
 func fakeTree(t testing.TB) tree {
 	t.Helper()
 	top := t.TempDir()
@@ -55,6 +58,7 @@ func fakeTree(t testing.TB) tree {
 	return f
 }
 
+// fillCgroup creates the files of a new cgroup in dir. The counters are copied from testdata.
 func fillCgroup(t testing.TB, dir string) {
 	files := map[string]string{
 		"cgroup.controllers": fakeControllers, "cgroup.subtree_control": fakeControllers, "cgroup.procs": "",
@@ -66,7 +70,7 @@ func fillCgroup(t testing.TB, dir string) {
 		"cpu.stat", "memory.stat", "memory.current", "memory.peak", "memory.events", "pids.current", "pids.max",
 		"cpu.pressure", "memory.pressure", "io.pressure",
 	} {
-		files[name] = string(file(t, name))
+		files[name] = string(readTestdata(t, name))
 	}
 	for name, data := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(data), 0o644); err != nil {
@@ -79,26 +83,29 @@ func fakeHost() Host {
 	return Host{CPUs: 4, PageBytes: 4096, Controllers: strings.Fields(fakeControllers)}
 }
 
+// fakeIsolator returns an Isolator on a new fake tree.
 func fakeIsolator(t testing.TB) *Isolator {
 	t.Helper()
 	tree := fakeTree(t)
-	i, err := newIn(tree, fakeHost(), Config{Root: tree.top + "/mezzo/tasks", Top: tree.top + "/mezzo"})
+	iso, err := newInTree(tree, fakeHost(), Config{Root: tree.top + "/mezzo/tasks", Top: tree.top + "/mezzo"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return i
+	return iso
 }
 
-func prepareIn(t testing.TB, i *Isolator, c isolator.Container) *specs.Spec {
+// mustPrepare prepares c and returns the edited spec.
+func mustPrepare(t testing.TB, iso *Isolator, c isolator.Container) *specs.Spec {
 	t.Helper()
 	s := isolatortest.Spec()
-	if err := i.Prepare(t.Context(), c, s); err != nil {
+	if err := iso.Prepare(t.Context(), c, s); err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func content(t testing.TB, path string) string {
+// readTrimmed returns the contents of a file without surrounding whitespace.
+func readTrimmed(t testing.TB, path string) string {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -107,35 +114,38 @@ func content(t testing.TB, path string) string {
 	return strings.TrimSpace(string(data))
 }
 
-func put(t testing.TB, path, data string) {
+func mustWrite(t testing.TB, path, data string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(data), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
+// TestContractInFakeTree checks that the isolator passes the conformance suite on the fake tree.
 func TestContractInFakeTree(t *testing.T) {
 	tree := fakeTree(t)
 	isolatortest.Run(t, func(t *testing.T) isolator.Isolator {
-		i, err := newIn(tree, fakeHost(), Config{Root: tree.top + "/tasks"})
+		iso, err := newInTree(tree, fakeHost(), Config{Root: tree.top + "/tasks"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return i
+		return iso
 	})
 }
 
+// TestPrepareWritesDomainAndLeaf checks the values that Prepare writes to both cgroups, and its
+// edits of the spec.
 func TestPrepareWritesDomainAndLeaf(t *testing.T) {
-	i := fakeIsolator(t)
-	s := prepareIn(t, i, isolatortest.Container("c1"))
-	dir := filepath.Join(i.root, "c1")
+	iso := fakeIsolator(t)
+	s := mustPrepare(t, iso, isolatortest.Container("c1"))
+	dir := filepath.Join(iso.root, "c1")
 	for path, want := range map[string]string{
 		"cpu.weight": "50", "cpu.max": "50000 100000", "pids.max": "4096", "memory.max": "67108864",
 		"memory.low": "67108864", "memory.swap.max": "0", "memory.oom.group": "1",
 		"ctr/cpu.max": "500000 1000000", "ctr/cpu.max.burst": "500000", "ctr/memory.max": "67108864",
 		"ctr/memory.oom.group": "1", "ctr/cpu.weight": "100", "ctr/memory.low": "0",
 	} {
-		if got := content(t, filepath.Join(dir, path)); got != want {
+		if got := readTrimmed(t, filepath.Join(dir, path)); got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
 		}
 	}
@@ -153,14 +163,16 @@ func TestPrepareWritesDomainAndLeaf(t *testing.T) {
 	}
 }
 
+// TestPrepareClearsLimitsOfTheSpec checks that Prepare removes all resource settings from the spec
+// except the device rules.
 func TestPrepareClearsLimitsOfTheSpec(t *testing.T) {
-	i := fakeIsolator(t)
+	iso := fakeIsolator(t)
 	s := isolatortest.Spec()
 	limit := int64(1)
 	s.Linux.Resources.Memory = &specs.LinuxMemory{Limit: &limit}
 	s.Linux.Resources.Unified = map[string]string{"memory.high": "1"}
 	s.Linux.CgroupsPath = "/mezzo-namespace/c1"
-	if err := i.Prepare(t.Context(), isolatortest.Container("c1"), s); err != nil {
+	if err := iso.Prepare(t.Context(), isolatortest.Container("c1"), s); err != nil {
 		t.Fatal(err)
 	}
 	if r := s.Linux.Resources; r.Memory != nil || r.Unified != nil || len(r.Devices) != 1 {
@@ -168,14 +180,17 @@ func TestPrepareClearsLimitsOfTheSpec(t *testing.T) {
 	}
 }
 
+// TestPrepareNamesFileAndValue checks that, if a setting can't be written, the error names the file
+// and the value. Each case breaks one file right after the cgroup is created.
 func TestPrepareNamesFileAndValue(t *testing.T) {
 	tests := []struct {
-		name  string
-		spoil func(dir string) error
-		class error
-		says  []string
+		name      string
+		breakFile func(dir string) error
+		class     error
+		wantText  []string
 	}{
-		{"file missing", func(dir string) error { return os.Remove(dir + "/memory.oom.group") }, errs.Unsupported, []string{"memory.oom.group", `"1"`}},
+		{"file missing", func(dir string) error { return os.Remove(dir + "/memory.oom.group") },
+			errs.Unsupported, []string{"memory.oom.group", `"1"`}},
 		{"file is not writable", func(dir string) error {
 			return errors.Join(os.Remove(dir+"/cpu.max"), os.Mkdir(dir+"/cpu.max", 0o755))
 		}, nil, []string{"cpu.max", `"50000 100000"`}},
@@ -185,39 +200,41 @@ func TestPrepareNamesFileAndValue(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			i := fakeIsolator(t)
-			mkdir := i.tree.mkdir
-			i.tree.mkdir = func(path string) error { return errors.Join(mkdir(path), tt.spoil(path)) }
-			err := i.Prepare(t.Context(), isolatortest.Container("c1"), isolatortest.Spec())
+			iso := fakeIsolator(t)
+			mkdir := iso.tree.mkdir
+			iso.tree.mkdir = func(path string) error { return errors.Join(mkdir(path), tt.breakFile(path)) }
+			err := iso.Prepare(t.Context(), isolatortest.Container("c1"), isolatortest.Spec())
 			if err == nil || (tt.class != nil && !errors.Is(err, tt.class)) {
 				t.Fatalf("got %v, want %v", err, tt.class)
 			}
-			for _, word := range tt.says {
+			for _, word := range tt.wantText {
 				if !strings.Contains(err.Error(), word) {
-					t.Errorf("%q does not say %s", err, word)
+					t.Errorf("%q does not contain %s", err, word)
 				}
 			}
 			if tt.class == nil {
 				return
 			}
-			if err := i.Cleanup(t.Context(), "c1"); err != nil {
-				t.Errorf("Cleanup after it: %v", err)
+			if err := iso.Cleanup(t.Context(), "c1"); err != nil {
+				t.Errorf("Cleanup after the failed Prepare: %v", err)
 			}
-			if _, err := os.Stat(filepath.Join(i.root, "c1")); !errors.Is(err, os.ErrNotExist) {
+			if _, err := os.Stat(filepath.Join(iso.root, "c1")); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("the domain is left behind: %v", err)
 			}
 		})
 	}
 }
 
+// TestIDsStayBelowTheRoot checks that Prepare, Kill and Cleanup reject IDs that are not a single
+// directory name.
 func TestIDsStayBelowTheRoot(t *testing.T) {
-	i := fakeIsolator(t)
+	iso := fakeIsolator(t)
 	for _, id := range []ids.ContainerID{
 		"", ".", "..", "a/b", "../../escape", "nul\x00", "line\n", ids.ContainerID(strings.Repeat("x", 256)),
 	} {
-		errPrepare := i.Prepare(t.Context(), isolatortest.Container(id), isolatortest.Spec())
+		errPrepare := iso.Prepare(t.Context(), isolatortest.Container(id), isolatortest.Spec())
 		for call, err := range map[string]error{
-			"Prepare": errPrepare, "Kill": i.Kill(t.Context(), id), "Cleanup": i.Cleanup(t.Context(), id),
+			"Prepare": errPrepare, "Kill": iso.Kill(t.Context(), id), "Cleanup": iso.Cleanup(t.Context(), id),
 		} {
 			if !errors.Is(err, errs.Invalid) {
 				t.Errorf("%s(%q): got %v, want %v", call, id, err, errs.Invalid)
@@ -226,34 +243,38 @@ func TestIDsStayBelowTheRoot(t *testing.T) {
 	}
 }
 
+// TestConfigIsChecked checks that a Config is rejected unless Top is below the mount point and Root
+// is inside Top.
 func TestConfigIsChecked(t *testing.T) {
 	tree := fakeTree(t)
 	for _, c := range []Config{
 		{}, {Root: "/tmp"}, {Root: tree.top}, {Root: tree.top + "/../x"}, {Root: tree.top + "/a", Top: tree.top + "/b"},
 		{Root: tree.top + "/a", Top: tree.top}, {Root: tree.top + "/ab", Top: tree.top + "/a"},
 	} {
-		if _, err := newIn(tree, fakeHost(), c); !errors.Is(err, errs.Invalid) {
+		if _, err := newInTree(tree, fakeHost(), c); !errors.Is(err, errs.Invalid) {
 			t.Errorf("%+v: got %v, want %v", c, err, errs.Invalid)
 		}
 	}
 }
 
+// TestEnableGoesLevelByLevel checks that enabling a controller also enables it in all ancestors, and
+// fails if the kernel lacks the controller.
 func TestEnableGoesLevelByLevel(t *testing.T) {
 	tree := fakeTree(t)
 	dir := tree.top + "/a/b"
-	if err := tree.make(dir); err != nil {
+	if err := tree.mkdirAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	put(t, tree.top+"/cgroup.subtree_control", "")
+	mustWrite(t, tree.top+"/cgroup.subtree_control", "")
 	for _, d := range []string{tree.top + "/a", dir} {
-		put(t, d+"/cgroup.controllers", "")
-		put(t, d+"/cgroup.subtree_control", "")
+		mustWrite(t, d+"/cgroup.controllers", "")
+		mustWrite(t, d+"/cgroup.subtree_control", "")
 	}
 	if err := tree.enable(dir, "memory"); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range []string{tree.top, tree.top + "/a", dir} {
-		if got := content(t, d+"/cgroup.subtree_control"); got != "+memory" {
+		if got := readTrimmed(t, d+"/cgroup.subtree_control"); got != "+memory" {
 			t.Errorf("%s: got %q, want +memory", d, got)
 		}
 	}
@@ -262,48 +283,54 @@ func TestEnableGoesLevelByLevel(t *testing.T) {
 	}
 }
 
+// TestUsage checks that Usage rereads the counter files on each call, and names a malformed file in
+// its error.
 func TestUsage(t *testing.T) {
-	i := fakeIsolator(t)
-	prepareIn(t, i, isolatortest.Container("c1"))
-	dir := filepath.Join(i.root, "c1")
+	iso := fakeIsolator(t)
+	mustPrepare(t, iso, isolatortest.Container("c1"))
+	dir := filepath.Join(iso.root, "c1")
 	var u isolator.Usage
-	if err := i.Usage(t.Context(), "c1", &u); err != nil {
+	if err := iso.Usage(t.Context(), "c1", &u); err != nil {
 		t.Fatal(err)
 	}
 	if u.MemPeakBytes != 21319680 || u.Pids != 1 || u.PidsLimit != 4096 || u.CPUPressure.SomeAvg10 != 11.21 || u.IOPressure == nil {
 		t.Errorf("got %+v", u)
 	}
-	put(t, dir+"/memory.events", "oom 1\noom_kill 2\n")
-	put(t, dir+"/pids.max", "max\n")
-	if err := i.Usage(t.Context(), "c1", &u); err != nil || u.OOMEvents != 1 || u.OOMKills != 2 || u.PidsLimit != 0 {
+	mustWrite(t, dir+"/memory.events", "oom 1\noom_kill 2\n")
+	mustWrite(t, dir+"/pids.max", "max\n")
+	if err := iso.Usage(t.Context(), "c1", &u); err != nil || u.OOMEvents != 1 || u.OOMKills != 2 || u.PidsLimit != 0 {
 		t.Errorf("later: got %+v, %v", u, err)
 	}
-	put(t, dir+"/memory.current", "many\n")
-	if err := i.Usage(t.Context(), "c1", &u); !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "memory.current") {
+	mustWrite(t, dir+"/memory.current", "many\n")
+	if err := iso.Usage(t.Context(), "c1", &u); !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "memory.current") {
 		t.Errorf("with a bad file: got %v, want %v", err, errs.Corrupt)
 	}
 }
 
+// TestUsageOnKernelsThatLackFiles checks that Usage succeeds without the optional files, and clears
+// the corresponding fields.
 func TestUsageOnKernelsThatLackFiles(t *testing.T) {
-	i := fakeIsolator(t)
-	prepareIn(t, i, isolatortest.Container("c1"))
+	iso := fakeIsolator(t)
+	mustPrepare(t, iso, isolatortest.Container("c1"))
 	for _, f := range []string{"memory.peak", "cpu.pressure", "memory.pressure", "io.pressure"} {
-		if err := os.Remove(filepath.Join(i.root, "c1", f)); err != nil {
+		if err := os.Remove(filepath.Join(iso.root, "c1", f)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	u := isolator.Usage{MemPeakBytes: 7, CPUPressure: &isolator.Pressure{SomeAvg10: 7}}
-	if err := i.Usage(t.Context(), "c1", &u); err != nil || u.MemPeakBytes != 0 || u.CPUPressure != nil || u.CPU == 0 {
+	if err := iso.Usage(t.Context(), "c1", &u); err != nil || u.MemPeakBytes != 0 || u.CPUPressure != nil || u.CPU == 0 {
 		t.Errorf("got %+v, %v, want no peak and no pressure", u, err)
 	}
 }
 
+// TestReaderGrowsAndCloses checks that a reader grows its buffer for a long file, rejects a file
+// above maxFileBytes, and returns errs.NotFound after close.
 func TestReaderGrowsAndCloses(t *testing.T) {
-	i := fakeIsolator(t)
-	prepareIn(t, i, isolatortest.Container("c1"))
-	dir := filepath.Join(i.root, "c1")
+	iso := fakeIsolator(t)
+	mustPrepare(t, iso, isolatortest.Container("c1"))
+	dir := filepath.Join(iso.root, "c1")
 	long := strings.Repeat("x", 20_000)
-	put(t, dir+"/memory.stat", long+" 1\nanon 5\n")
+	mustWrite(t, dir+"/memory.stat", long+" 1\nanon 5\n")
 	r, err := openReader(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -312,9 +339,9 @@ func TestReaderGrowsAndCloses(t *testing.T) {
 	if err := r.read(&u); err != nil || u.MemAnonBytes != 5 {
 		t.Errorf("long file: got %d, %v", u.MemAnonBytes, err)
 	}
-	put(t, dir+"/memory.stat", strings.Repeat(long+"\n", 60))
+	mustWrite(t, dir+"/memory.stat", strings.Repeat(long+"\n", 60))
 	if err := r.read(&u); !errors.Is(err, errs.Corrupt) {
-		t.Errorf("endless file: got %v, want %v", err, errs.Corrupt)
+		t.Errorf("oversized file: got %v, want %v", err, errs.Corrupt)
 	}
 	r.close()
 	r.close()
@@ -323,13 +350,14 @@ func TestReaderGrowsAndCloses(t *testing.T) {
 	}
 }
 
+// TestSampleAllocatesNothing checks that repeated calls of Usage do not allocate.
 func TestSampleAllocatesNothing(t *testing.T) {
-	i := fakeIsolator(t)
-	prepareIn(t, i, isolatortest.Container("c1"))
+	iso := fakeIsolator(t)
+	mustPrepare(t, iso, isolatortest.Container("c1"))
 	var u isolator.Usage
 	ctx := t.Context()
 	n := testing.AllocsPerRun(100, func() {
-		if err := i.Usage(ctx, "c1", &u); err != nil {
+		if err := iso.Usage(ctx, "c1", &u); err != nil {
 			t.Error(err)
 		}
 	})
@@ -338,80 +366,87 @@ func TestSampleAllocatesNothing(t *testing.T) {
 	}
 }
 
+// TestExplainReadsTheCounters checks that Explain describes an OOM kill using the cgroup's counters
+// and the largest sample, rather than the last one.
 func TestExplainReadsTheCounters(t *testing.T) {
-	i := fakeIsolator(t)
-	prepareIn(t, i, isolatortest.Container("c1"))
+	iso := fakeIsolator(t)
+	mustPrepare(t, iso, isolatortest.Container("c1"))
 	var u isolator.Usage
-	if err := i.Usage(t.Context(), "c1", &u); err != nil {
+	if err := iso.Usage(t.Context(), "c1", &u); err != nil {
 		t.Fatal(err)
 	}
-	dir := filepath.Join(i.root, "c1")
-	put(t, dir+"/memory.events", "oom 1\noom_kill 1\n")
-	put(t, dir+"/memory.current", "0\n")
-	put(t, dir+"/memory.stat", "anon 0\nfile 0\n")
-	if err := i.Usage(t.Context(), "c1", &u); err != nil { // the last sample, after the exit
+	dir := filepath.Join(iso.root, "c1")
+	mustWrite(t, dir+"/memory.events", "oom 1\noom_kill 1\n")
+	mustWrite(t, dir+"/memory.current", "0\n")
+	mustWrite(t, dir+"/memory.stat", "anon 0\nfile 0\n")
+	if err := iso.Usage(t.Context(), "c1", &u); err != nil { // the last sample, after the exit
 		t.Fatal(err)
 	}
-	l, err := i.Explain(t.Context(), "c1")
+	l, err := iso.Explain(t.Context(), "c1")
 	if err != nil || l == nil {
 		t.Fatalf("got %v, %v", l, err)
 	}
-	const from, to = "memory limit 64 MiB exceeded: peak 20.3 MiB, 1 process killed by the kernel (largest sample, ", "s before: anon 96 KiB, file 19.1 MiB)"
-	if l.Cause != isolator.CauseMemory || !strings.HasPrefix(l.Message, from) || !strings.HasSuffix(l.Message, to) {
-		t.Errorf("got %+v, want %s…%s", l, from, to)
+	const prefix, suffix = "memory limit 64 MiB exceeded: peak 20.3 MiB, 1 process killed by the kernel (largest sample, ",
+		"s before: anon 96 KiB, file 19.1 MiB)"
+	if l.Cause != isolator.CauseMemory || !strings.HasPrefix(l.Message, prefix) || !strings.HasSuffix(l.Message, suffix) {
+		t.Errorf("got %+v, want %s…%s", l, prefix, suffix)
 	}
-	put(t, dir+"/memory.events", "oom\n")
-	if _, err := i.Explain(t.Context(), "c1"); !errors.Is(err, errs.Corrupt) {
+	mustWrite(t, dir+"/memory.events", "oom\n")
+	if _, err := iso.Explain(t.Context(), "c1"); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("with a bad file: got %v, want %v", err, errs.Corrupt)
 	}
 }
 
+// TestUpdateWritesDomainAndLeaf checks that Update writes the new limits to both cgroups, and still
+// succeeds after the leaf was removed.
 func TestUpdateWritesDomainAndLeaf(t *testing.T) {
-	i := fakeIsolator(t)
+	iso := fakeIsolator(t)
 	c := isolatortest.Container("c1")
-	prepareIn(t, i, c)
+	mustPrepare(t, iso, c)
 	c.Limits = isolator.Limits{CPURequestMilli: 1000, CPULimitMilli: 2000, MemRequestBytes: 32 * mib, MemLimitBytes: 48 * mib}
-	if err := i.Update(t.Context(), c); err != nil {
+	if err := iso.Update(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
-	dir := filepath.Join(i.root, "c1")
+	dir := filepath.Join(iso.root, "c1")
 	for path, want := range map[string]string{
 		"cpu.weight": "100", "cpu.max": "200000 100000", "memory.max": "50331648", "memory.low": "33554432", "memory.high": "max",
 		"ctr/cpu.max": "2000000 1000000", "ctr/memory.max": "50331648",
 	} {
-		if got := content(t, filepath.Join(dir, path)); got != want {
+		if got := readTrimmed(t, filepath.Join(dir, path)); got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
 		}
 	}
-	if err := i.tree.rmdir(dir + "/ctr"); err != nil { // as the runtime does after the exit
+	if err := iso.tree.rmdir(dir + "/ctr"); err != nil { // as the runtime does after the exit
 		t.Fatal(err)
 	}
-	if err := i.Update(t.Context(), c); err != nil {
+	if err := iso.Update(t.Context(), c); err != nil {
 		t.Errorf("without the leaf: %v", err)
 	}
 }
 
+// TestUpdateRefusesWhatWouldKill checks that Update rejects a memory limit below the unreclaimable
+// usage, and leaves the old limits in place.
 func TestUpdateRefusesWhatWouldKill(t *testing.T) {
-	for _, tt := range []struct{ name, stat, current, says string }{
+	for _, tt := range []struct{ name, stat, current, wantText string }{
 		{"anonymous memory", "anon 62914560\nshmem 1048576\n", "67108864\n", "61 MiB of anonymous memory"},
-		{"what reclaim can't free", "anon 0\nunevictable 50331648\n", "50331648\n", "48 MiB are in use"},
+		{"unevictable memory", "anon 0\nunevictable 50331648\n", "50331648\n", "48 MiB are in use"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			i := fakeIsolator(t)
+			iso := fakeIsolator(t)
 			c := isolatortest.Container("c1")
-			prepareIn(t, i, c)
-			dir := filepath.Join(i.root, "c1")
-			put(t, dir+"/memory.swap.max", "0\n")
-			put(t, dir+"/memory.stat", tt.stat)
-			put(t, dir+"/memory.current", tt.current)
+			mustPrepare(t, iso, c)
+			dir := filepath.Join(iso.root, "c1")
+			mustWrite(t, dir+"/memory.swap.max", "0\n")
+			mustWrite(t, dir+"/memory.stat", tt.stat)
+			mustWrite(t, dir+"/memory.current", tt.current)
 			c.Limits = isolator.Limits{CPULimitMilli: 4000, MemLimitBytes: 32 * mib}
-			if err := i.Update(t.Context(), c); !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), tt.says) {
-				t.Fatalf("got %v, want %v saying %q", err, errs.Conflict, tt.says)
+			if err := iso.Update(t.Context(), c); !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), tt.wantText) {
+				t.Fatalf("got %v, want %v containing %q", err, errs.Conflict, tt.wantText)
 			}
 			for path, want := range map[string]string{
 				"memory.max": "67108864", "memory.high": "max", "cpu.max": "50000 100000", "ctr/memory.max": "67108864",
 			} {
-				if got := content(t, filepath.Join(dir, path)); got != want {
+				if got := readTrimmed(t, filepath.Join(dir, path)); got != want {
 					t.Errorf("%s changed: got %q, want %q", path, got, want)
 				}
 			}
@@ -419,49 +454,55 @@ func TestUpdateRefusesWhatWouldKill(t *testing.T) {
 	}
 }
 
+// TestLevelsAboveProtectTheSumOfRequests checks that memory.low of Config.Root and Config.Top tracks
+// the sum of the containers' requests, and that higher cgroups are not touched.
 func TestLevelsAboveProtectTheSumOfRequests(t *testing.T) {
-	i := fakeIsolator(t)
+	iso := fakeIsolator(t)
 	check := func(when, want string) {
 		t.Helper()
-		for _, dir := range []string{i.root, filepath.Dir(i.root)} {
-			if got := content(t, dir+"/memory.low"); got != want {
+		for _, dir := range []string{iso.root, filepath.Dir(iso.root)} {
+			if got := readTrimmed(t, dir+"/memory.low"); got != want {
 				t.Errorf("%s, %s: got %s, want %s", when, dir, got, want)
 			}
 		}
-		if got := content(t, i.tree.top+"/memory.low"); got != "0" {
-			t.Errorf("%s, above what is ours: got %s, want 0", when, got)
+		if got := readTrimmed(t, iso.tree.top+"/memory.low"); got != "0" {
+			t.Errorf("%s, above Config.Top: got %s, want 0", when, got)
 		}
 	}
 	a, b := isolatortest.Container("a"), isolatortest.Container("b")
-	prepareIn(t, i, a)
-	prepareIn(t, i, b)
-	check("two of 64 MiB", "134217728")
+	mustPrepare(t, iso, a)
+	mustPrepare(t, iso, b)
+	check("a and b request 64 MiB each", "134217728")
 	b.Limits.MemRequestBytes = mib
-	if err := i.Update(t.Context(), b); err != nil {
+	if err := iso.Update(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
-	check("one down to 1 MiB", "68157440")
-	if err := i.Cleanup(t.Context(), "a"); err != nil {
+	check("after lowering b to 1 MiB", "68157440")
+	if err := iso.Cleanup(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
-	check("the other gone", "1048576")
+	check("after removing a", "1048576")
 }
 
+// TestAgentsShareTheLevelsAbove checks that memory.low of a shared Config.Top covers the containers
+// of all agents.
 func TestAgentsShareTheLevelsAbove(t *testing.T) {
 	tree := fakeTree(t)
 	top := tree.top + "/mezzo"
 	for n, want := range []string{"67108864", "134217728"} {
-		i, err := newIn(tree, fakeHost(), Config{Root: fmt.Sprintf("%s/agent%d", top, n), Top: top})
+		iso, err := newInTree(tree, fakeHost(), Config{Root: fmt.Sprintf("%s/agent%d", top, n), Top: top})
 		if err != nil {
 			t.Fatal(err)
 		}
-		prepareIn(t, i, isolatortest.Container("c"))
-		if got := content(t, top+"/memory.low"); got != want {
+		mustPrepare(t, iso, isolatortest.Container("c"))
+		if got := readTrimmed(t, top+"/memory.low"); got != want {
 			t.Errorf("with %d agents: got %s, want %s", n+1, got, want)
 		}
 	}
 }
 
+// TestWriteNeverCreates checks that apply never creates a missing file, and distinguishes a missing
+// file from a missing cgroup.
 func TestWriteNeverCreates(t *testing.T) {
 	dir := t.TempDir()
 	err := apply(dir, []Setting{{File: "a", Value: "1", Optional: true}, {File: "b", Value: "2"}}, 4096)
@@ -476,6 +517,8 @@ func TestWriteNeverCreates(t *testing.T) {
 	}
 }
 
+// TestSame checks that sameValue tolerates the kernel's rounding of memory sizes, but no other
+// change of a value.
 func TestSame(t *testing.T) {
 	tests := []struct {
 		file, want, got string
@@ -496,12 +539,14 @@ func TestSame(t *testing.T) {
 		{"pids.max", "4097", "4096\n", false},
 	}
 	for _, tt := range tests {
-		if ok := same(tt.file, tt.want, tt.got, 4096); ok != tt.ok {
+		if ok := sameValue(tt.file, tt.want, tt.got, 4096); ok != tt.ok {
 			t.Errorf("%s: wrote %q, reads %q: got %v, want %v", tt.file, tt.want, tt.got, ok, tt.ok)
 		}
 	}
 }
 
+// TestRemoveStaysInTheTree checks that remove rejects directories that are not strictly below the
+// mount point.
 func TestRemoveStaysInTheTree(t *testing.T) {
 	tree := fakeTree(t)
 	other := t.TempDir()
@@ -512,45 +557,47 @@ func TestRemoveStaysInTheTree(t *testing.T) {
 	}
 }
 
+// TestOtherModesAreRefusedWithAdvice checks that every mode except pure cgroups v2 is rejected with
+// an error that explains the remedy.
 func TestOtherModesAreRefusedWithAdvice(t *testing.T) {
-	for mode, has := range map[cgroups.CGMode]string{
+	for mode, wantText := range map[cgroups.CGMode]string{
 		cgroups.Legacy: "cgroups v1", cgroups.Hybrid: "hybrid", cgroups.Unavailable: "no cgroups",
 	} {
-		err := unified(mode)
+		err := requireUnified(mode)
 		if !errors.Is(err, errs.Unsupported) {
 			t.Fatalf("%v: got %v, want %v", mode, err, errs.Unsupported)
 		}
-		for _, word := range []string{has, "systemd.unified_cgroup_hierarchy=1", "--isolation=none"} {
+		for _, word := range []string{wantText, "systemd.unified_cgroup_hierarchy=1", "--isolation=none"} {
 			if !strings.Contains(err.Error(), word) {
-				t.Errorf("%v: %q does not say %q", mode, err, word)
+				t.Errorf("%v: %q does not contain %q", mode, err, word)
 			}
 		}
 	}
-	if err := unified(cgroups.Unified); err != nil {
+	if err := requireUnified(cgroups.Unified); err != nil {
 		t.Errorf("unified: %v", err)
 	}
 }
 
 func BenchmarkSample(b *testing.B) {
-	i := fakeIsolator(b)
-	prepareIn(b, i, isolatortest.Container("c1"))
+	iso := fakeIsolator(b)
+	mustPrepare(b, iso, isolatortest.Container("c1"))
 	var u isolator.Usage
 	ctx := b.Context()
 	b.ReportAllocs()
 	for b.Loop() {
-		if err := i.Usage(ctx, "c1", &u); err != nil {
+		if err := iso.Usage(ctx, "c1", &u); err != nil {
 			b.Fatal(err)
 		}
 	}
 }
 
-// BenchmarkSample1000 is one sweep of an agent with 1,000 containers.
+// BenchmarkSample1000 measures sampling each of 1,000 containers once.
 func BenchmarkSample1000(b *testing.B) {
-	i := fakeIsolator(b)
+	iso := fakeIsolator(b)
 	var all []ids.ContainerID
 	for n := range 1000 {
 		c := isolatortest.Container(ids.ContainerID(fmt.Sprint("c", n)))
-		prepareIn(b, i, c)
+		mustPrepare(b, iso, c)
 		all = append(all, c.ID)
 	}
 	usages := make([]isolator.Usage, len(all))
@@ -558,34 +605,37 @@ func BenchmarkSample1000(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		for n, id := range all {
-			if err := i.Usage(ctx, id, &usages[n]); err != nil {
+			if err := iso.Usage(ctx, id, &usages[n]); err != nil {
 				b.Fatal(err)
 			}
 		}
 	}
 }
 
-// inGroup is a member of the group "g" with own limits.
+// inGroup returns a container that is a member of group "g". own becomes the group's Own limits.
 func inGroup(id ids.ContainerID, own isolator.Limits) isolator.Container {
 	c := isolatortest.Container(id)
 	c.Group = &isolator.Group{ID: "g", Own: own}
 	return c
 }
 
+// wantFiles checks the contents of files. The keys of want are paths relative to dir.
 func wantFiles(t testing.TB, dir string, want map[string]string) {
 	t.Helper()
 	for path, want := range want {
-		if got := content(t, filepath.Join(dir, path)); got != want {
+		if got := readTrimmed(t, filepath.Join(dir, path)); got != want {
 			t.Errorf("%s/%s: got %q, want %q", dir, path, got, want)
 		}
 	}
 }
 
+// TestGroupHasTheSumOfItsMembers checks that a group's limits follow its members as they are added,
+// updated and removed, and that the group is removed with its last member.
 func TestGroupHasTheSumOfItsMembers(t *testing.T) {
-	i := fakeIsolator(t)
-	dir := filepath.Join(i.root, "g")
+	iso := fakeIsolator(t)
+	dir := filepath.Join(iso.root, "g")
 	own := isolator.Limits{CPURequestMilli: 100, CPULimitMilli: 100, MemRequestBytes: 32 * mib, MemLimitBytes: 32 * mib}
-	s := prepareIn(t, i, inGroup("a", own))
+	s := mustPrepare(t, iso, inGroup("a", own))
 	if want := "/mezzo/tasks/g/a/ctr"; s.Linux.CgroupsPath != want {
 		t.Errorf("cgroup of the member: got %q, want %q", s.Linux.CgroupsPath, want)
 	}
@@ -595,61 +645,63 @@ func TestGroupHasTheSumOfItsMembers(t *testing.T) {
 	})
 	b := inGroup("b", own)
 	b.Limits.MemLimitBytes, b.Limits.CPULimitMilli = isolator.Unlimited, 2000
-	prepareIn(t, i, b)
+	mustPrepare(t, iso, b)
 	wantFiles(t, dir, map[string]string{
 		"cpu.weight": "110", "cpu.max": "260000 100000", "pids.max": "8192", "memory.low": "167772160",
 		"memory.max": "max",
 	})
-	wantFiles(t, i.root, map[string]string{"memory.low": "167772160"})
+	wantFiles(t, iso.root, map[string]string{"memory.low": "167772160"})
 
 	b.Limits.MemLimitBytes = 128 * mib
-	put(t, filepath.Join(dir, "b", "memory.current"), "0")
-	put(t, filepath.Join(dir, "memory.current"), "0")
-	if err := i.Update(t.Context(), b); err != nil {
+	mustWrite(t, filepath.Join(dir, "b", "memory.current"), "0")
+	mustWrite(t, filepath.Join(dir, "memory.current"), "0")
+	if err := iso.Update(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
 	wantFiles(t, dir, map[string]string{"memory.max": "243269632", "b/memory.max": "134217728"}) // 32+64+128+2·4 MiB
 
-	// What is in use keeps the group's limit up until it is free.
-	put(t, filepath.Join(dir, "memory.current"), "200000000")
-	if err := i.Cleanup(t.Context(), "b"); err != nil {
+	// The group's memory limit is not lowered until its usage fits the new value.
+	mustWrite(t, filepath.Join(dir, "memory.current"), "200000000")
+	if err := iso.Cleanup(t.Context(), "b"); err != nil {
 		t.Fatal(err)
 	}
 	wantFiles(t, dir, map[string]string{"memory.max": "243269632", "cpu.max": "60000 100000"})
-	put(t, filepath.Join(dir, "memory.current"), "100000000")
-	if err := i.Update(t.Context(), inGroup("a", own)); err != nil {
+	mustWrite(t, filepath.Join(dir, "memory.current"), "100000000")
+	if err := iso.Update(t.Context(), inGroup("a", own)); err != nil {
 		t.Fatal(err)
 	}
 	wantFiles(t, dir, map[string]string{"memory.max": "104857600"})
 
-	if err := i.Cleanup(t.Context(), "a"); err != nil {
+	if err := iso.Cleanup(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the group is still there after its last member: %v", err)
 	}
-	wantFiles(t, i.root, map[string]string{"memory.low": "0"})
-	if err := i.Update(t.Context(), isolator.Container{ID: "g"}); !errors.Is(err, errs.NotFound) {
+	wantFiles(t, iso.root, map[string]string{"memory.low": "0"})
+	if err := iso.Update(t.Context(), isolator.Container{ID: "g"}); !errors.Is(err, errs.NotFound) {
 		t.Errorf("Update of a group: got %v, want not found", err)
 	}
 }
 
+// TestRecoverGroups checks that Recover adopts the known members of a group, and reports unknown
+// members and unknown groups as orphans that can then be removed.
 func TestRecoverGroups(t *testing.T) {
-	i := fakeIsolator(t)
+	iso := fakeIsolator(t)
 	own := isolator.Limits{}
 	for _, id := range []ids.ContainerID{"a", "b", "stray"} {
-		prepareIn(t, i, inGroup(id, own))
+		mustPrepare(t, iso, inGroup(id, own))
 	}
 	other := inGroup("c", own)
 	other.Group.ID = "h"
-	prepareIn(t, i, other)
-	prepareIn(t, i, isolatortest.Container("alone"))
+	mustPrepare(t, iso, other)
+	mustPrepare(t, iso, isolatortest.Container("alone"))
 
-	after, err := newIn(i.tree, fakeHost(), Config{Root: i.root, Top: filepath.Dir(i.root)})
+	restarted, err := newInTree(iso.tree, fakeHost(), Config{Root: iso.root, Top: filepath.Dir(iso.root)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	orphans, err := after.Recover(t.Context(), []isolator.Container{
+	orphans, err := restarted.Recover(t.Context(), []isolator.Container{
 		inGroup("a", own), inGroup("b", own), inGroup("gone", own), isolatortest.Container("alone"),
 	})
 	if err != nil {
@@ -658,25 +710,25 @@ func TestRecoverGroups(t *testing.T) {
 	if d := cmp.Diff([]ids.ContainerID{"h", "stray"}, orphans); d != "" {
 		t.Errorf("orphans (-want +got):\n%s", d)
 	}
-	dir := filepath.Join(i.root, "g")
+	dir := filepath.Join(iso.root, "g")
 	wantFiles(t, dir, map[string]string{"pids.max": "8192"})
 	for _, id := range append(orphans, "alone", "a") {
-		if err := errors.Join(after.Kill(t.Context(), id), after.Cleanup(t.Context(), id)); err != nil {
+		if err := errors.Join(restarted.Kill(t.Context(), id), restarted.Cleanup(t.Context(), id)); err != nil {
 			t.Errorf("remove %s: %v", id, err)
 		}
 	}
-	for path, there := range map[string]bool{"g/stray": false, "h": false, "g/a": false, "g/b": true, "alone": false} {
-		if _, err := os.Stat(filepath.Join(i.root, path)); (err == nil) != there {
-			t.Errorf("%s: there %v, want %v", path, err == nil, there)
+	for path, wantExists := range map[string]bool{"g/stray": false, "h": false, "g/a": false, "g/b": true, "alone": false} {
+		if _, err := os.Stat(filepath.Join(iso.root, path)); (err == nil) != wantExists {
+			t.Errorf("%s: exists = %v, want %v", path, err == nil, wantExists)
 		}
 	}
 	var u isolator.Usage
-	if err := after.Usage(t.Context(), "g", &u); err != nil {
+	if err := restarted.Usage(t.Context(), "g", &u); err != nil {
 		t.Errorf("usage of the group: %v", err)
 	}
 }
 
-// nestedIn is a container that shares the limits of the one it is in.
+// nestedIn returns a container that is nested in parent and has no limits of its own.
 func nestedIn(parent, id ids.ContainerID) isolator.Container {
 	c := isolatortest.Container(id)
 	c.Within = parent
@@ -686,31 +738,35 @@ func nestedIn(parent, id ids.ContainerID) isolator.Container {
 	return c
 }
 
+// TestNestedIsInItsParent checks that a nested container's cgroup is created inside its parent's and
+// is recovered after a restart. It also checks that invalid nesting is rejected, and that an
+// uncounted member does not raise its group's limits.
 func TestNestedIsInItsParent(t *testing.T) {
-	i := fakeIsolator(t)
-	prepareIn(t, i, isolatortest.Container("p"))
-	prepareIn(t, i, nestedIn("p", "n"))
-	prepareIn(t, i, nestedIn("n", "nn"))
-	prepareIn(t, i, inGroup("m", isolator.Limits{}))
+	iso := fakeIsolator(t)
+	mustPrepare(t, iso, isolatortest.Container("p"))
+	mustPrepare(t, iso, nestedIn("p", "n"))
+	mustPrepare(t, iso, nestedIn("n", "nn"))
+	mustPrepare(t, iso, inGroup("m", isolator.Limits{}))
 	uncounted := inGroup("uncounted", isolator.Limits{})
 	uncounted.Group.Uncounted, uncounted.Limits = true, nestedIn("", "").Limits
-	prepareIn(t, i, uncounted)
-	wantFiles(t, filepath.Join(i.root, "p/n"), map[string]string{"memory.max": "max", "cpu.max": "max 100000"})
-	wantFiles(t, filepath.Join(i.root, "g"), map[string]string{"pids.max": "4096"})
+	mustPrepare(t, iso, uncounted)
+	wantFiles(t, filepath.Join(iso.root, "p/n"), map[string]string{"memory.max": "max", "cpu.max": "max 100000"})
+	wantFiles(t, filepath.Join(iso.root, "g"), map[string]string{"pids.max": "4096"})
 	for _, c := range []isolator.Container{nestedIn("nobody", "x"), nestedIn("p", leafName), nestedIn("p", "..")} {
-		if err := i.Prepare(t.Context(), c, &specs.Spec{}); err == nil {
-			t.Errorf("nested %q in %q: got nil", c.ID, c.Within)
+		if err := iso.Prepare(t.Context(), c, &specs.Spec{}); err == nil {
+			t.Errorf("nested %q in %q: got nil, want an error", c.ID, c.Within)
 		}
 	}
 
-	after, err := newIn(i.tree, fakeHost(), Config{Root: i.root, Top: filepath.Dir(i.root)})
+	restarted, err := newInTree(iso.tree, fakeHost(), Config{Root: iso.root, Top: filepath.Dir(iso.root)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The order is not that in which they are nested, and one is not known any more.
-	prepareIn(t, i, nestedIn("p", "stray"))
-	orphans, err := after.Recover(t.Context(), []isolator.Container{
-		nestedIn("n", "nn"), nestedIn("p", "n"), nestedIn("nobody", "x"), isolatortest.Container("p"), uncounted, inGroup("m", isolator.Limits{}),
+	// Pass children before their parents, and leave out "stray" to make it an orphan.
+	mustPrepare(t, iso, nestedIn("p", "stray"))
+	orphans, err := restarted.Recover(t.Context(), []isolator.Container{
+		nestedIn("n", "nn"), nestedIn("p", "n"), nestedIn("nobody", "x"), isolatortest.Container("p"),
+		uncounted, inGroup("m", isolator.Limits{}),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -719,15 +775,15 @@ func TestNestedIsInItsParent(t *testing.T) {
 		t.Errorf("orphans (-want +got):\n%s", d)
 	}
 	var u isolator.Usage
-	if err := after.Usage(t.Context(), "nn", &u); err != nil {
+	if err := restarted.Usage(t.Context(), "nn", &u); err != nil {
 		t.Errorf("usage of a nested container: %v", err)
 	}
 	for _, id := range []ids.ContainerID{"stray", "nn", "n", "p"} {
-		if err := errors.Join(after.Kill(t.Context(), id), after.Cleanup(t.Context(), id)); err != nil {
+		if err := errors.Join(restarted.Kill(t.Context(), id), restarted.Cleanup(t.Context(), id)); err != nil {
 			t.Errorf("remove %s: %v", id, err)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(i.root, "p")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(iso.root, "p")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the parent is left behind: %v", err)
 	}
 }

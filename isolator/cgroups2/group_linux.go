@@ -14,31 +14,31 @@ import (
 	"mezzo/isolator/internal/kfile"
 )
 
-// memberBytes is added to a group's memory limit for each member: the kernel charges its own
-// records of a member to the group. Without it, two members that both stay within their limits
-// could exceed the group's, and be killed.
-const memberBytes = 4 << 20
+// memberOverheadBytes is added to a group's memory limit for each member, because the kernel charges
+// its data structures for a member to the group. Without it, two members that both stay within their
+// limits could exceed the group's limit and be killed.
+const memberOverheadBytes = 4 << 20
 
-// group is a cgroup around the domains of several containers. Its limits are the sum of the
-// containers' limits and of the field own, so that a member may exceed its request while others
-// use less. Nested containers of a task group are in it without adding to the sum.
+// group is the cgroup of a task group, and the parent of its members' domains. Its limits are the
+// sum of the members' limits plus the field own, so a member may exceed its request while others use
+// less. Containers nested in a task group are members too, but do not add to the sum.
 //
-// It is a domain itself, since its usage is read in the same way.
+// It embeds domain because its usage is read in the same way.
 type group struct {
 	domain
 	own     isolator.Limits             // isolator.Group.Own; never changes
-	members map[ids.ContainerID]*domain // not empty, except while the group is made or removed; guarded by Isolator.mu
+	members map[ids.ContainerID]*domain // not empty, except while the group is created or removed; guarded by Isolator.mu
 }
 
 // limits returns the sum of the limits of the group itself and of its members. The group is revocable if
-// all members that count are. The caller holds Isolator.mu.
+// all counted members are. The caller holds Isolator.mu.
 func (g *group) limits() isolator.Limits {
 	sum, counted, revocable := g.own, false, true
 	for _, m := range g.members {
 		if m.uncounted {
 			continue
 		}
-		sum = sum.Add(m.limits).Add(isolator.Limits{MemLimitBytes: memberBytes})
+		sum = sum.Add(m.limits).Add(isolator.Limits{MemLimitBytes: memberOverheadBytes})
 		sum.CPURequestMilli = min(sum.CPURequestMilli, maxCPUMilli)
 		sum.CPULimitMilli = min(sum.CPULimitMilli, maxCPUMilli)
 		counted, revocable = true, revocable && m.limits.Revocable
@@ -48,7 +48,7 @@ func (g *group) limits() isolator.Limits {
 }
 
 // join registers a container and returns the directory for its domain. If the container belongs to a
-// group, join first makes the group's cgroup, or raises its limits for the new member.
+// group, join first creates the group's cgroup, or raises its limits for the new member.
 func (i *Isolator) join(c isolator.Container) (dir string, err error) {
 	i.hierarchy.Lock()
 	defer i.hierarchy.Unlock()
@@ -62,16 +62,16 @@ func (i *Isolator) join(c isolator.Container) (dir string, err error) {
 	if err := i.makeCgroup(d.group.dir, nil); err != nil {
 		return "", err
 	}
-	for _, controller := range required {
+	for _, controller := range requiredControllers {
 		if err := i.tree.enable(d.group.dir, controller); err != nil {
 			return "", err
 		}
 	}
-	return d.dir, i.limitGroup(d.group, false)
+	return d.dir, i.limitGroup(d.group, false /* shrink */)
 }
 
-// register adds a container to the known ones, or updates its limits if it is known. An open reader stays
-// open.
+// register records a container and its group membership in memory, without touching any cgroup. If
+// the container is already registered, register updates its limits and leaves its reader open.
 func (i *Isolator) register(c isolator.Container) (*domain, error) {
 	dir, err := i.path(c)
 	if err != nil {
@@ -113,7 +113,7 @@ func (i *Isolator) leave(ctx context.Context, id ids.ContainerID) error {
 	i.mu.Lock()
 	d := i.domains[id]
 	delete(i.domains, id)
-	delete(i.strays, id)
+	delete(i.orphanDirs, id)
 	var last bool
 	if d != nil && d.group != nil {
 		delete(d.group.members, id)
@@ -132,7 +132,7 @@ func (i *Isolator) leave(ctx context.Context, id ids.ContainerID) error {
 		i.mu.Unlock()
 		d.group.close()
 	case d.group != nil:
-		if err := i.limitGroup(d.group, true); err != nil {
+		if err := i.limitGroup(d.group, true /* shrink */); err != nil {
 			return err
 		}
 	}
@@ -140,10 +140,11 @@ func (i *Isolator) leave(ctx context.Context, id ids.ContainerID) error {
 	return nil
 }
 
-// limitGroup writes the limits that result from a group's members. g may be nil.
+// limitGroup recomputes a group's limits from its members and writes them. It does nothing if g is
+// nil.
 //
-// It raises limits at once. It lowers memory.max only if shrink is set and the group uses less than the new
-// value; otherwise the old value stays until the next call, and the members' own limits hold meanwhile.
+// It lowers an existing memory.max only if shrink is set and the group's usage fits the new value.
+// Otherwise the old value stays until the next call, and the members' own limits apply meanwhile.
 // The caller holds i.hierarchy.
 func (i *Isolator) limitGroup(g *group, shrink bool) error {
 	if g == nil {
@@ -156,43 +157,45 @@ func (i *Isolator) limitGroup(g *group, shrink bool) error {
 	if err != nil {
 		return err
 	}
-	memory := &settings[len(settings)-1]
-	if memory.Value, err = i.groupMemory(g.dir, memory.Value, shrink); err != nil {
+	memory := &settings[len(settings)-1] // Settings puts memory.max last
+	if memory.Value, err = i.safeMemoryMax(g.dir, memory.Value, shrink); err != nil {
 		return err
 	}
 	for n := range settings {
 		if settings[n].File == "memory.oom.group" {
-			settings[n].Value = "0" // when one member runs out of memory, the others live on
+			settings[n].Value = "0" // when one member runs out of memory, the others keep running
 		}
 	}
 	return apply(g.dir, settings, i.host.PageBytes)
 }
 
-// groupMemory returns the value that memory.max of a group can have now without a kill: want, or
-// the present one.
-func (i *Isolator) groupMemory(dir, want string, shrink bool) (string, error) {
+// safeMemoryMax returns the value to write to a group's memory.max. That is want, unless want would
+// cause an OOM kill, or would lower an existing limit although shrink is false. In those cases it is
+// the current value.
+func (i *Isolator) safeMemoryMax(dir, want string, shrink bool) (string, error) {
 	data, err := os.ReadFile(filepath.Join(dir, memoryMaxFile))
 	if err != nil {
-		return "", missing(dir, err)
+		return "", classifyMissing(dir, err)
 	}
-	now, limited, err := kfile.Limit(data)
+	oldLimit, limited, err := kfile.Limit(data)
 	if err != nil {
 		return "", fmt.Errorf("%s/%s: %w", dir, memoryMaxFile, err)
 	}
-	target, targeted, err := kfile.Limit([]byte(want))
-	if err != nil || !targeted || limited && now <= target {
+	target, targetLimited, err := kfile.Limit([]byte(want))
+	if err != nil || !targetLimited || limited && oldLimit <= target {
 		return want, err
 	}
-	// The limit would be lowered. A new group has none yet.
-	current, err := readUint(dir, "memory.current")
+	// The limit would be lowered. A new group is still unlimited, and gets its first limit
+	// even if shrink is false.
+	usage, err := readUint(dir, "memory.current")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", missing(dir, err)
+		return "", classifyMissing(dir, err)
 	}
-	if current <= target && (shrink || !limited) {
+	if usage <= target && (shrink || !limited) {
 		return want, nil
 	}
 	if !limited {
 		return "max", nil
 	}
-	return fmt.Sprint(now), nil
+	return fmt.Sprint(oldLimit), nil
 }

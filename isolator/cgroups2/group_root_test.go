@@ -17,77 +17,77 @@ import (
 	"mezzo/isolator"
 )
 
-// TestRootGroup: two members of which each has its own limit share a cgroup with
-// the sum, and one dies of its own without the other.
+// TestRootGroup checks on a real kernel that a group's limits are the sum of its members' limits,
+// and that one member can be OOM-killed at its own limit while the other keeps running.
 func TestRootGroup(t *testing.T) {
-	i := realIsolator(t)
+	iso := realIsolator(t)
 	limits := isolator.Limits{CPURequestMilli: 300, CPULimitMilli: 300, MemLimitBytes: 48 * mib}
 	for _, id := range []ids.ContainerID{"a", "b"} {
 		c := isolator.Container{ID: id, Limits: limits, Group: &isolator.Group{ID: "g"}}
-		prepareIn(t, i, c)
+		mustPrepare(t, iso, c)
 	}
-	wantFiles(t, filepath.Join(i.root, "g"), map[string]string{
+	wantFiles(t, filepath.Join(iso.root, "g"), map[string]string{
 		"cpu.max": "60000 100000", "memory.max": fmt.Sprint(104 * mib), "pids.max": "8192", "memory.oom.group": "0",
 	})
-	survivor := run(t, i, "g/b", fmt.Sprintf("eat %d", 24*mib)) // the helper itself takes some 10 MiB
-	survivor.ready(t)
-	victim := run(t, i, "g/a", fmt.Sprintf("child-eats %d", 128*mib))
-	if s := victim.signal(t); s != syscall.SIGKILL {
-		t.Errorf("the member that ate ended by %v, want SIGKILL: %s", s, victim.out)
+	survivor := startHelper(t, iso, "g/b", fmt.Sprintf("eat %d", 24*mib)) // the helper itself uses about 10 MiB
+	survivor.waitReady(t)
+	victim := startHelper(t, iso, "g/a", fmt.Sprintf("child-eats %d", 128*mib))
+	if s := victim.waitExit(t); s != syscall.SIGKILL {
+		t.Errorf("the member that exceeded its limit was terminated by %v, want SIGKILL: %s", s, victim.out)
 	}
-	l, err := i.Explain(t.Context(), "a")
+	l, err := iso.Explain(t.Context(), "a")
 	if err != nil || l == nil || l.Cause != isolator.CauseMemory || !strings.Contains(l.Message, "memory limit 48 MiB exceeded") {
 		t.Errorf("Explain: got %+v, %v, want its own limit", l, err)
 	}
-	if !survivor.lives() {
+	if !survivor.isRunning() {
 		t.Error("the other member died too")
 	}
-	// Threads come and go between two samples.
-	testenv.Until(t, "the group has what its only living member has", func() bool {
-		whole, one := sampleOf(t, i, "g"), sampleOf(t, i, "b")
-		return whole.MemCurrentBytes >= one.MemCurrentBytes && whole.Pids == one.Pids
+	// Retry, because the number of threads can change between the two samples.
+	testenv.Until(t, "the group's usage matches that of its surviving member", func() bool {
+		groupUsage, memberUsage := sampleOf(t, iso, "g"), sampleOf(t, iso, "b")
+		return groupUsage.MemCurrentBytes >= memberUsage.MemCurrentBytes && groupUsage.Pids == memberUsage.Pids
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	if err := i.Cleanup(ctx, "a"); err != nil {
+	if err := iso.Cleanup(ctx, "a"); err != nil {
 		t.Error(err)
 	}
-	wantFiles(t, filepath.Join(i.root, "g"), map[string]string{"cpu.max": "30000 100000", "memory.max": fmt.Sprint(52 * mib)})
-	if err := errors.Join(i.Kill(ctx, "b"), i.Cleanup(ctx, "b")); err != nil {
+	wantFiles(t, filepath.Join(iso.root, "g"), map[string]string{"cpu.max": "30000 100000", "memory.max": fmt.Sprint(52 * mib)})
+	if err := errors.Join(iso.Kill(ctx, "b"), iso.Cleanup(ctx, "b")); err != nil {
 		t.Error(err)
 	}
-	survivor.signal(t)
-	if _, err := os.Stat(filepath.Join(i.root, "g")); !errors.Is(err, os.ErrNotExist) {
+	survivor.waitExit(t)
+	if _, err := os.Stat(filepath.Join(iso.root, "g")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the group is left behind: %v", err)
 	}
 }
 
-// TestRootNested: a nested container without limits of its own is held by its
-// parent's, and dies with it.
+// TestRootNested checks on a real kernel that a nested container without limits of its own is bound
+// by its parent's memory limit, and that exceeding it kills both containers.
 func TestRootNested(t *testing.T) {
-	i := realIsolator(t)
-	prepareIn(t, i, isolator.Container{ID: "p", Limits: isolator.Limits{
+	iso := realIsolator(t)
+	mustPrepare(t, iso, isolator.Container{ID: "p", Limits: isolator.Limits{
 		CPURequestMilli: 300, CPULimitMilli: 300, MemLimitBytes: 64 * mib,
 	}})
-	prepareIn(t, i, isolator.Container{ID: "n", Within: "p", Limits: isolator.Limits{
+	mustPrepare(t, iso, isolator.Container{ID: "n", Within: "p", Limits: isolator.Limits{
 		CPULimitMilli: isolator.Unlimited, MemLimitBytes: isolator.Unlimited, PidsLimit: isolator.Unlimited,
 	}})
-	parent := run(t, i, "p", "eat 8388608")
-	parent.ready(t)
-	nested := run(t, i, "p/n", fmt.Sprintf("child-eats %d", 128*mib))
-	if s := nested.signal(t); s != syscall.SIGKILL {
-		t.Errorf("the nested one that ate ended by %v, want SIGKILL: %s", s, nested.out)
+	parent := startHelper(t, iso, "p", "eat 8388608")
+	parent.waitReady(t)
+	nested := startHelper(t, iso, "p/n", fmt.Sprintf("child-eats %d", 128*mib))
+	if s := nested.waitExit(t); s != syscall.SIGKILL {
+		t.Errorf("the nested container was terminated by %v, want SIGKILL: %s", s, nested.out)
 	}
-	if s := parent.signal(t); s != syscall.SIGKILL {
-		t.Errorf("its parent, whose limit it was, ended by %v, want SIGKILL", s)
+	if s := parent.waitExit(t); s != syscall.SIGKILL {
+		t.Errorf("the parent container was terminated by %v, want SIGKILL", s)
 	}
-	l, err := i.Explain(t.Context(), "p")
+	l, err := iso.Explain(t.Context(), "p")
 	if err != nil || l == nil || l.Cause != isolator.CauseMemory {
 		t.Errorf("Explain: got %+v, %v, want the parent's limit", l, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	if err := errors.Join(i.Cleanup(ctx, "n"), i.Cleanup(ctx, "p")); err != nil {
+	if err := errors.Join(iso.Cleanup(ctx, "n"), iso.Cleanup(ctx, "p")); err != nil {
 		t.Error(err)
 	}
 }

@@ -11,27 +11,27 @@ import (
 	"mezzo/isolator/internal/kfile"
 )
 
-// required are the controllers without which no container can be limited.
-var required = []string{"cpu", "memory", "pids"}
+// requiredControllers are the controllers without which no container can be limited.
+var requiredControllers = []string{"cpu", "memory", "pids"}
 
-// Host has the properties of the machine that a container's cgroup settings depend on.
+// Host holds the properties of the machine that a container's cgroup settings depend on.
 type Host struct {
 	CPUs        int      // number of online CPUs
 	PageBytes   int64    // the kernel rounds memory limits down to whole pages
 	SwapBytes   uint64   // size of all swap devices; 0 if there is no swap
 	Controllers []string // controllers that the root cgroup offers, such as "memory"
-	HugePages   []string // sizes that the kernel offers, as in names of files: "2MB"
+	HugePages   []string // huge page sizes as they appear in cgroup file names, such as "2MB"
 }
 
-// readHost reads what the file systems show of a host; CPUs and PageBytes stay 0. cgroup is the
-// root of the unified hierarchy.
+// readHost reads a Host from the cgroup v2, proc and sys file systems. It leaves CPUs and PageBytes
+// for Probe to fill in.
 func readHost(cgroup, proc, sys fs.FS) (Host, error) {
 	data, err := fs.ReadFile(cgroup, "cgroup.controllers")
 	if err != nil {
 		return Host{}, err
 	}
 	h := Host{Controllers: strings.Fields(string(data))}
-	for _, c := range required {
+	for _, c := range requiredControllers {
 		if !slices.Contains(h.Controllers, c) {
 			return Host{}, fmt.Errorf("cgroup controller %q is missing, there are only %q: "+
 				"unmount it as cgroup v1, or remove cgroup_disable from the kernel command line: %w",
@@ -79,7 +79,7 @@ func swapBytes(proc fs.FS) (uint64, error) {
 }
 
 // hugePageName turns "…/hugepages-2048kB" into "2MB", the form that the hugetlb controller uses
-// in names of files.
+// in file names.
 func hugePageName(dir string) (string, error) {
 	_, size, _ := strings.Cut(dir, "hugepages-")
 	kib, err := kfile.Uint([]byte(strings.TrimSuffix(size, "kB")))

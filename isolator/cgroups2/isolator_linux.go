@@ -11,26 +11,29 @@ import (
 	"sync"
 	"time"
 
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/internal/edit"
-
-	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
 // leafName is the name of the leaf, the runtime's cgroup in a domain.
 const leafName = "ctr"
 
-// Config names the place of the tree. Place returns the right one for this machine.
+// Config specifies where in the cgroup hierarchy containers are created. Place returns a suitable
+// Config for this machine.
 type Config struct {
 	// Root is the directory that holds the domains of one agent.
 	Root string
-	// Top is Root or a directory above it. From Top down, all cgroups belong to agents. Empty: Root.
+	// Top is the highest cgroup that belongs to mezzo, and may be shared by several agents. It is
+	// Root (the default) or an ancestor of Root.
 	Top string
 }
 
-// Isolator limits containers with cgroups v2.
+// Isolator limits containers with cgroups v2. Each container has two cgroups: a "domain" that holds
+// the limits, and inside it a "leaf" that holds the processes. The package comment explains why.
 //
 // Concurrency: safe, see isolator.Isolator.
 type Isolator struct {
@@ -38,17 +41,18 @@ type Isolator struct {
 	host   Host
 	tree   tree
 	root   string   // Config.Root
-	levels []string // the directories from Root up to Top, whose memory.low protect sets
+	levels []string // the directories from Root up to Top; see updateMemoryLow
 
-	// hierarchy serializes changes that concern several cgroups: making, limiting and removing groups, and
-	// memory.low of levels. It is held during I/O, and locked before mu.
+	// hierarchy serializes changes that involve several cgroups: creating, limiting and removing
+	// groups, and writing memory.low of levels. It is held during I/O, and must be locked before mu.
 	hierarchy sync.Mutex
 
-	// mu guards the maps, and the fields of domains and groups that say so. It is never held during I/O.
-	mu      sync.Mutex
-	domains map[ids.ContainerID]*domain // the prepared and recovered containers
-	groups  map[ids.ContainerID]*group  // the groups of these containers
-	strays  map[ids.ContainerID]string  // directories of orphans that Recover found inside a group or domain
+	// mu guards the maps below, and the fields of domain and group that are marked accordingly. It
+	// is never held during I/O.
+	mu         sync.Mutex
+	domains    map[ids.ContainerID]*domain // the prepared and recovered containers
+	groups     map[ids.ContainerID]*group  // the groups of these containers
+	orphanDirs map[ids.ContainerID]string  // directories of orphans that Recover found inside a group or domain
 }
 
 var (
@@ -60,18 +64,18 @@ var (
 	_ isolator.Recoverer = (*Isolator)(nil)
 )
 
-// New returns an Isolator. It makes the root and enables the controllers that containers need. If
+// New returns an Isolator. It creates the root and enables the controllers that containers need. If
 // this machine can't limit containers, the error explains what to do.
 func New(cfg Config) (*Isolator, error) {
 	host, err := Probe()
 	if err != nil {
 		return nil, err
 	}
-	return newIn(kernelTree(), host, cfg)
+	return newInTree(kernelTree(), host, cfg)
 }
 
-// newIn is New for any tree and host.
-func newIn(t tree, host Host, cfg Config) (*Isolator, error) {
+// newInTree is like New, but takes the tree and the host as arguments so that tests can fake them.
+func newInTree(t tree, host Host, cfg Config) (*Isolator, error) {
 	root, top := filepath.Clean(cfg.Root), filepath.Clean(cfg.Top)
 	if cfg.Top == "" {
 		top = root
@@ -82,23 +86,23 @@ func newIn(t tree, host Host, cfg Config) (*Isolator, error) {
 	}
 	i := &Isolator{
 		host: host, tree: t, root: root,
-		domains: make(map[ids.ContainerID]*domain),
-		groups:  make(map[ids.ContainerID]*group),
-		strays:  make(map[ids.ContainerID]string),
+		domains:    make(map[ids.ContainerID]*domain),
+		groups:     make(map[ids.ContainerID]*group),
+		orphanDirs: make(map[ids.ContainerID]string),
 	}
 	for dir := root; dir != filepath.Dir(top); dir = filepath.Dir(dir) {
 		i.levels = append(i.levels, dir)
 	}
-	if err := t.make(root); err != nil {
+	if err := t.mkdirAll(root); err != nil {
 		return nil, err
 	}
-	for _, c := range required {
+	for _, c := range requiredControllers {
 		if err := t.enable(root, c); err != nil {
 			return nil, fmt.Errorf("enable cgroup controller %s: %w", c, err)
 		}
 	}
 	if len(host.HugePages) > 0 && slices.Contains(host.Controllers, "hugetlb") {
-		// Under systemd this may fail. The files of hugetlb are optional.
+		// Under systemd this may fail. That is fine, because the hugetlb settings are optional.
 		_ = t.enable(root, "hugetlb")
 	}
 	if _, err := os.Stat(filepath.Join(root, "cgroup.kill")); err != nil {
@@ -110,8 +114,8 @@ func newIn(t tree, host Host, cfg Config) (*Isolator, error) {
 // Name returns "cgroups2".
 func (i *Isolator) Name() string { return "cgroups2" }
 
-// Prepare makes the container's domain and leaf with all their values, and edits the spec so that the
-// runtime uses the leaf.
+// Prepare creates the container's domain and leaf, writes their limits, and edits the spec so that
+// the runtime uses the leaf.
 func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec) error {
 	settings, err := Settings(c.Limits, i.host)
 	if err != nil {
@@ -128,7 +132,7 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 	if err := i.makeCgroup(dir, settings); err != nil {
 		return err
 	}
-	for _, controller := range required {
+	for _, controller := range requiredControllers {
 		if err := i.tree.enable(dir, controller); err != nil {
 			return err
 		}
@@ -137,14 +141,14 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 	if err := i.makeCgroup(leaf, forLeaf); err != nil {
 		return err
 	}
-	if err := i.protect(); err != nil {
+	if err := i.updateMemoryLow(); err != nil {
 		return err
 	}
 	i.useLeaf(s, leaf)
 	return nil
 }
 
-// makeCgroup makes a cgroup with these values, or writes them to one that exists.
+// makeCgroup creates the cgroup dir if it does not exist, and writes settings to it.
 func (i *Isolator) makeCgroup(dir string, settings []Setting) error {
 	err := i.tree.mkdir(dir)
 	if errors.Is(err, os.ErrNotExist) { // systemd removes an empty root once its unit was stopped
@@ -162,10 +166,10 @@ func (i *Isolator) makeCgroup(dir string, settings []Setting) error {
 func (i *Isolator) useLeaf(s *specs.Spec, leaf string) {
 	l := edit.Linux(s)
 	l.CgroupsPath = strings.TrimPrefix(leaf, i.tree.top)
-	devices := l.Resources
+	original := l.Resources
 	l.Resources = &specs.LinuxResources{}
-	if devices != nil {
-		l.Resources.Devices = devices.Devices
+	if original != nil {
+		l.Resources.Devices = original.Devices
 	}
 	edit.Namespace(s, specs.CgroupNamespace)
 	edit.Mount(s, specs.Mount{
@@ -176,27 +180,27 @@ func (i *Isolator) useLeaf(s *specs.Spec, leaf string) {
 
 // Usage reads the counters of a container or of a group.
 func (i *Isolator) Usage(_ context.Context, id ids.ContainerID, u *isolator.Usage) error {
-	d, err := i.find(id)
+	d, err := i.findContainerOrGroup(id)
 	if err != nil {
 		return err
 	}
 	return d.usage(u)
 }
 
-// Explain returns a Limitation if lack of memory ended the container, as the domain's counters show.
+// Explain returns a Limitation if the domain's counters show that the container was OOM-killed.
 func (i *Isolator) Explain(_ context.Context, id ids.ContainerID) (*isolator.Limitation, error) {
-	d, err := i.find(id)
+	d, err := i.findContainerOrGroup(id)
 	if err != nil {
 		return nil, err
 	}
-	e, err := d.evidence()
+	e, err := d.readOOMEvidence()
 	if err != nil {
 		return nil, err
 	}
 	return limitation(e, time.Now()), nil
 }
 
-// Kill ends every process of the container, and of those nested in it.
+// Kill kills every process of the container and of the containers nested in it.
 func (i *Isolator) Kill(ctx context.Context, id ids.ContainerID) error {
 	dir, err := i.locate(id)
 	if err != nil {
@@ -217,5 +221,5 @@ func (i *Isolator) Cleanup(ctx context.Context, id ids.ContainerID) error {
 	if err := i.leave(ctx, id); err != nil {
 		return err
 	}
-	return i.protect()
+	return i.updateMemoryLow()
 }

@@ -8,27 +8,28 @@ import (
 	"mezzo/isolator"
 )
 
-// evidence is the memory counters of a container's domain after the exit.
-type evidence struct {
+// oomEvidence holds the memory counters of a container's domain (its outer cgroup), read after the
+// container has exited.
+type oomEvidence struct {
 	limit   uint64 // memory.max in bytes, if limited is set
 	limited bool
-	peak    uint64 // memory.peak in bytes; 0 if the kernel does not have the file
-	oom     uint64 // memory.events: how often no memory was left within a limit of the domain or of a cgroup below it
-	kills   uint64 // memory.events: processes killed in the domain and below it
-	largest sample // the largest one taken while the container ran
+	peak    uint64       // memory.peak in bytes; 0 if the kernel does not have the file
+	oom     uint64       // memory.events: OOM events at a limit of the domain or of a descendant
+	kills   uint64       // memory.events: processes killed in the domain and below it
+	largest memorySample // the largest sample taken while the container ran
 }
 
-// sample is a container's memory use at one moment. It is taken while the container runs, because the
-// kernel does not keep these numbers after the exit.
-type sample struct {
+// memorySample is a breakdown of a container's memory use at one moment. It must be taken while the
+// container runs, because the kernel does not keep these numbers after the exit.
+type memorySample struct {
 	at         time.Time
 	anon, file uint64 // bytes
 }
 
-func (s sample) size() uint64 { return s.anon + s.file }
+func (s memorySample) size() uint64 { return s.anon + s.file }
 
-// limitation returns why lack of memory ended a container: its own limit, one above it, or the
-// machine's memory. It returns nil if memory was not the cause.
+// limitation explains an OOM kill: either the container hit its own limit, or an ancestor cgroup or
+// the machine ran out of memory. It returns nil if no process was OOM-killed.
 //
 // The kernel counts a kill in the cgroup of the killed process and in all above it. It counts
 // "oom" in the cgroup whose limit was hit, and in all above it. So the domain's counters show
@@ -36,23 +37,23 @@ func (s sample) size() uint64 { return s.anon + s.file }
 //
 //	oom  kills
 //	 0     0    nothing happened
-//	 1     0    an allocation failed, and the container went on
+//	 1     0    an allocation failed, and the container kept running
 //	 1     1    the container hit its own limit
 //	 0     1    a cgroup above it hit its limit, or the machine had no memory left
-func limitation(e evidence, now time.Time) *isolator.Limitation {
+func limitation(e oomEvidence, now time.Time) *isolator.Limitation {
 	if e.kills == 0 {
 		return nil
 	}
 	l := &isolator.Limitation{Cause: isolator.CauseMemory}
-	what, facts := "the memory limit was exceeded", make([]string, 0, 3)
+	summary, facts := "the memory limit was exceeded", make([]string, 0, 3)
 	if e.limited {
-		what = "memory limit " + bytesText(e.limit) + " exceeded"
+		summary = "memory limit " + bytesText(e.limit) + " exceeded"
 	}
 	if e.peak > 0 {
 		facts = append(facts, "peak "+bytesText(e.peak))
 	}
 	if e.oom == 0 {
-		l.Cause, what = isolator.CauseNodeMemory, "the machine or a parent cgroup ran out of memory"
+		l.Cause, summary = isolator.CauseNodeMemory, "the machine or a parent cgroup ran out of memory"
 		if e.limited {
 			facts = append(facts, "limit "+bytesText(e.limit))
 		}
@@ -62,15 +63,15 @@ func limitation(e evidence, now time.Time) *isolator.Limitation {
 	} else {
 		facts = append(facts, fmt.Sprintf("%d processes killed by the kernel", e.kills))
 	}
-	l.Message = what + ": " + strings.Join(facts, ", ")
-	if s := e.largest; s.size() > e.peak/2 { // a smaller one does not explain the peak
+	l.Message = summary + ": " + strings.Join(facts, ", ")
+	if s := e.largest; s.size() > e.peak/2 { // a smaller sample does not explain the peak
 		l.Message += fmt.Sprintf(" (largest sample, %v before: anon %s, file %s)",
 			now.Sub(s.at).Round(100*time.Millisecond), bytesText(s.anon), bytesText(s.file))
 	}
 	return l
 }
 
-// bytesText returns a size as people read it, with at most one decimal: "1.5 GiB".
+// bytesText formats a size in binary units, truncated to one decimal, such as "1.5 GiB".
 func bytesText(n uint64) string {
 	const kib, mib, gib = 1 << 10, 1 << 20, 1 << 30
 	unit, name := uint64(kib), "KiB"

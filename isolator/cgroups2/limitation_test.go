@@ -4,44 +4,45 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/isolator"
-
 	"github.com/google/go-cmp/cmp"
+
+	"mezzo/isolator"
 )
 
+// TestVerdict checks the cause and the message that limitation derives from a cgroup's OOM counters.
 func TestVerdict(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
-	limited := evidence{limit: 64 * mib, limited: true, peak: 64 * mib}
-	with := func(d evidence, oom, kills uint64) evidence {
+	limited := oomEvidence{limit: 64 * mib, limited: true, peak: 64 * mib}
+	withEvents := func(d oomEvidence, oom, kills uint64) oomEvidence {
 		d.oom, d.kills = oom, kills
 		return d
 	}
-	seen := with(limited, 1, 3)
-	seen.largest = sample{at: now.Add(-1234 * time.Millisecond), anon: 60 * mib, file: 1*mib + 512<<10}
-	early := seen
+	sampled := withEvents(limited, 1, 3)
+	sampled.largest = memorySample{at: now.Add(-1234 * time.Millisecond), anon: 60 * mib, file: 1*mib + 512<<10}
+	early := sampled // its sample is less than half the peak, so the message omits it
 	early.largest.anon = 30 * mib
-	noPeak := with(limited, 1, 1)
+	noPeak := withEvents(limited, 1, 1)
 	noPeak.peak = 0
 	tests := []struct {
 		name string
-		in   evidence
+		in   oomEvidence
 		want *isolator.Limitation
 	}{
 		{"nothing happened", limited, nil},
-		{"an allocation was refused, nobody killed", with(limited, 141, 0), nil},
-		{"own limit", with(limited, 1, 1), &isolator.Limitation{Cause: isolator.CauseMemory,
+		{"allocations failed, no process killed", withEvents(limited, 141, 0), nil},
+		{"own limit", withEvents(limited, 1, 1), &isolator.Limitation{Cause: isolator.CauseMemory,
 			Message: "memory limit 64 MiB exceeded: peak 64 MiB, 1 process killed by the kernel"}},
-		{"own limit, sampled before", seen, &isolator.Limitation{Cause: isolator.CauseMemory,
+		{"own limit, sampled before", sampled, &isolator.Limitation{Cause: isolator.CauseMemory,
 			Message: "memory limit 64 MiB exceeded: peak 64 MiB, 3 processes killed by the kernel (largest sample, 1.2s before: anon 60 MiB, file 1.5 MiB)"}},
 		{"own limit, sampled too early", early, &isolator.Limitation{Cause: isolator.CauseMemory,
 			Message: "memory limit 64 MiB exceeded: peak 64 MiB, 3 processes killed by the kernel"}},
 		{"own limit, kernel without peak", noPeak, &isolator.Limitation{Cause: isolator.CauseMemory,
 			Message: "memory limit 64 MiB exceeded: 1 process killed by the kernel"}},
-		{"node", with(evidence{
+		{"node", withEvents(oomEvidence{
 			limit: 64 * mib, limited: true, peak: 10 * mib,
 		}, 0, 2), &isolator.Limitation{Cause: isolator.CauseNodeMemory,
 			Message: "the machine or a parent cgroup ran out of memory: peak 10 MiB, limit 64 MiB, 2 processes killed by the kernel"}},
-		{"node, no limit, kernel without peak", with(evidence{}, 0, 1), &isolator.Limitation{Cause: isolator.CauseNodeMemory,
+		{"node, no limit, kernel without peak", withEvents(oomEvidence{}, 0, 1), &isolator.Limitation{Cause: isolator.CauseNodeMemory,
 			Message: "the machine or a parent cgroup ran out of memory: 1 process killed by the kernel"}},
 	}
 	for _, tt := range tests {
@@ -53,6 +54,7 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+// TestBytesText checks that bytesText picks the right unit and truncates to one decimal.
 func TestBytesText(t *testing.T) {
 	for n, want := range map[uint64]string{
 		0: "0 KiB", 1: "0 KiB", 512: "0.5 KiB", 4096: "4 KiB", 1<<20 - 1: "1023.9 KiB",

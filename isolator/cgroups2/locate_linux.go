@@ -10,23 +10,24 @@ import (
 	"mezzo/isolator"
 )
 
-// find returns the domain of a container or of a group.
+// findContainerOrGroup returns the domain (the cgroup with the limits and counters) of a registered
+// container or group.
 //
 // Errors: errs.NotFound.
-func (i *Isolator) find(id ids.ContainerID) (*domain, error) {
+func (i *Isolator) findContainerOrGroup(id ids.ContainerID) (*domain, error) {
 	i.mu.Lock()
 	g := i.groups[id]
 	i.mu.Unlock()
 	if g != nil {
 		return &g.domain, nil
 	}
-	return i.member(id)
+	return i.findContainer(id)
 }
 
-// member returns the domain of a container.
+// findContainer returns the domain of a registered container.
 //
 // Errors: errs.NotFound.
-func (i *Isolator) member(id ids.ContainerID) (*domain, error) {
+func (i *Isolator) findContainer(id ids.ContainerID) (*domain, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	d, ok := i.domains[id]
@@ -36,8 +37,8 @@ func (i *Isolator) member(id ids.ContainerID) (*domain, error) {
 	return d, nil
 }
 
-// checkID refuses IDs that are not one element of a path, or that could be taken for a file of
-// the kernel.
+// checkID rejects IDs that are not usable as a single directory name, so that no ID can escape the
+// root.
 func checkID(id ids.ContainerID) error {
 	if id == "" || id == "." || id == ".." || strings.ContainsAny(string(id), "/\x00\n") || len(id) > 255 {
 		return fmt.Errorf("container ID %q: want a name without slashes of at most 255 bytes: %w", id, errs.Invalid)
@@ -53,7 +54,7 @@ func (i *Isolator) path(c isolator.Container) (string, error) {
 		return "", err
 	}
 	if c.Within != "" {
-		return i.pathWithin(c)
+		return i.nestedPath(c)
 	}
 	if c.Group == nil {
 		return filepath.Join(i.root, string(c.ID)), nil
@@ -64,8 +65,9 @@ func (i *Isolator) path(c isolator.Container) (string, error) {
 	return filepath.Join(i.root, string(c.Group.ID), string(c.ID)), nil
 }
 
-// pathWithin is path for a nested container: its domain is in that of the container around it.
-func (i *Isolator) pathWithin(c isolator.Container) (string, error) {
+// nestedPath returns the directory for a nested container's domain, which is inside its parent's
+// domain.
+func (i *Isolator) nestedPath(c isolator.Container) (string, error) {
 	if c.ID == leafName {
 		return "", fmt.Errorf("nested container %q: the runtime's cgroup has this name, choose another ID: %w", c.ID, errs.Invalid)
 	}
@@ -73,15 +75,15 @@ func (i *Isolator) pathWithin(c isolator.Container) (string, error) {
 		return "", fmt.Errorf("container %q is nested in %q, so it can't be a member of group %q: %w",
 			c.ID, c.Within, c.Group.ID, errs.Invalid)
 	}
-	parent, err := i.member(c.Within)
+	parent, err := i.findContainer(c.Within)
 	if err != nil {
 		return "", fmt.Errorf("nest container %q: %w", c.ID, err)
 	}
 	return filepath.Join(parent.dir, string(c.ID)), nil
 }
 
-// locate returns the directory of a container's domain. For an unknown container it returns where
-// the domain would be if the container were neither nested nor in a group.
+// locate returns the directory of a container's domain for Kill and Cleanup, which must also work on
+// orphans. For an unknown ID it returns the directory of that name directly below the root.
 func (i *Isolator) locate(id ids.ContainerID) (string, error) {
 	if err := checkID(id); err != nil {
 		return "", err
@@ -91,7 +93,7 @@ func (i *Isolator) locate(id ids.ContainerID) (string, error) {
 	if d := i.domains[id]; d != nil {
 		return d.dir, nil
 	}
-	if dir := i.strays[id]; dir != "" {
+	if dir := i.orphanDirs[id]; dir != "" {
 		return dir, nil
 	}
 	return filepath.Join(i.root, string(id)), nil

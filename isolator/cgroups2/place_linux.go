@@ -46,14 +46,14 @@ func (h holder) place(ctx context.Context) (Config, error) {
 	return Config{Root: filepath.Join(dir, "tasks")}, nil
 }
 
-// start returns the directory of the holder's cgroup, and starts the unit if the cgroup is
-// missing.
+// start returns the directory of the holder's cgroup, starting the unit if necessary.
 //
-// If somebody stopped the unit while containers ran, the cgroup is still there. systemd can't
-// start the unit in it again, and need not: start returns the directory as it is. Once the
-// containers have ended, systemd removes the cgroup, but not always (seen with 252): it may
-// forget the unit first. Then start removes the empty cgroup, because systemd can never start the
-// unit in it.
+// systemd can't start the unit in a cgroup that is left over from an earlier run. There are two such
+// cases:
+//   - The unit was stopped, but containers are still running. The cgroup works without the unit, so
+//     start returns it as it is.
+//   - The containers have exited too. systemd normally removes the cgroup then, but it may forget
+//     the unit first (seen with systemd 252). start removes the empty cgroup and starts the unit.
 func (h holder) start(ctx context.Context) (dir string, err error) {
 	state, err := h.property(ctx, "ActiveState")
 	if err != nil {
@@ -75,7 +75,7 @@ func (h holder) start(ctx context.Context) (dir string, err error) {
 			return "", err
 		}
 	}
-	// A unit file of the operator may name another slice.
+	// Ask systemd for the path, because the operator's unit file may specify another slice.
 	path, err := h.property(ctx, "ControlGroup")
 	if err == nil && path == "" {
 		err = fmt.Errorf("it has no cgroup: %w", errs.Unavailable)
@@ -90,10 +90,10 @@ func (h holder) run(ctx context.Context) error {
 		return err
 	}
 	if load == "loaded" {
-		_, err = output(ctx, "systemctl", "start", h.unit)
+		_, err = commandOutput(ctx, "systemctl", "start", h.unit)
 		return err
 	}
-	_, err = output(ctx, "systemd-run", "--quiet", "--collect", "--unit="+h.unit, "--slice="+h.slice,
+	_, err = commandOutput(ctx, "systemd-run", "--quiet", "--collect", "--unit="+h.unit, "--slice="+h.slice,
 		"--description=mezzo containers",
 		"-p", "Delegate=yes", "-p", "KillMode=process", "-p", "OOMPolicy=continue", "-p", "TasksMax=infinity",
 		"sleep", "infinity")
@@ -102,13 +102,13 @@ func (h holder) run(ctx context.Context) error {
 
 // property returns a property of the unit, as systemctl show prints it.
 func (h holder) property(ctx context.Context, name string) (string, error) {
-	return output(ctx, "systemctl", "show", "--value", "--property="+name, h.unit)
+	return commandOutput(ctx, "systemctl", "show", "--value", "--property="+name, h.unit)
 }
 
-// vacate moves the processes in a cgroup to a child of it: the kernel allows children with
-// controllers only in a cgroup without processes.
+// vacate moves all processes of the cgroup dir into a child cgroup, because the kernel only lets a
+// cgroup without processes enable controllers for its children.
 func vacate(dir string) error {
-	pids, err := words(dir, "cgroup.procs")
+	pids, err := readFields(dir, "cgroup.procs")
 	if err != nil || len(pids) == 0 {
 		return err
 	}
@@ -124,9 +124,9 @@ func vacate(dir string) error {
 	return nil
 }
 
-// output runs a command and returns what it prints, without space around it. An error includes
-// what the command printed to stderr.
-func output(ctx context.Context, name string, args ...string) (string, error) {
+// commandOutput runs a command and returns its trimmed stdout. If the command fails, the error
+// includes its stderr.
+func commandOutput(ctx context.Context, name string, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, name, args...).Output()
 	text := strings.TrimSpace(string(out))
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {

@@ -14,8 +14,7 @@ import (
 	"mezzo/isolator/isolatortest"
 )
 
-// Goal: under systemd the tree lives in the holder unit, and survives whatever
-// is done to units, the holder included.
+// This file tests the holder, the systemd unit whose cgroup contains all containers.
 
 func systemctl(t *testing.T, args ...string) {
 	t.Helper()
@@ -24,11 +23,14 @@ func systemctl(t *testing.T, args ...string) {
 	}
 }
 
+// TestRootPlace checks that containers are created in the holder's cgroup, and keep running with
+// their limits when systemd is reloaded or the holder is stopped. It also checks that the holder can
+// be started again if systemd left its empty cgroup behind.
 func TestRootPlace(t *testing.T) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		t.Skipf("no systemd: %v", err)
 	}
-	h := holder{unit: "mezzo-test-tasks.service", slice: "mezzo.slice"} // an agent may run beside us
+	h := holder{unit: "mezzo-test-tasks.service", slice: "mezzo.slice"} // a real agent may be using the default unit
 	dir := filepath.Join(cgroupRoot, h.slice, h.unit)
 	t.Cleanup(func() {
 		removeTree(t, dir)
@@ -43,57 +45,57 @@ func TestRootPlace(t *testing.T) {
 		if want := filepath.Join(dir, "tasks"); cfg.Root != want {
 			t.Errorf("root is %s, want %s", cfg.Root, want)
 		}
-		return newReal(t, cfg)
+		return mustNew(t, cfg)
 	}
-	i := place()
+	iso := place()
 	c := isolatortest.Container("survivor")
-	prepareIn(t, i, c)
-	p := run(t, i, c.ID, "nothing")
-	p.ready(t)
-	check := func(when string, i *Isolator) {
+	mustPrepare(t, iso, c)
+	p := startHelper(t, iso, c.ID, "nothing")
+	p.waitReady(t)
+	check := func(when string, iso *Isolator) {
 		t.Helper()
-		if got := content(t, filepath.Join(i.root, "survivor/memory.max")); got != "67108864" {
+		if got := readTrimmed(t, filepath.Join(iso.root, "survivor/memory.max")); got != "67108864" {
 			t.Errorf("%s: memory.max is %s", when, got)
 		}
-		if !p.lives() {
+		if !p.isRunning() {
 			t.Fatalf("%s: the container died", when)
 		}
-		prepareIn(t, i, isolatortest.Container("other"))
-		if err := i.Cleanup(t.Context(), "other"); err != nil {
+		mustPrepare(t, iso, isolatortest.Container("other"))
+		if err := iso.Cleanup(t.Context(), "other"); err != nil {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
-	check("at first", i)
+	check("at first", iso)
 	systemctl(t, "daemon-reload")
-	check("after a reload", i)
+	check("after a reload", iso)
 	check("placed again", place())
 	systemctl(t, "stop", h.unit)
-	again := place()
-	if orphans, err := again.Recover(t.Context(), []isolator.Container{c}); len(orphans) != 0 || err != nil {
+	restarted := place()
+	if orphans, err := restarted.Recover(t.Context(), []isolator.Container{c}); len(orphans) != 0 || err != nil {
 		t.Errorf("Recover: %v, %v", orphans, err)
 	}
-	check("after the holder was stopped", again)
-	if err := again.Kill(t.Context(), c.ID); err != nil {
+	check("after the holder was stopped", restarted)
+	if err := restarted.Kill(t.Context(), c.ID); err != nil {
 		t.Error(err)
 	}
-	p.signal(t)
-	if err := again.Cleanup(t.Context(), c.ID); err != nil {
+	p.waitExit(t)
+	if err := restarted.Cleanup(t.Context(), c.ID); err != nil {
 		t.Error(err)
 	}
-	// Now systemd removes the stopped holder's cgroup, which is empty at last; or
-	// doesn't, now and then.
+	// The stopped holder's cgroup is now empty. systemd usually removes it, but not always, so
+	// remove it here.
 	removeTree(t, dir)
-	if err := again.Prepare(t.Context(), c, isolatortest.Spec()); !errors.Is(err, errs.Unavailable) {
+	if err := restarted.Prepare(t.Context(), c, isolatortest.Spec()); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("Prepare without the root: got %v, want %v", err, errs.Unavailable)
 	}
-	// What systemd left: with controllers enabled in it, it can't put the unit's
-	// process there again.
-	left := kernelTree()
-	if err := left.make(again.root); err != nil {
+	// Recreate the cgroup as systemd sometimes leaves it. With controllers enabled, systemd can't
+	// start the unit in it, so place must remove it first.
+	cgroupTree := kernelTree()
+	if err := cgroupTree.mkdirAll(restarted.root); err != nil {
 		t.Fatal(err)
 	}
-	if err := left.enable(again.root, "memory"); err != nil {
+	if err := cgroupTree.enable(restarted.root, "memory"); err != nil {
 		t.Fatal(err)
 	}
-	prepareIn(t, place(), c)
+	mustPrepare(t, place(), c)
 }

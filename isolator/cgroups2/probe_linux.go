@@ -5,15 +5,15 @@ import (
 	"os"
 	"runtime"
 
-	"mezzo/internal/errs"
-
 	"github.com/containerd/cgroups/v3"
+
+	"mezzo/internal/errs"
 )
 
-// Probe returns what this machine offers to containers. If it does not have cgroups v2 alone, or
-// lacks a controller, the error explains what to do.
+// Probe detects the properties of this machine that cgroup settings depend on. If the machine is not
+// in pure cgroups v2 mode, or lacks a required controller, the error explains how to fix that.
 func Probe() (Host, error) {
-	if err := unified(cgroups.Mode()); err != nil {
+	if err := requireUnified(cgroups.Mode()); err != nil {
 		return Host{}, err
 	}
 	h, err := readHost(os.DirFS(cgroupRoot), os.DirFS("/proc"), os.DirFS("/sys"))
@@ -25,20 +25,20 @@ func Probe() (Host, error) {
 	return h, nil
 }
 
-// unified returns an error unless cgroups v2 are the only ones mounted.
-func unified(mode cgroups.CGMode) error {
-	var has string
+// requireUnified returns an error unless mode is pure cgroups v2 (the unified hierarchy).
+func requireUnified(mode cgroups.CGMode) error {
+	var found string
 	switch mode {
 	case cgroups.Unified:
 		return nil
 	case cgroups.Legacy:
-		has = "cgroups v1"
+		found = "cgroups v1"
 	case cgroups.Hybrid:
-		has = "cgroups v1 with v2 beside them (hybrid)"
+		found = "cgroups v1 with v2 beside them (hybrid)"
 	default:
-		has = "no cgroups at " + cgroupRoot
+		found = "no cgroups at " + cgroupRoot
 	}
 	return fmt.Errorf("this machine has %s, but only cgroups v2 can limit containers: "+
 		"boot with systemd.unified_cgroup_hierarchy=1 on the kernel command line, "+
-		"or run the agent with --isolation=none to enforce no limits: %w", has, errs.Unsupported)
+		"or run the agent with --isolation=none to enforce no limits: %w", found, errs.Unsupported)
 }

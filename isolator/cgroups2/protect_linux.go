@@ -11,11 +11,14 @@ import (
 	"mezzo/isolator"
 )
 
-// protect sets memory.low of the cgroups from the root up to Config.Top to the sum of the requests below
-// them: the kernel protects a container only as far as the cgroups above it. Those above the root may be
-// shared with other agents.
-func (i *Isolator) protect() error {
-	i.hierarchy.Lock() // so that the last sum is written last
+// updateMemoryLow sets memory.low of each cgroup from Config.Root up to Config.Top to the sum of the
+// memory requests below it. This is needed because a container's own memory.low protects it from
+// reclaim only to the extent that its ancestors are protected too.
+//
+// The cgroups above the root may be shared with other agents, so their sums are read from their
+// children instead of being computed from this agent's containers.
+func (i *Isolator) updateMemoryLow() error {
+	i.hierarchy.Lock() // so that a stale sum can't overwrite a newer one
 	defer i.hierarchy.Unlock()
 	for _, dir := range i.levels {
 		sum, err := i.memRequests(), error(nil)
@@ -39,7 +42,7 @@ func (i *Isolator) protect() error {
 func memLowBelow(dir string) (sum int64, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return 0, missing(dir, err)
+		return 0, classifyMissing(dir, err)
 	}
 	for _, e := range entries {
 		if !e.IsDir() {
@@ -54,8 +57,8 @@ func memLowBelow(dir string) (sum int64, err error) {
 	return sum, nil
 }
 
-// memRequests returns the memory that all containers and groups are guaranteed, in bytes. Nested containers
-// share what their parent has.
+// memRequests returns the total memory request of all containers and groups, in bytes. Nested
+// containers are left out because they share their parent's memory.
 func (i *Isolator) memRequests() int64 {
 	i.mu.Lock()
 	defer i.mu.Unlock()

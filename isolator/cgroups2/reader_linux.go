@@ -7,14 +7,15 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/internal/kfile"
-
-	"golang.org/x/sys/unix"
 )
 
-// The files of a domain that make up a sample, in the order in which they are read.
+// The files of a domain that make up a sample, in the order in which they are read. memoryCurrent
+// must precede memoryStat (see parseMemoryStat).
 const (
 	cpuStat = iota
 	memoryCurrent
@@ -47,7 +48,7 @@ func fileName(file int) (name string, optional bool) {
 	case pidsMax:
 		return "pids.max", false
 	case cpuPressure:
-		return "cpu.pressure", true // PSI can be left out, and switched off
+		return "cpu.pressure", true // PSI can be compiled out or disabled
 	case memoryPressure:
 		return "memory.pressure", true
 	default:
@@ -55,21 +56,22 @@ func fileName(file int) (name string, optional bool) {
 	}
 }
 
-// reader reads samples of one domain. It keeps the files open, which makes a sample several times cheaper,
-// and allocates nothing.
+// reader samples the usage counters of one domain (a container's outer cgroup). It keeps the files
+// open, which makes sampling several times cheaper, and it does not allocate.
 //
-// Concurrency: safe. The lock is held during the reads, which do not block. Otherwise close could free a
-// descriptor whose number another file gets, and a read would return that file.
+// Concurrency: safe. mu is held during the reads, which do not block. Without it, close could
+// release a file descriptor whose number is then reused, and a concurrent read would read the wrong
+// file.
 type reader struct {
 	dir string // directory of the domain
 
 	mu      sync.Mutex
 	fds     [fileCount]int // open descriptors; -1 if the kernel lacks the file, or after close
 	buf     []byte         // holds one file at a time; nil after close
-	largest sample         // the sample with most memory so far
+	largest memorySample   // the sample with the highest memory use so far
 }
 
-// maxFileBytes is the largest counter file that a reader accepts; memory.stat has 2 KiB.
+// maxFileBytes is the largest counter file that a reader accepts; memory.stat is about 2 KiB.
 const maxFileBytes = 1 << 20
 
 // openReader opens the files of the domain in dir.
@@ -88,13 +90,13 @@ func openReader(dir string) (*reader, error) {
 		case optional && (errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP)):
 		default:
 			r.close()
-			return nil, fmt.Errorf("open %s: %w", path, missing(dir, err))
+			return nil, fmt.Errorf("open %s: %w", path, classifyMissing(dir, err))
 		}
 	}
 	return r, nil
 }
 
-// open opens a file for reading. It tries again if a signal interrupts it.
+// open opens a file for reading and returns its file descriptor. It retries on EINTR.
 func open(path string) (int, error) {
 	for {
 		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
@@ -127,14 +129,14 @@ func (r *reader) read(u *isolator.Usage) error {
 			return fmt.Errorf("%s/%s: %w", r.dir, name, err)
 		}
 	}
-	if s := (sample{time.Now(), u.MemAnonBytes, u.MemFileBytes}); s.size() > r.largest.size() {
+	if s := (memorySample{time.Now(), u.MemAnonBytes, u.MemFileBytes}); s.size() > r.largest.size() {
 		r.largest = s
 	}
 	return nil
 }
 
-// largestSample returns the sample with most memory so far.
-func (r *reader) largestSample() sample {
+// largestSample returns the sample with the highest memory use so far.
+func (r *reader) largestSample() memorySample {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.largest
@@ -147,7 +149,7 @@ func (r *reader) readFile(f int, u *isolator.Usage) error {
 		data, err = nil, nil
 	}
 	if err != nil {
-		return missing(r.dir, err)
+		return classifyMissing(r.dir, err)
 	}
 	switch f {
 	case cpuStat:
@@ -168,11 +170,11 @@ func (r *reader) readFile(f int, u *isolator.Usage) error {
 	case pidsMax:
 		u.PidsLimit, _, err = kfile.Limit(data)
 	case cpuPressure:
-		return pressure(data, &u.CPUPressure)
+		return parsePressure(data, &u.CPUPressure)
 	case memoryPressure:
-		return pressure(data, &u.MemPressure)
+		return parsePressure(data, &u.MemPressure)
 	case ioPressure:
-		return pressure(data, &u.IOPressure)
+		return parsePressure(data, &u.IOPressure)
 	}
 	return err
 }
@@ -180,7 +182,7 @@ func (r *reader) readFile(f int, u *isolator.Usage) error {
 // pread reads a whole file into the buffer. It returns nil if the kernel lacks the file.
 func (r *reader) pread(f int) ([]byte, error) {
 	if r.buf == nil {
-		return nil, unix.ENODEV
+		return nil, unix.ENODEV // closed; the kernel returns the same error for a removed cgroup
 	}
 	if r.fds[f] < 0 {
 		return nil, nil
@@ -201,8 +203,9 @@ func (r *reader) pread(f int) ([]byte, error) {
 	}
 }
 
-// pressure parses a PSI file into *to. Without data, *to becomes nil.
-func pressure(data []byte, to **isolator.Pressure) error {
+// parsePressure parses a PSI file into *to, allocating it if necessary. If data is nil, it sets *to
+// to nil.
+func parsePressure(data []byte, to **isolator.Pressure) error {
 	if data == nil {
 		*to = nil
 		return nil

@@ -13,8 +13,9 @@ import (
 	"mezzo/isolator"
 )
 
-// Recover registers the known containers that still have a domain. It returns the IDs of all other domains
-// that it finds. The limits of known containers stay as they are in the kernel: nobody else writes there.
+// Recover rebuilds the Isolator's state after an agent restart. It registers the known containers
+// whose domain (outer cgroup) still exists, and returns the IDs of all other domains as orphans. It
+// does not rewrite the limits of known containers, because only this package changes them.
 func (i *Isolator) Recover(_ context.Context, known []isolator.Container) ([]ids.ContainerID, error) {
 	expected, orphans, err := i.registerAll(known)
 	if err != nil {
@@ -30,12 +31,15 @@ func (i *Isolator) Recover(_ context.Context, known []isolator.Container) ([]ids
 		}
 	}
 	slices.Sort(orphans)
-	return orphans, i.protect()
+	return orphans, i.updateMemoryLow()
 }
 
-// registerAll registers the known containers that still have a domain. It returns the names that are
-// therefore expected in the root, and the containers that it found inside known groups and domains
-// without knowing them.
+// registerAll registers the known containers that still have a domain. expected is the set of
+// directories in the root that belong to them, and orphans are the unknown containers found inside
+// those directories.
+//
+// A nested container can only be registered after its parent, and known is in no particular order,
+// so registerAll makes passes until there is no more progress.
 func (i *Isolator) registerAll(known []isolator.Container) (expected map[string]bool, orphans []ids.ContainerID, err error) {
 	i.hierarchy.Lock()
 	defer i.hierarchy.Unlock()
@@ -73,9 +77,9 @@ func (i *Isolator) registerAll(known []isolator.Container) (expected map[string]
 	return expected, orphans, err
 }
 
-// recoverInner returns the containers that it finds in known groups and domains without knowing
-// them. It also writes the groups' limits again, since the agent may have died before it wrote
-// them.
+// recoverInner returns the unknown containers inside registered groups and domains, and records
+// their directories in i.orphanDirs. It also rewrites the groups' limits, since the agent may have
+// crashed before writing them. The caller holds i.hierarchy.
 func (i *Isolator) recoverInner() (orphans []ids.ContainerID, err error) {
 	i.mu.Lock()
 	groups := slices.Collect(maps.Values(i.groups))
@@ -95,17 +99,17 @@ func (i *Isolator) recoverInner() (orphans []ids.ContainerID, err error) {
 			return nil, err
 		}
 		for _, e := range entries {
-			id, at := ids.ContainerID(e.Name()), filepath.Join(dir, e.Name())
-			if e.IsDir() && e.Name() != leafName && !known[at] {
+			id, path := ids.ContainerID(e.Name()), filepath.Join(dir, e.Name())
+			if e.IsDir() && e.Name() != leafName && !known[path] {
 				i.mu.Lock()
-				i.strays[id] = at
+				i.orphanDirs[id] = path
 				i.mu.Unlock()
 				orphans = append(orphans, id)
 			}
 		}
 	}
 	for _, g := range groups {
-		if err := i.limitGroup(g, true); err != nil && !errors.Is(err, errs.NotFound) {
+		if err := i.limitGroup(g, true /* shrink */); err != nil && !errors.Is(err, errs.NotFound) {
 			return nil, err
 		}
 	}

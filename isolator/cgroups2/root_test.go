@@ -17,61 +17,62 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 	"mezzo/isolator"
 	"mezzo/isolator/isolatortest"
-
-	"golang.org/x/sys/unix"
 )
 
-// Goal: the kernel does what the settings, the samples and the limitations say.
-// Method: as root on a machine with cgroups v2, processes of this very binary
-// in the leaf of prepared containers, born there as a runtime's would be.
+// These tests check that a real kernel enforces the limits and reports usage as this package
+// expects. They need root and cgroups v2. The workload is this test binary, re-executed as a helper
+// (see helperMain) directly in a prepared container's leaf cgroup.
 //
 //	CGO_ENABLED=0 go test -c -tags root ./isolator/cgroups2
 //	./cgroups2.test -test.v      (on the machine)
-//
-// Waiting is generous: an emulated machine is up to 60 times slower.
 
-const patience = 3 * time.Minute
+// waitTimeout is generous because an emulated machine is up to 60 times slower.
+const waitTimeout = 3 * time.Minute
 
-// helperEnv makes this binary do something else than test.
+// helperEnv is the environment variable that makes this binary run helperMain instead of the tests.
+// Its value is a command with arguments, such as "spin 4".
 const helperEnv = "MEZZO_TEST_HELPER"
 
 func TestMain(m *testing.M) {
-	if what := strings.Fields(os.Getenv(helperEnv)); len(what) > 0 {
-		helper(what[0], what[1:])
+	if command := strings.Fields(os.Getenv(helperEnv)); len(command) > 0 {
+		helperMain(command[0], command[1:])
 	}
 	os.Exit(m.Run())
 }
 
-// helper does what, says "ready" when it has, and stays.
-func helper(what string, args []string) {
-	switch what {
-	case "spin":
+// helperMain runs one workload and never returns. Most workloads then print "ready" and sleep until
+// they are killed. An unknown command, such as "nothing", just prints "ready" and sleeps.
+func helperMain(command string, args []string) {
+	switch command {
+	case "spin": // busy-loop in N goroutines
 		n, _ := strconv.Atoi(args[0])
 		for range n {
 			go func() {
-				for x := uint64(1); x != 0; x *= 3 { // an odd number stays one
+				for x := uint64(1); x != 0; x *= 3 { // never ends, because x stays odd
 				}
 			}()
 		}
-	case "eat": // bytes of anonymous memory
+	case "eat": // allocate N bytes of anonymous memory
 		n, _ := strconv.Atoi(args[0])
-		eat(n)
-	case "child-eats":
+		allocate(n)
+	case "child-eats": // run "eat N" in a child process and wait for it
 		cmd := helperCommand("eat " + args[0])
 		if err := cmd.Run(); err != nil {
 			fmt.Println("survived", err)
 		}
-	case "cache": // bytes of page cache, of a new file
+	case "cache": // fill N bytes of page cache by writing a new file
 		n, _ := strconv.ParseInt(args[0], 10, 64)
 		f, _ := os.Create(args[1])
 		_, _ = io.CopyN(f, zeros{}, n)
 		_ = f.Sync()
-	case "churn": // touch bytes of anonymous memory, for ever
+	case "churn": // keep touching N bytes of anonymous memory
 		n, _ := strconv.Atoi(args[0])
 		m, _ := unix.Mmap(-1, 0, n, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 		fmt.Println("ready")
@@ -80,7 +81,7 @@ func helper(what string, args []string) {
 				m[i]++
 			}
 		}
-	case "forks": // until it can't
+	case "forks": // start child processes until that fails
 		n := 0
 		for ; ; n++ {
 			if err := helperCommand("nothing").Start(); err != nil {
@@ -88,12 +89,12 @@ func helper(what string, args []string) {
 				break
 			}
 		}
-	case "bomb":
+	case "bomb": // fork bomb; never prints "ready"
 		for {
 			_ = helperCommand("bomb").Start()
 		}
-	case "look":
-		look(args)
+	case "look": // print the given files and exit
+		printFiles(args)
 		os.Exit(0)
 	}
 	fmt.Println("ready")
@@ -102,11 +103,13 @@ func helper(what string, args []string) {
 	}
 }
 
+// zeros is an endless reader of zero bytes.
 type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
-func eat(n int) {
+// allocate maps n bytes of anonymous memory and touches every page.
+func allocate(n int) {
 	m, err := unix.Mmap(-1, 0, n, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		fmt.Println(err)
@@ -117,8 +120,8 @@ func eat(n int) {
 	}
 }
 
-// look prints files, and whether they can be written.
-func look(paths []string) {
+// printFiles prints files, and whether they can be written.
+func printFiles(paths []string) {
 	for _, p := range paths {
 		data, err := os.ReadFile(p)
 		fmt.Printf("%s: %s %v\n", p, strings.ReplaceAll(strings.TrimSpace(string(data)), "\n", "|"), err)
@@ -129,59 +132,64 @@ func look(paths []string) {
 	}
 }
 
-func helperCommand(what string) *exec.Cmd {
+// helperCommand returns a Cmd that re-executes this binary to run command in helperMain.
+func helperCommand(command string) *exec.Cmd {
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), helperEnv+"="+what, "GOMAXPROCS=4")
+	cmd.Env = append(os.Environ(), helperEnv+"="+command, "GOMAXPROCS=4")
 	return cmd
 }
 
-// process is a helper in a container.
+// process is a helper process that runs in a container's cgroup.
 type process struct {
-	cmd   *exec.Cmd
-	out   *printed
-	ended chan error
+	cmd    *exec.Cmd
+	out    *syncBuffer
+	exited chan error
 }
 
-type printed struct {
+// syncBuffer collects a process's output, and is safe for concurrent use.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (o *printed) Write(p []byte) (int, error) {
+func (o *syncBuffer) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.Write(p)
 }
 
-func (o *printed) String() string {
+func (o *syncBuffer) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.String()
 }
 
-func run(t *testing.T, i *Isolator, id ids.ContainerID, what string) *process {
+// startHelper starts a helper in a container's leaf cgroup. id is the path of the container's domain
+// relative to the root, such as "g/a" for a group member.
+func startHelper(t *testing.T, i *Isolator, id ids.ContainerID, command string) *process {
 	t.Helper()
 	dir, err := os.Open(filepath.Join(i.root, string(id), leafName))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer dir.Close()
-	p := &process{cmd: helperCommand(what), out: &printed{}, ended: make(chan error, 1)}
+	p := &process{cmd: helperCommand(command), out: &syncBuffer{}, exited: make(chan error, 1)}
 	p.cmd.Stdout, p.cmd.Stderr = p.out, p.out
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: int(dir.Fd())}
 	p.cmd.WaitDelay = time.Second // children may hold the pipe
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	go func() { p.ended <- p.cmd.Wait() }()
+	go func() { p.exited <- p.cmd.Wait() }()
 	return p
 }
 
-func (p *process) ready(t *testing.T) {
+// waitReady waits until the helper prints "ready". It fails the test if the helper exits first.
+func (p *process) waitReady(t *testing.T) {
 	t.Helper()
 	testenv.Until(t, "helper is ready", func() bool {
 		select {
-		case err := <-p.ended:
+		case err := <-p.exited:
 			t.Fatalf("helper ended: %v: %s", err, p.out)
 		default:
 		}
@@ -189,13 +197,13 @@ func (p *process) ready(t *testing.T) {
 	})
 }
 
-// signal waits for the end and returns the signal that brought it, or 0.
-func (p *process) signal(t *testing.T) syscall.Signal {
+// waitExit waits for the helper to exit, and returns the signal that killed it, or 0.
+func (p *process) waitExit(t *testing.T) syscall.Signal {
 	t.Helper()
 	select {
-	case <-p.ended:
-	case <-time.After(patience):
-		t.Fatalf("helper did not end within %v: %s", patience, p.out)
+	case <-p.exited:
+	case <-time.After(waitTimeout):
+		t.Fatalf("helper did not end within %v: %s", waitTimeout, p.out)
 	}
 	if s := p.cmd.ProcessState.Sys().(syscall.WaitStatus); s.Signaled() {
 		return s.Signal()
@@ -203,25 +211,26 @@ func (p *process) signal(t *testing.T) syscall.Signal {
 	return 0
 }
 
-func (p *process) lives() bool {
+func (p *process) isRunning() bool {
 	select {
-	case err := <-p.ended:
-		p.ended <- err
+	case err := <-p.exited:
+		p.exited <- err
 		return false
 	default:
 		return true
 	}
 }
 
-// realIsolator hangs its tree at the root of the hierarchy and takes it away.
+// realIsolator returns an Isolator under /sys/fs/cgroup/mezzo-test, which is removed when the test
+// ends.
 func realIsolator(t testing.TB) *Isolator {
 	t.Helper()
 	const top = "/sys/fs/cgroup/mezzo-test"
 	t.Cleanup(func() { removeTree(t, top) })
-	return newReal(t, Config{Root: top + "/tasks", Top: top})
+	return mustNew(t, Config{Root: top + "/tasks", Top: top})
 }
 
-func newReal(t testing.TB, c Config) *Isolator {
+func mustNew(t testing.TB, c Config) *Isolator {
 	t.Helper()
 	i, err := New(c)
 	if err != nil {
@@ -230,9 +239,10 @@ func newReal(t testing.TB, c Config) *Isolator {
 	return i
 }
 
+// removeTree kills all processes under the cgroup top, and removes it with its descendants.
 func removeTree(t testing.TB, top string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := kill(ctx, top); err != nil {
 		t.Error(err)
@@ -242,13 +252,15 @@ func removeTree(t testing.TB, top string) {
 	}
 }
 
+// prepareReal prepares and returns a container with the given limits.
 func prepareReal(t testing.TB, i *Isolator, id ids.ContainerID, l isolator.Limits) isolator.Container {
 	t.Helper()
 	c := isolator.Container{ID: id, Limits: l}
-	prepareIn(t, i, c)
+	mustPrepare(t, i, c)
 	return c
 }
 
+// sampleOf returns the current usage of a container or group.
 func sampleOf(t testing.TB, i *Isolator, id ids.ContainerID) isolator.Usage {
 	t.Helper()
 	u := isolator.Usage{At: time.Now()}
@@ -258,10 +270,10 @@ func sampleOf(t testing.TB, i *Isolator, id ids.ContainerID) isolator.Usage {
 	return u
 }
 
-// counter reads one key of a flat-keyed file of a container.
+// counter returns the value of key in a "key value" file. path is relative to the isolator's root.
 func counter(t *testing.T, i *Isolator, path, key string) string {
 	t.Helper()
-	for line := range strings.Lines(content(t, filepath.Join(i.root, path))) {
+	for line := range strings.Lines(readTrimmed(t, filepath.Join(i.root, path))) {
 		if k, v, _ := strings.Cut(strings.TrimSpace(line), " "); k == key {
 			return v
 		}
@@ -270,12 +282,15 @@ func counter(t *testing.T, i *Isolator, path, key string) string {
 	return ""
 }
 
+// TestRootContract checks that the isolator passes the conformance suite on a real kernel.
 func TestRootContract(t *testing.T) {
 	const top = "/sys/fs/cgroup/mezzo-test"
 	t.Cleanup(func() { removeTree(t, top) })
-	isolatortest.Run(t, func(t *testing.T) isolator.Isolator { return newReal(t, Config{Root: top + "/tasks"}) })
+	isolatortest.Run(t, func(t *testing.T) isolator.Isolator { return mustNew(t, Config{Root: top + "/tasks"}) })
 }
 
+// TestRootCPULimit checks that a busy container gets its CPU limit to within 5%, and that its usage
+// reports the throttling.
 func TestRootCPULimit(t *testing.T) {
 	i := realIsolator(t)
 	for _, tt := range []struct {
@@ -285,21 +300,22 @@ func TestRootCPULimit(t *testing.T) {
 	}{{"half-1", 500, 1}, {"half-4", 500, 4}, {"tenth", 100, 1}} {
 		t.Run(string(tt.id), func(t *testing.T) {
 			prepareReal(t, i, tt.id, isolator.Limits{CPULimitMilli: tt.milli, MemLimitBytes: 256 * mib})
-			p := run(t, i, tt.id, fmt.Sprintf("spin %d", tt.threads))
-			p.ready(t)
-			testenv.Until(t, "it is throttled", func() bool { return sampleOf(t, i, tt.id).ThrottledPeriods > 3 })
-			s := spin{first: sampleOf(t, i, tt.id), limit: float64(tt.milli) / 1000}
+			p := startHelper(t, i, tt.id, fmt.Sprintf("spin %d", tt.threads))
+			p.waitReady(t)
+			testenv.Until(t, "the container is throttled", func() bool { return sampleOf(t, i, tt.id).ThrottledPeriods > 3 })
+			s := cpuMeter{first: sampleOf(t, i, tt.id), limit: float64(tt.milli) / 1000}
 			s.last = s.first
 			defer func() { t.Log(s) }()
-			testenv.Until(t, "8 s have passed, in which it used no more than its limit", func() bool {
+			testenv.Until(t, "the average CPU usage over at least 8 s is within the limit", func() bool {
 				s.add(sampleOf(t, i, tt.id))
 				return s.periods() > 80 && s.rate() <= 1.05*s.limit
 			})
-			if s.rate() < 0.95*s.limit*s.had() {
-				t.Errorf("got %.4f CPU, want %.3f less 5 %% in the %.0f %% of the time that this machine had", s.rate(), s.limit, 100*s.had())
+			if s.rate() < 0.95*s.limit*s.refilledFraction() {
+				t.Errorf("got %.4f CPU, want at least 95%% of %.3f in the %.0f%% of periods that had a quota refill",
+					s.rate(), s.limit, 100*s.refilledFraction())
 			}
-			if s.throttled() < 0.5*s.had() {
-				t.Errorf("throttled in %.2f of the periods, want most: the domain does not count them", s.throttled())
+			if s.throttledFraction() < 0.5*s.refilledFraction() {
+				t.Errorf("throttled in %.2f of the periods, want most: the domain does not count them", s.throttledFraction())
 			}
 			if err := i.Kill(t.Context(), tt.id); err != nil {
 				t.Error(err)
@@ -308,53 +324,56 @@ func TestRootCPULimit(t *testing.T) {
 	}
 }
 
-// spin is what a container that takes all it can get used between two samples.
+// cpuMeter measures the CPU usage of a busy container over a series of samples.
 //
-// This machine may be a guest whose host is busy. While the guest's CPUs stand
-// still its clock goes on, and the kernel does two things: it counts the time as
-// used by whatever ran, so that the container exceeds its limit until it has made
-// up for it; and it refills the container once for all periods that passed. The
-// quota of the other periods is lost.
-type spin struct {
+// The test may run in a VM on a busy host. While the VM's CPUs are descheduled its clock keeps
+// running, which has two effects. The kernel charges that time to whichever process was running, so
+// the container appears to exceed its limit until it has paid the time back. And the kernel refills
+// the container's quota only once for all elapsed periods, so the quota of the other periods is
+// lost.
+type cpuMeter struct {
 	first, last isolator.Usage
 	limit       float64 // CPUs
-	lost        uint64  // periods without a refill, or more: those that passed between two samples, but one
+	lost        uint64  // upper bound on periods without a refill: all but one between any two samples
 }
 
-func (s *spin) add(u isolator.Usage) {
+func (s *cpuMeter) add(u isolator.Usage) {
 	if passed := u.Periods - s.last.Periods; passed > 1 {
 		s.lost += passed - 1
 	}
 	s.last = u
 }
 
-func (s *spin) periods() uint64 { return s.last.Periods - s.first.Periods }
+func (s *cpuMeter) periods() uint64 { return s.last.Periods - s.first.Periods }
 
-// rate is the CPUs used.
-func (s *spin) rate() float64 {
+// rate returns the average number of CPUs used.
+func (s *cpuMeter) rate() float64 {
 	return (s.last.CPU - s.first.CPU).Seconds() / s.last.At.Sub(s.first.At).Seconds()
 }
 
-// had is the share of periods that surely had a refill.
-func (s *spin) had() float64 { return 1 - float64(s.lost)/float64(s.periods()) }
+// refilledFraction returns the fraction of periods in which the quota was certainly refilled.
+func (s *cpuMeter) refilledFraction() float64 { return 1 - float64(s.lost)/float64(s.periods()) }
 
-func (s *spin) throttled() float64 {
+func (s *cpuMeter) throttledFraction() float64 {
 	return float64(s.last.ThrottledPeriods-s.first.ThrottledPeriods) / float64(s.periods())
 }
 
-func (s spin) String() string {
+func (s cpuMeter) String() string {
 	return fmt.Sprintf("%.4f CPU of %.3f in %d periods, %.2f of them throttled, %d without a refill of their own; pressure %+v",
-		s.rate(), s.limit, s.periods(), s.throttled(), s.lost, s.last.CPUPressure)
+		s.rate(), s.limit, s.periods(), s.throttledFraction(), s.lost, s.last.CPUPressure)
 }
 
+// TestRootMemoryLimit checks that an OOM kill takes down the whole container, and that Explain
+// distinguishes the container's own limit from an ancestor's. In the first case, a neighbouring
+// container must survive.
 func TestRootMemoryLimit(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		leaf     string // memory.max of the leaf, if changed
 		ancestor string // memory.max of the root, if any
 		want     isolator.Cause
-		says     string
-		oom      bool // in the domain's events; threads can meet it at the same time
+		wantText string
+		oom      bool // whether the domain counts OOM events; their number varies with the threads
 	}{
 		{"own limit, domain and leaf", "", "", isolator.CauseMemory, "memory limit 48 MiB exceeded: peak 4", true},
 		{"own limit, the domain's", "max", "", isolator.CauseMemory, "memory limit 48 MiB exceeded: peak 4", true},
@@ -368,28 +387,28 @@ func TestRootMemoryLimit(t *testing.T) {
 				CPULimitMilli: -1, MemLimitBytes: 48 * mib, MemRequestBytes: 48 * mib,
 			})
 			if tt.leaf != "" {
-				put(t, filepath.Join(i.root, "victim/ctr/memory.max"), tt.leaf)
+				mustWrite(t, filepath.Join(i.root, "victim/ctr/memory.max"), tt.leaf)
 			}
-			neighbour := run(t, i, "neighbour", "eat 4194304")
-			neighbour.ready(t)
+			neighbour := startHelper(t, i, "neighbour", "eat 4194304")
+			neighbour.waitReady(t)
 			if tt.ancestor != "" {
-				put(t, filepath.Join(i.root, "memory.max"), tt.ancestor)
+				mustWrite(t, filepath.Join(i.root, "memory.max"), tt.ancestor)
 			}
-			parent := run(t, i, "victim", fmt.Sprintf("child-eats %d", 128*mib))
-			if s := parent.signal(t); s != syscall.SIGKILL {
-				t.Errorf("the parent of the process that ate ended by %v, want SIGKILL: the container must die whole: %s", s, parent.out)
+			parent := startHelper(t, i, "victim", fmt.Sprintf("child-eats %d", 128*mib))
+			if s := parent.waitExit(t); s != syscall.SIGKILL {
+				t.Errorf("the allocating process's parent was terminated by %v, want SIGKILL for the whole container: %s", s, parent.out)
 			}
-			testenv.Until(t, "all are gone", func() bool { return sampleOf(t, i, "victim").Pids == 0 })
+			testenv.Until(t, "all processes have exited", func() bool { return sampleOf(t, i, "victim").Pids == 0 })
 			if err := i.tree.rmdir(filepath.Join(i.root, "victim/ctr")); err != nil { // as runc does
 				t.Error(err)
 			}
 			local, all := counter(t, i, "victim/memory.events.local", "oom"), counter(t, i, "victim/memory.events", "oom")
 			if t.Logf("oom %s, of them %s local", all, local); (all != "0") != tt.oom {
-				t.Errorf("memory.events: oom is %s, want some: %v", all, tt.oom)
+				t.Errorf("memory.events: oom is %s, want non-zero: %v", all, tt.oom)
 			}
 			l, err := i.Explain(t.Context(), "victim")
-			if err != nil || l == nil || l.Cause != tt.want || !strings.Contains(l.Message, tt.says) {
-				t.Errorf("Explain: got %+v, %v, want cause %d and %q", l, err, tt.want, tt.says)
+			if err != nil || l == nil || l.Cause != tt.want || !strings.Contains(l.Message, tt.wantText) {
+				t.Errorf("Explain: got %+v, %v, want cause %d and %q", l, err, tt.want, tt.wantText)
 			} else {
 				t.Log(l.Message)
 			}
@@ -399,7 +418,7 @@ func TestRootMemoryLimit(t *testing.T) {
 			if tt.ancestor != "" {
 				return // the kernel may have chosen the neighbour, too
 			}
-			if !neighbour.lives() {
+			if !neighbour.isRunning() {
 				t.Error("the neighbour died too")
 			}
 			if l, err := i.Explain(t.Context(), "neighbour"); l != nil || err != nil {
@@ -409,11 +428,12 @@ func TestRootMemoryLimit(t *testing.T) {
 	}
 }
 
+// TestRootPidsLimit checks that fork fails with EAGAIN at the pids limit.
 func TestRootPidsLimit(t *testing.T) {
 	i := realIsolator(t)
 	prepareReal(t, i, "forks", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 512 * mib, PidsLimit: 40})
-	p := run(t, i, "forks", "forks")
-	p.ready(t)
+	p := startHelper(t, i, "forks", "forks")
+	p.waitReady(t)
 	if out := p.out.String(); !strings.Contains(out, "refused true") {
 		t.Errorf("got %q, want EAGAIN", out)
 	}
@@ -422,19 +442,20 @@ func TestRootPidsLimit(t *testing.T) {
 	}
 }
 
+// TestRootKillOfAForkBomb checks that Kill stops a fork bomb, so that its cgroup can be removed.
 func TestRootKillOfAForkBomb(t *testing.T) {
 	i := realIsolator(t)
 	prepareReal(t, i, "bomb", isolator.Limits{CPULimitMilli: 500, MemLimitBytes: 256 * mib, PidsLimit: 100})
-	p := run(t, i, "bomb", "bomb")
-	testenv.Until(t, "it went off", func() bool { return sampleOf(t, i, "bomb").Pids > 50 })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	p := startHelper(t, i, "bomb", "bomb")
+	testenv.Until(t, "the fork bomb is spreading", func() bool { return sampleOf(t, i, "bomb").Pids > 50 })
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	start := time.Now()
 	if err := i.Kill(ctx, "bomb"); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("gone after %v", time.Since(start))
-	p.signal(t)
+	p.waitExit(t)
 	if err := i.Cleanup(ctx, "bomb"); err != nil {
 		t.Error(err)
 	}
@@ -443,18 +464,20 @@ func TestRootKillOfAForkBomb(t *testing.T) {
 	}
 }
 
+// TestRootCleanupWaitsForTheLast checks that Cleanup waits for the last process to exit instead of
+// killing it, and gives up when its context is done.
 func TestRootCleanupWaitsForTheLast(t *testing.T) {
 	i := realIsolator(t)
 	prepareReal(t, i, "busy", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 64 * mib})
-	p := run(t, i, "busy", "nothing")
-	p.ready(t)
+	p := startHelper(t, i, "busy", "nothing")
+	p.waitReady(t)
 	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := i.Cleanup(short, "busy"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Cleanup of a running container: got %v, want %v", err, context.DeadlineExceeded)
 	}
-	if !p.lives() {
-		t.Error("Cleanup killed it")
+	if !p.isRunning() {
+		t.Error("Cleanup killed the process")
 	}
 	done := make(chan error, 1)
 	go func() { done <- i.Cleanup(t.Context(), "busy") }()
@@ -466,26 +489,28 @@ func TestRootCleanupWaitsForTheLast(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Error("Cleanup did not notice the exit")
 	}
 }
 
+// TestRootUpdate checks that Update lowers the memory limit by reclaiming page cache, and rejects a
+// limit below the anonymous memory in use without killing anything.
 func TestRootUpdate(t *testing.T) {
 	i := realIsolator(t)
 	c := prepareReal(t, i, "c", isolator.Limits{CPULimitMilli: 500, MemLimitBytes: 96 * mib})
-	set := func(mem int64) error {
+	setMemLimit := func(mem int64) error {
 		c.Limits.MemLimitBytes, c.Limits.CPULimitMilli = mem, 1000
 		return i.Update(t.Context(), c)
 	}
 	cached := filepath.Join(t.TempDir(), "cached")
-	p := run(t, i, "c", fmt.Sprintf("cache %d %s", 40*mib, cached))
-	p.ready(t)
+	p := startHelper(t, i, "c", fmt.Sprintf("cache %d %s", 40*mib, cached))
+	p.waitReady(t)
 	before := sampleOf(t, i, "c")
 	if before.MemCurrentBytes < 40*mib || before.MemWorkingSetBytes > 30*mib {
 		t.Fatalf("want 40 MiB of page cache that is not in the working set, got %+v", before)
 	}
-	if err := set(24 * mib); err != nil {
+	if err := setMemLimit(24 * mib); err != nil {
 		t.Errorf("shrink over page cache: %v", err)
 	}
 	if after := sampleOf(t, i, "c"); after.MemCurrentBytes > 24*mib {
@@ -495,32 +520,33 @@ func TestRootUpdate(t *testing.T) {
 		"memory.max": "25165824", "ctr/memory.max": "25165824", "memory.high": "max", "cpu.max": "100000 100000",
 		"ctr/cpu.max": "1000000 1000000",
 	} {
-		if got := content(t, filepath.Join(i.root, "c", file)); got != want {
+		if got := readTrimmed(t, filepath.Join(i.root, "c", file)); got != want {
 			t.Errorf("%s: got %s, want %s", file, got, want)
 		}
 	}
-	if err := set(128 * mib); err != nil {
+	if err := setMemLimit(128 * mib); err != nil {
 		t.Errorf("grow: %v", err)
 	}
-	eater := run(t, i, "c", fmt.Sprintf("eat %d", 64*mib))
-	eater.ready(t)
-	if err := set(48 * mib); !errors.Is(err, errs.Conflict) {
+	eater := startHelper(t, i, "c", fmt.Sprintf("eat %d", 64*mib))
+	eater.waitReady(t)
+	if err := setMemLimit(48 * mib); !errors.Is(err, errs.Conflict) {
 		t.Errorf("shrink below anonymous memory: got %v, want %v", err, errs.Conflict)
 	} else {
 		t.Log(err)
 	}
-	if got := content(t, filepath.Join(i.root, "c/memory.max")); got != "134217728" {
+	if got := readTrimmed(t, filepath.Join(i.root, "c/memory.max")); got != "134217728" {
 		t.Errorf("memory.max after the refusal: got %s", got)
 	}
-	if !p.lives() || !eater.lives() {
-		t.Error("the refused update killed")
+	if !p.isRunning() || !eater.isRunning() {
+		t.Error("the rejected update killed a process")
 	}
 	if u := sampleOf(t, i, "c"); u.OOMKills != 0 {
-		t.Errorf("%d kills", u.OOMKills)
+		t.Errorf("got %d OOM kills, want 0", u.OOMKills)
 	}
 }
 
-// swapOn gives the machine some swap for the time of a test.
+// swapOn enables a swap file of size bytes for the duration of the test. It skips the test if swap
+// can't be enabled.
 func swapOn(t *testing.T, size int64) {
 	t.Helper()
 	dir, err := os.MkdirTemp("/var/tmp", "swap") // /tmp may be in memory
@@ -551,17 +577,19 @@ func swapOn(t *testing.T, size int64) {
 	})
 }
 
+// TestRootSlowWriteEndsWithItsContext checks that writeInterruptible returns when its context
+// expires, even though the kernel is still reclaiming memory.
 func TestRootSlowWriteEndsWithItsContext(t *testing.T) {
 	swapOn(t, 256*mib)
 	i := realIsolator(t)
 	prepareReal(t, i, "c", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 256 * mib, SwapLimitBytes: isolator.Unlimited})
-	for range 4 { // what is swapped out comes back at once, so reclaim never gives up
-		run(t, i, "c", fmt.Sprintf("churn %d", 32*mib)).ready(t)
+	for range 4 { // swapped-out pages are faulted back in at once, so reclaim never gives up
+		startHelper(t, i, "c", fmt.Sprintf("churn %d", 32*mib)).waitReady(t)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	start := time.Now()
-	err := writeSlow(ctx, filepath.Join(i.root, "c/memory.reclaim"), strconv.Itoa(64<<30))
+	err := writeInterruptible(ctx, filepath.Join(i.root, "c/memory.reclaim"), strconv.Itoa(64<<30))
 	took := time.Since(start)
 	t.Logf("returned %v after %v", err, took)
 	if err != nil || took < time.Second || took > time.Minute {
@@ -569,17 +597,20 @@ func TestRootSlowWriteEndsWithItsContext(t *testing.T) {
 	}
 }
 
+// TestRootSwapIsOffUnlessAsked checks that a container can swap only if it has a swap limit.
 func TestRootSwapIsOffUnlessAsked(t *testing.T) {
 	swapOn(t, 256*mib)
 	i := realIsolator(t)
 	prepareReal(t, i, "none", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 48 * mib})
 	prepareReal(t, i, "some", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 48 * mib, SwapLimitBytes: 128 * mib})
-	if s := run(t, i, "none", fmt.Sprintf("eat %d", 96*mib)).signal(t); s != syscall.SIGKILL {
+	if s := startHelper(t, i, "none", fmt.Sprintf("eat %d", 96*mib)).waitExit(t); s != syscall.SIGKILL {
 		t.Errorf("without swap: ended by %v, want SIGKILL", s)
 	}
-	run(t, i, "some", fmt.Sprintf("eat %d", 96*mib)).ready(t)
+	startHelper(t, i, "some", fmt.Sprintf("eat %d", 96*mib)).waitReady(t)
 }
 
+// TestRootGoneIsNotZero checks that Usage, Explain and Update return errs.NotFound, rather than zero
+// values, after the cgroup was removed behind the isolator's back.
 func TestRootGoneIsNotZero(t *testing.T) {
 	i := realIsolator(t)
 	prepareReal(t, i, "c", isolator.Limits{})
@@ -599,6 +630,8 @@ func TestRootGoneIsNotZero(t *testing.T) {
 	}
 }
 
+// TestRootManyAtOnce checks that concurrent Prepare, Usage and Cleanup calls leave no cgroups
+// behind, and leave memory.low of the root at 0.
 func TestRootManyAtOnce(t *testing.T) {
 	i := realIsolator(t)
 	var wg sync.WaitGroup
@@ -620,7 +653,7 @@ func TestRootManyAtOnce(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if got := content(t, i.root+"/memory.low"); got != "0" {
+	if got := readTrimmed(t, i.root+"/memory.low"); got != "0" {
 		t.Errorf("memory.low of the root: got %s, want 0", got)
 	}
 	if orphans, err := i.Recover(t.Context(), nil); len(orphans) != 0 || err != nil {

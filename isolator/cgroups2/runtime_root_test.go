@@ -11,19 +11,18 @@ import (
 	"strings"
 	"testing"
 
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
 	"mezzo/isolator"
 	"mezzo/isolator/isolatortest"
 	"mezzo/isolator/security"
-
-	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// Goal: what both isolators make of a spec is what a real runtime starts, and
-// the container sees its own limits. Method: runc, without containerd, on a
-// root file system that holds this binary alone.
+// This file runs a container with runc directly, without containerd.
 
-// bundle makes an OCI bundle that runs a helper.
-func bundle(t *testing.T, what string) (dir string, s *specs.Spec) {
+// newBundle creates an OCI bundle whose root file system contains only this test binary, and returns
+// a spec that runs command in helperMain. The caller must write config.json.
+func newBundle(t *testing.T, command string) (dir string, s *specs.Spec) {
 	t.Helper()
 	dir = t.TempDir()
 	rootfs := filepath.Join(dir, "rootfs")
@@ -49,23 +48,27 @@ func bundle(t *testing.T, what string) (dir string, s *specs.Spec) {
 	}
 	s = isolatortest.Spec()
 	s.Process.Args = []string{"/helper"}
-	s.Process.Env = []string{helperEnv + "=" + what}
+	s.Process.Env = []string{helperEnv + "=" + command}
 	s.Mounts = append(s.Mounts,
 		specs.Mount{Destination: "/dev", Type: "tmpfs", Source: "tmpfs"},
 		specs.Mount{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: []string{"nosuid", "noexec", "nodev", "ro"}})
 	return dir, s
 }
 
+// TestRootContainerSeesItsLimits checks that runc accepts a spec edited by the security and cgroups2
+// isolators, that the container can read but not change its limits, and that its usage counters
+// survive its exit.
 func TestRootContainerSeesItsLimits(t *testing.T) {
 	if _, err := exec.LookPath("runc"); err != nil {
 		t.Skipf("no runtime: %v", err)
 	}
-	i := realIsolator(t)
-	set, err := isolator.NewSet(security.New(security.Profiles{}), i)
+	iso := realIsolator(t)
+	set, err := isolator.NewSet(security.New(security.Profiles{}), iso)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, s := bundle(t, "look /proc/self/cgroup /sys/fs/cgroup/memory.max /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.swap.max /proc/self/oom_score_adj")
+	dir, s := newBundle(t,
+		"look /proc/self/cgroup /sys/fs/cgroup/memory.max /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.swap.max /proc/self/oom_score_adj")
 	c := isolator.Container{ID: "mezzo-look", Limits: isolator.Limits{CPULimitMilli: 1500, MemLimitBytes: 64 * mib}}
 	if err := set.Prepare(t.Context(), c, s); err != nil {
 		t.Fatal(err)
@@ -74,7 +77,7 @@ func TestRootContainerSeesItsLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	put(t, filepath.Join(dir, "config.json"), string(config))
+	mustWrite(t, filepath.Join(dir, "config.json"), string(config))
 	out, err := exec.CommandContext(t.Context(), "runc", "--root", t.TempDir(), "run", "-b", dir, string(c.ID)).CombinedOutput()
 	if err != nil {
 		t.Fatalf("runc run: %v: %s", err, out)
@@ -92,11 +95,11 @@ func TestRootContainerSeesItsLimits(t *testing.T) {
 	if strings.Contains(string(out), "cgroup/memory.max can be written") {
 		t.Error("the container can change its own limits")
 	}
-	if _, err := os.Stat(filepath.Join(i.root, string(c.ID), leafName)); !os.IsNotExist(err) {
+	if _, err := os.Stat(filepath.Join(iso.root, string(c.ID), leafName)); !os.IsNotExist(err) {
 		t.Errorf("runc left the leaf: %v", err)
 	}
-	if u := sampleOf(t, i, c.ID); u.CPU == 0 || u.MemPeakBytes == 0 {
-		t.Errorf("nothing is left of what it used: %+v", u)
+	if u := sampleOf(t, iso, c.ID); u.CPU == 0 || u.MemPeakBytes == 0 {
+		t.Errorf("the usage counters did not survive the exit: %+v", u)
 	}
 	if err := set.Cleanup(t.Context(), c.ID); err != nil {
 		t.Error(err)

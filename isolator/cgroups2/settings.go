@@ -11,13 +11,14 @@ import (
 
 // Setting is a value for one file of a cgroup.
 type Setting struct {
-	File  string // name, "memory.max"
-	Value string // what is written, "67108864"
-	// Optional is set if the kernel may lack the file: it then lacks the resource that the value limits.
+	File  string // for example "memory.max"
+	Value string // for example "67108864"
+	// Optional is set if a missing file is not an error, because a kernel without the file also
+	// lacks the feature that the value limits.
 	Optional bool
 }
 
-// Defaults for a container that asked for nothing: Mesos's minimum of 0.01 CPU and 32 MiB, and enough
+// Defaults for a container without explicit limits: Mesos's minimum of 0.01 CPU and 32 MiB, and enough
 // processes for everything but a fork bomb.
 const (
 	defaultCPUMilli = 10
@@ -25,8 +26,8 @@ const (
 	defaultPids     = 4096
 )
 
-// cpu.max has a quota of CPU time for each period. The kernel accepts periods of 1 ms to 1 s, and quotas
-// from 1 ms on.
+// cpu.max sets a quota of CPU time per period. The kernel accepts periods of 1 ms to 1 s, and quotas
+// of at least 1 ms.
 const (
 	periodMicros    = 100_000
 	maxPeriodMicros = 1_000_000
@@ -52,7 +53,7 @@ const (
 //
 // Errors: errs.Invalid if a limit is negative, or below its request.
 //
-// Source: kernel cgroup-v2.rst; tried on Linux 6.1 by the tests with tag root.
+// Source: kernel cgroup-v2.rst; verified on Linux 6.1 by the tests with build tag root.
 func Settings(l isolator.Limits, h Host) ([]Setting, error) {
 	l, err := withDefaults(l)
 	if err != nil {
@@ -74,15 +75,15 @@ func Settings(l isolator.Limits, h Host) ([]Setting, error) {
 	return append(s, Setting{File: memoryMaxFile, Value: limitOrMax(l.MemLimitBytes)}), nil
 }
 
-// leafSettings returns the copies of the limits in the leaf, where the container's own programs
-// read them.
+// leafSettings returns the settings of the leaf, the inner cgroup that holds the processes. They
+// mirror the domain's limits so that programs in the container can read them.
 //
-// The domain must be the one that throttles, since its counters are reported. So the leaf has the
-// same share of CPU over the longest period, and may save up what it did not use: its quota lasts
-// longer than the domain's.
+// Throttling must happen in the domain, because Usage reports the domain's counters. The leaf
+// therefore gets the same CPU share over the longest possible period, plus a burst allowance, so
+// that the domain runs out of quota first.
 //
-// The memory limits are equal, and the kernel may enforce either. So the leaf has
-// memory.oom.group as well, and the container dies as a whole in both cases.
+// The two memory limits are equal, and the kernel may enforce either. The leaf therefore sets
+// memory.oom.group too, so that the whole container is killed in both cases.
 func leafSettings(l isolator.Limits, h Host) ([]Setting, error) {
 	l, err := withDefaults(l)
 	if err != nil {
@@ -94,7 +95,7 @@ func leafSettings(l isolator.Limits, h Host) ([]Setting, error) {
 		burst = "0"
 	}
 	return []Setting{
-		{File: cpuBurstFile, Value: "0", Optional: true}, // a quota below the burst is refused
+		{File: cpuBurstFile, Value: "0", Optional: true}, // reset first: the kernel rejects a quota below the burst
 		{File: cpuMaxFile, Value: value},
 		{File: cpuBurstFile, Value: burst, Optional: true},
 		{File: "memory.oom.group", Value: "1"},
@@ -142,7 +143,7 @@ func withDefaults(l isolator.Limits) (isolator.Limits, error) {
 	return l, nil
 }
 
-// limitOrMax returns a limit as cgroup files have it: a number, or "max" for Unlimited.
+// limitOrMax formats a limit for a cgroup file: a number, or "max" for Unlimited.
 func limitOrMax(v int64) string {
 	if v == isolator.Unlimited {
 		return "max"
@@ -165,13 +166,13 @@ func weight(l isolator.Limits, nodeCPUs int64) int64 {
 	if l.Revocable {
 		return 1
 	}
-	const most = 10_000
+	const maxWeight = 10_000
 	n := max(nodeCPUs, 100)
-	return min(max((l.CPURequestMilli*10+n/2)/n, 1), most)
+	return min(max((l.CPURequestMilli*10+n/2)/n, 1), maxWeight)
 }
 
 // cpuMax returns the value of cpu.max, "quota period": 0.5 CPU is "50000 100000". If the quota
-// would be below the kernel's minimum of 1 ms, the period is longer instead; this works down to
+// would be below the kernel's minimum of 1 ms, it lengthens the period; this works down to
 // 0.001 CPU.
 func cpuMax(limitMilli, period int64) string {
 	if limitMilli == isolator.Unlimited {

@@ -7,18 +7,19 @@ import (
 	"strings"
 	"testing"
 
-	"mezzo/internal/errs"
-	"mezzo/isolator"
-
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"mezzo/internal/errs"
+	"mezzo/isolator"
 )
 
-// Goal: every setting is one the kernel accepts, and says what was asked.
+// These tests check the conversion of limits into cgroup file values. They do no I/O.
 
 const mib = 1 << 20
 
-func values(settings []Setting) map[string]string {
+// valuesByFile maps each file name to the last value that settings assigns to it.
+func valuesByFile(settings []Setting) map[string]string {
 	m := make(map[string]string)
 	for _, s := range settings {
 		m[s.File] = s.Value
@@ -26,6 +27,7 @@ func values(settings []Setting) map[string]string {
 	return m
 }
 
+// TestSettings checks the values that Settings returns for typical and extreme limits.
 func TestSettings(t *testing.T) {
 	host := Host{CPUs: 4, PageBytes: 4096}
 	tests := []struct {
@@ -37,15 +39,15 @@ func TestSettings(t *testing.T) {
 		{"half a CPU and 64 MiB", isolator.Limits{
 			CPURequestMilli: 500, CPULimitMilli: 500, MemRequestBytes: 64 * mib, MemLimitBytes: 64 * mib,
 		}, host, nil},
-		{"nothing asked", isolator.Limits{}, host, map[string]string{
+		{"defaults", isolator.Limits{}, host, map[string]string{
 			"cpu.weight": "1", "cpu.max": "1000 100000", "memory.low": "0", "memory.max": "33554432",
 		}},
-		{"requests alone are the limits", isolator.Limits{
+		{"limits default to the requests", isolator.Limits{
 			CPURequestMilli: 2000, MemRequestBytes: 256 * mib,
 		}, host, map[string]string{
 			"cpu.weight": "200", "cpu.max": "200000 100000", "memory.low": "268435456", "memory.max": "268435456",
 		}},
-		{"no ceilings", isolator.Limits{
+		{"unlimited", isolator.Limits{
 			CPURequestMilli: 500, CPULimitMilli: -1, MemRequestBytes: 64 * mib, MemLimitBytes: -1, SwapLimitBytes: -1,
 			PidsLimit: -1,
 		}, host, map[string]string{
@@ -102,13 +104,15 @@ func TestSettings(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if d := cmp.Diff(want, values(got)); d != "" {
+			if d := cmp.Diff(want, valuesByFile(got)); d != "" {
 				t.Errorf("(-want +got):\n%s", d)
 			}
 		})
 	}
 }
 
+// TestSettingsRefuses checks that out-of-range values, and limits below their requests, are
+// rejected.
 func TestSettingsRefuses(t *testing.T) {
 	for _, l := range []isolator.Limits{
 		{CPURequestMilli: -1},
@@ -130,6 +134,8 @@ func TestSettingsRefuses(t *testing.T) {
 	}
 }
 
+// TestSwapMustBeAccountedWhereThereIsSome checks that memory.swap.max is optional only on a machine
+// without swap.
 func TestSwapMustBeAccountedWhereThereIsSome(t *testing.T) {
 	for _, swap := range []uint64{0, 1 << 30} {
 		s, err := Settings(isolator.Limits{}, Host{CPUs: 1, SwapBytes: swap})
@@ -144,6 +150,7 @@ func TestSwapMustBeAccountedWhereThereIsSome(t *testing.T) {
 	}
 }
 
+// TestLeafSettings checks the values for the leaf cgroup, and their order.
 func TestLeafSettings(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -176,6 +183,8 @@ func TestLeafSettings(t *testing.T) {
 	}
 }
 
+// TestSettingsAlwaysLegal checks with random limits that Settings either returns errs.Invalid or
+// produces CPU settings that the kernel accepts, with no file repeated and memory.max last.
 func TestSettingsAlwaysLegal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := func(name string) int64 {
@@ -190,28 +199,30 @@ func TestSettingsAlwaysLegal(t *testing.T) {
 		s, err := Settings(l, h)
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) {
-				t.Fatalf("error without a class: %v", err)
+				t.Fatalf("got %v, want errs.Invalid", err)
 			}
 			return
 		}
-		v := values(s)
+		v := valuesByFile(s)
 		if len(v) != len(s) || s[len(s)-1].File != "memory.max" {
-			t.Fatalf("a file twice, or memory.max not last: %v", s)
+			t.Fatalf("a file is repeated, or memory.max is not last: %v", s)
 		}
 		var weight int
 		if _, err := fmt.Sscan(v["cpu.weight"], &weight); err != nil || weight < 1 || weight > 10_000 {
 			t.Fatalf("cpu.weight %q: %v", v["cpu.weight"], err)
 		}
-		legalQuota(t, v["cpu.max"], l)
+		checkCPUMax(t, v["cpu.max"], l)
 		leaf, err := leafSettings(l, h)
 		if err != nil {
 			t.Fatal(err)
 		}
-		legalQuota(t, values(leaf)["cpu.max"], l)
+		checkCPUMax(t, valuesByFile(leaf)["cpu.max"], l)
 	})
 }
 
-func legalQuota(t *rapid.T, value string, l isolator.Limits) {
+// checkCPUMax checks that a cpu.max value is within the kernel's bounds, and within 0.1% of the CPU
+// limit in l.
+func checkCPUMax(t *rapid.T, value string, l isolator.Limits) {
 	var quota, period float64
 	if strings.HasPrefix(value, "max ") {
 		if l.CPULimitMilli != isolator.Unlimited {

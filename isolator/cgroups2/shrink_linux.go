@@ -9,20 +9,20 @@ import (
 	"runtime"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/internal/errs"
 	"mezzo/isolator/internal/kfile"
-
-	"golang.org/x/sys/unix"
 )
 
-// shrinkTimeout bounds how long shrink slows a container down that does not give enough memory
-// back.
+// shrinkTimeout bounds how long shrink throttles a container while waiting for memory to be
+// reclaimed.
 const shrinkTimeout = 5 * time.Second
 
-// shrink lowers memory.max of a cgroup in use. If memory.max were written at once, the kernel
-// would kill whatever does not fit. So shrink first writes memory.high, which makes the kernel
-// reclaim page cache (and move pages to swap) and slows the container down meanwhile. If that
-// does not free enough, it restores the old state.
+// shrink lowers memory.max of a cgroup that is in use. Writing memory.max directly would cause an
+// OOM kill if the usage does not fit. So shrink first writes memory.high, which makes the kernel
+// reclaim memory and throttle the container, but never kill it. It lowers memory.max only if that
+// frees enough, and resets memory.high in either case.
 //
 // Errors: errs.Conflict if the container needs more than the new limit.
 func shrink(ctx context.Context, dir string, s Setting, pageBytes int64) (err error) {
@@ -30,13 +30,13 @@ func shrink(ctx context.Context, dir string, s Setting, pageBytes int64) (err er
 	if err != nil {
 		return err
 	}
-	if err := fits(dir, target); err != nil {
+	if err := checkReclaimable(dir, target); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, shrinkTimeout)
 	defer cancel()
 	defer func() { err = errors.Join(err, write(dir, "memory.high", "max")) }()
-	if err := writeSlow(ctx, filepath.Join(dir, "memory.high"), s.Value); err != nil {
+	if err := writeInterruptible(ctx, filepath.Join(dir, "memory.high"), s.Value); err != nil {
 		return err
 	}
 	current, err := readUint(dir, "memory.current")
@@ -50,11 +50,11 @@ func shrink(ctx context.Context, dir string, s Setting, pageBytes int64) (err er
 	return apply(dir, []Setting{s}, pageBytes)
 }
 
-// fits returns an error if the new limit can't be reached: without swap, anonymous and shared
-// memory can't be reclaimed.
+// checkReclaimable returns an error if reclaim can't possibly bring the usage down to target. That
+// is the case if the cgroup may not swap and its anonymous and shared memory exceed target.
 //
 // Errors: errs.Conflict.
-func fits(dir string, target uint64) error {
+func checkReclaimable(dir string, target uint64) error {
 	swap, err := os.ReadFile(filepath.Join(dir, "memory.swap.max"))
 	if err != nil || string(swap) != "0\n" {
 		return ignoreMissing(err)
@@ -63,16 +63,16 @@ func fits(dir string, target uint64) error {
 	if err != nil {
 		return err
 	}
-	var stays uint64
+	var unreclaimable uint64
 	f := kfile.NewFlat(stat)
 	for f.Next() {
 		if k := string(f.Key); k == "anon" || k == "shmem" {
-			stays += f.Value
+			unreclaimable += f.Value
 		}
 	}
-	if f.Err() == nil && stays > target {
+	if f.Err() == nil && unreclaimable > target {
 		return fmt.Errorf("lower the memory limit to %s: %s of anonymous memory are in use and there is no swap: %w",
-			bytesText(target), bytesText(stays), errs.Conflict)
+			bytesText(target), bytesText(unreclaimable), errs.Conflict)
 	}
 	return f.Err()
 }
@@ -90,13 +90,14 @@ func readUint(dir, file string) (uint64, error) {
 	return v, nil
 }
 
-// writeSlow writes a value that may keep the kernel busy for minutes: it reclaims memory as long
-// as it makes progress, while the container may take pages as fast as they are freed.
+// writeInterruptible writes to a cgroup file that triggers reclaim. Such a write can block for
+// minutes, because the kernel keeps reclaiming as long as it makes progress, and the container may
+// allocate pages as fast as they are freed.
 //
-// When ctx ends, writeSlow interrupts the write by a signal to the writing thread: SIGURG, which the Go
-// runtime itself uses for this purpose. That is not an error. The value is in force then, and the caller
-// checks whether it had the effect.
-func writeSlow(ctx context.Context, path, value string) error {
+// When ctx is done, the write is interrupted by sending SIGURG to the writing thread. That signal is
+// harmless, since the Go runtime itself uses it for preemption. An interrupted write is not an
+// error. The value is already in force, and the caller must check whether enough was reclaimed.
+func writeInterruptible(ctx context.Context, path, value string) error {
 	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", path, err)
@@ -130,19 +131,19 @@ func writeSlow(ctx context.Context, path, value string) error {
 			// One signal is not enough: it may arrive just before the write begins. The
 			// only possible error is that the thread has ended, and then so has the write.
 			_ = unix.Tgkill(unix.Getpid(), tid, unix.SIGURG)
-			retry = time.After(busyRetry)
+			retry = time.After(retryInterval)
 		}
 	}
 }
 
-// lowerMemory lowers memory.max of a domain to s, if s is lower than the present value. It does
+// lowerMemory lowers memory.max of a domain to s, if s is lower than the current value. It does
 // not raise it.
 func (i *Isolator) lowerMemory(ctx context.Context, dir string, s Setting) error {
-	now, err := os.ReadFile(filepath.Join(dir, s.File))
+	data, err := os.ReadFile(filepath.Join(dir, s.File))
 	if err != nil {
-		return missing(dir, err)
+		return classifyMissing(dir, err)
 	}
-	old, wasLimited, err := kfile.Limit(now)
+	old, wasLimited, err := kfile.Limit(data)
 	if err != nil {
 		return fmt.Errorf("%s/%s: %w", dir, s.File, err)
 	}

@@ -10,8 +10,8 @@ import (
 	"mezzo/isolator/internal/kfile"
 )
 
-// parseCPUStat fills the CPU part of u from cpu.stat. Without the cpu controller, the file has no
-// periods.
+// parseCPUStat fills in the CPU fields of u from cpu.stat. If the cpu controller is not enabled, the
+// file has no throttling counters, and those fields are zero.
 func parseCPUStat(data []byte, u *isolator.Usage) error {
 	u.Periods, u.ThrottledPeriods = 0, 0
 	var usage, user, system, throttled uint64
@@ -44,13 +44,13 @@ func parseCPUStat(data []byte, u *isolator.Usage) error {
 	return f.Err()
 }
 
-// parseMemoryStat fills in what the memory consists of, from memory.stat. The working set is what
-// the kernel can't take back at once: everything charged but the inactive page cache.
+// parseMemoryStat fills in the memory breakdown of u from memory.stat. The working set is the memory
+// that the kernel can't readily reclaim, which is everything except the inactive page cache.
 //
 // Preconditions: u.MemCurrentBytes was read just before.
 func parseMemoryStat(data []byte, u *isolator.Usage) error {
 	u.MemAnonBytes, u.MemFileBytes, u.MemKernelBytes = 0, 0, 0
-	var inactive, parts uint64
+	var inactive, kernelParts uint64
 	f := kfile.NewFlat(data)
 	for f.Next() {
 		switch string(f.Key) {
@@ -61,13 +61,13 @@ func parseMemoryStat(data []byte, u *isolator.Usage) error {
 		case "kernel":
 			u.MemKernelBytes = f.Value
 		case "kernel_stack", "pagetables", "percpu", "slab":
-			parts += f.Value
+			kernelParts += f.Value
 		case "inactive_file":
 			inactive = f.Value
 		}
 	}
 	if u.MemKernelBytes == 0 {
-		u.MemKernelBytes = parts // before Linux 5.18
+		u.MemKernelBytes = kernelParts // there is no "kernel" line before Linux 5.18
 	}
 	u.MemWorkingSetBytes = u.MemCurrentBytes - min(inactive, u.MemCurrentBytes)
 	return f.Err()
@@ -88,7 +88,8 @@ func parseMemoryEvents(data []byte) (oom, kills uint64, err error) {
 	return oom, kills, f.Err()
 }
 
-// populated reports whether any process lives in a cgroup or below it, by its cgroup.events.
+// populated parses cgroup.events and reports whether the cgroup or any descendant contains a
+// process.
 func populated(events []byte) (bool, error) {
 	f := kfile.NewFlat(events)
 	for f.Next() {

@@ -6,19 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"mezzo/internal/errs"
 	"mezzo/isolator"
-
-	"github.com/google/go-cmp/cmp"
 )
 
-// Goal: what the kernel counts is what a sample says. Method: files of a cgroup
-// on Linux 6.1 whose process spun on 0.5 CPU, then read a file of 20 MB.
+// The files in testdata were captured on Linux 6.1, from a cgroup whose process busy-looped under a
+// limit of 0.5 CPU and then read a 20 MB file.
 
 //go:embed testdata
 var testdata embed.FS // the test binary also runs on machines without the source
 
-func file(t testing.TB, name string) []byte {
+func readTestdata(t testing.TB, name string) []byte {
 	t.Helper()
 	data, err := testdata.ReadFile("testdata/linux-6.1/" + name)
 	if err != nil {
@@ -27,12 +27,14 @@ func file(t testing.TB, name string) []byte {
 	return data
 }
 
+// TestParse checks the values parsed from the captured cpu.stat and memory.stat, and that they
+// overwrite stale values in the sample.
 func TestParse(t *testing.T) {
 	u := isolator.Usage{MemCurrentBytes: 20815872, Periods: 99, MemKernelBytes: 99}
-	if err := parseCPUStat(file(t, "cpu.stat"), &u); err != nil {
+	if err := parseCPUStat(readTestdata(t, "cpu.stat"), &u); err != nil {
 		t.Fatal(err)
 	}
-	if err := parseMemoryStat(file(t, "memory.stat"), &u); err != nil {
+	if err := parseMemoryStat(readTestdata(t, "memory.stat"), &u); err != nil {
 		t.Fatal(err)
 	}
 	want := isolator.Usage{
@@ -46,9 +48,12 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// TestParseOldKernels checks that the parsers handle a memory.stat without the "kernel" line and a
+// cpu.stat without throttling counters.
 func TestParseOldKernels(t *testing.T) {
 	var u isolator.Usage
-	if err := parseMemoryStat([]byte("anon 1\nfile 2\nkernel_stack 4\npagetables 8\npercpu 16\nslab 32\n"), &u); err != nil || u.MemKernelBytes != 60 {
+	if err := parseMemoryStat([]byte("anon 1\nfile 2\nkernel_stack 4\npagetables 8\npercpu 16\nslab 32\n"), &u); err != nil ||
+		u.MemKernelBytes != 60 {
 		t.Errorf("memory.stat without kernel: got %d, %v, want 60", u.MemKernelBytes, err)
 	}
 	if err := parseCPUStat([]byte("usage_usec 3\nuser_usec 2\nsystem_usec 1\n"), &u); err != nil || u.CPU != 3*time.Microsecond {
@@ -56,13 +61,16 @@ func TestParseOldKernels(t *testing.T) {
 	}
 }
 
+// TestWorkingSetIsNeverNegative checks that the working set is 0 if inactive_file exceeds
+// memory.current, which can happen because the two files are not read atomically.
 func TestWorkingSetIsNeverNegative(t *testing.T) {
-	u := isolator.Usage{MemCurrentBytes: 10} // the two files are read one after the other
+	u := isolator.Usage{MemCurrentBytes: 10}
 	if err := parseMemoryStat([]byte("inactive_file 11\n"), &u); err != nil || u.MemWorkingSetBytes != 0 {
 		t.Errorf("got %d, %v, want 0", u.MemWorkingSetBytes, err)
 	}
 }
 
+// TestParseMemoryEvents checks that the oom and oom_kill counters are picked out of memory.events.
 func TestParseMemoryEvents(t *testing.T) {
 	oom, kills, err := parseMemoryEvents([]byte("low 0\nhigh 0\nmax 1084\noom 2\noom_kill 5\noom_group_kill 1\n"))
 	if oom != 2 || kills != 5 || err != nil {
@@ -70,17 +78,19 @@ func TestParseMemoryEvents(t *testing.T) {
 	}
 }
 
+// FuzzParse checks that all parse errors wrap errs.Corrupt, and that no input yields an inconsistent
+// sample.
 func FuzzParse(f *testing.F) {
 	for _, name := range []string{"cpu.stat", "memory.stat", "memory.events", "cgroup.events"} {
-		f.Add(file(f, name))
+		f.Add(readTestdata(f, name))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		u := isolator.Usage{MemCurrentBytes: 1 << 20}
-		_, _, events := parseMemoryEvents(data)
-		_, alive := populated(data)
-		for _, err := range []error{parseCPUStat(data, &u), parseMemoryStat(data, &u), events, alive} {
+		_, _, eventsErr := parseMemoryEvents(data)
+		_, populatedErr := populated(data)
+		for _, err := range []error{parseCPUStat(data, &u), parseMemoryStat(data, &u), eventsErr, populatedErr} {
 			if err != nil && !errors.Is(err, errs.Corrupt) {
-				t.Errorf("error without a class: %v", err)
+				t.Errorf("got %v, want errs.Corrupt", err)
 			}
 		}
 		if u.CPU < 0 || u.Throttled < 0 || u.MemWorkingSetBytes > u.MemCurrentBytes {

@@ -12,19 +12,19 @@ import (
 	"syscall"
 	"time"
 
-	"mezzo/internal/errs"
-
 	"golang.org/x/sys/unix"
+
+	"mezzo/internal/errs"
 )
 
-// tree makes and removes cgroups. Tests use ordinary directories, which they fill with files, instead of
-// the kernel's.
+// tree creates and removes cgroups. Tests replace mkdir and rmdir to simulate the cgroup file system
+// in an ordinary directory.
 type tree struct {
 	top          string // where the unified hierarchy is mounted
 	mkdir, rmdir func(path string) error
 }
 
-// kernelTree returns the machine's own tree.
+// kernelTree returns the tree for the real cgroup file system.
 func kernelTree() tree {
 	return tree{
 		top:   cgroupRoot,
@@ -33,15 +33,15 @@ func kernelTree() tree {
 	}
 }
 
-// make makes a cgroup and those above it, as far as they are missing.
-func (t tree) make(dir string) error {
+// mkdirAll creates a cgroup and any missing ancestors.
+func (t tree) mkdirAll(dir string) error {
 	if dir == t.top {
 		return nil
 	}
 	if !strings.HasPrefix(dir, t.top+"/") {
 		return fmt.Errorf("cgroup %s: not below %s: %w", dir, t.top, errs.Invalid)
 	}
-	if err := t.make(filepath.Dir(dir)); err != nil {
+	if err := t.mkdirAll(filepath.Dir(dir)); err != nil {
 		return err
 	}
 	if err := t.mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -51,13 +51,13 @@ func (t tree) make(dir string) error {
 }
 
 // enable enables a controller for the children of dir. If dir does not have the controller
-// itself, enable first enables it above, one level at a time, as the kernel demands.
+// itself, enable first enables it in the ancestors, top down, as the kernel requires.
 func (t tree) enable(dir, controller string) error {
-	on, err := words(dir, "cgroup.subtree_control")
-	if err != nil || slices.Contains(on, controller) {
+	enabled, err := readFields(dir, "cgroup.subtree_control")
+	if err != nil || slices.Contains(enabled, controller) {
 		return err
 	}
-	available, err := words(dir, "cgroup.controllers")
+	available, err := readFields(dir, "cgroup.controllers")
 	if err != nil {
 		return err
 	}
@@ -77,17 +77,17 @@ func (t tree) enable(dir, controller string) error {
 	return err
 }
 
-// words returns the words of a file in dir.
-func words(dir, file string) ([]string, error) {
+// readFields returns the whitespace-separated fields of a file in dir.
+func readFields(dir, file string) ([]string, error) {
 	data, err := os.ReadFile(filepath.Join(dir, file))
 	return strings.Fields(string(data)), err
 }
 
-// waitEmpty waits until no process lives in dir or below it, or until ctx ends.
+// waitEmpty blocks until the cgroup dir and its descendants contain no processes, or ctx is done.
 //
-// It polls cgroup.events, which the kernel signals when it changes. Go's runtime polls all such
-// files in one place, so waiting costs neither a thread nor an inotify instance, of which a user
-// has only 128.
+// The kernel raises a poll event on cgroup.events when the file changes. waitEmpty waits for it
+// through Go's netpoller, which costs neither a thread nor an inotify instance (limited to 128 per
+// user).
 func waitEmpty(ctx context.Context, dir string) error {
 	path := filepath.Join(dir, "cgroup.events")
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
@@ -95,8 +95,8 @@ func waitEmpty(ctx context.Context, dir string) error {
 		return ignoreGone(err)
 	}
 	defer f.Close()
-	// SetReadDeadline fails for a file that can't be polled, one that is not the kernel's. Then conn.Read
-	// below returns an error, too.
+	// A deadline in the past unblocks conn.Read. SetReadDeadline fails only if the file can't be
+	// polled (it is not a real cgroup file), and then conn.Read fails too instead of blocking.
 	stop := context.AfterFunc(ctx, func() { _ = f.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 
@@ -105,19 +105,19 @@ func waitEmpty(ctx context.Context, dir string) error {
 		return err
 	}
 	var buf [256]byte
-	var bad error
+	var readErr error
 	err = conn.Read(func(fd uintptr) (done bool) {
 		n, err := unix.Pread(int(fd), buf[:], 0)
 		if err != nil {
-			bad = ignoreGone(err)
+			readErr = ignoreGone(err)
 			return true
 		}
 		alive, err := populated(buf[:n])
-		bad = err
+		readErr = err
 		return err != nil || !alive
 	})
 	if err == nil {
-		err = bad
+		err = readErr
 	}
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -136,8 +136,8 @@ func ignoreGone(err error) error {
 	return err
 }
 
-// kill ends every process in dir and below it, and waits until they have ended. A fork can't
-// escape it.
+// kill kills every process in the cgroup dir and its descendants, and waits until all have exited. A
+// process can't escape by forking.
 func kill(ctx context.Context, dir string) error {
 	if err := write(dir, "cgroup.kill", "1"); ignoreGone(err) != nil {
 		return err
@@ -145,8 +145,8 @@ func kill(ctx context.Context, dir string) error {
 	return waitEmpty(ctx, dir)
 }
 
-// remove removes dir and the cgroups below it, bottom up. It waits for their processes to end, or
-// for ctx.
+// remove removes the cgroup dir and its descendants, bottom up. It does not kill their processes,
+// but blocks until they have exited or ctx is done.
 func (t tree) remove(ctx context.Context, dir string) error {
 	if !strings.HasPrefix(dir, t.top+"/") {
 		return fmt.Errorf("remove %s: not below %s: %w", dir, t.top, errs.Invalid)
@@ -170,14 +170,15 @@ func (t tree) remove(ctx context.Context, dir string) error {
 		if !errors.Is(err, unix.EBUSY) {
 			return ignoreGone(err)
 		}
-		// A process entered since the check, or the kernel has not yet released the one that just ended.
+		// A process entered since the check, or the kernel has not yet released one that just exited.
 		select {
 		case <-ctx.Done():
 			return errors.Join(err, context.Cause(ctx))
-		case <-time.After(busyRetry):
+		case <-time.After(retryInterval):
 		}
 	}
 }
 
-// busyRetry is the pause between two attempts at what the kernel refuses for the moment.
-const busyRetry = 10 * time.Millisecond
+// retryInterval is the delay before retrying an rmdir that failed with EBUSY, or resending the
+// signal in writeInterruptible.
+const retryInterval = 10 * time.Millisecond

@@ -11,8 +11,9 @@ import (
 
 // Update changes the limits of a container that may be running.
 //
-// A group must have room for what its members may use. So it grows before the member does, and shrinks
-// after it.
+// A group's memory limit must always cover its members' limits, so Update raises it before changing
+// the member, and lowers it only afterwards. If the member's limits can't be written, Update reverts
+// the group's.
 func (i *Isolator) Update(ctx context.Context, c isolator.Container) error {
 	settings, err := Settings(c.Limits, i.host)
 	if err != nil {
@@ -22,18 +23,18 @@ func (i *Isolator) Update(ctx context.Context, c isolator.Container) error {
 	if err != nil {
 		return err
 	}
-	d, err := i.member(c.ID)
+	d, err := i.findContainer(c.ID)
 	if err != nil {
 		return err
 	}
 	before := d.limits
-	if err := i.changeLimits(d, c.Limits, false); err != nil {
+	if err := i.changeLimits(d, c.Limits, false /* shrink */); err != nil {
 		return err
 	}
 	if err := i.writeLimits(ctx, d.dir, settings, forLeaf); err != nil {
-		return errors.Join(err, i.changeLimits(d, before, true))
+		return errors.Join(err, i.changeLimits(d, before, true /* shrink */))
 	}
-	return errors.Join(i.changeLimits(d, c.Limits, true), i.protect())
+	return errors.Join(i.changeLimits(d, c.Limits, true /* shrink */), i.updateMemoryLow())
 }
 
 // changeLimits records the new limits of a container, and adjusts those of its group, if it has one. See
@@ -51,16 +52,18 @@ func (i *Isolator) changeLimits(d *domain, l isolator.Limits, shrink bool) error
 	return i.limitGroup(d.group, shrink)
 }
 
-// writeLimits writes the values of a container's domain, in dir, and of its leaf.
+// writeLimits writes settings to the container's domain (the cgroup dir), and forLeaf to the leaf
+// cgroup inside it.
 func (i *Isolator) writeLimits(ctx context.Context, dir string, settings, forLeaf []Setting) error {
-	// memory.max is the last setting, but the only one that can be refused: try it first.
+	// Lowering memory.max (the last setting) is the only change that can be refused. Try it first,
+	// so that a refusal leaves all limits unchanged.
 	if err := i.lowerMemory(ctx, dir, settings[len(settings)-1]); err != nil {
 		return err
 	}
 	if err := apply(dir, settings, i.host.PageBytes); err != nil {
 		return err
 	}
-	// The runtime removes the leaf after the exit.
+	// A missing leaf is not an error, because the runtime removes it when the container exits.
 	err := apply(filepath.Join(dir, leafName), forLeaf, i.host.PageBytes)
 	if errors.Is(err, errs.NotFound) {
 		return nil

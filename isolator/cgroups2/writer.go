@@ -20,7 +20,7 @@ import (
 // that is not optional, errs.Conflict if the kernel stored another value.
 func apply(dir string, settings []Setting, pageBytes int64) error {
 	for _, s := range settings {
-		err := set(dir, s, pageBytes)
+		err := writeAndVerify(dir, s, pageBytes)
 		if err == nil || (s.Optional && errors.Is(err, errs.Unsupported)) {
 			continue
 		}
@@ -29,25 +29,26 @@ func apply(dir string, settings []Setting, pageBytes int64) error {
 	return nil
 }
 
-// set writes one setting and reads it back.
-func set(dir string, s Setting, pageBytes int64) error {
+// writeAndVerify writes one setting and reads it back.
+func writeAndVerify(dir string, s Setting, pageBytes int64) error {
 	path := filepath.Join(dir, s.File)
 	if err := write(dir, s.File, s.Value); err != nil {
-		return missing(dir, err)
+		return classifyMissing(dir, err)
 	}
 	got, err := os.ReadFile(path)
 	if err != nil {
-		return missing(dir, fmt.Errorf("read back: %w", err))
+		return classifyMissing(dir, fmt.Errorf("read back: %w", err))
 	}
-	if !same(s.File, s.Value, string(got), pageBytes) {
+	if !sameValue(s.File, s.Value, string(got), pageBytes) {
 		return fmt.Errorf("set %s to %q: the kernel keeps %q: %w", path, s.Value, bytes.TrimSpace(got), errs.Conflict)
 	}
 	return nil
 }
 
-// missing adds a class to the error of a cgroup's file that is not there: errs.NotFound if the
-// whole cgroup was removed, errs.Unsupported if the kernel lacks the file.
-func missing(dir string, err error) error {
+// classifyMissing wraps an error about a missing file of the cgroup dir with errs.NotFound if the
+// whole cgroup was removed, or with errs.Unsupported if the kernel lacks the file. It returns other
+// errors unchanged.
+func classifyMissing(dir string, err error) error {
 	if errors.Is(err, syscall.ENODEV) {
 		return fmt.Errorf("%w: %w", errs.NotFound, err)
 	}
@@ -55,7 +56,7 @@ func missing(dir string, err error) error {
 		return err
 	}
 	class := errs.Unsupported
-	if _, stat := os.Stat(dir); errors.Is(stat, fs.ErrNotExist) {
+	if _, statErr := os.Stat(dir); errors.Is(statErr, fs.ErrNotExist) {
 		class = errs.NotFound
 	}
 	return fmt.Errorf("%w: %w", class, err)
@@ -76,9 +77,10 @@ func write(dir, file, value string) error {
 	return nil
 }
 
-// same reports whether the kernel stored the value that was written. It stores memory in whole
-// pages, rounded down, and returns "max" for more than it can count.
-func same(file, want, got string, pageBytes int64) bool {
+// sameValue reports whether got, as read back from a cgroup file, matches want, the value written.
+// The kernel rounds memory sizes down to whole pages, and shows the largest such size (1<<63 minus
+// one page) as "max".
+func sameValue(file, want, got string, pageBytes int64) bool {
 	w, g := strings.Fields(want), strings.Fields(got)
 	if len(w) != len(g) {
 		return false
@@ -91,9 +93,9 @@ func same(file, want, got string, pageBytes int64) bool {
 		if err != nil || !limited || !strings.HasPrefix(file, "memory.") {
 			return false
 		}
-		kept, limited, err := kfile.Limit([]byte(g[i]))
+		stored, limited, err := kfile.Limit([]byte(g[i]))
 		page := uint64(pageBytes)
-		if err != nil || (limited && kept != n/page*page) || (!limited && n/page*page != 1<<63-page) {
+		if err != nil || (limited && stored != n/page*page) || (!limited && n/page*page != 1<<63-page) {
 			return false
 		}
 	}
