@@ -7,8 +7,8 @@ const AllCapabilities = "ALL"
 
 // Container describes a container to the isolators.
 //
-// The containerizer keeps it as JSON with the container, for the next agent process: names of fields
-// in JSON must not change.
+// The containerizer stores it as JSON with the container and reads it back after an agent restart,
+// so the JSON field names must not change.
 type Container struct {
 	ID     ids.ContainerID
 	Limits Limits
@@ -20,26 +20,27 @@ type Container struct {
 	// from the full set if Capabilities has AllCapabilities. AllCapabilities here removes the default set.
 	Dropped []string `json:",omitempty"`
 
-	// Seccomp is the name of the filter of system calls; empty: the machine's default.
+	// Seccomp is the name of the seccomp profile. If it is empty, the machine's default applies.
 	Seccomp string `json:",omitempty"`
-	// Unconfined removes the filter of system calls.
+	// Unconfined disables seccomp filtering.
 	Unconfined bool `json:",omitempty"`
 	// Privileged removes everything that protects the host from root in the container.
 	Privileged bool `json:",omitempty"`
 
 	// Group is the task group that the container belongs to; nil if it is in none.
 	Group *Group `json:",omitempty"`
-	// Within is the container that this one is nested in; empty if it is in none. The limits of that one
-	// hold for both together, and it must exist as long as this one. A container in a Group has no Within.
+	// Within is the parent of a nested container, and empty for any other container. The parent's
+	// limits apply to both containers together, and the parent must outlive the nested container.
+	// Within and Group are mutually exclusive.
 	Within ids.ContainerID `json:",omitempty"`
 }
 
-// Group is several containers with a common limit: the sum of their limits and of Own. It exists from its
-// first member's Prepare to its last member's Cleanup.
+// Group is a set of containers that share a limit, which is the sum of their own limits plus Own. A
+// group exists from its first member's Prepare until its last member's Cleanup.
 type Group struct {
-	ID  ids.ContainerID // the group's ID, which no container may have
+	ID  ids.ContainerID // must differ from the ID of every container
 	Own Limits          // added to the sum of the members' limits; 0 adds nothing
-	// Uncounted is set for a member whose limits are not part of the sum: it uses what the other members
-	// have.
+	// Uncounted is set if this member's limits are not added to the sum. Such a member shares the
+	// resources of the other members.
 	Uncounted bool `json:"Guest,omitempty"`
 }

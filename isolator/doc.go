@@ -11,9 +11,9 @@
 //	   │ error: Cleanup, in reverse                                      │
 //	   └──────────────── Recover after a restart of the agent ───────────┘
 //
-// An isolator must have Prepare and Cleanup. All other abilities are interfaces of one method
-// each (Updater, Reporter, Explainer, Killer, Recoverer), so that a new isolator implements only
-// what it can do. A Set asks those that can.
+// Every isolator implements Prepare and Cleanup. The other calls are optional single-method
+// interfaces (Updater, Reporter, Explainer, Killer, Recoverer). A Set forwards each of these calls
+// to the isolators that implement it.
 //
 // Package isolatortest has the tests that every isolator must pass. Which isolators apply, and in
 // which order, is decided in cmd/mezzo and not here.

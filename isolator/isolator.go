@@ -3,25 +3,25 @@ package isolator
 import (
 	"context"
 
-	"mezzo/api/ids"
-
 	specs "github.com/opencontainers/runtime-spec/specs-go"
+
+	"mezzo/api/ids"
 )
 
 // Isolator limits one kind of resource or protects one boundary. Implementations are safe for concurrent
-// use; calls that change one container come one at a time.
+// use; the caller serializes calls that modify the same container.
 type Isolator interface {
 	// Name is unique in a Set; errors and logs use it.
 	Name() string
 	// Prepare sets up the host for c and edits the OCI spec from which c will start. It may be repeated
 	// while nothing runs in the container. After an error, the caller calls Cleanup.
 	Prepare(ctx context.Context, c Container, s *specs.Spec) error
-	// Cleanup removes what Prepare made. It waits for the container's last process to end, or for ctx.
-	// It may be repeated; for an unknown ID it returns nil.
+	// Cleanup undoes Prepare. It blocks until the container's last process has exited or ctx is
+	// done. It is idempotent, and returns nil for an unknown ID.
 	Cleanup(ctx context.Context, id ids.ContainerID) error
 }
 
-// Optional abilities of an Isolator. NewSet finds them by the methods that an isolator has.
+// Optional interfaces that an Isolator may implement. NewSet detects them by type assertion.
 type (
 	// Updater changes the limits of a running container. If the new limits would kill it, Update changes
 	// nothing and returns errs.Conflict.
@@ -33,14 +33,14 @@ type (
 	Reporter interface {
 		Usage(ctx context.Context, id ids.ContainerID, u *Usage) error
 	}
-	// Explainer returns the limit that ended a container, or nil if none did. The caller asks after the
-	// exit and before Cleanup, perhaps in another process than the one that called Prepare: the answer
-	// must come from counters that the kernel keeps.
+	// Explainer returns the limit that killed a container, or nil if none did. Explain is called
+	// after the container has exited and before Cleanup. The agent may have restarted since Prepare,
+	// so the answer must come from counters that the kernel keeps.
 	Explainer interface {
 		Explain(ctx context.Context, id ids.ContainerID) (*Limitation, error)
 	}
-	// Killer ends all processes of a container at once, and waits until they have ended, or for ctx. If
-	// there is nothing to kill, it returns nil.
+	// Killer kills all processes of a container at once, and blocks until they have exited or ctx is
+	// done. If there is nothing to kill, it returns nil.
 	Killer interface {
 		Kill(ctx context.Context, id ids.ContainerID) error
 	}
@@ -54,7 +54,7 @@ type (
 // Limitation is the reason why a limit ended a container.
 type Limitation struct {
 	Cause   Cause
-	Message string // a sentence for people: the limit, the peak, how many processes were killed
+	Message string // human-readable; states the limit, the peak and the number of processes killed
 }
 
 // Cause names the limit that ended a container.

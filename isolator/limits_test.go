@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Goal: sums of limits keep "no limit" and never wrap around to a small number.
+// TestAddLimits checks that Limits.Add preserves Unlimited, saturates instead of overflowing, and
+// takes Revocable from the receiver.
 func TestAddLimits(t *testing.T) {
 	executor := Limits{CPURequestMilli: 100, CPULimitMilli: 200, MemRequestBytes: 1, MemLimitBytes: Unlimited, PidsLimit: 5}
 	task := Limits{

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
-
-	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
 // undoTimeout bounds the cleanup after a failed Prepare.
@@ -18,11 +18,11 @@ const undoTimeout = 10 * time.Second
 
 // Set applies several isolators as one: Prepare in order, Cleanup in reverse.
 //
-// Concurrency: safe; calls that change one container must come one at a time.
+// Concurrency: safe; the caller must serialize calls that modify the same container.
 type Set struct {
 	isolators []Isolator // in the order of Prepare
 
-	// For each optional ability, the isolators that have it, in the same order.
+	// For each optional interface, the isolators that implement it, in the same order.
 	updaters   []named[Updater]
 	reporters  []named[Reporter]
 	explainers []named[Explainer]
@@ -30,14 +30,14 @@ type Set struct {
 	recoverers []named[Recoverer]
 }
 
-// named is one ability of an isolator, with the isolator's name for errors.
+// named pairs an isolator, as the optional interface T, with its name for error messages.
 type named[T any] struct {
-	name    string
-	ability T
+	name string
+	impl T
 }
 
-// NewSet returns a Set of these isolators. Their names must differ. Don't wrap an isolator in
-// another type: that would hide its optional abilities.
+// NewSet returns a Set of the given isolators, whose names must be unique and non-empty. Don't wrap
+// an isolator in another type, because that would hide its optional interfaces.
 func NewSet(isolators ...Isolator) (*Set, error) {
 	s := &Set{isolators: slices.Clone(isolators)}
 	seen := make(map[string]bool)
@@ -47,25 +47,26 @@ func NewSet(isolators ...Isolator) (*Set, error) {
 			return nil, fmt.Errorf("isolator %q: each isolator needs a name of its own: %w", name, errs.Invalid)
 		}
 		seen[name] = true
-		s.updaters = find(s.updaters, i)
-		s.reporters = find(s.reporters, i)
-		s.explainers = find(s.explainers, i)
-		s.killers = find(s.killers, i)
-		s.recoverers = find(s.recoverers, i)
+		s.updaters = appendIfImplements(s.updaters, i)
+		s.reporters = appendIfImplements(s.reporters, i)
+		s.explainers = appendIfImplements(s.explainers, i)
+		s.killers = appendIfImplements(s.killers, i)
+		s.recoverers = appendIfImplements(s.recoverers, i)
 	}
 	return s, nil
 }
 
-// find appends i to the list if it has the ability T.
-func find[T any](list []named[T], i Isolator) []named[T] {
+// appendIfImplements appends i to list if i implements the interface T.
+func appendIfImplements[T any](list []named[T], i Isolator) []named[T] {
 	if a, ok := i.(T); ok {
 		list = append(list, named[T]{i.Name(), a})
 	}
 	return list
 }
 
-// Prepare lets every isolator prepare c and edit the spec, in order. If one fails, it and those
-// before it clean up in reverse order, and Prepare returns the error.
+// Prepare calls Prepare on every isolator, in order. If one fails, Prepare calls Cleanup on that
+// isolator and all earlier ones, in reverse order, and returns the error. The cleanup runs even if
+// ctx is cancelled.
 func (s *Set) Prepare(ctx context.Context, c Container, spec *specs.Spec) error {
 	for n, i := range s.isolators {
 		err := i.Prepare(ctx, c, spec)
@@ -73,34 +74,34 @@ func (s *Set) Prepare(ctx context.Context, c Container, spec *specs.Spec) error 
 			continue
 		}
 		err = fmt.Errorf("isolator %s: prepare container %s: %w", i.Name(), c.ID, err)
-		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		undoCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
-		return errors.Join(err, cleanup(undo, s.isolators[:n+1], c.ID))
+		return errors.Join(err, cleanup(undoCtx, s.isolators[:n+1], c.ID))
 	}
 	return nil
 }
 
-// Cleanup lets every isolator clean up, in reverse order. It does not stop at errors, and returns
-// all of them.
+// Cleanup calls Cleanup on every isolator, in reverse order. It continues after an error, and
+// returns all errors joined.
 func (s *Set) Cleanup(ctx context.Context, id ids.ContainerID) error {
 	return cleanup(ctx, s.isolators, id)
 }
 
-// cleanup is Cleanup for some of the isolators.
+// cleanup calls Cleanup on the given isolators, in reverse order, and joins their errors.
 func cleanup(ctx context.Context, isolators []Isolator, id ids.ContainerID) error {
-	var all error
+	var joinedErr error
 	for _, i := range slices.Backward(isolators) {
 		if err := i.Cleanup(ctx, id); err != nil {
-			all = errors.Join(all, fmt.Errorf("isolator %s: clean up container %s: %w", i.Name(), id, err))
+			joinedErr = errors.Join(joinedErr, fmt.Errorf("isolator %s: clean up container %s: %w", i.Name(), id, err))
 		}
 	}
-	return all
+	return joinedErr
 }
 
-// Update changes the limits of a running container. It stops at the first isolator that refuses.
+// Update changes the limits of a running container. It stops at the first isolator that fails.
 func (s *Set) Update(ctx context.Context, c Container) error {
 	for _, u := range s.updaters {
-		if err := u.ability.Update(ctx, c); err != nil {
+		if err := u.impl.Update(ctx, c); err != nil {
 			return fmt.Errorf("isolator %s: update container %s: %w", u.name, c.ID, err)
 		}
 	}
@@ -117,30 +118,31 @@ func (s *Set) Usage(ctx context.Context, id ids.ContainerID) (Usage, error) {
 	}
 	u := Usage{At: time.Now()}
 	for _, r := range s.reporters {
-		if err := r.ability.Usage(ctx, id, &u); err != nil {
+		if err := r.impl.Usage(ctx, id, &u); err != nil {
 			return Usage{}, fmt.Errorf("isolator %s: usage of container %s: %w", r.name, id, err)
 		}
 	}
 	return u, nil
 }
 
-// Explain returns the limit that ended the container, or nil if none did. If several isolators
-// name one, the first in order wins. Errors of isolators asked before may come with it.
+// Explain returns the limit that killed the container, or nil if none did. The first isolator that
+// reports a Limitation wins. If earlier isolators failed, Explain returns both the Limitation and
+// their errors.
 func (s *Set) Explain(ctx context.Context, id ids.ContainerID) (*Limitation, error) {
-	var all error
+	var joinedErr error
 	for _, e := range s.explainers {
-		l, err := e.ability.Explain(ctx, id)
+		l, err := e.impl.Explain(ctx, id)
 		if err != nil {
-			all = errors.Join(all, fmt.Errorf("isolator %s: explain container %s: %w", e.name, id, err))
+			joinedErr = errors.Join(joinedErr, fmt.Errorf("isolator %s: explain container %s: %w", e.name, id, err))
 		}
 		if l != nil {
-			return l, all
+			return l, joinedErr
 		}
 	}
-	return nil, all
+	return nil, joinedErr
 }
 
-// Kill ends every process of a container.
+// Kill kills every process of a container.
 //
 // Errors: errs.Unsupported if no isolator is a Killer; the caller then has to signal the
 // processes itself.
@@ -148,27 +150,28 @@ func (s *Set) Kill(ctx context.Context, id ids.ContainerID) error {
 	if len(s.killers) == 0 {
 		return fmt.Errorf("kill container %s: no isolator can: %w", id, errs.Unsupported)
 	}
-	var all error
+	var joinedErr error
 	for _, k := range s.killers {
-		if err := k.ability.Kill(ctx, id); err != nil {
-			all = errors.Join(all, fmt.Errorf("isolator %s: kill container %s: %w", k.name, id, err))
+		if err := k.impl.Kill(ctx, id); err != nil {
+			joinedErr = errors.Join(joinedErr, fmt.Errorf("isolator %s: kill container %s: %w", k.name, id, err))
 		}
 	}
-	return all
+	return joinedErr
 }
 
-// Recover lets every isolator adopt the known containers, and returns the sorted IDs of all
-// others that they found. It does not stop at errors, and returns all of them.
+// Recover lets every isolator adopt the known containers after an agent restart. It returns the
+// sorted IDs of the orphans, which are all other containers that the isolators found. It continues
+// after an error, and returns all errors joined.
 func (s *Set) Recover(ctx context.Context, known []Container) ([]ids.ContainerID, error) {
 	var orphans []ids.ContainerID
-	var all error
+	var joinedErr error
 	for _, r := range s.recoverers {
-		found, err := r.ability.Recover(ctx, known)
+		found, err := r.impl.Recover(ctx, known)
 		if err != nil {
-			all = errors.Join(all, fmt.Errorf("isolator %s: recover: %w", r.name, err))
+			joinedErr = errors.Join(joinedErr, fmt.Errorf("isolator %s: recover: %w", r.name, err))
 		}
 		orphans = append(orphans, found...)
 	}
 	slices.Sort(orphans)
-	return slices.Compact(orphans), all
+	return slices.Compact(orphans), joinedErr
 }

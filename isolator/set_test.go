@@ -5,20 +5,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/isolatortest"
-
-	"github.com/google/go-cmp/cmp"
 )
 
-// Goal: the set's own rules (order, undo, merging, first limitation), with fakes
-// that keep the contract.
+// These tests check how a Set combines its isolators, using isolatortest.Fake.
 
 var errBroken = errors.New("broken")
 
-func failing(name, call string) *isolatortest.Fake {
+// newFailingFake returns a Fake whose method with the name call fails with errBroken.
+func newFailingFake(name, call string) *isolatortest.Fake {
 	f := isolatortest.NewFake(name)
 	f.Fail = func(c string, _ ids.ContainerID) error {
 		if c == call {
@@ -29,8 +29,8 @@ func failing(name, call string) *isolatortest.Fake {
 	return f
 }
 
-// bare hides all abilities of the isolator in it.
-type bare struct{ isolator.Isolator }
+// basicIsolator wraps an isolator to hide its optional interfaces.
+type basicIsolator struct{ isolator.Isolator }
 
 func newSet(t *testing.T, isolators ...isolator.Isolator) *isolator.Set {
 	t.Helper()
@@ -41,6 +41,7 @@ func newSet(t *testing.T, isolators ...isolator.Isolator) *isolator.Set {
 	return s
 }
 
+// TestNewSetRefusesRepeatedNames checks that NewSet rejects duplicate and empty names.
 func TestNewSetRefusesRepeatedNames(t *testing.T) {
 	for _, names := range [][]string{{"a", "a"}, {""}} {
 		var list []isolator.Isolator
@@ -53,8 +54,10 @@ func TestNewSetRefusesRepeatedNames(t *testing.T) {
 	}
 }
 
+// TestSetPrepareUndoesInReverse checks that a failed Prepare cleans up the failing isolator and the
+// earlier ones, and never calls the later ones.
 func TestSetPrepareUndoesInReverse(t *testing.T) {
-	a, b, c := isolatortest.NewFake("a"), failing("b", "Prepare"), isolatortest.NewFake("c")
+	a, b, c := isolatortest.NewFake("a"), newFailingFake("b", "Prepare"), isolatortest.NewFake("c")
 	s := newSet(t, a, b, c)
 	spec := isolatortest.Spec()
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), spec); !errors.Is(err, errBroken) {
@@ -67,6 +70,7 @@ func TestSetPrepareUndoesInReverse(t *testing.T) {
 	}
 }
 
+// TestSetPrepareEditsOneSpec checks that the edits of all isolators end up in the caller's spec.
 func TestSetPrepareEditsOneSpec(t *testing.T) {
 	s := newSet(t, isolatortest.NewFake("a"), isolatortest.NewFake("b"))
 	spec := isolatortest.Spec()
@@ -79,8 +83,10 @@ func TestSetPrepareEditsOneSpec(t *testing.T) {
 	}
 }
 
+// TestSetCleanupContinuesPastErrors checks that the remaining isolators are cleaned up after one
+// fails, and that the error is returned.
 func TestSetCleanupContinuesPastErrors(t *testing.T) {
-	a, b := isolatortest.NewFake("a"), failing("b", "Cleanup")
+	a, b := isolatortest.NewFake("a"), newFailingFake("b", "Cleanup")
 	s := newSet(t, a, b)
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), isolatortest.Spec()); err != nil {
 		t.Fatal(err)
@@ -93,9 +99,11 @@ func TestSetCleanupContinuesPastErrors(t *testing.T) {
 	}
 }
 
+// TestSetUsage checks that Usage returns the Reporter's values with a fresh timestamp, and
+// errs.NotFound for an unknown container.
 func TestSetUsage(t *testing.T) {
 	a := isolatortest.NewFake("a")
-	s := newSet(t, bare{isolatortest.NewFake("b")}, a)
+	s := newSet(t, basicIsolator{isolatortest.NewFake("b")}, a)
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), isolatortest.Spec()); err != nil {
 		t.Fatal(err)
 	}
@@ -112,8 +120,10 @@ func TestSetUsage(t *testing.T) {
 	}
 }
 
+// TestSetWithoutAbilities checks that, if no isolator implements the optional interfaces, Usage and
+// Kill return errs.Unsupported and the other calls are no-ops.
 func TestSetWithoutAbilities(t *testing.T) {
-	s := newSet(t, bare{isolatortest.NewFake("a")})
+	s := newSet(t, basicIsolator{isolatortest.NewFake("a")})
 	ctx := t.Context()
 	if _, err := s.Usage(ctx, "x"); !errors.Is(err, errs.Unsupported) {
 		t.Errorf("Usage: got %v, want %v", err, errs.Unsupported)
@@ -132,8 +142,10 @@ func TestSetWithoutAbilities(t *testing.T) {
 	}
 }
 
+// TestSetExplainReturnsTheFirstVerdict checks that Explain returns the first Limitation, together
+// with the error of an earlier isolator.
 func TestSetExplainReturnsTheFirstVerdict(t *testing.T) {
-	broken, a, b := failing("broken", "Explain"), isolatortest.NewFake("a"), isolatortest.NewFake("b")
+	broken, a, b := newFailingFake("broken", "Explain"), isolatortest.NewFake("a"), isolatortest.NewFake("b")
 	s := newSet(t, broken, a, b)
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), isolatortest.Spec()); err != nil {
 		t.Fatal(err)
@@ -149,8 +161,9 @@ func TestSetExplainReturnsTheFirstVerdict(t *testing.T) {
 	}
 }
 
+// TestSetUpdateStopsAtTheFirstRefusal checks that Update calls no further isolators after one fails.
 func TestSetUpdateStopsAtTheFirstRefusal(t *testing.T) {
-	a, b := failing("a", "Update"), isolatortest.NewFake("b")
+	a, b := newFailingFake("a", "Update"), isolatortest.NewFake("b")
 	s := newSet(t, a, b)
 	if err := s.Update(t.Context(), isolatortest.Container("x")); !errors.Is(err, errBroken) {
 		t.Errorf("Update: got %v, want %v", err, errBroken)
@@ -160,6 +173,8 @@ func TestSetUpdateStopsAtTheFirstRefusal(t *testing.T) {
 	}
 }
 
+// TestSetRecoverMergesOrphans checks that Recover returns the orphans of all isolators, sorted and
+// deduplicated, even if one isolator fails.
 func TestSetRecoverMergesOrphans(t *testing.T) {
 	ctx := t.Context()
 	a, b := isolatortest.NewFake("a"), isolatortest.NewFake("b")
@@ -171,7 +186,7 @@ func TestSetRecoverMergesOrphans(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := newSet(t, failing("broken", "Recover"), a, b)
+	s := newSet(t, newFailingFake("broken", "Recover"), a, b)
 	got, err := s.Recover(ctx, []isolator.Container{isolatortest.Container("k")})
 	if !errors.Is(err, errBroken) {
 		t.Errorf("Recover: got %v, want %v", err, errBroken)

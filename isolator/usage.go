@@ -2,12 +2,13 @@ package isolator
 
 import "time"
 
-// Usage is one sample of a container's counters. Counters grow from the container's start on, so the use
-// of CPU between two samples is the difference of their CPU divided by the difference of their At.
+// Usage is one sample of a container's resource usage. Times and event counts are cumulative since
+// the container started. For example, the CPU usage between two samples a and b is (b.CPU - a.CPU) /
+// (b.At - a.At).
 type Usage struct {
 	At time.Time // when the sample was taken
 
-	CPU, CPUUser, CPUSystem time.Duration // CPU time of all processes: in total, in programs, in the kernel
+	CPU, CPUUser, CPUSystem time.Duration // CPU time of all processes: total, user mode, kernel mode
 	Periods                 uint64        // periods in which the CPU limit was applied
 	ThrottledPeriods        uint64        // periods in which the container used up its CPU limit and had to wait
 	Throttled               time.Duration // total time of these waits, summed over CPUs
@@ -16,10 +17,10 @@ type Usage struct {
 	MemCurrentBytes    uint64    // all memory charged to the container, page cache included
 	MemPeakBytes       uint64    // the highest MemCurrentBytes so far; 0 if the kernel does not report it
 	MemWorkingSetBytes uint64    // MemCurrentBytes without the page cache that the kernel can drop at once
-	MemAnonBytes       uint64    // memory of the programs themselves
+	MemAnonBytes       uint64    // anonymous memory, such as heaps and stacks
 	MemFileBytes       uint64    // page cache
-	MemKernelBytes     uint64    // the kernel's own records for the container
-	OOMEvents          uint64    // how often an allocation met the limit and nothing could be reclaimed
+	MemKernelBytes     uint64    // kernel data structures charged to the container
+	OOMEvents          uint64    // how often an allocation hit the limit and nothing could be reclaimed
 	OOMKills           uint64    // processes that the kernel killed for lack of memory
 	MemPressure        *Pressure // waits for memory; nil if the kernel has no PSI
 
@@ -28,8 +29,9 @@ type Usage struct {
 	IOPressure *Pressure // waits for I/O; nil if the kernel has no PSI
 }
 
-// Pressure is how long processes waited for a resource, as the kernel's PSI files report it: "some" counts
-// the time in which at least one process waited, "full" the time in which all did.
+// Pressure is the kernel's pressure stall information (PSI), which measures how long processes
+// waited for a resource. "Some" counts the time in which at least one process was stalled, and
+// "full" the time in which all were.
 //
 // Units: averages over the last 10 s and 60 s, in percent.
 type Pressure struct {

@@ -1,3 +1,3 @@
-// Package isolatortest holds the contract suite that every isolator passes, and
-// an in-memory isolator with all abilities for the tests of other packages.
+// Package isolatortest provides the conformance suite that every isolator must pass (Run), and an
+// in-memory isolator for the tests of other packages (Fake).
 package isolatortest

@@ -7,15 +7,16 @@ import (
 	"slices"
 	"sync"
 
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
 	"mezzo/isolator"
-
-	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// Fake is an isolator in memory that has every optional ability. Its containers outlive the agent under
-// test, as those of the kernel do: Recover finds them.
+// Fake is an in-memory isolator that implements every optional interface. To simulate a restart,
+// give the same Fake to a new agent. Recover then finds the old containers, as it would in the
+// kernel.
 //
 // Concurrency: safe.
 type Fake struct {
@@ -24,7 +25,7 @@ type Fake struct {
 	Fail func(call string, id ids.ContainerID) error
 
 	name string
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	byID map[ids.ContainerID]*fakeContainer
 	log  []string // see Calls
 }
@@ -50,8 +51,8 @@ func NewFake(name string) *Fake {
 	return &Fake{name: name, byID: make(map[ids.ContainerID]*fakeContainer)}
 }
 
-// Annotation and the name of a Fake make the key of the annotation that it adds to a prepared
-// spec.
+// Annotation is the key prefix of the annotation that Fake.Prepare adds to a spec. The rest of the
+// key is the Fake's name.
 const Annotation = "mezzo.test/isolator."
 
 // Name returns the name given to NewFake.
@@ -59,10 +60,10 @@ func (f *Fake) Name() string { return f.name }
 
 // Prepare stores the container and annotates the spec.
 func (f *Fake) Prepare(_ context.Context, c isolator.Container, s *specs.Spec) error {
-	if err := f.enter("Prepare", c.ID); err != nil {
+	if err := f.recordCall("Prepare", c.ID); err != nil {
 		return err
 	}
-	if err := check(c.Limits); err != nil {
+	if err := validateLimits(c.Limits); err != nil {
 		return err
 	}
 	f.mu.Lock()
@@ -77,7 +78,7 @@ func (f *Fake) Prepare(_ context.Context, c isolator.Container, s *specs.Spec) e
 
 // Cleanup forgets the container.
 func (f *Fake) Cleanup(_ context.Context, id ids.ContainerID) error {
-	if err := f.enter("Cleanup", id); err != nil {
+	if err := f.recordCall("Cleanup", id); err != nil {
 		return err
 	}
 	f.mu.Lock()
@@ -88,42 +89,42 @@ func (f *Fake) Cleanup(_ context.Context, id ids.ContainerID) error {
 
 // Update replaces the limits.
 func (f *Fake) Update(_ context.Context, c isolator.Container) error {
-	if err := f.enter("Update", c.ID); err != nil {
+	if err := f.recordCall("Update", c.ID); err != nil {
 		return err
 	}
-	if err := check(c.Limits); err != nil {
+	if err := validateLimits(c.Limits); err != nil {
 		return err
 	}
-	return f.with(c.ID, func(k *fakeContainer) { k.limits = c.Limits })
+	return f.withContainer(c.ID, func(fc *fakeContainer) { fc.limits = c.Limits })
 }
 
 // Usage returns what SetUsage set, or zeros. It leaves u.At as it is.
 func (f *Fake) Usage(_ context.Context, id ids.ContainerID, u *isolator.Usage) error {
-	if err := f.enter("Usage", id); err != nil {
+	if err := f.recordCall("Usage", id); err != nil {
 		return err
 	}
-	return f.with(id, func(k *fakeContainer) {
+	return f.withContainer(id, func(fc *fakeContainer) {
 		at := u.At
-		*u = k.usage
+		*u = fc.usage
 		u.At = at
 	})
 }
 
 // Explain returns what SetLimitation set.
 func (f *Fake) Explain(_ context.Context, id ids.ContainerID) (l *isolator.Limitation, err error) {
-	if err := f.enter("Explain", id); err != nil {
+	if err := f.recordCall("Explain", id); err != nil {
 		return nil, err
 	}
-	err = f.with(id, func(k *fakeContainer) { l = k.limitation })
+	err = f.withContainer(id, func(fc *fakeContainer) { l = fc.limitation })
 	return l, err
 }
 
 // Kill does nothing but record the call: see Calls.
-func (f *Fake) Kill(_ context.Context, id ids.ContainerID) error { return f.enter("Kill", id) }
+func (f *Fake) Kill(_ context.Context, id ids.ContainerID) error { return f.recordCall("Kill", id) }
 
-// Recover returns the containers that are not known.
+// Recover returns the prepared containers that are not in known.
 func (f *Fake) Recover(_ context.Context, known []isolator.Container) ([]ids.ContainerID, error) {
-	if err := f.enter("Recover", ""); err != nil {
+	if err := f.recordCall("Recover", ""); err != nil {
 		return nil, err
 	}
 	orphans := make(map[ids.ContainerID]bool)
@@ -138,12 +139,12 @@ func (f *Fake) Recover(_ context.Context, known []isolator.Container) ([]ids.Con
 
 // SetUsage sets what Usage returns for a prepared container.
 func (f *Fake) SetUsage(id ids.ContainerID, u isolator.Usage) error {
-	return f.with(id, func(k *fakeContainer) { k.usage = u })
+	return f.withContainer(id, func(fc *fakeContainer) { fc.usage = u })
 }
 
 // SetLimitation sets what Explain returns for a prepared container.
 func (f *Fake) SetLimitation(id ids.ContainerID, l *isolator.Limitation) error {
-	return f.with(id, func(k *fakeContainer) { k.limitation = l })
+	return f.withContainer(id, func(fc *fakeContainer) { fc.limitation = l })
 }
 
 // Containers returns the IDs of the prepared containers, sorted.
@@ -155,7 +156,7 @@ func (f *Fake) Containers() []ids.ContainerID {
 
 // Limits returns the limits of a prepared container.
 func (f *Fake) Limits(id ids.ContainerID) (l isolator.Limits, err error) {
-	err = f.with(id, func(k *fakeContainer) { l = k.limits })
+	err = f.withContainer(id, func(fc *fakeContainer) { l = fc.limits })
 	return l, err
 }
 
@@ -166,8 +167,8 @@ func (f *Fake) Calls() []string {
 	return slices.Clone(f.log)
 }
 
-// enter records a call, and returns the error that Fail wants it to end with.
-func (f *Fake) enter(call string, id ids.ContainerID) error {
+// recordCall logs a call and returns the error that Fail injects, if any.
+func (f *Fake) recordCall(call string, id ids.ContainerID) error {
 	f.mu.Lock()
 	f.log = append(f.log, call+" "+string(id))
 	f.mu.Unlock()
@@ -177,22 +178,22 @@ func (f *Fake) enter(call string, id ids.ContainerID) error {
 	return f.Fail(call, id)
 }
 
-// with calls do with a prepared container.
+// withContainer calls do on a prepared container while holding f.mu.
 //
 // Errors: errs.NotFound.
-func (f *Fake) with(id ids.ContainerID, do func(*fakeContainer)) error {
+func (f *Fake) withContainer(id ids.ContainerID, do func(*fakeContainer)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	k, ok := f.byID[id]
+	fc, ok := f.byID[id]
 	if !ok {
 		return fmt.Errorf("container %q: %w", id, errs.NotFound)
 	}
-	do(k)
+	do(fc)
 	return nil
 }
 
-// check refuses negative limits other than Unlimited.
-func check(l isolator.Limits) error {
+// validateLimits rejects negative limits other than Unlimited.
+func validateLimits(l isolator.Limits) error {
 	for _, v := range []int64{l.CPURequestMilli, l.MemRequestBytes, l.CPULimitMilli, l.MemLimitBytes, l.PidsLimit} {
 		if v < isolator.Unlimited {
 			return fmt.Errorf("limit %d: %w", v, errs.Invalid)

@@ -7,40 +7,41 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
 	"mezzo/isolator"
-
-	"github.com/google/go-cmp/cmp"
-	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// Run checks that the isolators that open returns keep the contract of package isolator. Each
-// test calls open, and some call it again to simulate a restart of the agent. All isolators of
-// one test must use the same kernel or fake, in which no container of the test runs yet.
+// Run runs the conformance suite on the isolators that open returns. It omits the subtests for
+// optional interfaces that they do not implement. Each subtest calls open, and may call it again to
+// simulate an agent restart. All isolators of a subtest must share one kernel or fake, which must
+// initially have no containers.
 //
-// The suite starts no process. What the limits do to one is tested by each isolator itself.
+// The suite starts no processes, so each isolator needs its own tests that limits are enforced.
 func Run(t *testing.T, open func(t *testing.T) isolator.Isolator) {
-	i := open(t)
-	_, updates := i.(isolator.Updater)
-	_, reports := i.(isolator.Reporter)
-	_, explains := i.(isolator.Explainer)
-	_, kills := i.(isolator.Killer)
-	_, recovers := i.(isolator.Recoverer)
+	iso := open(t)
+	_, updates := iso.(isolator.Updater)
+	_, reports := iso.(isolator.Reporter)
+	_, explains := iso.(isolator.Explainer)
+	_, kills := iso.(isolator.Killer)
+	_, recovers := iso.(isolator.Recoverer)
 	for _, tt := range []struct {
 		name    string
 		applies bool
 		test    func(t *testing.T, open func(t *testing.T) isolator.Isolator)
 	}{
-		{"prepare is repeatable", true, prepareTwice},
-		{"cleanup is repeatable", true, cleanupTwice},
-		{"an id can be used again", true, reuse},
-		{"bad limits are refused", updates, badLimits},
-		{"update", updates, update},
-		{"usage", reports, usage},
-		{"explain", explains, explain},
-		{"kill", kills, kill},
-		{"recover", recovers, recoverAll},
+		{"prepare is repeatable", true, testPrepareTwice},
+		{"cleanup is repeatable", true, testCleanupTwice},
+		{"an id can be used again", true, testReuseID},
+		{"bad limits are refused", updates, testBadLimits},
+		{"update", updates, testUpdate},
+		{"usage", reports, testUsage},
+		{"explain", explains, testExplain},
+		{"kill", kills, testKill},
+		{"recover", recovers, testRecover},
 	} {
 		if tt.applies {
 			t.Run(tt.name, func(t *testing.T) { tt.test(t, open) })
@@ -68,33 +69,38 @@ func Spec() *specs.Spec {
 	}
 }
 
-func prepare(t *testing.T, i isolator.Isolator, id ids.ContainerID) *specs.Spec {
+// prepare prepares a container, schedules its cleanup for the end of the test, and returns the
+// edited spec.
+func prepare(t *testing.T, iso isolator.Isolator, id ids.ContainerID) *specs.Spec {
 	t.Helper()
 	s := Spec()
-	if err := i.Prepare(t.Context(), Container(id), s); err != nil {
+	if err := iso.Prepare(t.Context(), Container(id), s); err != nil {
 		t.Fatalf("Prepare(%s): %v", id, err)
 	}
-	t.Cleanup(func() { cleanUp(t, i, id) })
+	t.Cleanup(func() { cleanUp(t, iso, id) })
 	return s
 }
 
-func cleanUp(t *testing.T, i isolator.Isolator, id ids.ContainerID) {
+// cleanUp calls Cleanup and fails the test on error. It also works inside t.Cleanup, where t.Context
+// is already cancelled.
+func cleanUp(t *testing.T, iso isolator.Isolator, id ids.ContainerID) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), time.Minute)
 	defer cancel()
-	if err := i.Cleanup(ctx, id); err != nil {
+	if err := iso.Cleanup(ctx, id); err != nil {
 		t.Errorf("Cleanup(%s): %v", id, err)
 	}
 }
 
-func prepareTwice(t *testing.T, open func(t *testing.T) isolator.Isolator) {
-	i := open(t)
-	s := prepare(t, i, "twice")
+// testPrepareTwice checks that a second Prepare succeeds and does not change the spec.
+func testPrepareTwice(t *testing.T, open func(t *testing.T) isolator.Isolator) {
+	iso := open(t)
+	s := prepare(t, iso, "twice")
 	once, err := json.Marshal(s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := i.Prepare(t.Context(), Container("twice"), s); err != nil {
+	if err := iso.Prepare(t.Context(), Container("twice"), s); err != nil {
 		t.Fatalf("second Prepare: %v", err)
 	}
 	again, err := json.Marshal(s)
@@ -104,73 +110,81 @@ func prepareTwice(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	if d := cmp.Diff(string(once), string(again)); d != "" {
 		t.Errorf("the second Prepare changed the spec (-once +twice):\n%s", d)
 	}
-	cleanUp(t, i, "twice")
+	cleanUp(t, iso, "twice")
 }
 
-func cleanupTwice(t *testing.T, open func(t *testing.T) isolator.Isolator) {
-	i := open(t)
-	cleanUp(t, i, "never-seen")
-	prepare(t, i, "c")
-	cleanUp(t, i, "c")
-	cleanUp(t, i, "c")
+// testCleanupTwice checks that Cleanup succeeds for unknown and already removed containers.
+func testCleanupTwice(t *testing.T, open func(t *testing.T) isolator.Isolator) {
+	iso := open(t)
+	cleanUp(t, iso, "never-seen")
+	prepare(t, iso, "c")
+	cleanUp(t, iso, "c")
+	cleanUp(t, iso, "c")
 }
 
-func reuse(t *testing.T, open func(t *testing.T) isolator.Isolator) {
-	i := open(t)
+// testReuseID checks that a container ID can be prepared again after Cleanup.
+func testReuseID(t *testing.T, open func(t *testing.T) isolator.Isolator) {
+	iso := open(t)
 	for range 3 {
-		prepare(t, i, "again")
-		cleanUp(t, i, "again")
+		prepare(t, iso, "again")
+		cleanUp(t, iso, "again")
 	}
 }
 
-func badLimits(t *testing.T, open func(t *testing.T) isolator.Isolator) {
-	i := open(t)
+// testBadLimits checks that Prepare rejects a negative limit, and that Cleanup works afterwards.
+func testBadLimits(t *testing.T, open func(t *testing.T) isolator.Isolator) {
+	iso := open(t)
 	bad := Container("bad")
 	bad.Limits.MemLimitBytes = -2
-	if err := i.Prepare(t.Context(), bad, Spec()); !errors.Is(err, errs.Invalid) {
+	if err := iso.Prepare(t.Context(), bad, Spec()); !errors.Is(err, errs.Invalid) {
 		t.Errorf("Prepare with a limit of -2 bytes: got %v, want %v", err, errs.Invalid)
 	}
-	cleanUp(t, i, "bad")
+	cleanUp(t, iso, "bad")
 }
 
-func usage(t *testing.T, open func(t *testing.T) isolator.Isolator) {
-	i := open(t)
-	r := i.(isolator.Reporter)
+// testUsage checks that Usage succeeds between Prepare and Cleanup, and returns errs.NotFound
+// otherwise.
+func testUsage(t *testing.T, open func(t *testing.T) isolator.Isolator) {
+	iso := open(t)
+	r := iso.(isolator.Reporter)
 	var u isolator.Usage
 	if err := r.Usage(t.Context(), "never-seen", &u); !errors.Is(err, errs.NotFound) {
 		t.Errorf("Usage of an unknown id: got %v, want %v", err, errs.NotFound)
 	}
-	prepare(t, i, "used")
+	prepare(t, iso, "used")
 	for range 2 {
 		if err := r.Usage(t.Context(), "used", &u); err != nil {
 			t.Errorf("Usage: %v", err)
 		}
 	}
-	cleanUp(t, i, "used")
+	cleanUp(t, iso, "used")
 	if err := r.Usage(t.Context(), "used", &u); !errors.Is(err, errs.NotFound) {
 		t.Errorf("Usage after Cleanup: got %v, want %v", err, errs.NotFound)
 	}
 }
 
-func explain(t *testing.T, open func(t *testing.T) isolator.Isolator) {
-	i := open(t)
-	e := i.(isolator.Explainer)
+// testExplain checks that Explain returns errs.NotFound for an unknown container, and no Limitation
+// for a container that hit no limit.
+func testExplain(t *testing.T, open func(t *testing.T) isolator.Isolator) {
+	iso := open(t)
+	e := iso.(isolator.Explainer)
 	if l, err := e.Explain(t.Context(), "never-seen"); l != nil || !errors.Is(err, errs.NotFound) {
 		t.Errorf("Explain of an unknown id: got %v, %v, want %v", l, err, errs.NotFound)
 	}
-	prepare(t, i, "fine")
+	prepare(t, iso, "fine")
 	if l, err := e.Explain(t.Context(), "fine"); l != nil || err != nil {
-		t.Errorf("Explain of a container that nothing ended: got %v, %v, want nil, nil", l, err)
+		t.Errorf("Explain of a container that hit no limit: got %v, %v, want nil, nil", l, err)
 	}
 }
 
-func kill(t *testing.T, open func(t *testing.T) isolator.Isolator) {
-	i := open(t)
-	k := i.(isolator.Killer)
+// testKill checks that Kill succeeds when there is nothing to kill.
+func testKill(t *testing.T, open func(t *testing.T) isolator.Isolator) {
+	iso := open(t)
+	k := iso.(isolator.Killer)
 	if err := k.Kill(t.Context(), "never-seen"); err != nil {
 		t.Errorf("Kill of an unknown id: %v", err)
 	}
-	prepare(t, i, "empty")
+	prepare(t, iso, "empty")
 	for range 2 {
 		if err := k.Kill(t.Context(), "empty"); err != nil {
 			t.Errorf("Kill of a container without processes: %v", err)
@@ -178,13 +192,15 @@ func kill(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	}
 }
 
-func update(t *testing.T, open func(t *testing.T) isolator.Isolator) {
-	i := open(t)
-	u := i.(isolator.Updater)
+// testUpdate checks that Update can raise and lower limits, and rejects unknown containers and
+// invalid limits.
+func testUpdate(t *testing.T, open func(t *testing.T) isolator.Isolator) {
+	iso := open(t)
+	u := iso.(isolator.Updater)
 	if err := u.Update(t.Context(), Container("never-seen")); !errors.Is(err, errs.NotFound) {
 		t.Errorf("Update of an unknown id: got %v, want %v", err, errs.NotFound)
 	}
-	prepare(t, i, "grow")
+	prepare(t, iso, "grow")
 	c := Container("grow")
 	for _, mem := range []int64{128 << 20, 32 << 20, 64 << 20} {
 		c.Limits.MemRequestBytes, c.Limits.MemLimitBytes = mem, mem
@@ -198,7 +214,9 @@ func update(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	}
 }
 
-func recoverAll(t *testing.T, open func(t *testing.T) isolator.Isolator) {
+// testRecover checks that, after a restart, Recover adopts known containers, reports the others as
+// orphans, and ignores a known container that no longer exists.
+func testRecover(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	before := open(t)
 	prepare(t, before, "known")
 	prepare(t, before, "orphan-a")

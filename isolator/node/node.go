@@ -14,14 +14,14 @@ import (
 	"mezzo/isolator/internal/kfile"
 )
 
-// Sample is what a machine has, and what everything on it uses together.
+// Sample is the capacity of a machine and its total resource usage at one point in time.
 type Sample struct {
 	CPUs          int // number of online CPUs
 	MemTotalBytes uint64
 	SwapUsedBytes uint64
 
 	// Used has the same fields as a container's usage, with these differences: the working set is the
-	// memory that is not available to new processes; OOMKills counts from the boot on; limits and
+	// memory that is not available to new processes; OOMKills counts since boot; limits and
 	// throttling are zero.
 	Used isolator.Usage
 }
@@ -37,10 +37,10 @@ func Read(proc fs.FS) (Sample, error) {
 		name  string
 		parse func(*Sample, []byte) error
 	}{
-		{"stat", (*Sample).stat},
-		{"meminfo", (*Sample).meminfo},
-		{"vmstat", (*Sample).vmstat},
-		{"loadavg", (*Sample).loadavg},
+		{"stat", (*Sample).parseStat},
+		{"meminfo", (*Sample).parseMeminfo},
+		{"vmstat", (*Sample).parseVmstat},
+		{"loadavg", (*Sample).parseLoadavg},
 	} {
 		data, err := fs.ReadFile(proc, f.name)
 		if err != nil {
@@ -58,15 +58,15 @@ func Read(proc fs.FS) (Sample, error) {
 		{"pressure/memory", &s.Used.MemPressure},
 		{"pressure/io", &s.Used.IOPressure},
 	} {
-		if err := pressure(proc, f.name, f.to); err != nil {
+		if err := readPressure(proc, f.name, f.to); err != nil {
 			return Sample{}, fmt.Errorf("sample node: /proc/%s: %w", f.name, err)
 		}
 	}
 	return s, nil
 }
 
-// pressure reads a PSI file. If the kernel was built or booted without PSI, *to stays nil.
-func pressure(proc fs.FS, name string, to **isolator.Pressure) error {
+// readPressure reads a PSI file. If the kernel was built or booted without PSI, *to stays nil.
+func readPressure(proc fs.FS, name string, to **isolator.Pressure) error {
 	data, err := fs.ReadFile(proc, name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EOPNOTSUPP) {
 		return nil
@@ -78,10 +78,11 @@ func pressure(proc fs.FS, name string, to **isolator.Pressure) error {
 	return kfile.Pressure(data, *to)
 }
 
-// stat takes the CPU times from the first line of /proc/stat, "cpu  user nice system idle iowait
-// irq softirq steal guest guest_nice" (user includes guest), and counts the lines "cpu0", "cpu1",
-// …
-func (s *Sample) stat(data []byte) error {
+// parseStat parses /proc/stat. It counts the per-CPU lines ("cpu0", "cpu1", …) and takes the CPU
+// times from the first line, in which user includes guest:
+//
+//	cpu  user nice system idle iowait irq softirq steal guest guest_nice
+func (s *Sample) parseStat(data []byte) error {
 	var ticks [7]uint64
 	for line := range bytes.Lines(data) {
 		name, rest, ok := bytes.Cut(line, []byte{' '})
@@ -113,8 +114,8 @@ func (s *Sample) stat(data []byte) error {
 	return nil
 }
 
-// meminfo takes the sizes of memory and swap from lines like "MemTotal:  16318480 kB".
-func (s *Sample) meminfo(data []byte) error {
+// parseMeminfo reads the memory and swap sizes from lines like "MemTotal:  16318480 kB".
+func (s *Sample) parseMeminfo(data []byte) error {
 	m := make(map[string]uint64)
 	for line := range bytes.Lines(data) {
 		name, rest, ok := bytes.Cut(line, []byte{':'})
@@ -134,21 +135,22 @@ func (s *Sample) meminfo(data []byte) error {
 		}
 	}
 	s.MemTotalBytes = m["MemTotal"]
-	s.SwapUsedBytes = less(m["SwapTotal"], m["SwapFree"])
+	s.SwapUsedBytes = subOrZero(m["SwapTotal"], m["SwapFree"])
 	u := &s.Used
-	u.MemCurrentBytes = less(m["MemTotal"], m["MemFree"])
-	u.MemWorkingSetBytes = less(m["MemTotal"], m["MemAvailable"])
+	u.MemCurrentBytes = subOrZero(m["MemTotal"], m["MemFree"])
+	u.MemWorkingSetBytes = subOrZero(m["MemTotal"], m["MemAvailable"])
 	u.MemAnonBytes = m["AnonPages"]
 	u.MemFileBytes = m["Cached"] + m["Buffers"]
 	u.MemKernelBytes = m["Slab"] + m["KernelStack"] + m["PageTables"] + m["Percpu"]
 	return nil
 }
 
-// less returns a - b, or 0 if b is larger: the kernel does not read all lines at the same moment.
-func less(a, b uint64) uint64 { return a - min(a, b) }
+// subOrZero returns a - b, or 0 if b is larger. That can happen because /proc/meminfo is not an
+// atomic snapshot.
+func subOrZero(a, b uint64) uint64 { return a - min(a, b) }
 
-// vmstat takes the number of processes that the kernel killed for lack of memory.
-func (s *Sample) vmstat(data []byte) error {
+// parseVmstat reads the number of OOM kills from /proc/vmstat.
+func (s *Sample) parseVmstat(data []byte) error {
 	f := kfile.NewFlat(data)
 	for f.Next() {
 		if string(f.Key) == "oom_kill" {
@@ -158,8 +160,8 @@ func (s *Sample) vmstat(data []byte) error {
 	return f.Err()
 }
 
-// loadavg takes the number of processes and threads, 80 in "0.20 0.18 0.12 1/80 11206".
-func (s *Sample) loadavg(data []byte) error {
+// parseLoadavg reads the number of processes and threads, the 80 in "0.20 0.18 0.12 1/80 11206".
+func (s *Sample) parseLoadavg(data []byte) error {
 	fields := bytes.Fields(data)
 	if len(fields) < 4 {
 		return fmt.Errorf("%q: want 5 fields: %w", data, errs.Corrupt)

@@ -8,18 +8,18 @@ import (
 	"testing/fstest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
-
-	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// Goal: a sample equals the kernel's numbers. Method: files of a machine with
-// Linux 6.1 and 2 CPUs, then the same with one of them changed or missing.
+// These tests use /proc files captured on a machine with Linux 6.1 and 2 CPUs.
 
-func files(t testing.TB) fstest.MapFS {
+// fakeProc returns an in-memory copy of the captured files, which the test may modify.
+func fakeProc(t testing.TB) fstest.MapFS {
 	t.Helper()
 	m := make(fstest.MapFS)
 	dir := os.DirFS("testdata/linux-6.1")
@@ -33,8 +33,9 @@ func files(t testing.TB) fstest.MapFS {
 	return m
 }
 
+// TestRead checks every field of a sample against the numbers in the captured files.
 func TestRead(t *testing.T) {
-	got, err := node.Read(files(t))
+	got, err := node.Read(fakeProc(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,15 +67,17 @@ func TestRead(t *testing.T) {
 	}
 }
 
+// TestReadWithoutPressure checks that a missing PSI file is not an error and leaves its field nil.
 func TestReadWithoutPressure(t *testing.T) {
-	m := files(t)
+	m := fakeProc(t)
 	delete(m, "pressure/memory")
 	s, err := node.Read(m)
 	if err != nil || s.Used.MemPressure != nil || s.Used.CPUPressure == nil {
-		t.Errorf("got %+v, %v, want no memory pressure and the others", s.Used, err)
+		t.Errorf("got %+v, %v, want CPU pressure but no memory pressure", s.Used, err)
 	}
 }
 
+// TestReadRefuses checks that Read fails if a file is malformed or a required file is missing.
 func TestReadRefuses(t *testing.T) {
 	for _, tt := range []struct{ file, data string }{
 		{"stat", ""},
@@ -88,19 +91,20 @@ func TestReadRefuses(t *testing.T) {
 		{"loadavg", "0 0 0 1 1\n"},
 		{"pressure/io", "none\n"},
 	} {
-		m := files(t)
+		m := fakeProc(t)
 		m[tt.file] = &fstest.MapFile{Data: []byte(tt.data)}
 		if _, err := node.Read(m); !errors.Is(err, errs.Corrupt) {
 			t.Errorf("%s = %q: got %v, want %v", tt.file, tt.data, err, errs.Corrupt)
 		}
 	}
-	m := files(t)
+	m := fakeProc(t)
 	delete(m, "meminfo")
 	if _, err := node.Read(m); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without meminfo: got %v, want %v", err, fs.ErrNotExist)
 	}
 }
 
+// TestReadThisMachine checks that Read returns plausible values for the real /proc.
 func TestReadThisMachine(t *testing.T) {
 	proc := os.DirFS("/proc")
 	if _, err := fs.Stat(proc, "vmstat"); err != nil {
@@ -119,11 +123,12 @@ func TestReadThisMachine(t *testing.T) {
 	}
 }
 
+// FuzzRead checks that Read either fails or returns a consistent sample, whatever the files contain.
 func FuzzRead(f *testing.F) {
-	m := files(f)
+	m := fakeProc(f)
 	f.Add(m["stat"].Data, m["meminfo"].Data, m["loadavg"].Data)
 	f.Fuzz(func(t *testing.T, stat, meminfo, loadavg []byte) {
-		m := files(t)
+		m := fakeProc(t)
 		m["stat"], m["meminfo"], m["loadavg"] = &fstest.MapFile{Data: stat}, &fstest.MapFile{Data: meminfo}, &fstest.MapFile{Data: loadavg}
 		s, err := node.Read(m)
 		if err != nil {

@@ -1,12 +1,12 @@
-// Package projquota limits how much disk a directory may use, by the project quotas of its file
-// system: a write beyond the limit fails with EDQUOT.
+// Package projquota limits the disk usage of a directory with file system project quotas. A write
+// beyond the limit fails with EDQUOT.
 //
-// A file system with project quotas (ext4, XFS) counts the space of each project, a number that
-// every file has. So Limit gives the directory a project of its own, which new files in it
-// inherit, and sets the project's quota.
+// On a file system with project quotas (ext4, XFS), every file carries a numeric project ID, and
+// usage is accounted per ID. Limit assigns the directory an ID of its own, which new files in it
+// inherit, and sets the quota for that ID.
 //
-// The file system itself knows which numbers are in use: one without files is free. So there is
-// nothing to recover after a restart of the agent.
+// An ID is free if the file system reports no usage for it, so there is no state to recover after an
+// agent restart.
 //
 // Source: quotactl_fd(2), ioctl_fsgetxattr(2); Linux fs/quota, fs/ext4, fs/xfs.
 package projquota

@@ -13,21 +13,23 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Range is the project IDs that this package may use, both ends included. Others may use the rest.
+// Range is the inclusive range of project IDs that this package may use. IDs outside it are left to
+// other software.
 type Range struct{ First, Last uint32 }
 
 // DefaultRange is Mesos's default of --xfs_project_range.
 var DefaultRange = Range{5000, 10000}
 
-// Projects are the projects of one file system, in a range.
+// Projects assigns project IDs from a Range to directories of one file system, and sets their
+// quotas.
 //
 // Concurrency: safe.
 type Projects struct {
 	root string // a directory of the file system
 	ids  Range
 
-	assigning sync.Mutex // held from the search for a free ID until a directory has it
-	next      uint32     // where in ids the next search begins
+	assignMu sync.Mutex // held from the search for a free ID until that ID is assigned
+	next     uint32     // where in ids the next search begins
 }
 
 // Constants of the kernel's interface: fs.h, quota.h, dqblk_xfs.h.
@@ -36,28 +38,29 @@ const (
 	fsSetXattr      = 0x401c5820 // FS_IOC_FSSETXATTR
 	projectInherits = 0x200      // FS_XFLAG_PROJINHERIT
 
-	projects = 2 // PRJQUOTA
-	getQuota = 0x800007
-	setQuota = 0x800008
+	quotaTypeProject = 2        // PRJQUOTA
+	getQuota         = 0x800007 // Q_GETQUOTA
+	setQuota         = 0x800008 // Q_SETQUOTA
 
 	spaceLimits = 1    // QIF_BLIMITS
 	inodeLimits = 4    // QIF_ILIMITS
 	blockBytes  = 1024 // QIF_DQBLKSIZE
 )
 
-// fsxattr is struct fsxattr: attributes of a file.
+// fsxattr mirrors the kernel's struct fsxattr, which holds a file's project ID and flags.
 type fsxattr struct {
 	xflags, extsize, nextents, projid, cowextsize uint32
 	_                                             [8]byte
 }
 
-// dqblk is struct if_dqblk, the quota of one project: limits in blocks, use in bytes.
+// dqblk mirrors the kernel's struct if_dqblk, which holds the quota and usage of one project. The
+// field order must match the kernel's.
 type dqblk struct {
-	hard, soft, spaceBytes       uint64
-	inodesHard, inodesSoft, used uint64
-	spaceTime, inodesTime        uint64
-	valid                        uint32
-	_                            uint32
+	blocksHard, blocksSoft, spaceBytes uint64
+	inodesHard, inodesSoft, inodesUsed uint64
+	spaceTime, inodesTime              uint64
+	valid                              uint32
+	_                                  uint32
 }
 
 // Open returns the projects of the file system that holds root.
@@ -75,15 +78,16 @@ func Open(root string, ids Range) (*Projects, error) {
 	return p, nil
 }
 
-// Limit limits what is in a directory, now and later, to so many bytes and so many inodes. It may
-// be repeated with other limits. Only root may be able to replace the directory.
+// Limit restricts the existing and future contents of dir to the given number of bytes and inodes.
+// It may be called again to change the limits. The caller must ensure that no user other than root
+// can replace dir.
 //
 // Errors: errs.Exhausted if all IDs are in use.
 func (p *Projects) Limit(dir string, bytes, inodes int64) error {
 	if bytes <= 0 || inodes <= 0 {
 		return fmt.Errorf("limit %q to %d bytes and %d inodes of disk: want more than 0: %w", dir, bytes, inodes, errs.Invalid)
 	}
-	id, err := p.own(dir)
+	id, err := p.ensureProject(dir)
 	if err == nil {
 		err = p.set(id, uint64(bytes), uint64(inodes))
 	}
@@ -93,14 +97,15 @@ func (p *Projects) Limit(dir string, bytes, inodes int64) error {
 	return nil
 }
 
-// own returns the directory's project. If it is outside the range, own first assigns a free one.
-func (p *Projects) own(dir string) (uint32, error) {
-	id, err := project(dir)
+// ensureProject returns the project ID of dir. If the current ID is outside the range, it first
+// assigns a free one.
+func (p *Projects) ensureProject(dir string) (uint32, error) {
+	id, err := projectID(dir)
 	if err != nil || p.ids.First <= id && id <= p.ids.Last {
 		return id, err
 	}
-	p.assigning.Lock()
-	defer p.assigning.Unlock()
+	p.assignMu.Lock()
+	defer p.assignMu.Unlock()
 	for range p.ids.Last - p.ids.First + 1 {
 		id, p.next = p.next, p.next+1
 		if p.next > p.ids.Last {
@@ -110,7 +115,7 @@ func (p *Projects) own(dir string) (uint32, error) {
 		if err != nil {
 			return 0, err
 		}
-		if q.used > 0 || q.spaceBytes > 0 {
+		if q.inodesUsed > 0 || q.spaceBytes > 0 {
 			continue
 		}
 		return id, assign(dir, id)
@@ -119,8 +124,8 @@ func (p *Projects) own(dir string) (uint32, error) {
 		p.ids.First, p.ids.Last, errs.Exhausted)
 }
 
-// Count returns how many IDs the range has, and how many of them no file uses. It asks the file
-// system for each ID.
+// Count returns the number of IDs in the range, and how many of them are free. It queries the file
+// system once per ID.
 func (p *Projects) Count() (total, free int, err error) {
 	for id := p.ids.First; id <= p.ids.Last; id++ {
 		q, err := p.get(id)
@@ -128,27 +133,27 @@ func (p *Projects) Count() (total, free int, err error) {
 			return 0, 0, fmt.Errorf("count project ids: %w", err)
 		}
 		total++
-		if q.used == 0 && q.spaceBytes == 0 {
+		if q.inodesUsed == 0 && q.spaceBytes == 0 {
 			free++
 		}
 	}
 	return total, free, nil
 }
 
-// assign gives a directory and everything in it a project. The directory itself comes last: if
-// assign is interrupted, the directory still has its old project, and the next Limit starts
-// again.
+// assign recursively sets the project ID of dir and of the directories and regular files in it. dir
+// itself must come last, so that after an interruption it still has its old ID and the next Limit
+// starts over.
 func assign(dir string, id uint32) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		switch at := filepath.Join(dir, e.Name()); {
+		switch path := filepath.Join(dir, e.Name()); {
 		case e.IsDir():
-			err = assign(at, id)
+			err = assign(path, id)
 		case e.Type().IsRegular():
-			err = setProject(at, id, 0)
+			err = setProject(path, id, 0)
 		}
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
@@ -165,8 +170,8 @@ func setProject(path string, id, flags uint32) error {
 	})
 }
 
-// project returns the project of a file.
-func project(path string) (id uint32, err error) {
+// projectID returns the project ID of a file.
+func projectID(path string) (id uint32, err error) {
 	err = withAttributes(path, func(_ uintptr, x *fsxattr) error {
 		id = x.projid
 		return nil
@@ -174,7 +179,7 @@ func project(path string) (id uint32, err error) {
 	return id, err
 }
 
-// withAttributes opens a file, without following a link, and calls do with its attributes.
+// withAttributes opens a file, without following a symlink, and calls do with its attributes.
 func withAttributes(path string, do func(fd uintptr, x *fsxattr) error) error {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -199,7 +204,7 @@ func ioctl(fd uintptr, request uint, x *fsxattr) error {
 	return nil
 }
 
-// get returns the quota of a project; a zero one if the project was never used.
+// get returns the quota of a project, or the zero value if the project was never used.
 func (p *Projects) get(id uint32) (q dqblk, err error) {
 	if err = p.quotactl(getQuota, id, &q); errors.Is(err, unix.ENOENT) {
 		return dqblk{}, nil
@@ -211,7 +216,7 @@ func (p *Projects) get(id uint32) (q dqblk, err error) {
 func (p *Projects) set(id uint32, bytes, inodes uint64) error {
 	blocks := (bytes + blockBytes - 1) / blockBytes
 	return p.quotactl(setQuota, id, &dqblk{
-		hard: blocks, soft: blocks, inodesHard: inodes, inodesSoft: inodes, valid: spaceLimits | inodeLimits,
+		blocksHard: blocks, blocksSoft: blocks, inodesHard: inodes, inodesSoft: inodes, valid: spaceLimits | inodeLimits,
 	})
 }
 
@@ -223,7 +228,7 @@ func (p *Projects) quotactl(command, id uint32, q *dqblk) error {
 	}
 	defer f.Close()
 	if _, _, e := unix.Syscall6(unix.SYS_QUOTACTL_FD,
-		f.Fd(), uintptr(command<<8|projects), uintptr(id), uintptr(unsafe.Pointer(q)), 0, 0); e != 0 {
+		f.Fd(), uintptr(command<<8|quotaTypeProject), uintptr(id), uintptr(unsafe.Pointer(q)), 0, 0); e != 0 {
 		return os.NewSyscallError("quotactl_fd", e)
 	}
 	return nil

@@ -18,37 +18,39 @@ import (
 )
 
 const (
-	mib  = 1 << 20
-	many = 1000 // inodes
+	mib        = 1 << 20
+	manyInodes = 1000 // an inode limit that the tests never reach
 )
 
-// mountQuota makes a file system with project quotas.
+// mountQuota mounts a new ext4 file system with project quotas on a loop device, and returns the
+// mount point.
 func mountQuota(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755)); err != nil { // for whom fill writes as
+	if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755)); err != nil { // for writeAsNobody
 		t.Fatal(err)
 	}
-	img, at := filepath.Join(dir, "img"), filepath.Join(dir, "m")
+	img, mountPoint := filepath.Join(dir, "img"), filepath.Join(dir, "m")
 	for _, c := range [][]string{
 		{"modprobe", "-a", "loop", "quota_v2"}, {"truncate", "-s", "200M", img},
 		{"mkfs.ext4", "-q", "-O", "project,quota", img},
-		{"mkdir", at}, {"mount", "-o", "loop,prjquota", img, at},
+		{"mkdir", mountPoint}, {"mount", "-o", "loop,prjquota", img, mountPoint},
 	} {
 		if out, err := exec.Command(c[0], c[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v\n%s", c, err, out)
 		}
 	}
 	t.Cleanup(func() {
-		if out, err := exec.Command("umount", at).CombinedOutput(); err != nil {
+		if out, err := exec.Command("umount", mountPoint).CombinedOutput(); err != nil {
 			t.Errorf("umount: %v\n%s", err, out)
 		}
 	})
-	return at
+	return mountPoint
 }
 
-// fill writes a file as somebody without CAP_SYS_RESOURCE, whom ext4 would let.
-func fill(path string, bytes int) error {
+// writeAsNobody writes a file of the given size as user nobody, because ext4 lets processes with
+// CAP_SYS_RESOURCE exceed quotas. It returns EDQUOT if the quota is exceeded.
+func writeAsNobody(path string, bytes int) error {
 	cmd := exec.Command("dd", "if=/dev/zero", "of="+path, fmt.Sprintf("bs=%d", bytes), "count=1", "status=none")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	cmd.Env = []string{"LC_ALL=C", "PATH=/usr/bin:/bin"}
@@ -62,59 +64,61 @@ func fill(path string, bytes int) error {
 	return nil
 }
 
-func sandbox(t *testing.T, root, name string) string {
+// newSandbox creates a world-writable directory that contains a subdirectory "sub" and a 1 MiB file.
+func newSandbox(t *testing.T, root, name string) string {
 	t.Helper()
 	dir := filepath.Join(root, name)
 	sub := filepath.Join(dir, "sub")
-	if err := errors.Join(os.MkdirAll(sub, 0o777), os.Chmod(sub, 0o777), os.Chmod(dir, 0o777), fill(filepath.Join(dir, "there"), mib)); err != nil {
+	if err := errors.Join(os.MkdirAll(sub, 0o777), os.Chmod(sub, 0o777), os.Chmod(dir, 0o777),
+		writeAsNobody(filepath.Join(dir, "there"), mib)); err != nil {
 		t.Fatal(err)
 	}
 	return dir
 }
 
-// TestRootLimit: a directory takes what it may and no more, another is not
-// concerned, and ids of what is gone are given again.
+// TestRootLimit checks that byte and inode limits are enforced per directory and can be changed, and
+// that the project ID of a removed directory is reused.
 func TestRootLimit(t *testing.T) {
 	root := mountQuota(t)
 	p, err := Open(root, Range{100, 101})
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, b, c := sandbox(t, root, "a"), sandbox(t, root, "b"), sandbox(t, root, "c")
-	if err := errors.Join(p.Limit(a, 4*mib, many), p.Limit(b, 40*mib, many)); err != nil {
+	a, b, c := newSandbox(t, root, "a"), newSandbox(t, root, "b"), newSandbox(t, root, "c")
+	if err := errors.Join(p.Limit(a, 4*mib, manyInodes), p.Limit(b, 40*mib, manyInodes)); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Limit(c, mib, many); !errors.Is(err, errs.Exhausted) {
-		t.Errorf("a third of two ids: %v", err)
+	if err := p.Limit(c, mib, manyInodes); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("Limit of a third directory with only two IDs: got %v, want errs.Exhausted", err)
 	}
-	if err := fill(filepath.Join(a, "sub", "fits"), 2*mib); err != nil {
+	if err := writeAsNobody(filepath.Join(a, "sub", "fits"), 2*mib); err != nil {
 		t.Error(err)
 	}
-	if err := fill(filepath.Join(a, "sub", "more"), 3*mib); !errors.Is(err, unix.EDQUOT) {
+	if err := writeAsNobody(filepath.Join(a, "sub", "more"), 3*mib); !errors.Is(err, unix.EDQUOT) {
 		t.Errorf("over the limit: got %v, want EDQUOT", err)
 	}
-	if err := fill(filepath.Join(b, "much"), 30*mib); err != nil {
-		t.Errorf("the other directory: %v", err)
+	if err := writeAsNobody(filepath.Join(b, "much"), 30*mib); err != nil {
+		t.Errorf("write within the other directory's limit: %v", err)
 	}
-	// As another process would, which knows nothing.
+	// Simulate an agent restart.
 	p, err = Open(root, Range{100, 101})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(p.Limit(a, 20*mib, many), fill(filepath.Join(a, "sub", "more"), 3*mib)); err != nil {
-		t.Errorf("after its limit grew: %v", err)
+	if err := errors.Join(p.Limit(a, 20*mib, manyInodes), writeAsNobody(filepath.Join(a, "sub", "more"), 3*mib)); err != nil {
+		t.Errorf("write after raising the limit: %v", err)
 	}
-	if err := errors.Join(os.RemoveAll(b), p.Limit(c, 3*mib, many)); err != nil {
-		t.Errorf("an id whose directory is gone: %v", err)
+	if err := errors.Join(os.RemoveAll(b), p.Limit(c, 3*mib, manyInodes)); err != nil {
+		t.Errorf("reuse the ID of a removed directory: %v", err)
 	}
-	if err := fill(filepath.Join(c, "much"), 3*mib); !errors.Is(err, unix.EDQUOT) {
-		t.Errorf("over the limit of before: got %v, want EDQUOT", err)
+	if err := writeAsNobody(filepath.Join(c, "much"), 3*mib); !errors.Is(err, unix.EDQUOT) {
+		t.Errorf("over the new limit of a reused ID: got %v, want EDQUOT", err)
 	}
 	if err := p.Limit(a, 20*mib, 10); err != nil {
 		t.Fatal(err)
 	}
 	for n := range 11 {
-		if err = fill(filepath.Join(a, "sub", fmt.Sprint("small", n)), 1); err != nil {
+		if err = writeAsNobody(filepath.Join(a, "sub", fmt.Sprint("small", n)), 1); err != nil {
 			break
 		}
 	}
@@ -122,18 +126,20 @@ func TestRootLimit(t *testing.T) {
 		t.Errorf("more than 10 files: got %v, want EDQUOT", err)
 	}
 	if err := p.Limit(a, mib, 0); !errors.Is(err, errs.Invalid) {
-		t.Errorf("no limit of inodes: %v", err)
+		t.Errorf("limit of 0 inodes: got %v, want errs.Invalid", err)
 	}
-	if err := p.Limit(a, 0, many); !errors.Is(err, errs.Invalid) {
-		t.Errorf("no limit: %v", err)
+	if err := p.Limit(a, 0, manyInodes); !errors.Is(err, errs.Invalid) {
+		t.Errorf("limit of 0 bytes: got %v, want errs.Invalid", err)
 	}
 }
 
+// TestRootUnsupported checks that Open rejects a file system without project quotas, and a zero
+// Range.
 func TestRootUnsupported(t *testing.T) {
 	if _, err := Open("/proc", DefaultRange); !errors.Is(err, errs.Unsupported) {
-		t.Errorf("a file system without: %v", err)
+		t.Errorf("file system without project quotas: got %v, want errs.Unsupported", err)
 	}
 	if _, err := Open(t.TempDir(), Range{}); !errors.Is(err, errs.Invalid) {
-		t.Errorf("no range: %v", err)
+		t.Errorf("zero Range: got %v, want errs.Invalid", err)
 	}
 }

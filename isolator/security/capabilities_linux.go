@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
-	"mezzo/internal/errs"
-	"mezzo/isolator"
-
 	"github.com/containerd/containerd/v2/pkg/cap"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
+
+	"mezzo/internal/errs"
+	"mezzo/isolator"
 )
 
 // defaultCapabilities are the capabilities of root in a container: enough for images that start
@@ -33,11 +33,12 @@ func defaultCapabilities() []string {
 	}
 }
 
-// capabilities returns the container's capabilities: the default set without the dropped ones,
-// and the added ones. With AllCapabilities added, it starts from all that the agent has.
+// capabilities returns the container's capability sets: the default capabilities, minus dropped,
+// plus added. If added contains AllCapabilities, the result is all of the agent's capabilities minus
+// dropped.
 //
-// None is inheritable: a program without file capabilities, run by a user other than root, has
-// none at all.
+// The inheritable and ambient sets stay empty, so a program run by a non-root user has no
+// capabilities unless it has file capabilities.
 func capabilities(added, dropped []string) (*specs.LinuxCapabilities, error) {
 	known := cap.Known()
 	for _, c := range slices.Concat(added, dropped) {
@@ -46,23 +47,23 @@ func capabilities(added, dropped []string) (*specs.LinuxCapabilities, error) {
 				c, errs.Invalid)
 		}
 	}
-	all := defaultCapabilities()
+	caps := defaultCapabilities()
 	if slices.Contains(added, isolator.AllCapabilities) {
-		own, err := cap.Current() // the agent can't give more than it has
+		agentCaps, err := cap.Current() // the agent can't grant more than it has
 		if err != nil {
 			return nil, fmt.Errorf("capabilities of the agent: %w", err)
 		}
-		all, added = own, nil
+		caps, added = agentCaps, nil
 	} else if slices.Contains(dropped, isolator.AllCapabilities) {
-		all = nil
+		caps = nil
 	}
-	all = slices.DeleteFunc(slices.Clone(all), func(c string) bool { return slices.Contains(dropped, c) })
-	all = append(all, added...)
-	slices.Sort(all)
-	all = slices.Compact(all)
+	caps = slices.DeleteFunc(slices.Clone(caps), func(c string) bool { return slices.Contains(dropped, c) })
+	caps = append(caps, added...)
+	slices.Sort(caps)
+	caps = slices.Compact(caps)
 	return &specs.LinuxCapabilities{
-		Bounding:  all,
-		Effective: slices.Clone(all),
-		Permitted: slices.Clone(all),
+		Bounding:  caps,
+		Effective: slices.Clone(caps),
+		Permitted: slices.Clone(caps),
 	}, nil
 }

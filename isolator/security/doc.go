@@ -1,9 +1,9 @@
-// Package security removes from a container what few programs need and attackers use:
-// capabilities, system calls, new privileges by setuid programs, the kernel's files about the
-// host.
+// Package security is the isolator that protects the host from containers. It drops capabilities,
+// filters system calls with seccomp, stops setuid programs from gaining privileges, and masks the
+// files in /proc and /sys that expose the host.
 //
-// It only edits the OCI spec. So it works on every host, whatever limits the containers'
-// resources, and has nothing to clean up.
+// It only edits the OCI spec, so it works on every host regardless of how resources are limited, and
+// has nothing to clean up.
 //
-// It must be the first isolator, and the spec must have its process, mounts and devices already.
+// It must be the first isolator, and the spec must already contain its process, mounts and devices.
 package security

@@ -14,15 +14,15 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Profiles are the seccomp profiles of this machine's operator, in Docker's format. A profile lists the system
-// calls that a container may make.
+// Profiles locates the seccomp profiles that the operator installed on this machine. A profile is a
+// file in Docker's format that lists the system calls a container may make.
 type Profiles struct {
 	Dir     string // holds one file for each profile; empty: there are none
 	Default string // name of the profile for containers that name none; empty: containerd's
 }
 
-// maxProfile is the largest file of a profile, in bytes. Docker's default has 20 KB.
-const maxProfile = 1 << 20
+// maxProfileBytes limits the size of a profile. Docker's default profile is about 20 KB.
+const maxProfileBytes = 1 << 20
 
 // Validate returns an error if the default profile can't be used.
 func (p Profiles) Validate() error {
@@ -33,7 +33,8 @@ func (p Profiles) Validate() error {
 	return err
 }
 
-// load returns the profile with a name, or the default one. It depends on the capabilities in s.
+// load returns the named profile, or the default profile if name is empty. The capabilities in s
+// must already be final, because a profile can allow system calls depending on them.
 //
 // Errors: errs.Invalid.
 func (p Profiles) load(name string, s *specs.Spec) (*specs.LinuxSeccomp, error) {
@@ -60,7 +61,7 @@ func (p Profiles) load(name string, s *specs.Spec) (*specs.LinuxSeccomp, error) 
 	return profile, nil
 }
 
-// read returns the text of a profile. The name can't lead out of the directory.
+// read returns the text of a profile. It rejects names that escape p.Dir.
 func (p Profiles) read(name string) (text string, err error) {
 	if p.Dir == "" {
 		return "", fs.ErrNotExist
@@ -70,9 +71,9 @@ func (p Profiles) read(name string) (text string, err error) {
 		return "", err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxProfile+1))
-	if len(b) > maxProfile {
-		return "", fmt.Errorf("it is larger than %d bytes", maxProfile)
+	b, err := io.ReadAll(io.LimitReader(f, maxProfileBytes+1))
+	if len(b) > maxProfileBytes {
+		return "", fmt.Errorf("it is larger than %d bytes", maxProfileBytes)
 	}
 	return string(b), err
 }

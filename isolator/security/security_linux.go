@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/internal/edit"
-
-	specs "github.com/opencontainers/runtime-spec/specs-go"
-	"golang.org/x/sys/unix"
 )
 
 // ociVersion is the lowest version that has all fields we use. containerd's client writes a newer
@@ -32,7 +32,7 @@ const (
 // containerd's shim, which is protected.
 const revocableOOMScore = 500
 
-// Isolator removes what a container does not need. It has no state.
+// Isolator hardens a container by editing its OCI spec. It keeps no per-container state.
 type Isolator struct{ profiles Profiles }
 
 var _ isolator.Isolator = Isolator{}
@@ -43,8 +43,9 @@ func New(p Profiles) Isolator { return Isolator{p} }
 // Name returns "security".
 func (Isolator) Name() string { return "security" }
 
-// Prepare replaces the spec's capabilities and restricts what its process may do. It keeps a
-// seccomp profile that the spec has.
+// Prepare sets the spec's capabilities, no_new_privs flag, open file limit, OOM score, masked paths,
+// namespaces and seccomp profile. It keeps an open file limit, namespace or seccomp profile that the
+// spec already sets.
 func (i Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec) error {
 	if s.Process == nil {
 		return fmt.Errorf("spec of container %s: no process: %w", c.ID, errs.Invalid)
@@ -61,7 +62,7 @@ func (i Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec
 	p := s.Process
 	p.Capabilities = caps
 	p.NoNewPrivileges = !c.Privileged
-	p.Rlimits = openFiles(p.Rlimits)
+	p.Rlimits = withOpenFileLimit(p.Rlimits)
 	score := 0
 	if c.Limits.Revocable {
 		score = revocableOOMScore
@@ -70,7 +71,7 @@ func (i Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec
 
 	l := edit.Linux(s)
 	if c.Privileged {
-		l.MaskedPaths = slices.DeleteFunc(l.MaskedPaths, ofKernel)
+		l.MaskedPaths = slices.DeleteFunc(l.MaskedPaths, isKernelPath)
 		l.ReadonlyPaths = nil
 	} else {
 		l.MaskedPaths = union(l.MaskedPaths, maskedPaths())
@@ -90,15 +91,15 @@ func (i Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec
 // Cleanup does nothing.
 func (Isolator) Cleanup(context.Context, ids.ContainerID) error { return nil }
 
-// ofKernel reports whether a path is in a file system of the kernel.
-func ofKernel(path string) bool {
+// isKernelPath reports whether path is under /proc or /sys.
+func isKernelPath(path string) bool {
 	return strings.HasPrefix(path, "/proc/") || strings.HasPrefix(path, "/sys/")
 }
 
-// openFiles adds the default limit on open files, unless limits has one. The limit is at most the
-// agent's own hard limit: more would take CAP_SYS_RESOURCE, which a runtime in a container may
-// lack.
-func openFiles(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
+// withOpenFileLimit adds the default RLIMIT_NOFILE to limits, unless one is already set. The default
+// is capped at the agent's own hard limit, because exceeding that requires CAP_SYS_RESOURCE, which
+// the runtime may lack if it runs in a container itself.
+func withOpenFileLimit(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
 	want := specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: softNoFile, Hard: hardNoFile}
 	var own unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &own); err == nil {

@@ -10,21 +10,23 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+
 	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/isolatortest"
 	"mezzo/isolator/security"
-
-	"github.com/google/go-cmp/cmp"
-	specs "github.com/opencontainers/runtime-spec/specs-go"
-	"golang.org/x/sys/unix"
 )
 
+// TestContract checks that the isolator passes the conformance suite.
 func TestContract(t *testing.T) {
 	isolatortest.Run(t, func(*testing.T) isolator.Isolator { return security.New(security.Profiles{}) })
 }
 
-func prepared(t *testing.T, c isolator.Container, s *specs.Spec) *specs.Spec {
+// mustPrepare applies the isolator to s and returns s.
+func mustPrepare(t *testing.T, c isolator.Container, s *specs.Spec) *specs.Spec {
 	t.Helper()
 	if err := security.New(security.Profiles{}).Prepare(t.Context(), c, s); err != nil {
 		t.Fatal(err)
@@ -32,8 +34,9 @@ func prepared(t *testing.T, c isolator.Container, s *specs.Spec) *specs.Spec {
 	return s
 }
 
-// openFiles is the limit wanted on a machine that may allow less.
-func openFiles(t *testing.T) specs.POSIXRlimit {
+// wantOpenFileLimit returns the expected RLIMIT_NOFILE, which is the default capped at this
+// process's hard limit.
+func wantOpenFileLimit(t *testing.T) specs.POSIXRlimit {
 	t.Helper()
 	var own unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &own); err != nil {
@@ -42,8 +45,9 @@ func openFiles(t *testing.T) specs.POSIXRlimit {
 	return specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: min(65536, own.Max), Hard: min(524288, own.Max)}
 }
 
+// TestDefaults checks the restrictions applied to a container without security options.
 func TestDefaults(t *testing.T) {
-	s := prepared(t, isolatortest.Container("c"), isolatortest.Spec())
+	s := mustPrepare(t, isolatortest.Container("c"), isolatortest.Spec())
 	if s.Version != "1.0.2" {
 		t.Errorf("version: got %q", s.Version)
 	}
@@ -54,7 +58,7 @@ func TestDefaults(t *testing.T) {
 	if p.OOMScoreAdj == nil || *p.OOMScoreAdj != 0 {
 		t.Errorf("oom_score_adj: got %v, want 0", p.OOMScoreAdj)
 	}
-	want := []specs.POSIXRlimit{openFiles(t)}
+	want := []specs.POSIXRlimit{wantOpenFileLimit(t)}
 	if d := cmp.Diff(want, p.Rlimits); d != "" {
 		t.Errorf("rlimits (-want +got):\n%s", d)
 	}
@@ -70,6 +74,8 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
+// TestCapabilities checks that the default and requested capabilities replace those in the spec, and
+// that unknown names are rejected.
 func TestCapabilities(t *testing.T) {
 	base := []string{
 		"CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL",
@@ -77,7 +83,7 @@ func TestCapabilities(t *testing.T) {
 	}
 	tests := []struct {
 		name  string
-		asked []string
+		added []string
 		want  []string
 		err   error
 	}{
@@ -93,7 +99,7 @@ func TestCapabilities(t *testing.T) {
 				Bounding: []string{"CAP_SYS_ADMIN"}, Inheritable: []string{"CAP_SYS_ADMIN"}, Ambient: []string{"CAP_SYS_ADMIN"},
 			}
 			c := isolatortest.Container("c")
-			c.Capabilities = tt.asked
+			c.Capabilities = tt.added
 			err := security.New(security.Profiles{}).Prepare(t.Context(), c, s)
 			if !errors.Is(err, tt.err) {
 				t.Fatalf("got %v, want %v", err, tt.err)
@@ -109,8 +115,10 @@ func TestCapabilities(t *testing.T) {
 	}
 }
 
+// TestDroppedCapabilities checks how added and dropped capabilities combine, including "ALL" on
+// either side.
 func TestDroppedCapabilities(t *testing.T) {
-	for _, row := range []struct{ asked, dropped, want []string }{
+	for _, row := range []struct{ added, dropped, want []string }{
 		{nil, []string{"ALL"}, nil},
 		{[]string{"CAP_KILL"}, []string{"ALL"}, []string{"CAP_KILL"}},
 		{[]string{"CAP_SYS_TIME"}, []string{
@@ -118,62 +126,66 @@ func TestDroppedCapabilities(t *testing.T) {
 		}, []string{"CAP_NET_BIND_SERVICE", "CAP_SYS_TIME"}},
 	} {
 		c := isolatortest.Container("c")
-		c.Capabilities, c.Dropped = row.asked, row.dropped
-		if got := prepared(t, c, isolatortest.Spec()).Process.Capabilities.Bounding; !slices.Equal(got, row.want) {
-			t.Errorf("%q without %q: %q, want %q", row.asked, row.dropped, got, row.want)
+		c.Capabilities, c.Dropped = row.added, row.dropped
+		if got := mustPrepare(t, c, isolatortest.Spec()).Process.Capabilities.Bounding; !slices.Equal(got, row.want) {
+			t.Errorf("add %q, drop %q: got %q, want %q", row.added, row.dropped, got, row.want)
 		}
 	}
 	c := isolatortest.Container("c")
 	c.Capabilities, c.Dropped = []string{"ALL"}, []string{"CAP_SYS_ADMIN"}
-	got := prepared(t, c, isolatortest.Spec()).Process.Capabilities.Bounding
+	got := mustPrepare(t, c, isolatortest.Spec()).Process.Capabilities.Bounding
 	if slices.Contains(got, "CAP_SYS_ADMIN") || !slices.Contains(got, "CAP_SYS_BOOT") || !slices.Contains(got, "CAP_KILL") {
-		t.Errorf("all but one: %q", got)
+		t.Errorf("add ALL, drop CAP_SYS_ADMIN: got %q", got)
 	}
 }
 
-// TestPrivileged: nothing is left between the container and the host but what is
-// hidden of somebody's own.
+// TestPrivileged checks that a privileged container loses its restrictions, except that masked paths
+// outside /proc and /sys stay masked.
 func TestPrivileged(t *testing.T) {
 	c := isolatortest.Container("c")
 	c.Privileged = true
 	s := isolatortest.Spec()
 	s.Linux.MaskedPaths = []string{"/proc/kcore", "/run/mezzo"}
-	prepared(t, c, s)
+	mustPrepare(t, c, s)
 	if !slices.Contains(s.Process.Capabilities.Effective, "CAP_SYS_ADMIN") || s.Process.NoNewPrivileges || s.Linux.Seccomp != nil ||
 		len(s.Linux.ReadonlyPaths) > 0 || !slices.Equal(s.Linux.MaskedPaths, []string{"/run/mezzo"}) {
 		t.Errorf("got %+v, %+v", s.Process, s.Linux)
 	}
 }
 
+// TestSeccomp checks that the default profile blocks dangerous system calls, allows mount with
+// CAP_SYS_ADMIN, and does not replace a profile that the spec already has.
 func TestSeccomp(t *testing.T) {
 	allowed := func(s *specs.Spec, call string) bool {
 		return slices.ContainsFunc(s.Linux.Seccomp.Syscalls, func(c specs.LinuxSyscall) bool {
 			return c.Action == specs.ActAllow && len(c.Args) == 0 && slices.Contains(c.Names, call)
 		})
 	}
-	s := prepared(t, isolatortest.Container("c"), isolatortest.Spec())
+	s := mustPrepare(t, isolatortest.Container("c"), isolatortest.Spec())
 	if s.Linux.Seccomp.DefaultAction != specs.ActErrno || !allowed(s, "openat") || allowed(s, "mount") || allowed(s, "keyctl") {
 		t.Errorf("default %v, openat %v, mount %v, keyctl %v",
 			s.Linux.Seccomp.DefaultAction, allowed(s, "openat"), allowed(s, "mount"), allowed(s, "keyctl"))
 	}
 	c := isolatortest.Container("admin")
 	c.Capabilities = []string{"CAP_SYS_ADMIN"}
-	if s := prepared(t, c, isolatortest.Spec()); !allowed(s, "mount") {
+	if s := mustPrepare(t, c, isolatortest.Spec()); !allowed(s, "mount") {
 		t.Error("CAP_SYS_ADMIN was asked for, but mount is refused")
 	}
 	own := isolatortest.Spec()
 	own.Linux.Seccomp = &specs.LinuxSeccomp{DefaultAction: specs.ActKillProcess}
-	if s := prepared(t, c, own); s.Linux.Seccomp.DefaultAction != specs.ActKillProcess {
+	if s := mustPrepare(t, c, own); s.Linux.Seccomp.DefaultAction != specs.ActKillProcess {
 		t.Error("the spec's own profile was replaced")
 	}
 }
 
+// TestWhatWasChosenStays checks that Prepare keeps the rlimits and namespaces that the spec already
+// sets.
 func TestWhatWasChosenStays(t *testing.T) {
 	s := isolatortest.Spec()
 	s.Process.Rlimits = []specs.POSIXRlimit{{Type: "RLIMIT_NOFILE", Soft: 10, Hard: 20}, {Type: "RLIMIT_CORE"}}
 	s.Linux.Namespaces = []specs.LinuxNamespace{{Type: specs.PIDNamespace, Path: "/proc/7/ns/pid"}}
 	want := slices.Clone(s.Process.Rlimits)
-	prepared(t, isolatortest.Container("c"), s)
+	mustPrepare(t, isolatortest.Container("c"), s)
 	if d := cmp.Diff(want, s.Process.Rlimits); d != "" {
 		t.Errorf("rlimits (-want +got):\n%s", d)
 	}
@@ -182,14 +194,17 @@ func TestWhatWasChosenStays(t *testing.T) {
 	}
 }
 
+// TestRevocableGoesFirst checks that a revocable container gets a raised OOM score, so that the
+// kernel kills it first.
 func TestRevocableGoesFirst(t *testing.T) {
 	c := isolatortest.Container("c")
 	c.Limits.Revocable = true
-	if s := prepared(t, c, isolatortest.Spec()); *s.Process.OOMScoreAdj <= 0 {
+	if s := mustPrepare(t, c, isolatortest.Spec()); *s.Process.OOMScoreAdj <= 0 {
 		t.Errorf("oom_score_adj: got %d, want more than 0", *s.Process.OOMScoreAdj)
 	}
 }
 
+// TestNoProcess checks that Prepare rejects a spec without a process.
 func TestNoProcess(t *testing.T) {
 	err := security.New(security.Profiles{}).Prepare(t.Context(), isolatortest.Container("c"), &specs.Spec{})
 	if !errors.Is(err, errs.Invalid) {
@@ -197,7 +212,8 @@ func TestNoProcess(t *testing.T) {
 	}
 }
 
-// TestProfiles: containers get the operator's profiles, and nothing outside their directory.
+// TestProfiles checks that containers can use the operator's seccomp profiles, and that a profile is
+// rejected if it is missing, malformed or outside the profile directory.
 func TestProfiles(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
@@ -211,8 +227,8 @@ func TestProfiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	all := security.Profiles{Dir: dir + "/profiles"}
-	calls := func(p security.Profiles, c isolator.Container) (names []string, err error) {
+	profiles := security.Profiles{Dir: dir + "/profiles"}
+	allowedSyscalls := func(p security.Profiles, c isolator.Container) (names []string, err error) {
 		s := isolatortest.Spec()
 		if err := security.New(p).Prepare(t.Context(), c, s); err != nil {
 			return nil, err
@@ -229,22 +245,22 @@ func TestProfiles(t *testing.T) {
 	}{{"strict", nil, []string{"read", "write"}}, {"caps", nil, nil}, {"caps", []string{"CAP_BPF"}, []string{"bpf"}}} {
 		c := isolatortest.Container("c")
 		c.Seccomp, c.Capabilities = row.name, row.capabilities
-		if got, err := calls(all, c); !slices.Equal(got, row.want) || err != nil {
+		if got, err := allowedSyscalls(profiles, c); !slices.Equal(got, row.want) || err != nil {
 			t.Errorf("%s allows %q, %v; want %q", row.name, got, err, row.want)
 		}
 	}
 	for _, name := range []string{"none", "damaged", "empty", "../outside", dir + "/outside", "."} {
 		c := isolatortest.Container("c")
 		c.Seccomp = name
-		if _, err := calls(all, c); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), name) {
+		if _, err := allowedSyscalls(profiles, c); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: got %v, want %v", name, err, errs.Invalid)
 		}
-		if err := (security.Profiles{Dir: all.Dir, Default: name}).Validate(); !errors.Is(err, errs.Invalid) {
+		if err := (security.Profiles{Dir: profiles.Dir, Default: name}).Validate(); !errors.Is(err, errs.Invalid) {
 			t.Errorf("%s as the default: got %v, want %v", name, err, errs.Invalid)
 		}
 	}
-	all.Default = "strict"
-	if got, err := calls(all, isolatortest.Container("c")); !slices.Equal(got, []string{"read", "write"}) || err != nil {
+	profiles.Default = "strict"
+	if got, err := allowedSyscalls(profiles, isolatortest.Container("c")); !slices.Equal(got, []string{"read", "write"}) || err != nil {
 		t.Errorf("the default allows %q, %v", got, err)
 	}
 }

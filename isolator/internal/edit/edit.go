@@ -1,5 +1,4 @@
-// Package edit has the edits of an OCI spec that several isolators make. Each edit can be
-// repeated: the second time it changes nothing.
+// Package edit provides the OCI spec edits that several isolators share. Every edit is idempotent.
 package edit
 
 import (

@@ -24,10 +24,10 @@ type Flat struct {
 	err  error  // why Next stopped before the end
 }
 
-// NewFlat returns an iterator that stands before the first line of data.
+// NewFlat returns an iterator positioned before the first line of data.
 func NewFlat(data []byte) Flat { return Flat{rest: data} }
 
-// Next goes to the next line. It returns false at the end and at a line that it can't parse.
+// Next advances to the next line. It returns false at the end and at a line that it can't parse.
 func (f *Flat) Next() bool {
 	if len(f.rest) == 0 || f.err != nil {
 		return false
@@ -68,7 +68,7 @@ func Uint(b []byte) (uint64, error) {
 	return v, nil
 }
 
-// Limit parses a limit: a number, or "max", for which limited is false.
+// Limit parses a limit, which is either a number or "max". For "max", limited is false.
 func Limit(b []byte) (limit uint64, limited bool, err error) {
 	if string(bytes.TrimSuffix(b, []byte{'\n'})) == "max" {
 		return 0, false, nil

@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/internal/kfile"
-
-	"github.com/google/go-cmp/cmp"
 )
 
-func read(t testing.TB, name string) []byte {
+func readTestdata(t testing.TB, name string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("testdata", name))
 	if err != nil {
@@ -23,9 +23,10 @@ func read(t testing.TB, name string) []byte {
 	return b
 }
 
+// TestFlat checks that Flat yields every key and value of a real cpu.stat file.
 func TestFlat(t *testing.T) {
 	got := make(map[string]uint64)
-	f := kfile.NewFlat(read(t, "cpu.stat"))
+	f := kfile.NewFlat(readTestdata(t, "cpu.stat"))
 	for f.Next() {
 		got[string(f.Key)] = f.Value
 	}
@@ -41,6 +42,7 @@ func TestFlat(t *testing.T) {
 	}
 }
 
+// TestFlatRefuses checks that Flat reports malformed lines as errs.Corrupt.
 func TestFlatRefuses(t *testing.T) {
 	for _, in := range []string{
 		"\n", "key\n", "key \n", " 1\n", "key -1\n", "key 1 2\n", "key 1.5\n", "key 18446744073709551616\n",
@@ -55,6 +57,7 @@ func TestFlatRefuses(t *testing.T) {
 	}
 }
 
+// TestLimit checks that Limit accepts 64-bit numbers and "max", and rejects anything else.
 func TestLimit(t *testing.T) {
 	tests := []struct {
 		in      string
@@ -78,13 +81,14 @@ func TestLimit(t *testing.T) {
 	}
 }
 
+// TestPressure checks that Pressure parses PSI files, and zeroes the fields of absent lines.
 func TestPressure(t *testing.T) {
 	tests := []struct {
 		name string
 		in   []byte
 		want isolator.Pressure
 	}{
-		{"both lines", read(t, "cpu.pressure"), isolator.Pressure{
+		{"both lines", readTestdata(t, "cpu.pressure"), isolator.Pressure{
 			SomeAvg10: 11.21, SomeAvg60: 2.83, SomeTotal: 1928663 * time.Microsecond,
 			FullAvg10: 11.21, FullAvg60: 2.83, FullTotal: 1927967 * time.Microsecond,
 		}},
@@ -106,6 +110,7 @@ func TestPressure(t *testing.T) {
 	}
 }
 
+// TestPressureRefuses checks that Pressure reports malformed or overflowing input as errs.Corrupt.
 func TestPressureRefuses(t *testing.T) {
 	for _, in := range []string{
 		"\n", "many avg10=1.00\n", "some avg10\n", "some avg10=1\n", "some avg10=1.5\n", "some avg10=x.00\n",
@@ -117,8 +122,9 @@ func TestPressureRefuses(t *testing.T) {
 	}
 }
 
+// TestNothingAllocates checks that parsing well-formed files does not allocate.
 func TestNothingAllocates(t *testing.T) {
-	stat, psi := read(t, "cpu.stat"), read(t, "cpu.pressure")
+	stat, psi := readTestdata(t, "cpu.stat"), readTestdata(t, "cpu.pressure")
 	var p isolator.Pressure
 	n := testing.AllocsPerRun(100, func() {
 		for f := kfile.NewFlat(stat); f.Next(); {
@@ -132,8 +138,10 @@ func TestNothingAllocates(t *testing.T) {
 	}
 }
 
+// FuzzFlat checks that Flat never yields more bytes than its input contains, and that all its errors
+// wrap errs.Corrupt.
 func FuzzFlat(f *testing.F) {
-	f.Add(read(f, "cpu.stat"))
+	f.Add(readTestdata(f, "cpu.stat"))
 	f.Add([]byte("low 0\nhigh 0\nmax 12\noom 1\noom_kill 3\noom_group_kill 1\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n := 0
@@ -145,18 +153,19 @@ func FuzzFlat(f *testing.F) {
 			t.Errorf("%d bytes gave %d bytes of keys and values", len(data), n)
 		}
 		if s.Err() != nil && !errors.Is(s.Err(), errs.Corrupt) {
-			t.Errorf("error without a class: %v", s.Err())
+			t.Errorf("got %v, want errs.Corrupt", s.Err())
 		}
 	})
 }
 
+// FuzzPressure checks that Pressure either returns errs.Corrupt or yields non-negative values.
 func FuzzPressure(f *testing.F) {
-	f.Add(read(f, "cpu.pressure"))
+	f.Add(readTestdata(f, "cpu.pressure"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var p isolator.Pressure
 		if err := kfile.Pressure(data, &p); err != nil {
 			if !errors.Is(err, errs.Corrupt) {
-				t.Errorf("error without a class: %v", err)
+				t.Errorf("got %v, want errs.Corrupt", err)
 			}
 			return
 		}

@@ -10,8 +10,8 @@ import (
 	"mezzo/isolator"
 )
 
-// Pressure parses a PSI file into p. Before Linux 5.13, a cpu file has no line "full"; these
-// fields of p are then zero.
+// Pressure parses a pressure stall information (PSI) file into p. Before Linux 5.13 the CPU file has
+// no "full" line, in which case the Full fields of p are zero.
 //
 // Source: kernel Documentation/accounting/psi.rst.
 func Pressure(data []byte, p *isolator.Pressure) error {
@@ -42,7 +42,8 @@ type psiLine struct {
 	total        time.Duration
 }
 
-// parse reads "avg10=0.12 avg60=0.03 avg300=0.00 total=12345". It ignores avg300.
+// parse fills l from "avg10=0.12 avg60=0.03 avg300=0.00 total=12345" and reports whether b is
+// well-formed. It ignores avg300.
 func (l *psiLine) parse(b []byte) bool {
 	for len(b) > 0 {
 		var field []byte
@@ -53,11 +54,11 @@ func (l *psiLine) parse(b []byte) bool {
 		}
 		switch string(key) {
 		case "avg10":
-			l.avg10, ok = percent(value)
+			l.avg10, ok = parsePercent(value)
 		case "avg60":
-			l.avg60, ok = percent(value)
+			l.avg60, ok = parsePercent(value)
 		case "total":
-			l.total, ok = micros(value)
+			l.total, ok = parseMicros(value)
 		}
 		if !ok {
 			return false
@@ -66,29 +67,28 @@ func (l *psiLine) parse(b []byte) bool {
 	return true
 }
 
-// percent parses a number with exactly two decimals, "0.12".
-func percent(b []byte) (float64, bool) {
-	whole, part, ok := bytes.Cut(b, []byte{'.'})
-	if !ok || len(part) != 2 {
+// parsePercent parses a number with exactly two decimals, "0.12".
+func parsePercent(b []byte) (float64, bool) {
+	whole, fraction, ok := bytes.Cut(b, []byte{'.'})
+	if !ok || len(fraction) != 2 {
 		return 0, false
 	}
 	w, err := Uint(whole)
 	if err != nil || w > math.MaxUint32 {
 		return 0, false
 	}
-	p, err := Uint(part)
+	p, err := Uint(fraction)
 	return float64(w*100+p) / 100, err == nil
 }
 
-// micros parses a count of microseconds.
-func micros(b []byte) (time.Duration, bool) {
+// parseMicros parses a count of microseconds.
+func parseMicros(b []byte) (time.Duration, bool) {
 	v, err := Uint(b)
 	d, ok := Micros(v)
 	return d, ok && err == nil
 }
 
-// Micros converts a count of microseconds to a Duration. ok is false if it is longer than 292
-// years.
+// Micros converts microseconds to a Duration. ok is false on overflow (beyond 292 years).
 func Micros(v uint64) (d time.Duration, ok bool) {
 	if v > math.MaxInt64/uint64(time.Microsecond) {
 		return 0, false
