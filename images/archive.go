@@ -22,14 +22,14 @@ import (
 	"mezzo/internal/errs"
 )
 
-// labelFile is the label with the state of the file from which an image was imported, see
-// fileState.
+// labelFile is the image label that holds the fingerprint of the archive from which the image was
+// imported. See fileFingerprint.
 const labelFile = "mezzo/archive"
 
 // importArchive imports the archive that ref names, unless the file has not changed since the
 // last import.
 func (s *Store) importArchive(ctx context.Context, ref Ref) (Image, error) {
-	// O_NONBLOCK: the path may be a pipe, whose writer would never come.
+	// Without O_NONBLOCK, opening a named pipe that has no writer would block forever.
 	f, err := os.OpenFile(ref.archive, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Image{}, fmt.Errorf("there is no such archive on this agent, copy it there first: %w", errs.NotFound)
@@ -45,63 +45,65 @@ func (s *Store) importArchive(ctx context.Context, ref Ref) (Image, error) {
 	switch {
 	case !st.Mode().IsRegular():
 		return Image{}, fmt.Errorf("%s is not a regular file: %w", ref.archive, errs.Invalid)
-	case st.Size() == 0: // also refuses the kernel's files, which may never end
+	case st.Size() == 0: // also rejects files like /proc/kmsg, which can be read forever
 		return Image{}, fmt.Errorf("%s is empty: %w", ref.archive, errs.Corrupt)
 	}
-	state := fileState(st)
+	fingerprint := fileFingerprint(st)
 	rec, err := s.client.ImageService().Get(ctx, ref.name)
-	if err == nil && rec.Labels[labelFile] == state {
-		if img, err := s.unpacked(ctx, rec); !errors.Is(err, errs.NotFound) {
+	if err == nil && rec.Labels[labelFile] == fingerprint {
+		if img, err := s.ensureUnpacked(ctx, rec); !errors.Is(err, errs.NotFound) {
 			return img, err
 		}
 	}
-	img, err := s.importStream(ctx, ref, f, map[string]string{labelFile: state})
+	img, err := s.importStream(ctx, ref, f, map[string]string{labelFile: fingerprint})
 	if err == nil {
 		s.log.Info("image imported", "image", ref.name, "digest", img.Digest)
 	}
 	return img, err
 }
 
-// fileState returns a text that changes when a file is written or replaced.
-func fileState(st fs.FileInfo) string {
+// fileFingerprint returns a string that changes when a file is written or replaced.
+func fileFingerprint(st fs.FileInfo) string {
 	sys := st.Sys().(*syscall.Stat_t)
 	return fmt.Sprintf("%d:%d:%d:%d", sys.Dev, sys.Ino, st.Size(), st.ModTime().UnixNano())
 }
 
-// importStream imports an image from an archive and names it by ref.
+// importStream imports an image from an archive and stores it under the name in ref.
 func (s *Store) importStream(ctx context.Context, ref Ref, r io.Reader, labels map[string]string) (img Image, err error) {
 	plain, err := compression.DecompressStream(r)
 	if err != nil {
 		return Image{}, fmt.Errorf("read archive: %w: %w", err, errs.Corrupt)
 	}
 	defer plain.Close()
-	err = s.leased(ctx, func(ctx context.Context) error {
+	err = s.withLease(ctx, func(ctx context.Context) error {
 		store := s.client.ContentStore()
-		index, err := archive.ImportIndex(ctx, ownIngests{store, rand.Text()}, plain)
+		index, err := archive.ImportIndex(ctx, prefixedIngests{store, rand.Text()}, plain)
 		if err != nil {
 			return classifyArchive(err)
 		}
-		target, err := s.member(ctx, store, index, ref.member)
+		target, err := s.selectImage(ctx, store, index, ref.member)
 		if err != nil {
 			return err
 		}
+		// Label each blob with its children, so that containerd's garbage collector keeps them.
 		children := ctdimages.SetChildrenLabels(store, ctdimages.FilterPlatforms(ctdimages.ChildrenHandler(store), s.platform))
 		if err := ctdimages.WalkNotEmpty(ctx, children, target); err != nil {
 			return classifyArchive(err)
 		}
-		rec, err := s.name(ctx, ctdimages.Image{Name: ref.name, Target: target, Labels: labels})
+		rec, err := s.saveRecord(ctx, ctdimages.Image{Name: ref.name, Target: target, Labels: labels})
 		if err != nil {
 			return err
 		}
-		img, err = s.unpacked(ctx, rec)
+		img, err = s.ensureUnpacked(ctx, rec)
 		return classifyArchive(err)
 	})
 	return img, err
 }
 
-// member returns the image of an archive that want names; if want is empty, the only one. If the
-// manifests in the index have no names, the index is one image for several platforms.
-func (s *Store) member(
+// selectImage returns the image named want from an archive's index. If want is empty, the archive
+// must contain a single image. An index with several unnamed manifests counts as one multi-platform
+// image.
+func (s *Store) selectImage(
 	ctx context.Context, store content.Store, index ocispec.Descriptor, want string,
 ) (ocispec.Descriptor, error) {
 	blob, err := content.ReadBlob(ctx, store, index)
@@ -144,8 +146,8 @@ func memberName(m ocispec.Descriptor) string {
 	return m.Annotations[ocispec.AnnotationRefName]
 }
 
-// name gives an image its name. An older image loses the same name.
-func (s *Store) name(ctx context.Context, rec ctdimages.Image) (ctdimages.Image, error) {
+// saveRecord creates containerd's image record rec, replacing any record with the same name.
+func (s *Store) saveRecord(ctx context.Context, rec ctdimages.Image) (ctdimages.Image, error) {
 	service := s.client.ImageService()
 	created, err := service.Create(ctx, rec)
 	if errdefs.IsAlreadyExists(err) {
@@ -154,8 +156,8 @@ func (s *Store) name(ctx context.Context, rec ctdimages.Image) (ctdimages.Image,
 	return created, err
 }
 
-// classifyArchive is classify for an archive. If a part is missing, or containerd can't read one,
-// the archive is damaged.
+// classifyArchive is like classify, for errors from importing an archive. A missing or unreadable
+// blob means that the archive is damaged, so it is reported as errs.Corrupt.
 func classifyArchive(err error) error {
 	switch {
 	case err == nil || hasClass(err) && !errors.Is(err, errs.NotFound):
@@ -171,21 +173,21 @@ func classifyArchive(err error) error {
 	return fmt.Errorf("the file is not an OCI or docker archive: %w: %w", err, errs.Invalid)
 }
 
-// ownIngests is a content store that adds a prefix to the names of ingests, containerd's
-// unfinished writes. Its library names them after paths in the archive, which are the same in all
-// archives: two imports at a time, or one after an interrupted one, would write into each
-// other's.
-type ownIngests struct {
+// prefixedIngests is a content store that adds a prefix to the name of every ingest (containerd's
+// term for a blob that is still being written). containerd's importer names ingests after paths in
+// the archive, and different archives use the same paths. Without a unique prefix, an import could
+// write into the ingests of a concurrent or interrupted import.
+type prefixedIngests struct {
 	content.Store
 	prefix string
 }
 
-func (o ownIngests) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
+func (p prefixedIngests) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
 	var w content.WriterOpts
 	for _, opt := range opts {
 		if err := opt(&w); err != nil {
 			return nil, err
 		}
 	}
-	return o.Store.Writer(ctx, append(opts, content.WithRef(o.prefix+w.Ref))...)
+	return p.Store.Writer(ctx, append(opts, content.WithRef(p.prefix+w.Ref))...)
 }

@@ -1,5 +1,5 @@
-// Package images gets the images of containers: it turns a reference such as "busybox:1.36" into
-// verified content and an unpacked snapshot, from which containerd makes a container's root file
+// Package images provides container images: it turns a reference such as "busybox:1.36" into
+// verified content and an unpacked snapshot, from which containerd creates a container's root file
 // system.
 //
 // containerd's client can pull an image by itself. This package adds what an agent needs: tasks
@@ -11,7 +11,7 @@
 //	err = store.Pin(ctx, containerID, labels, img)                      // keep it as long as the container
 //	err = store.Unpin(ctx, containerID)                                 // when the container is removed
 //
-// ParseRef reads these references:
+// ParseRef accepts these references:
 //
 //	busybox                      docker.io/library/busybox:latest
 //	registry:5000/a/b:1          as written
@@ -22,11 +22,11 @@
 // # Invariants
 //
 //  1. An image gets its name only after every byte was checked against its digest.
-//  2. There is one fetch per reference at a time, and later callers wait for it. A fetch ends
-//     when no caller waits for it any more.
+//  2. There is one fetch per reference and Login at a time, and later callers wait for it. A fetch
+//     is cancelled when no caller waits for it any more.
 //  3. containerd deletes content that no image and no lease refers to. So each fetch has a lease,
 //     deleted at its end even if it was cancelled, and each container has one until Unpin.
 //  4. An image from an archive never replaces one from a registry: their names differ.
 //
-// Each fetch runs in a goroutine of the Store.
+// Each fetch runs in its own goroutine.
 package images

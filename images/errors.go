@@ -1,6 +1,6 @@
 package images
 
-// This file reads the texts of errors. Elsewhere that is forbidden (see package internal/errs), but containerd's
+// This file matches on error strings. Elsewhere that is forbidden (see package internal/errs), but containerd's
 // gRPC interface reports some causes only as text: a full disk, a wrong digest, a missing platform.
 
 import (
@@ -20,8 +20,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// classify adds a sentence for people and a class of package errs to an error of containerd or of
-// a registry. It returns err as it is if err has a class already, or the cause is not known.
+// classify wraps an error from containerd or a registry with a human-readable explanation and a
+// class (one of the sentinel errors of package errs). It returns err unchanged if err already has a
+// class or its cause is not recognized.
 func classify(err error) error {
 	if err == nil || hasClass(err) {
 		return err
@@ -33,7 +34,8 @@ func classify(err error) error {
 	return fmt.Errorf("%s: %w: %w", sentence, err, class)
 }
 
-// explain returns the sentence and the class for an error; nil if the cause is not known.
+// explain returns the explanation and the class for err. class is nil if the cause is not
+// recognized.
 func explain(err error) (sentence string, class error) {
 	var status remoteerrors.ErrUnexpectedStatus
 	var netErr net.Error
@@ -68,7 +70,7 @@ func explain(err error) (sentence string, class error) {
 
 const deniedSentence = "the registry refuses these credentials, or the image does not exist"
 
-// explainStatus is explain for the HTTP status of a registry's response.
+// explainStatus is like explain, for the HTTP status of a registry's response.
 func explainStatus(code int) (sentence string, class error) {
 	switch {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
@@ -82,7 +84,7 @@ func explainStatus(code int) (sentence string, class error) {
 	}
 }
 
-// hasClass reports whether err has a class of package errs.
+// hasClass reports whether err wraps one of the sentinel errors of package errs.
 func hasClass(err error) bool {
 	for _, class := range []error{
 		errs.Invalid, errs.NotFound, errs.Exists, errs.Conflict,

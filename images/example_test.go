@@ -6,7 +6,7 @@ import (
 	"mezzo/images"
 )
 
-// References mean the same as for docker.
+// Registry references are expanded as Docker expands them.
 func ExampleParseRef() {
 	for _, text := range []string{"nginx:1.27", "registry.example:5000/team/app", "file:///srv/app.tar"} {
 		ref, err := images.ParseRef(text)

@@ -5,16 +5,18 @@ import (
 	"sync"
 )
 
-// flights makes callers that want the same image at the same time share one fetch.
+// flights deduplicates concurrent fetches of the same image, like singleflight.Group. In addition,
+// it reports progress to all waiting callers, and cancels a fetch when the last of them gives up.
+// The zero value is ready to use.
 type flights struct {
 	mu   sync.Mutex         // locked before flight.mu
 	byID map[string]*flight // fetches under way, by the full reference and the login
 }
 
-// flight is one fetch.
+// flight is one fetch in progress.
 type flight struct {
-	cancel context.CancelFunc // ends the fetch
-	done   chan struct{}      // closed at the end; img and err are set before that
+	cancel context.CancelFunc // aborts the fetch
+	done   chan struct{}      // closed once img and err are set
 	img    Image
 	err    error
 
@@ -25,16 +27,15 @@ type flight struct {
 // waiter is a caller that waits for a fetch. report may be nil.
 type waiter struct{ report func(Progress) }
 
-// do runs fetch and returns its result. If a fetch with this id is under way, it waits for that
-// one instead.
+// do runs fetch and returns its result. If a fetch with this id is already in progress, do waits for
+// its result instead.
 //
-// The end of the first caller's context does not end the fetch, since others may wait for it. It
-// is cancelled when the last caller gives up.
+// Cancelling ctx makes do return, but the fetch continues as long as another caller waits for it.
 func (fs *flights) do(ctx context.Context, id string, report func(Progress),
 	fetch func(context.Context, func(Progress)) (Image, error),
 ) (Image, error) {
 	w := &waiter{report: report}
-	f := fs.board(ctx, id, w, fetch)
+	f := fs.join(ctx, id, w, fetch)
 	defer fs.leave(id, f, w)
 	select {
 	case <-f.done:
@@ -44,8 +45,8 @@ func (fs *flights) do(ctx context.Context, id string, report func(Progress),
 	}
 }
 
-// board adds w to the fetch with this id, which it starts if there is none.
-func (fs *flights) board(ctx context.Context, id string, w *waiter,
+// join adds w to the waiters of the fetch with this id, starting the fetch if necessary.
+func (fs *flights) join(ctx context.Context, id string, w *waiter,
 	fetch func(context.Context, func(Progress)) (Image, error),
 ) *flight {
 	fs.mu.Lock()
@@ -71,7 +72,7 @@ func (fs *flights) board(ctx context.Context, id string, w *waiter,
 	return f
 }
 
-// leave removes w from the fetch. The last caller to leave cancels it; a later one then starts a
+// leave removes w from the fetch. The last caller to leave cancels it; a later caller then starts a
 // new fetch.
 func (fs *flights) leave(id string, f *flight, w *waiter) {
 	fs.mu.Lock()

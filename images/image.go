@@ -21,17 +21,17 @@ import (
 // Image is an image on this machine whose layers are unpacked.
 type Image struct {
 	Ref     string        // the full reference
-	Digest  digest.Digest // digest of the index or manifest that Ref named at the time
-	ChainID string        // name of the snapshot from which containerd makes a container's root file system
-	// Config is how the image's author wants it to be run. Check each value before use: the author may be an
-	// attacker. Ownership: shared, read only.
+	Digest  digest.Digest // digest of the index or manifest that Ref resolved to
+	ChainID string        // name of the snapshot from which containerd creates a container's root file system
+	// Config holds the image's defaults, such as its entrypoint, environment and user. It is
+	// untrusted input, so validate each value before use. Ownership: shared, read only.
 	Config *ocispec.ImageConfig
 }
 
-// local returns an image that containerd has, and unpacks it if needed.
+// findLocal returns an image that containerd already stores, and unpacks it if needed.
 //
 // Errors: errs.NotFound if the image, or a part of it, is not on this machine, or is private: see Login.
-func (s *Store) local(ctx context.Context, ref Ref) (Image, error) {
+func (s *Store) findLocal(ctx context.Context, ref Ref) (Image, error) {
 	rec, err := s.client.ImageService().Get(ctx, ref.name)
 	if err != nil {
 		return Image{}, classify(err)
@@ -39,11 +39,12 @@ func (s *Store) local(ctx context.Context, ref Ref) (Image, error) {
 	if rec.Labels[labelPrivate] != "" {
 		return Image{}, errs.NotFound
 	}
-	return s.unpacked(ctx, rec)
+	return s.ensureUnpacked(ctx, rec)
 }
 
-// unpacked returns the image of a record, and unpacks it if needed.
-func (s *Store) unpacked(ctx context.Context, rec ctdimages.Image) (Image, error) {
+// ensureUnpacked returns the Image for containerd's image record rec, and unpacks its layers if
+// there is no snapshot of them yet.
+func (s *Store) ensureUnpacked(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	img, err := s.describe(ctx, rec)
 	if err != nil {
 		return Image{}, err
@@ -54,7 +55,7 @@ func (s *Store) unpacked(ctx context.Context, rec ctdimages.Image) (Image, error
 	} else if !errdefs.IsNotFound(err) {
 		return Image{}, classify(err)
 	}
-	err = s.leased(ctx, func(ctx context.Context) error {
+	err = s.withLease(ctx, func(ctx context.Context) error {
 		return containerd.NewImage(s.client, rec).Unpack(ctx, s.cfg.Snapshotter)
 	})
 	if err != nil {
@@ -63,16 +64,16 @@ func (s *Store) unpacked(ctx context.Context, rec ctdimages.Image) (Image, error
 	return img, nil
 }
 
-// describe returns the image of a record. It reads the manifest and the configuration once per
-// digest, whose content never changes.
+// describe returns the Image for rec without unpacking it. The result is cached by digest, since the
+// content behind a digest never changes.
 func (s *Store) describe(ctx context.Context, rec ctdimages.Image) (Image, error) {
-	img, ok := s.known.get(rec.Target.Digest)
+	img, ok := s.cache.get(rec.Target.Digest)
 	if !ok {
 		var err error
 		if img, err = s.read(ctx, rec); err != nil {
 			return Image{}, err
 		}
-		s.known.put(rec.Target.Digest, img)
+		s.cache.put(rec.Target.Digest, img)
 	}
 	img.Ref = rec.Name
 	return img, nil
@@ -108,9 +109,11 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	}, nil
 }
 
-// Pin keeps the content of img until Unpin, even if the image loses its name. It creates a
-// containerd lease with the ID owner; whatever is created with that lease in the context is kept,
-// too. Pin may be repeated.
+// Pin protects the content of img from garbage collection until Unpin, even if the image's name is
+// deleted or moves to another image. It creates a containerd lease whose ID is owner, which also
+// protects anything that the caller creates under that lease. Pin is idempotent.
+//
+// Unlike the other methods, Pin and Unpin do not add Config.Namespace to ctx.
 func (s *Store) Pin(ctx context.Context, owner string, labels map[string]string, img Image) error {
 	manager := s.client.LeasesService()
 	lease, err := manager.Create(ctx, leases.WithID(owner), leases.WithLabels(labels))

@@ -34,7 +34,8 @@ import (
 // The tests of this file run a real containerd against a registry in this
 // process. Each test has one containerd; its subtests share it.
 
-func build(t testing.TB, o imagetest.Options) v1.Image {
+// buildImage builds a test image. It skips the test if that fails, for example without busybox.
+func buildImage(t testing.TB, o imagetest.Options) v1.Image {
 	t.Helper()
 	img, err := imagetest.Build(o)
 	if err != nil {
@@ -45,15 +46,15 @@ func build(t testing.TB, o imagetest.Options) v1.Image {
 
 func newStore(t testing.TB, c *containerd.Client, cfg images.Config) *images.Store {
 	t.Helper()
-	s, err := images.New(cfg, images.Deps{Client: c, Log: daemontest.Log(t)})
+	store, err := images.New(cfg, images.Deps{Client: c, Log: daemontest.Log(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s
+	return store
 }
 
-// wantNoTraces checks that fetches left neither leases nor unfinished content.
-func wantNoTraces(t testing.TB, c *containerd.Client) {
+// waitForNoLeases waits until containerd has no leases left, and fails the test after a minute.
+func waitForNoLeases(t testing.TB, c *containerd.Client) {
 	t.Helper()
 	ctx := namespaces.WithNamespace(context.Background(), "mezzo")
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -61,21 +62,23 @@ func wantNoTraces(t testing.TB, c *containerd.Client) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		held, err := c.LeasesService().List(ctx)
-		if err == nil && len(held) == 0 {
+		remaining, err := c.LeasesService().List(ctx)
+		if err == nil && len(remaining) == 0 {
 			return
 		}
 		select {
-		case <-tick.C: // a cancelled fetch cleans up behind its caller
+		case <-tick.C: // a cancelled fetch cleans up after Ensure has returned
 		case <-ctx.Done():
-			t.Fatalf("leases left: %+v, %v", held, err)
+			t.Fatalf("leases left: %+v, %v", remaining, err)
 		}
 	}
 }
 
+// TestPull checks pulling from a registry: by tag and by digest, under both pull policies, with the
+// agent's credentials, and the error reported for each kind of failure.
 func TestPull(t *testing.T) {
-	d := daemontest.Start(t)
-	img := build(t, imagetest.Options{
+	daemon := daemontest.Start(t)
+	img := buildImage(t, imagetest.Options{
 		Entrypoint: []string{"/bin/echo"}, Cmd: []string{"hello"}, Env: []string{"A=b"},
 		User: "app", WorkingDir: "/home/app",
 	})
@@ -87,8 +90,8 @@ func TestPull(t *testing.T) {
 	t.Run("good", func(t *testing.T) {
 		reg := imagetest.NewRegistry(t)
 		ref := reg.Push(t, "a/good:1", img)
-		s := newStore(t, d.Client(), images.Config{})
-		got, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		store := newStore(t, daemon.Client(), images.Config{})
+		got, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -100,62 +103,62 @@ func TestPull(t *testing.T) {
 			t.Errorf("config %+v", c)
 		}
 		reg.Misbehave(imagetest.Fault{Status: 500})
-		if _, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
-			t.Errorf("image is here, but: %v", err)
+		if _, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
+			t.Errorf("Ensure of a local image while the registry is failing: %v", err)
 		}
 		byDigest := ref[:strings.LastIndex(ref, ":")] + "@" + digest.String()
 		reg.Misbehave(imagetest.Fault{})
-		if _, err := s.Ensure(t.Context(), byDigest, images.IfAbsent, nil, nil); err != nil {
+		if _, err := store.Ensure(t.Context(), byDigest, images.IfAbsent, nil, nil); err != nil {
 			t.Errorf("by digest: %v", err)
 		}
-		wantNoTraces(t, d.Client())
+		waitForNoLeases(t, daemon.Client())
 	})
 
 	t.Run("moved tag", func(t *testing.T) {
 		reg := imagetest.NewRegistry(t)
 		ref := reg.Push(t, "a/moved:1", img)
-		s := newStore(t, d.Client(), images.Config{})
-		first, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		store := newStore(t, daemon.Client(), images.Config{})
+		first, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		reg.Push(t, "a/moved:1", build(t, imagetest.Options{User: "nobody"}))
-		same, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		reg.Push(t, "a/moved:1", buildImage(t, imagetest.Options{User: "nobody"}))
+		same, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if err != nil || same.Digest != first.Digest {
 			t.Errorf("if absent: got %s, %v; want %s", same.Digest, err, first.Digest)
 		}
-		moved, err := s.Ensure(t.Context(), ref, images.Always, nil, nil)
+		moved, err := store.Ensure(t.Context(), ref, images.Always, nil, nil)
 		if err != nil || moved.Digest == first.Digest || moved.Config.User != "nobody" {
-			t.Errorf("always: got %s, %v; want another than %s", moved.Digest, err, first.Digest)
+			t.Errorf("always: got %s, %v; want a digest other than %s", moved.Digest, err, first.Digest)
 		}
 	})
 
 	t.Run("errors", func(t *testing.T) {
 		reg := imagetest.NewRegistry(t)
 		ref := reg.Push(t, "a/errors:1", img)
-		foreign := reg.Push(t, "a/foreign:1", build(t, imagetest.Options{Arch: "s390x"}))
-		s := newStore(t, d.Client(), images.Config{})
+		foreign := reg.Push(t, "a/foreign:1", buildImage(t, imagetest.Options{Arch: "s390x"}))
+		store := newStore(t, daemon.Client(), images.Config{})
 		for _, tt := range []struct {
 			name, ref string
 			fault     imagetest.Fault
 			class     error
-			says      string
+			wantText  string
 		}{
 			{"no such image", reg.Host + "/a/none:1", imagetest.Fault{}, errs.NotFound, "there is no such image"},
-			{"other machine", foreign, imagetest.Fault{}, errs.Invalid, "made for linux/s390x"},
+			{"wrong architecture", foreign, imagetest.Fault{}, errs.Invalid, "made for linux/s390x"},
 			{"no credentials", ref, imagetest.Fault{User: "u", Password: "p"}, errs.Invalid, "refuses these credentials"},
 			{"forbidden", ref, imagetest.Fault{Status: 403}, errs.Invalid, "refuses these credentials"},
 			{"broken", ref, imagetest.Fault{Status: 500}, errs.Unavailable, "an internal problem"},
-			{"nobody there", "127.0.0.1:1/a/b:1", imagetest.Fault{}, errs.Unavailable, "cannot be reached"},
+			{"connection refused", "127.0.0.1:1/a/b:1", imagetest.Fault{}, errs.Unavailable, "cannot be reached"},
 			{"bad reference", "a/UPPER", imagetest.Fault{}, errs.Invalid, "lowercase"},
 		} {
 			reg.Misbehave(tt.fault)
-			_, err := s.Ensure(t.Context(), tt.ref, images.IfAbsent, nil, nil)
-			if !errors.Is(err, tt.class) || !strings.Contains(err.Error(), tt.says) || !strings.Contains(err.Error(), tt.ref) {
-				t.Errorf("%s: got %v; want class %v, saying %q and %q", tt.name, err, tt.class, tt.says, tt.ref)
+			_, err := store.Ensure(t.Context(), tt.ref, images.IfAbsent, nil, nil)
+			if !errors.Is(err, tt.class) || !strings.Contains(err.Error(), tt.wantText) || !strings.Contains(err.Error(), tt.ref) {
+				t.Errorf("%s: got %v; want class %v, saying %q and %q", tt.name, err, tt.class, tt.wantText, tt.ref)
 			}
 		}
-		wantNoTraces(t, d.Client())
+		waitForNoLeases(t, daemon.Client())
 	})
 
 	t.Run("credentials", func(t *testing.T) {
@@ -163,19 +166,20 @@ func TestPull(t *testing.T) {
 		ref := reg.Push(t, "a/private:1", img)
 		reg.Misbehave(imagetest.Fault{User: "user", Password: "secret"})
 		for password, ok := range map[string]bool{"secret": true, "wrong": false} {
-			s := newStore(t, d.Client(), images.Config{DockerConfig: dockerConfig(t, reg.Host, "user", password)})
-			_, err := s.Ensure(t.Context(), ref, images.Always, nil, nil)
+			store := newStore(t, daemon.Client(), images.Config{DockerConfig: writeDockerConfig(t, reg.Host, "user", password)})
+			_, err := store.Ensure(t.Context(), ref, images.Always, nil, nil)
 			if (err == nil) != ok {
 				t.Errorf("password %s: got %v", password, err)
 			}
 			if err != nil && strings.Contains(err.Error(), password) {
-				t.Errorf("the error has the password: %v", err)
+				t.Errorf("the error leaks the password: %v", err)
 			}
 		}
 	})
 }
 
-func dockerConfig(t *testing.T, host, user, password string) string {
+// writeDockerConfig writes a Docker config.json with credentials for host, and returns its path.
+func writeDockerConfig(t *testing.T, host, user, password string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "config.json")
 	auth := base64.StdEncoding.EncodeToString([]byte(user + ":" + password))
@@ -186,90 +190,92 @@ func dockerConfig(t *testing.T, host, user, password string) string {
 	return path
 }
 
-// TestCorrupt: what does not match its digest is refused, fetched once more,
-// and does not spoil a later pull from a registry that has been repaired.
+// TestCorrupt checks that a layer that does not match its digest is retried once and then rejected,
+// and that a later pull succeeds once the registry is repaired.
 func TestCorrupt(t *testing.T) {
-	d := daemontest.Start(t)
+	daemon := daemontest.Start(t)
 	reg := imagetest.NewRegistry(t)
-	ref := reg.Push(t, "a/corrupt:1", build(t, imagetest.Options{}))
-	s := newStore(t, d.Client(), images.Config{})
+	ref := reg.Push(t, "a/corrupt:1", buildImage(t, imagetest.Options{}))
+	store := newStore(t, daemon.Client(), images.Config{})
 
 	reg.Misbehave(imagetest.Fault{Corrupt: true})
-	_, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+	_, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 	if !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "does not match its digest") {
 		t.Errorf("got %v; want class %v", err, errs.Corrupt)
 	}
 	if n := reg.BlobRequests(); n != 2 {
-		t.Errorf("the damaged layer was asked for %d times; want 2", n)
+		t.Errorf("the damaged layer was requested %d times; want 2", n)
 	}
 	reg.Misbehave(imagetest.Fault{})
-	if _, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
+	if _, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
 		t.Errorf("from the repaired registry: %v", err)
 	}
-	wantNoTraces(t, d.Client())
+	waitForNoLeases(t, daemon.Client())
 }
 
-// TestCancelAndShare: callers share one fetch; it ends when all have gone, and
-// leaves nothing behind.
+// TestCancelAndShare checks that a fetch is aborted without leaking its lease when its only caller
+// cancels, and that concurrent callers share one fetch.
 func TestCancelAndShare(t *testing.T) {
-	d := daemontest.Start(t)
+	daemon := daemontest.Start(t)
 	reg := imagetest.NewRegistry(t)
-	ref := reg.Push(t, "a/slow:1", build(t, imagetest.Options{Padding: 1 << 20}))
-	s := newStore(t, d.Client(), images.Config{})
+	ref := reg.Push(t, "a/slow:1", buildImage(t, imagetest.Options{Padding: 1 << 20}))
+	store := newStore(t, daemon.Client(), images.Config{})
 
 	stall := make(chan struct{})
 	reg.Misbehave(imagetest.Fault{Stall: stall})
 	ctx, cancel := context.WithCancel(t.Context())
-	half := make(chan images.Progress, 1)
-	gone := make(chan error)
+	progress := make(chan images.Progress, 1)
+	result := make(chan error)
 	go func() {
-		_, err := s.Ensure(ctx, ref, images.IfAbsent, nil, func(p images.Progress) {
+		_, err := store.Ensure(ctx, ref, images.IfAbsent, nil, func(p images.Progress) {
 			if p.TotalBytes > 2<<20 { // the layers are known
 				select {
-				case half <- p:
+				case progress <- p:
 				default:
 				}
 			}
 		})
-		gone <- err
+		result <- err
 	}()
-	if p := <-half; p.DoneBytes >= p.TotalBytes {
-		t.Errorf("progress %+v of a stalled fetch", p)
+	if p := <-progress; p.DoneBytes >= p.TotalBytes {
+		t.Errorf("a stalled fetch is reported as complete: %+v", p)
 	}
 	cancel()
-	if err := <-gone; !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+	if err := <-result; !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v; want context.Canceled", err)
 	}
-	wantNoTraces(t, d.Client())
+	waitForNoLeases(t, daemon.Client())
 	close(stall)
 
-	reg.Push(t, "a/slow:1", build(t, imagetest.Options{Padding: 2 << 20}))
+	reg.Push(t, "a/slow:1", buildImage(t, imagetest.Options{Padding: 2 << 20}))
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
-			if _, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
+			if _, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	wg.Wait()
 	if n := reg.BlobRequests(); n != 1 {
-		t.Errorf("a blob was asked for %d times by callers at once; want 1", n)
+		t.Errorf("concurrent callers requested a blob %d times; want 1", n)
 	}
-	wantNoTraces(t, d.Client())
+	waitForNoLeases(t, daemon.Client())
 }
 
+// TestArchive checks that OCI and Docker archives are imported, that damaged or unsuitable files are
+// rejected with a clear error, and that a changed file is imported again.
 func TestArchive(t *testing.T) {
-	d := daemontest.Start(t)
-	s := newStore(t, d.Client(), images.Config{})
-	img := build(t, imagetest.Options{User: "app"})
-	other := build(t, imagetest.Options{User: "nobody"})
+	daemon := daemontest.Start(t)
+	store := newStore(t, daemon.Client(), images.Config{})
+	img := buildImage(t, imagetest.Options{User: "app"})
+	other := buildImage(t, imagetest.Options{User: "nobody"})
 	digest, err := img.Digest()
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	file := func(name string, write func(io.Writer) error) string {
+	writeArchive := func(name string, write func(io.Writer) error) string {
 		var buf bytes.Buffer
 		if err := write(&buf); err != nil {
 			t.Fatal(err)
@@ -282,26 +288,26 @@ func TestArchive(t *testing.T) {
 	}
 	one := imagetest.Named{Name: "docker.io/library/one:latest", Image: img}
 	two := imagetest.Named{Name: "docker.io/library/two:latest", Image: other}
-	oci := file("oci.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, one) })
-	zipped := file("oci.tar.gz", func(w io.Writer) error {
+	oci := writeArchive("oci.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, one) })
+	zipped := writeArchive("oci.tar.gz", func(w io.Writer) error {
 		z := gzip.NewWriter(w)
 		return errors.Join(imagetest.WriteOCI(z, one), z.Close())
 	})
-	nameless := file("nameless.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, imagetest.Named{Image: img}) })
-	docker := file("docker.tar", func(w io.Writer) error { return imagetest.WriteDocker(w, one) })
-	both := file("both.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, one, two) })
-	text := file("text", func(w io.Writer) error { _, err := io.WriteString(w, "this is not a tar"); return err })
-	foreign := file("foreign.tar", func(w io.Writer) error {
-		return imagetest.WriteOCI(w, imagetest.Named{Image: build(t, imagetest.Options{Arch: "s390x"})})
+	nameless := writeArchive("nameless.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, imagetest.Named{Image: img}) })
+	docker := writeArchive("docker.tar", func(w io.Writer) error { return imagetest.WriteDocker(w, one) })
+	both := writeArchive("both.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, one, two) })
+	text := writeArchive("text", func(w io.Writer) error { _, err := io.WriteString(w, "this is not a tar"); return err })
+	foreign := writeArchive("foreign.tar", func(w io.Writer) error {
+		return imagetest.WriteOCI(w, imagetest.Named{Image: buildImage(t, imagetest.Options{Arch: "s390x"})})
 	})
-	empty := file("empty.tar", func(w io.Writer) error { return tar.NewWriter(w).Close() })
-	short := file("short.tar", func(w io.Writer) error {
+	empty := writeArchive("empty.tar", func(w io.Writer) error { return tar.NewWriter(w).Close() })
+	short := writeArchive("short.tar", func(w io.Writer) error {
 		var buf bytes.Buffer
 		err := imagetest.WriteOCI(&buf, one)
 		w.Write(buf.Bytes()[:buf.Len()/2])
 		return err
 	})
-	damaged := file("damaged.tar", func(w io.Writer) error {
+	damaged := writeArchive("damaged.tar", func(w io.Writer) error {
 		var buf bytes.Buffer
 		err := imagetest.WriteOCI(&buf, one)
 		buf.Bytes()[buf.Len()/2] ^= 1
@@ -309,17 +315,17 @@ func TestArchive(t *testing.T) {
 		return err
 	})
 
-	// First, since a part that is here already is not read from an archive.
-	if _, err := s.Ensure(t.Context(), damaged, images.IfAbsent, nil, nil); !errors.Is(err, errs.Corrupt) {
+	// The damaged archive must come first, because blobs that containerd already has are not read again.
+	if _, err := store.Ensure(t.Context(), damaged, images.IfAbsent, nil, nil); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("%s: got %v; want class %v", damaged, err, errs.Corrupt)
 	}
 	for _, ref := range []string{oci, zipped, nameless, both + "#one:latest", both + "#docker.io/library/one:latest"} {
-		got, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		got, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if err != nil || got.Digest.String() != digest.String() {
 			t.Errorf("%s: got %s, %v; want %s", ref, got.Digest, err, digest)
 		}
 	}
-	if got, err := s.Ensure(t.Context(), docker, images.IfAbsent, nil, nil); err != nil || got.Config.User != "app" {
+	if got, err := store.Ensure(t.Context(), docker, images.IfAbsent, nil, nil); err != nil || got.Config.User != "app" {
 		t.Errorf("%s: got %+v, %v", docker, got, err)
 	}
 	pipe := filepath.Join(dir, "pipe.tar")
@@ -327,8 +333,8 @@ func TestArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	for ref, want := range map[string]struct {
-		class error
-		says  string
+		class    error
+		wantText string
 	}{
 		both:                          {errs.Invalid, "several images"},
 		both + "#three":               {errs.NotFound, `no image "three"`},
@@ -341,22 +347,22 @@ func TestArchive(t *testing.T) {
 		"file://" + pipe:              {errs.Invalid, "not a regular file"},
 		"file:///proc/kmsg":           {errs.Corrupt, "is empty"},
 	} {
-		_, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
-		if !errors.Is(err, want.class) || !strings.Contains(err.Error(), want.says) {
-			t.Errorf("%s: got %v; want class %v and %q", ref, err, want.class, want.says)
+		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		if !errors.Is(err, want.class) || !strings.Contains(err.Error(), want.wantText) {
+			t.Errorf("%s: got %v; want class %v and %q", ref, err, want.class, want.wantText)
 		}
 	}
 
 	// A file that has changed is imported again.
-	oci = file("oci.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, two) })
-	if got, err := s.Ensure(t.Context(), oci, images.IfAbsent, nil, nil); err != nil || got.Config.User != "nobody" {
+	oci = writeArchive("oci.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, two) })
+	if got, err := store.Ensure(t.Context(), oci, images.IfAbsent, nil, nil); err != nil || got.Config.User != "nobody" {
 		t.Errorf("replaced archive: got %+v, %v", got, err)
 	}
-	wantNoTraces(t, d.Client())
+	waitForNoLeases(t, daemon.Client())
 
-	// Names of the archive are not taken: the registry's "one" is not here.
+	// The names inside an archive must not be registered, or they would shadow registry images.
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
-	if _, err := d.Client().GetImage(ctx, one.Name); err == nil {
+	if _, err := daemon.Client().GetImage(ctx, one.Name); err == nil {
 		t.Errorf("importing a file:// archive made an image %s", one.Name)
 	}
 	r, err := os.Open(strings.TrimPrefix(docker, "file://"))
@@ -364,151 +370,154 @@ func TestArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	if got, err := s.Import(t.Context(), "busybox", r); err != nil || got.Ref != "docker.io/library/busybox:latest" {
+	if got, err := store.Import(t.Context(), "busybox", r); err != nil || got.Ref != "docker.io/library/busybox:latest" {
 		t.Errorf("import: got %+v, %v", got, err)
 	}
 }
 
-// TestPin: a pinned image survives the loss of its name, and is gone once it
-// is let go.
+// TestPin checks that a pinned image's snapshot survives the deletion of the image's name, and can
+// be garbage-collected after Unpin.
 func TestPin(t *testing.T) {
-	d := daemontest.Start(t)
-	s := newStore(t, d.Client(), images.Config{})
+	daemon := daemontest.Start(t)
+	store := newStore(t, daemon.Client(), images.Config{})
 	path := filepath.Join(t.TempDir(), "a.tar")
-	if err := imagetest.WriteFile(path, imagetest.Named{Image: build(t, imagetest.Options{})}); err != nil {
+	if err := imagetest.WriteFile(path, imagetest.Named{Image: buildImage(t, imagetest.Options{})}); err != nil {
 		t.Fatal(err)
 	}
-	img, err := s.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
+	img, err := store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
 	for range 2 {
-		if err := s.Pin(ctx, "task-1", nil, img); err != nil {
+		if err := store.Pin(ctx, "task-1", nil, img); err != nil {
 			t.Fatal(err)
 		}
 	}
-	remove := func() {
+	deleteAndCollect := func() {
 		t.Helper()
-		if err := d.Client().ImageService().Delete(ctx, "file://"+path); err != nil {
+		if err := daemon.Client().ImageService().Delete(ctx, "file://"+path); err != nil {
 			t.Fatal(err)
 		}
 		// Deleting a lease with "synchronous" waits for the garbage collector.
-		l, err := d.Client().LeasesService().Create(ctx, leases.WithRandomID())
+		l, err := daemon.Client().LeasesService().Create(ctx, leases.WithRandomID())
 		if err == nil {
-			err = d.Client().LeasesService().Delete(ctx, l, leases.SynchronousDelete)
+			err = daemon.Client().LeasesService().Delete(ctx, l, leases.SynchronousDelete)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	remove()
-	snapshots := d.Client().SnapshotService("overlayfs")
+	deleteAndCollect()
+	snapshots := daemon.Client().SnapshotService("overlayfs")
 	if _, err := snapshots.Stat(ctx, img.ChainID); err != nil {
-		t.Errorf("pinned, but its snapshot is gone: %v", err)
+		t.Errorf("the image is pinned, but its snapshot is gone: %v", err)
 	}
-	if err := s.Unpin(ctx, "task-1"); err != nil {
+	if err := store.Unpin(ctx, "task-1"); err != nil {
 		t.Error(err)
 	}
-	if err := s.Unpin(ctx, "task-1"); err != nil {
-		t.Errorf("again: %v", err)
+	if err := store.Unpin(ctx, "task-1"); err != nil {
+		t.Errorf("second Unpin: %v", err)
 	}
-	img, err = s.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
+	img, err = store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	remove()
+	deleteAndCollect()
 	if _, err := snapshots.Stat(ctx, img.ChainID); err == nil {
-		t.Error("neither named nor pinned, but its snapshot is kept")
+		t.Error("the image is neither named nor pinned, but its snapshot is kept")
 	}
 }
 
-// TestPrune: only what nobody needs is removed, with all that it takes.
+// TestPrune checks that Prune removes an unused image and its content, but keeps images that are
+// pinned, selected by the keep function, or recently returned by Ensure.
 func TestPrune(t *testing.T) {
-	d := daemontest.Start(t)
-	s := newStore(t, d.Client(), images.Config{PruneGrace: time.Nanosecond})
+	daemon := daemontest.Start(t)
+	store := newStore(t, daemon.Client(), images.Config{PruneGrace: time.Nanosecond})
 	dir := t.TempDir()
 	var refs []string
 	var all []images.Image
 	for _, name := range []string{"pinned", "kept", "idle"} {
 		path := filepath.Join(dir, name+".tar")
-		img := build(t, imagetest.Options{Env: []string{"NAME=" + name}})
+		img := buildImage(t, imagetest.Options{Env: []string{"NAME=" + name}})
 		if err := imagetest.WriteFile(path, imagetest.Named{Image: img}); err != nil {
 			t.Fatal(err)
 		}
-		got, err := s.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
+		got, err := store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		refs, all = append(refs, "file://"+path), append(all, got)
 	}
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
-	if err := s.Pin(ctx, "task-1", nil, all[0]); err != nil {
+	if err := store.Pin(ctx, "task-1", nil, all[0]); err != nil {
 		t.Fatal(err)
 	}
-	removed, err := s.Prune(t.Context(), func(r images.Ref) bool { return r.String() == refs[1] })
+	removed, err := store.Prune(t.Context(), func(r images.Ref) bool { return r.String() == refs[1] })
 	if err != nil || len(removed) != 1 || removed[0] != refs[2] {
 		t.Errorf("removed %v, %v, want %s alone", removed, err, refs[2])
 	}
-	left, err := d.Client().ImageService().List(ctx)
+	left, err := daemon.Client().ImageService().List(ctx)
 	if err != nil || len(left) != 2 {
-		t.Errorf("left are %v, %v", left, err)
+		t.Errorf("remaining images: got %v, %v; want 2", left, err)
 	}
-	if _, err := d.Client().ContentStore().Info(ctx, all[2].Digest); err == nil {
-		t.Error("the content of what was removed is there")
+	if _, err := daemon.Client().ContentStore().Info(ctx, all[2].Digest); err == nil {
+		t.Error("the content of the pruned image still exists")
 	}
-	if got, err := s.Ensure(t.Context(), refs[2], images.IfAbsent, nil, nil); err != nil || got.ChainID != all[2].ChainID {
+	if got, err := store.Ensure(t.Context(), refs[2], images.IfAbsent, nil, nil); err != nil || got.ChainID != all[2].ChainID {
 		t.Errorf("fetched again: %+v, %v", got, err)
 	}
-	// What was just given is not taken away.
-	patient := newStore(t, d.Client(), images.Config{})
+	// With the default PruneGrace, images that Ensure just returned are kept.
+	defaultGrace := newStore(t, daemon.Client(), images.Config{})
 	for _, ref := range refs {
-		if _, err := patient.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
+		if _, err := defaultGrace.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if removed, err := patient.Prune(t.Context(), func(images.Ref) bool { return false }); len(removed) > 0 || err != nil {
-		t.Errorf("removed %v, %v at once", removed, err)
+	if removed, err := defaultGrace.Prune(t.Context(), func(images.Ref) bool { return false }); len(removed) > 0 || err != nil {
+		t.Errorf("Prune within the grace period: removed %v, %v; want none", removed, err)
 	}
 }
 
-// TestLogin: a task pulls with its own password, and other tenants can't use the image that is here since.
+// TestLogin checks that a task can pull with its own credentials, that callers without valid
+// credentials can't use the cached image afterwards, and that errors never contain a password.
 func TestLogin(t *testing.T) {
-	s := newStore(t, daemontest.Start(t).Client(), images.Config{})
+	store := newStore(t, daemontest.Start(t).Client(), images.Config{})
 	reg := imagetest.NewRegistry(t)
-	ref := reg.Push(t, "a/private:1", build(t, imagetest.Options{}))
+	ref := reg.Push(t, "a/private:1", buildImage(t, imagetest.Options{}))
 	reg.Misbehave(imagetest.Fault{User: "web", Password: "hunter2"})
-	login := func(password string) images.Login { // with a helper that must not be run
+	login := func(password string) images.Login { // credsStore names a helper that must not be run
 		return fmt.Appendf(nil, `{"credsStore": "missing", "auths": {%q: {"username": "web", "password": %q}}}`, reg.Host, password)
 	}
 	for _, step := range []struct {
 		login images.Login
 		ok    bool
 	}{{login("hunter2"), true}, {nil, false}, {login("hunter3"), false}, {images.Login("hunter2"), false}, {login("hunter2"), true}} {
-		_, err := s.Ensure(t.Context(), ref, images.IfAbsent, step.login, nil)
+		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, step.login, nil)
 		if (err == nil) != step.ok || strings.Contains(fmt.Sprint(err), "hunter") {
 			t.Errorf("with %q: %v", step.login, err)
 		}
 	}
 }
 
-// TestSlowRegistry: a registry that never finishes delays no pull from another one.
+// TestSlowRegistry checks that a registry that never responds does not delay a pull from another
+// registry, even with MaxPulls set to 1.
 func TestSlowRegistry(t *testing.T) {
-	s := newStore(t, daemontest.Start(t).Client(), images.Config{MaxPulls: 1})
-	asked := make(chan struct{})
-	note := sync.OnceFunc(func() { close(asked) })
-	slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { note(); <-r.Context().Done() }))
+	store := newStore(t, daemontest.Start(t).Client(), images.Config{MaxPulls: 1})
+	requested := make(chan struct{})
+	markRequested := sync.OnceFunc(func() { close(requested) })
+	slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { markRequested(); <-r.Context().Done() }))
 	defer slow.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := s.Ensure(ctx, slow.Listener.Addr().String()+"/a:1", images.IfAbsent, nil, nil)
+		_, err := store.Ensure(ctx, slow.Listener.Addr().String()+"/a:1", images.IfAbsent, nil, nil)
 		ended <- err
 	}()
-	<-asked
-	ref := imagetest.NewRegistry(t).Push(t, "b/fast:1", build(t, imagetest.Options{}))
-	if _, err := s.Ensure(ctx, ref, images.IfAbsent, nil, nil); err != nil || len(ended) > 0 {
+	<-requested
+	ref := imagetest.NewRegistry(t).Push(t, "b/fast:1", buildImage(t, imagetest.Options{}))
+	if _, err := store.Ensure(ctx, ref, images.IfAbsent, nil, nil); err != nil || len(ended) > 0 {
 		t.Errorf("the other pull failed, or waited for the slow one: %v", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // maxManifests is the largest number of images that the index of an archive may have.
 const maxManifests = 1024
 
-// parseIndex reads and checks the index of an archive.
+// parseIndex parses and validates the OCI index of an archive, which lists the archive's images.
 func parseIndex(blob []byte) (ocispec.Index, error) {
 	var list ocispec.Index
 	if err := json.Unmarshal(blob, &list); err != nil {

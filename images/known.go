@@ -6,28 +6,28 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// maxKnown is the largest number of images that known remembers; each takes some hundred bytes.
-const maxKnown = 1024
+// maxCachedImages is the capacity of an imageCache. Each entry takes a few hundred bytes.
+const maxCachedImages = 1024
 
-// known is a cache of images by digest. When it is full, it starts again from empty: reading an image again
-// costs only two calls.
-type known struct {
+// imageCache caches image metadata by digest for Store.describe. When it is full it simply drops all
+// entries, because a miss costs only two calls to containerd. The zero value is ready to use.
+type imageCache struct {
 	mu     sync.Mutex
-	images map[digest.Digest]Image // Ref is not valid: several names may have one digest
+	images map[digest.Digest]Image // Ref is not set, because several names can share a digest
 }
 
-func (k *known) get(d digest.Digest) (Image, bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	img, ok := k.images[d]
+func (c *imageCache) get(d digest.Digest) (Image, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	img, ok := c.images[d]
 	return img, ok
 }
 
-func (k *known) put(d digest.Digest, img Image) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.images == nil || len(k.images) >= maxKnown {
-		k.images = make(map[digest.Digest]Image)
+func (c *imageCache) put(d digest.Digest, img Image) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.images == nil || len(c.images) >= maxCachedImages {
+		c.images = make(map[digest.Digest]Image)
 	}
-	k.images[d] = img
+	c.images[d] = img
 }

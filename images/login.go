@@ -11,11 +11,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Login is the text of a docker client's config.json that a task brings for its image. If it is empty, the
-// agent's own credentials apply.
+// Login holds the registry credentials that a task supplies for its image, in the format of Docker's
+// config.json. If it is empty, the agent's own credentials apply.
 //
-// Other tenants must not get an image only because it is on this machine already. So an image that was pulled
-// with a Login has the label labelPrivate, and the registry is asked again each time that somebody wants it.
+// Other tenants must not gain access to an image just because it is already on this machine. An
+// image pulled with a Login is therefore labelled with labelPrivate, and every later Ensure contacts
+// the registry again, which checks that caller's credentials.
 type Login []byte
 
 const labelPrivate = "mezzo/private"
@@ -28,10 +29,10 @@ func (l Login) labels() map[string]string {
 	return map[string]string{labelPrivate: "true"}
 }
 
-// lookup returns a function that finds the credentials for a registry in l. It ignores credential helpers: they
-// are programs, and would run as root.
+// lookup returns a function that finds the credentials for a registry in l. It ignores credential
+// helpers, because they would let a task choose a program for the agent to run as root.
 //
-// Errors: errs.Invalid, without any part of l.
+// Errors: errs.Invalid. The message never quotes l, which is secret.
 func (l Login) lookup() (func(host string) (types.AuthConfig, error), error) {
 	cf, err := dockerconfig.LoadFromReader(bytes.NewReader(l))
 	if err != nil || len(cf.AuthConfigs) == 0 {

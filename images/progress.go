@@ -17,23 +17,24 @@ type Progress struct {
 	DoneBytes, TotalBytes int64
 }
 
-// reportEvery is the time between two reports, each of which takes a few calls to containerd.
-const reportEvery = 250 * time.Millisecond
+// reportInterval is the time between progress reports. Each report costs a few calls to containerd.
+const reportInterval = 250 * time.Millisecond
 
-// tracker follows the parts of one fetch: manifests, configuration and layers.
+// tracker records the blobs of one pull (manifests, configuration and layers), in order to report
+// progress and to discard corrupt downloads.
 type tracker struct {
 	store content.Store
 	mu    sync.Mutex       // guards parts
-	parts map[string]*part // by the name of containerd's ingest (its unfinished write)
+	parts map[string]*part // by ingest name; an ingest is a blob that containerd is still writing
 }
 
 // part is one blob of an image.
 type part struct {
 	desc ocispec.Descriptor
-	done int64 // bytes fetched; only progress uses it
+	done int64 // bytes fetched; accessed only by tracker.progress
 }
 
-// Handle adds a part. The fetch calls it for each one that it finds.
+// Handle starts tracking a blob. containerd's client calls it for each blob that the pull discovers.
 func (t *tracker) Handle(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 	key := remotes.MakeRefKey(ctx, desc)
 	t.mu.Lock()
@@ -44,9 +45,9 @@ func (t *tracker) Handle(ctx context.Context, desc ocispec.Descriptor) ([]ocispe
 	return nil, nil
 }
 
-// run calls report again and again until ctx ends.
+// run calls report periodically until ctx is done.
 func (t *tracker) run(ctx context.Context, report func(Progress)) {
-	tick := time.NewTicker(reportEvery)
+	tick := time.NewTicker(reportInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -60,7 +61,7 @@ func (t *tracker) run(ctx context.Context, report func(Progress)) {
 	}
 }
 
-// progress asks containerd how much of each part is there.
+// progress asks containerd how much of each blob has been downloaded.
 func (t *tracker) progress(ctx context.Context) (Progress, error) {
 	active, err := t.store.ListStatuses(ctx, "")
 	if err != nil {
@@ -92,8 +93,9 @@ func (t *tracker) progress(ctx context.Context) (Progress, error) {
 	return sum, nil
 }
 
-// abortPoisoned removes parts that were received completely but are wrong. Otherwise containerd
-// would continue at their end in the next fetch, and find them wrong again.
+// abortPoisoned discards this pull's ingests that are fully downloaded but were never committed, as
+// happens when a blob does not match its digest. Otherwise the next pull would resume them at their
+// end, download nothing, and fail verification again.
 func (t *tracker) abortPoisoned(ctx context.Context) error {
 	active, err := t.store.ListStatuses(ctx, "")
 	if err != nil {

@@ -10,19 +10,19 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// ingests is a content store whose collector takes away what was listed.
-type ingests struct {
+// fakeIngestStore is a content store with a fixed list of ingests (uncommitted downloads).
+type fakeIngestStore struct {
 	content.Store
-	listed  []content.Status
-	gone    string
-	aborted []string
+	listed  []content.Status // returned by ListStatuses
+	gone    string           // a listed ingest that is garbage-collected before Abort
+	aborted []string         // the ingests that Abort removed
 }
 
-func (s *ingests) ListStatuses(context.Context, ...string) ([]content.Status, error) {
+func (s *fakeIngestStore) ListStatuses(context.Context, ...string) ([]content.Status, error) {
 	return s.listed, nil
 }
 
-func (s *ingests) Abort(_ context.Context, ref string) error {
+func (s *fakeIngestStore) Abort(_ context.Context, ref string) error {
 	if ref == s.gone {
 		return errdefs.ErrNotFound
 	}
@@ -30,10 +30,10 @@ func (s *ingests) Abort(_ context.Context, ref string) error {
 	return nil
 }
 
-// TestAbortPoisoned: what was received whole and wrong goes, and what somebody else
-// removed meanwhile is no error.
+// TestAbortPoisoned checks that abortPoisoned aborts only the fully downloaded ingests of its own
+// pull, and tolerates an ingest that was garbage-collected in the meantime.
 func TestAbortPoisoned(t *testing.T) {
-	s := &ingests{gone: "collected", listed: []content.Status{
+	s := &fakeIngestStore{gone: "collected", listed: []content.Status{
 		{Ref: "collected", Offset: 10}, {Ref: "whole", Offset: 10}, {Ref: "half", Offset: 5}, {Ref: "another pull's", Offset: 10},
 	}}
 	tr := &tracker{store: s, parts: map[string]*part{}}
@@ -44,6 +44,6 @@ func TestAbortPoisoned(t *testing.T) {
 		t.Error(err)
 	}
 	if !slices.Equal(s.aborted, []string{"whole"}) {
-		t.Errorf("%q were removed", s.aborted)
+		t.Errorf("aborted %q, want only \"whole\"", s.aborted)
 	}
 }

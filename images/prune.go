@@ -15,10 +15,10 @@ import (
 // that Ensure returned a short time ago, and those for which keep returns true. It ignores images in other
 // namespaces of containerd.
 //
-// Errors: removed has the images that were removed all the same.
+// Errors: Prune continues if an image can't be removed, so removed is valid even if err is not nil.
 func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []string, err error) {
 	ctx = s.context(ctx)
-	pinned, err := s.pinned(ctx)
+	pinned, err := s.pinnedDigests(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("prune images: %w", classify(err))
 	}
@@ -29,7 +29,7 @@ func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []strin
 	var problems []error
 	for _, rec := range list {
 		ref, err := ParseRef(rec.Name)
-		if err != nil || pinned[rec.Target.Digest.String()] || s.lately.has(rec.Name) || keep(ref) {
+		if err != nil || pinned[rec.Target.Digest.String()] || s.recent.has(rec.Name) || keep(ref) {
 			continue
 		}
 		err = s.client.ImageService().Delete(ctx, rec.Name, ctdimages.SynchronousDelete())
@@ -42,8 +42,8 @@ func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []strin
 	return removed, errors.Join(problems...)
 }
 
-// pinned returns the digests of the content that has a lease.
-func (s *Store) pinned(ctx context.Context) (map[string]bool, error) {
+// pinnedDigests returns the digests of all content that a lease refers to.
+func (s *Store) pinnedDigests(ctx context.Context) (map[string]bool, error) {
 	all, err := s.client.LeasesService().List(ctx)
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func (s *Store) pinned(ctx context.Context) (map[string]bool, error) {
 	for _, l := range all {
 		resources, err := s.client.LeasesService().ListResources(ctx, l)
 		if errdefs.IsNotFound(err) {
-			continue // it has just ended
+			continue // the lease was deleted since List
 		}
 		if err != nil {
 			return nil, err
@@ -66,33 +66,34 @@ func (s *Store) pinned(ctx context.Context) (map[string]bool, error) {
 	return pinned, nil
 }
 
-// lately remembers which images Ensure returned recently (see the field life). They may not be pinned yet.
-type lately struct {
-	life  time.Duration // how long an image is remembered: Config.PruneGrace
-	mu    sync.Mutex
-	given map[string]time.Time // when each image was returned, by full reference; note removes old entries
+// recentImages remembers which images were recently requested through Ensure. Prune keeps them,
+// because the caller may not have pinned them yet.
+type recentImages struct {
+	ttl      time.Duration // how long an image is remembered: Config.PruneGrace
+	mu       sync.Mutex
+	lastUsed map[string]time.Time // by full reference
 }
 
-// note records that an image is returned now.
-func (l *lately) note(name string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.given == nil {
-		l.given = make(map[string]time.Time)
+// touch marks an image as used now, and evicts expired entries.
+func (r *recentImages) touch(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.lastUsed == nil {
+		r.lastUsed = make(map[string]time.Time)
 	}
 	now := time.Now()
-	for other, at := range l.given {
-		if now.Sub(at) > l.life {
-			delete(l.given, other)
+	for other, at := range r.lastUsed {
+		if now.Sub(at) > r.ttl {
+			delete(r.lastUsed, other)
 		}
 	}
-	l.given[name] = now
+	r.lastUsed[name] = now
 }
 
-// has reports whether an image was returned recently.
-func (l *lately) has(name string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	at, ok := l.given[name]
-	return ok && time.Since(at) <= l.life
+// has reports whether an image was used within the last ttl.
+func (r *recentImages) has(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at, ok := r.lastUsed[name]
+	return ok && time.Since(at) <= r.ttl
 }

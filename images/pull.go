@@ -12,22 +12,22 @@ import (
 	"mezzo/internal/errs"
 )
 
-// layersAtOnce is the number of layers of one image that are fetched at a time.
-const layersAtOnce = 3
+// maxConcurrentLayers limits how many layers of one image are downloaded in parallel.
+const maxConcurrentLayers = 3
 
 // pull fetches an image from its registry and unpacks it. If the received data does not match its
-// digest, pull drops it and tries once more.
+// digest, pull discards the data and retries once.
 func (s *Store) pull(ctx context.Context, ref Ref, login Login, report func(Progress)) (Image, error) {
 	s.log.Info("image pull started", "image", ref.name)
-	img, poisoned, err := s.pullOnce(ctx, ref, login, report)
+	img, downloads, err := s.pullOnce(ctx, ref, login, report)
 	if errors.Is(err, errs.Corrupt) {
 		s.log.Warn("image content does not match its digest, fetching it again", "image", ref.name, "err", err)
-		if err := poisoned.abortPoisoned(ctx); err != nil {
+		if err := downloads.abortPoisoned(ctx); err != nil {
 			return Image{}, classify(err)
 		}
-		img, poisoned, err = s.pullOnce(ctx, ref, login, report)
+		img, downloads, err = s.pullOnce(ctx, ref, login, report)
 		if errors.Is(err, errs.Corrupt) {
-			return Image{}, errors.Join(err, poisoned.abortPoisoned(ctx))
+			return Image{}, errors.Join(err, downloads.abortPoisoned(ctx))
 		}
 	}
 	if err == nil {
@@ -36,7 +36,8 @@ func (s *Store) pull(ctx context.Context, ref Ref, login Login, report func(Prog
 	return img, err
 }
 
-// pullOnce is one attempt of pull. t has the parts of the image, also after an error.
+// pullOnce makes one attempt to pull an image. It returns the tracker even on error, so that the
+// caller can discard corrupt downloads.
 func (s *Store) pullOnce(ctx context.Context, ref Ref, login Login, report func(Progress)) (img Image, t *tracker, err error) {
 	t = &tracker{store: s.client.ContentStore(), parts: make(map[string]*part)}
 	hosts, err := s.registryHosts(ctx, login)
@@ -44,17 +45,17 @@ func (s *Store) pullOnce(ctx context.Context, ref Ref, login Login, report func(
 		return Image{}, t, err
 	}
 
-	watch, stop := context.WithCancel(ctx)
+	progressCtx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { t.run(watch, report) })
+	wg.Go(func() { t.run(progressCtx, report) })
 	defer wg.Wait()
 	defer stop()
 
-	err = s.leased(ctx, func(ctx context.Context) error {
+	err = s.withLease(ctx, func(ctx context.Context) error {
 		pulled, err := s.client.Pull(ctx, ref.name,
 			containerd.WithResolver(docker.NewResolver(docker.ResolverOptions{Hosts: hosts})),
 			containerd.WithPlatformMatcher(s.platform),
-			containerd.WithMaxConcurrentDownloads(layersAtOnce),
+			containerd.WithMaxConcurrentDownloads(maxConcurrentLayers),
 			containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
 			containerd.WithPullLabels(login.labels()),
 			containerd.WithPullUnpack,
@@ -63,7 +64,7 @@ func (s *Store) pullOnce(ctx context.Context, ref Ref, login Login, report func(
 		if err != nil {
 			return err
 		}
-		img, err = s.unpacked(ctx, pulled.Metadata())
+		img, err = s.ensureUnpacked(ctx, pulled.Metadata())
 		return err
 	})
 	return img, t, classify(err)

@@ -11,7 +11,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Ref is a reference to an image, in its full form.
+// Ref is a normalized reference to an image in a registry or in an archive on the agent's disk.
 type Ref struct {
 	name    string // the name under which containerd keeps the image, "docker.io/library/busybox:latest"
 	archive string // path of an archive; empty if the image is in a registry
@@ -24,7 +24,7 @@ func (r Ref) String() string { return r.name }
 // Archive returns the path of the archive; empty if the image is in a registry.
 func (r Ref) Archive() string { return r.archive }
 
-// ParseRef reads a reference as users write it. See the package comment for the forms.
+// ParseRef parses a reference as users write it. See the package comment for the forms.
 //
 // Errors: errs.Invalid.
 func ParseRef(s string) (Ref, error) {
@@ -38,7 +38,7 @@ func ParseRef(s string) (Ref, error) {
 	return Ref{name: named.String()}, nil
 }
 
-// parseArchive reads a reference to an archive, "file:///path/image.tar#name".
+// parseArchive parses a reference to an archive, "file:///path/image.tar#name".
 func parseArchive(s string) (Ref, error) {
 	u, err := url.Parse(s)
 	if err != nil {

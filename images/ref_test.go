@@ -7,6 +7,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestParseRef checks how references are normalized. An empty expected value means that the
+// reference must be rejected.
 func TestParseRef(t *testing.T) {
 	const sha = "sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 	for in, want := range map[string]string{
@@ -42,7 +44,8 @@ func TestParseRef(t *testing.T) {
 	}
 }
 
-// FuzzParseRef: the full form reads as itself.
+// FuzzParseRef checks that all errors wrap errs.Invalid, and that a normalized registry reference
+// parses to itself.
 func FuzzParseRef(f *testing.F) {
 	for _, s := range []string{"busybox", "r:5000/a/b@sha256:00", "file:///a/b.tar#c", "file:///a%2fb", ":", "a:"} {
 		f.Add(s)
@@ -51,7 +54,7 @@ func FuzzParseRef(f *testing.F) {
 		ref, err := ParseRef(s)
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) {
-				t.Fatalf("class of %v", err)
+				t.Fatalf("got %v, want errs.Invalid", err)
 			}
 			return
 		}
@@ -59,7 +62,7 @@ func FuzzParseRef(f *testing.F) {
 			t.Fatalf("ParseRef(%q) = %+v", s, ref)
 		}
 		if ref.archive != "" {
-			return // percent signs are read once
+			return // archive references don't round-trip, because String does not re-escape the path
 		}
 		again, err := ParseRef(ref.String())
 		if err != nil || again != ref {
@@ -68,6 +71,8 @@ func FuzzParseRef(f *testing.F) {
 	})
 }
 
+// FuzzParseIndex checks that parseIndex never accepts an empty index, and that all its errors wrap a
+// sentinel of package errs.
 func FuzzParseIndex(f *testing.F) {
 	f.Add([]byte(`{"schemaVersion":2,"manifests":[{"digest":"sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa","size":1}]}`))
 	f.Add([]byte(`{"manifests":null}`))

@@ -16,8 +16,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// registryHosts returns how to reach each registry. It reads the configuration files for each
-// pull, so that a corrected file needs no restart.
+// registryHosts returns the function from which containerd's resolver gets a registry's endpoints
+// and credentials. The configuration files are reread for each pull, so changing them needs no
+// restart.
 func (s *Store) registryHosts(ctx context.Context, login Login) (docker.RegistryHosts, error) {
 	creds, err := s.credentials(login)
 	if err != nil {
@@ -36,8 +37,9 @@ func (s *Store) registryHosts(ctx context.Context, login Login) (docker.Registry
 	}, nil
 }
 
-// credentials returns the credentials in login, or else those in the agent's docker configuration. It runs the
-// credential helpers that the latter names. Without both, the function is nil.
+// credentials returns a function that looks up the credentials for a registry host. They come from
+// login or, if login is empty, from the agent's Docker configuration. Only the agent's configuration
+// may use credential helpers. The function is nil if there is neither.
 func (s *Store) credentials(login Login) (func(host string) (user, secret string, err error), error) {
 	source := s.dockerConfig
 	if len(login) > 0 {
@@ -63,10 +65,11 @@ func (s *Store) credentials(login Login) (func(host string) (user, secret string
 	}, nil
 }
 
-// dockerHubKey is the name under which docker stores the credentials of its own registry.
+// dockerHubKey is the key of Docker Hub's credentials in config.json.
 const dockerHubKey = "https://index.docker.io/v1/"
 
-// dockerConfig is Login.lookup for the agent's own configuration. The function is nil if there is none.
+// dockerConfig loads the agent's Docker configuration, and returns a function that finds a
+// registry's credentials in it. The function is nil if Config.DockerConfig is not set.
 func (s *Store) dockerConfig() (func(host string) (types.AuthConfig, error), error) {
 	if s.cfg.DockerConfig == "" {
 		return nil, nil

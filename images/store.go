@@ -22,18 +22,18 @@ import (
 
 // Config configures a Store.
 type Config struct {
-	Namespace   string // containerd's; default "mezzo"
+	Namespace   string // containerd namespace; default "mezzo"
 	Snapshotter string // default "overlayfs"
 
 	// InsecureRegistries are registries without TLS, as host or host:port. Those on the loopback interface need
 	// not be listed.
 	InsecureRegistries []string
-	// HostsDir has mirrors and certificates, as <host>/hosts.toml in containerd's format. Empty: none.
+	// HostsDir configures mirrors and certificates, as <host>/hosts.toml in containerd's format. Empty: none.
 	HostsDir string
 	// DockerConfig is the path of a docker client's config.json with credentials. Empty: none.
 	DockerConfig string
 
-	MaxPulls int // images that are fetched from one registry at a time; default 3
+	MaxPulls int // maximum number of concurrent pulls per registry; default 3
 
 	// PruneGrace is how long Prune keeps an image after Ensure returned it, so that the caller can pin it;
 	// default 1 minute.
@@ -56,7 +56,7 @@ func (c *Config) SetDefaults() {
 	}
 }
 
-// Validate returns all problems of c.
+// Validate returns an error if c is invalid.
 func (c *Config) Validate() error {
 	if c.MaxPulls < 0 {
 		return fmt.Errorf("images: %d pulls at a time, want 0 (the default) or more: %w", c.MaxPulls, errs.Invalid)
@@ -64,13 +64,14 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// Deps are the parts that a Store uses.
+// Deps are the dependencies of a Store.
 type Deps struct {
 	Client *containerd.Client
 	Log    *slog.Logger
 }
 
-// Store holds the images of one containerd namespace. The images are in containerd; a Store has caches only.
+// Store pulls, imports, pins and prunes the images of one containerd namespace. All persistent state
+// is in containerd.
 //
 // Concurrency: all methods may be called concurrently.
 type Store struct {
@@ -79,9 +80,9 @@ type Store struct {
 	log      *slog.Logger
 	platform platforms.MatchComparer // matches this machine's platform
 	flights  flights                 // fetches under way
-	known    known                   // images read before
-	lately   lately                  // images that Prune must keep for the moment
-	slots    *lanes.Lanes            // running fetches, by registry: a tenant's slow registry must not delay the others
+	cache    imageCache              // image metadata by digest
+	recent   recentImages            // images that Prune must keep for the moment
+	slots    *lanes.Lanes            // one semaphore per registry, so that a slow registry does not delay the others
 }
 
 // New returns a Store.
@@ -95,12 +96,13 @@ func New(cfg Config, d Deps) (*Store, error) {
 		client:   d.Client,
 		log:      d.Log.With("component", "images"),
 		platform: platforms.Default(),
-		lately:   lately{life: cfg.PruneGrace},
+		recent:   recentImages{ttl: cfg.PruneGrace},
 		slots:    lanes.New(cfg.MaxPulls),
 	}, nil
 }
 
-// Policy decides whether an image on this machine is used as it is.
+// Policy is the pull policy. It decides whether Ensure may use a local image without contacting the
+// registry.
 type Policy int
 
 // Policies.
@@ -111,7 +113,7 @@ const (
 
 // Ensure returns the image that name refers to, and fetches it first if needed. It calls report
 // with the progress of a fetch, a few times a second at most, from another goroutine and never
-// after it has returned. login and report may be nil.
+// after Ensure has returned. login and report may be nil.
 //
 // Errors: they name the reference. Their classes are errs.Invalid (reference or credentials),
 // errs.NotFound, errs.Corrupt, errs.Exhausted (disk full) and errs.Unavailable (registry or
@@ -122,31 +124,31 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, login Login, 
 		return Image{}, err
 	}
 	ctx = s.context(ctx)
-	s.lately.note(ref.name)
+	s.recent.touch(ref.name)
 	img, err := s.ensure(ctx, ref, p, login, report)
 	if err != nil {
 		return Image{}, fmt.Errorf("image %s: %w", ref, classify(err))
 	}
-	s.lately.note(img.Ref)
+	s.recent.touch(img.Ref)
 	return img, nil
 }
 
 // ensure does the work of Ensure for a parsed reference.
 func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, login Login, report func(Progress)) (Image, error) {
 	if ref.archive == "" && p == IfAbsent {
-		img, err := s.local(ctx, ref)
+		img, err := s.findLocal(ctx, ref)
 		if !errors.Is(err, errs.NotFound) {
 			return img, err
 		}
 	}
-	id := ref.name + " " + string(login) // callers with different logins share no fetch
+	id := ref.name + " " + string(login) // callers with different logins must not share a fetch
 	return s.flights.do(ctx, id, report, func(ctx context.Context, report func(Progress)) (Image, error) {
 		registry, _, _ := strings.Cut(ref.name, "/")
-		leave, err := s.slots.Enter(ctx, registry)
+		release, err := s.slots.Enter(ctx, registry)
 		if err != nil {
 			return Image{}, err
 		}
-		defer leave()
+		defer release()
 		if ref.archive != "" {
 			return s.importArchive(ctx, ref)
 		}
@@ -168,19 +170,19 @@ func (s *Store) Import(ctx context.Context, name string, r io.Reader) (Image, er
 	return img, nil
 }
 
-// leaseLife is when containerd ends the lease of a fetch by itself, in case the agent died during
-// the fetch.
-const leaseLife = 24 * time.Hour
+// leaseTTL is how long the lease of a fetch lasts if the agent crashes before deleting it.
+const leaseTTL = 24 * time.Hour
 
-// leased runs fn with a lease in its context, so that containerd keeps what fn creates until it
-// has a name. containerd's client would create such a lease itself, but does not delete it when
-// ctx is cancelled.
-func (s *Store) leased(ctx context.Context, fn func(context.Context) error) (err error) {
+// withLease runs fn under a containerd lease, which protects the content that fn creates from
+// garbage collection until an image record refers to it. If ctx already has a lease, fn uses that.
+// containerd's client would create such a lease itself, but it leaks the lease when ctx is
+// cancelled.
+func (s *Store) withLease(ctx context.Context, fn func(context.Context) error) (err error) {
 	if _, ok := leases.FromContext(ctx); ok {
 		return fn(ctx)
 	}
 	manager := s.client.LeasesService()
-	lease, err := manager.Create(ctx, leases.WithRandomID(), leases.WithExpiration(leaseLife))
+	lease, err := manager.Create(ctx, leases.WithRandomID(), leases.WithExpiration(leaseTTL))
 	if err != nil {
 		return err
 	}

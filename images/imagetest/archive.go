@@ -87,7 +87,8 @@ func sortedKeys(m map[string]string) []string {
 	return keys
 }
 
-// noise returns n bytes that can't be compressed, the same each time.
+// noise returns n incompressible bytes. They come from a xorshift generator with a fixed seed, so
+// image digests are reproducible.
 func noise(n int) []byte {
 	b := make([]byte, n)
 	x := uint64(0x9e3779b97f4a7c15)

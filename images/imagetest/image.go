@@ -29,8 +29,8 @@ type Options struct {
 	WorkingDir string
 	Arch       string            // empty: this machine's
 	Files      map[string]string // path → text; they are in a layer of their own
-	Padding    int               // bytes of noise in that layer, to make it large
-	Layers     int               // further layers, each with one file
+	Padding    int               // incompressible bytes added to that layer, to make it large
+	Layers     int               // number of additional layers, each with one file
 }
 
 // Build returns an image with busybox's commands in /bin, and the users root, app (1000) and
@@ -42,16 +42,16 @@ func Build(o Options) (v1.Image, error) {
 	}
 	layers := []v1.Layer{base}
 	if len(o.Files) > 0 || o.Padding > 0 {
-		extra, err := layer(func(w *tar.Writer) error { return o.extra(w) })
+		extra, err := buildLayer(func(w *tar.Writer) error { return o.writeExtraFiles(w) })
 		if err != nil {
 			return nil, err
 		}
 		layers = append(layers, extra)
 	}
 	for i := range o.Layers {
-		more, err := layer(func(w *tar.Writer) error {
-			t := tree{w: w}
-			t.file(fmt.Sprint("layer", i), 0o644, nil)
+		more, err := buildLayer(func(w *tar.Writer) error {
+			lw := layerWriter{w: w}
+			lw.file(fmt.Sprint("layer", i), 0o644, nil)
 			return w.Close()
 		})
 		if err != nil {
@@ -104,47 +104,46 @@ func baseLayer(busybox string) (v1.Layer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the applets of %s: %w", busybox, err)
 	}
-	return layer(func(w *tar.Writer) error {
-		t := tree{w: w}
-		t.dir("bin", 0o755, 0)
-		t.dir("dev", 0o755, 0)
-		t.dir("etc", 0o755, 0)
-		t.dir("home", 0o755, 0)
-		t.dir("home/app", 0o755, 1000)
-		t.dir("proc", 0o555, 0)
-		t.dir("root", 0o700, 0)
-		t.dir("sys", 0o555, 0)
-		t.dir("tmp", 0o1777, 0)
-		t.file("bin/busybox", 0o755, binary)
+	return buildLayer(func(w *tar.Writer) error {
+		lw := layerWriter{w: w}
+		lw.dir("bin", 0o755, 0)
+		lw.dir("dev", 0o755, 0)
+		lw.dir("etc", 0o755, 0)
+		lw.dir("home", 0o755, 0)
+		lw.dir("home/app", 0o755, 1000)
+		lw.dir("proc", 0o555, 0)
+		lw.dir("root", 0o700, 0)
+		lw.dir("sys", 0o555, 0)
+		lw.dir("tmp", 0o1777, 0)
+		lw.file("bin/busybox", 0o755, binary)
 		for applet := range strings.FieldsSeq(string(list)) {
 			if applet != "busybox" {
-				t.symlink("bin/"+applet, "busybox")
+				lw.symlink("bin/"+applet, "busybox")
 			}
 		}
-		t.file("etc/passwd", 0o644, []byte(passwd))
-		t.file("etc/group", 0o644, []byte(group))
-		return t.err
+		lw.file("etc/passwd", 0o644, []byte(passwd))
+		lw.file("etc/group", 0o644, []byte(group))
+		return lw.err
 	})
 }
 
-// extra writes the layer with Files and Padding.
-func (o Options) extra(w *tar.Writer) error {
-	t := tree{w: w}
-	made := map[string]bool{".": true}
+// writeExtraFiles writes the layer entries for Files and Padding.
+func (o Options) writeExtraFiles(w *tar.Writer) error {
+	lw := layerWriter{w: w}
+	created := map[string]bool{".": true}
 	for _, name := range sortedKeys(o.Files) {
 		clean := strings.TrimPrefix(filepath.Clean("/"+name), "/")
-		t.parents(filepath.Dir(clean), made)
-		t.file(clean, 0o755, []byte(o.Files[name]))
+		lw.mkdirAll(filepath.Dir(clean), created)
+		lw.file(clean, 0o755, []byte(o.Files[name]))
 	}
 	if o.Padding > 0 {
-		t.file("padding", 0o644, noise(o.Padding))
+		lw.file("padding", 0o644, noise(o.Padding))
 	}
-	return t.err
+	return lw.err
 }
 
-// layer returns a layer with the entries that fill writes. It is not compressed, so that its size
-// is that of its content.
-func layer(fill func(*tar.Writer) error) (v1.Layer, error) {
+// buildLayer returns an in-memory layer with the tar entries that fill writes.
+func buildLayer(fill func(*tar.Writer) error) (v1.Layer, error) {
 	var buf bytes.Buffer
 	w := tar.NewWriter(&buf)
 	if err := fill(w); err != nil {
@@ -158,42 +157,43 @@ func layer(fill func(*tar.Writer) error) (v1.Layer, error) {
 	})
 }
 
-// tree writes entries to a layer. After the first error it writes nothing more.
-type tree struct {
+// layerWriter writes entries to a layer. After the first error it writes nothing more.
+type layerWriter struct {
 	w   *tar.Writer
 	err error
 }
 
-func (t *tree) add(h *tar.Header, content []byte) {
-	if t.err != nil {
+func (lw *layerWriter) add(h *tar.Header, content []byte) {
+	if lw.err != nil {
 		return
 	}
 	h.ModTime, h.Size = time.Unix(0, 0), int64(len(content))
-	if t.err = t.w.WriteHeader(h); t.err == nil {
-		_, t.err = t.w.Write(content)
+	if lw.err = lw.w.WriteHeader(h); lw.err == nil {
+		_, lw.err = lw.w.Write(content)
 	}
 }
 
-func (t *tree) dir(name string, mode int64, owner int) {
-	t.add(&tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: mode, Uid: owner, Gid: owner}, nil)
+func (lw *layerWriter) dir(name string, mode int64, owner int) {
+	lw.add(&tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: mode, Uid: owner, Gid: owner}, nil)
 }
 
-func (t *tree) file(name string, mode int64, content []byte) {
-	t.add(&tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode}, content)
+func (lw *layerWriter) file(name string, mode int64, content []byte) {
+	lw.add(&tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode}, content)
 }
 
-func (t *tree) symlink(name, target string) {
-	t.add(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target, Mode: 0o777}, nil)
+func (lw *layerWriter) symlink(name, target string) {
+	lw.add(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target, Mode: 0o777}, nil)
 }
 
-// parents writes the directories above an entry that are not in made yet.
-func (t *tree) parents(dir string, made map[string]bool) {
-	if made[dir] {
+// mkdirAll writes entries for dir and its ancestors, unless they are already in created. It skips
+// bin, etc, home and tmp, which the base layer provides.
+func (lw *layerWriter) mkdirAll(dir string, created map[string]bool) {
+	if created[dir] {
 		return
 	}
-	t.parents(filepath.Dir(dir), made)
-	made[dir] = true
+	lw.mkdirAll(filepath.Dir(dir), created)
+	created[dir] = true
 	if dir != "bin" && dir != "etc" && dir != "home" && dir != "tmp" {
-		t.dir(dir, 0o755, 0)
+		lw.dir(dir, 0o755, 0)
 	}
 }

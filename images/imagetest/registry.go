@@ -16,7 +16,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-// Registry is a registry on the loopback interface, without TLS.
+// Registry is an in-process image registry with fault injection. It listens on the loopback
+// interface, without TLS.
 type Registry struct {
 	Host string // "127.0.0.1:port"
 
@@ -27,15 +28,15 @@ type Registry struct {
 	blobs map[string]int // requests for each blob since the last Push, by path
 }
 
-// Fault is how a registry misbehaves. The zero value is a registry that works.
+// Fault describes how a Registry misbehaves. The zero value injects no fault.
 type Fault struct {
 	User, Password string        // required from the client if User is not empty
 	Status         int           // the HTTP status of every response, if not 0
-	Corrupt        bool          // change one byte of each layer
-	Stall          chan struct{} // stop each layer half way until this is closed
+	Corrupt        bool          // flip one bit in each blob larger than 64 KiB
+	Stall          chan struct{} // if not nil, pause each blob after 64 KiB until this is closed
 }
 
-// NewRegistry starts a registry that ends with the test.
+// NewRegistry starts a registry that is shut down when the test ends.
 func NewRegistry(t testing.TB) *Registry {
 	r := &Registry{blobs: make(map[string]int)}
 	backend := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
@@ -48,7 +49,8 @@ func NewRegistry(t testing.TB) *Registry {
 	return r
 }
 
-// Push stores img and returns its reference. It works whatever the present Fault.
+// Push stores img and returns its reference. It bypasses the current Fault, and resets the counts
+// behind BlobRequests.
 func (r *Registry) Push(t testing.TB, repository string, img v1.Image) string {
 	t.Helper()
 	ref := r.Host + "/" + repository
@@ -67,21 +69,21 @@ func (r *Registry) Push(t testing.TB, repository string, img v1.Image) string {
 	return tag.String()
 }
 
-// Misbehave sets the fault from now on.
+// Misbehave sets the fault for all subsequent requests.
 func (r *Registry) Misbehave(f Fault) { r.fault.Store(&f) }
 
-// BlobRequests returns the number of requests for the blob that was requested most.
+// BlobRequests returns the highest number of requests for any single blob since the last Push.
 func (r *Registry) BlobRequests() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	most := 0
+	highest := 0
 	for _, n := range r.blobs {
-		most = max(most, n)
+		highest = max(highest, n)
 	}
-	return most
+	return highest
 }
 
-// serve answers one request, with the present fault.
+// serve handles one request and injects the current fault.
 func (r *Registry) serve(backend http.Handler, w http.ResponseWriter, req *http.Request) {
 	f := r.fault.Load()
 	if f.Status != 0 {
@@ -110,10 +112,12 @@ type faultyWriter struct {
 	written int
 }
 
-const layerSize = 64 << 10
+// faultOffset is the position in a blob at which faults are injected. Smaller blobs, such as image
+// configurations, are unaffected.
+const faultOffset = 64 << 10
 
 func (w *faultyWriter) Write(p []byte) (int, error) {
-	at := layerSize - w.written
+	at := faultOffset - w.written
 	w.written += len(p)
 	if at < 0 || at >= len(p) {
 		return w.ResponseWriter.Write(p)

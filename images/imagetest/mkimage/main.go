@@ -17,9 +17,9 @@ func main() {
 	flag.StringVar(&o.Busybox, "busybox", "", "static busybox binary (default: busybox in PATH)")
 	flag.StringVar(&o.User, "user", "", "USER of the image; \"app\" is uid 1000")
 	flag.StringVar(&o.WorkingDir, "workdir", "", "WORKDIR of the image")
-	list(&o.Entrypoint, "entrypoint", "word of the ENTRYPOINT; may be repeated")
-	list(&o.Cmd, "cmd", "word of the CMD; may be repeated")
-	list(&o.Env, "env", "NAME=value of the ENV; may be repeated")
+	listFlag(&o.Entrypoint, "entrypoint", "word of the ENTRYPOINT; may be repeated")
+	listFlag(&o.Cmd, "cmd", "word of the CMD; may be repeated")
+	listFlag(&o.Env, "env", "NAME=value of the ENV; may be repeated")
 	flag.Parse()
 
 	if err := write(*out, *name, o); err != nil {
@@ -28,7 +28,8 @@ func main() {
 	}
 }
 
-func list(to *[]string, name, usage string) {
+// listFlag defines a repeatable flag whose values are appended to *to.
+func listFlag(to *[]string, name, usage string) {
 	flag.Func(name, usage, func(s string) error { *to = append(*to, strings.TrimSpace(s)); return nil })
 }
 
