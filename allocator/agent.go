@@ -12,7 +12,7 @@ import (
 	"mezzo/resources"
 )
 
-// Agent describes an agent.
+// Agent is the caller's description of an agent, as passed to AddAgent and UpdateAgent.
 type Agent struct {
 	ID    ids.AgentID
 	Total resources.Resources // with reservations, allocated to no role
@@ -22,10 +22,10 @@ type Agent struct {
 	Region, Zone string // empty: unknown
 }
 
-// Hold is a reason to offer nothing from an agent. Its value is a text for people.
+// Hold is a reason to offer nothing from an agent. Its value is human-readable.
 type Hold string
 
-// Holds.
+// The reasons for which an agent can be on hold.
 const (
 	HoldDisconnected Hold = "disconnected"
 	HoldDeactivated  Hold = "deactivated"
@@ -33,19 +33,21 @@ const (
 	HoldUnlisted     Hold = "not on the whitelist"
 )
 
-// agent is an Agent, the allocations on it, and what follows from them.
+// agent is the allocator's state for one agent: its description, the allocations on it, and values
+// derived from the two that are cached to keep allocation cycles fast.
 type agent struct {
 	Agent
 	holds []string // the Holds in force, sorted; nothing is offered while there is one
 
-	// allocations has the resources that each framework has here, in outstanding offers or for its tasks,
-	// allocated to roles. Frameworks need not be registered with the allocator. None is empty.
+	// allocations holds the resources that each framework is offered or uses on this agent. Each
+	// resource carries the role that it is allocated to. The frameworks need not be registered with
+	// the allocator. Empty entries are deleted.
 	allocations map[ids.FrameworkID]resources.Resources
 	// allocated is the sum of allocations, without shared volumes, and without the roles
 	// they are allocated to, so that it can be subtracted from Total.
 	allocated resources.Resources
-	// free is Total minus allocated. It always includes all shared volumes. setFree
-	// changes it, and renews everything below that depends on it.
+	// free is Total minus allocated. It always includes all shared volumes. Change it only through
+	// setFree, which also updates the fields derived from it.
 	free resources.Resources
 	// exhausted is set if free has nothing but shared volumes.
 	exhausted bool
@@ -54,36 +56,36 @@ type agent struct {
 	reservedRoles []string
 	// relevantCaps are the capabilities that decide which part of free a framework may use.
 	relevantCaps Caps
-	// views has the views of free that were needed since it changed.
+	// views caches the views of free. setFree clears it.
 	views []view
-	// refusals are those in force; no two are for equal resources.
+	// refusals are the refusals in force on this agent, one per distinct set of resources.
 	refusals []*refusal
-	// constraintResults has, for constraints that were compared with this agent, whether
-	// they allow it. nil: compare again.
+	// constraintResults caches whether each offer constraint allows this agent. setInfo clears it.
 	constraintResults map[*constraint]bool
 
-	// skipVersion is Allocator.eligibilityVersion at the last time when no client was
-	// eligible for what is free here. While the two are equal, cycles skip the agent.
-	// Each change of the agent sets it to 0, which no version equals.
+	// skipVersion is the value that Allocator.eligibilityVersion had when a cycle last found no
+	// eligible client for this agent. While the two are equal, cycles skip the agent. Any change to
+	// the agent resets it to 0, which is never a valid version.
 	skipVersion uint64
 
-	// unreserved is the part of free that is not reserved and that quotas apply to, in the dimensions of
-	// the ledger. It is empty while the agent is on hold.
+	// unreserved is the part of free that is unreserved and subject to quota, indexed by the
+	// ledger's dimensions (see resources.Names). It is empty while the agent is on hold.
 	unreserved resources.Amounts
 	// maxParts is the number of parts into which unreserved can be split, each at least Config.MinOfferShare.
 	maxParts int
-	// counterBound is Total plus allocated at the last setInfo: no sum that includes
-	// this agent can count more for it.
+	// counterBound is Total plus allocated as of the last setInfo. It is an upper bound on this
+	// agent's contribution to any cluster-wide sum, and is used to prevent overflow.
 	counterBound resources.Quantities
 
-	// last is the last part of the agent that was offered.
-	last lastOffer
+	// lastOffer caches values computed for the most recent offer of this agent.
+	lastOffer lastOffer
 	// offerIndexes are the positions in cycle.offers of this agent's offers.
 	offerIndexes []int
 }
 
-// AddAgent adds an agent, without holds, and what frameworks use on it. These frameworks
-// need not be registered, and what they use may exceed the agent's total.
+// AddAgent adds an agent, initially without holds. used lists the resources that frameworks
+// already use on it, for example after a master failover. These frameworks need not be registered,
+// and their usage may exceed the agent's total.
 //
 // Errors: errs.Exhausted if the cluster's sum of a resource would exceed the range of a
 // resources.Scalar.
@@ -113,8 +115,8 @@ func (a *Allocator) AddAgent(info Agent, used map[ids.FrameworkID]resources.Reso
 	return nil
 }
 
-// UpdateAgent replaces the description of an agent. What frameworks have there stays
-// allocated, also if the new total is less: see Overallocated.
+// UpdateAgent replaces the description of an agent. Existing allocations remain even if they exceed
+// the new total; see Overallocated.
 func (a *Allocator) UpdateAgent(info Agent) error {
 	ag, err := a.agent(info.ID)
 	if err != nil {
@@ -143,6 +145,7 @@ func (a *Allocator) RemoveAgent(id ids.AgentID) error {
 		}
 		r.agent = nil
 	}
+	// Setting an empty description subtracts the agent from all cluster-wide sums.
 	if err := a.setInfo(ag, Agent{}); err != nil {
 		return fmt.Errorf("remove agent %s: %w", id, err)
 	}
@@ -168,7 +171,7 @@ func (a *Allocator) SetHold(id ids.AgentID, why Hold, on bool) error {
 }
 
 // sumAllocations sets ag.allocated of a new agent to the sum of what frameworks use there.
-// It returns an error if they can't all use it, such as the same port twice.
+// It returns an error if a resource has no role or if allocations overlap, as on a port.
 func (ag *agent) sumAllocations(used map[ids.FrameworkID]resources.Resources) error {
 	for _, f := range slices.Sorted(maps.Keys(used)) {
 		for item := range used[f].All() {
@@ -178,6 +181,7 @@ func (ag *agent) sumAllocations(used map[ids.FrameworkID]resources.Resources) er
 		}
 		part := used[f].NonShared().Unallocated()
 		sum := ag.allocated.Add(part)
+		// Add takes the union of ranges and sets, so an overlap makes the difference too small.
 		if rest, ok := sum.Sub(ag.allocated); !ok || !rest.Equal(part) {
 			return fmt.Errorf("%v, used by framework %s, is used by another framework too: %w", part, f, errs.Invalid)
 		}
@@ -198,21 +202,21 @@ func (a *Allocator) setInfo(ag *agent, info Agent) error {
 	bound := total.Quantities().Add(ag.allocated.Quantities())
 	sum := a.counterBound.Minus(ag.counterBound).Add(bound)
 	for _, q := range sum {
-		if q.Amount == math.MaxInt64 { // sums end there instead of overflowing
+		if q.Amount == math.MaxInt64 { // Add saturates at this value instead of overflowing
 			return fmt.Errorf("total %v: the cluster has more %q than can be counted: %w", total, q.Name, errs.Exhausted)
 		}
 	}
 	a.counterBound, ag.counterBound = sum, bound
 	a.totals.Sub(ag.Total.Quantities())
 	a.totals.Add(total.Quantities())
-	a.nonRevocable = a.nonRevocable.Minus(nonRevocable(ag.Total)).Add(nonRevocable(total))
+	a.nonRevocable = a.nonRevocable.Minus(nonRevocableQuantities(ag.Total)).Add(nonRevocableQuantities(total))
 	ag.Agent, ag.constraintResults = info, nil
 	a.updateFree(ag)
 	return nil
 }
 
-// nonRevocable returns the quantities in res that can't be taken back.
-func nonRevocable(res resources.Resources) resources.Quantities {
+// nonRevocableQuantities returns the scalar quantities of res, excluding revocable resources.
+func nonRevocableQuantities(res resources.Resources) resources.Quantities {
 	return res.NonRevocable().Quantities()
 }
 
@@ -221,7 +225,7 @@ func (a *Allocator) updateFree(ag *agent) {
 	a.setFree(ag, ag.Total.NonShared().Minus(ag.allocated).Add(ag.Total.Shared()))
 }
 
-// setFree sets ag.free and renews all that depends on it.
+// setFree sets ag.free and updates or invalidates everything derived from it.
 func (a *Allocator) setFree(ag *agent, free resources.Resources) {
 	a.countFree(ag, -1)
 	ag.free, ag.skipVersion = free, 0
@@ -249,8 +253,8 @@ func (a *Allocator) Overallocated(id ids.AgentID) resources.Resources {
 	return resources.Resources{}
 }
 
-// FrameworksOn returns the frameworks that use something of an agent or are offered it, sorted
-// by ID. They need not be registered.
+// FrameworksOn returns the frameworks that use or are offered resources of an agent, sorted by ID.
+// They need not be registered.
 func (a *Allocator) FrameworksOn(id ids.AgentID) []ids.FrameworkID {
 	if ag := a.agents[id]; ag != nil {
 		return slices.Sorted(maps.Keys(ag.allocations))

@@ -12,8 +12,8 @@ import (
 // MaxRefuse is the longest refusal; longer ones are shortened to it.
 const MaxRefuse = 365 * 24 * time.Hour
 
-// Release is an allocation, or part of one, that ends: an offer was declined or rescinded,
-// or a task is over.
+// Release describes allocated resources that a framework no longer holds, because an offer was
+// declined or rescinded or a task terminated.
 type Release struct {
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
@@ -29,7 +29,7 @@ func (a *Allocator) Release(now time.Time, r Release) error {
 	if err != nil {
 		return fmt.Errorf("release: %w", err)
 	}
-	left, ok := ag.allocations[r.Framework].Sub(r.Resources)
+	remaining, ok := ag.allocations[r.Framework].Sub(r.Resources)
 	if !ok {
 		return fmt.Errorf("release %v on agent %s: framework %s has %q there: %w",
 			r.Resources, r.Agent, r.Framework, ag.allocations[r.Framework], errs.Conflict)
@@ -37,60 +37,60 @@ func (a *Allocator) Release(now time.Time, r Release) error {
 	if fw := a.frameworks[r.Framework]; fw != nil && r.Refuse > 0 {
 		for role, part := range r.Resources.Allocations() {
 			if c := fw.clients[role]; c.subscribed {
-				a.refuse(now, ag, c, ag.unallocated(part), r.Refuse)
+				a.refuse(now, ag, c, ag.stripAllocationRoles(part), r.Refuse)
 			}
 		}
 	}
-	a.deallocate(ag, r.Framework, r.Resources, left)
+	a.deallocate(ag, r.Framework, r.Resources, remaining)
 	a.updateFree(ag)
 	return nil
 }
 
-// unallocated returns res without the roles that it is allocated to. A declined offer is
-// mostly the agent's last one, for which the result is known.
-func (ag *agent) unallocated(res resources.Resources) resources.Resources {
-	if !res.IsEmpty() && res.Equal(ag.last.allocated) {
-		return ag.last.part
+// stripAllocationRoles returns res.Unallocated(). A declined offer is usually the agent's most
+// recent offer, in which case the result is already cached in ag.lastOffer.
+func (ag *agent) stripAllocationRoles(res resources.Resources) resources.Resources {
+	if !res.IsEmpty() && res.Equal(ag.lastOffer.allocated) {
+		return ag.lastOffer.part
 	}
 	return res.Unallocated()
 }
 
-// allocate adds more to what a framework has on an agent, which was before. The caller
-// updates ag.free.
-func (a *Allocator) allocate(ag *agent, f ids.FrameworkID, before, more resources.Resources) {
-	a.setAllocation(ag, f, before.Add(more))
-	ag.allocated = ag.allocated.Add(more.NonShared().Unallocated())
+// allocate adds resources to framework f's allocation on an agent, and updates shares and quota
+// consumption. before is the framework's current allocation there. The caller must update ag.free.
+func (a *Allocator) allocate(ag *agent, f ids.FrameworkID, before, added resources.Resources) {
+	a.setAllocation(ag, f, before.Add(added))
+	ag.allocated = ag.allocated.Add(added.NonShared().Unallocated())
 	fw := a.frameworks[f]
-	for role, part := range more.Allocations() {
+	for role, part := range added.Allocations() {
 		if a.consume(role, part, 1); fw != nil {
 			a.charge(a.client(fw, role), chargeable(part), before)
 		}
 	}
 }
 
-// deallocate removes res from what a framework has on an agent, so that left remains. The
-// caller updates ag.free.
-func (a *Allocator) deallocate(ag *agent, f ids.FrameworkID, res, left resources.Resources) {
-	a.setAllocation(ag, f, left)
-	ag.allocated = ag.allocated.Minus(ag.unallocated(res.NonShared()))
+// deallocate removes res from framework f's allocation on an agent, and updates shares and quota
+// consumption. remaining is that allocation minus res. The caller must update ag.free.
+func (a *Allocator) deallocate(ag *agent, f ids.FrameworkID, res, remaining resources.Resources) {
+	a.setAllocation(ag, f, remaining)
+	ag.allocated = ag.allocated.Minus(ag.stripAllocationRoles(res.NonShared()))
 	fw := a.frameworks[f]
 	for role, part := range res.Allocations() {
 		if a.consume(role, part, -1); fw != nil {
-			a.refund(fw.clients[role], part, left)
+			a.refund(fw.clients[role], part, remaining)
 		}
 	}
 }
 
-// setAllocation replaces what a framework has on an agent, and keeps agentsUsed.
+// setAllocation replaces a framework's allocation on an agent and keeps a.agentsUsed up to date.
 func (a *Allocator) setAllocation(ag *agent, f ids.FrameworkID, res resources.Resources) {
-	_, before := ag.allocations[f]
-	switch after := !res.IsEmpty(); {
-	case after:
+	_, hadAllocation := ag.allocations[f]
+	switch hasAllocation := !res.IsEmpty(); {
+	case hasAllocation:
 		ag.allocations[f] = res
-		if !before {
+		if !hadAllocation {
 			a.agentsUsed[f]++
 		}
-	case before:
+	case hadAllocation:
 		delete(ag.allocations, f)
 		if a.agentsUsed[f]--; a.agentsUsed[f] == 0 {
 			delete(a.agentsUsed, f)

@@ -17,61 +17,63 @@ import (
 // Allocator decides which framework is offered which resources. See the package comment.
 type Allocator struct {
 	cfg  Config     // the settings; never changed after New
-	rand *rand.Rand // the only source of chance, seeded by Config.Seed
+	rand *rand.Rand // the only source of randomness, seeded by Config.Seed
 
-	// agents has each agent by its ID, agentList the same agents in the order of the
-	// last shuffle.
+	// agents indexes the agents by ID. agentList holds the same agents, in the order of the last
+	// shuffle.
 	agents    map[ids.AgentID]*agent
 	agentList []*agent
-	// agentsUsed is the number of agents on which a framework has an allocation, for frameworks that are
-	// registered here and for others. Zero entries are deleted.
+	// agentsUsed counts, for each framework, the agents on which it has an allocation. It includes
+	// frameworks that are not registered. Zero entries are deleted.
 	agentsUsed map[ids.FrameworkID]int
 
-	frameworks map[ids.FrameworkID]*framework // the registered frameworks
-	requesting int                            // number of frameworks with pending requests
+	frameworks             map[ids.FrameworkID]*framework // the registered frameworks
+	frameworksWithRequests int                            // number of frameworks with pending requests
 
-	// roles has each role with at least one client, by its path. roleOrder has the
-	// same roles by share; a role is active there if one of its clients is.
+	// roles indexes by path every role that has at least one client (a framework in that role).
+	// roleOrder sorts the same roles by share. A role is active in roleOrder if any of its clients
+	// is active.
 	roles     map[string]*role
 	roleOrder sorter.Sorter[*role]
 
-	// clients has each client at its index; unused indexes are nil. activeClients are
-	// the indexes of those with client.active set.
+	// clients holds each client at position client.index; unused positions are nil. activeClients
+	// is the set of indexes of the active clients.
 	clients       slots.Slots[*client]
 	activeClients bitset.Set
-	// constraints has each constraint that at least one client has, by its key.
+	// constraints holds the offer constraints that are in use, by Constraint.Key.
 	constraints map[string]*constraint
 
-	// expiries has an entry for each refusal that some client made, the earliest end
-	// first. Entries of refusals that were cleared early stay until they are popped,
-	// or until there are purgeAt entries: then they are removed.
-	expiries minheap.Heap[expiry]
-	purgeAt  int
+	// expiries is a heap with one entry for each time a client refused resources, ordered by end
+	// time. Clearing a refusal early leaves a stale entry behind. Stale entries are dropped when
+	// they reach the top, or all at once when the heap grows to purgeThreshold entries.
+	expiries       minheap.Heap[expiry]
+	purgeThreshold int
 	// lastGeneration is the newest client.generation.
 	lastGeneration uint64
 
 	// totals is the sum of all agents' totals: shares are fractions of it.
 	totals *sorter.Totals
-	// nonRevocable is the same without revocable resources: what can be guaranteed.
+	// nonRevocable is the sum without revocable resources. Guarantees are checked against it.
 	nonRevocable resources.Quantities
-	// counterBound is the sum of all agent.counterBound. It never overflows.
+	// counterBound is the sum of all agent.counterBound. setInfo rejects a change that
+	// would overflow it.
 	counterBound resources.Quantities
 	// freeUnreserved is the sum of all agent.unreserved, in the dimensions of the ledger.
 	freeUnreserved resources.Amounts
-	// splittable is the number of agents with maxParts above 0.
-	splittable int
+	// splittableAgents is the number of agents with maxParts above 0.
+	splittableAgents int
 
-	// ledger has the roles' quotas, and what they consume.
+	// ledger tracks each role's quota and consumption.
 	ledger *quota.Ledger
 
-	// eligibilityVersion grows when a client may have become eligible for agents that
-	// did not change themselves: it became active, or a quota leaves it more. See
-	// agent.skipVersion.
+	// eligibilityVersion is incremented whenever a client may have become eligible for an agent that
+	// has not itself changed, for example because the client became active or its quota allowance
+	// grew. Incrementing it makes cycles reconsider every agent; see agent.skipVersion.
 	eligibilityVersion uint64
 
 	cycle                          // the state of the current Allocate
-	visitRole   func(*role) bool   // searches the role's clients; reports whether to go on
-	visitClient func(*client) bool // the method visit
+	visitRole   func(*role) bool   // searches the role's clients; reports whether to continue
+	visitClient func(*client) bool // the method value a.visit
 }
 
 // New returns an allocator without agents and frameworks.
@@ -92,11 +94,12 @@ func New(cfg Config) (*Allocator, error) {
 		roleOrder:   newSorter[*role](cfg.RoleSorter, totals, random),
 		constraints: map[string]*constraint{},
 		ledger:      quota.NewLedger(),
-		expiries:    minheap.New(earlier),
+		expiries:    minheap.New(expiresBefore),
 
 		eligibilityVersion: 1, // 0 stands for "look at this agent", see agent.skipVersion
 	}
-	// Made once: making them for each search would cost a tenth of a cycle.
+	// The visitors are created once, because allocating closures for every search would cost a
+	// tenth of a cycle.
 	a.visitClient = a.visit
 	a.visitRole = func(r *role) bool {
 		r.order.Order()(a.visitClient)
@@ -113,9 +116,8 @@ func newSorter[T any](name string, t *sorter.Totals, r *rand.Rand) sorter.Sorter
 	return sorter.NewDRF[T](t)
 }
 
-// SetWeight sets the weight of a role, in thousandths. A role of twice the weight gets
-// twice the resources of its siblings. The role need not exist: the weight holds as
-// soon as it does.
+// SetWeight sets the weight of a role, in thousandths. A role with twice the weight of a sibling is
+// entitled to twice the resources. The role need not exist yet; the weight applies once it does.
 func (a *Allocator) SetWeight(roleName string, weight uint32) error {
 	if err := resources.ValidateRole(roleName); err != nil {
 		return fmt.Errorf("set weight: %w", err)
@@ -128,16 +130,17 @@ func (a *Allocator) SetWeight(roleName string, weight uint32) error {
 }
 
 // agent returns the agent with this ID, or errs.NotFound.
-func (a *Allocator) agent(id ids.AgentID) (*agent, error) { return find(a.agents, "agent", id) }
+func (a *Allocator) agent(id ids.AgentID) (*agent, error) { return lookup(a.agents, "agent", id) }
 
 // framework returns the framework with this ID, or errs.NotFound.
 func (a *Allocator) framework(id ids.FrameworkID) (*framework, error) {
-	return find(a.frameworks, "framework", id)
+	return lookup(a.frameworks, "framework", id)
 }
 
-func find[K ~string, V any](m map[K]*V, what string, id K) (*V, error) {
+// lookup returns m[id], or errs.NotFound with a text such as "agent A1: not found".
+func lookup[K ~string, V any](m map[K]*V, kind string, id K) (*V, error) {
 	if v := m[id]; v != nil {
 		return v, nil
 	}
-	return nil, fmt.Errorf("%s %s: %w", what, id, errs.NotFound)
+	return nil, fmt.Errorf("%s %s: %w", kind, id, errs.NotFound)
 }

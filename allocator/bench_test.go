@@ -11,33 +11,34 @@ import (
 	"mezzo/resources"
 )
 
-// The clusters are those of the benchmarks of Mesos's allocator, so that the figures can be compared. All
-// offers are declined for an hour, so that each cycle finds fewer frameworks that want offers. When none is
-// left, all revive. Only the cycles are timed.
+// These benchmarks use the same clusters as Mesos's allocator benchmarks, so that the results are
+// comparable. Every offer is declined for an hour, so each cycle finds fewer eligible frameworks.
+// When none is left, all frameworks revive. Only the cycles are timed.
 
 var (
 	agentCounts     = []int{1000, 5000, 10_000, 50_000}
 	frameworkCounts = []int{1, 50, 200, 1000, 3000, 6000}
 )
 
-// shape describes how a cluster differs from the simplest one.
+// shape describes a variant of the benchmark cluster. Unset fields select the defaults.
 type shape struct {
 	name       string
-	suppressed int // percent of the frameworks
-	role       func(i int) string
-	total      func(i int) string
+	suppressed int                // percent of the frameworks
+	role       func(i int) string // the role of framework i; default oneRole
+	total      func(i int) string // the resources of agent i; default plainResources
 	config     func(*Config)
 }
 
 func oneRole(int) string { return "r" }
 
-func plain(i int) string {
+// plainResources returns unreserved resources for agent i. The amounts vary with i.
+func plainResources(i int) string {
 	return fmt.Sprintf("cpus:%d;disk:4096;mem:%d;ports:[31000-32000]", 24+i%3*8, 4096+i%5*1024)
 }
 
-// labelled returns the resources of agents with a reservation that has a label of its own on each: such
-// reservations can't be added up.
-func labelled(i int) string {
+// labelledResources returns resources for agent i that include a reservation with a unique label.
+// Such reservations cannot be merged across agents.
+func labelledResources(i int) string {
 	return fmt.Sprintf(`[
 		{"name":"cpus","type":"SCALAR","scalar":{"value":24}},
 		{"name":"mem","type":"SCALAR","scalar":{"value":4096}},
@@ -45,8 +46,9 @@ func labelled(i int) string {
 		{"name":"cpus","type":"SCALAR","scalar":{"value":8},"reservations":[{"type":"DYNAMIC","role":"r","principal":"p","labels":{"labels":[{"key":"rack","value":"%d"}]}}]}]`, i)
 }
 
-// voluminous returns the resources of agents with persistent volumes, one private and one shared.
-func voluminous(i int) string {
+// volumeResources returns resources for agent i that include one private and one shared persistent
+// volume.
+func volumeResources(i int) string {
 	const volume = `{"name":"disk","type":"SCALAR","scalar":{"value":512},"reservations":[{"type":"DYNAMIC","role":"r","principal":"p"}],
 		"disk":{"persistence":{"id":"%s%d","principal":"p"},"volume":{"container_path":"data","mode":"RW"}}%s}`
 	return fmt.Sprintf(`[
@@ -56,9 +58,9 @@ func voluminous(i int) string {
 		"own", i, "", "all", i, `,"shared":{}`)
 }
 
-// tree returns paths in a tree of roles with so many levels, where each node above the leaves has
-// so many children.
-func tree(height, branching int) func(int) string {
+// roleTree returns a function that maps a framework index to a leaf of a role tree with the given
+// height and branching factor. The last level does not branch: "n0/n1/leaf".
+func roleTree(height, branching int) func(int) string {
 	leaves := 1
 	for range height - 1 {
 		leaves *= branching
@@ -79,8 +81,8 @@ var shapes = []shape{
 	{name: "declining"},
 	{name: "suppressed=1%", suppressed: 1},
 	{name: "suppressed=99%", suppressed: 99},
-	{name: "labels", total: labelled},
-	{name: "volumes", total: voluminous},
+	{name: "labels", total: labelledResources},
+	{name: "volumes", total: volumeResources},
 	{name: "roles=100", role: func(i int) string { return fmt.Sprintf("r%d/s%d", i%10, i%100) }},
 	{name: "whole", config: func(c *Config) { c.WholeAgents = true }},
 	{name: "random", config: func(c *Config) { c.RoleSorter, c.FrameworkSorter = "random", "random" }},
@@ -99,6 +101,7 @@ func (s *shape) newAllocator(b *testing.B) *Allocator {
 	return a
 }
 
+// addFrameworks adds n frameworks. The suppressed ones are spread evenly among them.
 func (s *shape) addFrameworks(b *testing.B, a *Allocator, n int) {
 	role := s.role
 	if role == nil {
@@ -119,7 +122,7 @@ func (s *shape) addFrameworks(b *testing.B, a *Allocator, n int) {
 func (s *shape) newAgents(b *testing.B, n int) []Agent {
 	total := s.total
 	if total == nil {
-		total = plain
+		total = plainResources
 	}
 	out := make([]Agent, n)
 	for i := range out {
@@ -132,14 +135,15 @@ func (s *shape) newAgents(b *testing.B, n int) []Agent {
 	return out
 }
 
-func (s *shape) cluster(b *testing.B, agents, frameworks int) *Allocator {
+// newCluster returns an allocator with the given numbers of agents and frameworks.
+func (s *shape) newCluster(b *testing.B, agents, frameworks int) *Allocator {
 	a := s.newAllocator(b)
 	s.addFrameworks(b, a, frameworks)
-	addAll(b, a, s.newAgents(b, agents))
+	addAgents(b, a, s.newAgents(b, agents))
 	return a
 }
 
-func addAll(b *testing.B, a *Allocator, list []Agent) {
+func addAgents(b *testing.B, a *Allocator, list []Agent) {
 	for _, info := range list {
 		if err := a.AddAgent(info, nil); err != nil {
 			b.Fatal(err)
@@ -147,8 +151,8 @@ func addAll(b *testing.B, a *Allocator, list []Agent) {
 	}
 }
 
-// cycles measures cycles and reports how many offers they made.
-func cycles(b *testing.B, a *Allocator) {
+// benchmarkCycles times allocation cycles and reports how many offers they produce.
+func benchmarkCycles(b *testing.B, a *Allocator) {
 	now, offers := time.Unix(0, 0), 0
 	b.ReportAllocs()
 	for b.Loop() {
@@ -175,6 +179,7 @@ func decline(b *testing.B, a *Allocator, now time.Time, offers []Offer, refuse t
 	}
 }
 
+// reviveAll clears the refusals of all frameworks, except those that the shape suppresses.
 func reviveAll(b *testing.B, a *Allocator) {
 	for id, f := range a.frameworks {
 		if len(f.Suppressed) > 0 {
@@ -192,18 +197,18 @@ func BenchmarkCycle(b *testing.B) {
 		for _, frameworks := range frameworkCounts {
 			for _, s := range shapes {
 				if s.name != "declining" && (testing.Short() || agents*frameworks > 10_000*1000) {
-					continue // the difference to the simplest cluster shows in the smaller ones too
+					continue // smaller clusters are enough to show the cost of a variant
 				}
 				b.Run(fmt.Sprintf("agents=%d/frameworks=%d/%s", agents, frameworks, s.name), func(b *testing.B) {
-					cycles(b, s.cluster(b, agents, frameworks))
+					benchmarkCycles(b, s.newCluster(b, agents, frameworks))
 				})
 			}
 		}
 	}
 	for _, h := range []struct{ height, branching, leaves int }{{3, 32, 1024}, {7, 3, 729}, {10, 2, 512}} {
 		b.Run(fmt.Sprintf("agents=10000/frameworks=%d/hierarchy=h%db%d", h.leaves, h.height, h.branching), func(b *testing.B) {
-			s := shape{role: tree(h.height, h.branching)}
-			cycles(b, s.cluster(b, 10_000, h.leaves))
+			s := shape{role: roleTree(h.height, h.branching)}
+			benchmarkCycles(b, s.newCluster(b, 10_000, h.leaves))
 		})
 	}
 	// As many roles as agents, each with a framework and a quota. Most are small, and every sixth
@@ -211,7 +216,7 @@ func BenchmarkCycle(b *testing.B) {
 	for _, n := range []int{10, 100, 1000, 3000} {
 		b.Run(fmt.Sprintf("quota_roles=%d", n), func(b *testing.B) {
 			s := shape{role: func(i int) string { return fmt.Sprintf("r%d", i) }}
-			a := s.cluster(b, n, n)
+			a := s.newCluster(b, n, n)
 			quotas := map[string]Quota{}
 			for i := range n {
 				q := resources.Quantities{{Name: "cpus", Amount: 4000}, {Name: "mem", Amount: 512_000}}
@@ -223,18 +228,18 @@ func BenchmarkCycle(b *testing.B) {
 			if err := a.SetQuotas(quotas, false); err != nil {
 				b.Fatal(err)
 			}
-			cycles(b, a)
+			benchmarkCycles(b, a)
 		})
 	}
 }
 
-// BenchmarkIdle measures a cycle in which all frameworks refuse all agents, after a change that
-// could have made some eligible: the allocator has to look at every agent to find that it did not.
+// BenchmarkIdle measures a cycle in which all frameworks refuse all agents. It increments
+// eligibilityVersion before each cycle, so that the allocator cannot skip any agent.
 func BenchmarkIdle(b *testing.B) {
 	for _, agents := range agentCounts {
 		b.Run(fmt.Sprintf("agents=%d/frameworks=1000", agents), func(b *testing.B) {
 			var s shape
-			a := s.cluster(b, agents, 1000)
+			a := s.newCluster(b, agents, 1000)
 			for _, ag := range a.agentList {
 				r := &refusal{agent: ag, resources: ag.Total}
 				for _, c := range a.clients.All() {
@@ -257,7 +262,7 @@ func BenchmarkIdle(b *testing.B) {
 // BenchmarkDecline measures the decline of one offer.
 func BenchmarkDecline(b *testing.B) {
 	var s shape
-	a, now := s.cluster(b, 10_000, 1000), time.Unix(0, 0)
+	a, now := s.newCluster(b, 10_000, 1000), time.Unix(0, 0)
 	var offers []Offer
 	b.ReportAllocs()
 	for b.Loop() {
@@ -272,29 +277,29 @@ func BenchmarkDecline(b *testing.B) {
 }
 
 // BenchmarkAddAgents measures adding all agents to a cluster with frameworks. B/agent is the memory
-// that each agent keeps.
+// retained per agent.
 func BenchmarkAddAgents(b *testing.B) {
 	for _, n := range agentCounts {
 		b.Run(fmt.Sprintf("agents=%d/frameworks=1000", n), func(b *testing.B) {
 			var s shape
 			b.ReportAllocs()
-			var kept uint64
+			var retained uint64
 			for b.Loop() {
 				b.StopTimer()
 				a := s.newAllocator(b)
 				s.addFrameworks(b, a, 1000)
 				list := s.newAgents(b, n)
-				before := heap()
+				before := liveHeapBytes()
 				b.StartTimer()
-				addAll(b, a, list)
+				addAgents(b, a, list)
 				b.StopTimer()
-				kept += heap() - before
+				retained += liveHeapBytes() - before
 				runtime.KeepAlive(a)
 				runtime.KeepAlive(list)
 				b.StartTimer()
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/agent")
-			b.ReportMetric(float64(kept)/float64(b.N*n), "B/agent")
+			b.ReportMetric(float64(retained)/float64(b.N*n), "B/agent")
 		})
 	}
 }
@@ -306,27 +311,27 @@ func BenchmarkAddFrameworks(b *testing.B) {
 			var s shape
 			b.ReportAllocs()
 			list := s.newAgents(b, 10_000)
-			var kept uint64
+			var retained uint64
 			for b.Loop() {
 				b.StopTimer()
 				a := s.newAllocator(b)
-				addAll(b, a, list)
-				before := heap()
+				addAgents(b, a, list)
+				before := liveHeapBytes()
 				b.StartTimer()
 				s.addFrameworks(b, a, n)
 				b.StopTimer()
-				kept += heap() - before
+				retained += liveHeapBytes() - before
 				runtime.KeepAlive(a)
 				b.StartTimer()
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/framework")
-			b.ReportMetric(float64(kept)/float64(b.N*n), "B/framework")
+			b.ReportMetric(float64(retained)/float64(b.N*n), "B/framework")
 		})
 	}
 }
 
-// heap returns how many bytes of memory are in use.
-func heap() uint64 {
+// liveHeapBytes runs the garbage collector and returns the size of the live heap.
+func liveHeapBytes() uint64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -17,9 +17,9 @@ type client struct {
 	subscribed bool // the framework is subscribed in the role
 	suppressed bool // the framework wants no offers for the role now
 	// active is set if the client wants offers: subscribed, not suppressed, and its
-	// framework connected. updateActive keeps it.
+	// framework connected. updateActive maintains it.
 	active bool
-	// agentCount is the number of agents on which the framework has something for the role.
+	// agentCount is the number of agents on which the framework has an allocation for the role.
 	agentCount int
 
 	minima     resources.Alternatives // smallest amounts it accepts; nil: Config.MinAllocatableResources
@@ -27,12 +27,13 @@ type client struct {
 
 	// refusalCount is the number of refusals that include the client.
 	refusalCount int
-	// generation changes when the client's refusals are cleared: expiries of an older
-	// generation are void. No two clients ever have the same one.
+	// generation changes whenever the client's refusals are cleared, which marks its existing
+	// entries in Allocator.expiries as stale. No two clients ever have the same generation.
 	generation uint64
 }
 
-// client returns the client of a framework in a role, which it adds, inactive, if there is none.
+// client returns the client for a framework in the role at path. If none exists, it creates an
+// inactive one.
 func (a *Allocator) client(fw *framework, path string) *client {
 	if c := fw.clients[path]; c != nil {
 		return c
@@ -40,6 +41,7 @@ func (a *Allocator) client(fw *framework, path string) *client {
 	r := a.role(path)
 	a.lastGeneration++
 	c := &client{framework: fw, role: r, generation: a.lastGeneration}
+	// Escape the ID, because the sorter would treat a slash in it as a path separator.
 	c.node = r.order.Add(url.PathEscape(string(fw.ID)), c)
 	r.clientCount++
 	c.index = a.clients.Add(c)
@@ -47,15 +49,16 @@ func (a *Allocator) client(fw *framework, path string) *client {
 	return c
 }
 
-// updateActive computes whether the client is active, after something that it depends on changed.
+// updateActive recomputes c.active. Call it after changing c.subscribed, c.suppressed or the
+// framework's connected flag.
 func (a *Allocator) updateActive(c *client) {
-	on := c.subscribed && !c.suppressed && c.framework.connected
-	if on == c.active {
+	active := c.subscribed && !c.suppressed && c.framework.connected
+	if active == c.active {
 		return
 	}
-	c.active = on
-	a.setInOrder(c, on)
-	if on {
+	c.active = active
+	a.setActiveInSorters(c, active)
+	if active {
 		a.activeClients.Add(c.index)
 		a.eligibilityVersion++
 	} else {
@@ -63,11 +66,12 @@ func (a *Allocator) updateActive(c *client) {
 	}
 }
 
-// setInOrder determines whether searches find the client. They find its role as long as they
-// find one of its clients.
-func (a *Allocator) setInOrder(c *client, on bool) {
-	c.role.order.SetActive(c.node, on)
-	if on {
+// setActiveInSorters makes the client visible or invisible to searches. Its role stays visible as
+// long as at least one of the role's clients is. Calls for a client must alternate between true and
+// false, or role.activeCount goes wrong.
+func (a *Allocator) setActiveInSorters(c *client, active bool) {
+	c.role.order.SetActive(c.node, active)
+	if active {
 		c.role.activeCount++
 	} else {
 		c.role.activeCount--
@@ -82,8 +86,8 @@ func (a *Allocator) removeIfUnused(c *client) {
 	}
 }
 
-// removeClient removes the client, and its role if it was the last one there. What the
-// framework still has for the role no longer counts for the role's share.
+// removeClient removes the client, and also its role if the role has no other clients. Any resources
+// still allocated to the client stop counting toward the role's share.
 func (a *Allocator) removeClient(c *client) {
 	a.clearRefusals(c)
 	c.subscribed = false
@@ -116,20 +120,21 @@ func (a *Allocator) charge(c *client, q resources.Quantities, before resources.R
 	}
 }
 
-// chargeAll charges a framework's clients everything that it has on one agent.
+// chargeAll charges used, a framework's entire allocation on one agent, to the framework's clients.
+// It creates clients as needed.
 func (a *Allocator) chargeAll(fw *framework, used resources.Resources) {
 	for path, part := range used.Allocations() {
 		a.charge(a.client(fw, path), chargeable(part), resources.Resources{})
 	}
 }
 
-// refund removes part from the shares of the client and its role. left is the allocation that the
-// framework keeps on the agent that part is from.
-func (a *Allocator) refund(c *client, part, left resources.Resources) {
+// refund removes part from the shares of the client and its role, and removes the client if it is
+// now unused. remaining is the allocation that the framework keeps on the agent that part is from.
+func (a *Allocator) refund(c *client, part, remaining resources.Resources) {
 	q := chargeable(part)
 	c.role.order.Refund(c.node, q)
 	a.roleOrder.Refund(c.role.node, q)
-	if !left.IsAllocatedTo(c.role.path) {
+	if !remaining.IsAllocatedTo(c.role.path) {
 		c.agentCount--
 		a.removeIfUnused(c)
 	}

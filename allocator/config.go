@@ -18,8 +18,9 @@ type Config struct {
 	// MinRefuse is the shortest refusal; shorter ones are extended. It should be the
 	// time between cycles: a refusal that ends before the next cycle has no effect.
 	MinRefuse time.Duration
-	// WholeAgents offers all free resources of an agent to one client, as Mesos does.
-	// Otherwise agents are split when more clients wait than agents have resources.
+	// WholeAgents offers all free resources of an agent to one client (a framework in one of its
+	// roles), as Mesos does. Otherwise agents are split into several offers when waiting clients
+	// outnumber the agents with free resources.
 	WholeAgents bool
 	// MinOfferShare is the smallest part that an agent is split into.
 	MinOfferShare resources.Quantities
@@ -34,12 +35,13 @@ type Config struct {
 	FairSharingExcludedResourceNames []string
 	// RoleSorter and FrameworkSorter are "drf" or "random". Empty means "drf".
 	RoleSorter, FrameworkSorter string
-	// Seed determines the order in which agents are offered, and all other chance.
+	// Seed determines the order in which agents are offered, and every other random choice.
 	Seed uint64
 }
 
-// SetDefaults sets fields without a value to Mesos's defaults: offers of at least
-// cpus:0.01 or mem:32, refusals of at least a second. Parts have at least cpus:1;mem:1024.
+// SetDefaults fills in unset fields. As in Mesos, offers contain at least cpus:0.01 or mem:32, and
+// refusals last at least a second. MinOfferShare defaults to cpus:1;mem:1024. The amounts below are
+// in thousandths.
 func (c *Config) SetDefaults() {
 	if c.MinAllocatableResources == nil {
 		c.MinAllocatableResources = resources.Alternatives{{{Name: "cpus", Amount: 10}}, {{Name: "mem", Amount: 32_000}}}

@@ -2,16 +2,17 @@ package allocator
 
 import "mezzo/internal/bitset"
 
-// Constraint decides which agents a framework accepts offers from in a role. Constraints
-// with equal keys are equal.
+// Constraint restricts the agents from which a framework receives offers in a role. Package
+// master/constraint compiles the offer constraints that frameworks send.
 type Constraint interface {
+	// Key identifies the constraint. Constraints with equal keys must behave identically.
 	Key() string
 	// Rejects returns the reason not to offer the agent, or "" if it may be offered.
 	Rejects(*Agent) string
 }
 
-// constraint is a Constraint and the clients that have it. Clients with equal constraints
-// share one, so that each agent is compared with it once.
+// constraint pairs a Constraint with the clients that use it. Clients with equal constraints share
+// one instance, so that it is evaluated only once per agent.
 type constraint struct {
 	Constraint
 	clients bitset.Set // never empty
@@ -44,7 +45,7 @@ func (a *Allocator) setConstraint(c *client, to Constraint) {
 	c.constraint = con
 }
 
-// meets reports whether the constraint allows offers of this agent. The result is kept
+// meets reports whether the constraint allows offers of this agent. The result is cached
 // until the agent's description changes.
 func (ag *agent) meets(con *constraint) bool {
 	ok, known := ag.constraintResults[con]

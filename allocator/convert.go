@@ -8,30 +8,31 @@ import (
 	"mezzo/resources"
 )
 
-// Convert changes resources of an agent into others, for example when a framework reserves
-// what it was offered or creates a volume on it. The agent's total changes with them.
+// Convert replaces c.From with c.To on an agent, for example when a framework reserves offered
+// resources or creates a volume on them. The agent's total is converted too.
 //
-// If f is set, the framework must have the resources there. It need not be registered any
-// more. If f is empty, the resources must be free.
+// If f is set, c.From must be allocated to that framework, which need not still be registered. If
+// f is empty, c.From must be free.
 //
-// Errors: errs.Conflict if the agent, the framework or the free part does not have them.
+// Errors: errs.Conflict if c.From is missing from the agent's total, from the framework's
+// allocation or, if f is empty, from the free resources.
 func (a *Allocator) Convert(id ids.AgentID, f ids.FrameworkID, c resources.Conversion) error {
 	ag, err := a.agent(id)
 	if err != nil {
 		return fmt.Errorf("convert %w", err)
 	}
-	plain := resources.Conversion{From: c.From.Unallocated(), To: c.To.Unallocated()}
+	unallocated := resources.Conversion{From: c.From.Unallocated(), To: c.To.Unallocated()}
 	info := ag.Agent
-	if info.Total, err = plain.Apply(ag.Total); err != nil {
+	if info.Total, err = unallocated.Apply(ag.Total); err != nil {
 		return fmt.Errorf("convert resources of agent %s: %w", id, err)
 	}
 	if f == "" {
-		if !ag.free.Contains(plain.From) {
-			return fmt.Errorf("convert resources of agent %s: %v is in use or offered: %w", id, plain.From, errs.Conflict)
+		if !ag.free.Contains(unallocated.From) {
+			return fmt.Errorf("convert resources of agent %s: %v is in use or offered: %w", id, unallocated.From, errs.Conflict)
 		}
 		return a.setInfo(ag, info)
 	}
-	left, ok := ag.allocations[f].Sub(c.From)
+	remaining, ok := ag.allocations[f].Sub(c.From)
 	if !ok {
 		return fmt.Errorf("convert %v on agent %s: framework %s has %q there: %w", c.From, id, f, ag.allocations[f], errs.Conflict)
 	}
@@ -40,18 +41,18 @@ func (a *Allocator) Convert(id ids.AgentID, f ids.FrameworkID, c resources.Conve
 			return fmt.Errorf("convert resources of agent %s: %v is allocated to no role: %w", id, item, errs.Invalid)
 		}
 	}
-	a.deallocate(ag, f, c.From, left)
+	a.deallocate(ag, f, c.From, remaining)
 	if err := a.setInfo(ag, info); err != nil {
-		a.allocate(ag, f, left, c.From) // undo
+		a.allocate(ag, f, remaining, c.From) // undo
 		return err
 	}
-	a.allocate(ag, f, left, c.To)
+	a.allocate(ag, f, remaining, c.To)
 	a.updateFree(ag)
 	return nil
 }
 
-// AllocateShared allocates a shared volume once more to a framework that has it already, for
-// one more of its tasks.
+// AllocateShared allocates another copy of a shared volume to a framework that already holds the
+// volume, so that an additional task can use it.
 //
 // Errors: errs.Invalid if res is not shared or allocated to no role; errs.Conflict if the
 // framework does not have it on the agent.

@@ -9,7 +9,8 @@ import (
 	"mezzo/resources/quota"
 )
 
-// cycle is the state of one Allocate. Its slices are reused by the next one.
+// cycle is the state of one call to Allocate. The next call reuses its buffers, except offers, which
+// is returned to the caller.
 type cycle struct {
 	offers []Offer // the offers made so far
 
@@ -17,36 +18,36 @@ type cycle struct {
 	// be offered something. 1: agents are offered whole.
 	parts int
 
-	// skipped are the clients that are not asked again in this pass: their quota
-	// leaves them less than they accept. They are out of the sorters meanwhile.
+	// skipped are the clients that searches ignore for the rest of this pass, because their quota
+	// allowance is below their minimum offer. They are inactive in the sorters until resetSkipped.
 	skipped []*client
 	// unskipped is activeClients without skipped.
 	unskipped bitset.Set
 
-	// interested is scratch space of interestedIn: the clients that may be eligible
-	// for the agent that is being offered.
-	interested bitset.Set
-	// allowance is scratch space of allowanceOf.
+	// candidates holds the latest result of candidatesFor: the clients that may be eligible for the
+	// agent being offered.
+	candidates bitset.Set
+	// allowance is the buffer that allowanceOf reuses.
 	allowance quota.Allowance
 	// search is the search for the next client.
 	search search
 }
 
-// Allocate offers the free resources of some agents, or of all if agents is nil, and
-// returns the offers. What it offers is allocated until Release. Unknown agents are
-// ignored: they may have been removed since the caller made its list.
+// Allocate runs one cycle over the given agents, or over all agents if the list is nil, and returns
+// the resulting offers. Offered resources stay allocated until Release. Unknown agents are ignored,
+// because they may have been removed since the caller built its list.
 func (a *Allocator) Allocate(now time.Time, agents []ids.AgentID) []Offer {
 	a.expire(now)
 	a.offers, a.parts = make([]Offer, 0, len(a.offers)), 1
-	if !a.cfg.WholeAgents && a.splittable > 0 {
-		a.parts = (a.activeClients.Len() + a.splittable - 1) / a.splittable
+	if !a.cfg.WholeAgents && a.splittableAgents > 0 {
+		a.parts = (a.activeClients.Len() + a.splittableAgents - 1) / a.splittableAgents
 	}
-	list := a.shuffled(agents)
+	list := a.shuffleAgents(agents)
 	if !a.ledger.AllSatisfied() {
-		a.pass(list, true)
+		a.pass(list, true) // satisfy guarantees first
 	}
-	a.pass(list, false)
-	if a.requesting > 0 {
+	a.pass(list, false) // offer the rest by fair share
+	if a.frameworksWithRequests > 0 {
 		for i := range a.offers {
 			a.removeSatisfied(&a.offers[i])
 		}
@@ -54,8 +55,9 @@ func (a *Allocator) Allocate(now time.Time, agents []ids.AgentID) []Offer {
 	return a.offers
 }
 
-// shuffled returns the named agents, or all if agents is nil, in random order.
-func (a *Allocator) shuffled(agents []ids.AgentID) []*agent {
+// shuffleAgents returns the named agents, or all agents if the list is nil, in random order. It also
+// resets their offerIndexes for the new cycle.
+func (a *Allocator) shuffleAgents(agents []ids.AgentID) []*agent {
 	out := a.agentList
 	if agents != nil {
 		out = nil
@@ -72,8 +74,8 @@ func (a *Allocator) shuffled(agents []ids.AgentID) []*agent {
 	return out
 }
 
-// pass offers each agent once. If guaranteedOnly is set, it serves only roles with
-// unsatisfied guarantees, and offers them no more than these.
+// pass offers each agent in list once. If guaranteedOnly is set, it serves only roles with
+// unsatisfied guarantees, and caps each guaranteed resource at the unsatisfied amount.
 func (a *Allocator) pass(list []*agent, guaranteedOnly bool) {
 	a.resetSkipped()
 	for _, ag := range list {
@@ -85,14 +87,14 @@ func (a *Allocator) pass(list []*agent, guaranteedOnly bool) {
 // skip excludes a client from searches until resetSkipped.
 func (a *Allocator) skip(c *client) {
 	a.unskipped.Remove(c.index)
-	a.setInOrder(c, false)
+	a.setActiveInSorters(c, false)
 	a.skipped = append(a.skipped, c)
 }
 
 // resetSkipped lets searches find all active clients again.
 func (a *Allocator) resetSkipped() {
 	for _, c := range a.skipped {
-		a.setInOrder(c, true)
+		a.setActiveInSorters(c, true)
 	}
 	a.skipped = a.skipped[:0]
 	a.unskipped = append(a.unskipped[:0], a.activeClients...)
@@ -104,8 +106,9 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 		return
 	}
 	if !ag.sameForAll() && len(a.skipped) > 0 {
-		// Clients were skipped because of unreserved resources. Reserved ones count
-		// for quotas already, so that a skipped client may still be offered them.
+		// Clients were skipped for lack of allowance for unreserved resources. This agent may have
+		// resources that need no such allowance, such as reservations, which already count toward
+		// quota. The skipped clients must be considered for those.
 		a.resetSkipped()
 	}
 	// Each offer takes an equal share of the remaining resources: 1/3, then 1/2 of the rest, then all.
@@ -121,12 +124,12 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 	}
 }
 
-// partsOf returns into how many parts an agent is split: as many as are needed to
-// offer something to every client that waits, but no more than there are interested
-// clients, and none smaller than Config.MinOfferShare.
+// partsOf returns the number of parts to split an agent into. It aims for enough parts to give every
+// waiting client an offer, but there are never more parts than candidates, and no part is smaller
+// than Config.MinOfferShare.
 func (a *Allocator) partsOf(ag *agent, guaranteedOnly bool) int {
 	if guaranteedOnly || a.parts <= 1 || ag.maxParts <= 1 {
 		return 1
 	}
-	return max(1, min(a.parts, a.interestedIn(ag).Len(), ag.maxParts))
+	return max(1, min(a.parts, a.candidatesFor(ag).Len(), ag.maxParts))
 }

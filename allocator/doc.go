@@ -1,8 +1,9 @@
 // Package allocator decides which framework is offered which resources of which agent.
 //
-// The problem: thousands of agents have free resources, thousands of frameworks
-// want some, and everybody must get a fair part within milliseconds, though most
-// frameworks decline most offers.
+// Thousands of agents have free resources and thousands of frameworks compete for them. The
+// allocator must divide the resources fairly within milliseconds, even though most frameworks
+// decline most offers. Its caller, master/core, reports every change to agents and frameworks,
+// calls Allocate to get offers, and calls Release when resources become free again.
 //
 // # Idea
 //
@@ -22,15 +23,15 @@
 //   - they reach a minimum: the framework's own, or else Config.MinAllocatableResources;
 //   - the client has no refusal in force that covers them.
 //
-// Speed comes from not asking what is known already:
+// The allocator is fast because it avoids repeating checks whose result it already knows:
 //
 //   - An agent for which no client was eligible is skipped until the agent changes,
 //     one of its refusals ends, or something changes that could make a client
 //     eligible (Allocator.eligibilityVersion). Until then the answer can't differ.
-//   - Clients that refuse the same resources of an agent are one bit set, so that
+//   - Clients that refuse the same resources of an agent share one bit set, so that
 //     thousands of them are excluded at once.
 //   - A client whose quota leaves it less than its minimum is skipped for the rest of
-//     the cycle: while resources are only allocated, its allowance won't grow.
+//     the pass, because a pass only allocates resources and never frees any.
 //   - What a client may use of an agent depends only on its role's reservations and
 //     its framework's capabilities. It is computed once per combination (view).
 //
@@ -53,54 +54,54 @@
 //
 // # A cycle
 //
-// Allocate runs one cycle. If guarantees are unsatisfied, a first pass over the agents
-// offers what is needed to satisfy them. A second pass offers the rest to everybody.
-// Between clients with equal shares, one that requested what the agent has is served
-// first, and is offered just that much while others wait.
+// Allocate runs one cycle. If guarantees are unsatisfied, a first pass over the agents offers the
+// resources needed to satisfy them. A second pass offers the rest to all clients. Among clients
+// with equal shares, a client with a pending request that the agent can satisfy is served first.
+// If other clients are waiting, it is offered only the amount that it requested.
 //
 // Each cycle shuffles the agents. A fixed order would pair the same frameworks with
 // the same agents again and again whenever their numbers have a common divisor.
 //
 // Offered resources are allocated from the moment of the offer until Release. Shared
-// volumes are the exception: they stay free and count for no share.
+// volumes are the exception: they stay free and do not count toward any share.
 //
 // # Files
 //
-//	allocator.go   Allocator: the state that all others use
+//	allocator.go   Allocator: the state that the other files share
 //	cycle.go       a cycle: which agents are offered, in how many parts
 //	search.go      a search: which client is offered an agent
 //	part.go        the part of an agent that one client is offered
 //	view.go        what clients of one kind may use of an agent
 //	offer.go       an offer
 //	agent.go       an agent and its free resources
-//	allocation.go  what frameworks have on an agent, and giving it back
-//	convert.go     conversions: reservations and volumes that come and go
+//	allocation.go  allocating and releasing resources on an agent
+//	convert.go     conversions: creating and removing reservations and volumes
 //	framework.go   a framework
 //	role.go        a role and its share
 //	client.go      a framework in one role
 //	constraint.go  offer constraints
 //	refusal.go     refusals, and when they end
 //	request.go     requests
-//	quota.go       what quotas have to know, and what they allow
+//	quota.go       quota accounting and allowances
 //	explain.go     why a framework is offered nothing
-//	check.go       the invariants, verified
+//	check.go       verification of the invariants
 //
 // # Contract
 //
 // The package is a pure core: no I/O, goroutine, clock or log. The same calls with
 // the same Config.Seed make the same offers. It is not safe for concurrent use.
 //
-// A call that returns an error has changed nothing. The error is errs.NotFound or
-// errs.Exists for what the caller named, and errs.Invalid for contradictory input.
-// Slices and maps that the caller passes belong to the allocator afterwards; those
-// that it returns must not be changed.
+// A call that returns an error has changed nothing. The error is errs.NotFound for an unknown
+// agent, framework or role, errs.Exists for a duplicate, and errs.Invalid for contradictory input.
+// The allocator takes ownership of the slices and maps passed to it. The caller must not modify
+// the slices and maps that the allocator returns.
 //
 // Invariants, verified by Check:
 //
 //  1. An agent's free resources are its total minus everything allocated there.
-//  2. A client is charged what its framework has for its role on all agents, and a
-//     role is charged what its clients are charged.
-//  3. A client exists exactly if its framework is subscribed in the role or has
+//  2. A client's charge in the sorter is the sum of its allocations on all agents, and a
+//     role's charge is the sum of its clients' charges.
+//  3. A client exists if and only if its framework is subscribed in the role or has
 //     resources allocated for it.
-//  4. Each refusal ends, and is forgotten then.
+//  4. Every refusal eventually expires and is then removed.
 package allocator

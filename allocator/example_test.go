@@ -8,7 +8,7 @@ import (
 	"mezzo/resources"
 )
 
-// One agent, one framework: it is offered everything.
+// The only framework in a cluster is offered all of an agent's resources.
 func Example() {
 	a, err := allocator.New(allocator.Config{})
 	if err != nil {

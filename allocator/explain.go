@@ -39,9 +39,9 @@ const (
 // reason and detail are counted together.
 type Reason struct {
 	Why     Why
-	Detail  string      // a sentence for people, with the figures
-	Agents  int         // how many agents
-	Example ids.AgentID // the one with the lowest ID
+	Detail  string      // a human-readable sentence, with the relevant amounts
+	Agents  int         // the number of agents to which the reason applies
+	Example ids.AgentID // the lowest ID among these agents
 	Until   time.Time   // when the first refusal ends; only for WhyRefused
 }
 
@@ -52,11 +52,11 @@ type Explanation struct {
 	Share     sorter.Share // the share of the role, outstanding offers included
 	Before    []string     // roles that are served before it, at most five
 	Requests  []Request    // the framework's pending requests
-	Reasons   []Reason     // the one with the most agents first
+	Reasons   []Reason     // sorted by number of agents, descending
 }
 
-// Explain returns why a framework is offered nothing now: for one role, or for each that it
-// is subscribed in if role is empty; for one agent, or for all if agent is empty.
+// Explain reports why a framework is not being offered resources. An empty role selects all roles
+// that the framework is subscribed in, and an empty agent selects all agents.
 //
 // It applies the rules of a cycle without making offers. A cycle offers everything that any
 // client is eligible for, so what Explain returns also held at the end of the last cycle.
@@ -85,11 +85,11 @@ func (a *Allocator) Explain(now time.Time, id ids.FrameworkID, role string, agen
 	return out, nil
 }
 
-// explain explains one client's position, for the given agents.
+// explain builds the Explanation for one client, grouping the given agents by reason.
 func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 	path := c.role.path
 	e := Explanation{Framework: c.framework.ID, Role: path, Share: a.roleOrder.Dominant(path), Requests: c.framework.requests}
-	if a.cfg.RoleSorter != "random" { // a random order is drawn for each offer, and drawing changes the next
+	if a.cfg.RoleSorter != "random" { // iterating would consume random numbers and change later offers
 		for r := range a.roleOrder.Order() {
 			if r == c.role || len(e.Before) == 5 || c.active && a.roleOrder.Tied(r.node, c.role.node) {
 				break
@@ -97,16 +97,16 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 			e.Before = append(e.Before, r.path)
 		}
 	}
-	ends := map[*agent]time.Time{}
+	refusalEnds := map[*agent]time.Time{}
 	for _, x := range a.expiries.All() {
-		if ag := x.refusal.agent; x.client == c && x.inForce() && (ends[ag].IsZero() || x.endsAt.Before(ends[ag])) {
-			ends[ag] = x.endsAt
+		if ag := x.refusal.agent; x.client == c && x.inForce() && (refusalEnds[ag].IsZero() || x.endsAt.Before(refusalEnds[ag])) {
+			refusalEnds[ag] = x.endsAt
 		}
 	}
 	for _, id := range agents {
 		r := Reason{Agents: 1, Example: id}
 		if r.Why, r.Detail = a.reason(a.agents[id], c); r.Why == WhyRefused {
-			r.Until = ends[a.agents[id]]
+			r.Until = refusalEnds[a.agents[id]]
 		}
 		i := slices.IndexFunc(e.Reasons, func(o Reason) bool { return o.Why == r.Why && o.Detail == r.Detail })
 		if i < 0 {
@@ -121,9 +121,10 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 	return e
 }
 
-// reason returns the first reason not to offer agent ag to client c, with a sentence for people.
+// reason returns the first reason not to offer agent ag to client c, and a human-readable detail.
+// Its checks must agree with those of a cycle (offerAgent and partFor).
 func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
-	has, minima := c.framework.Caps, a.minimaOf(c)
+	caps, minima := c.framework.Caps, a.minimaOf(c)
 	switch {
 	case !c.framework.connected:
 		return WhyDisconnected, "the framework is not connected"
@@ -131,18 +132,18 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 		return WhySuppressed, fmt.Sprintf("the framework suppressed offers for role %q", c.role.path)
 	case len(ag.holds) > 0:
 		return WhyHeld, "the agent is " + strings.Join(ag.holds, ", ")
-	case ag.relevantCaps&^has&CapRegion != 0:
+	case ag.relevantCaps&^caps&CapRegion != 0:
 		return WhyRegion, fmt.Sprintf("the agent is in region %q, and the framework lacks the capability REGION_AWARE", ag.Region)
-	case ag.relevantCaps&^has&CapGPU != 0:
+	case ag.relevantCaps&^caps&CapGPU != 0:
 		return WhyGPU, "agents with GPUs are only offered to frameworks with the capability GPU_RESOURCES"
 	case !a.constraintAllows(ag, c):
 		return WhyConstraint, c.constraint.Rejects(&ag.Agent)
 	case ag.exhausted:
 		return WhyNothingLeft, "all resources are used or offered"
 	}
-	v := a.view(ag, c.role.path, has)
-	switch mine := ag.free.NonShared().ForRole(c.role.path); {
-	case mine.IsEmpty():
+	v := a.view(ag, c.role.path, caps)
+	switch forRole := ag.free.NonShared().ForRole(c.role.path); {
+	case forRole.IsEmpty():
 		return WhyNotForRole, fmt.Sprintf("the free resources are reserved for %q", ag.reservedRoles)
 	case v.resources.IsEmpty():
 		return WhyCapability, "the free resources need capabilities that the framework lacks"
@@ -161,18 +162,18 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 // withheldByLimit names the resources in q that a quota limit withholds, as the end of a
 // sentence; "" if there are none. Frameworks that need them will decline the rest.
 func (a *Allocator) withheldByLimit(c *client, q resources.Quantities) string {
-	at, ok := a.ledger.FindReached(c.role.account, q)
+	limit, ok := a.ledger.FindReached(c.role.account, q)
 	if !ok {
 		return ""
 	}
-	return fmt.Sprintf(", without %s: %s", at.Name, at)
+	return fmt.Sprintf(", without %s: %s", limit.Name, limit)
 }
 
-// quotaReason returns which quota leaves the client nothing of q: a limit of its role, or
-// the guarantees of others.
+// quotaReason reports why quota prevents offering q to the client: either a limit has been reached,
+// or the resources are held back as headroom for other roles' guarantees.
 func (a *Allocator) quotaReason(c *client, q resources.Quantities) (Why, string) {
-	if at, ok := a.ledger.FindReached(c.role.account, q); ok {
-		return WhyQuotaLimit, at.String()
+	if limit, ok := a.ledger.FindReached(c.role.account, q); ok {
+		return WhyQuotaLimit, limit.String()
 	}
 	return WhyHeadroom, fmt.Sprintf("%v is free, and held back for the guarantees of %s",
 		a.FreeUnreserved(), strings.Join(a.ledger.DescribeUnsatisfied(), ", "))

@@ -1,8 +1,7 @@
 package allocator
 
-// Goal: frameworks that accept offers all the time end up with the shares that Dominant Resource Fairness
-// defines, and every framework gets offers. Method: frameworks that always want one more task, compared with
-// the solution of the paper's equations; and many frameworks that decline everything.
+// These tests check fairness over many cycles: frameworks that keep accepting offers converge to
+// the shares that Dominant Resource Fairness defines, and no framework starves.
 
 import (
 	"fmt"
@@ -39,18 +38,19 @@ func (d demand) resources() resources.Resources {
 	return resources.MustParse(fmt.Sprintf("cpus:%v;mem:%v", d.cpus, d.mem))
 }
 
-// TestNearIdeal compares the allocator with the equal dominant shares of Ghodsi et al. (NSDI 2011,
-// section 4.1). Tasks can't be divided, so that the result may be below the ideal by a little.
+// TestNearIdeal checks that frameworks reach the equal dominant shares of Ghodsi et al. (NSDI 2011,
+// section 4.1). Each framework launches one task per offer until no more tasks fit. Tasks are
+// indivisible, so a share may fall slightly short of the ideal.
 func TestNearIdeal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		total := demand{float64(rapid.IntRange(40, 200).Draw(t, "cpus")), float64(rapid.IntRange(40, 200).Draw(t, "mem"))}
 		a, now := newAllocator(t, Config{WholeAgents: true, MinAllocatableResources: resources.Alternatives{}}), time.Unix(0, 0)
 		must(t, a.AddAgent(Agent{ID: "n", Total: total.resources()}, nil))
-		wants := map[ids.FrameworkID]demand{}
+		demands := map[ids.FrameworkID]demand{}
 		weights := map[ids.FrameworkID]float64{}
 		for i := range rapid.IntRange(2, 5).Draw(t, "frameworks") {
 			id := ids.FrameworkID(fmt.Sprint("f", i))
-			wants[id] = demand{float64(rapid.IntRange(1, 5).Draw(t, "cpus")), float64(rapid.IntRange(1, 5).Draw(t, "mem"))}
+			demands[id] = demand{float64(rapid.IntRange(1, 5).Draw(t, "cpus")), float64(rapid.IntRange(1, 5).Draw(t, "mem"))}
 			weight := rapid.SampledFrom([]uint32{1000, 1000, 2000, 500}).Draw(t, "weight")
 			weights[id] = float64(weight) / 1000
 			must(t, a.SetWeight("r-"+string(id), weight))
@@ -64,32 +64,35 @@ func TestNearIdeal(t *testing.T) {
 			}
 			o := offers[0]
 			rest, refuse := o.Resources, time.Hour
-			if left, ok := o.Resources.Sub(wants[o.Framework].resources().Allocated(o.Role)); ok {
+			if left, ok := o.Resources.Sub(demands[o.Framework].resources().Allocated(o.Role)); ok {
 				rest, refuse = left, 0
 				tasks[o.Framework]++
 			}
 			must(t, a.Release(now, Release{o.Framework, o.Agent, rest, refuse}))
 		}
 		must(t, a.Check())
-		// Ideally all dominant shares, divided by weight, are equal, and as high as the scarcest
-		// resource permits. Here it ends when the next task of the framework with the smallest
-		// share does not fit. At that moment the others are at most one task ahead of it.
-		dominant := func(id ids.FrameworkID) float64 {
-			return max(wants[id].cpus/total.cpus, wants[id].mem/total.mem) / weights[id]
+		// Ideally all weighted dominant shares are equal, and as high as the scarcest resource
+		// permits. In practice they grow together only until the next task of the framework with
+		// the smallest share does not fit. The other frameworks are then at most one task ahead,
+		// so the tolerance is one task per framework plus the largest task.
+		sharePerTask := func(id ids.FrameworkID) float64 {
+			return max(demands[id].cpus/total.cpus, demands[id].mem/total.mem) / weights[id]
 		}
-		level, slack := math.Inf(1), 0.0
-		for _, of := range []func(demand) float64{func(d demand) float64 { return d.cpus }, func(d demand) float64 { return d.mem }} {
-			var perLevel, oneEach, largest float64
-			for id, d := range wants {
-				perLevel += of(d) / dominant(id)
-				oneEach += of(d)
-				largest = max(largest, of(d))
+		idealShare, tolerance := math.Inf(1), 0.0
+		for _, amountOf := range []func(demand) float64{func(d demand) float64 { return d.cpus }, func(d demand) float64 { return d.mem }} {
+			// usePerShare is how much of the resource would be used if every share were 1.
+			var usePerShare, oneEach, largest float64
+			for id, d := range demands {
+				usePerShare += amountOf(d) / sharePerTask(id)
+				oneEach += amountOf(d)
+				largest = max(largest, amountOf(d))
 			}
-			level, slack = min(level, of(total)/perLevel), max(slack, (oneEach+largest)/perLevel)
+			idealShare, tolerance = min(idealShare, amountOf(total)/usePerShare), max(tolerance, (oneEach+largest)/usePerShare)
 		}
-		for id := range wants {
-			if got := tasks[id] * dominant(id); got < level-slack-1e-9 {
-				t.Fatalf("framework %s is at %v with %v tasks, the ideal is %v, less %v for what can't be divided", id, got, tasks[id], level, slack)
+		for id := range demands {
+			if got := tasks[id] * sharePerTask(id); got < idealShare-tolerance-1e-9 {
+				t.Fatalf("framework %s has share %v with %v tasks, want at least %v minus a tolerance of %v",
+					id, got, tasks[id], idealShare, tolerance)
 			}
 		}
 	})
@@ -110,7 +113,7 @@ func TestNobodyStarves(t *testing.T) {
 		}
 		perCycle := agents
 		if !whole {
-			perCycle = min(frameworks, agents*8)
+			perCycle = min(frameworks, agents*8) // each agent splits into at most 8 parts of MinOfferShare
 		}
 		seen := map[ids.FrameworkID]bool{}
 		for range (frameworks + perCycle - 1) / perCycle {

@@ -10,7 +10,8 @@ import (
 	"mezzo/resources"
 )
 
-// Framework describes a framework.
+// Framework is the caller's description of a framework, as passed to AddFramework and
+// UpdateFramework.
 type Framework struct {
 	ID         ids.FrameworkID
 	Roles      []string // the roles that it is subscribed in
@@ -23,12 +24,12 @@ type Framework struct {
 	Constraints map[string]Constraint
 }
 
-// framework is a Framework and its clients.
+// framework is the allocator's state for a registered framework. It has one client per role.
 type framework struct {
 	Framework
 	connected bool               // only connected frameworks get offers
 	clients   map[string]*client // by role: those in Roles, and those with allocations
-	requests  []Request          // its pending requests; replaced, never changed
+	requests  []Request          // its pending requests; never modified in place
 }
 
 // validate returns errs.Invalid, with the reason, if the description contradicts itself.
@@ -50,7 +51,8 @@ func (f *Framework) validate() error {
 	return nil
 }
 
-// AddFramework adds a connected framework. What it uses already is known from AddAgent.
+// AddFramework adds a framework in the connected state. Any resources that AddAgent has already
+// reported for the framework now start to count toward its share.
 func (a *Allocator) AddFramework(f Framework) error {
 	if err := f.validate(); err != nil {
 		return fmt.Errorf("add framework %s: %w", f.ID, err)
@@ -83,8 +85,8 @@ func (a *Allocator) UpdateFramework(f Framework) error {
 	return nil
 }
 
-// RemoveFramework removes a framework and its refusals. What it has on agents stays allocated
-// until it is released.
+// RemoveFramework removes a framework and its refusals. Its resources stay allocated
+// until they are released.
 func (a *Allocator) RemoveFramework(id ids.FrameworkID) error {
 	fw, err := a.framework(id)
 	if err != nil {
@@ -98,8 +100,8 @@ func (a *Allocator) RemoveFramework(id ids.FrameworkID) error {
 	return nil
 }
 
-// SetConnected starts or stops offers to a framework as its connection comes and goes. A
-// disconnect clears its refusals. Its allocations stay.
+// SetConnected records whether a framework is connected. Only connected frameworks receive offers.
+// Disconnecting clears the framework's refusals but keeps its allocations.
 func (a *Allocator) SetConnected(id ids.FrameworkID, on bool) error {
 	fw, err := a.framework(id)
 	if err != nil {
@@ -170,8 +172,7 @@ func setOf(names []string) map[string]bool {
 	return set
 }
 
-// sortedClients returns the framework's clients by role, so that changes happen in the same
-// order in each run.
+// sortedClients returns the framework's clients sorted by role, so that iteration is deterministic.
 func (f *framework) sortedClients() []*client {
 	out := make([]*client, 0, len(f.clients))
 	for _, role := range slices.Sorted(maps.Keys(f.clients)) {

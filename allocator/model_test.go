@@ -1,11 +1,8 @@
 package allocator
 
-// Goal: after any sequence of calls, each offer follows the rules and goes to the client with the
-// smallest share. Nothing is offered twice, limits and guarantees hold, no eligible client is left
-// without an offer, Explain is right, and equal sequences make equal offers.
-//
-// Method: random calls to two allocators with the same seed, and to a simple model. The model keeps
-// only its input. It computes everything again for each offer, with shares as big.Rat.
+// This file tests the allocator against a naive model (world). The model stores only its input and
+// recomputes everything for each offer, using big.Rat for shares. Start reading at
+// TestAgainstNaive.
 
 import (
 	"errors"
@@ -36,7 +33,7 @@ type world struct {
 
 type modelAgent struct {
 	Agent
-	active bool
+	active bool // not on hold
 	used   map[ids.FrameworkID]resources.Resources
 }
 
@@ -66,20 +63,21 @@ type modelRefusal struct {
 	until     time.Time
 }
 
-func (l *modelAgent) available() resources.Resources {
-	left := l.Total.NonShared()
-	for _, used := range l.used {
+// available returns the agent's free resources. Shared volumes are always free.
+func (ag *modelAgent) available() resources.Resources {
+	left := ag.Total.NonShared()
+	for _, used := range ag.used {
 		left = left.Minus(used.NonShared().Unallocated())
 	}
-	return left.Add(l.Total.Shared())
+	return left.Add(ag.Total.Shared())
 }
 
 // eligibleFor returns what the framework would be offered of an agent in a role; nothing if it is
 // not eligible.
 func (w *world) eligibleFor(f *modelFramework, role string, id ids.AgentID) resources.Resources {
-	l := w.agents[id]
-	part := w.allowed(f, role, id, l.available())
-	if part.IsEmpty() || !l.active || !f.connected || slices.Contains(f.Suppressed, role) {
+	ag := w.agents[id]
+	part := w.allowed(f, role, id, ag.available())
+	if part.IsEmpty() || !ag.active || !f.connected || slices.Contains(f.Suppressed, role) {
 		return resources.Resources{}
 	}
 	part = w.limitTo(role, part)
@@ -89,19 +87,21 @@ func (w *world) eligibleFor(f *modelFramework, role string, id ids.AgentID) reso
 	return part
 }
 
-// allowed returns the part of r, which is on an agent, that the framework may use in a role according to its
-// capabilities, reservations and constraints.
+// allowed returns the subset of res, which is on agent id, that the framework may use in role,
+// considering capabilities, reservations and constraints.
 func (w *world) allowed(f *modelFramework, role string, id ids.AgentID, res resources.Resources) resources.Resources {
-	l, none := w.agents[id], resources.Resources{}
-	if l.Total.Total("gpus") > 0 && f.Caps&CapGPU == 0 || l.Region != "" && l.Region != w.cfg.Region && f.Caps&CapRegion == 0 {
+	ag, none := w.agents[id], resources.Resources{}
+	if ag.Total.Total("gpus") > 0 && f.Caps&CapGPU == 0 || ag.Region != "" && ag.Region != w.cfg.Region && f.Caps&CapRegion == 0 {
 		return none
 	}
-	if want := f.Constraints[role]; want != nil && want.Rejects(&l.Agent) != "" {
+	if want := f.Constraints[role]; want != nil && want.Rejects(&ag.Agent) != "" {
 		return none
 	}
 	return res.Filter(func(item resources.Resource) bool {
 		switch {
-		case item.Revocable() && f.Caps&CapRevocable == 0, item.Shared() && f.Caps&CapShared == 0, len(item.Reservations()) > 1 && f.Caps&CapRefined == 0:
+		case item.Revocable() && f.Caps&CapRevocable == 0,
+			item.Shared() && f.Caps&CapShared == 0,
+			len(item.Reservations()) > 1 && f.Caps&CapRefined == 0:
 			return false
 		case item.ReservedTo() == "":
 			return true
@@ -129,25 +129,26 @@ func (w *world) accepts(f *modelFramework, role string, id ids.AgentID, part res
 	return true
 }
 
-// consumed returns what a role and those below it consume, if more were allocated to some roles.
-func (w *world) consumed(role string, more map[string]resources.Quantities) resources.Quantities {
+// consumed returns the quota consumption of a role and its descendants. extra holds hypothetical
+// additional allocations, by role.
+func (w *world) consumed(role string, extra map[string]resources.Quantities) resources.Quantities {
 	var sum resources.Quantities
 	within := func(r string) bool { return r == role || strings.HasPrefix(r, role+"/") }
-	for _, l := range w.agents {
-		for _, used := range l.used {
+	for _, ag := range w.agents {
+		for _, used := range ag.used {
 			for r, part := range used.NonRevocable().NonShared().Allocations() {
 				if within(r) {
 					sum = sum.Add(part.Quantities())
 				}
 			}
 		}
-		for item := range l.available().NonRevocable().NonShared().All() {
+		for item := range ag.available().NonRevocable().NonShared().All() {
 			if to := item.ReservedTo(); to != "" && within(to) && item.Kind() == resources.KindScalar {
 				sum = sum.Add(resources.Quantities{{Name: item.Name(), Amount: item.Scalar()}})
 			}
 		}
 	}
-	for r, q := range more {
+	for r, q := range extra {
 		if within(r) {
 			sum = sum.Add(q)
 		}
@@ -155,41 +156,43 @@ func (w *world) consumed(role string, more map[string]resources.Quantities) reso
 	return sum
 }
 
-// unsatisfied returns the headroom for a role and those below it, "" for all roles.
-func (w *world) unsatisfied(role string, more map[string]resources.Quantities) resources.Quantities {
-	kids := map[string]bool{}
+// unsatisfied returns the headroom needed for a role and its descendants, or for all roles if role
+// is "". For extra, see consumed.
+func (w *world) unsatisfied(role string, extra map[string]resources.Quantities) resources.Quantities {
+	children := map[string]bool{}
 	for r := range w.quotas {
 		for ; r != ""; r = parentOf(r) {
 			if parentOf(r) == role {
-				kids[r] = true
+				children[r] = true
 			}
 		}
 	}
 	var own, below resources.Quantities
-	for kid := range kids {
-		below = below.Add(w.unsatisfied(kid, more))
+	for child := range children {
+		below = below.Add(w.unsatisfied(child, extra))
 	}
 	if role != "" {
-		own = w.quotas[role].Guarantee.Minus(w.consumed(role, more))
+		own = w.quotas[role].Guarantee.Minus(w.consumed(role, extra))
 	}
 	return own.Max(below)
 }
 
 // freeBeyondHeadroom returns how much of a resource is free on all agents, minus the headroom.
-func (w *world) freeBeyondHeadroom(name string, more map[string]resources.Quantities) resources.Scalar {
+func (w *world) freeBeyondHeadroom(name string, extra map[string]resources.Quantities) resources.Scalar {
 	var free resources.Scalar
-	for _, l := range w.agents {
-		if l.active {
-			free += l.available().Unreserved().NonRevocable().NonShared().Quantities().Get(name)
+	for _, ag := range w.agents {
+		if ag.active {
+			free += ag.available().Unreserved().NonRevocable().NonShared().Quantities().Get(name)
 		}
 	}
-	for _, q := range more {
+	for _, q := range extra {
 		free -= q.Get(name)
 	}
-	return free - w.unsatisfied("", more).Get(name)
+	return free - w.unsatisfied("", extra).Get(name)
 }
 
-// limitTo returns the most of part that quotas let the role have. It tries amounts by bisection.
+// limitTo returns the largest subset of part that quotas allow the role to have. It finds each
+// amount by binary search.
 func (w *world) limitTo(role string, part resources.Resources) resources.Resources {
 	if len(w.quotas) == 0 {
 		return part
@@ -201,22 +204,22 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 		}
 		to := item.ReservedTo()
 		fits := func(x resources.Scalar) bool {
-			more := resources.Quantities{}
+			extra := resources.Quantities{}
 			if x > 0 {
-				more = resources.Quantities{{Name: item.Name(), Amount: x}}
+				extra = resources.Quantities{{Name: item.Name(), Amount: x}}
 			}
 			for n := role; n != ""; n = parentOf(n) {
 				if to == n || strings.HasPrefix(to, n+"/") {
-					break // what is reserved to n or below it counts for it already
+					break // reservations of n and its descendants already count toward n's quota
 				}
-				sum := w.consumed(n, nil).Add(more)
+				sum := w.consumed(n, nil).Add(extra)
 				for from, q := range taken {
 					if from != n && !strings.HasPrefix(from, n+"/") {
 						sum = sum.Add(q[role])
 					}
 				}
 				quota := w.quotas[n]
-				if l, ok := quota.LimitOf(item.Name()); ok && sum.Get(item.Name()) > l {
+				if limit, ok := quota.LimitOf(item.Name()); ok && sum.Get(item.Name()) > limit {
 					return false
 				}
 			}
@@ -224,7 +227,7 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 				return true
 			}
 			before := w.freeBeyondHeadroom(item.Name(), taken[""])
-			return w.freeBeyondHeadroom(item.Name(), map[string]resources.Quantities{role: taken[""][role].Add(more)}) >= min(0, before)
+			return w.freeBeyondHeadroom(item.Name(), map[string]resources.Quantities{role: taken[""][role].Add(extra)}) >= min(0, before)
 		}
 		var x resources.Scalar
 		for step := resources.Scalar(1 << 40); step > 0; step /= 2 {
@@ -247,14 +250,15 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 
 func quantities(text string) resources.Quantities { return resources.MustParse(text).Quantities() }
 
-// share returns the dominant share of the registered frameworks, in the roles, for which want returns true.
-func (w *world) share(want func(f ids.FrameworkID, role string) bool) *big.Rat {
+// share returns the combined dominant share of the allocations that include selects. Only registered
+// frameworks count.
+func (w *world) share(include func(f ids.FrameworkID, role string) bool) *big.Rat {
 	var all, sum resources.Quantities
-	for _, l := range w.agents {
-		all = all.Add(l.Total.Quantities())
-		for f, used := range l.used {
+	for _, ag := range w.agents {
+		all = all.Add(ag.Total.Quantities())
+		for f, used := range ag.used {
 			for role, part := range used.Allocations() {
-				if w.frameworks[f] != nil && want(f, role) {
+				if w.frameworks[f] != nil && include(f, role) {
 					sum = sum.Add(part.NonShared().Quantities())
 				}
 			}
@@ -271,22 +275,22 @@ func (w *world) share(want func(f ids.FrameworkID, role string) bool) *big.Rat {
 	return best
 }
 
-// servedBefore reports whether framework f in role one has a smaller share than framework g in role
-// two, compared where their paths part.
-func (w *world) servedBefore(f ids.FrameworkID, one string, g ids.FrameworkID, two string) bool {
-	if one == two {
-		of := func(who ids.FrameworkID) *big.Rat {
-			return w.share(func(f ids.FrameworkID, role string) bool { return f == who && role == one })
+// servedBefore reports whether framework f in roleF has a smaller share than framework g in roleG.
+// Shares are compared at the level of the role tree where the two paths diverge.
+func (w *world) servedBefore(f ids.FrameworkID, roleF string, g ids.FrameworkID, roleG string) bool {
+	if roleF == roleG {
+		frameworkShare := func(id ids.FrameworkID) *big.Rat {
+			return w.share(func(f ids.FrameworkID, role string) bool { return f == id && role == roleF })
 		}
-		return of(f).Cmp(of(g)) < 0
+		return frameworkShare(f).Cmp(frameworkShare(g)) < 0
 	}
-	a, b := strings.Split(one, "/"), strings.Split(two, "/")
+	a, b := strings.Split(roleF, "/"), strings.Split(roleG, "/")
 	k := 0
 	for k < len(a) && k < len(b) && a[k] == b[k] {
 		k++
 	}
-	node := func(path []string) *big.Rat {
-		if len(path) == k { // the frameworks of the role itself, beside the roles below it
+	nodeShare := func(path []string) *big.Rat {
+		if len(path) == k { // a role's own frameworks compete with its child roles
 			own := strings.Join(path, "/")
 			return w.share(func(_ ids.FrameworkID, role string) bool { return role == own })
 		}
@@ -297,7 +301,7 @@ func (w *world) servedBefore(f ids.FrameworkID, one string, g ids.FrameworkID, t
 		}
 		return s
 	}
-	return node(a).Cmp(node(b)) < 0
+	return nodeShare(a).Cmp(nodeShare(b)) < 0
 }
 
 // checkOffers checks offers one by one and adds them to the model. Where whole agents are offered
@@ -307,45 +311,46 @@ func (w *world) checkOffers(t *rapid.T, offers []Offer) {
 	for _, f := range w.frameworks {
 		strict = strict && len(f.requests) == 0
 	}
-	left := map[string]resources.Scalar{}
+	spareBefore := map[string]resources.Scalar{}
 	for _, name := range []string{"cpus", "mem"} {
-		left[name] = w.freeBeyondHeadroom(name, nil)
+		spareBefore[name] = w.freeBeyondHeadroom(name, nil)
 	}
-	exceeded := map[string]resources.Quantities{}
+	consumedBefore := map[string]resources.Quantities{}
 	for role := range w.quotas {
-		exceeded[role] = w.consumed(role, nil)
+		consumedBefore[role] = w.consumed(role, nil)
 	}
 	for _, o := range offers {
 		f := w.frameworks[o.Framework]
 		if f == nil || w.agents[o.Agent] == nil || !slices.Contains(f.Roles, o.Role) {
-			t.Fatalf("offer to nobody: %v", o)
+			t.Fatalf("offer for an unknown framework, agent or role: %v", o)
 		}
-		l := w.agents[o.Agent]
+		ag := w.agents[o.Agent]
 		part := o.Resources.Unallocated()
-		if can := w.allowed(f, o.Role, o.Agent, l.available()); !can.Contains(part) || !l.active || !f.connected || slices.Contains(f.Suppressed, o.Role) {
-			t.Fatalf("offered %v, allowed is %v", o, can)
+		if allowed := w.allowed(f, o.Role, o.Agent, ag.available()); !allowed.Contains(part) ||
+			!ag.active || !f.connected || slices.Contains(f.Suppressed, o.Role) {
+			t.Fatalf("offered %v, but the client or agent is inactive, or only %v is allowed", o, allowed)
 		}
 		if !w.accepts(f, o.Role, o.Agent, part) {
-			t.Fatalf("offered %v, which is refused or too little", o)
+			t.Fatalf("offered %v, which is refused or below the minimum", o)
 		}
 		if want := w.eligibleFor(f, o.Role, o.Agent); strict && !want.Equal(part) {
-			t.Fatalf("offered %v, due is %q", o, want)
+			t.Fatalf("offered %v, want %q", o, want)
 		}
 		for _, g := range w.frameworks {
 			for _, role := range g.Roles {
 				if strict && !w.eligibleFor(g, role, o.Agent).IsEmpty() && w.servedBefore(g.ID, role, o.Framework, o.Role) {
-					t.Fatalf("offered %v, but %s in %s is due before", o, g.ID, role)
+					t.Fatalf("offered %v, but %s in %s should be served first", o, g.ID, role)
 				}
 			}
 		}
-		l.used[o.Framework] = l.used[o.Framework].Add(o.Resources)
+		ag.used[o.Framework] = ag.used[o.Framework].Add(o.Resources)
 	}
-	for name, before := range left {
+	for name, before := range spareBefore {
 		if after := w.freeBeyondHeadroom(name, nil); after < min(0, before) {
-			t.Fatalf("%v %s was left beside what is guaranteed, now %v, by %v", before, name, after, offers)
+			t.Fatalf("headroom was offered: %v %s was free beyond it before, %v after offers %v", before, name, after, offers)
 		}
 	}
-	for role, before := range exceeded {
+	for role, before := range consumedBefore {
 		quota := w.quotas[role]
 		for _, q := range w.consumed(role, nil) {
 			if l, ok := quota.LimitOf(q.Name); ok && q.Amount > max(l, before.Get(q.Name)) {
@@ -361,6 +366,7 @@ func (w *world) checkOffers(t *rapid.T, offers []Offer) {
 	}
 }
 
+// clearRefusals removes a framework's refusals in the given roles, or in all roles if none is given.
 func (w *world) clearRefusals(f ids.FrameworkID, roles ...string) {
 	w.refusals = slices.DeleteFunc(w.refusals, func(r modelRefusal) bool {
 		return r.framework == f && (roles == nil || slices.Contains(roles, r.role))
@@ -395,25 +401,31 @@ func drawFramework(t *rapid.T, id ids.FrameworkID) Framework {
 	return f
 }
 
-// pair is two allocators that get the same calls, and the model.
+// pair is the state machine of TestAgainstNaive. Each action applies one random call to the model
+// and to two allocators with the same seed. Comparing a with twin detects nondeterminism.
 type pair struct {
 	a, twin *Allocator
 	w       world
 }
 
-// do calls f for both allocators. They must return the same error, and only if want is false.
-func (p *pair) do(t *rapid.T, want bool, f func(a *Allocator) error) {
+// callBoth calls f on both allocators. Both calls must succeed if wantOK is set, and fail with the
+// same error otherwise.
+func (p *pair) callBoth(t *rapid.T, wantOK bool, f func(a *Allocator) error) {
 	err, other := f(p.a), f(p.twin)
-	if (err == nil) != want || fmt.Sprint(err) != fmt.Sprint(other) {
-		t.Fatalf("got %v and %v, want success: %t", err, other, want)
+	if (err == nil) != wantOK || fmt.Sprint(err) != fmt.Sprint(other) {
+		t.Fatalf("got %v and %v, want success: %t", err, other, wantOK)
 	}
 }
 
+// anyFramework draws a framework ID and returns it with its model, which is nil if the framework is
+// not registered.
 func (p *pair) anyFramework(t *rapid.T) (ids.FrameworkID, *modelFramework) {
 	id := rapid.SampledFrom([]ids.FrameworkID{"f1", "f2", "f3", "f4"}).Draw(t, "framework")
 	return id, p.w.frameworks[id]
 }
 
+// anyAgent draws an agent ID and returns it with its model, which is nil if the agent does not
+// exist.
 func (p *pair) anyAgent(t *rapid.T) (ids.AgentID, *modelAgent) {
 	id := rapid.SampledFrom([]ids.AgentID{"n1", "n2", "n3"}).Draw(t, "agent")
 	return id, p.w.agents[id]
@@ -422,7 +434,7 @@ func (p *pair) anyAgent(t *rapid.T) (ids.AgentID, *modelAgent) {
 func (p *pair) addFramework(t *rapid.T) {
 	id, known := p.anyFramework(t)
 	f := drawFramework(t, id)
-	p.do(t, known == nil, func(a *Allocator) error { return a.AddFramework(f) })
+	p.callBoth(t, known == nil, func(a *Allocator) error { return a.AddFramework(f) })
 	if known == nil {
 		p.w.frameworks[id] = &modelFramework{f, true, nil}
 	}
@@ -431,7 +443,7 @@ func (p *pair) addFramework(t *rapid.T) {
 func (p *pair) updateFramework(t *rapid.T) {
 	id, known := p.anyFramework(t)
 	f := drawFramework(t, id)
-	p.do(t, known != nil, func(a *Allocator) error { return a.UpdateFramework(f) })
+	p.callBoth(t, known != nil, func(a *Allocator) error { return a.UpdateFramework(f) })
 	if known != nil {
 		for _, role := range known.Roles {
 			if !slices.Contains(f.Roles, role) {
@@ -444,7 +456,7 @@ func (p *pair) updateFramework(t *rapid.T) {
 
 func (p *pair) removeFramework(t *rapid.T) {
 	id, known := p.anyFramework(t)
-	p.do(t, known != nil, func(a *Allocator) error { return a.RemoveFramework(id) })
+	p.callBoth(t, known != nil, func(a *Allocator) error { return a.RemoveFramework(id) })
 	p.w.clearRefusals(id)
 	delete(p.w.frameworks, id)
 }
@@ -452,7 +464,7 @@ func (p *pair) removeFramework(t *rapid.T) {
 func (p *pair) connect(t *rapid.T) {
 	id, known := p.anyFramework(t)
 	on := rapid.Bool().Draw(t, "on")
-	p.do(t, known != nil, func(a *Allocator) error {
+	p.callBoth(t, known != nil, func(a *Allocator) error {
 		return a.SetConnected(id, on)
 	})
 	if known != nil {
@@ -468,7 +480,7 @@ func (p *pair) suppress(t *rapid.T) {
 	role := rapid.SampledFrom(someRoles).Draw(t, "role")
 	on := rapid.Bool().Draw(t, "on")
 	ok := known != nil && slices.Contains(known.Roles, role)
-	p.do(t, ok, func(a *Allocator) error {
+	p.callBoth(t, ok, func(a *Allocator) error {
 		if on {
 			return a.Suppress(id, []string{role}, true)
 		}
@@ -503,7 +515,7 @@ func (p *pair) addAgent(t *rapid.T) {
 			used[f] = resources.MustParse("cpus:0.25;mem:5").Allocated(role)
 		}
 	}
-	p.do(t, known == nil, func(a *Allocator) error { return a.AddAgent(info, used) })
+	p.callBoth(t, known == nil, func(a *Allocator) error { return a.AddAgent(info, used) })
 	if known == nil {
 		p.w.agents[id] = &modelAgent{info, true, used}
 	}
@@ -512,7 +524,7 @@ func (p *pair) addAgent(t *rapid.T) {
 func (p *pair) updateAgent(t *rapid.T) {
 	id, known := p.anyAgent(t)
 	info := drawAgent(t, id)
-	p.do(t, known != nil, func(a *Allocator) error { return a.UpdateAgent(info) })
+	p.callBoth(t, known != nil, func(a *Allocator) error { return a.UpdateAgent(info) })
 	if known != nil {
 		known.Agent = info
 	}
@@ -520,15 +532,15 @@ func (p *pair) updateAgent(t *rapid.T) {
 
 func (p *pair) removeAgent(t *rapid.T) {
 	id, known := p.anyAgent(t)
-	p.do(t, known != nil, func(a *Allocator) error { return a.RemoveAgent(id) })
+	p.callBoth(t, known != nil, func(a *Allocator) error { return a.RemoveAgent(id) })
 	p.w.refusals = slices.DeleteFunc(p.w.refusals, func(r modelRefusal) bool { return r.agent == id })
 	delete(p.w.agents, id)
 }
 
-func (p *pair) switchAgent(t *rapid.T) {
+func (p *pair) setHold(t *rapid.T) {
 	id, known := p.anyAgent(t)
 	on := rapid.Bool().Draw(t, "on")
-	p.do(t, known != nil, func(a *Allocator) error {
+	p.callBoth(t, known != nil, func(a *Allocator) error {
 		return a.SetHold(id, HoldDraining, !on)
 	})
 	if known != nil {
@@ -536,13 +548,15 @@ func (p *pair) switchAgent(t *rapid.T) {
 	}
 }
 
-func (p *pair) weigh(t *rapid.T) {
+func (p *pair) setWeight(t *rapid.T) {
 	role := rapid.SampledFrom(someRoles).Draw(t, "role")
 	weight := rapid.SampledFrom([]uint32{1, 500, 1000, 3000}).Draw(t, "weight")
-	p.do(t, true, func(a *Allocator) error { return a.SetWeight(role, weight) })
+	p.callBoth(t, true, func(a *Allocator) error { return a.SetWeight(role, weight) })
 	p.w.weights[role] = weight
 }
 
+// setQuota sets a random quota. It applies the quota to the model first, and rolls it back if the
+// model finds it invalid.
 func (p *pair) setQuota(t *rapid.T) {
 	role := rapid.SampledFrom(someRoles).Draw(t, "role")
 	draw := func(label string) resources.Quantities {
@@ -556,37 +570,37 @@ func (p *pair) setQuota(t *rapid.T) {
 	}
 	q := Quota{Guarantee: draw("guarantee"), Limit: draw("limit")}
 	force := rapid.Bool().Draw(t, "force")
-	before, over := p.w.quotas[role], ""
+	before, reason := p.w.quotas[role], ""
 	p.w.quotas[role] = q
 	if q.IsZero() {
 		delete(p.w.quotas, role)
 	}
-	over = p.w.invalidQuota(map[string]Quota{role: q}, force)
-	p.do(t, over == "", func(a *Allocator) error { return a.SetQuotas(map[string]Quota{role: q}, force) })
-	if over != "" {
+	reason = p.w.invalidQuota(map[string]Quota{role: q}, force)
+	p.callBoth(t, reason == "", func(a *Allocator) error { return a.SetQuotas(map[string]Quota{role: q}, force) })
+	if reason != "" {
 		if p.w.quotas[role] = before; before.IsZero() {
 			delete(p.w.quotas, role)
 		}
 	}
 }
 
-// invalidQuota returns the reason why the quotas, of which some are new, must be refused; "" if
-// they are valid.
-func (w *world) invalidQuota(news map[string]Quota, force bool) string {
+// invalidQuota returns why the allocator must reject w.quotas, or "" if they are valid. changed
+// holds the quotas that were just set.
+func (w *world) invalidQuota(changed map[string]Quota, force bool) string {
 	guaranteed := map[string]resources.Quantities{}
 	var sum func(role string) resources.Quantities
 	sum = func(role string) resources.Quantities {
-		kids := map[string]bool{}
+		children := map[string]bool{}
 		for r := range w.quotas {
 			for ; r != ""; r = parentOf(r) {
 				if parentOf(r) == role {
-					kids[r] = true
+					children[r] = true
 				}
 			}
 		}
 		var below resources.Quantities
-		for kid := range kids {
-			below = below.Add(sum(kid))
+		for child := range children {
+			below = below.Add(sum(child))
 		}
 		guaranteed[role] = below.Max(w.quotas[role].Guarantee)
 		return guaranteed[role]
@@ -599,17 +613,17 @@ func (w *world) invalidQuota(news map[string]Quota, force bool) string {
 			}
 			for up := parentOf(role); up != ""; up = parentOf(up) {
 				above := w.quotas[up]
-				if most, ok := above.LimitOf(l.Name); ok && l.Amount > most {
+				if ancestorLimit, ok := above.LimitOf(l.Name); ok && l.Amount > ancestorLimit {
 					return "limit above limit"
 				}
 			}
 		}
 	}
 	var total resources.Quantities
-	for _, l := range w.agents {
-		total = total.Add(l.Total.NonRevocable().Quantities())
+	for _, ag := range w.agents {
+		total = total.Add(ag.Total.NonRevocable().Quantities())
 	}
-	for role, q := range news {
+	for role, q := range changed {
 		for _, g := range q.Guarantee {
 			if !force && all.Get(g.Name) > total.Get(g.Name) {
 				return "over-committed"
@@ -630,29 +644,32 @@ func (p *pair) request(t *rapid.T) {
 	if rapid.Bool().Draw(t, "one agent") {
 		r.Agent, _ = p.anyAgent(t)
 	}
-	could := false
+	satisfiable := false
 	if known != nil {
-		for aid, l := range p.w.agents {
+		for aid, ag := range p.w.agents {
 			for _, role := range known.Roles {
-				could = could || (r.Agent == "" || r.Agent == aid) && p.w.allowed(known, role, aid, l.Total).Quantities().Contains(r.Amount)
+				satisfiable = satisfiable ||
+					(r.Agent == "" || r.Agent == aid) && p.w.allowed(known, role, aid, ag.Total).Quantities().Contains(r.Amount)
 			}
 		}
-		could = could || len(p.w.agents) == 0 && r.Agent == ""
+		satisfiable = satisfiable ||
+			len(p.w.agents) == 0 && r.Agent == ""
 	}
-	p.do(t, could, func(a *Allocator) error { return a.SetRequests(id, []Request{r}) })
-	if could {
+	p.callBoth(t, satisfiable, func(a *Allocator) error { return a.SetRequests(id, []Request{r}) })
+	if satisfiable {
 		known.requests = []Request{r}
 		p.w.clearRefusals(id)
 	}
 }
 
-// explain checks that Explain calls exactly those agents eligible that the model would offer.
+// explain checks that Explain reports as many eligible agents as the model finds, and accounts for
+// every agent.
 func (p *pair) explain(t *rapid.T) {
 	id, known := p.anyFramework(t)
 	list, err := p.a.Explain(p.w.now, id, "", "")
 	if known == nil {
 		if !errors.Is(err, errs.NotFound) {
-			t.Fatalf("got %v", err)
+			t.Fatalf("Explain of an unknown framework: got %v, want errs.NotFound", err)
 		}
 		return
 	}
@@ -671,15 +688,18 @@ func (p *pair) explain(t *rapid.T) {
 				reported += r.Agents
 			}
 			if r.Why == WhyRefused && !r.Until.After(p.w.now) {
-				t.Fatalf("refused until %v, it is %v", r.Until, p.w.now)
+				t.Fatalf("Explain reports a refusal that ended at %v, now is %v", r.Until, p.w.now)
 			}
 		}
 		if eligible != reported || agents != len(p.w.agents) {
-			t.Fatalf("%s in %s is due offers of %d agents, told %d of %d: %v", id, e.Role, eligible, reported, agents, e.Reasons)
+			t.Fatalf("%s in %s is eligible for %d agents, but Explain reports %d of %d: %v",
+				id, e.Role, eligible, reported, agents, e.Reasons)
 		}
 	}
 }
 
+// wait advances the clock, either by a random duration or to NextWake, which it checks against the
+// model's refusals.
 func (p *pair) wait(t *rapid.T) {
 	if rapid.Bool().Draw(t, "long") {
 		p.w.now = p.w.now.Add(time.Duration(rapid.IntRange(0, 4000).Draw(t, "milliseconds")) * time.Millisecond)
@@ -703,6 +723,8 @@ func (p *pair) wait(t *rapid.T) {
 	}
 }
 
+// release releases a random part of an allocation. Occasionally it tries to release too much, which
+// must fail.
 func (p *pair) release(t *rapid.T) {
 	id, known := p.anyAgent(t)
 	f, _ := p.anyFramework(t)
@@ -715,7 +737,7 @@ func (p *pair) release(t *rapid.T) {
 	}
 	refuse := time.Duration(rapid.SampledFrom([]int{0, 0, -1, 1, 1500, 6000}).Draw(t, "refuse")) * time.Millisecond
 	left, ok := known.used[f].Sub(part)
-	p.do(t, ok, func(a *Allocator) error { return a.Release(p.w.now, Release{f, id, part, refuse}) })
+	p.callBoth(t, ok, func(a *Allocator) error { return a.Release(p.w.now, Release{f, id, part, refuse}) })
 	if !ok {
 		return
 	}
@@ -758,23 +780,25 @@ func (p *pair) convert(t *rapid.T) {
 		c.From = c.From.Add(resources.MustParse("cpus(z,z)@a:100"))
 	}
 	total, err := resources.Conversion{From: c.From.Unallocated(), To: c.To.Unallocated()}.Apply(known.Total)
-	p.do(t, err == nil, func(a *Allocator) error { return a.Convert(id, f, c) })
+	p.callBoth(t, err == nil, func(a *Allocator) error { return a.Convert(id, f, c) })
 	if err != nil {
 		return
 	}
 	if known.Total = total; f != "" {
-		known.used[f] = minusAll(known.used[f], c.From).Add(c.To)
+		known.used[f] = mustSub(known.used[f], c.From).Add(c.To)
 	}
 }
 
-func minusAll(res, part resources.Resources) resources.Resources {
+func mustSub(res, part resources.Resources) resources.Resources {
 	left, ok := res.Sub(part)
 	if !ok {
-		panic("not there")
+		panic("mustSub: res does not contain part")
 	}
 	return left
 }
 
+// allocate runs cycles, checks their offers, and then checks that no eligible client was left
+// without an offer.
 func (p *pair) allocate(t *rapid.T) {
 	var only []ids.AgentID
 	if rapid.Bool().Draw(t, "some") {
@@ -783,13 +807,13 @@ func (p *pair) allocate(t *rapid.T) {
 	}
 	var offers []Offer
 	for { // an offer can satisfy a guarantee, which frees headroom for clients that were skipped before
-		more, twin := p.a.Allocate(p.w.now, only), p.twin.Allocate(p.w.now, only)
-		if got, want := fmt.Sprint(more), fmt.Sprint(twin); got != want {
-			t.Fatalf("equal histories made offers\n%s\n%s", got, want)
+		batch, twin := p.a.Allocate(p.w.now, only), p.twin.Allocate(p.w.now, only)
+		if got, want := fmt.Sprint(batch), fmt.Sprint(twin); got != want {
+			t.Fatalf("identical calls produced different offers:\n%s\n%s", got, want)
 		}
-		p.w.checkOffers(t, more)
-		offers = append(offers, more...)
-		if len(more) == 0 || len(p.w.quotas) == 0 {
+		p.w.checkOffers(t, batch)
+		offers = append(offers, batch...)
+		if len(batch) == 0 || len(p.w.quotas) == 0 {
 			break
 		}
 	}
@@ -797,22 +821,24 @@ func (p *pair) allocate(t *rapid.T) {
 		for _, f := range p.w.frameworks {
 			for _, role := range f.Roles {
 				if left := p.w.eligibleFor(f, role, id); !left.IsEmpty() && (only == nil || slices.Contains(only, id)) {
-					t.Fatalf("%s in %s is due %v of %s, but was not offered it, but %v", f.ID, role, left, id, offers)
+					t.Fatalf("%s in %s is still eligible for %v of %s after offers %v", f.ID, role, left, id, offers)
 				}
 			}
 		}
 	}
 }
 
+// check runs after every action. It verifies the allocator's invariants, and compares free and
+// allocated resources with the model.
 func (p *pair) check(t *rapid.T) {
 	if err := p.a.Check(); err != nil {
 		t.Fatal(err)
 	}
-	for id, l := range p.w.agents {
-		if got, want := p.a.agents[id].free, l.available(); !got.Equal(want) {
+	for id, ag := range p.w.agents {
+		if got, want := p.a.agents[id].free, ag.available(); !got.Equal(want) {
 			t.Fatalf("%s has available %v, want %v", id, got, want)
 		}
-		for f, used := range l.used {
+		for f, used := range ag.used {
 			if got := p.a.agents[id].allocations[f]; !got.Equal(used) {
 				t.Fatalf("%s uses %v of %s, want %v", f, got, id, used)
 			}
@@ -820,6 +846,10 @@ func (p *pair) check(t *rapid.T) {
 	}
 }
 
+// TestAgainstNaive checks that, after any sequence of calls, every offer follows the eligibility
+// rules and goes to the client with the smallest share. It also checks that nothing is offered
+// twice, limits and guarantees hold, no eligible client is left without an offer, Explain is
+// correct, and identical calls produce identical offers.
 func TestAgainstNaive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := Config{
@@ -842,11 +872,12 @@ func TestAgainstNaive(t *testing.T) {
 			quotas:     map[string]Quota{},
 			cfg:        cfg,
 		}}
+		// Some actions are listed more than once so that rapid picks them more often.
 		t.Repeat(map[string]func(*rapid.T){
 			"add framework": p.addFramework, "update framework": p.updateFramework, "remove framework": p.removeFramework,
-			"connect": p.connect, "suppress": p.suppress, "weigh": p.weigh,
+			"connect": p.connect, "suppress": p.suppress, "weigh": p.setWeight,
 			"quota": p.setQuota, "quota again": p.setQuota, "request": p.request, "explain": p.explain,
-			"add agent": p.addAgent, "update agent": p.updateAgent, "remove agent": p.removeAgent, "switch agent": p.switchAgent,
+			"add agent": p.addAgent, "update agent": p.updateAgent, "remove agent": p.removeAgent, "switch agent": p.setHold,
 			"convert": p.convert,
 			"release": p.release, "release more": p.release, "release again": p.release,
 			"allocate": p.allocate, "allocate more": p.allocate, "wait": p.wait,
@@ -855,33 +886,37 @@ func TestAgainstNaive(t *testing.T) {
 	})
 }
 
+// TestTooMuchToCount checks that AddAgent rejects an agent that would overflow the cluster's sum of
+// a resource, and that the rejection changes nothing. An int64 holds 9223 times resources.MaxScalar.
 func TestTooMuchToCount(t *testing.T) {
 	a, err := New(Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	most := resources.MustParse("x:999999999999.999")
+	largest := resources.MustParse("x:999999999999.999")
 	for i := range 9223 {
-		if err := a.AddAgent(Agent{ID: ids.AgentID(fmt.Sprint(i)), Total: most}, nil); err != nil {
+		if err := a.AddAgent(Agent{ID: ids.AgentID(fmt.Sprint(i)), Total: largest}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, err := range []error{
-		a.AddAgent(Agent{ID: "last", Total: most}, nil),
-		a.AddAgent(Agent{ID: "last"}, map[ids.FrameworkID]resources.Resources{"f": most.Allocated("*")}),
+		a.AddAgent(Agent{ID: "last", Total: largest}, nil),
+		a.AddAgent(Agent{ID: "last"}, map[ids.FrameworkID]resources.Resources{"f": largest.Allocated("*")}),
 	} {
 		if err == nil || !strings.Contains(err.Error(), `more "x" than can be counted: exhausted`) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want an overflow error", err)
 		}
 	}
 	if len(a.agents) != 9223 || len(a.agentsUsed) != 0 {
-		t.Errorf("%d agents, %d users after the refusal", len(a.agents), len(a.agentsUsed))
+		t.Errorf("got %d agents and %d frameworks with allocations, want 9223 and 0", len(a.agents), len(a.agentsUsed))
 	}
 	if err := a.AddAgent(Agent{ID: "small", Total: resources.MustParse("x:1;cpus:1")}, nil); err != nil {
 		t.Error(err)
 	}
 }
 
+// TestRevivingForeverTakesNoMemory checks that the expiry heap stays bounded when a framework
+// repeatedly refuses an offer for a year and then revives.
 func TestRevivingForeverTakesNoMemory(t *testing.T) {
 	a, err := New(Config{MinRefuse: time.Second})
 	if err != nil {
@@ -905,6 +940,6 @@ func TestRevivingForeverTakesNoMemory(t *testing.T) {
 		}
 	}
 	if n := a.expiries.Len(); n > 2048 {
-		t.Errorf("%d refusals are kept, none is in force", n)
+		t.Errorf("the heap holds %d stale expiries, want at most 2048", n)
 	}
 }

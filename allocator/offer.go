@@ -7,13 +7,14 @@ import (
 	"mezzo/resources"
 )
 
-// Offer is resources of one agent that a framework may use for one of its roles.
+// Offer is a set of resources on one agent that a framework may use in one of its roles. Allocate
+// returns offers, and their resources stay allocated until Release.
 type Offer struct {
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
 	Role      string
 	Resources resources.Resources // allocated to Role
-	Requests  int                 // pending requests that it satisfies
+	Requests  int                 // the number of pending requests that the offer satisfies
 }
 
 // offer allocates part of an agent to a client and adds it to the cycle's offers. A
@@ -25,11 +26,11 @@ func (a *Allocator) offer(ag *agent, c *client, part resources.Resources) {
 	if i >= 0 {
 		part = part.NonShared() // its first offer has the shared volumes already
 	}
-	if ag.last.role != c.role.path || !ag.last.part.Equal(part) {
-		ag.last = lastOffer{c.role.path, part, part.Allocated(c.role.path), ag.last.amountOf(part)}
+	if ag.lastOffer.role != c.role.path || !ag.lastOffer.part.Equal(part) {
+		ag.lastOffer = lastOffer{c.role.path, part, part.Allocated(c.role.path), ag.lastOffer.amountOf(part)}
 	}
-	allocated, nonShared, before := ag.last.allocated, part.NonShared(), ag.allocations[c.framework.ID]
-	a.charge(c, ag.last.amount, before)
+	allocated, nonShared, before := ag.lastOffer.allocated, part.NonShared(), ag.allocations[c.framework.ID]
+	a.charge(c, ag.lastOffer.amount, before)
 	a.setAllocation(ag, c.framework.ID, before.Add(allocated))
 	a.consume(c.role.path, part, 1)
 	ag.allocated = ag.allocated.Add(nonShared)
@@ -44,9 +45,8 @@ func (a *Allocator) offer(ag *agent, c *client, part resources.Resources) {
 	a.offers = append(a.offers, Offer{Framework: c.framework.ID, Agent: ag.ID, Role: c.role.path, Resources: allocated})
 }
 
-// lastOffer is the last part of an agent that was offered, with what was computed
-// from it. An agent is mostly offered, declined and offered again as the same part,
-// so that most offers find the results here.
+// lastOffer caches values computed from the part of an agent that was offered most recently. The
+// same part is usually offered, declined and offered again, so most offers hit this cache.
 type lastOffer struct {
 	role      string
 	part      resources.Resources
@@ -54,7 +54,7 @@ type lastOffer struct {
 	amount    resources.Quantities // the quantities of part, without shared volumes
 }
 
-// amountOf returns the quantities of part, without shared volumes.
+// amountOf returns the quantities of part, excluding shared volumes, from the cache if possible.
 func (l *lastOffer) amountOf(part resources.Resources) resources.Quantities {
 	if l.part.Equal(part) {
 		return l.amount

@@ -8,31 +8,32 @@ import (
 	"mezzo/resources/quota"
 )
 
-// limitTo divides res into equal parts and returns one of them, as far as the allowance permits. A nil
-// allowance permits everything. Resources that can't be divided, such as volumes, are returned whole
-// or not at all.
+// limitTo divides res into equal parts and returns one part, capped by the quota allowance. It
+// deducts the result from the allowance. A nil allowance permits everything. Indivisible resources,
+// such as volumes, are returned whole or not at all.
 func (a *Allocator) limitTo(res resources.Resources, parts int, allowance *quota.Allowance) resources.Resources {
 	return res.Trim(func(item resources.Resource) resources.Scalar {
-		x := item.Part(parts)
+		amount := item.Part(parts)
 		if allowance == nil || !underQuota(&item) {
-			return x
+			return amount
 		}
-		d, depth := a.ledger.Names.Of(item.Name()), 0
+		dim, depth := a.ledger.Names.Of(item.Name()), 0
 		if to := item.ReservedTo(); to != "" {
 			depth = 1 + strings.Count(to, "/")
 		}
-		x = max(0, min(x, allowance.Left(d, depth)))
-		if item.Indivisible() && x < item.Scalar() {
+		amount = max(0, min(amount, allowance.Left(dim, depth)))
+		if item.Indivisible() && amount < item.Scalar() {
 			return 0
 		}
-		allowance.Use(d, depth, x)
-		return x
+		allowance.Use(dim, depth, amount)
+		return amount
 	})
 }
 
-// partFor returns what client c is offered of agent ag when the agent is split into the given number
-// of parts; nothing if c is not eligible. If one part is too small for the client, or refused by it,
-// partFor tries larger ones: 1/8, 1/4, 1/2, and at last everything.
+// partFor returns the resources to offer client c when agent ag is split into the given number of
+// parts. The result is empty if c is not eligible. If the part is below the client's minimum or the
+// client has refused it, partFor retries with larger parts: for example 1/8, 1/4, 1/2 and finally
+// the whole. For guaranteedOnly, see pass.
 func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool) resources.Resources {
 	v := a.view(ag, c.role.path, c.framework.Caps)
 	if v.resources.IsEmpty() || !a.constraintAllows(ag, c) {
@@ -53,11 +54,11 @@ func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool
 	}
 }
 
-// accepts reports whether part reaches the client's minimum and is not refused by it.
-// If partial is false, part is all of the view, and the answer is mostly known already.
+// accepts reports whether part meets the client's minimum and is not covered by one of its refusals.
+// If partial is false, part must equal v.resources, so that the results cached in v apply.
 func (a *Allocator) accepts(v *view, c *client, part resources.Resources, partial bool) bool {
 	if !partial {
-		ok := v.enough
+		ok := v.meetsMinimum
 		if c.minima != nil {
 			ok = c.minima.MetBy(v.amount)
 		}
@@ -67,8 +68,7 @@ func (a *Allocator) accepts(v *view, c *client, part resources.Resources, partia
 	return !nonShared.IsEmpty() && a.minimaOf(c).MetBy(nonShared.Quantities()) && !v.agent.refuses(c, part)
 }
 
-// refuses reports whether the client has refused these resources of the agent, alone or
-// together with others.
+// refuses reports whether the client has a refusal on this agent that covers all of part.
 func (ag *agent) refuses(c *client, part resources.Resources) bool {
 	return slices.ContainsFunc(ag.refusals, func(r *refusal) bool {
 		return r.clients.Has(c.index) && r.resources.Contains(part)

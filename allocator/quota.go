@@ -12,8 +12,8 @@ import (
 // Quota is a role's guarantee and limit.
 type Quota = quota.Quota
 
-// SetQuotas replaces the quotas of the named roles, all of them or, on an error, none. The
-// rules are those of quota.Ledger.Replace.
+// SetQuotas atomically replaces the quotas of the named roles. See quota.Ledger.Replace for the
+// validation rules and the meaning of force.
 func (a *Allocator) SetQuotas(quotas map[string]Quota, force bool) error {
 	if err := a.ledger.Replace(quotas, a.nonRevocable, force); err != nil {
 		return fmt.Errorf("set quota: %w", err)
@@ -50,26 +50,28 @@ func (a *Allocator) consume(role string, res resources.Resources, sign resources
 	}
 }
 
-// countFree adds the free resources of an agent to the allocator's sums if sign is 1, and
-// removes them if it is -1. Reserved resources count as consumed by their role even while
-// they are free: nobody else can use them. It must run before and after each change of
-// agent.free or agent.holds, and renews agent.unreserved and agent.maxParts.
+// countFree adds an agent's free resources to the cluster-wide sums if sign is 1, and subtracts them
+// if sign is -1. It must be called with -1 before, and with 1 after, every change to agent.free or
+// agent.holds. It also recomputes agent.unreserved and agent.maxParts.
+//
+// Reserved resources count as consumed by their role even while they are free, because other roles
+// cannot use them.
 func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 	if !a.ledger.IsEmpty() {
 		a.eligibilityVersion++ // more headroom may make clients eligible elsewhere
 	}
 	if ag.maxParts > 0 {
-		a.splittable--
+		a.splittableAgents--
 	}
 	ag.unreserved, ag.maxParts = ag.unreserved[:0], 0
 	for item := range ag.free.All() {
-		switch to, d, x := item.ReservedTo(), a.ledger.Names.Of(item.Name()), item.Scalar(); {
+		switch reservedTo, dim, amount := item.ReservedTo(), a.ledger.Names.Of(item.Name()), item.Scalar(); {
 		case !underQuota(&item):
-		case to != "":
-			a.ledger.Consume(to, d, sign*x)
+		case reservedTo != "":
+			a.ledger.Consume(reservedTo, dim, sign*amount)
 		case len(ag.holds) == 0:
-			ag.unreserved.Add(d, x)
-			a.freeUnreserved.Add(d, sign*x)
+			ag.unreserved.Add(dim, amount)
+			a.freeUnreserved.Add(dim, sign*amount)
 		}
 	}
 	if sign > 0 && len(ag.unreserved) > 0 {
@@ -79,13 +81,13 @@ func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 		}
 	}
 	if ag.maxParts > 0 {
-		a.splittable++
+		a.splittableAgents++
 	}
 }
 
-// allowanceOf returns what quotas still let a role have; nil if they don't restrict it. If
-// guaranteedOnly is set, that is at most what the role's guarantees are short of. The
-// result is valid until the next call.
+// allowanceOf returns how much more quotas allow a role to be allocated, or nil if they do not
+// restrict the role. If guaranteedOnly is set, each guaranteed resource is capped at the unsatisfied
+// amount. The result is valid until the next call.
 func (a *Allocator) allowanceOf(r *role, guaranteedOnly bool) *quota.Allowance {
 	if !a.ledger.Restricts(r.account) {
 		return nil
@@ -94,9 +96,9 @@ func (a *Allocator) allowanceOf(r *role, guaranteedOnly bool) *quota.Allowance {
 	return &a.allowance
 }
 
-// quotaAllows reports whether quotas leave the client at least the smallest amount that it
-// accepts of an agent. On agents where clients see different resources it always reports
-// true, and partFor decides: reserved resources need no allowance.
+// quotaAllows reports whether the client's allowance covers at least one of its minimum offer sizes.
+// If clients differ in what they may use of the agent, it always returns true and leaves the
+// decision to partFor, because reserved resources may need no allowance.
 func (a *Allocator) quotaAllows(ag *agent, c *client, guaranteedOnly bool) bool {
 	allowance, minima := a.allowanceOf(c.role, guaranteedOnly), a.minimaOf(c)
 	return allowance == nil || !ag.sameForAll() || len(minima) == 0 || slices.ContainsFunc(minima, func(q resources.Quantities) bool {

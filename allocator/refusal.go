@@ -8,15 +8,16 @@ import (
 	"mezzo/resources"
 )
 
-// refusal is resources of an agent that some clients refused. While it is in force, they
-// are not offered these resources nor any part of them. Clients that refused the same
-// resources share one refusal.
+// refusal records that some clients declined a set of resources on an agent (a filter, in Mesos's
+// terms). While it is in force, these clients are not offered the resources or any subset of them.
+// Clients that refused the same resources share one refusal, but each has its own expiry.
 type refusal struct {
 	agent     *agent // nil once the agent was removed
 	resources resources.Resources
 	clients   bitset.Set // never empty
-	// repeats is how many more times a client refused the same while its refusal was in
-	// force. Each time has an entry in Allocator.expiries; the last one to end counts.
+	// repeats counts how often a client refused the same resources again while its refusal was in
+	// force. Each repeat has its own entry in Allocator.expiries, and the client's refusal ends when
+	// the last of these entries expires.
 	repeats map[*client]int
 }
 
@@ -32,15 +33,15 @@ type expiry struct {
 // client's refusals were not cleared since.
 func (e *expiry) inForce() bool { return e.refusal.agent != nil && e.generation == e.client.generation }
 
-func earlier(a, b *expiry) bool { return a.endsAt.Before(b.endsAt) }
+func expiresBefore(a, b *expiry) bool { return a.endsAt.Before(b.endsAt) }
 
-// refuse stops offers of res and of parts of it to client c for duration d. If the client
-// refused the same before, the later end counts.
+// refuse stops offers of res, and of any subset of it, to client c for duration d. If the client
+// already refuses the same resources, the later end time applies.
 //
-// Preconditions: the caller calls setFree afterwards, which renews the agent's views.
+// Preconditions: the caller calls setFree afterwards, which invalidates the agent's views.
 func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Resources, d time.Duration) {
 	if res.Equal(ag.Total) {
-		res = ag.Total // equal, and saves a copy for each agent
+		res = ag.Total // share the memory instead of retaining an equal copy
 	}
 	d = min(max(d, a.cfg.MinRefuse), MaxRefuse)
 	i := slices.IndexFunc(ag.refusals, func(o *refusal) bool { return o.resources.Equal(res) })
@@ -58,16 +59,17 @@ func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Re
 		}
 		ref.repeats[c]++
 	}
-	// A client that refuses for a year and revives at once, again and again, would fill
-	// the memory with expiries that are no longer in force.
-	if a.expiries.Len() >= a.purgeAt {
+	// Purge stale entries. Otherwise a client that repeatedly refuses for a year and then revives
+	// could grow the heap without bound.
+	if a.expiries.Len() >= a.purgeThreshold {
 		a.expiries.Filter((*expiry).inForce)
-		a.purgeAt = max(1024, 2*a.expiries.Len())
+		a.purgeThreshold = max(1024, 2*a.expiries.Len())
 	}
 	a.expiries.Push(expiry{now.Add(d), ref, c, c.generation})
 }
 
-// expire ends the refusals whose time has come.
+// expire ends the refusals that have expired by now, and drops stale entries from the top of the
+// heap.
 func (a *Allocator) expire(now time.Time) {
 	for e := a.expiries.Min(); e != nil && (!e.endsAt.After(now) || !e.inForce()); e = a.expiries.Min() {
 		switch e := a.expiries.Pop(); {

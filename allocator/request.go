@@ -16,7 +16,7 @@ type Request struct {
 	Amount resources.Quantities
 }
 
-// String returns the request as people read it: "cpus:2;mem:1024 of agent A".
+// String returns the request in human-readable form: "cpus:2;mem:1024 of agent A".
 func (r Request) String() string {
 	if r.Agent == "" {
 		return r.Amount.String()
@@ -28,7 +28,7 @@ func (r Request) String() string {
 // also clears the framework's refusals: a framework that asks for resources wants offers.
 //
 // Errors: errs.Exhausted if no agent could satisfy one of the requests even if nothing ran on
-// it; the text has the largest amount on one agent. While there are no agents, any amount is
+// it; the error states the largest available amounts. While there are no agents, any amount is
 // accepted. errs.NotFound if the framework, or the agent of a request, is unknown.
 // errs.Invalid if an amount is empty.
 func (a *Allocator) SetRequests(id ids.FrameworkID, list []Request) error {
@@ -62,10 +62,10 @@ func (a *Allocator) Requests(id ids.FrameworkID) []Request {
 // have any.
 func (a *Allocator) setPending(fw *framework, list []Request) {
 	if len(fw.requests) > 0 {
-		a.requesting--
+		a.frameworksWithRequests--
 	}
 	if fw.requests = list; len(list) > 0 {
-		a.requesting++
+		a.frameworksWithRequests++
 	}
 }
 
@@ -85,31 +85,31 @@ func (a *Allocator) checkRequest(fw *framework, r Request) error {
 	if len(agents) == 0 {
 		return nil // agents that register later may satisfy it
 	}
-	var most resources.Quantities
+	var largest resources.Quantities
 	for _, c := range fw.sortedClients() {
 		for _, ag := range agents {
 			if !c.subscribed || !a.constraintAllows(ag, c) {
 				continue
 			}
-			has := usable(ag, ag.Total, c.role.path, fw.Caps).Quantities()
-			if has.Contains(r.Amount) {
+			available := usableResources(ag, ag.Total, c.role.path, fw.Caps).Quantities()
+			if available.Contains(r.Amount) {
 				return nil
 			}
-			most = most.Max(has)
+			largest = largest.Max(available)
 		}
 	}
-	return fmt.Errorf("no agent is large enough, the most on one is %v: %w", most, errs.Exhausted)
+	return fmt.Errorf("no agent is large enough, the most on one is %v: %w", largest, errs.Exhausted)
 }
 
-// requested returns the part of has that satisfies a pending request of client c, where has
-// is what agent ag can offer c now. If has is enough for each of several requests, the first
-// one counts. If it is enough for none, the result is empty.
-func (a *Allocator) requested(ag *agent, c *client, has resources.Resources) resources.Resources {
+// requestedPart returns the subset of available that satisfies a pending request of client c.
+// available is everything that agent ag can offer c now. If several requests fit, the first is used.
+// If none fits, the result is empty.
+func (a *Allocator) requestedPart(ag *agent, c *client, available resources.Resources) resources.Resources {
 	for _, r := range c.framework.requests {
-		if r.Agent != "" && r.Agent != ag.ID || !has.Quantities().Contains(r.Amount) {
+		if r.Agent != "" && r.Agent != ag.ID || !available.Quantities().Contains(r.Amount) {
 			continue
 		}
-		part, ok := has.Find(r.Amount.Resources(), c.role.path)
+		part, ok := available.Find(r.Amount.Resources(), c.role.path)
 		if ok && a.minimaOf(c).MetBy(part.Quantities()) && !ag.refuses(c, part) {
 			return part
 		}
@@ -117,13 +117,15 @@ func (a *Allocator) requested(ag *agent, c *client, has resources.Resources) res
 	return resources.Resources{}
 }
 
-// prefer returns the client to serve next, and what to offer it. A client with a pending
-// request that agent ag satisfies comes first, if its role has the same share as c's role, and
-// no eligible client of its role has a smaller share. It is offered just what it requested if
-// other clients may want the agent too, otherwise everything. If there is no such client,
-// prefer returns c and part.
-func (a *Allocator) prefer(ag *agent, c *client, part resources.Resources) (*client, resources.Resources) {
-	othersWait := a.interested.Len() > 1
+// preferRequester breaks ties in favor of pending requests. c and part are the result of the normal
+// search by share. It returns the client to serve and the resources to offer.
+//
+// A client is preferred if agent ag can satisfy one of its requests, its role is tied with c's role,
+// and no eligible client in its role has a smaller share. It is offered only the requested amount if
+// the agent has other candidates, and everything it may use otherwise. If no client qualifies, c and
+// part are returned unchanged.
+func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resources) (*client, resources.Resources) {
+	othersWait := a.candidates.Len() > 1
 	for r := range a.roleOrder.Order() {
 		if !a.roleOrder.Tied(r.node, c.role.node) {
 			continue
@@ -133,7 +135,7 @@ func (a *Allocator) prefer(ag *agent, c *client, part resources.Resources) (*cli
 			if first != nil && !r.order.Tied(next.node, first.node) {
 				break
 			}
-			if !a.interested.Has(next.index) || first != nil && len(next.framework.requests) == 0 {
+			if !a.candidates.Has(next.index) || first != nil && len(next.framework.requests) == 0 {
 				continue
 			}
 			all := a.partFor(ag, next, 1, false)
@@ -143,7 +145,7 @@ func (a *Allocator) prefer(ag *agent, c *client, part resources.Resources) (*cli
 			if first == nil {
 				first = next
 			}
-			if requested := a.requested(ag, next, all); !requested.IsEmpty() {
+			if requested := a.requestedPart(ag, next, all); !requested.IsEmpty() {
 				if othersWait {
 					return next, requested
 				}
@@ -154,7 +156,8 @@ func (a *Allocator) prefer(ag *agent, c *client, part resources.Resources) (*cli
 	return c, part
 }
 
-// removeSatisfied removes the pending requests that the offer satisfies.
+// removeSatisfied removes every pending request that, taken on its own, fits into the offer. It
+// records their number in o.Requests.
 func (a *Allocator) removeSatisfied(o *Offer) {
 	fw, q := a.frameworks[o.Framework], o.Resources.Quantities()
 	left := slices.DeleteFunc(slices.Clone(fw.requests), func(r Request) bool {

@@ -7,7 +7,8 @@ import (
 	"mezzo/resources/quota"
 )
 
-// role is a role with at least one client.
+// role is the allocator's state for one role. It exists only while the role has at least one client,
+// that is, a framework that is subscribed in it or has resources allocated for it.
 type role struct {
 	path        string                 // such as "eng/web"
 	node        *sorter.Node[*role]    // the role's node in Allocator.roleOrder
@@ -17,7 +18,7 @@ type role struct {
 	activeCount int                    // active clients, without those skipped in this pass
 }
 
-// role returns the role with this path, which it adds if there is none.
+// role returns the role with this path, creating it if necessary.
 func (a *Allocator) role(path string) *role {
 	if r := a.roles[path]; r != nil {
 		return r
@@ -28,7 +29,8 @@ func (a *Allocator) role(path string) *role {
 	return r
 }
 
-// Share is the share of a role and the roles below it, outstanding offers included.
+// Share is the dominant share of a role together with its descendants. Outstanding offers count
+// toward it.
 type Share struct {
 	Role string
 	sorter.Share

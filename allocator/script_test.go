@@ -1,8 +1,8 @@
 package allocator
 
-// Goal: stories of small clusters that show what the allocator does. Method: scripts in testdata.
-// Each command is a call, followed by its result, and Check runs after each. `go test -rewrite`
-// writes new results: read the diff, and keep only what you can explain.
+// This file interprets the scripts in testdata, which show the allocator's behavior in small
+// clusters. `go test -rewrite` regenerates the expected results. Review the diff afterwards, and
+// keep only the changes that you can explain.
 
 import (
 	"fmt"
@@ -19,6 +19,8 @@ import (
 	"mezzo/resources"
 )
 
+// TestScripts checks that each command in testdata produces the output recorded below it, and that
+// the allocator's invariants hold after every command.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &script{now: time.Unix(0, 0)}
@@ -45,6 +47,7 @@ type script struct {
 	offers []Offer
 }
 
+// commands maps each script command to its handler, whose comment gives the syntax.
 var commands = map[string]func(*script, *testing.T, *datadriven.TestData) string{
 	"new":        (*script).create,
 	"agent":      (*script).agent,
@@ -78,10 +81,11 @@ func arg(d *datadriven.TestData, key string) string {
 	return ""
 }
 
-func words(text string) []string {
+func splitList(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
+// errText formats the result of a call as script output.
 func errText(err error) string {
 	if err != nil {
 		return err.Error() + "\n"
@@ -97,11 +101,17 @@ func parse(t *testing.T, d *datadriven.TestData, text string) resources.Resource
 	return res
 }
 
-// new [min=cpus:1|mem:32] [unfair=x] [gpus-for-all] [split] [share=cpus:1] [region=here]
-// [roles=random] [frameworks=random]
+// create starts over with a new allocator. The arguments set Config fields; for example, unfair
+// names the resources excluded from fair sharing, and share is MinOfferShare.
+//
+//	new [min=cpus:1|mem:32] [unfair=x] [gpus-for-all] [split] [share=cpus:1] [region=here]
+//	    [roles=random] [frameworks=random]
 func (s *script) create(t *testing.T, d *datadriven.TestData) string {
-	cfg := Config{WholeAgents: !d.HasArg("split"), GPUsForAll: d.HasArg("gpus-for-all"), FairSharingExcludedResourceNames: words(arg(d, "unfair")),
-		Region: arg(d, "region"), RoleSorter: arg(d, "roles"), FrameworkSorter: arg(d, "frameworks")}
+	cfg := Config{
+		WholeAgents: !d.HasArg("split"), GPUsForAll: d.HasArg("gpus-for-all"),
+		FairSharingExcludedResourceNames: splitList(arg(d, "unfair")),
+		Region:                           arg(d, "region"), RoleSorter: arg(d, "roles"), FrameworkSorter: arg(d, "frameworks"),
+	}
 	if d.HasArg("share") {
 		cfg.MinOfferShare = quantities(arg(d, "share"))
 	}
@@ -118,9 +128,11 @@ func (s *script) create(t *testing.T, d *datadriven.TestData) string {
 	return errText(err)
 }
 
-// agent ID [update] [host=h] [region=r]
-// total
-// used by FRAMEWORK: resources
+// agent adds or updates an agent. Any number of "used by" lines may follow the total.
+//
+//	agent ID [update] [host=h] [region=r]
+//	TOTAL
+//	used by FRAMEWORK: RESOURCES
 func (s *script) agent(t *testing.T, d *datadriven.TestData) string {
 	info := Agent{ID: ids.AgentID(d.CmdArgs[0].Key), Hostname: arg(d, "host"), Region: arg(d, "region")}
 	used := map[ids.FrameworkID]resources.Resources{}
@@ -138,10 +150,12 @@ func (s *script) agent(t *testing.T, d *datadriven.TestData) string {
 	return errText(s.a.AddAgent(info, used))
 }
 
-// agents: what is available and used of each
+// listAgents implements "agents", which prints each agent's free and allocated resources.
 func (s *script) listAgents(*testing.T, *datadriven.TestData) string {
 	var b strings.Builder
-	for _, ag := range slices.SortedFunc(slices.Values(s.a.agentList), func(x, y *agent) int { return strings.Compare(string(x.ID), string(y.ID)) }) {
+	for _, ag := range slices.SortedFunc(slices.Values(s.a.agentList), func(x, y *agent) int {
+		return strings.Compare(string(x.ID), string(y.ID))
+	}) {
 		fmt.Fprintf(&b, "%s available %v\n", ag.ID, ag.free)
 		for _, f := range slices.Sorted(maps.Keys(ag.allocations)) {
 			fmt.Fprintf(&b, "  %s uses %v\n", f, ag.allocations[f])
@@ -150,14 +164,17 @@ func (s *script) listAgents(*testing.T, *datadriven.TestData) string {
 	return b.String()
 }
 
-// framework ID roles=(a,b) [suppressed=(a)] [revocable] [shared] [refined] [gpu] [min=cpus:1]
-// [region] [host=h] [update]
+// framework adds or updates a framework. min and host (an offer constraint) apply to its first role.
+//
+//	framework ID roles=(a,b) [suppressed=(a)] [min=cpus:1] [host=h] [update]
+//	    [revocable] [shared] [refined] [gpu] [region]
 func (s *script) framework(t *testing.T, d *datadriven.TestData) string {
 	f := Framework{
 		ID:         ids.FrameworkID(d.CmdArgs[0].Key),
-		Roles:      words(arg(d, "roles")),
-		Suppressed: words(arg(d, "suppressed")),
+		Roles:      splitList(arg(d, "roles")),
+		Suppressed: splitList(arg(d, "suppressed")),
 	}
+	// The names are in the order of the Caps bits.
 	for bit, name := range []string{"revocable", "shared", "refined", "gpu", "region"} {
 		f.Caps.Set(1<<bit, d.HasArg(name))
 	}
@@ -177,7 +194,9 @@ func (s *script) framework(t *testing.T, d *datadriven.TestData) string {
 	return errText(s.a.AddFramework(f))
 }
 
-// remove framework=F | agent=A
+// remove removes a framework or an agent.
+//
+//	remove framework=F|agent=A
 func (s *script) remove(t *testing.T, d *datadriven.TestData) string {
 	if f := arg(d, "framework"); f != "" {
 		return errText(s.a.RemoveFramework(ids.FrameworkID(f)))
@@ -185,39 +204,47 @@ func (s *script) remove(t *testing.T, d *datadriven.TestData) string {
 	return errText(s.a.RemoveAgent(ids.AgentID(arg(d, "agent"))))
 }
 
-// activate | deactivate framework=F | agent=A
+// activate connects or disconnects a framework or an agent.
+//
+//	activate|deactivate framework=F|agent=A
 func (s *script) activate(t *testing.T, d *datadriven.TestData) string {
-	f, g := ids.FrameworkID(arg(d, "framework")), ids.AgentID(arg(d, "agent"))
+	f, agentID := ids.FrameworkID(arg(d, "framework")), ids.AgentID(arg(d, "agent"))
 	switch on := d.Cmd == "activate"; {
 	case on && f != "":
 		return errText(s.a.SetConnected(f, true))
 	case f != "":
 		return errText(s.a.SetConnected(f, false))
 	default:
-		return errText(s.a.SetHold(g, HoldDisconnected, !on))
+		return errText(s.a.SetHold(agentID, HoldDisconnected, !on))
 	}
 }
 
-// suppress | revive FRAMEWORK [roles=(a,b)]
+// suppress stops or resumes offers to a framework.
+//
+//	suppress|revive FRAMEWORK [roles=(a,b)]
 func (s *script) suppress(t *testing.T, d *datadriven.TestData) string {
-	f, roles := ids.FrameworkID(d.CmdArgs[0].Key), words(arg(d, "roles"))
+	f, roles := ids.FrameworkID(d.CmdArgs[0].Key), splitList(arg(d, "roles"))
 	if d.Cmd == "revive" {
 		return errText(s.a.Suppress(f, roles, false))
 	}
 	return errText(s.a.Suppress(f, roles, true))
 }
 
-// weight role=R weight=N in thousandths
+// weight sets a role's weight, in thousandths.
+//
+//	weight role=R weight=N
 func (s *script) weight(t *testing.T, d *datadriven.TestData) string {
 	var w int
 	d.ScanArgs(t, "weight", &w)
 	return errText(s.a.SetWeight(arg(d, "role"), uint32(w)))
 }
 
-// allocate [agents=(a,b)]
+// allocate runs one cycle and prints its offers, numbered for use with decline.
+//
+//	allocate [agents=(a,b)]
 func (s *script) allocate(t *testing.T, d *datadriven.TestData) string {
 	var only []ids.AgentID
-	for _, id := range words(arg(d, "agents")) {
+	for _, id := range splitList(arg(d, "agents")) {
 		only = append(only, ids.AgentID(id))
 	}
 	offers := s.a.Allocate(s.now, only)
@@ -232,7 +259,11 @@ func (s *script) allocate(t *testing.T, d *datadriven.TestData) string {
 	return b.String()
 }
 
-// decline offer=N [refuse=5s], or with input: all of it but what is named
+// decline releases an offer. Resources given on the next line stay allocated, as if the framework
+// had launched a task with them.
+//
+//	decline offer=N [refuse=5s]
+//	[RESOURCES TO KEEP]
 func (s *script) decline(t *testing.T, d *datadriven.TestData) string {
 	var n int
 	d.ScanArgs(t, "offer", &n)
@@ -244,21 +275,24 @@ func (s *script) decline(t *testing.T, d *datadriven.TestData) string {
 	if d.Input != "" {
 		var ok bool
 		if rest, ok = rest.Sub(parse(t, d, d.Input).Allocated(o.Role)); !ok {
-			d.Fatalf(t, "offer has less")
+			d.Fatalf(t, "the offer does not contain the resources to keep")
 		}
 	}
-	return errText(s.a.Release(s.now, Release{o.Framework, o.Agent, rest, refuse(t, d)}))
+	return errText(s.a.Release(s.now, Release{o.Framework, o.Agent, rest, refuseArg(t, d)}))
 }
 
-// release framework=F agent=A [refuse=5s]
-// resources
+// release frees allocated resources, as when a task terminates.
+//
+//	release framework=F agent=A [refuse=5s]
+//	RESOURCES
 func (s *script) release(t *testing.T, d *datadriven.TestData) string {
 	return errText(s.a.Release(s.now, Release{
-		ids.FrameworkID(arg(d, "framework")), ids.AgentID(arg(d, "agent")), parse(t, d, d.Input), refuse(t, d),
+		ids.FrameworkID(arg(d, "framework")), ids.AgentID(arg(d, "agent")), parse(t, d, d.Input), refuseArg(t, d),
 	}))
 }
 
-func refuse(t *testing.T, d *datadriven.TestData) time.Duration {
+// refuseArg returns the duration in the refuse argument, or 0 if there is none.
+func refuseArg(t *testing.T, d *datadriven.TestData) time.Duration {
 	text := arg(d, "refuse")
 	if text == "" {
 		return 0
@@ -270,7 +304,9 @@ func refuse(t *testing.T, d *datadriven.TestData) time.Duration {
 	return v
 }
 
-// wait DURATION | wait wake: until NextWake
+// wait advances the clock by a duration, or to NextWake.
+//
+//	wait DURATION|wake
 func (s *script) wait(t *testing.T, d *datadriven.TestData) string {
 	if d.CmdArgs[0].Key == "wake" {
 		at, ok := s.a.NextWake()
@@ -288,7 +324,7 @@ func (s *script) wait(t *testing.T, d *datadriven.TestData) string {
 	return fmt.Sprintf("at %v\n", s.now.Sub(time.Unix(0, 0)))
 }
 
-// shares: the dominant share of each role, and of its frameworks in it
+// shares prints the dominant share of each role, and of each framework within the role.
 func (s *script) shares(*testing.T, *datadriven.TestData) string {
 	var b strings.Builder
 	for _, path := range slices.Sorted(maps.Keys(s.a.roles)) {
@@ -305,14 +341,18 @@ func (s *script) shares(*testing.T, *datadriven.TestData) string {
 	return b.String()
 }
 
-// hold AGENT draining|deactivated|unlisted [off]
+// hold adds or removes a hold on an agent.
+//
+//	hold AGENT draining|deactivated|unlisted [off]
 func (s *script) hold(t *testing.T, d *datadriven.TestData) string {
 	why := map[string]Hold{"draining": HoldDraining, "deactivated": HoldDeactivated, "unlisted": HoldUnlisted}[d.CmdArgs[1].Key]
 	return errText(s.a.SetHold(ids.AgentID(d.CmdArgs[0].Key), why, !d.HasArg("off")))
 }
 
-// quota [force]
-// role: guarantee cpus:1 limit cpus:2;mem:0
+// quota sets quotas, one role per line. A role without a guarantee or limit loses its quota.
+//
+//	quota [force]
+//	ROLE: [guarantee cpus:1] [limit cpus:2;mem:0]
 func (s *script) quota(t *testing.T, d *datadriven.TestData) string {
 	all := map[string]Quota{}
 	for line := range strings.SplitSeq(strings.TrimSpace(d.Input), "\n") {
@@ -324,7 +364,7 @@ func (s *script) quota(t *testing.T, d *datadriven.TestData) string {
 				q.Guarantee = quantities(fields[i+1])
 				continue
 			}
-			for part := range strings.SplitSeq(fields[i+1], ";") { // zeros count
+			for part := range strings.SplitSeq(fields[i+1], ";") { // quantities would drop a limit of 0
 				name, text, _ := strings.Cut(part, ":")
 				amount, err := resources.ParseScalar(text)
 				if err != nil {
@@ -338,7 +378,8 @@ func (s *script) quota(t *testing.T, d *datadriven.TestData) string {
 	return errText(s.a.SetQuotas(all, d.HasArg("force")))
 }
 
-// quotas: what roles with a quota consume, and what is unmet
+// listQuotas implements "quotas", which prints the consumption and the unsatisfied guarantee of each
+// role that has a quota.
 func (s *script) listQuotas(*testing.T, *datadriven.TestData) string {
 	var b strings.Builder
 	for _, role := range slices.Sorted(maps.Keys(s.a.ledger.Quotas())) {
@@ -348,8 +389,11 @@ func (s *script) listQuotas(*testing.T, *datadriven.TestData) string {
 	return b.String()
 }
 
-// request FRAMEWORK, with a line "cpus:2;mem:32 [of AGENT]" for each request, or
-// none; without input it shows what is pending
+// request replaces a framework's requests with the input, one request per line. With "none" it
+// clears them. With neither, it prints the pending requests.
+//
+//	request FRAMEWORK [none]
+//	cpus:2;mem:32 [of AGENT]
 func (s *script) request(t *testing.T, d *datadriven.TestData) string {
 	id := ids.FrameworkID(d.CmdArgs[0].Key)
 	if d.Input == "" && !d.HasArg("none") {
@@ -364,7 +408,10 @@ func (s *script) request(t *testing.T, d *datadriven.TestData) string {
 	return errText(s.a.SetRequests(id, list))
 }
 
-// explain FRAMEWORK [role=R] [agent=A]
+// explain prints the result of Explain. Each reason starts with the number of agents that it applies
+// to and an example agent.
+//
+//	explain FRAMEWORK [role=R] [agent=A]
 func (s *script) explain(_ *testing.T, d *datadriven.TestData) string {
 	list, err := s.a.Explain(s.now, ids.FrameworkID(d.CmdArgs[0].Key), arg(d, "role"), ids.AgentID(arg(d, "agent")))
 	if err != nil {
@@ -372,7 +419,8 @@ func (s *script) explain(_ *testing.T, d *datadriven.TestData) string {
 	}
 	var b strings.Builder
 	for _, e := range list {
-		fmt.Fprintf(&b, "%s in %s has %v of %v, before it %v, asks for %v\n", e.Framework, e.Role, e.Share.Used, e.Share.Total, e.Before, e.Requests)
+		fmt.Fprintf(&b, "%s in %s has %v of %v, before it %v, asks for %v\n",
+			e.Framework, e.Role, e.Share.Used, e.Share.Total, e.Before, e.Requests)
 		for _, r := range e.Reasons {
 			fmt.Fprintf(&b, "  %d (%s): %s: %s", r.Agents, r.Example, r.Why, r.Detail)
 			if !r.Until.IsZero() {

@@ -5,27 +5,30 @@ import (
 	"mezzo/resources"
 )
 
-// search looks for the client that is offered an agent next. It is a struct, and its
-// visitors are made once, because closures made for each search took a third of a cycle.
+// search holds the arguments and result of one selectClient call, which walks the sorters to find
+// the next client to offer an agent to. The state lives in a struct so that the visitor functions
+// can be created once; allocating closures for every search slows a cycle down measurably.
 type search struct {
 	agent          *agent
 	parts          int // number of parts into which the agent is still to be split
 	guaranteedOnly bool
 
-	// overQuota are the clients found without an allowance; they are skipped for the
-	// rest of the pass. That waits for the end of the search, which walks the sorters.
+	// overQuota collects the clients found to have no quota allowance. selectClient skips them for
+	// the rest of the pass, but only after the search, because the sorters must not change while
+	// they are being iterated.
 	overQuota []*client
 
-	// client is the result, nil as long as none was found, and part what it is offered.
+	// client is the selected client, or nil if none has been found. part is the resources to offer
+	// it.
 	client *client
 	part   resources.Resources
 }
 
-// selectClient returns the client that is to be offered something of an agent, and
-// what; nil if no client is eligible. It is the eligible client with the smallest
-// share, unless one with an equal share has a request that the agent satisfies.
+// selectClient returns the next client to receive an offer from the agent, and the resources to
+// offer. It picks the eligible client with the smallest share, unless a client with an equal share
+// has a request that the agent satisfies. It returns nil if no client is eligible.
 func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*client, resources.Resources) {
-	if ag.exhausted || a.interestedIn(ag).IsEmpty() {
+	if ag.exhausted || a.candidatesFor(ag).IsEmpty() {
 		return nil, resources.Resources{}
 	}
 	a.search = search{agent: ag, parts: parts, guaranteedOnly: guaranteedOnly, overQuota: a.search.overQuota[:0]}
@@ -33,17 +36,18 @@ func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*cl
 	for _, c := range a.search.overQuota {
 		a.skip(c)
 	}
-	if a.requesting > 0 && !guaranteedOnly && a.search.client != nil {
-		return a.prefer(ag, a.search.client, a.search.part)
+	if a.frameworksWithRequests > 0 && !guaranteedOnly && a.search.client != nil {
+		return a.preferRequester(ag, a.search.client, a.search.part)
 	}
 	return a.search.client, a.search.part
 }
 
-// visit ends the search with c if c is eligible. It reports whether to go on.
+// visit is called for each client in sorter order. If c is eligible, visit stores it as the result
+// and returns false to stop the search.
 func (a *Allocator) visit(c *client) bool {
 	s := &a.search
 	switch {
-	case !a.interested.Has(c.index):
+	case !a.candidates.Has(c.index):
 	case s.guaranteedOnly && !a.ledger.HasUnsatisfied(c.role.account) || !a.quotaAllows(s.agent, c, s.guaranteedOnly):
 		s.overQuota = append(s.overQuota, c)
 	default:
@@ -55,24 +59,24 @@ func (a *Allocator) visit(c *client) bool {
 	return true
 }
 
-// interestedIn returns the clients that may be eligible for an agent. Every eligible
-// client is among them, but not all of them are eligible: this is the quick check
-// with bit sets that spares most clients the exact one in partFor.
-func (a *Allocator) interestedIn(ag *agent) bitset.Set {
+// candidatesFor returns a superset of the clients that are eligible for an agent. It is a cheap
+// prefilter on bit sets that avoids the exact check in partFor for most clients. The result is
+// stored in a.candidates and is valid until the next call.
+func (a *Allocator) candidatesFor(ag *agent) bitset.Set {
 	if !ag.sameForAll() {
-		a.interested = append(a.interested[:0], a.activeClients...)
+		a.candidates = append(a.candidates[:0], a.activeClients...)
 	} else if v := a.view(ag, "", 0); v.resources.IsEmpty() {
 		return nil
 	} else {
-		a.interested = append(a.interested[:0], a.unskipped...)
+		a.candidates = append(a.candidates[:0], a.unskipped...)
 		for _, r := range v.refusals {
-			a.interested.RemoveAll(r.clients)
+			a.candidates.RemoveAll(r.clients)
 		}
 	}
 	for _, con := range a.constraints {
 		if !ag.meets(con) {
-			a.interested.RemoveAll(con.clients)
+			a.candidates.RemoveAll(con.clients)
 		}
 	}
-	return a.interested
+	return a.candidates
 }

@@ -31,27 +31,27 @@ func requiredCaps(item resources.Resource) Caps {
 	return c
 }
 
-// view is what clients of one kind may use of an agent. Two clients are of the same kind
-// if the same reservations of the agent include their roles, and if they agree in all
-// capabilities that matter on the agent. Thousands of clients share a few views.
+// view caches the free resources of an agent that a group of equivalent clients may use. Two
+// clients are equivalent if their roles may use the same reservations on the agent, and they agree
+// in all capabilities that matter on the agent. Thousands of clients share a few views.
 //
 // A view is valid as long as the agent's free resources and refusals are the same.
 type view struct {
 	agent *agent
-	// reservedRole is the deepest of agent.reservedRoles that includes the clients'
-	// roles; "" if none does.
+	// reservedRole is the deepest role in agent.reservedRoles that is the clients' role or an
+	// ancestor of it, or "" if there is none.
 	reservedRole string
 	caps         Caps // the clients' capabilities among agent.relevantCaps
 
-	resources resources.Resources  // what these clients may use
-	amount    resources.Quantities // the quantities of resources, without shared volumes
-	enough    bool                 // amount reaches Config.MinAllocatableResources
-	refusals  []*refusal           // those of the agent that cover all of resources
+	resources    resources.Resources  // what these clients may use
+	amount       resources.Quantities // the quantities of resources, without shared volumes
+	meetsMinimum bool                 // amount reaches Config.MinAllocatableResources
+	refusals     []*refusal           // the agent's refusals that cover all of resources
 }
 
 // view returns the view of an agent for clients in role with these capabilities.
-func (a *Allocator) view(ag *agent, role string, has Caps) *view {
-	has &= ag.relevantCaps
+func (a *Allocator) view(ag *agent, role string, caps Caps) *view {
+	caps &= ag.relevantCaps
 	var deepest string
 	for _, r := range ag.reservedRoles {
 		if len(r) > len(deepest) && resources.Within(role, r) {
@@ -59,13 +59,13 @@ func (a *Allocator) view(ag *agent, role string, has Caps) *view {
 		}
 	}
 	for i := range ag.views {
-		if v := &ag.views[i]; v.caps == has && v.reservedRole == deepest {
+		if v := &ag.views[i]; v.caps == caps && v.reservedRole == deepest {
 			return v
 		}
 	}
-	v := view{agent: ag, reservedRole: deepest, caps: has, resources: usable(ag, ag.free, deepest, has)}
-	v.amount = ag.last.amountOf(v.resources)
-	v.enough = a.cfg.MinAllocatableResources.MetBy(v.amount)
+	v := view{agent: ag, reservedRole: deepest, caps: caps, resources: usableResources(ag, ag.free, deepest, caps)}
+	v.amount = ag.lastOffer.amountOf(v.resources)
+	v.meetsMinimum = a.cfg.MinAllocatableResources.MetBy(v.amount)
 	for _, r := range ag.refusals {
 		if r.resources.Contains(v.resources) {
 			v.refusals = append(v.refusals, r)
@@ -75,19 +75,19 @@ func (a *Allocator) view(ag *agent, role string, has Caps) *view {
 	return &ag.views[len(ag.views)-1]
 }
 
-// usable returns the subset of agent ag's resources res that a framework with these
+// usableResources returns the subset of agent ag's resources res that a framework with these
 // capabilities may use in role. It is empty if only shared resources remain.
-func usable(ag *agent, res resources.Resources, role string, has Caps) resources.Resources {
-	if ag.relevantCaps&^has&(CapGPU|CapRegion) != 0 {
+func usableResources(ag *agent, res resources.Resources, role string, caps Caps) resources.Resources {
+	if ag.relevantCaps&^caps&(CapGPU|CapRegion) != 0 {
 		return resources.Resources{}
 	}
-	res = res.Filter(func(item resources.Resource) bool { return item.AllocatableTo(role) && requiredCaps(item)&^has == 0 })
+	res = res.Filter(func(item resources.Resource) bool { return item.AllocatableTo(role) && requiredCaps(item)&^caps == 0 })
 	if res.NonShared().IsEmpty() {
 		return resources.Resources{}
 	}
 	return res
 }
 
-// sameForAll reports whether all clients may use the same of this agent: nothing free is
-// reserved, and no capability matters.
+// sameForAll reports whether all clients have the same view of this agent, which is the case if no
+// free resource is reserved and no capability matters.
 func (ag *agent) sameForAll() bool { return ag.relevantCaps == 0 && len(ag.reservedRoles) == 0 }

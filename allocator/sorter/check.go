@@ -8,7 +8,8 @@ import (
 	"mezzo/resources"
 )
 
-// Check verifies the invariants and returns errs.Corrupt for the first violation.
+// Check verifies the invariants listed in the package comment, and that each client's charge equals
+// charged(client). It returns errs.Corrupt for the first violation.
 func (s *DRF[T]) Check(charged func(T) resources.Quantities) error {
 	return s.check(s.root, charged)
 }
@@ -18,7 +19,7 @@ func (s *DRF[T]) check(n *Node[T], charged func(T) resources.Quantities) error {
 	var sum resources.Amounts
 	active := n.leaf && n.active
 	if n.leaf {
-		s.totals.count(&sum, charged(n.client), 1)
+		s.totals.accumulate(&sum, charged(n.client), 1)
 	}
 	for _, c := range n.children {
 		if err := s.check(c, charged); err != nil {

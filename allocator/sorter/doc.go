@@ -1,8 +1,10 @@
 // Package sorter keeps clients in the order in which they should be offered resources: by
 // Dominant Resource Fairness (Ghodsi et al., NSDI 2011), hierarchical and weighted.
 //
-// A client has a path such as "eng/web", and the paths form a tree. What a client is allocated is
-// charged to it and to every node above it. A node's share is
+// A client is anything that competes for resources: the allocator uses one sorter for the roles,
+// and one per role for its frameworks. Each client has a path such as "eng/web", and the paths
+// form a tree. Resources allocated to a client are charged to it and to all of its ancestors. A
+// node's share is
 //
 //	share = max over resources (charged / total) ÷ weight
 //
@@ -26,9 +28,9 @@
 //
 // Invariants, verified by Check:
 //
-//  1. What a node is charged is the sum of what its children are charged.
+//  1. An inner node's charge is the sum of its children's charges.
 //  2. The active children of a node are sorted, unless the totals changed since they were visited.
-//  3. A node is active exactly if an active client is at or below it.
+//  3. A node is active if and only if an active client is at or below it.
 //
-// Pure; not safe for concurrent use.
+// The package does no I/O and is not safe for concurrent use.
 package sorter

@@ -12,8 +12,8 @@ import (
 type DRF[T any] struct {
 	totals  *Totals
 	root    *Node[T]
-	weights map[string]uint32 // by path, also of nodes that don't exist
-	order   iter.Seq[T]       // the result of Order: making it for each call would allocate memory
+	weights map[string]uint32 // by path, including paths that have no node
+	order   iter.Seq[T]       // returned by Order; created once to avoid allocations
 }
 
 var _ Sorter[int] = (*DRF[int])(nil)
@@ -45,7 +45,8 @@ func (s *DRF[T]) Add(path string, client T) *Node[T] {
 	return n
 }
 
-// child returns the child of n with this name, which it adds if there is none.
+// child returns the child of n with this name, creating it if necessary. A new child starts with the
+// smallest chargeCount of its active siblings; see Add.
 func (s *DRF[T]) child(n *Node[T], name string) *Node[T] {
 	if c := n.children[name]; c != nil {
 		return c
@@ -61,45 +62,49 @@ func (s *DRF[T]) child(n *Node[T], name string) *Node[T] {
 		}
 	}
 	for i, slot := range n.order {
-		if times := n.slots.At(slot).chargeCount; i == 0 || times < c.chargeCount {
-			c.chargeCount = times
+		if count := n.slots.At(slot).chargeCount; i == 0 || count < c.chargeCount {
+			c.chargeCount = count
 		}
 	}
 	n.addChild(c)
 	return c
 }
 
-// insertAbove inserts a node between the leaf n and its parent, and returns it. Clients below n's path can
-// then be added beside n: before a/x is added, the leaf a gets a node above it, which becomes the parent of both.
+// insertAbove replaces the leaf n with a new inner node, makes n that node's child with the name "",
+// and returns the inner node. For example, adding "a/x" while "a" is a client creates an inner node
+// "a" with the children "" and "x". n itself must remain the leaf, because the caller of Add holds a
+// pointer to it.
 func (s *DRF[T]) insertAbove(n *Node[T]) *Node[T] {
-	up := *n
-	up.leaf, up.client, up.charged = false, *new(T), slices.Clone(n.charged)
-	up.parent.children[up.name] = &up
-	up.parent.slots.Set(up.slot, &up)
+	inner := *n
+	inner.leaf, inner.client, inner.charged = false, *new(T), slices.Clone(n.charged)
+	inner.parent.children[inner.name] = &inner
+	inner.parent.slots.Set(inner.slot, &inner)
 	n.name, n.depth, n.weight = "", n.depth+1, WeightUnit
-	if up.addChild(n); n.active {
-		up.order = []int32{n.slot}
+	if inner.addChild(n); n.active {
+		inner.order = []int32{n.slot}
 	}
-	return &up
+	return &inner
 }
 
 // Remove removes a client, and subtracts its charge from the nodes above it.
 func (s *DRF[T]) Remove(n *Node[T]) {
 	s.SetActive(n, false)
-	for up := n.parent; up != nil; up = up.parent {
-		s.update(up, func() {
+	for ancestor := n.parent; ancestor != nil; ancestor = ancestor.parent {
+		s.update(ancestor, func() {
 			for d, amount := range n.charged {
-				up.charged[d] -= amount
+				ancestor.charged[d] -= amount
 			}
 		})
 	}
+	// Unlink the node, and every ancestor that is left without children.
 	for n.leaf = false; n.parent != nil && len(n.children) == 0; n = n.parent {
 		delete(n.parent.children, n.name)
 		n.parent.slots.Remove(n.slot)
 	}
 }
 
-// SetActive determines whether Order visits a client.
+// SetActive sets whether Order visits a client. The change propagates upward, because an inner node
+// is active as long as it has an active child.
 func (s *DRF[T]) SetActive(n *Node[T], on bool) {
 	p := n.parent
 	switch {
@@ -135,10 +140,11 @@ func (s *DRF[T]) Charge(n *Node[T], q resources.Quantities) { s.charge(n, q, 1) 
 // Refund subtracts an amount that Charge added.
 func (s *DRF[T]) Refund(n *Node[T], q resources.Quantities) { s.charge(n, q, -1) }
 
+// charge adds q to n and its ancestors if sign is 1, and subtracts it if sign is -1.
 func (s *DRF[T]) charge(n *Node[T], q resources.Quantities, sign resources.Scalar) {
 	for ; n != nil; n = n.parent {
 		s.update(n, func() {
-			s.totals.count(&n.charged, q, sign)
+			s.totals.accumulate(&n.charged, q, sign)
 			if sign > 0 {
 				n.chargeCount++
 			}
@@ -162,6 +168,8 @@ func (s *DRF[T]) update(n *Node[T], f func()) {
 // Order iterates over the active clients, the one with the smallest share first.
 func (s *DRF[T]) Order() iter.Seq[T] { return s.order }
 
+// walk yields the active clients below n, depth first. It returns false if yield stopped the
+// iteration.
 func (s *DRF[T]) walk(n *Node[T], yield func(T) bool) bool {
 	s.sort(n)
 	for _, slot := range n.order {
@@ -177,7 +185,7 @@ func (s *DRF[T]) walk(n *Node[T], yield func(T) bool) bool {
 	return true
 }
 
-// isSorted reports whether the children of n are in order and have the shares that follow from the totals.
+// isSorted reports whether the cached shares and order of n's children reflect the current totals.
 func (s *DRF[T]) isSorted(n *Node[T]) bool { return n.version == s.totals.version }
 
 // sort computes the shares of the children of n and sorts them, if the totals changed since the last time.
@@ -193,7 +201,7 @@ func (s *DRF[T]) sort(n *Node[T]) {
 	n.version = s.totals.version
 }
 
-// Tied reports whether two active clients have equal shares at the level of the tree where their paths part.
+// Tied reports whether two active clients have equal shares at the level of the tree where their paths diverge.
 func (s *DRF[T]) Tied(a, b *Node[T]) bool {
 	for a.depth > b.depth {
 		a = a.parent

@@ -1,8 +1,7 @@
 package sorter
 
-// Goal: after any sequence of calls, the order is the one that hierarchical, weighted DRF defines.
-// Method: random calls, compared with a simple tree that is built again for each check, with shares
-// as big.Rat; and examples.
+// These tests compare the DRF sorter with a naive model, which rebuilds its tree for every check
+// and computes shares as big.Rat.
 
 import (
 	"cmp"
@@ -20,18 +19,20 @@ import (
 	"mezzo/resources"
 )
 
-func q(text string) resources.Quantities { return resources.MustParse(text).Quantities() }
+func quantities(text string) resources.Quantities { return resources.MustParse(text).Quantities() }
 
-// naive is the simple model: what each client is charged, by path.
+// naive is the reference model. Its maps are keyed by path.
 type naive struct {
-	clients map[string]*Node[string]
-	active  map[string]bool
-	charged map[string]resources.Quantities
-	weight  map[string]uint32
-	times   map[string]uint64 // by path of the node, a client above others with "/" behind
-	totals  resources.Quantities
+	clients      map[string]*Node[string]
+	active       map[string]bool
+	charged      map[string]resources.Quantities
+	weight       map[string]uint32
+	chargeCounts map[string]uint64 // Node.chargeCount; the "" child of node "a" has the key "a/"
+	totals       resources.Quantities
 }
 
+// share returns the combined dominant share of the clients. The resource named "free" is excluded
+// from fair sharing in this test.
 func (n *naive) share(clients []string) *big.Rat {
 	var sum resources.Quantities
 	for _, p := range clients {
@@ -59,30 +60,32 @@ func (n *naive) order(prefix string) []string {
 	}
 	names := slices.SortedFunc(maps.Keys(children), func(a, b string) int {
 		return cmp.Or(
-			n.weighted(prefix, a, children[a]).Cmp(n.weighted(prefix, b, children[b])),
-			cmp.Compare(n.times[prefix+a], n.times[prefix+b]),
+			n.weightedShare(prefix, a, children[a]).Cmp(n.weightedShare(prefix, b, children[b])),
+			cmp.Compare(n.chargeCounts[prefix+a], n.chargeCounts[prefix+b]),
 			cmp.Compare(a, b),
 		)
 	})
 	var out []string
 	for _, name := range names {
-		switch only := prefix + name; {
+		switch path := prefix + name; {
 		case name == "":
 			if own := strings.TrimSuffix(prefix, "/"); n.active[own] {
 				out = append(out, own)
 			}
-		case len(children[name]) == 1 && children[name][0] == only:
-			if n.active[only] {
-				out = append(out, only)
+		case len(children[name]) == 1 && children[name][0] == path:
+			if n.active[path] {
+				out = append(out, path)
 			}
 		default:
-			out = append(out, n.order(only+"/")...)
+			out = append(out, n.order(path+"/")...)
 		}
 	}
 	return out
 }
 
-func (n *naive) weighted(prefix, name string, clients []string) *big.Rat {
+// weightedShare returns the share of the node prefix+name, which contains the given clients, divided
+// by the node's weight.
+func (n *naive) weightedShare(prefix, name string, clients []string) *big.Rat {
 	w := n.weight[prefix+name]
 	if w == 0 || name == "" {
 		w = WeightUnit
@@ -90,37 +93,40 @@ func (n *naive) weighted(prefix, name string, clients []string) *big.Rat {
 	return new(big.Rat).Quo(n.share(clients), big.NewRat(int64(w), int64(WeightUnit)))
 }
 
-// machine runs both. Ties in how often they were charged depend on when nodes
-// came and went, so the naive side takes that from the sorter's tree.
+// machine holds the sorter under test and the model.
 type machine struct {
-	s *DRF[string]
-	t *Totals
-	n naive
+	sorter *DRF[string]
+	totals *Totals
+	model  naive
 }
 
-func (m *machine) copyTimes() {
-	m.n.times = map[string]uint64{}
+// copyChargeCounts copies the tie-breaking counts from the sorter to the model. The model does not
+// compute them, because they depend on when nodes were added and removed.
+func (m *machine) copyChargeCounts() {
+	m.model.chargeCounts = map[string]uint64{}
 	var walk func(prefix string, n *Node[string])
 	walk = func(prefix string, n *Node[string]) {
 		for name, c := range n.children {
-			m.n.times[prefix+name] = c.chargeCount
+			m.model.chargeCounts[prefix+name] = c.chargeCount
 			walk(prefix+name+"/", c)
 		}
 	}
-	walk("", m.s.root)
+	walk("", m.sorter.root)
 }
 
 var paths = []string{"a", "b", "a/x", "a/y", "a/x/1", "b/x", "c/z/z", "c", "*"}
 
-func (m *machine) existing(t *rapid.T) (string, *Node[string]) {
-	if len(m.n.clients) == 0 {
+// drawClient returns the path and node of a random client. It skips the action if there are no
+// clients.
+func (m *machine) drawClient(t *rapid.T) (string, *Node[string]) {
+	if len(m.model.clients) == 0 {
 		t.Skip()
 	}
-	p := rapid.SampledFrom(slices.Sorted(maps.Keys(m.n.clients))).Draw(t, "path")
-	return p, m.n.clients[p]
+	p := rapid.SampledFrom(slices.Sorted(maps.Keys(m.model.clients))).Draw(t, "path")
+	return p, m.model.clients[p]
 }
 
-func amounts(t *rapid.T) resources.Quantities {
+func drawQuantities(t *rapid.T) resources.Quantities {
 	var out resources.Quantities
 	for _, name := range []string{"cpus", "free", "mem"} {
 		if v := rapid.IntRange(0, 3).Draw(t, name); v > 0 {
@@ -130,71 +136,74 @@ func amounts(t *rapid.T) resources.Quantities {
 	return out
 }
 
+// TestDRFAgainstNaive checks that, after any sequence of calls, the sorter's invariants hold and its
+// order is the one that hierarchical, weighted DRF defines.
 func TestDRFAgainstNaive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		totals := NewTotals("free")
-		m := &machine{s: NewDRF[string](totals), t: totals, n: naive{
-			clients: map[string]*Node[string]{}, active: map[string]bool{}, charged: map[string]resources.Quantities{}, weight: map[string]uint32{},
+		m := &machine{sorter: NewDRF[string](totals), totals: totals, model: naive{
+			clients: map[string]*Node[string]{}, active: map[string]bool{},
+			charged: map[string]resources.Quantities{}, weight: map[string]uint32{},
 		}}
 		t.Repeat(map[string]func(*rapid.T){
 			"add": func(t *rapid.T) {
 				p := rapid.SampledFrom(paths).Draw(t, "path")
-				if _, ok := m.n.clients[p]; !ok {
-					m.n.clients[p] = m.s.Add(p, p)
+				if _, ok := m.model.clients[p]; !ok {
+					m.model.clients[p] = m.sorter.Add(p, p)
 				}
 			},
 			"remove": func(t *rapid.T) {
-				p, id := m.existing(t)
-				m.s.Remove(id)
-				delete(m.n.clients, p)
-				delete(m.n.active, p)
-				delete(m.n.charged, p)
+				p, node := m.drawClient(t)
+				m.sorter.Remove(node)
+				delete(m.model.clients, p)
+				delete(m.model.active, p)
+				delete(m.model.charged, p)
 			},
 			"activate": func(t *rapid.T) {
-				p, id := m.existing(t)
+				p, node := m.drawClient(t)
 				on := rapid.Bool().Draw(t, "on")
-				m.s.SetActive(id, on)
-				m.n.active[p] = on
+				m.sorter.SetActive(node, on)
+				m.model.active[p] = on
 			},
 			"weight": func(t *rapid.T) {
 				p := rapid.SampledFrom(paths).Draw(t, "path")
 				w := rapid.SampledFrom([]uint32{1, 500, 1000, 2000, math.MaxUint32}).Draw(t, "weight")
-				m.s.SetWeight(p, w)
-				m.n.weight[p] = w
+				m.sorter.SetWeight(p, w)
+				m.model.weight[p] = w
 			},
 			"charge": func(t *rapid.T) {
-				p, id := m.existing(t)
-				v := amounts(t)
-				m.s.Charge(id, v)
-				m.n.charged[p] = m.n.charged[p].Add(v)
+				p, node := m.drawClient(t)
+				v := drawQuantities(t)
+				m.sorter.Charge(node, v)
+				m.model.charged[p] = m.model.charged[p].Add(v)
 			},
 			"refund": func(t *rapid.T) {
-				p, id := m.existing(t)
-				v := m.n.charged[p].Minus(amounts(t))
-				m.s.Refund(id, m.n.charged[p].Minus(v))
-				m.n.charged[p] = v
+				p, node := m.drawClient(t)
+				v := m.model.charged[p].Minus(drawQuantities(t))
+				m.sorter.Refund(node, m.model.charged[p].Minus(v))
+				m.model.charged[p] = v
 			},
 			"grow": func(t *rapid.T) {
-				v := amounts(t)
-				m.t.Add(v)
-				m.n.totals = m.n.totals.Add(v)
+				v := drawQuantities(t)
+				m.totals.Add(v)
+				m.model.totals = m.model.totals.Add(v)
 			},
 			"shrink": func(t *rapid.T) {
-				v := m.n.totals.Minus(amounts(t))
-				m.t.Sub(m.n.totals.Minus(v))
-				m.n.totals = v
+				v := m.model.totals.Minus(drawQuantities(t))
+				m.totals.Sub(m.model.totals.Minus(v))
+				m.model.totals = v
 			},
 			"": func(t *rapid.T) {
-				m.copyTimes()
-				want := m.n.order("")
+				m.copyChargeCounts()
+				want := m.model.order("")
 				var got []string
-				if rapid.Bool().Draw(t, "look") { // looking refreshes; not looking must be right too
-					got = slices.Collect(m.s.Order())
+				if rapid.Bool().Draw(t, "look") { // Order re-sorts, so skip it sometimes to cover stale nodes
+					got = slices.Collect(m.sorter.Order())
 					if !slices.Equal(got, want) {
 						t.Fatalf("order is %q, want %q", got, want)
 					}
 				}
-				if err := m.s.Check(func(p string) resources.Quantities { return m.n.charged[p] }); err != nil {
+				if err := m.sorter.Check(func(p string) resources.Quantities { return m.model.charged[p] }); err != nil {
 					t.Fatal(err)
 				}
 			},
@@ -202,20 +211,22 @@ func TestDRFAgainstNaive(t *testing.T) {
 	})
 }
 
+// TestNewClientsStartLevel checks that a new client starts with the smallest charge count of its
+// siblings rather than zero, so that it does not win every tie.
 func TestNewClientsStartLevel(t *testing.T) {
 	totals := NewTotals()
-	totals.Add(q("cpus:10"))
+	totals.Add(quantities("cpus:10"))
 	s := NewDRF[string](totals)
 	a, b := s.Add("a", "a"), s.Add("b", "b")
 	s.SetActive(a, true)
 	s.SetActive(b, true)
 	for range 5 {
-		for _, id := range []*Node[string]{a, b} {
-			s.Charge(id, q("cpus:1"))
-			s.Refund(id, q("cpus:1"))
+		for _, node := range []*Node[string]{a, b} {
+			s.Charge(node, quantities("cpus:1"))
+			s.Refund(node, quantities("cpus:1"))
 		}
 	}
-	s.Charge(a, nil)
+	s.Charge(a, nil) // all shares are 0; a has been charged 6 times and b 5 times
 	c := s.Add("c", "c")
 	s.SetActive(c, true)
 	if got, want := slices.Collect(s.Order()), []string{"b", "c", "a"}; !slices.Equal(got, want) {
@@ -223,12 +234,13 @@ func TestNewClientsStartLevel(t *testing.T) {
 	}
 }
 
+// TestDominant checks the share reported for a client, for its parent and for unknown paths.
 func TestDominant(t *testing.T) {
 	totals := NewTotals()
-	totals.Add(q("cpus:9;mem:18"))
+	totals.Add(quantities("cpus:9;mem:18"))
 	s := NewDRF[string](totals)
 	a := s.Add("eng/a", "")
-	s.Charge(a, q("cpus:3;mem:12"))
+	s.Charge(a, quantities("cpus:3;mem:12"))
 	for path, want := range map[string]string{"eng": "mem 12/18", "eng/a": "mem 12/18", "eng/b": " 0/0", "ops": " 0/0"} {
 		share := s.Dominant(path)
 		if got := fmt.Sprintf("%s %v/%v", share.Resource, share.Used, share.Total); got != want {
@@ -237,55 +249,58 @@ func TestDominant(t *testing.T) {
 	}
 }
 
-// filled is a sorter of clients named by the paths, each charged a little.
-func filled(paths iter.Seq[string]) (*DRF[string], []*Node[string]) {
+// newChargedSorter returns a sorter with one active client per path, and the clients' nodes. Each
+// client is charged a small pseudorandom amount.
+func newChargedSorter(paths iter.Seq[string]) (*DRF[string], []*Node[string]) {
 	totals := NewTotals()
-	totals.Add(q("cpus:100000;disk:100000;gpus:1000;mem:100000"))
+	totals.Add(quantities("cpus:100000;disk:100000;gpus:1000;mem:100000"))
 	s := NewDRF[string](totals)
 	var all []*Node[string]
 	for p := range paths {
-		id := s.Add(p, p)
-		s.SetActive(id, true)
-		s.Charge(id, resources.Quantities{{Name: "cpus", Amount: resources.Scalar(len(all)*7919%1000 + 1)}})
-		all = append(all, id)
+		node := s.Add(p, p)
+		s.SetActive(node, true)
+		s.Charge(node, resources.Quantities{{Name: "cpus", Amount: resources.Scalar(len(all)*7919%1000 + 1)}})
+		all = append(all, node)
 	}
 	return s, all
 }
 
-// tree yields the paths of the leaves of a tree of the height, each node with
-// so many children.
-func tree(height, branch int, prefix string, yield func(string) bool) bool {
+// yieldLeafPaths yields the path of each leaf in a tree with the given height and branching factor.
+// It returns false if yield stopped the iteration.
+func yieldLeafPaths(height, branch int, prefix string, yield func(string) bool) bool {
 	for i := range branch {
 		p := fmt.Sprint(prefix, i)
-		if height == 1 && !yield(p) || height > 1 && !tree(height-1, branch, p+"/", yield) {
+		if height == 1 && !yield(p) || height > 1 && !yieldLeafPaths(height-1, branch, p+"/", yield) {
 			return false
 		}
 	}
 	return true
 }
 
+// BenchmarkCharge measures one Charge and one Refund in trees of various shapes.
 func BenchmarkCharge(b *testing.B) {
-	amount := q("cpus:1;disk:10;gpus:1;mem:1")
+	amount := quantities("cpus:1;disk:10;gpus:1;mem:1")
 	for _, shape := range []struct{ height, branch int }{{1, 100}, {1, 1000}, {1, 6000}, {2, 32}, {6, 3}, {9, 2}} {
 		b.Run(fmt.Sprintf("height=%d/branch=%d", shape.height, shape.branch), func(b *testing.B) {
-			s, all := filled(func(yield func(string) bool) { tree(shape.height, shape.branch, "", yield) })
+			s, all := newChargedSorter(func(yield func(string) bool) { yieldLeafPaths(shape.height, shape.branch, "", yield) })
 			for range s.Order() {
 				break
 			}
 			b.ReportAllocs()
 			i := 0
 			for b.Loop() {
-				id := all[i%len(all)]
-				s.Charge(id, amount)
-				s.Refund(id, amount)
+				node := all[i%len(all)]
+				s.Charge(node, amount)
+				s.Refund(node, amount)
 				i++
 			}
 		})
 	}
 }
 
+// BenchmarkOrder measures a full iteration over 1024 clients.
 func BenchmarkOrder(b *testing.B) {
-	s, all := filled(func(yield func(string) bool) { tree(2, 32, "", yield) })
+	s, all := newChargedSorter(func(yield func(string) bool) { yieldLeafPaths(2, 32, "", yield) })
 	b.ReportAllocs()
 	for b.Loop() {
 		n := 0
@@ -298,8 +313,9 @@ func BenchmarkOrder(b *testing.B) {
 	}
 }
 
+// BenchmarkResort measures re-sorting 1000 siblings after a change to the totals.
 func BenchmarkResort(b *testing.B) {
-	s, _ := filled(func(yield func(string) bool) { tree(1, 1000, "", yield) })
+	s, _ := newChargedSorter(func(yield func(string) bool) { yieldLeafPaths(1, 1000, "", yield) })
 	b.ReportAllocs()
 	for b.Loop() {
 		s.totals.Add(resources.Quantities{{Name: "cpus", Amount: 1}})

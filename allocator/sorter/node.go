@@ -9,8 +9,9 @@ import (
 	"mezzo/resources"
 )
 
-// Node is one component of a path. Only leaves are clients: a client whose path is above other clients' is a
-// child, with the name "", of the node at its path.
+// Node is a node in a sorter's tree, and corresponds to one path component. Sorter.Add returns a
+// Node as the handle for a client. Only leaves are clients: if both "a" and "a/x" are clients,
+// client "a" is stored as a child, named "", of the inner node "a".
 type Node[T any] struct {
 	name     string                // the last component of path
 	path     string                // the parent's path if name is ""
@@ -23,17 +24,17 @@ type Node[T any] struct {
 	client   T                     // only set for a leaf
 
 	active bool // the node, or one below it, is an active client
-	// order has the slots of the active children, the smallest share first. These are integers because
-	// slices of pointers move more slowly: the garbage collector has to know of each move.
+	// order holds the slots of the active children, smallest share first. It stores integers rather
+	// than pointers because moving pointers incurs the garbage collector's write barriers.
 	order []int32
 	// version is Totals.version when order was sorted and the children's shares were computed. If the
-	// totals have another version now, both are outdated.
+	// totals have another version now, both are stale.
 	version uint64
 
 	weight      uint32            // in thousandths
 	charged     resources.Amounts // the node's charge, in the dimensions of the Totals
-	share       ratio.Ratio       // the largest fraction of charged by totals, without the weight
-	chargeCount uint64            // how often the node was charged
+	share       ratio.Ratio       // the cached dominant share, not divided by the weight
+	chargeCount uint64            // how often the node was charged; breaks ties
 }
 
 // compare returns a negative number if a should be offered resources before its sibling b.
@@ -52,26 +53,28 @@ func (n *Node[T]) addChild(c *Node[T]) {
 	n.children[c.name], c.parent, c.slot = c, n, n.slots.Add(c)
 }
 
-// search returns the position of c, or the one where it belongs, in a part of n.order.
+// search returns the position that c has, or would be inserted at, in order, which must be a sorted
+// subslice of n.order.
 func (n *Node[T]) search(order []int32, c *Node[T]) int {
 	i, _ := slices.BinarySearchFunc(order, c, func(slot int32, c *Node[T]) int { return compare(n.slots.At(slot), c) })
 	return i
 }
 
-// index returns the position of an active child in n.order. If the order is not sorted, it looks at each.
-func (n *Node[T]) index(c *Node[T], fresh bool) int {
-	if fresh {
+// index returns the position of child c in n.order. If sorted is set, it uses binary search and
+// returns the insertion point for an inactive child. Otherwise it scans linearly.
+func (n *Node[T]) index(c *Node[T], sorted bool) int {
+	if sorted {
 		return n.search(n.order, c)
 	}
 	return slices.Index(n.order, c.slot)
 }
 
-// reposition moves the child at position from to where it belongs. All other children are sorted.
+// reposition moves the child at position from to where it belongs. All other children must be in order.
 func (n *Node[T]) reposition(from int) {
 	c := n.slots.At(n.order[from])
-	if by := n.search(n.order[from+1:], c); by > 0 {
-		copy(n.order[from:], n.order[from+1:from+1+by])
-		n.order[from+by] = c.slot
+	if distance := n.search(n.order[from+1:], c); distance > 0 {
+		copy(n.order[from:], n.order[from+1:from+1+distance])
+		n.order[from+distance] = c.slot
 		return
 	}
 	to := n.search(n.order[:from], c)

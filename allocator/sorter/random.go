@@ -2,14 +2,15 @@ package sorter
 
 import "math/rand/v2"
 
-// Random is the Sorter that draws a new random order for each call of Order. Among siblings, one of twice the
-// weight is first twice as often. Shares are kept and shown, but don't influence the order.
+// Random is a Sorter that produces a new weighted random order on every iteration. A node with twice
+// the weight of a sibling comes first twice as often. Shares are still tracked and reported, but do
+// not affect the order.
 type Random[T any] struct {
 	*DRF[T]
 	rand *rand.Rand
-	// lots has the slots of the nodes that are not drawn yet, for each level of the tree that is being
-	// visited: those of the root first.
-	lots []int32
+	// undrawn is a stack that the recursive calls of draw share. Each call pushes the slots of the
+	// children that it has yet to draw.
+	undrawn []int32
 }
 
 var _ Sorter[int] = (*Random[int])(nil)
@@ -24,22 +25,24 @@ func NewRandom[T any](t *Totals, r *rand.Rand) *Random[T] {
 // Tied always reports true: before the draw all clients are equally entitled.
 func (s *Random[T]) Tied(_, _ *Node[T]) bool { return true }
 
-// draw visits the active clients at and below n in random order, until yield returns false.
+// draw yields the active clients below n in random order, and returns false if yield stopped the
+// iteration. It samples the children without replacement: it picks a random point within the sum of
+// the remaining weights, and takes the child whose weight covers that point.
 func (s *Random[T]) draw(n *Node[T], yield func(T) bool) bool {
-	first, total := len(s.lots), uint64(0)
-	s.lots = append(s.lots, n.order...)
-	defer func() { s.lots = s.lots[:first] }()
+	first, total := len(s.undrawn), uint64(0)
+	s.undrawn = append(s.undrawn, n.order...)
+	defer func() { s.undrawn = s.undrawn[:first] }()
 	for _, slot := range n.order {
 		total += uint64(n.slots.At(slot).weight)
 	}
 	for left := len(n.order); left > 0; left-- {
-		i, at := first, s.rand.Uint64N(total)
-		for ; at >= uint64(n.slots.At(s.lots[i]).weight); i++ {
-			at -= uint64(n.slots.At(s.lots[i]).weight)
+		i, point := first, s.rand.Uint64N(total)
+		for ; point >= uint64(n.slots.At(s.undrawn[i]).weight); i++ {
+			point -= uint64(n.slots.At(s.undrawn[i]).weight)
 		}
-		c := n.slots.At(s.lots[i])
+		c := n.slots.At(s.undrawn[i])
 		total -= uint64(c.weight)
-		s.lots[i] = s.lots[first+left-1]
+		s.undrawn[i] = s.undrawn[first+left-1]
 		if c.leaf && !yield(c.client) || !c.leaf && !s.draw(c, yield) {
 			return false
 		}

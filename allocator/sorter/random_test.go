@@ -1,15 +1,14 @@
 package sorter
 
-// Goal: the random order is fair: a client with twice the weight is first twice as often, at
-// each level of the tree, and each active client occurs once. Method: many draws of
-// one seed.
-
 import (
 	"math/rand/v2"
 	"slices"
 	"testing"
 )
 
+// TestRandomDrawsByWeight checks, over many draws with a fixed seed, that every active client
+// appears exactly once per order, and that the chance of coming first is proportional to the weight
+// at each level of the tree.
 func TestRandomDrawsByWeight(t *testing.T) {
 	s := NewRandom[string](NewTotals(), rand.New(rand.NewPCG(1, 2)))
 	paths := []string{"a", "b/x", "b/y", "c"}
@@ -26,7 +25,7 @@ func TestRandomDrawsByWeight(t *testing.T) {
 		first[got[0]]++
 		slices.Sort(got)
 		if !slices.Equal(got, paths) {
-			t.Fatalf("drew %v", got)
+			t.Fatalf("drew %v, want each active client once", got)
 		}
 	}
 	// b is first in 2 of 4 draws, of which b/x has 3 of 4.
@@ -37,6 +36,7 @@ func TestRandomDrawsByWeight(t *testing.T) {
 	}
 }
 
+// TestRandomIsSeeded checks that the same seed produces the same sequence of orders.
 func TestRandomIsSeeded(t *testing.T) {
 	order := func() (out []string) {
 		s := NewRandom[string](NewTotals(), rand.New(rand.NewPCG(7, 0)))
@@ -49,6 +49,6 @@ func TestRandomIsSeeded(t *testing.T) {
 		return out
 	}
 	if a, b := order(), order(); !slices.Equal(a, b) {
-		t.Errorf("one seed gives %v and %v", a, b)
+		t.Errorf("the same seed produced different orders: %v and %v", a, b)
 	}
 }

@@ -11,9 +11,9 @@ import (
 // use the same Totals.
 type Totals struct {
 	excluded []string          // names of resources that don't count for shares
-	names    resources.Names   // the dimensions of amounts, and of what nodes are charged
+	names    resources.Names   // maps names to indexes in amounts and Node.charged
 	amounts  resources.Amounts // none is negative
-	version  uint64            // grows with each change of amounts
+	version  uint64            // incremented when amounts changes; see Node.version
 }
 
 // NewTotals returns the totals of an empty cluster. The named resources are excluded from shares.
@@ -24,13 +24,14 @@ func NewTotals(excluded ...string) *Totals {
 // Add adds an agent's resources.
 //
 // Preconditions: no sum exceeds the range of a Scalar.
-func (t *Totals) Add(q resources.Quantities) { t.count(&t.amounts, q, 1) }
+func (t *Totals) Add(q resources.Quantities) { t.accumulate(&t.amounts, q, 1) }
 
 // Sub removes what Add added.
-func (t *Totals) Sub(q resources.Quantities) { t.count(&t.amounts, q, -1) }
+func (t *Totals) Sub(q resources.Quantities) { t.accumulate(&t.amounts, q, -1) }
 
-// count adds sign times q to v, without the excluded resources.
-func (t *Totals) count(v *resources.Amounts, q resources.Quantities, sign resources.Scalar) {
+// accumulate adds sign times q to v, skipping the excluded resources. v is either a node's charge or
+// t.amounts. In the latter case it increments the version, which invalidates all cached shares.
+func (t *Totals) accumulate(v *resources.Amounts, q resources.Quantities, sign resources.Scalar) {
 	for _, x := range q {
 		if len(t.excluded) > 0 && slices.Contains(t.excluded, x.Name) {
 			continue
@@ -42,16 +43,16 @@ func (t *Totals) count(v *resources.Amounts, q resources.Quantities, sign resour
 	}
 }
 
-// dominant returns the largest fraction of the totals that charged has of one resource, and the resource's
-// dimension; -1 if charged is empty.
+// dominant finds the resource for which charged is the largest fraction of the total, and returns
+// its dimension and that fraction. The dimension is -1 if no fraction is above zero.
 func (t *Totals) dominant(charged resources.Amounts) (int, ratio.Ratio) {
-	at, s := -1, ratio.Ratio{}
+	bestDim, best := -1, ratio.Ratio{}
 	for d, used := range charged {
 		if total := t.amounts.At(d); used > 0 && total > 0 {
-			if o := (ratio.Ratio{Num: uint64(used), Den: uint64(total)}); o.Compare(s) > 0 {
-				at, s = d, o
+			if fraction := (ratio.Ratio{Num: uint64(used), Den: uint64(total)}); fraction.Compare(best) > 0 {
+				bestDim, best = d, fraction
 			}
 		}
 	}
-	return at, s
+	return bestDim, best
 }
