@@ -5,11 +5,12 @@ import (
 	"strings"
 )
 
-// Names assigns a small number, a dimension, to each resource name, in the order in which Of is first
-// called for them. Code that adds up amounts all the time uses dimensions instead of names.
+// Names maps each resource name to a small index, called its dimension. Dimensions are assigned in
+// order of first use. Hot paths, such as share and quota accounting, index Amounts by dimension
+// instead of looking up names.
 type Names []string
 
-// Of returns the dimension of name, which it assigns if there is none.
+// Of returns the dimension of name, assigning the next one if name is new.
 func (n *Names) Of(name string) int {
 	if i := slices.Index(*n, name); i >= 0 {
 		return i
@@ -18,7 +19,8 @@ func (n *Names) Of(name string) int {
 	return len(*n) - 1
 }
 
-// Amounts has the amount for each dimension. Dimensions beyond its end have 0.
+// Amounts is a mutable vector of scalars, indexed by the dimensions of a Names. Dimensions beyond
+// its length are 0.
 type Amounts []Scalar
 
 // At returns the amount in dimension d.

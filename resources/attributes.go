@@ -6,11 +6,12 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// attributes is the identity of a resource, except for its name, kind and the role that it is allocated to.
-// Copies of a resource share one value, which is never changed. Plain resources (unreserved, no disk, not
-// revocable) have nil.
+// attributes holds the properties that, together with the name, kind and allocation role, form a
+// resource's identity (see the package comment). They are unrelated to agent attributes. A sealed
+// value is immutable and is shared by all copies of a resource. Plain resources, which have none of
+// these properties, use a nil pointer.
 type attributes struct {
-	key          string // the identity as text, to compare with; never empty
+	key          string // canonical text form, used to compare and print; never empty
 	reservations []Reservation
 	disk         *v1.Resource_DiskInfo
 	provider     string
@@ -19,7 +20,8 @@ type attributes struct {
 	indivisible  bool // a persistent volume or a whole disk
 }
 
-// seal returns a with its key, or nil if the resource is plain.
+// seal returns a copy of a with the derived fields key and indivisible computed, or nil if the
+// resource is plain. Every value stored in Resource.attr must come from seal.
 func (a attributes) seal() *attributes {
 	a.indivisible = isIndivisible(a.disk)
 	var b []byte
@@ -45,8 +47,8 @@ func (a attributes) seal() *attributes {
 	return &a
 }
 
-// reserved returns a copy of a with another stack of reservations.
-func (a *attributes) reserved(stack []Reservation) *attributes {
+// withReservations returns a sealed copy of a with its reservations replaced by stack. a may be nil.
+func (a *attributes) withReservations(stack []Reservation) *attributes {
 	var c attributes
 	if a != nil {
 		c = *a
@@ -63,7 +65,7 @@ func (a *attributes) text() string {
 	return a.key
 }
 
-// isIndivisible reports whether a disk can only be used as one. That is so for persistent volumes, mounted
+// isIndivisible reports whether a disk can only be used whole. This holds for persistent volumes, mounted
 // disks and block disks, and for raw disks that have an ID.
 func isIndivisible(d *v1.Resource_DiskInfo) bool {
 	if d.GetPersistence() != nil {
@@ -83,32 +85,32 @@ func isIndivisible(d *v1.Resource_DiskInfo) bool {
 }
 
 // appendDisk appends the identity of a disk: the persistence ID and the source. The volume and the principal
-// are not part of it: they say how the disk is used.
+// are omitted because they only describe how the disk is used.
 func appendDisk(b []byte, d *v1.Resource_DiskInfo) []byte {
 	b = append(b, "[disk"...)
-	word := func(name string, value *string) {
+	appendField := func(name string, value *string) {
 		if value != nil {
 			b = append(append(append(b, ' '), name...), '=')
 			b = appendWord(b, *value)
 		}
 	}
 	if p := d.GetPersistence(); p != nil {
-		word("id", proto.String(p.GetId()))
+		appendField("id", proto.String(p.GetId()))
 	}
 	if s := d.GetSource(); s != nil {
-		word("source", proto.String(s.GetType().String()))
+		appendField("source", proto.String(s.GetType().String()))
 		if s.Path != nil {
-			word("path", proto.String(s.Path.GetRoot()))
+			appendField("path", proto.String(s.Path.GetRoot()))
 		}
 		if s.Mount != nil {
-			word("mount", proto.String(s.Mount.GetRoot()))
+			appendField("mount", proto.String(s.Mount.GetRoot()))
 		}
-		word("source_id", s.Id)
-		word("profile", s.Profile)
-		word("vendor", s.Vendor)
+		appendField("source_id", s.Id)
+		appendField("profile", s.Profile)
+		appendField("vendor", s.Vendor)
 		for _, l := range labelsOf(s.GetMetadata()) {
-			word("label", proto.String(l.Key))
-			word("is", proto.String(l.Value))
+			appendField("label", proto.String(l.Key))
+			appendField("is", proto.String(l.Value))
 		}
 	}
 	return append(b, ']')

@@ -5,6 +5,7 @@ import (
 	"testing"
 )
 
+// The benchmarks operate on the resources of a typical agent and of a task that fits on it.
 var (
 	agent = MustParse("cpus:64;disk:1048576;gpus:8;mem:262144;ports:[31000-32000]")
 	task  = MustParse("cpus:0.5;disk:100;gpus:1;mem:64;ports:[31005-31005]")

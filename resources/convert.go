@@ -61,14 +61,14 @@ func checkDynamic(r Resources) error {
 	if r.IsEmpty() {
 		return fmt.Errorf("the list of resources is empty: %w", errs.Invalid)
 	}
-	for i := range r.All() {
+	for item := range r.All() {
 		switch {
-		case !i.Dynamic():
-			return fmt.Errorf("%v is not dynamically reserved: %w", i, errs.Invalid)
-		case i.Revocable():
-			return fmt.Errorf("%v is revocable and cannot be reserved: %w", i, errs.Invalid)
-		case i.PersistenceID() != "":
-			return fmt.Errorf("%v is a persistent volume; its reservation stays until it is destroyed: %w", i, errs.Invalid)
+		case !item.Dynamic():
+			return fmt.Errorf("%v is not dynamically reserved: %w", item, errs.Invalid)
+		case item.Revocable():
+			return fmt.Errorf("%v is revocable and cannot be reserved: %w", item, errs.Invalid)
+		case item.PersistenceID() != "":
+			return fmt.Errorf("%v is a persistent volume; its reservation stays until it is destroyed: %w", item, errs.Invalid)
 		}
 	}
 	return nil
@@ -90,24 +90,24 @@ func checkVolumes(r Resources, isNew bool) error {
 	if r.IsEmpty() {
 		return fmt.Errorf("the list of volumes is empty: %w", errs.Invalid)
 	}
-	seen := make(map[[2]string]bool)
-	for i := range r.All() {
-		id := i.PersistenceID()
-		key := [2]string{i.ReservedTo(), id}
+	seen := make(map[[2]string]bool) // keyed by role and volume ID
+	for item := range r.All() {
+		id := item.PersistenceID()
+		key := [2]string{item.ReservedTo(), id}
 		switch {
 		case id == "":
-			return fmt.Errorf("%v is not a persistent volume: %w", i, errs.Invalid)
-		case i.ReservedTo() == "":
+			return fmt.Errorf("%v is not a persistent volume: %w", item, errs.Invalid)
+		case item.ReservedTo() == "":
 			return fmt.Errorf("volume %q must be on reserved disk: %w", id, errs.Invalid)
-		case i.Revocable():
+		case item.Revocable():
 			return fmt.Errorf("volume %q can't be on revocable disk: %w", id, errs.Invalid)
-		case seen[key] || i.copies > 1:
+		case seen[key] || item.copies > 1:
 			return fmt.Errorf("volume %q is listed twice: %w", id, errs.Invalid)
 		case !validVolumeID(id):
 			return fmt.Errorf("volume %q: the ID can't be used as the name of a directory: %w", id, errs.Invalid)
 		}
 		seen[key] = true
-		v := i.diskInfo().GetVolume()
+		v := item.diskInfo().GetVolume()
 		switch p := v.GetContainerPath(); {
 		case !isNew:
 		case v == nil:
@@ -131,15 +131,15 @@ func validVolumeID(id string) bool {
 // reservations and source as the volume.
 func Grow(volume, addition Resources) (Conversion, error) {
 	c := Conversion{From: volume.Add(addition)}
-	one, err := resizable(volume)
+	item, err := resizableVolume(volume)
 	if err != nil {
 		return c, err
 	}
 	if addition.Len() != 1 || compare(&volume.withoutVolumes().items[0], &addition.items[0]) != 0 {
 		return c, fmt.Errorf("%v cannot be added to %v: %w", addition, volume, errs.Invalid)
 	}
-	one.scalar = one.scalar.Add(addition.items[0].scalar)
-	c.To = collect([]Resource{one})
+	item.scalar = item.scalar.Add(addition.items[0].scalar)
+	c.To = collect([]Resource{item})
 	_, err = checkSums(c.To)
 	return c, err
 }
@@ -147,49 +147,50 @@ func Grow(volume, addition Resources) (Conversion, error) {
 // Shrink returns the conversion that makes a volume smaller. The freed space becomes plain disk.
 func Shrink(volume Resources, by Scalar) (Conversion, error) {
 	c := Conversion{From: volume}
-	one, err := resizable(volume)
+	item, err := resizableVolume(volume)
 	if err != nil {
 		return c, err
 	}
-	if by <= 0 || by >= one.scalar {
+	if by <= 0 || by >= item.scalar {
 		return c, fmt.Errorf("%v cannot be taken from %v: %w", by, volume, errs.Invalid)
 	}
-	rest := volume.withoutVolumes().items[0]
-	rest.scalar, one.scalar = by, one.scalar-by
-	c.To = collect([]Resource{one, rest})
+	freed := volume.withoutVolumes().items[0]
+	freed.scalar, item.scalar = by, item.scalar-by
+	c.To = collect([]Resource{item, freed})
 	return c, nil
 }
 
-// resizable returns the single item of volume. It returns an error unless there is exactly one item,
-// and that is a persistent volume that can be resized.
-func resizable(volume Resources) (Resource, error) {
+// resizableVolume returns the only item in volume. It fails unless volume consists of exactly one
+// persistent volume that can be resized.
+func resizableVolume(volume Resources) (Resource, error) {
 	if err := checkVolumes(volume, false); err != nil {
 		return Resource{}, err
 	}
-	one := volume.items[0]
-	switch source := one.diskInfo().GetSource(); {
+	item := volume.items[0]
+	switch source := item.diskInfo().GetSource(); {
 	case volume.Len() != 1:
-		return one, fmt.Errorf("%v is more than one volume: %w", volume, errs.Invalid)
-	case one.Shared():
-		return one, fmt.Errorf("%v is shared and can't be resized: %w", one, errs.Invalid)
+		return item, fmt.Errorf("%v is more than one volume: %w", volume, errs.Invalid)
+	case item.Shared():
+		return item, fmt.Errorf("%v is shared and can't be resized: %w", item, errs.Invalid)
 	case source != nil && source.GetType() != v1.Resource_DiskInfo_Source_PATH:
-		return one, fmt.Errorf("%v is a whole disk and can't be resized: %w", one, errs.Invalid)
+		return item, fmt.Errorf("%v is a whole disk and can't be resized: %w", item, errs.Invalid)
 	}
-	return one, nil
+	return item, nil
 }
 
-// withoutVolumes returns r with its persistent volumes as the plain disk that they were created from.
+// withoutVolumes returns r with each persistent volume replaced by the disk that it was created
+// from.
 func (r Resources) withoutVolumes() Resources {
-	return r.with(func(i *Resource) {
-		if i.PersistenceID() == "" {
+	return r.mapItems(func(item *Resource) {
+		if item.PersistenceID() == "" {
 			return
 		}
-		a := *i.attr
-		a.shared, i.copies = false, 0
-		if a.disk = nil; i.attr.disk.GetSource() != nil {
-			a.disk = &v1.Resource_DiskInfo{Source: proto.CloneOf(i.attr.disk.GetSource())}
+		a := *item.attr
+		a.shared, item.copies = false, 0
+		if a.disk = nil; item.attr.disk.GetSource() != nil {
+			a.disk = &v1.Resource_DiskInfo{Source: proto.CloneOf(item.attr.disk.GetSource())}
 		}
-		i.attr = a.seal()
+		item.attr = a.seal()
 	})
 }
 
@@ -206,16 +207,17 @@ func (r Resources) Converted() Resources {
 
 // Base returns r as it was before all operations: without volumes and dynamic reservations.
 func (r Resources) Base() Resources {
-	return r.withoutVolumes().with(func(i *Resource) {
-		stack := i.Reservations()
+	return r.withoutVolumes().mapItems(func(item *Resource) {
+		stack := item.Reservations()
 		for len(stack) > 0 && stack[len(stack)-1].Dynamic {
 			stack = stack[:len(stack)-1]
 		}
-		i.attr = i.attr.reserved(stack)
+		item.attr = item.attr.withReservations(stack)
 	})
 }
 
-// HasVolume reports whether r has the persistent volume v, of any size.
+// HasVolume reports whether r contains a persistent volume with the same ID and reservation role as
+// v. The size is ignored.
 func (r Resources) HasVolume(v Resource) bool {
 	for i := range r.items {
 		if id := r.items[i].PersistenceID(); id != "" && id == v.PersistenceID() && r.items[i].ReservedTo() == v.ReservedTo() {

@@ -17,7 +17,8 @@
 //   - the resource provider;
 //   - the role that it is allocated to.
 //
-// Where a volume is mounted, and which principal created it, is kept but does not count.
+// Where a volume is mounted, and which principal created it, are stored but are not part of the
+// identity.
 //
 // # Reservations
 //
@@ -28,12 +29,13 @@
 //
 // # Amounts
 //
-// Scalars are whole thousandths, in an int64: 0.1 + 0.2 is exactly 0.3. The wire has doubles, of which
-// Mesos keeps three decimals too. Converting from a double rounds half away from zero.
+// Scalars are fixed-point numbers, stored as thousandths in an int64, so 0.1 + 0.2 is exactly 0.3.
+// The protobuf API ("the wire") uses doubles, which Mesos also rounds to three decimals.
+// Converting from a double rounds half away from zero.
 //
 // # Text form
 //
-// String prints it, Parse reads it:
+// String and Parse use this grammar:
 //
 //	item  = name {"(" role ["," [principal]] ")"} ["{REV}"] ["@" role] ":" value
 //	value = number | "[" begin "-" end {"," …} "]" | "{" word {"," word} "}"

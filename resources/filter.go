@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Filter returns the items for which keep returns true.
+// Filter returns the items for which keep returns true. If all items are kept, it returns r without
+// copying.
 func (r Resources) Filter(keep func(Resource) bool) Resources {
 	first := slices.IndexFunc(r.items, func(i Resource) bool { return !keep(i) })
 	if first < 0 {
@@ -62,7 +63,7 @@ func (r Resources) Named(name string) Resources {
 
 // Allocated returns a copy of r in which every item is allocated to role.
 func (r Resources) Allocated(role string) Resources {
-	return r.with(func(i *Resource) { i.allocatedTo = role })
+	return r.mapItems(func(i *Resource) { i.allocatedTo = role })
 }
 
 // Unallocated returns a copy of r in which no item is allocated to a role.
@@ -72,6 +73,7 @@ func (r Resources) Unallocated() Resources { return r.Allocated("") }
 // items, sorted by role. Unallocated items come first, under the role "".
 func (r Resources) Allocations() iter.Seq2[string, Resources] {
 	return func(yield func(string, Resources) bool) {
+		// role + "\x00" is the smallest string that sorts after role.
 		for role, ok := r.firstRoleFrom(""); ok; role, ok = r.firstRoleFrom(role + "\x00") {
 			if !yield(role, r.AllocatedTo(role)) {
 				return
@@ -103,7 +105,7 @@ func (r Resources) firstRoleFrom(from string) (role string, ok bool) {
 
 // PushReservation returns a copy of r in which every item has v as its new innermost reservation.
 //
-// Ownership: r keeps the labels of v.
+// Ownership: the result retains v.Labels.
 // Errors: errs.Invalid if v is not for a role below the one that r is reserved to.
 func (r Resources) PushReservation(v Reservation) (Resources, error) {
 	for i := range r.items {
@@ -111,31 +113,31 @@ func (r Resources) PushReservation(v Reservation) (Resources, error) {
 			return r, err
 		}
 	}
-	return r.with(func(i *Resource) { i.attr = i.attr.reserved(append(i.Reservations(), v)) }), nil
+	return r.mapItems(func(i *Resource) { i.attr = i.attr.withReservations(append(i.Reservations(), v)) }), nil
 }
 
 // PopReservation returns a copy of r without the innermost reservation of each item. Unreserved items
 // stay as they are.
 func (r Resources) PopReservation() Resources {
-	return r.with(func(i *Resource) {
+	return r.mapItems(func(i *Resource) {
 		if stack := i.Reservations(); len(stack) > 0 {
-			i.attr = i.attr.reserved(stack[:len(stack)-1])
+			i.attr = i.attr.withReservations(stack[:len(stack)-1])
 		}
 	})
 }
 
 // WithoutReservations returns a copy of r in which every item is unreserved.
 func (r Resources) WithoutReservations() Resources {
-	return r.with(func(i *Resource) {
+	return r.mapItems(func(i *Resource) {
 		if i.ReservedTo() != "" {
-			i.attr = i.attr.reserved(nil)
+			i.attr = i.attr.withReservations(nil)
 		}
 	})
 }
 
-// with returns a copy of r with change applied to each item. Items that then differ only in their
-// amount are merged.
-func (r Resources) with(change func(*Resource)) Resources {
+// mapItems returns a copy of r with change applied to each item. Items that end up with the same
+// identity are merged.
+func (r Resources) mapItems(change func(*Resource)) Resources {
 	out := slices.Clone(r.items)
 	for i := range out {
 		change(&out[i])

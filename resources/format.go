@@ -9,7 +9,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Format is how reservations are written on the wire: Mesos changed it with RESERVATION_REFINEMENT.
+// Format selects how reservations are encoded in a v1.Resource. Mesos changed the encoding when it
+// introduced RESERVATION_REFINEMENT.
 type Format uint8
 
 // Formats. FromProto reads all of them.
@@ -19,8 +20,8 @@ const (
 	Endpoint               // both where possible, for operators
 )
 
-// Proto returns r for the wire, in the refined format. A shared resource that r has several times
-// is repeated.
+// Proto converts r to protobuf messages in the Refined format. A shared resource yields one message
+// per copy.
 func (r Resources) Proto() []*v1.Resource {
 	var out []*v1.Resource
 	for i := range r.items {
@@ -31,9 +32,9 @@ func (r Resources) Proto() []*v1.Resource {
 	return out
 }
 
-// ProtoAs returns r for the wire, in format f.
+// ProtoAs converts r to protobuf messages in format f.
 //
-// Errors: errs.Unsupported if f is Legacy and something has several reservations, which that format
+// Errors: errs.Unsupported if f is Legacy and an item has several reservations, which that format
 // can't express.
 func (r Resources) ProtoAs(f Format) ([]*v1.Resource, error) {
 	out := r.Proto()
@@ -61,6 +62,7 @@ func (r Resources) ProtoAs(f Format) ([]*v1.Resource, error) {
 	return out, nil
 }
 
+// proto converts one item to a message in the Refined format.
 func (r *Resource) proto() *v1.Resource {
 	m := &v1.Resource{Name: proto.String(r.name)}
 	switch r.kind {
@@ -165,7 +167,8 @@ func stackFromLegacy(m *v1.Resource) ([]Reservation, error) {
 	return []Reservation{r}, nil
 }
 
-// checkEndpoint returns an error if a message has both a stack and "role" or "reservation", and they differ.
+// checkEndpoint verifies a message in the Endpoint format. If the legacy fields "role" or
+// "reservation" are set, they must agree with stack, which must not be empty.
 func checkEndpoint(m *v1.Resource, stack []Reservation) error {
 	if m.Role == nil && m.Reservation == nil {
 		return nil
@@ -184,6 +187,8 @@ func checkEndpoint(m *v1.Resource, stack []Reservation) error {
 	return nil
 }
 
+// reservationFromProto converts the principal and labels. The caller sets Role and Dynamic, whose
+// source depends on the format.
 func reservationFromProto(v *v1.Resource_ReservationInfo) Reservation {
 	return Reservation{Principal: v.GetPrincipal(), Labels: labelsOf(v.GetLabels())}
 }

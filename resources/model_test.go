@@ -1,7 +1,7 @@
 package resources
 
-// Goal: adding, subtracting and comparing give the obvious results. Method: the same operations on
-// a simple model, a map from the encoding of a resource without its amount to the amount.
+// These property tests run the resource arithmetic on random values and compare the results with a
+// naive model.
 
 import (
 	"maps"
@@ -15,16 +15,19 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// amount is what the model knows of one identity.
+// amount is the model's amount for one resource identity. Only one of its fields is in use.
 type amount struct {
-	milli  int64
-	copies int // of what cannot be split
-	ints   map[uint64]bool
-	words  map[string]bool
+	milli  int64           // a scalar, in thousandths
+	copies int             // the number of indivisible disks
+	ints   map[uint64]bool // the integers in ranges
+	words  map[string]bool // the elements of a set
 }
 
+// model is the naive counterpart of Resources. Its key is the protobuf encoding of a resource with
+// the amount removed. Indivisible disks keep their size in the key.
 type model map[string]amount
 
+// modelOf builds the model of messages without using FromProto.
 func modelOf(t *rapid.T, messages []*v1.Resource) model {
 	m := model{}
 	for _, r := range messages {
@@ -118,12 +121,14 @@ func without[K comparable](a, b map[K]bool) map[K]bool {
 	return out
 }
 
-// messages draws resources of few identities, so that many meet.
-func messages(t *rapid.T, label string) []*v1.Resource {
-	return rapid.SliceOfN(rapid.Custom(message), 0, 6).Draw(t, label)
+// drawMessages draws up to six resources. They come from a small set of identities, so that
+// identities often coincide.
+func drawMessages(t *rapid.T, label string) []*v1.Resource {
+	return rapid.SliceOfN(rapid.Custom(drawMessage), 0, 6).Draw(t, label)
 }
 
-func message(t *rapid.T) *v1.Resource {
+// drawMessage draws one valid scalar, ranges or set resource.
+func drawMessage(t *rapid.T) *v1.Resource {
 	m := &v1.Resource{Name: proto.String(rapid.SampledFrom([]string{"cpus", "disk", "mem", "ports", "zones"}).Draw(t, "name"))}
 	switch m.GetName() {
 	case "ports":
@@ -142,11 +147,13 @@ func message(t *rapid.T) *v1.Resource {
 		m.Type = v1.Value_SCALAR.Enum()
 		m.Scalar = &v1.Value_Scalar{Value: proto.Float64(float64(rapid.IntRange(0, 2000).Draw(t, "milli")) / 1000)}
 	}
-	identity(t, m)
+	drawIdentity(t, m)
 	return m
 }
 
-func identity(t *rapid.T, m *v1.Resource) {
+// drawIdentity gives m random reservations and, sometimes, an allocation role, a provider, the
+// revocable flag or disk info.
+func drawIdentity(t *rapid.T, m *v1.Resource) {
 	static, dynamic := v1.Resource_ReservationInfo_STATIC.Enum(), v1.Resource_ReservationInfo_DYNAMIC.Enum()
 	stack := []*v1.Resource_ReservationInfo{
 		{Type: static, Role: proto.String("a")},
@@ -184,12 +191,13 @@ func identity(t *rapid.T, m *v1.Resource) {
 		m.Disk = &v1.Resource_DiskInfo{Source: &v1.Resource_DiskInfo_Source{Type: v1.Resource_DiskInfo_Source_RAW.Enum(), Id: proto.String("d")}}
 	}
 	if m.Disk != nil && m.Scalar.GetValue() == 0 {
-		m.Scalar.Value = proto.Float64(1) // a volume of no size is nothing, which the model does not know
+		m.Scalar.Value = proto.Float64(1) // FromProto drops a disk of size 0, but the model would count it
 	}
 }
 
-func draw(t *rapid.T, label string) (Resources, model) {
-	ms := messages(t, label)
+// drawResources draws random Resources and returns them with their model.
+func drawResources(t *rapid.T, label string) (Resources, model) {
+	ms := drawMessages(t, label)
 	r, err := FromProto(ms)
 	if err != nil {
 		t.Fatalf("FromProto(%v): %v", ms, err)
@@ -197,10 +205,11 @@ func draw(t *rapid.T, label string) (Resources, model) {
 	return r, modelOf(t, ms)
 }
 
-func expect(t *rapid.T, what string, got Resources, want model) {
+// expectModel fails the test unless got is in canonical form and matches want.
+func expectModel(t *rapid.T, what string, got Resources, want model) {
 	t.Helper()
 	for i := 1; i < len(got.items); i++ {
-		if c := compare(&got.items[i-1], &got.items[i]); c > 0 || c == 0 && got.items[i].merges() {
+		if c := compare(&got.items[i-1], &got.items[i]); c > 0 || c == 0 && got.items[i].canMerge() {
 			t.Fatalf("%s: %v is not canonical", what, got)
 		}
 	}
@@ -209,45 +218,49 @@ func expect(t *rapid.T, what string, got Resources, want model) {
 	}
 }
 
+// TestSum checks that Sum agrees with the model and with repeated Add, and does not modify its
+// inputs.
 func TestSum(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var all []Resources
 		var before []string
 		want, sum := Resources{}, model{}
 		for range rapid.IntRange(0, 8).Draw(t, "n") {
-			r, m := draw(t, "r")
+			r, m := drawResources(t, "r")
 			all, before = append(all, r), append(before, r.String())
 			want, sum = want.Add(r), sum.add(m)
 		}
 		got := Sum(slices.Values(all))
-		expect(t, "sum", got, sum)
+		expectModel(t, "sum", got, sum)
 		if !got.Equal(want) {
 			t.Fatalf("sum is %v, want %v", got, want)
 		}
 		for i, r := range all {
 			if r.String() != before[i] {
-				t.Fatalf("%s became %v", before[i], r)
+				t.Fatalf("Sum changed its input from %s to %v", before[i], r)
 			}
 		}
 	})
 }
 
+// TestAlgebra checks that Add, Sub, Minus, Contains and Equal agree with the model and do not modify
+// their receiver, and that Add is commutative and associative.
 func TestAlgebra(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a, ma := draw(t, "a")
-		b, mb := draw(t, "b")
-		c, _ := draw(t, "c")
-		expect(t, "a", a, ma)
-		expect(t, "a+b", a.Add(b), ma.add(mb))
-		expect(t, "a minus b", a.Minus(b), ma.minus(mb))
+		a, ma := drawResources(t, "a")
+		b, mb := drawResources(t, "b")
+		c, _ := drawResources(t, "c")
+		expectModel(t, "a", a, ma)
+		expectModel(t, "a+b", a.Add(b), ma.add(mb))
+		expectModel(t, "a minus b", a.Minus(b), ma.minus(mb))
 		if got, want := a.Contains(b), ma.contains(mb); got != want {
 			t.Fatalf("%v contains %v: %t, want %t", a, b, got, want)
 		}
 		switch rest, ok := a.Sub(b); {
 		case ok != a.Contains(b):
-			t.Fatalf("%v - %v: %t", a, b, ok)
+			t.Fatalf("%v - %v: ok = %t, which disagrees with Contains", a, b, ok)
 		case ok:
-			expect(t, "a-b", rest, ma.minus(mb))
+			expectModel(t, "a-b", rest, ma.minus(mb))
 		case !rest.Equal(a):
 			t.Fatalf("%v - %v changed a to %v", a, b, rest)
 		}
@@ -263,24 +276,26 @@ func TestAlgebra(t *testing.T) {
 		if !a.Add(b).Contains(a) || !a.Contains(Resources{}) {
 			t.Fatalf("%v + %v does not contain the first", a, b)
 		}
-		expect(t, "a after all", a, ma)
+		expectModel(t, "a after all operations", a, ma)
 	})
 }
 
+// TestCanonicalBytes checks that the order of the input messages does not affect the text or
+// protobuf form, and that resources survive a round trip through every Format.
 func TestCanonicalBytes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		ms := messages(t, "a")
+		ms := drawMessages(t, "a")
 		a, _ := FromProto(ms)
 		seed := rapid.Int64().Draw(t, "seed")
 		rand.New(rand.NewSource(seed)).Shuffle(len(ms), func(i, j int) { ms[i], ms[j] = ms[j], ms[i] })
 		b, _ := FromProto(ms)
 		if a.String() != b.String() || !slices.EqualFunc(a.Proto(), b.Proto(), func(x, y *v1.Resource) bool { return proto.Equal(x, y) }) {
-			t.Fatalf("%v and %v are of the same messages", a, b)
+			t.Fatalf("shuffling the messages changed %v to %v", a, b)
 		}
 		for f := Refined; f <= Endpoint; f++ {
 			wire, err := a.ProtoAs(f)
 			if err != nil {
-				continue // a refined reservation in Legacy: TestFormats
+				continue // Legacy cannot express refined reservations; see TestFormats
 			}
 			if back, err := FromProto(wire); err != nil || !back.Equal(a) {
 				t.Fatalf("%v in format %d came back as %v, %v", a, f, back, err)
@@ -289,32 +304,34 @@ func TestCanonicalBytes(t *testing.T) {
 	})
 }
 
+// TestFilters checks that complementary filters and Allocations partition the resources, that
+// PopReservation undoes PushReservation, and that WithoutReservations leaves nothing reserved.
 func TestFilters(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a, _ := draw(t, "a")
+		a, _ := drawResources(t, "a")
 		if got := a.Reserved("").Add(a.Unreserved()); !got.Equal(a) {
-			t.Fatalf("reserved and unreserved of %v are %v", a, got)
+			t.Fatalf("the reserved and unreserved parts of %v add up to %v", a, got)
 		}
 		if got := a.Revocable().Add(a.NonRevocable()).Add(Resources{}); !got.Equal(a) {
-			t.Fatalf("revocable and not of %v are %v", a, got)
+			t.Fatalf("the revocable and non-revocable parts of %v add up to %v", a, got)
 		}
 		if got := a.Shared().Add(a.NonShared()); !got.Equal(a) {
-			t.Fatalf("shared and not of %v are %v", a, got)
+			t.Fatalf("the shared and non-shared parts of %v add up to %v", a, got)
 		}
 		var sum Resources
 		for role, part := range a.Allocations() {
 			sum = sum.Add(part)
 			if !part.Unallocated().Allocated(role).Equal(part) || part.IsEmpty() {
-				t.Fatalf("allocated to %q: %v", role, part)
+				t.Fatalf("the allocation for %q is empty or includes other roles: %v", role, part)
 			}
 		}
 		if !sum.Equal(a) {
-			t.Fatalf("allocations of %v are %v", a, sum)
+			t.Fatalf("the allocations of %v add up to %v", a, sum)
 		}
 		v := Reservation{Dynamic: true, Role: "a/b/c/d", Principal: "x"}
 		pushed, err := a.PushReservation(v)
 		if err != nil || !pushed.PopReservation().Equal(a) || !pushed.Reserved("a/b/c/d").Equal(pushed) {
-			t.Fatalf("push on %v: %v, %v", a, pushed, err)
+			t.Fatalf("PushReservation on %v = %v, %v", a, pushed, err)
 		}
 		if !a.WithoutReservations().Unreserved().Equal(a.WithoutReservations()) {
 			t.Fatalf("%v without reservations is %v", a, a.WithoutReservations())
@@ -322,21 +339,23 @@ func TestFilters(t *testing.T) {
 	})
 }
 
+// TestFind checks that Find succeeds if and only if the pool has enough resources that the role may
+// use, and that it returns exactly the wanted quantities from those resources.
 func TestFind(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		pool, _ := draw(t, "pool")
+		pool, _ := drawResources(t, "pool")
 		want := MustParse(rapid.SampledFrom([]string{"cpus:1", "cpus:0.5;ports:[3-5]", "mem:1.5;zones:{a}", "cpus{REV}:1", ""}).Draw(t, "want"))
 		role := rapid.SampledFrom([]string{"*", "a", "a/b", "a/b/c"}).Draw(t, "role")
 		found, ok := pool.Find(want, role)
 		usable := pool.ForRole(role).Filter(func(r Resource) bool { return r.Disk() == nil }).Unallocated().WithoutReservations()
-		usable = usable.with(func(r *Resource) { // the provider does not matter
+		usable = usable.mapItems(func(r *Resource) { // the provider does not matter
 			r.attr = attributes{revocable: r.Revocable()}.seal()
 		})
 		if ok != usable.Contains(want) {
 			t.Fatalf("find %v in %v for %s: %t", want, pool, role, ok)
 		}
 		if !pool.Contains(found) || !found.ForRole(role).Equal(found) {
-			t.Fatalf("found %v for %s in %v", found, role, pool)
+			t.Fatalf("found %v, which role %s cannot take from %v", found, role, pool)
 		}
 		if ok && !found.Quantities().Contains(want.Quantities()) || !want.Quantities().Contains(found.Quantities()) {
 			t.Fatalf("found %v, wanted %v", found, want)
@@ -344,10 +363,12 @@ func TestFind(t *testing.T) {
 	})
 }
 
+// TestQuantities checks that arithmetic on Quantities agrees with arithmetic on Resources, and that
+// ParseQuantities reads the output of String.
 func TestQuantities(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a, _ := draw(t, "a")
-		b, _ := draw(t, "b")
+		a, _ := drawResources(t, "a")
+		b, _ := drawResources(t, "b")
 		p, q := a.NonShared().Quantities(), b.NonShared().Quantities()
 		if got, want := p.Add(q), a.Add(b).NonShared().Quantities(); !slices.Equal(got, want) {
 			t.Fatalf("%v + %v = %v, want %v", p, q, got, want)
@@ -360,7 +381,7 @@ func TestQuantities(t *testing.T) {
 		}
 		for _, v := range p {
 			if p.Get(v.Name) != v.Amount || a.NonShared().Total(v.Name) != v.Amount {
-				t.Fatalf("%v has not %v", p, v)
+				t.Fatalf("%v: Get or Total disagrees with entry %v", p, v)
 			}
 		}
 		if back, err := ParseQuantities(p.String()); err != nil || !slices.Equal(back, p) {

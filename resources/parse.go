@@ -12,10 +12,10 @@ import (
 )
 
 // Parse reads resources in the text form, such as "cpus:4;cpus(eng):2;ports:[8000-9000]", or as a JSON
-// array of Resource messages. The comment of the package has the grammar of the text form. Resources
+// array of Resource messages. The package comment gives the grammar of the text form. Resources
 // without a role are statically reserved to defaultRole; DefaultRole and "" leave them unreserved.
 //
-// Errors: errs.Invalid, with the resource and the value.
+// Errors: errs.Invalid, naming the offending resource and value.
 func Parse(text, defaultRole string) (Resources, error) {
 	if defaultRole == "" {
 		defaultRole = DefaultRole
@@ -49,6 +49,7 @@ func MustParse(text string) Resources {
 	return r
 }
 
+// parseJSON parses a JSON array of v1.Resource messages.
 func parseJSON(text, defaultRole string) (Resources, error) {
 	var raw []json.RawMessage
 	if err := json.Unmarshal([]byte(text), &raw); err != nil {
@@ -94,16 +95,16 @@ func (p *parser) item(defaultRole string) (Resource, error) {
 // resource is allocated to. Example: "(eng)(eng/web,alice){REV}@eng/web:".
 func (p *parser) identity(r *Resource, defaultRole string) error {
 	var a attributes
-	named := false
+	hasRole := false
 	for p.accept("(") {
-		named = true
+		hasRole = true
 		v, err := p.reservation()
 		if err != nil {
 			return err
 		}
 		a.reservations = append(a.reservations, v)
 	}
-	if !named {
+	if !hasRole {
 		a.reservations = []Reservation{{Role: defaultRole}}
 	}
 	if len(a.reservations) == 1 && a.reservations[0].Role == DefaultRole && !a.reservations[0].Dynamic {
@@ -139,6 +140,7 @@ func (p *parser) reservation() (r Reservation, err error) {
 	return r, p.expect(")")
 }
 
+// value parses the amount after the colon (ranges, a set or a scalar) into r.
 func (p *parser) value(r *Resource) (err error) {
 	switch {
 	case p.accept("["):
@@ -199,7 +201,7 @@ func (p *parser) set() (Set, error) {
 			return nil, fmt.Errorf("missing %q after item %q: %w", "}", item, errs.Invalid)
 		}
 	}
-	return checkedSet(items)
+	return newUniqueSet(items)
 }
 
 // word reads a quoted word, or everything before the first of the characters in stop.
@@ -226,6 +228,7 @@ func (p *parser) word(stop string) (string, error) {
 // skip skips white space and the characters in more.
 func (p *parser) skip(more string) { p.rest = strings.TrimLeft(p.rest, " \t\r\n"+more) }
 
+// peek returns the next byte without consuming it, or 0 at the end of the input.
 func (p *parser) peek() byte {
 	if p.rest == "" {
 		return 0
@@ -241,7 +244,7 @@ func (p *parser) accept(token string) bool {
 	return ok
 }
 
-// expect is accept for a token that must come next.
+// expect is like accept, but returns an error if token does not come next.
 func (p *parser) expect(token string) error {
 	if !p.accept(token) {
 		if p.rest == "" {

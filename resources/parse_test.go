@@ -1,9 +1,5 @@
 package resources
 
-// Goal: the text and JSON forms say exactly one thing each, and bad ones are
-// refused with the resource and the value named. Method: tables, and fuzzing
-// with the law that what prints parses to the same value.
-
 import (
 	"errors"
 	"strings"
@@ -12,6 +8,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestParse checks that valid text and JSON inputs parse to the expected resources, by comparing
+// their canonical text form. role is the default role passed to Parse.
 func TestParse(t *testing.T) {
 	for _, c := range []struct{ name, text, role, want string }{
 		{"flag", "cpus:4;mem:1024;ports:[31000-32000]", "*", "cpus:4;mem:1024;ports:[31000-32000]"},
@@ -49,8 +47,10 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// TestParseRefuses checks that invalid input yields no resources and an errs.Invalid that describes
+// the problem.
 func TestParseRefuses(t *testing.T) {
-	for _, c := range []struct{ text, says string }{
+	for _, c := range []struct{ text, wantErr string }{
 		{"cpus", `resource "cpus": missing ":" at the end`},
 		{"cpus:", `resource "cpus": value ""`},
 		{"cpus:abc", `value "abc" is not a number`},
@@ -85,16 +85,18 @@ func TestParseRefuses(t *testing.T) {
 	} {
 		t.Run(c.text, func(t *testing.T) {
 			got, err := Parse(c.text, "*")
-			if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("got %q, %v, want errs.Invalid with %q", got, err, c.says)
+			if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), c.wantErr) {
+				t.Errorf("got %q, %v, want errs.Invalid with %q", got, err, c.wantErr)
 			}
 			if !got.IsEmpty() {
-				t.Errorf("got %q beside the error", got)
+				t.Errorf("got %q along with the error, want no resources", got)
 			}
 		})
 	}
 }
 
+// FuzzParse checks that Parse either fails with errs.Invalid or returns resources that survive a
+// round trip through protobuf and through the text form.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{
 		"cpus:4;mem:1024;ports:[31000-32000]", "cpus(eng)(eng/web,ops){REV}@eng/web:0.125",
@@ -106,20 +108,20 @@ func FuzzParse(f *testing.F) {
 		r, err := Parse(text, "*")
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) {
-				t.Fatalf("error has no class: %v", err)
+				t.Fatalf("got %v, want errs.Invalid", err)
 			}
 			return
 		}
 		wire, err := FromProto(r.Proto())
 		if err != nil || !wire.Equal(r) {
-			t.Fatalf("wire of %q: %q, %v", r, wire, err)
+			t.Fatalf("protobuf round trip of %q: %q, %v", r, wire, err)
 		}
 		if strings.HasPrefix(strings.TrimSpace(text), "[") {
-			return
+			return // JSON can express resources that the text parser cannot
 		}
 		again, err := Parse(r.String(), "*")
 		if err != nil || !again.Equal(r) || again.String() != r.String() {
-			t.Fatalf("%q printed %q, which is %q, %v", text, r, again, err)
+			t.Fatalf("%q printed %q, which parses as %q, %v", text, r, again, err)
 		}
 	})
 }

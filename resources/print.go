@@ -1,7 +1,7 @@
 package resources
 
-// String returns r in the text form, items joined by ";". Two values have the same text exactly if
-// they are equal.
+// String returns r in the text form described in the package comment, such as "cpus:4;mem:1024". Two
+// values have the same text if and only if they are equal.
 func (r Resources) String() string {
 	var b []byte
 	for i := range r.items {
@@ -16,6 +16,8 @@ func (r Resources) String() string {
 // String returns one item in the text form.
 func (r Resource) String() string { return string(r.append(nil)) }
 
+// append appends the text form of r to b. A shared resource gets one "+" for each copy after the
+// first.
 func (r *Resource) append(b []byte) []byte {
 	b = append(appendWord(b, r.name), r.attr.text()...)
 	if r.allocatedTo != "" {

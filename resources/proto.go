@@ -11,10 +11,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// FromProto converts resources from the wire, in any Format.
+// FromProto validates protobuf messages in any Format and converts them to Resources.
 //
-// Ownership: messages are not kept.
-// Errors: errs.Invalid, with the resource and the value.
+// Ownership: messages are not retained.
+// Errors: errs.Invalid, naming the offending resource and value.
 // Source: the rules are those of Resources::validate, mesos common/resources.cpp.
 // Mesos differs: it accepts amounts above MaxScalar, a disk that is not a scalar, and an allocation
 // without a role.
@@ -29,7 +29,8 @@ func FromProto(messages []*v1.Resource) (Resources, error) {
 	return checkSums(collect(items))
 }
 
-// checkSums returns an error if amounts that are valid alone add up to more than MaxScalar.
+// checkSums returns r, or an error if merging individually valid items produced an amount above
+// MaxScalar.
 func checkSums(r Resources) (Resources, error) {
 	for _, item := range r.items {
 		if item.scalar > MaxScalar {
@@ -39,6 +40,7 @@ func checkSums(r Resources) (Resources, error) {
 	return r, nil
 }
 
+// fromProto validates and converts one message.
 func fromProto(m *v1.Resource) (Resource, error) {
 	r := Resource{name: m.GetName()}
 	if r.name == "" {
@@ -76,36 +78,39 @@ func fromProto(m *v1.Resource) (Resource, error) {
 	return r, nil
 }
 
+// amountFromProto sets the kind and amount of r. m must set the value field that matches its type,
+// and no other.
 func amountFromProto(r *Resource, m *v1.Resource) (err error) {
-	var fits bool
+	var matchesType bool
 	switch {
 	case m.Type == nil:
 		return fmt.Errorf("type is missing: %w", errs.Invalid)
 	case *m.Type == v1.Value_SCALAR:
-		fits = m.Scalar != nil && m.Scalar.Value != nil && m.Ranges == nil && m.Set == nil
+		matchesType = m.Scalar != nil && m.Scalar.Value != nil && m.Ranges == nil && m.Set == nil
 		r.kind = KindScalar
 		r.scalar, err = ScalarOf(m.GetScalar().GetValue())
 	case *m.Type == v1.Value_RANGES:
-		fits = m.Scalar == nil && m.Ranges != nil && m.Set == nil
+		matchesType = m.Scalar == nil && m.Ranges != nil && m.Set == nil
 		r.kind = KindRanges
 		var ranges Ranges
 		ranges, err = rangesFromProto(m.GetRanges())
 		r.setList(ranges, nil)
 	case *m.Type == v1.Value_SET:
-		fits = m.Scalar == nil && m.Ranges == nil && m.Set != nil
+		matchesType = m.Scalar == nil && m.Ranges == nil && m.Set != nil
 		r.kind = KindSet
 		var set Set
-		set, err = checkedSet(m.GetSet().GetItem())
+		set, err = newUniqueSet(m.GetSet().GetItem())
 		r.setList(nil, set)
 	default:
 		return fmt.Errorf("type %v is not one of a resource: %w", *m.Type, errs.Invalid)
 	}
-	if !fits {
+	if !matchesType {
 		return fmt.Errorf("type is %v, the value is of another type or missing: %w", *m.Type, errs.Invalid)
 	}
 	return err
 }
 
+// rangesFromProto converts ranges. Unlike the text parser, it rejects overlapping ranges.
 func rangesFromProto(m *v1.Value_Ranges) (Ranges, error) {
 	rs := make([]Range, len(m.GetRange()))
 	for i, r := range m.GetRange() {
@@ -123,7 +128,8 @@ func rangesFromProto(m *v1.Value_Ranges) (Ranges, error) {
 	return NewRanges(rs...), nil
 }
 
-func checkedSet(items []string) (Set, error) {
+// newUniqueSet is like NewSet, but rejects duplicates.
+func newUniqueSet(items []string) (Set, error) {
 	s := NewSet(items...)
 	if len(s) != len(items) {
 		return nil, fmt.Errorf("set %.100q has an item twice: %w", items, errs.Invalid)
@@ -131,6 +137,7 @@ func checkedSet(items []string) (Set, error) {
 	return s, nil
 }
 
+// checkDisk validates the disk and shared fields of m.
 func checkDisk(m *v1.Resource) error {
 	d := m.Disk
 	switch {
@@ -157,6 +164,8 @@ func checkDisk(m *v1.Resource) error {
 	return nil
 }
 
+// labelsOf converts labels and sorts them, so that their order does not affect a resource's
+// identity.
 func labelsOf(m *v1.Labels) []Label {
 	var labels []Label
 	for _, l := range m.GetLabels() {

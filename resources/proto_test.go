@@ -1,8 +1,5 @@
 package resources
 
-// Goal: what comes from the wire is right or refused with its name; nothing
-// panics. Method: a table of wrongs in JSON, and fuzzing the binary form.
-
 import (
 	"errors"
 	"slices"
@@ -16,9 +13,12 @@ import (
 	"mezzo/internal/errs"
 )
 
+// scalarOne is the JSON fragment for a scalar amount of 1.
 const scalarOne = `"type":"SCALAR","scalar":{"value":1}`
 
-func wire(t testing.TB, text string) []*v1.Resource {
+// messagesFromJSON decodes one resource, which may lack required fields, and returns it as a list
+// for FromProto.
+func messagesFromJSON(t testing.TB, text string) []*v1.Resource {
 	m := new(v1.Resource)
 	if err := (protojson.UnmarshalOptions{AllowPartial: true}).Unmarshal([]byte(text), m); err != nil {
 		t.Fatal(err)
@@ -26,8 +26,10 @@ func wire(t testing.TB, text string) []*v1.Resource {
 	return []*v1.Resource{m}
 }
 
+// TestFromProtoRefuses checks that FromProto rejects each kind of invalid message with an
+// errs.Invalid that describes the problem.
 func TestFromProtoRefuses(t *testing.T) {
-	for _, c := range []struct{ text, says string }{
+	for _, c := range []struct{ text, wantErr string }{
 		{`{}`, `resource "": name is empty`},
 		{`{"name":"x"}`, "type is missing"},
 		{`{"name":"x","type":"TEXT"}`, "TEXT is not one of a resource"},
@@ -53,7 +55,8 @@ func TestFromProtoRefuses(t *testing.T) {
 		{`{"name":"x",` + scalarOne + `,"reservations":[{"type":"STATIC","role":"a"},{"type":"DYNAMIC","role":"ab"}]}`, "does not refine"},
 		{`{"name":"x",` + scalarOne + `,"role":"b","reservations":[{"type":"STATIC","role":"a"}]}`, "differ"},
 		{`{"name":"x",` + scalarOne + `,"role":"a","reservations":[{"type":"DYNAMIC","role":"a"}]}`, "differ"},
-		{`{"name":"x",` + scalarOne + `,"role":"a","reservation":{"principal":"p"},"reservations":[{"type":"DYNAMIC","role":"a","principal":"q"}]}`, "differ"},
+		{`{"name":"x",` + scalarOne +
+			`,"role":"a","reservation":{"principal":"p"},"reservations":[{"type":"DYNAMIC","role":"a","principal":"q"}]}`, "differ"},
 		{`{"name":"x",` + scalarOne + `,"allocationInfo":{}}`, `allocation: role ""`},
 		{`{"name":"x",` + scalarOne + `,"disk":{}}`, `only a scalar called "disk"`},
 		{`{"name":"disk",` + scalarOne + `,"disk":{"persistence":{}}}`, "persistence id is empty"},
@@ -62,9 +65,9 @@ func TestFromProtoRefuses(t *testing.T) {
 		{`{"name":"disk",` + scalarOne + `,"shared":{}}`, "only persistent volumes"},
 	} {
 		t.Run(c.text, func(t *testing.T) {
-			got, err := FromProto(wire(t, c.text))
-			if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), c.says) || !got.IsEmpty() {
-				t.Errorf("got %q, %v, want errs.Invalid with %q", got, err, c.says)
+			got, err := FromProto(messagesFromJSON(t, c.text))
+			if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), c.wantErr) || !got.IsEmpty() {
+				t.Errorf("got %q, %v, want errs.Invalid with %q", got, err, c.wantErr)
 			}
 		})
 	}
@@ -73,6 +76,9 @@ func TestFromProtoRefuses(t *testing.T) {
 	}
 }
 
+// TestFormats checks which reservation fields each Format sets, and that Legacy rejects refined
+// reservations. The expected strings join the output of describeReservations with ";". The padding
+// in their first entry is removed before the comparison.
 func TestFormats(t *testing.T) {
 	r := MustParse("cpus:1;cpus(a):2;cpus(a,p):3;cpus(a,):4")
 	for f, want := range map[Format]string{
@@ -80,13 +86,13 @@ func TestFormats(t *testing.T) {
 		Legacy:   "* ;a;a dynamic ;a dynamic p",
 		Endpoint: "* ;a [a static];a dynamic  [a dynamic ];a dynamic p [a dynamic p]",
 	} {
-		wire, err := r.ProtoAs(f)
+		messages, err := r.ProtoAs(f)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, m := range wire {
-			got = append(got, spell(m))
+		for _, m := range messages {
+			got = append(got, describeReservations(m))
 		}
 		if g := strings.Join(got, ";"); g != strings.ReplaceAll(strings.ReplaceAll(want, "* ", "*"), "  ;", ";") {
 			t.Errorf("format %d: got %q, want %q", f, g, want)
@@ -94,15 +100,16 @@ func TestFormats(t *testing.T) {
 	}
 	refined := MustParse("cpus(a)(a/b,p):1")
 	if _, err := refined.ProtoAs(Legacy); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), `"a/b"`) {
-		t.Errorf("refined in the old format: %v", err)
+		t.Errorf("refined reservation in the Legacy format: got %v, want errs.Unsupported", err)
 	}
 	if _, err := refined.ProtoAs(Endpoint); err != nil {
 		t.Error(err)
 	}
 }
 
-// spell writes what a message says of reservations.
-func spell(m *v1.Resource) string {
+// describeReservations summarizes the reservation fields of m: first the legacy "role" and
+// "reservation", then each entry of "reservations" in brackets.
+func describeReservations(m *v1.Resource) string {
 	s := ""
 	if m.Role != nil {
 		s = m.GetRole()
@@ -120,12 +127,13 @@ func spell(m *v1.Resource) string {
 	return s
 }
 
+// TestWholeDisks checks that MOUNT disks are never merged or split.
 func TestWholeDisks(t *testing.T) {
 	mount := `{"name":"disk","type":"SCALAR","scalar":{"value":%},"disk":{"source":{"type":"MOUNT","mount":{"root":"/m"}}}}`
-	of := func(sizes ...string) Resources {
+	disks := func(sizes ...string) Resources {
 		var ms []*v1.Resource
 		for _, s := range sizes {
-			ms = append(ms, wire(t, strings.Replace(mount, "%", s, 1))...)
+			ms = append(ms, messagesFromJSON(t, strings.Replace(mount, "%", s, 1))...)
 		}
 		r, err := FromProto(ms)
 		if err != nil {
@@ -133,30 +141,34 @@ func TestWholeDisks(t *testing.T) {
 		}
 		return r
 	}
-	if two := of("8", "8"); two.Len() != 2 || two.DiskBytes() != 16<<20 {
-		t.Errorf("two mounted disks are %v", two)
+	if two := disks("8", "8"); two.Len() != 2 || two.DiskBytes() != 16<<20 {
+		t.Errorf("got %v, want two separate disks of 8 MiB", two)
 	}
-	if of("8").Contains(of("4")) {
+	if disks("8").Contains(disks("4")) {
 		t.Error("a mounted disk was split")
 	}
-	if rest, ok := of("4", "8", "8").Sub(of("8")); !ok || !rest.Equal(of("8", "4")) {
-		t.Errorf("got %v, %t", rest, ok)
+	if rest, ok := disks("4", "8", "8").Sub(disks("8")); !ok || !rest.Equal(disks("8", "4")) {
+		t.Errorf("Sub = %v, %t; want disks of 4 and 8 MiB", rest, ok)
 	}
 }
 
+// TestVolumeRidesAlong checks that a volume's container path is not part of its identity, but that
+// the path and the principal survive a round trip through Resources.
 func TestVolumeRidesAlong(t *testing.T) {
 	const volume = `{"name":"disk",` + scalarOne + `,"role":"a","disk":{"persistence":{"id":"v","principal":"p"},
 		"volume":{"mode":"RW","containerPath":"PATH"}}}`
-	a, errA := FromProto(wire(t, strings.Replace(volume, "PATH", "x", 1)))
-	b, errB := FromProto(wire(t, strings.Replace(volume, "PATH", "y", 1)))
+	a, errA := FromProto(messagesFromJSON(t, strings.Replace(volume, "PATH", "x", 1)))
+	b, errB := FromProto(messagesFromJSON(t, strings.Replace(volume, "PATH", "y", 1)))
 	if errA != nil || errB != nil || !a.Equal(b) || a.String() != b.String() {
 		t.Errorf("%v, %v and %v, %v differ by where they are mounted", a, errA, b, errB)
 	}
 	if d := a.Proto()[0].GetDisk(); d.GetVolume().GetContainerPath() != "x" || d.GetPersistence().GetPrincipal() != "p" {
-		t.Errorf("came back as %v", d)
+		t.Errorf("the round trip lost the container path or principal: %v", d)
 	}
 }
 
+// FuzzFromProto checks that, for any two messages, FromProto either fails with errs.Invalid or
+// returns resources that survive a round trip through Proto.
 func FuzzFromProto(f *testing.F) {
 	for _, s := range []string{
 		`{"name":"cpus",` + scalarOne + `,"role":"a","reservation":{"principal":"p"}}`,
@@ -164,7 +176,7 @@ func FuzzFromProto(f *testing.F) {
 		`{"name":"p","type":"RANGES","ranges":{"range":[{"begin":0,"end":"18446744073709551615"}]},"allocationInfo":{"role":"a"}}`,
 		`{"name":"z","type":"SET","set":{"item":["a",";"]},"revocable":{},"providerId":{"value":"rp"}}`,
 	} {
-		b, err := proto.Marshal(wire(f, s)[0])
+		b, err := proto.Marshal(messagesFromJSON(f, s)[0])
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -179,7 +191,7 @@ func FuzzFromProto(f *testing.F) {
 		r, err := FromProto([]*v1.Resource{a, b})
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) {
-				t.Fatalf("error has no class: %v", err)
+				t.Fatalf("got %v, want errs.Invalid", err)
 			}
 			return
 		}
@@ -188,7 +200,7 @@ func FuzzFromProto(f *testing.F) {
 			t.Fatalf("%v came back as %v, %v", r, back, err)
 		}
 		if rest, ok := r.Add(back).Sub(back); !ok || r.Filter(isScalar).Len() != rest.Filter(isScalar).Len() {
-			t.Fatalf("twice %v less once is %v, %t", r, rest, ok)
+			t.Fatalf("for r = %v, r + r - r = %v, %t", r, rest, ok)
 		}
 		if !slices.Equal(r.Quantities(), back.Quantities()) {
 			t.Fatalf("%v and %v differ in quantity", r, back)

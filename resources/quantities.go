@@ -9,13 +9,15 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Quantity is an amount of a scalar resource, without an identity.
+// Quantity is a named scalar amount, without reservations or any other attributes.
 type Quantity struct {
 	Name   string
 	Amount Scalar
 }
 
-// Quantities has an amount for each scalar resource: sorted by name, without zeros. It is immutable.
+// Quantities lists scalar amounts by resource name. It is used where only totals matter, as in
+// shares and quotas. Its methods require it to be sorted by name and free of zeros, and never modify
+// it.
 type Quantities []Quantity
 
 // ParseQuantities reads a list such as "cpus:0.01;mem:32".
@@ -34,7 +36,8 @@ func ParseQuantities(text string) (Quantities, error) {
 	return r.Quantities(), nil
 }
 
-// Alternatives is a list of amounts of which one is enough. An empty list requires nothing.
+// Alternatives is a requirement that is met by reaching any one of its entries, such as "0.01 CPUs
+// or 32 MiB of memory". An empty list is always met.
 type Alternatives []Quantities
 
 // MetBy reports whether q contains at least one of the alternatives.
@@ -90,7 +93,7 @@ func (q Quantities) Get(name string) Scalar {
 // Add returns the sum of q and o.
 func (q Quantities) Add(o Quantities) Quantities { return q.merge(o, Scalar.Add) }
 
-// Minus returns q minus o. Amounts of which o has more are 0 in the result.
+// Minus returns q minus o. Amounts that would be zero or negative are dropped.
 func (q Quantities) Minus(o Quantities) Quantities {
 	return q.merge(o, func(a, b Scalar) Scalar { return max(0, a-b) })
 }

@@ -10,13 +10,14 @@ import (
 // Range is the integers from Begin to End, both included.
 type Range struct{ Begin, End uint64 }
 
-// Ranges is a set of integers: ascending, disjoint, not adjacent ranges.
+// Ranges is a set of integers, such as ports. Its methods require the ranges to be ascending,
+// disjoint and not adjacent, which NewRanges ensures.
 type Ranges []Range
 
 // NewRanges returns the integers in any of the ranges, which may overlap and need not be sorted. A
 // range whose begin is above its end is empty.
 //
-// Ownership: rs is not kept.
+// Ownership: rs is not retained.
 func NewRanges(rs ...Range) Ranges {
 	rs = slices.DeleteFunc(slices.Clone(rs), func(r Range) bool { return r.Begin > r.End })
 	slices.SortFunc(rs, func(a, b Range) int {
@@ -67,7 +68,7 @@ func (rs Ranges) Minus(o Ranges) Ranges {
 		for len(o) > 0 && o[0].End < r.Begin {
 			o = o[1:]
 		}
-		gone := false
+		covered := false
 		for _, cut := range o {
 			if cut.Begin > r.End {
 				break
@@ -75,12 +76,12 @@ func (rs Ranges) Minus(o Ranges) Ranges {
 			if cut.Begin > r.Begin {
 				out = append(out, Range{r.Begin, cut.Begin - 1})
 			}
-			if gone = cut.End >= r.End; gone {
+			if covered = cut.End >= r.End; covered {
 				break
 			}
 			r.Begin = cut.End + 1
 		}
-		if !gone {
+		if !covered {
 			out = append(out, r)
 		}
 	}
@@ -100,7 +101,7 @@ func (rs Ranges) Contains(o Ranges) bool {
 	return true
 }
 
-// Len returns the number of integers; math.MaxUint64 if there are more.
+// Len returns the number of integers in rs, saturating at math.MaxUint64.
 func (rs Ranges) Len() uint64 {
 	var n uint64
 	for _, r := range rs {

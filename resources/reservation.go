@@ -52,8 +52,8 @@ func (r Reservation) append(b []byte) []byte {
 	return append(b, ')')
 }
 
-// checkStack returns an error unless each reservation in the stack is a dynamic one for a role
-// below the one before. Only the first may be static.
+// checkStack validates a stack of reservations, outermost first. Each reservation after the first
+// must be dynamic, and its role must be a descendant of the previous reservation's role.
 func checkStack(stack []Reservation) error {
 	for i, r := range stack {
 		if err := ValidateRole(r.Role); err != nil {

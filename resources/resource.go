@@ -20,7 +20,9 @@ const (
 	KindSet
 )
 
-// Resource is one item of Resources: a name, an amount and an identity.
+// Resource is one item of Resources. It consists of an amount and an identity: the name,
+// reservations and other properties that must match for two amounts to be added. See the package
+// comment.
 type Resource struct {
 	name        string
 	allocatedTo string      // a role; "" if the resource is not allocated
@@ -31,8 +33,8 @@ type Resource struct {
 	list        *listAmount // the amount of other kinds; nil if it is empty
 }
 
-// listAmount is the amount of a KindRanges or a KindSet. It is immutable, and separate from
-// Resource to keep that small: nearly all resources are scalars.
+// listAmount is the amount of a KindRanges or KindSet resource. It is immutable. Storing it behind a
+// pointer keeps Resource small in the common case of a scalar.
 type listAmount struct {
 	ranges Ranges
 	set    Set
@@ -170,9 +172,9 @@ func compare(a, b *Resource) int {
 	return 0
 }
 
-// merges reports whether another item with the same identity is added to this one. Two volumes that
-// look the same stay two items.
-func (r *Resource) merges() bool { return !r.indivisible() || r.attr.shared }
+// canMerge reports whether an item with the same identity can be merged into r. Indivisible
+// resources remain separate items, except shared volumes, whose copies are counted.
+func (r *Resource) canMerge() bool { return !r.indivisible() || r.attr.shared }
 
 // add adds o, which has the same identity, to r.
 func (r *Resource) add(o *Resource) {
@@ -202,8 +204,8 @@ func (r *Resource) contains(o *Resource) bool {
 	}
 }
 
-// sub removes o, which has the same identity, from r, as far as r has it. It reports whether
-// something is left.
+// sub subtracts o, which has the same identity, from r, ignoring any part of o that r lacks. It
+// reports whether anything remains.
 func (r *Resource) sub(o *Resource) bool {
 	switch {
 	case r.Shared():

@@ -6,19 +6,23 @@ import (
 	"slices"
 )
 
-// Resources is a list of resources with their amounts. The zero value is empty. See the package
-// comment for the invariants.
+// Resources is an immutable collection of resources, such as an agent's total or a task's needs.
+// Create one with Parse or FromProto. The zero value is empty.
+//
+// The items are sorted by identity (see compare), so Add, Sub and Contains walk both operands in
+// step, like a merge. See the package comment for the invariants.
 type Resources struct{ items []Resource }
 
-// collect returns Resources with these items, which may be in any order.
+// collect builds canonical Resources from items in any order. It drops empty items, sorts the rest,
+// and merges those with the same identity.
 //
-// Ownership: it keeps and changes items.
+// Ownership: it modifies and retains items.
 func collect(items []Resource) Resources {
 	items = slices.DeleteFunc(items, func(r Resource) bool { return r.empty() })
 	slices.SortStableFunc(items, func(a, b Resource) int { return compare(&a, &b) })
 	out := items[:0]
 	for i := range items {
-		if n := len(out); n > 0 && out[n-1].merges() && compare(&out[n-1], &items[i]) == 0 {
+		if n := len(out); n > 0 && out[n-1].canMerge() && compare(&out[n-1], &items[i]) == 0 {
 			out[n-1].add(&items[i])
 		} else {
 			out = append(out, items[i])
@@ -41,13 +45,13 @@ func (r Resources) Equal(o Resources) bool {
 	return r.sameMemory(o) || slices.EqualFunc(r.items, o.items, func(a, b Resource) bool { return a.equal(&b) })
 }
 
-// sameMemory reports whether r and o are one list in memory, or both empty. It is a quick check: if
-// it returns false, they may still be equal.
+// sameMemory reports whether r and o are the same slice, or both empty. It is only a fast path;
+// values for which it returns false may still be equal.
 func (r Resources) sameMemory(o Resources) bool {
 	return len(r.items) == len(o.items) && (len(r.items) == 0 || &r.items[0] == &o.items[0])
 }
 
-// Add returns the sum of r and o. A scalar that would overflow stays at the largest value.
+// Add returns the sum of r and o. Scalars saturate instead of overflowing.
 func (r Resources) Add(o Resources) Resources {
 	if r.IsEmpty() {
 		return o
@@ -56,7 +60,7 @@ func (r Resources) Add(o Resources) Resources {
 		return r
 	}
 	a, b := r.items, o.items
-	out := make([]Resource, 0, len(a)+len(b)-overlap(a, b))
+	out := make([]Resource, 0, len(a)+len(b)-countMerges(a, b))
 	for len(a) > 0 && len(b) > 0 {
 		switch c := compare(&a[0], &b[0]); {
 		case c < 0:
@@ -65,7 +69,7 @@ func (r Resources) Add(o Resources) Resources {
 			out, b = append(out, b[0]), b[1:]
 		default:
 			out, a = append(out, a[0]), a[1:]
-			if last := &out[len(out)-1]; last.merges() {
+			if last := &out[len(out)-1]; last.canMerge() {
 				last.add(&b[0])
 				b = b[1:]
 			}
@@ -74,8 +78,9 @@ func (r Resources) Add(o Resources) Resources {
 	return Resources{append(append(out, a...), b...)}
 }
 
-// overlap returns how many items of b are added to an item of a, so that Add allocates the exact size.
-func overlap(a, b []Resource) int {
+// countMerges returns how many items of b merge into an item of a, so that Add can allocate exactly
+// the capacity it needs.
+func countMerges(a, b []Resource) int {
 	n := 0
 	for len(a) > 0 && len(b) > 0 {
 		switch c := compare(&a[0], &b[0]); {
@@ -84,7 +89,7 @@ func overlap(a, b []Resource) int {
 		case c > 0:
 			b = b[1:]
 		default:
-			if a[0].merges() {
+			if a[0].canMerge() {
 				n++
 			}
 			a, b = a[1:], b[1:]
@@ -132,7 +137,7 @@ func (r Resources) Sub(o Resources) (Resources, bool) {
 	return Resources{append(out, a...)}, true
 }
 
-// Minus returns r without o. What o has beyond r is ignored.
+// Minus returns r without o. Unlike Sub it never fails, and ignores any part of o that r lacks.
 func (r Resources) Minus(o Resources) Resources {
 	if o.IsEmpty() {
 		return r

@@ -41,7 +41,8 @@ func ValidateRole(role string) error {
 	return nil
 }
 
-// Within reports whether role is ancestor or below it: "a/b" is within "a".
+// Within reports whether role equals ancestor or is a descendant of it. For example, "a/b" is within
+// "a", but "ab" is not.
 func Within(role, ancestor string) bool {
 	return strings.HasPrefix(role, ancestor) &&
 		(len(role) == len(ancestor) || role[len(ancestor)] == '/')

@@ -9,13 +9,14 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Scalar is an amount in thousandths: Scalar(1500) is 1.5.
+// Scalar is a fixed-point amount in thousandths: Scalar(1500) is 1.5.
 type Scalar int64
 
-// MaxScalar is the largest amount accepted from outside: 999,999,999,999.999. A double has no more
-// than these 15 exact digits, and thousands of such amounts can be added without an overflow.
+// MaxScalar is the largest amount accepted as input: 999,999,999,999.999. A double preserves only 15
+// decimal digits, and at this size thousands of amounts can still be added without overflow.
 const MaxScalar Scalar = 1e15 - 1
 
+// scalarUnit is the Scalar that represents 1.
 const scalarUnit = 1000
 
 // ScalarOf converts a double from the wire, rounding half away from zero.
@@ -50,7 +51,7 @@ func ParseScalar(text string) (Scalar, error) {
 // Mesos differs: it adds the whole part and the fraction as doubles, which can change the last bit.
 func (s Scalar) Float() float64 { return float64(s) / scalarUnit }
 
-// Add returns the sum. A sum that would overflow stays at the largest or smallest value.
+// Add returns s + o, saturating instead of overflowing.
 func (s Scalar) Add(o Scalar) Scalar {
 	switch sum := s + o; {
 	case s > 0 && o > 0 && sum < 0:
@@ -83,13 +84,14 @@ func (s Scalar) append(b []byte) []byte {
 	return b
 }
 
-// mebibytes converts an amount of MiB to bytes, rounded down; math.MaxInt64 if it is more.
-func (s Scalar) mebibytes() int64 {
+// mibToBytes converts s from MiB to bytes, rounding down and saturating at math.MaxInt64. Negative
+// amounts yield 0.
+func (s Scalar) mibToBytes() int64 {
 	if s <= 0 {
 		return 0
 	}
 	hi, lo := bits.Mul64(uint64(s), 1<<20)
-	if hi >= scalarUnit {
+	if hi >= scalarUnit { // the quotient would not fit in 64 bits, and Div64 would panic
 		return math.MaxInt64
 	}
 	bytes, _ := bits.Div64(hi, lo, scalarUnit)

@@ -7,6 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+// TestScalarIsExact checks that every amount up to MaxScalar survives a round trip through a double
+// and through text.
 func TestScalarIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := Scalar(rapid.Int64Range(0, int64(MaxScalar)).Draw(t, "a"))
@@ -20,6 +22,8 @@ func TestScalarIsExact(t *testing.T) {
 	})
 }
 
+// TestScalarEnds checks Add, String and mibToBytes at boundary values, including the limits of
+// int64.
 func TestScalarEnds(t *testing.T) {
 	for _, c := range []struct{ a, b, want Scalar }{
 		{math.MaxInt64, 1, math.MaxInt64},
@@ -36,8 +40,10 @@ func TestScalarEnds(t *testing.T) {
 			t.Errorf("%d prints %q, want %q", s, got, want)
 		}
 	}
-	for s, want := range map[Scalar]int64{-1: 0, 0: 0, 1: 1048, 500: 1 << 19, 1000: 1 << 20, math.MaxInt64: math.MaxInt64, MaxScalar: 1048575999999998951} {
-		if got := s.mebibytes(); got != want {
+	for s, want := range map[Scalar]int64{
+		-1: 0, 0: 0, 1: 1048, 500: 1 << 19, 1000: 1 << 20, math.MaxInt64: math.MaxInt64, MaxScalar: 1048575999999998951,
+	} {
+		if got := s.mibToBytes(); got != want {
 			t.Errorf("%v MiB are %d bytes, want %d", s, got, want)
 		}
 	}

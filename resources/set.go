@@ -2,12 +2,13 @@ package resources
 
 import "slices"
 
-// Set is a set of words: sorted, without duplicates.
+// Set is the amount of a set resource, such as "zones:{a,b}". It must be sorted and free of
+// duplicates, which NewSet ensures.
 type Set []string
 
 // NewSet returns the set of these items.
 //
-// Ownership: items is not kept.
+// Ownership: items is not retained.
 func NewSet(items ...string) Set {
 	s := slices.Clone(items)
 	slices.Sort(s)

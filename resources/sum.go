@@ -5,34 +5,37 @@ import (
 	"sort"
 )
 
-// Sum returns the sum of many Resources. It is what repeated Add returns, but adding the totals of
-// thousands of agents with a volume each costs little more than their number, where each Add would
-// copy the whole sum.
+// Sum returns the same result as calling Add repeatedly, but in nearly linear time. Each Add copies
+// the running total, which takes quadratic time when, for example, thousands of agents each
+// contribute a distinct volume.
+//
+// Sum instead adds matching items in place and buffers the others. It sorts the buffer into the
+// total only when the buffer has outgrown the total.
 func Sum(all iter.Seq[Resources]) Resources {
 	var sum Resources
-	var later []Resource // items without a match in sum, in any order
+	var unmatched []Resource // items without a match in sum, in any order
 	for r := range all {
-		next := 0 // where the next match is, if r has the same kinds of items as those before it
+		next := 0 // the likely index of the next match, since inputs tend to be alike
 		for i := range r.items {
 			if at, ok := sum.find(&r.items[i], next); ok {
 				sum.items[at].add(&r.items[i])
 				next = at + 1
 			} else {
-				later = append(later, r.items[i])
+				unmatched = append(unmatched, r.items[i])
 			}
 		}
-		if len(later) > len(sum.items) {
-			sum, later = collect(append(sum.items, later...)), nil
+		if len(unmatched) > len(sum.items) {
+			sum, unmatched = collect(append(sum.items, unmatched...)), nil
 		}
 	}
-	return collect(append(sum.items, later...))
+	return collect(append(sum.items, unmatched...))
 }
 
-// find returns the position of the item in r that this one is added to, and false if there is none.
-// It looks at guess first.
+// find returns the index of the item in r that item can be merged into, or false if there is none.
+// It tries index guess before falling back to binary search.
 func (r Resources) find(item *Resource, guess int) (at int, ok bool) {
 	same := func(i int) bool {
-		return i < len(r.items) && item.merges() && compare(&r.items[i], item) == 0
+		return i < len(r.items) && item.canMerge() && compare(&r.items[i], item) == 0
 	}
 	if same(guess) {
 		return guess, true

@@ -5,23 +5,23 @@ import "math"
 // Unlimited stands for no limit: it is larger than any amount.
 const Unlimited Scalar = math.MaxInt64
 
-// Trim returns r with each item reduced to what limit returns for it. Ranges keep that many of
-// their lowest integers. Indivisible items and sets are kept only if they are within the limit as a
-// whole; each word of a set counts as 1.
+// Trim caps each item of r at limit(item). It calls limit once per item, in order. Ranges keep their
+// lowest integers: "ports:[1-9]" capped at three ports is "ports:[1-3]". Indivisible items and sets
+// are kept whole if they fit and dropped otherwise; each element of a set counts as 1.
 func (r Resources) Trim(limit func(Resource) Scalar) Resources {
-	var out []Resource
+	var out []Resource // nil until an item changes, so that an unchanged r is not copied
 	for i := range r.items {
 		item := r.items[i]
-		most := limit(item)
-		fits := item.size() <= most
+		maxSize := limit(item)
+		fits := item.size() <= maxSize
 		switch {
 		case fits:
-		case most <= 0 || item.indivisible() || item.kind == KindSet:
+		case maxSize <= 0 || item.indivisible() || item.kind == KindSet:
 			item.scalar, item.list = 0, nil
 		case item.kind == KindRanges:
-			item.setList(item.ranges().first(uint64(most/scalarUnit)), nil)
+			item.setList(item.ranges().first(uint64(maxSize/scalarUnit)), nil)
 		default:
-			item.scalar = most
+			item.scalar = maxSize
 		}
 		if out == nil && fits {
 			continue
@@ -59,7 +59,7 @@ func (r Resource) Indivisible() bool { return r.indivisible() || r.kind == KindS
 
 // Part returns the size of one part if r is divided into the given number of equal parts. Parts of
 // more than 1 are rounded down to whole numbers, so that tasks fit into them: 10 CPUs in 3 parts are 3
-// CPUs each. GPUs and ports are rounded up to at least 1. Indivisible and shared resources are not
+// CPUs each. GPUs and ports are rounded up instead. Indivisible and shared resources are not
 // divided.
 func (r *Resource) Part(parts int) Scalar {
 	size := r.size()

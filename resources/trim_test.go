@@ -1,14 +1,13 @@
 package resources
 
-// Goal: what Trim keeps is a part of what there was, within the limits, and as
-// much as they allow. Method: examples; a property over random resources.
-
 import (
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
+// TestTrim checks that Trim reduces scalars and ranges to their limits, and keeps sets and volumes
+// either whole or not at all. A resource that a case's limits omit has a limit of 0.
 func TestTrim(t *testing.T) {
 	for _, tc := range []struct{ in, limits, want string }{
 		{"cpus:4;mem:100", "cpus:2;mem:100", "cpus:2;mem:100"},
@@ -23,17 +22,19 @@ func TestTrim(t *testing.T) {
 		limits := MustParse(tc.limits).Quantities()
 		got := MustParse(tc.in).Trim(func(r Resource) Scalar { return limits.Get(r.Name()) })
 		if want := MustParse(tc.want); !got.Equal(want) {
-			t.Errorf("%s within %s is %v, want %v", tc.in, tc.limits, got, want)
+			t.Errorf("%s trimmed to %s is %v, want %v", tc.in, tc.limits, got, want)
 		}
 	}
 	whole := MustParse(`[{"name":"disk","type":"SCALAR","scalar":{"value":64},"role":"a","disk":{"persistence":{"id":"v"}}}]`)
 	for limit, want := range map[Scalar]bool{64_000: true, 63_999: false} {
 		if got := whole.Trim(func(Resource) Scalar { return limit }); got.IsEmpty() == want {
-			t.Errorf("volume of 64 within %v is %v", limit, got)
+			t.Errorf("volume of 64 trimmed to %v is %v", limit, got)
 		}
 	}
 }
 
+// TestTrimIsTheMost checks, with random limits, that Trim returns a subset of its input that is
+// within the limits, and that no item in the result could be any larger.
 func TestTrimIsTheMost(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		all := MustParse(rapid.SampledFrom([]string{"cpus:4;mem:7;ports:[1-3,9-12];x:{a}", "cpus(a):1;cpus:2;ports(b):[5-5]"}).Draw(t, "all"))
@@ -51,15 +52,17 @@ func TestTrimIsTheMost(t *testing.T) {
 				t.Fatalf("%v is more than %v", r, limits[r.Name()])
 			}
 			for left := range rest.All() {
-				if left.Name() == r.Name() && compare(&left, &r) == 0 && !r.Indivisible() && r.Size()+unit(r) <= limits[r.Name()] {
-					t.Fatalf("%v was kept of %v, %v is allowed", r, all, limits[r.Name()])
+				if left.Name() == r.Name() && compare(&left, &r) == 0 && !r.Indivisible() && r.Size()+smallestStep(r) <= limits[r.Name()] {
+					t.Fatalf("Trim kept only %v of %v, although the limit is %v", r, all, limits[r.Name()])
 				}
 			}
 		}
 	})
 }
 
-func unit(r Resource) Scalar {
+// smallestStep returns the smallest amount by which r can grow: 0.001 for a scalar, and one whole
+// element otherwise.
+func smallestStep(r Resource) Scalar {
 	if r.Kind() == KindScalar {
 		return 1
 	}

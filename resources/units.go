@@ -1,6 +1,7 @@
 package resources
 
-// Total returns the sum of the scalars called name, whatever their identity.
+// Total returns the sum of all scalar items with this name, regardless of their reservations and
+// other attributes.
 func (r Resources) Total(name string) Scalar {
 	var sum Scalar
 	for i := range r.items {
@@ -15,7 +16,7 @@ func (r Resources) Total(name string) Scalar {
 func (r Resources) CPUMilli() int64 { return int64(r.Total("cpus")) }
 
 // MemBytes returns "mem" in bytes. The amount itself is in MiB.
-func (r Resources) MemBytes() int64 { return r.Total("mem").mebibytes() }
+func (r Resources) MemBytes() int64 { return r.Total("mem").mibToBytes() }
 
 // DiskBytes returns "disk" in bytes. The amount itself is in MiB.
-func (r Resources) DiskBytes() int64 { return r.Total("disk").mebibytes() }
+func (r Resources) DiskBytes() int64 { return r.Total("disk").mibToBytes() }

@@ -6,12 +6,14 @@ import (
 	"unicode/utf8"
 )
 
-// grammar has the characters that have a meaning in the text form.
-const grammar = " ;:(),{}[]<>@|=\"'`\\"
+// specialChars are the characters that force a word to be quoted in the text form of resources (see
+// the package comment).
+const specialChars = " ;:(),{}[]<>@|=\"'`\\"
 
-// appendWord appends w, quoted as in Go if it contains something other than plain text.
+// appendWord appends a name, role or other word to b. It quotes w as a Go string if w is empty, is
+// not valid UTF-8, or contains special or unprintable characters.
 func appendWord(b []byte, w string) []byte {
-	plain := w != "" && utf8.ValidString(w) && !strings.ContainsAny(w, grammar) &&
+	plain := w != "" && utf8.ValidString(w) && !strings.ContainsAny(w, specialChars) &&
 		strings.IndexFunc(w, func(r rune) bool { return !strconv.IsPrint(r) }) < 0
 	if plain {
 		return append(b, w...)

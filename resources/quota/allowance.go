@@ -2,27 +2,30 @@ package quota
 
 import "mezzo/resources"
 
-// Allowance is what a role may still be allocated without breaking a quota, its own or another role's.
+// Allowance is how much more a role may be allocated without exceeding a limit or using the headroom
+// held back for other roles' guarantees. To build an offer, the allocator calls Measure once, and
+// then Left and Use for each resource. Resources are identified by dimension; see Ledger.Names.
 type Allowance struct {
 	// unreserved is how much of the free, unreserved resources the role may have while all
 	// other guarantees stay satisfiable.
 	unreserved resources.Amounts
-	// underLimits is how much is left under the limit of each role on the way from the top
-	// of the tree, at position 0, to the role itself. Unlimited where there is no limit.
+	// underLimits holds the amount remaining under the limit of each role along the path. For
+	// "eng/web", index 0 is eng and index 1 is eng/web. The amount is Unlimited where there is no
+	// limit, and negative where a limit is exceeded.
 	underLimits []resources.Amounts
 }
 
-// Measure sets the allowance to that of one role. free is what is free and unreserved in the cluster. If
-// guaranteedOnly is set, dimensions in which the role's guarantees are short of something allow no more
-// than that.
+// Measure computes the allowance of acc's role, reusing a's buffers. free is the cluster's free,
+// unreserved resources. If guaranteedOnly is set, each resource with an unsatisfied guarantee is
+// capped at the headroom that the role may claim. Other resources are unaffected.
 func (a *Allowance) Measure(l *Ledger, acc *Account, free resources.Amounts, guaranteedOnly bool) {
 	a.unreserved = a.unreserved[:0]
 	for d := range l.Names {
-		due, spare := acc.dueTo(d), max(0, free.At(d)-l.root.unsatisfied.At(d))
-		if guaranteedOnly && due > 0 {
+		claimable, spare := acc.claimableHeadroom(d), max(0, free.At(d)-l.root.unsatisfied.At(d))
+		if guaranteedOnly && claimable > 0 {
 			spare = 0
 		}
-		a.unreserved = append(a.unreserved, due.Add(spare))
+		a.unreserved = append(a.unreserved, claimable.Add(spare))
 	}
 	for len(a.underLimits) < acc.depth {
 		a.underLimits = append(a.underLimits, nil)
@@ -41,10 +44,12 @@ func (a *Allowance) Measure(l *Ledger, acc *Account, free resources.Amounts, gua
 	}
 }
 
-// Left returns how much of dimension d the allowance has left. depth is the depth of the role that the
-// resources are reserved to: 1 for "eng", 2 for "eng/web", 0 for unreserved resources. Reserved resources
-// count as consumed by that role and those above it while they are free, so that their limits don't
-// matter: only the limits further down do.
+// Left returns the remaining allowance in dimension d, which is negative if a limit is exceeded.
+// depth is the depth of the role that the resources are reserved to: 1 for "eng", 2 for "eng/web",
+// and 0 for unreserved resources.
+//
+// A reservation counts as consumed by its role and that role's ancestors even while it is free, so
+// only the limits of deeper roles restrict its allocation.
 func (a *Allowance) Left(d, depth int) resources.Scalar {
 	x := resources.Unlimited
 	if depth == 0 {
@@ -58,7 +63,7 @@ func (a *Allowance) Left(d, depth int) resources.Scalar {
 	return x
 }
 
-// Use takes x from the allowance, for resources reserved at this depth.
+// Use deducts x from the allowance. d and depth are as for Left.
 func (a *Allowance) Use(d, depth int, x resources.Scalar) {
 	if depth == 0 {
 		a.unreserved[d] -= x

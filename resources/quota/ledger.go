@@ -7,25 +7,28 @@ import (
 	"mezzo/resources"
 )
 
-// Ledger has the quotas of all roles and what the roles consume. Make one with NewLedger.
+// Ledger tracks the quota and consumption of every role, and from them the headroom: the resources
+// that must stay free for unsatisfied guarantees. The allocator reports every change through
+// Consume. Create a Ledger with NewLedger.
 type Ledger struct {
 	// Names are the names of resources. An amount's position in a resources.Amounts, its
 	// dimension, is the position of its name here.
 	Names resources.Names
-	// accounts has an account for each role that consumes something, has a quota or is
-	// pinned, and for the roles above these. That of "" is root.
+	// accounts holds an account for each role that consumes resources, has a quota or is pinned, and
+	// for the ancestors of such roles. accounts[""] is root.
 	accounts map[string]*Account
 	root     *Account          // all roles together; it has no quota
 	quotas   map[string]*Quota // by role; none is zero
 }
 
-// Account is what one role and those below it consume, and its quota.
+// Account is a role's node in the ledger's tree. It holds the role's quota, and the combined
+// consumption of the role and its descendants.
 type Account struct {
 	path     string
 	parent   *Account // nil for the root
 	depth    int      // depth of the role in the tree; the root has 0
-	children int      // accounts that have this one as their parent
-	pins     int      // callers that keep a pointer to the account
+	children int      // number of child accounts
+	pins     int      // number of Pin calls without a matching Unpin
 	quota    *Quota   // nil: none
 	// limit is quota.Limit, noLimit where there is none. Dimensions beyond its end are
 	// unlimited.
@@ -38,6 +41,7 @@ type Account struct {
 	unsatisfied, unsatisfiedBelow resources.Amounts
 }
 
+// noLimit marks an unlimited dimension in Account.limit, where 0 is a real limit.
 const noLimit = -1
 
 // NewLedger returns a ledger without quotas, in which no role consumes anything.
@@ -53,25 +57,26 @@ func (l *Ledger) Pin(role string) *Account {
 	return acc
 }
 
-// Unpin ends one Pin.
+// Unpin undoes one call to Pin. The account is removed if nothing else needs it.
 func (l *Ledger) Unpin(acc *Account) {
 	acc.pins--
 	l.prune(acc)
 }
 
-// account returns the account of a role, which it adds if there is none.
+// account returns the account of a role, creating it and its ancestors if necessary.
 func (l *Ledger) account(role string) *Account {
 	if acc := l.accounts[role]; acc != nil {
 		return acc
 	}
-	above := l.account(parentOf(role))
-	above.children++
-	acc := &Account{path: role, parent: above, depth: above.depth + 1}
+	parent := l.account(parentOf(role))
+	parent.children++
+	acc := &Account{path: role, parent: parent, depth: parent.depth + 1}
 	l.accounts[role] = acc
 	return acc
 }
 
-// prune removes an account, and then those above it, if nothing is known of the role.
+// prune removes an account that has no children, pins, quota or consumption, and then does the same
+// for its ancestors.
 func (l *Ledger) prune(acc *Account) {
 	for acc.parent != nil && acc.children == 0 && acc.pins == 0 && acc.quota == nil && acc.consumed.IsZero() {
 		delete(l.accounts, acc.path)
@@ -103,8 +108,8 @@ func (l *Ledger) set(role string, q *Quota) {
 	l.prune(acc)
 }
 
-// Consume adds x to what a role and those above it consume in one dimension. x is negative when
-// the role gives something back.
+// Consume adds x to the consumption of a role and its ancestors in dimension d. x is negative when
+// resources are released.
 func (l *Ledger) Consume(role string, d int, x resources.Scalar) {
 	acc := l.account(role)
 	for up := acc; up != nil; up = up.parent {
@@ -116,8 +121,8 @@ func (l *Ledger) Consume(role string, d int, x resources.Scalar) {
 	}
 }
 
-// updateUnsatisfied computes what is unsatisfied in one dimension for the role and those above it,
-// after its quota or what it consumes changed.
+// updateUnsatisfied recomputes the unsatisfied amount in dimension d for the account and its
+// ancestors. Call it after the account's quota or consumption changes.
 func (acc *Account) updateUnsatisfied(d int) {
 	for up := acc; up != nil; up = up.parent {
 		change := max(up.guarantee.At(d)-up.consumed.At(d), up.unsatisfiedBelow.At(d)) - up.unsatisfied.At(d)
@@ -131,10 +136,10 @@ func (acc *Account) updateUnsatisfied(d int) {
 	}
 }
 
-// dueTo returns how much of the headroom the role may have: as much as satisfies its own guarantee
-// and those of the roles above it. The part that other roles below them are guaranteed is not
-// included.
-func (acc *Account) dueTo(d int) resources.Scalar {
+// claimableHeadroom returns how much of the headroom in dimension d the role may use. For the role
+// and each ancestor, it counts the unsatisfied amount that is not held back for that role's
+// children. In the example in the package comment, eng/web may claim 5 + (6 − 5) CPUs.
+func (acc *Account) claimableHeadroom(d int) resources.Scalar {
 	var x resources.Scalar
 	for up := acc; up != nil; up = up.parent {
 		x += up.unsatisfied.At(d) - up.unsatisfiedBelow.At(d)
@@ -146,7 +151,7 @@ func (acc *Account) dueTo(d int) resources.Scalar {
 // it, by consuming more.
 func (l *Ledger) HasUnsatisfied(acc *Account) bool {
 	for d := range l.Names {
-		if acc.dueTo(d) > 0 {
+		if acc.claimableHeadroom(d) > 0 {
 			return true
 		}
 	}
@@ -200,20 +205,20 @@ func (l *Ledger) Unsatisfied(role string) resources.Quantities {
 	return nil
 }
 
-// ReachedLimit is a limit that leaves a role nothing more of one resource.
+// ReachedLimit describes a limit that a role has reached or exceeded.
 type ReachedLimit struct {
-	Role, Name      string           // whose limit, and of which resource
+	Role, Name      string           // the role that has the limit, and the resource name
 	Consumed, Limit resources.Scalar // Consumed is at least Limit
 }
 
-// String returns a sentence for people.
+// String returns a human-readable sentence.
 func (r ReachedLimit) String() string {
 	return fmt.Sprintf("role %q has reached its limit of %s: %v of %v", r.Role, r.Name, r.Consumed, r.Limit)
 }
 
-// FindReached returns a limit of the role, or of one above it, that is reached for one of the resources
-// in q. An exceeded limit goes before one that is just reached, the role's own before those above. It
-// returns false if there is none.
+// FindReached returns a limit that the role or one of its ancestors has reached for a resource named
+// in q, or false if there is none. It prefers an exceeded limit to one that is exactly reached, and
+// otherwise the limit nearest to the role.
 func (l *Ledger) FindReached(acc *Account, q resources.Quantities) (found ReachedLimit, ok bool) {
 	for up := acc; up.parent != nil; up = up.parent {
 		for _, v := range q {

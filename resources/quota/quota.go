@@ -10,14 +10,14 @@ import (
 	"mezzo/resources"
 )
 
-// Quota is the guarantee and the limit of a role, with the roles below it. Revocable resources
-// count for neither.
+// Quota is a role's guarantee and limit. Both apply to the role and its descendants together.
+// Revocable resources count toward neither.
 type Quota struct {
 	// Guarantee is what the role is certain to get. As long as it consumes less, the rest
 	// is held back for it.
 	Guarantee resources.Quantities
 	// Limit is the most that the role may consume. An amount of 0 allows none; unlisted
-	// resources are unlimited. Other Quantities have no zeros.
+	// resources are unlimited. Unlike other Quantities, Limit may therefore contain zeros.
 	Limit resources.Quantities
 }
 
@@ -34,7 +34,7 @@ func (q *Quota) LimitOf(name string) (resources.Scalar, bool) {
 	return 0, false
 }
 
-// limits returns q.Limit, also for a nil q.
+// limits returns q.Limit, or nil if q is nil.
 func (q *Quota) limits() resources.Quantities {
 	if q == nil {
 		return nil
@@ -42,29 +42,32 @@ func (q *Quota) limits() resources.Quantities {
 	return q.Limit
 }
 
-// Check returns how much all quotas together guarantee, or an error if they contradict each other.
+// Check verifies that the quotas, keyed by role, are consistent with each other. It returns the
+// total that they guarantee, counting nested guarantees once.
 //
-// Errors: errs.Invalid, with the roles and figures, if a role and those below it are guaranteed
-// more than its limit, or if a role's limit is above the limit of a role above it.
+// Errors: errs.Invalid, naming the roles and amounts, if a role and its descendants are guaranteed
+// more than the role's limit, or if a role's limit exceeds an ancestor's limit.
 func Check(all map[string]*Quota) (resources.Quantities, error) {
-	below := map[string]resources.Quantities{} // guaranteed to the roles below
+	below := map[string]resources.Quantities{} // by role, the total guaranteed to its descendants
 	paths := slices.Sorted(maps.Keys(all))
-	for _, role := range slices.Backward(paths) { // those below come first
+	for _, role := range slices.Backward(paths) { // visits descendants before their ancestors
 		q := all[role]
-		needs := q.Guarantee.Max(below[role])
+		guaranteed := q.Guarantee.Max(below[role])
+		// Find the nearest ancestor that has a quota, or "" for the root.
 		above := parentOf(role)
 		for above != "" && all[above] == nil {
 			above = parentOf(above)
 		}
-		below[above] = below[above].Add(needs)
+		below[above] = below[above].Add(guaranteed)
 		for _, l := range q.Limit {
-			if n := needs.Get(l.Name); n > l.Amount {
+			if n := guaranteed.Get(l.Name); n > l.Amount {
 				return nil, fmt.Errorf("role %q and those below it are guaranteed %v %s, above its limit of %v: %w",
 					role, n, l.Name, l.Amount, errs.Invalid)
 			}
 			for up := above; up != ""; up = parentOf(up) {
-				if most, ok := all[up].LimitOf(l.Name); ok && l.Amount > most {
-					return nil, fmt.Errorf("limit of %v %s for role %q is above that of role %q, %v: %w", l.Amount, l.Name, role, up, most, errs.Invalid)
+				if ancestorLimit, ok := all[up].LimitOf(l.Name); ok && l.Amount > ancestorLimit {
+					return nil, fmt.Errorf("limit of %v %s for role %q is above that of role %q, %v: %w",
+						l.Amount, l.Name, role, up, ancestorLimit, errs.Invalid)
 				}
 			}
 		}

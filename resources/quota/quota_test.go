@@ -1,9 +1,5 @@
 package quota
 
-// Goal: the ledger is right after any sequence of calls, and quotas that contradict each other are
-// refused with the figures. Method: random calls, compared with sums over a list; and a table of
-// invalid quotas.
-
 import (
 	"strings"
 	"testing"
@@ -13,8 +9,10 @@ import (
 	"mezzo/resources"
 )
 
-func q(text string) resources.Quantities {
-	var out resources.Quantities // zeros count
+// amounts parses a list such as "cpus:1;mem:0". Unlike resources.ParseQuantities it keeps zeros,
+// which are meaningful in limits.
+func amounts(text string) resources.Quantities {
+	var out resources.Quantities
 	for part := range strings.SplitSeq(text, ";") {
 		if name, amount, ok := strings.Cut(part, ":"); ok {
 			v, err := resources.ParseScalar(amount)
@@ -27,21 +25,55 @@ func q(text string) resources.Quantities {
 	return out
 }
 
+// TestCheck checks that Check sums guarantees without counting nested ones twice, and rejects
+// contradictory quotas. Each Quota literal is {guarantee, limit}.
 func TestCheck(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		all  map[string]*Quota
-		want string // guaranteed, or the error
+		want string // the total guarantee, or the error text
 	}{
-		{"nothing", nil, ""},
-		{"sum", map[string]*Quota{"a": {q("cpus:2"), nil}, "b": {q("cpus:3;mem:1"), nil}}, "cpus:5;mem:1"},
-		{"within", map[string]*Quota{"a": {q("cpus:5"), nil}, "a/b": {q("cpus:2"), nil}, "a/c/d": {q("cpus:2"), nil}}, "cpus:5"},
-		{"more below", map[string]*Quota{"a": {q("cpus:3"), nil}, "a/b": {q("cpus:2"), nil}, "a/c/d": {q("cpus:2"), nil}}, "cpus:4"},
-		{"limits", map[string]*Quota{"a": {q("cpus:1"), q("cpus:1")}, "a/b": {nil, q("cpus:0;mem:9")}}, "cpus:1"},
-		{"guarantee above limit", map[string]*Quota{"a": {q("cpus:2"), q("cpus:1")}}, `role "a" and those below it are guaranteed 2 cpus, above its limit of 1: invalid`},
-		{"below above limit", map[string]*Quota{"a": {nil, q("cpus:1")}, "a/b/c": {q("cpus:2"), nil}}, `role "a" and those below it are guaranteed 2 cpus, above its limit of 1: invalid`},
-		{"limit above limit", map[string]*Quota{"a": {nil, q("cpus:1")}, "a/b": {q("mem:1"), nil}, "a/b/c": {nil, q("cpus:2")}}, `limit of 2 cpus for role "a/b/c" is above that of role "a", 1: invalid`},
-		{"a neighbour", map[string]*Quota{"a": {nil, q("cpus:1")}, "a-b": {nil, q("cpus:2")}, "ab/c": {q("cpus:3"), nil}}, "cpus:3"},
+		{"no quotas", nil, ""},
+		{
+			"sum",
+			map[string]*Quota{"a": {amounts("cpus:2"), nil}, "b": {amounts("cpus:3;mem:1"), nil}},
+			"cpus:5;mem:1",
+		},
+		{
+			"descendants within the parent's guarantee",
+			map[string]*Quota{"a": {amounts("cpus:5"), nil}, "a/b": {amounts("cpus:2"), nil}, "a/c/d": {amounts("cpus:2"), nil}},
+			"cpus:5",
+		},
+		{
+			"descendants exceed the parent's guarantee",
+			map[string]*Quota{"a": {amounts("cpus:3"), nil}, "a/b": {amounts("cpus:2"), nil}, "a/c/d": {amounts("cpus:2"), nil}},
+			"cpus:4",
+		},
+		{
+			"limits",
+			map[string]*Quota{"a": {amounts("cpus:1"), amounts("cpus:1")}, "a/b": {nil, amounts("cpus:0;mem:9")}},
+			"cpus:1",
+		},
+		{
+			"guarantee above limit",
+			map[string]*Quota{"a": {amounts("cpus:2"), amounts("cpus:1")}},
+			`role "a" and those below it are guaranteed 2 cpus, above its limit of 1: invalid`,
+		},
+		{
+			"descendant's guarantee above limit",
+			map[string]*Quota{"a": {nil, amounts("cpus:1")}, "a/b/c": {amounts("cpus:2"), nil}},
+			`role "a" and those below it are guaranteed 2 cpus, above its limit of 1: invalid`,
+		},
+		{
+			"limit above ancestor's limit",
+			map[string]*Quota{"a": {nil, amounts("cpus:1")}, "a/b": {amounts("mem:1"), nil}, "a/b/c": {nil, amounts("cpus:2")}},
+			`limit of 2 cpus for role "a/b/c" is above that of role "a", 1: invalid`,
+		},
+		{
+			"common name prefix is not ancestry",
+			map[string]*Quota{"a": {nil, amounts("cpus:1")}, "a-b": {nil, amounts("cpus:2")}, "ab/c": {amounts("cpus:3"), nil}},
+			"cpus:3",
+		},
 	} {
 		got, err := Check(tc.all)
 		text := got.String()
@@ -54,6 +86,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+// TestLedgerAgainstList checks that, after any sequence of calls, the ledger's consumption and
+// headroom match values recomputed from plain maps, and that unused accounts are pruned.
 func TestLedgerAgainstList(t *testing.T) {
 	roles := []string{"a", "a/b", "a/b/c", "a/d", "e"}
 	rapid.Check(t, func(t *rapid.T) {
@@ -69,12 +103,12 @@ func TestLedgerAgainstList(t *testing.T) {
 			}
 			return sum
 		}
-		var unmet func(top string) resources.Scalar
-		unmet = func(top string) resources.Scalar {
+		var unsatisfied func(top string) resources.Scalar
+		unsatisfied = func(top string) resources.Scalar {
 			var below resources.Scalar
 			for _, r := range roles {
 				if parentOf(r) == top {
-					below += unmet(r)
+					below += unsatisfied(r)
 				}
 			}
 			if top == "" {
@@ -117,15 +151,17 @@ func TestLedgerAgainstList(t *testing.T) {
 					if got := l.Consumed(r).Get("cpus"); got != consumed(r) {
 						t.Fatalf("%q consumes %v, want %v", r, got, consumed(r))
 					}
-					if got := l.Unsatisfied(r).Get("cpus"); got != unmet(r) {
-						t.Fatalf("unmet of %q is %v, want %v", r, got, unmet(r))
+					if got := l.Unsatisfied(r).Get("cpus"); got != unsatisfied(r) {
+						t.Fatalf("Unsatisfied(%q) = %v, want %v", r, got, unsatisfied(r))
 					}
-					for _, acc := range pinned[r] { // due: what 1, 2, … more would meet
-						before := unmet("")
+					// Consuming x more must reduce the total headroom by x, up to the claimable
+					// amount.
+					for _, acc := range pinned[r] {
+						before := unsatisfied("")
 						for x := resources.Scalar(0); x < 12; x++ {
 							used[r] += x
-							if got, want := min(x, acc.dueTo(d)), before-unmet(""); got != want {
-								t.Fatalf("%v more for %q would meet %v, want %v", x, r, got, want)
+							if got, want := min(x, acc.claimableHeadroom(d)), before-unsatisfied(""); got != want {
+								t.Fatalf("%v more for %q claims %v of the headroom, want %v", x, r, got, want)
 							}
 							used[r] -= x
 						}
@@ -133,50 +169,54 @@ func TestLedgerAgainstList(t *testing.T) {
 				}
 				for path, acc := range l.accounts {
 					if acc.parent != nil && acc.children == 0 && acc.pins == 0 && acc.quota == nil && acc.consumed.IsZero() {
-						t.Fatalf("%q is kept for nothing", path)
+						t.Fatalf("unused account %q was not pruned", path)
 					}
 				}
-				if l.IsEmpty() != (len(quotas) == 0) || l.AllSatisfied() != (unmet("") == 0) {
-					t.Fatalf("empty: %t, met: %t", l.IsEmpty(), l.AllSatisfied())
+				if l.IsEmpty() != (len(quotas) == 0) || l.AllSatisfied() != (unsatisfied("") == 0) {
+					t.Fatalf("IsEmpty = %t or AllSatisfied = %t disagrees with the model", l.IsEmpty(), l.AllSatisfied())
 				}
 			},
 		})
 	})
 }
 
+// TestRoom checks that an Allowance respects nested limits, reservations and other roles'
+// guarantees, and that FindReached finds an ancestor's limit. Numeric amounts are in thousandths of
+// a CPU.
 func TestRoom(t *testing.T) {
 	l := NewLedger()
-	l.set("a", &Quota{Limit: q("cpus:10")})
-	l.set("a/b", &Quota{Guarantee: q("cpus:4"), Limit: q("cpus:6")})
-	l.set("c", &Quota{Guarantee: q("cpus:3")})
+	l.set("a", &Quota{Limit: amounts("cpus:10")})
+	l.set("a/b", &Quota{Guarantee: amounts("cpus:4"), Limit: amounts("cpus:6")})
+	l.set("c", &Quota{Guarantee: amounts("cpus:3")})
 	cpus := l.Names.Of("cpus")
 	l.Consume("a", cpus, 5000)
 	l.Consume("a/b", cpus, 1000)
 	free := resources.Amounts{20_000}
 	var a Allowance
 	a.Measure(l, l.Pin("a/b"), free, false)
-	for depth, want := range []resources.Scalar{4000, 5000, resources.Unlimited} { // 10-6 of a, 6-1 of a/b
+	// Role a has 10-6 CPUs left under its limit, and a/b has 6-1.
+	for depth, want := range []resources.Scalar{4000, 5000, resources.Unlimited} {
 		if got := a.Left(cpus, depth); got != want {
-			t.Errorf("room at depth %d is %v, want %v", depth, got, want)
+			t.Errorf("allowance at depth %d is %v, want %v", depth, got, want)
 		}
 	}
-	a.Use(cpus, 1, 2000) // reserved to a: not new for a, new for a/b
+	a.Use(cpus, 1, 2000) // reserved to a, so this counts only against the limit of a/b
 	if got := [2]resources.Scalar{a.Left(cpus, 0), a.Left(cpus, 1)}; got != [2]resources.Scalar{3000, 3000} {
-		t.Errorf("then it is %v", got)
+		t.Errorf("allowance at depths 0 and 1 after Use is %v, want [3 3]", got)
 	}
-	if got, ok := l.FindReached(l.Pin("a/b"), q("cpus:1")); ok {
-		t.Errorf("reached %v", got)
+	if got, ok := l.FindReached(l.Pin("a/b"), amounts("cpus:1")); ok {
+		t.Errorf("FindReached = %v, want none", got)
 	}
 	l.Consume("a", cpus, 4000)
-	if got, ok := l.FindReached(l.Pin("a/b"), q("cpus:1")); !ok || got != (ReachedLimit{"a", "cpus", 10_000, 10_000}) {
-		t.Errorf("reached %v", got)
+	if got, ok := l.FindReached(l.Pin("a/b"), amounts("cpus:1")); !ok || got != (ReachedLimit{"a", "cpus", 10_000, 10_000}) {
+		t.Errorf("FindReached = %v, want role a's limit of 10 CPUs", got)
 	}
-	a.Measure(l, l.Pin("e"), resources.Amounts{7000}, false) // 3 are kept for a/b, 3 for c
+	a.Measure(l, l.Pin("e"), resources.Amounts{7000}, false) // 3 CPUs are held back for a/b, 3 for c
 	if got := a.Left(cpus, 0); got != 1000 {
-		t.Errorf("beside guarantees %v is free", got)
+		t.Errorf("allowance of a role without a guarantee is %v, want 1", got)
 	}
 	a.Measure(l, l.Pin("c"), resources.Amounts{7000}, true)
 	if got := a.Left(cpus, 0); got != 3000 {
-		t.Errorf("guaranteed and free is %v", got)
+		t.Errorf("allowance of c with guaranteedOnly is %v, want 3", got)
 	}
 }

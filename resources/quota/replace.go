@@ -9,13 +9,13 @@ import (
 	"mezzo/resources"
 )
 
-// Replace replaces the quotas of some roles: all of them or, on an error, none. The zero Quota removes a
-// role's quota. total is what the cluster has. Unless force is set, Replace refuses quotas that can't be
-// kept now: guarantees beyond total, and limits below what is consumed.
+// Replace atomically replaces the quotas of the given roles. A zero Quota removes a role's quota.
+// total is the cluster's capacity. Unless force is set, Replace rejects quotas that cannot currently
+// be honored: guarantees that add up to more than total, and limits below current consumption.
 //
-// Ownership: the ledger keeps the quantities.
-// Errors: errs.Invalid for a role name that is not valid, and as Check; errs.Conflict, with the figures,
-// if force would accept the quotas.
+// Ownership: the ledger retains the quantities in quotas.
+// Errors: errs.Invalid if a role name is invalid or Check fails; errs.Conflict, stating the amounts,
+// if the quotas would be accepted only with force.
 func (l *Ledger) Replace(quotas map[string]Quota, total resources.Quantities, force bool) error {
 	all, roles := maps.Clone(l.quotas), slices.Sorted(maps.Keys(quotas))
 	for _, role := range roles {
@@ -43,16 +43,17 @@ func (l *Ledger) Replace(quotas map[string]Quota, total resources.Quantities, fo
 	return nil
 }
 
-// checkFeasible returns errs.Conflict if q can't be kept now.
+// checkFeasible returns errs.Conflict if q cannot currently be honored. guaranteed is the total of
+// all guarantees, including q's.
 func (l *Ledger) checkFeasible(role string, q *Quota, guaranteed, total resources.Quantities) error {
 	for _, g := range q.Guarantee {
-		if sum, has := guaranteed.Get(g.Name), total.Get(g.Name); sum > has {
-			return fmt.Errorf("all guarantees together would be %v %s, the agents have %v: %w", sum, g.Name, has, errs.Conflict)
+		if sum, capacity := guaranteed.Get(g.Name), total.Get(g.Name); sum > capacity {
+			return fmt.Errorf("all guarantees together would be %v %s, the agents have %v: %w", sum, g.Name, capacity, errs.Conflict)
 		}
 	}
-	for _, m := range q.Limit {
-		if used := l.Consumed(role).Get(m.Name); used > m.Amount {
-			return fmt.Errorf("role %q consumes %v %s, above the limit of %v: %w", role, used, m.Name, m.Amount, errs.Conflict)
+	for _, limit := range q.Limit {
+		if used := l.Consumed(role).Get(limit.Name); used > limit.Amount {
+			return fmt.Errorf("role %q consumes %v %s, above the limit of %v: %w", role, used, limit.Name, limit.Amount, errs.Conflict)
 		}
 	}
 	return nil
@@ -61,22 +62,22 @@ func (l *Ledger) checkFeasible(role string, q *Quota, guaranteed, total resource
 // Quotas returns all quotas by role. The caller must not change them.
 func (l *Ledger) Quotas() map[string]*Quota { return l.quotas }
 
-// Exceeded returns the role that consumes more than its limit: the given one, or the nearest above it. It
-// returns "" if there is none.
+// Exceeded returns role if it consumes more than its limit, or else the nearest ancestor that does.
+// It returns "" if no such limit is exceeded.
 func (l *Ledger) Exceeded(role string) string {
-	for at := role; at != ""; at = parentOf(at) {
-		consumed := l.Consumed(at)
-		for _, m := range l.quotas[at].limits() {
-			if consumed.Get(m.Name) > m.Amount {
-				return at
+	for path := role; path != ""; path = parentOf(path) {
+		consumed := l.Consumed(path)
+		for _, limit := range l.quotas[path].limits() {
+			if consumed.Get(limit.Name) > limit.Amount {
+				return path
 			}
 		}
 	}
 	return ""
 }
 
-// DescribeUnsatisfied returns the roles with unsatisfied guarantees and how much these are short of, for
-// people: `"prod" (cpus:8)`.
+// DescribeUnsatisfied returns a human-readable entry for each role with an unsatisfied guarantee,
+// stating the missing amount: `"prod" (cpus:8)`.
 func (l *Ledger) DescribeUnsatisfied() []string {
 	var out []string
 	for _, role := range slices.Sorted(maps.Keys(l.quotas)) {
