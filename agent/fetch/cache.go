@@ -19,41 +19,46 @@ import (
 )
 
 const (
-	cacheFiles = "files"     // below the cache's directory
-	clientDirs = "download-" // beginning of the names of directories beside it, for programs that fetch
+	cacheFiles      = "files"     // subdirectory of Config.CacheDir that holds the cached files
+	clientDirPrefix = "download-" // prefix of the Hadoop client's temporary directories in Config.CacheDir
 )
 
-// cache has fetched files, up to a number of bytes. When it is full, the files that were not used for
-// the longest time are removed.
+// cache is a size-limited LRU cache of downloaded files on disk. The Fetcher uses it for URIs whose
+// cache field is set.
+//
+// A caller pins an entry with acquire, reads it with open, and unpins it with release. Concurrent
+// callers share one download, and pinned entries are never evicted. Space is reserved as the bytes
+// arrive, because the size of a download is not always known in advance.
 type cache struct {
-	root *os.Root // directory of the files
-	max  int64    // most bytes that all files may have
-	log  *slog.Logger
+	root     *os.Root // directory of the files
+	maxBytes int64    // limit on the total size of the files
+	log      *slog.Logger
 
-	mu      sync.Mutex        // guards what follows
-	used    int64             // bytes of all files, complete or not; at most max
-	names   int64             // number of the newest file, which is its name
+	mu      sync.Mutex        // guards the fields below
+	used    int64             // bytes of all files, complete or not; at most maxBytes
+	lastID  int64             // counter from which file names are generated
 	entries map[string]*entry // all files, by cacheKey
-	idle    *list.List        // complete entries that no caller uses, the last used first
+	idle    *list.List        // complete, unpinned entries, most recently used first
 }
 
 // entry is one file of the cache.
 type entry struct {
 	key, name string
 	meter     *meter             // progress of the download
-	cancel    context.CancelFunc // ends the download
+	cancel    context.CancelFunc // aborts the download
 	done      chan struct{}      // closed once the download is over
 
 	// Guarded by cache.mu:
-	pins  int           // callers that use it
-	size  int64         // bytes so far
-	err   error         // why the download failed; set before done is closed
-	place *list.Element // in cache.idle; nil while it is used or incomplete
+	pins     int           // number of callers that are using or waiting for the entry
+	size     int64         // bytes reserved so far
+	err      error         // why the download failed; set before done is closed
+	idleElem *list.Element // in cache.idle; nil while the entry is pinned or incomplete
 }
 
 // openCache opens the cache in dir, and removes the files that an earlier process left there.
 func openCache(dir string, maxBytes int64, log *slog.Logger) (*cache, error) {
-	// Programs that fetch must reach a directory of their own below it, but can't list the others.
+	// The Hadoop client runs as the task's user. Mode 0711 lets it reach its own temporary directory
+	// in dir without being able to list the others.
 	if err := os.MkdirAll(dir, 0o711); err != nil {
 		return nil, err
 	}
@@ -69,12 +74,12 @@ func openCache(dir string, maxBytes int64, log *slog.Logger) (*cache, error) {
 	if int(st.Uid) != os.Geteuid() || st.Mode&0o022 != 0 {
 		return nil, invalid("cache %q: others can write to it", dir)
 	}
-	left, err := fs.ReadDir(root.FS(), ".")
+	existing, err := fs.ReadDir(root.FS(), ".")
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range left {
-		if e.Name() == cacheFiles || strings.HasPrefix(e.Name(), clientDirs) {
+	for _, e := range existing {
+		if e.Name() == cacheFiles || strings.HasPrefix(e.Name(), clientDirPrefix) {
 			if err := root.RemoveAll(e.Name()); err != nil {
 				return nil, err
 			}
@@ -87,14 +92,14 @@ func openCache(dir string, maxBytes int64, log *slog.Logger) (*cache, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &cache{root: files, max: maxBytes, log: log, entries: make(map[string]*entry), idle: list.New()}, nil
+	return &cache{root: files, maxBytes: maxBytes, log: log, entries: make(map[string]*entry), idle: list.New()}, nil
 }
 
-// acquire returns the complete entry of key, which stays until the caller releases it. If there is none,
-// fill downloads it, once for all callers that ask for it meanwhile. The download is interrupted when
-// all of them have given up.
+// acquire returns the complete entry for key, pinned until the caller releases it. On a cache miss
+// it calls fill to download the content, once for all concurrent callers. The download is canceled
+// only when all of them have given up. Progress is reported through m.
 //
-// Errors: errFull if the cache has no room; fill's; ctx's.
+// Errors: errFull if the cache has no room, an error from fill, or the cause of ctx's cancellation.
 func (c *cache) acquire(ctx context.Context, key string, m *meter, fill func(context.Context, io.Writer, *meter) error) (*entry, error) {
 	c.mu.Lock()
 	e := c.entries[key]
@@ -102,9 +107,9 @@ func (c *cache) acquire(ctx context.Context, key string, m *meter, fill func(con
 		e = c.add(ctx, key, m, fill)
 	}
 	e.pins++
-	if e.place != nil {
-		c.idle.Remove(e.place)
-		e.place = nil
+	if e.idleElem != nil {
+		c.idle.Remove(e.idleElem)
+		e.idleElem = nil
 	}
 	c.mu.Unlock()
 
@@ -122,12 +127,12 @@ func (c *cache) acquire(ctx context.Context, key string, m *meter, fill func(con
 	return e, nil
 }
 
-// add begins to download an entry. The caller must hold mu.
+// add creates an entry and starts its download in a new goroutine. The caller must hold mu.
 func (c *cache) add(ctx context.Context, key string, m *meter, fill func(context.Context, io.Writer, *meter) error) *entry {
-	// The first caller may give up while others still wait.
+	// Detach from the first caller's context, because it may give up while others are still waiting.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	c.names++
-	e := &entry{key: key, name: strconv.FormatInt(c.names, 10), meter: m, cancel: cancel, done: make(chan struct{})}
+	c.lastID++
+	e := &entry{key: key, name: strconv.FormatInt(c.lastID, 10), meter: m, cancel: cancel, done: make(chan struct{})}
 	c.entries[key] = e
 	go func() {
 		defer cancel()
@@ -137,7 +142,7 @@ func (c *cache) add(ctx context.Context, key string, m *meter, fill func(context
 		if e.err = err; err != nil {
 			c.drop(e)
 		} else if e.pins == 0 {
-			c.retire(e)
+			c.markIdle(e)
 		}
 		close(e.done)
 	}()
@@ -150,32 +155,33 @@ func (c *cache) write(ctx context.Context, e *entry, fill func(context.Context, 
 	if err != nil {
 		return fmt.Errorf("cache: %w", err)
 	}
-	return errors.Join(fill(ctx, &reserving{file, c, e}, e.meter), file.Close())
+	return errors.Join(fill(ctx, &reservingWriter{file, c, e}, e.meter), file.Close())
 }
 
-// reserving reserves space in the cache before it writes.
-type reserving struct {
+// reservingWriter reserves cache space for e before each write, and fails with errFull if there is
+// none.
+type reservingWriter struct {
 	io.Writer
 	c *cache
 	e *entry
 }
 
-func (r *reserving) Write(p []byte) (int, error) {
+func (r *reservingWriter) Write(p []byte) (int, error) {
 	if !r.c.reserve(r.e, int64(len(p))) {
 		return 0, errFull
 	}
 	return r.Writer.Write(p)
 }
 
-// reserve reserves n more bytes for e, and removes idle entries if necessary. It returns false if the
+// reserve reserves n more bytes for e, evicting idle entries if necessary. It returns false if the
 // cache has no room.
 func (c *cache) reserve(e *entry, n int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e.size+n > c.max {
+	if e.size+n > c.maxBytes {
 		return false // it would not fit into an empty cache
 	}
-	for c.used+n > c.max {
+	for c.used+n > c.maxBytes {
 		oldest := c.idle.Back()
 		if oldest == nil {
 			return false
@@ -188,8 +194,8 @@ func (c *cache) reserve(e *entry, n int64) bool {
 	return true
 }
 
-// release must follow acquire. The last caller that releases an incomplete entry ends the download, and
-// waits until the file is removed.
+// release unpins an entry. If the last caller releases it during the download, release cancels the
+// download and waits until the file has been removed.
 func (c *cache) release(e *entry) {
 	c.mu.Lock()
 	e.pins--
@@ -199,7 +205,7 @@ func (c *cache) release(e *entry) {
 	case <-e.done:
 		complete = true
 		if last && e.err == nil {
-			c.retire(e)
+			c.markIdle(e)
 		}
 	default:
 		if last && c.entries[e.key] == e {
@@ -214,26 +220,28 @@ func (c *cache) release(e *entry) {
 	}
 }
 
-// retire makes a complete entry idle that no caller uses. If it was given up just before it was
-// complete, retire removes it. The caller must hold mu.
-func (c *cache) retire(e *entry) {
+// markIdle puts a complete, unpinned entry on the LRU list. If release abandoned the entry just
+// before its download completed, it is no longer in c.entries and is dropped instead. The caller
+// must hold mu.
+func (c *cache) markIdle(e *entry) {
 	if c.entries[e.key] != e {
 		c.drop(e)
 		return
 	}
-	e.place = c.idle.PushFront(e)
+	e.idleElem = c.idle.PushFront(e)
 }
 
-// drop removes an entry that no caller uses. The caller must hold mu.
+// drop deletes an unpinned or failed entry and its file, and frees its space. The caller must hold
+// mu.
 func (c *cache) drop(e *entry) {
-	if e.place != nil {
-		c.idle.Remove(e.place)
-		e.place = nil
+	if e.idleElem != nil {
+		c.idle.Remove(e.idleElem)
+		e.idleElem = nil
 	}
 	if c.entries[e.key] == e {
 		delete(c.entries, e.key)
 	}
-	if err := ignoreGone(c.root.Remove(e.name)); err != nil {
+	if err := ignoreNotExist(c.root.Remove(e.name)); err != nil {
 		c.log.Error("can't remove from the cache", "file", e.name, "err", err)
 	}
 	c.used -= e.size

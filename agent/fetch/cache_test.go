@@ -1,8 +1,7 @@
 package fetch
 
-// Goal: the cache fetches a file once, keeps it while a container uses it, and drops it when
-// another file needs the room. Method: servers that count requests, and many concurrent
-// containers under the race detector.
+// These tests check that the cache downloads a file once, keeps it while it is in use, and evicts it
+// when another file needs the space. Shared helpers, such as checkTree, are in fetch_test.go.
 
 import (
 	"context"
@@ -22,8 +21,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// counter serves 10 bytes for every path, and counts.
-func counter(t *testing.T) (url string, asked func(path string) int) {
+// countingServer starts an HTTP server, and returns its URL and a function that reports how often a
+// path was requested. Paths starting with /big return 100 bytes. Other paths return the path itself,
+// padded to 10 bytes.
+func countingServer(t *testing.T) (url string, requests func(path string) int) {
 	t.Helper()
 	var mu sync.Mutex
 	seen := make(map[string]int)
@@ -33,7 +34,7 @@ func counter(t *testing.T) (url string, asked func(path string) int) {
 		mu.Unlock()
 		if strings.HasPrefix(r.URL.Path, "/big") {
 			if r.URL.Path == "/big-unknown" {
-				w.(http.Flusher).Flush() // no length
+				w.(http.Flusher).Flush() // flushing first omits Content-Length
 			}
 			io.WriteString(w, strings.Repeat("b", 100))
 			return
@@ -48,12 +49,14 @@ func counter(t *testing.T) (url string, asked func(path string) int) {
 	}
 }
 
+// TestCacheKeepsWhatWasUsedLast checks LRU eviction in a cache with room for two files. A file that
+// is too large is requested a second time, bypassing the cache.
 func TestCacheKeepsWhatWasUsedLast(t *testing.T) {
-	url, asked := counter(t)
-	f := fetcher(t, Config{CacheDir: t.TempDir() + "/cache", CacheBytes: 25})
+	url, requests := countingServer(t)
+	f := newFetcher(t, Config{CacheDir: t.TempDir() + "/cache", CacheBytes: 25})
 	get := func(path string) {
 		t.Helper()
-		j := job(t, at(url+path, cached, output("x")))
+		j := newJob(t, newURI(url+path, cached, output("x")))
 		if err := f.Fetch(t.Context(), j); err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}
@@ -61,54 +64,58 @@ func TestCacheKeepsWhatWasUsedLast(t *testing.T) {
 		if strings.HasPrefix(path, "/big") {
 			want = "x 644=100 bytes"
 		}
-		equal(t, j.Sandbox, want)
+		checkTree(t, j.Sandbox, want)
 	}
 	for _, path := range []string{"/a", "/b", "/a", "/c", "/a", "/b", "/big", "/b"} {
 		get(path)
 	}
 	for path, want := range map[string]int{"/a": 1, "/b": 2, "/c": 1, "/big": 2} {
-		if got := asked(path); got != want {
+		if got := requests(path); got != want {
 			t.Errorf("%s was fetched %d times, want %d", path, got, want)
 		}
 	}
-	// Only by fetching it turns out how large this one is.
+	// Without Content-Length, the file turns out to be too large only during the download.
 	get("/big-unknown")
 	if f.cache.used > 25 {
 		t.Errorf("%d bytes in the cache", f.cache.used)
 	}
 }
 
+// TestCacheIsOfOneUser checks that users don't share cache entries.
 func TestCacheIsOfOneUser(t *testing.T) {
-	url, asked := counter(t)
-	f := fetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
+	url, requests := countingServer(t)
+	f := newFetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
 	for _, user := range []string{"me", "you", "me"} {
-		j := job(t, at(url+"/a", cached))
+		j := newJob(t, newURI(url+"/a", cached))
 		j.User = user
 		if err := f.Fetch(t.Context(), j); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := asked("/a"); got != 2 {
-		t.Errorf("fetched %d times", got)
+	if got := requests("/a"); got != 2 {
+		t.Errorf("fetched %d times, want once for each of 2 users", got)
 	}
 }
 
-// TestCacheIsNotWrittenThrough: a task that changes its copy changes no other.
+// TestCacheIsNotWrittenThrough checks that a task that modifies its copy does not modify the cached
+// file.
 func TestCacheIsNotWrittenThrough(t *testing.T) {
-	url, _ := counter(t)
-	f := fetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
+	url, _ := countingServer(t)
+	f := newFetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
 	for range 2 {
-		j := job(t, at(url+"/a", cached))
+		j := newJob(t, newURI(url+"/a", cached))
 		if err := f.Fetch(t.Context(), j); err != nil {
 			t.Fatal(err)
 		}
-		equal(t, j.Sandbox, "a 644=/a        ")
+		checkTree(t, j.Sandbox, "a 644=/a        ")
 		if err := os.WriteFile(j.Sandbox+"/a", []byte("changed"), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
+// TestCacheUnpacksWithoutACopy checks that a cached archive is copied into the sandbox only if it is
+// not unpacked, whereas an uncached archive always stays there.
 func TestCacheUnpacksWithoutACopy(t *testing.T) {
 	data, err := os.ReadFile("testdata/hello.tar.xz")
 	if err != nil {
@@ -116,62 +123,66 @@ func TestCacheUnpacksWithoutACopy(t *testing.T) {
 	}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(data) }))
 	defer s.Close()
-	f := fetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
+	f := newFetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
 	for _, tc := range []struct {
-		how  []setting
+		opts []uriOption
 		want []string
 	}{
-		{[]setting{cached}, []string{"hello.txt 644=hello\n"}},
-		{[]setting{cached, packed}, []string{"x.tar.xz 644=176 bytes"}},
-		{[]setting{cached, executable}, []string{"x.tar.xz 755=176 bytes"}},
+		{[]uriOption{cached}, []string{"hello.txt 644=hello\n"}},
+		{[]uriOption{cached, noExtract}, []string{"x.tar.xz 644=176 bytes"}},
+		{[]uriOption{cached, executable}, []string{"x.tar.xz 755=176 bytes"}},
 		{nil, []string{"hello.txt 644=hello\n", "x.tar.xz 644=176 bytes"}},
-		{[]setting{cached, output("d/y.tar.xz")}, []string{"d/", "d/hello.txt 644=hello\n"}},
-		{[]setting{cached, output("d/y")}, []string{"d/", "d/y 644=176 bytes"}},
+		{[]uriOption{cached, output("d/y.tar.xz")}, []string{"d/", "d/hello.txt 644=hello\n"}},
+		{[]uriOption{cached, output("d/y")}, []string{"d/", "d/y 644=176 bytes"}},
 	} {
-		j := job(t, at(s.URL+"/x.tar.xz", tc.how...))
+		j := newJob(t, newURI(s.URL+"/x.tar.xz", tc.opts...))
 		if err := f.Fetch(t.Context(), j); err != nil {
 			t.Error(err)
 		}
-		equal(t, j.Sandbox, tc.want...)
+		checkTree(t, j.Sandbox, tc.want...)
 	}
 }
 
+// TestCacheIsEmptiedAtFirst checks that New removes the cached files and temporary directories of an
+// earlier Fetcher, but leaves unrelated files alone.
 func TestCacheIsEmptiedAtFirst(t *testing.T) {
 	dir := t.TempDir() + "/cache"
-	url, asked := counter(t)
+	url, requests := countingServer(t)
 	for range 2 {
-		if err := fetcher(t, Config{CacheDir: dir}).Fetch(t.Context(), job(t, at(url+"/a", cached))); err != nil {
+		if err := newFetcher(t, Config{CacheDir: dir}).Fetch(t.Context(), newJob(t, newURI(url+"/a", cached))); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.MkdirAll(dir+"/"+clientDirs+"1/x", 0o700); err != nil {
+		if err := os.MkdirAll(dir+"/"+clientDirPrefix+"1/x", 0o700); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(dir+"/of-somebody-else", nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	fetcher(t, Config{CacheDir: dir})
-	equal(t, dir, "files/", "of-somebody-else 600=")
-	if asked("/a") != 2 {
-		t.Error("kept over a restart")
+	newFetcher(t, Config{CacheDir: dir})
+	checkTree(t, dir, "files/", "of-somebody-else 600=")
+	if requests("/a") != 2 {
+		t.Error("the cached file survived a restart")
 	}
 }
 
 func newCache(t *testing.T, maxBytes int64) *cache {
 	t.Helper()
-	return fetcher(t, Config{CacheDir: t.TempDir() + "/cache", CacheBytes: maxBytes}).cache
+	return newFetcher(t, Config{CacheDir: t.TempDir() + "/cache", CacheBytes: maxBytes}).cache
 }
 
-func writes(n int) func(context.Context, io.Writer, *meter) error {
+// fillZeros returns a fill function for cache.acquire that writes n zero bytes.
+func fillZeros(n int) func(context.Context, io.Writer, *meter) error {
 	return func(_ context.Context, w io.Writer, _ *meter) error {
 		_, err := w.Write(make([]byte, n))
 		return err
 	}
 }
 
+// TestCachePins checks that an entry can be evicted only after it has been released.
 func TestCachePins(t *testing.T) {
 	c := newCache(t, 20)
-	get := func(key string) (*entry, error) { return c.acquire(t.Context(), key, newMeter(), writes(10)) }
+	get := func(key string) (*entry, error) { return c.acquire(t.Context(), key, newMeter(), fillZeros(10)) }
 	a, err := get("a")
 	if err != nil {
 		t.Fatal(err)
@@ -181,64 +192,64 @@ func TestCachePins(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := get("c"); !errors.Is(err, errFull) {
-		t.Errorf("with all pinned: %v", err)
+		t.Errorf("acquire with all entries pinned: got %v, want errFull", err)
 	}
 	c.release(b)
 	if _, err := get("c"); err != nil {
-		t.Errorf("with one released: %v", err)
+		t.Errorf("acquire after releasing b: %v", err)
 	}
 	if f, err := c.open(a); err != nil {
-		t.Errorf("pinned, and gone: %v", err)
+		t.Errorf("can't open the pinned entry: %v", err)
 	} else {
 		f.Close()
 	}
 	if c.entries["b"] != nil || c.used != 20 {
-		t.Errorf("b is still there, %d bytes used", c.used)
+		t.Errorf("%d bytes used; want 20, with b evicted", c.used)
 	}
 }
 
-// TestCacheSingleFlight: who comes while something is fetched waits for it, and
-// goes when it likes.
+// TestCacheSingleFlight checks that concurrent callers share one download, which continues even if
+// the caller that started it gives up.
 func TestCacheSingleFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCache(t, 100)
-		begun, finish := make(chan struct{}), make(chan struct{})
+		started, finish := make(chan struct{}), make(chan struct{})
 		var fills atomic.Int32
 		fill := func(ctx context.Context, w io.Writer, m *meter) error {
 			fills.Add(1)
-			close(begun)
+			close(started)
 			select {
 			case <-finish:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
-			return writes(10)(ctx, w, m)
+			return fillZeros(10)(ctx, w, m)
 		}
-		first, leave := context.WithCancel(t.Context())
-		left := make(chan error)
+		firstCtx, cancelFirst := context.WithCancel(t.Context())
+		firstErr := make(chan error)
 		go func() {
-			_, err := c.acquire(first, "a", newMeter(), fill)
-			left <- err
+			_, err := c.acquire(firstCtx, "a", newMeter(), fill)
+			firstErr <- err
 		}()
-		<-begun
-		got := make(chan error)
+		<-started
+		waiterErrs := make(chan error)
 		for range 5 {
 			go func() {
 				e, err := c.acquire(t.Context(), "a", newMeter(), fill)
 				if err == nil {
 					c.release(e)
 				}
-				got <- err
+				waiterErrs <- err
 			}()
 		}
-		synctest.Wait() // for the others to wait
-		leave()
-		if err := <-left; !errors.Is(err, context.Canceled) {
-			t.Errorf("who left: %v", err)
+		synctest.Wait() // until the other callers are blocked in acquire
+		cancelFirst()
+		if err := <-firstErr; !errors.Is(err, context.Canceled) {
+			t.Errorf("first caller: got %v, want context.Canceled", err)
 		}
 		close(finish)
 		for range 5 {
-			if err := <-got; err != nil {
+			if err := <-waiterErrs; err != nil {
 				t.Error(err)
 			}
 		}
@@ -248,23 +259,25 @@ func TestCacheSingleFlight(t *testing.T) {
 	})
 }
 
-// TestCacheFailureIsNotKept: the next one tries again.
+// TestCacheFailureIsNotKept checks that a failed download frees its space, and that the next caller
+// retries it.
 func TestCacheFailureIsNotKept(t *testing.T) {
 	c := newCache(t, 100)
-	bad := func(_ context.Context, w io.Writer, _ *meter) error {
+	failingFill := func(_ context.Context, w io.Writer, _ *meter) error {
 		_, err := w.Write(make([]byte, 10))
 		return errors.Join(err, errs.Unavailable)
 	}
-	if _, err := c.acquire(t.Context(), "a", newMeter(), bad); !errors.Is(err, errs.Unavailable) || c.used != 0 {
+	if _, err := c.acquire(t.Context(), "a", newMeter(), failingFill); !errors.Is(err, errs.Unavailable) || c.used != 0 {
 		t.Errorf("got %v, %d bytes used", err, c.used)
 	}
-	if _, err := c.acquire(t.Context(), "a", newMeter(), writes(5)); err != nil {
+	if _, err := c.acquire(t.Context(), "a", newMeter(), fillZeros(5)); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestCacheCrowd: many at once, some of whom give up; at the end the books are
-// right.
+// TestCacheCrowd is a stress test with concurrent callers, some of which cancel. It checks that
+// afterwards no entry is pinned, and that the byte count, the LRU list and the files on disk match
+// the entries.
 func TestCacheCrowd(t *testing.T) {
 	const maxBytes = 50
 	c := newCache(t, maxBytes)
@@ -279,7 +292,7 @@ func TestCacheCrowd(t *testing.T) {
 				if random.IntN(4) == 0 {
 					go cancel()
 				}
-				e, err := c.acquire(ctx, fmt.Sprint(n), newMeter(), writes(n*3))
+				e, err := c.acquire(ctx, fmt.Sprint(n), newMeter(), fillZeros(n*3))
 				if err == nil {
 					f, err := c.open(e)
 					if err != nil {
@@ -312,6 +325,6 @@ func TestCacheCrowd(t *testing.T) {
 	}
 	files, err := os.ReadDir(c.root.Name())
 	if err != nil || len(files) != len(c.entries) {
-		t.Errorf("%d files of %d entries, %v", len(files), len(c.entries), err)
+		t.Errorf("%d files for %d entries, %v", len(files), len(c.entries), err)
 	}
 }

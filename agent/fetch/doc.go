@@ -1,24 +1,27 @@
-// Package fetch downloads the URIs of a task's command into its sandbox before the task starts, by
-// http, https or ftp, from local files, and with a Hadoop client from hdfs or s3.
+// Package fetch downloads the URIs of a task's command into its sandbox before the task starts. It
+// supports HTTP, HTTPS, FTP, local files and, through a Hadoop client, HDFS and S3.
 //
-// A file gets the name output_file, or else the last part of the URI's path. Archives are unpacked
-// into the directory of that file, unless executable is true or extract is false. As in Mesos, the
-// archive itself stays in the sandbox only if it did not come through the cache. If a URI ends in
-// "#sha256:<hex>" or "#sha512:<hex>", only content with that checksum is accepted.
+// A file is named after the URI's output_file, or else the last element of its path. Archives are
+// unpacked into the directory of that file, unless executable is true or extract is false. As in
+// Mesos, the archive itself stays in the sandbox only if it did not come through the cache. If a URI
+// ends in "#sha256:<hex>" or "#sha512:<hex>", only content with that checksum is accepted.
 //
 // # Invariants
 //
-//  1. Everything in a sandbox is reached through an os.Root. What is there is replaced, never written
-//     into, so that no name, link or second archive leads outside. Links are made as an archive has
-//     them, since a task could make the same ones; nothing is written through one that leads outside.
-//  2. Local files are opened with the rights of the task's user only.
-//  3. A file in the cache is never changed, and never removed while it is used. It belongs to one URI
-//     of one user, is never refreshed, and does not outlive the agent's process.
-//  4. The parts of a URI that may be secret (user, query, fragment) are in no error, message or log.
-//  5. No incomplete file has its final name, and no temporary file is left when Fetch returns.
+//  1. All access to a sandbox goes through an os.Root, and existing files are replaced rather than
+//     overwritten in place, so no file name, link or sequence of archives can cause a write outside
+//     the sandbox. Symlinks in an archive are created with their targets unchanged, since the task
+//     could create the same ones, but a symlink that points outside is never followed.
+//  2. Local files are opened with the permissions of the task's user, not those of the agent.
+//  3. A cached file is immutable, and is not evicted while it is pinned. It belongs to one URI and
+//     one user, is never refreshed, and is discarded when the agent restarts.
+//  4. The parts of a URI that may be secret (user info, query and fragment) never appear in an
+//     error, message or log.
+//  5. A download gets its final name only when it is complete, and no partial or temporary file
+//     remains when Fetch returns.
 //
-// Errors are errs.Invalid or errs.Unsupported for URIs that this agent can't fetch, errs.NotFound for
-// missing content, errs.Unavailable if another attempt may succeed, errs.Corrupt for a wrong checksum or
-// damaged archive, and errs.Exhausted for content above a limit. Errors of the system, such as a full
-// disk, have no class.
+// Errors wrap errs.Invalid or errs.Unsupported for URIs that this agent can't fetch, errs.NotFound
+// for missing content, errs.Unavailable if a retry may succeed, errs.Corrupt for a wrong checksum or
+// damaged archive, and errs.Exhausted for content that exceeds a limit. Operating system errors,
+// such as a full disk, wrap none of these classes.
 package fetch

@@ -10,36 +10,39 @@ import (
 	"mezzo/internal/errs"
 )
 
-// errFull says that the cache has no room. The content is then downloaded into the sandbox directly.
+// errFull reports that the cache has no room. The content is then downloaded into the sandbox directly.
 var errFull = errors.New("does not fit into the cache")
 
-// stream is content that is being downloaded.
+// stream is the open content of a URI, whatever its protocol.
 type stream struct {
 	io.ReadCloser
 	size int64 // negative if unknown
 }
 
-// download writes the content of u to w. If limit is set, it returns errFull for content that is known
-// to be larger.
+// download writes the content of u to w and counts the bytes in m. It fails if the source stalls for
+// Config.Stall. If limit is positive and the source announces a larger size, it returns errFull
+// without copying anything.
 func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, limit int64, w io.Writer) error {
-	dog, ctx := watch(ctx, f.cfg.Stall)
-	defer dog.stop()
-	err := f.transfer(ctx, dog, j, u, m, limit, w)
+	wd, ctx := startWatchdog(ctx, f.cfg.Stall)
+	defer wd.stop()
+	err := f.transfer(ctx, wd, j, u, m, limit, w)
 	if err != nil && ctx.Err() != nil {
-		// err only says that reading was interrupted.
+		// Return the reason for the cancellation, such as a stall, rather than the resulting read error.
 		return context.Cause(ctx)
 	}
 	return err
 }
 
-func (f *Fetcher) transfer(ctx context.Context, dog *watchdog, j Job, u uri, m *meter, limit int64, w io.Writer) (err error) {
-	src, err := f.source(ctx, dog, j, u, m)
+// transfer does the work of download: it opens the source, copies it to w, and verifies its checksum
+// and length.
+func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *meter, limit int64, w io.Writer) (err error) {
+	src, err := f.openSource(ctx, wd, j, u, m)
 	if err != nil {
 		return err
 	}
 	defer func() {
 		// Closing may wait for the server's last reply.
-		dog.feed()
+		wd.reset()
 		if cerr := src.Close(); err == nil {
 			err = cerr
 		}
@@ -47,9 +50,9 @@ func (f *Fetcher) transfer(ctx context.Context, dog *watchdog, j Job, u uri, m *
 	if limit > 0 && src.size > limit {
 		return errFull
 	}
-	m.got.Store(0)
+	m.copied.Store(0)
 	m.total.Store(src.size)
-	body := &watched{Reader: src, dog: dog}
+	body := &watchedReader{Reader: src, wd: wd}
 	if u.sum.hash == nil {
 		err = copyAll(ctx, w, body, m)
 	} else {
@@ -58,26 +61,28 @@ func (f *Fetcher) transfer(ctx context.Context, dog *watchdog, j Job, u uri, m *
 			err = u.sum.verify(h)
 		}
 	}
-	if got := m.got.Load(); err == nil && src.size >= 0 && got != src.size {
+	if got := m.copied.Load(); err == nil && src.size >= 0 && got != src.size {
 		err = fmt.Errorf("it ended after %d of %d bytes: %w", got, src.size, errs.Unavailable)
 	}
 	return err
 }
 
-func (f *Fetcher) source(ctx context.Context, dog *watchdog, j Job, u uri, m *meter) (stream, error) {
+// openSource opens the content of u with the protocol that u requires.
+func (f *Fetcher) openSource(ctx context.Context, wd *watchdog, j Job, u uri, m *meter) (stream, error) {
 	switch u.kind {
-	case web:
-		return f.get(ctx, u)
-	case ftpServer:
-		return retrieve(ctx, u)
-	case hadoop:
-		return f.copyToLocal(ctx, dog, j, u, m)
+	case kindHTTP:
+		return f.openHTTP(ctx, u)
+	case kindFTP:
+		return openFTP(ctx, u)
+	case kindHadoop:
+		return f.openHadoop(ctx, wd, j, u, m)
 	default:
-		return f.local(j, u)
+		return f.openLocal(j, u)
 	}
 }
 
-// copyAll copies src to w until src or ctx ends, and counts the bytes in m, which may be nil.
+// copyAll copies src to w until EOF or until ctx is done. It counts the bytes in m, which may be
+// nil.
 func copyAll(ctx context.Context, w io.Writer, src io.Reader, m *meter) error {
 	buf := make([]byte, 128<<10)
 	for {
@@ -90,7 +95,7 @@ func copyAll(ctx context.Context, w io.Writer, src io.Reader, m *meter) error {
 				return err
 			}
 			if m != nil {
-				m.got.Add(int64(n))
+				m.copied.Add(int64(n))
 			}
 		}
 		if errors.Is(err, io.EOF) {
@@ -102,36 +107,39 @@ func copyAll(ctx context.Context, w io.Writer, src io.Reader, m *meter) error {
 	}
 }
 
-// watchdog ends a context when feed was not called for too long.
+// watchdog detects stalled downloads. It cancels a context unless reset is called within the
+// timeout.
 type watchdog struct {
-	patience time.Duration
-	timer    *time.Timer
-	cancel   context.CancelCauseFunc
+	timeout time.Duration
+	timer   *time.Timer
+	cancel  context.CancelCauseFunc
 }
 
-func watch(ctx context.Context, patience time.Duration) (*watchdog, context.Context) {
+// startWatchdog returns a running watchdog and the context that it cancels. The caller must call
+// stop.
+func startWatchdog(ctx context.Context, timeout time.Duration) (*watchdog, context.Context) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stalled := fmt.Errorf("stalled: nothing came for %v: %w", patience, errs.Unavailable)
-	return &watchdog{patience, time.AfterFunc(patience, func() { cancel(stalled) }), cancel}, ctx
+	stalled := fmt.Errorf("stalled: nothing came for %v: %w", timeout, errs.Unavailable)
+	return &watchdog{timeout, time.AfterFunc(timeout, func() { cancel(stalled) }), cancel}, ctx
 }
 
-func (w *watchdog) feed() { w.timer.Reset(w.patience) }
+func (w *watchdog) reset() { w.timer.Reset(w.timeout) }
 
 func (w *watchdog) stop() {
 	w.timer.Stop()
 	w.cancel(context.Canceled)
 }
 
-// watched feeds a watchdog with each read. The watchdog is off between reads, when the agent's own disk
-// may be slow.
-type watched struct {
+// watchedReader runs the watchdog for the duration of each Read. The watchdog is paused between
+// reads, so that a slow local disk is not mistaken for a stalled server.
+type watchedReader struct {
 	io.Reader
-	dog *watchdog
+	wd *watchdog
 }
 
-func (r *watched) Read(p []byte) (int, error) {
-	r.dog.feed()
+func (r *watchedReader) Read(p []byte) (int, error) {
+	r.wd.reset()
 	n, err := r.Reader.Read(p)
-	r.dog.timer.Stop()
+	r.wd.timer.Stop()
 	return n, err
 }

@@ -19,11 +19,11 @@ import (
 	"mezzo/internal/errs"
 )
 
-// archive is a type of archive.
-type archive int
+// archiveFormat is the file format of an archive, including its compression.
+type archiveFormat int
 
 const (
-	none archive = iota
+	notArchive archiveFormat = iota
 	plainTar
 	gzipTar
 	bzip2Tar
@@ -32,10 +32,11 @@ const (
 	gzipped // a single file
 )
 
-// endings has the file names of archives. The first that matches counts.
-var endings = []struct {
-	ending string
-	is     archive
+// archiveSuffixes maps file name suffixes to formats. The first match wins, so ".tar.gz" must
+// precede ".gz".
+var archiveSuffixes = []struct {
+	suffix string
+	format archiveFormat
 }{
 	{".tar", plainTar},
 	{".tgz", gzipTar}, {".tar.gz", gzipTar},
@@ -45,43 +46,46 @@ var endings = []struct {
 	{".gz", gzipped},
 }
 
-// archiveOf returns the type of an archive by its name, as in Mesos.
-func archiveOf(name string) archive {
-	for _, e := range endings {
-		if strings.HasSuffix(name, e.ending) && path.Base(name) != e.ending {
-			return e.is
+// archiveOf returns the format of an archive, judging only by its file name, as Mesos does.
+func archiveOf(name string) archiveFormat {
+	for _, e := range archiveSuffixes {
+		if strings.HasSuffix(name, e.suffix) && path.Base(name) != e.suffix {
+			return e.format
 		}
 	}
-	return none
+	return notArchive
 }
 
 const (
-	// maxDictionary is the most memory for unpacking .xz, in bytes. The output of `xz -9` needs this
-	// much, and that of other settings less.
+	// maxDictionary limits the xz dictionary, and thus the decoder's memory, in bytes. It is enough
+	// for the output of `xz -9`, the most demanding preset.
 	maxDictionary = 64 << 20
-	// maxName is the length of the kernel's longest path.
+	// maxName is the maximum length of a path in Linux (PATH_MAX).
 	maxName = 4096
 )
 
-// extraction unpacks one archive, within limits.
+// extraction is the state of unpacking one archive into a sandbox. The readers in tar.go and zip.go
+// call its create methods for each member (file, directory or link) of the archive. Archives are
+// untrusted, so these methods validate names and limit the total size and number of files.
 type extraction struct {
-	ctx     context.Context
-	sandbox sandbox
-	dir     string // below the sandbox, where members go
-	bytes   int64  // bytes that may still be written
-	files   int    // files, directories and links that may still be created
-	meter   *meter
-	later   []directory // directories whose modes are set at the end
+	ctx         context.Context
+	sandbox     sandbox
+	dir         string // destination directory, relative to the sandbox
+	bytesLeft   int64  // bytes that may still be written
+	filesLeft   int    // files, directories and links that may still be created
+	meter       *meter
+	pendingDirs []pendingDir // directories whose modes are set at the end
 }
 
-// directory is a directory of an archive. It gets its mode once everything is in it.
-type directory struct {
+// pendingDir is a directory whose mode and modification time are set after all members have been
+// unpacked.
+type pendingDir struct {
 	name     string
 	mode     fs.FileMode
 	modified time.Time
 }
 
-// run unpacks file, the archive that u names.
+// run unpacks file, which contains the content of u.
 func (x *extraction) run(u uri, file *os.File) error {
 	if _, err := x.sandbox.mkdirAll(x.dir); err != nil {
 		return err
@@ -96,16 +100,17 @@ func (x *extraction) run(u uri, file *os.File) error {
 	return err
 }
 
+// unpack decompresses file according to u's format and creates its members.
 func (x *extraction) unpack(u uri, file *os.File) error {
 	var in io.Reader
 	var err error
 	switch buffered := bufio.NewReaderSize(file, 64<<10); u.archive {
 	case zipped:
-		return x.zip(file)
+		return x.unpackZip(file)
 	case gzipTar, gzipped:
 		var z *gzip.Reader
 		z, err = gzip.NewReader(buffered)
-		in = &padded{z}
+		in = &paddedGzipReader{z}
 	case bzip2Tar:
 		in = bzip2.NewReader(buffered)
 	case xzTar:
@@ -114,21 +119,22 @@ func (x *extraction) unpack(u uri, file *os.File) error {
 		in = buffered
 	}
 	if err != nil {
-		return spoilt(err)
+		return decodeError(err)
 	}
-	// Headers are not written, but reading them takes time too.
-	in = &bounded{x: x, from: in, left: x.bytes + int64(x.files)*1024}
+	// Limit the decompressed stream too, allowing 1 KiB of headers per file. Headers and padding are
+	// not written to disk, but an archive could use them to waste CPU time.
+	in = &boundedReader{x: x, from: in, remaining: x.bytesLeft + int64(x.filesLeft)*1024}
 	if u.archive == gzipped {
-		return x.file(strings.TrimSuffix(path.Base(u.lands), ".gz"), fileMode, time.Time{}, in)
+		return x.createFile(strings.TrimSuffix(path.Base(u.dest), ".gz"), fileMode, time.Time{}, in)
 	}
-	return x.tar(in)
+	return x.unpackTar(in)
 }
 
-// padded is a gzip that may have other bytes after its end, such as padding. Some tools write that, and
-// gzip ignores it.
-type padded struct{ *gzip.Reader }
+// paddedGzipReader ignores trailing bytes after the end of a gzip stream. Some tools append such
+// padding, and the gzip command ignores it too.
+type paddedGzipReader struct{ *gzip.Reader }
 
-func (p *padded) Read(b []byte) (int, error) {
+func (p *paddedGzipReader) Read(b []byte) (int, error) {
 	n, err := p.Reader.Read(b)
 	if errors.Is(err, gzip.ErrHeader) {
 		err = io.EOF
@@ -136,41 +142,42 @@ func (p *padded) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// bounded reads a limited number of bytes, until the context ends. Readers of archives may skip many
-// bytes before they return.
-type bounded struct {
-	x    *extraction
-	from io.Reader
-	left int64
+// boundedReader fails when its byte limit is exceeded or the extraction is canceled. The checks are
+// needed at this level because an archive reader may skip a lot of data within a single call.
+type boundedReader struct {
+	x         *extraction
+	from      io.Reader
+	remaining int64
 }
 
-func (b *bounded) Read(p []byte) (int, error) {
+func (b *boundedReader) Read(p []byte) (int, error) {
 	if err := b.x.ctx.Err(); err != nil {
 		return 0, err
 	}
 	n, err := b.from.Read(p)
-	if b.left -= int64(n); b.left < 0 {
+	if b.remaining -= int64(n); b.remaining < 0 {
 		return 0, b.x.tooLarge()
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = spoilt(err)
+		err = decodeError(err)
 	}
 	return n, err
 }
 
-// memberContent adds a class of package errs to errors from reading a member's content.
-type memberContent struct{ io.Reader }
+// memberReader reads the content of an archive member, and passes errors through decodeError.
+type memberReader struct{ io.Reader }
 
-func (c *memberContent) Read(p []byte) (int, error) {
+func (c *memberReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = spoilt(err)
+		err = decodeError(err)
 	}
 	return n, err
 }
 
-// spoilt gives errors of decoders the class errs.Corrupt, unless they have another.
-func spoilt(err error) error {
+// decodeError classifies an error from a decompressor or archive reader. Unless it already has a
+// class from package errs, it becomes errs.Corrupt, or errs.Unsupported if it is xz's memory limit.
+func decodeError(err error) error {
 	for _, class := range []error{errs.Exhausted, errs.Invalid, errs.Unsupported, errs.Corrupt} {
 		if errors.Is(err, class) {
 			return err
@@ -186,17 +193,18 @@ func (x *extraction) tooLarge() error {
 	return fmt.Errorf("it becomes larger than this agent unpacks: %w", errs.Exhausted)
 }
 
-// take counts n files or directories that are about to be made.
-func (x *extraction) take(n int) error {
-	if x.files -= n; x.files < 0 {
+// countFiles charges n files or directories against the limit. It also fails if the extraction has
+// been canceled.
+func (x *extraction) countFiles(n int) error {
+	if x.filesLeft -= n; x.filesLeft < 0 {
 		return fmt.Errorf("it holds more files than this agent unpacks: %w", errs.Exhausted)
 	}
 	return x.ctx.Err()
 }
 
-// member returns where a member of the archive belongs, below the sandbox. It is "" for the directory
-// of the archive itself.
-func (x *extraction) member(name string) (string, error) {
+// memberPath validates the name of an archive member and returns its destination, relative to the
+// sandbox. It returns "" if the name refers to the destination directory itself, as "./" does.
+func (x *extraction) memberPath(name string) (string, error) {
 	switch {
 	case strings.ContainsRune(name, 0):
 		return "", invalid("%.100q has a NUL", name)
@@ -216,33 +224,34 @@ func (x *extraction) member(name string) (string, error) {
 	return path.Join(x.dir, name), nil
 }
 
-// room returns the path of an archive's member. It makes the directories above that path, and
-// removes an older file there.
-func (x *extraction) room(name string) (string, error) {
-	at, err := x.member(name)
+// prepareDest returns the destination of a file or link. It creates the parent directories, charges
+// them and the member against the file limit, and removes any existing file at the destination.
+func (x *extraction) prepareDest(name string) (string, error) {
+	dest, err := x.memberPath(name)
 	if err != nil {
 		return "", err
 	}
-	if at == "" {
+	if dest == "" {
 		return "", invalid("%q names no file", name)
 	}
-	made, err := x.sandbox.mkdirAll(path.Dir(at))
+	created, err := x.sandbox.mkdirAll(path.Dir(dest))
 	if err == nil {
-		err = x.take(made + 1)
+		err = x.countFiles(created + 1)
 	}
 	if err == nil {
-		err = x.sandbox.vacate(at)
+		err = x.sandbox.removeExisting(dest)
 	}
-	return at, err
+	return dest, err
 }
 
-// file makes a file with the content of r. It drops setuid and setgid bits.
-func (x *extraction) file(name string, mode fs.FileMode, modified time.Time, r io.Reader) (err error) {
-	at, err := x.room(name)
+// createFile creates a regular file with the content of r, without setuid and setgid bits. If
+// writing fails, it removes the partial file.
+func (x *extraction) createFile(name string, mode fs.FileMode, modified time.Time, r io.Reader) (err error) {
+	dest, err := x.prepareDest(name)
 	if err != nil {
 		return err
 	}
-	f, err := x.sandbox.root.OpenFile(at, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := x.sandbox.root.OpenFile(dest, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
@@ -251,89 +260,93 @@ func (x *extraction) file(name string, mode fs.FileMode, modified time.Time, r i
 			err = cerr
 		}
 		if err != nil {
-			err = errors.Join(err, ignoreGone(x.sandbox.root.Remove(at)))
+			err = errors.Join(err, ignoreNotExist(x.sandbox.root.Remove(dest)))
 		} else if !modified.IsZero() {
-			err = x.sandbox.root.Chtimes(at, modified, modified)
+			err = x.sandbox.root.Chtimes(dest, modified, modified)
 		}
 	}()
-	if err := copyAll(x.ctx, &counting{f, x}, r, x.meter); err != nil {
+	if err := copyAll(x.ctx, &limitedWriter{f, x}, r, x.meter); err != nil {
 		return err
 	}
 	return errors.Join(f.Chown(x.sandbox.uid, x.sandbox.gid), f.Chmod(mode.Perm()))
 }
 
-// counting writes until the limit on bytes is reached.
-type counting struct {
+// limitedWriter charges each write against the extraction's byte limit, and fails once that is
+// exceeded.
+type limitedWriter struct {
 	io.Writer
 	x *extraction
 }
 
-func (c *counting) Write(p []byte) (int, error) {
-	if c.x.bytes -= int64(len(p)); c.x.bytes < 0 {
+func (c *limitedWriter) Write(p []byte) (int, error) {
+	if c.x.bytesLeft -= int64(len(p)); c.x.bytesLeft < 0 {
 		return 0, c.x.tooLarge()
 	}
 	return c.Writer.Write(p)
 }
 
-// directory makes a directory, which gets its mode at the end. Its owner can always enter and change it;
-// otherwise it could not be filled or removed.
-func (x *extraction) directory(name string, mode fs.FileMode, modified time.Time) error {
-	at, err := x.member(name)
-	if err != nil || at == "" {
-		return err // "": the sandbox keeps its own mode
+// createDir creates a directory, and leaves setting its mode to finish. The owner always keeps full
+// access, because the directory could otherwise not be filled or removed.
+func (x *extraction) createDir(name string, mode fs.FileMode, modified time.Time) error {
+	dest, err := x.memberPath(name)
+	if err != nil || dest == "" {
+		return err // a "./" member must not change the mode of the destination directory
 	}
-	made, err := x.sandbox.mkdirAll(at)
+	created, err := x.sandbox.mkdirAll(dest)
 	if err != nil {
 		return err
 	}
-	if st, err := x.sandbox.root.Stat(at); err != nil {
+	if st, err := x.sandbox.root.Stat(dest); err != nil {
 		return err
 	} else if !st.IsDir() {
 		return invalid("%q is not a directory", name)
 	}
-	x.later = append(x.later, directory{at, mode.Perm() | 0o700, modified})
-	return x.take(max(1, made))
+	x.pendingDirs = append(x.pendingDirs, pendingDir{dest, mode.Perm() | 0o700, modified})
+	return x.countFiles(max(1, created))
 }
 
-// symlink makes a symbolic link. It may lead anywhere: nothing is written through it.
-func (x *extraction) symlink(name, target string) error {
+// createSymlink creates a symlink. Any target is allowed, because os.Root refuses to follow a
+// symlink out of the sandbox.
+func (x *extraction) createSymlink(name, target string) error {
 	if target == "" || strings.ContainsRune(target, 0) || len(target) > maxName {
 		return invalid("%q is a link to nothing", name)
 	}
-	at, err := x.room(name)
+	dest, err := x.prepareDest(name)
 	if err != nil {
 		return err
 	}
-	if err := x.sandbox.root.Symlink(target, at); err != nil {
+	if err := x.sandbox.root.Symlink(target, dest); err != nil {
 		return err
 	}
-	return x.sandbox.root.Lchown(at, x.sandbox.uid, x.sandbox.gid)
+	return x.sandbox.root.Lchown(dest, x.sandbox.uid, x.sandbox.gid)
 }
 
-// hardlink makes another name for a file of the same archive.
-func (x *extraction) hardlink(name, target string) error {
-	from, err := x.member(target)
+// createHardLink creates a hard link to target, a member name that must already exist as a regular
+// file.
+func (x *extraction) createHardLink(name, target string) error {
+	from, err := x.memberPath(target)
 	if err != nil {
 		return err
 	}
-	if to, err := x.member(name); err != nil || to == from {
-		return err // a link to itself
+	if to, err := x.memberPath(name); err != nil || to == from {
+		return err // a link to itself is ignored
 	}
 	st, err := x.sandbox.root.Lstat(from)
 	if err != nil || from == "" || !st.Mode().IsRegular() {
 		return invalid("%q is a link to %q, which is not in the archive", name, target)
 	}
-	at, err := x.room(name)
+	dest, err := x.prepareDest(name)
 	if err != nil {
 		return err
 	}
-	return x.sandbox.root.Link(from, at)
+	return x.sandbox.root.Link(from, dest)
 }
 
-// finish sets the modes of directories, the innermost first.
+// finish sets the modes and modification times of the directories in reverse archive order, which
+// normally puts children before their parents.
 func (x *extraction) finish() error {
-	for i := len(x.later) - 1; i >= 0; i-- {
-		d := x.later[i]
+	for i := len(x.pendingDirs) - 1; i >= 0; i-- {
+		d := x.pendingDirs[i]
 		if err := x.sandbox.root.Chmod(d.name, d.mode); err != nil {
 			return err
 		}

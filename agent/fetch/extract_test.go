@@ -1,8 +1,8 @@
 package fetch
 
-// Goal: an archive becomes what is in it, or is refused, and neither its names,
-// its links nor its size do harm. Method: archives made here, honest and not,
-// unpacked beside a file that must stay as it is.
+// These tests unpack valid and malicious archives. Next to each sandbox is a file, outside/victim,
+// that no archive must be able to change. See listTree in fetch_test.go for the notation of expected
+// files.
 
 import (
 	"archive/tar"
@@ -26,21 +26,24 @@ import (
 
 var modified = time.Unix(1_000_000_000, 0)
 
-// h is a member of a tar; its size is that of its content.
-func h(typeflag byte, name, target string, mode int64, content string) member {
-	return member{tar.Header{Typeflag: typeflag, Name: name, Linkname: target, Mode: mode, Size: int64(len(content)), ModTime: modified}, content}
+// newMember returns an archive member of the given tar type.
+func newMember(typeflag byte, name, target string, mode int64, content string) member {
+	return member{tar.Header{Typeflag: typeflag, Name: name, Linkname: target, Mode: mode,
+		Size: int64(len(content)), ModTime: modified}, content}
 }
 
+// member is one entry of a test archive.
 type member struct {
 	tar.Header
 	content string
 }
 
-func reg(name, content string) member    { return h(tar.TypeReg, name, "", 0o644, content) }
-func dir(name string, mode int64) member { return h(tar.TypeDir, name, "", mode, "") }
-func sym(name, target string) member     { return h(tar.TypeSymlink, name, target, 0o777, "") }
-func hard(name, target string) member    { return h(tar.TypeLink, name, target, 0o644, "") }
+func regFile(name, content string) member { return newMember(tar.TypeReg, name, "", 0o644, content) }
+func dir(name string, mode int64) member  { return newMember(tar.TypeDir, name, "", mode, "") }
+func symlink(name, target string) member  { return newMember(tar.TypeSymlink, name, target, 0o777, "") }
+func hardLink(name, target string) member { return newMember(tar.TypeLink, name, target, 0o644, "") }
 
+// tarOf returns a tar archive of members.
 func tarOf(t testing.TB, members ...member) []byte {
 	t.Helper()
 	var b bytes.Buffer
@@ -72,7 +75,7 @@ func gzipOf(t testing.TB, content []byte) []byte {
 	return b.Bytes()
 }
 
-// zipOf takes the type of a member from its tar header.
+// zipOf returns a zip archive of members, converting their tar headers.
 func zipOf(t testing.TB, members ...member) []byte {
 	t.Helper()
 	var b bytes.Buffer
@@ -94,7 +97,8 @@ func zipOf(t testing.TB, members ...member) []byte {
 	return b.Bytes()
 }
 
-// unpack unpacks content, called name, with limits of 1000 bytes and 20 files.
+// unpack unpacks content into sandboxDir, with limits of 1000 bytes and 20 files. The archive's name
+// determines its format and the destination directory.
 func unpack(t testing.TB, sandboxDir, name string, content []byte) error {
 	t.Helper()
 	source := filepath.Join(t.TempDir(), "source")
@@ -113,17 +117,19 @@ func unpack(t testing.TB, sandboxDir, name string, content []byte) error {
 	defer root.Close()
 	x := &extraction{
 		ctx: t.Context(), sandbox: sandbox{root: root, uid: os.Getuid(), gid: os.Getgid()},
-		dir: filepath.Dir(name), bytes: 1000, files: 20, meter: newMeter(),
+		dir: filepath.Dir(name), bytesLeft: 1000, filesLeft: 20, meter: newMeter(),
 	}
-	return x.run(uri{lands: name, archive: archiveOf(name)}, file)
+	return x.run(uri{dest: name, archive: archiveOf(name)}, file)
 }
 
-// guarded is a sandbox, and a check that all beside it is as it was.
-func guarded(t testing.TB) (sandboxDir, outside string, check func()) {
+// newGuardedSandbox creates a sandbox and a sibling directory, outside, that contains the file
+// "victim". checkOutside fails the test if anything next to the sandbox has changed.
+func newGuardedSandbox(t testing.TB) (sandboxDir, outside string, checkOutside func()) {
 	t.Helper()
-	above := t.TempDir()
-	sandboxDir, outside = above+"/sandbox", above+"/outside"
-	for _, err := range []error{os.Mkdir(sandboxDir, 0o755), os.Mkdir(outside, 0o755), os.WriteFile(outside+"/victim", []byte("safe"), 0o600)} {
+	parent := t.TempDir()
+	sandboxDir, outside = parent+"/sandbox", parent+"/outside"
+	for _, err := range []error{os.Mkdir(sandboxDir, 0o755), os.Mkdir(outside, 0o755),
+		os.WriteFile(outside+"/victim", []byte("safe"), 0o600)} {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -132,44 +138,49 @@ func guarded(t testing.TB) (sandboxDir, outside string, check func()) {
 		t.Helper()
 		content, err := os.ReadFile(outside + "/victim")
 		st, serr := os.Stat(outside + "/victim")
-		beside, _ := os.ReadDir(outside)
-		top, _ := os.ReadDir(above)
-		if err != nil || serr != nil || string(content) != "safe" || st.Mode() != 0o600 || len(beside) != 1 || len(top) != 2 {
-			t.Fatalf("outside there is %v, %v, and %q of mode %v; %v, %v", top, beside, content, st.Mode(), err, serr)
+		outsideEntries, _ := os.ReadDir(outside)
+		parentEntries, _ := os.ReadDir(parent)
+		if err != nil || serr != nil || string(content) != "safe" || st.Mode() != 0o600 || len(outsideEntries) != 1 || len(parentEntries) != 2 {
+			t.Fatalf("files outside the sandbox changed: parent has %v, outside has %v, victim is %q with mode %v; errors: %v, %v",
+				parentEntries, outsideEntries, content, st.Mode(), err, serr)
 		}
 	}
 }
 
-func honest() []member {
+// validMembers returns the members of a harmless archive with the common member types, a read-only
+// directory, a setuid file and a duplicate name.
+func validMembers() []member {
 	return []member{
 		{Header: tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{"comment": "a commit"}}},
 		dir("./", 0o700),
 		dir("app", 0o550),
-		h(tar.TypeReg, "app/run", "", 0o6755, "#!"),
-		reg("app/lib/deep.so", "so"),
-		sym("app/lib/now", "deep.so"),
-		sym("app/python", "/usr/bin/python3"),
-		hard("app/again", "app/run"),
-		reg("app/twice", "1"),
-		reg("app/twice", "22"),
+		newMember(tar.TypeReg, "app/run", "", 0o6755, "#!"),
+		regFile("app/lib/deep.so", "so"),
+		symlink("app/lib/now", "deep.so"),
+		symlink("app/python", "/usr/bin/python3"),
+		hardLink("app/again", "app/run"),
+		regFile("app/twice", "1"),
+		regFile("app/twice", "22"),
 	}
 }
 
+// TestExtract checks the unpacked files for every supported format. It also checks that modification
+// times are kept, setuid bits are dropped, and the sandbox keeps its own mode.
 func TestExtract(t *testing.T) {
-	all := honest()
+	all := validMembers()
 	data := tarOf(t, all...)
 	want := []string{
 		"app/", "app/again 755=#!", "app/lib/", "app/lib/deep.so 644=so", "app/lib/now -> deep.so",
 		"app/python -> /usr/bin/python3", "app/run 755=#!", "app/twice 644=22",
 	}
-	hello := func(ending string) []byte {
-		data, err := os.ReadFile("testdata/hello.tar" + ending)
+	hello := func(suffix string) []byte {
+		data, err := os.ReadFile("testdata/hello.tar" + suffix)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return data
 	}
-	zippable := append(all[2:6:6], all[8:]...)
+	zippable := append(all[2:6:6], all[8:]...) // without the global header, "./", app/python and the hard link
 	for _, tc := range []struct {
 		name string
 		data []byte
@@ -179,115 +190,120 @@ func TestExtract(t *testing.T) {
 		{"a.tgz", gzipOf(t, data), want},
 		{"a.tar.gz", gzipOf(t, data), want},
 		{"a.tar.gz", append(gzipOf(t, data), make([]byte, 512)...), want},
-		{"a.zip", zipOf(t, zippable...), []string{"app/", "app/lib/", "app/lib/deep.so 644=so", "app/lib/now -> deep.so", "app/run 755=#!", "app/twice 644=22"}},
+		{"a.zip", zipOf(t, zippable...),
+			[]string{"app/", "app/lib/", "app/lib/deep.so 644=so", "app/lib/now -> deep.so", "app/run 755=#!", "app/twice 644=22"}},
 		{"a.tar.bz2", hello(".bz2"), []string{"hello.txt 644=hello\n"}},
 		{"a.tbz2", hello(".bz2"), []string{"hello.txt 644=hello\n"}},
 		{"a.tar.xz", hello(".xz"), []string{"hello.txt 644=hello\n"}},
 		{"a.txz", hello(".xz"), []string{"hello.txt 644=hello\n"}},
 		{"a.txt.gz", gzipOf(t, []byte("text")), []string{"a.txt 644=text"}},
 		{"d/e/a.txt.gz", gzipOf(t, []byte("text")), []string{"d/", "d/e/", "d/e/a.txt 644=text"}},
-		{"d/a.tar", tarOf(t, reg("x", "x")), []string{"d/", "d/x 644=x"}},
+		{"d/a.tar", tarOf(t, regFile("x", "x")), []string{"d/", "d/x 644=x"}},
 		{"a.tar", nil, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s, _, check := guarded(t)
+			s, _, checkOutside := newGuardedSandbox(t)
 			if err := unpack(t, s, tc.name, tc.data); err != nil {
 				t.Error(err)
 			}
-			equal(t, s, tc.want...)
-			check()
+			checkTree(t, s, tc.want...)
+			checkOutside()
 			if st, err := os.Stat(s); err != nil || st.Mode().Perm() != 0o755 {
-				t.Errorf("the sandbox is of mode %v", st.Mode())
+				t.Errorf("the sandbox has mode %v, want 0755", st.Mode())
 			}
 			if tc.name == "a.tar" && len(tc.data) > 0 {
 				run, err := os.Stat(s + "/app/run")
 				if err != nil || run.Mode() != 0o755 || !run.ModTime().Equal(modified) {
-					t.Errorf("app/run has mode %v of %v, %v", run.Mode(), run.ModTime(), err)
+					t.Errorf("app/run has mode %v and mtime %v, %v", run.Mode(), run.ModTime(), err)
 				}
 				if app, err := os.Stat(s + "/app"); err != nil || app.Mode() != fs.ModeDir|0o750 || !app.ModTime().Equal(modified) {
-					t.Errorf("app has mode %v of %v, %v", app.Mode(), app.ModTime(), err)
+					t.Errorf("app has mode %v and mtime %v, %v", app.Mode(), app.ModTime(), err)
 				}
 			}
 		})
 	}
 }
 
+// TestExtractRefuses checks that malicious, oversized and corrupt archives fail with the expected
+// error class, and change nothing outside the sandbox.
 func TestExtractRefuses(t *testing.T) {
 	big := strings.Repeat("x", 1001)
 	many := make([]member, 21)
 	for i := range many {
-		many[i] = reg(strings.Repeat("x", i+1), "")
+		many[i] = regFile(strings.Repeat("x", i+1), "")
 	}
-	good := gzipOf(t, tarOf(t, reg("x", "x")))
+	good := gzipOf(t, tarOf(t, regFile("x", "x")))
 	badSum := bytes.Clone(good)
-	badSum[len(badSum)-8] ^= 1
-	sealed := zipOf(t, reg("x", "x"))
-	sealed[bytes.Index(sealed, []byte("PK\x01\x02"))+8] |= encrypted
+	badSum[len(badSum)-8] ^= 1 // the CRC in the gzip trailer
+	encryptedZip := zipOf(t, regFile("x", "x"))
+	encryptedZip[bytes.Index(encryptedZip, []byte("PK\x01\x02"))+8] |= zipFlagEncrypted // the flags in the central directory entry
 	for _, tc := range []struct {
 		name, archive string
 		data          []byte
 		class         error // nil: any error
 	}{
-		{"dots", "a.tar", tarOf(t, reg("../x", "x")), errs.Invalid},
-		{"dots inside", "a.tar", tarOf(t, reg("a/../../x", "x")), errs.Invalid},
-		{"dots that lead nowhere", "a.tar", tarOf(t, reg("a/../x", "x")), errs.Invalid},
-		{"absolute", "a.tar", tarOf(t, reg("/tmp/x", "x")), errs.Invalid},
-		{"dots of a directory", "a.tar", tarOf(t, dir("../d", 0o777)), errs.Invalid},
-		{"the directory itself", "a.tar", tarOf(t, sym(".", "../outside")), errs.Invalid},
-		{"through a link", "a.tar", tarOf(t, sym("l", "../outside"), reg("l/victim", "bad")), nil},
-		{"through a link of links", "a.tar", tarOf(t, dir("d", 0o755), sym("d/l", ".."), sym("m", "d/l/.."), reg("m/outside/victim", "bad")), nil},
-		{"directory through a link", "a.tar", tarOf(t, sym("l", "../outside"), dir("l/d", 0o755)), nil},
-		{"directory that is a link", "a.tar", tarOf(t, sym("l", "../outside"), dir("l", 0o777)), nil},
-		{"link instead of a directory", "a.tar", tarOf(t, dir("d", 0o777), sym("d", "../outside")), errs.Invalid},
-		{"hard link out", "a.tar", tarOf(t, hard("x", "../outside/victim"), reg("x", "bad")), errs.Invalid},
-		{"hard link through a link", "a.tar", tarOf(t, sym("l", "../outside"), hard("x", "l/victim")), errs.Invalid},
-		{"hard link to a link", "a.tar", tarOf(t, sym("l", "../outside/victim"), hard("x", "l")), errs.Invalid},
-		{"hard link to nothing", "a.tar", tarOf(t, hard("x", "y")), errs.Invalid},
-		{"device", "a.tar", tarOf(t, h(tar.TypeChar, "null", "", 0o666, "")), errs.Invalid},
-		{"pipe", "a.tar", tarOf(t, h(tar.TypeFifo, "pipe", "", 0o666, "")), errs.Invalid},
-		{"unknown type", "a.tar", tarOf(t, h('Z', "x", "", 0o666, "")), errs.Unsupported},
-		{"large", "a.tar", tarOf(t, reg("x", big)), errs.Exhausted},
-		{"large in parts", "a.tar", tarOf(t, reg("x", big[:600]), reg("y", big[:600])), errs.Exhausted},
-		{"many", "a.tar", tarOf(t, many...), errs.Exhausted},
-		{"deep", "a.tar", tarOf(t, reg(strings.Repeat("d/", 30)+"x", "")), errs.Exhausted},
-		{"long name", "a.tar", tarOf(t, reg(strings.Repeat("d/", 3000)+"x", "")), errs.Invalid},
+		{"dots", "a.tar", tarOf(t, regFile("../x", "x")), errs.Invalid},
+		{"dots inside", "a.tar", tarOf(t, regFile("a/../../x", "x")), errs.Invalid},
+		{"dots that stay inside", "a.tar", tarOf(t, regFile("a/../x", "x")), errs.Invalid},
+		{"absolute", "a.tar", tarOf(t, regFile("/tmp/x", "x")), errs.Invalid},
+		{"directory with dots", "a.tar", tarOf(t, dir("../d", 0o777)), errs.Invalid},
+		{"the directory itself", "a.tar", tarOf(t, symlink(".", "../outside")), errs.Invalid},
+		{"through a link", "a.tar", tarOf(t, symlink("l", "../outside"), regFile("l/victim", "bad")), nil},
+		{"through a chain of symlinks", "a.tar",
+			tarOf(t, dir("d", 0o755), symlink("d/l", ".."), symlink("m", "d/l/.."), regFile("m/outside/victim", "bad")), nil},
+		{"directory through a link", "a.tar", tarOf(t, symlink("l", "../outside"), dir("l/d", 0o755)), nil},
+		{"directory that is a link", "a.tar", tarOf(t, symlink("l", "../outside"), dir("l", 0o777)), nil},
+		{"link instead of a directory", "a.tar", tarOf(t, dir("d", 0o777), symlink("d", "../outside")), errs.Invalid},
+		{"hard link out", "a.tar", tarOf(t, hardLink("x", "../outside/victim"), regFile("x", "bad")), errs.Invalid},
+		{"hard link through a link", "a.tar", tarOf(t, symlink("l", "../outside"), hardLink("x", "l/victim")), errs.Invalid},
+		{"hard link to a link", "a.tar", tarOf(t, symlink("l", "../outside/victim"), hardLink("x", "l")), errs.Invalid},
+		{"hard link to nothing", "a.tar", tarOf(t, hardLink("x", "y")), errs.Invalid},
+		{"device", "a.tar", tarOf(t, newMember(tar.TypeChar, "null", "", 0o666, "")), errs.Invalid},
+		{"pipe", "a.tar", tarOf(t, newMember(tar.TypeFifo, "pipe", "", 0o666, "")), errs.Invalid},
+		{"unknown type", "a.tar", tarOf(t, newMember('Z', "x", "", 0o666, "")), errs.Unsupported},
+		{"large", "a.tar", tarOf(t, regFile("x", big)), errs.Exhausted},
+		{"large in parts", "a.tar", tarOf(t, regFile("x", big[:600]), regFile("y", big[:600])), errs.Exhausted},
+		{"too many files", "a.tar", tarOf(t, many...), errs.Exhausted},
+		{"deep", "a.tar", tarOf(t, regFile(strings.Repeat("d/", 30)+"x", "")), errs.Exhausted},
+		{"long name", "a.tar", tarOf(t, regFile(strings.Repeat("d/", 3000)+"x", "")), errs.Invalid},
 		{"bomb", "a.gz", gzipOf(t, make([]byte, 1<<20)), errs.Exhausted},
-		{"bomb of nothing", "a.tgz", gzipOf(t, append(tarOf(t, reg("x", "x")), make([]byte, 1<<20)...)), errs.Exhausted},
-		{"no tar", "a.tar", []byte(big), errs.Corrupt},
-		{"no gzip", "a.tgz", []byte("<html>"), errs.Corrupt},
-		{"no bzip2", "a.tbz2", []byte("<html>"), errs.Corrupt},
-		{"no xz", "a.txz", []byte("<html>"), errs.Corrupt},
-		{"no zip", "a.zip", []byte("<html>"), errs.Corrupt},
-		{"cut", "a.tgz", good[:len(good)-10], errs.Corrupt},
+		{"bomb in trailing padding", "a.tgz", gzipOf(t, append(tarOf(t, regFile("x", "x")), make([]byte, 1<<20)...)), errs.Exhausted},
+		{"invalid tar", "a.tar", []byte(big), errs.Corrupt},
+		{"invalid gzip", "a.tgz", []byte("<html>"), errs.Corrupt},
+		{"invalid bzip2", "a.tbz2", []byte("<html>"), errs.Corrupt},
+		{"invalid xz", "a.txz", []byte("<html>"), errs.Corrupt},
+		{"invalid zip", "a.zip", []byte("<html>"), errs.Corrupt},
+		{"truncated", "a.tgz", good[:len(good)-10], errs.Corrupt},
 		{"wrong checksum", "a.tgz", badSum, errs.Corrupt},
-		{"zip with dots", "a.zip", zipOf(t, reg("../x", "x")), errs.Invalid},
-		{"absolute zip", "a.zip", zipOf(t, reg("/x", "x")), errs.Invalid},
-		{"zip through a link", "a.zip", zipOf(t, sym("l", "../outside"), reg("l/victim", "bad")), nil},
-		{"zip of a device", "a.zip", zipOf(t, h(tar.TypeChar, "null", "", 0o666, "")), errs.Invalid},
-		{"large zip", "a.zip", zipOf(t, reg("x", big)), errs.Exhausted},
-		{"encrypted zip", "a.zip", sealed, errs.Unsupported},
-		{"dictionary", "a.tar.xz", greedy(t), errs.Unsupported},
+		{"zip with dots", "a.zip", zipOf(t, regFile("../x", "x")), errs.Invalid},
+		{"absolute zip", "a.zip", zipOf(t, regFile("/x", "x")), errs.Invalid},
+		{"zip through a link", "a.zip", zipOf(t, symlink("l", "../outside"), regFile("l/victim", "bad")), nil},
+		{"zip of a device", "a.zip", zipOf(t, newMember(tar.TypeChar, "null", "", 0o666, "")), errs.Invalid},
+		{"large zip", "a.zip", zipOf(t, regFile("x", big)), errs.Exhausted},
+		{"encrypted zip", "a.zip", encryptedZip, errs.Unsupported},
+		{"huge xz dictionary", "a.tar.xz", xzWithHugeDictionary(t), errs.Unsupported},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s, _, check := guarded(t)
+			s, _, checkOutside := newGuardedSandbox(t)
 			err := unpack(t, s, tc.archive, tc.data)
 			if err == nil || tc.class != nil && !errors.Is(err, tc.class) {
 				t.Errorf("got %v, want class %v", err, tc.class)
 			}
-			check()
+			checkOutside()
 		})
 	}
 }
 
-// greedy asks for 4 GiB of memory.
-func greedy(t testing.TB) []byte {
+// xzWithHugeDictionary returns an xz file whose header demands a dictionary of 4 GiB.
+func xzWithHugeDictionary(t testing.TB) []byte {
 	t.Helper()
 	data, err := os.ReadFile("testdata/hello.tar.xz")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// After the stream's header, the block's: its size, flags, LZMA2, one byte of
-	// properties, and the dictionary's size.
+	// The block header follows the 12-byte stream header, starts with its own size, and ends with a
+	// CRC. In it, the LZMA2 filter ID (0x21) and the length of its properties (1) precede the
+	// encoded dictionary size, for which 40 is the maximum.
 	block := data[12:][:4*(int(data[12])+1)]
 	at := bytes.Index(block, []byte{0x21, 1})
 	block[at+2] = 40
@@ -295,36 +311,41 @@ func greedy(t testing.TB) []byte {
 	return data
 }
 
-// TestExtractTwice: what an archive finds there is replaced, not written into.
+// TestExtractTwice checks that existing symlinks and hard links are replaced rather than written
+// through, and that an archive with a read-only directory can be unpacked twice.
 func TestExtractTwice(t *testing.T) {
-	s, outside, check := guarded(t)
-	for name, make := range map[string]func(string) error{
+	s, outside, checkOutside := newGuardedSandbox(t)
+	for name, plant := range map[string]func(string) error{
 		"soft": func(p string) error { return os.Symlink(outside+"/victim", p) },
 		"hard": func(p string) error { return os.Link(outside+"/victim", p) },
 	} {
-		if err := make(s + "/" + name); err != nil {
+		if err := plant(s + "/" + name); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for range 2 {
-		if err := unpack(t, s, "a.tar", tarOf(t, reg("soft", "new"), reg("hard", "new"), dir("d", 0o500), reg("d/x", "x"))); err != nil {
+		if err := unpack(t, s, "a.tar",
+			tarOf(t, regFile("soft", "new"), regFile("hard", "new"), dir("d", 0o500), regFile("d/x", "x"))); err != nil {
 			t.Fatal(err)
 		}
-		equal(t, s, "d/", "d/x 644=x", "hard 644=new", "soft 644=new")
-		check()
+		checkTree(t, s, "d/", "d/x 644=x", "hard 644=new", "soft 644=new")
+		checkOutside()
 	}
 }
 
+// TestExtractIsInterrupted checks that an extraction whose context is already canceled returns the
+// cause and leaves no files.
 func TestExtractIsInterrupted(t *testing.T) {
-	s, _, _ := guarded(t)
+	s, _, _ := newGuardedSandbox(t)
 	root, err := os.OpenRoot(s)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	why := errors.New("the task was killed")
+	cause := errors.New("the task was killed")
 	ctx, cancel := context.WithCancelCause(t.Context())
-	x := &extraction{ctx: ctx, sandbox: sandbox{root: root, uid: os.Getuid(), gid: os.Getgid()}, dir: ".", bytes: 1 << 30, files: 10, meter: newMeter()}
+	x := &extraction{ctx: ctx, sandbox: sandbox{root: root, uid: os.Getuid(), gid: os.Getgid()},
+		dir: ".", bytesLeft: 1 << 30, filesLeft: 10, meter: newMeter()}
 	source := filepath.Join(t.TempDir(), "source")
 	if err := os.WriteFile(source, gzipOf(t, make([]byte, 8<<20)), 0o600); err != nil {
 		t.Fatal(err)
@@ -334,22 +355,21 @@ func TestExtractIsInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	cancel(why)
-	if err := x.run(uri{lands: "x.gz", archive: gzipped}, file); !errors.Is(err, why) {
-		t.Errorf("got %v", err)
+	cancel(cause)
+	if err := x.run(uri{dest: "x.gz", archive: gzipped}, file); !errors.Is(err, cause) {
+		t.Errorf("got %v, want the cause of the cancellation", err)
 	}
-	equal(t, s)
+	checkTree(t, s)
 }
 
-// FuzzExtract: whatever an archive holds, nothing outside the sandbox changes
-// and nothing panics.
+// FuzzExtract checks that no archive causes a panic or changes anything outside the sandbox.
 func FuzzExtract(f *testing.F) {
 	kinds := []string{"a.tar", "a.tgz", "a.tbz2", "a.txz", "a.zip", "d/a.gz"}
 	seeds := [][]member{
-		honest()[1:],
-		{sym("l", "../outside"), reg("l/victim", "bad"), hard("v", "l/victim")},
-		{reg("../outside/victim", "bad"), dir("l", 0), sym("l", "..")},
-		{sym("a", "."), sym("a/b", ".."), reg("a/b/outside/victim", "bad")},
+		validMembers()[1:],
+		{symlink("l", "../outside"), regFile("l/victim", "bad"), hardLink("v", "l/victim")},
+		{regFile("../outside/victim", "bad"), dir("l", 0), symlink("l", "..")},
+		{symlink("a", "."), symlink("a/b", ".."), regFile("a/b/outside/victim", "bad")},
 	}
 	for _, members := range seeds {
 		data := tarOf(f, members...)
@@ -358,21 +378,21 @@ func FuzzExtract(f *testing.F) {
 		f.Add(byte(4), zipOf(f, members...))
 		f.Add(byte(5), gzipOf(f, data))
 	}
-	for i, ending := range []string{".bz2", ".xz"} {
-		data, err := os.ReadFile("testdata/hello.tar" + ending)
+	for i, suffix := range []string{".bz2", ".xz"} {
+		data, err := os.ReadFile("testdata/hello.tar" + suffix)
 		if err != nil {
 			f.Fatal(err)
 		}
 		f.Add(byte(2+i), data)
 	}
-	f.Add(byte(3), greedy(f))
+	f.Add(byte(3), xzWithHugeDictionary(f))
 	f.Fuzz(func(t *testing.T, kind byte, data []byte) {
-		s, _, check := guarded(t)
+		s, _, checkOutside := newGuardedSandbox(t)
 		_ = unpack(t, s, kinds[int(kind)%len(kinds)], data)
-		check()
-		for _, entry := range holds(t, s) {
+		checkOutside()
+		for _, entry := range listTree(t, s) {
 			if strings.Contains(entry, ".fetching-") {
-				t.Fatalf("left %s", entry)
+				t.Fatalf("temporary file left behind: %s", entry)
 			}
 		}
 	})

@@ -1,8 +1,9 @@
 package fetch
 
-// Goal: what a URI names is in the sandbox, whole and its user's, or the error
-// says why not, without its secrets, and nothing half-done is left. Method:
-// servers that misbehave, on this machine.
+// These tests run Fetch against local files and servers, some of which misbehave. A fetch must
+// either deliver the complete file, owned by the task's user, or fail with a useful error and leave
+// nothing behind. Every secret in this package's tests contains "hush", so that leaks are easy to
+// detect.
 
 import (
 	"bytes"
@@ -32,18 +33,18 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// fetcher is one whose log must not tell secrets.
-func fetcher(t *testing.T, c Config) *Fetcher {
+// newFetcher returns a Fetcher, and fails the test at cleanup if the Fetcher has logged a secret.
+func newFetcher(t *testing.T, c Config) *Fetcher {
 	t.Helper()
 	var mu sync.Mutex
 	var log bytes.Buffer
-	c.Log = slog.New(slog.NewTextHandler(&locked{mu: &mu, w: &log}, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	c.Log = slog.New(slog.NewTextHandler(&lockedWriter{mu: &mu, w: &log}, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	f, err := New(c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		f.web.(*http.Transport).CloseIdleConnections()
+		f.transport.(*http.Transport).CloseIdleConnections()
 		mu.Lock()
 		defer mu.Unlock()
 		if strings.Contains(log.String(), "hush") {
@@ -53,42 +54,45 @@ func fetcher(t *testing.T, c Config) *Fetcher {
 	return f
 }
 
-type locked struct {
+// lockedWriter serializes writes to w.
+type lockedWriter struct {
 	mu *sync.Mutex
 	w  io.Writer
 }
 
-func (l *locked) Write(p []byte) (int, error) {
+func (l *lockedWriter) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.w.Write(p)
 }
 
-// job fetches to a sandbox of its own.
-func job(t *testing.T, uris ...*v1.CommandInfo_URI) Job {
+// newJob returns a Job that fetches uris into a new, empty sandbox as the current user.
+func newJob(t *testing.T, uris ...*v1.CommandInfo_URI) Job {
 	t.Helper()
 	return Job{Sandbox: t.TempDir(), UID: uint32(os.Getuid()), GID: uint32(os.Getgid()), User: "me", URIs: uris}
 }
 
-type setting func(*v1.CommandInfo_URI)
+// uriOption sets a field of the URI that newURI returns.
+type uriOption func(*v1.CommandInfo_URI)
 
-func at(value string, settings ...setting) *v1.CommandInfo_URI {
+func newURI(value string, opts ...uriOption) *v1.CommandInfo_URI {
 	u := &v1.CommandInfo_URI{Value: &value}
-	for _, s := range settings {
+	for _, s := range opts {
 		s(u)
 	}
 	return u
 }
 
 func executable(u *v1.CommandInfo_URI) { u.Executable = proto.Bool(true) }
-func packed(u *v1.CommandInfo_URI)     { u.Extract = proto.Bool(false) }
+func noExtract(u *v1.CommandInfo_URI)  { u.Extract = proto.Bool(false) }
 func cached(u *v1.CommandInfo_URI)     { u.Cache = proto.Bool(true) }
-func output(name string) setting {
+func output(name string) uriOption {
 	return func(u *v1.CommandInfo_URI) { u.OutputFile = &name }
 }
 
-// holds is what is below dir: "name mode=content", links as "name -> target".
-func holds(t *testing.T, dir string) []string {
+// listTree lists the tree below dir in lexical order: directories as "name/", symlinks as "name ->
+// target", and files as "name mode=content". Content longer than 20 bytes is shown as "N bytes".
+func listTree(t *testing.T, dir string) []string {
 	t.Helper()
 	var out []string
 	err := filepath.WalkDir(dir, func(p string, d os.DirEntry, err error) error {
@@ -124,15 +128,17 @@ func holds(t *testing.T, dir string) []string {
 	return out
 }
 
-func equal(t *testing.T, dir string, want ...string) {
+// checkTree fails the test unless listTree(dir) equals want. Without want, dir must be empty.
+func checkTree(t *testing.T, dir string, want ...string) {
 	t.Helper()
-	if got := holds(t, dir); !slices.Equal(got, want) {
-		t.Errorf("there is %q, want %q", got, want)
+	if got := listTree(t, dir); !slices.Equal(got, want) {
+		t.Errorf("directory contains %q, want %q", got, want)
 	}
 }
 
-// badServer serves what its name says.
-func badServer(t *testing.T) *httptest.Server {
+// newTestServer starts an HTTP server on which each path shows one behavior, such as a normal
+// response, a redirect, a truncated body or a stall.
+func newTestServer(t *testing.T) *httptest.Server {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.HandleFunc("/good", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, "good") })
@@ -180,9 +186,11 @@ func badServer(t *testing.T) *httptest.Server {
 	return s
 }
 
+// TestWeb checks the name, mode and content of files fetched over HTTP, including with checksums,
+// passwords and redirects.
 func TestWeb(t *testing.T) {
-	s := badServer(t)
-	f := fetcher(t, Config{Stall: time.Minute})
+	s := newTestServer(t)
+	f := newFetcher(t, Config{Stall: time.Minute})
 	sum256 := fmt.Sprintf("#sha256:%x", sha256.Sum256([]byte("good")))
 	sum512 := fmt.Sprintf("#SHA512:%X", sha512.Sum512([]byte("good")))
 	withUser := strings.Replace(s.URL, "://", "://hushme:hush@", 1)
@@ -191,39 +199,41 @@ func TestWeb(t *testing.T) {
 		uri  *v1.CommandInfo_URI
 		want []string
 	}{
-		{"plain", at(s.URL + "/good"), []string{"good 644=good"}},
-		{"executable", at(s.URL+"/good", executable), []string{"good 755=good"}},
-		{"query", at(s.URL + "/a/b.txt?token=hush"), []string{"b.txt 644=token=hush"}},
-		{"fragment", at(s.URL + "/good#x"), []string{"good 644=good"}},
-		{"output_file", at(s.URL+"/good", output("x/y/z")), []string{"x/", "x/y/", "x/y/z 644=good"}},
-		{"no name", at(s.URL+"/dir/", output("index.html")), []string{"index.html 644=index"}},
-		{"sha256", at(s.URL + "/good" + sum256), []string{"good 644=good"}},
-		{"sha512", at(s.URL + "/good" + sum512), []string{"good 644=good"}},
-		{"password", at(withUser + "/private"), []string{"private 644=private"}},
-		{"redirect", at(s.URL + "/hop"), []string{"hop 644=good"}},
-		{"redirect with password", at(withUser + "/to-private"), []string{"to-private 644=private"}},
-		{"leading space", at("  " + s.URL + "/good"), []string{"good 644=good"}},
+		{"plain", newURI(s.URL + "/good"), []string{"good 644=good"}},
+		{"executable", newURI(s.URL+"/good", executable), []string{"good 755=good"}},
+		{"query", newURI(s.URL + "/a/b.txt?token=hush"), []string{"b.txt 644=token=hush"}},
+		{"fragment", newURI(s.URL + "/good#x"), []string{"good 644=good"}},
+		{"output_file", newURI(s.URL+"/good", output("x/y/z")), []string{"x/", "x/y/", "x/y/z 644=good"}},
+		{"no name", newURI(s.URL+"/dir/", output("index.html")), []string{"index.html 644=index"}},
+		{"sha256", newURI(s.URL + "/good" + sum256), []string{"good 644=good"}},
+		{"sha512", newURI(s.URL + "/good" + sum512), []string{"good 644=good"}},
+		{"password", newURI(withUser + "/private"), []string{"private 644=private"}},
+		{"redirect", newURI(s.URL + "/hop"), []string{"hop 644=good"}},
+		{"redirect with password", newURI(withUser + "/to-private"), []string{"to-private 644=private"}},
+		{"leading space", newURI("  " + s.URL + "/good"), []string{"good 644=good"}},
 	} {
-		j := job(t, tc.uri)
+		j := newJob(t, tc.uri)
 		if err := f.Fetch(t.Context(), j); err != nil {
 			t.Errorf("%s: %v", tc.name, err)
 		}
-		equal(t, j.Sandbox, tc.want...)
+		checkTree(t, j.Sandbox, tc.want...)
 	}
 }
 
+// TestWebFailures checks, with and without the cache, that each HTTP failure gives the expected
+// error, leaks no secret, and leaves no file in the sandbox or the cache.
 func TestWebFailures(t *testing.T) {
-	s := badServer(t)
-	gone := httptest.NewServer(nil)
-	gone.Close()
-	quick := fetcher(t, Config{Stall: 100 * time.Millisecond, CacheDir: t.TempDir() + "/cache"})
-	f := fetcher(t, Config{Stall: time.Minute, CacheDir: t.TempDir() + "/cache"})
+	s := newTestServer(t)
+	closed := httptest.NewServer(nil)
+	closed.Close()
+	impatient := newFetcher(t, Config{Stall: 100 * time.Millisecond, CacheDir: t.TempDir() + "/cache"})
+	f := newFetcher(t, Config{Stall: time.Minute, CacheDir: t.TempDir() + "/cache"})
 	withUser := strings.Replace(s.URL, "://", "://hushme:hush1@", 1)
 	for _, tc := range []struct {
-		f     *Fetcher
-		uri   string
-		class error
-		says  string
+		f        *Fetcher
+		uri      string
+		class    error
+		wantText string
 	}{
 		{f, s.URL + "/none?token=hush", errs.NotFound, "404 Not Found"},
 		{f, withUser + "/private", errs.Invalid, "401 Unauthorized"},
@@ -234,32 +244,35 @@ func TestWebFailures(t *testing.T) {
 		{f, s.URL + "/to-junk", errs.Invalid, "invalid URL"},
 		{f, s.URL + "/short", errs.Unavailable, "broke off"},
 		{f, s.URL + "/broken", errs.Unavailable, "broke off"},
-		{quick, s.URL + "/silent", errs.Unavailable, "nothing came for 100ms"},
-		{quick, s.URL + "/stall?hush", errs.Unavailable, "nothing came for 100ms"},
-		{f, gone.URL + "/x", errs.Unavailable, "connection refused"},
+		{impatient, s.URL + "/silent", errs.Unavailable, "nothing came for 100ms"},
+		{impatient, s.URL + "/stall?hush", errs.Unavailable, "nothing came for 100ms"},
+		{f, closed.URL + "/x", errs.Unavailable, "connection refused"},
 		{f, s.URL + "/good#sha256:" + strings.Repeat("0", 64), errs.Corrupt, "instead of 0000"},
 	} {
-		for _, how := range [][]setting{nil, {cached}} {
-			j := job(t, at(tc.uri, how...))
+		for _, opts := range [][]uriOption{nil, {cached}} {
+			j := newJob(t, newURI(tc.uri, opts...))
 			err := tc.f.Fetch(t.Context(), j)
-			if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.says) || !strings.Contains(err.Error(), "fetch http://127.0.0.1:") {
-				t.Errorf("%s: got %v; want class %v, and %q", tc.uri, err, tc.class, tc.says)
+			if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) ||
+				!strings.Contains(err.Error(), "fetch http://127.0.0.1:") {
+				t.Errorf("%s: got %v; want class %v, and %q", tc.uri, err, tc.class, tc.wantText)
 			}
 			if strings.Contains(fmt.Sprint(err), "hush") {
 				t.Errorf("%s: a secret in %v", tc.uri, err)
 			}
-			equal(t, j.Sandbox)
+			checkTree(t, j.Sandbox)
 		}
 	}
-	for _, f := range []*Fetcher{f, quick} {
-		if left := holds(t, f.cfg.CacheDir); len(left) > 1 || f.cache.used != 0 || len(f.cache.entries) != 0 {
+	for _, f := range []*Fetcher{f, impatient} {
+		if left := listTree(t, f.cfg.CacheDir); len(left) > 1 || f.cache.used != 0 || len(f.cache.entries) != 0 {
 			t.Errorf("the cache holds %q, %d bytes, %d entries", left, f.cache.used, len(f.cache.entries))
 		}
 	}
 }
 
+// TestTLS checks that server certificates are verified, and that a redirect from HTTPS to HTTP is
+// followed only if the URI has a checksum.
 func TestTLS(t *testing.T) {
-	plain := badServer(t)
+	plain := newTestServer(t)
 	var to string
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/down" {
@@ -272,57 +285,59 @@ func TestTLS(t *testing.T) {
 	s.StartTLS()
 	defer s.Close()
 	to = plain.URL + "/good"
-	f := fetcher(t, Config{})
-	if err := f.Fetch(t.Context(), job(t, at(s.URL+"/x"))); err == nil || !strings.Contains(err.Error(), "certificate") {
-		t.Errorf("without trust: %v", err)
+	f := newFetcher(t, Config{})
+	if err := f.Fetch(t.Context(), newJob(t, newURI(s.URL+"/x"))); err == nil || !strings.Contains(err.Error(), "certificate") {
+		t.Errorf("untrusted server: got %v, want a certificate error", err)
 	}
-	f.web = s.Client().Transport
-	j := job(t, at(s.URL+"/x"))
+	f.transport = s.Client().Transport
+	j := newJob(t, newURI(s.URL+"/x"))
 	if err := f.Fetch(t.Context(), j); err != nil {
 		t.Error(err)
 	}
-	equal(t, j.Sandbox, "x 644=safe")
-	if err := f.Fetch(t.Context(), job(t, at(s.URL+"/down"))); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "from https to http") {
+	checkTree(t, j.Sandbox, "x 644=safe")
+	if err := f.Fetch(t.Context(), newJob(t, newURI(s.URL+"/down"))); !errors.Is(err, errs.Invalid) ||
+		!strings.Contains(err.Error(), "from https to http") {
 		t.Errorf("redirected to http: %v", err)
 	}
-	if err := f.Fetch(t.Context(), job(t, at(fmt.Sprintf("%s/down#sha256:%x", s.URL, sha256.Sum256([]byte("good")))))); err != nil {
+	if err := f.Fetch(t.Context(), newJob(t, newURI(fmt.Sprintf("%s/down#sha256:%x", s.URL, sha256.Sum256([]byte("good")))))); err != nil {
 		t.Errorf("redirected to http, with a checksum: %v", err)
 	}
 }
 
-// TestCancel: a cancelled fetch returns at once and leaves no files.
+// TestCancel checks that a canceled fetch returns the cause of the cancellation and leaves no files.
 func TestCancel(t *testing.T) {
-	for _, how := range [][]setting{nil, {cached}} {
-		begun := make(chan struct{})
+	for _, opts := range [][]uriOption{nil, {cached}} {
+		started := make(chan struct{})
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			io.WriteString(w, "some")
 			w.(http.Flusher).Flush()
-			close(begun)
+			close(started)
 			<-r.Context().Done()
 		}))
-		f := fetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
-		j := job(t, at(s.URL+"/x", how...))
-		why := errors.New("the task was killed")
+		f := newFetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
+		j := newJob(t, newURI(s.URL+"/x", opts...))
+		cause := errors.New("the task was killed")
 		ctx, cancel := context.WithCancelCause(t.Context())
-		go func() { <-begun; cancel(why) }()
-		if err := f.Fetch(ctx, j); !errors.Is(err, why) {
-			t.Errorf("got %v", err)
+		go func() { <-started; cancel(cause) }()
+		if err := f.Fetch(ctx, j); !errors.Is(err, cause) {
+			t.Errorf("canceled during the download: got %v, want the cause", err)
 		}
-		equal(t, j.Sandbox)
-		equal(t, f.cfg.CacheDir, "files/")
-		if err := f.Fetch(ctx, j); !errors.Is(err, why) {
-			t.Errorf("cancelled before: got %v", err)
+		checkTree(t, j.Sandbox)
+		checkTree(t, f.cfg.CacheDir, "files/")
+		if err := f.Fetch(ctx, j); !errors.Is(err, cause) {
+			t.Errorf("canceled before the download: got %v, want the cause", err)
 		}
 		s.Close()
 	}
 }
 
-// TestWatchdog: slow is not stalled. Method: a clock of its own.
+// TestWatchdog checks that the stall timeout applies to each pause rather than to the whole
+// download. It uses synctest's fake clock.
 func TestWatchdog(t *testing.T) {
 	for pause, want := range map[time.Duration]string{59 * time.Second: "", 61 * time.Second: "stalled: nothing came for 1m0s: unavailable"} {
 		synctest.Test(t, func(t *testing.T) {
-			dog, ctx := watch(t.Context(), time.Minute)
-			defer dog.stop()
+			wd, ctx := startWatchdog(t.Context(), time.Minute)
+			defer wd.stop()
 			r, w := io.Pipe()
 			context.AfterFunc(ctx, func() { r.CloseWithError(context.Canceled) })
 			written := make(chan struct{})
@@ -334,7 +349,7 @@ func TestWatchdog(t *testing.T) {
 				}
 				w.Close()
 			}()
-			err := copyAll(ctx, io.Discard, &watched{r, dog}, nil)
+			err := copyAll(ctx, io.Discard, &watchedReader{r, wd}, nil)
 			<-written
 			got := ""
 			if err != nil {
@@ -347,22 +362,24 @@ func TestWatchdog(t *testing.T) {
 	}
 }
 
+// TestProgress checks that a meter reports only changes, reports nothing after stop, and formats
+// amounts in a suitable unit.
 func TestProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []string
+		var messages []string
 		m := newMeter()
-		stop := m.report(func(s string) { told = append(told, s) }, time.Second, "Fetching x")
+		stop := m.report(func(s string) { messages = append(messages, s) }, time.Second, "Fetching x")
 		m.total.Store(40 << 20)
 		for range 2 {
-			m.got.Add(6 << 20)
+			m.copied.Add(6 << 20)
 			<-time.After(3 * time.Second)
 		}
 		stop()
-		m.got.Add(1)
+		m.copied.Add(1)
 		<-time.After(3 * time.Second)
 		want := []string{"Fetching x", "Fetching x: 6 of 40 MiB", "Fetching x: 12 of 40 MiB"}
-		if !slices.Equal(told, want) {
-			t.Errorf("told %q, want %q", told, want)
+		if !slices.Equal(messages, want) {
+			t.Errorf("progress messages are %q, want %q", messages, want)
 		}
 	})
 	for _, tc := range []struct {
@@ -370,7 +387,7 @@ func TestProgress(t *testing.T) {
 		want       string
 	}{{0, 10, ""}, {5, 10, "5 of 10 bytes"}, {5000, -1, "4 KiB"}, {2 << 20, 30 << 30, "0 of 30 GiB"}, {7, 3, "7 bytes"}} {
 		m := newMeter()
-		m.got.Store(tc.got)
+		m.copied.Store(tc.got)
 		m.total.Store(tc.total)
 		if got := m.String(); got != tc.want {
 			t.Errorf("%d of %d: %q, want %q", tc.got, tc.total, got, tc.want)
@@ -378,19 +395,22 @@ func TestProgress(t *testing.T) {
 	}
 }
 
+// TestProgressOfAFetch checks that Fetch reports each URI to Job.Progress, with secrets redacted.
 func TestProgressOfAFetch(t *testing.T) {
-	s := badServer(t)
-	var told []string
-	j := job(t, at(s.URL+"/good?hush"), at(s.URL+"/a/b.txt"))
-	j.Progress = func(s string) { told = append(told, s) }
-	if err := fetcher(t, Config{}).Fetch(t.Context(), j); err != nil {
+	s := newTestServer(t)
+	var messages []string
+	j := newJob(t, newURI(s.URL+"/good?hush"), newURI(s.URL+"/a/b.txt"))
+	j.Progress = func(s string) { messages = append(messages, s) }
+	if err := newFetcher(t, Config{}).Fetch(t.Context(), j); err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"Fetching " + s.URL + "/good?…", "Fetching " + s.URL + "/a/b.txt"}; !slices.Equal(told, want) {
-		t.Errorf("told %q, want %q", told, want)
+	if want := []string{"Fetching " + s.URL + "/good?…", "Fetching " + s.URL + "/a/b.txt"}; !slices.Equal(messages, want) {
+		t.Errorf("progress messages are %q, want %q", messages, want)
 	}
 }
 
+// TestLocal checks the ways to name a local file, and that missing files, files that are not
+// regular, and relative paths outside FrameworksHome are rejected.
 func TestLocal(t *testing.T) {
 	home := t.TempDir()
 	write := func(name, content string) string {
@@ -404,7 +424,7 @@ func TestLocal(t *testing.T) {
 	if err := syscall.Mkfifo(home+"/fifo", 0o644); err != nil {
 		t.Fatal(err)
 	}
-	f := fetcher(t, Config{FrameworksHome: home})
+	f := newFetcher(t, Config{FrameworksHome: home})
 	for _, tc := range []struct {
 		uri   string
 		want  string
@@ -422,28 +442,28 @@ func TestLocal(t *testing.T) {
 		{"/dev/zero", "", errs.Invalid},
 		{"../x", "", errs.Invalid},
 	} {
-		j := job(t, at(tc.uri))
+		j := newJob(t, newURI(tc.uri))
 		err := f.Fetch(t.Context(), j)
 		if !errors.Is(err, tc.class) || tc.class == nil && err != nil {
 			t.Errorf("%s: got %v, want class %v", tc.uri, err, tc.class)
 		}
 		if tc.want == "" {
-			equal(t, j.Sandbox)
+			checkTree(t, j.Sandbox)
 		} else {
-			equal(t, j.Sandbox, tc.want)
+			checkTree(t, j.Sandbox, tc.want)
 		}
 	}
-	if err := fetcher(t, Config{}).Fetch(t.Context(), job(t, at("a.txt"))); !errors.Is(err, errs.Unsupported) {
-		t.Errorf("a relative path without a home: %v", err)
+	if err := newFetcher(t, Config{}).Fetch(t.Context(), newJob(t, newURI("a.txt"))); !errors.Is(err, errs.Unsupported) {
+		t.Errorf("a relative path without FrameworksHome: %v", err)
 	}
 }
 
-// TestRights: a task gets what its user may read, not what the agent may, and
-// what it gets is its user's.
+// TestRights checks that an agent running as root fetches only local files that the task's user may
+// read, and that this user owns the copies.
 func TestRights(t *testing.T) {
 	testenv.NeedRoot(t, "reads files as another user")
 	const nobody = 65534
-	// Temporary directories of tests are root's alone above.
+	// Other users can't reach t.TempDir, because only root can enter its parent.
 	home, err := os.MkdirTemp("/tmp", "fetch")
 	if err != nil {
 		t.Fatal(err)
@@ -459,10 +479,10 @@ func TestRights(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f := fetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
-	for _, how := range [][]setting{nil, {cached}} {
+	f := newFetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
+	for _, opts := range [][]uriOption{nil, {cached}} {
 		for name, class := range map[string]error{"all": nil, "group": errs.Invalid, "own": errs.Invalid} {
-			j := job(t, at(home+"/"+name, append(how, output("d/x"))...))
+			j := newJob(t, newURI(home+"/"+name, append(opts, output("d/x"))...))
 			j.UID, j.GID = nobody, nobody
 			err := f.Fetch(t.Context(), j)
 			if class != nil {
@@ -477,73 +497,76 @@ func TestRights(t *testing.T) {
 			for _, p := range []string{"d", "d/x"} {
 				var st syscall.Stat_t
 				if err := syscall.Lstat(filepath.Join(j.Sandbox, p), &st); err != nil || st.Uid != nobody || st.Gid != nobody {
-					t.Errorf("%s is of %d:%d, %v", p, st.Uid, st.Gid, err)
+					t.Errorf("%s is owned by %d:%d, %v; want nobody", p, st.Uid, st.Gid, err)
 				}
 			}
 		}
 	}
-	// Root's own tasks, and this process, have lost nothing.
+	// Root can still read its file. Repeat, to catch a thread that kept the other user's credentials.
 	for range 20 {
-		if err := f.Fetch(t.Context(), job(t, at(home+"/own"))); err != nil {
+		if err := f.Fetch(t.Context(), newJob(t, newURI(home+"/own"))); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// TestPlanted: links that are in the sandbox already lead nowhere, and what they
-// point at stays as it is.
+// TestPlanted checks that symlinks and hard links planted in the sandbox can't make Fetch write
+// outside it.
 func TestPlanted(t *testing.T) {
-	s := badServer(t)
+	s := newTestServer(t)
 	outside := t.TempDir()
 	victim := outside + "/victim"
 	if err := os.WriteFile(victim, []byte("safe"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f := fetcher(t, Config{})
+	f := newFetcher(t, Config{})
 	for _, tc := range []struct {
-		name string
-		link func(sandbox string) error
-		out  string
-		want []string // nil if it must fail
+		name  string
+		plant func(sandbox string) error
+		out   string
+		want  []string // nil if it must fail
 	}{
 		{"file", func(s string) error { return os.Symlink(victim, s+"/good") }, "good", []string{"good 644=good"}},
 		{"hard link", func(s string) error { return os.Link(victim, s+"/good") }, "good", []string{"good 644=good"}},
 		{"directory", func(s string) error { return os.Symlink(outside, s+"/d") }, "d/victim", nil},
 		{"directory to be made", func(s string) error { return os.Symlink(outside, s+"/d") }, "d/e/f", nil},
-		{"inside", func(s string) error { return errors.Join(os.Mkdir(s+"/e", 0o755), os.Symlink("e", s+"/d")) }, "d/x", []string{"d -> e", "e/", "e/x 644=good"}},
-		{"in the way", func(s string) error { return os.Mkdir(s+"/good", 0o755) }, "good", nil},
+		{"symlink within the sandbox", func(s string) error { return errors.Join(os.Mkdir(s+"/e", 0o755), os.Symlink("e", s+"/d")) },
+			"d/x", []string{"d -> e", "e/", "e/x 644=good"}},
+		{"directory at the destination", func(s string) error { return os.Mkdir(s+"/good", 0o755) }, "good", nil},
 	} {
-		j := job(t, at(s.URL+"/good", output(tc.out)))
-		if err := tc.link(j.Sandbox); err != nil {
+		j := newJob(t, newURI(s.URL+"/good", output(tc.out)))
+		if err := tc.plant(j.Sandbox); err != nil {
 			t.Fatal(err)
 		}
-		before := holds(t, j.Sandbox)
+		before := listTree(t, j.Sandbox)
 		err := f.Fetch(t.Context(), j)
 		if tc.want == nil {
 			tc.want = before
 			if err == nil {
-				t.Errorf("%s: fetched", tc.name)
+				t.Errorf("%s: Fetch succeeded, want an error", tc.name)
 			}
 		} else if err != nil {
 			t.Errorf("%s: %v", tc.name, err)
 		}
-		equal(t, j.Sandbox, tc.want...)
-		equal(t, outside, "victim 600=safe")
+		checkTree(t, j.Sandbox, tc.want...)
+		checkTree(t, outside, "victim 600=safe")
 	}
 }
 
+// TestNew checks that New rejects a negative limit and a world-writable cache directory, and that
+// Fetch fails if the sandbox does not exist.
 func TestNew(t *testing.T) {
 	if _, err := New(Config{Stall: -1}); !errors.Is(err, errs.Invalid) {
-		t.Errorf("negative: %v", err)
+		t.Errorf("negative timeout: got %v, want errs.Invalid", err)
 	}
-	open := t.TempDir()
-	if err := os.Chmod(open, 0o777); err != nil {
+	worldWritable := t.TempDir()
+	if err := os.Chmod(worldWritable, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := New(Config{CacheDir: open}); !errors.Is(err, errs.Invalid) {
-		t.Errorf("anybody's directory: %v", err)
+	if _, err := New(Config{CacheDir: worldWritable}); !errors.Is(err, errs.Invalid) {
+		t.Errorf("world-writable cache directory: got %v, want errs.Invalid", err)
 	}
-	if err := fetcher(t, Config{}).Fetch(t.Context(), Job{Sandbox: open + "/none"}); !errors.Is(err, os.ErrNotExist) {
+	if err := newFetcher(t, Config{}).Fetch(t.Context(), Job{Sandbox: worldWritable + "/none"}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("no sandbox: %v", err)
 	}
 }

@@ -1,8 +1,8 @@
 package fetch
 
-// Goal: what other programs and protocols bring is treated as what the web
-// brings: whole, in time, and without a word of secrets. Method: a client that
-// is a shell script, and a server of ftp of the few commands needed.
+// These tests check that Hadoop and FTP downloads give the same guarantees as HTTP: files are
+// complete, stalls time out, and secrets (which contain "hush") don't leak. They use a shell script
+// as the Hadoop client, and a minimal FTP server.
 
 import (
 	"bufio"
@@ -20,10 +20,11 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// client is a Hadoop client that runs a script; $3 is the URI, $4 the file.
-func client(t *testing.T, script string) string {
+// fakeHadoop writes a shell script that acts as the Hadoop client, and returns its path. In the
+// script, $3 is the URI and $4 the destination file.
+func fakeHadoop(t *testing.T, script string) string {
 	t.Helper()
-	// Other users have to reach it.
+	// Not t.TempDir, because other users must be able to run the script.
 	dir, err := os.MkdirTemp("/tmp", "fetch")
 	if err != nil {
 		t.Fatal(err)
@@ -36,11 +37,13 @@ func client(t *testing.T, script string) string {
 	return p
 }
 
+// TestHadoop checks the client's arguments, that the agent's environment does not leak to it, and
+// that its temporary directories are removed.
 func TestHadoop(t *testing.T) {
 	t.Setenv("SECRET", "hush")
 	scratchDir := t.TempDir() + "/cache"
-	f := fetcher(t, Config{CacheDir: scratchDir, HadoopClient: client(t, `echo "$1 $2 $3 $SECRET" > "$4"`)})
-	j := job(t, at("hdfs://h:9000/a/b.txt?x"), at("s3n://b/c", cached, output("d")))
+	f := newFetcher(t, Config{CacheDir: scratchDir, HadoopClient: fakeHadoop(t, `echo "$1 $2 $3 $SECRET" > "$4"`)})
+	j := newJob(t, newURI("hdfs://h:9000/a/b.txt?x"), newURI("s3n://b/c", cached, output("d")))
 	if err := f.Fetch(t.Context(), j); err != nil {
 		t.Fatal(err)
 	}
@@ -49,16 +52,18 @@ func TestHadoop(t *testing.T) {
 			t.Errorf("%s holds %q, %v", name, got, err)
 		}
 	}
-	if left := holds(t, scratchDir); len(left) != 2 {
-		t.Errorf("left %q", left)
+	if left := listTree(t, scratchDir); len(left) != 2 {
+		t.Errorf("cache directory contains %q, want only files/ and one cached file", left)
 	}
 }
 
+// TestHadoopFails checks the errors for a client that fails, stalls, produces no regular file, does
+// not exist or is not configured.
 func TestHadoopFails(t *testing.T) {
 	for _, tc := range []struct {
-		script string
-		class  error
-		says   string
+		script   string
+		class    error
+		wantText string
 	}{
 		{`echo "no key hush for $3" >&2; exit 3`, errs.Unavailable, `exit status 3, "no key … for s3n://b/x"`},
 		{`exit 0`, errs.Unavailable, "left no file"},
@@ -67,28 +72,30 @@ func TestHadoopFails(t *testing.T) {
 		{`mkfifo "$4"`, errs.Invalid, "not a regular file"},
 		{`echo some > "$4"; sleep 1000 & wait`, errs.Unavailable, "nothing came for 300ms"},
 	} {
-		f := fetcher(t, Config{Stall: 300 * time.Millisecond, CacheDir: t.TempDir() + "/cache", HadoopClient: client(t, tc.script)})
-		j := job(t, at("s3n://AKIA:hush@b/x"))
+		f := newFetcher(t, Config{Stall: 300 * time.Millisecond, CacheDir: t.TempDir() + "/cache", HadoopClient: fakeHadoop(t, tc.script)})
+		j := newJob(t, newURI("s3n://AKIA:hush@b/x"))
 		err := f.Fetch(t.Context(), j)
-		if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.says) || strings.Contains(err.Error(), "hush") || strings.Contains(err.Error(), "AKIA") {
-			t.Errorf("%s: got %v; want class %v, and %q", tc.script, err, tc.class, tc.says)
+		if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) ||
+			strings.Contains(err.Error(), "hush") || strings.Contains(err.Error(), "AKIA") {
+			t.Errorf("%s: got %v; want class %v, and %q", tc.script, err, tc.class, tc.wantText)
 		}
-		equal(t, j.Sandbox)
-		equal(t, f.cfg.CacheDir, "files/")
+		checkTree(t, j.Sandbox)
+		checkTree(t, f.cfg.CacheDir, "files/")
 	}
-	f := fetcher(t, Config{HadoopClient: "/none"})
-	if err := f.Fetch(t.Context(), job(t, at("hdfs://h/x"))); err == nil || !strings.Contains(err.Error(), "does not start") {
-		t.Errorf("no client: %v", err)
+	f := newFetcher(t, Config{HadoopClient: "/none"})
+	if err := f.Fetch(t.Context(), newJob(t, newURI("hdfs://h/x"))); err == nil || !strings.Contains(err.Error(), "does not start") {
+		t.Errorf("nonexistent client: %v", err)
 	}
-	if err := fetcher(t, Config{}).Fetch(t.Context(), job(t, at("hdfs://h/x"))); !errors.Is(err, errs.Unsupported) {
-		t.Errorf("none set up: %v", err)
+	if err := newFetcher(t, Config{}).Fetch(t.Context(), newJob(t, newURI("hdfs://h/x"))); !errors.Is(err, errs.Unsupported) {
+		t.Errorf("no client configured: %v", err)
 	}
 }
 
-// TestHadoopAsUser: the client has no more rights than the task.
+// TestHadoopAsUser checks that the client runs with the task's UID and GID, and without the agent's
+// groups.
 func TestHadoopAsUser(t *testing.T) {
 	testenv.NeedRoot(t, "runs the client as another user")
-	// Below a test's own directory nobody but root gets through.
+	// Not t.TempDir, which only root could reach.
 	scratchDir, err := os.MkdirTemp("/tmp", "fetch")
 	if err != nil {
 		t.Fatal(err)
@@ -97,17 +104,19 @@ func TestHadoopAsUser(t *testing.T) {
 	if err := os.Chmod(scratchDir, 0o711); err != nil {
 		t.Fatal(err)
 	}
-	f := fetcher(t, Config{CacheDir: scratchDir, HadoopClient: client(t, `id -u > "$4"; id -G >> "$4"`)})
-	j := job(t, at("hdfs://h/x"))
+	f := newFetcher(t, Config{CacheDir: scratchDir, HadoopClient: fakeHadoop(t, `id -u > "$4"; id -G >> "$4"`)})
+	j := newJob(t, newURI("hdfs://h/x"))
 	j.UID, j.GID = 65534, 65533
 	if err := f.Fetch(t.Context(), j); err != nil {
 		t.Fatal(err)
 	}
-	equal(t, j.Sandbox, "x 644=65534\n65533\n")
+	checkTree(t, j.Sandbox, "x 644=65534\n65533\n")
 }
 
-// ftpListener answers with replies by command, "" to stall; data is sent for RETR.
-func ftpListener(t *testing.T, replies map[string]string, data string) string {
+// startFTPServer starts an FTP server that serves data as the file a/x.txt, and returns its address.
+// replies overrides the reply to a whole command line or to a command name. An empty reply makes the
+// server stall.
+func startFTPServer(t *testing.T, replies map[string]string, data string) string {
 	t.Helper()
 	control, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -126,6 +135,7 @@ func ftpListener(t *testing.T, replies map[string]string, data string) string {
 	return control.Addr().String()
 }
 
+// ftpSession serves one control connection for startFTPServer.
 func ftpSession(conn net.Conn, replies map[string]string, data string) {
 	defer conn.Close()
 	passive, err := net.Listen("tcp", "127.0.0.1:0")
@@ -136,14 +146,14 @@ func ftpSession(conn net.Conn, replies map[string]string, data string) {
 	fmt.Fprint(conn, "220 hello\r\n")
 	for s := bufio.NewScanner(conn); s.Scan(); {
 		command, _, _ := strings.Cut(s.Text(), " ")
-		reply, known := replies[s.Text()]
-		if !known {
-			reply, known = replies[command]
+		reply, overridden := replies[s.Text()]
+		if !overridden {
+			reply, overridden = replies[command]
 		}
 		switch {
-		case known && reply == "":
+		case overridden && reply == "":
 			continue
-		case known:
+		case overridden:
 		case command == "EPSV":
 			reply = fmt.Sprintf("229 ok (|||%d|)", passive.Addr().(*net.TCPAddr).Port)
 		case s.Text() == "RETR a/x.txt":
@@ -156,7 +166,8 @@ func ftpSession(conn net.Conn, replies map[string]string, data string) {
 			d.Close()
 			reply = "226 done"
 		default:
-			reply = map[string]string{"USER": "331 password", "PASS": "230 in", "TYPE": "200 ok", "SIZE": fmt.Sprintf("213 %d", len(data)), "RETR": "550 none", "QUIT": "221 bye"}[command]
+			reply = map[string]string{"USER": "331 password", "PASS": "230 in", "TYPE": "200 ok",
+				"SIZE": fmt.Sprintf("213 %d", len(data)), "RETR": "550 none", "QUIT": "221 bye"}[command]
 			if reply == "" {
 				reply = "502 what"
 			}
@@ -165,44 +176,46 @@ func ftpSession(conn net.Conn, replies map[string]string, data string) {
 	}
 }
 
+// TestFTP checks successful FTP downloads, and that each failure gives the expected error, leaks no
+// credentials and leaves no file.
 func TestFTP(t *testing.T) {
 	for _, tc := range []struct {
 		name, uri string
 		replies   map[string]string
 		class     error
-		says      string
+		wantText  string
 	}{
 		{"good", "ftp://%s/a/x.txt", nil, nil, ""},
 		{"password", "ftp://hushme:hush@%s/a/x.txt", map[string]string{"PASS": "530 who", "PASS hush": "230 in"}, nil, ""},
 		{"no size", "ftp://%s/a/x.txt", map[string]string{"SIZE": "500 what"}, nil, ""},
-		{"none", "ftp://%s/b/y.txt", nil, errs.NotFound, "550 File unavailable"},
+		{"missing file", "ftp://%s/b/y.txt", nil, errs.NotFound, "550 File unavailable"},
 		{"wrong password", "ftp://hushme:hush@%s/a/x.txt", map[string]string{"PASS": "530 not hush"}, errs.Invalid, "530"},
 		{"wrong user", "ftp://hushme@%s/a/x.txt", map[string]string{"USER": "530 not hushme"}, errs.Unavailable, "does not answer as one of ftp"},
-		{"cut", "ftp://%s/a/x.txt", map[string]string{"SIZE": "213 1000"}, errs.Unavailable, "after 4 of 1000 bytes"},
-		{"silent", "ftp://%s/a/x.txt", map[string]string{"PASS": ""}, errs.Unavailable, "nothing came"},
-		{"silent later", "ftp://%s/a/x.txt", map[string]string{"TYPE": ""}, errs.Unavailable, "nothing came"},
-		{"chatter", "ftp://%s/a/x.txt", map[string]string{"USER": "331-" + strings.Repeat("x", maxReplies)}, errs.Unavailable, ""},
+		{"truncated", "ftp://%s/a/x.txt", map[string]string{"SIZE": "213 1000"}, errs.Unavailable, "after 4 of 1000 bytes"},
+		{"stall at PASS", "ftp://%s/a/x.txt", map[string]string{"PASS": ""}, errs.Unavailable, "nothing came"},
+		{"stall at TYPE", "ftp://%s/a/x.txt", map[string]string{"TYPE": ""}, errs.Unavailable, "nothing came"},
+		{"huge reply", "ftp://%s/a/x.txt", map[string]string{"USER": "331-" + strings.Repeat("x", maxReplyBytes)}, errs.Unavailable, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			f := fetcher(t, Config{Stall: 300 * time.Millisecond})
-			j := job(t, at(fmt.Sprintf(tc.uri, ftpListener(t, tc.replies, "data"))))
+			f := newFetcher(t, Config{Stall: 300 * time.Millisecond})
+			j := newJob(t, newURI(fmt.Sprintf(tc.uri, startFTPServer(t, tc.replies, "data"))))
 			err := f.Fetch(t.Context(), j)
 			if tc.class == nil {
 				if err != nil {
 					t.Error(err)
 				}
-				equal(t, j.Sandbox, "x.txt 644=data")
+				checkTree(t, j.Sandbox, "x.txt 644=data")
 				return
 			}
-			if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.says) || strings.Contains(err.Error(), "hush") {
-				t.Errorf("got %v; want class %v, and %q", err, tc.class, tc.says)
+			if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) || strings.Contains(err.Error(), "hush") {
+				t.Errorf("got %v; want class %v, and %q", err, tc.class, tc.wantText)
 			}
-			equal(t, j.Sandbox)
+			checkTree(t, j.Sandbox)
 		})
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := fetcher(t, Config{}).Fetch(ctx, job(t, at("ftp://127.0.0.1:1/x"))); !errors.Is(err, context.Canceled) {
+	if err := newFetcher(t, Config{}).Fetch(ctx, newJob(t, newURI("ftp://127.0.0.1:1/x"))); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
 }

@@ -14,25 +14,27 @@ import (
 	"mezzo/internal/errs"
 )
 
-// maxReplies bounds the replies of a server, in bytes, because the client keeps whole lines in memory.
-const maxReplies = 1 << 20
+// maxReplyBytes limits the total size of a server's replies on the control connection, because the
+// FTP library buffers whole lines in memory.
+const maxReplyBytes = 1 << 20
 
-// retrieve downloads u by ftp, in passive mode.
-func retrieve(ctx context.Context, u uri) (stream, error) {
+// openFTP starts downloading u over FTP in passive mode. It logs in anonymously unless u contains a
+// user. Canceling ctx closes the connections.
+func openFTP(ctx context.Context, u uri) (stream, error) {
 	addr := net.JoinHostPort(u.url.Hostname(), u.url.Port())
 	if u.url.Port() == "" {
 		addr = net.JoinHostPort(u.url.Hostname(), "21")
 	}
-	var replies bool
+	var haveControl bool
 	c, err := ftp.Dial(addr, ftp.DialWithDialFunc(func(network, addr string) (net.Conn, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
 		context.AfterFunc(ctx, func() { conn.Close() })
-		if !replies { // the first connection is that for commands
-			replies = true
-			return &talk{Conn: conn, left: maxReplies}, nil
+		if !haveControl { // the first connection is the control connection
+			haveControl = true
+			return &limitedConn{Conn: conn, remaining: maxReplyBytes}, nil
 		}
 		return conn, nil
 	}))
@@ -44,7 +46,7 @@ func retrieve(ctx context.Context, u uri) (stream, error) {
 		user = u.url.User.Username()
 		password, _ = u.url.User.Password()
 	}
-	// By RFC 1738, a path begins in the user's directory, unless it begins with "%2F".
+	// According to RFC 1738, the path is relative to the login directory unless it begins with "%2F".
 	path := strings.TrimPrefix(u.url.Path, "/")
 	s, err := func() (stream, error) {
 		if err := c.Login(user, password); err != nil {
@@ -52,7 +54,7 @@ func retrieve(ctx context.Context, u uri) (stream, error) {
 		}
 		size, err := c.FileSize(path)
 		if err != nil {
-			size = -1 // not every server knows this command
+			size = -1 // not every server supports SIZE
 		}
 		r, err := c.Retr(path)
 		return stream{&ftpBody{r, c}, size}, err
@@ -64,22 +66,22 @@ func retrieve(ctx context.Context, u uri) (stream, error) {
 	return s, nil
 }
 
-// talk is a connection that reads a limited number of bytes.
-type talk struct {
+// limitedConn is a connection whose reads fail once a byte limit is reached.
+type limitedConn struct {
 	net.Conn
-	left int
+	remaining int
 }
 
-func (t *talk) Read(p []byte) (int, error) {
-	if t.left <= 0 {
+func (c *limitedConn) Read(p []byte) (int, error) {
+	if c.remaining <= 0 {
 		return 0, errors.New("the server talks too much")
 	}
-	n, err := t.Conn.Read(p[:min(len(p), t.left)])
-	t.left -= n
+	n, err := c.Conn.Read(p[:min(len(p), c.remaining)])
+	c.remaining -= n
 	return n, err
 }
 
-// ftpBody is the content, which ends the session when it is closed.
+// ftpBody is the content of an FTP download. Closing it also ends the FTP session.
 type ftpBody struct {
 	io.ReadCloser
 	c *ftp.ServerConn
@@ -91,16 +93,17 @@ func (b *ftpBody) Close() error {
 	return ftpError(err)
 }
 
-// ftpError returns an error with the server's code, but not its text, which may have the password in it.
+// ftpError assigns a class from package errs to an error of the FTP library. It keeps the server's
+// reply code but drops the reply text, which may contain the password.
 func ftpError(err error) error {
 	if err == nil {
 		return nil
 	}
 	var reply *textproto.Error
-	var broken net.Error
+	var netErr net.Error
 	class := errs.Invalid
 	switch {
-	case errors.As(err, &broken) || errors.Is(err, io.EOF):
+	case errors.As(err, &netErr) || errors.Is(err, io.EOF):
 		return fmt.Errorf("%w: %w", err, errs.Unavailable)
 	case !errors.As(err, &reply):
 		return fmt.Errorf("the server does not answer as one of ftp: %w", errs.Unavailable)

@@ -18,91 +18,94 @@ import (
 )
 
 const (
-	maxComplaint = 500             // most bytes of a client's output in an error
-	clientGrace  = 2 * time.Second // time for its pipes to close after it was killed
-	copied       = "content"       // name of the file that a client makes, in a directory of its own
+	maxClientOutput = 500             // bytes of the client's output to include in an error
+	clientGrace     = 2 * time.Second // how long to wait for the client's pipes to close after it exits or is killed
+	clientFileName  = "content"       // name of the file that the client creates in its temporary directory
 )
 
-// copyToLocal lets the Hadoop client copy u, with the user's rights, into a directory of the user, and
-// opens the copy.
-func (f *Fetcher) copyToLocal(ctx context.Context, dog *watchdog, j Job, u uri, m *meter) (s stream, err error) {
-	dir, err := os.MkdirTemp(f.cfg.CacheDir, clientDirs)
+// openHadoop runs `hadoop fs -copyToLocal` as the task's user to download u into a temporary
+// directory, and opens the result. Closing the stream removes the directory.
+func (f *Fetcher) openHadoop(ctx context.Context, wd *watchdog, j Job, u uri, m *meter) (s stream, err error) {
+	dir, err := os.MkdirTemp(f.cfg.CacheDir, clientDirPrefix)
 	if err != nil {
 		return stream{}, err
 	}
-	clean := func() error { return os.RemoveAll(dir) }
+	cleanup := func() error { return os.RemoveAll(dir) }
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, clean())
+			err = errors.Join(err, cleanup())
 		}
 	}()
 	if err := os.Chown(dir, int(j.UID), int(j.GID)); err != nil {
 		return stream{}, err
 	}
-	if err := f.runClient(ctx, dog, j, u, dir, m); err != nil {
+	if err := f.runClient(ctx, wd, j, u, dir, m); err != nil {
 		return stream{}, err
 	}
+	// The task's user controls dir, so don't follow symlinks out of it, and accept only a regular
+	// file.
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return stream{}, err
 	}
 	defer root.Close()
-	file, err := root.OpenFile(copied, openFlags, 0)
+	file, err := root.OpenFile(clientFileName, openFlags, 0)
 	if err != nil {
 		return stream{}, fmt.Errorf("the Hadoop client left no file: %w", errs.Unavailable)
 	}
-	st, err := regular(file)
+	st, err := statRegular(file)
 	if err != nil {
 		return stream{}, errors.Join(err, file.Close())
 	}
-	return stream{&scratch{file, clean}, st.Size()}, nil
+	return stream{&tempFile{file, cleanup}, st.Size()}, nil
 }
 
-// scratch is a file that is removed when it is closed.
-type scratch struct {
+// tempFile is a file that is removed when it is closed.
+type tempFile struct {
 	*os.File
-	clean func() error
+	cleanup func() error
 }
 
-func (s *scratch) Close() error { return errors.Join(s.File.Close(), s.clean()) }
+func (s *tempFile) Close() error { return errors.Join(s.File.Close(), s.cleanup()) }
 
-// runClient runs the client until it or ctx ends. While the files in dir grow, the client is alive.
-func (f *Fetcher) runClient(ctx context.Context, dog *watchdog, j Job, u uri, dir string, m *meter) error {
-	said := &tail{max: maxComplaint}
-	cmd := exec.CommandContext(ctx, f.cfg.HadoopClient, "fs", "-copyToLocal", u.value, filepath.Join(dir, copied))
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, clientEnv(j), said, said
+// runClient runs the Hadoop client until it exits or ctx is done. It measures progress by polling
+// the size of dir, and resets the watchdog whenever the size changes.
+func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir string, m *meter) error {
+	output := &tailBuffer{max: maxClientOutput}
+	cmd := exec.CommandContext(ctx, f.cfg.HadoopClient, "fs", "-copyToLocal", u.value, filepath.Join(dir, clientFileName))
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, clientEnv(j), output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if os.Geteuid() == 0 {
 		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: j.UID, Gid: j.GID, Groups: groupsOf(j)}
 	}
-	// The client is a script that starts a JVM. Both must end.
+	// The client is a script that starts a JVM, so kill the whole process group.
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = clientGrace
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("the Hadoop client does not start: %w", err)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-	t := time.NewTicker(min(f.beat, f.cfg.Stall/4+1))
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+	t := time.NewTicker(min(f.progressInterval, f.cfg.Stall/4+1)) // +1 keeps the interval positive
 	defer t.Stop()
 	for {
 		select {
-		case err := <-ended:
+		case err := <-exited:
 			if err != nil {
-				return fmt.Errorf("the Hadoop client failed: %w, %q: %w", err, u.scrub(said.String()), errs.Unavailable)
+				return fmt.Errorf("the Hadoop client failed: %w, %q: %w", err, u.scrub(output.String()), errs.Unavailable)
 			}
-			dog.feed()
+			wd.reset()
 			return nil
 		case <-t.C:
-			if n := sizeOf(dir); n != m.got.Swap(n) {
-				dog.feed()
+			if n := dirSize(dir); n != m.copied.Swap(n) {
+				wd.reset()
 			}
 		}
 	}
 }
 
-// clientEnv returns the variables that the client needs. The rest of the agent's environment may have
-// secrets in it, and the client's user could read them.
+// clientEnv returns the environment variables that the client needs. The rest of the agent's
+// environment is withheld, because it may contain secrets that the task's user could then read.
 func clientEnv(j Job) []string {
 	var env []string
 	for _, kv := range os.Environ() {
@@ -117,9 +120,10 @@ func clientEnv(j Job) []string {
 	return env
 }
 
-// sizeOf returns the size of all files in dir. Clients write under other names first.
-func sizeOf(dir string) (n int64) {
-	// Files that change meanwhile are counted the next time.
+// dirSize returns the total size of the files in dir. All files count, because the client downloads
+// under a temporary name.
+func dirSize(dir string) (n int64) {
+	// Errors are ignored: a file that is renamed during the walk is counted by the next poll.
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
 			if st, err := d.Info(); err == nil {
@@ -132,13 +136,13 @@ func sizeOf(dir string) (n int64) {
 }
 
 // scrub removes the secret parts of u from a program's output.
-func (u uri) scrub(said string) string {
-	for _, whole := range []string{u.whole, u.value} {
-		said = strings.ReplaceAll(said, whole, u.String())
+func (u uri) scrub(output string) string {
+	for _, whole := range []string{u.raw, u.value} {
+		output = strings.ReplaceAll(output, whole, u.String())
 	}
 	parsed, err := url.Parse(u.value)
 	if err != nil {
-		return "…" // any part of it may be secret
+		return "…" // the secrets can't be identified, so hide all output
 	}
 	secrets := []string{parsed.RawQuery, parsed.User.String(), parsed.User.Username()}
 	if p, ok := parsed.User.Password(); ok {
@@ -146,22 +150,22 @@ func (u uri) scrub(said string) string {
 	}
 	for _, s := range secrets {
 		if s != "" {
-			said = strings.ReplaceAll(said, s, "…")
+			output = strings.ReplaceAll(output, s, "…")
 		}
 	}
-	return said
+	return output
 }
 
-// tail keeps the last bytes that are written to it.
-type tail struct {
+// tailBuffer is a writer that keeps only the last max bytes.
+type tailBuffer struct {
 	max int
 	buf []byte
 }
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailBuffer) Write(p []byte) (int, error) {
 	t.buf = append(t.buf, p[max(0, len(p)-t.max):]...)
 	t.buf = t.buf[max(0, len(t.buf)-t.max):]
 	return len(p), nil
 }
 
-func (t *tail) String() string { return string(bytes.TrimSpace(bytes.ToValidUTF8(t.buf, nil))) }
+func (t *tailBuffer) String() string { return string(bytes.TrimSpace(bytes.ToValidUTF8(t.buf, nil))) }

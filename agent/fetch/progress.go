@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// meter counts the bytes of a download or an extraction. It may be read at any time.
+// meter counts the bytes of a download or an extraction, for the messages sent to Job.Progress. It
+// is safe for concurrent use.
 type meter struct {
-	got   atomic.Int64
-	total atomic.Int64 // negative if not known
-	other atomic.Pointer[meter]
+	copied   atomic.Int64
+	total    atomic.Int64          // negative if not known
+	followed atomic.Pointer[meter] // if set, String reports this meter instead; see follow
 }
 
 func newMeter() *meter {
@@ -19,25 +20,27 @@ func newMeter() *meter {
 	return m
 }
 
-// follow makes m report the counts of another meter. With nil it reports its own again.
+// follow makes m report the counts of other, so that a job that waits for a shared download into the
+// cache shows that download's progress. follow(nil) undoes this.
 func (m *meter) follow(other *meter) {
 	if other == m {
 		other = nil
 	}
-	m.other.Store(other)
+	m.followed.Store(other)
 }
 
-// report calls progress at once with the current activity, and then periodically with how far it has come.
-// It stops when the returned function is called.
-func (m *meter) report(tell func(string), beat time.Duration, what string) (stop func()) {
-	if tell == nil {
+// report calls progress with activity immediately, and then at every interval with the amount
+// appended, if that has changed. After stop returns, progress is not called again. A nil progress
+// disables reporting.
+func (m *meter) report(progress func(string), interval time.Duration, activity string) (stop func()) {
+	if progress == nil {
 		return func() {}
 	}
-	tell(what)
+	progress(activity)
 	quit, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		t := time.NewTicker(beat)
+		t := time.NewTicker(interval)
 		defer t.Stop()
 		last := ""
 		for {
@@ -45,9 +48,9 @@ func (m *meter) report(tell func(string), beat time.Duration, what string) (stop
 			case <-quit:
 				return
 			case <-t.C:
-				if now := m.String(); now != "" && now != last {
-					last = now
-					tell(what + ": " + now)
+				if text := m.String(); text != "" && text != last {
+					last = text
+					progress(activity + ": " + text)
 				}
 			}
 		}
@@ -55,23 +58,23 @@ func (m *meter) report(tell func(string), beat time.Duration, what string) (stop
 	return func() { close(quit); <-done }
 }
 
-// String returns the progress for people, such as "12 of 40 MiB". It is "" before the first byte.
+// String returns the progress as text, such as "12 of 40 MiB". It is "" before the first byte.
 func (m *meter) String() string {
-	if other := m.other.Load(); other != nil {
+	if other := m.followed.Load(); other != nil {
 		m = other
 	}
-	got, total := m.got.Load(), m.total.Load()
-	if got == 0 {
+	copied, total := m.copied.Load(), m.total.Load()
+	if copied == 0 {
 		return ""
 	}
-	unit, name := unitOf(max(got, total))
-	if total < got {
-		return fmt.Sprintf("%d %s", got/unit, name)
+	unit, name := unitOf(max(copied, total))
+	if total < copied {
+		return fmt.Sprintf("%d %s", copied/unit, name)
 	}
-	return fmt.Sprintf("%d of %d %s", got/unit, total/unit, name)
+	return fmt.Sprintf("%d of %d %s", copied/unit, total/unit, name)
 }
 
-// unitOf returns the unit that is best for n bytes.
+// unitOf returns the size and name of the unit in which to display n bytes.
 func unitOf(n int64) (int64, string) {
 	switch {
 	case n >= 10<<30:

@@ -20,16 +20,18 @@ const (
 	execMode = 0o755
 )
 
-// sandbox is a task's sandbox, with the owner of the files in it.
+// sandbox is the destination of a fetch: a task's sandbox directory, and the user who will own the
+// new files. All access must go through root, which prevents symlinks from leading out of the
+// sandbox.
 type sandbox struct {
 	root     *os.Root
 	uid, gid int
 }
 
-// deliver creates the file for u, lets fill write it, and returns it positioned at its beginning. The file
-// gets its final name once it is complete.
-func (s sandbox) deliver(u uri, fill func(io.Writer) error) (_ *os.File, err error) {
-	if _, err := s.mkdirAll(path.Dir(u.lands)); err != nil {
+// writeFile creates u's destination file atomically: fill writes to a temporary file, which is
+// renamed once it is complete. It returns the open file at offset 0, and the caller must close it.
+func (s sandbox) writeFile(u uri, fill func(io.Writer) error) (_ *os.File, err error) {
+	if _, err := s.mkdirAll(path.Dir(u.dest)); err != nil {
 		return nil, err
 	}
 	temp := ".fetching-" + rand.Text()
@@ -39,7 +41,7 @@ func (s sandbox) deliver(u uri, fill func(io.Writer) error) (_ *os.File, err err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, ignoreGone(s.root.Remove(temp)), file.Close())
+			err = errors.Join(err, ignoreNotExist(s.root.Remove(temp)), file.Close())
 		}
 	}()
 	if err := fill(file); err != nil {
@@ -52,7 +54,7 @@ func (s sandbox) deliver(u uri, fill func(io.Writer) error) (_ *os.File, err err
 	if err := errors.Join(file.Chown(s.uid, s.gid), file.Chmod(mode)); err != nil {
 		return nil, err
 	}
-	if err := s.root.Rename(temp, u.lands); err != nil {
+	if err := s.root.Rename(temp, u.dest); err != nil {
 		return nil, err
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
@@ -61,38 +63,40 @@ func (s sandbox) deliver(u uri, fill func(io.Writer) error) (_ *os.File, err err
 	return file, nil
 }
 
-func ignoreGone(err error) error {
+func ignoreNotExist(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err
 }
 
-// mkdirAll makes a directory and those above it, and returns how many it made.
-func (s sandbox) mkdirAll(dir string) (made int, err error) {
+// mkdirAll creates dir and any missing parents, owned by the task's user. It returns the number of
+// directories that it created.
+func (s sandbox) mkdirAll(dir string) (created int, err error) {
 	if st, err := s.root.Stat(dir); err == nil && st.IsDir() {
 		return 0, nil
 	}
-	at := ""
+	prefix := ""
 	for part := range strings.SplitSeq(dir, "/") {
-		at = path.Join(at, part)
-		switch err := s.root.Mkdir(at, dirMode); {
+		prefix = path.Join(prefix, part)
+		switch err := s.root.Mkdir(prefix, dirMode); {
 		case errors.Is(err, fs.ErrExist):
 			continue
 		case err != nil:
-			return made, err
+			return created, err
 		}
-		made++
-		if err := errors.Join(s.root.Lchown(at, s.uid, s.gid), s.root.Chmod(at, dirMode)); err != nil {
-			return made, err
+		created++
+		if err := errors.Join(s.root.Lchown(prefix, s.uid, s.gid), s.root.Chmod(prefix, dirMode)); err != nil {
+			return created, err
 		}
 	}
-	return made, nil
+	return created, nil
 }
 
-// vacate removes the file at name, so that a new one can be made: writing into it could change another
-// file to which it is a link. A directory stays.
-func (s sandbox) vacate(name string) error {
+// removeExisting unlinks the file at name, if there is one, so that a new file can be created.
+// Overwriting it in place would be unsafe, because it may be a link to another file. It fails if
+// name is a directory.
+func (s sandbox) removeExisting(name string) error {
 	switch st, err := s.root.Lstat(name); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -101,5 +105,5 @@ func (s sandbox) vacate(name string) error {
 	case st.IsDir():
 		return fmt.Errorf("%q is a directory already: %w", name, errs.Invalid)
 	}
-	return ignoreGone(s.root.Remove(name))
+	return ignoreNotExist(s.root.Remove(name))
 }

@@ -7,36 +7,38 @@ import (
 	"io/fs"
 )
 
-// tar unpacks a tar of any format.
-func (x *extraction) tar(in io.Reader) error {
+// unpackTar unpacks the tar stream in, which the caller has wrapped in a decompressor if necessary.
+func (x *extraction) unpackTar(in io.Reader) error {
 	r := tar.NewReader(in)
 	for {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
-			// The checksum of the compressed data comes last.
+			// Read to the end, so that the decompressor verifies its trailing checksum.
 			_, err := io.Copy(io.Discard, in)
 			return err
 		}
 		if err != nil {
-			return spoilt(err)
+			return decodeError(err)
 		}
-		if err := x.tarMember(h, r); err != nil {
+		if err := x.unpackTarMember(h, r); err != nil {
 			return err
 		}
 	}
 }
 
-func (x *extraction) tarMember(h *tar.Header, r io.Reader) error {
+// unpackTarMember creates the file, directory or link that h describes. It rejects devices and
+// FIFOs.
+func (x *extraction) unpackTarMember(h *tar.Header, r io.Reader) error {
 	mode := fs.FileMode(h.Mode).Perm()
 	switch h.Typeflag {
 	case tar.TypeReg, tar.TypeCont, tar.TypeGNUSparse:
-		return x.file(h.Name, mode, h.ModTime, &memberContent{r})
+		return x.createFile(h.Name, mode, h.ModTime, &memberReader{r})
 	case tar.TypeDir:
-		return x.directory(h.Name, mode, h.ModTime)
+		return x.createDir(h.Name, mode, h.ModTime)
 	case tar.TypeSymlink:
-		return x.symlink(h.Name, h.Linkname)
+		return x.createSymlink(h.Name, h.Linkname)
 	case tar.TypeLink:
-		return x.hardlink(h.Name, h.Linkname)
+		return x.createHardLink(h.Name, h.Linkname)
 	case tar.TypeXGlobalHeader: // git stores its commit ID here
 		return nil
 	case tar.TypeChar, tar.TypeBlock, tar.TypeFifo:

@@ -15,36 +15,38 @@ import (
 type kind int
 
 const (
-	web kind = iota
-	ftpServer
-	absolute // a path of this machine
-	relative // a path below Config.FrameworksHome
-	hadoop
+	kindHTTP kind = iota
+	kindFTP
+	kindAbsolute // an absolute path on the agent's machine
+	kindRelative // a path below Config.FrameworksHome
+	kindHadoop
 )
 
 var schemes = map[string]kind{
-	"http": web, "https": web, "ftp": ftpServer, "file": absolute,
-	"hdfs": hadoop, "hftp": hadoop, "s3": hadoop, "s3a": hadoop, "s3n": hadoop,
+	"http": kindHTTP, "https": kindHTTP, "ftp": kindFTP, "file": kindAbsolute,
+	"hdfs": kindHadoop, "hftp": kindHadoop, "s3": kindHadoop, "s3a": kindHadoop, "s3n": kindHadoop,
 }
 
-// uri is a valid CommandInfo.URI.
+// uri is a parsed and validated CommandInfo.URI. Its fields may contain credentials, so use String
+// in errors and logs.
 type uri struct {
 	kind       kind
-	whole      string   // as the scheduler wrote it
-	value      string   // without its checksum
-	url        *url.URL // set for the kinds web and ftpServer
-	path       string   // set for the kinds absolute and relative
+	raw        string   // as the scheduler wrote it
+	value      string   // raw without the checksum fragment
+	url        *url.URL // set for kindHTTP and kindFTP
+	path       string   // set for kindAbsolute and kindRelative
 	sum        checksum
-	lands      string // path of the file, below the sandbox
+	dest       string // path of the fetched file, relative to the sandbox
 	executable bool
-	archive    archive // type to unpack; none if it is not unpacked
-	cached     bool
+	archive    archiveFormat // notArchive if the file is not to be unpacked
+	useCache   bool
 }
 
-// String returns the URI for people, without its secret parts.
-func (u uri) String() string { return redact(u.whole) }
+// String returns the URI with its secret parts redacted.
+func (u uri) String() string { return redact(u.raw) }
 
-// Check refuses URIs that no agent can fetch. It looks nothing up. Fetch refuses them too, but later.
+// Check rejects URIs that no agent could fetch. It does no I/O, so the agent's core can use it to
+// reject a task early. Fetch repeats the same checks.
 func Check(uris []*v1.CommandInfo_URI) error {
 	_, err := parseAll(uris)
 	return err
@@ -63,37 +65,38 @@ func parseAll(uris []*v1.CommandInfo_URI) ([]uri, error) {
 }
 
 func parse(in *v1.CommandInfo_URI) (uri, error) {
-	u := uri{whole: strings.TrimLeft(in.GetValue(), " "), executable: in.GetExecutable(), cached: in.GetCache()}
-	if u.whole == "" {
+	u := uri{raw: strings.TrimLeft(in.GetValue(), " "), executable: in.GetExecutable(), useCache: in.GetCache()}
+	if u.raw == "" {
 		return u, invalid("it is empty")
 	}
-	if strings.ContainsFunc(u.whole, unicode.IsControl) {
+	if strings.ContainsFunc(u.raw, unicode.IsControl) {
 		return u, invalid("it has a control character")
 	}
 	var err error
-	if u.value, u.sum, err = cutChecksum(u.whole); err != nil {
+	if u.value, u.sum, err = cutChecksum(u.raw); err != nil {
 		return u, err
 	}
-	base, err := u.locate()
+	base, err := u.parseSource()
 	if err != nil {
 		return u, err
 	}
-	if u.lands, err = landing(in, base); err != nil {
+	if u.dest, err = destPath(in, base); err != nil {
 		return u, err
 	}
 	if in.GetExtract() && !u.executable {
-		u.archive = archiveOf(u.lands)
+		u.archive = archiveOf(u.dest)
 	}
 	return u, nil
 }
 
-// locate sets where the content of u is, and returns the name that it has there.
-func (u *uri) locate() (base string, err error) {
+// parseSource sets u.kind from u.value, and u.url or u.path if the kind uses one. It returns the
+// last element of the source path, which is the default file name.
+func (u *uri) parseSource() (base string, err error) {
 	scheme, rest, isURL := strings.Cut(u.value, "://")
 	if !isURL || strings.Contains(scheme, "/") {
-		u.path, u.kind = u.value, absolute
+		u.path, u.kind = u.value, kindAbsolute
 		if !path.IsAbs(u.path) {
-			u.kind = relative
+			u.kind = kindRelative
 			if !filepath.IsLocal(u.path) {
 				return "", invalid("a relative path must not lead out of its directory")
 			}
@@ -105,22 +108,23 @@ func (u *uri) locate() (base string, err error) {
 		return "", unsupported("nothing here fetches %q", scheme)
 	}
 	switch u.kind {
-	case absolute:
-		// As in Mesos, a path is not decoded.
+	case kindAbsolute:
+		// As in Mesos, the path of a file URI is not percent-decoded.
 		u.path = strings.TrimPrefix(rest, "localhost")
 		if !path.IsAbs(u.path) {
 			return "", invalid("the path of a file is not absolute")
 		}
-		return lastOf(u.path), nil
-	case hadoop:
-		return lastOf(rest), nil
+		return lastElement(u.path), nil
+	case kindHadoop:
+		return lastElement(rest), nil
 	default:
 		return u.parseURL()
 	}
 }
 
+// parseURL is the part of parseSource that handles HTTP and FTP URLs.
 func (u *uri) parseURL() (base string, err error) {
-	// The parser's errors have the URI in them, and so its secrets.
+	// Don't wrap the error of url.Parse, because it quotes the URI with its secrets.
 	if u.url, err = url.Parse(u.value); err != nil {
 		return "", invalid("it can't be parsed")
 	}
@@ -128,17 +132,20 @@ func (u *uri) parseURL() (base string, err error) {
 	if u.url.Hostname() == "" {
 		return "", invalid("it has no host")
 	}
-	if u.kind == ftpServer && strings.ContainsFunc(u.url.Path, unicode.IsControl) {
+	// A percent-encoded line break in the path could inject FTP commands.
+	if u.kind == kindFTP && strings.ContainsFunc(u.url.Path, unicode.IsControl) {
 		return "", invalid("its path has a control character")
 	}
-	return lastOf(u.url.EscapedPath()), nil
+	return lastElement(u.url.EscapedPath()), nil
 }
 
-// lastOf returns the part of a path after the last slash; "" if that is not a valid file name.
-func lastOf(p string) string { return p[strings.LastIndexByte(p, '/')+1:] }
+// lastElement returns the part of p after the last slash. Unlike path.Base, it returns "" if p ends
+// in a slash.
+func lastElement(p string) string { return p[strings.LastIndexByte(p, '/')+1:] }
 
-// landing returns the path of the file below the sandbox.
-func landing(in *v1.CommandInfo_URI, base string) (string, error) {
+// destPath returns the validated path of the fetched file, relative to the sandbox: output_file if
+// it is set, and otherwise base.
+func destPath(in *v1.CommandInfo_URI, base string) (string, error) {
 	if in.OutputFile == nil {
 		if base == "" || base == "." || base == ".." || base == "/" {
 			return "", invalid("it names no file, and output_file is not set")

@@ -1,9 +1,5 @@
 package fetch
 
-// Goal: what can't be fetched is refused before anything begins, and what is
-// shown of a URI holds no secret. Method: a table, and whatever the fuzzer
-// thinks of.
-
 import (
 	"errors"
 	"path/filepath"
@@ -14,58 +10,60 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestCheck checks that Check accepts valid URIs, and rejects others with the expected error and
+// without revealing the password "hush".
 func TestCheck(t *testing.T) {
 	for _, tc := range []struct {
-		uri   *v1.CommandInfo_URI
-		class error
-		says  string
+		uri      *v1.CommandInfo_URI
+		class    error
+		wantText string
 	}{
-		{at("http://h/x"), nil, ""},
-		{at("HTTPS://h/x"), nil, ""},
-		{at("ftp://h/x"), nil, ""},
-		{at("file:///x"), nil, ""},
-		{at("/x"), nil, ""},
-		{at("x"), nil, ""},
-		{at("hdfs://h/x"), nil, ""},
-		{at("s3a://bucket/x"), nil, ""},
-		{at("http://h/x", output("a/b")), nil, ""},
-		{at("http://h/", output("a")), nil, ""},
-		{at("http://h/x#sha256:" + strings.Repeat("aB", 32)), nil, ""},
-		{at("http://h/x#top"), nil, ""},
-		{at(""), errs.Invalid, `uri "": it is empty`},
-		{at("  "), errs.Invalid, "it is empty"},
-		{at("http://h/"), errs.Invalid, "names no file"},
-		{at("http://h"), errs.Invalid, "names no file"},
-		{at("http://h/.."), errs.Invalid, "names no file"},
-		{at("http:///x"), errs.Invalid, "no host"},
-		{at("http://u:hush@h:x/y"), errs.Invalid, `uri "http://…": it can't be parsed`},
-		{at("/x/.."), errs.Invalid, "names no file"},
-		{at("file://x"), errs.Invalid, "not absolute"},
-		{at("../x"), errs.Invalid, "lead out"},
-		{at("a/../../x"), errs.Invalid, "lead out"},
-		{at("http://h/a\nb"), errs.Invalid, "control character"},
-		{at("ftp://h/a%0d%0aDELE"), errs.Invalid, "control character"},
-		{at("gopher://u:hush@h/x"), errs.Unsupported, `uri "gopher://h/x": nothing here fetches "gopher"`},
-		{at("http://h/x#md5:0123"), errs.Unsupported, "only sha256 and sha512"},
-		{at("http://h/x#sha256:0123"), errs.Invalid, "4 digits instead of 64"},
-		{at("http://h/x#sha256:"), errs.Invalid, "0 digits"},
-		{at("http://h/x", output("")), errs.Invalid, "names no file"},
-		{at("http://h/x", output("/etc/x")), errs.Invalid, "not a path below the sandbox"},
-		{at("http://h/x", output("../x")), errs.Invalid, "not a path below the sandbox"},
-		{at("http://h/x", output("a/../b")), errs.Invalid, `".."`},
-		{at("http://h/x", output("a/")), errs.Invalid, "names no file"},
-		{at("http://h/x", output("./.")), errs.Invalid, "names no file"},
-		{at("http://h/x", output("a\x00")), errs.Invalid, "control character"},
+		{newURI("http://h/x"), nil, ""},
+		{newURI("HTTPS://h/x"), nil, ""},
+		{newURI("ftp://h/x"), nil, ""},
+		{newURI("file:///x"), nil, ""},
+		{newURI("/x"), nil, ""},
+		{newURI("x"), nil, ""},
+		{newURI("hdfs://h/x"), nil, ""},
+		{newURI("s3a://bucket/x"), nil, ""},
+		{newURI("http://h/x", output("a/b")), nil, ""},
+		{newURI("http://h/", output("a")), nil, ""},
+		{newURI("http://h/x#sha256:" + strings.Repeat("aB", 32)), nil, ""},
+		{newURI("http://h/x#top"), nil, ""},
+		{newURI(""), errs.Invalid, `uri "": it is empty`},
+		{newURI("  "), errs.Invalid, "it is empty"},
+		{newURI("http://h/"), errs.Invalid, "names no file"},
+		{newURI("http://h"), errs.Invalid, "names no file"},
+		{newURI("http://h/.."), errs.Invalid, "names no file"},
+		{newURI("http:///x"), errs.Invalid, "no host"},
+		{newURI("http://u:hush@h:x/y"), errs.Invalid, `uri "http://…": it can't be parsed`},
+		{newURI("/x/.."), errs.Invalid, "names no file"},
+		{newURI("file://x"), errs.Invalid, "not absolute"},
+		{newURI("../x"), errs.Invalid, "lead out"},
+		{newURI("a/../../x"), errs.Invalid, "lead out"},
+		{newURI("http://h/a\nb"), errs.Invalid, "control character"},
+		{newURI("ftp://h/a%0d%0aDELE"), errs.Invalid, "control character"},
+		{newURI("gopher://u:hush@h/x"), errs.Unsupported, `uri "gopher://h/x": nothing here fetches "gopher"`},
+		{newURI("http://h/x#md5:0123"), errs.Unsupported, "only sha256 and sha512"},
+		{newURI("http://h/x#sha256:0123"), errs.Invalid, "4 digits instead of 64"},
+		{newURI("http://h/x#sha256:"), errs.Invalid, "0 digits"},
+		{newURI("http://h/x", output("")), errs.Invalid, "names no file"},
+		{newURI("http://h/x", output("/etc/x")), errs.Invalid, "not a path below the sandbox"},
+		{newURI("http://h/x", output("../x")), errs.Invalid, "not a path below the sandbox"},
+		{newURI("http://h/x", output("a/../b")), errs.Invalid, `".."`},
+		{newURI("http://h/x", output("a/")), errs.Invalid, "names no file"},
+		{newURI("http://h/x", output("./.")), errs.Invalid, "names no file"},
+		{newURI("http://h/x", output("a\x00")), errs.Invalid, "control character"},
 	} {
-		err := Check([]*v1.CommandInfo_URI{at("http://h/ok"), tc.uri})
+		err := Check([]*v1.CommandInfo_URI{newURI("http://h/ok"), tc.uri})
 		if tc.class == nil {
 			if err != nil {
 				t.Errorf("%s: %v", tc.uri, err)
 			}
 			continue
 		}
-		if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.says) || strings.Contains(err.Error(), "hush") {
-			t.Errorf("%s: got %v; want class %v, and %q", tc.uri, err, tc.class, tc.says)
+		if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%s: got %v; want class %v, and %q", tc.uri, err, tc.class, tc.wantText)
 		}
 	}
 	if err := Check(nil); err != nil {
@@ -73,6 +71,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+// TestRedact checks that redact removes credentials, queries and fragments, hides all but the scheme
+// of a malformed URL, and leaves plain paths unchanged.
 func TestRedact(t *testing.T) {
 	for in, want := range map[string]string{
 		"http://h/x":                       "http://h/x",
@@ -89,11 +89,12 @@ func TestRedact(t *testing.T) {
 	}
 }
 
+// TestArchiveOf checks which file names are recognized as archives, and of which format.
 func TestArchiveOf(t *testing.T) {
-	for name, want := range map[string]archive{
+	for name, want := range map[string]archiveFormat{
 		"a.tar": plainTar, "a.tgz": gzipTar, "a.tar.gz": gzipTar, "a.tbz2": bzip2Tar, "d/a.tar.bz2": bzip2Tar,
 		"a.txz": xzTar, "a.tar.xz": xzTar, "a.zip": zipped, "a.gz": gzipped,
-		"a": none, "a.jar": none, ".gz": none, "d/.tar": none, "tar": none, "a.tar.gz.asc": none,
+		"a": notArchive, "a.jar": notArchive, ".gz": notArchive, "d/.tar": notArchive, "tar": notArchive, "a.tar.gz.asc": notArchive,
 	} {
 		if got := archiveOf(name); got != want {
 			t.Errorf("%s: %v, want %v", name, got, want)
@@ -101,26 +102,27 @@ func TestArchiveOf(t *testing.T) {
 	}
 }
 
-// FuzzCheck: whatever is found good lands below the sandbox.
+// FuzzCheck checks that every URI is either rejected with a known error class or has a destination
+// inside the sandbox.
 func FuzzCheck(f *testing.F) {
 	for _, s := range []string{"http://h/x", "/a/..", "file:///..", "x#sha256:00", "hdfs://h/..", "http://h/%2e%2e", "ftp://[::1%25x]/y"} {
 		f.Add(s, "", false)
 		f.Add(s, "a/../..", true)
 	}
 	f.Fuzz(func(t *testing.T, value, out string, hasOut bool) {
-		in := at(value)
+		in := newURI(value)
 		if hasOut {
 			in.OutputFile = &out
 		}
 		u, err := parse(in)
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) && !errors.Is(err, errs.Unsupported) {
-				t.Fatalf("class of %v", err)
+				t.Fatalf("error has an unexpected class: %v", err)
 			}
 			return
 		}
-		if !filepath.IsLocal(u.lands) || u.lands == "." || strings.ContainsRune(u.lands, 0) {
-			t.Fatalf("%q lands at %q", value, u.lands)
+		if !filepath.IsLocal(u.dest) || u.dest == "." || strings.ContainsRune(u.dest, 0) {
+			t.Fatalf("%q has the unsafe destination %q", value, u.dest)
 		}
 	})
 }

@@ -13,20 +13,21 @@ import (
 
 const maxRedirects = 10
 
-// newTransport returns http.DefaultTransport's settings, with the proxies of the environment, but without
-// decompression: a .gz file stays compressed.
+// newTransport returns a copy of http.DefaultTransport, which honors the proxy environment
+// variables. Transparent decompression is disabled, so that a .gz file stays compressed.
 func newTransport() http.RoundTripper {
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.DisableCompression = true
 	return t
 }
 
-// get downloads u by http or https. It follows redirects itself, because http.Client's errors have URLs in
-// them, and http.Client knows no checksums.
-func (f *Fetcher) get(ctx context.Context, u uri) (stream, error) {
-	at := u.url
+// openHTTP starts downloading u over HTTP or HTTPS. It follows redirects itself instead of using
+// http.Client, because the client's errors quote URLs, which may contain secrets, and because the
+// redirect policy depends on whether u has a checksum.
+func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
+	target := u.url
 	for range maxRedirects + 1 {
-		resp, err := f.request(ctx, at)
+		resp, err := f.request(ctx, target)
 		if err != nil {
 			return stream{}, fmt.Errorf("%w: %w", err, errs.Unavailable)
 		}
@@ -36,32 +37,34 @@ func (f *Fetcher) get(ctx context.Context, u uri) (stream, error) {
 		case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther,
 			http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
 			resp.Body.Close()
-			if at, err = redirected(at, resp.Header.Get("Location"), u.sum.hash != nil); err != nil {
+			if target, err = redirectTarget(target, resp.Header.Get("Location"), u.sum.hash != nil); err != nil {
 				return stream{}, err
 			}
 		default:
 			resp.Body.Close()
-			return stream{}, refusal(code)
+			return stream{}, statusError(code)
 		}
 	}
 	return stream{}, invalid("it is redirected more than %d times", maxRedirects)
 }
 
-func (f *Fetcher) request(ctx context.Context, at *url.URL) (*http.Response, error) {
-	// The URL is not parsed again, because the error would have the URL in it.
-	// Via says that the agent asks for somebody else. `mezzo local` would otherwise serve it as root of the machine.
+// request sends a single GET request. Credentials in target are sent with basic authentication.
+func (f *Fetcher) request(ctx context.Context, target *url.URL) (*http.Response, error) {
+	// The Via header marks the request as made on behalf of a task. Without it, a URI that points to
+	// `mezzo local` would be served as if the machine's root user had requested it.
 	header := http.Header{"User-Agent": {"mezzo"}, "Via": {"1.1 mezzo"}}
-	req := (&http.Request{Method: http.MethodGet, URL: at, Host: at.Host, Header: header}).WithContext(ctx)
-	if at.User != nil {
-		password, _ := at.User.Password()
-		req.SetBasicAuth(at.User.Username(), password)
+	// Avoid http.NewRequest, which parses the URL again and would quote it in an error.
+	req := (&http.Request{Method: http.MethodGet, URL: target, Host: target.Host, Header: header}).WithContext(ctx)
+	if target.User != nil {
+		password, _ := target.User.Password()
+		req.SetBasicAuth(target.User.Username(), password)
 	}
-	return f.web.RoundTrip(req)
+	return f.transport.RoundTrip(req)
 }
 
-// redirected returns where a redirect leads. Credentials are not sent to another host. A download by https
-// is not continued by http, unless a checksum protects it.
-func redirected(from *url.URL, location string, verified bool) (*url.URL, error) {
+// redirectTarget resolves and validates the Location of a redirect. Credentials are not passed on to
+// another host. A downgrade from HTTPS to HTTP is rejected unless a checksum protects the content.
+func redirectTarget(from *url.URL, location string, hasChecksum bool) (*url.URL, error) {
 	to, err := from.Parse(location)
 	if err != nil || location == "" {
 		return nil, invalid("the server redirects to an invalid URL")
@@ -69,7 +72,7 @@ func redirected(from *url.URL, location string, verified bool) (*url.URL, error)
 	switch {
 	case to.Scheme != "http" && to.Scheme != "https" || to.Hostname() == "":
 		return nil, invalid("the server redirects to a URL with scheme %q; only http and https are allowed", to.Scheme)
-	case from.Scheme == "https" && to.Scheme == "http" && !verified:
+	case from.Scheme == "https" && to.Scheme == "http" && !hasChecksum:
 		return nil, invalid("it is redirected from https to http, and has no checksum")
 	}
 	if to.User == nil && to.Scheme == from.Scheme && to.Host == from.Host {
@@ -79,7 +82,8 @@ func redirected(from *url.URL, location string, verified bool) (*url.URL, error)
 	return to, nil
 }
 
-func refusal(code int) error {
+// statusError converts an unexpected HTTP status code to an error with a class from package errs.
+func statusError(code int) error {
 	class := errs.Invalid
 	switch {
 	case code == http.StatusNotFound || code == http.StatusGone:
@@ -90,7 +94,7 @@ func refusal(code int) error {
 	return fmt.Errorf("the server answers %d %s: %w", code, http.StatusText(code), class)
 }
 
-// webBody adds a class of package errs to errors during the download.
+// webBody is a response body whose read errors wrap errs.Unavailable.
 type webBody struct{ io.ReadCloser }
 
 func (b webBody) Read(p []byte) (int, error) {

@@ -9,83 +9,88 @@ import (
 	"strings"
 )
 
-// maxZipDirectory is the size of the largest directory of a zip, which stays in memory. A million
-// files with short names fit into it.
+// maxZipDirectory limits the size of a zip file's central directory, which archive/zip loads into
+// memory. It is enough for a million files with short names.
 const maxZipDirectory = 64 << 20
 
-// encrypted is the flag of a member that needs a password.
-const encrypted = 1
+// zipFlagEncrypted is the header flag of a password-protected member.
+const zipFlagEncrypted = 1
 
-// zip unpacks a zip. As in a tar, the last of several members with the same name counts.
-func (x *extraction) zip(file *os.File) error {
+// unpackZip unpacks a zip file. As with tar, if several members have the same name, the last one
+// wins.
+func (x *extraction) unpackZip(file *os.File) error {
 	st, err := file.Stat()
 	if err != nil {
 		return err
 	}
-	from := &frugal{from: file, left: maxZipDirectory}
-	r, err := zip.NewReader(from, st.Size())
+	src := &limitedReaderAt{src: file, remaining: maxZipDirectory}
+	r, err := zip.NewReader(src, st.Size())
 	if err != nil {
-		return spoilt(err)
+		return decodeError(err)
 	}
-	from.left = -1
+	src.remaining = -1 // the limit applies only to the central directory, which has now been read
 	for _, member := range r.File {
-		if err := x.zipMember(member); err != nil {
+		if err := x.unpackZipMember(member); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (x *extraction) zipMember(m *zip.File) error {
+// unpackZipMember creates the file, directory or symlink that m describes. The target of a symlink
+// is stored as the member's content.
+func (x *extraction) unpackZipMember(m *zip.File) error {
 	mode := m.Mode()
 	switch {
-	case m.Flags&encrypted != 0:
+	case m.Flags&zipFlagEncrypted != 0:
 		return unsupported("%q is encrypted", m.Name)
 	case mode.IsDir() || strings.HasSuffix(m.Name, "/"):
-		return x.directory(m.Name, mode, m.Modified)
+		return x.createDir(m.Name, mode, m.Modified)
 	case mode&fs.ModeSymlink != 0:
-		return x.zipContent(m, func(r io.Reader) error {
+		return x.withZipContent(m, func(r io.Reader) error {
 			target, err := io.ReadAll(io.LimitReader(r, maxName+1))
 			if err != nil {
 				return err
 			}
-			return x.symlink(m.Name, string(target))
+			return x.createSymlink(m.Name, string(target))
 		})
 	case !mode.IsRegular():
 		return invalid("%q is a device or a pipe", m.Name)
 	}
 	if mode.Perm() == 0 {
-		mode = fileMode // the tool that made the zip knew no modes
+		mode = fileMode // the archive does not record permissions
 	}
-	return x.zipContent(m, func(r io.Reader) error { return x.file(m.Name, mode, m.Modified, r) })
+	return x.withZipContent(m, func(r io.Reader) error { return x.createFile(m.Name, mode, m.Modified, r) })
 }
 
-func (x *extraction) zipContent(m *zip.File, use func(io.Reader) error) error {
+// withZipContent calls use with the decompressed content of m.
+func (x *extraction) withZipContent(m *zip.File, use func(io.Reader) error) error {
 	r, err := m.Open()
 	if errors.Is(err, zip.ErrAlgorithm) {
 		return unsupported("%q is compressed by method %d", m.Name, m.Method)
 	}
 	if err != nil {
-		return spoilt(err)
+		return decodeError(err)
 	}
-	err = use(&memberContent{r})
-	_ = r.Close() // it was only read
+	err = use(&memberReader{r})
+	_ = r.Close() // closing a reader can't lose data
 	return err
 }
 
-// frugal reads a limited number of bytes; without limit if left is negative.
-type frugal struct {
-	from io.ReaderAt
-	left int
+// limitedReaderAt fails once its byte limit is exceeded. A negative value of remaining disables the
+// limit.
+type limitedReaderAt struct {
+	src       io.ReaderAt
+	remaining int
 }
 
-func (f *frugal) ReadAt(p []byte, at int64) (int, error) {
-	n, err := f.from.ReadAt(p, at)
-	if f.left < 0 {
+func (f *limitedReaderAt) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := f.src.ReadAt(p, offset)
+	if f.remaining < 0 {
 		return n, err
 	}
-	if f.left -= n; f.left < 0 {
-		f.left = 0
+	if f.remaining -= n; f.remaining < 0 {
+		f.remaining = 0
 		return 0, invalid("it lists more files than can be kept in memory")
 	}
 	return n, err
