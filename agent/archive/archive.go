@@ -1,5 +1,6 @@
-// Package archive stores records of ended tasks in a file: how they ended, what they used, and the end of
-// their output. Package mezzo/agent/history decides which records are dropped.
+// Package archive stores the agent's records of ended tasks in a file. A record describes how the
+// task ended and what it used, and contains the tail of its output. Package mezzo/agent/history
+// decides which records are dropped to stay within the size and age limits.
 package archive
 
 import (
@@ -18,34 +19,36 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Archive is an open file of records. It is safe for concurrent use.
+// Archive is an open file of records. It keeps an index in memory and reads the records themselves
+// from the file on demand. It is safe for concurrent use.
 type Archive struct {
 	log   *slog.Logger
 	store *checkpoint.Store
 
-	writing sync.Mutex // locked during a commit
-	mu      sync.Mutex // guards what follows; writing is locked before it
+	writeMu sync.Mutex // serializes writes to store; must be locked before mu
+	mu      sync.Mutex // guards the fields below
 	index   *history.Index
-	waiting []*pb.Record // records for the next commit; at most maxWaiting after a failed one
+	pending []*pb.Record // records for the next commit; trimmed to maxPending when a commit fails
 }
 
-// maxWaiting bounds the records that wait for a disk that can't be written.
-const maxWaiting = 1024
+// maxPending is the maximum number of records that are kept for a retry while writes to the disk
+// fail. The oldest are discarded first.
+const maxPending = 1024
 
-// prefix is the beginning of a record's key. The container's ID follows it.
-const prefix = "ended/"
+// keyPrefix is prepended to a container ID to form the key of its record in the store.
+const keyPrefix = "ended/"
 
-// Open opens the archive at path, or creates it. If the file is damaged, Open renames
-// it and begins an empty one: an agent must not fail for lack of its history.
+// Open opens the archive at path, creating it if necessary. If the file is corrupt, Open renames it
+// and starts an empty one, because losing the history must not prevent the agent from starting.
 //
-// Errors: errs.Conflict if another process is using it.
+// Errors: errs.Conflict if another process is using the file.
 func Open(path string, limits history.Limits, log *slog.Logger) (*Archive, error) {
 	a := &Archive{log: log, index: history.New(limits)}
 	err := a.load(path)
 	if errors.Is(err, errs.Corrupt) {
-		aside := fmt.Sprintf("%s.corrupt-%d", path, time.Now().Unix())
-		log.Error("the history of ended tasks is damaged; starting a new one", "err", err, "aside", aside)
-		if err = os.Rename(path, aside); err == nil {
+		corruptPath := fmt.Sprintf("%s.corrupt-%d", path, time.Now().Unix())
+		log.Error("the history of ended tasks is damaged; starting a new one", "err", err, "aside", corruptPath)
+		if err = os.Rename(path, corruptPath); err == nil {
 			a.index = history.New(limits)
 			err = a.load(path)
 		}
@@ -56,6 +59,8 @@ func Open(path string, limits history.Limits, log *slog.Logger) (*Archive, error
 	return a, nil
 }
 
+// load opens the file at path and rebuilds the index from its records. If load fails, the file is
+// closed.
 func (a *Archive) load(path string) error {
 	store, err := checkpoint.Open(path)
 	if err != nil {
@@ -68,16 +73,16 @@ func (a *Archive) load(path string) error {
 	if len(problems) > 0 {
 		return errors.Join(append(problems, store.Close())...)
 	}
-	var drop []string
+	var evicted []string
 	for key, value := range records {
 		r := &pb.Record{}
-		if err := proto.Unmarshal(value, r); err != nil || prefix+r.GetContainerId() != key {
+		if err := proto.Unmarshal(value, r); err != nil || keyPrefix+r.GetContainerId() != key {
 			return errors.Join(fmt.Errorf("record %q: %w", key, errs.Corrupt), err, store.Close())
 		}
-		drop = append(drop, a.index.Add(history.EntryOf(r, len(key)+len(value)))...)
+		evicted = append(evicted, a.index.Add(history.EntryOf(r, len(key)+len(value)))...)
 	}
 	a.store = store
-	if err := a.drop(drop); err != nil { // the limits are lower than they were
+	if err := a.drop(evicted); err != nil { // the limits may have been lowered since the last run
 		return errors.Join(err, store.Close())
 	}
 	return nil
@@ -90,7 +95,7 @@ func (a *Archive) drop(containers []string) error {
 	}
 	changes := make([]checkpoint.Change, 0, len(containers))
 	for _, container := range containers {
-		changes = append(changes, checkpoint.Change{Key: prefix + container})
+		changes = append(changes, checkpoint.Change{Key: keyPrefix + container})
 	}
 	return a.store.Commit(changes)
 }
@@ -98,44 +103,45 @@ func (a *Archive) drop(containers []string) error {
 // Close closes the file. No other call may be under way.
 func (a *Archive) Close() error { return a.store.Close() }
 
-// Add saves a record. Records that are added at the same time are written together. After an error, the
-// record waits for the next Add or Flush.
+// Add saves a record. Concurrent calls are batched into one commit. If the commit fails, the next
+// Add or Flush retries the record.
 func (a *Archive) Add(r *pb.Record) error {
 	a.mu.Lock()
-	a.waiting = append(a.waiting, r)
+	a.pending = append(a.pending, r)
 	a.mu.Unlock()
 	return a.Flush()
 }
 
-// Flush saves all waiting records.
+// Flush saves all pending records.
 func (a *Archive) Flush() error {
-	a.writing.Lock()
-	defer a.writing.Unlock()
+	a.writeMu.Lock()
+	defer a.writeMu.Unlock()
 	a.mu.Lock()
-	batch := a.waiting
-	a.waiting = nil
+	batch := a.pending
+	a.pending = nil
 	a.mu.Unlock()
 	err := a.commit(batch)
 	if err != nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.waiting = append(batch, a.waiting...)
-		a.waiting = a.waiting[max(0, len(a.waiting)-maxWaiting):]
+		a.pending = append(batch, a.pending...)
+		a.pending = a.pending[max(0, len(a.pending)-maxPending):]
 	}
 	return err
 }
 
 // Expire drops records that are too old.
 func (a *Archive) Expire(now time.Time) error {
-	a.writing.Lock()
-	defer a.writing.Unlock()
+	a.writeMu.Lock()
+	defer a.writeMu.Unlock()
 	a.mu.Lock()
-	drop := a.index.Expire(now)
+	expired := a.index.Expire(now)
 	a.mu.Unlock()
-	return a.drop(drop)
+	return a.drop(expired)
 }
 
-// commit writes a batch. The caller holds writing.
+// commit adds a batch of records to the index and writes them to the file. The same transaction
+// deletes the records that the index evicts to make room. The caller must hold writeMu.
 func (a *Archive) commit(batch []*pb.Record) error {
 	if len(batch) == 0 {
 		return nil
@@ -148,10 +154,10 @@ func (a *Archive) commit(batch []*pb.Record) error {
 			a.log.Error("can't save the record of an ended task", "container_id", r.GetContainerId(), "err", err)
 			continue
 		}
-		key := prefix + r.GetContainerId()
+		key := keyPrefix + r.GetContainerId()
 		changes[key] = value
 		for _, container := range a.index.Add(history.EntryOf(r, len(key)+len(value))) {
-			changes[prefix+container] = nil
+			changes[keyPrefix+container] = nil // a nil value deletes the key
 		}
 	}
 	a.mu.Unlock()
@@ -170,31 +176,34 @@ func (a *Archive) commit(batch []*pb.Record) error {
 	return nil
 }
 
-// Missed reports whether a task that ended at this time has no record because the agent died before it
-// wrote one. If the task ended long before that of the newest record, its record was dropped instead.
+// Missed reports whether the record of a task that ended at the given time should exist but does
+// not, as happens if the agent dies before writing it. If the task ended more than a minute before
+// the newest recorded task, Missed assumes that its record was written and later dropped, and
+// returns false.
 func (a *Archive) Missed(container string, ended time.Time) bool {
-	const late = time.Minute // how far out of order records may be written
+	const maxSkew = time.Minute // how far out of order records may be written
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return !a.index.Has(container) && ended.After(a.index.Newest().Add(-late))
+	return !a.index.Has(container) && ended.After(a.index.Newest().Add(-maxSkew))
 }
 
-// maxAnswerBytes bounds the records that one query returns.
+// maxAnswerBytes limits the total size of the records that one query returns.
 const maxAnswerBytes = 1 << 20
 
-// Find returns the records that q selects, the newest first. more is true if there are others.
+// Find returns the records that match q, newest first. The result more is true if the list was
+// truncated by q's limit or by maxAnswerBytes.
 func (a *Archive) Find(q *pb.Query) (records []*pb.Record, more bool, err error) {
 	a.mu.Lock()
 	containers, more := a.index.Select(q)
 	a.mu.Unlock()
 	size := 0
 	for _, container := range containers {
-		value, err := a.store.Get(prefix + container)
+		value, err := a.store.Get(keyPrefix + container)
 		if err != nil {
 			return nil, false, err
 		}
 		if value == nil {
-			continue // dropped meanwhile
+			continue // dropped since Select, or not committed yet
 		}
 		r := &pb.Record{}
 		if err := proto.Unmarshal(value, r); err != nil {

@@ -1,8 +1,5 @@
 package archive_test
 
-// Goal: records outlive the process, whatever happens to their file. Method: the
-// file is opened again, with other limits, and damaged.
-
 import (
 	"fmt"
 	"io"
@@ -21,16 +18,20 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-func open(t *testing.T, path string, total int) *archive.Archive {
+// openArchive opens the archive at path with a size limit of maxBytes and an age limit of one hour.
+func openArchive(t *testing.T, path string, maxBytes int) *archive.Archive {
 	t.Helper()
-	a, err := archive.Open(path, history.Limits{MaxAge: time.Hour, FrameworkBytes: total, TotalBytes: total}, slog.New(slog.NewTextHandler(io.Discard, nil)))
+	a, err := archive.Open(path, history.Limits{MaxAge: time.Hour, FrameworkBytes: maxBytes, TotalBytes: maxBytes},
+		slog.New(slog.NewTextHandler(io.Discard, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return a
 }
 
-func record(n int) *pb.Record {
+// newRecord returns a record of a little over 1000 bytes for container "c<n>", whose task ended at
+// Unix time 1000+n.
+func newRecord(n int) *pb.Record {
 	id := fmt.Sprint("task-", n)
 	return &pb.Record{
 		ContainerId: proto.String(fmt.Sprint("c", n)), Role: proto.String("*"),
@@ -43,6 +44,7 @@ func record(n int) *pb.Record {
 	}
 }
 
+// find returns the records whose task has the given name or ID prefix. The empty string matches all.
 func find(t *testing.T, a *archive.Archive, task string) []*pb.Record {
 	t.Helper()
 	found, _, err := a.Find(&pb.Query{Task: &task})
@@ -52,18 +54,21 @@ func find(t *testing.T, a *archive.Archive, task string) []*pb.Record {
 	return found
 }
 
+// TestArchive checks that concurrently added records survive reopening the file, that a lower size
+// limit and expiry drop the oldest ones, and that a corrupt file is replaced by an empty, usable
+// archive.
 func TestArchive(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "history.db")
-	a := open(t, path, 1<<20)
-	var all sync.WaitGroup
+	a := openArchive(t, path, 1<<20)
+	var wg sync.WaitGroup
 	for n := range 20 {
-		all.Go(func() {
-			if err := a.Add(record(n)); err != nil {
+		wg.Go(func() {
+			if err := a.Add(newRecord(n)); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	if found := find(t, a, "task"); len(found) != 20 || found[0].GetContainerId() != "c19" || found[0].Stdout != nil {
 		t.Errorf("%d records, the first is %v", len(found), found[0])
 	}
@@ -71,12 +76,12 @@ func TestArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	a = open(t, path, 5000) // four of them fit
+	a = openArchive(t, path, 5000) // room for four records
 	if found := find(t, a, ""); len(found) != 4 || found[3].GetContainerId() != "c16" {
-		t.Errorf("with less room: %v", found)
+		t.Errorf("after reopening with a lower limit: got %v, want c19 to c16", found)
 	}
 	if a.Missed("c3", time.Unix(900, 0)) || !a.Missed("c20", time.Unix(1020, 0)) || a.Missed("c19", time.Unix(1019, 0)) {
-		t.Error("a record that was dropped, or is there, was missed; or one that is missing was not")
+		t.Error("want Missed to be false for c3 (dropped) and c19 (present), and true for c20 (never written)")
 	}
 	if err := a.Expire(time.Unix(1018, 0).Add(time.Hour)); err != nil || len(find(t, a, "")) != 2 {
 		t.Errorf("after an hour: %v, %v", find(t, a, ""), err)
@@ -85,22 +90,22 @@ func TestArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	text, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range text {
-		text[i] ^= 0x55
+	for i := range data {
+		data[i] ^= 0x55
 	}
-	if err := os.WriteFile(path, text, 0o600); err != nil {
+	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a = open(t, path, 1<<20)
+	a = openArchive(t, path, 1<<20)
 	defer a.Close()
 	if found := find(t, a, ""); len(found) != 0 {
-		t.Errorf("of a damaged file: %v", found)
+		t.Errorf("after corrupting the file: got %v, want no records", found)
 	}
-	if err := a.Add(record(1)); err != nil || len(find(t, a, "task-1")) != 1 {
-		t.Errorf("after the damage: %v", err)
+	if err := a.Add(newRecord(1)); err != nil || len(find(t, a, "task-1")) != 1 {
+		t.Errorf("a record added to the new file was not found: %v", err)
 	}
 }

@@ -1,9 +1,10 @@
-// Package dockerrun reads options of `docker run`, which frameworks pass in
-// DockerInfo.parameters, and translates them to settings of a container.
+// Package dockerrun parses the options of `docker run` that frameworks pass in
+// DockerInfo.parameters, and translates them to container settings.
 //
-// The table in table.go has every option that docker has: accepted ones with their
-// effect, refused ones with the reason and what to do instead. Nothing is ignored in
-// silence. docs/docker.md is generated from it.
+// The table in table.go lists every option of docker run: supported options with their effect, and
+// unsupported ones with the reason and an alternative. No option is silently ignored. The option
+// tables in docs/docker.md are generated from it.
 //
-// The caller checks whether the agent permits a setting: this package only parses.
+// This package only parses. Its caller, mezzo/agent/launch, checks whether the agent permits a
+// setting.
 package dockerrun

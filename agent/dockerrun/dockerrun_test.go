@@ -1,9 +1,5 @@
 package dockerrun
 
-// Goal: options mean here what they mean to docker run, or are refused; and
-// docs/docker.md says so. Method: a table of values, a fuzz test for what no value
-// may lead to, and the page is generated.
-
 import (
 	"encoding/json"
 	"errors"
@@ -20,10 +16,12 @@ import (
 
 var update = flag.Bool("update", false, "write the table in docs/docker.md")
 
+// TestParse checks that each option either has the meaning that it has for docker run, or is
+// rejected with the expected error class.
 func TestParse(t *testing.T) {
 	for _, row := range []struct {
 		option string // key=value
-		want   string // in the Options as JSON; or
+		want   string // substring of the resulting Options in JSON; ignored if err is set
 		err    error
 	}{
 		{"ulimit=nofile=1024", `"Rlimits":[{"Type":"RLIMIT_NOFILE","Soft":1024,"Hard":1024}]`, nil},
@@ -132,17 +130,17 @@ func TestParse(t *testing.T) {
 		}
 	}
 	if _, err := Parse([]Parameter{{"ulimits", "x"}}); err == nil || !strings.Contains(err.Error(), "ulimit?") {
-		t.Errorf("a slip: %v", err)
+		t.Errorf("misspelled option: got %v, want a suggestion", err)
 	}
 	if _, err := Parse(make([]Parameter, maxParameters+1)); !errors.Is(err, errs.Invalid) {
-		t.Errorf("too many: %v", err)
+		t.Errorf("too many parameters: got %v, want errs.Invalid", err)
 	}
 }
 
-// TestTable: each name stands for one option, in order.
+// TestTable checks that option names are unique and that the table is sorted.
 func TestTable(t *testing.T) {
 	seen := make(map[string]bool)
-	for _, name := range names() {
+	for _, name := range optionNames() {
 		if seen[name] {
 			t.Errorf("%s is listed twice", name)
 		}
@@ -153,44 +151,47 @@ func TestTable(t *testing.T) {
 	}
 }
 
+// The documentation page, and the markers around its generated part.
 const (
-	page  = "../../docs/docker.md"
-	begin = "<!-- from here on made by: go test ./agent/dockerrun -update -->\n"
-	end   = "<!-- up to here -->\n"
+	page        = "../../docs/docker.md"
+	beginMarker = "<!-- from here on made by: go test ./agent/dockerrun -update -->\n"
+	endMarker   = "<!-- up to here -->\n"
 )
 
-// TestPage holds docs/docker.md to the table.
+// TestPage checks that docs/docker.md matches the table. With -update, it rewrites the page instead.
 func TestPage(t *testing.T) {
-	var made strings.Builder
-	for _, taken := range []bool{true, false} {
-		fmt.Fprintf(&made, "\n%s\n\n| option | |\n|---|---|\n", map[bool]string{true: "### Supported options", false: "### Unsupported options, and what to use instead"}[taken])
+	var generated strings.Builder
+	for _, supported := range []bool{true, false} {
+		fmt.Fprintf(&generated, "\n%s\n\n| option | |\n|---|---|\n",
+			map[bool]string{true: "### Supported options", false: "### Unsupported options, and what to use instead"}[supported])
 		for _, o := range Table() {
-			if o.Taken() == taken {
-				fmt.Fprintf(&made, "| `%s` | %s |\n", strings.Join(o.Names, "`, `"), o.Text)
+			if o.Taken() == supported {
+				fmt.Fprintf(&generated, "| `%s` | %s |\n", strings.Join(o.Names, "`, `"), o.Text)
 			}
 		}
 	}
-	made.WriteString("\n")
+	generated.WriteString("\n")
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, rest, ok := strings.Cut(string(text), begin)
-	old, after, ok2 := strings.Cut(rest, end)
+	before, rest, ok := strings.Cut(string(text), beginMarker)
+	old, after, ok2 := strings.Cut(rest, endMarker)
 	switch {
 	case !ok || !ok2:
-		t.Fatalf("%s has no place for the table", page)
+		t.Fatalf("%s lacks the markers around the generated table", page)
 	case *update:
-		if err := os.WriteFile(page, []byte(before+begin+made.String()+end+after), 0o644); err != nil {
+		if err := os.WriteFile(page, []byte(before+beginMarker+generated.String()+endMarker+after), 0o644); err != nil {
 			t.Fatal(err)
 		}
-	case old != made.String():
-		t.Errorf("%s is not what the table says: go test ./agent/dockerrun -update", page)
+	case old != generated.String():
+		t.Errorf("%s is out of date; run go test ./agent/dockerrun -update", page)
 	}
 }
 
-// FuzzParse: whatever is written, the result has only clean paths and single lines,
-// and errors have a class.
+// FuzzParse checks that Parse either fails with errs.Invalid or errs.Unsupported, or returns safe
+// settings: clean paths, no line breaks in entries for /etc/hosts and resolv.conf, and limits in
+// range.
 func FuzzParse(f *testing.F) {
 	for _, o := range [][2]string{
 		{"volume", "/a:/b:ro"}, {"mount", `type=bind,"source=/a,b",target=/c`}, {"tmpfs", "/a:size=1"}, {"device", "/dev/a:/dev/b:rw"},
@@ -203,32 +204,33 @@ func FuzzParse(f *testing.F) {
 		o, err := Parse([]Parameter{{key, value}})
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) && !errors.Is(err, errs.Unsupported) {
-				t.Fatalf("class of %v", err)
+				t.Fatalf("error has an unexpected class: %v", err)
 			}
 			return
 		}
 		for _, line := range slices.Concat(o.Hosts, o.DNS.Servers, o.DNS.Search, o.DNS.Options) {
 			if strings.ContainsAny(line, "\n\r\x00") {
-				t.Fatalf("line %q", line)
+				t.Fatalf("line break or NUL in %q", line)
 			}
 		}
 		for _, v := range o.Volumes {
-			if v.HostPath != "" && (!path.IsAbs(v.HostPath) || path.Clean(v.HostPath) != v.HostPath) || v.Name != "" && CheckVolumeName(v.Name) != nil {
-				t.Fatalf("volume %+v", v)
+			if v.HostPath != "" && (!path.IsAbs(v.HostPath) || path.Clean(v.HostPath) != v.HostPath) ||
+				v.Name != "" && CheckVolumeName(v.Name) != nil {
+				t.Fatalf("accepted an invalid volume: %+v", v)
 			}
 		}
 		for _, m := range o.Tmpfs {
 			if !path.IsAbs(m.Target) || path.Clean(m.Target) != m.Target || m.Target == "/" {
-				t.Fatalf("tmpfs %+v", m)
+				t.Fatalf("accepted an invalid tmpfs: %+v", m)
 			}
 		}
 		for _, l := range o.Rlimits {
 			if l.Soft > l.Hard {
-				t.Fatalf("limit %+v", l)
+				t.Fatalf("soft limit exceeds hard limit: %+v", l)
 			}
 		}
 		if o.CPUMilli < 0 || o.MemoryBytes < 0 || o.ShmBytes < 0 || o.Pids < Unlimited || o.MemorySwapBytes < Unlimited {
-			t.Fatalf("amounts %+v", o)
+			t.Fatalf("accepted a negative amount: %+v", o)
 		}
 	})
 }

@@ -10,12 +10,12 @@ import (
 	"mezzo/internal/spell"
 )
 
-// Options are the settings that a list of parameters asks for. A zero value means that
-// no parameter names it.
+// Options are the container settings that Parse derives from a list of docker run parameters. A
+// field has its zero value if no parameter sets it.
 type Options struct {
 	containerizer.Settings
 
-	CPUMilli         int64 // CPU limit, in 1/1000
+	CPUMilli         int64 // CPU limit, in thousandths of a CPU
 	CPUShares        int64 // CPU weight; 1024 for a whole CPU
 	MemoryBytes      int64 // memory limit
 	ReservationBytes int64 // memory that is protected when the machine runs out
@@ -41,19 +41,20 @@ type Options struct {
 	StopTimeout *time.Duration // time between that signal and SIGKILL
 }
 
-// Unlimited is an amount without bound.
+// Unlimited is the value of Options.MemorySwapBytes or Options.Pids that removes the limit.
 const Unlimited = -1
 
-// Volume is what `--volume` and `--mount` name: a path of the host, a volume by
-// its name, or, with neither, a directory that lasts as long as the container.
+// Volume is a mount requested with `--volume` or `--mount`. Its source is a path on the host
+// (HostPath) or a named volume (Name). If both are empty, it is an anonymous volume: a directory
+// that lasts as long as the container.
 type Volume struct {
 	HostPath, Name string
 	Target         string
 	ReadOnly       bool
-	NoCopy         bool // a new volume stays empty, whatever the image has there
+	NoCopy         bool // don't populate a new volume with the image's files at Target
 }
 
-// Bounds of a list of parameters.
+// Limits on the input of Parse.
 const (
 	maxParameters = 512
 	maxValueBytes = 32 << 10
@@ -62,42 +63,43 @@ const (
 // Parameter is one option: its name, without dashes, and its value.
 type Parameter struct{ Key, Value string }
 
-// Parse reads parameters in order. If an option that takes a single value is repeated, the last value
-// counts.
+// Parse converts parameters to Options, applying them in order. If a single-valued option is
+// repeated, the last value wins. Error messages include the name of the option.
 //
-// Errors name the option: errs.Invalid if docker refuses the value as well,
-// errs.Unsupported if mezzo lacks the option or the value.
+// Errors: errs.Invalid if docker would reject the parameter too, errs.Unsupported if mezzo does not
+// support the option or its value.
 func Parse(ps []Parameter) (*Options, error) {
 	if len(ps) > maxParameters {
 		return nil, fmt.Errorf("%d parameters are more than %d: %w", len(ps), maxParameters, errs.Invalid)
 	}
 	o := &Options{}
 	for _, p := range ps {
-		if err := o.take(p); err != nil {
+		if err := o.apply(p); err != nil {
 			return nil, fmt.Errorf("--%.40s: %w", p.Key, err)
 		}
 	}
 	return o, nil
 }
 
-func (o *Options) take(p Parameter) error {
+// apply looks up p's option in the table and parses its value into o.
+func (o *Options) apply(p Parameter) error {
 	if len(p.Value) > maxValueBytes {
 		return invalid("its value has %d bytes, more than %d", len(p.Value), maxValueBytes)
 	}
 	if strings.ContainsRune(p.Value, 0) {
 		return invalid("its value has a NUL")
 	}
-	opt := find(p.Key)
+	opt := findOption(p.Key)
 	switch {
 	case opt == nil:
-		if near := spell.Closest(p.Key, names()); near != "" {
+		if near := spell.Closest(p.Key, optionNames()); near != "" {
 			return invalid("docker run has no such option; did you mean %s?", near)
 		}
 		return invalid("docker run has no such option")
-	case opt.take == nil:
+	case opt.parse == nil:
 		return fmt.Errorf("%s: %w", opt.Text, errs.Unsupported)
 	}
-	return opt.take(o, p.Value)
+	return opt.parse(o, p.Value)
 }
 
 func invalid(format string, args ...any) error {

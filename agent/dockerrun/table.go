@@ -2,46 +2,50 @@ package dockerrun
 
 import "slices"
 
-// Option is a row of the table.
+// Option describes one option of docker run and how mezzo handles it.
 type Option struct {
 	Names []string // without dashes; the first is what docker's help calls it
-	// Text says what the option does here or, if it is refused, why, and what to do
-	// instead.
+	// Text describes the effect of a supported option. For an unsupported option it gives the reason
+	// or an alternative, and serves as the error message.
 	Text string
 
-	take func(o *Options, value string) error // nil: it is refused
+	parse func(o *Options, value string) error // nil if the option is unsupported
 }
 
-// Taken returns whether the option is accepted; some of its values may still be refused.
-func (o Option) Taken() bool { return o.take != nil }
+// Taken reports whether mezzo supports the option. Some of its values may still be rejected.
+func (o Option) Taken() bool { return o.parse != nil }
 
-// Table returns every option of docker run, by name.
+// Table returns every option of docker run, sorted by name.
 func Table() []Option { return slices.Clone(table) }
 
+// Phrases used in Option.Text.
 const (
-	hostNetwork = "containers have no network of their own: tasks use the host's"
-	ownNames    = "the agent names containers and keeps track of them"
-	ofClient    = "it only concerns docker's command line"
-	useLimits   = "use the task's resources and limits"
-	privileged  = "; needs the agent's `--allow_privileged`"
+	hostNetwork       = "containers have no network of their own: tasks use the host's"
+	agentChoosesNames = "the agent names containers and keeps track of them"
+	clientOnly        = "it only concerns docker's command line"
+	useLimits         = "use the task's resources and limits"
+	needsPrivileged   = "; needs the agent's `--allow_privileged`"
 )
 
-// table is sorted by the first name.
+// table lists every option of docker run, and must stay sorted by first name. Parse uses it to find
+// the parser for a parameter. After changing it, regenerate docs/docker.md with
+//
+//	go test ./agent/dockerrun -update
 var table = []Option{
-	{Names: []string{"add-host"}, Text: "adds `name:ip` to `/etc/hosts`; `host-gateway` is the machine itself", take: addHost},
+	{Names: []string{"add-host"}, Text: "adds `name:ip` to `/etc/hosts`; `host-gateway` is the machine itself", parse: addHost},
 	{Names: []string{"annotation"}, Text: "use the task's labels"},
-	{Names: []string{"attach", "a"}, Text: ofClient + "; use `mezzo attach`"},
+	{Names: []string{"attach", "a"}, Text: clientOnly + "; use `mezzo attach`"},
 	{Names: []string{"blkio-weight"}, Text: "disk bandwidth is not limited"},
 	{Names: []string{"blkio-weight-device"}, Text: "disk bandwidth is not limited"},
 	{
 		Names: []string{"cap-add"},
 		Text:  "adds a capability; those that affect the whole machine, and `ALL`, need the agent's `--allow_privileged`",
-		take:  addCapability,
+		parse: addCapability,
 	},
-	{Names: []string{"cap-drop"}, Text: "removes a capability, or `ALL`, from the default set", take: dropCapability},
+	{Names: []string{"cap-drop"}, Text: "removes a capability, or `ALL`, from the default set", parse: dropCapability},
 	{Names: []string{"cgroup-parent"}, Text: "the agent chooses the cgroup"},
-	{Names: []string{"cgroupns"}, Text: "only `private`", take: oneOf("private")},
-	{Names: []string{"cidfile"}, Text: ofClient},
+	{Names: []string{"cgroupns"}, Text: "only `private`", parse: oneOf("private")},
+	{Names: []string{"cidfile"}, Text: clientOnly},
 	{Names: []string{"cpu-count"}, Text: "is for Windows; " + useLimits},
 	{Names: []string{"cpu-percent"}, Text: "is for Windows; " + useLimits},
 	{Names: []string{"cpu-period"}, Text: "use `cpus`"},
@@ -51,18 +55,19 @@ var table = []Option{
 	{
 		Names: []string{"cpu-shares", "c"},
 		Text:  "lowers the task's share of busy CPUs; 1024 means one CPU, 0 means as many as its resources",
-		take:  cpuShares,
+		parse: parseCPUShares,
 	},
-	{Names: []string{"cpus"}, Text: "lowers the task's CPU limit", take: cpus},
+	{Names: []string{"cpus"}, Text: "lowers the task's CPU limit", parse: parseCPUs},
 	{Names: []string{"cpuset-cpus"}, Text: "tasks can't be bound to certain CPUs"},
 	{Names: []string{"cpuset-mems"}, Text: "tasks can't be bound to certain memory"},
 	{
 		Names: []string{"detach", "d"},
 		Text:  "has no effect: tasks always run detached",
-		take:  boolean(func(*Options, bool) error { return nil }),
+		parse: boolean(func(*Options, bool) error { return nil }),
 	},
-	{Names: []string{"detach-keys"}, Text: ofClient},
-	{Names: []string{"device"}, Text: "gives the container a device, `/dev/host[:/dev/container[:rwm]]`" + privileged, take: device},
+	{Names: []string{"detach-keys"}, Text: clientOnly},
+	{Names: []string{"device"}, Text: "gives the container a device, `/dev/host[:/dev/container[:rwm]]`" + needsPrivileged,
+		parse: parseDevice},
 	{Names: []string{"device-cgroup-rule"}, Text: "use `device`"},
 	{Names: []string{"device-read-bps"}, Text: "disk bandwidth is not limited"},
 	{Names: []string{"device-read-iops"}, Text: "disk bandwidth is not limited"},
@@ -71,88 +76,89 @@ var table = []Option{
 	{
 		Names: []string{"disable-content-trust"},
 		Text:  "has no effect, as in current versions of docker",
-		take:  boolean(func(*Options, bool) error { return nil }),
+		parse: boolean(func(*Options, bool) error { return nil }),
 	},
-	{Names: []string{"dns"}, Text: "sets a name server instead of the host's; can be repeated", take: dnsServer},
+	{Names: []string{"dns"}, Text: "sets a name server instead of the host's; can be repeated", parse: parseDNSServer},
 	{
 		Names: []string{"dns-option", "dns-opt"},
 		Text:  "sets an option in `/etc/resolv.conf` instead of the host's; can be repeated",
-		take:  dnsOption,
+		parse: parseDNSOption,
 	},
-	{Names: []string{"dns-search"}, Text: "sets a search domain instead of the host's; can be repeated; `.` for none", take: dnsSearch},
+	{Names: []string{"dns-search"}, Text: "sets a search domain instead of the host's; can be repeated; `.` for none", parse: parseDNSSearch},
 	{Names: []string{"domainname"}, Text: "use `hostname` with the full name"},
 	{
 		Names: []string{"entrypoint"},
 		Text:  "runs this program instead of the image's entry point; can't be combined with `command.shell`",
-		take:  entrypoint,
+		parse: parseEntrypoint,
 	},
-	{Names: []string{"env", "e"}, Text: "sets `NAME=value`; variables of the command take precedence", take: env},
-	{Names: []string{"env-file"}, Text: ofClient + "; use `env`, or the command's environment"},
+	{Names: []string{"env", "e"}, Text: "sets `NAME=value`; variables of the command take precedence", parse: parseEnv},
+	{Names: []string{"env-file"}, Text: clientOnly + "; use `env`, or the command's environment"},
 	{
 		Names: []string{"expose"},
 		Text:  "has no effect: on the host's network, all ports are reachable",
-		take:  func(*Options, string) error { return nil },
+		parse: func(*Options, string) error { return nil },
 	},
 	{Names: []string{"gpus"}, Text: "containers can't use GPUs yet"},
-	{Names: []string{"group-add"}, Text: "adds the command's user to a group, by number or by its name in the image", take: groupAdd},
+	{Names: []string{"group-add"}, Text: "adds the command's user to a group, by number or by its name in the image", parse: addGroup},
 	{Names: []string{"health-cmd"}, Text: "use the task's `health_check`"},
 	{Names: []string{"health-interval"}, Text: "use the task's `health_check`"},
 	{Names: []string{"health-retries"}, Text: "use the task's `health_check`"},
 	{Names: []string{"health-start-interval"}, Text: "use the task's `health_check`"},
 	{Names: []string{"health-start-period"}, Text: "use the task's `health_check`"},
 	{Names: []string{"health-timeout"}, Text: "use the task's `health_check`"},
-	{Names: []string{"help"}, Text: ofClient},
-	{Names: []string{"hostname", "h"}, Text: "sets the container's host name; `container.hostname` takes precedence", take: hostname},
+	{Names: []string{"help"}, Text: clientOnly},
+	{Names: []string{"hostname", "h"}, Text: "sets the container's host name; `container.hostname` takes precedence", parse: parseHostname},
 	{Names: []string{"init"}, Text: "the agent has no init program: use one from the image, such as tini"},
 	{
 		Names: []string{"interactive", "i"},
 		Text:  "needs `tty`: input goes to a terminal",
-		take:  boolean(func(o *Options, v bool) error { o.Stdin = v; return nil }),
+		parse: boolean(func(o *Options, v bool) error { o.Stdin = v; return nil }),
 	},
 	{Names: []string{"io-maxbandwidth"}, Text: "is for Windows"},
 	{Names: []string{"io-maxiops"}, Text: "is for Windows"},
 	{Names: []string{"ip"}, Text: hostNetwork},
 	{Names: []string{"ip6"}, Text: hostNetwork},
-	{Names: []string{"ipc"}, Text: "`private` or `shareable`: each task has its own", take: oneOf("private", "shareable")},
-	{Names: []string{"isolation"}, Text: "only `default`; others are for Windows", take: oneOf("default")},
+	{Names: []string{"ipc"}, Text: "`private` or `shareable`: each task has its own", parse: oneOf("private", "shareable")},
+	{Names: []string{"isolation"}, Text: "only `default`; others are for Windows", parse: oneOf("default")},
 	{Names: []string{"kernel-memory"}, Text: "docker has removed it; " + useLimits},
-	{Names: []string{"label", "l"}, Text: "sets the container's label `docker/<name>`", take: label},
-	{Names: []string{"label-file"}, Text: ofClient + "; use `label`"},
+	{Names: []string{"label", "l"}, Text: "sets the container's label `docker/<name>`", parse: parseLabel},
+	{Names: []string{"label-file"}, Text: clientOnly + "; use `label`"},
 	{Names: []string{"link"}, Text: hostNetwork},
 	{Names: []string{"link-local-ip"}, Text: hostNetwork},
 	{
 		Names: []string{"log-driver"},
 		Text:  "`json-file`, `local` or `none`; the output always goes to the sandbox",
-		take:  oneOf("json-file", "local", "none"),
+		parse: oneOf("json-file", "local", "none"),
 	},
-	{Names: []string{"log-opt"}, Text: "has no effect: the agent's `--max_log_size` and `--max_log_files` apply", take: keyValue},
+	{Names: []string{"log-opt"}, Text: "has no effect: the agent's `--max_log_size` and `--max_log_files` apply", parse: checkKeyValue},
 	{Names: []string{"mac-address"}, Text: hostNetwork},
-	{Names: []string{"memory", "m"}, Text: "lowers the task's memory limit", take: amount(func(o *Options) *int64 { return &o.MemoryBytes })},
+	{Names: []string{"memory", "m"}, Text: "lowers the task's memory limit",
+		parse: byteSize(func(o *Options) *int64 { return &o.MemoryBytes })},
 	{
 		Names: []string{"memory-reservation"},
 		Text:  "lowers the memory that is protected when the machine runs out of memory",
-		take:  amount(func(o *Options) *int64 { return &o.ReservationBytes }),
+		parse: byteSize(func(o *Options) *int64 { return &o.ReservationBytes }),
 	},
 	{
 		Names: []string{"memory-swap"},
 		Text: "sets the limit for memory and swap together; 0, or the same as the memory, means no swap, which is the default; " +
 			"more swap than memory, and -1 for unlimited, need the agent's `--allow_privileged`",
-		take: memorySwap,
+		parse: parseMemorySwap,
 	},
 	{Names: []string{"memory-swappiness"}, Text: "the machine's setting applies to all tasks"},
 	{
 		Names: []string{"mount"},
 		Text: "`type=bind`, `volume` or `tmpfs`, with `source`, `target`, `readonly`, `volume-nocopy`, `volume-driver=local`, " +
 			"`tmpfs-size` and `tmpfs-mode`",
-		take: mount,
+		parse: parseMount,
 	},
-	{Names: []string{"name"}, Text: ownNames},
-	{Names: []string{"network", "net"}, Text: "`host`, or `none` for only the loopback device", take: network},
+	{Names: []string{"name"}, Text: agentChoosesNames},
+	{Names: []string{"network", "net"}, Text: "`host`, or `none` for only the loopback device", parse: parseNetwork},
 	{Names: []string{"network-alias", "net-alias"}, Text: hostNetwork + ", where they have no names"},
 	{
 		Names: []string{"no-healthcheck"},
 		Text:  "has no effect: only the task's `health_check` counts",
-		take:  boolean(func(*Options, bool) error { return nil }),
+		parse: boolean(func(*Options, bool) error { return nil }),
 	},
 	{Names: []string{"oom-kill-disable"}, Text: "a task that can't be killed could stop the machine"},
 	{Names: []string{"oom-score-adj"}, Text: "the agent decides: revocable tasks are killed first, then tasks over their limit"},
@@ -161,91 +167,91 @@ var table = []Option{
 		Names: []string{"pids-limit"},
 		Text: "limits the number of processes and threads; more than 4096, and -1 for unlimited, need the agent's " +
 			"`--allow_privileged`",
-		take: pids,
+		parse: parsePidsLimit,
 	},
 	{Names: []string{"platform"}, Text: "the agent uses the image for its own platform; choose agents by attributes or offer constraints"},
-	{Names: []string{"privileged"}, Text: "gives the container all capabilities, devices and kernel files" + privileged,
-		take: boolean(func(o *Options, v bool) error { o.Privileged = v; return nil })},
+	{Names: []string{"privileged"}, Text: "gives the container all capabilities, devices and kernel files" + needsPrivileged,
+		parse: boolean(func(o *Options, v bool) error { o.Privileged = v; return nil })},
 	{Names: []string{"publish", "p"}, Text: hostNetwork + ", where the program listens directly"},
 	{Names: []string{"publish-all", "P"}, Text: hostNetwork + ", where the program listens directly"},
-	{Names: []string{"pull"}, Text: "`missing`, or `always` to ask the registry for a newer image", take: pull},
-	{Names: []string{"quiet", "q"}, Text: "has no effect", take: boolean(func(*Options, bool) error { return nil })},
+	{Names: []string{"pull"}, Text: "`missing`, or `always` to ask the registry for a newer image", parse: parsePull},
+	{Names: []string{"quiet", "q"}, Text: "has no effect", parse: boolean(func(*Options, bool) error { return nil })},
 	{Names: []string{"read-only"}, Text: "makes the image read-only, but not the sandbox, volumes and `tmpfs`",
-		take: boolean(func(o *Options, v bool) error { o.ReadOnlyRoot = v; return nil })},
-	{Names: []string{"restart"}, Text: "only `no`: the framework decides whether to start a task again", take: oneOf("no", "")},
+		parse: boolean(func(o *Options, v bool) error { o.ReadOnlyRoot = v; return nil })},
+	{Names: []string{"restart"}, Text: "only `no`: the framework decides whether to start a task again", parse: oneOf("no", "")},
 	{
 		Names: []string{"rm"},
 		Text:  "has no effect: the agent removes containers, and the sandbox after `--gc_delay`",
-		take:  boolean(func(*Options, bool) error { return nil }),
+		parse: boolean(func(*Options, bool) error { return nil }),
 	},
-	{Names: []string{"runtime"}, Text: "only `runc`", take: oneOf("runc", "io.containerd.runc.v2")},
+	{Names: []string{"runtime"}, Text: "only `runc`", parse: oneOf("runc", "io.containerd.runc.v2")},
 	{
 		Names: []string{"security-opt"},
 		Text: "`no-new-privileges`, `apparmor=unconfined` and `label=disable` have no effect; `seccomp=name` selects a profile " +
 			"of the agent's `--seccomp_config_dir`; `seccomp=unconfined` needs the agent's `--allow_privileged`",
-		take: securityOpt,
+		parse: parseSecurityOpt,
 	},
 	{
 		Names: []string{"shm-size"},
 		Text:  "sets the size of `/dev/shm`; its content counts as the task's memory",
-		take:  amount(func(o *Options) *int64 { return &o.ShmBytes }),
+		parse: byteSize(func(o *Options) *int64 { return &o.ShmBytes }),
 	},
-	{Names: []string{"sig-proxy"}, Text: ofClient},
+	{Names: []string{"sig-proxy"}, Text: clientOnly},
 	{
 		Names: []string{"stop-signal"},
 		Text:  "sets the signal that asks the task to end, instead of the image's STOPSIGNAL or SIGTERM",
-		take:  stopSignal,
+		parse: parseStopSignal,
 	},
 	{
 		Names: []string{"stop-timeout"},
 		Text:  "sets the seconds between this signal and SIGKILL; the task's `kill_policy` takes precedence",
-		take:  stopTimeout,
+		parse: parseStopTimeout,
 	},
 	{Names: []string{"storage-opt"}, Text: "use the task's `disk` resource"},
 	{
 		Names: []string{"sysctl"},
 		Text: "sets a kernel parameter that belongs to the container: `kernel.msg*`, `kernel.sem`, `kernel.shm*`, `fs.mqueue.*`" +
 			" and, with `network=none`, `net.*`",
-		take: sysctl,
+		parse: parseSysctl,
 	},
-	{Names: []string{"tmpfs"}, Text: "mounts a file system in memory at `/path[:options]`", take: tmpfs},
+	{Names: []string{"tmpfs"}, Text: "mounts a file system in memory at `/path[:options]`", parse: parseTmpfs},
 	{
 		Names: []string{"tty", "t"},
 		Text:  "gives the command a terminal, as `tty_info` does",
-		take:  boolean(func(o *Options, v bool) error { o.Terminal = v; return nil }),
+		parse: boolean(func(o *Options, v bool) error { o.Terminal = v; return nil }),
 	},
 	{
 		Names: []string{"ulimit"},
 		Text: "sets a limit of setrlimit(2), `name=soft[:hard]`, up to the agent's own limit; a higher one needs the agent's " +
 			"`--allow_privileged`",
-		take: ulimit,
+		parse: parseUlimit,
 	},
 	{Names: []string{"umask"}, Text: "set it in the command"},
 	{Names: []string{"use-api-socket"}, Text: "there is no docker daemon"},
 	{
 		Names: []string{"user", "u"},
 		Text:  "runs the command as `user[:group]`; `command.user` takes precedence",
-		take:  text(func(o *Options) *string { return &o.User }),
+		parse: anyString(func(o *Options) *string { return &o.User }),
 	},
-	{Names: []string{"userns"}, Text: "only `host`: root in the container is root of the machine" + privileged, take: userns},
+	{Names: []string{"userns"}, Text: "only `host`: root in the container is root of the machine" + needsPrivileged, parse: parseUserns},
 	{Names: []string{"uts"}, Text: "each task has its own host name"},
 	{
 		Names: []string{"volume", "v"},
 		Text: "mounts a path of the host, `/host/path:/path[:ro]`, a named volume, `name:/path[:ro]`, or a new directory of the" +
 			" task, `/path`",
-		take: volume,
+		parse: parseVolume,
 	},
-	{Names: []string{"volume-driver"}, Text: "only `local`: a directory on the agent", take: oneOf("local", "")},
+	{Names: []string{"volume-driver"}, Text: "only `local`: a directory on the agent", parse: oneOf("local", "")},
 	{Names: []string{"volumes-from"}, Text: "use the names of the volumes instead"},
 	{
 		Names: []string{"workdir", "w"},
 		Text:  "sets the directory that the command starts in",
-		take:  text(func(o *Options) *string { return &o.WorkingDir }),
+		parse: anyString(func(o *Options) *string { return &o.WorkingDir }),
 	},
 }
 
-// find returns the option with a name; nil if docker has no such option.
-func find(name string) *Option {
+// findOption returns the option with the given name or alias, or nil if docker has no such option.
+func findOption(name string) *Option {
 	i := slices.IndexFunc(table, func(o Option) bool { return slices.Contains(o.Names, name) })
 	if i < 0 {
 		return nil
@@ -253,7 +259,8 @@ func find(name string) *Option {
 	return &table[i]
 }
 
-func names() (all []string) {
+// optionNames returns the names and aliases of all options.
+func optionNames() (all []string) {
 	for _, o := range table {
 		all = append(all, o.Names...)
 	}

@@ -17,10 +17,14 @@ import (
 	"mezzo/isolator"
 )
 
-type taker = func(o *Options, value string) error
+// parseFunc validates the value of one docker run option and stores it in o. The table in table.go
+// assigns one to each supported option. A parseFunc that fails may leave o partly modified, because
+// Parse then discards o.
+type parseFunc = func(o *Options, value string) error
 
-// boolean reads a switch as docker's client does; an empty value is true.
-func boolean(set func(*Options, bool) error) taker {
+// boolean returns a parser for a boolean flag. As in docker's client, a flag without a value is
+// true.
+func boolean(set func(*Options, bool) error) parseFunc {
 	return func(o *Options, value string) error {
 		if value == "" {
 			return set(o, true)
@@ -33,8 +37,8 @@ func boolean(set func(*Options, bool) error) taker {
 	}
 }
 
-// oneOf accepts only these values, which have no effect.
-func oneOf(values ...string) taker {
+// oneOf returns a parser that accepts only the given values and changes no setting.
+func oneOf(values ...string) parseFunc {
 	return func(_ *Options, value string) error {
 		if !slices.Contains(values, value) {
 			return unsupported("%.60q is not supported, only %s", value,
@@ -44,24 +48,26 @@ func oneOf(values ...string) taker {
 	}
 }
 
-// text accepts any value. The code that uses the value checks it.
-func text(field func(*Options) *string) taker {
+// anyString returns a parser that stores any value in field. The code that uses the field validates
+// it.
+func anyString(field func(*Options) *string) parseFunc {
 	return func(o *Options, value string) error {
 		*field(o) = value
 		return nil
 	}
 }
 
-// amount reads bytes, "64m"; 0 has no effect.
-func amount(field func(*Options) *int64) taker {
+// byteSize returns a parser that stores a size such as "64m" in field, in bytes. A size of 0 is the
+// same as omitting the option.
+func byteSize(field func(*Options) *int64) parseFunc {
 	return func(o *Options, value string) error {
-		n, err := bytes(value)
+		n, err := parseBytes(value)
 		*field(o) = n
 		return err
 	}
 }
 
-func bytes(value string) (int64, error) {
+func parseBytes(value string) (int64, error) {
 	n, err := units.RAMInBytes(value)
 	if err != nil || n < 0 {
 		return 0, invalid("%.40q is not a size such as 64m or 2g", value)
@@ -69,25 +75,25 @@ func bytes(value string) (int64, error) {
 	return n, nil
 }
 
-func memorySwap(o *Options, value string) (err error) {
+func parseMemorySwap(o *Options, value string) (err error) {
 	if value == "-1" {
 		o.MemorySwapBytes = Unlimited
 		return nil
 	}
-	o.MemorySwapBytes, err = bytes(value)
+	o.MemorySwapBytes, err = parseBytes(value)
 	return err
 }
 
-func cpus(o *Options, value string) error {
+func parseCPUs(o *Options, value string) error {
 	n, err := strconv.ParseFloat(value, 64)
-	if err != nil || !(n >= 0 && n <= 1e6) { // NaN, too
+	if err != nil || !(n >= 0 && n <= 1e6) { // negated so that NaN is rejected too
 		return invalid("%.40q is not a number of CPUs, such as 1.5", value)
 	}
 	o.CPUMilli = int64(math.Round(n * 1000))
 	return nil
 }
 
-func cpuShares(o *Options, value string) error {
+func parseCPUShares(o *Options, value string) error {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < 0 || n > 1<<18 { // the kernel's maximum
 		return invalid("%.40q is not a number from 0 to 262144", value)
@@ -96,28 +102,30 @@ func cpuShares(o *Options, value string) error {
 	return nil
 }
 
-func pids(o *Options, value string) error {
+func parsePidsLimit(o *Options, value string) error {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < Unlimited {
 		return invalid("%.40q is not a number of processes; -1 sets no limit", value)
 	}
-	o.Pids = n // 0: as if it was not named
+	o.Pids = n // 0 is the same as omitting the option
 	return nil
 }
 
-func ulimit(o *Options, value string) error {
+// parseUlimit parses name=soft[:hard]. It replaces an earlier limit of the same name.
+func parseUlimit(o *Options, value string) error {
 	u, err := units.ParseUlimit(value)
 	if err != nil || u.Soft < -1 || u.Hard < -1 {
 		return invalid("%.60q is not name=soft[:hard] with soft ≤ hard, as nofile=1024:4096", value)
 	}
-	l := containerizer.Rlimit{Type: "RLIMIT_" + strings.ToUpper(u.Name), Soft: uint64(u.Soft), Hard: uint64(u.Hard)} // -1: no limit
-	o.Rlimits = slices.DeleteFunc(o.Rlimits, func(had containerizer.Rlimit) bool { return had.Type == l.Type })
+	l := containerizer.Rlimit{Type: "RLIMIT_" + strings.ToUpper(u.Name), Soft: uint64(u.Soft), Hard: uint64(u.Hard)} // -1 wraps to infinity
+	o.Rlimits = slices.DeleteFunc(o.Rlimits, func(old containerizer.Rlimit) bool { return old.Type == l.Type })
 	o.Rlimits = append(o.Rlimits, l)
 	return nil
 }
 
-// capability returns the kernel's name of a capability.
-func capability(value string) (string, error) {
+// capabilityName returns the kernel's name of a capability, such as "CAP_NET_ADMIN" for "net_admin",
+// or "ALL".
+func capabilityName(value string) (string, error) {
 	name := strings.TrimPrefix(strings.ToUpper(value), "CAP_")
 	if name == isolator.AllCapabilities {
 		return name, nil
@@ -130,18 +138,19 @@ func capability(value string) (string, error) {
 }
 
 func addCapability(o *Options, value string) error {
-	name, err := capability(value)
+	name, err := capabilityName(value)
 	o.AddedCapabilities = append(o.AddedCapabilities, name)
 	return err
 }
 
 func dropCapability(o *Options, value string) error {
-	name, err := capability(value)
+	name, err := capabilityName(value)
 	o.Dropped = append(o.Dropped, name)
 	return err
 }
 
-func device(o *Options, value string) error {
+// parseDevice parses /dev/host[:/dev/container][:access].
+func parseDevice(o *Options, value string) error {
 	parts := strings.Split(value, ":")
 	d := containerizer.Device{Source: parts[0], Target: parts[0], Access: "rwm"}
 	switch {
@@ -154,26 +163,27 @@ func device(o *Options, value string) error {
 	case len(parts) != 1:
 		return invalid("%.60q is not /dev/host[:/dev/container[:rwm]]", value)
 	}
-	if !clean(d.Source) || !clean(d.Target) {
+	if !isCleanAbs(d.Source) || !isCleanAbs(d.Target) {
 		return invalid("%.60q is not /dev/host[:/dev/container[:rwm]] with absolute paths", value)
 	}
 	o.Devices = append(o.Devices, d)
 	return nil
 }
 
+// isAccess reports whether s is a set of device permissions: r (read), w (write) and m (mknod).
 func isAccess(s string) bool { return s != "" && strings.Trim(s, "rwm") == "" && len(s) <= 3 }
 
-// clean returns whether p is an absolute path in its shortest form.
-func clean(p string) bool { return path.IsAbs(p) && path.Clean(p) == p }
+// isCleanAbs reports whether p is an absolute path that path.Clean leaves unchanged.
+func isCleanAbs(p string) bool { return path.IsAbs(p) && path.Clean(p) == p }
 
-// isName matches host names and domains.
-func isName(s string) bool {
+// isDNSName reports whether s has the length and characters of a host or domain name.
+func isDNSName(s string) bool {
 	return s != "" && len(s) <= 253 && !strings.ContainsFunc(s, func(r rune) bool {
 		return r != '-' && r != '.' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
 	})
 }
 
-func groupAdd(o *Options, value string) error {
+func addGroup(o *Options, value string) error {
 	if value == "" {
 		return invalid("it names no group")
 	}
@@ -181,23 +191,24 @@ func groupAdd(o *Options, value string) error {
 	return nil
 }
 
+// addHost parses name:ip or name=ip into a line for /etc/hosts.
 func addHost(o *Options, value string) error {
-	at := strings.IndexAny(value, "=:")
-	if at < 0 || !isName(value[:at]) {
+	sep := strings.IndexAny(value, "=:")
+	if sep < 0 || !isDNSName(value[:sep]) {
 		return invalid("%.60q is not name:ip", value)
 	}
-	ip := strings.Trim(value[at+1:], "[]")
+	ip := strings.Trim(value[sep+1:], "[]")
 	if ip == "host-gateway" {
 		ip = "127.0.0.1" // on the host's network this is the host
 	}
 	if _, err := netip.ParseAddr(ip); err != nil {
 		return invalid("%.60q is not name:ip", value)
 	}
-	o.Hosts = append(o.Hosts, ip+"\t"+value[:at])
+	o.Hosts = append(o.Hosts, ip+"\t"+value[:sep])
 	return nil
 }
 
-func dnsServer(o *Options, value string) error {
+func parseDNSServer(o *Options, value string) error {
 	if _, err := netip.ParseAddr(value); err != nil {
 		return invalid("%.40q is not an IP address", value)
 	}
@@ -205,31 +216,31 @@ func dnsServer(o *Options, value string) error {
 	return nil
 }
 
-func dnsSearch(o *Options, value string) error {
-	if !isName(value) {
+func parseDNSSearch(o *Options, value string) error {
+	if !isDNSName(value) {
 		return invalid("%.40q is not a domain name", value)
 	}
 	o.DNS.Search = append(o.DNS.Search, value)
 	return nil
 }
 
-func dnsOption(o *Options, value string) error {
-	if name, n, _ := strings.Cut(value, ":"); !isName(name) || n != "" && !isName(n) {
+func parseDNSOption(o *Options, value string) error {
+	if name, n, _ := strings.Cut(value, ":"); !isDNSName(name) || n != "" && !isDNSName(n) {
 		return invalid("%.40q is not an option such as ndots:2", value)
 	}
 	o.DNS.Options = append(o.DNS.Options, value)
 	return nil
 }
 
-func hostname(o *Options, value string) error {
-	if !isName(value) {
+func parseHostname(o *Options, value string) error {
+	if !isDNSName(value) {
 		return invalid("%.80q is not a host name", value)
 	}
 	o.Hostname = value
 	return nil
 }
 
-func env(o *Options, value string) error {
+func parseEnv(o *Options, value string) error {
 	if name, _, ok := strings.Cut(value, "="); !ok || name == "" {
 		return invalid("%.40q is not NAME=value", value)
 	}
@@ -237,24 +248,25 @@ func env(o *Options, value string) error {
 	return nil
 }
 
-func keyValue(_ *Options, value string) error {
+// checkKeyValue checks that value has the form name=value, and otherwise ignores it.
+func checkKeyValue(_ *Options, value string) error {
 	if name, _, ok := strings.Cut(value, "="); !ok || name == "" {
 		return invalid("%.40q is not name=value", value)
 	}
 	return nil
 }
 
-func entrypoint(o *Options, value string) error {
+func parseEntrypoint(o *Options, value string) error {
 	o.Entrypoint = &value
 	return nil
 }
 
-// maxLabelBytes is containerd's bound for a label with its name.
+// maxLabelBytes is containerd's limit on the combined size of a label's name and value.
 const maxLabelBytes = 4096
 
 const labelPrefix = "docker/"
 
-func label(o *Options, value string) error {
+func parseLabel(o *Options, value string) error {
 	name, text, _ := strings.Cut(value, "=")
 	if name == "" || len(labelPrefix)+len(value) > maxLabelBytes {
 		return invalid("%.40q is not name=value of %d bytes at most", value, maxLabelBytes-len(labelPrefix))
@@ -266,7 +278,7 @@ func label(o *Options, value string) error {
 	return nil
 }
 
-func network(o *Options, value string) error {
+func parseNetwork(o *Options, value string) error {
 	if value != "host" && value != "none" {
 		return unsupported("%.60q is not supported, only host and none: %s", value, hostNetwork)
 	}
@@ -274,7 +286,7 @@ func network(o *Options, value string) error {
 	return nil
 }
 
-func pull(o *Options, value string) error {
+func parsePull(o *Options, value string) error {
 	if value != "always" && value != "missing" {
 		return unsupported("%.40q is neither always nor missing", value)
 	}
@@ -282,7 +294,8 @@ func pull(o *Options, value string) error {
 	return nil
 }
 
-func securityOpt(o *Options, value string) error {
+// parseSecurityOpt parses name=value or name:value. Only seccomp changes a setting.
+func parseSecurityOpt(o *Options, value string) error {
 	name, v, _ := strings.Cut(strings.Replace(value, ":", "=", 1), "=")
 	switch {
 	case name == "no-new-privileges" && (v == "" || v == "true"), name == "apparmor" && v == "unconfined", name == "label" && v == "disable":
@@ -300,14 +313,14 @@ func securityOpt(o *Options, value string) error {
 		"label=disable, seccomp=unconfined and seccomp=name", value)
 }
 
-func userns(o *Options, value string) error {
+func parseUserns(o *Options, value string) error {
 	if o.HostUsers = value == "host"; !o.HostUsers && value != "" {
 		return unsupported("%.40q is not supported, only host", value)
 	}
 	return nil
 }
 
-func stopSignal(o *Options, value string) error {
+func parseStopSignal(o *Options, value string) error {
 	n, err := signal.ParseSignal(value)
 	if o.StopSignal = int(n); err != nil || n <= 0 || n > 64 {
 		return invalid("there is no signal %.40q", value)
@@ -315,7 +328,7 @@ func stopSignal(o *Options, value string) error {
 	return nil
 }
 
-func stopTimeout(o *Options, value string) error {
+func parseStopTimeout(o *Options, value string) error {
 	n, err := strconv.Atoi(value)
 	if err != nil || n < 0 || n > math.MaxInt32 {
 		return invalid("%.40q is not a number of seconds", value)
@@ -325,8 +338,9 @@ func stopTimeout(o *Options, value string) error {
 	return nil
 }
 
-// namespaced are the kernel parameters that each container has a copy of.
-func namespaced(name string) bool {
+// isNamespaced reports whether a sysctl belongs to the IPC or network namespace rather than to the
+// whole machine.
+func isNamespaced(name string) bool {
 	for _, prefix := range []string{"kernel.msg", "kernel.shm", "fs.mqueue.", "net."} {
 		if strings.HasPrefix(name, prefix) {
 			return true
@@ -335,12 +349,12 @@ func namespaced(name string) bool {
 	return name == "kernel.sem"
 }
 
-func sysctl(o *Options, value string) error {
+func parseSysctl(o *Options, value string) error {
 	name, v, ok := strings.Cut(value, "=")
 	if !ok || name == "" || strings.ContainsAny(name, "/ ") || strings.Contains(name, "..") {
 		return invalid("%.60q is not name=value", value)
 	}
-	if !namespaced(name) {
+	if !isNamespaced(name) {
 		return unsupported("%.60s affects the whole machine: set it on the host, with sysctl -w", name)
 	}
 	if o.Sysctls == nil {

@@ -14,7 +14,7 @@ import (
 // volumeName matches the names that docker accepts for volumes.
 var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 
-// CheckVolumeName returns an error unless name can be a volume's.
+// CheckVolumeName returns an error unless name is valid for a named volume.
 func CheckVolumeName(name string) error {
 	if !volumeName.MatchString(name) {
 		return invalid("%.60q is not the name of a volume: use 1 to 128 letters, digits, and _ . - after the first", name)
@@ -22,8 +22,9 @@ func CheckVolumeName(name string) error {
 	return nil
 }
 
-// volume reads [source:]target[:options].
-func volume(o *Options, value string) error {
+// parseVolume parses the value of docker run's --volume, [source:]target[:options], and adds the
+// volume to o.
+func parseVolume(o *Options, value string) error {
 	parts := strings.Split(value, ":")
 	if len(parts) > 3 || slices.Contains(parts, "") {
 		return invalid("%.80q is not [source:]target[:options]", value)
@@ -32,13 +33,13 @@ func volume(o *Options, value string) error {
 		parts = []string{"", parts[0]}
 	}
 	v := Volume{Target: parts[1]}
-	if err := v.from(parts[0]); err != nil {
+	if err := v.setSource(parts[0]); err != nil {
 		return err
 	}
 	if len(parts) == 3 {
 		for opt := range strings.SplitSeq(parts[2], ",") {
 			switch opt {
-			case "rw", "z", "Z", "private", "rprivate", "cached", "delegated", "consistent":
+			case "rw", "z", "Z", "private", "rprivate", "cached", "delegated", "consistent": // accepted and ignored
 			case "ro":
 				v.ReadOnly = true
 			case "nocopy":
@@ -48,11 +49,12 @@ func volume(o *Options, value string) error {
 			}
 		}
 	}
-	return o.mount(v)
+	return o.addVolume(v)
 }
 
-// from sets the source: a path, a name, or nothing.
-func (v *Volume) from(source string) error {
+// setSource interprets an absolute source as a path on the host, and any other source as the name of
+// a volume. An empty source leaves the volume anonymous.
+func (v *Volume) setSource(source string) error {
 	switch {
 	case source == "":
 		return nil
@@ -64,7 +66,7 @@ func (v *Volume) from(source string) error {
 	return CheckVolumeName(source)
 }
 
-func (o *Options) mount(v Volume) error {
+func (o *Options) addVolume(v Volume) error {
 	if !path.IsAbs(v.Target) {
 		return invalid("%.60q is not an absolute path in the container", v.Target)
 	}
@@ -72,15 +74,16 @@ func (o *Options) mount(v Volume) error {
 	return nil
 }
 
-// mount reads type=…,source=…,target=…
-func mount(o *Options, value string) error {
+// parseMount parses the value of --mount, a CSV record such as type=bind,source=/a,target=/b, and
+// adds a volume or a tmpfs to o.
+func parseMount(o *Options, value string) error {
 	fields, err := csv.NewReader(strings.NewReader(value)).Read()
 	if err != nil {
 		return invalid("%.80q is not a list such as type=bind,source=/a,target=/b", value)
 	}
-	kind, v, source, memory := "volume", Volume{}, "", []string(nil)
+	kind, v, source, tmpfsOptions := "volume", Volume{}, "", []string(nil)
 	for _, f := range fields {
-		key, val, has := strings.Cut(f, "=")
+		key, val, hasValue := strings.Cut(f, "=")
 		switch strings.ToLower(key) {
 		case "type":
 			kind = strings.ToLower(val)
@@ -89,11 +92,11 @@ func mount(o *Options, value string) error {
 		case "target", "dst", "destination":
 			v.Target = val
 		case "readonly", "ro":
-			if v.ReadOnly, err = isOn(val, has); err != nil {
+			if v.ReadOnly, err = parseMountFlag(val, hasValue); err != nil {
 				return err
 			}
 		case "volume-nocopy":
-			if v.NoCopy, err = isOn(val, has); err != nil {
+			if v.NoCopy, err = parseMountFlag(val, hasValue); err != nil {
 				return err
 			}
 		case "volume-driver":
@@ -101,21 +104,21 @@ func mount(o *Options, value string) error {
 				return unsupported("volume-driver %.40q is not supported, only local", val)
 			}
 		case "tmpfs-size":
-			n, err := bytes(val)
+			n, err := parseBytes(val)
 			if err != nil {
 				return err
 			}
-			memory = append(memory, "size="+strconv.FormatInt(n, 10))
+			tmpfsOptions = append(tmpfsOptions, "size="+strconv.FormatInt(n, 10))
 		case "tmpfs-mode":
 			if _, err := strconv.ParseUint(val, 8, 12); err != nil {
 				return invalid("tmpfs-mode %.40q is not an octal mode such as 1777", val)
 			}
-			memory = append(memory, "mode="+val)
+			tmpfsOptions = append(tmpfsOptions, "mode="+val)
 		case "bind-propagation":
 			if val != "private" && val != "rprivate" {
 				return unsupported("bind-propagation %.40q is not supported, only rprivate", val)
 			}
-		case "consistency":
+		case "consistency": // accepted and ignored
 		default:
 			return unsupported("%.40q is not supported", key)
 		}
@@ -134,20 +137,21 @@ func mount(o *Options, value string) error {
 			return invalid("type=tmpfs has no source")
 		}
 		if v.ReadOnly {
-			memory = append(memory, "ro")
+			tmpfsOptions = append(tmpfsOptions, "ro")
 		}
-		return o.memory(v.Target, memory)
+		return o.addTmpfs(v.Target, tmpfsOptions)
 	default:
 		return unsupported("type=%.40s is not supported, only bind, volume and tmpfs", kind)
 	}
-	if err := v.from(source); err != nil {
+	if err := v.setSource(source); err != nil {
 		return err
 	}
-	return o.mount(v)
+	return o.addVolume(v)
 }
 
-func isOn(value string, has bool) (bool, error) {
-	if !has {
+// parseMountFlag parses a boolean field of --mount. A bare key, such as "readonly", means true.
+func parseMountFlag(value string, hasValue bool) (bool, error) {
+	if !hasValue {
 		return true, nil
 	}
 	v, err := strconv.ParseBool(value)
@@ -157,8 +161,8 @@ func isOn(value string, has bool) (bool, error) {
 	return v, nil
 }
 
-// tmpfs reads /path[:options].
-func tmpfs(o *Options, value string) error {
+// parseTmpfs parses the value of --tmpfs, /path[:options], and adds the tmpfs to o.
+func parseTmpfs(o *Options, value string) error {
 	target, list, _ := strings.Cut(value, ":")
 	var options []string
 	for opt := range strings.SplitSeq(list, ",") {
@@ -171,7 +175,7 @@ func tmpfs(o *Options, value string) error {
 			}
 			options = append(options, name)
 		case "size":
-			n, err := bytes(v)
+			n, err := parseBytes(v)
 			if err != nil {
 				return err
 			}
@@ -189,10 +193,10 @@ func tmpfs(o *Options, value string) error {
 			return unsupported("option %.40q of tmpfs is not supported, only ro, exec, size, mode, uid and gid", opt)
 		}
 	}
-	return o.memory(target, options)
+	return o.addTmpfs(target, options)
 }
 
-func (o *Options) memory(target string, options []string) error {
+func (o *Options) addTmpfs(target string, options []string) error {
 	if !path.IsAbs(target) || path.Clean(target) == "/" {
 		return invalid("%.60q is not an absolute path in the container", target)
 	}

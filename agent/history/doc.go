@@ -1,10 +1,11 @@
-// Package history decides what a record of an ended task has, which records are dropped when there are too
-// many, and which ones a query selects. It is pure; mezzo/agent/archive stores the records.
+// Package history builds the records that an agent keeps of ended tasks, decides which records to
+// drop when there are too many, and selects the ones that match a query. It is pure (it does no
+// I/O); mezzo/agent/archive stores the records.
 //
 // # Which records are dropped
 //
-// Records are bounded in bytes and by age. When there are too many bytes, the oldest
-// record of the role with most bytes is dropped. So a role that runs a million short
-// tasks a day can't push out the one record that explains another role's crash. Within
-// a role, no framework has more than Limits.FrameworkBytes.
+// Records are limited by total size and by age. When the size limit is exceeded, the role that uses
+// the most space loses its oldest record. A role that runs a million short tasks a day therefore
+// can't push out the one record that explains another role's crash. In addition, a framework that
+// exceeds Limits.FrameworkBytes loses its own oldest records.
 package history

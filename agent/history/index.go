@@ -17,7 +17,7 @@ type Limits struct {
 	TotalBytes     int           // size limit for all records together
 }
 
-// Entry is one record in the index.
+// Entry is the index's summary of the record of one ended task.
 type Entry struct {
 	Container string // the container's ID, which identifies the record
 	Task      string // the task's id
@@ -28,29 +28,30 @@ type Entry struct {
 	Bytes     int // size of the record
 }
 
-// Index lists all records and decides which of them to drop. The caller stores and deletes the records
-// themselves.
+// Index is the in-memory index of an agent's records of ended tasks. It answers queries and decides
+// which records to drop. The caller, mezzo/agent/archive, stores and deletes the records themselves.
+// An Index is not safe for concurrent use.
 type Index struct {
 	limits     Limits
 	all        map[string]*Entry // by container
-	frameworks map[string]*shelf // all entries again, by framework
-	roles      map[string]*shelf // and by role
+	frameworks map[string]*group // the same entries, grouped by framework
+	roles      map[string]*group // the same entries, grouped by role
 	bytes      int               // size of all entries
 }
 
-// shelf contains the entries of one framework or role. A shelf without entries is removed.
-type shelf struct {
+// group contains the entries of one framework or role. A group is removed when it becomes empty.
+type group struct {
 	entries *btree.BTreeG[*Entry] // the oldest first
 	bytes   int                   // size of entries
 }
 
-// New makes an empty index.
+// New returns an empty index.
 func New(l Limits) *Index {
-	return &Index{limits: l, all: map[string]*Entry{}, frameworks: map[string]*shelf{}, roles: map[string]*shelf{}}
+	return &Index{limits: l, all: map[string]*Entry{}, frameworks: map[string]*group{}, roles: map[string]*group{}}
 }
 
-// older orders entries by their task's end, the oldest first.
-func older(a, b *Entry) int {
+// compareEnded orders entries by the time at which their task ended, oldest first.
+func compareEnded(a, b *Entry) int {
 	return cmp.Or(a.Ended.Compare(b.Ended), strings.Compare(a.Container, b.Container))
 }
 
@@ -61,8 +62,8 @@ func (x *Index) Add(e Entry) (dropped []string) {
 	x.Remove(e.Container)
 	x.all[e.Container] = &e
 	x.bytes += e.Bytes
-	put(x.frameworks, e.Framework, &e)
-	put(x.roles, e.Role, &e)
+	addToGroup(x.frameworks, e.Framework, &e)
+	addToGroup(x.roles, e.Role, &e)
 	for f := x.frameworks[e.Framework]; f != nil && f.bytes > x.limits.FrameworkBytes; f = x.frameworks[e.Framework] {
 		dropped = append(dropped, x.dropOldest(f))
 	}
@@ -75,9 +76,9 @@ func (x *Index) Add(e Entry) (dropped []string) {
 // Expire removes the records that are older than Limits.MaxAge from the index, and returns their
 // containers. The caller must delete the records.
 func (x *Index) Expire(now time.Time) (dropped []string) {
-	before := now.Add(-x.limits.MaxAge)
+	cutoff := now.Add(-x.limits.MaxAge)
 	for _, role := range slices.Sorted(maps.Keys(x.roles)) {
-		for r := x.roles[role]; r != nil && r.oldest().Ended.Before(before); r = x.roles[role] {
+		for r := x.roles[role]; r != nil && r.oldest().Ended.Before(cutoff); r = x.roles[role] {
 			dropped = append(dropped, x.dropOldest(r))
 		}
 	}
@@ -92,8 +93,8 @@ func (x *Index) Remove(container string) {
 	}
 	delete(x.all, container)
 	x.bytes -= e.Bytes
-	take(x.frameworks, e.Framework, e)
-	take(x.roles, e.Role, e)
+	removeFromGroup(x.frameworks, e.Framework, e)
+	removeFromGroup(x.roles, e.Role, e)
 }
 
 // Has reports whether there is a record of a container.
@@ -105,7 +106,7 @@ func (x *Index) Len() int { return len(x.all) }
 // Bytes returns the size of all records together.
 func (x *Index) Bytes() int { return x.bytes }
 
-// Newest returns the latest end of a task that has a record, or the zero time if there is none.
+// Newest returns the latest end time of any recorded task, or the zero time if the index is empty.
 func (x *Index) Newest() (t time.Time) {
 	for _, r := range x.roles {
 		if e, _ := r.entries.Max(); e.Ended.After(t) {
@@ -116,15 +117,15 @@ func (x *Index) Newest() (t time.Time) {
 }
 
 // dropOldest removes the oldest record of a framework or role, and returns its container.
-func (x *Index) dropOldest(s *shelf) string {
-	container := s.oldest().Container
+func (x *Index) dropOldest(g *group) string {
+	container := g.oldest().Container
 	x.Remove(container)
 	return container
 }
 
-// largestRole returns the entries of the role whose records use most space. Of equal roles, it takes the
-// first by name.
-func (x *Index) largestRole() *shelf {
+// largestRole returns the group of the role whose records use the most space. Ties go to the name
+// that sorts first.
+func (x *Index) largestRole() *group {
 	largest := ""
 	for role, r := range x.roles {
 		if l := x.roles[largest]; l == nil || r.bytes > l.bytes || r.bytes == l.bytes && role < largest {
@@ -134,26 +135,28 @@ func (x *Index) largestRole() *shelf {
 	return x.roles[largest]
 }
 
-func (s *shelf) oldest() *Entry {
-	e, _ := s.entries.Min()
+func (g *group) oldest() *Entry {
+	e, _ := g.entries.Min()
 	return e
 }
 
-func put(shelves map[string]*shelf, name string, e *Entry) {
-	s := shelves[name]
-	if s == nil {
-		less := func(a, b *Entry) bool { return older(a, b) < 0 }
-		s = &shelf{entries: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: 16})}
-		shelves[name] = s
+// addToGroup adds e to the named group, creating the group if necessary.
+func addToGroup(groups map[string]*group, name string, e *Entry) {
+	g := groups[name]
+	if g == nil {
+		less := func(a, b *Entry) bool { return compareEnded(a, b) < 0 }
+		g = &group{entries: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: 16})}
+		groups[name] = g
 	}
-	s.entries.Set(e)
-	s.bytes += e.Bytes
+	g.entries.Set(e)
+	g.bytes += e.Bytes
 }
 
-func take(shelves map[string]*shelf, name string, e *Entry) {
-	s := shelves[name]
-	s.entries.Delete(e)
-	if s.bytes -= e.Bytes; s.entries.Len() == 0 {
-		delete(shelves, name)
+// removeFromGroup removes e from the named group, and deletes the group if that leaves it empty.
+func removeFromGroup(groups map[string]*group, name string, e *Entry) {
+	g := groups[name]
+	g.entries.Delete(e)
+	if g.bytes -= e.Bytes; g.entries.Len() == 0 {
+		delete(groups, name)
 	}
 }

@@ -1,9 +1,5 @@
 package history_test
 
-// Goal: the index drops what its rules say, and nothing else, whatever ends in which
-// order. Method: random histories against a naive model that looks at all records
-// for each decision.
-
 import (
 	"cmp"
 	"fmt"
@@ -19,30 +15,32 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// model is all records, in no order.
+// model is a naive reference implementation of history.Index. It keeps the entries in an unordered
+// slice and scans all of them for every decision.
 type model struct {
 	limits history.Limits
 	all    []history.Entry
 }
 
-func older(a, b history.Entry) int {
+func compareEnded(a, b history.Entry) int {
 	return cmp.Or(a.Ended.Compare(b.Ended), cmp.Compare(a.Container, b.Container))
 }
 
-func (m *model) bytes(of func(history.Entry) bool) (sum int) {
+// bytes returns the total size of the matching entries.
+func (m *model) bytes(match func(history.Entry) bool) (sum int) {
 	for _, e := range m.all {
-		if of(e) {
+		if match(e) {
 			sum += e.Bytes
 		}
 	}
 	return sum
 }
 
-// dropOldest drops the oldest of some.
-func (m *model) dropOldest(of func(history.Entry) bool) string {
+// dropOldest removes the oldest matching entry and returns its container ID.
+func (m *model) dropOldest(match func(history.Entry) bool) string {
 	oldest := -1
 	for i, e := range m.all {
-		if of(e) && (oldest < 0 || older(e, m.all[oldest]) < 0) {
+		if match(e) && (oldest < 0 || compareEnded(e, m.all[oldest]) < 0) {
 			oldest = i
 		}
 	}
@@ -54,17 +52,17 @@ func (m *model) dropOldest(of func(history.Entry) bool) string {
 func (m *model) add(e history.Entry) (dropped []string) {
 	m.all = slices.DeleteFunc(m.all, func(o history.Entry) bool { return o.Container == e.Container })
 	m.all = append(m.all, e)
-	same := func(o history.Entry) bool { return o.Framework == e.Framework }
-	for m.bytes(same) > m.limits.FrameworkBytes {
-		dropped = append(dropped, m.dropOldest(same))
+	sameFramework := func(o history.Entry) bool { return o.Framework == e.Framework }
+	for m.bytes(sameFramework) > m.limits.FrameworkBytes {
+		dropped = append(dropped, m.dropOldest(sameFramework))
 	}
 	everything := func(history.Entry) bool { return true }
 	for m.bytes(everything) > m.limits.TotalBytes {
-		largest, most := "", 0
+		largest, largestBytes := "", 0
 		for _, o := range m.all {
 			b := m.bytes(func(p history.Entry) bool { return p.Role == o.Role })
-			if b > most || b == most && o.Role < largest {
-				largest, most = o.Role, b
+			if b > largestBytes || b == largestBytes && o.Role < largest {
+				largest, largestBytes = o.Role, b
 			}
 		}
 		dropped = append(dropped, m.dropOldest(func(o history.Entry) bool { return o.Role == largest }))
@@ -84,7 +82,7 @@ func (m *model) expire(now time.Time) (dropped []string) {
 }
 
 func (m *model) find(q *pb.Query) (found []string) {
-	slices.SortFunc(m.all, func(a, b history.Entry) int { return older(b, a) })
+	slices.SortFunc(m.all, func(a, b history.Entry) int { return compareEnded(b, a) })
 	for _, e := range m.all {
 		if (q.Task == nil || e.Name == q.GetTask() || len(q.GetTask()) <= len(e.Task) && e.Task[:len(q.GetTask())] == q.GetTask()) &&
 			(q.FrameworkId == nil || q.GetFrameworkId().GetValue() == e.Framework) &&
@@ -95,13 +93,15 @@ func (m *model) find(q *pb.Query) (found []string) {
 	return found[:min(len(found), int(q.GetLimit()))]
 }
 
+// TestIndex checks that the index drops and selects the same records as the model, for random
+// sequences of additions, expiries and queries.
 func TestIndex(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := history.Limits{MaxAge: 10 * time.Second, FrameworkBytes: 40, TotalBytes: 100}
-		x, m := history.New(limits), &model{limits: limits}
+		index, m := history.New(limits), &model{limits: limits}
 		now := time.Unix(1000, 0)
 		sorted := func(list []string) []string { slices.Sort(list); return list }
-		pick := func(what string, from ...string) string { return rapid.SampledFrom(from).Draw(t, what) }
+		pick := func(label string, from ...string) string { return rapid.SampledFrom(from).Draw(t, label) }
 		t.Repeat(map[string]func(*rapid.T){
 			"add": func(t *rapid.T) {
 				role := pick("role", "a", "b", "c")
@@ -112,13 +112,13 @@ func TestIndex(t *testing.T) {
 					Ended: now.Add(-time.Duration(rapid.IntRange(0, 3).Draw(t, "late")) * time.Second),
 					Bytes: rapid.IntRange(1, 50).Draw(t, "bytes"),
 				}
-				if got, want := x.Add(e), m.add(e); !slices.Equal(got, want) {
+				if got, want := index.Add(e), m.add(e); !slices.Equal(got, want) {
 					t.Fatalf("add %v: dropped %v, want %v", e, got, want)
 				}
 			},
 			"expire": func(t *rapid.T) {
 				now = now.Add(time.Duration(rapid.IntRange(0, 5).Draw(t, "pass")) * time.Second)
-				if got, want := sorted(x.Expire(now)), sorted(m.expire(now)); !slices.Equal(got, want) {
+				if got, want := sorted(index.Expire(now)), sorted(m.expire(now)); !slices.Equal(got, want) {
 					t.Fatalf("expire: dropped %v, want %v", got, want)
 				}
 			},
@@ -133,13 +133,14 @@ func TestIndex(t *testing.T) {
 				if rapid.Bool().Draw(t, "by time") {
 					q.Since = &v1.TimeInfo{Nanoseconds: proto.Int64(now.Add(-2 * time.Second).UnixNano())}
 				}
-				if got, _ := x.Select(q); !slices.Equal(got, m.find(q)) {
+				if got, _ := index.Select(q); !slices.Equal(got, m.find(q)) {
 					t.Fatalf("find %v: %v, want %v", q, got, m.find(q))
 				}
 			},
-			"": func(t *rapid.T) {
-				if all := m.bytes(func(history.Entry) bool { return true }); x.Len() != len(m.all) || x.Bytes() != all || all > limits.TotalBytes {
-					t.Fatalf("%d records of %d bytes, want %d of %d", x.Len(), x.Bytes(), len(m.all), all)
+			"": func(t *rapid.T) { // rapid runs this invariant check after every action
+				if all := m.bytes(func(history.Entry) bool { return true }); index.Len() != len(m.all) ||
+					index.Bytes() != all || all > limits.TotalBytes {
+					t.Fatalf("%d records of %d bytes, want %d of %d", index.Len(), index.Bytes(), len(m.all), all)
 				}
 			},
 		})

@@ -8,20 +8,20 @@ import (
 	pb "mezzo/api/history"
 )
 
-// Select returns the containers whose records q selects, the newest first. more is true if
-// q selects more records than its limit.
+// Select returns the container IDs of the records that match q's task, framework and time filters,
+// newest first. The result more is true if the list was truncated to q's limit.
 func (x *Index) Select(q *pb.Query) (containers []string, more bool) {
 	var found []*Entry
-	visit := func(s *shelf) {
-		if s == nil {
+	visit := func(g *group) {
+		if g == nil {
 			return
 		}
 		since := time.Unix(0, q.GetSince().GetNanoseconds())
-		s.entries.Reverse(func(e *Entry) bool {
+		g.entries.Reverse(func(e *Entry) bool {
 			if q.Since != nil && e.Ended.Before(since) {
-				return false
+				return false // the remaining entries are older still
 			}
-			if e.means(q.GetTask()) && (q.FrameworkId == nil || e.Framework == q.GetFrameworkId().GetValue()) {
+			if e.matchesTask(q.GetTask()) && (q.FrameworkId == nil || e.Framework == q.GetFrameworkId().GetValue()) {
 				found = append(found, e)
 			}
 			return true
@@ -34,7 +34,7 @@ func (x *Index) Select(q *pb.Query) (containers []string, more bool) {
 			visit(r)
 		}
 	}
-	slices.SortFunc(found, func(a, b *Entry) int { return older(b, a) })
+	slices.SortFunc(found, func(a, b *Entry) int { return compareEnded(b, a) })
 	if limit := q.Most(); len(found) > limit {
 		found, more = found[:limit], true
 	}
@@ -44,8 +44,8 @@ func (x *Index) Select(q *pb.Query) (containers []string, more bool) {
 	return containers, more
 }
 
-// means reports whether ref can stand for the task: it is the task's name, its ID, or the beginning of its
-// ID.
-func (e *Entry) means(ref string) bool {
+// matchesTask reports whether ref is the task's name or a prefix of its ID. An empty ref matches
+// every task.
+func (e *Entry) matchesTask(ref string) bool {
 	return ref == "" || e.Name == ref || strings.HasPrefix(e.Task, ref)
 }

@@ -15,43 +15,45 @@ import (
 )
 
 const (
-	// TailBytes is how many bytes of each output a record has.
+	// TailBytes is how much of the end of stdout, and of stderr, a record keeps.
 	TailBytes = 4 << 10
-	// MaxRecordBytes bounds a record, whatever a framework put into its task.
+	// MaxRecordBytes is the maximum encoded size of a record, regardless of the size of the task. It
+	// follows from TailBytes and the limits below, as TestRecordBounds checks.
 	MaxRecordBytes = 32 << 10
 
-	maxText      = 256 // bytes of a name or an earlier message
+	maxText      = 256 // bytes of a name, or of a status message other than the last
 	maxPath      = 2 << 10
-	maxMessage   = 2 << 10
+	maxMessage   = 2 << 10 // bytes of the last status message
 	maxStatuses  = 16
 	maxResources = 8
 )
 
-// Ended is a task at its end.
+// Ended is the input of Record: everything that the agent knows about a task that has ended.
 type Ended struct {
 	Framework *v1.FrameworkInfo
 	Task      *v1.Task // with its statuses, the last of which is terminal
 	Container string
-	What      string // its command and image, for people
+	What      string // human-readable description of the command and image
 	Hostname  string // host name of the agent
-	Sandbox   string // path of its directory
+	Sandbox   string // path of the task's sandbox
 	Used      *usage.ContainerUsage
 	Stdout    *pb.Output
 	Stderr    *pb.Output
 }
 
-// Record returns the record of a task. It has no environment, labels, data,
-// volumes or discovery, which may hold secrets, and at most MaxRecordBytes.
+// Record builds the history record of an ended task. It omits the environment, labels, data, volumes
+// and discovery info, which may contain secrets, and truncates other fields so that the record fits
+// in MaxRecordBytes.
 func Record(e Ended) *pb.Record {
 	statuses := e.Task.GetStatuses()
 	r := &pb.Record{
-		Task:          slim(e.Task),
-		ContainerId:   text(e.Container),
-		FrameworkName: text(e.Framework.GetName()),
-		Principal:     text(e.Framework.GetPrincipal()),
-		FrameworkUser: text(e.Framework.GetUser()),
-		Role:          text(role(e.Task)),
-		Hostname:      text(e.Hostname),
+		Task:          trimTask(e.Task),
+		ContainerId:   truncate(e.Container),
+		FrameworkName: truncate(e.Framework.GetName()),
+		Principal:     truncate(e.Framework.GetPrincipal()),
+		FrameworkUser: truncate(e.Framework.GetUser()),
+		Role:          truncate(role(e.Task)),
+		Hostname:      truncate(e.Hostname),
 		What:          proto.String(readable.Cut(e.What, 2*maxText)),
 		Sandbox:       proto.String(readable.Cut(e.Sandbox, maxPath)),
 		Ended:         &v1.TimeInfo{Nanoseconds: proto.Int64(0)},
@@ -65,7 +67,7 @@ func Record(e Ended) *pb.Record {
 	return r
 }
 
-// EntryOf returns the index's entry for a record of so many bytes.
+// EntryOf returns the index entry for r, which occupies the given number of bytes in storage.
 func EntryOf(r *pb.Record, bytes int) Entry {
 	return Entry{
 		Container: r.GetContainerId(),
@@ -78,8 +80,8 @@ func EntryOf(r *pb.Record, bytes int) Entry {
 	}
 }
 
-// slim returns the part of a task that explains its end.
-func slim(t *v1.Task) *v1.Task {
+// trimTask returns a bounded copy of t with only the fields that help to explain how the task ended.
+func trimTask(t *v1.Task) *v1.Task {
 	s := &v1.Task{
 		Name:        proto.String(readable.Cut(t.GetName(), maxText)),
 		TaskId:      t.TaskId,
@@ -90,7 +92,7 @@ func slim(t *v1.Task) *v1.Task {
 		Resources:   scalars(t.GetResources()),
 	}
 	if t.User != nil {
-		s.User = text(t.GetUser())
+		s.User = truncate(t.GetUser())
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.GetLimits())) {
 		if s.Limits == nil {
@@ -104,20 +106,22 @@ func slim(t *v1.Task) *v1.Task {
 	for i, status := range statuses {
 		// The first status shows when the task began, the last ones how it ended.
 		if i == 0 || i > len(statuses)-maxStatuses {
-			s.Statuses = append(s.Statuses, slimStatus(status, i == len(statuses)-1))
+			s.Statuses = append(s.Statuses, trimStatus(status, i == len(statuses)-1))
 		}
 	}
 	return s
 }
 
-func slimStatus(s *v1.TaskStatus, last bool) *v1.TaskStatus {
+// trimStatus returns a bounded copy of s. The only label that it keeps is the exit code. The task's
+// last status may keep a longer message than the others.
+func trimStatus(s *v1.TaskStatus, last bool) *v1.TaskStatus {
 	out := &v1.TaskStatus{TaskId: s.TaskId, State: s.State, Timestamp: s.Timestamp, Source: s.Source, Reason: s.Reason, Healthy: s.Healthy}
 	if s.Message != nil {
-		most := maxText
+		limit := maxText
 		if last {
-			most = maxMessage
+			limit = maxMessage
 		}
-		out.Message = proto.String(readable.Cut(s.GetMessage(), most))
+		out.Message = proto.String(readable.Cut(s.GetMessage(), limit))
 	}
 	if code, ok := labels.ExitCodeOf(s.GetLabels()); ok {
 		out.Labels = labels.WithExitCode(code)
@@ -125,11 +129,12 @@ func slimStatus(s *v1.TaskStatus, last bool) *v1.TaskStatus {
 	return out
 }
 
-// scalars returns the amounts among resources, without reservations and the like.
+// scalars returns the names and amounts of up to maxResources scalar resources, without reservations
+// or other metadata.
 func scalars(all []*v1.Resource) (out []*v1.Resource) {
 	for _, r := range all {
 		if r.Scalar != nil && len(out) < maxResources {
-			out = append(out, &v1.Resource{Name: text(r.GetName()), Type: v1.Value_SCALAR.Enum(), Scalar: r.Scalar})
+			out = append(out, &v1.Resource{Name: truncate(r.GetName()), Type: v1.Value_SCALAR.Enum(), Scalar: r.Scalar})
 		}
 	}
 	return out
@@ -145,4 +150,5 @@ func role(t *v1.Task) string {
 	return "*"
 }
 
-func text(s string) *string { return proto.String(readable.Cut(s, maxText)) }
+// truncate cuts s to maxText bytes and returns it as a protobuf field.
+func truncate(s string) *string { return proto.String(readable.Cut(s, maxText)) }

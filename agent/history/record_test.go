@@ -1,8 +1,5 @@
 package history_test
 
-// Goal: a record explains how a task ended, holds no secrets, and is bounded,
-// whatever a framework puts into its task. Method: random messages.
-
 import (
 	"math/rand/v2"
 	"strings"
@@ -22,6 +19,8 @@ import (
 
 const secret = "hunter2"
 
+// TestRecord checks that a record keeps the fields that explain how a task ended, and omits those
+// that may contain secrets.
 func TestRecord(t *testing.T) {
 	env := &v1.Environment{Variables: []*v1.Environment_Variable{{Name: proto.String("PASSWORD"), Value: proto.String(secret)}}}
 	r := history.Record(history.Ended{
@@ -34,7 +33,8 @@ func TestRecord(t *testing.T) {
 				AllocationInfo: &v1.Resource_AllocationInfo{Role: proto.String("eng")}}},
 			Statuses: []*v1.TaskStatus{
 				{State: v1.TaskState_TASK_RUNNING.Enum(), Timestamp: proto.Float64(1000.5), Data: []byte(secret)},
-				{State: v1.TaskState_TASK_FAILED.Enum(), Timestamp: proto.Float64(1001.25), Message: proto.String("memory limit exceeded"), Labels: labels.WithExitCode(137)},
+				{State: v1.TaskState_TASK_FAILED.Enum(), Timestamp: proto.Float64(1001.25),
+					Message: proto.String("memory limit exceeded"), Labels: labels.WithExitCode(137)},
 			},
 		},
 		Container: "c1", What: `command "x"`, Hostname: "host1",
@@ -46,13 +46,15 @@ func TestRecord(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, secret) {
-		t.Errorf("the record has a secret:\n%s", text)
+		t.Errorf("the record contains a secret:\n%s", text)
 	}
 	if e := history.EntryOf(r, 10); e.Ended.UnixMilli() != 1001250 || e.Role != "eng" || e.Task != "web-1" {
-		t.Errorf("entry %+v", e)
+		t.Errorf("EntryOf = %+v, want task web-1 of role eng, ended at 1001.25 s", e)
 	}
 }
 
+// TestRecordBounds checks that the record of a random task with oversized fields fits in
+// MaxRecordBytes.
 func TestRecordBounds(t *testing.T) {
 	g := &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(1, 2)),
@@ -75,10 +77,11 @@ func TestRecordBounds(t *testing.T) {
 			s.TaskId = task.TaskId
 		}
 		tail := &pb.Output{Tail: make([]byte, history.TailBytes)}
-		r := history.Record(history.Ended{Framework: framework, Task: task, Container: id, What: long, Hostname: long, Stdout: tail, Stderr: tail})
+		r := history.Record(history.Ended{Framework: framework, Task: task, Container: id,
+			What: long, Hostname: long, Stdout: tail, Stderr: tail})
 		text, err := proto.MarshalOptions{AllowPartial: true}.Marshal(r)
 		if err != nil || len(text) > history.MaxRecordBytes {
-			t.Fatalf("%d bytes, %v", len(text), err)
+			t.Fatalf("the record is too large or can't be encoded: %d bytes, %v", len(text), err)
 		}
 	}
 }

@@ -1,3 +1,4 @@
-// Package meter makes reports from samples of the kernel's counters: for the master, with rates between
-// two samples, and for readers of Mesos's statistics. It is pure.
+// Package meter converts samples of the kernel's resource counters into usage reports. It produces
+// two formats: mezzo's own reports for the master, which include rates between two samples, and
+// Mesos's ResourceStatistics. It is pure: the agent takes the samples and passes them in.
 package meter

@@ -10,15 +10,15 @@ import (
 	"mezzo/isolator/node"
 )
 
-// Container returns the report about a container, with its limits. Rates are relative to the sample
-// before; without one they are not set.
-func Container(before *isolator.Usage, now isolator.Usage, l isolator.Limits) *usage.ContainerUsage {
+// Container returns the usage report for a container with the sample cur and the limits l. Rates are
+// computed from the previous sample prev, and are left unset if prev is nil.
+func Container(prev *isolator.Usage, cur isolator.Usage, l isolator.Limits) *usage.ContainerUsage {
 	u := &usage.ContainerUsage{
-		Timestamp:  proto.Float64(unixSeconds(now.At)),
-		Cpu:        cpu(before, now),
-		Memory:     memory(now),
-		Pids:       &usage.Pids{Current: proto.Uint64(now.Pids)},
-		IoPressure: pressure(now.IOPressure),
+		Timestamp:  proto.Float64(unixSeconds(cur.At)),
+		Cpu:        cpu(prev, cur),
+		Memory:     memory(cur),
+		Pids:       &usage.Pids{Current: proto.Uint64(cur.Pids)},
+		IoPressure: pressure(cur.IOPressure),
 	}
 	u.Cpu.RequestCpus = proto.Float64(float64(l.CPURequestMilli) / 1000)
 	u.Memory.RequestBytes = proto.Uint64(uint64(max(0, l.MemRequestBytes)))
@@ -28,65 +28,69 @@ func Container(before *isolator.Usage, now isolator.Usage, l isolator.Limits) *u
 	if l.MemLimitBytes > 0 {
 		u.Memory.LimitBytes = proto.Uint64(uint64(l.MemLimitBytes))
 	}
-	if now.PidsLimit > 0 {
-		u.Pids.Limit = proto.Uint64(now.PidsLimit)
+	if cur.PidsLimit > 0 {
+		u.Pids.Limit = proto.Uint64(cur.PidsLimit)
 	}
 	return u
 }
 
-// Node returns the report about the whole machine. Its limits are the machine's capacity.
-func Node(before *isolator.Usage, now node.Sample) *usage.NodeUsage {
+// Node returns the usage report for the whole machine, with its capacity as the limits. As for
+// Container, prev may be nil.
+func Node(prev *isolator.Usage, cur node.Sample) *usage.NodeUsage {
 	u := &usage.NodeUsage{
-		Timestamp:  proto.Float64(unixSeconds(now.Used.At)),
-		Cpu:        cpu(before, now.Used),
-		Memory:     memory(now.Used),
-		IoPressure: pressure(now.Used.IOPressure),
+		Timestamp:  proto.Float64(unixSeconds(cur.Used.At)),
+		Cpu:        cpu(prev, cur.Used),
+		Memory:     memory(cur.Used),
+		IoPressure: pressure(cur.Used.IOPressure),
 	}
-	u.Cpu.LimitCpus = proto.Float64(float64(now.CPUs))
-	u.Memory.LimitBytes = proto.Uint64(now.MemTotalBytes)
+	u.Cpu.LimitCpus = proto.Float64(float64(cur.CPUs))
+	u.Memory.LimitBytes = proto.Uint64(cur.MemTotalBytes)
 	return u
 }
 
-func cpu(before *isolator.Usage, now isolator.Usage) *usage.CPU {
+// cpu returns the CPU part of a report. A rate is left unset if there is no previous sample, if the
+// interval between the samples is empty, or if its counter went backwards.
+func cpu(prev *isolator.Usage, cur isolator.Usage) *usage.CPU {
 	c := &usage.CPU{
-		UsageMicros:      micros(now.CPU),
-		UserMicros:       micros(now.CPUUser),
-		SystemMicros:     micros(now.CPUSystem),
-		Periods:          proto.Uint64(now.Periods),
-		ThrottledPeriods: proto.Uint64(now.ThrottledPeriods),
-		ThrottledMicros:  micros(now.Throttled),
-		Pressure:         pressure(now.CPUPressure),
+		UsageMicros:      micros(cur.CPU),
+		UserMicros:       micros(cur.CPUUser),
+		SystemMicros:     micros(cur.CPUSystem),
+		Periods:          proto.Uint64(cur.Periods),
+		ThrottledPeriods: proto.Uint64(cur.ThrottledPeriods),
+		ThrottledMicros:  micros(cur.Throttled),
+		Pressure:         pressure(cur.CPUPressure),
 	}
-	if before == nil {
+	if prev == nil {
 		return c
 	}
-	if wall, used := now.At.Sub(before.At), now.CPU-before.CPU; wall > 0 && used >= 0 {
+	if wall, used := cur.At.Sub(prev.At), cur.CPU-prev.CPU; wall > 0 && used >= 0 {
 		c.RateCpus = proto.Float64(float64(used) / float64(wall))
 	}
-	if now.Periods > before.Periods && now.ThrottledPeriods >= before.ThrottledPeriods {
-		share := float64(now.ThrottledPeriods-before.ThrottledPeriods) / float64(now.Periods-before.Periods)
+	if cur.Periods > prev.Periods && cur.ThrottledPeriods >= prev.ThrottledPeriods {
+		share := float64(cur.ThrottledPeriods-prev.ThrottledPeriods) / float64(cur.Periods-prev.Periods)
 		c.ThrottledShare = proto.Float64(min(1, share))
 	}
 	return c
 }
 
-func memory(now isolator.Usage) *usage.Memory {
+func memory(cur isolator.Usage) *usage.Memory {
 	m := &usage.Memory{
-		CurrentBytes:    proto.Uint64(now.MemCurrentBytes),
-		WorkingSetBytes: proto.Uint64(now.MemWorkingSetBytes),
-		AnonBytes:       proto.Uint64(now.MemAnonBytes),
-		FileBytes:       proto.Uint64(now.MemFileBytes),
-		KernelBytes:     proto.Uint64(now.MemKernelBytes),
-		OomEvents:       proto.Uint64(now.OOMEvents),
-		OomKills:        proto.Uint64(now.OOMKills),
-		Pressure:        pressure(now.MemPressure),
+		CurrentBytes:    proto.Uint64(cur.MemCurrentBytes),
+		WorkingSetBytes: proto.Uint64(cur.MemWorkingSetBytes),
+		AnonBytes:       proto.Uint64(cur.MemAnonBytes),
+		FileBytes:       proto.Uint64(cur.MemFileBytes),
+		KernelBytes:     proto.Uint64(cur.MemKernelBytes),
+		OomEvents:       proto.Uint64(cur.OOMEvents),
+		OomKills:        proto.Uint64(cur.OOMKills),
+		Pressure:        pressure(cur.MemPressure),
 	}
-	if now.MemPeakBytes > 0 {
-		m.PeakBytes = proto.Uint64(now.MemPeakBytes)
+	if cur.MemPeakBytes > 0 {
+		m.PeakBytes = proto.Uint64(cur.MemPeakBytes)
 	}
 	return m
 }
 
+// pressure converts the kernel's pressure stall information (PSI), which is nil if unavailable.
 func pressure(p *isolator.Pressure) *usage.Pressure {
 	if p == nil {
 		return nil

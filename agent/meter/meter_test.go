@@ -1,8 +1,5 @@
 package meter
 
-// Goal: rates come from two samples and nothing impossible comes from counters
-// that run backwards; limits are told only where there are any.
-
 import (
 	"testing"
 	"time"
@@ -20,9 +17,10 @@ import (
 
 var epoch = time.Unix(1767323045, 500e6)
 
-var before = isolator.Usage{At: epoch, CPU: time.Second, Periods: 10, ThrottledPeriods: 2}
+// prevSample and curSample are two samples of one container, taken two seconds apart.
+var prevSample = isolator.Usage{At: epoch, CPU: time.Second, Periods: 10, ThrottledPeriods: 2}
 
-var now = isolator.Usage{
+var curSample = isolator.Usage{
 	At: epoch.Add(2 * time.Second), CPU: 2 * time.Second, CPUUser: 1500 * time.Millisecond, CPUSystem: 500 * time.Millisecond,
 	Periods: 30, ThrottledPeriods: 7, Throttled: time.Second,
 	MemCurrentBytes: 100, MemPeakBytes: 120, MemWorkingSetBytes: 80, MemAnonBytes: 60, MemFileBytes: 30, MemKernelBytes: 10,
@@ -30,8 +28,10 @@ var now = isolator.Usage{
 	IOPressure: &isolator.Pressure{SomeAvg10: 1.5, SomeTotal: time.Millisecond},
 }
 
+// TestContainer checks a container's complete report, including the rates between two samples.
 func TestContainer(t *testing.T) {
-	got := Container(&before, now, isolator.Limits{CPURequestMilli: 500, CPULimitMilli: 1500, MemRequestBytes: 64, MemLimitBytes: 128})
+	got := Container(&prevSample, curSample,
+		isolator.Limits{CPURequestMilli: 500, CPULimitMilli: 1500, MemRequestBytes: 64, MemLimitBytes: 128})
 	want := &usage.ContainerUsage{}
 	text := `timestamp: 1767323047.5
 		cpu { request_cpus: 0.5 limit_cpus: 1.5 usage_micros: 2000000 user_micros: 1500000 system_micros: 500000 rate_cpus: 0.5
@@ -48,38 +48,44 @@ func TestContainer(t *testing.T) {
 	}
 }
 
+// TestRatesNeedTwoSamplesThatFit checks that rates are unset if the previous sample is missing, is
+// identical to the current one, or has higher counters.
 func TestRatesNeedTwoSamplesThatFit(t *testing.T) {
-	backwards := now
+	backwards := curSample
 	backwards.At, backwards.CPU, backwards.Periods = epoch.Add(time.Hour), time.Hour, 1<<40
-	for name, b := range map[string]*isolator.Usage{"none": nil, "backwards": &backwards, "the same": &now} {
-		c := Container(b, now, isolator.Limits{}).GetCpu()
+	for name, b := range map[string]*isolator.Usage{"none": nil, "backwards": &backwards, "the same": &curSample} {
+		c := Container(b, curSample, isolator.Limits{}).GetCpu()
 		if c.RateCpus != nil || c.ThrottledShare != nil {
-			t.Errorf("%s before: rate %v, share %v", name, c.RateCpus, c.ThrottledShare)
+			t.Errorf("previous sample %q: got rate %v and throttled share %v, want neither", name, c.RateCpus, c.ThrottledShare)
 		}
 	}
 }
 
+// TestNoCeilingIsNoLimit checks that both report formats omit limits that are zero or
+// isolator.Unlimited.
 func TestNoCeilingIsNoLimit(t *testing.T) {
 	for _, l := range []isolator.Limits{{}, {CPULimitMilli: isolator.Unlimited, MemLimitBytes: isolator.Unlimited}} {
 		u := Container(nil, isolator.Usage{At: epoch}, l)
 		if u.Cpu.LimitCpus != nil || u.Memory.LimitBytes != nil || u.Memory.PeakBytes != nil || u.Pids.Limit != nil {
-			t.Errorf("limits of %+v: %v", l, u)
+			t.Errorf("Container with %+v = %v, want no limits or peak", l, u)
 		}
 		if s := Statistics(isolator.Usage{At: epoch}, l); s.CpusLimit != nil || s.MemLimitBytes != nil {
-			t.Errorf("statistics of %+v: %v", l, s)
+			t.Errorf("Statistics with %+v = %v, want no limits", l, s)
 		}
 	}
 }
 
+// TestNode checks that the machine's report contains its CPU rate, and its capacity as the limits.
 func TestNode(t *testing.T) {
-	u := Node(&before, node.Sample{CPUs: 4, MemTotalBytes: 1000, Used: now})
+	u := Node(&prevSample, node.Sample{CPUs: 4, MemTotalBytes: 1000, Used: curSample})
 	if u.GetCpu().GetLimitCpus() != 4 || u.GetCpu().GetRateCpus() != 0.5 || u.GetMemory().GetLimitBytes() != 1000 {
-		t.Errorf("node %v", u)
+		t.Errorf("Node = %v, want 4 CPUs, a rate of 0.5 and 1000 bytes", u)
 	}
 }
 
+// TestStatistics checks the conversion to Mesos's format, and that 32-bit counters saturate.
 func TestStatistics(t *testing.T) {
-	got := Statistics(now, isolator.Limits{CPURequestMilli: 500, CPULimitMilli: 1500, MemRequestBytes: 64, MemLimitBytes: 128})
+	got := Statistics(curSample, isolator.Limits{CPURequestMilli: 500, CPULimitMilli: 1500, MemRequestBytes: 64, MemLimitBytes: 128})
 	want := &v1.ResourceStatistics{}
 	text := `timestamp: 1767323047.5 cpus_user_time_secs: 1.5 cpus_system_time_secs: 0.5 cpus_limit: 1.5 cpus_soft_limit: 0.5
 		cpus_nr_periods: 30 cpus_nr_throttled: 7 cpus_throttled_time_secs: 1 mem_total_bytes: 100 mem_rss_bytes: 60 mem_anon_bytes: 60
@@ -90,7 +96,8 @@ func TestStatistics(t *testing.T) {
 	if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
 		t.Errorf("statistics (-want +got):\n%s", diff)
 	}
-	if !proto.Equal(Statistics(isolator.Usage{Periods: 1 << 40}, isolator.Limits{}), Statistics(isolator.Usage{Periods: 1<<32 - 1}, isolator.Limits{})) {
+	if !proto.Equal(Statistics(isolator.Usage{Periods: 1 << 40}, isolator.Limits{}),
+		Statistics(isolator.Usage{Periods: 1<<32 - 1}, isolator.Limits{})) {
 		t.Error("a counter overflowed its field")
 	}
 }

@@ -9,26 +9,26 @@ import (
 	"mezzo/isolator"
 )
 
-// Statistics returns a container's sample as Mesos reports it, for /monitor/statistics and others.
+// Statistics converts a container's usage sample to Mesos's format, as served by endpoints such as
+// /monitor/statistics.
 //
-// Source: mesos isolators/cgroups/subsystems/memory.cpp for what rss, cache and
-// total are.
-func Statistics(now isolator.Usage, l isolator.Limits) *v1.ResourceStatistics {
+// Source: mesos isolators/cgroups/subsystems/memory.cpp for the meaning of rss, cache and total.
+func Statistics(sample isolator.Usage, l isolator.Limits) *v1.ResourceStatistics {
 	s := &v1.ResourceStatistics{
-		Timestamp:             proto.Float64(unixSeconds(now.At)),
-		CpusUserTimeSecs:      proto.Float64(now.CPUUser.Seconds()),
-		CpusSystemTimeSecs:    proto.Float64(now.CPUSystem.Seconds()),
+		Timestamp:             proto.Float64(unixSeconds(sample.At)),
+		CpusUserTimeSecs:      proto.Float64(sample.CPUUser.Seconds()),
+		CpusSystemTimeSecs:    proto.Float64(sample.CPUSystem.Seconds()),
 		CpusSoftLimit:         proto.Float64(float64(l.CPURequestMilli) / 1000),
-		CpusNrPeriods:         clamp(now.Periods),
-		CpusNrThrottled:       clamp(now.ThrottledPeriods),
-		CpusThrottledTimeSecs: proto.Float64(now.Throttled.Seconds()),
-		MemTotalBytes:         proto.Uint64(now.MemCurrentBytes),
-		MemRssBytes:           proto.Uint64(now.MemAnonBytes),
-		MemAnonBytes:          proto.Uint64(now.MemAnonBytes),
-		MemFileBytes:          proto.Uint64(now.MemFileBytes),
-		MemCacheBytes:         proto.Uint64(now.MemFileBytes),
+		CpusNrPeriods:         clamp(sample.Periods),
+		CpusNrThrottled:       clamp(sample.ThrottledPeriods),
+		CpusThrottledTimeSecs: proto.Float64(sample.Throttled.Seconds()),
+		MemTotalBytes:         proto.Uint64(sample.MemCurrentBytes),
+		MemRssBytes:           proto.Uint64(sample.MemAnonBytes),
+		MemAnonBytes:          proto.Uint64(sample.MemAnonBytes),
+		MemFileBytes:          proto.Uint64(sample.MemFileBytes),
+		MemCacheBytes:         proto.Uint64(sample.MemFileBytes),
 		MemSoftLimitBytes:     proto.Uint64(uint64(max(0, l.MemRequestBytes))),
-		Threads:               clamp(now.Pids),
+		Threads:               clamp(sample.Pids),
 	}
 	if l.CPULimitMilli > 0 {
 		s.CpusLimit = proto.Float64(float64(l.CPULimitMilli) / 1000)
@@ -39,5 +39,5 @@ func Statistics(now isolator.Usage, l isolator.Limits) *v1.ResourceStatistics {
 	return s
 }
 
-// clamp limits a counter to what its field in Mesos's messages can have.
+// clamp converts a counter to one of Mesos's 32-bit fields, saturating instead of wrapping around.
 func clamp(n uint64) *uint32 { return proto.Uint32(uint32(min(n, math.MaxUint32))) }

@@ -1,17 +1,18 @@
-// Package probe says when a task is checked, and what follows from the results: for its health check
-// and for its general check. It is pure: time and outcomes come in.
+// Package probe schedules a task's checks and interprets their results. A task can have a health
+// check (TaskInfo.health_check) and a general check (TaskInfo.check). The package is pure: the
+// caller passes in the time and the outcomes, and mezzo/agent/prober runs the attempts.
 //
 //	Start ─ delay ─▶ Due ─▶ attempt ─▶ Result ─ interval ─▶ Due …
 //
-// A health check counts failures in a row. Failures within the grace period count only if the task
-// was healthy before. The framework learns of every failure that counts, and of the first success
-// after a failure. After enough failures the task is killed. Of a general check the framework
-// learns each result that differs from the one before.
+// A health check counts consecutive failures. Failures during the grace period are ignored unless
+// the task has already been healthy. Every counted failure is reported to the framework, as are the
+// first success and each success that follows a failure. After enough failures, the task is killed.
+// A general check never kills the task, and its result is reported whenever it changes.
 //
 // # Invariants
 //
-//  1. At most one attempt is under way.
-//  2. A result is accepted once, and only from the attempt that is under way.
+//  1. Each check has at most one attempt in flight.
+//  2. A result is accepted only once, and only from the attempt in flight.
 //
 // Source: mesos checks/health_checker.cpp, checks/checker_process.cpp.
 package probe

@@ -6,9 +6,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// Config says how a task is checked.
+// Config contains the timing and thresholds of a task's health check or general check.
 type Config struct {
-	Delay, Interval time.Duration
+	Delay, Interval time.Duration // wait before the first attempt, and between a result and the next attempt
 	Timeout         time.Duration // time limit of one attempt; 0 for none
 	Grace           time.Duration // time after the task's start in which a health check may still fail
 	MaxFailures     int           // failed health checks in a row after which the task is killed; at least 1
@@ -36,59 +36,64 @@ func OfCheck(c *v1.CheckInfo) Config {
 
 // Outcome is the result of one attempt.
 type Outcome struct {
-	Done bool   // there was an answer or a refusal in time
-	OK   bool   // the answer is that of a healthy task
-	Code int    // exit code of a command, or status of an HTTP answer
-	Why  string // why it is not OK, for people
+	Done bool   // the command exited, an HTTP response arrived, or a TCP dial returned
+	OK   bool   // the attempt succeeded
+	Code int    // exit code of a command, or HTTP status code
+	Why  string // human-readable reason for a failure
 }
 
-// Attempt is an attempt that must be made. Result takes its outcome, with its number.
+// Attempt asks the caller to run a check once. The caller must then pass the outcome and Number to
+// Result, which uses the number to detect stale results.
 type Attempt struct {
 	Number  uint64
 	Timeout time.Duration
 }
 
-// timer says when attempts are due.
+// timer schedules the attempts of one check, one at a time. Health and Check embed it.
 type timer struct {
-	cfg    Config
-	next   time.Time // when the next attempt is due; zero before the start
-	number uint64    // number of the newest attempt
-	flying bool      // an attempt is under way
+	cfg      Config
+	next     time.Time // when the next attempt is due; zero before the start
+	number   uint64    // number of the newest attempt
+	inFlight bool      // an attempt is under way
 }
 
-func (t *timer) start(at time.Time) { t.next, t.flying = at, false }
+func (t *timer) start(at time.Time) { t.next, t.inFlight = at, false }
 
-// Due returns the next attempt if it is time for it.
+// Due returns the next attempt and marks it as in flight. It returns false if no attempt is due at
+// now.
 func (t *timer) Due(now time.Time) (Attempt, bool) {
-	if t.next.IsZero() || t.flying || now.Before(t.next) {
+	if t.next.IsZero() || t.inFlight || now.Before(t.next) {
 		return Attempt{}, false
 	}
 	t.number++
-	t.flying = true
+	t.inFlight = true
 	return Attempt{t.number, t.cfg.Timeout}, true
 }
 
-// NextWake returns when Due will return an attempt; false if none is planned.
-func (t *timer) NextWake() (time.Time, bool) { return t.next, !t.next.IsZero() && !t.flying }
+// NextWake returns when the next attempt is due. It returns false if the check has not started or an
+// attempt is in flight.
+func (t *timer) NextWake() (time.Time, bool) { return t.next, !t.next.IsZero() && !t.inFlight }
 
-// landed reports whether a result is that of the attempt under way, and then plans the next one.
-func (t *timer) landed(now time.Time, number uint64) bool {
-	if !t.flying || number != t.number {
+// complete finishes the attempt with the given number and schedules the next one. It returns false,
+// and changes nothing, if that attempt is not in flight.
+func (t *timer) complete(now time.Time, number uint64) bool {
+	if !t.inFlight || number != t.number {
 		return false
 	}
-	t.flying, t.next = false, now.Add(t.cfg.Interval)
+	t.inFlight, t.next = false, now.Add(t.cfg.Interval)
 	return true
 }
 
-// Health is a task's health check. NewHealth makes one.
+// Health is the state of a task's health check. It decides which results are reported to the
+// framework, and when the task must be killed. Create one with NewHealth.
 type Health struct {
 	timer
-	started  time.Time // when the task, or this agent process, started
-	counted  bool      // there was a result that counted
-	failures int       // consecutive failures that counted
+	started     time.Time // when the task, or this agent process, started
+	healthKnown bool      // a result has been reported, so the grace period no longer applies
+	failures    int       // consecutive failures, excluding those ignored in the grace period
 }
 
-// NewHealth makes a health check. Start or Resume must follow.
+// NewHealth returns a health check that is idle until Start or Resume is called.
 func NewHealth(c Config) *Health { return &Health{timer: timer{cfg: c}} }
 
 // Start starts the check of a task that has just started.
@@ -97,10 +102,10 @@ func (h *Health) Start(now time.Time) {
 	h.start(now.Add(h.cfg.Delay))
 }
 
-// Resume continues with a task of an earlier agent process. reported is the health that the framework
-// knows; nil if it knows none.
+// Resume restarts the check after an agent restart. reported is the health that was last reported to
+// the framework, or nil if there was none.
 func (h *Health) Resume(now time.Time, reported *bool) {
-	h.started, h.counted = now, reported != nil
+	h.started, h.healthKnown = now, reported != nil
 	if reported != nil && !*reported {
 		h.failures = 1 // so that a success is reported
 	}
@@ -109,41 +114,43 @@ func (h *Health) Resume(now time.Time, reported *bool) {
 
 // Verdict is the action that a result of a health check calls for.
 type Verdict struct {
-	Report  bool // the framework must learn it
+	Report  bool // the result must be reported to the framework
 	Healthy bool
 	Kill    bool // the task has failed too often
 }
 
-// Result takes the outcome of an attempt. It ignores the outcome of an earlier attempt.
+// Result records whether the attempt with the given number succeeded. It returns the zero Verdict
+// for a stale result, and for a failure that the grace period excuses.
 func (h *Health) Result(now time.Time, number uint64, ok bool) Verdict {
-	if !h.landed(now, number) {
+	if !h.complete(now, number) {
 		return Verdict{}
 	}
 	if ok {
-		news := !h.counted || h.failures > 0
-		h.counted, h.failures = true, 0
-		return Verdict{Report: news, Healthy: true}
+		changed := !h.healthKnown || h.failures > 0
+		h.healthKnown, h.failures = true, 0
+		return Verdict{Report: changed, Healthy: true}
 	}
-	if !h.counted && now.Sub(h.started) <= h.cfg.Grace && h.cfg.Grace > 0 {
+	if !h.healthKnown && now.Sub(h.started) <= h.cfg.Grace && h.cfg.Grace > 0 {
 		return Verdict{}
 	}
-	h.counted = true
+	h.healthKnown = true
 	h.failures++
 	return Verdict{Report: true, Kill: h.failures >= h.cfg.MaxFailures}
 }
 
-// Failures returns how many failures in a row counted.
+// Failures returns the number of consecutive failures, excluding those ignored in the grace period.
 func (h *Health) Failures() int { return h.failures }
 
-// Check is a task's general check. NewCheck makes one.
+// Check is the state of a task's general check (TaskInfo.check), whose results are passed on to the
+// framework without interpretation. Create one with NewCheck.
 type Check struct {
 	timer
-	kind v1.CheckInfo_Type
-	last Outcome // the newest outcome
-	any  bool    // there was an outcome
+	kind      v1.CheckInfo_Type
+	last      Outcome // the newest outcome
+	hasResult bool    // last is valid
 }
 
-// NewCheck makes a check. Start or Resume must follow.
+// NewCheck returns a general check that is idle until Start or Resume is called.
 func NewCheck(kind v1.CheckInfo_Type, c Config) *Check {
 	return &Check{timer: timer{cfg: c}, kind: kind}
 }
@@ -151,21 +158,22 @@ func NewCheck(kind v1.CheckInfo_Type, c Config) *Check {
 // Start starts the check of a task that has just started.
 func (c *Check) Start(now time.Time) { c.start(now.Add(c.cfg.Delay)) }
 
-// Resume continues with a task of an earlier agent process.
+// Resume restarts the check after an agent restart.
 func (c *Check) Resume(now time.Time) { c.start(now.Add(c.cfg.Interval)) }
 
-// Result takes the outcome of an attempt, and reports whether it differs from the one before.
+// Result records the outcome of an attempt, and reports whether it differs from the previous
+// outcome. It returns false for a stale result.
 func (c *Check) Result(now time.Time, number uint64, o Outcome) bool {
-	if !c.landed(now, number) {
+	if !c.complete(now, number) {
 		return false
 	}
-	same := c.any && c.last.Done == o.Done && c.last.OK == o.OK && c.last.Code == o.Code
-	c.last, c.any = o, true
+	same := c.hasResult && c.last.Done == o.Done && c.last.OK == o.OK && c.last.Code == o.Code
+	c.last, c.hasResult = o, true
 	return !same
 }
 
-// Status returns the newest result for frameworks. Before the first one, only the check's type is
-// set.
+// Status returns the latest result in the form used in status updates. Before the first result, it
+// contains only the check's type and an empty message of that type.
 func (c *Check) Status() *v1.CheckStatusInfo {
 	s := &v1.CheckStatusInfo{Type: c.kind.Enum()}
 	switch c.kind {
@@ -183,11 +191,11 @@ func (c *Check) Status() *v1.CheckStatusInfo {
 		}
 	case v1.CheckInfo_TCP:
 		s.Tcp = &v1.CheckStatusInfo_Tcp{}
-		if c.any {
+		if c.hasResult {
 			ok := c.last.OK
 			s.Tcp.Succeeded = &ok
 		}
-	default: // the task was refused
+	default: // a task with an unknown check type is rejected
 	}
 	return s
 }

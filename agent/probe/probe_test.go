@@ -1,8 +1,6 @@
 package probe
 
-// Goal: attempts come when Mesos's would, and their results say what its would.
-// Method: tables of outcomes with the verdicts they must give, and random lives
-// against a naive count.
+// These tests check that attempts are scheduled, and their results interpreted, as in Mesos.
 
 import (
 	"fmt"
@@ -18,6 +16,8 @@ import (
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
+// TestDefaults checks that unset fields get Mesos's defaults, that fractional seconds are kept, and
+// that MaxFailures is at least 1.
 func TestDefaults(t *testing.T) {
 	want := Config{Delay: 15 * time.Second, Interval: 10 * time.Second, Timeout: 20 * time.Second, Grace: 10 * time.Second, MaxFailures: 3}
 	if got := OfHealthCheck(&v1.HealthCheck{}); got != want {
@@ -29,13 +29,14 @@ func TestDefaults(t *testing.T) {
 	}
 	got := OfHealthCheck(&v1.HealthCheck{ConsecutiveFailures: proto.Uint32(0), IntervalSeconds: proto.Float64(0.5)})
 	if got.MaxFailures != 1 || got.Interval != 500*time.Millisecond {
-		t.Errorf("given: %+v", got)
+		t.Errorf("health check with explicit values: %+v", got)
 	}
 }
 
-// life runs attempts of the given outcomes and writes what follows: "-" nothing,
-// "h" healthy, "u" unhealthy, "K" unhealthy and to be killed.
-func life(h *Health, outcomes string, each time.Duration) string {
+// runAttempts starts h and runs one attempt per character of outcomes: '+' succeeds and '-' fails.
+// It returns one character per verdict: '-' for no report, 'h' for healthy, 'u' for unhealthy, and
+// 'K' for kill.
+func runAttempts(h *Health, outcomes string, attemptDuration time.Duration) string {
 	now := epoch
 	h.Start(now)
 	var out strings.Builder
@@ -52,7 +53,7 @@ func life(h *Health, outcomes string, each time.Duration) string {
 		if _, again := h.Due(now); again {
 			return "due twice"
 		}
-		now = now.Add(each)
+		now = now.Add(attemptDuration)
 		v := h.Result(now, a.Number, o == '+')
 		switch {
 		case !v.Report:
@@ -68,10 +69,12 @@ func life(h *Health, outcomes string, each time.Duration) string {
 	return out.String()
 }
 
+// TestHealth checks the verdicts for fixed sequences of outcomes, with and without a grace period.
+// See runAttempts for the notation.
 func TestHealth(t *testing.T) {
 	cfg := Config{Interval: time.Second, MaxFailures: 3}
-	graceful := cfg
-	graceful.Grace = 2500 * time.Millisecond
+	withGrace := cfg
+	withGrace.Grace = 2500 * time.Millisecond
 	for _, row := range []struct {
 		cfg            Config
 		outcomes, want string
@@ -81,17 +84,19 @@ func TestHealth(t *testing.T) {
 		{cfg, "+--+--+", "huuhuuh"},
 		{cfg, "+---", "huuK"},
 		{cfg, "----", "uuKK"},
-		{graceful, "------", "---uuK"},
-		{graceful, "+---", "huuK"},
-		{graceful, "-+---", "-huuK"},
+		{withGrace, "------", "---uuK"},
+		{withGrace, "+---", "huuK"},
+		{withGrace, "-+---", "-huuK"},
 		{Config{Interval: time.Second, MaxFailures: 1}, "+-", "hK"},
 	} {
-		if got := life(NewHealth(row.cfg), row.outcomes, 0); got != row.want {
-			t.Errorf("%s of %+v: %s, want %s", row.outcomes, row.cfg, got, row.want)
+		if got := runAttempts(NewHealth(row.cfg), row.outcomes, 0); got != row.want {
+			t.Errorf("outcomes %s with %+v: got %s, want %s", row.outcomes, row.cfg, got, row.want)
 		}
 	}
 }
 
+// TestTimes checks the initial delay, that the interval starts when an attempt finishes, and that
+// unexpected and duplicate results are ignored.
 func TestTimes(t *testing.T) {
 	h := NewHealth(Config{Delay: 5 * time.Second, Interval: 2 * time.Second, Timeout: time.Second, MaxFailures: 1})
 	if _, ok := h.NextWake(); ok {
@@ -103,28 +108,30 @@ func TestTimes(t *testing.T) {
 	}
 	a, ok := h.Due(epoch.Add(5 * time.Second))
 	if !ok || a.Timeout != time.Second {
-		t.Errorf("%+v, %v", a, ok)
+		t.Errorf("Due after the delay = %+v, %v; want an attempt with a timeout of 1s", a, ok)
 	}
 	if v := h.Result(epoch.Add(6*time.Second), a.Number+1, false); v.Report {
-		t.Error("a result that nobody awaits was taken")
+		t.Error("a result with the wrong attempt number was accepted")
 	}
 	h.Result(epoch.Add(9*time.Second), a.Number, true)
 	if at, ok := h.NextWake(); !ok || !at.Equal(epoch.Add(11*time.Second)) {
-		t.Errorf("next at %v, want the interval after the end of the last", at)
+		t.Errorf("next attempt at %v, want one interval after the last result", at)
 	}
 	if v := h.Result(epoch.Add(9*time.Second), a.Number, false); v.Report {
-		t.Error("a result was taken twice")
+		t.Error("a result was accepted twice")
 	}
 }
 
+// TestResume checks whether the first result after an agent restart is reported, for each
+// combination of that result and the previously reported health.
 func TestResume(t *testing.T) {
 	yes, no := true, false
 	for _, row := range []struct {
-		told       *bool
+		reported   *bool
 		ok, report bool
 	}{{nil, true, true}, {nil, false, false}, {&yes, true, false}, {&yes, false, true}, {&no, true, true}, {&no, false, true}} {
 		h := NewHealth(Config{Interval: time.Second, Grace: time.Minute, MaxFailures: 3})
-		h.Resume(epoch, row.told)
+		h.Resume(epoch, row.reported)
 		a, _ := h.Due(epoch.Add(time.Second))
 		if v := h.Result(epoch.Add(time.Second), a.Number, row.ok); v.Report != row.report {
 			t.Errorf("%+v: %+v", row, v)
@@ -132,13 +139,16 @@ func TestResume(t *testing.T) {
 	}
 }
 
+// TestCheck checks the statuses that each type of general check reports. In want, "|" separates
+// attempts, "=" is an unchanged result, and an empty item is a status without a value.
 func TestCheck(t *testing.T) {
 	for _, row := range []struct {
 		kind     v1.CheckInfo_Type
 		outcomes []Outcome
 		want     string
 	}{
-		{v1.CheckInfo_COMMAND, []Outcome{{Done: true, OK: true}, {Done: true, OK: true}, {Done: true, Code: 3}, {}}, "exit_code:0|=|exit_code:3|"},
+		{v1.CheckInfo_COMMAND, []Outcome{{Done: true, OK: true}, {Done: true, OK: true}, {Done: true, Code: 3}, {}},
+			"exit_code:0|=|exit_code:3|"},
 		{v1.CheckInfo_HTTP, []Outcome{{Done: true, Code: 200}, {Done: true, Code: 500}, {}, {}}, "status_code:200|status_code:500||="},
 		{v1.CheckInfo_TCP, []Outcome{{Done: true, OK: true}, {Done: true}, {}}, "succeeded:true|succeeded:false|succeeded:false"},
 	} {
@@ -165,10 +175,11 @@ func TestCheck(t *testing.T) {
 		}
 	}
 	if s := NewCheck(v1.CheckInfo_HTTP, Config{}).Status(); s.Http == nil || s.Http.StatusCode != nil {
-		t.Errorf("before the first: %v", s)
+		t.Errorf("status before the first result = %v, want an empty HTTP result", s)
 	}
 }
 
+// TestRandomHealth checks the verdicts for random outcomes and settings against a naive model.
 func TestRandomHealth(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := Config{
@@ -176,28 +187,28 @@ func TestRandomHealth(t *testing.T) {
 			MaxFailures: rapid.IntRange(1, 4).Draw(t, "max"),
 		}
 		outcomes := rapid.StringOfN(rapid.SampledFrom([]rune("+-")), 0, 12, -1).Draw(t, "outcomes")
-		got := life(NewHealth(cfg), outcomes, 0)
-		// The naive count: attempt i is at i seconds.
-		row, known, want := 0, false, ""
+		got := runAttempts(NewHealth(cfg), outcomes, 0)
+		// Compute the expected verdicts. Attempt i runs i seconds after the start.
+		failures, known, want := 0, false, ""
 		for i, o := range outcomes {
 			switch {
-			case o == '+' && (row > 0 || !known):
+			case o == '+' && (failures > 0 || !known):
 				want += "h"
 			case o == '+' || !known && cfg.Grace > 0 && time.Duration(i)*time.Second <= cfg.Grace:
 				want += "-"
-			case row+1 >= cfg.MaxFailures:
+			case failures+1 >= cfg.MaxFailures:
 				want += "K"
 			default:
 				want += "u"
 			}
 			if o == '+' {
-				row, known = 0, true
+				failures, known = 0, true
 			} else if want[i] != '-' {
-				row, known = row+1, true
+				failures, known = failures+1, true
 			}
 		}
 		if got != want {
-			t.Fatalf("%s of %+v: %s, want %s", outcomes, cfg, got, want)
+			t.Fatalf("outcomes %s with %+v: got %s, want %s", outcomes, cfg, got, want)
 		}
 	})
 }

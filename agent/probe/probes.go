@@ -18,35 +18,38 @@ const (
 	GeneralCheck
 )
 
-// Probes are the checks of one task, and their newest results. ForTask makes them.
+// Probes combines the health check and the general check of one task with their latest results. The
+// agent's core creates one per task with ForTask, calls Due at the time that NextWake returns, and
+// passes each outcome to Result.
 type Probes struct {
-	health  *Health // nil if the task has no health check
-	check   *Check  // nil if it has no general check
-	healthy *bool   // nil before the first result of the health check that counts
-	status  *v1.CheckStatusInfo
+	health  *Health             // nil if the task has no health check
+	check   *Check              // nil if it has no general check
+	healthy *bool               // last reported health; nil if none has been reported
+	status  *v1.CheckStatusInfo // latest result of the general check
 }
 
-// ForTask returns the checks of a task. Start or Resume must follow once it runs.
-func ForTask(i *v1.TaskInfo) (p Probes) {
-	if h := i.GetHealthCheck(); h != nil {
+// ForTask returns the checks of a task. Call Start or Resume once the task is running.
+func ForTask(info *v1.TaskInfo) (p Probes) {
+	if h := info.GetHealthCheck(); h != nil {
 		p.health = NewHealth(OfHealthCheck(h))
 	}
-	if c := i.GetCheck(); c != nil {
+	if c := info.GetCheck(); c != nil {
 		p.check = NewCheck(c.GetType(), OfCheck(c))
 		p.status = p.check.Status()
 	}
 	return p
 }
 
-// Restore takes over the results in the newest status of a task of an earlier process.
+// Restore recovers the check results from the task's newest status after an agent restart. It must
+// be called before Resume.
 func (p *Probes) Restore(newest *v1.TaskStatus) {
 	if p.healthy = newest.Healthy; newest.GetCheckStatus() != nil {
 		p.status = newest.GetCheckStatus()
 	}
 }
 
-// Describe adds the newest results to a status. Mesos leaves out those of the general check while the
-// task is starting.
+// Describe copies the latest results into s. Like Mesos, it omits the result of the general check
+// from TASK_STARTING.
 func (p *Probes) Describe(s *v1.TaskStatus) {
 	if s.Healthy = p.healthy; s.GetState() != v1.TaskState_TASK_STARTING {
 		s.CheckStatus = p.status
@@ -63,7 +66,7 @@ func (p *Probes) Start(now time.Time) {
 	}
 }
 
-// Resume continues with the checks of a task that an earlier process launched.
+// Resume restarts the checks after an agent restart.
 func (p *Probes) Resume(now time.Time) {
 	if p.health != nil {
 		p.health.Resume(now, p.healthy)
@@ -73,7 +76,8 @@ func (p *Probes) Resume(now time.Time) {
 	}
 }
 
-// Due calls start for each attempt that must be made now. Result takes the outcome.
+// Due calls start for each attempt that is due. The caller must pass the attempt's outcome to
+// Result.
 func (p *Probes) Due(now time.Time, start func(Kind, Attempt)) {
 	if p.health != nil {
 		if a, ok := p.health.Due(now); ok {
@@ -87,27 +91,28 @@ func (p *Probes) Due(now time.Time, start func(Kind, Attempt)) {
 	}
 }
 
-// NextWake returns when Due will start an attempt; false if none is planned.
+// NextWake returns when the next attempt of either check is due, or false if none is scheduled.
 func (p *Probes) NextWake() (next time.Time, ok bool) {
 	if p.health != nil {
 		next, ok = p.health.NextWake()
 	}
 	if p.check != nil {
-		if at, planned := p.check.NextWake(); planned && (!ok || at.Before(next)) {
+		if at, scheduled := p.check.NextWake(); scheduled && (!ok || at.Before(next)) {
 			next, ok = at, true
 		}
 	}
 	return next, ok
 }
 
-// News is what the framework must learn of a result.
+// News describes the status update that a check result requires.
 type News struct {
 	Reason  v1.TaskStatus_Reason
 	Message string
-	Kill    bool // the task must end, because its health check failed too often
+	Kill    bool // the task must be killed because its health check failed too often
 }
 
-// Result takes the outcome of an attempt; nil if the framework need not learn it.
+// Result records the outcome of an attempt. It returns the update to send to the framework, or nil
+// if there is nothing to report.
 func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *News {
 	switch {
 	case kind == HealthCheck && p.health != nil:

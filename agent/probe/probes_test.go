@@ -10,8 +10,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestProbes: both checks of a task run side by side, its statuses have the newest results, and too many
-// failures of the health check kill it.
+// TestProbes checks that both checks of a task run independently, that statuses carry their latest
+// results, that repeated health check failures kill the task, and that the checks resume after an
+// agent restart.
 func TestProbes(t *testing.T) {
 	info := &v1.TaskInfo{
 		HealthCheck: &v1.HealthCheck{DelaySeconds: proto.Float64(2), GracePeriodSeconds: proto.Float64(0), ConsecutiveFailures: proto.Uint32(2)},
@@ -20,10 +21,10 @@ func TestProbes(t *testing.T) {
 	p := ForTask(info)
 	p.Start(epoch)
 	now, news := epoch, []*News{}
-	for range 4 { // each check twice
+	for range 4 { // the checks alternate: the general check succeeds, then the health check fails
 		at, ok := p.NextWake()
 		if !ok || !at.After(now) && now != epoch {
-			t.Fatalf("next at %v, after %v", at, now)
+			t.Fatalf("next attempt at %v, want one after %v", at, now)
 		}
 		now = at
 		p.Due(now, func(k Kind, a Attempt) {
@@ -37,7 +38,7 @@ func TestProbes(t *testing.T) {
 		t.Errorf("the first failure: %+v", first)
 	}
 	if news[2] != nil {
-		t.Errorf("the framework learns a result twice: %+v", news[2])
+		t.Errorf("an unchanged result was reported: %+v", news[2])
 	}
 	if last := news[3]; last == nil || !last.Kill || !strings.Contains(last.Message, "2 times in a row") {
 		t.Errorf("the last failure: %+v", last)
@@ -48,19 +49,19 @@ func TestProbes(t *testing.T) {
 		t.Errorf("the newest status: %v", s)
 	}
 
-	again := ForTask(info)
-	again.Restore(s)
-	again.Resume(now)
-	if at, ok := again.NextWake(); !ok || at != now.Add(10*time.Second) {
-		t.Errorf("after a restart of the agent, next at %v", at)
+	restored := ForTask(info)
+	restored.Restore(s)
+	restored.Resume(now)
+	if at, ok := restored.NextWake(); !ok || at != now.Add(10*time.Second) {
+		t.Errorf("after a restart of the agent, the next attempt is at %v, want it one interval later", at)
 	}
 	news = nil
-	again.Due(now.Add(time.Minute), func(k Kind, a Attempt) {
+	restored.Due(now.Add(time.Minute), func(k Kind, a Attempt) {
 		if k == HealthCheck {
-			news = append(news, again.Result(now, k, a.Number, Outcome{OK: true}))
+			news = append(news, restored.Result(now, k, a.Number, Outcome{OK: true}))
 		}
 	})
 	if len(news) != 1 || news[0] == nil {
-		t.Errorf("the framework does not learn that the task is healthy again")
+		t.Errorf("the task's return to health was not reported")
 	}
 }

@@ -8,26 +8,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inNetns calls f in the network namespace of a process, on a dedicated thread, which ends with f.
+// inNetns calls f in the network namespace of process pid, so that a check can reach the task's
+// loopback address. If pid is 0 or shares the agent's namespace, f is called directly.
+//
+// Otherwise f runs on a dedicated OS thread, because setns affects only the calling thread. Sockets
+// that f opens stay in the namespace, but goroutines that f starts don't run in it.
 func inNetns(pid uint32, f func() error) error {
 	if pid == 0 {
 		return f()
 	}
 	path := fmt.Sprintf("/proc/%d/ns/net", pid)
-	its, err := os.Readlink(path)
+	taskNS, err := os.Readlink(path)
 	if err != nil {
 		return fmt.Errorf("find the task's network: %w", err)
 	}
-	ours, err := os.Readlink("/proc/thread-self/ns/net")
+	agentNS, err := os.Readlink("/proc/thread-self/ns/net")
 	if err != nil {
 		return fmt.Errorf("find our network: %w", err)
 	}
-	if its == ours {
+	if taskNS == agentNS {
 		return f()
 	}
 	result := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // never unlocked, so that the thread ends with this goroutine
+		runtime.LockOSThread() // never unlocked, so that the runtime discards the thread instead of reusing it
 		ns, err := os.Open(path)
 		if err != nil {
 			result <- fmt.Errorf("open the task's network: %w", err)

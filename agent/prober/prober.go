@@ -15,25 +15,27 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// Runner runs a command in a container. It returns the exit code and the end of the output.
-type Runner func(ctx context.Context, c *v1.CommandInfo) (code int, said string, err error)
+// Runner runs a command in the task's container. It returns the exit code and the tail of the
+// output.
+type Runner func(ctx context.Context, c *v1.CommandInfo) (code int, output string, err error)
 
 // Target is the task that is checked.
 type Target struct {
-	PID uint32 // ID of a process in its network namespace; 0 for the agent's own
+	PID uint32 // a process in the task's network namespace; 0 selects the agent's namespace
 	Run Runner
 }
 
-// HealthCheck makes one attempt of h.
+// HealthCheck runs the health check h once. An HTTP check succeeds if the status code is among those
+// listed in h or, if none are listed, from 200 to 399.
 func HealthCheck(ctx context.Context, t Target, h *v1.HealthCheck) probe.Outcome {
 	switch h.GetType() {
 	case v1.HealthCheck_COMMAND:
-		return command(ctx, t, h.GetCommand())
+		return checkCommand(ctx, t, h.GetCommand())
 	case v1.HealthCheck_TCP:
-		return connect(ctx, t, h.GetTcp().GetProtocol(), h.GetTcp().GetPort())
+		return checkTCP(ctx, t, h.GetTcp().GetProtocol(), h.GetTcp().GetPort())
 	case v1.HealthCheck_HTTP:
 		c := h.GetHttp()
-		o := get(ctx, t, c.GetProtocol(), c.GetScheme(), c.GetPort(), c.GetPath())
+		o := checkHTTP(ctx, t, c.GetProtocol(), c.GetScheme(), c.GetPort(), c.GetPath())
 		if !o.Done {
 			return o
 		}
@@ -49,48 +51,53 @@ func HealthCheck(ctx context.Context, t Target, h *v1.HealthCheck) probe.Outcome
 	}
 }
 
-// Check makes one attempt of c.
+// Check runs the general check c once. Unlike HealthCheck, it does not interpret HTTP status codes.
 func Check(ctx context.Context, t Target, c *v1.CheckInfo) probe.Outcome {
 	switch c.GetType() {
 	case v1.CheckInfo_COMMAND:
-		return command(ctx, t, c.GetCommand().GetCommand())
+		return checkCommand(ctx, t, c.GetCommand().GetCommand())
 	case v1.CheckInfo_TCP:
-		return connect(ctx, t, v1.NetworkInfo_IPv4, c.GetTcp().GetPort())
+		return checkTCP(ctx, t, v1.NetworkInfo_IPv4, c.GetTcp().GetPort())
 	case v1.CheckInfo_HTTP:
-		return get(ctx, t, v1.NetworkInfo_IPv4, "http", c.GetHttp().GetPort(), c.GetHttp().GetPath())
+		return checkHTTP(ctx, t, v1.NetworkInfo_IPv4, "http", c.GetHttp().GetPort(), c.GetHttp().GetPath())
 	default:
 		return probe.Outcome{Why: fmt.Sprintf("checks of type %s are not made", c.GetType())}
 	}
 }
 
-func command(ctx context.Context, t Target, c *v1.CommandInfo) probe.Outcome {
-	code, said, err := t.Run(ctx, c)
+// checkCommand runs c in the task's container. The outcome is OK if the exit code is 0.
+func checkCommand(ctx context.Context, t Target, c *v1.CommandInfo) probe.Outcome {
+	code, output, err := t.Run(ctx, c)
 	switch {
 	case err != nil:
-		return probe.Outcome{Why: late(ctx, err)}
+		return probe.Outcome{Why: failureReason(ctx, err)}
 	case code != 0:
 		why := fmt.Sprintf("its command exited with status %d", code)
-		if said != "" {
-			why += ": " + said
+		if output != "" {
+			why += ": " + output
 		}
 		return probe.Outcome{Done: true, Code: code, Why: why}
 	}
 	return probe.Outcome{Done: true, OK: true}
 }
 
-func connect(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, port uint32) probe.Outcome {
+// checkTCP connects to a port on the task's loopback address. The outcome is always Done, and is OK
+// if the connection was established.
+func checkTCP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, port uint32) probe.Outcome {
 	conn, err := dial(ctx, t.PID, net.JoinHostPort(loopback(p), strconv.FormatUint(uint64(port), 10)))
 	if err != nil {
-		return probe.Outcome{Done: true, Why: late(ctx, err)}
+		return probe.Outcome{Done: true, Why: failureReason(ctx, err)}
 	}
-	_ = conn.Close() // the check is only that it opens
+	_ = conn.Close() // only establishing the connection matters
 	return probe.Outcome{Done: true, OK: true}
 }
 
-// maxRedirects is how many redirects are followed, as in Mesos.
+// maxRedirects limits the length of a redirect chain, as in Mesos.
 const maxRedirects = 10
 
-func get(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme string, port uint32, path string) probe.Outcome {
+// checkHTTP sends a GET request to the task's loopback address. Any response is OK, whatever its
+// status code.
+func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme string, port uint32, path string) probe.Outcome {
 	if scheme == "" {
 		scheme = "http"
 	}
@@ -101,7 +108,7 @@ func get(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme string
 	}
 	transport := &http.Transport{
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, t.PID, addr) },
-		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, // no certificate is for the loopback address
+		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, // the task's certificate won't name the loopback address
 		DisableKeepAlives: true,
 		Proxy:             nil,
 	}
@@ -113,7 +120,7 @@ func get(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme string
 	}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return probe.Outcome{Why: late(ctx, err)}
+		return probe.Outcome{Why: failureReason(ctx, err)}
 	}
 	_ = resp.Body.Close() // only the status counts
 	return probe.Outcome{Done: true, OK: true, Code: resp.StatusCode}
@@ -126,17 +133,19 @@ func loopback(p v1.NetworkInfo_Protocol) string {
 	return "127.0.0.1"
 }
 
-// late describes an error. If the context's deadline has passed, it reports that instead.
-func late(ctx context.Context, err error) string {
+// failureReason returns the text for Outcome.Why: a timeout message if ctx's deadline has passed,
+// and otherwise the text of err.
+func failureReason(ctx context.Context, err error) string {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return "it did not answer in time"
 	}
 	return err.Error()
 }
 
-// dialTimeout is how long a connection may take to open if the attempt has no timeout.
+// dialTimeout limits how long connecting may take, even if the attempt has no timeout.
 const dialTimeout = time.Minute
 
+// dial opens a TCP connection to addr from the network namespace of process pid.
 func dial(ctx context.Context, pid uint32, addr string) (conn net.Conn, err error) {
 	d := net.Dialer{Timeout: dialTimeout}
 	err = inNetns(pid, func() error {

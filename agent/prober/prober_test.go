@@ -20,7 +20,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-func port(t *testing.T, addr string) *uint32 {
+// portOf returns the port of a host:port address as a protobuf field.
+func portOf(t *testing.T, addr string) *uint32 {
 	t.Helper()
 	_, text, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -33,6 +34,8 @@ func port(t *testing.T, addr string) *uint32 {
 	return proto.Uint32(uint32(n))
 }
 
+// TestHTTP checks the outcomes of HTTP checks for various status codes, redirects, TLS and a
+// timeout.
 func TestHTTP(t *testing.T) {
 	stuck := make(chan struct{})
 	mux := http.NewServeMux()
@@ -64,13 +67,13 @@ func TestHTTP(t *testing.T) {
 		{"", "/stuck", nil, probe.Outcome{Why: "it did not answer in time"}},
 	} {
 		h := &v1.HealthCheck{Type: v1.HealthCheck_HTTP.Enum(), Http: &v1.HealthCheck_HTTPCheckInfo{
-			Port: port(t, plain.Listener.Addr().String()), Path: &row.path, Statuses: row.statuses,
+			Port: portOf(t, plain.Listener.Addr().String()), Path: &row.path, Statuses: row.statuses,
 		}}
 		if row.scheme != "" {
 			h.Http.Scheme = &row.scheme
 		}
 		if row.scheme == "https" {
-			h.Http.Port = port(t, secure.Listener.Addr().String())
+			h.Http.Port = portOf(t, secure.Listener.Addr().String())
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		if got := HealthCheck(ctx, Target{}, h); got != row.want {
@@ -78,34 +81,37 @@ func TestHTTP(t *testing.T) {
 		}
 		cancel()
 	}
-	round := &v1.CheckInfo{Type: v1.CheckInfo_HTTP.Enum(), Http: &v1.CheckInfo_Http{Port: port(t, plain.Listener.Addr().String()), Path: proto.String("/round")}}
-	if got := Check(t.Context(), Target{}, round); got.Done || !strings.Contains(got.Why, "too many redirects") {
-		t.Errorf("a circle: %+v", got)
+	check := &v1.CheckInfo{Type: v1.CheckInfo_HTTP.Enum(),
+		Http: &v1.CheckInfo_Http{Port: portOf(t, plain.Listener.Addr().String()), Path: proto.String("/round")}}
+	if got := Check(t.Context(), Target{}, check); got.Done || !strings.Contains(got.Why, "too many redirects") {
+		t.Errorf("redirect loop: unexpected outcome %+v", got)
 	}
-	round.Http.Path = proto.String("/broken")
-	if got := Check(t.Context(), Target{}, round); got != (probe.Outcome{Done: true, OK: true, Code: 503}) {
-		t.Errorf("a check reports what it gets: %+v", got)
+	check.Http.Path = proto.String("/broken")
+	if got := Check(t.Context(), Target{}, check); got != (probe.Outcome{Done: true, OK: true, Code: 503}) {
+		t.Errorf("general check: got %+v, want OK with code 503", got)
 	}
 }
 
+// TestTCP checks that a TCP check succeeds while the port is open, and fails once it is closed.
 func TestTCP(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &v1.CheckInfo{Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{Port: port(t, l.Addr().String())}}
+	c := &v1.CheckInfo{Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{Port: portOf(t, l.Addr().String())}}
 	h := &v1.HealthCheck{Type: v1.HealthCheck_TCP.Enum(), Tcp: &v1.HealthCheck_TCPCheckInfo{Port: c.Tcp.Port}}
 	for _, got := range []probe.Outcome{Check(t.Context(), Target{}, c), HealthCheck(t.Context(), Target{}, h)} {
 		if !got.OK {
-			t.Errorf("%+v", got)
+			t.Errorf("open port: got %+v, want OK", got)
 		}
 	}
 	l.Close()
 	if got := Check(t.Context(), Target{}, c); got.OK || !got.Done || !strings.Contains(got.Why, "refused") {
-		t.Errorf("nobody listens: %+v", got)
+		t.Errorf("closed port: got %+v, want connection refused", got)
 	}
 }
 
+// TestCommand checks the outcome of a command that succeeds, fails, or can't be started.
 func TestCommand(t *testing.T) {
 	h := &v1.HealthCheck{Type: v1.HealthCheck_COMMAND.Enum(), Command: &v1.CommandInfo{Value: proto.String("x")}}
 	for _, row := range []struct {
@@ -124,7 +130,8 @@ func TestCommand(t *testing.T) {
 	}
 }
 
-// TestNetns: a port that is open in another network alone is found there.
+// TestNetns checks that a check connects from the target's network namespace, using a port that is
+// open only there.
 func TestNetns(t *testing.T) {
 	testenv.NeedRoot(t, "makes a network namespace")
 	sleeper := exec.Command("sleep", "100")
@@ -149,14 +156,14 @@ func TestNetns(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	c := &v1.CheckInfo{Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{Port: port(t, l.Addr().String())}}
+	c := &v1.CheckInfo{Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{Port: portOf(t, l.Addr().String())}}
 	if got := Check(t.Context(), Target{PID: pid}, c); !got.OK {
-		t.Errorf("in its network: %+v", got)
+		t.Errorf("from the task's namespace: got %+v, want OK", got)
 	}
 	if got := Check(t.Context(), Target{}, c); got.OK {
-		t.Errorf("in ours: %+v", got)
+		t.Errorf("from the test's namespace: got %+v, want a failure", got)
 	}
 	if got := Check(t.Context(), Target{PID: 1 << 30}, c); got.OK {
-		t.Errorf("of nobody: %+v", got)
+		t.Errorf("with a nonexistent PID: got %+v, want a failure", got)
 	}
 }

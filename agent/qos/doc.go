@@ -1,19 +1,20 @@
-// Package qos protects tasks on guaranteed resources from tasks on revocable ones. It is pure:
-// time and samples come in, decisions come out.
+// Package qos protects tasks on guaranteed resources from interference by tasks on revocable
+// resources. It is pure: the agent passes in the time and usage samples, and carries out the
+// decisions.
 //
-// A task suffers if it waits for a CPU although it uses less than it was allocated, or if it
-// stalls for memory. Once some task has suffered for Patience, and again after each further
-// Patience, the Controller takes the next step:
+// A guaranteed task "suffers" if it waits for a CPU although it uses less than its allocation, or if
+// it stalls on memory. For every Config.Patience during which some task suffers, the Controller
+// escalates by one step:
 //
-//	throttle all revocable tasks to half of what they use ─▶ … ─▶ evict the one that uses most
+//	throttle all revocable tasks to half their usage ─▶ halve again … ─▶ evict the heaviest user
 //
-// It evicts one task at a time when all are throttled to MinMilli, or when memory is short. After
-// Calm without a suffering task, and again after each further Calm, it doubles the limits, until
-// all tasks have what they asked for.
+// Evictions start when all revocable tasks are throttled to Config.MinMilli, and remove one task per
+// step. Memory stalls skip the throttling steps. For every Config.Calm during which no task suffers,
+// the Controller doubles the limits, until no task is throttled.
 //
 // # Invariants
 //
 //  1. Only tasks on revocable resources are throttled or evicted.
-//  2. A task that is evicted for CPUs was throttled before.
-//  3. While no task suffers, no limit becomes lower.
+//  2. A task is evicted because of CPU contention only after it has been throttled.
+//  3. No limit is lowered while no task suffers.
 package qos

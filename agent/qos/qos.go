@@ -7,13 +7,14 @@ import (
 	"time"
 )
 
-// Config says when a Controller acts.
+// Config contains the thresholds of a Controller. A task on guaranteed resources "suffers" if it
+// exceeds MemStalls, or exceeds CPUWaits while it uses less CPU than its allocation.
 type Config struct {
-	Patience  time.Duration // how long a task suffers before the next step
-	Calm      time.Duration // how long no task suffers before limits are raised
-	CPUWaits  float64       // a task that waits for a CPU for a larger share of the time suffers
-	MemStalls float64       // a task that stalls for memory for a larger share of the time suffers
-	MinMilli  int64         // least CPU that a throttled task has, in 1/1000
+	Patience  time.Duration // how long tasks must suffer before each throttling or eviction
+	Calm      time.Duration // time without suffering after which limits are raised
+	CPUWaits  float64       // threshold for Task.CPUWaits
+	MemStalls float64       // threshold for Task.MemStalls
+	MinMilli  int64         // lowest limit of a throttled task, in thousandths of a CPU
 }
 
 // Default returns a Config for one sample per second.
@@ -21,40 +22,41 @@ func Default() Config {
 	return Config{Patience: 3 * time.Second, Calm: 15 * time.Second, CPUWaits: 0.25, MemStalls: 0.2, MinMilli: 50}
 }
 
-// starved is a share of a task's allocated CPUs. A task that uses less counts as not getting its
-// allocation.
-const starved = 0.9
+// starvedFraction is the fraction of its allocated CPUs below which a waiting task counts as
+// starved. A task that uses more is already getting its allocation.
+const starvedFraction = 0.9
 
-// Task is a sample of one task. CPUs are in 1/1000, waits are shares of the time.
+// Task is a usage sample of one task. Fields ending in Milli are in thousandths of a CPU.
 type Task struct {
 	ID         string
 	Name       string // the task's name in messages
 	Revocable  bool
 	GivenMilli int64 // allocated CPUs
 	UsedMilli  int64
-	CPUWaits   float64 // share of the time spent waiting for a CPU, not counting its own limit
-	MemStalls  float64
+	CPUWaits   float64 // fraction of time spent waiting for a CPU, excluding throttling by its own limit
+	MemStalls  float64 // fraction of time stalled on memory
 	MemBytes   uint64
 }
 
-// Decision is what must happen to a task on revocable resources.
+// Decision asks the agent to evict a revocable task or to change its CPU limit.
 type Decision struct {
 	ID    string
 	Evict bool
-	// LimitMilli is the task's new CPU limit in 1/1000, unless it is evicted; 0 restores what it
-	// asked for.
+	// LimitMilli is the task's new limit in thousandths of a CPU, unless Evict is set. Zero lifts
+	// the throttling.
 	LimitMilli int64
 	Why        string // the reason, for messages
 }
 
-// Controller decides which tasks are throttled or evicted.
+// Controller decides which revocable tasks to throttle or evict so that they don't slow down tasks
+// on guaranteed resources. The package comment describes the policy.
 //
-// Concurrency: none; one owner.
+// A Controller is not safe for concurrent use.
 type Controller struct {
-	cfg       Config
-	limits    map[string]int64 // CPU limits of throttled tasks by ID, in 1/1000
-	sinceHurt time.Time        // when a task began to suffer, or the last step after that; zero while none suffers
-	sinceCalm time.Time        // when a task last suffered, or limits were last raised
+	cfg            Config
+	limits         map[string]int64 // CPU limits of throttled tasks by ID, in thousandths of a CPU
+	sufferingSince time.Time        // start of the current Patience period; zero while no task suffers
+	calmSince      time.Time        // when a task last suffered, or limits were last raised
 }
 
 // New returns a Controller that has throttled no task.
@@ -62,59 +64,60 @@ func New(cfg Config) *Controller {
 	return &Controller{cfg: cfg, limits: make(map[string]int64)}
 }
 
-// Throttled returns how many tasks have less than they asked for.
+// Throttled returns the number of throttled tasks.
 func (c *Controller) Throttled() int { return len(c.limits) }
 
-// Limit returns a task's CPU limit in 1/1000; 0 if it has what it asked for.
+// Limit returns a task's limit in thousandths of a CPU, or 0 if the task is not throttled.
 func (c *Controller) Limit(id string) int64 { return c.limits[id] }
 
-// Add takes a sample of all tasks and returns what follows, ordered by ID.
+// Add processes a sample of all running tasks and returns the resulting decisions, ordered by task
+// ID. Tasks that are missing from the sample are forgotten.
 func (c *Controller) Add(now time.Time, tasks []Task) []Decision {
-	there := make(map[string]bool)
+	present := make(map[string]bool)
 	var revocable []Task
 	for _, t := range tasks {
-		there[t.ID] = true
+		present[t.ID] = true
 		if t.Revocable {
 			revocable = append(revocable, t)
 		}
 	}
 	for id := range c.limits {
-		if !there[id] {
+		if !present[id] {
 			delete(c.limits, id)
 		}
 	}
 	slices.SortFunc(revocable, func(a, b Task) int { return cmp.Compare(a.ID, b.ID) })
-	why, forMemory := c.suffering(tasks)
+	why, forMemory := c.findSuffering(tasks)
 	if why == "" {
-		c.sinceHurt = time.Time{}
+		c.sufferingSince = time.Time{}
 		return c.relax(now, revocable)
 	}
-	c.sinceCalm = now
-	if c.sinceHurt.IsZero() {
-		c.sinceHurt = now
+	c.calmSince = now
+	if c.sufferingSince.IsZero() {
+		c.sufferingSince = now
 	}
-	if now.Sub(c.sinceHurt) < c.cfg.Patience || len(revocable) == 0 {
+	if now.Sub(c.sufferingSince) < c.cfg.Patience || len(revocable) == 0 {
 		return nil
 	}
-	c.sinceHurt = now
+	c.sufferingSince = now
 	if forMemory {
-		return []Decision{{ID: most(revocable, func(t Task) uint64 { return t.MemBytes }).ID, Evict: true, Why: why}}
+		return []Decision{{ID: maxBy(revocable, func(t Task) uint64 { return t.MemBytes }).ID, Evict: true, Why: why}}
 	}
-	if down := c.throttle(revocable, why); len(down) > 0 {
-		return down
+	if throttled := c.throttle(revocable, why); len(throttled) > 0 {
+		return throttled
 	}
-	return []Decision{{ID: most(revocable, func(t Task) int64 { return t.UsedMilli }).ID, Evict: true, Why: why}}
+	return []Decision{{ID: maxBy(revocable, func(t Task) int64 { return t.UsedMilli }).ID, Evict: true, Why: why}}
 }
 
-// suffering describes a task that suffers; it returns "" if none does. Tasks that stall for memory
-// come first.
-func (c *Controller) suffering(tasks []Task) (why string, forMemory bool) {
+// findSuffering returns a description of one suffering task, or "" if there is none. A memory stall
+// takes precedence over CPU contention, and sets forMemory.
+func (c *Controller) findSuffering(tasks []Task) (why string, forMemory bool) {
 	for _, t := range tasks {
 		switch {
 		case t.Revocable:
 		case t.MemStalls > c.cfg.MemStalls:
 			return fmt.Sprintf("task %s stalls for memory %.0f%% of the time", t.Name, 100*t.MemStalls), true
-		case t.CPUWaits > c.cfg.CPUWaits && float64(t.UsedMilli) < starved*float64(t.GivenMilli) && why == "":
+		case t.CPUWaits > c.cfg.CPUWaits && float64(t.UsedMilli) < starvedFraction*float64(t.GivenMilli) && why == "":
 			why = fmt.Sprintf("task %s has %.2f of its %.2f CPUs and waits %.0f%% of the time",
 				t.Name, float64(t.UsedMilli)/1000, float64(t.GivenMilli)/1000, 100*t.CPUWaits)
 		}
@@ -122,27 +125,30 @@ func (c *Controller) suffering(tasks []Task) (why string, forMemory bool) {
 	return why, false
 }
 
-// throttle halves the limit of every task that has more than MinMilli.
-func (c *Controller) throttle(revocable []Task, why string) (all []Decision) {
+// throttle halves the limit of every revocable task, down to MinMilli. A task that is not throttled
+// yet starts from its usage or its allocation, whichever is lower. The result is empty if all tasks
+// are already at MinMilli.
+func (c *Controller) throttle(revocable []Task, why string) (decisions []Decision) {
 	for _, t := range revocable {
-		had := c.limits[t.ID]
-		if had == 0 {
-			had = min(t.UsedMilli, t.GivenMilli)
-		} else if had <= c.cfg.MinMilli {
+		current := c.limits[t.ID]
+		if current == 0 {
+			current = min(t.UsedMilli, t.GivenMilli)
+		} else if current <= c.cfg.MinMilli {
 			continue
 		}
-		c.limits[t.ID] = max(c.cfg.MinMilli, had/2)
-		all = append(all, Decision{ID: t.ID, LimitMilli: c.limits[t.ID], Why: why})
+		c.limits[t.ID] = max(c.cfg.MinMilli, current/2)
+		decisions = append(decisions, Decision{ID: t.ID, LimitMilli: c.limits[t.ID], Why: why})
 	}
-	return all
+	return decisions
 }
 
-// relax doubles the limits of throttled tasks, up to what they asked for.
-func (c *Controller) relax(now time.Time, revocable []Task) (all []Decision) {
-	if now.Sub(c.sinceCalm) < c.cfg.Calm {
+// relax doubles the limits of throttled tasks once a Calm period has passed. A limit that reaches
+// the task's allocation is lifted.
+func (c *Controller) relax(now time.Time, revocable []Task) (decisions []Decision) {
+	if now.Sub(c.calmSince) < c.cfg.Calm {
 		return nil
 	}
-	c.sinceCalm = now
+	c.calmSince = now
 	for _, t := range revocable {
 		limit := c.limits[t.ID]
 		if limit == 0 {
@@ -154,12 +160,12 @@ func (c *Controller) relax(now time.Time, revocable []Task) (all []Decision) {
 		} else {
 			c.limits[t.ID] = limit
 		}
-		all = append(all, Decision{ID: t.ID, LimitMilli: limit, Why: "nobody suffers"})
+		decisions = append(decisions, Decision{ID: t.ID, LimitMilli: limit, Why: "nobody suffers"})
 	}
-	return all
+	return decisions
 }
 
-// most returns the first task for which the given function returns the highest value.
-func most[N cmp.Ordered](tasks []Task, of func(Task) N) Task {
-	return slices.MaxFunc(tasks, func(a, b Task) int { return cmp.Compare(of(a), of(b)) })
+// maxBy returns the first task with the highest key.
+func maxBy[N cmp.Ordered](tasks []Task, key func(Task) N) Task {
+	return slices.MaxFunc(tasks, func(a, b Task) int { return cmp.Compare(key(a), key(b)) })
 }

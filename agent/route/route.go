@@ -1,4 +1,6 @@
-// Package route decides when and where an agent tries to attach to a master next.
+// Package route decides which master an agent connects to next, and how long it waits first. It is
+// pure: the agent's connection loop (agent/link.go) reports each result and supplies the random
+// numbers.
 package route
 
 import "time"
@@ -7,63 +9,67 @@ import "time"
 // Source: mesos slave/constants.hpp, REGISTER_RETRY_INTERVAL_MAX.
 const MaxWait = time.Minute
 
-// maxNamed is how many redirects in a row the agent follows before it waits: two masters may each think
-// that the other leads.
-const maxNamed = 2
+// maxRedirects is the number of consecutive redirects that the agent follows before it backs off.
+// The limit is needed because two masters may each believe that the other is the leader.
+const maxRedirects = 2
 
-// Route is what an agent knows of its latest attempts.
+// Route is the retry state of an agent's connection to the masters.
 type Route struct {
-	factor   time.Duration // the base from which all waits are computed
-	failures int           // attempts in a row that no master answered
-	named    int           // attempts in a row that ended with the name of another master
-	broken   string        // the master that did not answer last; "" after the next wait
+	factor     time.Duration // the base from which all waits are computed
+	failures   int           // consecutive failed attempts; determines the backoff
+	redirects  int           // consecutive redirects followed
+	lastFailed string        // master whose connection last failed or broke; cleared by a ComeBack wait
 }
 
-// New returns the Route of an agent that has not tried yet. factor is the longest wait
-// after a stream that worked.
+// New returns the Route of an agent that has not tried to connect yet. factor is the base of the
+// backoff, and the longest wait after an established connection breaks.
 func New(factor time.Duration) Route { return Route{factor: factor} }
 
-// Ending is how an attempt ended.
+// Ending describes how a connection attempt ended. The zero value means that no master answered.
 type Ending struct {
-	Welcomed bool          // the agent was attached
-	Leader   string        // the master that leads, if another one answered
+	Welcomed bool          // the master had accepted the agent before the connection broke
+	Leader   string        // address of the leader, if the master redirected the agent
 	ComeBack time.Duration // how long the master asked the agent to wait; 0 if it did not ask
 }
 
 // First returns the wait before the first attempt. random is in [0, 1).
 func (r *Route) First(random float64) time.Duration { return Backoff(r.factor, 0, random) }
 
-// Next returns the wait before the next attempt, and the master to attach to; "" leaves
-// that to the detector. addr is the master of the attempt that ended, random is in [0, 1).
+// Next records that the attempt to connect to addr ended with e. It returns the wait before the next
+// attempt and the address to try, or "" if the caller should ask its leader detector. random must be
+// in [0, 1).
 //
-// Waits are spread, so that a master that begins to lead is not met by all its agents at once. They grow
-// only if no master answers: a busy master tells the agent when to come back.
+// All waits have jitter, so that the agents don't all connect to a new leader at once. The backoff
+// grows only after failures. A busy master instead tells the agent when to retry.
 func (r *Route) Next(addr string, e Ending, random float64) (time.Duration, string) {
 	switch {
 	case e.Welcomed:
-		*r = Route{factor: r.factor, broken: addr}
+		*r = Route{factor: r.factor, lastFailed: addr}
 		return Backoff(r.factor, 0, random), ""
-	case e.Leader != "" && e.Leader != r.broken && r.named < maxNamed:
-		r.named++
+	case e.Leader != "" && e.Leader != r.lastFailed && r.redirects < maxRedirects:
+		// Follow the redirect promptly. A redirect to lastFailed is excluded because it may be
+		// stale.
+		r.redirects++
 		return Backoff(r.factor/4, 0, random), e.Leader
 	case e.ComeBack > 0:
 		*r = Route{factor: r.factor}
 		return min(e.ComeBack, MaxWait) + Backoff(r.factor/8, 0, random), addr
 	}
 	r.failures++
-	r.named, r.broken = 0, addr
+	r.redirects, r.lastFailed = 0, addr
 	return Backoff(r.factor, r.failures, random), e.Leader
 }
 
-// Backoff returns the wait after so many failures in a row: at first anything below factor,
-// then around twice as long each time, up to MaxWait.
+// Backoff returns the wait after the given number of consecutive failures: exponential backoff with
+// jitter. Without failures, the wait is in [0, factor). After n failures it is in [c/2, c), where c
+// is factor·2^(n-1), capped at MaxWait.
 func Backoff(factor time.Duration, failures int, random float64) time.Duration {
 	if failures == 0 {
 		return time.Duration(random * float64(factor))
 	}
-	b := MaxWait
+	ceiling := MaxWait
 	if shift := failures - 1; shift < 30 && factor<<shift < MaxWait {
-		b = factor << shift
+		ceiling = factor << shift
 	}
-	return b/2 + time.Duration(random*float64(b/2))
+	return ceiling/2 + time.Duration(random*float64(ceiling/2))
 }

@@ -4,24 +4,27 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"mezzo/agent/workdir"
 	"os"
 	"path/filepath"
 	"time"
+
+	"mezzo/agent/workdir"
 )
 
-// Collected is the result of a collection.
+// Collected summarizes one call of Collect.
 type Collected struct {
-	Removed int // sandboxes that were removed
-	Failed  int
-	Pending int           // sandboxes that are not used, but not old enough
+	Removed int           // sandboxes that were removed
+	Failed  int           // sandboxes that could not be removed
+	Pending int           // unused sandboxes that are not yet old enough to remove
 	Oldest  time.Duration // age of the oldest pending one
 }
 
-// Collect removes the sandboxes below workDir that are not in inUse, by path, and that were last changed
-// longer than maxAge ago. It also removes the directories above that become empty.
+// Collect garbage-collects the sandboxes below workDir. It removes those that were last modified
+// more than maxAge ago and whose full path is not in inUse, along with parent directories that
+// become empty.
 //
-// Errors: one for each sandbox that could not be removed. The others are removed.
+// Errors: one for each sandbox that could not be removed, joined. A failure does not stop the
+// collection.
 func Collect(workDir string, inUse map[string]bool, maxAge time.Duration, now time.Time) (c Collected, err error) {
 	root, err := os.OpenRoot(workDir)
 	if err != nil {
@@ -30,22 +33,22 @@ func Collect(workDir string, inUse map[string]bool, maxAge time.Duration, now ti
 	defer func() { err = errors.Join(err, root.Close()) }()
 	var runs []string
 	for _, pattern := range []string{"slaves/*/frameworks/*/executors/*/runs/*", workdir.Nested("*"), workdir.Standalone("*")} {
-		some, err := fs.Glob(root.FS(), pattern)
+		matches, err := fs.Glob(root.FS(), pattern)
 		if err != nil {
 			return c, fmt.Errorf("collect sandboxes: %w", err)
 		}
-		runs = append(runs, some...)
+		runs = append(runs, matches...)
 	}
 	var problems []error
 	for _, run := range runs {
 		info, err := root.Lstat(run)
-		if err != nil || !info.IsDir() { // it was removed meanwhile, or is the link to the latest
+		if err != nil || !info.IsDir() { // removed since the glob, or the "latest" symlink
 			continue
 		}
 		if inUse[filepath.Join(workDir, run)] {
 			continue
 		}
-		if age := now.Sub(changed(root, run, info)); age <= maxAge {
+		if age := now.Sub(lastModified(root, run, info)); age <= maxAge {
 			c.Pending++
 			c.Oldest = max(c.Oldest, age)
 			continue
@@ -61,26 +64,27 @@ func Collect(workDir string, inUse map[string]bool, maxAge time.Duration, now ti
 	return c, errors.Join(problems...)
 }
 
-// changed returns when a sandbox was last changed, judged by its own directory and its output files.
-func changed(root *os.Root, run string, info fs.FileInfo) time.Time {
-	at := info.ModTime()
+// lastModified returns the latest modification time of the sandbox directory run and of its entries
+// stdout, stderr and tasks. It does not look at other files.
+func lastModified(root *os.Root, run string, info fs.FileInfo) time.Time {
+	latest := info.ModTime()
 	for _, name := range []string{"stdout", "stderr", "tasks"} {
-		if f, err := root.Lstat(filepath.Join(run, name)); err == nil && f.ModTime().After(at) {
-			at = f.ModTime()
+		if f, err := root.Lstat(filepath.Join(run, name)); err == nil && f.ModTime().After(latest) {
+			latest = f.ModTime()
 		}
 	}
-	return at
+	return latest
 }
 
-// prune removes the link to a run that was removed, and the directories of its executor and framework if
-// they are empty.
+// prune cleans up after the sandbox run has been removed. It removes the "latest" symlink if that
+// points to run, and then the empty parent directories.
 func prune(root *os.Root, run string) {
 	runs := filepath.Dir(run)
 	if to, err := root.Readlink(filepath.Join(runs, workdir.Latest)); err == nil && to == filepath.Base(run) {
-		_ = root.Remove(filepath.Join(runs, workdir.Latest)) // a new run makes another one
+		_ = root.Remove(filepath.Join(runs, workdir.Latest)) // the next run recreates it
 	}
 	for dir := runs; dir != "slaves" && dir != "."; dir = filepath.Dir(dir) {
-		if root.Remove(dir) != nil {
+		if root.Remove(dir) != nil { // usually because dir is not empty
 			return
 		}
 	}

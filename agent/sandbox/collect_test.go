@@ -1,17 +1,20 @@
 package sandbox
 
 import (
-	"mezzo/agent/workdir"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"mezzo/agent/workdir"
 )
 
+// TestCollect checks that Collect removes old, unused sandboxes and their empty parents, keeps those
+// that are in use, young or have recent output, and does not follow symlinks.
 func TestCollect(t *testing.T) {
 	work := t.TempDir()
 	now := time.Now()
-	make := func(r workdir.Run, age time.Duration) string {
+	makeSandbox := func(r workdir.Run, age time.Duration) string {
 		t.Helper()
 		path, err := Make(work, r, nil, nil)
 		if err != nil {
@@ -28,41 +31,41 @@ func TestCollect(t *testing.T) {
 		}
 		return r.Path(work)
 	}
-	used := make(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "used"}, 100*time.Hour)
-	old := make(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "old"}, 100*time.Hour)
-	young := make(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "young"}, time.Hour)
-	alone := make(workdir.Run{Agent: "before", Framework: "g", Executor: "e2", Container: "alone"}, 50*time.Hour)
-	written := make(workdir.Run{Agent: "a", Framework: "f", Executor: "e3", Container: "written"}, 100*time.Hour)
-	if err := os.WriteFile(filepath.Join(written, "stdout"), nil, 0o600); err != nil {
+	used := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "used"}, 100*time.Hour)
+	old := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "old"}, 100*time.Hour)
+	young := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "young"}, time.Hour)
+	alone := makeSandbox(workdir.Run{Agent: "before", Framework: "g", Executor: "e2", Container: "alone"}, 50*time.Hour)
+	recentOutput := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e3", Container: "written"}, 100*time.Hour)
+	if err := os.WriteFile(filepath.Join(recentOutput, "stdout"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chtimes(written, now.Add(-100*time.Hour), now.Add(-100*time.Hour)); err != nil {
+	if err := os.Chtimes(recentOutput, now.Add(-100*time.Hour), now.Add(-100*time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	group := workdir.Run{Agent: "a", Framework: "f", Executor: "pod", Container: "c", Task: "t1"}
-	make(group, 0)
+	makeSandbox(group, 0)
 	group.Task = ""
 	got, err := Collect(work, map[string]bool{used: true, group.Path(work): true}, 10*time.Hour, now)
 	if err != nil || got.Removed != 2 || got.Pending != 2 || got.Failed != 0 || got.Oldest.Round(time.Minute) != time.Hour {
-		t.Errorf("collected %+v, %v", got, err)
+		t.Errorf("Collect = %+v, %v; want 2 removed and 2 pending, the oldest for 1h", got, err)
 	}
-	for path, there := range map[string]bool{
-		used: true, young: true, written: true, filepath.Join(group.Path(work), "tasks", "t1", "data"): true,
+	for path, wantExists := range map[string]bool{
+		used: true, young: true, recentOutput: true, filepath.Join(group.Path(work), "tasks", "t1", "data"): true,
 		old: false, alone: false, filepath.Join(work, "slaves", "before"): false, "/etc/passwd": true,
 		filepath.Join(work, "slaves", "a", "frameworks", "f", "executors", "e", "runs", "latest"): true,
 	} {
-		if _, err := os.Stat(path); (err == nil) != there {
-			t.Errorf("%s: %v", path, err)
+		if _, err := os.Stat(path); (err == nil) != wantExists {
+			t.Errorf("%s was wrongly kept or removed (Stat error: %v)", path, err)
 		}
 	}
 	got, err = Collect(work, nil, -time.Second, now)
 	if err != nil || got.Removed != 4 {
-		t.Errorf("all: %+v, %v", got, err)
+		t.Errorf("collecting everything: got %+v, %v; want 4 removed", got, err)
 	}
 	if left, err := os.ReadDir(filepath.Join(work, "slaves")); err != nil || len(left) > 0 {
-		t.Errorf("left %v, %v", left, err)
+		t.Errorf("slaves/ contains %v, %v; want it empty", left, err)
 	}
 	if _, err := Collect(filepath.Join(work, "none"), nil, 0, now); err == nil {
-		t.Error("no work_dir is no error")
+		t.Error("Collect succeeded with a nonexistent work_dir")
 	}
 }

@@ -1,10 +1,9 @@
-// Package sandbox makes and removes the directories that containers run in, and the
-// directories of volumes. Package workdir computes their paths.
+// Package sandbox creates, measures and removes sandboxes (the working directories of containers)
+// and the directories of volumes. Package workdir computes their paths.
 //
 // # Invariants
 //
-//  1. Ids are validated before they become names.
-//  2. Everything below work_dir and below a sandbox is reached through an
-//     os.Root: neither ".." nor a link that a task left there leads out.
-//  3. Only regular files are read, and opening one never waits.
+//  1. IDs are validated before they are used as file names.
+//  2. Sandboxes are created and removed through an os.Root, so that neither ".." nor a symlink
+//     planted by a task can lead outside it.
 package sandbox

@@ -1,9 +1,5 @@
 package sandbox
 
-// Goal: sandboxes are where tools look for them, and nothing a task or a reader
-// does leads out of one. Method: real directories, with what a hostile task
-// might leave in them.
-
 import (
 	"errors"
 	"io/fs"
@@ -19,6 +15,8 @@ import (
 
 var run = workdir.Run{Agent: "a1", Framework: "f1", Executor: "t1", Container: "c1"}
 
+// TestMake checks the path, subdirectories and permissions of a new sandbox, and that the "latest"
+// symlink points to the newest run.
 func TestMake(t *testing.T) {
 	work := t.TempDir()
 	got, err := Make(work, run, []string{"data/x", "logs"}, nil)
@@ -33,7 +31,7 @@ func TestMake(t *testing.T) {
 			t.Errorf("%s: %v", d, err)
 		}
 	}
-	// Only root gets as far as the sandbox, whatever its owner does to it.
+	// The parent's mode keeps other users out, even if the task changes the mode of its sandbox.
 	for dir, want := range map[string]fs.FileMode{got: 0o750, filepath.Dir(got): 0o700, work + "/slaves": 0o711} {
 		if st, err := os.Stat(dir); err != nil || st.Mode().Perm() != want {
 			t.Errorf("%s: mode %v, %v; want %v", dir, st.Mode(), err, want)
@@ -41,16 +39,18 @@ func TestMake(t *testing.T) {
 	}
 	second := run
 	second.Container = "c2"
-	for range 2 { // repeatable
+	for range 2 { // Make is idempotent
 		if _, err := Make(work, second, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if to, err := os.Readlink(filepath.Join(filepath.Dir(got), workdir.Latest)); err != nil || to != "c2" {
-		t.Errorf("latest leads to %q, %v", to, err)
+		t.Errorf("latest points to %q, %v; want c2", to, err)
 	}
 }
 
+// TestMakeRefusesIdsThatLeadOut checks that Make rejects IDs that are not safe as file names, says
+// which ID is invalid, and creates nothing.
 func TestMakeRefusesIdsThatLeadOut(t *testing.T) {
 	work := t.TempDir()
 	for _, bad := range []string{"", ".", "..", "../x", "a/b", "a\x00"} {
@@ -66,12 +66,12 @@ func TestMakeRefusesIdsThatLeadOut(t *testing.T) {
 		}
 	}
 	if left, err := os.ReadDir(work); err != nil || len(left) > 0 {
-		t.Errorf("made %v, %v", left, err)
+		t.Errorf("work_dir contains %v, %v; want it empty", left, err)
 	}
 }
 
-// TestMakeNamesWhatIsWrong: an unwritable work_dir and a full disk come to the
-// framework as the error says it.
+// TestMakeNamesWhatIsWrong checks that Make's errors include the sandbox's path and wrap the cause.
+// This matters because the framework sees their text.
 func TestMakeNamesWhatIsWrong(t *testing.T) {
 	work := t.TempDir()
 	if err := os.WriteFile(filepath.Join(work, "slaves"), nil, 0o644); err != nil {
@@ -79,29 +79,30 @@ func TestMakeNamesWhatIsWrong(t *testing.T) {
 	}
 	_, err := Make(work, run, nil, nil)
 	if err == nil || !strings.Contains(err.Error(), run.Path(work)) {
-		t.Errorf("error %v names no path", err)
+		t.Errorf("error %v does not contain the sandbox's path", err)
 	}
 	if _, err := Make(filepath.Join(work, "gone"), run, nil, nil); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without a work_dir: %v", err)
 	}
 }
 
-// TestMakeFollowsNoLinkOut: a task of an earlier run, which can write to its
-// own sandbox only, is no way out; neither is a link planted above.
+// TestMakeFollowsNoLinkOut checks that Make fails rather than follow a symlink out of the work_dir.
 func TestMakeFollowsNoLinkOut(t *testing.T) {
 	work, outside := t.TempDir(), t.TempDir()
 	if err := os.Symlink(outside, filepath.Join(work, "slaves")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Make(work, run, nil, nil); err == nil {
-		t.Error("made a sandbox outside")
+		t.Error("Make followed a symlink out of the work_dir")
 	}
 	if left, err := os.ReadDir(outside); err != nil || len(left) > 0 {
-		t.Errorf("made %v, %v outside", left, err)
+		t.Errorf("the outside directory contains %v, %v; want it empty", left, err)
 	}
 }
 
-// TestLinkOfEarlierTask: a task leaves a link in its sandbox, and is launched again.
+// TestLinkOfEarlierTask checks that Make does not follow a symlink that an earlier task left in the
+// same sandbox. The symlink points from .tmp to the agent's meta directory, which Make would
+// otherwise make world-writable.
 func TestLinkOfEarlierTask(t *testing.T) {
 	work := t.TempDir()
 	dir, err := Make(work, run, nil, nil)

@@ -8,41 +8,40 @@ import (
 	"syscall"
 )
 
-// Use is an amount of disk.
+// Use is an amount of disk space and inodes, either measured or allowed.
 type Use struct {
 	Bytes int64
 	Files int64 // inodes: files, directories and links
 }
 
-// Plus returns the sum of u and another amount.
+// Plus returns the sum of u and v.
 func (u Use) Plus(v Use) Use { return Use{u.Bytes + v.Bytes, u.Files + v.Files} }
 
-// Limit returns the limits of a task that asked for so many bytes of disk. A file system
-// has a number of inodes, and a task could take them all with empty files. So 64 files
-// go with each MiB, as many as ext4 has unless it was made otherwise, and 10,000 with
-// any disk, which is enough to unpack most programs.
+// Limit returns the limits for a task that requested the given disk space. Inodes are limited too,
+// because a task could otherwise exhaust them with empty files. A task gets 64 inodes per MiB, which
+// is ext4's default ratio, plus 10,000, which is enough to unpack most programs.
 func Limit(bytes int64) Use { return Use{Bytes: bytes, Files: 10_000 + 64*(bytes>>20)} }
 
-// Size returns the disk blocks and the number of the files below a directory. A file with several names
-// counts once. Links are not followed. Files that a task removes meanwhile, and those in a directory
-// that can't be read, do not count.
+// Size returns the disk space and inodes used by the tree at root, like du. A file with several hard
+// links counts once, and symlinks are not followed. Unreadable directories, and files that disappear
+// during the walk, are skipped.
 func Size(root string) (sum Use, err error) {
-	type file struct{ dev, ino uint64 }
-	seen := make(map[file]bool)
+	type inode struct{ dev, ino uint64 }
+	seen := make(map[inode]bool)
 	err = filepath.WalkDir(root, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {
-			return gone(err)
+			return ignoreInaccessible(err)
 		}
 		info, err := d.Info()
 		if err != nil {
-			return gone(err)
+			return ignoreInaccessible(err)
 		}
 		st, ok := info.Sys().(*syscall.Stat_t)
 		if !ok {
 			return nil
 		}
 		if st.Nlink > 1 && !d.IsDir() {
-			id := file{st.Dev, st.Ino}
+			id := inode{st.Dev, st.Ino}
 			if seen[id] {
 				return nil
 			}
@@ -58,8 +57,9 @@ func Size(root string) (sum Use, err error) {
 	return sum, nil
 }
 
-// gone returns err, or nil if a task caused it by changing its files.
-func gone(err error) error {
+// ignoreInaccessible returns nil for the errors that a running task can cause by removing files or
+// changing their permissions. It returns other errors unchanged.
+func ignoreInaccessible(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 		return nil
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+// TestSize checks that Size counts hard links once, does not follow symlinks, ignores the holes in
+// sparse files, and returns zero for a missing directory.
 func TestSize(t *testing.T) {
 	dir := t.TempDir()
 	empty, err := Size(dir)
@@ -34,7 +36,7 @@ func TestSize(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := Size(dir); err != nil || got.Bytes-empty.Bytes < 3<<20 || got.Bytes-empty.Bytes > 3<<20+64<<10 || got.Files != 5 {
-		t.Errorf("size %v of which %v for nothing, %v; want 3 MiB in 5 files", got, empty, err)
+		t.Errorf("Size = %v (%v when empty), %v; want 3 MiB more, in 5 inodes", got, empty, err)
 	}
 	sparse, err := os.Create(filepath.Join(dir, "sparse"))
 	if err != nil {
@@ -45,9 +47,9 @@ func TestSize(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := Size(dir); err != nil || got.Bytes > 4<<20 {
-		t.Errorf("size %v with a file of holes, %v", got, err)
+		t.Errorf("Size with a sparse file = %v, %v; want at most 4 MiB", got, err)
 	}
 	if got, err := Size(filepath.Join(dir, "none")); got != (Use{}) || err != nil {
-		t.Errorf("of none: %v, %v", got, err)
+		t.Errorf("Size of a missing directory = %v, %v; want zero", got, err)
 	}
 }

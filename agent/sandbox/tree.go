@@ -13,29 +13,30 @@ import (
 )
 
 const (
-	// runMode is the mode of a sandbox. The launch makes the task's user its owner.
+	// runMode is the mode of a sandbox. The task's user becomes its owner when the task is launched.
 	runMode = 0o750
-	// dirMode is the mode of the directories above those with closedMode.
+	// dirMode is the mode of intermediate directories, which other users may traverse but not list.
 	dirMode = 0o711
-	// closedMode is the mode of the directories that hold sandboxes and volumes. Root in a container may leave
-	// a setuid file there, and open its sandbox to everybody: so users of the host must not get that far.
-	// Containers don't need to pass through these directories, because the runtime mounts what they may see.
-	closedMode = 0o700
-	// sharedMode is the mode of directories that several users write in, such as /tmp: the tasks
-	// of a group may have different users.
+	// rootOnlyMode is the mode of the parent directories of sandboxes and volumes. It keeps the
+	// host's users out, because root in a container could leave a setuid file in its sandbox and
+	// make the sandbox world-readable. Containers don't need to traverse these directories, because
+	// the runtime mounts their sandboxes and volumes for them.
+	rootOnlyMode = 0o700
+	// sharedMode is the mode of directories that several users write to, such as /tmp. The tasks of
+	// a task group may run as different users.
 	sharedMode = 0o777 | os.ModeSticky
 )
 
-// MakeAt makes the sandbox of a nested or standalone container at dir below workDir, with
-// the directories dirs in it. If the container is nested in a task group, group is the group's
-// sandbox, and shared lists directories to make there that all its tasks can write in.
+// MakeAt creates the sandbox of a nested or standalone container at dir, relative to workDir, with
+// the subdirectories dirs. If the container is nested in a task group, group identifies the group's
+// sandbox, and shared lists directories to create there that all its tasks can write to.
 func MakeAt(workDir, dir string, dirs []string, group workdir.Run, shared []string) (err error) {
 	root, err := os.OpenRoot(workDir)
 	if err != nil {
 		return fmt.Errorf("make sandbox %q: %w", dir, err)
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
-	if err = makeClosed(root, filepath.Dir(dir)); err == nil {
+	if err = makeRootOnly(root, filepath.Dir(dir)); err == nil {
 		err = makeDirs(root, dir, dirs)
 	}
 	if err == nil {
@@ -47,23 +48,24 @@ func MakeAt(workDir, dir string, dirs []string, group workdir.Run, shared []stri
 	return nil
 }
 
-// makeClosed makes a directory that only root can enter. One that an earlier release made for all users
-// is closed once it is empty: until then, containers of that release may need it.
-func makeClosed(root *os.Root, dir string) error {
+// makeRootOnly creates a directory that only root can enter. If the directory exists, its mode is
+// tightened only if it is empty: earlier releases created it open to all users, and containers that
+// they launched may still depend on that.
+func makeRootOnly(root *os.Root, dir string) error {
 	if err := root.MkdirAll(filepath.Dir(dir), dirMode); err != nil {
 		return err
 	}
-	err := root.Mkdir(dir, closedMode)
+	err := root.Mkdir(dir, rootOnlyMode)
 	if !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if in, err := fs.ReadDir(root.FS(), dir); err != nil || len(in) > 0 {
+	if entries, err := fs.ReadDir(root.FS(), dir); err != nil || len(entries) > 0 {
 		return err
 	}
-	return root.Chmod(dir, closedMode)
+	return root.Chmod(dir, rootOnlyMode)
 }
 
-// Remove removes a sandbox that MakeAt made, if it exists.
+// Remove removes a sandbox that MakeAt created, if it exists.
 func Remove(workDir, dir string) (err error) {
 	root, err := os.OpenRoot(workDir)
 	if err != nil {
@@ -76,32 +78,34 @@ func Remove(workDir, dir string) (err error) {
 	return nil
 }
 
-// makeDirs makes a sandbox and the directories in it.
+// makeDirs creates the sandbox dir and its subdirectories dirs. If workdir.Tmp is among them, it is
+// made world-writable.
 func makeDirs(root *os.Root, dir string, dirs []string) error {
 	if err := root.MkdirAll(dir, runMode); err != nil {
 		return err
 	}
-	// An earlier task with the same ID may have left links here. They must not lead to the rest of the work_dir.
-	inside, err := root.OpenRoot(dir)
+	// An earlier task with the same ID may have left symlinks here. A separate os.Root keeps them
+	// from reaching the rest of the work_dir.
+	sandboxRoot, err := root.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
-	defer inside.Close()
+	defer sandboxRoot.Close()
 	for _, d := range dirs {
-		if err := inside.MkdirAll(d, runMode); err != nil {
+		if err := sandboxRoot.MkdirAll(d, runMode); err != nil {
 			return err
 		}
 		if d != workdir.Tmp {
 			continue
 		}
-		if err := inside.Chmod(d, sharedMode); err != nil {
+		if err := sandboxRoot.Chmod(d, sharedMode); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// makeShared makes directories in the group's sandbox r that all its tasks can write in.
+// makeShared creates world-writable directories in the sandbox of the task group r.
 func makeShared(root *os.Root, r workdir.Run, shared []string) error {
 	for _, d := range shared {
 		dir := filepath.Join(r.Runs(), string(r.Container), d)
@@ -115,9 +119,10 @@ func makeShared(root *os.Root, r workdir.Run, shared []string) error {
 	return nil
 }
 
-// Make makes the sandbox of a run, with the directories dirs in it, and returns its path. It
-// points the executor's link "latest" to this run. For a task in a group, shared lists
-// directories to make in the group's sandbox that all its tasks can write in.
+// Make creates the sandbox of an executor or task, with the subdirectories dirs, and returns its
+// path. It points the executor's "latest" symlink to this run. For a task in a task group, shared
+// lists directories to create in the group's sandbox that all its tasks can write to. Make is
+// idempotent.
 func Make(workDir string, r workdir.Run, dirs, shared []string) (path string, err error) {
 	if err := r.Validate(); err != nil {
 		return "", fmt.Errorf("make sandbox: %w", err)
@@ -134,8 +139,9 @@ func Make(workDir string, r workdir.Run, dirs, shared []string) (path string, er
 	return path, nil
 }
 
+// makeRun does the work of Make inside root, the opened work_dir.
 func makeRun(root *os.Root, r workdir.Run, dirs, shared []string) error {
-	if err := makeClosed(root, r.Runs()); err != nil {
+	if err := makeRootOnly(root, r.Runs()); err != nil {
 		return err
 	}
 	if err := root.MkdirAll(filepath.Dir(r.Dir()), dirMode); err != nil {
@@ -147,22 +153,22 @@ func makeRun(root *os.Root, r workdir.Run, dirs, shared []string) error {
 	if err := makeShared(root, r, shared); err != nil {
 		return err
 	}
-	// Make a new link and rename it over the old one, so that the link exists at any time.
+	// Replace the "latest" symlink atomically, by creating a new one and renaming it over the old one.
 	link := filepath.Join(r.Runs(), workdir.Latest)
 	if to, err := root.Readlink(link); err == nil && to == string(r.Container) {
 		return nil
 	}
 	// Tasks of a group may do this at the same time, so each needs its own name for the new link.
-	fresh := link + "." + string(r.Container)
+	tempLink := link + "." + string(r.Container)
 	if r.Task != "" {
-		sum := sha256.Sum256([]byte(r.Task)) // a hash, because the ID alone may fill the longest file name
-		fresh += "." + hex.EncodeToString(sum[:6])
+		sum := sha256.Sum256([]byte(r.Task)) // hashed because the full ID could make the file name too long
+		tempLink += "." + hex.EncodeToString(sum[:6])
 	}
-	if err := root.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := root.Remove(tempLink); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := root.Symlink(string(r.Container), fresh); err != nil {
+	if err := root.Symlink(string(r.Container), tempLink); err != nil {
 		return err
 	}
-	return root.Rename(fresh, link)
+	return root.Rename(tempLink, link)
 }

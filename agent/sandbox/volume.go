@@ -11,11 +11,11 @@ import (
 	"mezzo/agent/workdir"
 )
 
-// MakeVolume makes the directory of a new volume. A new volume never exposes the data of
-// an earlier volume with the same name: that data is renamed first. A whole disk is used as
-// it is.
-func MakeVolume(path string, whole bool, now time.Time) error {
-	if whole {
+// MakeVolume creates the directory of a new persistent volume. If an earlier volume left data at
+// path, that directory is renamed first, so that the new volume never exposes it. If wholeDisk is
+// set, the volume is an entire MOUNT disk, which must exist and is used as it is.
+func MakeVolume(path string, wholeDisk bool, now time.Time) error {
+	if wholeDisk {
 		return checkDir(path)
 	}
 	if entries, err := os.ReadDir(path); err == nil && len(entries) > 0 {
@@ -27,9 +27,10 @@ func MakeVolume(path string, whole bool, now time.Time) error {
 	return EnsureVolume(path, false)
 }
 
-// EnsureVolume makes the directory of a volume if it does not exist. Every user can write to a shared one.
+// EnsureVolume creates the directory of a persistent volume if it does not exist. A shared volume is
+// made world-writable.
 func EnsureVolume(path string, shared bool) error {
-	if err := closeRole(filepath.Dir(path)); err != nil {
+	if err := ensureRoleDir(filepath.Dir(path)); err != nil {
 		return fmt.Errorf("make volume %q: %w", path, err)
 	}
 	if err := os.Mkdir(path, runMode); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -44,21 +45,24 @@ func EnsureVolume(path string, shared bool) error {
 	return nil
 }
 
-// closeRole makes the directory of a role's volumes, which only root can enter (see closedMode). It leaves
-// other directories alone: a volume that is a whole disk is mounted where the operator chose.
-func closeRole(dir string) error {
+// ensureRoleDir creates dir, the parent directory of a volume, so that only root can enter it (see
+// rootOnlyMode). It changes the mode of an existing directory only if that is a role's volume
+// directory, because the parent of a whole-disk volume is an arbitrary directory that the operator
+// chose.
+func ensureRoleDir(dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), dirMode); err != nil {
 		return err
 	}
-	if err := os.Mkdir(dir, closedMode); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Mkdir(dir, rootOnlyMode); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	if !workdir.HoldsVolumes(dir) {
 		return nil
 	}
-	return os.Chmod(dir, closedMode)
+	return os.Chmod(dir, rootOnlyMode)
 }
 
+// checkDir returns an error unless path is a directory. A symlink to a directory is rejected.
 func checkDir(path string) error {
 	st, err := os.Lstat(path)
 	if err != nil {
@@ -70,27 +74,29 @@ func checkDir(path string) error {
 	return nil
 }
 
-// RemoveVolume removes a volume: it renames the directory at once, and the returned function rest deletes
-// the data.
-func RemoveVolume(path string, whole bool, now time.Time) (rest func() error, err error) {
-	if whole {
+// RemoveVolume removes a persistent volume in two steps. It renames the directory, which frees the
+// path immediately, and returns a function that the caller must run to delete the data, which can be
+// slow. If wholeDisk is set, nothing is renamed, and the function deletes the disk's current entries
+// in place.
+func RemoveVolume(path string, wholeDisk bool, now time.Time) (deleteData func() error, err error) {
+	if wholeDisk {
 		entries, err := os.ReadDir(path)
 		if err != nil {
 			return nil, fmt.Errorf("remove volume %q: %w", path, err)
 		}
-		return func() (all error) {
+		return func() (joined error) {
 			for _, e := range entries {
-				all = errors.Join(all, os.RemoveAll(filepath.Join(path, e.Name())))
+				joined = errors.Join(joined, os.RemoveAll(filepath.Join(path, e.Name())))
 			}
-			return all
+			return joined
 		}, nil
 	}
-	gone := filepath.Join(filepath.Dir(path), fmt.Sprintf(".gone-%s-%d", filepath.Base(path), now.UnixNano()))
-	if err := os.Rename(path, gone); err != nil {
+	trash := filepath.Join(filepath.Dir(path), fmt.Sprintf(".gone-%s-%d", filepath.Base(path), now.UnixNano()))
+	if err := os.Rename(path, trash); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return func() error { return nil }, nil
 		}
 		return nil, fmt.Errorf("remove volume %q: %w", path, err)
 	}
-	return func() error { return os.RemoveAll(gone) }, nil
+	return func() error { return os.RemoveAll(trash) }, nil
 }

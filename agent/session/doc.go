@@ -1,12 +1,13 @@
-// Package session has the processes that callers run beside a task, in its container: their input,
-// the readers of their output, and their exit codes.
+// Package session manages the extra processes that API callers run in a task's container, similar to
+// `docker exec`. A session is one such process with its input, the readers of its output, and its
+// exit code.
 //
 //	client ─ Input ─▶ pipe ─▶ process ─ output ─▶ every reader
 //	                              └─ exit code ─▶ Wait, also for a while after the exit
 //
 // # Invariants
 //
-//  1. A reader gets all output since it began to read, in order, and then learns of the end. While
-//     it does not read, the process has to wait, unless the reader leaves.
-//  2. A session is closed once: by its caller, at the exit of the process, or by the agent's end.
+//  1. A reader receives, in order, all output written since it was created, and then its channel
+//     is closed. A slow reader blocks the process's output until it reads or calls Leave.
+//  2. A session ends exactly once: when its caller closes it, the process exits, or the agent stops.
 package session

@@ -30,16 +30,18 @@ type Chunk struct {
 // Runner starts an extra process in a container, as containerizer.Exec does.
 type Runner func(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 
-// maxEnded is how many sessions are remembered after their end.
+// maxEnded is the number of ended sessions that are kept so that callers can still get their exit
+// codes.
 const maxEnded = 256
 
-// Sessions are the sessions of one agent. New makes them.
+// Sessions tracks the extra processes that callers of the agent's HTTP API run in containers. It is
+// safe for concurrent use. Create it with New.
 type Sessions struct {
 	run Runner
 
-	mu    sync.Mutex          // guards what follows, and Session.proc
-	byID  map[string]*Session // sessions that run, or ended not long ago
-	ended []string            // IDs in the order of their ends, at most maxEnded
+	mu    sync.Mutex          // guards the fields below and Session.proc
+	byID  map[string]*Session // starting, running and recently ended sessions
+	ended []string            // IDs of ended sessions, oldest first; at most maxEnded
 }
 
 // New returns an empty set of sessions, which start their processes with run.
@@ -50,133 +52,137 @@ type Session struct {
 	ID     string
 	Parent ids.ContainerID // the container it runs in
 
-	proc  containerizer.Process
+	proc  containerizer.Process // nil while Launch is starting the process
 	stdin *io.PipeWriter
 	first *Reader       // the reader of the caller that launched it
 	done  chan struct{} // closed once code and unknown are set
 
-	mu      sync.Mutex
+	mu      sync.Mutex           // guards the fields below
 	readers map[*Reader]struct{} // nil once the process has ended
 	code    int                  // exit code
 	unknown bool                 // the exit code was lost
 }
 
-// Reader gets the output of a session.
+// Reader is a subscription to the output of a session.
 type Reader struct {
-	s    *Session
-	c    chan Chunk    // closed after the last chunk
-	gone chan struct{} // closed by Leave
-	once sync.Once
+	s      *Session
+	chunks chan Chunk    // closed after the last chunk
+	left   chan struct{} // closed by Leave
+	once   sync.Once
 }
 
-// Launch starts a session, and returns it with its first reader. Close must follow.
+// Launch starts a process in the container parent. It returns the session and a reader that receives
+// the output from the very beginning. The caller must close the session.
 //
-// Errors: errs.Exists if a session has this ID; and those of the Runner.
-func (all *Sessions) Launch(
+// Errors: errs.Exists if the ID is in use, and any error from the Runner.
+func (ss *Sessions) Launch(
 	ctx context.Context, id string, parent ids.ContainerID, spec containerizer.ExecSpec,
 ) (*Session, *Reader, error) {
-	in, stdin := io.Pipe()
+	stdinReader, stdin := io.Pipe()
 	s := &Session{ID: id, Parent: parent, stdin: stdin, done: make(chan struct{}), readers: make(map[*Reader]struct{})}
 	s.first = s.Read()
-	if err := all.add(s); err != nil {
+	if err := ss.add(s); err != nil {
 		return nil, nil, err
 	}
-	proc, err := all.run(ctx, parent, spec, containerizer.Streams{Stdin: in, Stdout: writer{s, Stdout}, Stderr: writer{s, Stderr}})
+	proc, err := ss.run(ctx, parent, spec,
+		containerizer.Streams{Stdin: stdinReader, Stdout: outputWriter{s, Stdout}, Stderr: outputWriter{s, Stderr}})
 	if err != nil {
-		all.drop(id)
+		ss.drop(id)
 		return nil, nil, err
 	}
-	all.mu.Lock()
+	ss.mu.Lock()
 	s.proc = proc
-	all.mu.Unlock()
+	ss.mu.Unlock()
 	go func() {
 		code, unknown, err := proc.Wait(context.WithoutCancel(ctx))
-		_ = in.CloseWithError(io.ErrClosedPipe) // never fails (package io)
+		_ = stdinReader.CloseWithError(io.ErrClosedPipe) // never fails (package io)
 		s.end(code, unknown || err != nil)
-		all.retire(id)
+		ss.markEnded(id)
 	}()
 	return s, s.first, nil
 }
 
-func (all *Sessions) add(s *Session) error {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.byID[s.ID] != nil {
+func (ss *Sessions) add(s *Session) error {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.byID[s.ID] != nil {
 		return fmt.Errorf("container %q: %w", s.ID, errs.Exists)
 	}
-	all.byID[s.ID] = s
+	ss.byID[s.ID] = s
 	return nil
 }
 
-func (all *Sessions) drop(id string) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	delete(all.byID, id)
+func (ss *Sessions) drop(id string) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	delete(ss.byID, id)
 }
 
-// retire notes that a session has ended, and forgets the oldest one if there are too many.
-func (all *Sessions) retire(id string) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.ended = append(all.ended, id); len(all.ended) > maxEnded {
-		delete(all.byID, all.ended[0])
-		all.ended = all.ended[1:]
+// markEnded records that a session has ended, and forgets the oldest ended session if there are more
+// than maxEnded.
+func (ss *Sessions) markEnded(id string) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.ended = append(ss.ended, id); len(ss.ended) > maxEnded {
+		delete(ss.byID, ss.ended[0])
+		ss.ended = ss.ended[1:]
 	}
 }
 
-// Find returns a session that runs, or ended not long ago.
+// Find returns a running or recently ended session.
 //
 // Errors: errs.NotFound.
-func (all *Sessions) Find(id string) (*Session, error) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	s := all.byID[id]
+func (ss *Sessions) Find(id string) (*Session, error) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	s := ss.byID[id]
 	if s == nil || s.proc == nil {
 		return nil, fmt.Errorf("container %q: %w", id, errs.NotFound)
 	}
 	return s, nil
 }
 
-// Close ends all sessions.
-func (all *Sessions) Close(ctx context.Context) {
-	all.mu.Lock()
+// Close closes all sessions, killing the processes that are still running.
+func (ss *Sessions) Close(ctx context.Context) {
+	ss.mu.Lock()
 	var open []*Session
-	for _, s := range all.byID {
+	for _, s := range ss.byID {
 		if s.proc != nil {
 			open = append(open, s)
 		}
 	}
-	all.mu.Unlock()
+	ss.mu.Unlock()
 	for _, s := range open {
-		_ = s.Close(ctx) // a process that is left ends with its container
+		_ = s.Close(ctx) // if this fails, the process still dies with its container
 	}
 }
 
 // Remove forgets a session that has ended.
 //
-// Errors: errs.NotFound, errs.Conflict if it runs.
-func (all *Sessions) Remove(id string) error {
-	s, err := all.Find(id)
+// Errors: errs.NotFound, errs.Conflict if the process is still running.
+func (ss *Sessions) Remove(id string) error {
+	s, err := ss.Find(id)
 	if err != nil {
 		return err
 	}
 	select {
 	case <-s.done:
-		all.drop(id)
+		ss.drop(id)
 		return nil
 	default:
 		return fmt.Errorf("container %q runs: %w", id, errs.Conflict)
 	}
 }
 
-// writer passes an output of the process on to all readers.
-type writer struct {
-	s  *Session
-	of Stream
+// outputWriter broadcasts one output stream of the process to all readers. Write blocks until every
+// reader has received the chunk or left. Without readers, the output is discarded.
+type outputWriter struct {
+	s      *Session
+	stream Stream
 }
 
-func (w writer) Write(p []byte) (int, error) {
-	chunk := Chunk{w.of, append([]byte(nil), p...)}
+func (w outputWriter) Write(p []byte) (int, error) {
+	chunk := Chunk{w.stream, append([]byte(nil), p...)}
 	w.s.mu.Lock()
 	readers := make([]*Reader, 0, len(w.s.readers))
 	for r := range w.s.readers {
@@ -185,20 +191,21 @@ func (w writer) Write(p []byte) (int, error) {
 	w.s.mu.Unlock()
 	for _, r := range readers {
 		select {
-		case r.c <- chunk:
-		case <-r.gone:
+		case r.chunks <- chunk:
+		case <-r.left:
 		}
 	}
 	return len(p), nil
 }
 
-// Read returns a reader of the output from now on. Leave must follow.
+// Read returns a reader that receives all future output. The caller must call Leave when it stops
+// reading, or the process's output blocks.
 func (s *Session) Read() *Reader {
-	r := &Reader{s: s, c: make(chan Chunk), gone: make(chan struct{})}
+	r := &Reader{s: s, chunks: make(chan Chunk), left: make(chan struct{})}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.readers == nil {
-		close(r.c)
+		close(r.chunks)
 	} else {
 		s.readers[r] = struct{}{}
 	}
@@ -206,25 +213,26 @@ func (s *Session) Read() *Reader {
 }
 
 // Next returns the channel of chunks, which is closed after the last one.
-func (r *Reader) Next() <-chan Chunk { return r.c }
+func (r *Reader) Next() <-chan Chunk { return r.chunks }
 
-// Leave ends the reading. It may be called more than once.
+// Leave unsubscribes the reader, without closing its channel. It is idempotent.
 func (r *Reader) Leave() {
 	r.once.Do(func() {
-		close(r.gone)
+		close(r.left)
 		r.s.mu.Lock()
 		defer r.s.mu.Unlock()
 		delete(r.s.readers, r)
 	})
 }
 
-// end tells readers and waiting callers that the process has ended.
+// end records the exit code, closes the readers' channels and wakes callers of Wait. Closing the
+// channels is safe because Process.Wait returns only after all output has been delivered.
 func (s *Session) end(code int, unknown bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.code, s.unknown = code, unknown
 	for r := range s.readers {
-		close(r.c)
+		close(r.chunks)
 	}
 	s.readers = nil
 	close(s.done)
@@ -253,10 +261,11 @@ func (s *Session) Signal(ctx context.Context, sig syscall.Signal) error {
 	return s.proc.Signal(ctx, sig)
 }
 
-// Done is closed at the end of the process.
+// Done returns a channel that is closed when the process has exited.
 func (s *Session) Done() <-chan struct{} { return s.done }
 
-// Wait returns how the process ended, once it has.
+// Wait blocks until the process exits or ctx is done. It returns the exit code, or sets unknown if
+// the code was lost.
 func (s *Session) Wait(ctx context.Context) (code int, unknown bool, err error) {
 	select {
 	case <-s.done:
@@ -268,7 +277,7 @@ func (s *Session) Wait(ctx context.Context) (code int, unknown bool, err error) 
 	}
 }
 
-// Close ends the process if it runs, and frees its resources.
+// Close kills the process if it is still running, and frees its resources.
 func (s *Session) Close(ctx context.Context) error {
 	s.first.Leave()
 	_ = s.stdin.Close() // never fails (package io)

@@ -15,19 +15,23 @@ import (
 	"mezzo/internal/errs"
 )
 
-// played is a process that repeats lines until "exit".
-type played struct {
+// fakeProcess is a containerizer.Process that echoes input lines to stdout. The line "err" makes it
+// write to stderr instead, and "exit" makes it exit. Its exit code is always 7.
+type fakeProcess struct {
 	streams containerizer.Streams
 	ended   chan struct{}
 	once    sync.Once
 	size    containerizer.Window
 }
 
-func play(_ context.Context, id ids.ContainerID, s containerizer.ExecSpec, streams containerizer.Streams) (containerizer.Process, error) {
+// runFake is a Runner that starts a fakeProcess. It returns an error for the command "fail".
+func runFake(
+	_ context.Context, id ids.ContainerID, s containerizer.ExecSpec, streams containerizer.Streams,
+) (containerizer.Process, error) {
 	if s.Value == "fail" {
 		return nil, errs.Conflict
 	}
-	p := &played{streams: streams, ended: make(chan struct{})}
+	p := &fakeProcess{streams: streams, ended: make(chan struct{})}
 	go func() {
 		defer p.end()
 		lines := bufio.NewScanner(streams.Stdin)
@@ -45,15 +49,16 @@ func play(_ context.Context, id ids.ContainerID, s containerizer.ExecSpec, strea
 	return p, nil
 }
 
-func (p *played) end() { p.once.Do(func() { close(p.ended) }) }
-func (p *played) Wait(context.Context) (int, bool, error) {
+func (p *fakeProcess) end() { p.once.Do(func() { close(p.ended) }) }
+func (p *fakeProcess) Wait(context.Context) (int, bool, error) {
 	<-p.ended
 	return 7, false, nil
 }
-func (p *played) Resize(_ context.Context, w containerizer.Window) error { p.size = w; return nil }
-func (p *played) Signal(context.Context, syscall.Signal) error           { p.end(); return nil }
-func (p *played) Close(context.Context) error                            { p.end(); return nil }
+func (p *fakeProcess) Resize(_ context.Context, w containerizer.Window) error { p.size = w; return nil }
+func (p *fakeProcess) Signal(context.Context, syscall.Signal) error           { p.end(); return nil }
+func (p *fakeProcess) Close(context.Context) error                            { p.end(); return nil }
 
+// readAll collects r's output until the process exits.
 func readAll(r *Reader) (stdout, stderr string) {
 	for c := range r.Next() {
 		if c.Stream == Stdout {
@@ -65,25 +70,27 @@ func readAll(r *Reader) (stdout, stderr string) {
 	return stdout, stderr
 }
 
+// TestSession checks a session from launch to removal: all readers receive the same output, a reader
+// that has left does not block it, and the exit code is available afterwards.
 func TestSession(t *testing.T) {
-	all := New(play)
-	s, r, err := all.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{Value: "x"})
+	sessions := New(runFake)
+	s, r, err := sessions.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{Value: "x"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := all.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{}); !errors.Is(err, errs.Exists) {
-		t.Errorf("twice: %v", err)
+	if _, _, err := sessions.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{}); !errors.Is(err, errs.Exists) {
+		t.Errorf("Launch with a duplicate ID: got %v, want errs.Exists", err)
 	}
 	second := s.Read()
 	leaver := s.Read()
 	leaver.Leave()
 	leaver.Leave()
-	found, err := all.Find("s1")
+	found, err := sessions.Find("s1")
 	if err != nil || found != s {
 		t.Fatal(found, err)
 	}
-	if err := all.Remove("s1"); !errors.Is(err, errs.Conflict) {
-		t.Errorf("removed while it runs: %v", err)
+	if err := sessions.Remove("s1"); !errors.Is(err, errs.Conflict) {
+		t.Errorf("Remove of a running session: got %v, want errs.Conflict", err)
 	}
 	var out, errOut, out2 string
 	var wg sync.WaitGroup
@@ -96,40 +103,43 @@ func TestSession(t *testing.T) {
 	}
 	wg.Wait()
 	if out != "a\nb\n" || errOut != "an error\n" || out2 != out {
-		t.Errorf("read %q, %q, %q", out, errOut, out2)
+		t.Errorf("unexpected output: stdout %q, stderr %q, second reader's stdout %q", out, errOut, out2)
 	}
 	if code, unknown, err := s.Wait(t.Context()); code != 7 || unknown || err != nil {
-		t.Errorf("end: %d, %v, %v", code, unknown, err)
+		t.Errorf("Wait = %d, %v, %v; want 7, false, nil", code, unknown, err)
 	}
 	if late, _ := readAll(s.Read()); late != "" {
-		t.Errorf("after the end: %q", late)
+		t.Errorf("a reader created after the exit got %q, want nothing", late)
 	}
 	if err := s.Input([]byte("x")); !errors.Is(err, errs.Conflict) {
-		t.Errorf("input after the end: %v", err)
+		t.Errorf("Input after the exit: got %v, want errs.Conflict", err)
 	}
-	if err := all.Remove("s1"); err != nil {
+	if err := sessions.Remove("s1"); err != nil {
 		t.Error(err)
 	}
-	if _, err := all.Find("s1"); !errors.Is(err, errs.NotFound) {
-		t.Errorf("after its removal: %v", err)
+	if _, err := sessions.Find("s1"); !errors.Is(err, errs.NotFound) {
+		t.Errorf("Find after Remove: got %v, want errs.NotFound", err)
 	}
 }
 
+// TestFailedLaunch checks that Launch returns the Runner's error, and that the session can't be
+// found afterwards.
 func TestFailedLaunch(t *testing.T) {
-	all := New(play)
-	if _, _, err := all.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{Value: "fail"}); !errors.Is(err, errs.Conflict) {
-		t.Errorf("got %v", err)
+	sessions := New(runFake)
+	if _, _, err := sessions.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{Value: "fail"}); !errors.Is(err, errs.Conflict) {
+		t.Errorf("Launch: got %v, want errs.Conflict", err)
 	}
-	if _, err := all.Find("s1"); !errors.Is(err, errs.NotFound) {
-		t.Errorf("got %v", err)
+	if _, err := sessions.Find("s1"); !errors.Is(err, errs.NotFound) {
+		t.Errorf("Find: got %v, want errs.NotFound", err)
 	}
 }
 
-// TestForgotten: sessions that ended are remembered, but not for ever.
+// TestForgotten checks that the number of ended sessions in memory is bounded, and that
+// Sessions.Close ends a running session.
 func TestForgotten(t *testing.T) {
-	all := New(play)
+	sessions := New(runFake)
 	for i := range maxEnded + 10 {
-		s, r, err := all.Launch(t.Context(), strings.Repeat("x", i+1), "c1", containerizer.ExecSpec{})
+		s, r, err := sessions.Launch(t.Context(), strings.Repeat("x", i+1), "c1", containerizer.ExecSpec{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -139,15 +149,15 @@ func TestForgotten(t *testing.T) {
 		<-s.Done()
 		r.Leave()
 	}
-	s, _, err := all.Launch(t.Context(), "last", "c1", containerizer.ExecSpec{})
+	s, _, err := sessions.Launch(t.Context(), "last", "c1", containerizer.ExecSpec{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	all.Close(t.Context())
+	sessions.Close(t.Context())
 	<-s.Done()
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if n := len(all.byID); n > maxEnded+1 {
+	sessions.mu.Lock()
+	defer sessions.mu.Unlock()
+	if n := len(sessions.byID); n > maxEnded+1 {
 		t.Errorf("%d sessions are remembered", n)
 	}
 }

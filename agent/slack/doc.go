@@ -1,18 +1,19 @@
-// Package slack estimates how many CPUs are allocated and not used, so that the agent can offer
-// them again as revocable resources. It is pure: time and samples come in.
+// Package slack estimates how much CPU is allocated but unused, so that the agent can offer it again
+// as revocable resources. It is pure: the agent passes in the time and usage samples.
 //
-// The slack of a task on guaranteed resources is what it was allocated, less the most that it used
-// at any time in the window. A task younger than the window has none. The sum is limited by what
-// the machine had free in the same window, and by a margin that is always kept free:
+// The slack of a task on guaranteed resources is its allocation minus its peak usage during a
+// sliding window. A task younger than the window has no slack. The sum over all tasks is capped at
+// the machine's idle capacity during the same window, and then reduced by a safety margin:
 //
 //	slack = min(Σ (allocated − peak), CPUs − machine's peak) − margin · CPUs
 //
-// The machine's peak does not include tasks on revocable resources, because these give way. Only
-// CPUs are estimated: they can be taken back at once, but memory only by ending a task.
+// The machine's peak excludes tasks on revocable resources, because they can be throttled or
+// evicted. Only CPU is estimated: it can be reclaimed immediately, whereas reclaiming memory
+// requires killing a task.
 //
 // # Invariants
 //
-//  1. The estimate is never more than what tasks were allocated and did not use in the window, nor
-//     than what the machine had free.
-//  2. Nothing that belongs to a task younger than the window is offered.
+//  1. The estimate exceeds neither the tasks' unused allocation during the window, nor the
+//     machine's idle capacity.
+//  2. No part of the allocation of a task younger than the window is offered.
 package slack

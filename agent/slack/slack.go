@@ -2,28 +2,28 @@ package slack
 
 import "time"
 
-// buckets is the number of parts of a window, each with a peak. A peak may count for one part longer
-// than the window.
+// buckets is the number of intervals into which a window is divided. Only the peak of each is
+// stored, so a peak may count for up to one bucket longer than the window.
 const buckets = 6
 
-// stepMilli is the step, in 1/1000 CPU, to which estimates are rounded down, so that small changes of
-// use don't change them.
+// stepMilli is the granularity of estimates, in thousandths of a CPU. Estimates are rounded down to
+// it, so that they don't follow every small change in usage.
 const stepMilli = 100
 
-// Config says how careful an Estimator is.
+// Config determines how conservative an Estimator is.
 type Config struct {
 	Window time.Duration // how far back the estimator looks for peaks of usage
 	Margin float64       // share of the machine's CPUs that stays free, from 0 to 1
 }
 
-// Task is a task on guaranteed resources, in one sample. CPUs are in 1/1000.
+// Task is the CPU usage of one task on guaranteed resources, in thousandths of a CPU.
 type Task struct {
 	ID         string
 	GivenMilli int64 // allocated CPUs
 	UsedMilli  int64
 }
 
-// Sample is what was used at one time. CPUs are in 1/1000.
+// Sample is the CPU usage of the machine and its tasks at one time, in thousandths of a CPU.
 type Sample struct {
 	CPUsMilli     int64 // CPUs of the machine
 	UsedMilli     int64 // CPUs used on the whole machine
@@ -31,9 +31,10 @@ type Sample struct {
 	Tasks         []Task
 }
 
-// Estimator has the peaks of a window.
+// Estimator estimates how much allocated CPU is idle, from the peak usage during a sliding window.
+// The package comment gives the formula.
 //
-// Concurrency: none; one owner.
+// An Estimator is not safe for concurrent use.
 type Estimator struct {
 	cfg     Config
 	tasks   map[string]*history // peaks of each task, by ID
@@ -46,16 +47,16 @@ func New(cfg Config) *Estimator {
 	return &Estimator{cfg: cfg, tasks: make(map[string]*history)}
 }
 
-// Milli returns the newest estimate, in 1/1000 CPU.
+// Milli returns the latest estimate, in thousandths of a CPU.
 func (e *Estimator) Milli() int64 { return e.milli }
 
-// Add adds a sample and returns the new estimate. Tasks that are not in the sample have ended.
+// Add adds a sample and returns the new estimate. Tasks missing from the sample are forgotten.
 func (e *Estimator) Add(now time.Time, s Sample) int64 {
 	if e.machine == nil {
 		e.machine = &history{since: now}
 	}
-	part := e.cfg.Window / buckets
-	e.machine.add(now, part, max(0, s.UsedMilli-s.RevocableUsed))
+	bucketWidth := e.cfg.Window / buckets
+	e.machine.add(now, bucketWidth, max(0, s.UsedMilli-s.RevocableUsed))
 	seen := make(map[string]bool, len(s.Tasks))
 	var slack int64
 	for _, t := range s.Tasks {
@@ -65,7 +66,7 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 			h = &history{since: now}
 			e.tasks[t.ID] = h
 		}
-		h.add(now, part, t.UsedMilli)
+		h.add(now, bucketWidth, t.UsedMilli)
 		if now.Sub(h.since) >= e.cfg.Window {
 			slack += max(0, t.GivenMilli-h.peak())
 		}
@@ -84,35 +85,37 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 	return e.milli
 }
 
-// history has the peaks of the parts of a window, the newest first.
+// history tracks the peak usage of a task or of the machine over a sliding window.
 type history struct {
-	since time.Time // time of the first sample
-	begun time.Time // beginning of the newest part
-	peaks [buckets + 1]int64
+	since       time.Time          // time of the first sample
+	bucketStart time.Time          // start of the current bucket
+	peaks       [buckets + 1]int64 // newest first: the current, partial bucket and then a full window
 }
 
-func (h *history) add(now time.Time, part time.Duration, used int64) {
-	if h.begun.IsZero() {
-		h.begun = now
+// add advances the window to now, discarding expired buckets, and records used in the current
+// bucket.
+func (h *history) add(now time.Time, bucketWidth time.Duration, used int64) {
+	if h.bucketStart.IsZero() {
+		h.bucketStart = now
 	}
-	for range len(h.peaks) { // more would only repeat
-		if now.Sub(h.begun) < part {
+	for range len(h.peaks) { // after this many shifts, all buckets are empty
+		if now.Sub(h.bucketStart) < bucketWidth {
 			break
 		}
 		copy(h.peaks[1:], h.peaks[:])
 		h.peaks[0] = 0
-		h.begun = h.begun.Add(part)
+		h.bucketStart = h.bucketStart.Add(bucketWidth)
 	}
-	if now.Sub(h.begun) >= part {
-		h.begun = now // after a gap of more than the window
+	if now.Sub(h.bucketStart) >= bucketWidth {
+		h.bucketStart = now // after a gap of more than the window
 	}
 	h.peaks[0] = max(h.peaks[0], used)
 }
 
 func (h *history) peak() int64 {
-	most := h.peaks[0]
+	highest := h.peaks[0]
 	for _, p := range h.peaks {
-		most = max(most, p)
+		highest = max(highest, p)
 	}
-	return most
+	return highest
 }

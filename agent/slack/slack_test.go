@@ -9,31 +9,33 @@ import (
 
 var start = time.Unix(1000, 0)
 
-// TestEstimator: each row goes on for a while, a sample a second.
+// TestEstimator checks how the estimate follows the usage on a machine with 8 CPUs and a margin of
+// 0.8 CPUs. The rows run in sequence on one Estimator, each repeating its sample once a second.
 func TestEstimator(t *testing.T) {
 	type row struct {
-		what    string
+		name    string
 		seconds int
 		s       Sample
-		want    int64 // after it
+		want    int64 // estimate at the end of the row
 	}
-	tasks := func(given, used int64) Sample {
+	oneTask := func(given, used int64) Sample {
 		return Sample{CPUsMilli: 8000, UsedMilli: used + 100, Tasks: []Task{{"a", given, used}}}
 	}
 	e := New(Config{Window: time.Minute, Margin: 0.1})
 	now := start
 	for _, r := range []row{
-		{"nothing is known yet", 59, tasks(4000, 1000), 0},
-		{"the window is full", 2, tasks(4000, 1000), 2200},
-		{"a peak counts", 1, tasks(4000, 2000), 1200},
-		{"for as long as the window", 58, tasks(4000, 1000), 1200},
-		{"and not much longer", 15, tasks(4000, 1000), 2200},
-		{"the machine has less left", 1, Sample{CPUsMilli: 8000, UsedMilli: 6000, Tasks: []Task{{"a", 4000, 1000}}}, 1200},
-		{"revocable use is not the machine's", 80, Sample{CPUsMilli: 8000, UsedMilli: 6000, RevocableUsed: 4500, Tasks: []Task{{"a", 4000, 1000}}}, 2200},
-		{"a young task has none", 59, Sample{CPUsMilli: 8000, UsedMilli: 1000, Tasks: []Task{{"a", 4000, 1000}, {"b", 2000, 0}}}, 2200},
-		{"an older one has", 2, Sample{CPUsMilli: 8000, UsedMilli: 1000, Tasks: []Task{{"a", 4000, 1000}, {"b", 2000, 0}}}, 4200},
-		{"one that is over has not", 1, Sample{CPUsMilli: 8000, UsedMilli: 1000, Tasks: []Task{{"b", 2000, 0}}}, 1200},
-		{"more use than given is no slack", 1, Sample{CPUsMilli: 8000, UsedMilli: 1000, Tasks: []Task{{"b", 2000, 3000}}}, 0},
+		{"the window is not full yet", 59, oneTask(4000, 1000), 0},
+		{"the window is full", 2, oneTask(4000, 1000), 2200},
+		{"a peak lowers the estimate", 1, oneTask(4000, 2000), 1200},
+		{"the peak counts for the whole window", 58, oneTask(4000, 1000), 1200},
+		{"the peak expires soon afterwards", 15, oneTask(4000, 1000), 2200},
+		{"idle capacity caps the estimate", 1, Sample{CPUsMilli: 8000, UsedMilli: 6000, Tasks: []Task{{"a", 4000, 1000}}}, 1200},
+		{"usage by revocable tasks is ignored", 80,
+			Sample{CPUsMilli: 8000, UsedMilli: 6000, RevocableUsed: 4500, Tasks: []Task{{"a", 4000, 1000}}}, 2200},
+		{"a new task has no slack", 59, Sample{CPUsMilli: 8000, UsedMilli: 1000, Tasks: []Task{{"a", 4000, 1000}, {"b", 2000, 0}}}, 2200},
+		{"it has slack after a window", 2, Sample{CPUsMilli: 8000, UsedMilli: 1000, Tasks: []Task{{"a", 4000, 1000}, {"b", 2000, 0}}}, 4200},
+		{"an ended task has no slack", 1, Sample{CPUsMilli: 8000, UsedMilli: 1000, Tasks: []Task{{"b", 2000, 0}}}, 1200},
+		{"usage above the allocation", 1, Sample{CPUsMilli: 8000, UsedMilli: 1000, Tasks: []Task{{"b", 2000, 3000}}}, 0},
 	} {
 		var got int64
 		for range r.seconds {
@@ -41,53 +43,57 @@ func TestEstimator(t *testing.T) {
 			now = now.Add(time.Second)
 		}
 		if got != r.want || e.Milli() != got {
-			t.Errorf("%s: %d, want %d", r.what, got, r.want)
+			t.Errorf("%s: %d, want %d", r.name, got, r.want)
 		}
 	}
 }
 
-// TestEstimatorIsCareful: the invariants, against all samples remembered.
+// TestEstimatorIsCareful checks on random samples that the estimate never exceeds the tasks' unused
+// allocation or the machine's idle capacity, and is zero during the first window. The test computes
+// the exact peaks from a list of all samples.
 func TestEstimatorIsCareful(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		cfg := Config{Window: time.Duration(rapid.IntRange(1, 100).Draw(t, "window")) * time.Second, Margin: rapid.Float64Range(0, 1).Draw(t, "margin")}
+		cfg := Config{Window: time.Duration(rapid.IntRange(1, 100).Draw(t, "window")) * time.Second,
+			Margin: rapid.Float64Range(0, 1).Draw(t, "margin")}
 		e := New(cfg)
-		type seen struct {
+		type timedSample struct {
 			at time.Time
 			s  Sample
 		}
-		var all []seen
+		var all []timedSample
 		now := start
 		for range rapid.IntRange(1, 80).Draw(t, "samples") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 9000).Draw(t, "later")) * time.Millisecond)
-			s := Sample{CPUsMilli: 8000, UsedMilli: rapid.Int64Range(0, 8000).Draw(t, "used"), RevocableUsed: rapid.Int64Range(0, 4000).Draw(t, "revocable")}
+			s := Sample{CPUsMilli: 8000, UsedMilli: rapid.Int64Range(0, 8000).Draw(t, "used"),
+				RevocableUsed: rapid.Int64Range(0, 4000).Draw(t, "revocable")}
 			for _, id := range []string{"a", "b"} {
 				if rapid.IntRange(0, 9).Draw(t, "there") > 0 {
 					s.Tasks = append(s.Tasks, Task{id, 4000, rapid.Int64Range(0, 4500).Draw(t, "uses")})
 				}
 			}
-			all = append(all, seen{now, s})
+			all = append(all, timedSample{now, s})
 			got := e.Add(now, s)
-			most := 8000 - int64(cfg.Margin*8000)
-			var given int64
-			for _, x := range s.Tasks {
+			limit := 8000 - int64(cfg.Margin*8000)
+			var unused int64
+			for _, task := range s.Tasks {
 				peak := int64(0)
-				for _, before := range all {
-					for _, y := range before.s.Tasks {
-						if y.ID == x.ID && now.Sub(before.at) <= cfg.Window {
-							peak = max(peak, y.UsedMilli)
+				for _, past := range all {
+					for _, pastTask := range past.s.Tasks {
+						if pastTask.ID == task.ID && now.Sub(past.at) <= cfg.Window {
+							peak = max(peak, pastTask.UsedMilli)
 						}
 					}
 				}
-				given += max(0, x.GivenMilli-peak)
+				unused += max(0, task.GivenMilli-peak)
 			}
 			peak := int64(0)
-			for _, before := range all {
-				if now.Sub(before.at) <= cfg.Window {
-					peak = max(peak, before.s.UsedMilli-before.s.RevocableUsed)
+			for _, past := range all {
+				if now.Sub(past.at) <= cfg.Window {
+					peak = max(peak, past.s.UsedMilli-past.s.RevocableUsed)
 				}
 			}
-			if got < 0 || got > most || got > given || got > 8000-peak {
-				t.Fatalf("estimate %d with %d given and not used, %d left on the machine, at most %d", got, given, 8000-peak, most)
+			if got < 0 || got > limit || got > unused || got > 8000-peak {
+				t.Fatalf("estimate %d is out of range: unused allocation %d, idle capacity %d, limit %d", got, unused, 8000-peak, limit)
 			}
 			if now.Sub(start) < cfg.Window && got > 0 {
 				t.Fatalf("estimate %d before the window is over", got)

@@ -1,12 +1,12 @@
-// Package workdir computes the paths of everything in an agent's work_dir. It touches no file:
-// package sandbox makes and removes the directories.
+// Package workdir computes the paths of everything in an agent's work_dir. It does no I/O;
+// package sandbox creates and removes the directories.
 //
 //	slaves/<agent>/frameworks/<framework>/executors/<executor>/runs/<container>    sandbox of an executor or command task
-//	                                                          └─ runs/latest       link to the newest of them
+//	                                                          └─ runs/latest       symlink to the newest run
 //	slaves/…/runs/<container>/tasks/<task>                                         sandbox of a task in a group
 //	nested/<container>, standalone/<container>                                     sandboxes of containers launched through the API
 //	volumes/roles/<role>/<id>                                                      persistent volumes
-//	volumes/named/<role>/<principal>/<name>/data                                   named volumes
+//	volumes/named/@<role>/@<principal>/<name>/data                                 named volumes
 //
 // The first line is Mesos's layout, which tools rely on. A command task is its own
 // executor, with the task's ID.

@@ -9,17 +9,19 @@ import (
 	"mezzo/api/ids"
 )
 
-// Latest is the name of the link to an executor's newest run.
+// Latest is the name of the symlink to an executor's newest run.
 const Latest = "latest"
 
-// Tmp is the directory in a sandbox that a task on the host's files sees as /tmp.
+// Tmp is the sandbox subdirectory that serves as /tmp for a task that runs on the host's file system
+// rather than in an image.
 const Tmp = ".tmp"
 
-// Tasks is the directory in a group's sandbox that has the sandboxes of its tasks.
+// Tasks is the subdirectory of a task group's sandbox that contains the sandboxes of its tasks.
 const Tasks = "tasks"
 
-// Run identifies a sandbox: that of one run of an executor or, if Task is set, that of a task
-// in a group. The sandbox of such a task lies inside its executor's.
+// Run identifies the sandbox of one run of an executor, that is, of one container started for it. If
+// Task is set, it identifies the sandbox of a task in a task group, which is inside the executor's
+// sandbox. The package comment shows the layout.
 type Run struct {
 	Agent     ids.AgentID
 	Framework ids.FrameworkID
@@ -85,6 +87,7 @@ func SplitRun(workDir, p string) (root, rel string, ok bool) {
 	if !ok {
 		return "", "", false
 	}
+	// A sandbox path has eight elements, and a ninth part holds the rest. Below, "" matches any ID.
 	parts := strings.SplitN(below, "/", 9)
 	for i, name := range []string{"slaves", "", "frameworks", "", "executors", "", "runs", ""} {
 		if i >= len(parts) || parts[i] == "" || name != "" && parts[i] != name {

@@ -2,6 +2,8 @@ package workdir
 
 import "testing"
 
+// TestSplitRun checks that a path is split at the executor's sandbox, even for a task in a task
+// group, and that paths outside sandboxes are rejected (the rows with an empty root).
 func TestSplitRun(t *testing.T) {
 	run := Run{Agent: "a", Framework: "f", Executor: "x", Container: "c"}
 	group := run
@@ -16,7 +18,7 @@ func TestSplitRun(t *testing.T) {
 		{"/etc/passwd", "", ""},
 	} {
 		if root, rel, ok := SplitRun("/w", row.path); root != row.root || rel != row.rel || ok != (row.root != "") {
-			t.Errorf("%s: %q, %q, %v", row.path, root, rel, ok)
+			t.Errorf("SplitRun(%q) unexpectedly returned %q, %q, %v", row.path, root, rel, ok)
 		}
 	}
 }

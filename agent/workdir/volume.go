@@ -11,8 +11,8 @@ import (
 	"mezzo/resources"
 )
 
-// Volume returns where the data of a persistent volume is: below the work_dir, below the
-// root of a disk of type PATH, or the whole disk for type MOUNT.
+// Volume returns the directory of a persistent volume. It is below the work_dir by default, and
+// below the disk's root for a PATH disk. For a MOUNT disk, it is the disk's root itself.
 //
 // Source: mesos slave/paths.cpp, getPersistentVolumePath.
 func Volume(workDir string, v resources.Resource) string {
@@ -24,7 +24,7 @@ func Volume(workDir string, v resources.Resource) string {
 	default:
 		root = source.GetPath().GetRoot()
 	}
-	// A role has no blanks, but may have slashes.
+	// A role name may contain slashes but no spaces, so the replacement is unambiguous.
 	return filepath.Join(root, "volumes", "roles", strings.ReplaceAll(v.ReservedTo(), "/", " "), v.PersistenceID())
 }
 
@@ -34,20 +34,20 @@ func HoldsVolumes(dir string) bool {
 	return filepath.Base(roles) == "roles" && filepath.Base(filepath.Dir(roles)) == "volumes"
 }
 
-// Owner identifies the owner of a named volume. Frameworks with the same role and principal share their
-// named volumes.
+// Owner identifies the owner of a named volume, as in docker's `--volume name:/path`. Frameworks
+// with the same role and principal share their named volumes.
 type Owner struct{ Role, Principal string }
 
 // OwnerOf returns the owner of the named volumes that a task or executor with these
 // resources may use.
-func OwnerOf(f *v1.FrameworkInfo, given []*v1.Resource) Owner {
-	return Owner{Role: RoleOf(given), Principal: f.GetPrincipal()}
+func OwnerOf(f *v1.FrameworkInfo, allocated []*v1.Resource) Owner {
+	return Owner{Role: RoleOf(allocated), Principal: f.GetPrincipal()}
 }
 
-// RoleOf returns the role that a task's resources are allocated to: the master allows only
-// one. It is "*" if none is set.
-func RoleOf(given []*v1.Resource) string {
-	for _, r := range given {
+// RoleOf returns the role to which a task's resources are allocated, or "*" if none is set. The
+// master ensures that all resources of a task have the same role.
+func RoleOf(allocated []*v1.Resource) string {
+	for _, r := range allocated {
 		if role := r.GetAllocationInfo().GetRole(); role != "" {
 			return role
 		}
@@ -56,23 +56,26 @@ func RoleOf(given []*v1.Resource) string {
 }
 
 // NamedRoot returns the directory of all named volumes. No container may see it, because
-// it has the volumes of all owners.
+// it contains the volumes of all owners.
 func NamedRoot(workDir string) string { return filepath.Join(workDir, "volumes", "named") }
 
-// Named returns the directory of an owner's named volumes.
+// Named returns the directory of an owner's named volumes. The "@" prefix keeps a role or principal
+// such as "" or ".." from having a special meaning in the path.
 func Named(workDir string, o Owner) string {
 	return filepath.Join(NamedRoot(workDir), escape("@"+o.Role), escape("@"+o.Principal))
 }
 
-// NamedOwner returns the owner whose directories below NamedRoot have these names. It
-// returns only the beginning of a role or principal that is too long for a file name.
+// NamedOwner is the inverse of Named: it returns the owner for two directory names below NamedRoot.
+// A role or principal that was too long for a file name can't be recovered, and is returned as a
+// prefix followed by a hash.
 func NamedOwner(role, principal string) Owner { return Owner{unescape(role), unescape(principal)} }
 
-// maxName is the longest file name that escape makes of a text alone. File systems allow
-// 255 bytes.
+// maxName is the longest name that escape returns without shortening it. File systems allow 255
+// bytes.
 const maxName = 200
 
-// escape returns a file name for any text; different texts get different names.
+// escape encodes text as a file name. A long text is truncated and its hash is appended, so that
+// different texts get different names.
 func escape(text string) string {
 	name := url.PathEscape(text)
 	if len(name) <= maxName {
@@ -82,6 +85,7 @@ func escape(text string) string {
 	return name[:maxName/2] + "~" + hex.EncodeToString(sum[:])
 }
 
+// unescape reverses escape as far as possible, and strips the "@" that Named adds.
 func unescape(name string) string {
 	text, err := url.PathUnescape(name)
 	if err != nil {
