@@ -1,48 +1,50 @@
-// Package admission decides when the agents that come to a master are let in.
+// Package admission implements admission control for agents that register with a master.
 //
-// Problem: after a failover all agents return within a second, and to register one costs
-// a master about a millisecond. Agents whose turn comes too late have given up by then:
-// the master works for nobody, and they return, all together again.
+// After a failover, all agents reconnect within a second, and each registration costs the master
+// about a millisecond. With an unbounded queue, the agents at the back would time out before their
+// turn. The master would waste its time on abandoned attempts, and those agents would all retry at
+// once.
 //
-// Idea: a few agents register at the same time. Those behind them wait in line as long as
-// it moves fast enough. The rest are sent away until half of the line is gone, each with a
-// time of its own, so that they come back one after the other.
+// A Line therefore limits the number of concurrent registrations. Further agents are queued as long
+// as their estimated wait is acceptable. The rest are rejected and asked to retry when about half of
+// the queue has been served. Each gets a different retry time, so they return one by one.
 //
-// Example: two may register at once, one is done every 500 ms, and nobody waits for more
-// than 2 s. Of eight agents that arrive together, a and b enter, c to f wait, g is asked to
-// come back after 1 s and h a little later.
+// Example: two agents may register concurrently, one finishes every 500 ms, and the longest
+// acceptable wait is 2 s. Of eight agents that arrive together, a and b are admitted, c to f are
+// queued, g is asked to retry after 1 s, and h slightly later.
 package admission
 
 import "time"
 
-// Config bounds a Line.
+// Config sets the limits of a Line.
 type Config struct {
-	Most     int           // number of agents that register at the same time. Default 128
-	Patience time.Duration // the longest wait in line. Default 12 s
-	Pace     time.Duration // assumed time between two agents, until it is measured. Default 1 ms
+	Most     int           // maximum number of concurrent registrations. Default 128
+	Patience time.Duration // longest estimated wait for which an agent is queued. Default 12 s
+	Pace     time.Duration // initial estimate of the time between completed registrations. Default 1 ms
 }
 
 const (
-	// minReturn is the shortest time after which an agent is asked to come back.
-	minReturn = 250 * time.Millisecond
-	// between is the time between two agents that were sent away and return. To refuse one
-	// again costs a fraction of that.
-	between = 500 * time.Microsecond
+	// minRetryDelay is the shortest delay after which a rejected agent is asked to retry.
+	minRetryDelay = 250 * time.Millisecond
+	// retrySpacing is the minimum gap between the retry times of two rejected agents. Rejecting an
+	// agent again takes only a fraction of this time.
+	retrySpacing = 500 * time.Microsecond
 )
 
 // ID identifies an agent's attempt to register.
 type ID uint64
 
-// Line is the queue of agents that want to register with one master. The caller calls Done for each
-// agent that entered. An agent that waits leaves the queue when Done lets it in, or by Leave.
+// Line is the queue of agents that want to register with one master. The caller must call Done for
+// each admitted agent. A queued agent stays queued until Done admits it or Leave is called for it. A
+// Line is not safe for concurrent use.
 type Line struct {
-	cfg     Config
-	inside  map[ID]bool
-	waiting []ID          // the oldest first; some may have left
-	left    map[ID]bool   // the attempts in waiting that were given up
-	pace    time.Duration // average time between two calls of Done while agents wait
-	done    time.Time     // time of the last Done, if agents waited then; else zero
-	slot    time.Time     // the last time that an agent was asked to come back at
+	cfg         Config
+	admitted    map[ID]bool   // registrations in progress
+	waiting     []ID          // the queue, oldest first, including abandoned attempts
+	abandoned   map[ID]bool   // attempts in waiting for which Leave was called
+	pace        time.Duration // moving average of the time between calls to Done while agents are queued
+	lastDoneAt  time.Time     // time of the last Done, or zero if the queue was empty then
+	lastRetryAt time.Time     // the latest retry time given to a rejected agent
 }
 
 // New returns an empty line.
@@ -56,16 +58,16 @@ func New(cfg Config) *Line {
 	if cfg.Pace == 0 {
 		cfg.Pace = time.Millisecond
 	}
-	return &Line{cfg: cfg, inside: map[ID]bool{}, left: map[ID]bool{}, pace: cfg.Pace}
+	return &Line{cfg: cfg, admitted: map[ID]bool{}, abandoned: map[ID]bool{}, pace: cfg.Pace}
 }
 
-// Arrive reports whether an agent may enter now. If not, the agent should come back after the returned
-// delay, or wait in line if the delay is 0.
-func (l *Line) Arrive(now time.Time, id ID) (enter bool, comeBack time.Duration) {
-	length := len(l.waiting) - len(l.left)
+// Arrive reports whether an agent may register now. If it may not, a zero retryAfter means that the
+// agent was queued, and a positive one that it was rejected and should retry after that delay.
+func (l *Line) Arrive(now time.Time, id ID) (enter bool, retryAfter time.Duration) {
+	length := len(l.waiting) - len(l.abandoned)
 	switch {
-	case len(l.inside) < l.cfg.Most && length == 0:
-		l.inside[id] = true
+	case len(l.admitted) < l.cfg.Most && length == 0:
+		l.admitted[id] = true
 		return true, 0
 	case time.Duration(length+1)*l.pace <= l.cfg.Patience:
 		l.waiting = append(l.waiting, id)
@@ -74,41 +76,42 @@ func (l *Line) Arrive(now time.Time, id ID) (enter bool, comeBack time.Duration)
 	return false, l.SendAway(now)
 }
 
-// SendAway returns the delay after which a refused agent should come back. No two agents are asked to
-// come back at the same time.
+// SendAway returns the delay after which a rejected agent should retry. No two agents get the same
+// retry time.
 func (l *Line) SendAway(now time.Time) time.Duration {
-	soonest := now.Add(minReturn)
+	earliest := now.Add(minRetryDelay)
 	if len(l.waiting) > 0 {
-		soonest = now.Add(max(minReturn, l.cfg.Patience/2))
+		earliest = now.Add(max(minRetryDelay, l.cfg.Patience/2))
 	}
-	if l.slot = l.slot.Add(between); l.slot.Before(soonest) {
-		l.slot = soonest
+	if l.lastRetryAt = l.lastRetryAt.Add(retrySpacing); l.lastRetryAt.Before(earliest) {
+		l.lastRetryAt = earliest
 	}
-	return l.slot.Sub(now)
+	return l.lastRetryAt.Sub(now)
 }
 
-// Done ends the attempt of an agent that entered: it is registered or gone. The agent
-// returned, if there is one, enters in its place.
+// Done records that an admitted agent has finished registering, successfully or not. If another
+// agent is queued, Done admits it and returns its ID.
 func (l *Line) Done(now time.Time, id ID) (next ID, ok bool) {
-	if !l.inside[id] {
+	if !l.admitted[id] {
 		return 0, false
 	}
-	delete(l.inside, id)
-	if !l.done.IsZero() {
-		l.pace += (min(now.Sub(l.done), l.cfg.Patience) - l.pace) / 64
+	delete(l.admitted, id)
+	if !l.lastDoneAt.IsZero() {
+		// Exponential moving average, in which the newest sample has a weight of 1/64.
+		l.pace += (min(now.Sub(l.lastDoneAt), l.cfg.Patience) - l.pace) / 64
 	}
-	l.done = time.Time{}
+	l.lastDoneAt = time.Time{}
 	for len(l.waiting) > 0 {
 		next, l.waiting = l.waiting[0], l.waiting[1:]
-		if !l.left[next] {
-			l.inside[next], l.done = true, now
+		if !l.abandoned[next] {
+			l.admitted[next], l.lastDoneAt = true, now
 			return next, true
 		}
-		delete(l.left, next)
+		delete(l.abandoned, next)
 	}
 	l.waiting = nil
 	return 0, false
 }
 
-// Leave ends the attempt of an agent that waits in line.
-func (l *Line) Leave(id ID) { l.left[id] = true }
+// Leave records that a queued agent has given up. It must be called only for a queued agent.
+func (l *Line) Leave(id ID) { l.abandoned[id] = true }
