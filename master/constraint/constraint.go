@@ -15,7 +15,7 @@ import (
 // maxPredicates is how many predicates one framework can have, in all its roles together.
 const maxPredicates = 1000
 
-// Constraint is the compiled constraint of a framework for one role. It is never changed.
+// Constraint is the compiled constraint of a framework for one role. It is immutable.
 type Constraint struct {
 	groups [][]predicate // at least one; none is empty
 	key    string        // equal for equal constraints
@@ -25,23 +25,25 @@ var _ allocator.Constraint = (*Constraint)(nil)
 
 // Compile returns the constraint of each role that has one.
 //
-// Errors: errs.Invalid names the role, and the number of the group and the predicate.
+// Errors: errs.Invalid names the role, and the indexes of the group and the predicate.
 func Compile(c *scheduler.OfferConstraints) (map[string]*Constraint, error) {
 	out := map[string]*Constraint{}
-	b := budget{predicates: maxPredicates, instructions: maxPrograms}
+	b := budget{predicates: maxPredicates, instructions: maxTotalInstructions}
 	for _, role := range slices.Sorted(maps.Keys(c.GetRoleConstraints())) {
-		n, err := compile(c.GetRoleConstraints()[role].GetGroups(), &b)
+		compiled, err := compile(c.GetRoleConstraints()[role].GetGroups(), &b)
 		if err != nil {
 			return nil, fmt.Errorf("offer constraints of role %q: %w", role, err)
 		}
-		out[role] = n
+		out[role] = compiled
 	}
 	return out, nil
 }
 
-// budget is how many more predicates, and instructions of regular expressions, a framework can have.
+// budget tracks how many more predicates and regular expression instructions a framework may use.
+// All of its roles share one budget.
 type budget struct{ predicates, instructions int }
 
+// compile compiles the groups of one role and charges them to b.
 func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budget) (*Constraint, error) {
 	if len(groups) == 0 {
 		return nil, fmt.Errorf("there are no groups, so no agent could match: %w", errs.Invalid)
@@ -72,31 +74,31 @@ func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budg
 	return c, nil
 }
 
-// Key returns a text that is equal for equal constraints. The allocator uses it to evaluate each
-// constraint once.
+// Key returns a string that is the same for equal constraints. The allocator uses it to avoid
+// evaluating the same constraint twice.
 func (c *Constraint) Key() string { return c.key }
 
-// maxReasons is how many groups Rejects explains.
+// maxReasons limits the number of reasons that Rejects lists.
 const maxReasons = 3
 
 // Rejects returns why the constraint rejects an agent: the first predicate of each group that is false.
 // It returns "" if the agent is accepted.
-func (c *Constraint) Rejects(g *allocator.Agent) string {
+func (c *Constraint) Rejects(agent *allocator.Agent) string {
 	var reasons []string
 	for _, group := range c.groups {
-		i := slices.IndexFunc(group, func(p predicate) bool { return !p.isTrue(g) })
+		i := slices.IndexFunc(group, func(p predicate) bool { return !p.isTrue(agent) })
 		if i < 0 {
 			return ""
 		}
-		if why := group[i].rejection(g); len(reasons) < maxReasons && !slices.Contains(reasons, why) {
+		if why := group[i].rejection(agent); len(reasons) < maxReasons && !slices.Contains(reasons, why) {
 			reasons = append(reasons, why)
 		}
 	}
 	return strings.Join(reasons, ", and ")
 }
 
-// subject is the property of agents that a predicate is about: the attribute name, or else pseudo, which
-// is the host name, region or zone.
+// subject is the agent property that a predicate tests. Exactly one field is set: name selects an
+// attribute, and pseudo selects the host name, region or zone.
 type subject struct {
 	name   string
 	pseudo scheduler.AttributeConstraint_Selector_PseudoattributeType
@@ -123,7 +125,8 @@ func newSubject(s *scheduler.AttributeConstraint_Selector) (subject, error) {
 	}
 }
 
-// String returns the subject for people. It is also a part of keys.
+// String describes the subject for messages. It is also part of Constraint.Key, so different
+// subjects must have different descriptions.
 func (s subject) String() string {
 	if s.name != "" {
 		return fmt.Sprintf("attribute %q", s.name)
@@ -131,21 +134,21 @@ func (s subject) String() string {
 	return strings.ToLower(s.pseudo.String())
 }
 
-// of returns the subject's value for an agent, whether that is text, and whether the agent has it.
-func (s subject) of(g *allocator.Agent) (text string, isText, exists bool) {
+// lookup returns the subject's value for an agent, whether that is text, and whether the agent has it.
+func (s subject) lookup(agent *allocator.Agent) (text string, isText, exists bool) {
 	switch s.pseudo {
 	case scheduler.AttributeConstraint_Selector_HOSTNAME:
-		return g.Hostname, true, true
+		return agent.Hostname, true, true
 	case scheduler.AttributeConstraint_Selector_REGION:
-		return g.Region, true, g.Region != ""
+		return agent.Region, true, agent.Region != ""
 	case scheduler.AttributeConstraint_Selector_ZONE:
-		return g.Zone, true, g.Zone != ""
+		return agent.Zone, true, agent.Zone != ""
 	default:
-		i := slices.IndexFunc(g.Attributes, func(a *v1.Attribute) bool { return a.GetName() == s.name })
+		i := slices.IndexFunc(agent.Attributes, func(a *v1.Attribute) bool { return a.GetName() == s.name })
 		if i < 0 {
 			return "", false, false
 		}
-		a := g.Attributes[i]
+		a := agent.Attributes[i]
 		return a.GetText().GetValue(), a.GetType() == v1.Value_TEXT, true
 	}
 }

@@ -1,8 +1,5 @@
 package constraint_test
 
-// Goal: constraints accept the right agents, and errors and rejections name the cause. Method: tables of
-// constraints as JSON, and a fuzzer for what frameworks may send.
-
 import (
 	"errors"
 	"fmt"
@@ -19,7 +16,7 @@ import (
 	"mezzo/master/constraint"
 )
 
-// groups is the constraints of role "r" by the JSON of its groups.
+// groups parses a JSON array of groups and returns them as the constraints of role "r".
 func groups(t *testing.T, text string) *scheduler.OfferConstraints {
 	t.Helper()
 	c := &scheduler.OfferConstraints{}
@@ -29,8 +26,9 @@ func groups(t *testing.T, text string) *scheduler.OfferConstraints {
 	return c
 }
 
-// one is a group of one predicate on a subject.
-func one(subject, predicate string) string {
+// groupOf returns the JSON for a group with a single predicate. An upper-case subject is a
+// pseudoattribute such as HOSTNAME; any other subject is an attribute name.
+func groupOf(subject, predicate string) string {
 	selector := fmt.Sprintf(`{"attribute_name":%q}`, subject)
 	if strings.ToUpper(subject) == subject {
 		selector = fmt.Sprintf(`{"pseudoattribute_type":%q}`, subject)
@@ -38,10 +36,13 @@ func one(subject, predicate string) string {
 	return `{"attribute_constraints":[{"selector":` + selector + `,"predicate":{` + predicate + `}}]}`
 }
 
+// text returns an attribute of type TEXT.
 func text(name, value string) *v1.Attribute {
 	return &v1.Attribute{Name: &name, Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: &value}}
 }
 
+// TestRejects checks each kind of predicate against one agent, including the reason given for a
+// rejection. An empty reason means that the agent is accepted.
 func TestRejects(t *testing.T) {
 	agent := &allocator.Agent{
 		ID: "A", Hostname: "h1.example.com", Region: "west",
@@ -57,40 +58,40 @@ func TestRejects(t *testing.T) {
 	matches := func(p string) string { return fmt.Sprintf(`"text_matches":{"regex":%q}`, p) }
 	notMatches := func(p string) string { return fmt.Sprintf(`"text_not_matches":{"regex":%q}`, p) }
 	for _, row := range []struct{ groups, why string }{
-		{one("rack", exists), ""},
-		{one("gone", exists), `attribute "gone" does not exist`},
-		{one("rack", notExists), `attribute "rack" exists`},
-		{one("gone", notExists), ""},
-		{one("rack", equals), ""},
-		{one("rack", `"text_equals":{"value":"b"}`), `attribute "rack" is "a", not "b"`}, // the first counts
-		{one("gone", equals), `attribute "gone" does not exist`},
-		{one("size", equals), ""}, // no text: it passes
-		{one("rack", notEquals), `attribute "rack" is "a"`},
-		{one("gone", notEquals), ""},
-		{one("size", notEquals), ""},
-		{one("rack", matches("[abc]")), ""},
-		{one("rack", matches("b|c")), `attribute "rack" is "a", which "b|c" does not match`},
-		{one("gone", matches(".*")), `attribute "gone" does not exist`},
-		{one("size", matches("x")), ""},
-		{one("rack", notMatches("[ab]")), `attribute "rack" is "a", which "[ab]" matches`},
-		{one("gone", notMatches(".*")), ""},
-		{one("size", notMatches(".*")), ""},
+		{groupOf("rack", exists), ""},
+		{groupOf("gone", exists), `attribute "gone" does not exist`},
+		{groupOf("rack", notExists), `attribute "rack" exists`},
+		{groupOf("gone", notExists), ""},
+		{groupOf("rack", equals), ""},
+		{groupOf("rack", `"text_equals":{"value":"b"}`), `attribute "rack" is "a", not "b"`}, // only the first "rack" is used
+		{groupOf("gone", equals), `attribute "gone" does not exist`},
+		{groupOf("size", equals), ""}, // a non-text attribute always passes
+		{groupOf("rack", notEquals), `attribute "rack" is "a"`},
+		{groupOf("gone", notEquals), ""},
+		{groupOf("size", notEquals), ""},
+		{groupOf("rack", matches("[abc]")), ""},
+		{groupOf("rack", matches("b|c")), `attribute "rack" is "a", which "b|c" does not match`},
+		{groupOf("gone", matches(".*")), `attribute "gone" does not exist`},
+		{groupOf("size", matches("x")), ""},
+		{groupOf("rack", notMatches("[ab]")), `attribute "rack" is "a", which "[ab]" matches`},
+		{groupOf("gone", notMatches(".*")), ""},
+		{groupOf("size", notMatches(".*")), ""},
 
-		{one("HOSTNAME", exists), ""},
-		{one("HOSTNAME", `"text_equals":{"value":"h1.example.com"}`), ""},
-		{one("HOSTNAME", equals), `hostname is another, not "a"`},
-		{one("HOSTNAME", matches(`h\d\..*`)), ""},
-		{one("HOSTNAME", matches(`h\d`)), `hostname is another, which "h\\d" does not match`}, // all of it
-		{one("HOSTNAME", matches(`h|.*\.com`)), ""},
-		{one("HOSTNAME", notMatches(`.*com`)), `hostname is one, which ".*com" matches`},
-		{one("HOSTNAME", `"text_not_equals":{"value":"h1.example.com"}`), `hostname is "h1.example.com"`},
-		{one("REGION", `"text_equals":{"value":"west"}`), ""},
-		{one("REGION", equals), `region is "west", not "a"`},
-		{one("ZONE", exists), "zone does not exist"},
-		{one("ZONE", notEquals), ""},
+		{groupOf("HOSTNAME", exists), ""},
+		{groupOf("HOSTNAME", `"text_equals":{"value":"h1.example.com"}`), ""},
+		{groupOf("HOSTNAME", equals), `hostname is another, not "a"`},
+		{groupOf("HOSTNAME", matches(`h\d\..*`)), ""},
+		{groupOf("HOSTNAME", matches(`h\d`)), `hostname is another, which "h\\d" does not match`}, // the whole name must match
+		{groupOf("HOSTNAME", matches(`h|.*\.com`)), ""},
+		{groupOf("HOSTNAME", notMatches(`.*com`)), `hostname is one, which ".*com" matches`},
+		{groupOf("HOSTNAME", `"text_not_equals":{"value":"h1.example.com"}`), `hostname is "h1.example.com"`},
+		{groupOf("REGION", `"text_equals":{"value":"west"}`), ""},
+		{groupOf("REGION", equals), `region is "west", not "a"`},
+		{groupOf("ZONE", exists), "zone does not exist"},
+		{groupOf("ZONE", notEquals), ""},
 
-		{one("gone", exists) + "," + one("rack", equals), ""},
-		{one("gone", exists) + "," + one("rack", notEquals), `attribute "gone" does not exist, and attribute "rack" is "a"`},
+		{groupOf("gone", exists) + "," + groupOf("rack", equals), ""},
+		{groupOf("gone", exists) + "," + groupOf("rack", notEquals), `attribute "gone" does not exist, and attribute "rack" is "a"`},
 		{`{"attribute_constraints":[
 			{"selector":{"attribute_name":"rack"},"predicate":{"exists":{}}},
 			{"selector":{"attribute_name":"gone"},"predicate":{"exists":{}}}]}`, `attribute "gone" does not exist`},
@@ -106,31 +107,34 @@ func TestRejects(t *testing.T) {
 	}
 }
 
+// TestCompileRefuses checks that malformed and oversized constraints are rejected with an error that
+// names the role and the cause.
 func TestCompileRefuses(t *testing.T) {
-	for _, row := range []struct{ groups, says string }{
+	for _, row := range []struct{ groups, wantErr string }{
 		{`[]`, "no groups"},
 		{`[{}]`, "group 0: it is empty"},
-		{`[` + one("a", `"exists":{}`) + `,{"attribute_constraints":[]}]`, "group 1: it is empty"},
+		{`[` + groupOf("a", `"exists":{}`) + `,{"attribute_constraints":[]}]`, "group 1: it is empty"},
 		{`[{"attribute_constraints":[{"selector":{},"predicate":{"exists":{}}}]}]`, "selector is missing"},
-		{`[` + one("", `"exists":{}`) + `]`, "constraint 0"},
+		{`[` + groupOf("", `"exists":{}`) + `]`, "constraint 0"},
 		{`[{"attribute_constraints":[{"selector":{"attribute_name":""},"predicate":{"exists":{}}}]}]`, "name of the attribute is empty"},
-		{`[` + one("UNKNOWN", `"exists":{}`) + `]`, "UNKNOWN is unknown"},
-		{`[` + one("a", ``) + `]`, "predicate is missing"},
-		{`[` + one("a", `"text_matches":{"regex":"("}`) + `]`, "missing closing )"},
-		{`[` + one("a", `"text_matches":{"regex":"a)|(b"}`) + `]`, "unexpected )"},
-		{`[` + one("a", `"text_not_matches":{"regex":"(?=x)"}`) + `]`, "invalid or unsupported"},
-		{`[` + one("a", `"text_matches":{"regex":"(?:abc){900}"}`) + `]`, "too large"},
-		{`[` + one("a", `"text_matches":{"regex":"`+strings.Repeat("x", 5000)+`"}`) + `]`, "5000 bytes"},
-		{`[` + strings.TrimSuffix(strings.Repeat(one("a", `"exists":{}`)+",", 1001), ",") + `]`, "more than 1000"},
-		{`[` + strings.TrimSuffix(strings.Repeat(one("a", `"text_matches":{"regex":"a{900}"}`)+",", 100), ",") + `]`, "in all"},
+		{`[` + groupOf("UNKNOWN", `"exists":{}`) + `]`, "UNKNOWN is unknown"},
+		{`[` + groupOf("a", ``) + `]`, "predicate is missing"},
+		{`[` + groupOf("a", `"text_matches":{"regex":"("}`) + `]`, "missing closing )"},
+		{`[` + groupOf("a", `"text_matches":{"regex":"a)|(b"}`) + `]`, "unexpected )"},
+		{`[` + groupOf("a", `"text_not_matches":{"regex":"(?=x)"}`) + `]`, "invalid or unsupported"},
+		{`[` + groupOf("a", `"text_matches":{"regex":"(?:abc){900}"}`) + `]`, "too large"},
+		{`[` + groupOf("a", `"text_matches":{"regex":"`+strings.Repeat("x", 5000)+`"}`) + `]`, "5000 bytes"},
+		{`[` + strings.TrimSuffix(strings.Repeat(groupOf("a", `"exists":{}`)+",", 1001), ",") + `]`, "more than 1000"},
+		{`[` + strings.TrimSuffix(strings.Repeat(groupOf("a", `"text_matches":{"regex":"a{900}"}`)+",", 100), ",") + `]`, "in all"},
 	} {
 		_, err := constraint.Compile(groups(t, row.groups))
-		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), row.says) || !strings.Contains(err.Error(), `role "r"`) {
-			t.Errorf("%.200s: %v, want %q", row.groups, err, row.says)
+		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), row.wantErr) || !strings.Contains(err.Error(), `role "r"`) {
+			t.Errorf("%.200s: %v, want %q", row.groups, err, row.wantErr)
 		}
 	}
 }
 
+// TestKey checks that equal constraints have the same key and different constraints do not.
 func TestKey(t *testing.T) {
 	key := func(text string) string {
 		all, err := constraint.Compile(groups(t, "["+text+"]"))
@@ -139,14 +143,14 @@ func TestKey(t *testing.T) {
 		}
 		return all["r"].Key()
 	}
-	a, b := one("a", `"exists":{}`), one("b", `"exists":{}`)
+	a, b := groupOf("a", `"exists":{}`), groupOf("b", `"exists":{}`)
 	if first, second := key(a), key(a); first != second {
 		t.Error("equal constraints have different keys")
 	}
 	seen := map[string]string{}
 	for _, text := range []string{
-		a, b, a + "," + b, one("a", `"not_exists":{}`),
-		one("a", `"text_equals":{"value":"x"}`), one("a", `"text_matches":{"regex":"x"}`), one("a\" exists \"", `"exists":{}`),
+		a, b, a + "," + b, groupOf("a", `"not_exists":{}`),
+		groupOf("a", `"text_equals":{"value":"x"}`), groupOf("a", `"text_matches":{"regex":"x"}`), groupOf("a\" exists \"", `"exists":{}`),
 		`{"attribute_constraints":[{"selector":{"attribute_name":"a"},"predicate":{"exists":{}}},{"selector":{"attribute_name":"b"},"predicate":{"exists":{}}}]}`,
 	} {
 		k := key(text)
@@ -157,7 +161,8 @@ func TestKey(t *testing.T) {
 	}
 }
 
-// FuzzCompile: any constraint is refused as invalid, or can be evaluated.
+// FuzzCompile checks that any regular expression is either rejected as invalid or can be evaluated.
+// The constraint requires a value both to match and not to match, so it must reject the agent.
 func FuzzCompile(f *testing.F) {
 	for _, p := range []string{"a", "(", "a{1000}", `\d+(?i)x|[^y]*`, strings.Repeat("(", 300), "(?m)^a$", `\pL{3}`} {
 		f.Add("rack", p, "value")
@@ -167,12 +172,16 @@ func FuzzCompile(f *testing.F) {
 			Selector: &scheduler.AttributeConstraint_Selector_AttributeName{AttributeName: name},
 		}
 		group := &scheduler.OfferConstraints_RoleConstraints_Group{AttributeConstraints: []*scheduler.AttributeConstraint{
-			{Selector: selector, Predicate: &scheduler.AttributeConstraint_Predicate{Predicate: &scheduler.AttributeConstraint_Predicate_TextMatches_{
-				TextMatches: &scheduler.AttributeConstraint_Predicate_TextMatches{Regex: &pattern},
-			}}},
-			{Selector: selector, Predicate: &scheduler.AttributeConstraint_Predicate{Predicate: &scheduler.AttributeConstraint_Predicate_TextNotMatches_{
-				TextNotMatches: &scheduler.AttributeConstraint_Predicate_TextNotMatches{Regex: &pattern},
-			}}},
+			{Selector: selector, Predicate: &scheduler.AttributeConstraint_Predicate{
+				Predicate: &scheduler.AttributeConstraint_Predicate_TextMatches_{
+					TextMatches: &scheduler.AttributeConstraint_Predicate_TextMatches{Regex: &pattern},
+				},
+			}},
+			{Selector: selector, Predicate: &scheduler.AttributeConstraint_Predicate{
+				Predicate: &scheduler.AttributeConstraint_Predicate_TextNotMatches_{
+					TextNotMatches: &scheduler.AttributeConstraint_Predicate_TextNotMatches{Regex: &pattern},
+				},
+			}},
 		}}
 		all, err := constraint.Compile(&scheduler.OfferConstraints{RoleConstraints: map[string]*scheduler.OfferConstraints_RoleConstraints{
 			"r": {Groups: []*scheduler.OfferConstraints_RoleConstraints_Group{group}},

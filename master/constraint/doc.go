@@ -6,8 +6,9 @@
 //
 //	[rack exists AND zone = "a"] OR [hostname matches "db-.*"]
 //
-// If an agent has an attribute more than once, the first one counts. A predicate about text is true for
-// an attribute that is a number; a negative one, such as "is not", also for a missing attribute.
+// If an agent has several attributes of the same name, only the first is used. Text predicates are
+// always true for an attribute that is not text, such as a number. Negated predicates, such as
+// "is not", are also true if the attribute is missing.
 //
 // Regular expressions are Go's, which run in linear time, and must match the whole text. Their size is
 // limited, because frameworks write them and the master runs them.

@@ -10,11 +10,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Limits of regular expressions. Mesos allows 100 instructions of RE2, which Go's are not comparable to.
+// Size limits for regular expressions. Mesos allows 100 RE2 instructions, but the instruction counts
+// of RE2 and Go are not comparable.
 const (
-	maxPattern  = 4096   // bytes of one expression
-	maxProgram  = 2000   // instructions of one expression
-	maxPrograms = 20_000 // instructions of all expressions of a framework
+	maxPatternBytes      = 4096   // bytes of one expression
+	maxInstructions      = 2000   // instructions of one expression
+	maxTotalInstructions = 20_000 // instructions of all expressions of a framework
 )
 
 // kind is the condition of a predicate.
@@ -67,12 +68,14 @@ func newPredicate(c *scheduler.AttributeConstraint, b *budget) (predicate, error
 	return p, nil
 }
 
-// compileRegex compiles a pattern so that it matches whole texts.
+// compileRegex compiles a pattern, anchored at both ends, and charges its size to b.
 func compileRegex(pattern string, b *budget) (*regexp.Regexp, error) {
-	if len(pattern) > maxPattern {
-		return nil, fmt.Errorf("regular expression has %d bytes, more than %d: %w", len(pattern), maxPattern, errs.Invalid)
+	if len(pattern) > maxPatternBytes {
+		return nil, fmt.Errorf("regular expression has %d bytes, more than %d: %w", len(pattern), maxPatternBytes, errs.Invalid)
 	}
-	parsed, err := syntax.Parse(pattern, syntax.Perl) // alone, because a pattern like a)|(b would fit into the group below
+	// Parse the bare pattern first. An unbalanced pattern such as a)|(b would become valid when it
+	// is wrapped in a group below, and would escape the anchors.
+	parsed, err := syntax.Parse(pattern, syntax.Perl)
 	if err != nil {
 		return nil, fmt.Errorf("regular expression %q: %w: %w", pattern, err, errs.Invalid)
 	}
@@ -81,11 +84,12 @@ func compileRegex(pattern string, b *budget) (*regexp.Regexp, error) {
 		return nil, fmt.Errorf("regular expression %q: %w: %w", pattern, err, errs.Invalid)
 	}
 	size := len(program.Inst)
-	if size > maxProgram {
-		return nil, fmt.Errorf("regular expression %.100q is too large: %d instructions, at most %d: %w", pattern, size, maxProgram, errs.Invalid)
+	if size > maxInstructions {
+		return nil, fmt.Errorf("regular expression %.100q is too large: %d instructions, at most %d: %w",
+			pattern, size, maxInstructions, errs.Invalid)
 	}
 	if b.instructions -= size; b.instructions < 0 {
-		return nil, fmt.Errorf("regular expressions are too large: more than %d instructions in all: %w", maxPrograms, errs.Invalid)
+		return nil, fmt.Errorf("regular expressions are too large: more than %d instructions in all: %w", maxTotalInstructions, errs.Invalid)
 	}
 	r, err := regexp.Compile(`\A(?:` + pattern + `)\z`)
 	if err != nil {
@@ -94,53 +98,54 @@ func compileRegex(pattern string, b *budget) (*regexp.Regexp, error) {
 	return r, nil
 }
 
-// key returns a text that is equal for equal predicates.
+// key returns a string that is the same for equal predicates.
 func (p *predicate) key() string {
 	return fmt.Sprintf("%v %s %q", p.subject, p.kind, p.value)
 }
 
-// isTrue reports whether p is true for an agent.
-func (p *predicate) isTrue(g *allocator.Agent) bool {
-	text, isText, there := p.subject.of(g)
+// isTrue evaluates p for an agent. The package comment gives the rules for missing and non-text
+// attributes.
+func (p *predicate) isTrue(agent *allocator.Agent) bool {
+	text, isText, found := p.subject.lookup(agent)
 	switch p.kind {
 	case exists:
-		return there
+		return found
 	case notExists:
-		return !there
+		return !found
 	case equal:
-		return there && (!isText || text == p.value)
+		return found && (!isText || text == p.value)
 	case notEqual:
-		return !there || !isText || text != p.value
+		return !found || !isText || text != p.value
 	case match:
-		return there && (!isText || p.regex.MatchString(text))
+		return found && (!isText || p.regex.MatchString(text))
 	default:
-		return !there || !isText || !p.regex.MatchString(text)
+		return !found || !isText || !p.regex.MatchString(text)
 	}
 }
 
-// rejection returns why p is false for an agent. It has no host names: EXPLAIN groups the agents that are
-// rejected for the same reason.
-func (p *predicate) rejection(g *allocator.Agent) string {
-	text, _, there := p.subject.of(g)
-	is := fmt.Sprintf("%v is %q", p.subject, text)
+// rejection explains why p is false for an agent. It avoids quoting the agent's host name, because
+// EXPLAIN groups agents whose explanations are identical.
+func (p *predicate) rejection(agent *allocator.Agent) string {
+	text, _, found := p.subject.lookup(agent)
+	actual := fmt.Sprintf("%v is %q", p.subject, text)
 	if p.subject.pseudo == scheduler.AttributeConstraint_Selector_HOSTNAME {
-		is = "hostname is another"
+		actual = "hostname is another"
 	}
 	switch {
 	case p.kind == notExists:
 		return fmt.Sprintf("%v exists", p.subject)
-	case !there:
+	case !found:
 		return fmt.Sprintf("%v does not exist", p.subject)
 	case p.kind == equal:
-		return fmt.Sprintf("%s, not %q", is, p.value)
+		return fmt.Sprintf("%s, not %q", actual, p.value)
 	case p.kind == match:
-		return fmt.Sprintf("%s, which %q does not match", is, p.value)
+		return fmt.Sprintf("%s, which %q does not match", actual, p.value)
 	case p.kind == notEqual:
 		return fmt.Sprintf("%v is %q", p.subject, p.value)
 	default:
 		if p.subject.pseudo == scheduler.AttributeConstraint_Selector_HOSTNAME {
-			is = "hostname is one"
+			actual = "hostname is one"
 		}
-		return fmt.Sprintf("%s, which %q matches", is, p.value)
+		return fmt.Sprintf("%s, which %q matches", actual, p.value)
 	}
 }
