@@ -15,23 +15,26 @@ import (
 	"mezzo/resources"
 )
 
-// BenchmarkDocument measures the tasks of 10,000 agents in a document: the first one, and
-// one after a single task has changed.
+// BenchmarkDocument measures writing a document with the tasks of 10,000 agents, both with an empty
+// cache ("first") and after a single task has changed ("next").
 func BenchmarkDocument(b *testing.B) {
-	const agents, tasksOfEach = 10_000, 10
-	tasks := make([]*workload.Task, agents*tasksOfEach)
+	const agents, tasksPerAgent = 10_000, 10
+	tasks := make([]*workload.Task, agents*tasksPerAgent)
 	for i := range tasks {
 		id := ids.TaskID(fmt.Sprint("task-", i))
 		tasks[i] = &workload.Task{
 			ID: id, Framework: "f", Agent: "a", State: v1.TaskState_TASK_RUNNING, Resources: resources.MustParse("cpus:1;mem:1024"),
-			Info: &v1.Task{Name: proto.String("web server"), TaskId: id.Proto(), FrameworkId: ids.FrameworkID("f").Proto(), AgentId: ids.AgentID("a").Proto()},
+			Info: &v1.Task{
+				Name: proto.String("web server"), TaskId: id.Proto(),
+				FrameworkId: ids.FrameworkID("f").Proto(), AgentId: ids.AgentID("a").Proto(),
+			},
 		}
 	}
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
-		f := callFormat(c)
+		f := apiFormat(c)
 		f.Task = func(t *workload.Task) any { return t.Proto() }
-		run := func(b *testing.B, x *texts) {
-			text, _, err := x.write(len(tasks), func(w *Writer) {
+		run := func(b *testing.B, cache *textCache) {
+			text, _, err := cache.write(len(tasks), func(w *Writer) {
 				w.Fields(&master.Response_GetTasks{})
 				w.Tasks("tasks", tasks)
 			})
@@ -43,16 +46,16 @@ func BenchmarkDocument(b *testing.B) {
 		name := c.ContentType()[len("application/"):]
 		b.Run(name+"/first", func(b *testing.B) {
 			for b.Loop() {
-				run(b, newTexts(f))
+				run(b, newTextCache(f))
 			}
 		})
 		b.Run(name+"/next", func(b *testing.B) {
-			x := newTexts(f)
+			cache := newTextCache(f)
 			for i := 0; b.Loop(); i++ {
 				changed := *tasks[i%len(tasks)]
 				changed.Statuses = append(changed.Statuses, &v1.TaskStatus{})
 				tasks[i%len(tasks)] = &changed
-				run(b, x)
+				run(b, cache)
 			}
 		})
 	}

@@ -8,39 +8,40 @@ import (
 	"mezzo/master/core"
 )
 
-// Cache makes documents. Its methods are safe for concurrent use.
+// Cache builds large responses such as /state. It caches at two levels: finished documents per View,
+// and encoded tasks, executors and agents per Format. Its methods are safe for concurrent use.
 type Cache struct {
-	// encoders holds a token for each document that is being made or compressed. One
-	// processor is left to the master's loop, which would else wait behind all of them.
+	// encoders is a semaphore that limits how many documents are encoded or compressed at once. It
+	// leaves one CPU for the master's loop, which would otherwise compete with all of the encoders.
 	encoders chan struct{}
 
 	mu     sync.Mutex
-	texts  map[*Format]*texts
+	texts  map[*Format]*textCache
 	newest *View       // the View of the last document
-	idle   *time.Timer // forgets newest's documents when none was made for keepDocuments
+	idle   *time.Timer // drops newest's documents if no document is built for documentTTL
 }
 
-// keepDocuments is how long the documents of the newest View are kept after the last one was
-// made. Those of earlier Views are freed with their View.
-const keepDocuments = 10 * time.Second
+// documentTTL is how long the documents of the newest View are kept after the last one was built.
+// Documents of earlier Views are garbage collected with their View.
+const documentTTL = 10 * time.Second
 
 // NewCache returns an empty Cache.
 func NewCache() *Cache {
-	c := &Cache{encoders: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1)), texts: map[*Format]*texts{}}
-	c.idle = time.AfterFunc(keepDocuments, c.forget)
+	c := &Cache{encoders: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1)), texts: map[*Format]*textCache{}}
+	c.idle = time.AfterFunc(documentTTL, c.forget)
 	return c
 }
 
-// View is a snapshot that many clients read, with the documents that were made from it.
+// View is a snapshot that many clients read, with the documents that were built from it.
 type View struct {
 	// Snapshot returns the snapshot, which must not be changed.
 	Snapshot func() *core.Snapshot
 
-	// whole shows all that the cluster has. It is the View itself unless Part made it.
+	// whole is the unfiltered View of the cluster. It points to this View unless Part created it.
 	whole *View
 
-	mu   sync.Mutex
-	made map[key]*Document
+	mu        sync.Mutex
+	documents map[key]*Document
 }
 
 type key struct {
@@ -61,17 +62,18 @@ func (v *View) Part(take func() *core.Snapshot) *View {
 	return &View{Snapshot: sync.OnceValue(take), whole: v.whole}
 }
 
-// document returns the document of that key, which may not be made yet.
+// document returns the document for k. If there is none, it adds an empty one for the caller to
+// encode.
 func (v *View) document(k key) *Document {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.made == nil {
-		v.made = map[key]*Document{}
+	if v.documents == nil {
+		v.documents = map[key]*Document{}
 	}
-	d := v.made[k]
+	d := v.documents[k]
 	if d == nil {
 		d = &Document{}
-		v.made[k] = d
+		v.documents[k] = d
 	}
 	return d
 }
@@ -79,36 +81,38 @@ func (v *View) document(k key) *Document {
 func (v *View) forget() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.made = nil
+	v.documents = nil
 }
 
-// Document returns the document that write writes. It is made once for all callers with the
-// same View, Format and name. Documents with an empty name are not shared: use it for
-// documents that depend on what a client asks for, of which there can be any number.
+// Document returns the document that write produces. It is built once for all callers that pass the
+// same View, Format and name, so the name must determine the content. An empty name disables
+// sharing. Use it for documents that depend on request parameters, because there can be any number
+// of those.
 func (c *Cache) Document(v *View, f *Format, name string, write func(*Writer, *core.Snapshot)) (*Document, error) {
 	d := &Document{}
 	if name != "" {
 		d = v.document(key{f, name})
 	}
-	d.make.Do(func() {
+	d.encodeOnce.Do(func() {
 		c.encoders <- struct{}{}
 		defer func() { <-c.encoders }()
 		s := v.Snapshot()
 		d.cache = c
-		d.text, d.size, d.err = c.textsOf(f, v.whole).write(elements(v.whole.Snapshot()), func(w *Writer) { write(w, s) })
+		d.text, d.size, d.err = c.textsOf(f, v.whole).write(countElements(v.whole.Snapshot()), func(w *Writer) { write(w, s) })
 	})
 	return d, d.err
 }
 
-// textsOf returns the texts of a format, for a document of v.
-func (c *Cache) textsOf(f *Format, v *View) *texts {
+// textsOf returns the text cache for format f. It also records v as the newest View and restarts the
+// idle timer.
+func (c *Cache) textsOf(f *Format, v *View) *textCache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.newest = v
-	c.idle.Reset(keepDocuments)
+	c.idle.Reset(documentTTL)
 	x := c.texts[f]
 	if x == nil {
-		x = newTexts(f)
+		x = newTextCache(f)
 		c.texts[f] = x
 	}
 	return x
@@ -123,8 +127,8 @@ func (c *Cache) forget() {
 	}
 }
 
-// elements returns the number of tasks, executors and agents.
-func elements(s *core.Snapshot) int {
+// countElements returns the number of tasks, executors and agents in s.
+func countElements(s *core.Snapshot) int {
 	n := len(s.Executors) + len(s.Agents)
 	for _, list := range [][]core.FrameworkView{s.Frameworks, s.Completed} {
 		for i := range list {
@@ -134,14 +138,15 @@ func elements(s *core.Snapshot) int {
 	return n
 }
 
-// Document is an answer that many clients get.
+// Document is an encoded response body that many clients can share. Its contiguous and compressed
+// forms are computed on first use.
 type Document struct {
-	make, zip, join sync.Once
-	cache           *Cache
-	text            Text
-	size            int
-	err             error
-	zipped, joined  []byte
+	encodeOnce, gzipOnce, joinOnce sync.Once
+	cache                          *Cache
+	text                           Text
+	size                           int
+	err                            error
+	zipped, joined                 []byte
 }
 
 // Text returns the document.
@@ -150,15 +155,15 @@ func (d *Document) Text() Text { return d.text }
 // Size returns the document's length in bytes.
 func (d *Document) Size() int { return d.size }
 
-// Bytes returns the document in one piece.
+// Bytes returns the document as a single slice, which is shared and must not be modified.
 func (d *Document) Bytes() []byte {
-	d.join.Do(func() { d.joined = d.text.Bytes() })
+	d.joinOnce.Do(func() { d.joined = d.text.Bytes() })
 	return d.joined
 }
 
-// Gzip returns the document compressed.
+// Gzip returns the compressed document. The result is shared and must not be modified.
 func (d *Document) Gzip() []byte {
-	d.zip.Do(func() {
+	d.gzipOnce.Do(func() {
 		d.cache.encoders <- struct{}{}
 		defer func() { <-d.cache.encoders }()
 		d.zipped = d.text.Gzip()

@@ -14,32 +14,32 @@ import (
 
 func emptyView() *View { return NewView(func() *core.Snapshot { return &core.Snapshot{} }) }
 
-// TestShared: goal, that a document is made once for all clients that ask for it; method,
-// clients that ask at the same time for documents that count how often they are made.
+// TestShared checks that a named document is encoded only once for many concurrent clients, that
+// unnamed documents are not cached, and that encoding errors are returned.
 func TestShared(t *testing.T) {
 	c, f, v := NewCache(), plainFormat(), emptyView()
 	var group sync.WaitGroup
-	var made atomic.Int32
+	var encodings atomic.Int32
 	for range 50 {
 		group.Go(func() {
-			d, err := c.Document(v, f, "a", func(w *Writer, _ *core.Snapshot) { made.Add(1); w.Fields(map[string]int{"a": 1}) })
+			d, err := c.Document(v, f, "a", func(w *Writer, _ *core.Snapshot) { encodings.Add(1); w.Fields(map[string]int{"a": 1}) })
 			if err != nil || string(d.Bytes()) != `{"a":1}` {
 				t.Errorf("%s, %v", d.Bytes(), err)
 			}
 		})
 	}
 	group.Wait()
-	if made.Load() != 1 {
-		t.Errorf("made %d times", made.Load())
+	if encodings.Load() != 1 {
+		t.Errorf("the document was encoded %d times, want 1", encodings.Load())
 	}
-	for i := range 3 { // these are not shared
+	for i := range 3 { // unnamed documents are not shared
 		d, err := c.Document(v, f, "", func(w *Writer, _ *core.Snapshot) { w.Fields(map[string]int{"i": i}) })
 		if want := fmt.Sprintf(`{"i":%d}`, i); err != nil || string(d.Bytes()) != want {
 			t.Errorf("got %s, want %s; %v", d.Bytes(), want, err)
 		}
 	}
-	if len(v.made) != 1 {
-		t.Errorf("%d documents are kept, want 1", len(v.made))
+	if len(v.documents) != 1 {
+		t.Errorf("%d documents are kept, want 1", len(v.documents))
 	}
 	broken := plainFormat()
 	broken.Marshal = func(any) ([]byte, error) { return nil, errors.New("broken") }
@@ -48,29 +48,29 @@ func TestShared(t *testing.T) {
 	}
 }
 
-// TestFreed: goal, that the cache keeps nothing of earlier Views, and nothing of the newest
-// when it is idle; method, documents whose end the garbage collector reports.
+// TestFreed checks that the cache does not retain the documents of earlier Views, nor those of the
+// newest View once it is idle. It uses runtime.AddCleanup to detect that a document was collected.
 func TestFreed(t *testing.T) {
 	c, f := NewCache(), plainFormat()
 	write := func(v *View) <-chan struct{} {
-		gone := make(chan struct{})
+		freed := make(chan struct{})
 		big := make([]byte, 1<<20)
-		runtime.AddCleanup(&big[0], func(struct{}) { close(gone) }, struct{}{})
+		runtime.AddCleanup(&big[0], func(struct{}) { close(freed) }, struct{}{})
 		if _, err := c.Document(v, f, "big", func(w *Writer, _ *core.Snapshot) { w.add(big) }); err != nil {
 			t.Fatal(err)
 		}
-		return gone
+		return freed
 	}
-	await := func(what string, gone <-chan struct{}) {
+	awaitFreed := func(what string, freed <-chan struct{}) {
 		t.Helper()
-		deadline := time.After(keepDocuments / 2) // before the timer does it
+		deadline := time.After(documentTTL / 2) // before the cache's idle timer fires
 		for {
 			runtime.GC()
 			select {
-			case <-gone:
+			case <-freed:
 				return
 			case <-deadline:
-				t.Fatalf("a document of %s is kept", what)
+				t.Fatalf("a document of %s was not garbage collected", what)
 			case <-time.After(10 * time.Millisecond):
 			}
 		}
@@ -78,8 +78,8 @@ func TestFreed(t *testing.T) {
 	before := write(emptyView())
 	v := emptyView()
 	newest := write(v)
-	await("an earlier view", before)
+	awaitFreed("an earlier view", before)
 	c.forget()
-	await("an idle cache", newest)
+	awaitFreed("an idle cache", newest)
 	runtime.KeepAlive(v)
 }

@@ -1,20 +1,20 @@
-// Package documents writes the answers that show the whole cluster, such as /state, GET_STATE
+// Package documents encodes the responses that describe the whole cluster, such as /state, GET_STATE
 // and the first event of SUBSCRIBE.
 //
 // # The problem
 //
-// With 10,000 agents and 100,000 tasks, /state has 60 MB. Encoding it takes seconds, and a
+// With 10,000 agents and 100,000 tasks, /state is 60 MB. Encoding it takes seconds, and a
 // hundred dashboards ask for it every second. But between two of their requests only some
 // tasks have changed.
 //
 // # The idea
 //
-// A Cache remembers the encoded text of each task, executor and agent. A document is a list
-// of such texts, with little between them. So a new document copies no text, and encodes only
-// what has changed since the last document:
+// A Cache stores the encoded form ("text") of each task, executor and agent. A document (a response
+// body) is a list of byte slices: mostly cached texts, with short pieces in between. Building a new
+// document therefore copies no cached text, and encodes only what has changed since the last one:
 //
 //	{"frameworks":[{"id":"f1","tasks":[   encoded each time: few and small
-//	{"id":"t1","state":"TASK_RUNNING",…}  remembered since t1 began to run
+//	{"id":"t1","state":"TASK_RUNNING",…}  cached since t1 started running
 //	,{"id":"t2","state":"TASK_FAILED",…}  encoded now, since t2 has just failed
 //	]}]}                                  …
 //
@@ -29,8 +29,8 @@
 //		})
 //	})
 //
-// The same calls write JSON and protobuf. In protobuf a field is its number and length
-// before its value, so that the texts of tasks can follow each other there as well.
+// The same calls can write JSON or protobuf. Protobuf encodes each element of a list as a field
+// number, a length and the element's own encoding, so cached texts can be spliced in there too.
 //
 // All clients that ask for a document before the state changes get the same one. It is written
 // once and compressed once.

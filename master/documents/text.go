@@ -8,11 +8,12 @@ import (
 	"slices"
 )
 
-// Text is a text in pieces. Texts share pieces, so their bytes must not be changed.
+// Text is encoded data held as a list of byte slices, like net.Buffers. The slices are shared
+// between Texts and must not be modified.
 type Text [][]byte
 
-// writeBytes is how much of a Text is written at once.
-const writeBytes = 64 << 10
+// writeBufferBytes is the size of the buffer in which Write combines small pieces.
+const writeBufferBytes = 64 << 10
 
 // Size returns the length in bytes.
 func (t Text) Size() (n int) {
@@ -22,7 +23,7 @@ func (t Text) Size() (n int) {
 	return n
 }
 
-// Bytes returns a copy in one piece.
+// Bytes returns a copy of the text as a single slice.
 func (t Text) Bytes() []byte { return slices.Concat(t...) }
 
 // Write writes the whole text to w.
@@ -31,7 +32,7 @@ func (t Text) Write(w io.Writer) error {
 		_, err := w.Write(t[0])
 		return err
 	}
-	b := bufio.NewWriterSize(w, writeBytes)
+	b := bufio.NewWriterSize(w, writeBufferBytes)
 	for _, piece := range t {
 		if _, err := b.Write(piece); err != nil {
 			return err
@@ -44,7 +45,7 @@ func (t Text) Write(w io.Writer) error {
 func (t Text) Gzip() []byte {
 	var out bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed)
-	_ = t.Write(z) // never fails: a buffer takes everything
+	_ = t.Write(z) // writing to a bytes.Buffer cannot fail
 	_ = z.Close()
 	return out.Bytes()
 }

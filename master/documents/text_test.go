@@ -7,12 +7,14 @@ import (
 	"testing"
 )
 
-type failing struct{ error }
+type failingWriter struct{ error }
 
-func (f failing) Write([]byte) (int, error) { return 0, f.error }
+func (f failingWriter) Write([]byte) (int, error) { return 0, f.error }
 
+// TestText checks that Write, Bytes and Size treat a Text as the concatenation of its pieces, and
+// that Write returns the error of the underlying writer.
 func TestText(t *testing.T) {
-	long := strings.Repeat("x", 2*writeBytes)
+	long := strings.Repeat("x", 2*writeBufferBytes)
 	for want, text := range map[string]Text{
 		"":               nil,
 		"one":            {[]byte("one")},
@@ -27,7 +29,7 @@ func TestText(t *testing.T) {
 			t.Errorf("got %.50q of %d bytes, want %.50q", text.Bytes(), text.Size(), want)
 		}
 		broken := errors.New("broken connection")
-		if err := text.Write(failing{broken}); want != "" && !errors.Is(err, broken) {
+		if err := text.Write(failingWriter{broken}); want != "" && !errors.Is(err, broken) {
 			t.Errorf("%.50q to a broken connection: %v", want, err)
 		}
 	}

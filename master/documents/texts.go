@@ -11,51 +11,55 @@ import (
 	"mezzo/master/workload"
 )
 
-// texts remembers the encoded texts of tasks, executors and agents in one format.
-type texts struct {
+// textCache caches the encoded form ("text") of tasks, executors and agents in one format, so that a
+// Writer has to encode only those that changed since the previous document.
+type textCache struct {
 	format *Format
 
 	mu        sync.Mutex // held while a document is written
-	tasks     map[*v1.Task]remembered[*workload.Task]
-	executors map[*v1.ExecutorInfo]remembered[*workload.Executor]
-	agents    map[ids.AgentID]remembered[*core.Agent]
-	idle      *time.Timer // forgets everything when no document was written for keepTexts
+	tasks     map[*v1.Task]cacheEntry[*workload.Task]
+	executors map[*v1.ExecutorInfo]cacheEntry[*workload.Executor]
+	agents    map[ids.AgentID]cacheEntry[*core.Agent]
+	idle      *time.Timer // clears the cache if no document is written for textTTL
 }
 
-// remembered is the text of value, as Writer.element returned it.
-type remembered[V any] struct {
+// cacheEntry holds a value and its encoding, as returned by Writer.element.
+type cacheEntry[V any] struct {
 	value V
 	text  []byte
 }
 
 const (
-	// minTexts are remembered however small the cluster is.
+	// minTexts is the number of entries that the cache may hold however small the cluster is.
 	minTexts = 1000
-	// keepTexts is how long texts are remembered after the last document of their format.
-	keepTexts = 5 * time.Minute
+	// textTTL is how long entries are kept after the last document in their format was written.
+	textTTL = 5 * time.Minute
 )
 
-func newTexts(f *Format) *texts {
-	x := &texts{format: f}
-	x.idle = time.AfterFunc(keepTexts, x.forget)
-	x.clear()
-	return x
+func newTextCache(f *Format) *textCache {
+	c := &textCache{format: f}
+	c.idle = time.AfterFunc(textTTL, c.forget)
+	c.clear()
+	return c
 }
 
-// write writes a document, and returns it with its size. total is the number of tasks, executors and agents in the whole
-// cluster: if there are many more texts, most are of tasks that are forgotten.
-func (x *texts) write(total int, body func(*Writer)) (Text, int, error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.idle.Reset(keepTexts)
-	w := &Writer{texts: x}
-	if x.format.Protobuf {
+// write runs body to write a document, and returns the document and its size in bytes.
+//
+// total is the number of tasks, executors and agents in the whole cluster. Entries are never evicted
+// individually. Instead, write clears the cache when it is much larger than total, because many
+// entries are then stale.
+func (c *textCache) write(total int, body func(*Writer)) (Text, int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idle.Reset(textTTL)
+	w := &Writer{texts: c}
+	if c.format.Protobuf {
 		body(w)
 	} else {
 		w.enclose("{", "}", func() { body(w) })
 	}
-	if len(x.tasks)+len(x.executors)+len(x.agents) > total+total/2+minTexts {
-		x.clear()
+	if len(c.tasks)+len(c.executors)+len(c.agents) > total+total/2+minTexts {
+		c.clear()
 	}
 	if w.err != nil {
 		return nil, 0, w.err
@@ -63,67 +67,74 @@ func (x *texts) write(total int, body func(*Writer)) (Text, int, error) {
 	return w.text, w.size, nil
 }
 
-func (x *texts) forget() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.clear()
+func (c *textCache) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clear()
 }
 
-func (x *texts) clear() {
-	x.tasks = map[*v1.Task]remembered[*workload.Task]{}
-	x.executors = map[*v1.ExecutorInfo]remembered[*workload.Executor]{}
-	x.agents = map[ids.AgentID]remembered[*core.Agent]{}
+func (c *textCache) clear() {
+	c.tasks = map[*v1.Task]cacheEntry[*workload.Task]{}
+	c.executors = map[*v1.ExecutorInfo]cacheEntry[*workload.Executor]{}
+	c.agents = map[ids.AgentID]cacheEntry[*core.Agent]{}
 }
 
-// The core never changes a Task or Executor that a Snapshot shows: it replaces it by a copy
-// with the same Info. So Info identifies it, and the same pointer means that nothing changed.
-
-func (x *texts) task(w *Writer, t *workload.Task) []byte {
-	r, ok := x.tasks[t.Info]
-	if ok && r.value == t {
-		return r.text
+// task returns the encoding of t, from the cache if possible. On failure it sets w.err and returns
+// nil. The caller holds c.mu.
+//
+// The core never modifies a Task or Executor that is part of a Snapshot, but replaces it with a copy
+// that has the same Info pointer. Info can therefore serve as the cache key, and an identical Task
+// pointer means that nothing has changed.
+func (c *textCache) task(w *Writer, t *workload.Task) []byte {
+	entry, ok := c.tasks[t.Info]
+	if ok && entry.value == t {
+		return entry.text
 	}
-	if !ok || !sameTask(r.value, t) {
-		if r.text = w.element(x.format.Task(t)); w.err != nil {
+	if !ok || !sameTask(entry.value, t) {
+		if entry.text = w.element(c.format.Task(t)); w.err != nil {
 			return nil
 		}
 	}
-	r.value = t
-	x.tasks[t.Info] = r
-	return r.text
+	entry.value = t
+	c.tasks[t.Info] = entry
+	return entry.text
 }
 
-func (x *texts) executor(w *Writer, e *workload.Executor) []byte {
-	r, ok := x.executors[e.Info]
-	if ok && r.value == e {
-		return r.text
+// executor is like task, for an executor.
+func (c *textCache) executor(w *Writer, e *workload.Executor) []byte {
+	entry, ok := c.executors[e.Info]
+	if ok && entry.value == e {
+		return entry.text
 	}
-	if !ok || !sameExecutor(r.value, e) {
-		if r.text = w.element(x.format.Executor(e)); w.err != nil {
+	if !ok || !sameExecutor(entry.value, e) {
+		if entry.text = w.element(c.format.Executor(e)); w.err != nil {
 			return nil
 		}
 	}
-	r.value = e
-	x.executors[e.Info] = r
-	return r.text
+	entry.value = e
+	c.executors[e.Info] = entry
+	return entry.text
 }
 
-func (x *texts) agent(w *Writer, a *core.Agent) []byte {
-	if r, ok := x.agents[a.ID]; ok && sameAgent(r.value, a) {
-		return r.text
+// agent is like task, for an agent. Snapshots hold agents by value, so their fields are always
+// compared.
+func (c *textCache) agent(w *Writer, a *core.Agent) []byte {
+	if entry, ok := c.agents[a.ID]; ok && sameAgent(entry.value, a) {
+		return entry.text
 	}
-	text := w.element(x.format.Agent(a))
+	text := w.element(c.format.Agent(a))
 	if w.err != nil {
 		return nil
 	}
-	kept := *a // a itself would keep all agents of its Snapshot in memory
-	kept.Usage, kept.Sampled = nil, nil
-	x.agents[a.ID] = remembered[*core.Agent]{&kept, text}
+	clone := *a // copy, because the pointer would keep all agents of its Snapshot in memory
+	clone.Usage, clone.Sampled = nil, nil
+	c.agents[a.ID] = cacheEntry[*core.Agent]{&clone, text}
 	return text
 }
 
 // sameTask reports whether two tasks with the same Info look the same in documents, which
-// don't show a task's usage.
+// don't show a task's usage. Like sameExecutor and sameAgent, it must compare every mutable field that
+// a Format encodes, or clients will get stale data.
 func sameTask(a, b *workload.Task) bool {
 	return a.State == b.State && a.Agent == b.Agent && a.UpdateState == b.UpdateState && slices.Equal(a.UpdateUUID, b.UpdateUUID) &&
 		slices.Equal(a.Statuses, b.Statuses) && a.Resources.Equal(b.Resources)

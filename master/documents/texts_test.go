@@ -16,9 +16,9 @@ import (
 	"mezzo/resources"
 )
 
-// counted returns a format that shows state, statuses and resources, and the number of
-// elements that were encoded.
-func counted() (*Format, *int) {
+// countingFormat returns a format that encodes a few mutable fields of each element, and a counter
+// of the elements that it has encoded.
+func countingFormat() (*Format, *int) {
 	encoded := new(int)
 	show := func(v ...any) any { *encoded++; return fmt.Sprint(v...) }
 	return &Format{
@@ -29,8 +29,8 @@ func counted() (*Format, *int) {
 	}, encoded
 }
 
-// TestRemembered: goal, that documents show the present state though only what changed is
-// encoded; method, elements that change, beside documents without a memory.
+// TestRemembered checks that only changed elements are encoded again, and that the document is still
+// identical to one written with an empty cache. The rows run in order against the same cache.
 func TestRemembered(t *testing.T) {
 	task := &workload.Task{ID: "t", State: v1.TaskState_TASK_RUNNING, Info: &v1.Task{}}
 	sampled, ended, updated := *task, *task, *task
@@ -47,8 +47,8 @@ func TestRemembered(t *testing.T) {
 	larger.Total = resources.MustParse("cpus:2")
 	draining.Drain = &v1.DrainInfo{State: v1.DrainState_DRAINING.Enum()}
 
-	f, encoded := counted()
-	x := newTexts(f)
+	f, encoded := countingFormat()
+	cache := newTextCache(f)
 	for i, tt := range []struct {
 		task     *workload.Task
 		executor *workload.Executor
@@ -57,7 +57,7 @@ func TestRemembered(t *testing.T) {
 	}{
 		{task, executor, agent, 3},
 		{task, executor, agent, 0},
-		{&sampled, &sampledExecutor, agent, 0}, // documents don't show samples
+		{&sampled, &sampledExecutor, agent, 0}, // documents don't show usage
 		{&ended, executor, lost, 2},
 		{&sampled, executor, larger, 2},
 		{&updated, &grown, draining, 3},
@@ -69,39 +69,39 @@ func TestRemembered(t *testing.T) {
 			w.Agents("agents", []core.Agent{tt.agent})
 		}
 		*encoded = 0
-		got, _, err := x.write(3, body)
+		got, _, err := cache.write(3, body)
 		if err != nil || *encoded != tt.encoded {
 			t.Errorf("%d: %d elements were encoded, want %d; %v", i, *encoded, tt.encoded, err)
 		}
-		if want, _, err := newTexts(f).write(3, body); err != nil || string(got.Bytes()) != string(want.Bytes()) {
+		if want, _, err := newTextCache(f).write(3, body); err != nil || string(got.Bytes()) != string(want.Bytes()) {
 			t.Errorf("%d: got %s, want %s; %v", i, got.Bytes(), want.Bytes(), err)
 		}
 	}
-	x.forget()
-	if len(x.tasks)+len(x.executors)+len(x.agents) > 0 {
-		t.Error("nothing was forgotten")
+	cache.forget()
+	if len(cache.tasks)+len(cache.executors)+len(cache.agents) > 0 {
+		t.Error("the cache is not empty after forget")
 	}
 }
 
-// TestBounded: texts of tasks that are forgotten don't pile up.
+// TestBounded checks that cache entries for tasks that no longer exist do not accumulate.
 func TestBounded(t *testing.T) {
-	f, _ := counted()
-	x := newTexts(f)
+	f, _ := countingFormat()
+	cache := newTextCache(f)
 	for i := range 10 * minTexts {
 		task := &workload.Task{ID: ids.TaskID(fmt.Sprint(i)), Info: &v1.Task{Name: proto.String("t")}}
-		if _, _, err := x.write(1, func(w *Writer) { w.Tasks("tasks", []*workload.Task{task}) }); err != nil {
+		if _, _, err := cache.write(1, func(w *Writer) { w.Tasks("tasks", []*workload.Task{task}) }); err != nil {
 			t.Fatal(err)
 		}
-		if len(x.tasks) > 2*minTexts {
-			t.Fatalf("%d texts are remembered for one task", len(x.tasks))
+		if len(cache.tasks) > 2*minTexts {
+			t.Fatalf("%d texts are cached for one task", len(cache.tasks))
 		}
 	}
 }
 
-// TestPart: a caller who may see little of a large cluster doesn't make the cache forget the
-// texts of the rest.
+// TestPart checks that writing a document for a small, filtered View does not evict the cache
+// entries for the rest of a large cluster.
 func TestPart(t *testing.T) {
-	f, encoded := counted()
+	f, encoded := countingFormat()
 	tasks := make([]*workload.Task, 3*minTexts)
 	for i := range tasks {
 		tasks[i] = &workload.Task{ID: ids.TaskID(fmt.Sprint(i)), Info: &v1.Task{}}
@@ -120,13 +120,13 @@ func TestPart(t *testing.T) {
 	}
 }
 
-// TestNotEncoded: an element that can't be encoded fails each document that has it.
+// TestNotEncoded checks that a document fails if one of its elements cannot be encoded.
 func TestNotEncoded(t *testing.T) {
-	f, _ := counted()
+	f, _ := countingFormat()
 	f.Marshal = func(any) ([]byte, error) { return nil, errors.New("broken") }
-	x := newTexts(f)
+	cache := newTextCache(f)
 	for range 2 {
-		text, _, err := x.write(1, func(w *Writer) { w.Tasks("tasks", []*workload.Task{{Info: &v1.Task{}}}) })
+		text, _, err := cache.write(1, func(w *Writer) { w.Tasks("tasks", []*workload.Task{{Info: &v1.Task{}}}) })
 		if err == nil || text != nil {
 			t.Errorf("got %s, %v", text.Bytes(), err)
 		}

@@ -12,10 +12,11 @@ import (
 	"mezzo/master/workload"
 )
 
-// Format is one way to write documents. Task, Executor and Agent return the value that
-// Marshal encodes for a task, an executor or an agent.
+// Format defines how documents are encoded. Task, Executor and Agent convert an element to the value
+// that is passed to Marshal. The Cache identifies a Format by its address, so callers should reuse
+// it.
 type Format struct {
-	Protobuf  bool // or else JSON
+	Protobuf  bool // false selects JSON
 	OmitEmpty bool // leave out lists without elements; protobuf always does
 
 	Marshal  func(any) ([]byte, error)
@@ -24,14 +25,16 @@ type Format struct {
 	Agent    func(*core.Agent) any
 }
 
-// Writer writes one document, field by field. In JSON the fields have the order in which
-// they are written. In protobuf the names are those of the message's fields, and written in
-// the order of their numbers they give the same bytes as the whole message. A document in
-// protobuf begins with Fields, whose argument has the document's type.
+// Writer writes one document, field by field. Cache.Document passes a Writer to its callback.
 //
-// If a field can't be encoded, the document fails, and the Writer ignores what follows.
+// Fields appear in the order in which they are written. A protobuf document must start with a call
+// to Fields, whose argument determines the message type, and names must be field names of the
+// current message. Writing the fields in field number order produces the same bytes as marshaling
+// the whole message.
+//
+// Errors are sticky: if a field cannot be encoded, nothing more is encoded and the document fails.
 type Writer struct {
-	texts  *texts
+	texts  *textCache
 	text   Text
 	size   int // length of text, in bytes
 	err    error
@@ -48,7 +51,8 @@ func (w *Writer) add(piece []byte) {
 	w.size += len(piece)
 }
 
-// item adds JSON that begins with a comma, which the first item of an object or list loses.
+// item adds a JSON object member or array element. text must start with a comma, which is stripped
+// from the first item. This lets a cached text be used at any position without copying.
 func (w *Writer) item(text []byte) {
 	if w.first {
 		text = text[len(","):]
@@ -68,7 +72,7 @@ func (w *Writer) enclose(begin, end string, body func()) {
 
 func (w *Writer) name(name string) { w.item([]byte(`,"` + name + `":`)) }
 
-// marshal encodes v. ok is false if it can't be encoded: the document fails.
+// marshal encodes v. It returns false if this or an earlier call failed; the error is in w.err.
 func (w *Writer) marshal(v any) (text []byte, ok bool) {
 	if w.err != nil {
 		return nil, false
@@ -77,8 +81,8 @@ func (w *Writer) marshal(v any) (text []byte, ok bool) {
 	return text, w.err == nil
 }
 
-// Fields writes the fields of v, a struct or a message, into the open object. The large
-// fields of v are not set: they are written by the other methods.
+// Fields writes the fields of v, a struct or a message, into the open object. Callers leave the
+// large fields of v unset and write them with the other methods.
 func (w *Writer) Fields(v any) {
 	text, ok := w.marshal(v)
 	switch {
@@ -122,7 +126,7 @@ func (w *Writer) Objects(name string, n int, body func(i int)) {
 	})
 }
 
-// Tasks writes a field that is a list of tasks, those of all lists after each other.
+// Tasks writes a field that is a list of tasks: the concatenation of lists.
 func (w *Writer) Tasks(name string, lists ...[]*workload.Task) {
 	n := 0
 	for _, list := range lists {
@@ -155,7 +159,8 @@ func (w *Writer) Agents(name string, list []core.Agent) {
 	w.list(name, all)
 }
 
-// element encodes v as an element of a list. It returns nil if that fails.
+// element encodes v as a list element, which in JSON includes a leading comma (see item). On failure
+// it sets w.err.
 func (w *Writer) element(v any) []byte {
 	text, ok := w.marshal(v)
 	if !ok || w.protobuf() {
@@ -164,12 +169,12 @@ func (w *Writer) element(v any) []byte {
 	return append([]byte(","), text...)
 }
 
-// list writes a field that is a list, of the texts that element returned.
+// list writes a list field whose elements were encoded by the element method.
 func (w *Writer) list(name string, elements [][]byte) {
 	if w.err != nil || len(elements) == 0 && (w.protobuf() || w.format().OmitEmpty) {
 		return
 	}
-	w.text = slices.Grow(w.text, 2*len(elements)+3) // name and brackets, or heads
+	w.text = slices.Grow(w.text, 2*len(elements)+3) // room for the name and brackets, or a header per element
 	if !w.protobuf() {
 		w.name(name)
 		w.enclose("[", "]", func() {
@@ -182,21 +187,20 @@ func (w *Writer) list(name string, elements [][]byte) {
 		return
 	}
 	number := w.field(name).Number()
-	heads := make([]byte, 0, len(elements)*(protowire.SizeTag(number)+maxLengthBytes)) // one allocation for all
+	headers := make([]byte, 0, len(elements)*(protowire.SizeTag(number)+maxLengthBytes)) // one allocation for all
 	for _, text := range elements {
-		start := len(heads)
-		heads = appendHead(heads, number, len(text))
-		w.add(heads[start:])
+		start := len(headers)
+		headers = appendHeader(headers, number, len(text))
+		w.add(headers[start:])
 		w.add(text)
 	}
 }
 
-// maxLengthBytes is how many bytes the length of an element needs at most in protobuf.
+// maxLengthBytes is the maximum size of the varint that holds an element's length.
 const maxLengthBytes = 5
 
-// appendHead appends what protobuf has before a message inside another one: its field number
-// and its length in bytes.
-func appendHead(to []byte, number protowire.Number, size int) []byte {
+// appendHeader appends the tag and length that precede an embedded protobuf message.
+func appendHeader(to []byte, number protowire.Number, size int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(to, number, protowire.BytesType), uint64(size))
 }
 
@@ -211,13 +215,13 @@ func (w *Writer) field(name string) protoreflect.FieldDescriptor {
 // message writes a protobuf message; body writes its fields.
 func (w *Writer) message(name string, body func()) {
 	outer, field := w.fields, w.field(name)
-	place := len(w.text)
-	w.add(nil) // for the head, whose length is not known yet
+	headerIndex := len(w.text)
+	w.add(nil) // placeholder for the header, because the message's length is not known yet
 	before := w.size
 	w.fields = field.Message().Fields()
 	body()
 	w.fields = outer
-	head := appendHead(nil, field.Number(), w.size-before)
-	w.text[place] = head
-	w.size += len(head)
+	header := appendHeader(nil, field.Number(), w.size-before)
+	w.text[headerIndex] = header
+	w.size += len(header)
 }

@@ -18,8 +18,8 @@ import (
 	"mezzo/master/workload"
 )
 
-// callFormat is a format of the v1 API in which a task is its Info.
-func callFormat(c codec.Codec) *Format {
+// apiFormat returns a v1 API format that encodes only the Info of each element.
+func apiFormat(c codec.Codec) *Format {
 	return &Format{
 		Protobuf: c == codec.Protobuf, OmitEmpty: true,
 		Marshal:  func(v any) ([]byte, error) { return c.Marshal(v.(proto.Message)) },
@@ -29,8 +29,8 @@ func callFormat(c codec.Codec) *Format {
 	}
 }
 
-// TestMessages: goal, that a message written field by field has the bytes that its codec
-// gives the whole message; method, random tasks and agents in lists of all lengths.
+// TestMessages checks that writing a message field by field produces the same bytes as marshaling it
+// whole, in JSON and protobuf. It uses random tasks and agents in lists of various lengths.
 func TestMessages(t *testing.T) {
 	g := &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(1, 2)),
@@ -57,10 +57,11 @@ func TestMessages(t *testing.T) {
 			GetAgents:     &master.Response_GetAgents{RecoveredAgents: agents},
 		}}
 		for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
-			text, _, err := newTexts(callFormat(c)).write(0, func(w *Writer) {
+			text, _, err := newTextCache(apiFormat(c)).write(0, func(w *Writer) {
 				w.Fields(&master.Response{Type: whole.Type})
 				w.Object("get_state", func() {
 					w.Object("get_tasks", func() {
+						// Pass the tasks as two lists, split at the start, the middle or the end.
 						w.Tasks("tasks", tasks[:n%3*len(tasks)/2], tasks[n%3*len(tasks)/2:])
 						w.Tasks("completed_tasks", completed)
 					})
@@ -79,7 +80,7 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// plainFormat is a format of JSON in which a task is its ID.
+// plainFormat returns a JSON format that encodes each element as its ID.
 func plainFormat() *Format {
 	return &Format{
 		Marshal:  json.Marshal,
@@ -89,35 +90,37 @@ func plainFormat() *Format {
 	}
 }
 
+// TestJSON checks the commas and brackets of empty and nested JSON objects and lists, and that an
+// encoding error fails the document.
 func TestJSON(t *testing.T) {
-	type own struct {
+	type object struct {
 		A string `json:"a,omitempty"`
 	}
 	tasks := []*workload.Task{{ID: "t1", Info: &v1.Task{}}, {ID: `t"2`, Info: &v1.Task{}}}
 	for want, body := range map[string]func(*Writer){
 		`{}`:                  func(*Writer) {},
-		`{"a":"x"}`:           func(w *Writer) { w.Fields(own{"x"}) },
-		`{"a":"x","b":[]}`:    func(w *Writer) { w.Fields(own{"x"}); w.Tasks("b") },
-		`{"b":{},"a":"x"}`:    func(w *Writer) { w.Fields(own{}); w.Object("b", func() {}); w.Fields(own{"x"}) },
+		`{"a":"x"}`:           func(w *Writer) { w.Fields(object{"x"}) },
+		`{"a":"x","b":[]}`:    func(w *Writer) { w.Fields(object{"x"}); w.Tasks("b") },
+		`{"b":{},"a":"x"}`:    func(w *Writer) { w.Fields(object{}); w.Object("b", func() {}); w.Fields(object{"x"}) },
 		`{"b":["t1","t\"2"]}`: func(w *Writer) { w.Tasks("b", tasks[:1], nil, tasks[1:]) },
 		`{"b":[{"c":["t1"]},{"c":["t\"2"]}],"d":[]}`: func(w *Writer) {
 			w.Objects("b", 2, func(i int) { w.Tasks("c", tasks[i:i+1]) })
 			w.Objects("d", 0, nil)
 		},
 	} {
-		text, _, err := newTexts(plainFormat()).write(0, body)
+		text, _, err := newTextCache(plainFormat()).write(0, body)
 		if err != nil || string(text.Bytes()) != want || text.Size() != len(want) {
 			t.Errorf("got %s, want %s; %v", text.Bytes(), want, err)
 		}
 	}
 	broken := plainFormat()
 	broken.Marshal = func(any) ([]byte, error) { return nil, errors.New("broken") }
-	if text, _, err := newTexts(broken).write(0, func(w *Writer) { w.Fields(own{}); w.Tasks("b", tasks) }); err == nil {
+	if text, _, err := newTextCache(broken).write(0, func(w *Writer) { w.Fields(object{}); w.Tasks("b", tasks) }); err == nil {
 		t.Errorf("wrote %s, though nothing can be encoded", text.Bytes())
 	}
 }
 
-// TestObjects: goal, that lists of messages are written as their codec writes them.
+// TestObjects checks that Objects encodes nested lists of messages exactly as the codecs do.
 func TestObjects(t *testing.T) {
 	ids := []*v1.FrameworkID{{Value: proto.String("f1")}, {Value: proto.String("f2")}}
 	whole := &master.Response_GetRoles{Roles: []*v1.Role{
@@ -125,7 +128,7 @@ func TestObjects(t *testing.T) {
 		{Name: proto.String("b"), Weight: proto.Float64(2)},
 	}}
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
-		text, _, err := newTexts(callFormat(c)).write(0, func(w *Writer) {
+		text, _, err := newTextCache(apiFormat(c)).write(0, func(w *Writer) {
 			w.Fields(&master.Response_GetRoles{})
 			w.Objects("roles", len(whole.Roles), func(i int) {
 				r := whole.Roles[i]
