@@ -13,15 +13,16 @@ import (
 	"mezzo/replog/state"
 )
 
-// Machines returns what the registrar of this master needs: the authority in the log, and the machines
-// that belong to the cluster.
-func (e *Ensemble) Machines() enroll.Log { return machines{e} }
+// Machines returns the view of the log that enroll.Registrar needs to issue machine certificates:
+// the stored certificate authority and the list of the cluster's machines.
+func (e *Ensemble) Machines() enroll.Log { return enrollLog{e} }
 
-type machines struct{ ensemble *Ensemble }
+// enrollLog adapts an Ensemble to enroll.Log.
+type enrollLog struct{ ensemble *Ensemble }
 
 // Authority implements enroll.Log.
-func (m machines) Authority(ctx context.Context, version uint64) (sealed []byte, now uint64, err error) {
-	v, err := m.ensemble.state.Next(ctx, registry.AuthorityName, version)
+func (l enrollLog) Authority(ctx context.Context, version uint64) (sealed []byte, current uint64, err error) {
+	v, err := l.ensemble.state.Next(ctx, registry.AuthorityName, version)
 	if err != nil || v.Version() == 0 {
 		return nil, v.Version(), err
 	}
@@ -33,8 +34,8 @@ func (m machines) Authority(ctx context.Context, version uint64) (sealed []byte,
 }
 
 // StoreAuthority implements enroll.Log.
-func (m machines) StoreAuthority(ctx context.Context, version uint64, sealed []byte) error {
-	t := m.ensemble.variables.Load()
+func (l enrollLog) StoreAuthority(ctx context.Context, version uint64, sealed []byte) error {
+	t := l.ensemble.variables.Load()
 	if t == nil {
 		return fmt.Errorf("this master does not lead: %w", errs.Unavailable)
 	}
@@ -47,23 +48,23 @@ func (m machines) StoreAuthority(ctx context.Context, version uint64, sealed []b
 }
 
 // Address implements enroll.Log.
-func (m machines) Address() string { return m.ensemble.log.Addr() }
+func (l enrollLog) Address() string { return l.ensemble.log.Addr() }
 
 // Leader implements enroll.Log.
-func (m machines) Leader() (addr string, own bool) {
-	if m.ensemble.variables.Load() != nil {
-		return m.Address(), true
+func (l enrollLog) Leader() (addr string, isSelf bool) {
+	if l.ensemble.variables.Load() != nil {
+		return l.Address(), true
 	}
-	if addr = m.ensemble.Leader(); addr == m.Address() {
-		addr = "" // it was elected, and is not ready
+	if addr = l.ensemble.Leader(); addr == l.Address() {
+		addr = "" // this master was elected but cannot write to the log yet
 	}
 	return addr, false
 }
 
 // Members implements enroll.Log: it returns the voters of the log, and the agents in the registry that
 // are not gone.
-func (m machines) Members(ctx context.Context) ([]enroll.Member, error) {
-	status, err := m.ensemble.log.Status(ctx)
+func (l enrollLog) Members(ctx context.Context) ([]enroll.Member, error) {
+	status, err := l.ensemble.log.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +74,7 @@ func (m machines) Members(ctx context.Context) ([]enroll.Member, error) {
 			all = append(all, enroll.Member{Kind: authority.Master, Name: r.GetAddr()})
 		}
 	}
-	for _, v := range m.ensemble.state.All(registry.AgentPrefix) {
+	for _, v := range l.ensemble.state.All(registry.AgentPrefix) {
 		decoded, err := registry.Decode(registry.Change{Name: v.Name(), Value: v.Value()})
 		if err != nil {
 			return nil, err
@@ -86,12 +87,12 @@ func (m machines) Members(ctx context.Context) ([]enroll.Member, error) {
 	return all, nil
 }
 
-// retireTimeout bounds the time in which the others have to agree that a master loses its vote.
+// retireTimeout limits how long Retire waits for the replicas to agree on removing a voter.
 const retireTimeout = 10 * time.Second
 
 // Retire implements enroll.Log.
-func (m machines) Retire(ctx context.Context, addr string) (readmit func(), err error) {
+func (l enrollLog) Retire(ctx context.Context, addr string) (readmit func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
 	defer cancel()
-	return m.ensemble.log.Retire(ctx, addr)
+	return l.ensemble.log.Retire(ctx, addr)
 }

@@ -1,14 +1,14 @@
-// Package ensemble lets several masters form one cluster: it decides which of them leads,
-// and gives the leader the registry, which outlives it.
+// Package ensemble joins several masters into one cluster. It elects the leader and gives it access
+// to the registry, the state that survives a failover.
 //
-// Both are kept in the replicated log, of which each master has a replica. A master that
-// wants to lead contends for a term of the log. With ZooKeeper it first contends there, as
-// the masters of Mesos do, and then leads the log, which the others leave to it:
+// Both rely on the replicated log, of which each master has a replica. A master becomes the leader
+// by winning a term (a period of leadership) of the log. If ZooKeeper is configured, masters first
+// hold an election there, as in Mesos, and only the winner goes on to contend for the log:
 //
 //	Contend ──▶ term of ZooKeeper (if configured) ──▶ term of the log ──▶ term of the registry
 //
-// The term that a master gets is over when any of these is.
+// The master's term ends as soon as any of these terms ends.
 //
-// The log also has variables of other programs, such as frameworks that keep their state
-// there. Variables serves them over gRPC, as far as the file of --state_access allows.
+// Other programs, such as frameworks, can also store variables in the log. Ensemble.Variables serves
+// them over gRPC, subject to the permissions in the --state_access file.
 package ensemble

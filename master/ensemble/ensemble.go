@@ -14,16 +14,17 @@ import (
 	"mezzo/replog/state"
 )
 
-// Ensemble is one master's part in the ensemble. All methods are safe for concurrent use.
+// Ensemble connects one master to the other masters of its cluster. The master uses it to run for
+// leader and to find the current leader. All methods are safe for concurrent use.
 type Ensemble struct {
 	log       *replog.Log
 	state     *state.State        // the variables in log
 	zk        *election.ZooKeeper // nil: the log alone decides which master leads
 	logger    *slog.Logger
 	zkLeader  atomic.Pointer[string]     // address of the leader according to ZooKeeper; never nil, "" if unknown
-	variables atomic.Pointer[state.Term] // nil while this master does not lead
-	stop      context.CancelFunc         // ends the goroutine of watch
-	ended     chan struct{}              // closed when that goroutine has ended
+	variables atomic.Pointer[state.Term] // write access to state; nil unless this master is the leader
+	stop      context.CancelFunc         // stops the watch goroutine
+	watchDone chan struct{}              // closed when that goroutine has exited
 }
 
 var _ master.Contender = (*Ensemble)(nil)
@@ -32,16 +33,16 @@ var _ master.Contender = (*Ensemble)(nil)
 // if the cluster has no ZooKeeper.
 func New(log *replog.Log, zk *election.ZooKeeper, logger *slog.Logger) *Ensemble {
 	ctx, stop := context.WithCancel(context.Background())
-	e := &Ensemble{log: log, state: state.Open(log, state.Config{}), zk: zk, logger: logger, stop: stop, ended: make(chan struct{})}
+	e := &Ensemble{log: log, state: state.Open(log, state.Config{}), zk: zk, logger: logger, stop: stop, watchDone: make(chan struct{})}
 	e.zkLeader.Store(new(string))
 	go e.watch(ctx)
 	return e
 }
 
-// Close ends this master's part, and its replica of the log.
+// Close stops watching ZooKeeper and closes this master's replica of the log.
 func (e *Ensemble) Close() error {
 	e.stop()
-	<-e.ended
+	<-e.watchDone
 	e.state.Close()
 	return e.log.Close()
 }
@@ -51,18 +52,18 @@ func (e *Ensemble) State() *state.State { return e.state }
 
 // watch keeps zkLeader up to date.
 func (e *Ensemble) watch(ctx context.Context) {
-	defer close(e.ended)
+	defer close(e.watchDone)
 	if e.zk == nil {
 		return
 	}
 	detector := e.zk.Detector()
-	for before := ""; ctx.Err() == nil; {
-		leader, err := detector.Watch(ctx, before)
+	for previous := ""; ctx.Err() == nil; {
+		leader, err := detector.Watch(ctx, previous)
 		if err != nil {
 			leader = ""
 		}
 		e.zkLeader.Store(&leader)
-		before = leader
+		previous = leader
 	}
 }
 
@@ -108,13 +109,13 @@ func (e *Ensemble) Replicas() (voters int, recovered bool) {
 }
 
 const (
-	// electTimeout is how long the master that ZooKeeper elected may need to lead the
-	// log, before another one has a try.
+	// electTimeout is how long the winner of the ZooKeeper election may take to become the leader of
+	// the log. After that it resigns, so that another master can try.
 	//
 	// Source: mesos, --registry_fetch_timeout.
 	electTimeout = time.Minute
-	// contendPause is the wait after a candidacy that failed.
-	contendPause = time.Second
+	// contendRetryDelay is the delay before Contend retries after a failed attempt.
+	contendRetryDelay = time.Second
 )
 
 // Contend implements master.Contender.
@@ -129,12 +130,15 @@ func (e *Ensemble) Contend(ctx context.Context, info *v1.MasterInfo) (master.Ter
 		}
 		e.logger.Warn("this master was not elected; it tries again", "err", err)
 		select {
-		case <-time.After(contendPause):
+		case <-time.After(contendRetryDelay):
 		case <-ctx.Done():
 		}
 	}
 }
 
+// contend makes one attempt to become the leader. It wins the ZooKeeper election, if configured,
+// then the election of the log, and then obtains write access to the variables. If a step fails, it
+// resigns from the elections that it has won.
 func (e *Ensemble) contend(ctx context.Context, info *v1.MasterInfo) (_ *term, err error) {
 	t := &term{state: e.state}
 	defer func() {
@@ -142,7 +146,7 @@ func (e *Ensemble) contend(ctx context.Context, info *v1.MasterInfo) (_ *term, e
 			t.Resign()
 		}
 	}()
-	within := ctx
+	electCtx := ctx
 	if e.zk != nil {
 		if t.zk, err = e.zk.Contend(ctx, info); err != nil {
 			return nil, err
@@ -151,24 +155,25 @@ func (e *Ensemble) contend(ctx context.Context, info *v1.MasterInfo) (_ *term, e
 			fmt.Errorf("ZooKeeper elected this master, but the log did not within %v: is a majority of the masters up?", electTimeout))
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
-		within = timed
+		electCtx = timed
 	}
-	if t.log, err = e.log.Elect(within); err != nil {
+	if t.log, err = e.log.Elect(electCtx); err != nil {
 		return nil, err
 	}
-	if t.variables, err = e.state.Lead(within, t.log); err != nil {
+	if t.variables, err = e.state.Lead(electCtx, t.log); err != nil {
 		return nil, err
 	}
 	e.variables.Store(t.variables)
+	// The term outlives ctx. It ends when the master resigns, or loses ZooKeeper or the log.
 	base := context.WithoutCancel(ctx)
 	if t.zk != nil {
 		base = t.zk.Context()
 	}
-	t.ctx, t.end = context.WithCancelCause(base)
+	t.ctx, t.cancel = context.WithCancelCause(base)
 	go func() {
 		select {
 		case <-t.log.Done():
-			t.end(replog.ErrDemoted)
+			t.cancel(replog.ErrDemoted)
 		case <-t.ctx.Done():
 		}
 		e.variables.CompareAndSwap(t.variables, nil)

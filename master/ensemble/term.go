@@ -12,15 +12,15 @@ import (
 	"mezzo/replog/state"
 )
 
-// term is a period in which this master leads: the terms of ZooKeeper, of the log and of
-// its variables, which begin in this order.
+// term is a period in which this master is the leader. It combines the terms of ZooKeeper, the log
+// and its variables, which Ensemble.contend acquires in that order.
 type term struct {
-	ctx       context.Context // ends when the first of the others does
-	end       context.CancelCauseFunc
+	ctx       context.Context // canceled as soon as any of the underlying terms ends
+	cancel    context.CancelCauseFunc
 	zk        election.Term // nil without ZooKeeper
 	log       *replog.Term
 	variables *state.Term
-	state     *state.State // the state that the field variables writes to
+	state     *state.State // for reads; writes go through variables
 }
 
 var _ master.Term = (*term)(nil)
@@ -51,17 +51,18 @@ func (t *term) Load() iter.Seq2[registry.Change, error] {
 // SizeBytes implements master.Term.
 func (t *term) SizeBytes() int64 { return t.state.Stats().LiveBytes }
 
-// One entry of the log has at most maxEntryChanges, and no further change once it has
-// maxEntryBytes. After a failover agents reregister by the thousand, and their changes
-// are committed together.
+// Commit starts a new log entry when the current one reaches either of these limits. Commits can be
+// large, because thousands of agents reregister at once after a failover.
 const (
 	maxEntryChanges = 1000
 	maxEntryBytes   = 1 << 20
 )
 
-// Commit implements master.Term. Changes that are too many for one entry of the log become
-// several entries; done is called after the last one. A master that fails between them has
-// not acted on any of the changes, since it acts only after done.
+// Commit implements master.Term. changes must not be empty, or done is never called.
+//
+// A large commit is split into several log entries, and done is called after the last one. Such a
+// commit is not atomic, but a master that crashes partway has not acted on any of the changes,
+// because it waits for done.
 func (t *term) Commit(ctx context.Context, changes []registry.Change, done func(error)) {
 	for len(changes) > 0 {
 		n, bytes, txn := 0, 0, state.Txn{}
@@ -85,14 +86,14 @@ func (t *term) Commit(ctx context.Context, changes []registry.Change, done func(
 	}
 }
 
-// resignTimeout bounds how long it may take to give up the log. If it takes longer, the
-// next leader has to wait for the end of the lease.
+// resignTimeout limits how long Resign tries to give up leadership of the log. If it times out, the
+// next leader has to wait for the lease to expire.
 const resignTimeout = time.Second
 
-// Resign implements election.Term.
+// Resign implements election.Term. It also works on a term that was only partly acquired.
 func (t *term) Resign() {
-	if t.end != nil {
-		t.end(context.Canceled)
+	if t.cancel != nil {
+		t.cancel(context.Canceled)
 	}
 	if t.log != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)

@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/master"
-
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -22,6 +20,7 @@ import (
 	"mezzo/api/link"
 	api "mezzo/api/replog"
 	"mezzo/internal/errs"
+	"mezzo/master"
 	"mezzo/master/registry"
 	"mezzo/replog"
 	"mezzo/replog/state"
@@ -31,10 +30,10 @@ import (
 // may read and change.
 type Access map[[sha256.Size]byte][]string
 
-// ReadAccess reads the file of --state_access. Each line has a prefix and the SHA-256 of a
+// ReadAccess parses the --state_access file. Each line has a prefix and the SHA-256 of a
 // token, in hexadecimal; # begins a comment.
 //
-// Errors: errs.Invalid, with the line that is wrong.
+// Errors: errs.Invalid, with the number of the invalid line.
 func ReadAccess(path string) (Access, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -79,7 +78,7 @@ func (a Access) allows(ctx context.Context, name string) bool {
 	return slices.ContainsFunc(a.prefixes(ctx), func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
-// prefixes returns how the names begin that the caller's tokens give access to.
+// prefixes returns the name prefixes that the caller's bearer tokens grant access to.
 func (a Access) prefixes(ctx context.Context) (all []string) {
 	for _, v := range metadata.ValueFromIncomingContext(ctx, "authorization") {
 		if token, bearer := strings.CutPrefix(v, "Bearer "); bearer {
@@ -89,29 +88,29 @@ func (a Access) prefixes(ctx context.Context) (all []string) {
 	return all
 }
 
-// Variables returns the gRPC service by which other programs read and change variables in
-// the log. access decides which.
+// Variables returns the gRPC service through which other programs, such as frameworks, read and
+// write variables in the log. access determines which variables each caller may use.
 func (e *Ensemble) Variables(access Access) master.StateServer {
-	return &variables{ensemble: e, access: access}
+	return &stateServer{ensemble: e, access: access}
 }
 
-type variables struct {
+type stateServer struct {
 	api.UnimplementedStateServer
 	ensemble *Ensemble
 	access   Access
 }
 
 // Authenticate implements master.StateServer.
-func (v *variables) Authenticate(ctx context.Context) error {
+func (v *stateServer) Authenticate(ctx context.Context) error {
 	if len(v.access.prefixes(ctx)) == 0 {
 		return status.Error(codes.PermissionDenied, "no token of this call gives access to a variable; add one to the file of --state_access")
 	}
 	return nil
 }
 
-// admit returns the term in which a call can use all of names. It refuses callers whose
-// tokens don't allow that, and all callers if this master does not lead.
-func (v *variables) admit(ctx context.Context, names ...string) (*state.Term, error) {
+// admit checks that the caller may access all of names, and returns the current term. If this master
+// is not the leader, it fails and puts the leader's address in a gRPC trailer.
+func (v *stateServer) admit(ctx context.Context, names ...string) (*state.Term, error) {
 	for _, name := range names {
 		if !v.access.allows(ctx, name) {
 			return nil, status.Errorf(codes.PermissionDenied, "no token of this call gives access to %q; "+
@@ -126,7 +125,7 @@ func (v *variables) admit(ctx context.Context, names ...string) (*state.Term, er
 	return t, nil
 }
 
-// rpcError returns err with the code that gRPC has for it.
+// rpcError converts err to a gRPC status error.
 func rpcError(err error) error {
 	code := codes.Unknown
 	switch {
@@ -143,7 +142,7 @@ func rpcError(err error) error {
 }
 
 // Fetch implements api.StateServer: it returns a variable.
-func (v *variables) Fetch(ctx context.Context, r *api.FetchRequest) (*api.FetchReply, error) {
+func (v *stateServer) Fetch(ctx context.Context, r *api.FetchRequest) (*api.FetchReply, error) {
 	t, err := v.admit(ctx, r.GetName())
 	if err != nil {
 		return nil, err
@@ -153,7 +152,7 @@ func (v *variables) Fetch(ctx context.Context, r *api.FetchRequest) (*api.FetchR
 }
 
 // Names implements api.StateServer: it returns the names of all variables with a prefix.
-func (v *variables) Names(ctx context.Context, r *api.NamesRequest) (*api.NamesReply, error) {
+func (v *stateServer) Names(ctx context.Context, r *api.NamesRequest) (*api.NamesReply, error) {
 	t, err := v.admit(ctx, r.GetPrefix())
 	if err != nil {
 		return nil, err
@@ -162,8 +161,8 @@ func (v *variables) Names(ctx context.Context, r *api.NamesRequest) (*api.NamesR
 	return &api.NamesReply{Names: names}, rpcError(err)
 }
 
-// Commit implements api.StateServer: it changes variables if their versions are the newest.
-func (v *variables) Commit(ctx context.Context, r *api.CommitRequest) (*api.CommitReply, error) {
+// Commit implements api.StateServer: it applies the changes only if all given versions are current.
+func (v *stateServer) Commit(ctx context.Context, r *api.CommitRequest) (*api.CommitReply, error) {
 	var txn state.Txn
 	var names []string
 	for _, p := range r.GetPut() {
@@ -178,15 +177,15 @@ func (v *variables) Commit(ctx context.Context, r *api.CommitRequest) (*api.Comm
 	if err != nil {
 		return nil, err
 	}
-	now, ok, err := t.Commit(ctx, txn)
+	current, ok, err := t.Commit(ctx, txn)
 	reply := &api.CommitReply{Done: ok}
-	for _, n := range now {
+	for _, n := range current {
 		reply.Now = append(reply.Now, toWire(n))
 	}
 	return reply, rpcError(err)
 }
 
-// toWire returns v as the API has it.
+// toWire converts v to its protobuf form.
 func toWire(v state.Variable) *api.Variable {
 	return &api.Variable{Name: v.Name(), Version: v.Version(), Value: v.Value()}
 }

@@ -25,8 +25,8 @@ import (
 	"mezzo/replog/state/remote"
 )
 
-// stateAccess writes a file for --state_access and returns its path.
-func stateAccess(t *testing.T, lines ...string) string {
+// writeAccessFile writes a file for --state_access and returns its path.
+func writeAccessFile(t *testing.T, lines ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "access")
 	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
@@ -35,11 +35,11 @@ func stateAccess(t *testing.T, lines ...string) string {
 	return path
 }
 
-func sum(token string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(token))) }
+func tokenHash(token string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(token))) }
 
-// withLog runs masters that keep what they know in a log, as many as there are
-// addresses.
-func withLog(t *testing.T, addrs []string, a ensemble.Access) {
+// startMasters starts one master per address, all sharing a replicated log, and stops them when the
+// test ends.
+func startMasters(t *testing.T, addrs []string, a ensemble.Access) {
 	t.Helper()
 	for _, addr := range addrs {
 		l, err := replog.Open(replog.Config{Dir: t.TempDir(), Addr: addr, Peers: slices.Clone(addrs), Bootstrap: true},
@@ -71,8 +71,9 @@ func withLog(t *testing.T, addrs []string, a ensemble.Access) {
 	}
 }
 
-// TestVariables: goal, that other programs can keep variables in the masters' log, but reach
-// only their own; method, three masters, and a client that first finds one that may not lead.
+// TestVariables checks that a client can store variables in the masters' log, but only under the
+// prefixes that its token grants. It connects to each of three masters in turn, which also tests the
+// redirect to the leader.
 func TestVariables(t *testing.T) {
 	var addrs []string
 	for range 3 {
@@ -84,54 +85,55 @@ func TestVariables(t *testing.T) {
 		addrs = append(addrs, l.Addr().String())
 		l.Close()
 	}
-	a, err := ensemble.ReadAccess(stateAccess(t, "# a comment", "", "cron/ "+sum("secret"), "shared/  "+sum("secret")+" # too", "other/ "+sum("theirs")))
+	a, err := ensemble.ReadAccess(writeAccessFile(t, "# a comment", "",
+		"cron/ "+tokenHash("secret"), "shared/  "+tokenHash("secret")+" # too", "other/ "+tokenHash("theirs")))
 	if err != nil {
 		t.Fatal(err)
 	}
-	withLog(t, addrs, a)
+	startMasters(t, addrs, a)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for _, addr := range addrs {
-		c, err := remote.New(remote.Config{Masters: []string{addr}, Token: "secret"})
+		client, err := remote.New(remote.Config{Masters: []string{addr}, Token: "secret"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close()
+		defer client.Close()
 		name := "cron/" + addr
-		v, err := c.Fetch(ctx, name)
+		v, err := client.Fetch(ctx, name)
 		if err != nil || v.Version() != 0 || v.Name() != name {
-			t.Fatalf("fetch of nothing: %v, %v", v, err)
+			t.Fatalf("fetch of a missing variable: %v, %v", v, err)
 		}
-		stored, ok, err := c.Store(ctx, v.Mutate([]byte("1")))
+		stored, ok, err := client.Store(ctx, v.Mutate([]byte("1")))
 		if err != nil || !ok || string(stored.Value()) != "1" || stored.Version() == 0 {
 			t.Fatalf("store: %v, %v, %v", stored, ok, err)
 		}
-		if now, ok, err := c.Store(ctx, v.Mutate([]byte("2"))); err != nil || ok || now.Version() != stored.Version() {
-			t.Errorf("stale store: %v, %v, %v", now, ok, err)
+		if current, ok, err := client.Store(ctx, v.Mutate([]byte("2"))); err != nil || ok || current.Version() != stored.Version() {
+			t.Errorf("stale store: %v, %v, %v", current, ok, err)
 		}
-		now, ok, err := c.Commit(ctx, vars.Txn{Put: []vars.Variable{stored.Mutate([]byte("3")), vars.New("shared/" + addr)}})
-		if err != nil || !ok || len(now) != 2 {
-			t.Errorf("commit: %v, %v, %v", now, ok, err)
+		current, ok, err := client.Commit(ctx, vars.Txn{Put: []vars.Variable{stored.Mutate([]byte("3")), vars.New("shared/" + addr)}})
+		if err != nil || !ok || len(current) != 2 {
+			t.Errorf("commit: %v, %v, %v", current, ok, err)
 		}
-		if names, err := c.Names(ctx, name); err != nil || !slices.Equal(names, []string{name}) {
+		if names, err := client.Names(ctx, name); err != nil || !slices.Equal(names, []string{name}) {
 			t.Errorf("names: %q, %v", names, err)
 		}
-		if ok, err := c.Expunge(ctx, now[0]); err != nil || !ok {
+		if ok, err := client.Expunge(ctx, current[0]); err != nil || !ok {
 			t.Errorf("expunge: %v, %v", ok, err)
 		}
 		for _, bad := range []string{"registry/agent/x", "other/x", "cron", ""} {
-			if v, err := c.Fetch(ctx, bad); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "state_access") {
+			if v, err := client.Fetch(ctx, bad); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "state_access") {
 				t.Errorf("fetch %q: %v, %v", bad, v, err)
 			}
-			if _, ok, err := c.Store(ctx, vars.New(bad)); !errors.Is(err, errs.Invalid) || ok {
+			if _, ok, err := client.Store(ctx, vars.New(bad)); !errors.Is(err, errs.Invalid) || ok {
 				t.Errorf("store %q: %v, %v", bad, ok, err)
 			}
 		}
-		if _, err := c.Names(ctx, ""); !errors.Is(err, errs.Invalid) {
-			t.Errorf("names of all: %v", err)
+		if _, err := client.Names(ctx, ""); !errors.Is(err, errs.Invalid) {
+			t.Errorf("names with an empty prefix: %v", err)
 		}
-		if _, _, err := c.Store(ctx, vars.New(name).Mutate(make([]byte, 9<<20))); !errors.Is(err, errs.Exhausted) {
-			t.Errorf("store of too much: %v", err)
+		if _, _, err := client.Store(ctx, vars.New(name).Mutate(make([]byte, 9<<20))); !errors.Is(err, errs.Exhausted) {
+			t.Errorf("store of an oversized value: %v", err)
 		}
 	}
 	stranger, err := remote.New(remote.Config{Masters: addrs, Token: "guess"})
@@ -140,23 +142,26 @@ func TestVariables(t *testing.T) {
 	}
 	defer stranger.Close()
 	if v, err := stranger.Fetch(ctx, "cron/x"); !errors.Is(err, errs.Invalid) {
-		t.Errorf("fetch by a stranger: %v, %v", v, err)
+		t.Errorf("fetch with an unknown token: %v, %v", v, err)
 	}
 	if _, err := remote.New(remote.Config{Masters: addrs}); !errors.Is(err, errs.Invalid) {
 		t.Errorf("client without a token: %v", err)
 	}
 }
 
+// TestAccessRefuses checks that ReadAccess rejects malformed lines, prefixes that overlap the
+// registry, and a missing file.
 func TestAccessRefuses(t *testing.T) {
 	for line, want := range map[string]string{
-		"cron/":                           "line 2",
-		"cron/ 1234":                      "line 2",
-		"registry/ " + sum("x"):           "the registry",
-		"registry/agent/ " + sum("x"):     "the registry",
-		"r " + sum("x"):                   "the registry",
-		"cron/ " + sum("x") + " and more": "line 2",
+		"cron/":                                 "line 2",
+		"cron/ 1234":                            "line 2",
+		"registry/ " + tokenHash("x"):           "the registry",
+		"registry/agent/ " + tokenHash("x"):     "the registry",
+		"r " + tokenHash("x"):                   "the registry",
+		"cron/ " + tokenHash("x") + " and more": "line 2",
 	} {
-		if a, err := ensemble.ReadAccess(stateAccess(t, "# first", line)); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
+		if a, err := ensemble.ReadAccess(writeAccessFile(t, "# first", line)); !errors.Is(err, errs.Invalid) ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, %v", line, a, err)
 		}
 	}
