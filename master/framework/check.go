@@ -25,14 +25,15 @@ func invalid(format string, args ...any) error {
 // defines far fewer capabilities than this.
 const maxCapabilities = 100
 
-// Description is what a framework says about itself when it subscribes or updates its description.
+// Description is the configuration that a framework sends in SUBSCRIBE and UPDATE_FRAMEWORK.
 type Description struct {
 	Info        *v1.FrameworkInfo
 	Suppressed  []string // the roles for which it wants no offers
 	Constraints *scheduler.OfferConstraints
 }
 
-// check checks a description. allowsRole reports whether a role may be used in this cluster.
+// check validates d. allowsRole reports whether a role may be used in this cluster, and allowsRoot
+// is whether frameworks may run as root.
 func (d Description) check(allowsRole func(string) bool, allowsRoot bool) error {
 	if err := bounds.Framework.Check(d.Info); err != nil {
 		return err
@@ -77,6 +78,7 @@ func CheckInfo(info *v1.FrameworkInfo) error {
 		}
 		seen[role] = true
 	}
+	// The timeout must fit in a time.Duration. The negated form also rejects NaN.
 	if t := info.GetFailoverTimeout(); !(t >= 0 && t*float64(time.Second) < math.MaxInt64) {
 		return invalid("failover_timeout %v is not a number of seconds from 0 up", t)
 	}
@@ -115,8 +117,8 @@ func (d Description) checkRoles(allows func(string) bool) error {
 	return err
 }
 
-// checkFixed returns an error if info changes the framework's principal, user or checkpoint setting.
-func (f *Framework) checkFixed(info *v1.FrameworkInfo) error {
+// checkImmutable returns an error if info changes the framework's principal, user or checkpoint setting.
+func (f *Framework) checkImmutable(info *v1.FrameworkInfo) error {
 	for _, field := range []struct {
 		name    string
 		changed bool

@@ -1,4 +1,4 @@
-// Package framework keeps the frameworks that the master knows, with their subscriptions.
+// Package framework tracks the frameworks known to the master and their subscriptions.
 //
 //	            SUBSCRIBE                  stream closed
 //	(unknown) ─────────────▶ connected ◀──────────────────▶ disconnected
@@ -15,5 +15,5 @@
 //  1. A framework is registered or completed, never both.
 //  2. A stream belongs to one connected framework, and each connected framework has one.
 //
-// The package is pure and belongs to one goroutine, that of mezzo/master/core.
+// The package is pure and is used only by the goroutine that runs mezzo/master/core.
 package framework

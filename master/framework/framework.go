@@ -13,12 +13,13 @@ import (
 	"mezzo/resources"
 )
 
-// Framework is the part of a framework's state that the master shows to readers. Member adds the rest.
+// Framework is the part of a framework's state that is copied into snapshots for the API. Member
+// adds the master's internal state.
 type Framework struct {
 	ID           ids.FrameworkID
 	Info         *v1.FrameworkInfo           // replaced, never changed
-	Constraints  *scheduler.OfferConstraints // as the framework sent them; valid
-	Suppressed   []string                    // the roles for which it wants no offers, by name
+	Constraints  *scheduler.OfferConstraints // validated, in the form that the framework sent
+	Suppressed   []string                    // the roles for which it wants no offers, sorted
 	Connected    bool
 	Recovered    bool // It is known from the registry or from agents, and has not subscribed since.
 	Registered   time.Time
@@ -27,7 +28,7 @@ type Framework struct {
 	Counts       Counts
 }
 
-// Counts counts what one framework and the master sent each other.
+// Counts holds the per-framework counters that are exported as metrics.
 type Counts struct {
 	Calls, Events                                               uint64
 	OffersSent, OffersAccepted, OffersDeclined, OffersRescinded uint64
@@ -41,19 +42,21 @@ type StreamID string
 type Member struct {
 	Framework
 
-	// Stream is where events are sent. It is empty while the framework is disconnected; then
-	// Disconnected is since when, and Failover is the timer that removes the framework.
+	// Stream identifies the connection on which events are sent. While the framework is
+	// disconnected, Stream is empty, Disconnected is the time of the disconnect, and Failover is the
+	// timer that removes the framework when its failover timeout expires.
 	Stream       StreamID
 	Disconnected time.Time
 	Failover     *timers.Timer
 
-	// Work is what the framework runs and ran.
+	// Work tracks the framework's tasks and executors, including completed tasks.
 	Work *workload.Framework
 	// Offers are its outstanding offers.
 	Offers offer.List
 
-	// Inherited is set if an earlier master or an agent knew the framework before this
-	// master did: then agents that are not back yet may have tasks of it.
+	// Inherited is set if this master learned of the framework from the registry or an agent. Such a
+	// framework may have tasks on agents that have not reregistered yet. Unlike Recovered, Inherited
+	// stays set after the framework subscribes.
 	Inherited bool
 }
 
@@ -103,8 +106,8 @@ func isMultiRole(info *v1.FrameworkInfo) bool {
 	return (&Framework{Info: info}).Has(v1.FrameworkInfo_Capability_MULTI_ROLE)
 }
 
-// IsUnattended reports whether the framework is detached and disconnected. The master then acknowledges status
-// updates on its behalf.
+// IsUnattended reports whether the framework has disconnected and deliberately left its tasks
+// running, as `mezzo run --detach` does. The master then acknowledges status updates on its behalf.
 func (f *Member) IsUnattended() bool { return !f.Connected && f.Work.IsDetached() }
 
 // Suppress marks roles as suppressed if on is true, and as revived otherwise. An empty list means all roles of the framework.

@@ -37,7 +37,7 @@ func (t *Tracker) Records() []registry.Change {
 	return all
 }
 
-// record returns what the registry stores about a framework; nil if it is forgotten.
+// record returns the registry record of a framework, or nil if it is no longer tracked.
 func (t *Tracker) record(id ids.FrameworkID) *pb.Framework {
 	f := t.registered[id]
 	if f == nil {

@@ -16,10 +16,10 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Config says which frameworks may subscribe, and how many.
+// Config determines which frameworks may subscribe, and how many.
 type Config struct {
 	MaxRegistered int
-	// MaxPerPrincipal is how many frameworks of one principal can be registered; 0: any number. Frameworks
+	// MaxPerPrincipal is how many frameworks of one principal can be registered; 0 means no limit. Frameworks
 	// without a principal don't count.
 	MaxPerPrincipal int
 	MaxCompleted    int                    // how many completed frameworks are remembered
@@ -27,16 +27,17 @@ type Config struct {
 	AllowsRoot      bool                   // Frameworks may run as root.
 }
 
-// Tracker knows the frameworks of the cluster. Create one with NewTracker.
+// Tracker indexes the cluster's frameworks for the master's core, validates their subscriptions, and
+// records which of them must be saved to the registry. Create one with NewTracker.
 type Tracker struct {
 	cfg Config
-	// registered has every framework that subscribed, or that an agent or the registry reported, until it
-	// is completed. streams has the connected ones, by their stream.
+	// registered contains every framework that subscribed, or that an agent or the registry
+	// reported, until it is completed. streams indexes the connected frameworks by stream ID.
 	registered map[ids.FrameworkID]*Member
 	streams    map[StreamID]*Member
-	// completed has the frameworks that were removed last. They can't subscribe again.
+	// completed contains the most recently removed frameworks. They can't subscribe again.
 	completed *recent.Map[ids.FrameworkID, *Member]
-	// changed has the frameworks whose record in the registry may be outdated.
+	// changed contains the frameworks whose registry record may be stale.
 	changed map[ids.FrameworkID]bool
 }
 
@@ -60,7 +61,7 @@ func (t *Tracker) On(s StreamID) *Member { return t.streams[s] }
 // Len returns the number of registered frameworks.
 func (t *Tracker) Len() int { return len(t.registered) }
 
-// All returns the registered frameworks, in no order.
+// All returns the registered frameworks, in unspecified order.
 func (t *Tracker) All() iter.Seq[*Member] { return maps.Values(t.registered) }
 
 // Sorted returns the registered frameworks, sorted by id.
@@ -87,7 +88,7 @@ func (t *Tracker) Subscriber(d Description) (*Member, error) {
 		return nil, invalid(frameworkRemoved)
 	}
 	f := t.registered[id]
-	if f != nil && f.Info.GetPrincipal() != d.Info.GetPrincipal() && !f.awaitsPrincipal() {
+	if f != nil && f.Info.GetPrincipal() != d.Info.GetPrincipal() && !f.mayAdoptPrincipal() {
 		return nil, invalid("changing the framework's principal is not allowed")
 	}
 	return f, nil
@@ -99,25 +100,25 @@ func (t *Tracker) Subscriber(d Description) (*Member, error) {
 // Source: Mesos, master.cpp.
 const frameworkRemoved = "Framework has been removed"
 
-// awaitsPrincipal reports whether the framework is recovered and has no principal. Only such a framework may
+// mayAdoptPrincipal reports whether the framework is recovered and has no principal. Only such a framework may
 // change its principal when it subscribes. This lets it keep its id and its tasks when an operator restarts the
 // masters with logins required.
-func (f *Member) awaitsPrincipal() bool { return f.Recovered && f.Info.GetPrincipal() == "" }
+func (f *Member) mayAdoptPrincipal() bool { return f.Recovered && f.Info.GetPrincipal() == "" }
 
 // Removable returns the framework that must be removed to make room for a new framework of principal, or nil if
-// there is room already. See idle for how it is chosen.
+// there is room already. See Tracker.idle for how it is chosen.
 //
 // Errors: errs.Invalid if a limit is reached and no framework can be removed.
 func (t *Tracker) Removable(principal string) (*Member, error) {
 	ofPrincipal := func(f *Member) bool { return f.Info.GetPrincipal() == principal }
-	if most := t.cfg.MaxPerPrincipal; most > 0 && principal != "" {
+	if limit := t.cfg.MaxPerPrincipal; limit > 0 && principal != "" {
 		count := 0
 		for f := range t.All() {
 			if ofPrincipal(f) {
 				count++
 			}
 		}
-		if count >= most {
+		if count >= limit {
 			idle := t.idle(ofPrincipal)
 			if idle == nil {
 				return nil, invalid("%s has %d frameworks, and may have no more: "+
@@ -172,7 +173,7 @@ func (t *Tracker) Connect(f *Member, s StreamID) {
 	t.changed[f.ID] = true
 }
 
-// Disconnect ends the stream of a connected framework.
+// Disconnect marks a connected framework as disconnected and forgets its stream.
 func (t *Tracker) Disconnect(now time.Time, f *Member) {
 	delete(t.streams, f.Stream)
 	f.Stream, f.Connected, f.Disconnected = "", false, now
@@ -196,7 +197,7 @@ func (t *Tracker) CheckUpdate(f *Member, d Description) error {
 	if err := d.check(t.cfg.AllowsRole, t.cfg.AllowsRoot); err != nil {
 		return err
 	}
-	return f.checkFixed(d.Info)
+	return f.checkImmutable(d.Info)
 }
 
 // Complete marks a disconnected framework as completed, with now as the time of its removal. If that exceeds
@@ -212,7 +213,7 @@ func (t *Tracker) Complete(now time.Time, f *Member) (forgotten *Member) {
 	return nil
 }
 
-// Check verifies the invariants of the package comment. It looks at everything, so it is for tests.
+// Check verifies the invariants of the package comment. It scans all frameworks and is meant for tests.
 func (t *Tracker) Check() error {
 	var problems []error
 	for _, id := range sorted.Keys(t.registered) {

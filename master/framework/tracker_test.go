@@ -1,9 +1,5 @@
 package framework_test
 
-// Goal: the Tracker knows who may subscribe, and another master that takes over its records knows the same
-// frameworks. Method: a table of subscriptions; and random changes, with Check after each and a successor at
-// the end.
-
 import (
 	"fmt"
 	"strings"
@@ -20,6 +16,8 @@ import (
 	"mezzo/master/workload"
 )
 
+// describe returns a valid description with the principal "p". An empty id describes a new
+// framework.
 func describe(id string) framework.Description {
 	info := &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n"), Principal: proto.String("p")}
 	if id != "" {
@@ -28,10 +26,15 @@ func describe(id string) framework.Description {
 	return framework.Description{Info: info}
 }
 
-func newTracker(most int) *framework.Tracker {
-	return framework.NewTracker(framework.Config{MaxRegistered: most, MaxCompleted: 2, AllowsRole: func(role string) bool { return role != "secret" }})
+// newTracker returns a Tracker that allows every role except "secret".
+func newTracker(maxRegistered int) *framework.Tracker {
+	return framework.NewTracker(framework.Config{
+		MaxRegistered: maxRegistered, MaxCompleted: 2, AllowsRole: func(role string) bool { return role != "secret" },
+	})
 }
 
+// TestSubscriber checks which SUBSCRIBE calls are accepted, and whether they refer to a new or an
+// existing framework.
 func TestSubscriber(t *testing.T) {
 	work, tracker, now := workload.New(workload.Config{}), newTracker(10), time.Unix(1, 0)
 	for _, id := range []string{"connected", "over"} {
@@ -45,13 +48,13 @@ func TestSubscriber(t *testing.T) {
 	for _, row := range []struct {
 		id     string
 		change func(*framework.Description)
-		want   string // the id of the framework that subscribes again; or part of the error
+		want   string // "new", the ID of the existing framework, or part of the error
 	}{
 		{"", nil, "new"},
 		{"connected", nil, "connected"},
 		{"over", nil, "Framework has been removed"},
 		{"connected", func(d *framework.Description) { d.Info.Principal = proto.String("other") }, "principal"},
-		{"old", nil, "old"}, // it gets a principal
+		{"old", nil, "old"}, // a recovered framework without a principal may adopt one
 		{"", func(d *framework.Description) { d.Info.Role = proto.String("secret") }, "--roles"},
 		{"", func(d *framework.Description) { d.Info.User = proto.String("root") }, "--root_submissions"},
 		{"", func(d *framework.Description) { d.Suppressed = []string{"other"} }, "suppressed role"},
@@ -76,10 +79,13 @@ func TestSubscriber(t *testing.T) {
 	}
 }
 
+// TestTracker adds, connects, disconnects and completes frameworks at random, and checks the
+// Tracker's invariants after each step. It then checks that a new leader restores the same
+// frameworks from the saved records.
 func TestTracker(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		const most = 3
-		work, tracker, now, made := workload.New(workload.Config{}), newTracker(most), time.Unix(1, 0), 0
+		const maxRegistered = 3
+		work, tracker, now, lastID := workload.New(workload.Config{}), newTracker(maxRegistered), time.Unix(1, 0), 0
 		stored := map[string][]byte{}
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			now = now.Add(time.Second)
@@ -90,19 +96,19 @@ func TestTracker(t *testing.T) {
 				} else if idle != nil {
 					tracker.Complete(now, idle)
 				}
-				made++
-				d := describe(fmt.Sprint("f", made))
+				lastID++
+				d := describe(fmt.Sprint("f", lastID))
 				tracker.Add(framework.New(now, d, work.AddFramework(d.Info)))
-				tracker.Connect(tracker.Get(ids.FrameworkID(d.Info.GetId().GetValue())), framework.StreamID(fmt.Sprint("s", made)))
+				tracker.Connect(tracker.Get(ids.FrameworkID(d.Info.GetId().GetValue())), framework.StreamID(fmt.Sprint("s", lastID)))
 			} else if f := rapid.SampledFrom(all).Draw(t, "framework"); f.Connected {
 				tracker.Disconnect(now, f)
 			} else if rapid.Bool().Draw(t, "complete") {
 				tracker.Complete(now, f)
 			} else {
-				made++
-				tracker.Connect(f, framework.StreamID(fmt.Sprint("s", made)))
+				lastID++
+				tracker.Connect(f, framework.StreamID(fmt.Sprint("s", lastID)))
 			}
-			if err := tracker.Check(); err != nil || tracker.Len() > most {
+			if err := tracker.Check(); err != nil || tracker.Len() > maxRegistered {
 				t.Fatalf("%d frameworks: %v", tracker.Len(), err)
 			}
 			for _, c := range tracker.Changes() {
@@ -117,13 +123,14 @@ func TestTracker(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		successor := newTracker(most)
+		successor := newTracker(maxRegistered)
 		registered, forgotten, err := successor.Restore(now, state.Frameworks, work.AddFramework)
 		if err != nil || len(forgotten) > 0 || len(registered) != tracker.Len() {
 			t.Fatalf("the successor has %d frameworks of %d, forgot %d: %v", len(registered), tracker.Len(), len(forgotten), err)
 		}
 		for _, f := range registered {
-			if before := tracker.Get(f.ID); before == nil || !f.Recovered || f.Connected || !proto.Equal(f.Info, before.Info) || !f.Registered.Equal(before.Registered) {
+			if before := tracker.Get(f.ID); before == nil || !f.Recovered || f.Connected ||
+				!proto.Equal(f.Info, before.Info) || !f.Registered.Equal(before.Registered) {
 				t.Fatalf("the successor has %v, want %v", f, before)
 			}
 		}
