@@ -1,18 +1,19 @@
-// Package gate holds back what the master's core decided until it can't be undone.
+// Package gate delays the effects of the master's core, such as replies and messages, until the
+// state that they depend on is durable.
 //
-// A leader may show nothing that the next leader would not know. The core therefore says, by
-// a Store effect, which changes of the registry the effects behind it depend on. The gate
-// starts to save the changes at once, and keeps everything behind them, in order, until they
-// are durable:
+// A leader must not reveal anything that the next leader would not know. The core therefore emits a
+// Store effect with its registry changes ahead of the effects that depend on them. The gate starts
+// saving the changes immediately and queues all later effects, in order, until the changes are
+// durable:
 //
-//	core:  A  Store x  B  C  Store y  D
-//	seen:  A │ x is saved: B  C │ y is saved: D
+//	emitted:   A  Store x  B  C  Store y  D
+//	released:  A │ x is saved: B  C │ y is saved: D
 //
-// The gate also holds back everything while this master can't be certain that it still
-// leads, because the term's lease has not been renewed in time.
+// The gate also queues everything while the leader's lease has expired, because another master may
+// then be the leader.
 //
-// So no call needs care of its own, and the core never waits: while x is saved it goes on
-// to y, and changes that wait together are saved together.
+// As a result, individual calls need not handle durability, and the core never blocks: it goes on to
+// y while x is being saved. Changes that are waiting at the same time are batched into one commit.
 package gate
 
 import (
@@ -25,83 +26,86 @@ import (
 	"mezzo/master/registry"
 )
 
-// Term is what a gate needs of the term in which the master leads: see master.Term.
+// Term is the subset of master.Term that a Gate uses.
 type Term interface {
 	Until() time.Time
 	Commit(ctx context.Context, changes []registry.Change, done func(error))
 }
 
-// Gate holds back items of type T: effects, for example. One goroutine calls Pass, Store,
-// Holds and Free; another one is in Run.
+// Gate queues items of type T, such as effects, behind registry writes. Pass, Store, Holds and Free
+// must be called from a single goroutine, while another goroutine executes Run.
 type Gate[T any] struct {
-	term    Term
-	timeout time.Duration
-	pending []entry[T] // the items and stores that wait, oldest first
-	stores  int        // number of stores in pending
-	durable int        // how many of these stores are durable; they are the oldest ones
-	since   time.Time  // when the oldest store that is not durable began to wait for its turn
-	commits commits
+	term       Term
+	timeout    time.Duration
+	pending    []entry[T] // the items and stores that wait, oldest first
+	stores     int        // number of stores in pending
+	durable    int        // how many of these stores are durable; they are the oldest ones
+	progressAt time.Time  // start of the timeout: when the first store was queued, or one last became durable
+	commits    commits
 }
 
-// entry is an item, or a store, which is a barrier for the items behind it.
+// entry is either an item or a store. A store is a barrier that blocks all later items until it is
+// durable.
 type entry[T any] struct {
 	item  T
 	store bool
 }
 
-// RetryAfter is when to call Free again while the gate holds something: nothing signals that
-// the lease has been renewed.
+// RetryAfter is the interval at which to poll Free while Holds is true. Polling is needed because
+// there is no signal when the lease is renewed.
 const RetryAfter = 10 * time.Millisecond
 
 // New returns a gate for one term. A store that takes longer than timeout ends the term; 0
-// means that there is no limit. committed, if not nil, is called with the time that each
+// means that there is no limit. onCommit, if not nil, is called with the time that each
 // commit took.
-func New[T any](t Term, timeout time.Duration, committed func(time.Duration)) *Gate[T] {
+func New[T any](t Term, timeout time.Duration, onCommit func(time.Duration)) *Gate[T] {
 	return &Gate[T]{term: t, timeout: timeout, commits: commits{
-		committed: committed, wake: make(chan struct{}, 1), signal: make(chan struct{}, 1),
+		onCommit: onCommit, wake: make(chan struct{}, 1), signal: make(chan struct{}, 1),
 	}}
 }
 
-// Pass reports whether item may be seen now. If not, the gate keeps it until Free returns it.
+// Pass reports whether the caller may act on item now. If not, the gate queues the item, and a later
+// call to Free returns it.
 func (g *Gate[T]) Pass(item T) bool {
-	if len(g.pending) == 0 && g.leads() {
+	if len(g.pending) == 0 && g.leaseValid() {
 		return true
 	}
 	g.pending = append(g.pending, entry[T]{item: item})
 	return false
 }
 
-// Store begins to save changes. Items that follow are kept until the changes are durable.
+// Store starts saving changes, which must not be empty. Later items are queued until the changes are
+// durable.
 func (g *Gate[T]) Store(changes []registry.Change) {
 	if g.stores == 0 {
-		g.since = time.Now()
+		g.progressAt = time.Now()
 	}
 	g.pending = append(g.pending, entry[T]{store: true})
 	g.stores++
 	g.commits.add(changes)
 }
 
-// leads reports whether this master is certain to lead at this moment.
-func (g *Gate[T]) leads() bool { return time.Now().Before(g.term.Until()) }
+// leaseValid reports whether this master is guaranteed to be the leader at this moment.
+func (g *Gate[T]) leaseValid() bool { return time.Now().Before(g.term.Until()) }
 
-// Holds reports whether the gate keeps anything.
+// Holds reports whether any items or stores are queued.
 func (g *Gate[T]) Holds() bool { return len(g.pending) > 0 }
 
-// Free removes and returns, in order, the items that may be seen now.
+// Free removes and returns, in order, the items that may be released now.
 //
-// Errors: changes could not be saved, or not within the timeout: the term is over.
+// Errors: a commit failed or timed out. The caller must then end the term.
 func (g *Gate[T]) Free() (items []T, err error) {
 	durable, err := g.commits.take()
 	if err != nil {
 		return nil, fmt.Errorf("store registry: %w", err)
 	}
 	if g.durable += durable; durable > 0 {
-		g.since = time.Now()
+		g.progressAt = time.Now()
 	}
-	if g.stores > g.durable && g.timeout > 0 && time.Since(g.since) > g.timeout {
+	if g.stores > g.durable && g.timeout > 0 && time.Since(g.progressAt) > g.timeout {
 		return nil, fmt.Errorf("store registry: not durable within %v (--registry_store_timeout): %w", g.timeout, errs.Unavailable)
 	}
-	for len(g.pending) > 0 && g.leads() {
+	for len(g.pending) > 0 && g.leaseValid() {
 		e := g.pending[0]
 		switch {
 		case !e.store:
@@ -116,10 +120,11 @@ func (g *Gate[T]) Free() (items []T, err error) {
 	return items, nil
 }
 
-// Signal returns a channel that has a value when Free has something new to return.
+// Signal returns a channel that becomes ready when a commit finishes. The caller should then call
+// Free.
 func (g *Gate[T]) Signal() <-chan struct{} { return g.commits.signal }
 
-// Queued returns the number of stores that are not durable. It may be called from anywhere.
+// Queued returns the number of stores that are not durable. It may be called from any goroutine.
 func (g *Gate[T]) Queued() int {
 	g.commits.mu.Lock()
 	defer g.commits.mu.Unlock()
@@ -129,11 +134,11 @@ func (g *Gate[T]) Queued() int {
 // Run saves changes until ctx ends.
 func (g *Gate[T]) Run(ctx context.Context) { g.commits.run(ctx, g.term) }
 
-// commits are the changes on their way to the registry. The gate's two goroutines share it.
+// commits passes changes from Store to the Run goroutine, and the results back to Free.
 type commits struct {
-	committed func(time.Duration)
-	wake      chan struct{} // holds a token while something waits
-	signal    chan struct{} // holds a token while take has something new
+	onCommit func(time.Duration)
+	wake     chan struct{} // notifies run of new changes
+	signal   chan struct{} // notifies the gate's owner that a commit has finished
 
 	mu      sync.Mutex
 	waiting []registry.Change // the changes of the stores whose commit has not begun
@@ -159,6 +164,8 @@ func (c *commits) add(changes []registry.Change) {
 	signal(c.wake)
 }
 
+// take returns the number of stores that have finished since the last call, and the first commit
+// error. The stores are durable only if err is nil.
 func (c *commits) take() (durable int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,6 +173,8 @@ func (c *commits) take() (durable int, err error) {
 	return durable, c.failure
 }
 
+// run commits the waiting changes in batches. Several commits can be in flight. Counting finished
+// stores is enough to identify them, because Term.Commit completes commits in order.
 func (c *commits) run(ctx context.Context, t Term) {
 	for {
 		select {
@@ -179,14 +188,14 @@ func (c *commits) run(ctx context.Context, t Term) {
 		c.mu.Unlock()
 		if stores > 0 {
 			start := time.Now()
-			t.Commit(ctx, newest(changes), func(err error) { c.done(stores, time.Since(start), err) })
+			t.Commit(ctx, coalesce(changes), func(err error) { c.done(stores, time.Since(start), err) })
 		}
 	}
 }
 
 func (c *commits) done(stores int, took time.Duration, err error) {
-	if c.committed != nil {
-		c.committed(took)
+	if c.onCommit != nil {
+		c.onCommit(took)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -198,8 +207,9 @@ func (c *commits) done(stores int, took time.Duration, err error) {
 	signal(c.signal)
 }
 
-// newest returns the last change of each variable, in order.
-func newest(all []registry.Change) []registry.Change {
+// coalesce keeps only the last change of each variable, preserving order. A log transaction must not
+// name a variable twice.
+func coalesce(all []registry.Change) []registry.Change {
 	last := make(map[string]int, len(all))
 	for i, c := range all {
 		last[c.Name] = i

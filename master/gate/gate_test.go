@@ -13,72 +13,74 @@ import (
 	"mezzo/master/registry"
 )
 
-// slowTerm is a term of which the test decides when commits are durable, and
-// how long it is certain.
-type slowTerm struct {
-	mu  sync.Mutex
-	end time.Time
-	got [][]registry.Change
-	to  []func(error)
+// fakeTerm is a Term that lets the test control when commits finish and when the lease expires.
+type fakeTerm struct {
+	mu            sync.Mutex
+	leaseDeadline time.Time
+	commits       [][]registry.Change
+	callbacks     []func(error)
 }
 
-func (r *slowTerm) Until() time.Time {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.end
-}
-func (r *slowTerm) last(d time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.end = time.Now().Add(d)
-}
-func (r *slowTerm) Commit(_ context.Context, changes []registry.Change, done func(error)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.got, r.to = append(r.got, changes), append(r.to, done)
+func (term *fakeTerm) Until() time.Time {
+	term.mu.Lock()
+	defer term.mu.Unlock()
+	return term.leaseDeadline
 }
 
-// landed makes the oldest commit durable, or fail, once there is one.
-func (r *slowTerm) landed(t *testing.T, err error) {
+// setLease makes the lease expire d from now. A negative d means that it has already expired.
+func (term *fakeTerm) setLease(d time.Duration) {
+	term.mu.Lock()
+	defer term.mu.Unlock()
+	term.leaseDeadline = time.Now().Add(d)
+}
+func (term *fakeTerm) Commit(_ context.Context, changes []registry.Change, done func(error)) {
+	term.mu.Lock()
+	defer term.mu.Unlock()
+	term.commits, term.callbacks = append(term.commits, changes), append(term.callbacks, done)
+}
+
+// finishCommit waits until a commit is in flight, and completes the oldest one with err.
+func (term *fakeTerm) finishCommit(t *testing.T, err error) {
 	t.Helper()
 	deadline := time.After(time.Minute)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for {
-		r.mu.Lock()
-		if len(r.to) > 0 {
-			done := r.to[0]
-			r.to = r.to[1:]
-			r.mu.Unlock()
+		term.mu.Lock()
+		if len(term.callbacks) > 0 {
+			done := term.callbacks[0]
+			term.callbacks = term.callbacks[1:]
+			term.mu.Unlock()
 			done(err)
 			return
 		}
-		r.mu.Unlock()
+		term.mu.Unlock()
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatal("nothing is committed")
+			t.Fatal("timed out waiting for a commit")
 		}
 	}
 }
 
-func newGate(t *testing.T, timeout time.Duration) (*Gate[string], *slowTerm) {
-	r := &slowTerm{}
-	r.last(time.Hour)
-	g := New[string](r, timeout, nil)
+// newGate returns a running gate and its term, whose lease is valid for an hour.
+func newGate(t *testing.T, timeout time.Duration) (*Gate[string], *fakeTerm) {
+	term := &fakeTerm{}
+	term.setLease(time.Hour)
+	g := New[string](term, timeout, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { g.Run(ctx); close(done) }()
 	t.Cleanup(func() { cancel(); <-done })
-	return g, r
+	return g, term
 }
 
 func store(g *Gate[string], name string) {
 	g.Store([]registry.Change{{Name: name, Value: []byte(name)}})
 }
 
-// out returns the items that the gate frees.
-func out(t *testing.T, g *Gate[string]) []string {
+// mustFree returns the result of Free, and fails the test on an error.
+func mustFree(t *testing.T, g *Gate[string]) []string {
 	t.Helper()
 	items, err := g.Free()
 	if err != nil {
@@ -87,83 +89,80 @@ func out(t *testing.T, g *Gate[string]) []string {
 	return items
 }
 
-// TestGate: goal, that nothing is seen before what it depends on is durable, and
-// all of it in order; method, items and stores in turn, that become durable one by one.
+// TestGate checks that items are released in order, and only after all preceding stores are durable.
 func TestGate(t *testing.T) {
-	g, r := newGate(t, 0)
+	g, term := newGate(t, 0)
 	if !g.Pass("before") {
 		t.Fatal("an item that depends on nothing is held")
 	}
 	store(g, "x")
 	for _, text := range []string{"a", "b"} {
 		if g.Pass(text) {
-			t.Fatalf("%s is seen before x is durable", text)
+			t.Fatalf("%s was released before x is durable", text)
 		}
 	}
-	if got := out(t, g); got != nil {
-		t.Fatalf("%q is seen before x is durable", got)
+	if got := mustFree(t, g); got != nil {
+		t.Fatalf("%q was released before x is durable", got)
 	}
-	r.landed(t, nil)
+	term.finishCommit(t, nil)
 	<-g.Signal()
 	store(g, "y")
 	g.Pass("c")
-	if got := out(t, g); !slices.Equal(got, []string{"a", "b"}) {
-		t.Fatalf("%q is seen, want a, b", got)
+	if got := mustFree(t, g); !slices.Equal(got, []string{"a", "b"}) {
+		t.Fatalf("%q was released, want a, b", got)
 	}
-	r.landed(t, nil)
+	term.finishCommit(t, nil)
 	<-g.Signal()
-	if got := out(t, g); !slices.Equal(got, []string{"c"}) {
-		t.Fatalf("%q is seen, want c", got)
+	if got := mustFree(t, g); !slices.Equal(got, []string{"c"}) {
+		t.Fatalf("%q was released, want c", got)
 	}
 	if !g.Pass("after") {
 		t.Error("an item that depends on nothing is held")
 	}
 }
 
-// TestGateUncertain: goal, that nothing is seen while another master may lead.
+// TestGateUncertain checks that nothing is released between the expiry of the lease and its renewal.
 func TestGateUncertain(t *testing.T) {
-	g, r := newGate(t, 0)
-	r.last(-time.Second)
-	if g.Pass("a") || out(t, g) != nil {
-		t.Fatal("it is seen")
+	g, term := newGate(t, 0)
+	term.setLease(-time.Second)
+	if g.Pass("a") || mustFree(t, g) != nil {
+		t.Fatal("an item was released although the lease has expired")
 	}
 	store(g, "x")
 	g.Pass("b")
-	r.landed(t, nil)
+	term.finishCommit(t, nil)
 	<-g.Signal()
-	if got := out(t, g); got != nil {
-		t.Fatalf("%q is seen", got)
+	if got := mustFree(t, g); got != nil {
+		t.Fatalf("%q was released although the lease has expired", got)
 	}
-	r.last(time.Hour)
-	if got := out(t, g); !slices.Equal(got, []string{"a", "b"}) {
-		t.Fatalf("%q is seen, want a, b", got)
+	term.setLease(time.Hour)
+	if got := mustFree(t, g); !slices.Equal(got, []string{"a", "b"}) {
+		t.Fatalf("%q was released, want a, b", got)
 	}
 }
 
-// TestGateFails: goal, that a store that fails, or takes too long, ends the term
-// and shows nothing.
+// TestGateFails checks that Free returns an error and no items if a commit fails or times out.
 func TestGateFails(t *testing.T) {
-	g, r := newGate(t, 0)
+	g, term := newGate(t, 0)
 	store(g, "x")
 	g.Pass("a")
-	r.landed(t, errs.Unavailable)
+	term.finishCommit(t, errs.Unavailable)
 	<-g.Signal()
 	if list, err := g.Free(); len(list) > 0 || !errors.Is(err, errs.Unavailable) {
-		t.Errorf("%v, %v", list, err)
+		t.Errorf("Free after a failed commit = %v, %v; want only errs.Unavailable", list, err)
 	}
 	g, _ = newGate(t, time.Nanosecond)
 	store(g, "x")
 	g.Pass("a")
 	if list, err := g.Free(); len(list) > 0 || !errors.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "registry_store_timeout") {
-		t.Errorf("%v, %v", list, err)
+		t.Errorf("Free after the timeout = %v, %v; want only a timeout error", list, err)
 	}
 }
 
-// TestGateTogether: goal, that stores that wait together are one commit, in which
-// the later change of a variable counts.
+// TestGateTogether checks that coalesce keeps only the last change of each variable in a batch.
 func TestGateTogether(t *testing.T) {
 	change := func(name, value string) registry.Change { return registry.Change{Name: name, Value: []byte(value)} }
-	got := newest([]registry.Change{change("x", "1"), {Name: "y"}, change("x", "2"), change("y", "3"), {Name: "z"}})
+	got := coalesce([]registry.Change{change("x", "1"), {Name: "y"}, change("x", "2"), change("y", "3"), {Name: "z"}})
 	want := []registry.Change{change("x", "2"), change("y", "3"), {Name: "z"}}
 	if !slices.EqualFunc(got, want, func(a, b registry.Change) bool { return a.Name == b.Name && string(a.Value) == string(b.Value) }) {
 		t.Errorf("%v, want %v", got, want)
