@@ -1,17 +1,17 @@
-// Package maintenance plans the downtime of machines, as operators schedule it, and keeps
-// what frameworks answered when they were asked to leave in time.
+// Package maintenance tracks the machine downtime that operators schedule, and how frameworks
+// responded when they were asked to vacate those machines.
 //
 //	             in the schedule            START_MAINTENANCE
 //	machine up ──────────────────▶ draining ─────────────────▶ down
 //	    ▲                             │                          │
-//	    └──── left out of the next ───┘                          │
+//	    └─── removed from schedule ───┘                          │
 //	    └───────────────────── STOP_MAINTENANCE ─────────────────┘
 //
-// While a machine is draining, its agents run on, and each framework that uses one of them
-// gets an inverse offer: the request to leave before the maintenance begins. The answers
-// move no task; operators read them to decide when to start. Agents on a machine that is
-// down are shut down and refused.
+// While a machine is draining, its agents keep running, and each framework that uses one of them
+// gets an inverse offer: a request to leave before the maintenance begins. The answers are advisory.
+// They move no tasks, but help operators decide when to start. Agents on a machine that is down are
+// shut down and may not register.
 //
-// Schedule has the machines, InverseOffers the requests and answers. Both are pure and
-// belong to one goroutine, that of mezzo/master/core.
+// Schedule tracks the machines, and InverseOffers the requests and answers. Both are pure and are
+// used only by the goroutine that runs mezzo/master/core.
 package maintenance

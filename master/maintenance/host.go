@@ -9,16 +9,18 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Host names a machine: by its hostname, its IP address or both. Equal hosts are equal
-// values: the hostname is in lower case, the address in its canonical form.
+// Host identifies a machine by hostname, IP address or both. The hostname is lower case and the
+// address is in canonical form, so Hosts can be compared with ==.
 //
-// The same machine can have up to three names: a1 (10.0.0.1), a1, and 10.0.0.1.
+// A schedule can refer to the same machine in three ways: by its full name, "a1 (10.0.0.1)", or by
+// one of the partial names "a1" and "10.0.0.1".
 type Host struct{ Name, IP string }
 
-// NewHost returns the full name of a machine. ip is empty if it is unknown.
+// NewHost returns the Host for a machine. ip must be in canonical form (see CanonicalIP), or empty
+// if it is unknown.
 func NewHost(hostname, ip string) Host { return Host{strings.ToLower(hostname), ip} }
 
-// parseHost reads how an operator names a machine.
+// parseHost validates and normalizes a machine ID that an operator supplied.
 func parseHost(id *v1.MachineID) (Host, error) {
 	h := NewHost(id.GetHostname(), id.GetIp())
 	if h == (Host{}) {
@@ -35,14 +37,13 @@ func parseHost(id *v1.MachineID) (Host, error) {
 	return h, nil
 }
 
-// HostOf returns the name of a machine in a schedule, which was checked.
+// HostOf converts a machine ID that has already been validated.
 func HostOf(id *v1.MachineID) Host {
 	h, _ := parseHost(id)
 	return h
 }
 
-// CanonicalIP returns the one form of an IP address that is used for comparisons, and
-// whether text is an address.
+// CanonicalIP normalizes an IP address for comparison, and reports whether text is a valid address.
 func CanonicalIP(text string) (string, bool) {
 	ip, err := netip.ParseAddr(strings.Trim(text, "[]"))
 	if err != nil {
@@ -51,7 +52,7 @@ func CanonicalIP(text string) (string, bool) {
 	return ip.Unmap().WithZone("").String(), true
 }
 
-// String returns the name for people.
+// String formats h for messages.
 func (h Host) String() string {
 	switch {
 	case h.IP == "":
@@ -63,8 +64,9 @@ func (h Host) String() string {
 	}
 }
 
-// parts returns the two shorter names of a machine whose hostname and address are known.
-func (h Host) parts() []Host {
+// partialNames returns the hostname-only and address-only forms of h, or nil unless h has both
+// fields.
+func (h Host) partialNames() []Host {
 	if h.Name == "" || h.IP == "" {
 		return nil
 	}
@@ -72,4 +74,4 @@ func (h Host) parts() []Host {
 }
 
 // names returns all names that a schedule can use for the machine, the full one first.
-func (h Host) names() []Host { return append([]Host{h}, h.parts()...) }
+func (h Host) names() []Host { return append([]Host{h}, h.partialNames()...) }

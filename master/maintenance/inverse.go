@@ -14,7 +14,7 @@ import (
 )
 
 // InverseOffer asks a framework to leave an agent before its machine becomes unavailable.
-// It is never changed.
+// It is immutable once added.
 type InverseOffer struct {
 	ID             ids.OfferID
 	Framework      ids.FrameworkID
@@ -22,7 +22,7 @@ type InverseOffer struct {
 	URL            *v1.URL // URL of the agent's HTTP API
 	Unavailability *v1.Unavailability
 
-	number uint64 // inverse offers are ordered by when they were made
+	seq uint64 // sequence number, for sorting by age
 }
 
 // Proto returns the inverse offer in the form of the v1 API. It asks for the whole agent,
@@ -33,8 +33,7 @@ func (o *InverseOffer) Proto() *v1.InverseOffer {
 	}
 }
 
-// Answer is what a framework answered last when it was asked to leave an agent. It is never
-// changed.
+// Answer is a framework's latest response to the inverse offers for one agent. It is immutable.
 type Answer struct {
 	Framework ids.FrameworkID
 	Status    allocator.InverseOfferStatus_Status // UNKNOWN until the framework answers
@@ -52,19 +51,20 @@ func (a *Answer) Proto() *allocator.InverseOfferStatus {
 	}
 }
 
-// InverseOffers is the outstanding inverse offers, and the answers to earlier ones, for the
-// agents on scheduled machines. Create one with NewInverseOffers.
+// InverseOffers tracks outstanding inverse offers and the frameworks' answers, for agents whose
+// machines are scheduled for maintenance. The master's core creates and sends the offers. Create one
+// with NewInverseOffers.
 type InverseOffers struct {
-	// agents has the registered agents on scheduled machines.
+	// agents contains the registered agents on scheduled machines.
 	agents map[ids.AgentID]*requests
-	// outstanding has the inverse offers that were neither answered nor rescinded.
+	// outstanding contains the inverse offers that were neither answered nor rescinded.
 	outstanding map[ids.OfferID]*InverseOffer
-	made        uint64 // inverse offers so far
+	lastSeq     uint64 // sequence number of the newest inverse offer
 }
 
-// requests has the inverse offers and the answers for one agent.
+// requests holds the inverse offers and the answers for one agent.
 //
-// Invariant: a framework with an inverse offer has an answer too.
+// Invariant: a framework with an inverse offer also has an Answer, possibly with status UNKNOWN.
 type requests struct {
 	offers  map[ids.FrameworkID]*InverseOffer // the outstanding ones: at most one for each framework
 	answers map[ids.FrameworkID]*Answer
@@ -75,14 +75,15 @@ func NewInverseOffers() *InverseOffers {
 	return &InverseOffers{agents: map[ids.AgentID]*requests{}, outstanding: map[ids.OfferID]*InverseOffer{}}
 }
 
-// Schedule notes that frameworks are to leave an agent. It forgets earlier answers: the
-// time of the maintenance has changed.
+// Schedule marks an agent as scheduled for maintenance. It discards the agent's inverse offers and
+// answers, because they refer to an earlier maintenance window.
 func (i *InverseOffers) Schedule(agent ids.AgentID) {
 	i.Unschedule(agent)
 	i.agents[agent] = &requests{map[ids.FrameworkID]*InverseOffer{}, map[ids.FrameworkID]*Answer{}}
 }
 
-// Unschedule notes that frameworks may stay on an agent, or that the agent was removed.
+// Unschedule discards the inverse offers and answers for an agent that was removed or is no longer
+// scheduled for maintenance.
 func (i *InverseOffers) Unschedule(agent ids.AgentID) {
 	for _, o := range i.On(agent) {
 		i.Remove(o)
@@ -90,10 +91,10 @@ func (i *InverseOffers) Unschedule(agent ids.AgentID) {
 	delete(i.agents, agent)
 }
 
-// IsEmpty reports whether frameworks may stay on all agents.
+// IsEmpty reports whether no agent is scheduled for maintenance.
 func (i *InverseOffers) IsEmpty() bool { return len(i.agents) == 0 }
 
-// Agents returns the agents that frameworks are to leave, in the order of their ids.
+// Agents returns the agents that are scheduled for maintenance, sorted by ID.
 func (i *InverseOffers) Agents() []ids.AgentID {
 	if len(i.agents) == 0 {
 		return nil
@@ -101,11 +102,11 @@ func (i *InverseOffers) Agents() []ids.AgentID {
 	return slices.Sorted(maps.Keys(i.agents))
 }
 
-// IsScheduled reports whether frameworks are to leave an agent.
+// IsScheduled reports whether an agent is scheduled for maintenance.
 func (i *InverseOffers) IsScheduled(agent ids.AgentID) bool { return i.agents[agent] != nil }
 
-// MayAsk reports whether a framework should get an inverse offer of a scheduled agent now:
-// it has none, and does not refuse them.
+// MayAsk reports whether a framework may be sent an inverse offer for an agent now: none is
+// outstanding, and the refusal period of its last answer has expired. The agent must be scheduled.
 func (i *InverseOffers) MayAsk(now time.Time, agent ids.AgentID, framework ids.FrameworkID) bool {
 	r := i.agents[agent]
 	answer := r.answers[framework]
@@ -114,8 +115,8 @@ func (i *InverseOffers) MayAsk(now time.Time, agent ids.AgentID, framework ids.F
 
 // Add adds an inverse offer for which MayAsk is true.
 func (i *InverseOffers) Add(now time.Time, o *InverseOffer) {
-	i.made++
-	o.number = i.made
+	i.lastSeq++
+	o.seq = i.lastSeq
 	r := i.agents[o.Agent]
 	i.outstanding[o.ID], r.offers[o.Framework] = o, o
 	if r.answers[o.Framework] == nil {
@@ -134,9 +135,9 @@ func (i *InverseOffers) Remove(o *InverseOffer) bool {
 	return true
 }
 
-// Answer replaces an inverse offer of framework by its answer, and returns the offer. It returns nil
-// if there is none with this id: it may have been rescinded. refuse is how long the framework is not
-// asked again.
+// Answer records a framework's response to an inverse offer, and removes and returns the offer. It
+// returns nil if the framework has no such offer, for example because it was rescinded. The
+// framework is not asked about this agent again for the duration refuse.
 func (i *InverseOffers) Answer(
 	now time.Time, framework ids.FrameworkID, id ids.OfferID, status allocator.InverseOfferStatus_Status, refuse time.Duration,
 ) *InverseOffer {
@@ -149,19 +150,19 @@ func (i *InverseOffers) Answer(
 	return o
 }
 
-// AskAgain ends all refusals of a framework. Its answers stay.
+// AskAgain cancels all refusal periods of a framework, but keeps its answers.
 func (i *InverseOffers) AskAgain(framework ids.FrameworkID) {
 	for _, r := range i.agents {
 		if answer := r.answers[framework]; answer != nil {
-			again := *answer
-			again.refusedUntil = time.Time{}
-			r.answers[framework] = &again
+			updated := *answer
+			updated.refusedUntil = time.Time{}
+			r.answers[framework] = &updated
 		}
 	}
 }
 
-// Disconnect removes the inverse offers of a framework that lost its stream, and ends its
-// refusals: it is asked again when it returns.
+// Disconnect removes the inverse offers of a framework that has disconnected. It also cancels the
+// refusal periods, so that the framework is asked again when it reconnects.
 func (i *InverseOffers) Disconnect(framework ids.FrameworkID) {
 	for _, r := range i.agents {
 		if o := r.offers[framework]; o != nil {
@@ -184,7 +185,7 @@ func (i *InverseOffers) On(agent ids.AgentID) []*InverseOffer {
 	if r == nil || len(r.offers) == 0 {
 		return nil
 	}
-	return slices.SortedFunc(maps.Values(r.offers), byNumber)
+	return slices.SortedFunc(maps.Values(r.offers), bySeq)
 }
 
 // All returns the outstanding inverse offers of all agents, the oldest first.
@@ -192,12 +193,12 @@ func (i *InverseOffers) All() []*InverseOffer {
 	if len(i.outstanding) == 0 {
 		return nil
 	}
-	return slices.SortedFunc(maps.Values(i.outstanding), byNumber)
+	return slices.SortedFunc(maps.Values(i.outstanding), bySeq)
 }
 
-func byNumber(a, b *InverseOffer) int { return cmp.Compare(a.number, b.number) }
+func bySeq(a, b *InverseOffer) int { return cmp.Compare(a.seq, b.seq) }
 
-// Answers returns the answers of all frameworks about an agent, in the order of their ids.
+// Answers returns all answers for an agent, sorted by framework ID.
 func (i *InverseOffers) Answers(agent ids.AgentID) []*Answer {
 	r := i.agents[agent]
 	if r == nil {

@@ -13,10 +13,11 @@ import (
 	"mezzo/master/registry"
 )
 
-// Schedule is the planned maintenance. Create one with NewSchedule.
+// Schedule is the cluster's maintenance schedule, together with the state (draining or down) of each
+// machine in it. Create one with NewSchedule.
 //
-// Invariant: machines has exactly the machines of windows, and no two of them can be the
-// same machine.
+// Invariant: machines contains exactly the machines listed in windows, and no key is a partial name
+// of another key (see Host).
 type Schedule struct {
 	// windows is the schedule as operators see it. It is replaced, never changed.
 	windows  *api.Schedule
@@ -25,7 +26,7 @@ type Schedule struct {
 	changed bool
 }
 
-// Machine is a machine in the schedule. It is never changed.
+// Machine is a machine in the schedule. It is immutable.
 type Machine struct {
 	ID             *v1.MachineID // as the operator wrote it
 	Unavailability *v1.Unavailability
@@ -65,8 +66,8 @@ func hostsOf(windows *api.Schedule) (all []Host) {
 	return all
 }
 
-// Of returns the machine h if it is in the schedule, else nil. If more than one entry fits,
-// it prefers a machine that is down, and then the one with the fuller name.
+// Of returns the schedule entry for h, or nil if there is none. If several entries match, it prefers
+// one that is down, then the full name, the hostname and the IP address, in that order.
 func (s *Schedule) Of(h Host) *Machine {
 	var found *Machine
 	for _, name := range h.names() {
@@ -85,17 +86,18 @@ func (s *Schedule) Unavailability(h Host) *v1.Unavailability {
 	return nil
 }
 
-// Replace replaces the whole schedule. Machines that are down stay down; they can't be left
-// out. agents has the registered agents, in the order of their ids.
+// Replace replaces the whole schedule. Machines that are down must be in the new schedule, and stay
+// down. agents lists the registered agents, sorted by ID. It is used to detect a machine that is
+// listed once by hostname and once by address.
 //
-// Errors: errs.Invalid, and nothing changes.
+// Errors: errs.Invalid, in which case the schedule is unchanged.
 func (s *Schedule) Replace(windows *api.Schedule, agents []Agent) error {
 	machines, err := s.check(windows)
 	if err != nil {
 		return err
 	}
 	for _, a := range agents {
-		if err := checkOnce(machines, a); err != nil {
+		if err := checkListedOnce(machines, a); err != nil {
 			return err
 		}
 	}
@@ -108,7 +110,7 @@ func (s *Schedule) check(windows *api.Schedule) (map[Host]*Machine, error) {
 	if err := registry.CheckSize(windows); err != nil {
 		return nil, err
 	}
-	machines, parts := map[Host]*Machine{}, map[Host]bool{}
+	machines, partialNames := map[Host]*Machine{}, map[Host]bool{}
 	for i, w := range windows.GetWindows() {
 		unavailable := w.GetUnavailability()
 		length := time.Duration(unavailable.GetDuration().GetNanoseconds())
@@ -125,12 +127,14 @@ func (s *Schedule) check(windows *api.Schedule) (map[Host]*Machine, error) {
 			if err != nil {
 				return nil, fmt.Errorf("window %d: %w", i, err)
 			}
-			twice := machines[h] != nil || parts[h]
-			for _, part := range h.parts() {
-				twice = twice || machines[part] != nil
-				parts[part] = true
+			// A full name such as "a1 (10.0.0.1)" conflicts with "a1" and with "10.0.0.1", whichever
+			// comes first.
+			duplicate := machines[h] != nil || partialNames[h]
+			for _, part := range h.partialNames() {
+				duplicate = duplicate || machines[part] != nil
+				partialNames[part] = true
 			}
-			if twice {
+			if duplicate {
 				return nil, fmt.Errorf("window %d: machine %.300v is in the schedule twice: %w", i, h, errs.Invalid)
 			}
 			before := s.machines[h]
@@ -145,8 +149,8 @@ func (s *Schedule) check(windows *api.Schedule) (map[Host]*Machine, error) {
 	return machines, nil
 }
 
-// checkOnce returns an error if machines has two names for the machine of one agent.
-func checkOnce(machines map[Host]*Machine, a Agent) error {
+// checkListedOnce returns an error if machines lists the agent's machine under two names.
+func checkListedOnce(machines map[Host]*Machine, a Agent) error {
 	var first Host
 	for _, name := range a.Host.names() {
 		switch {
@@ -160,7 +164,8 @@ func checkOnce(machines map[Host]*Machine, a Agent) error {
 	return nil
 }
 
-// Start takes machines down that are draining, and returns them: all or none.
+// Start marks the listed machines as down and returns them. If any of them is not draining, it fails
+// and changes nothing.
 //
 // Errors: errs.Invalid.
 func (s *Schedule) Start(list []*v1.MachineID) ([]Host, error) {
@@ -177,7 +182,8 @@ func (s *Schedule) Start(list []*v1.MachineID) ([]Host, error) {
 	return hosts, nil
 }
 
-// Stop removes machines that are down from the schedule, and returns them: all or none.
+// Stop removes the listed machines from the schedule and returns them. If any of them is not down,
+// it fails and changes nothing.
 //
 // Errors: errs.Invalid.
 func (s *Schedule) Stop(list []*v1.MachineID) ([]Host, error) {
@@ -187,14 +193,14 @@ func (s *Schedule) Stop(list []*v1.MachineID) ([]Host, error) {
 	}
 	rest := &api.Schedule{}
 	for _, w := range s.windows.GetWindows() {
-		left := &api.Window{Unavailability: w.GetUnavailability()}
+		remaining := &api.Window{Unavailability: w.GetUnavailability()}
 		for _, id := range w.GetMachineIds() {
 			if !slices.Contains(hosts, HostOf(id)) {
-				left.MachineIds = append(left.MachineIds, id)
+				remaining.MachineIds = append(remaining.MachineIds, id)
 			}
 		}
-		if len(left.MachineIds) > 0 {
-			rest.Windows = append(rest.Windows, left)
+		if len(remaining.MachineIds) > 0 {
+			rest.Windows = append(rest.Windows, remaining)
 		}
 	}
 	for _, h := range hosts {
@@ -204,9 +210,9 @@ func (s *Schedule) Stop(list []*v1.MachineID) ([]Host, error) {
 	return hosts, nil
 }
 
-// find returns the machines of list, if each is in the schedule, named once, and down or
-// draining as the caller needs it.
-func (s *Schedule) find(list []*v1.MachineID, down bool) ([]Host, error) {
+// find parses list and checks that each machine appears in it only once and is in the schedule. The
+// machines must be down if wantDown is true, and draining otherwise.
+func (s *Schedule) find(list []*v1.MachineID, wantDown bool) ([]Host, error) {
 	if len(list) == 0 {
 		return nil, fmt.Errorf("no machine is named: %w", errs.Invalid)
 	}
@@ -223,9 +229,9 @@ func (s *Schedule) find(list []*v1.MachineID, down bool) ([]Host, error) {
 			return nil, fmt.Errorf("machine %.300v is named twice: %w", h, errs.Invalid)
 		case m == nil:
 			return nil, fmt.Errorf("machine %.300v is not in the schedule: %w", h, errs.Invalid)
-		case m.Down && !down:
+		case m.Down && !wantDown:
 			return nil, fmt.Errorf("machine %v is down already: %w", h, errs.Invalid)
-		case !m.Down && down:
+		case !m.Down && wantDown:
 			return nil, fmt.Errorf("machine %v is draining, not down: %w", h, errs.Invalid)
 		}
 		named[h] = true
@@ -261,7 +267,7 @@ func (s *Schedule) record() registry.Change {
 	return registry.Maintenance(r)
 }
 
-// Restore takes over the record of an earlier master.
+// Restore loads the schedule that an earlier leader saved in the registry.
 func (s *Schedule) Restore(r *pb.Maintenance) error {
 	if len(r.GetSchedule().GetWindows()) == 0 {
 		return nil

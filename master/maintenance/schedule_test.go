@@ -1,9 +1,5 @@
 package maintenance_test
 
-// Goal: a machine can't be in a schedule twice, whatever it is called; what is down stays
-// down until its maintenance is stopped; and the next master knows all that. Method: a
-// table of schedules that are refused, and random changes compared with a map of states.
-
 import (
 	"errors"
 	"maps"
@@ -21,7 +17,7 @@ import (
 	"mezzo/master/registry"
 )
 
-// machine reads "a1" (a hostname), "/10.0.0.1" (an address) or "a1/10.0.0.1".
+// machine parses "a1" (a hostname), "/10.0.0.1" (an address) or "a1/10.0.0.1".
 func machine(name string) *v1.MachineID {
 	id := &v1.MachineID{}
 	host, ip, hasIP := strings.Cut(name, "/")
@@ -48,6 +44,9 @@ func window(names ...string) *api.Window {
 	}
 }
 
+// TestSchedulesThatAreRefused checks that Replace rejects a schedule that is malformed, lists a
+// machine twice under any of its names, or omits a machine that is down. The old schedule must
+// remain in effect.
 func TestSchedulesThatAreRefused(t *testing.T) {
 	agents := []maintenance.Agent{{ID: "S1", Host: maintenance.NewHost("A1", "10.0.0.1")}}
 	noStart, negative := window("a1"), window("a1")
@@ -82,6 +81,7 @@ func TestSchedulesThatAreRefused(t *testing.T) {
 	}
 }
 
+// TestOf checks which schedule entry matches an agent's hostname and address.
 func TestOf(t *testing.T) {
 	s := maintenance.NewSchedule()
 	if err := s.Replace(&api.Schedule{Windows: []*api.Window{window("a1", "a2/10.0.0.2", "/10.0.0.3", "a4", "/10.0.0.4")}}, nil); err != nil {
@@ -95,7 +95,7 @@ func TestOf(t *testing.T) {
 		{"a2", "10.0.0.2", "a2/10.0.0.2"},
 		{"a2", "10.0.0.9", ""},
 		{"other", "10.0.0.3", "/10.0.0.3"},
-		{"a4", "10.0.0.4", "/10.0.0.4"}, // the one that is down
+		{"a4", "10.0.0.4", "/10.0.0.4"}, // two entries match, and the one that is down wins
 	} {
 		m := s.Of(maintenance.NewHost(row.hostname, row.ip))
 		if (m == nil) != (row.want == "") || m != nil && !proto.Equal(m.ID, machine(row.want)) {
@@ -104,46 +104,48 @@ func TestOf(t *testing.T) {
 	}
 }
 
+// TestRandomSchedules applies random calls to Replace, Start and Stop, and simulated failovers.
+// After each step it compares the schedule with a simple model.
 func TestRandomSchedules(t *testing.T) {
 	all := []string{"a1", "a2", "a3/10.0.0.3", "/10.0.0.4"}
 	rapid.Check(t, func(t *rapid.T) {
-		s, down := maintenance.NewSchedule(), map[string]bool{} // the machines in the schedule
+		s, down := maintenance.NewSchedule(), map[string]bool{} // the model: whether each scheduled machine is down
 		stored := []byte(nil)
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
-			some := rapid.SliceOfNDistinct(rapid.SampledFrom(all), 0, len(all), rapid.ID).Draw(t, "machines")
+			chosen := rapid.SliceOfNDistinct(rapid.SampledFrom(all), 0, len(all), rapid.ID).Draw(t, "machines")
 			starting := rapid.Bool().Draw(t, "start")
 			switch rapid.IntRange(0, 2).Draw(t, "step") {
-			case 0:
-				fits := len(some) > 0
+			case 0: // replace the schedule
+				wantOK := len(chosen) > 0
 				for name, isDown := range down {
-					fits = fits && (!isDown || slices.Contains(some, name))
+					wantOK = wantOK && (!isDown || slices.Contains(chosen, name))
 				}
-				if err := s.Replace(&api.Schedule{Windows: []*api.Window{window(some...)}}, nil); (err == nil) != fits {
-					t.Fatalf("replaced %v by %v: %v", down, some, err)
+				if err := s.Replace(&api.Schedule{Windows: []*api.Window{window(chosen...)}}, nil); (err == nil) != wantOK {
+					t.Fatalf("replaced %v by %v: %v", down, chosen, err)
 				}
-				if fits {
-					maps.DeleteFunc(down, func(name string, _ bool) bool { return !slices.Contains(some, name) })
-					for _, name := range some {
+				if wantOK {
+					maps.DeleteFunc(down, func(name string, _ bool) bool { return !slices.Contains(chosen, name) })
+					for _, name := range chosen {
 						if _, known := down[name]; !known {
 							down[name] = false // it is draining
 						}
 					}
 				}
-			case 1:
-				fits := len(some) > 0
-				for _, name := range some {
+			case 1: // start or stop maintenance
+				wantOK := len(chosen) > 0
+				for _, name := range chosen {
 					isDown, scheduled := down[name]
-					fits = fits && scheduled && isDown != starting
+					wantOK = wantOK && scheduled && isDown != starting
 				}
 				change := s.Stop
 				if starting {
 					change = s.Start
 				}
-				if _, err := change(machines(some...)); (err == nil) != fits {
-					t.Fatalf("start=%t of %v in %v: %v", starting, some, down, err)
+				if _, err := change(machines(chosen...)); (err == nil) != wantOK {
+					t.Fatalf("start=%t of %v in %v: %v", starting, chosen, down, err)
 				}
-				for _, name := range some {
-					if !fits {
+				for _, name := range chosen {
+					if !wantOK {
 						break
 					} else if down[name] = true; !starting {
 						delete(down, name)
