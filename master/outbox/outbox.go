@@ -1,14 +1,14 @@
-// Package outbox holds the messages that wait to be written to the peers of a master: to
-// frameworks, agents and operators.
+// Package outbox buffers the master's outgoing messages to its peers: frameworks, agents and
+// operators.
 //
-// The master's loop puts messages into the Queue of a peer, and never waits for it. The
-// goroutine of the peer's connection takes them out and writes them:
+// The master's loop pushes messages onto a peer's Queue without blocking. The goroutine that serves
+// the peer's connection takes them out and writes them:
 //
 //	loop ── Push ──▶ Queue ── Take ──▶ goroutine ──▶ connection
 //
-// What may wait is bounded, for each peer and for all peers of a Group together. When a
-// message does not fit, Push returns false, and the loop ends the connection: the peer gets
-// everything in order, or it has to connect again.
+// The buffered bytes are limited per Queue and per Group of queues. If a message does not fit, Push
+// returns false and the loop closes the connection. A peer therefore either receives every message
+// in order or has to reconnect.
 package outbox
 
 import (
@@ -16,13 +16,13 @@ import (
 	"sync/atomic"
 )
 
-// Bounds of what waits, in bytes of protobuf.
+// Limits on queued messages, in bytes of their protobuf encoding.
 const (
-	// MaxQueueBytes may wait for one peer. It has room for the answer to a framework that
-	// asks for its 200,000 tasks at once.
+	// MaxQueueBytes is the limit for one Queue. It is large enough for the response to a framework
+	// that asks about 200,000 tasks at once.
 	MaxQueueBytes = 64 << 20
-	// MaxGroupBytes may wait for all peers of a Group. Beyond it a Queue that has more than
-	// FairQueueBytes takes nothing more, so that slow peers can't shut the others out.
+	// MaxGroupBytes is a soft limit for all queues of a Group. While it is exceeded, the limit per
+	// Queue drops to FairQueueBytes, so that slow peers cannot starve the others.
 	MaxGroupBytes  = 256 << 20
 	FairQueueBytes = 1 << 20
 	// batchBytes is the size at which Take ends a batch. A batch can exceed it by one message.
@@ -36,7 +36,7 @@ type Group[M any] struct {
 	bytes atomic.Int64 // size of the messages in all queues of the group
 }
 
-// Queue has the messages for one peer. All methods are safe for concurrent use.
+// Queue buffers the messages for one peer. All methods are safe for concurrent use.
 type Queue[M any] struct {
 	group *Group[M]
 	ready chan struct{} // holds one token while there is something to take
@@ -49,7 +49,7 @@ type Queue[M any] struct {
 	reason  error // why the queue was closed; may be nil
 }
 
-// entry is a message that waits, with its size, which takes time to find.
+// entry is a queued message. Its size is cached because it is expensive to compute.
 type entry[M any] struct {
 	message M
 	size    int
@@ -60,7 +60,7 @@ func (g *Group[M]) NewQueue() *Queue[M] {
 	return &Queue[M]{group: g, ready: make(chan struct{}, 1), ended: make(chan struct{})}
 }
 
-// Bytes returns the size of all messages that wait in the group.
+// Bytes returns the size of all messages queued in the group.
 func (g *Group[M]) Bytes() int64 { return g.bytes.Load() }
 
 func (g *Group[M]) scale() int { return max(1, g.Scale) }
@@ -82,13 +82,14 @@ func (q *Queue[M]) Push(m M) bool {
 		return false
 	}
 	q.waiting = append(q.waiting, entry[M]{m, size})
-	q.count(size)
+	q.addBytesLocked(size)
 	q.signal()
 	return true
 }
 
-// Offer adds m, or drops it if the queue is already quite full. It is for messages that may
-// be lost, so that these can't end the peer's connection.
+// Offer is a best-effort Push for messages that may be lost. It drops m if the queue holds more than
+// half of MaxQueueBytes or is over its fair share of a full group. This leaves room for the messages
+// that must be delivered.
 func (q *Queue[M]) Offer(m M) {
 	q.mu.Lock()
 	full := q.bytes > MaxQueueBytes/2 || q.group.Bytes() > MaxGroupBytes && q.bytes > FairQueueBytes
@@ -98,31 +99,31 @@ func (q *Queue[M]) Offer(m M) {
 	}
 }
 
-// count adds to the bytes of the queue and its group. The caller holds mu.
-func (q *Queue[M]) count(size int) {
+// addBytesLocked adjusts the byte counts of the queue and its group. The caller holds mu.
+func (q *Queue[M]) addBytesLocked(size int) {
 	q.bytes += size
 	q.group.bytes.Add(int64(size))
 }
 
-// Close ends the queue after the messages that wait in it. reason is what Take returns then;
-// only that of the first Close or Cut counts.
+// Close closes the queue gracefully: Take still returns the queued messages, and then reports
+// reason. Only the reason given to the first Close or Cut is kept.
 func (q *Queue[M]) Close(reason error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.end(reason)
+	q.closeLocked(reason)
 }
 
-// Cut ends the queue at once, and drops the messages that wait in it.
+// Cut closes the queue and discards the queued messages.
 func (q *Queue[M]) Cut(reason error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = nil
-	q.count(-q.bytes)
-	q.end(reason)
+	q.addBytesLocked(-q.bytes)
+	q.closeLocked(reason)
 }
 
-// end marks the queue as closed. The caller holds mu.
-func (q *Queue[M]) end(reason error) {
+// closeLocked marks the queue as closed. The caller holds mu.
+func (q *Queue[M]) closeLocked(reason error) {
 	if !q.closed {
 		q.closed, q.reason = true, reason
 		close(q.ended)
@@ -140,7 +141,8 @@ func (q *Queue[M]) signal() {
 // Ready returns a channel that has a value whenever Take has something to return.
 func (q *Queue[M]) Ready() <-chan struct{} { return q.ready }
 
-// Ended returns a channel that is closed when the queue is, though messages may still wait.
+// Ended returns a channel that is closed by Close or Cut. Messages may still be queued at that
+// point.
 func (q *Queue[M]) Ended() <-chan struct{} { return q.ended }
 
 // Reason returns why the queue was closed; nil if it is open, or was closed without a reason.
@@ -150,8 +152,8 @@ func (q *Queue[M]) Reason() error {
 	return q.reason
 }
 
-// Take removes and returns the oldest messages. closed reports that none will follow, for
-// reason.
+// Take removes and returns a batch of the oldest messages, without blocking. closed is true once the
+// queue is both closed and empty, and reason is then the error passed to Close or Cut.
 func (q *Queue[M]) Take() (batch []M, closed bool, reason error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -159,10 +161,10 @@ func (q *Queue[M]) Take() (batch []M, closed bool, reason error) {
 	for len(q.waiting) > 0 && size < batchBytes {
 		batch = append(batch, q.waiting[0].message)
 		size += q.waiting[0].size
-		q.waiting[0] = entry[M]{} // the batch alone keeps the message in memory
+		q.waiting[0] = entry[M]{} // don't let the backing array retain the message
 		q.waiting = q.waiting[1:]
 	}
-	q.count(-size)
+	q.addBytesLocked(-size)
 	if len(q.waiting) > 0 {
 		q.signal()
 		return batch, false, nil

@@ -1,8 +1,5 @@
 package outbox
 
-// Goal: what waits for peers is bounded, for each and for all together, and is taken whole
-// and in order. Method: queues alone, messages of a known size.
-
 import (
 	"errors"
 	"strconv"
@@ -19,35 +16,37 @@ func fill(q *Queue[string]) (n int) {
 	return n
 }
 
+// TestBounds checks the limits per queue and per group, that a nearly empty queue keeps working in a
+// full group, and that Offer drops a message for a full queue only.
 func TestBounds(t *testing.T) {
 	g := newGroup()
-	one := g.NewQueue()
-	if n := fill(one); n != MaxQueueBytes>>20 {
+	first := g.NewQueue()
+	if n := fill(first); n != MaxQueueBytes>>20 {
 		t.Errorf("one queue takes %d MiB", n)
 	}
-	var more []*Queue[string]
+	var others []*Queue[string]
 	taken := MaxQueueBytes >> 20
 	for range 10 {
-		more = append(more, g.NewQueue())
-		taken += fill(more[len(more)-1])
+		others = append(others, g.NewQueue())
+		taken += fill(others[len(others)-1])
 	}
 	if limit := (MaxGroupBytes + 10*FairQueueBytes) >> 20; taken > limit {
 		t.Errorf("all queues take %d MiB, more than %d", taken, limit)
 	}
-	modest := g.NewQueue()
+	small := g.NewQueue()
 	for range 1000 {
-		if !modest.Push("a short message") {
-			t.Fatal("a peer for which little waits suffers from those for which much waits")
+		if !small.Push("a short message") {
+			t.Fatal("a nearly empty queue rejected a message because other queues are full")
 		}
 	}
 	before := g.Bytes()
-	if one.Offer("an optional message"); g.Bytes() != before {
-		t.Error("a full queue took a message that may be lost")
+	if first.Offer("an optional message"); g.Bytes() != before {
+		t.Error("a full queue accepted a best-effort message")
 	}
-	if modest.Offer("an optional message"); g.Bytes() == before {
+	if small.Offer("an optional message"); g.Bytes() == before {
 		t.Error("a queue with room lost a message")
 	}
-	for _, q := range append(more, one, modest) {
+	for _, q := range append(others, first, small) {
 		q.Cut(nil)
 	}
 	if g.Bytes() != 0 {
@@ -59,6 +58,8 @@ func TestBounds(t *testing.T) {
 	}
 }
 
+// TestOrder checks that a closed queue delivers all of its messages in order, and reports that it is
+// closed only with the last batch.
 func TestOrder(t *testing.T) {
 	g := newGroup()
 	q := g.NewQueue()
@@ -73,7 +74,7 @@ func TestOrder(t *testing.T) {
 		batch, closed, err := q.Take()
 		for _, m := range batch {
 			if !strings.HasPrefix(m, strconv.Itoa(next)+"x") {
-				t.Fatalf("%.10s instead of %d", m, next)
+				t.Fatalf("got message %.10s, want number %d", m, next)
 			}
 			next++
 		}
