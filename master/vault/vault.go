@@ -1,4 +1,4 @@
-// Package vault has the secrets that principals stored for their tasks. It is pure.
+// Package vault holds the secrets that principals store for their tasks. It is pure.
 //
 // The values are encrypted, here and in the replicated log. The master decrypts a value only to send it
 // to the agent of a task that uses it.
@@ -28,14 +28,15 @@ type ID struct{ Principal, Name string }
 // String returns "principal/name", the form in which tasks of other principals refer to the secret.
 func (i ID) String() string { return i.Principal + "/" + i.Name }
 
-// Vault has all secrets of a cluster.
+// Vault is the in-memory index of a cluster's secrets. It enforces the limits above, and leaves
+// encryption, authorization and saving to its callers.
 type Vault struct {
 	secrets map[ID]*registry.Secret
 	count   map[string]int // number of secrets, by principal
 	bytes   int            // size of all encrypted values
 }
 
-// New returns the vault with these secrets, which come from the registry.
+// New returns a vault that contains the secrets loaded from the registry.
 func New(saved []*registry.Secret) *Vault {
 	v := &Vault{secrets: map[ID]*registry.Secret{}, count: map[string]int{}}
 	for _, s := range saved {
@@ -65,9 +66,9 @@ func (v *Vault) drop(id ID) {
 	}
 }
 
-// Put stores a secret, or replaces the one with its name. It returns the change that saves it.
+// Put stores a secret, replacing any with the same ID. It returns the registry change to save.
 //
-// Errors: errs.Invalid for a bad name, errs.Exhausted if there are too many.
+// Errors: errs.Invalid for a bad name, errs.Exhausted if the count or size limit would be exceeded.
 func (v *Vault) Put(s *registry.Secret) (variables.Change, error) {
 	if err := secrets.CheckName(s.GetName()); err != nil {
 		return variables.Change{}, err

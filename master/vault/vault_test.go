@@ -1,8 +1,5 @@
 package vault_test
 
-// Goal: secrets are bounded, and the registry has what the vault has.
-// Method: a story of one principal; then the next leader starts with what was saved.
-
 import (
 	"errors"
 	"fmt"
@@ -14,6 +11,8 @@ import (
 	"mezzo/master/vault"
 )
 
+// TestVault checks storing, replacing and removing secrets at the per-principal limit. It then
+// checks that a new leader restores the secrets from the saved changes.
 func TestVault(t *testing.T) {
 	v, saved := vault.New(nil), map[string][]byte{}
 	put := func(principal, name, sealed string) error {
@@ -29,13 +28,13 @@ func TestVault(t *testing.T) {
 		}
 	}
 	if err := put("web", "more", "x"); !errors.Is(err, errs.Exhausted) {
-		t.Errorf("one too many: %v", err)
+		t.Errorf("Put beyond the limit: %v, want errs.Exhausted", err)
 	}
 	if err := errors.Join(put("web", "s0", "new"), put("ann", "s0", "hers"), put("", "s0", "nobody's")); err != nil {
-		t.Errorf("a new value, and other principals: %v", err)
+		t.Errorf("replacing a secret at the limit, and Put by other principals: %v", err)
 	}
 	if err := put("ann", "a/b", "x"); !errors.Is(err, errs.Invalid) {
-		t.Errorf("a bad name: %v", err)
+		t.Errorf("Put with an invalid name: %v, want errs.Invalid", err)
 	}
 	c, err := v.Remove(vault.ID{Principal: "web", Name: "s1"})
 	if _, known := saved[c.Name]; err != nil || !known || c.Value != nil {
@@ -46,7 +45,7 @@ func TestVault(t *testing.T) {
 		t.Errorf("remove again: %v", err)
 	}
 	if err := put("web", "more", "x"); err != nil {
-		t.Errorf("there is room again: %v", err)
+		t.Errorf("Put after Remove: %v", err)
 	}
 
 	state := variables.NewState()
@@ -61,9 +60,9 @@ func TestVault(t *testing.T) {
 		t.Errorf("the next leader has %d secrets, this one %d", len(b), len(a))
 	}
 	if s := next.Get(vault.ID{Principal: "web", Name: "s0"}); string(s.GetSealed()) != "new" {
-		t.Errorf("the new value: %v", s)
+		t.Errorf("restored secret is %v, want the replaced value", s)
 	}
 	if next.Get(vault.ID{Principal: "web", Name: "s1"}) != nil {
-		t.Error("a removed secret is back")
+		t.Error("a removed secret was restored")
 	}
 }
