@@ -2,7 +2,7 @@ package metrics
 
 import "mezzo/master/core"
 
-// counters are the metrics that the core counts.
+// counters lists the metrics that are read directly from the counters of the master's core.
 var counters = []Metric{
 	counter("master/messages_register_framework", "SUBSCRIBE calls without a framework ID", core.MessagesRegisterFramework),
 	counter("master/messages_reregister_framework", "SUBSCRIBE calls with a framework ID", core.MessagesReregisterFramework),
@@ -67,7 +67,8 @@ var counters = []Metric{
 	counter("master/tasks_gone_by_operator", "tasks whose agent an operator marked gone or took down", core.TasksGoneByOperator),
 }
 
-// alwaysZero returns metrics that exporters look for, of things that this master does not do.
+// alwaysZero returns the Mesos metrics that do not apply to mezzo. They are reported as 0 because
+// existing exporters expect them.
 func alwaysZero() []Metric {
 	var list []Metric
 	for _, group := range []struct {

@@ -8,7 +8,8 @@ import (
 	"mezzo/resources"
 )
 
-// Metric is one metric that a master always has. docs/monitoring.md lists the same.
+// Metric describes a metric that every master exports, as opposed to those that exist per framework,
+// role or principal. docs/monitoring.md lists the same metrics.
 type Metric struct {
 	Name  string
 	Kind  string // counter or gauge
@@ -16,10 +17,11 @@ type Metric struct {
 	value func(*tally) float64
 }
 
-// tally is what the values of metrics are read from: Sources, with its snapshot counted once.
+// tally is the input from which metric values are computed. It extends Sources with totals, so that
+// the snapshot is scanned once and not once per metric.
 type tally struct {
 	Sources
-	cycles, delays, commits timings // the runs in Sources.Cycles, Delays and Commits
+	cycles, delays, commits timings // copies of Sources.Cycles, Delays and Commits
 
 	agentsActive, agentsConnected, agentsDraining, agentsDrained int                  // numbers of agents
 	connected, requesting                                        int                  // numbers of frameworks
@@ -71,8 +73,8 @@ func newTally(from Sources) *tally {
 		}
 		t.offers += len(f.Offers)
 		t.inverseOffers += len(f.Inverse)
-		if made := f.OldestOffer(); !made.IsZero() && (t.oldestOffer.IsZero() || made.Before(t.oldestOffer)) {
-			t.oldestOffer = made
+		if createdAt := f.OldestOffer(); !createdAt.IsZero() && (t.oldestOffer.IsZero() || createdAt.Before(t.oldestOffer)) {
+			t.oldestOffer = createdAt
 		}
 		if len(f.Requests) > 0 {
 			t.requesting++
@@ -87,12 +89,12 @@ func newTally(from Sources) *tally {
 
 var declared = declare()
 
-// Declared returns the metrics that a master always has.
+// Declared returns the metrics that every master exports.
 func Declared() []Metric { return declared }
 
 func declare() []Metric {
 	list := []Metric{
-		gauge("master/elected", "1 if this master leads", func(t *tally) float64 { return one(t.Leads) }),
+		gauge("master/elected", "1 if this master leads", func(t *tally) float64 { return boolToFloat(t.Leads) }),
 		gauge("master/uptime_secs", "seconds since the start", func(t *tally) float64 { return t.Now.Sub(t.Started).Seconds() }),
 		gauge("master/slaves_active", "agents whose resources may be offered", func(t *tally) float64 { return float64(t.agentsActive) }),
 		gauge("master/slaves_inactive", "agents whose resources are not offered: disconnected, deactivated or draining",
@@ -124,7 +126,7 @@ func declare() []Metric {
 		v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING,
 		v1.TaskState_TASK_KILLING, v1.TaskState_TASK_UNREACHABLE,
 	} {
-		list = append(list, gauge("master/"+stateWord(s), "tasks in this state", func(t *tally) float64 { return float64(t.states[s]) }))
+		list = append(list, gauge("master/"+stateMetricName(s), "tasks in this state", func(t *tally) float64 { return float64(t.states[s]) }))
 	}
 	for _, name := range []string{"cpus", "gpus", "mem", "disk"} {
 		list = append(list, resourceMetrics(name)...)
@@ -134,7 +136,7 @@ func declare() []Metric {
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_MASTER, Reason: v1.TaskStatus_REASON_AGENT_REMOVED},
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_AGENT, Reason: v1.TaskStatus_REASON_EXECUTOR_TERMINATED},
 	} {
-		list = append(list, Metric{endName(end), "counter", "tasks that ended with this state, source and reason",
+		list = append(list, Metric{taskEndMetricName(end), "counter", "tasks that ended with this state, source and reason",
 			func(t *tally) float64 { return float64(t.Snapshot.TaskEnds[end]) }})
 	}
 	list = append(list, gauge("master/operator_event_stream_subscribers", "subscribers to the operator event stream",
@@ -144,7 +146,7 @@ func declare() []Metric {
 	list = append(list, gauge("registrar/log/ensemble_size", "voters of the replicated log",
 		func(t *tally) float64 { return float64(t.Replicas) }))
 	list = append(list, gauge("registrar/log/recovered", "1 if this master's replica of the log works",
-		func(t *tally) float64 { return one(t.Recovered) }))
+		func(t *tally) float64 { return boolToFloat(t.Recovered) }))
 	list = append(list, gauge("registrar/registry_size_bytes", "size of the registry: names and values of its variables",
 		func(t *tally) float64 { return float64(t.RegistryBytes) }))
 	list = append(list, gauge("registrar/state_fetch_ms",
@@ -167,7 +169,7 @@ func age(now, since time.Time) float64 {
 	return now.Sub(since).Seconds()
 }
 
-func stateWord(s v1.TaskState) string {
+func stateMetricName(s v1.TaskState) string {
 	return map[v1.TaskState]string{
 		v1.TaskState_TASK_STAGING: "tasks_staging", v1.TaskState_TASK_STARTING: "tasks_starting",
 		v1.TaskState_TASK_RUNNING: "tasks_running", v1.TaskState_TASK_KILLING: "tasks_killing",
@@ -183,8 +185,9 @@ func counter(name, help string, c core.Counter) Metric {
 	return Metric{name, "counter", help, func(t *tally) float64 { return float64(t.Snapshot.Counts[c]) }}
 }
 
+// resourceMetrics returns the cluster-wide gauges for one resource, such as "cpus".
 func resourceMetrics(name string) []Metric {
-	share := func(used, total resources.Quantities) float64 {
+	fraction := func(used, total resources.Quantities) float64 {
 		if total.Get(name) == 0 {
 			return 0
 		}
@@ -193,13 +196,13 @@ func resourceMetrics(name string) []Metric {
 	list := []Metric{
 		gauge("master/"+name+"_total", "total of all agents", func(t *tally) float64 { return t.total.Get(name).Float() }),
 		gauge("master/"+name+"_used", "allocated to tasks", func(t *tally) float64 { return t.used.Get(name).Float() }),
-		gauge("master/"+name+"_percent", "allocated part of the total, 0 to 1", func(t *tally) float64 { return share(t.used, t.total) }),
+		gauge("master/"+name+"_percent", "allocated part of the total, 0 to 1", func(t *tally) float64 { return fraction(t.used, t.total) }),
 		gauge("master/"+name+"_revocable_total", "total of all agents, revocable",
 			func(t *tally) float64 { return t.revocableTotal.Get(name).Float() }),
 		gauge("master/"+name+"_revocable_used", "allocated to tasks, revocable",
 			func(t *tally) float64 { return t.revocableUsed.Get(name).Float() }),
 		gauge("master/"+name+"_revocable_percent", "allocated part of the total, 0 to 1, revocable",
-			func(t *tally) float64 { return share(t.revocableUsed, t.revocableTotal) }),
+			func(t *tally) float64 { return fraction(t.revocableUsed, t.revocableTotal) }),
 	}
 	if name == "gpus" {
 		return list

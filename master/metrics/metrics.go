@@ -1,5 +1,4 @@
-// Package metrics reads the metrics of a master: which there are, and their values at one
-// moment.
+// Package metrics defines the master's metrics and computes their values from a snapshot.
 package metrics
 
 import (
@@ -13,13 +12,13 @@ import (
 	"mezzo/master/core"
 )
 
-// Sources is what metrics are read from.
+// Sources holds the inputs that the master collects for Read.
 type Sources struct {
 	Snapshot     *core.Snapshot // empty if this master is a follower
 	Started, Now time.Time      // when the master started, and the current time
 	Leads        bool           // this master leads
-	Inbox        int            // requests that wait for the loop
-	Watchers     int64          // operators that have subscribed
+	Inbox        int            // requests queued for the master's loop
+	Watchers     int64          // subscribers to the operator event stream
 
 	Cycles, Delays *Timing // how long the allocator's cycles took, and how late they began
 	Commits        *Timing // how long it took to save changes of the registry
@@ -41,14 +40,14 @@ func Read(from Sources) map[string]float64 {
 		out[d.Name] = d.value(t)
 	}
 	for end, n := range s.TaskEnds {
-		out[endName(end)] = float64(n)
+		out[taskEndMetricName(end)] = float64(n)
 	}
 	for i := range s.Frameworks {
 		readFramework(out, &s.Frameworks[i], from.Now)
 	}
 	readRoles(out, s)
 	for principal, n := range from.Calls {
-		base := "frameworks/" + escaped.Replace(principal) + "/"
+		base := "frameworks/" + principalEscaper.Replace(principal) + "/"
 		out[base+"messages_received"] = float64(n.Received)
 		out[base+"messages_processed"] = float64(n.Processed)
 	}
@@ -56,9 +55,10 @@ func Read(from Sources) map[string]float64 {
 	return out
 }
 
-// endName returns the name of the metric that counts the tasks that ended in one way. Mesos's
-// names have "slave" for agent.
-func endName(e core.TaskEnd) string {
+// taskEndMetricName returns the name of the counter for tasks that ended with a given state, source
+// and reason, such as master/task_lost/source_master/reason_slave_removed. Mesos uses "slave" for
+// agent in these names.
+func taskEndMetricName(e core.TaskEnd) string {
 	word := func(enum, prefix string) string {
 		return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(enum, prefix)), "agent", "slave")
 	}
@@ -67,10 +67,11 @@ func endName(e core.TaskEnd) string {
 		"/reason_" + word(e.Reason.String(), "REASON_")
 }
 
-// readFramework reads the metrics of one framework. Their names have its name and ID.
+// readFramework adds one framework's metrics to out. Their names include the framework's name and
+// ID.
 func readFramework(out map[string]float64, f *core.FrameworkView, now time.Time) {
 	base := "master/frameworks/" + url.QueryEscape(f.Info.GetName()) + "/" + string(f.ID) + "/"
-	out[base+"subscribed"] = one(f.Connected)
+	out[base+"subscribed"] = boolToFloat(f.Connected)
 	out[base+"calls"] = float64(f.Counts.Calls)
 	out[base+"events"] = float64(f.Counts.Events)
 	out[base+"offers/sent"] = float64(f.Counts.OffersSent)
@@ -92,12 +93,12 @@ func readFramework(out map[string]float64, f *core.FrameworkView, now time.Time)
 	}
 	for _, role := range f.Roles() {
 		_, suppressed := slices.BinarySearch(f.Suppressed, role)
-		out[base+"roles/"+url.QueryEscape(role)+"/suppressed"] = one(suppressed)
+		out[base+"roles/"+url.QueryEscape(role)+"/suppressed"] = boolToFloat(suppressed)
 	}
 }
 
-// readRoles reads the metrics of roles: the shares of those that have frameworks, and the quota
-// of those that have one.
+// readRoles adds per-role metrics to out: the dominant share of each role with frameworks, and the
+// guarantee, limit and consumption of each role with quota.
 func readRoles(out map[string]float64, s *core.Snapshot) {
 	for _, share := range s.Shares {
 		out["allocator/mesos/roles/"+url.QueryEscape(share.Role)+"/shares/dominant"] = share.Fraction()
@@ -116,10 +117,11 @@ func readRoles(out map[string]float64, s *core.Snapshot) {
 	}
 }
 
-// escaped replaces what package prom could not take apart again. Mesos leaves principals as they are.
-var escaped = strings.NewReplacer("%", "%25", "/", "%2F", "+", "%2B")
+// principalEscaper escapes the characters that would keep package prom from parsing a principal back
+// out of a metric name. Mesos does not escape principals.
+var principalEscaper = strings.NewReplacer("%", "%25", "/", "%2F", "+", "%2B")
 
-func one(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -6,10 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// loadUnit is 1.0 in the load averages of sysinfo(2).
+// loadUnit represents 1.0 in the fixed-point load averages of sysinfo(2).
 const loadUnit = 1 << 16
 
-// System writes the load, processors and memory of this machine into out.
+// System adds this machine's load averages, CPU count and memory to out.
 func System(out map[string]float64) {
 	out["system/cpus_total"] = float64(runtime.NumCPU())
 	var info unix.Sysinfo_t

@@ -4,7 +4,7 @@ package metrics
 
 import "runtime"
 
-// System writes the load, processors and memory of this machine into out, as far as Go knows them.
+// System adds this machine's CPU count to out. Load and memory are reported only on Linux.
 func System(out map[string]float64) {
 	out["system/cpus_total"] = float64(runtime.NumCPU())
 }

@@ -11,10 +11,11 @@ import (
 // Source: libprocess timeseries.hpp, TIME_SERIES_CAPACITY.
 const timingWindow = 1000
 
-// Timing remembers how long the last runs of something took. It is safe for concurrent use.
+// Timing records the durations of the most recent runs of an operation, such as an allocation cycle,
+// for computing percentiles. The zero value is ready to use, and it is safe for concurrent use.
 type Timing struct {
 	mu    sync.Mutex
-	ring  []time.Duration // durations of the last runs, in no order
+	ring  []time.Duration // ring buffer of the last timingWindow durations
 	last  time.Duration
 	total uint64 // runs since the start
 }
@@ -32,7 +33,7 @@ func (t *Timing) Add(d time.Duration) {
 	t.total++
 }
 
-// timings are the runs of a Timing at one moment.
+// timings is a snapshot of a Timing.
 type timings struct {
 	sorted []time.Duration // shortest first
 	last   time.Duration
@@ -45,28 +46,29 @@ func (t *Timing) read() timings {
 	return timings{slices.Sorted(slices.Values(t.ring)), t.last, t.total}
 }
 
-// percentile returns the duration that a part of the runs, from 0 to 1, did not exceed.
-func (t *timings) percentile(part float64) time.Duration {
+// percentile returns the duration at a quantile between 0 and 1, or 0 if there are no runs.
+func (t *timings) percentile(quantile float64) time.Duration {
 	if len(t.sorted) == 0 {
 		return 0
 	}
-	return t.sorted[int(part*float64(len(t.sorted)-1)+0.5)]
+	return t.sorted[int(quantile*float64(len(t.sorted)-1)+0.5)]
 }
 
 func millis(d time.Duration) float64 { return d.Seconds() * 1000 }
 
-// timingMetrics returns the metrics of one Timing, whose names begin with name.
-func timingMetrics(name, help string, of func(*tally) *timings) []Metric {
+// timingMetrics returns the metrics for the Timing that get selects: the latest duration under name,
+// and the count and percentiles under name/count, name/p50 and so on.
+func timingMetrics(name, help string, get func(*tally) *timings) []Metric {
 	list := []Metric{
-		gauge(name, help+": the last, in milliseconds", func(t *tally) float64 { return millis(of(t).last) }),
-		{name + "/count", "counter", help + ": how many", func(t *tally) float64 { return float64(of(t).total) }},
+		gauge(name, help+": the last, in milliseconds", func(t *tally) float64 { return millis(get(t).last) }),
+		{name + "/count", "counter", help + ": how many", func(t *tally) float64 { return float64(get(t).total) }},
 	}
 	for _, p := range []struct {
-		name string
-		part float64
+		name     string
+		quantile float64
 	}{{"min", 0}, {"max", 1}, {"p50", 0.5}, {"p90", 0.9}, {"p95", 0.95}, {"p99", 0.99}, {"p999", 0.999}, {"p9999", 0.9999}} {
 		list = append(list, gauge(name+"/"+p.name, help+": of the last 1000, in milliseconds", func(t *tally) float64 {
-			return millis(of(t).percentile(p.part))
+			return millis(get(t).percentile(p.quantile))
 		}))
 	}
 	return list
