@@ -33,11 +33,11 @@ func Parse(op *v1.Offer_Operation) (resources.Conversion, error) {
 	case v1.Offer_Operation_GROW_VOLUME:
 		return resources.Grow(operands[0], operands[1])
 	case v1.Offer_Operation_SHRINK_VOLUME:
-		by, err := resources.ScalarOf(op.GetShrinkVolume().GetSubtract().GetValue())
+		amount, err := resources.ScalarOf(op.GetShrinkVolume().GetSubtract().GetValue())
 		if err != nil {
 			return resources.Conversion{}, err
 		}
-		return resources.Shrink(operands[0], by)
+		return resources.Shrink(operands[0], amount)
 	default:
 		return resources.Conversion{}, fmt.Errorf("operation %v needs a resource provider, which no agent has: %w",
 			op.GetType(), errs.Unsupported)
@@ -70,7 +70,7 @@ func listOf(r *v1.Resource) []*v1.Resource {
 	return []*v1.Resource{r}
 }
 
-// Caller is a framework that accepts offers with an operation.
+// Caller describes the framework that requests an operation in an ACCEPT call.
 type Caller struct {
 	Role         string // the role of the offers
 	Principal    string // the principal of the framework
@@ -80,7 +80,7 @@ type Caller struct {
 // ParseFor is like Parse for a framework's operation. It also checks the operation against the caller, and marks
 // the resources as allocated to the caller's role.
 //
-// Errors: errs.Invalid if the framework may not do that.
+// Errors: errs.Invalid if the framework may not perform the operation.
 // Source: Mesos, master/validation.cpp, operation::validate.
 func ParseFor(caller Caller, op *v1.Offer_Operation) (resources.Conversion, error) {
 	for _, list := range operandsOf(op) {
@@ -109,20 +109,24 @@ func ParseFor(caller Caller, op *v1.Offer_Operation) (resources.Conversion, erro
 	return resources.Conversion{From: c.From.Allocated(caller.Role), To: c.To.Allocated(caller.Role)}, nil
 }
 
+// checkReservation checks that r's new (innermost) reservation names the caller's role and
+// principal.
 func (c Caller) checkReservation(r resources.Resource) error {
 	all := r.Reservations()
 	if r.ReservedTo() != c.Role {
 		return invalid("%v would be reserved for role %q, but the offers are for role %q", r, r.ReservedTo(), c.Role)
 	}
-	if by := all[len(all)-1].Principal; by != c.Principal {
-		return invalid("%v names the principal %q, but the framework's is %q", r, by, c.Principal)
+	if principal := all[len(all)-1].Principal; principal != c.Principal {
+		return invalid("%v names the principal %q, but the framework's is %q", r, principal, c.Principal)
 	}
 	return nil
 }
 
+// checkVolume checks that a new volume names the caller's principal, and is shared only if the
+// caller supports shared resources.
 func (c Caller) checkVolume(v resources.Resource) error {
-	if by := v.Disk().GetPersistence().GetPrincipal(); by != c.Principal {
-		return invalid("volume %q names the principal %q, but the framework's is %q", v.PersistenceID(), by, c.Principal)
+	if principal := v.Disk().GetPersistence().GetPrincipal(); principal != c.Principal {
+		return invalid("volume %q names the principal %q, but the framework's is %q", v.PersistenceID(), principal, c.Principal)
 	}
 	if v.Shared() && !c.SharesVolume {
 		return invalid("volume %q is shared, but the framework lacks the capability SHARED_RESOURCES", v.PersistenceID())

@@ -20,8 +20,8 @@ func (c Creators) Check(used, total resources.Resources) error {
 		return nil
 	}
 	for v := range used.Volumes().All() {
-		if by := creatorOf(v, total); !c[by] {
-			return invalid("volume %q belongs to the principal %q: a rule of use_volumes can share it", v.PersistenceID(), by)
+		if creator := creatorOf(v, total); !c[creator] {
+			return invalid("volume %q belongs to the principal %q: a rule of use_volumes can share it", v.PersistenceID(), creator)
 		}
 	}
 	return nil
@@ -32,9 +32,9 @@ func (c Creators) Check(used, total resources.Resources) error {
 // permission to destroy any volume.
 func checkCreators(op *v1.Offer_Operation, changed, total resources.Resources) error {
 	for v := range changed.Volumes().All() {
-		named, by := v.Disk().GetPersistence().GetPrincipal(), creatorOf(v, total)
-		if named != by && (named != "" || op.GetType() != v1.Offer_Operation_DESTROY) {
-			return invalid("volume %q was created by the principal %q, not by %q", v.PersistenceID(), by, named)
+		named, creator := v.Disk().GetPersistence().GetPrincipal(), creatorOf(v, total)
+		if named != creator && (named != "" || op.GetType() != v1.Offer_Operation_DESTROY) {
+			return invalid("volume %q was created by the principal %q, not by %q", v.PersistenceID(), creator, named)
 		}
 	}
 	return nil

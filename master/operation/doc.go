@@ -1,21 +1,20 @@
-// Package operation knows the operations on resources that agents were asked for: RESERVE,
-// UNRESERVE, CREATE, DESTROY, GROW_VOLUME and SHRINK_VOLUME. It checks them, turns them
-// into conversions of resources, and keeps each until its outcome is acknowledged.
+// Package operation tracks the resource operations that the master sends to agents: RESERVE,
+// UNRESERVE, CREATE, DESTROY, GROW_VOLUME and SHRINK_VOLUME. It validates them, turns them into
+// resource conversions, and keeps each operation until its outcome is acknowledged.
 //
 //	            agent applied it, or failed              framework acknowledged
 //	PENDING ───────────────────────────────▶ FINISHED ──────────────────────────▶ (over)
 //	   │                                     or FAILED                              ▲
 //	   └───────────────── the same, for an operation without an id ─────────────────┘
 //
-// The master counts an operation as done at once: it offers the result before the agent has
-// applied it. Agents apply operations and launch tasks in the order in which they are asked.
+// The master applies operations speculatively: it offers the resulting resources before the agent
+// has confirmed the operation. Agents apply operations and launch tasks in the order sent.
 //
-// A framework that wants to learn the outcome gives the operation an id. The agent repeats
-// the status until it is acknowledged. Operators have the result in the agent's resources,
-// and get no status.
+// A framework that wants to learn the outcome gives the operation an ID. The agent then resends the
+// status until it is acknowledged. Operators get no status, but see the result in the agent's resources.
 //
-// When an agent is removed or lost an operation, the master ends the operation in its place: the Tracker
-// returns a Notice for the framework.
+// If an agent is removed, or reregisters without knowing an operation, the master generates the
+// status on the agent's behalf. The Tracker returns it as a Notice for the framework.
 //
-// The package is pure and belongs to one goroutine, that of mezzo/master/core.
+// The package is pure and is used only by the goroutine that runs mezzo/master/core.
 package operation

@@ -30,17 +30,17 @@ func (t *Tracker) Missed(agent ids.AgentID, reported []*link.OperationUpdate) []
 		}
 		t.Remove(o)
 		if !o.AwaitsAcknowledgement() {
-			notices = o.end(notices, v1.OperationState_OPERATION_DROPPED, "the agent came back and does not know the operation")
+			notices = o.appendNotice(notices, v1.OperationState_OPERATION_DROPPED, "the agent came back and does not know the operation")
 		}
 	}
 	return notices
 }
 
-// RemoveAgent removes all operations of an agent, and returns the notices for their frameworks. tasks is the state
+// RemoveAgent removes all operations of an agent, and returns the notices for their frameworks. taskState is the state
 // that the agent's tasks get; the operations get the matching operation state.
-func (t *Tracker) RemoveAgent(agent ids.AgentID, tasks v1.TaskState, why string) []Notice {
+func (t *Tracker) RemoveAgent(agent ids.AgentID, taskState v1.TaskState, why string) []Notice {
 	state := v1.OperationState_OPERATION_DROPPED
-	switch tasks {
+	switch taskState {
 	case v1.TaskState_TASK_UNREACHABLE:
 		state = v1.OperationState_OPERATION_UNREACHABLE
 	case v1.TaskState_TASK_GONE_BY_OPERATOR:
@@ -49,14 +49,14 @@ func (t *Tracker) RemoveAgent(agent ids.AgentID, tasks v1.TaskState, why string)
 	var notices []Notice
 	for _, o := range t.On(agent) {
 		t.Remove(o)
-		notices = o.end(notices, state, why)
+		notices = o.appendNotice(notices, state, why)
 	}
 	return notices
 }
 
-// end appends a notice that o ended in state. It appends nothing if o has no id, because frameworks get statuses
+// appendNotice appends a notice that o ended in state. It appends nothing if o has no id, because frameworks get statuses
 // only for operations with an id.
-func (o *Operation) end(notices []Notice, state v1.OperationState, why string) []Notice {
+func (o *Operation) appendNotice(notices []Notice, state v1.OperationState, why string) []Notice {
 	if o.Info.Id == nil {
 		return notices
 	}
@@ -79,17 +79,17 @@ func (t *Tracker) Reconcile(
 		}
 		known[o.Info.GetId().GetValue()] = o
 		if len(call.GetOperations()) == 0 {
-			notices = append(notices, Notice{framework, o.reconciled()})
+			notices = append(notices, Notice{framework, o.reconciliationStatus()})
 		}
 	}
 	for _, op := range call.GetOperations() {
 		if o := known[op.GetOperationId().GetValue()]; o != nil {
-			notices = append(notices, Notice{framework, o.reconciled()})
+			notices = append(notices, Notice{framework, o.reconciliationStatus()})
 			continue
 		}
 		notices = append(notices, Notice{framework, &v1.OperationStatus{
 			OperationId: op.OperationId,
-			State:       unknownOn(find(ids.AgentID(op.GetAgentId().GetValue())).State).Enum(),
+			State:       unknownOperationState(find(ids.AgentID(op.GetAgentId().GetValue())).State).Enum(),
 			Message:     proto.String("reconciliation: operation is unknown"),
 			AgentId:     op.AgentId,
 		}})
@@ -97,15 +97,17 @@ func (t *Tracker) Reconcile(
 	return notices
 }
 
-// reconciled returns the newest status of o as reconciliation reports it.
-func (o *Operation) reconciled() *v1.OperationStatus {
+// reconciliationStatus returns a copy of the newest status of o for reconciliation. The copy has no
+// UUID, so the framework does not acknowledge it.
+func (o *Operation) reconciliationStatus() *v1.OperationStatus {
 	s := proto.CloneOf(o.Latest())
 	s.Uuid, s.AgentId, s.Message = nil, o.Agent.Proto(), proto.String("reconciliation: latest operation state")
 	return s
 }
 
-// unknownOn returns the state of an operation that the master does not know, on an agent in this state.
-func unknownOn(agent roster.State) v1.OperationState {
+// unknownOperationState returns the state to report for an operation that the master does not know,
+// given the state of its agent.
+func unknownOperationState(agent roster.State) v1.OperationState {
 	switch agent {
 	case roster.Recovered:
 		return v1.OperationState_OPERATION_RECOVERING

@@ -13,23 +13,23 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 )
 
-// Operation is an operation that an agent was asked for, and whose outcome is not
-// acknowledged yet. It is never changed: an update makes a new Operation.
+// Operation is a resource operation that was sent to an agent and whose outcome is not acknowledged
+// yet. It is immutable; a status update creates a new Operation.
 type Operation struct {
-	UUID      string          // 16 bytes, chosen by the master that asked for it
+	UUID      string          // 16 bytes, chosen by the master that started it
 	Framework ids.FrameworkID // empty for an operator's operation
 	Agent     ids.AgentID
-	Info      *v1.Offer_Operation   // If an earlier master asked for it, only its id is known.
+	Info      *v1.Offer_Operation   // If an earlier master started it, only its id is known.
 	Statuses  []*v1.OperationStatus // at least one, the oldest first
 
-	number uint64 // Operations are ordered by when they were asked for.
+	seq uint64 // sequence number assigned by Start; 0 if an earlier master started it
 }
 
 // Latest returns the newest status.
 func (o *Operation) Latest() *v1.OperationStatus { return o.Statuses[len(o.Statuses)-1] }
 
-// AwaitsAcknowledgement reports whether the agent repeats the newest status until somebody
-// acknowledges it.
+// AwaitsAcknowledgement reports whether the newest status must be acknowledged. The agent resends
+// the status until it is.
 func (o *Operation) AwaitsAcknowledgement() bool { return o.Latest().GetUuid() != nil }
 
 // Proto returns the operation in the form of the v1 API.
@@ -44,11 +44,12 @@ func (o *Operation) Proto() *v1.Operation {
 	return p
 }
 
-// Tracker knows the operations of all agents that are not over. Create one with NewTracker.
+// Tracker holds the pending and unacknowledged operations of all agents for the master's core.
+// Create one with NewTracker.
 type Tracker struct {
-	master  string // this master's id, from which UUIDs are made
-	started uint64 // operations that this master asked for
-	// agents has the operations by agent and UUID. No agent in it is without operations.
+	master  string // this master's id, from which UUIDs are derived
+	started uint64 // number of operations that this master has started
+	// agents indexes the operations by agent and UUID. The inner maps are never empty.
 	agents map[ids.AgentID]map[string]*Operation
 }
 
@@ -61,7 +62,7 @@ func NewTracker(master string) *Tracker {
 func (t *Tracker) Start(framework ids.FrameworkID, agent ids.AgentID, op *v1.Offer_Operation) *Operation {
 	sum := sha256.Sum256([]byte(t.master + " operation " + strconv.FormatUint(t.started, 10)))
 	o := &Operation{
-		UUID: string(sum[:16]), number: t.started, Framework: framework, Agent: agent, Info: op,
+		UUID: string(sum[:16]), seq: t.started, Framework: framework, Agent: agent, Info: op,
 		Statuses: []*v1.OperationStatus{{OperationId: op.Id, State: v1.OperationState_OPERATION_PENDING.Enum(), AgentId: agent.Proto()}},
 	}
 	t.started++
@@ -91,7 +92,7 @@ func (t *Tracker) Update(agent ids.AgentID, m *link.OperationUpdate) *Operation 
 			Info: &v1.Offer_Operation{Type: v1.Offer_Operation_UNKNOWN.Enum(), Id: status.GetOperationId()},
 		}
 	} else if before.AwaitsAcknowledgement() && sameUUID(before.Latest(), status.GetUuid().GetValue()) {
-		return before // repeated
+		return before // duplicate of the newest status
 	}
 	o := *before
 	o.Statuses = append(slices.Clone(before.Statuses), status)
@@ -103,14 +104,14 @@ func sameUUID(s *v1.OperationStatus, uuid []byte) bool {
 	return string(s.GetUuid().GetValue()) == string(uuid)
 }
 
-// IsPending reports whether an agent was asked for an operation, and has not answered yet.
+// IsPending reports whether an operation was sent to the agent and has no result yet.
 func (t *Tracker) IsPending(agent ids.AgentID, uuid []byte) bool {
 	o := t.agents[agent][string(uuid)]
 	return o != nil && o.Latest().GetState() == v1.OperationState_OPERATION_PENDING
 }
 
-// Acknowledged returns the operation whose newest status a framework acknowledges; nil if
-// there is none.
+// Acknowledged looks up the operation whose newest status call acknowledges, or returns nil if the
+// framework has no such operation. It does not remove the operation.
 func (t *Tracker) Acknowledged(framework ids.FrameworkID, call *scheduler.Call_AcknowledgeOperationStatus) *Operation {
 	for _, o := range t.On(ids.AgentID(call.GetAgentId().GetValue())) {
 		if o.Framework == framework && o.Info.GetId().GetValue() == call.GetOperationId().GetValue() && sameUUID(o.Latest(), call.GetUuid()) {
@@ -120,23 +121,23 @@ func (t *Tracker) Acknowledged(framework ids.FrameworkID, call *scheduler.Call_A
 	return nil
 }
 
-// Remove removes an operation that is over.
+// Remove stops tracking an operation.
 func (t *Tracker) Remove(o *Operation) {
 	if delete(t.agents[o.Agent], o.UUID); len(t.agents[o.Agent]) == 0 {
 		delete(t.agents, o.Agent)
 	}
 }
 
-// Has reports whether an agent has operations that are not over.
+// Has reports whether an agent has any pending or unacknowledged operations.
 func (t *Tracker) Has(agent ids.AgentID) bool { return t.agents[agent] != nil }
 
-// On returns the operations of an agent, in the order in which they were asked for.
+// On returns the operations of an agent, in the order in which they were started.
 func (t *Tracker) On(agent ids.AgentID) []*Operation {
 	if t.agents[agent] == nil {
 		return nil
 	}
 	return slices.SortedFunc(maps.Values(t.agents[agent]), func(a, b *Operation) int {
-		return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.UUID, b.UUID))
+		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(a.UUID, b.UUID))
 	})
 }
 

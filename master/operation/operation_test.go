@@ -1,9 +1,5 @@
 package operation_test
 
-// Goal: frameworks can do only what their role and principal allow, and an operation is known until
-// its outcome is acknowledged. Method: a table of calls; and random updates, compared with a list
-// of what each agent was asked for.
-
 import (
 	"fmt"
 	"slices"
@@ -22,14 +18,16 @@ import (
 	"mezzo/resources"
 )
 
-func list(text string) []*v1.Resource { return resources.MustParse(text).Proto() }
+func parseResources(text string) []*v1.Resource { return resources.MustParse(text).Proto() }
 
 func reserve(what string) *v1.Offer_Operation {
-	return &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Reserve: &v1.Offer_Operation_Reserve{Resources: list(what)}}
+	return &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Reserve: &v1.Offer_Operation_Reserve{Resources: parseResources(what)}}
 }
 
+// create returns a CREATE operation for a volume on disk that principal "me" reserved for role
+// "eng".
 func create(id, principal string, shared bool) *v1.Offer_Operation {
-	volume := list("disk(eng,me):10")
+	volume := parseResources("disk(eng,me):10")
 	volume[0].Disk = &v1.Resource_DiskInfo{
 		Persistence: &v1.Resource_DiskInfo_Persistence{Id: &id, Principal: &principal},
 		Volume:      &v1.Volume{ContainerPath: proto.String("data"), Mode: v1.Volume_RW.Enum()},
@@ -40,6 +38,9 @@ func create(id, principal string, shared bool) *v1.Offer_Operation {
 	return &v1.Offer_Operation{Type: v1.Offer_Operation_CREATE.Enum(), Create: &v1.Offer_Operation_Create{Volumes: volume}}
 }
 
+// TestParseFor checks that a framework can reserve resources and create volumes only as its role,
+// principal and capabilities allow. In the resource notation, cpus(eng,me)@ops:2 means 2 CPUs that
+// principal "me" reserved for role "eng", allocated to role "ops".
 func TestParseFor(t *testing.T) {
 	caller := operation.Caller{Role: "eng", Principal: "me"}
 	sharing := caller
@@ -71,49 +72,56 @@ func TestParseFor(t *testing.T) {
 	}
 }
 
+// TestTracker checks that an operation is tracked until it is acknowledged and removed, and that
+// duplicate updates are ignored. It compares the Tracker with a plain list over random steps.
 func TestTracker(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tracker := operation.NewTracker("M")
-		var all []*operation.Operation // the naive model: the newest versions, in the order of Start
+		var model []*operation.Operation // the newest version of each operation, in the order of Start
 		find := func(uuid string) int {
-			return slices.IndexFunc(all, func(o *operation.Operation) bool { return o.UUID == uuid })
+			return slices.IndexFunc(model, func(o *operation.Operation) bool { return o.UUID == uuid })
 		}
 		for n := range rapid.IntRange(1, 40).Draw(t, "steps") {
 			agent := ids.AgentID(fmt.Sprint("S", rapid.IntRange(0, 1).Draw(t, "agent")))
-			on := slices.DeleteFunc(slices.Clone(all), func(o *operation.Operation) bool { return o.Agent != agent })
+			onAgent := slices.DeleteFunc(slices.Clone(model), func(o *operation.Operation) bool { return o.Agent != agent })
 			id := &v1.OperationID{Value: proto.String(fmt.Sprint("o", n))}
-			if len(on) == 0 || rapid.IntRange(0, 3).Draw(t, "start") == 0 {
-				all = append(all, tracker.Start("f", agent, &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Id: id}))
+			if len(onAgent) == 0 || rapid.IntRange(0, 3).Draw(t, "start") == 0 {
+				model = append(model, tracker.Start("f", agent, &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Id: id}))
 				continue
 			}
-			o := rapid.SampledFrom(on).Draw(t, "operation")
+			o := rapid.SampledFrom(onAgent).Draw(t, "operation")
 			if o.AwaitsAcknowledgement() && rapid.Bool().Draw(t, "acknowledge") {
-				call := &scheduler.Call_AcknowledgeOperationStatus{AgentId: agent.Proto(), OperationId: o.Info.Id, Uuid: o.Latest().GetUuid().GetValue()}
+				call := &scheduler.Call_AcknowledgeOperationStatus{
+					AgentId: agent.Proto(), OperationId: o.Info.Id, Uuid: o.Latest().GetUuid().GetValue(),
+				}
 				if got := tracker.Acknowledged("f", call); got != o || tracker.Acknowledged("other", call) != nil {
 					t.Fatalf("acknowledged %v, want %v", got, o)
 				}
 				tracker.Remove(o)
-				all = slices.Delete(all, find(o.UUID), find(o.UUID)+1)
+				model = slices.Delete(model, find(o.UUID), find(o.UUID)+1)
 				continue
 			}
 			if pending := tracker.IsPending(agent, []byte(o.UUID)); pending == o.AwaitsAcknowledgement() {
 				t.Fatalf("%v is pending=%t", o, pending)
 			}
-			status := &v1.OperationStatus{State: v1.OperationState_OPERATION_FINISHED.Enum(), OperationId: o.Info.Id, Uuid: &v1.UUID{Value: []byte("u")}}
+			status := &v1.OperationStatus{
+				State: v1.OperationState_OPERATION_FINISHED.Enum(), OperationId: o.Info.Id, Uuid: &v1.UUID{Value: []byte("u")},
+			}
 			updated := tracker.Update(agent, &link.OperationUpdate{Uuid: []byte(o.UUID), Status: status})
 			if updated.Latest() != status && !o.AwaitsAcknowledgement() || len(updated.Statuses) != 2 {
 				t.Fatalf("after an update: %v", updated)
 			}
-			all[find(o.UUID)] = updated
+			model[find(o.UUID)] = updated
 		}
-		slices.SortStableFunc(all, func(a, b *operation.Operation) int { return strings.Compare(string(a.Agent), string(b.Agent)) })
-		if !slices.Equal(tracker.All(), all) || !slices.Equal(tracker.Of("f"), all) {
-			t.Fatalf("operations are %v, want %v", tracker.All(), all)
+		slices.SortStableFunc(model, func(a, b *operation.Operation) int { return strings.Compare(string(a.Agent), string(b.Agent)) })
+		if !slices.Equal(tracker.All(), model) || !slices.Equal(tracker.Of("f"), model) {
+			t.Fatalf("operations are %v, want %v", tracker.All(), model)
 		}
 	})
 }
 
-// TestUpdatesOfEarlierMasters: an agent may report an operation that this master did not ask for.
+// TestUpdatesOfEarlierMasters checks that the Tracker adopts an unknown operation that an agent
+// reports, but only if the update is well-formed and needs an acknowledgement.
 func TestUpdatesOfEarlierMasters(t *testing.T) {
 	tracker := operation.NewTracker("M")
 	uuid, status := []byte("0123456789abcdef"), &v1.OperationStatus{State: v1.OperationState_OPERATION_FINISHED.Enum()}
@@ -133,13 +141,14 @@ func TestUpdatesOfEarlierMasters(t *testing.T) {
 	}
 }
 
-// TestNotices: the master ends operations in place of an agent that was removed or lost them, and answers
-// for those that it does not know.
+// TestNotices checks the statuses that the master generates itself: when an agent reregisters
+// without an operation, during reconciliation, and when an agent is removed.
 func TestNotices(t *testing.T) {
-	text := func(notices []operation.Notice) string {
+	format := func(notices []operation.Notice) string {
 		var lines []string
 		for _, n := range notices {
-			lines = append(lines, fmt.Sprintf("%s %s %s", n.Framework, n.Status.GetOperationId().GetValue(), strings.TrimPrefix(n.Status.GetState().String(), "OPERATION_")))
+			lines = append(lines, fmt.Sprintf("%s %s %s",
+				n.Framework, n.Status.GetOperationId().GetValue(), strings.TrimPrefix(n.Status.GetState().String(), "OPERATION_")))
 		}
 		return strings.Join(lines, ", ")
 	}
@@ -152,25 +161,26 @@ func TestNotices(t *testing.T) {
 	tracker.Start("f", "S1", &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum()})
 	tracker.Start("g", "S1", withID("other"))
 	reported := []*link.OperationUpdate{{Uuid: []byte(known.UUID)}}
-	if got := text(tracker.Missed("S1", reported)); got != "f lost DROPPED, g other DROPPED" {
+	if got := format(tracker.Missed("S1", reported)); got != "f lost DROPPED, g other DROPPED" {
 		t.Errorf("after the agent came back: %s", got)
 	}
 	find := func(id ids.AgentID) roster.Agent {
 		return roster.Agent{State: map[ids.AgentID]roster.State{"S2": roster.Unreachable, "S3": roster.Gone, "S4": roster.Recovered}[id]}
 	}
 	call := &scheduler.Call_ReconcileOperations{}
-	if got := text(tracker.Reconcile("f", call, find)); got != "f known PENDING" {
+	if got := format(tracker.Reconcile("f", call, find)); got != "f known PENDING" {
 		t.Errorf("reconciliation of all: %s", got)
 	}
-	for _, on := range []ids.AgentID{"S1", "S2", "S3", "S4"} {
+	for _, agent := range []ids.AgentID{"S1", "S2", "S3", "S4"} {
 		call.Operations = append(call.Operations, &scheduler.Call_ReconcileOperations_Operation{
-			OperationId: &v1.OperationID{Value: proto.String("on" + string(on))}, AgentId: on.Proto(),
+			OperationId: &v1.OperationID{Value: proto.String("on" + string(agent))}, AgentId: agent.Proto(),
 		})
 	}
-	if got := text(tracker.Reconcile("f", call, find)); got != "f onS1 UNKNOWN, f onS2 UNREACHABLE, f onS3 GONE_BY_OPERATOR, f onS4 RECOVERING" {
+	if got := format(tracker.Reconcile("f", call, find)); got !=
+		"f onS1 UNKNOWN, f onS2 UNREACHABLE, f onS3 GONE_BY_OPERATOR, f onS4 RECOVERING" {
 		t.Errorf("reconciliation of unknown ones: %s", got)
 	}
-	if got := text(tracker.RemoveAgent("S1", v1.TaskState_TASK_UNREACHABLE, "")); got != "f known UNREACHABLE" || tracker.Has("S1") {
+	if got := format(tracker.RemoveAgent("S1", v1.TaskState_TASK_UNREACHABLE, "")); got != "f known UNREACHABLE" || tracker.Has("S1") {
 		t.Errorf("after the agent was removed: %s", got)
 	}
 }
