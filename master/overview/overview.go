@@ -1,8 +1,8 @@
-// Package overview writes the page that a browser gets at the master's address: what
-// `mezzo agents`, `mezzo top` and `mezzo ps` print, and how to go on.
+// Package overview renders the master's HTML status page. The page summarizes the output of `mezzo
+// agents`, `mezzo top` and `mezzo ps`, and suggests commands to try.
 //
-// Names and messages come from tenants. html/template escapes them, the page has no
-// scripts, and in case that fails, Policy forbids browsers to run or load anything.
+// Names and messages come from tenants and are untrusted, so html/template escapes them. As a second
+// line of defense, the page uses no scripts and Policy forbids browsers to run or load anything.
 package overview
 
 import (
@@ -14,16 +14,17 @@ import (
 	"strings"
 )
 
-// Page is the content of the page. All of its texts are for people; the caller bounds the rows.
+// Page is the data for the template page.html. Its strings are already formatted for display. HTML
+// renders every row, so the number of rows must be limited beforehand, as New does.
 type Page struct {
-	Cluster string // its name; may be empty
+	Cluster string // the cluster's name; may be empty
 	Address string // "host:port" by which commands reach this master
 	Warning string // a warning for operators; may be empty
 	Agents  Table[Agent]
 	Tasks   Table[Task]
 }
 
-// Table has the first rows of a list. All is the length of the whole list.
+// Table holds the first rows of a list. All is the length of the whole list.
 type Table[Row any] struct {
 	Rows []Row
 	All  int
@@ -32,7 +33,7 @@ type Table[Row any] struct {
 // More returns how many rows are not shown.
 func (t Table[Row]) More() int { return t.All - len(t.Rows) }
 
-// Agent is a row about an agent.
+// Agent is a row of the agent table.
 type Agent struct {
 	Host, Address, State             string
 	CPUs, CPUsAllocated, CPUsUsed    string
@@ -40,7 +41,7 @@ type Agent struct {
 	Age                              string
 }
 
-// Task is a row about a task.
+// Task is a row of the task table.
 type Task struct {
 	ID, State, Age     string
 	CPUs, CPUsUsed     string
@@ -51,24 +52,24 @@ type Task struct {
 }
 
 //go:embed page.html
-var text string
+var pageSource string
 
-var page = template.Must(template.New("page").Parse(text))
+var pageTemplate = template.Must(template.New("page").Parse(pageSource))
 
-// Policy is the Content-Security-Policy of the page: it may have its own style, and
-// nothing else.
-var Policy = "default-src 'none'; style-src 'sha256-" + styleSum() + "'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+// Policy is the page's Content-Security-Policy. It allows the inline style sheet and nothing else.
+var Policy = "default-src 'none'; style-src 'sha256-" + styleHash() + "'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-func styleSum() string {
-	_, style, _ := strings.Cut(text, "<style>")
+// styleHash returns the hash by which Policy identifies the page's <style> element.
+func styleHash() string {
+	_, style, _ := strings.Cut(pageSource, "<style>")
 	style, _, _ = strings.Cut(style, "</style>")
 	sum := sha256.Sum256([]byte(style))
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// HTML returns the page.
+// HTML renders the page.
 func (p *Page) HTML() ([]byte, error) {
 	var b bytes.Buffer
-	err := page.Execute(&b, p)
+	err := pageTemplate.Execute(&b, p)
 	return b.Bytes(), err
 }

@@ -16,7 +16,7 @@ import (
 	"mezzo/resources"
 )
 
-// Bounds of the page. The commands that it names show everything.
+// Limits on the size of the page. A truncated table points to the command that lists all rows.
 const (
 	maxAgents    = 100
 	maxWaiting   = 50 // tasks that are not launched yet
@@ -25,7 +25,8 @@ const (
 	maxTextBytes = 300 // length of a name or message
 )
 
-// New returns the page of a cluster, without its name and address.
+// New builds the status page from a snapshot of the cluster. The caller sets Cluster, Address and
+// Warning.
 func New(s *core.Snapshot, now time.Time) *Page {
 	p := &Page{}
 	p.Agents.All = len(s.Agents) + len(s.Unreachable)
@@ -39,7 +40,7 @@ func New(s *core.Snapshot, now time.Time) *Page {
 	}
 	for _, a := range s.Unreachable[:min(len(s.Unreachable), maxAgents-len(p.Agents.Rows))] {
 		p.Agents.Rows = append(p.Agents.Rows, Agent{
-			Host: cut(cmp.Or(a.Info.GetHostname(), a.Info.GetId().GetValue())), State: "UNREACHABLE", Age: readable.Age(now, a.Since),
+			Host: truncate(cmp.Or(a.Info.GetHostname(), a.Info.GetId().GetValue())), State: "UNREACHABLE", Age: readable.Age(now, a.Since),
 		})
 	}
 
@@ -61,26 +62,27 @@ func New(s *core.Snapshot, now time.Time) *Page {
 	used := s.Usages()
 	for _, t := range slices.Concat(active[:min(len(active), maxActive)], ended[:min(len(ended), maxEnded)]) {
 		row := taskRow(t, used.OfTask(t), now)
-		row.Agent, row.Framework = cut(cmp.Or(hosts[t.Agent], string(t.Agent))), cut(names[t.Framework])
+		row.Agent, row.Framework = truncate(cmp.Or(hosts[t.Agent], string(t.Agent))), truncate(names[t.Framework])
 		p.Tasks.Rows = append(p.Tasks.Rows, row)
 	}
 	return p
 }
 
-// waitingRows returns the tasks that `mezzo run` has still to launch as framework f.
+// waitingRows returns rows for the tasks that `mezzo run` is still waiting to launch. It announces
+// them in the labels of its framework f.
 func waitingRows(f *core.FrameworkView, now time.Time) []Task {
 	tasks := ownlabels.WaitingOf(f.Info.GetLabels())
 	var rows []Task
 	for _, t := range tasks[:min(len(tasks), maxWaiting)] {
 		rows = append(rows, Task{
-			ID: cut(t.TaskID), State: "WAITING", Age: readable.Age(now, f.Registered), Framework: cut(f.Info.GetName()),
+			ID: truncate(t.TaskID), State: "WAITING", Age: readable.Age(now, f.Registered), Framework: truncate(f.Info.GetName()),
 			Message: "mezzo ps shows what it waits for",
 		})
 	}
 	return rows
 }
 
-// newestTasks returns the tasks that run and those that have ended, the newest first.
+// newestTasks returns all non-terminal and all terminal tasks, each sorted newest first.
 func newestTasks(s *core.Snapshot) (active, ended []*workload.Task) {
 	for _, list := range [][]core.FrameworkView{s.Frameworks, s.Completed} {
 		for i := range list {
@@ -109,7 +111,7 @@ func startOf(t *workload.Task) float64 {
 }
 
 func agentRow(a *core.Agent, now time.Time) Agent {
-	row := Agent{Host: cut(a.Info.GetHostname()), Address: a.Address, State: "ACTIVE", Age: readable.Age(now, a.Registered)}
+	row := Agent{Host: truncate(a.Info.GetHostname()), Address: a.Address, State: "ACTIVE", Age: readable.Age(now, a.Registered)}
 	switch {
 	case !a.Connected:
 		row.State = "DISCONNECTED"
@@ -118,8 +120,8 @@ func agentRow(a *core.Agent, now time.Time) Agent {
 	case a.Deactivated:
 		row.State = "DEACTIVATED"
 	}
-	row.CPUs, row.Memory = amountsOf(a.Total)
-	row.CPUsAllocated, row.MemAllocated = amountsOf(a.Used)
+	row.CPUs, row.Memory = formatAmounts(a.Total)
+	row.CPUsAllocated, row.MemAllocated = formatAmounts(a.Used)
 	if c := a.Usage.GetCpu(); c != nil && c.RateCpus != nil {
 		row.CPUsUsed = readable.CPUs(c.GetRateCpus())
 	}
@@ -131,13 +133,13 @@ func agentRow(a *core.Agent, now time.Time) Agent {
 
 func taskRow(t *workload.Task, used *usage.ContainerUsage, now time.Time) Task {
 	row := Task{
-		ID: cut(string(t.ID)), State: strings.TrimPrefix(t.State.String(), "TASK_"),
-		Message: cut(t.Latest().GetMessage()), Ended: t.Ended(),
+		ID: truncate(string(t.ID)), State: strings.TrimPrefix(t.State.String(), "TASK_"),
+		Message: truncate(t.Latest().GetMessage()), Ended: t.Ended(),
 	}
 	if len(t.Statuses) > 0 {
 		row.Age = readable.Age(now, time.UnixMicro(int64(startOf(t)*1e6)))
 	}
-	row.CPUs, row.Memory = amountsOf(t.Resources)
+	row.CPUs, row.Memory = formatAmounts(t.Resources)
 	if row.Ended {
 		return row
 	}
@@ -150,10 +152,10 @@ func taskRow(t *workload.Task, used *usage.ContainerUsage, now time.Time) Task {
 	return row
 }
 
-func amountsOf(r resources.Resources) (cpus, mem string) {
+func formatAmounts(r resources.Resources) (cpus, mem string) {
 	q := r.Quantities()
 	return readable.CPUs(q.Get("cpus").Float()), readable.MiB(q.Get("mem").Float())
 }
 
-// cut shortens a text that a framework or agent chose.
-func cut(text string) string { return readable.Cut(text, maxTextBytes) }
+// truncate limits the length of a string supplied by a framework or agent.
+func truncate(text string) string { return readable.Cut(text, maxTextBytes) }
