@@ -1,11 +1,11 @@
-// Package policy keeps what operators decided about roles:
+// Package policy holds the per-role settings that operators configure:
 //
-//   - the quota of a role: what it is guaranteed, and the most it may use;
-//   - the weight of a role: how much it is due compared with other roles.
+//   - the quota of a role: its resource guarantee and limit;
+//   - the weight of a role: the size of its fair share relative to other roles.
 //
-// It checks changes, remembers them in the form that the registry stores, and finds
+// It validates changes, converts them to registry records, and identifies
 // the offers that a new quota no longer allows. The allocator applies the policy. The
-// package is pure and belongs to one goroutine, that of mezzo/master/core.
+// package is pure and is used only by the goroutine that runs mezzo/master/core.
 //
 // Example: role eng gets a limit of 4 CPUs while 3 are used and 2 offered. Outdated
 // then reports true for offers to eng and to roles below it, such as eng/web. The

@@ -8,23 +8,23 @@ import (
 	"mezzo/resources/quota"
 )
 
-// Outdated reports whether an outstanding offer of these amounts to role should be
-// rescinded: without it, a role would exceed its limit by less, or more of what other
-// roles are guaranteed would be free.
+// Outdated reports whether an outstanding offer of amounts to role conflicts with quota and should
+// be rescinded. That is the case if the offer contributes to exceeding a limit, or holds resources
+// needed for the guarantees of other roles.
 //
-// ledger has what roles use now, the offer included. free is what is unreserved and
-// unused in the cluster. Amounts that are reserved count against quota also when nobody
-// uses them, so the caller leaves them out.
+// ledger holds each role's current consumption, including the offer. free is the cluster's
+// unreserved, unused resources. The caller excludes reserved resources from amounts, because they
+// count against quota even when they are unused.
 func (p *Policy) Outdated(role string, amounts resources.Quantities, ledger *quota.Ledger, free resources.Quantities) bool {
 	return p.exceedsLimit(role, amounts, ledger) || p.usesHeadroom(role, amounts, ledger, free)
 }
 
-// exceedsLimit reports whether role, or a role above it, is above a limit for a resource
-// that the offer has some of.
+// exceedsLimit reports whether role or one of its ancestors exceeds its limit for a resource in the
+// offer.
 func (p *Policy) exceedsLimit(role string, amounts resources.Quantities, ledger *quota.Ledger) bool {
-	for above := ledger.Exceeded(role); above != ""; above = ledger.Exceeded(parent(above)) {
-		consumed := ledger.Consumed(above)
-		if slices.ContainsFunc(p.quotas[above].Limit, func(limit resources.Quantity) bool {
+	for exceeded := ledger.Exceeded(role); exceeded != ""; exceeded = ledger.Exceeded(parent(exceeded)) {
+		consumed := ledger.Consumed(exceeded)
+		if slices.ContainsFunc(p.quotas[exceeded].Limit, func(limit resources.Quantity) bool {
 			return consumed.Get(limit.Name) > limit.Amount && amounts.Get(limit.Name) > 0
 		}) {
 			return true
@@ -33,8 +33,8 @@ func (p *Policy) exceedsLimit(role string, amounts resources.Quantities, ledger 
 	return false
 }
 
-// usesHeadroom reports whether too little is free for all unmet guarantees, and the offer
-// has some of what is missing although role does not need it for its own guarantee.
+// usesHeadroom reports whether the offer contains a resource of which too little is free to cover
+// all unmet guarantees, and which role does not need for its own guarantee.
 func (p *Policy) usesHeadroom(role string, amounts resources.Quantities, ledger *quota.Ledger, free resources.Quantities) bool {
 	for _, missing := range ledger.Unsatisfied("").Minus(free) {
 		if amounts.Get(missing.Name) > 0 && p.exceedsGuarantee(role, missing.Name, ledger) {
@@ -44,8 +44,8 @@ func (p *Policy) usesHeadroom(role string, amounts resources.Quantities, ledger 
 	return false
 }
 
-// exceedsGuarantee reports whether role, and each role above it, uses more of a resource
-// than it is guaranteed.
+// exceedsGuarantee reports whether role and all of its ancestors either have no guarantee for a
+// resource or consume more than their guarantee.
 func (p *Policy) exceedsGuarantee(role, resource string, ledger *quota.Ledger) bool {
 	for r := role; r != ""; r = parent(r) {
 		if g := p.quotas[r].Guarantee.Get(resource); g > 0 && ledger.Consumed(r).Get(resource) <= g {

@@ -10,16 +10,17 @@ import (
 	"mezzo/resources/quota"
 )
 
-// Policy is the quota and the weight of every role. Create one with New.
+// Policy holds the quota and weight of every role. The master's core updates it on operator calls
+// and passes the same values to the allocator, which enforces them. Create one with New.
 type Policy struct {
 	// allowed lists the only roles that may be used; if it is empty, any role may.
 	allowed []string
-	// quotas has the quota of each role that has one. No Quota in it is zero, and the
-	// allocator knows the same ones.
+	// quotas maps roles to their quota. It contains no zero Quota, and matches the allocator's
+	// quotas.
 	quotas map[string]quota.Quota
-	// weights has the weight of each role whose weight is not DefaultWeight.
+	// weights holds the weight of each role whose weight is not DefaultWeight.
 	weights map[string]Weight
-	// changed has the roles whose record in the registry may be outdated.
+	// changed contains the roles whose registry record may be stale.
 	changed map[string]bool
 }
 
@@ -38,43 +39,44 @@ type RoleQuota struct {
 	quota.Quota
 }
 
-// New returns a policy without quota and weights. If allowed is not empty, only the roles
-// in it can have any.
+// New returns a policy without quotas or weights. If allowed is not empty, only those roles may be
+// used.
 func New(allowed []string) *Policy {
 	return &Policy{allowed: allowed, quotas: map[string]quota.Quota{}, weights: map[string]Weight{}, changed: map[string]bool{}}
 }
 
-// Precondition is what must hold for roles before their quota changes.
+// Precondition specifies whether a role must already have quota for a change to be valid.
 type Precondition int
 
 // Preconditions of CheckQuotas.
 const (
-	Anything  Precondition = iota // UPDATE_QUOTA works in any case.
+	Anything  Precondition = iota // UPDATE_QUOTA has no precondition.
 	WithQuota                     // REMOVE_QUOTA is for roles that have quota.
 	NoQuota                       // SET_QUOTA is for roles that have none.
 )
 
-// CheckQuotas returns an error if the quotas of these roles can't be changed, whatever
-// the new quotas are. Whether those fit together is for the allocator to check.
+// CheckQuotas checks that the roles in change are valid, are allowed and meet the precondition. It
+// ignores the new quotas themselves, which the allocator validates.
 //
 // Errors: errs.Invalid.
-func (p *Policy) CheckQuotas(change map[string]quota.Quota, before Precondition) error {
+func (p *Policy) CheckQuotas(change map[string]quota.Quota, precondition Precondition) error {
 	roles := slices.Sorted(maps.Keys(change))
 	if err := p.checkRoles("set quota", roles); err != nil {
 		return err
 	}
 	for _, role := range roles {
 		switch _, has := p.quotas[role]; {
-		case before == NoQuota && has:
+		case precondition == NoQuota && has:
 			return fmt.Errorf("set quota of role %q: it has quota already, which UPDATE_QUOTA can change: %w", role, errs.Invalid)
-		case before == WithQuota && !has:
+		case precondition == WithQuota && !has:
 			return fmt.Errorf("remove quota of role %q: it has none: %w", role, errs.Invalid)
 		}
 	}
 	return nil
 }
 
-// SetQuotas replaces the quotas of some roles; a zero Quota removes that of its role.
+// SetQuotas sets the quotas of the given roles without validating them. A zero Quota removes the
+// role's quota.
 func (p *Policy) SetQuotas(change map[string]quota.Quota) {
 	for role, q := range change {
 		p.changed[role] = true
@@ -86,8 +88,7 @@ func (p *Policy) SetQuotas(change map[string]quota.Quota) {
 	}
 }
 
-// SetWeights replaces the weights of some roles: all of them, or none if it returns an
-// error.
+// SetWeights sets the weights of the given roles. If it fails, no weight is changed.
 //
 // Errors: errs.Invalid.
 func (p *Policy) SetWeights(change map[string]Weight) error {
@@ -134,7 +135,7 @@ func (p *Policy) Allows(role string) bool {
 // HasQuotas reports whether any role has quota.
 func (p *Policy) HasQuotas() bool { return len(p.quotas) > 0 }
 
-// Quotas returns the roles that have quota, by name.
+// Quotas returns the roles that have quota, sorted by name.
 func (p *Policy) Quotas() []RoleQuota {
 	all := make([]RoleQuota, 0, len(p.quotas))
 	for _, role := range slices.Sorted(maps.Keys(p.quotas)) {

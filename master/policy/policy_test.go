@@ -1,9 +1,5 @@
 package policy_test
 
-// Goal: wrong changes are refused as a whole, what is stored is restored, and only offers
-// that stand in the way of quota are outdated. Method: tables, random changes that go
-// through the registry's records, and a ledger with known consumption.
-
 import (
 	"errors"
 	"testing"
@@ -26,13 +22,15 @@ func amounts(text string) resources.Quantities {
 	return q
 }
 
+// TestChangesThatAreRefused checks that invalid quota and weight changes are rejected, and that a
+// rejected SetWeights is not partly applied.
 func TestChangesThatAreRefused(t *testing.T) {
 	p := policy.New([]string{"eng", "ops"})
 	p.SetQuotas(map[string]quota.Quota{"eng": {Guarantee: amounts("cpus:1")}})
 	some := quota.Quota{Limit: amounts("cpus:2")}
 	for name, err := range map[string]error{
 		"no role":                 p.CheckQuotas(nil, policy.Anything),
-		"role that is no name":    p.CheckQuotas(map[string]quota.Quota{"a//b": some}, policy.Anything),
+		"invalid role name":       p.CheckQuotas(map[string]quota.Quota{"a//b": some}, policy.Anything),
 		"role that is not listed": p.CheckQuotas(map[string]quota.Quota{"eng": some, "web": some}, policy.Anything),
 		"second SET_QUOTA":        p.CheckQuotas(map[string]quota.Quota{"eng": some}, policy.NoQuota),
 		"nothing to remove":       p.CheckQuotas(map[string]quota.Quota{"ops": {}}, policy.WithQuota),
@@ -51,7 +49,8 @@ func TestChangesThatAreRefused(t *testing.T) {
 	}
 }
 
-// TestRecords: whatever operators decide, the next master knows it from the records.
+// TestRecords checks that, after random changes, a new leader restores the same quotas and weights
+// from the registry records.
 func TestRecords(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := policy.New(nil)
@@ -88,6 +87,9 @@ func TestRecords(t *testing.T) {
 	})
 }
 
+// TestOutdated checks that only offers that conflict with quota are outdated. In every case, eng is
+// limited to 2 CPUs while eng/web consumes 3, db is guaranteed 3 CPUs and consumes 1, and ops has no
+// quota.
 func TestOutdated(t *testing.T) {
 	for _, row := range []struct {
 		name, role, offer string
@@ -97,10 +99,10 @@ func TestOutdated(t *testing.T) {
 		{"within all limits", "ops", "cpus:1", "cpus:9", false},
 		{"above its limit", "eng", "cpus:1", "cpus:9", true},
 		{"above its parent's limit", "eng/web", "cpus:1", "cpus:9", true},
-		{"above a limit of something else", "eng", "mem:1", "cpus:9", false},
+		{"above the limit of another resource", "eng", "mem:1", "cpus:9", false},
 		{"needed for the guarantee of another role", "ops", "cpus:1", "cpus:1", true},
-		{"not what the guarantee lacks", "ops", "mem:1", "cpus:1", false},
-		{"its own guarantee", "db", "cpus:1", "cpus:1", false},
+		{"of a resource that no guarantee needs", "ops", "mem:1", "cpus:1", false},
+		{"within its own guarantee", "db", "cpus:1", "cpus:1", false},
 	} {
 		p, ledger := policy.New(nil), quota.NewLedger()
 		quotas := map[string]quota.Quota{"eng": {Limit: amounts("cpus:2")}, "db": {Guarantee: amounts("cpus:3")}}

@@ -27,6 +27,8 @@ func (p *Policy) Records() []registry.Change {
 	return p.records(slices.Compact(roles))
 }
 
+// records returns one registry change per role. For a role with neither quota nor weight, the change
+// deletes the record.
 func (p *Policy) records(roles []string) []registry.Change {
 	out := make([]registry.Change, 0, len(roles))
 	for _, role := range roles {
