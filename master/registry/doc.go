@@ -12,9 +12,9 @@
 //	registry/authority       the certificate authority of the machines, with its keys encrypted
 //	registry/features        the features.Set, if the registry requires a newer feature
 //
-// There is one for each agent, framework and role, so that a change writes a few hundred bytes,
+// Each agent, framework and role has its own variable, so that a change writes a few hundred bytes,
 // however large the cluster is.
 //
-// During an upgrade, masters of two releases may lead in turn. An older one ignores variables that
+// During an upgrade, masters of two releases may lead in turn. The older one ignores variables that
 // it does not know, and preserves fields that it does not know.
 package registry

@@ -15,23 +15,24 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Prefix begins the names of all variables, and AgentPrefix those of agents.
+// Prefix is the name prefix of all registry variables in the replicated log, and AgentPrefix is the
+// prefix of the agents' variables. Names are persistent, so they must not change.
 const (
 	Prefix      = "registry/"
 	AgentPrefix = Prefix + "agent/"
 )
 
 const (
-	agents      = AgentPrefix
-	frameworks  = Prefix + "framework/"
-	roles       = Prefix + "role/"
-	secrets     = Prefix + "secret/"
-	maintenance = Prefix + "maintenance"
-	featureSet  = Prefix + "features"
+	agentPrefix     = AgentPrefix
+	frameworkPrefix = Prefix + "framework/"
+	rolePrefix      = Prefix + "role/"
+	secretPrefix    = Prefix + "secret/"
+	maintenanceName = Prefix + "maintenance"
+	featuresName    = Prefix + "features"
 )
 
-// AuthorityName is the variable with the certificate authority. The master's core does not know it:
-// package enroll changes it, and followers use it too.
+// AuthorityName is the name of the variable that holds the certificate authority. It is not part of
+// the core's state: package enroll writes it, and followers read it too.
 const AuthorityName = Prefix + "authority"
 
 // Change sets a variable. A nil Value removes it.
@@ -43,53 +44,56 @@ type Change struct {
 // Agent returns the change that stores an agent, or removes it if a is nil.
 func Agent(id ids.AgentID, a *registry.Agent) Change {
 	if a == nil {
-		return Change{Name: name(agents, string(id))}
+		return Change{Name: variableName(agentPrefix, string(id))}
 	}
 	a.Id = string(id)
-	return Change{name(agents, string(id)), encode(a)}
+	return Change{variableName(agentPrefix, string(id)), encode(a)}
 }
 
 // Framework returns the change that stores a framework, or removes it if f is nil.
 func Framework(id ids.FrameworkID, f *registry.Framework) Change {
 	if f == nil {
-		return Change{Name: name(frameworks, string(id))}
+		return Change{Name: variableName(frameworkPrefix, string(id))}
 	}
-	return Change{name(frameworks, string(id)), encode(f)}
+	return Change{variableName(frameworkPrefix, string(id)), encode(f)}
 }
 
 // Role returns the change that stores quota and weight of a role, or removes them if r is nil.
 func Role(role string, r *registry.Role) Change {
 	if r == nil {
-		return Change{Name: name(roles, role)}
+		return Change{Name: variableName(rolePrefix, role)}
 	}
 	r.Role = role
-	return Change{name(roles, role), encode(r)}
+	return Change{variableName(rolePrefix, role), encode(r)}
 }
 
 // Secret returns the change that stores a secret of a principal, or removes it if s is nil.
 func Secret(principal, secret string, s *registry.Secret) Change {
-	at := secretName(principal, secret)
+	variable := secretName(principal, secret)
 	if s == nil {
-		return Change{Name: at}
+		return Change{Name: variable}
 	}
-	return Change{at, encode(s)}
+	return Change{variable, encode(s)}
 }
 
-// secretName returns the name of a secret's variable. The name of a secret has no slash.
-func secretName(principal, secret string) string { return name(secrets, principal+"/"+secret) }
+// secretName returns the name of a secret's variable. It is unambiguous because the name of a secret
+// cannot contain a slash.
+func secretName(principal, secret string) string {
+	return variableName(secretPrefix, principal+"/"+secret)
+}
 
 // Maintenance returns the change that stores the schedule.
-func Maintenance(m *registry.Maintenance) Change { return Change{maintenance, encode(m)} }
+func Maintenance(m *registry.Maintenance) Change { return Change{maintenanceName, encode(m)} }
 
-// Features returns the change that stores which features the registry uses. Masters that are older
-// than package features refuse to lead if this variable exists. So it is stored only if such a master
-// would do harm, because the registry requires a feature that it does not know. Otherwise the change
-// removes the variable.
+// Features returns the change that records which format features the registry uses. Masters that
+// predate package features refuse to lead if this variable exists. It is therefore stored only if
+// the registry requires a feature that those masters lack. Otherwise the change deletes the
+// variable.
 func Features(s *features.Set) Change {
 	if len(features.Registry.Barred(s)) == 0 {
-		return Change{Name: featureSet}
+		return Change{Name: featuresName}
 	}
-	return Change{featureSet, encode(s)}
+	return Change{featuresName, encode(s)}
 }
 
 // Authority returns the change that stores the certificate authority, as authority.Seal encodes it.
@@ -97,40 +101,40 @@ func Authority(sealed []byte) Change {
 	return Change{AuthorityName, encode(&registry.Authority{Sealed: string(sealed)})}
 }
 
-// maxRecord is the largest description of an agent, framework or schedule that the registry stores,
+// maxRecordBytes is the largest description of an agent, framework or schedule that the registry stores,
 // in bytes. Several of them are written together, and must fit into one entry of the replicated log.
-const maxRecord = 1 << 20
+const maxRecordBytes = 1 << 20
 
 // CheckSize returns an error if a description is too large for the registry. The core calls it before
 // it accepts a description, because a master stops leading if a write to the log fails.
 //
 // Errors: errs.Invalid.
 func CheckSize(m proto.Message) error {
-	if n := proto.Size(m); n > maxRecord {
-		return fmt.Errorf("%d bytes, more than the %d that the registry stores: %w", n, maxRecord, errs.Invalid)
+	if n := proto.Size(m); n > maxRecordBytes {
+		return fmt.Errorf("%d bytes, more than the %d that the registry stores: %w", n, maxRecordBytes, errs.Invalid)
 	}
 	return nil
 }
 
-// maxName is the length of the longest escaped id that becomes part of a variable's name. For a longer
-// id, the name has its hash; the id itself is in the variable's value.
-const maxName = 300
+// maxIDBytes limits the length of the escaped ID in a variable's name. A longer ID is replaced by
+// its hash. The full ID is always in the variable's value.
+const maxIDBytes = 300
 
-// name returns the name of the variable for an agent, framework or role.
-func name(prefix, id string) string {
+// variableName returns the name of the variable for an agent, framework, role or secret.
+func variableName(prefix, id string) string {
 	escaped := url.PathEscape(id)
-	if len(escaped) > maxName {
+	if len(escaped) > maxIDBytes {
 		sum := sha256.Sum256([]byte(id))
-		escaped = "#" + hex.EncodeToString(sum[:]) // PathEscape escapes #, so this is no other id.
+		escaped = "#" + hex.EncodeToString(sum[:]) // PathEscape escapes #, so this cannot collide with an ID.
 	}
 	return prefix + escaped
 }
 
-// encode returns the same bytes for equal messages, so that Saved finds out what has changed. Another
-// build of mezzo may encode them differently: then they are written once more, which does no harm.
+// encode marshals m deterministically, so that Saved can detect changes by comparing hashes. Another
+// build of mezzo may produce different bytes, which only causes a harmless extra write.
 func encode(m proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(m)
-	if err != nil { // The only reason is a string that is not UTF-8, and calls with one were refused.
+	if err != nil { // Only invalid UTF-8 can cause this, and calls that contain it are rejected earlier.
 		panic(fmt.Sprintf("encode %T: %v", m, err))
 	}
 	if b == nil {

@@ -16,10 +16,14 @@ import (
 )
 
 func framework(id string) *registry.Framework {
-	return &registry.Framework{Info: &v1.FrameworkInfo{Id: ids.FrameworkID(id).Proto(), Name: proto.String("n"), User: proto.String("u")}, State: registry.Framework_CONNECTED, Since: 5}
+	return &registry.Framework{
+		Info:  &v1.FrameworkInfo{Id: ids.FrameworkID(id).Proto(), Name: proto.String("n"), User: proto.String("u")},
+		State: registry.Framework_CONNECTED, Since: 5,
+	}
 }
 
-// TestAdd: a record that was stored can be read, whatever id it has; and damaged ones are found.
+// TestAdd checks that records round-trip through State.Add even with long or unusual IDs, and that
+// corrupt records are detected.
 func TestAdd(t *testing.T) {
 	for _, id := range []string{"a", "a/b c", "ä%2F", "\x80\xff", strings.Repeat("x/", 500), "#"} {
 		s := NewState()
@@ -30,7 +34,7 @@ func TestAdd(t *testing.T) {
 			Maintenance(&registry.Maintenance{}),
 		} {
 			if len(c.Name) > 512 {
-				t.Errorf("name of %d bytes", len(c.Name))
+				t.Errorf("the variable name is %d bytes long, want at most 512", len(c.Name))
 			}
 			if err := s.Add(c); err != nil {
 				t.Errorf("%q: %v", id, err)
@@ -45,9 +49,9 @@ func TestAdd(t *testing.T) {
 		change Change
 		class  error
 	}{
-		"garbage":      {Change{"registry/agent/x", []byte{0xff}}, errs.Corrupt},
-		"another name": {Change{"registry/agent/x", Agent("y", &registry.Agent{}).Value}, errs.Corrupt},
-		"without id":   {Change{"registry/framework/x", []byte{}}, errs.Corrupt},
+		"garbage":                   {Change{"registry/agent/x", []byte{0xff}}, errs.Corrupt},
+		"name does not match value": {Change{"registry/agent/x", Agent("y", &registry.Agent{}).Value}, errs.Corrupt},
+		"without id":                {Change{"registry/framework/x", []byte{}}, errs.Corrupt},
 	} {
 		if err := NewState().Add(c.change); !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.change.Name) {
 			t.Errorf("%s: %v", name, err)
@@ -55,8 +59,8 @@ func TestAdd(t *testing.T) {
 	}
 }
 
-// TestNewerMasters: variables and fields of newer masters do no harm, unless such a master requires
-// others to know them.
+// TestNewerMasters checks forward compatibility: unknown variables are ignored and unknown fields
+// are preserved, but an unknown required feature is an error.
 func TestNewerMasters(t *testing.T) {
 	s := NewState()
 	if err := s.Add(Change{"registry/planet/x", []byte("anything")}); err != nil || len(s.Sums) != 0 {
@@ -77,15 +81,16 @@ func TestNewerMasters(t *testing.T) {
 	}
 }
 
-// FuzzAdd: any bytes are either accepted or refused with a class of error.
+// FuzzAdd checks that State.Add either accepts its input or returns errs.Corrupt or
+// errs.Unsupported.
 func FuzzAdd(f *testing.F) {
 	c := Framework("f", framework("f"))
 	f.Add(c.Name, c.Value)
-	f.Add(maintenance, []byte{1})
+	f.Add(maintenanceName, []byte{1})
 	f.Fuzz(func(t *testing.T, name string, value []byte) {
 		err := NewState().Add(Change{name, value})
 		if err != nil && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.Unsupported) {
-			t.Errorf("error %v has no class", err)
+			t.Errorf("error %v is neither errs.Corrupt nor errs.Unsupported", err)
 		}
 	})
 }

@@ -9,18 +9,19 @@ import (
 
 // Saved remembers what the registry contains, so that a master writes only what has changed.
 type Saved struct {
-	// sums has a hash of the value of each variable, by its name.
+	// sums maps each variable's name to a hash of its value.
 	sums map[string]uint64
-	// unknown has the encoded fields of a variable that only newer masters know, by its
-	// name. They are written again with each new value.
+	// unknown maps a variable's name to its unknown protobuf fields, which a newer master wrote.
+	// They are appended to each new value so that they are not lost.
 	unknown map[string][]byte
-	// features are those that the registry uses during this term. They are written with the first
+	// features lists the format features that the registry uses during this term. They are written with the first
 	// changes, because the other records may need them.
-	features *features.Set
-	started  bool // features were written
+	features      *features.Set
+	featuresSaved bool
 }
 
-// NewSaved returns what the registry holds after s was read from it by a master of this release.
+// NewSaved returns a Saved for the registry contents s, which a new leader has just loaded. release
+// is the leader's mezzo release.
 func NewSaved(s *State, release string) *Saved {
 	used := features.Registry.Merge(features.Registry.Using(release), s.Features)
 	return &Saved{sums: maps.Clone(s.Sums), unknown: maps.Clone(s.Unknown), features: used}
@@ -29,11 +30,11 @@ func NewSaved(s *State, release string) *Saved {
 // Features returns the features that the registry uses.
 func (s *Saved) Features() *features.Set { return s.features }
 
-// Update returns those of the changes that the registry does not have yet. From then on Saved
-// treats them as written, so the caller must write all of them, or stop leading.
+// Update filters out the changes that would leave the registry as it is, and returns the rest. Saved
+// treats them as written from then on, so the caller must write all of them or stop leading.
 func (s *Saved) Update(changes []Change) []Change {
-	if !s.started {
-		changes, s.started = slices.Insert(changes, 0, Features(s.features)), true
+	if !s.featuresSaved {
+		changes, s.featuresSaved = slices.Insert(changes, 0, Features(s.features)), true
 	}
 	var needed []Change
 	for _, c := range changes {
@@ -55,7 +56,8 @@ func (s *Saved) Update(changes []Change) []Change {
 	return needed
 }
 
-// WithUnknown returns the change with the fields that only newer masters know.
+// WithUnknown returns c with the variable's unknown fields appended. Appending encoded fields to a
+// protobuf message adds them to the message.
 func (s *Saved) WithUnknown(c Change) Change {
 	if extra := s.unknown[c.Name]; len(extra) > 0 {
 		c.Value = append(c.Value, extra...)

@@ -26,7 +26,7 @@ type State struct {
 	Unknown map[string][]byte // the encoded fields that this release does not know, by the variable's name
 }
 
-// NewState returns the registry of a new cluster.
+// NewState returns an empty State. A new leader fills it by calling Add for each stored variable.
 func NewState() *State {
 	return &State{
 		Agents:      map[ids.AgentID]*registry.Agent{},
@@ -80,25 +80,25 @@ func (s *State) Add(v Change) error {
 // Errors: errs.Corrupt names the variable; errs.Unsupported if this release knows no such variable.
 func Decode(v Change) (m proto.Message, err error) {
 	switch {
-	case v.Name == maintenance:
+	case v.Name == maintenanceName:
 		s := &registry.Maintenance{}
-		m, err = s, decode(v, s, func() string { return maintenance })
-	case v.Name == featureSet:
+		m, err = s, decode(v, s, func() string { return maintenanceName })
+	case v.Name == featuresName:
 		s := &features.Set{}
-		m, err = s, decode(v, s, func() string { return featureSet })
+		m, err = s, decode(v, s, func() string { return featuresName })
 	case v.Name == AuthorityName:
 		a := &registry.Authority{}
 		m, err = a, decode(v, a, func() string { return AuthorityName })
-	case strings.HasPrefix(v.Name, agents):
+	case strings.HasPrefix(v.Name, agentPrefix):
 		a := &registry.Agent{}
-		m, err = a, decode(v, a, func() string { return name(agents, a.GetId()) })
-	case strings.HasPrefix(v.Name, frameworks):
+		m, err = a, decode(v, a, func() string { return variableName(agentPrefix, a.GetId()) })
+	case strings.HasPrefix(v.Name, frameworkPrefix):
 		f := &registry.Framework{}
-		m, err = f, decode(v, f, func() string { return name(frameworks, f.GetInfo().GetId().GetValue()) })
-	case strings.HasPrefix(v.Name, roles):
+		m, err = f, decode(v, f, func() string { return variableName(frameworkPrefix, f.GetInfo().GetId().GetValue()) })
+	case strings.HasPrefix(v.Name, rolePrefix):
 		r := &registry.Role{}
-		m, err = r, decode(v, r, func() string { return name(roles, r.GetRole()) })
-	case strings.HasPrefix(v.Name, secrets):
+		m, err = r, decode(v, r, func() string { return variableName(rolePrefix, r.GetRole()) })
+	case strings.HasPrefix(v.Name, secretPrefix):
 		s := &registry.Secret{}
 		m, err = s, decode(v, s, func() string { return secretName(s.GetPrincipal(), s.GetName()) })
 	default:
@@ -110,13 +110,13 @@ func Decode(v Change) (m proto.Message, err error) {
 	return m, nil
 }
 
-// decode parses v into a message. properName returns the name that a variable with this message must
-// have: another one means that the variable was overwritten or misread.
-func decode(v Change, into proto.Message, properName func() string) error {
+// decode unmarshals v's value, then calls expectedName to derive the variable's name from the
+// decoded message. A mismatch with v.Name means that the variable was overwritten or misread.
+func decode(v Change, into proto.Message, expectedName func() string) error {
 	if err := (proto.UnmarshalOptions{AllowPartial: true}).Unmarshal(v.Value, into); err != nil {
 		return fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
-	if n := properName(); n != v.Name {
+	if n := expectedName(); n != v.Name {
 		return fmt.Errorf("its value belongs to %q: %w", n, errs.Corrupt)
 	}
 	return nil
