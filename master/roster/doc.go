@@ -1,5 +1,5 @@
-// Package roster keeps what the masters remember about each agent, even while it is away
-// and after another master took over: its state, and what operators decided about it.
+// Package roster tracks the persistent state of each agent: its registration state and whether an
+// operator has deactivated or drained it. This state survives disconnects and master failovers.
 //
 //	                   Register                Lose
 //	(unknown) ────────────────────▶ Registered ─────▶ Unreachable
@@ -11,11 +11,11 @@
 //
 //	any of these ──MarkGone──▶ Gone        any of these ──Forget──▶ (unknown)
 //
-// In each state but Gone an operator may deactivate the agent, which then gets no offers,
-// or drain it, which ends its tasks too. These decisions hold until Reactivate, also while
-// the agent is away.
+// Unless an agent is Gone, an operator may deactivate it, which stops its resources from being
+// offered, or drain it, which also kills its tasks. Both stay in effect until Reactivate, even while
+// the agent is disconnected.
 //
-// There is a limit to the unreachable agents and to those that are gone: the oldest ones
-// are forgotten. The package is pure and belongs to one goroutine, that of
-// mezzo/master/core. What an agent has and runs is the core's.
+// The numbers of unreachable and gone agents are limited, and the oldest entries are evicted. The
+// package is pure and is used only by the goroutine that runs mezzo/master/core. The core, not the
+// roster, is responsible for an agent's resources and tasks.
 package roster

@@ -27,7 +27,7 @@ func (r *Roster) CheckExists(id ids.AgentID) error {
 // Deactivate records that an agent's resources must not be offered until Reactivate.
 func (r *Roster) Deactivate(id ids.AgentID) { r.change(id).Deactivated = true }
 
-// Reactivate ends the deactivation and the drain of an agent.
+// Reactivate clears the deactivation and the drain of an agent.
 func (r *Roster) Reactivate(id ids.AgentID) {
 	a := r.change(id)
 	a.Deactivated, a.Drain, a.DrainStarted = false, nil, time.Time{}
@@ -44,7 +44,7 @@ func (r *Roster) CheckDrain(id ids.AgentID, config *v1.DrainConfig) error {
 	return nil
 }
 
-// StartDrain deactivates an agent and notes that its tasks are being ended as config says.
+// StartDrain deactivates an agent and marks it as draining. The caller kills its tasks.
 func (r *Roster) StartDrain(now time.Time, id ids.AgentID, config *v1.DrainConfig) {
 	a := r.change(id)
 	a.Deactivated, a.DrainStarted = true, now
@@ -58,7 +58,7 @@ func (r *Roster) SetDrainState(id ids.AgentID, state v1.DrainState) {
 	a.Drain = &v1.DrainInfo{State: state.Enum(), Config: a.Drain.GetConfig()}
 }
 
-// Draining reports whether the tasks of an agent are being ended.
+// Draining reports whether a drain of the agent has started and not yet finished.
 func (a *Agent) Draining() bool { return a.Drain.GetState() == v1.DrainState_DRAINING }
 
 // defaultGrace is the grace period of a task that does not set one.

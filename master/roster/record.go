@@ -36,9 +36,11 @@ func (r *Roster) Records() []registry.Change {
 	return r.records(all)
 }
 
-func (r *Roster) records(of map[ids.AgentID]bool) []registry.Change {
-	out := make([]registry.Change, 0, len(of))
-	for _, id := range slices.Sorted(maps.Keys(of)) {
+// records returns one registry change per agent, sorted by ID. For an agent that is no longer in the
+// roster, the change deletes the record.
+func (r *Roster) records(agents map[ids.AgentID]bool) []registry.Change {
+	out := make([]registry.Change, 0, len(agents))
+	for _, id := range slices.Sorted(maps.Keys(agents)) {
 		a := r.agents[id]
 		if a == nil {
 			out = append(out, registry.Agent(id, nil))
@@ -53,7 +55,8 @@ func (r *Roster) records(of map[ids.AgentID]bool) []registry.Change {
 	return out
 }
 
-// Restore adds the records of earlier masters: registered agents become recovered ones.
+// Restore loads the records that earlier leaders saved. Agents that were registered become
+// Recovered. Records are added oldest first, because eviction and ForgetBefore depend on that order.
 func (r *Roster) Restore(records map[ids.AgentID]*pb.Agent) {
 	byAge := slices.SortedFunc(maps.Values(records), func(a, b *pb.Agent) int {
 		return cmp.Or(cmp.Compare(a.GetSince(), b.GetSince()), cmp.Compare(a.GetId(), b.GetId()))
@@ -70,12 +73,12 @@ func (r *Roster) Restore(records map[ids.AgentID]*pb.Agent) {
 		r.agents[id] = a
 		switch record.GetState() {
 		case pb.Agent_UNREACHABLE:
-			a.Info = outline(id, a.Info)
+			a.Info = minimalInfo(id, a.Info)
 			r.move(id, a, Unreachable)
 		case pb.Agent_GONE:
 			r.move(id, a, Gone)
 		default:
-			r.recoveredAt[place(a.Info)] = id
+			r.recoveredByAddr[hostPort(a.Info)] = id
 			r.move(id, a, Recovered)
 		}
 	}

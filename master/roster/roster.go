@@ -23,19 +23,19 @@ const (
 	Gone              // An operator declared that it will never return.
 )
 
-// Agent is what the masters remember about one agent.
+// Agent is the persistent state of one agent.
 type Agent struct {
 	State State
-	// Since is when the agent got into State. For a recovered or registered agent it is
-	// when it first registered, also if that was with an earlier master.
+	// Since is when the agent entered State. For a recovered or registered agent it is
+	// when it first registered, even if that was with an earlier master.
 	Since time.Time
 	// Info describes the agent; its id is set. For an unreachable agent it has only id,
 	// hostname and port; for one that is gone it is nil. It is replaced, never changed.
 	Info *v1.AgentInfo
-	// Machine is the one that the agent registered from, as its certificate names it. No other
-	// machine can reregister the agent. It is empty as long as the agent had no certificate.
+	// Machine is the machine ID in the certificate with which the agent registered. No other machine
+	// can reregister the agent. It is empty until the agent presents a certificate.
 	Machine string
-	// Deactivated agents get no offers.
+	// Deactivated is set if the agent's resources must not be offered.
 	Deactivated bool
 	// Drain is nil unless the agent is draining or drained; then it is deactivated too.
 	// It is replaced, never changed.
@@ -44,17 +44,19 @@ type Agent struct {
 	DrainStarted time.Time
 }
 
-// Roster lists the agents of the cluster. Create one with New.
+// Roster holds the persistent state of all agents. The master's core updates it and saves the result
+// of Changes to the registry. Create one with New.
 type Roster struct {
-	// agents has every agent whose state is not Unknown.
+	// agents contains every agent whose state is not Unknown.
 	agents map[ids.AgentID]*Agent
-	// recovered, unreachable and gone have the agents in that state; the latter two are
-	// limited and in the order in which the agents got there.
+	// recovered, unreachable and gone index the agents by state. The last two are limited in size
+	// and ordered by when each agent entered the state.
 	recovered         map[ids.AgentID]bool
 	unreachable, gone *recent.Map[ids.AgentID, *Agent]
-	// recoveredAt has the agents that were recovered by Restore, by their host and port.
-	recoveredAt map[string]ids.AgentID
-	// changed has the agents whose record in the registry may be outdated.
+	// recoveredByAddr indexes the agents that Restore recovered by "host:port". Entries are never
+	// removed, so lookups must also check recovered.
+	recoveredByAddr map[string]ids.AgentID
+	// changed contains the agents whose registry record may be stale.
 	changed map[ids.AgentID]bool
 }
 
@@ -62,12 +64,12 @@ type Roster struct {
 // as many that are gone.
 func New(limit int) *Roster {
 	return &Roster{
-		agents:      map[ids.AgentID]*Agent{},
-		recovered:   map[ids.AgentID]bool{},
-		unreachable: recent.NewMap[ids.AgentID, *Agent](limit),
-		gone:        recent.NewMap[ids.AgentID, *Agent](limit),
-		recoveredAt: map[string]ids.AgentID{},
-		changed:     map[ids.AgentID]bool{},
+		agents:          map[ids.AgentID]*Agent{},
+		recovered:       map[ids.AgentID]bool{},
+		unreachable:     recent.NewMap[ids.AgentID, *Agent](limit),
+		gone:            recent.NewMap[ids.AgentID, *Agent](limit),
+		recoveredByAddr: map[string]ids.AgentID{},
+		changed:         map[ids.AgentID]bool{},
 	}
 }
 
@@ -99,10 +101,10 @@ func (r *Roster) Bind(id ids.AgentID, machine string) {
 	}
 }
 
-// Lose notes that a registered or recovered agent is unreachable from now on.
+// Lose marks a registered or recovered agent as unreachable.
 func (r *Roster) Lose(now time.Time, id ids.AgentID) {
 	a := r.change(id)
-	a.Since, a.Info = now, outline(id, a.Info)
+	a.Since, a.Info = now, minimalInfo(id, a.Info)
 	r.move(id, a, Unreachable)
 }
 
@@ -171,9 +173,8 @@ func (r *Roster) move(id ids.AgentID, a *Agent, to State) {
 	}
 }
 
-// outline is the part of an agent's description that is kept while it is unreachable:
-// enough to recognise it.
-func outline(id ids.AgentID, info *v1.AgentInfo) *v1.AgentInfo {
+// minimalInfo returns the fields of info that are kept to identify an unreachable agent.
+func minimalInfo(id ids.AgentID, info *v1.AgentInfo) *v1.AgentInfo {
 	if info == nil {
 		return &v1.AgentInfo{Id: id.Proto()}
 	}
@@ -183,7 +184,7 @@ func outline(id ids.AgentID, info *v1.AgentInfo) *v1.AgentInfo {
 // CountRecovered returns how many agents are recovered.
 func (r *Roster) CountRecovered() int { return len(r.recovered) }
 
-// Recovered returns the recovered agents, in the order of their ids.
+// Recovered returns the recovered agents, sorted by ID.
 func (r *Roster) Recovered() []ids.AgentID {
 	if len(r.recovered) == 0 {
 		return nil
@@ -194,13 +195,13 @@ func (r *Roster) Recovered() []ids.AgentID {
 // RecoveredAt returns the recovered agent that listened at the host and port of info; ""
 // if there is none, or info has no port.
 func (r *Roster) RecoveredAt(info *v1.AgentInfo) ids.AgentID {
-	if id := r.recoveredAt[place(info)]; info.GetPort() != 0 && r.recovered[id] {
+	if id := r.recoveredByAddr[hostPort(info)]; info.GetPort() != 0 && r.recovered[id] {
 		return id
 	}
 	return ""
 }
 
-func place(info *v1.AgentInfo) string { return fmt.Sprint(info.GetHostname(), ":", info.GetPort()) }
+func hostPort(info *v1.AgentInfo) string { return fmt.Sprint(info.GetHostname(), ":", info.GetPort()) }
 
 // CountUnreachable returns how many agents are unreachable.
 func (r *Roster) CountUnreachable() int { return r.unreachable.Len() }

@@ -1,9 +1,5 @@
 package roster_test
 
-// Goal: the roster knows what happened to each agent, and the next master knows it too.
-// Method: random events, compared with a model that replays the history of one agent at a
-// time; now and then another roster takes over from the records alone.
-
 import (
 	"fmt"
 	"slices"
@@ -21,12 +17,14 @@ import (
 	"mezzo/master/roster"
 )
 
-// model is a roster without limits, written down agent by agent.
+// model is a simple reference implementation of the roster.
 type model struct {
 	agents map[ids.AgentID]*roster.Agent
 	lost   map[roster.State][]ids.AgentID // unreachable and gone agents, the oldest first
 }
 
+// set moves an agent to a state and returns its entry. If that leaves more than limit unreachable or
+// gone agents, it evicts the oldest.
 func (m *model) set(limit int, id ids.AgentID, to roster.State) *roster.Agent {
 	a := m.agents[id]
 	if a == nil {
@@ -54,6 +52,8 @@ func info(id ids.AgentID) *v1.AgentInfo {
 	return &v1.AgentInfo{Id: id.Proto(), Hostname: proto.String("host-" + string(id)), Port: proto.Int32(5051)}
 }
 
+// TestRoster applies random events to a Roster and to the model, and compares them after each step.
+// The events include failovers, in which a new Roster is restored from the saved records.
 func TestRoster(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := rapid.IntRange(0, 2).Draw(t, "limit")
@@ -64,17 +64,19 @@ func TestRoster(t *testing.T) {
 			now = now.Add(time.Second)
 			id := ids.AgentID(fmt.Sprint("S", rapid.IntRange(0, 4).Draw(t, "agent")))
 			state := r.Get(id).State
-			here := state == roster.Registered || state == roster.Recovered
-			switch event := rapid.SampledFrom([]string{"register", "lose", "gone", "forget", "age", "drain", "drained", "reactivate", "failover"}).Draw(t, "event"); {
+			admitted := state == roster.Registered || state == roster.Recovered
+			switch event := rapid.SampledFrom([]string{
+				"register", "lose", "gone", "forget", "age", "drain", "drained", "reactivate", "failover",
+			}).Draw(t, "event"); {
 			case event == "register" && state != roster.Gone:
 				a := m.set(limit, id, roster.Registered)
-				if a.Info = info(id); !here {
+				if a.Info = info(id); !admitted {
 					a.Since = now
 				}
 				if got := r.Register(now, id, info(id)); !got.Equal(a.Since) {
 					t.Fatalf("%s registered at %v, want %v", id, got, a.Since)
 				}
-			case event == "lose" && here:
+			case event == "lose" && admitted:
 				a := m.set(limit, id, roster.Unreachable)
 				a.Since = now
 				r.Lose(now, id)
@@ -85,23 +87,23 @@ func TestRoster(t *testing.T) {
 				m.set(limit, id, roster.Unknown)
 				r.Forget(id)
 			case event == "age":
-				limitTime := now.Add(-5 * time.Second)
+				cutoff := now.Add(-5 * time.Second)
 				for _, list := range m.lost {
 					for _, old := range slices.Clone(list) {
-						if m.agents[old].Since.Before(limitTime) {
+						if m.agents[old].Since.Before(cutoff) {
 							m.set(limit, old, roster.Unknown)
 						}
 					}
 				}
-				r.ForgetBefore(limitTime)
-			case event == "drain" && here:
+				r.ForgetBefore(cutoff)
+			case event == "drain" && admitted:
 				a := m.agents[id]
 				a.Deactivated, a.DrainStarted, a.Drain = true, now, &v1.DrainInfo{State: v1.DrainState_DRAINING.Enum()}
 				r.StartDrain(now, id, nil)
 			case event == "drained" && m.agents[id] != nil && m.agents[id].Drain != nil:
 				m.agents[id].Drain = &v1.DrainInfo{State: v1.DrainState_DRAINED.Enum()}
 				r.SetDrainState(id, v1.DrainState_DRAINED)
-			case event == "reactivate" && here:
+			case event == "reactivate" && admitted:
 				a := m.agents[id]
 				a.Deactivated, a.DrainStarted, a.Drain = false, time.Time{}, nil
 				r.Reactivate(id)
@@ -118,7 +120,7 @@ func TestRoster(t *testing.T) {
 	})
 }
 
-// failover applies what changed to stored, and returns a roster that knows nothing else.
+// failover saves r's pending changes in stored, and returns a new roster restored from stored alone.
 func failover(t *rapid.T, r *roster.Roster, stored map[string][]byte, limit int) *roster.Roster {
 	for _, c := range r.Changes() {
 		if stored[c.Name] = c.Value; c.Value == nil {
@@ -139,6 +141,7 @@ func failover(t *rapid.T, r *roster.Roster, stored map[string][]byte, limit int)
 	return next
 }
 
+// compare fails the test if the roster differs from the model.
 func compare(t *rapid.T, r *roster.Roster, m *model) {
 	recovered := 0
 	for n := range 5 {
