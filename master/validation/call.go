@@ -64,8 +64,8 @@ func checkUUID(b []byte) error {
 	return nil
 }
 
-// payload returns the field that a call of this type needs, and whether it is set. Types
-// without such a field need nothing.
+// payload returns the name of the field that the call's type requires, and whether that field is
+// set. It returns "", true for types that require no field.
 func payload(call *scheduler.Call) (field string, isSet bool) {
 	switch call.GetType() {
 	case scheduler.Call_ACCEPT:

@@ -32,8 +32,8 @@ func checkEnvironment(command *v1.CommandInfo) error {
 	return nil
 }
 
-// checkSecret checks that a secret has what its type says. Agents check the value, which masters move out
-// of the task: see package api/secrets.
+// checkSecret checks that a secret sets only the field that matches its type. The content is checked
+// by the agent, because the master moves it out of the task (see package api/secrets).
 func checkSecret(s *v1.Secret) error {
 	switch s.GetType() {
 	case v1.Secret_REFERENCE:
@@ -50,6 +50,8 @@ func checkSecret(s *v1.Secret) error {
 	return nil
 }
 
+// checkContainer validates the volumes, image credentials and Docker settings of a task's or
+// executor's container. c may be nil.
 func checkContainer(c *v1.ContainerInfo) error {
 	for _, v := range c.GetVolumes() {
 		if err := checkVolume(v); err != nil {
@@ -75,6 +77,8 @@ func checkContainer(c *v1.ContainerInfo) error {
 	return nil
 }
 
+// checkVolume checks that a volume has exactly one origin, and that a source sets the field that its
+// type requires.
 func checkVolume(v *v1.Volume) error {
 	sources := 0
 	for _, set := range []bool{v.HostPath != nil, v.Image != nil, v.Source != nil} {

@@ -1,9 +1,9 @@
-// Package validation checks the calls, tasks and executors that frameworks send, as far as
-// that needs nothing but the message itself: required fields, types that fit their values,
-// numbers in range. The size of messages is checked by mezzo/api/bounds, and whether a task
-// fits the cluster, for instance its offers, by mezzo/master/core. The package is pure.
+// Package validation performs the stateless checks on the calls, tasks and executors that frameworks
+// send: required fields are set, type fields match their payloads, and numbers are in range.
+// mezzo/api/bounds checks message sizes, and mezzo/master/core performs the checks that need cluster
+// state, such as whether a task fits its offers. The package is pure.
 //
-// All errors are errs.Invalid, or one of mezzo/api/bounds, and say which field is wrong.
+// Every error wraps errs.Invalid or comes from mezzo/api/bounds, and names the offending field.
 //
 // Source: the rules and their order are those of Mesos, master/validation.cpp.
 package validation

@@ -8,9 +8,9 @@ import (
 	"mezzo/resources"
 )
 
-// Executor returns the resources that an executor uses beside its tasks, or an error if it is not
-// valid. With a role, they are allocated to it; without one they are left unchanged: agents report
-// executors whose resources were allocated before.
+// Executor validates an executor and returns its own resources, excluding those of its tasks,
+// allocated to role. An empty role leaves their allocation unchanged. That is for executors reported
+// by an agent, whose resources are already allocated.
 func Executor(info *v1.ExecutorInfo, role string) (resources.Resources, error) {
 	var none resources.Resources
 	id := info.GetExecutorId().GetValue()
@@ -33,8 +33,8 @@ func Executor(info *v1.ExecutorInfo, role string) (resources.Resources, error) {
 	return res, nil
 }
 
-// checkCustomExecutor checks the executor of a single task, which is a program of the
-// framework.
+// checkCustomExecutor checks the executor of a task outside a task group. It must be a custom
+// executor, for which the framework supplies the command.
 func checkCustomExecutor(info *v1.ExecutorInfo) error {
 	switch info.GetType() {
 	case v1.ExecutorInfo_UNKNOWN, v1.ExecutorInfo_CUSTOM:

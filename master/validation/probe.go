@@ -34,6 +34,7 @@ func InferHealthCheck(t *v1.TaskInfo) {
 	}
 }
 
+// checkProbes validates a task's check and health check, if it has them.
 func checkProbes(t *v1.TaskInfo) error {
 	var probes []probe
 	if c := t.GetCheck(); c != nil {
@@ -69,7 +70,7 @@ func (p probe) check() error {
 		return invalid("path %q does not start with a slash", p.path)
 	}
 	for _, s := range p.seconds {
-		if !(s >= 0) {
+		if !(s >= 0) { // also rejects NaN
 			return invalid("a duration of %v s is negative", s)
 		}
 	}

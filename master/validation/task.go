@@ -42,6 +42,7 @@ func checkDurations(t *v1.TaskInfo) error {
 	return nil
 }
 
+// taskResources parses and validates a task's resources, and returns them allocated to role.
 func taskResources(t *v1.TaskInfo, role string) (resources.Resources, error) {
 	var none resources.Resources
 	if len(t.GetResources()) == 0 {
@@ -80,7 +81,7 @@ func checkAllocation(list []*v1.Resource, role string) error {
 }
 
 // checkLimits checks the limits of a task that requests res. Only CPUs and memory can have a
-// limit. It is at least the request; infinity means no limit.
+// limit. It must be at least the request; infinity means no limit.
 func checkLimits(t *v1.TaskInfo, res resources.Resources) error {
 	for _, name := range slices.Sorted(maps.Keys(t.GetLimits())) {
 		if name != "cpus" && name != "mem" {

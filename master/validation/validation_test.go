@@ -1,8 +1,5 @@
 package validation
 
-// Goal: everything that can be wrong in a call or a task alone is found, and named in the error.
-// Method: one valid message, and rows that each make it wrong in one way.
-
 import (
 	"math"
 	"strings"
@@ -15,6 +12,8 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 )
 
+// TestCall checks that each type of scheduler call is rejected if a required field is missing or
+// invalid, and that the error names the field.
 func TestCall(t *testing.T) {
 	id := ids.FrameworkID("f").Proto()
 	for n, name := range scheduler.Call_Type_name {
@@ -23,7 +22,7 @@ func TestCall(t *testing.T) {
 		switch call.GetType() {
 		case scheduler.Call_UNKNOWN, scheduler.Call_TEARDOWN, scheduler.Call_REVIVE, scheduler.Call_SUPPRESS:
 			if err != nil {
-				t.Errorf("%s: %v, but it needs nothing", name, err)
+				t.Errorf("%s: %v, but this type requires no payload", name, err)
 			}
 		default:
 			if want := strings.ToLower(name) + " is missing"; err == nil || !strings.HasPrefix(err.Error(), want) {
@@ -32,7 +31,7 @@ func TestCall(t *testing.T) {
 		}
 		call.FrameworkId = nil
 		if call.GetType() != scheduler.Call_SUBSCRIBE && Call(call) == nil {
-			t.Errorf("%s: right without a framework id", name)
+			t.Errorf("%s: accepted without a framework ID", name)
 		}
 	}
 	for want, call := range map[string]*scheduler.Call{
@@ -60,6 +59,8 @@ func TestCall(t *testing.T) {
 	}
 }
 
+// TestParts checks the validation of a task's environment, secrets, container, checks and durations.
+// Each row sets one part of an otherwise empty TaskInfo.
 func TestParts(t *testing.T) {
 	env := func(v *v1.Environment_Variable) func(*v1.TaskInfo) {
 		v.Name = proto.String("V")
@@ -79,9 +80,9 @@ func TestParts(t *testing.T) {
 	health := func(h *v1.HealthCheck) func(*v1.TaskInfo) { return func(t *v1.TaskInfo) { t.HealthCheck = h } }
 	command := func(value *string) *v1.CommandInfo { return &v1.CommandInfo{Value: value} }
 	for _, row := range []struct {
-		name string
-		make func(*v1.TaskInfo)
-		want string // what the error has in it; empty: none
+		name   string
+		modify func(*v1.TaskInfo)
+		want   string // substring of the expected error; empty if the task is valid
 	}{
 		{"nothing", func(*v1.TaskInfo) {}, ""},
 		{"value", env(&v1.Environment_Variable{Value: proto.String("x")}), ""},
@@ -93,8 +94,8 @@ func TestParts(t *testing.T) {
 		{"secret without value", secret(&v1.Secret{Type: v1.Secret_VALUE.Enum()}), "must have a value"},
 		{"secret without reference", secret(&v1.Secret{Type: v1.Secret_REFERENCE.Enum()}), "must have a reference"},
 		{"secret of unknown type", secret(&v1.Secret{}), "unknown type"},
-		{"volume of two origins", volume(&v1.Volume{HostPath: proto.String("/a"), Source: &v1.Volume_Source{}}), "exactly one"},
-		{"volume of none", volume(&v1.Volume{}), "exactly one"},
+		{"volume with two origins", volume(&v1.Volume{HostPath: proto.String("/a"), Source: &v1.Volume_Source{}}), "exactly one"},
+		{"volume without an origin", volume(&v1.Volume{}), "exactly one"},
 		{"host path", volume(&v1.Volume{HostPath: proto.String("/a")}), ""},
 		{"volume with a secret", volume(&v1.Volume{Source: &v1.Volume_Source{
 			Type:   v1.Volume_Source_SECRET.Enum(),
@@ -103,8 +104,8 @@ func TestParts(t *testing.T) {
 		{"volume with an empty secret", volume(&v1.Volume{Source: &v1.Volume_Source{
 			Type: v1.Volume_Source_SECRET.Enum(), Secret: &v1.Secret{Type: v1.Secret_REFERENCE.Enum()},
 		}}), "must have a reference"},
-		{"source not described", volume(&v1.Volume{Source: &v1.Volume_Source{Type: v1.Volume_Source_SANDBOX_PATH.Enum()}}), "is missing"},
-		{"source described", volume(&v1.Volume{Source: &v1.Volume_Source{
+		{"source without its payload", volume(&v1.Volume{Source: &v1.Volume_Source{Type: v1.Volume_Source_SANDBOX_PATH.Enum()}}), "is missing"},
+		{"source with its payload", volume(&v1.Volume{Source: &v1.Volume_Source{
 			Type: v1.Volume_Source_SANDBOX_PATH.Enum(), SandboxPath: &v1.Volume_Source_SandboxPath{},
 		}}), ""},
 		{"docker", func(t *v1.TaskInfo) { t.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_DOCKER.Enum()} }, "no field docker"},
@@ -114,25 +115,27 @@ func TestParts(t *testing.T) {
 			}}
 		}, "can't be set"},
 		{"health without type", health(&v1.HealthCheck{}), "health_check: type UNKNOWN is unknown"},
-		{"health of a command alone", health(&v1.HealthCheck{Command: command(proto.String("x"))}), ""},
-		{"health of a request alone", health(&v1.HealthCheck{Http: &v1.HealthCheck_HTTPCheckInfo{}}), ""},
-		{"health of a port alone", health(&v1.HealthCheck{Tcp: &v1.HealthCheck_TCPCheckInfo{}}), ""},
-		{"health of two kinds", health(&v1.HealthCheck{Command: command(proto.String("x")), Http: &v1.HealthCheck_HTTPCheckInfo{}}), "UNKNOWN"},
+		{"health type inferred from command", health(&v1.HealthCheck{Command: command(proto.String("x"))}), ""},
+		{"health type inferred from http", health(&v1.HealthCheck{Http: &v1.HealthCheck_HTTPCheckInfo{}}), ""},
+		{"health type inferred from tcp", health(&v1.HealthCheck{Tcp: &v1.HealthCheck_TCPCheckInfo{}}), ""},
+		{"ambiguous health", health(&v1.HealthCheck{Command: command(proto.String("x")), Http: &v1.HealthCheck_HTTPCheckInfo{}}), "UNKNOWN"},
 		{"health command missing", health(&v1.HealthCheck{Type: v1.HealthCheck_COMMAND.Enum()}), "missing"},
 		{"health command empty", health(&v1.HealthCheck{Type: v1.HealthCheck_COMMAND.Enum(), Command: command(nil)}), "no value"},
 		{"health command", health(&v1.HealthCheck{Type: v1.HealthCheck_COMMAND.Enum(), Command: command(proto.String("x"))}), ""},
 		{"health scheme", health(&v1.HealthCheck{Http: &v1.HealthCheck_HTTPCheckInfo{Scheme: proto.String("ftp")}}), "ftp"},
-		{"health path", health(&v1.HealthCheck{Type: v1.HealthCheck_HTTP.Enum(), Http: &v1.HealthCheck_HTTPCheckInfo{Path: proto.String("x")}}), "slash"},
-		{"health time", health(&v1.HealthCheck{
+		{"health path", health(&v1.HealthCheck{
+			Type: v1.HealthCheck_HTTP.Enum(), Http: &v1.HealthCheck_HTTPCheckInfo{Path: proto.String("x")},
+		}), "slash"},
+		{"health delay is NaN", health(&v1.HealthCheck{
 			Type: v1.HealthCheck_TCP.Enum(), Tcp: &v1.HealthCheck_TCPCheckInfo{}, DelaySeconds: proto.Float64(math.NaN()),
 		}), "negative"},
-		{"check time", func(t *v1.TaskInfo) {
+		{"negative check timeout", func(t *v1.TaskInfo) {
 			t.Check = &v1.CheckInfo{Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{}, TimeoutSeconds: proto.Float64(-1)}
 		}, "check: a duration of -1 s"},
 		{"completion time", func(t *v1.TaskInfo) { t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(-1)} }, "negative"},
 	} {
 		info := &v1.TaskInfo{}
-		row.make(info)
+		row.modify(info)
 		InferHealthCheck(info)
 		var err error
 		for _, check := range []func(*v1.TaskInfo) error{
