@@ -134,7 +134,7 @@ func variableName(prefix, id string) string {
 // build of mezzo may produce different bytes, which only causes a harmless extra write.
 func encode(m proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(m)
-	if err != nil { // Only invalid UTF-8 can cause this, and calls that contain it are rejected earlier.
+	if err != nil { // Only invalid UTF-8 can cause this, so callers must reject such strings first.
 		panic(fmt.Sprintf("encode %T: %v", m, err))
 	}
 	if b == nil {
