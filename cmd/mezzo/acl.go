@@ -14,7 +14,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// aclCommand explains what the files of --acls and --credentials allow, without a master.
+// aclCommand returns `mezzo acl`, which evaluates the --acls and --credentials files offline, so
+// that an operator can check them without a running master.
 func aclCommand(p process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "acl", Short: "Try out who may do what",
@@ -60,7 +61,8 @@ func aclTest(p process) *cobra.Command {
 	return c
 }
 
-// loadPolicy reads the rules and the access level of a principal.
+// loadPolicy reads the rules and credentials files; either path may be empty. It returns the
+// principal as a Caller with its access level, and the policy that the rules define.
 func loadPolicy(rules, credentials, principal string) (access.Caller, *access.Policy, error) {
 	caller := access.Caller{Principal: principal}
 	var parsed *access.Rules

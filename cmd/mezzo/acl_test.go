@@ -8,6 +8,7 @@ import (
 	"testing"
 )
 
+// TestACL checks the exit code and the output of `mezzo acl test` and `mezzo acl actions`.
 func TestACL(t *testing.T) {
 	dir := t.TempDir()
 	rules, credentials := filepath.Join(dir, "acls"), filepath.Join(dir, "credentials")
@@ -22,7 +23,7 @@ func TestACL(t *testing.T) {
 	for _, row := range []struct {
 		args string
 		code int
-		says string
+		want string
 	}{
 		{"test --acls=" + rules + " ann run_tasks root", 1, `ann may not run_tasks for users "root": rule 1 of run_tasks decides`},
 		{"test --acls=" + rules + " ann run_tasks joe", 0, "no rule matches, and the rules are permissive"},
@@ -32,9 +33,12 @@ func TestACL(t *testing.T) {
 		{"actions", 0, "run_tasks"},
 	} {
 		var out bytes.Buffer
-		code := run(process{args: append([]string{"mezzo", "acl"}, strings.Fields(row.args)...), stdout: &out, stderr: &out, stdin: strings.NewReader("")})
-		if code != row.code || !strings.Contains(out.String(), row.says) {
-			t.Errorf("mezzo acl %s: %d %s, want %d with %q", row.args, code, out.String(), row.code, row.says)
+		code := run(process{
+			args:   append([]string{"mezzo", "acl"}, strings.Fields(row.args)...),
+			stdout: &out, stderr: &out, stdin: strings.NewReader(""),
+		})
+		if code != row.code || !strings.Contains(out.String(), row.want) {
+			t.Errorf("mezzo acl %s: %d %s, want %d with %q", row.args, code, out.String(), row.code, row.want)
 		}
 	}
 }

@@ -29,6 +29,9 @@ import (
 	"mezzo/isolator/projquota"
 )
 
+// newAgent returns the agent daemon with its flags registered. name is how it was invoked, such as
+// "mezzo agent" or "mesos-agent". When the daemon runs, it validates its flags, obtains a
+// certificate if it uses TLS, connects to containerd, and then runs the agent.
 func newAgent(p process, name string) *service {
 	s := newService(p, name, "Run an agent. It runs the tasks of one machine.")
 	cfg := agent.Default()
@@ -59,7 +62,7 @@ func newAgent(p process, name string) *service {
 	s.flags.Bool(&cfg.Strict, "strict",
 		"Refuse to start if part of the agent's saved state is damaged. With --no-strict, the agent starts "+
 			"without that part.")
-	agentTuning(s.flags, &cfg)
+	commonAgentFlags(s.flags, &cfg)
 	guardFlags(s.flags, &cfg.Guard)
 	s.flags.Path(&cfg.Guard.Credentials, "http_credentials",
 		"File with the logins that this agent accepts, in the format of the master's --credentials. The "+
@@ -71,9 +74,9 @@ func newAgent(p process, name string) *service {
 		"File with the secret key that signs the executors' tokens, at least 32 bytes. Without it, the agent "+
 			"creates a key.")
 	node.add(s.flags)
-	addFetcher(s.flags, &cfg.Fetch)
+	fetcherFlags(s.flags, &cfg.Fetch)
 	s.run = func(ctx context.Context, log *slog.Logger) error {
-		detector, err := detect(masters, log)
+		detector, err := newDetector(masters, log)
 		if err != nil {
 			return err
 		}
@@ -83,23 +86,23 @@ func newAgent(p process, name string) *service {
 		if err := secure.readSite(log); err != nil {
 			return err
 		}
-		open.settle(s.flags, authority.Agent, cfg.WorkDir, &secure, &cfg.Guard)
-		open.settleUsers(s.flags, &node)
+		open.resolve(s.flags, authority.Agent, cfg.WorkDir, &secure, &cfg.Guard)
+		open.resolveUserNamespaces(s.flags, &node)
 		if warning := open.warning(cfg.Guard); warning != "" {
 			log.Warn(warning)
 		}
 		check := cfg
-		if check.Library == libraryFound {
-			check.Library = "" // it is looked for later
+		if check.Library == libraryAuto {
+			check.Library = "" // not a path; findLibrary resolves it later
 		}
-		if err := check.Validate(); err != nil { // joining may take long
+		if err := check.Validate(); err != nil { // fail early, because joining can take a long time
 			return fmt.Errorf("configure agent: %w", err)
 		}
-		if _, err := os.Stat(identityDir(cfg.WorkDir, authority.Agent)); secure.on && !secure.canJoin(authority.Agent) && err != nil {
+		if _, err := os.Stat(identityDir(cfg.WorkDir, authority.Agent)); secure.enabled && !secure.canJoin(authority.Agent) && err != nil {
 			return fmt.Errorf("this machine has not joined the cluster: add the --join=… that `sudo mezzo token agent` prints on a master. "+
 				"If the masters run open, start it with --insecure: %w", errs.Invalid)
 		}
-		joined, err := secure.agent(ctx, cfg, detector, log)
+		joined, err := secure.setUpAgent(ctx, cfg, detector, log)
 		if err != nil {
 			return err
 		}
@@ -107,8 +110,8 @@ func newAgent(p process, name string) *service {
 		if err != nil {
 			return err
 		}
-		a, err := m.agent(ctx, cfg, agentDeps{
-			detector: detector, flags: s.flags.Values(), loud: s.loud, logFile: s.logFile(),
+		a, err := m.newAgent(ctx, cfg, agentDeps{
+			detector: detector, flags: s.flags.Values(), logLevel: s.logLevel, logFile: s.logFile(),
 			joined: joined, site: secure.site, plain: secure.plain, owner: -1,
 		})
 		if err != nil {
@@ -119,8 +122,8 @@ func newAgent(p process, name string) *service {
 	return s
 }
 
-// agentTuning adds the flags that `mezzo agent` and `mezzo local` have in common.
-func agentTuning(s *flags.Set, c *agent.Config) {
+// commonAgentFlags adds the flags that `mezzo agent` and `mezzo local` have in common.
+func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.String(&c.Resources, "resources",
 		"Resources to offer, as \"cpus:4;mem:1024;ports:[31000-32000]\" or JSON. The agent measures CPUs, "+
 			"memory, disk and ports that you don't list.")
@@ -136,7 +139,7 @@ func agentTuning(s *flags.Set, c *agent.Config) {
 	s.Duration(&c.GCDelay, "gc_delay",
 		"How long to keep the sandbox of an ended task while the disk is empty. The fuller the disk, the "+
 			"sooner sandboxes are removed.")
-	fraction(s, &c.GCDiskHeadroom, "gc_disk_headroom",
+	fractionFlag(s, &c.GCDiskHeadroom, "gc_disk_headroom",
 		"Fraction of the disk, between 0 and 1, to keep free of old sandboxes.")
 	s.Duration(&c.DiskWatchInterval, "disk_watch_interval", "Time between two checks for sandboxes to remove.")
 	s.String(&c.ResourceEstimator, "resource_estimator",
@@ -145,7 +148,7 @@ func agentTuning(s *flags.Set, c *agent.Config) {
 		"Shortest time between two changes of these revocable resources.")
 	s.Duration(&c.SlackWindow, "slack_window",
 		"How far back the estimate of idle CPUs looks. For each task, it takes the highest use in this time.")
-	fraction(s, &c.SlackMargin, "slack_margin",
+	fractionFlag(s, &c.SlackMargin, "slack_margin",
 		"Fraction of the machine's CPUs, between 0 and 1, that is never offered as revocable.")
 	s.String(&c.QoSController, "qos_controller",
 		"\"pressure\" first throttles and then evicts tasks on revocable resources when they slow down other "+
@@ -159,8 +162,8 @@ func agentTuning(s *flags.Set, c *agent.Config) {
 		"How long an executor may take to subscribe after its container started.")
 	s.Duration(&c.ExecutorReregistrationTimeout, "executor_reregistration_timeout",
 		"How long an executor may take to subscribe again after the agent restarted.")
-	environment(s, &c.ExecutorEnvironment)
-	c.Library = libraryFound
+	environmentFlag(s, &c.ExecutorEnvironment)
+	c.Library = libraryAuto
 	s.Path(&c.Library, "libmesos",
 		"Path of libmesos.so, the library that executors and tasks on the JVM load. \"auto\" looks for it "+
 			"beside this program, in ../lib, in /usr/local/lib and in /usr/lib. Empty: no library.")
@@ -177,8 +180,8 @@ func agentTuning(s *flags.Set, c *agent.Config) {
 		"Number of ended tasks to remember for each framework.")
 }
 
-// environment adds the flag for the environment variables of executors and tasks.
-func environment(s *flags.Set, to *map[string]string) {
+// environmentFlag adds the flag for the environment variables of executors and tasks.
+func environmentFlag(s *flags.Set, to *map[string]string) {
 	text := ""
 	s.Var("executor_environment_variables",
 		"Environment variables for executors and tasks, as JSON: {\"LANG\":\"C.UTF-8\"}. Variables of the "+
@@ -199,8 +202,8 @@ func environment(s *flags.Set, to *map[string]string) {
 		}, func() string { return text })
 }
 
-// fraction adds a flag whose value is a number between 0 and 1. agent.Config checks the range.
-func fraction(s *flags.Set, to *float64, name, help string) {
+// fractionFlag adds a flag whose value is a number between 0 and 1. agent.Config checks the range.
+func fractionFlag(s *flags.Set, to *float64, name, help string) {
 	s.Var(name, help, func(v string) error {
 		n, err := strconv.ParseFloat(v, 64)
 		if err != nil {
@@ -211,15 +214,16 @@ func fraction(s *flags.Set, to *float64, name, help string) {
 	}, func() string { return strconv.FormatFloat(*to, 'g', -1, 64) })
 }
 
-func detect(masters string, log *slog.Logger) (election.Detector, error) {
+// newDetector returns the leader detector for the value of --master.
+func newDetector(masters string, log *slog.Logger) (election.Detector, error) {
 	if masters == "" {
 		return nil, fmt.Errorf("--master is missing: set it to the master's host:port, or to zk://host:port/path: %w", errs.Invalid)
 	}
 	return election.NewDetector(masters, election.Config{Log: log})
 }
 
-// addFetcher adds the fetcher's flags.
-func addFetcher(s *flags.Set, c *fetch.Config) {
+// fetcherFlags adds the flags of the fetcher, which downloads a task's URIs into its sandbox.
+func fetcherFlags(s *flags.Set, c *fetch.Config) {
 	c.CacheBytes, c.Stall = 2<<30, time.Minute
 	s.Bytes(&c.CacheBytes, "fetcher_cache_size", "Largest size of the cache of fetched files.")
 	s.Path(&c.CacheDir, "fetcher_cache_dir",
@@ -237,31 +241,35 @@ func addFetcher(s *flags.Set, c *fetch.Config) {
 type agentDeps struct {
 	detector election.Detector  // finds the leading master
 	flags    map[string]string  // flag values for the API to show, without secrets
-	loud     *loglevel.Level    // lets operators change the log level while the agent runs
+	logLevel *loglevel.Level    // lets operators change the log level while the agent runs
 	logFile  string             // served by the API; empty if there is none
 	joined   *enroll.Machine    // the machine's certificate; nil if the agent does not use TLS
 	site     *site.Certificates // certificates from the site's own authority; may be nil
 	plain    channel.Networks   // clients that may connect without TLS
-	owner    int                // see forAdministrators
-	// user names the users of this machine that need no login; see channel.Config.
+	owner    int                // additional UID that may use the admin socket, or -1; see adminListener
+	// user returns the name of the local user behind a connection if that user needs no login; see
+	// channel.Config. Only `mezzo local` sets it.
 	user func(net.Conn) string
 }
 
-func (m *machine) agent(ctx context.Context, cfg agent.Config, d agentDeps) (*agent.Agent, error) {
+// newAgent creates an agent that runs its containers on m. The caller must call Run on it.
+func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (*agent.Agent, error) {
 	library, err := findLibrary(cfg.Library)
 	if err != nil {
 		return nil, err
 	}
 	cfg.Library = library
-	var a *agent.Agent // set before anything calls progress: images are fetched only for launches
+	// The agent and its containerizer refer to each other. a is set before progress is first
+	// called, because images are only pulled when the agent launches a container.
+	var a *agent.Agent
 	progress := func(id ids.ContainerID, p images.Progress) { a.Progress(id, p) }
-	containers, err := m.containers(cfg.WorkDir, progress)
+	containers, err := m.newContainerizer(cfg.WorkDir, progress)
 	if err != nil {
 		return nil, err
 	}
 	deps := agent.Deps{
-		Log: m.log, LogLevel: d.loud, LogFile: d.logFile, Containers: containers, Images: m.images,
-		Detector: d.detector, Flags: d.flags, Version: versionInfo(), Local: forAdministrators(d.owner),
+		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images,
+		Detector: d.detector, Flags: d.flags, Version: versionInfo(), Local: adminListener(d.owner),
 	}
 	if d.joined != nil {
 		deps.Identity, deps.Plain, deps.User, deps.TokenKeys = d.joined.Identity, d.plain, d.user, d.joined.TokenKeys

@@ -12,10 +12,13 @@ import (
 	"mezzo/cli"
 )
 
-// background implements cli.Deps.Background. The new process does not inherit this
-// process's files, so that neither the terminal nor a shell that reads the output waits
-// for its end.
-func background(args []string, stdin []byte) error {
+// startInBackground implements cli.Deps.Background. It re-executes this binary with args in a new
+// session, and returns once the child prints cli.StartedLine. If the child exits first, its output
+// becomes the error.
+//
+// The child does not inherit our standard streams. Otherwise the terminal, or a shell that captures
+// our output, would wait for the child to exit.
+func startInBackground(args []string, stdin []byte) error {
 	read, write, err := os.Pipe()
 	if err != nil {
 		return err
@@ -33,7 +36,7 @@ func background(args []string, stdin []byte) error {
 	var output []string
 	for lines := bufio.NewScanner(read); lines.Scan(); {
 		if lines.Text() == cli.StartedLine {
-			return nil // it is reparented when this process ends
+			return nil // no Wait: the child is reparented when this process exits
 		}
 		output = append(output, strings.TrimPrefix(lines.Text(), "mezzo: "))
 	}

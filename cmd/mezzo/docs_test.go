@@ -1,7 +1,5 @@
 package main
 
-// Each command line in README and docs must parse. test/commands also runs some of them.
-
 import (
 	"bytes"
 	"os"
@@ -11,8 +9,12 @@ import (
 	"testing"
 )
 
-var typed = regexp.MustCompile(`(?m)^ {4}(?:\$ )?(?:sudo )?(?:bin/)?mezzo (.*)$`)
+// commandLinePattern matches a mezzo command in an indented Markdown code block and captures its
+// arguments.
+var commandLinePattern = regexp.MustCompile(`(?m)^ {4}(?:\$ )?(?:sudo )?(?:bin/)?mezzo (.*)$`)
 
+// TestDocs checks that the mezzo command lines in the README and the docs parse. It does not run
+// them; test/commands runs some.
 func TestDocs(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
@@ -29,20 +31,20 @@ func TestDocs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range typed.FindAllStringSubmatch(string(text), -1) {
+		for _, m := range commandLinePattern.FindAllStringSubmatch(string(text), -1) {
 			lines++
-			if why := understood(words(m[1])); why != "" {
+			if why := checkCommandLine(splitWords(m[1])); why != "" {
 				t.Errorf("%s: mezzo %s: %s", filepath.Base(page), m[1], why)
 			}
 		}
 	}
 	if lines < 20 {
-		t.Errorf("%d lines were found", lines)
+		t.Errorf("found %d command lines in the docs, want at least 20", lines)
 	}
 }
 
-// understood returns what is wrong with a command line; "" if nothing.
-func understood(args []string) string {
+// checkCommandLine returns the reason why args is not a valid command line, or "" if it is valid.
+func checkCommandLine(args []string) string {
 	var out bytes.Buffer
 	root := rootCommand(process{args: args, stdout: &out, stderr: &out})
 	c, rest, err := root.Find(args)
@@ -52,9 +54,9 @@ func understood(args []string) string {
 	if c == root {
 		return "has no command"
 	}
-	if c.DisableFlagParsing { // a daemon
-		known := c.ValidArgsFunction
-		names, _ := known(c, nil, "")
+	if c.DisableFlagParsing { // daemons parse their own flags, so get the names from shell completion
+		complete := c.ValidArgsFunction
+		names, _ := complete(c, nil, "")
 		for _, a := range rest {
 			name, _, _ := strings.Cut(strings.TrimPrefix(a, "--no-"), "=")
 			name = "--" + strings.TrimPrefix(name, "--") + "="
@@ -79,11 +81,11 @@ func understood(args []string) string {
 	return ""
 }
 
-// words splits a line like a shell. It drops comments and "…", which stands for more words.
-func words(line string) (all []string) {
+// splitWords splits a line like a shell. It drops comments and "…", which stands for more words.
+func splitWords(line string) (all []string) {
 	var word strings.Builder
 	inWord, quote := false, rune(0)
-	end := func() {
+	endWord := func() {
 		if inWord && word.String() != "…" {
 			all = append(all, word.String())
 		}
@@ -99,15 +101,15 @@ func words(line string) (all []string) {
 		case r == '\'' || r == '"':
 			quote, inWord = r, true
 		case r == '#' && !inWord:
-			end()
+			endWord()
 			return all
 		case r == ' ' || r == '\t':
-			end()
+			endWord()
 		default:
 			inWord = true
 			word.WriteRune(r)
 		}
 	}
-	end()
+	endWord()
 	return all
 }

@@ -1,5 +1,9 @@
 package main
 
+// This file handles the first start of a closed cluster, which requires certificates and logins
+// (see openConfig). One master founds the cluster by creating its certificate authority. All other
+// machines join and have their certificates signed by that authority.
+
 import (
 	"context"
 	"crypto/tls"
@@ -16,17 +20,21 @@ import (
 	"mezzo/master"
 )
 
-// probeTimeout is how long another master may take to answer whether it has a certificate.
+// probeTimeout limits how long probeTLS waits for another master.
 const probeTimeout = 2 * time.Second
 
-// errMustJoin ends the errors of a master whose cluster gets its authority from another master.
+// errMustJoin means that this master must join through another master instead of creating an
+// authority. Its text is worded to complete the message that wraps it.
 var errMustJoin = fmt.Errorf("start this master with the --join=… that it prints: %w", errs.Invalid)
 
-// mayFound returns an error if a master that has no certificate and no join token must not make an
-// authority. A second authority in a cluster would split it: its machines could not talk to each
-// other. So only the first master of the list makes one, and only if no other has one.
-func (s *secureConfig) mayFound(ctx context.Context, c *master.Config, r *replicaConfig, open bool) error {
-	if _, err := os.Stat(identityDir(c.WorkDir, authority.Master)); !s.on || s.join != "" || err == nil {
+// checkMayCreateAuthority returns an error if this master is about to create a certificate authority
+// but must not. It returns nil if the master does not use TLS, or already has a certificate or a
+// join token. open is true if the master runs with --insecure.
+//
+// A second authority would split the cluster into machines that don't trust each other. Therefore
+// only the first master in --masters creates one, and only if no other master already serves TLS.
+func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Config, r *replicaConfig, open bool) error {
+	if _, err := os.Stat(identityDir(c.WorkDir, authority.Master)); !s.enabled || s.joinToken != "" || err == nil {
 		return nil
 	}
 	if r.masters == "" {
@@ -37,7 +45,7 @@ func (s *secureConfig) mayFound(ctx context.Context, c *master.Config, r *replic
 		}
 		return nil
 	}
-	all, own, err := peers(r.masters, c)
+	all, own, err := parseMasters(r.masters, c)
 	if err != nil {
 		return err
 	}
@@ -45,10 +53,10 @@ func (s *secureConfig) mayFound(ctx context.Context, c *master.Config, r *replic
 		if other == own {
 			continue
 		}
-		switch secure, answers := probe(ctx, other); {
-		case secure:
+		switch usesTLS, reachable := probeTLS(ctx, other); {
+		case usesTLS:
 			return fmt.Errorf("the cluster has an authority already: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
-		case answers && !open:
+		case reachable && !open:
 			return fmt.Errorf("%s is open, so this master could not talk to it if it were closed: "+
 				"start it with --insecure, too, or close all masters as docs/closing.md says: %w", other, errs.Invalid)
 		}
@@ -60,8 +68,9 @@ func (s *secureConfig) mayFound(ctx context.Context, c *master.Config, r *replic
 	return nil
 }
 
-// probe asks whether a server uses TLS; answers is false if there is none.
-func probe(ctx context.Context, addr string) (secure, answers bool) {
+// probeTLS reports whether the server at addr completes a TLS handshake, and whether it accepts a
+// TCP connection at all.
+func probeTLS(ctx context.Context, addr string) (usesTLS, reachable bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	plain, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -73,9 +82,10 @@ func probe(ctx context.Context, addr string) (secure, answers bool) {
 	return c.HandshakeContext(ctx) == nil, true
 }
 
-// credentialsFile returns the file with the logins of a closed master whose operator names no other.
-// It makes the file if there is none, so that logins can be added while the master runs.
-func credentialsFile(workDir string) (string, error) {
+// ensureCredentialsFile returns the path of the credentials file that a closed master uses if
+// --credentials is not set. If the file is missing, it creates one without logins, so that the
+// operator can add logins while the master runs.
+func ensureCredentialsFile(workDir string) (string, error) {
 	if err := os.MkdirAll(workDir, 0o711); err != nil {
 		return "", fmt.Errorf("open work_dir: %w", err)
 	}
@@ -94,10 +104,12 @@ func credentialsFile(workDir string) (string, error) {
 	return path, nil
 }
 
-// welcome prints how machines, people and frameworks get into the cluster that this master, at the
-// address own, founded. masters is the list of all masters, if there is one.
-// The journal of systemd gets no join tokens, because more users than root may read it.
-func welcome(w io.Writer, c *master.Config, own, masters string, journal bool) error {
+// printWelcome prints how to add machines, users and frameworks to a newly founded cluster. own is
+// this master's address, and masters is the value of --masters, which may be empty.
+//
+// journal is true if the output goes to the systemd journal. The join tokens are then omitted,
+// because users other than root may be able to read the journal.
+func printWelcome(w io.Writer, c *master.Config, own, masters string, journal bool) error {
 	agents, all := own, own+",HOST2:5050,HOST3:5050"
 	if masters != "" {
 		agents, all = masters, masters

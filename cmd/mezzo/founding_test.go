@@ -1,7 +1,6 @@
 package main
 
-// Goal: a master that nobody prepared anything for makes a closed cluster, says how to get in, and is
-// the only one to make an authority. Method: real masters, started as a newcomer would.
+// These tests start real masters in empty work directories, as a first-time user would.
 
 import (
 	"context"
@@ -14,8 +13,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// answerOf returns the status with which a master answers a caller without a login, 0 if it doesn't.
-func answerOf(t *testing.T, addr string) int {
+// anonymousStatus returns the HTTP status of GET /state without a login, or 0 if the request fails.
+func anonymousStatus(t *testing.T, addr string) int {
 	t.Helper()
 	resp, err := http.Get("http://" + addr + "/state")
 	if err != nil {
@@ -25,12 +24,15 @@ func answerOf(t *testing.T, addr string) int {
 	return resp.StatusCode
 }
 
+// TestFounding checks that a master without security flags requires logins and prints how to join
+// its cluster. Other masters and agents without a join token must exit with a helpful error, and
+// must not create an authority of their own.
 func TestFounding(t *testing.T) {
 	addr, port := freeAddr(t)
 	second, secondPort := freeAddr(t)
 	dir := t.TempDir()
-	first := start(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+dir)
-	testenv.Until(t, "the master asks for a login", func() bool { return answerOf(t, addr) == http.StatusUnauthorized })
+	first := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+dir)
+	testenv.Until(t, "the master asks for a login", func() bool { return anonymousStatus(t, addr) == http.StatusUnauthorized })
 	greeting := first.stdout.String()
 	for _, want := range []string{
 		"mezzo agent --master=" + addr + " --join=mezzo-agent-", "mezzo master --masters=" + addr + ",HOST2:5050,HOST3:5050 --join=mezzo-master-",
@@ -47,40 +49,43 @@ func TestFounding(t *testing.T) {
 		{"agent --master=" + addr, "`sudo mezzo token agent`"},
 	} {
 		work := t.TempDir()
-		r := start(t, nil, append(strings.Fields("mezzo "+row.args), "--ip=127.0.0.1", "--port="+secondPort, "--work_dir="+work)...)
+		r := startDaemon(t, nil, append(strings.Fields("mezzo "+row.args), "--ip=127.0.0.1", "--port="+secondPort, "--work_dir="+work)...)
 		if code := r.wait(t); code != 1 || !strings.Contains(r.stderr.String(), row.want) {
 			t.Errorf("mezzo %s: exit code %d, want %q; stderr:\n%s", row.args, code, row.want, r.stderr.String())
 		}
 		if _, err := os.Stat(filepath.Join(work, "identity")); err == nil {
-			t.Errorf("mezzo %s made an identity", row.args)
+			t.Errorf("mezzo %s created an identity directory", row.args)
 		}
 	}
-	if code := first.end(t); code != 0 {
+	if code := first.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, first.stderr.String())
 	}
-	// It is closed after a restart, too, and does not show the tokens again.
-	first = start(t, nil, "mesos-master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+dir)
-	testenv.Until(t, "the master asks for a login again", func() bool { return answerOf(t, addr) == http.StatusUnauthorized })
-	if first.end(t); first.stdout.String() != "" {
+	// The master still requires logins after a restart, even as mesos-master, which is open by
+	// default. It does not print the tokens again.
+	first = startDaemon(t, nil, "mesos-master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+dir)
+	testenv.Until(t, "the master asks for a login again", func() bool { return anonymousStatus(t, addr) == http.StatusUnauthorized })
+	if first.stop(t); first.stdout.String() != "" {
 		t.Errorf("the second start prints %s", first.stdout.String())
 	}
 }
 
-// TestJournal: join tokens don't get into the journal of systemd.
+// TestJournal checks that a master does not print join tokens to the systemd journal.
 func TestJournal(t *testing.T) {
 	addr, port := freeAddr(t)
-	r := start(t, []string{"JOURNAL_STREAM=8:1"}, "mezzo", "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+t.TempDir())
-	testenv.Until(t, "the master asks for a login", func() bool { return answerOf(t, addr) == http.StatusUnauthorized })
-	r.end(t)
-	if text := r.stdout.String() + r.stderr.String(); strings.Contains(text, "--join=mezzo") || !strings.Contains(text, "sudo mezzo token agent") {
-		t.Errorf("the journal gets\n%s", text)
+	r := startDaemon(t, []string{"JOURNAL_STREAM=8:1"}, "mezzo", "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+t.TempDir())
+	testenv.Until(t, "the master asks for a login", func() bool { return anonymousStatus(t, addr) == http.StatusUnauthorized })
+	r.stop(t)
+	if text := r.stdout.String() + r.stderr.String(); strings.Contains(text, "--join=mezzo") ||
+		!strings.Contains(text, "sudo mezzo token agent") {
+		t.Errorf("want a hint at `mezzo token agent` and no join token, got:\n%s", text)
 	}
 }
 
-// TestOpenMaster: a master under the name that Mesos gave it lets everybody in, and warns.
+// TestOpenMaster checks that a master invoked as mesos-master requires no login, and warns about
+// that in its log and on its web page.
 func TestOpenMaster(t *testing.T) {
 	addr, port := freeAddr(t)
-	r := start(t, nil, "mesos-master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+t.TempDir())
+	r := startDaemon(t, nil, "mesos-master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+t.TempDir())
 	r.get(t, addr, "/state", &struct{}{})
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+addr+"/", nil)
 	if err != nil {
@@ -101,5 +106,5 @@ func TestOpenMaster(t *testing.T) {
 			t.Errorf("the %s does not warn:\n%s", place, text)
 		}
 	}
-	r.end(t)
+	r.stop(t)
 }

@@ -22,8 +22,8 @@ func guardFlags(s *flags.Set, c *guard.Config) {
 	s.Bool(&c.JSONP, "allow_jsonp", "Support the parameter jsonp. Any web site that a user visits can then read what the API shows.")
 }
 
-// openAudit returns the logger of changes and refusals: lines of JSON in a file of their own,
-// or nil if path is empty. Then they are part of the process's log.
+// openAudit opens the audit log, which records changes and rejected requests as JSON lines. It
+// returns nil if path is empty; the master then writes these records to its regular log.
 func openAudit(path string) (*slog.Logger, error) {
 	if path == "" {
 		return nil, nil
@@ -35,8 +35,9 @@ func openAudit(path string) (*slog.Logger, error) {
 	return slog.New(slog.NewJSONHandler(f, nil)), nil
 }
 
-// forAdministrators returns how a master or an agent opens the socket on which it serves root and
-// the user that runs it, without a login. It serves owner too, unless that is negative.
-func forAdministrators(owner int) func(net.Addr) (net.Listener, error) {
+// adminListener returns the function with which a master or an agent opens its admin socket. This
+// Unix socket requires no login. It admits root, the user that runs the daemon, and the UID owner
+// unless that is negative.
+func adminListener(owner int) func(net.Addr) (net.Listener, error) {
 	return func(a net.Addr) (net.Listener, error) { return socket.Listen(a, owner) }
 }

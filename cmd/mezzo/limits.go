@@ -8,7 +8,8 @@ import (
 	"mezzo/master"
 )
 
-// limitFlags adds the flags that bound what one principal may use of a master.
+// limitFlags adds the master's per-principal limits: call rate, frameworks, event streams and
+// memory.
 func limitFlags(s *flags.Set, c *master.Config) {
 	s.Var("rate_limits",
 		"How many calls per second the frameworks of each principal may send, as "+

@@ -28,15 +28,15 @@ import (
 
 // local is the configuration of `mezzo local`: a master and agents in one process.
 type local struct {
-	loud    *loglevel.Level // the current log level; the API can change it
-	logFile string          // the log file that the API serves; empty if there is none
-	p       process         // streams and environment of this process
-	master  master.Config   // the master's settings
-	agent   agent.Config    // settings common to all agents; agentConfig adds the individual ones
-	node    nodeConfig      // settings for containers and images, shared by all agents
-	agents  int             // how many agents to start
-	workDir string          // directory for the files of the master and all agents
-	// hostname is the name that the user chose for master and agents; empty: see localHost.
+	logLevel *loglevel.Level // the current log level; the API can change it
+	logFile  string          // the log file that the API serves; empty if there is none
+	p        process         // streams and environment of this process
+	master   master.Config   // the master's settings
+	agent    agent.Config    // settings common to all agents; agentConfig adds the individual ones
+	node     nodeConfig      // settings for containers and images, shared by all agents
+	agents   int             // how many agents to start
+	workDir  string          // directory for the files of the master and all agents
+	// hostname is the value of --hostname. If it is empty, localHost chooses the agents' names.
 	hostname string
 	set      *flags.Set   // all flags, for the API to show
 	open     openConfig   // whether the cluster is open or closed
@@ -46,11 +46,12 @@ type local struct {
 	owner int
 }
 
+// newLocal returns the `mezzo local` daemon with its flags registered. name is how it was invoked.
 func newLocal(p process, name string) *service {
 	s := newService(p, name, "Run a master and agents in one process, to try mezzo. Its tasks end when it ends.")
 	l := &local{
 		p: p, master: master.Default(), agent: agent.Default(), agents: 1,
-		workDir: "/var/lib/mezzo/local", set: s.flags, owner: sudoer(p.environ),
+		workDir: "/var/lib/mezzo/local", set: s.flags, owner: sudoUID(p.environ),
 	}
 	l.secure.plain = channel.Loopback
 	l.open.add(s.flags, name)
@@ -64,18 +65,20 @@ func newLocal(p process, name string) *service {
 		"Host name to advertise to frameworks and browsers. Without it, and with a loopback --ip, each of "+
 			"several agents has its own IP address as its name: 127.0.0.1, 127.0.0.2, ….")
 	s.flags.Path(&l.workDir, "work_dir", "Directory for everything that the master and the agents store.")
-	masterTuning(s.flags, &l.master)
+	commonMasterFlags(s.flags, &l.master)
 	guardFlags(s.flags, &l.master.Guard)
 	loginFlags(s.flags, &l.master.Guard)
-	agentTuning(s.flags, &l.agent)
+	commonAgentFlags(s.flags, &l.agent)
 	l.node.add(s.flags)
 	s.run = func(ctx context.Context, log *slog.Logger) error {
-		l.loud, l.logFile = s.loud, s.logFile()
+		l.logLevel, l.logFile = s.logLevel, s.logFile()
 		return l.run(ctx, log)
 	}
 	return s
 }
 
+// run locks the work directory, sets up the master's TLS and its single-replica log, and runs the
+// cluster until ctx is canceled.
 func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	if l.agents < 0 || l.agents > 1000 {
 		return fmt.Errorf("--agents=%d: want 0 to 1000: %w", l.agents, errs.Invalid)
@@ -87,7 +90,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	if err := os.MkdirAll(dir, 0o711); err != nil { // users other than root must reach their sandboxes in it
 		return fmt.Errorf("open work_dir: %w", err)
 	}
-	// Take the lock first: a second `mezzo local` would end the containers of this one.
+	// Take the lock first: a second `mezzo local` would destroy the containers of this one.
 	lock, err := dirlock.Take(dir)
 	if err != nil {
 		return fmt.Errorf("open work_dir: %w", err)
@@ -95,16 +98,16 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	defer lock.Close()
 	l.master.WorkDir = filepath.Join(dir, "master")
 	l.master.Hostname = cmp.Or(l.hostname, l.master.Hostname)
-	l.open.settle(l.set, authority.Master, l.master.WorkDir, &l.secure, &l.master.Guard)
-	l.open.settleUsers(l.set, &l.node)
+	l.open.resolve(l.set, authority.Master, l.master.WorkDir, &l.secure, &l.master.Guard)
+	l.open.resolveUserNamespaces(l.set, &l.node)
 	if l.master.Warning = l.open.warning(l.master.Guard); l.master.Warning != "" {
 		log.Warn(l.master.Warning)
 	}
 	deps := master.Deps{
-		Log: log, LogLevel: l.loud, LogFile: l.logFile, Flags: l.set.Values(),
-		Version: versionInfo(), Local: forAdministrators(l.owner),
+		Log: log, LogLevel: l.logLevel, LogFile: l.logFile, Flags: l.set.Values(),
+		Version: versionInfo(), Local: adminListener(l.owner),
 	}
-	dial, err := l.secure.master(ctx, &l.master, "", &deps)
+	dial, err := l.secure.setUpMaster(ctx, &l.master, "", &deps)
 	if err != nil {
 		return err
 	}
@@ -117,45 +120,45 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	if deps.Registrar != nil {
 		go deps.Registrar.Follow(ctx, e.Machines())
 	}
-	return errors.Join(l.lead(ctx, deps, dir), e.Close())
+	return errors.Join(l.runCluster(ctx, deps, dir), e.Close())
 }
 
-// sudoer returns the ID of the user who started this process with sudo, -1 if nobody did.
-func sudoer(environ []string) int {
-	id, err := strconv.Atoi(lookup(environ, "SUDO_UID"))
+// sudoUID returns the ID of the user who started this process with sudo, -1 if nobody did.
+func sudoUID(environ []string) int {
+	id, err := strconv.Atoi(lookupEnv(environ, "SUDO_UID"))
 	if err != nil || os.Geteuid() != 0 {
 		return -1
 	}
 	return id
 }
 
-// lead runs the master, and the agents if there are any.
-func (l *local) lead(ctx context.Context, d master.Deps, dir string) error {
+// runCluster runs the master, and the agents if there are any.
+func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error {
 	m, err := master.New(l.master, d)
 	if err != nil {
 		return err
 	}
 	if d.Registrar != nil {
-		defer l.keepLogin(ctx, d.Registrar, m.Addr(), d.Log)()
+		defer l.maintainLogin(ctx, d.Registrar, m.Addr(), d.Log)()
 	}
 	if l.agents == 0 {
-		l.greet(m.Addr())
+		l.printGreeting(m.Addr())
 		return m.Run(ctx)
 	}
 	machine, err := l.node.open(ctx, dir, d.Log)
 	if err != nil {
 		return err
 	}
-	return errors.Join(l.together(ctx, m, machine, dir), machine.stop(ctx))
+	return errors.Join(l.runWithAgents(ctx, m, machine, dir), machine.stop(ctx))
 }
 
-// together runs the master and the agents until ctx ends or one of them fails. Agents end
-// first, so that the master still receives the last states of their tasks.
-func (l *local) together(ctx context.Context, m *master.Master, machine *machine, dir string) error {
+// runWithAgents runs the master and the agents until ctx is canceled or one of them fails. It stops
+// the agents first, so that the master still receives the final status updates of their tasks.
+func (l *local) runWithAgents(ctx context.Context, m *master.Master, machine *machine, dir string) error {
 	masterCtx, stopMaster := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopMaster()
 	masterDone := make(chan error, 1)
-	go func() { masterDone <- m.Run(masterCtx) }() // agents get their certificates from it
+	go func() { masterDone <- m.Run(masterCtx) }() // start the master first: it signs the agents' certificates
 	agents, err := l.newAgents(ctx, m.Addr(), machine, dir)
 	if err != nil {
 		stopMaster()
@@ -165,7 +168,7 @@ func (l *local) together(ctx context.Context, m *master.Master, machine *machine
 	running.Go(func() error {
 		select {
 		case err := <-masterDone:
-			masterDone <- err
+			masterDone <- err // put it back for the final receive below
 			return fmt.Errorf("master ended: %w", err)
 		case <-agentsCtx.Done():
 			return nil
@@ -174,13 +177,14 @@ func (l *local) together(ctx context.Context, m *master.Master, machine *machine
 	for _, a := range agents {
 		running.Go(func() error { return a.Run(agentsCtx) })
 	}
-	l.greet(m.Addr())
+	l.printGreeting(m.Addr())
 	err = running.Wait()
 	stopMaster()
 	return errors.Join(err, <-masterDone)
 }
 
-// newAgents returns the agents, which do not run yet.
+// newAgents creates the agents without starting them. If TLS is on, each first joins the cluster
+// through the running master.
 func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machine, dir string) (agents []*agent.Agent, err error) {
 	detector, err := election.Parse(masterAddr)
 	if err != nil {
@@ -188,18 +192,18 @@ func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machi
 	}
 	for i := range l.agents {
 		c := l.agentConfig(ctx, i, dir)
-		secure := secureConfig{on: l.secure.on}
-		if secure.on {
-			if secure.join, err = joinToken(l.master.WorkDir, authority.Agent); err != nil {
+		secure := secureConfig{enabled: l.secure.enabled}
+		if secure.enabled {
+			if secure.joinToken, err = joinToken(l.master.WorkDir, authority.Agent); err != nil {
 				return nil, err
 			}
 		}
-		joined, err := secure.agent(ctx, c, detector, machine.log)
+		joined, err := secure.setUpAgent(ctx, c, detector, machine.log)
 		if err != nil {
 			return nil, err
 		}
-		a, err := machine.agent(ctx, c, agentDeps{
-			detector: detector, flags: l.set.Values(), loud: l.loud, logFile: l.logFile, joined: joined,
+		a, err := machine.newAgent(ctx, c, agentDeps{
+			detector: detector, flags: l.set.Values(), logLevel: l.logLevel, logFile: l.logFile, joined: joined,
 			plain: l.secure.plain, owner: l.owner, user: socket.Clients(l.owner),
 		})
 		if err != nil {
@@ -210,6 +214,7 @@ func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machi
 	return agents, nil
 }
 
+// agentConfig returns the common agent settings plus the address, port and work_dir of agent i.
 func (l *local) agentConfig(ctx context.Context, i int, dir string) agent.Config {
 	c := l.agent
 	c.Guard = l.master.Guard
@@ -223,8 +228,8 @@ func (l *local) agentConfig(ctx context.Context, i int, dir string) agent.Config
 	return c
 }
 
-// greet prints the master's address and the first commands to try.
-func (l *local) greet(addr string) {
+// printGreeting prints the master's address and the first commands to try.
+func (l *local) printGreeting(addr string) {
 	host, port, err := net.SplitHostPort(addr)
 	if ip := net.ParseIP(host); err == nil && ip != nil && ip.IsUnspecified() {
 		addr = net.JoinHostPort("127.0.0.1", port)

@@ -8,20 +8,21 @@ import (
 	"time"
 )
 
-// lookupTimeout bounds the search for the machine's own name.
+// lookupTimeout limits the DNS lookup of this machine's host name.
 const lookupTimeout = 2 * time.Second
 
-// localHost returns where agent i of several listens, and the host name that it advertises.
+// localHost returns the IP address on which agent i of `mezzo local` listens, and the host name that
+// it advertises. agents is the total number of agents. A non-empty hostnameFlag always wins.
 //
-// Frameworks tell agents apart by host name, and Spark's executors listen at it: the names must differ and
-// must resolve on this machine. If several agents listen on loopback, each gets a separate address, which
-// is also its name: 127.0.0.1, 127.0.0.2, …. On any other address the agents share one name and differ in
-// their ports.
-func localHost(ctx context.Context, listen, chosen string, i, agents int) (ip, hostname string) {
-	if chosen != "" {
-		return listen, chosen
+// Frameworks identify agents by host name, and Spark's executors bind to that name, so the names
+// should be distinct and must resolve on this machine. If several agents listen on IPv4 loopback,
+// each gets its own address, which is also its name: 127.0.0.1, 127.0.0.2, …. On any other address,
+// the agents share one name and differ only in their ports.
+func localHost(ctx context.Context, listenIP, hostnameFlag string, i, agents int) (ip, hostname string) {
+	if hostnameFlag != "" {
+		return listenIP, hostnameFlag
 	}
-	if a, err := netip.ParseAddr(listen); err == nil && a.Is4() && a.IsLoopback() && agents > 1 {
+	if a, err := netip.ParseAddr(listenIP); err == nil && a.Is4() && a.IsLoopback() && agents > 1 {
 		for range i {
 			a = a.Next()
 		}
@@ -31,11 +32,11 @@ func localHost(ctx context.Context, listen, chosen string, i, agents int) (ip, h
 	defer cancel()
 	if name, err := os.Hostname(); err == nil {
 		if _, err := net.DefaultResolver.LookupHost(ctx, name); err == nil {
-			return listen, name
+			return listenIP, name
 		}
 	}
-	if a, err := netip.ParseAddr(listen); err != nil || a.IsUnspecified() {
-		return listen, "localhost"
+	if a, err := netip.ParseAddr(listenIP); err != nil || a.IsUnspecified() {
+		return listenIP, "localhost"
 	}
-	return listen, listen
+	return listenIP, listenIP
 }

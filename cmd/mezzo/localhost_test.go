@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestLocalHost: frameworks can reach every agent of `mezzo local` by its host name, and
-// on a loopback address no two agents have the same name.
+// TestLocalHost checks that every agent of `mezzo local` is reachable by its host name, that agents
+// on loopback get distinct names, and that --hostname overrides the choice.
 func TestLocalHost(t *testing.T) {
 	names := make(map[string]bool)
 	for i := range 3 {

@@ -22,8 +22,9 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// logOptions are the flags that select a log: that of running masters, or one in the
-// directory of a master that does not run.
+// logOptions holds the flags shared by the subcommands of `mezzo log` and `mezzo state`. They read
+// the replicated log either from running masters (--master) or from a stopped master's directory
+// (--dir).
 type logOptions struct {
 	p       process
 	masters string
@@ -31,18 +32,20 @@ type logOptions struct {
 	output  string
 }
 
-func (o *logOptions) add(c *cobra.Command, live, rest bool) {
-	if live {
+// add registers --output on c, and optionally --master and --dir.
+func (o *logOptions) add(c *cobra.Command, withMaster, withDir bool) {
+	if withMaster {
 		c.Flags().StringVar(&o.masters, "master", "",
 			"`address` of a master, host:port; separate several with commas (env MEZZO_MASTER; default "+cli.DefaultMaster+")")
 	}
-	if rest {
+	if withDir {
 		c.Flags().StringVar(&o.dir, "dir", "", "work_dir of a master that does not run, or the `directory` log in it")
 	}
 	c.Flags().StringVarP(&o.output, "output", "o", "table", "output `format`: table or json")
 }
 
-func (o *logOptions) json() (bool, error) {
+// wantJSON validates --output and reports whether it selects JSON.
+func (o *logOptions) wantJSON() (bool, error) {
 	switch o.output {
 	case "table", "json":
 		return o.output == "json", nil
@@ -56,10 +59,10 @@ func (o *logOptions) source() (logSource, error) {
 		if o.masters != "" {
 			return nil, fmt.Errorf("--dir can't be combined with --master: each selects a log: %w", errs.Invalid)
 		}
-		return restingLog{logDir(o.dir)}, nil
+		return offlineLog{logDir(o.dir)}, nil
 	}
 	list := o.masters
-	for _, other := range []string{lookup(o.p.environ, "MEZZO_MASTER"), cli.DefaultMaster} {
+	for _, other := range []string{lookupEnv(o.p.environ, "MEZZO_MASTER"), cli.DefaultMaster} {
 		if list == "" {
 			list = other
 		}
@@ -68,13 +71,15 @@ func (o *logOptions) source() (logSource, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--master=%s: %w", list, err)
 	}
-	return runningLog{addrs}, nil
+	return onlineLog{addrs}, nil
 }
 
-// logSource reads a log's entries in order. chosen is false for entries that are not yet
-// known to be chosen.
+// logSource is a replicated log that the commands can inspect: an onlineLog or an offlineLog.
 type logSource interface {
+	// read calls visit for each entry in [from, to), in order. If to is 0, it reads to the end.
+	// chosen is true if the entry is known to be final, because a majority has stored it.
 	read(ctx context.Context, from, to uint64, visit func(e paxos.Entry, chosen bool) error) error
+	// status describes each replica that the source knows of.
 	status(ctx context.Context) ([]replicaStatus, error)
 }
 
@@ -95,6 +100,8 @@ type replicaStatus struct {
 	Problem  string   `json:"problem,omitempty"`  // what is wrong with it; empty if nothing is
 }
 
+// logCommand returns `mezzo log`, with which operators inspect and repair the masters' replicated
+// log; see docs/replog.md.
 func logCommand(p process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "log",
@@ -104,18 +111,18 @@ copy in its work_dir. These commands read the log of running masters (--master),
 the directory of a master that does not run (--dir).
 
 To print the output of a task, use ` + "`mezzo logs TASK`" + `.`,
-		Args: notATask,
+		Args: rejectLogArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(logStatus(p), logRead(p), logVerify(p), logDump(p), logInitialize(p), logRecover(p), logMember(p, true), logMember(p, false))
-	c.Flags().BoolP("follow", "f", false, "") // accepted so that the error of notATask points to `mezzo logs`
+	c.Flags().BoolP("follow", "f", false, "") // accepted so that the error of rejectLogArgs points to `mezzo logs`
 	_ = c.Flags().MarkHidden("follow")
 	return c
 }
 
-// notATask returns the error for an unknown command of `mezzo log`: most likely the
-// user means a task, whose output `mezzo logs` prints.
-func notATask(c *cobra.Command, args []string) error {
+// rejectLogArgs returns the error for an unknown subcommand of `mezzo log`. Unless the argument
+// looks like a misspelled subcommand, the user probably meant `mezzo logs TASK`.
+func rejectLogArgs(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
@@ -135,7 +142,7 @@ func logStatus(p process) *cobra.Command {
 		Use: "status", Short: "Show the state of each replica, and which master leads", Args: cobra.NoArgs,
 		Example: "  mezzo log status --master=h1:5050,h2:5050,h3:5050\n  mezzo log status --dir=/var/lib/mezzo/master",
 		RunE: func(c *cobra.Command, _ []string) error {
-			asJSON, err := o.json()
+			asJSON, err := o.wantJSON()
 			if err != nil {
 				return err
 			}
@@ -157,13 +164,15 @@ func logStatus(p process) *cobra.Command {
 	return c
 }
 
+// printStatus prints a table of the replicas, followed by the membership according to the first
+// replica that reports any voters.
 func printStatus(out io.Writer, all []replicaStatus) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ADDR\tROLE\tMEMBER\tBEGIN\tEND\tDISK\tRELEASE\tPROBLEM")
 	for _, s := range all {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n",
-			s.Addr, s.Role, dash(shorten(s.Member)), s.Begin, s.End,
-			bytesText(s.Bytes), dash(strings.TrimPrefix(s.Release, "mezzo ")), dash(s.Problem))
+			s.Addr, s.Role, orDash(shortID(s.Member)), s.Begin, s.End,
+			formatMiB(s.Bytes), orDash(strings.TrimPrefix(s.Release, "mezzo ")), orDash(s.Problem))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -180,16 +189,16 @@ func printStatus(out io.Writer, all []replicaStatus) error {
 	return nil
 }
 
-func dash(s string) string {
+func orDash(s string) string {
 	if s == "" {
 		return "-"
 	}
 	return s
 }
 
-func shorten(id string) string { return id[:min(len(id), 12)] }
+func shortID(id string) string { return id[:min(len(id), 12)] }
 
-func bytesText(n int64) string {
+func formatMiB(n int64) string {
 	const unit = 1 << 20
 	return strconv.FormatFloat(float64(n)/unit, 'f', 1, 64) + " MiB"
 }
@@ -201,7 +210,7 @@ func logRead(p process) *cobra.Command {
 		Use: "read", Short: "Print the entries of the log", Args: cobra.NoArgs,
 		Example: "  mezzo log read --from=100 --to=200",
 		RunE: func(c *cobra.Command, _ []string) error {
-			asJSON, err := o.json()
+			asJSON, err := o.wantJSON()
 			if err != nil {
 				return err
 			}
@@ -225,7 +234,7 @@ func logRead(p process) *cobra.Command {
 	return c
 }
 
-// logMember returns the command `mezzo log add` or `mezzo log remove`.
+// logMember returns `mezzo log add` if add is true, and `mezzo log remove` otherwise.
 func logMember(p process, add bool) *cobra.Command {
 	o := &logOptions{p: p}
 	c := &cobra.Command{
@@ -250,7 +259,7 @@ leader with a list that contains it.`
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), 30*time.Second)
 		defer cancel()
-		return source.(runningLog).change(ctx, addrs[0], add)
+		return source.(onlineLog).changeMembership(ctx, addrs[0], add) // always online: this command has no --dir
 	}
 	o.add(c, true, false)
 	return c
@@ -286,13 +295,13 @@ func logDump(p process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "dump", Short: "Print all records in the directory of a master that does not run, outdated ones too", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			var unwritten error
+			var writeErr error
 			err := replog.Dump(logDir(o.dir), func(line string) {
-				if unwritten == nil {
-					_, unwritten = fmt.Fprintln(p.stdout, line)
+				if writeErr == nil {
+					_, writeErr = fmt.Fprintln(p.stdout, line)
 				}
 			})
-			return errors.Join(err, unwritten)
+			return errors.Join(err, writeErr)
 		},
 	}
 	o.add(c, false, true)
@@ -326,7 +335,7 @@ create a new, empty log by mistake.`,
 
 func logRecover(p process) *cobra.Command {
 	o := &logOptions{p: p}
-	loss := false
+	acceptLoss := false
 	c := &cobra.Command{
 		Use: "recover", Short: "Continue with one master after the others are lost for good", Args: cobra.NoArgs,
 		Long: `Make the replica in --dir the only member of the log. Use this when no master can lead
@@ -339,27 +348,27 @@ The other replicas lose their vote. To join again, each needs an empty directory
 docs/replog.md shows all steps.`,
 		Example: "  mezzo log recover --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
-			r, err := replog.Recover(logDir(o.dir), versionInfo().GetGitTag(), loss)
+			r, err := replog.Recover(logDir(o.dir), versionInfo().GetGitTag(), acceptLoss)
 			if err != nil {
 				return err
 			}
-			var gone []string
+			var removed []string
 			for _, m := range r.Before.Members {
 				if _, stays := r.Now.Find(m.ID); !stays {
-					gone = append(gone, m.Addr)
+					removed = append(removed, m.Addr)
 				}
 			}
 			fmt.Fprintf(p.stdout, "%s is now the only member of the log. It has all positions below %d. Start its master.\n",
 				r.Now.Members[0].Addr, r.End)
-			if len(gone) > 0 {
+			if len(removed) > 0 {
 				fmt.Fprintf(p.stdout, "These lost their vote: %s. Before you start one of them again, remove the directory log in its work_dir.\n",
-					strings.Join(gone, ", "))
+					strings.Join(removed, ", "))
 			}
 			return nil
 		},
 	}
 	o.add(c, false, true)
-	c.Flags().BoolVar(&loss, "accept-loss", false, "continue even if entries that other members acknowledged may be missing")
+	c.Flags().BoolVar(&acceptLoss, "accept-loss", false, "continue even if entries that other members acknowledged may be missing")
 	_ = c.MarkFlagRequired("dir")
 	return c
 }

@@ -10,13 +10,15 @@ import (
 	"gopkg.in/natefinch/lumberjack.v2"
 )
 
-// logFile is a copy of the log that GET /files/read can return: one that this process
-// writes, or one that another program writes from this process's stderr.
+// logFile locates the file copy of a daemon's diagnostic log, which GET /files/read serves. Either
+// the daemon writes the file itself (--log_dir), or another program captures the daemon's stderr in
+// it (--external_log_file).
 type logFile struct {
 	dir      string // directory in which this process writes its log; "" if it writes none
 	external string // path of the file that another program writes
 }
 
+// path returns the file to serve, or "" if there is none. The external file takes precedence.
 func (f *logFile) path(program string) string {
 	if f.external != "" || f.dir == "" {
 		return f.external
@@ -24,8 +26,7 @@ func (f *logFile) path(program string) string {
 	return filepath.Join(f.dir, strings.ReplaceAll(program, " ", "-")+".log")
 }
 
-// maxLogMegabytes and maxLogFiles bound the disk space of a daemon's own log. The current
-// file counts.
+// The log is rotated at maxLogMegabytes. maxLogFiles files are kept, including the current one.
 const (
 	maxLogMegabytes = 100
 	maxLogFiles     = 5
@@ -40,7 +41,7 @@ func (f *logFile) open(program string, stderr io.Writer) (io.Writer, error) {
 		return nil, fmt.Errorf("--log_dir: %w", err)
 	}
 	file := &lumberjack.Logger{Filename: (&logFile{dir: f.dir}).path(program), MaxSize: maxLogMegabytes, MaxBackups: maxLogFiles - 1}
-	if _, err := file.Write(nil); err != nil {
+	if _, err := file.Write(nil); err != nil { // lumberjack opens the file lazily; detect errors now
 		return nil, fmt.Errorf("--log_dir: %w", err)
 	}
 	return io.MultiWriter(stderr, file), nil

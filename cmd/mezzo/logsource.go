@@ -22,20 +22,21 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// logDir returns the log's directory in a master's work_dir, or dir if that has none.
+// logDir resolves --dir to the directory of the replicated log. dir may be the work_dir of a master,
+// the work_dir of `mezzo local`, or the log directory itself.
 func logDir(dir string) string {
-	for _, below := range []string{"log", filepath.Join("master", "log")} {
-		if _, err := os.Stat(filepath.Join(dir, below)); err == nil {
-			return filepath.Join(dir, below)
+	for _, subdir := range []string{"log", filepath.Join("master", "log")} {
+		if _, err := os.Stat(filepath.Join(dir, subdir)); err == nil {
+			return filepath.Join(dir, subdir)
 		}
 	}
 	return dir
 }
 
-// restingLog is the log in the directory of a master that does not run.
-type restingLog struct{ dir string }
+// offlineLog is a logSource that reads the files of a stopped master.
+type offlineLog struct{ dir string }
 
-func (l restingLog) read(_ context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
+func (l offlineLog) read(_ context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
 	state, entries, err := replog.ReadDir(l.dir)
 	if err != nil {
 		return err
@@ -50,7 +51,7 @@ func (l restingLog) read(_ context.Context, from, to uint64, visit func(paxos.En
 	return nil
 }
 
-func (l restingLog) status(context.Context) ([]replicaStatus, error) {
+func (l offlineLog) status(context.Context) ([]replicaStatus, error) {
 	r, err := replog.Verify(l.dir)
 	if err != nil {
 		return nil, err
@@ -59,7 +60,8 @@ func (l restingLog) status(context.Context) ([]replicaStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	// state.Chosen lags behind, and `mezzo log recover` keeps all entries on disk.
+	// Report the end of the entries on disk, because the saved state.Chosen lags behind it and
+	// `mezzo log recover` would keep all of these entries.
 	end := state.Chosen
 	if r.Positions > 0 {
 		end = max(end, r.Last+1)
@@ -83,9 +85,10 @@ func (l restingLog) status(context.Context) ([]replicaStatus, error) {
 	return []replicaStatus{s}, nil
 }
 
-// runningLog is the log of running masters.
-type runningLog struct{ addrs []string }
+// onlineLog is a logSource that queries running masters over gRPC.
+type onlineLog struct{ addrs []string }
 
+// dialReplica returns a client for the replica at addr, and a function that closes its connection.
 func dialReplica(addr string) (api.ReplicaClient, func() error, error) {
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(replicaCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessageBytes)))
@@ -95,8 +98,9 @@ func dialReplica(addr string) (api.ReplicaClient, func() error, error) {
 	return api.NewReplicaClient(conn), conn.Close, nil
 }
 
-// rpcText returns the message of a replica's error, without gRPC's words around it.
-func rpcText(addr string, err error) error {
+// replicaError converts a gRPC error from the replica at addr into a readable error that wraps one
+// of the classes in package errs.
+func replicaError(addr string, err error) error {
 	s := status.Convert(err)
 	var class error
 	switch s.Code() {
@@ -114,14 +118,15 @@ func rpcText(addr string, err error) error {
 	return fmt.Errorf("replica %s: %s: %w", addr, s.Message(), class)
 }
 
-func (l runningLog) status(ctx context.Context) (all []replicaStatus, err error) {
-	asked := slices.Clone(l.addrs)
-	for i := 0; i < len(asked); i++ {
-		s, known := statusOf(ctx, asked[i])
+// status queries the replicas in l.addrs, and any further members that they report.
+func (l onlineLog) status(ctx context.Context) (all []replicaStatus, err error) {
+	addrs := slices.Clone(l.addrs)
+	for i := 0; i < len(addrs); i++ {
+		s, members := statusOf(ctx, addrs[i])
 		all = append(all, s)
-		for _, addr := range known { // the caller may have listed only some of them
-			if !slices.Contains(asked, addr) {
-				asked = append(asked, addr)
+		for _, addr := range members { // the caller may have listed only some of them
+			if !slices.Contains(addrs, addr) {
+				addrs = append(addrs, addr)
 			}
 		}
 	}
@@ -129,19 +134,21 @@ func (l runningLog) status(ctx context.Context) (all []replicaStatus, err error)
 	return all, nil
 }
 
-func statusOf(ctx context.Context, addr string) (s replicaStatus, known []string) {
+// statusOf returns the status of one replica and the addresses of the members that it knows.
+// Failures are reported in s.Problem.
+func statusOf(ctx context.Context, addr string) (s replicaStatus, members []string) {
 	s = replicaStatus{Addr: addr, Role: "unreachable"}
-	client, hangUp, err := dialReplica(addr)
+	client, closeConn, err := dialReplica(addr)
 	if err != nil {
 		s.Problem = err.Error()
 		return s, nil
 	}
-	defer hangUp()
+	defer closeConn()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	r, err := client.Status(ctx, &api.StatusRequest{})
 	if err != nil {
-		s.Problem = errs.Text(rpcText(addr, err))
+		s.Problem = errs.Text(replicaError(addr, err))
 		return s, nil
 	}
 	s.Ensemble, s.Member, s.Release, s.Problem = r.GetEnsemble(), r.GetMember(), r.GetRelease(), r.GetProblem()
@@ -150,13 +157,13 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, known []string
 	for _, m := range r.GetMembers() {
 		if m.GetVotes() {
 			s.Voters = append(s.Voters, m.GetAddr())
-			known = append(known, m.GetAddr())
+			members = append(members, m.GetAddr())
 			if m.GetId() == r.GetMember() {
 				s.Role = "follows"
 			}
 		} else {
 			s.Learners = append(s.Learners, m.GetAddr())
-			known = append(known, m.GetAddr())
+			members = append(members, m.GetAddr())
 		}
 	}
 	switch {
@@ -165,10 +172,11 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, known []string
 	case r.GetEnsemble() == "":
 		s.Role = "empty"
 	}
-	return s, known
+	return s, members
 }
 
-func (l runningLog) read(ctx context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
+// read streams the entries from the first replica that is available.
+func (l onlineLog) read(ctx context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
 	var problems []error
 	for _, addr := range l.addrs {
 		err := readReplica(ctx, addr, from, to, visit)
@@ -181,14 +189,14 @@ func (l runningLog) read(ctx context.Context, from, to uint64, visit func(paxos.
 }
 
 func readReplica(ctx context.Context, addr string, from, to uint64, visit func(paxos.Entry, bool) error) error {
-	client, hangUp, err := dialReplica(addr)
+	client, closeConn, err := dialReplica(addr)
 	if err != nil {
 		return err
 	}
-	defer hangUp()
+	defer closeConn()
 	stream, err := client.Read(ctx, &api.ReadRequest{From: from, To: to})
 	if err != nil {
-		return rpcText(addr, err)
+		return replicaError(addr, err)
 	}
 	for {
 		e, err := stream.Recv()
@@ -196,7 +204,7 @@ func readReplica(ctx context.Context, addr string, from, to uint64, visit func(p
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return rpcText(addr, err)
+			return replicaError(addr, err)
 		}
 		err = visit(paxos.Entry{
 			Position: e.GetPosition(), Ballot: paxos.Ballot(e.GetBallot()), Kind: paxos.Kind(e.GetKind()), Data: e.GetData(),
@@ -207,25 +215,25 @@ func readReplica(ctx context.Context, addr string, from, to uint64, visit func(p
 	}
 }
 
-// change asks the leader to add or remove a member.
-func (l runningLog) change(ctx context.Context, addr string, add bool) error {
+// changeMembership asks the leader to add or remove a member.
+func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) error {
 	all, _ := l.status(ctx)
 	i := slices.IndexFunc(all, func(s replicaStatus) bool { return s.Role == "leads" })
 	if i < 0 {
 		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo log recover --help` if too many are lost for good: %w",
 			strings.Join(l.addrs, ", "), errs.Unavailable)
 	}
-	client, hangUp, err := dialReplica(all[i].Addr)
+	client, closeConn, err := dialReplica(all[i].Addr)
 	if err != nil {
 		return err
 	}
-	defer hangUp()
+	defer closeConn()
 	r := &api.ChangeRequest{Change: &api.ChangeRequest_Remove{Remove: addr}}
 	if add {
 		r.Change = &api.ChangeRequest_Add{Add: addr}
 	}
 	if _, err := client.Change(ctx, r); err != nil {
-		return rpcText(all[i].Addr, err)
+		return replicaError(all[i].Addr, err)
 	}
 	return nil
 }

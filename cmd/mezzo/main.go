@@ -5,12 +5,12 @@
 //	mezzo run | ps | top | logs | kill …  commands (package cli)
 //	mezzo version | completion | help
 //
-// Called mesos-master, mesos-agent, mesos-slave or mesos-local, it is that
-// daemon. A container's logger is this binary too (package
+// When invoked as mesos-master, mesos-agent, mesos-slave or mesos-local, it runs that
+// daemon directly. The same binary also serves as each container's logger process (package
 // containerizer/logger).
 //
-// This package only connects the others: it turns flags into the Config of each
-// component, creates the real dependencies, and ends contexts on signals. Daemons log to
+// This package only wires the others together: it turns flags into the Config of each
+// component, creates the real dependencies, and cancels contexts on signals. Daemons log to
 // stderr; stdout is for --help and --version. Daemons exit with 0 after a signal and with
 // 1 after an error.
 package main
@@ -43,7 +43,7 @@ func main() {
 	// An impatient user may press Ctrl-C several times before the first signal is handled.
 	interrupts := make(chan os.Signal, 3)
 	signal.Notify(interrupts, syscall.SIGINT, syscall.SIGTERM)
-	// If the reader of our output ends, writes return EPIPE instead of ending this process.
+	// Catch SIGPIPE, so that writes to a closed pipe return EPIPE instead of killing this process.
 	// signal.Ignore would do the same, but tasks would inherit it.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	p := process{args: os.Args, environ: os.Environ(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, interrupts: interrupts}
@@ -57,7 +57,8 @@ func main() {
 	os.Exit(run(p))
 }
 
-// process is what the operating system passes to a program.
+// process holds the arguments, environment, standard streams and signals of the program. Tests pass
+// their own to run the whole program in-process.
 type process struct {
 	args, environ  []string
 	stdin          io.Reader
@@ -84,8 +85,8 @@ func run(p process) int {
 	switch {
 	case err == nil:
 		return 0
-	case unread(err):
-		return codeUnread
+	case isBrokenPipe(err):
+		return exitBrokenPipe
 	case errors.As(err, &exit):
 		if exit.Err != nil {
 			fmt.Fprintf(p.stderr, "mezzo: %s\n", errs.Text(exit.Err))
@@ -96,15 +97,16 @@ func run(p process) int {
 	return 1
 }
 
-const codeUnread = 141 // 128 + SIGPIPE, the code of a shell
+const exitBrokenPipe = 141 // 128 + SIGPIPE, as a shell would report it
 
-// unread returns whether err means that the reader of our output has ended, as in `mezzo ps | head`. That
-// does not deserve an error message.
-func unread(err error) bool {
+// isBrokenPipe reports whether err means that the reader of our output has exited, as in `mezzo ps |
+// head`. The program then exits without an error message.
+func isBrokenPipe(err error) bool {
 	var file *fs.PathError // an error of a network connection is not a PathError
 	return errors.As(err, &file) && errors.Is(file, syscall.EPIPE)
 }
 
+// rootCommand builds the tree of all commands, with their real dependencies.
 func rootCommand(p process) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "mezzo",
@@ -130,7 +132,7 @@ Then run a task from another terminal:
 		&cobra.Group{ID: "operate", Title: "Cluster:"},
 		&cobra.Group{ID: "daemon", Title: "Daemons:"},
 	)
-	env := func(name string) string { return lookup(p.environ, name) }
+	env := func(name string) string { return lookupEnv(p.environ, name) }
 	logins := login.Store{Path: login.DefaultPath(env)}
 	deps := cli.Deps{
 		Stdout: p.stdout, Stderr: p.stderr, Stdin: p.stdin, Terminal: p.terminal, Keyboard: p.keyboard,
@@ -145,7 +147,7 @@ Then run a task from another terminal:
 			},
 		}},
 		Interrupts: p.interrupts,
-		Background: background,
+		Background: startInBackground,
 	}
 	groups := map[string][]*cobra.Command{
 		"use":     cli.TaskCommands(deps),
@@ -174,9 +176,9 @@ Then run a task from another terminal:
 	return root
 }
 
-// lookup returns the value of a variable in environ. If it is there more than once, the
-// last one counts.
-func lookup(environ []string, name string) (value string) {
+// lookupEnv returns the value of a variable in environ, or "" if it is not set. If the variable
+// occurs more than once, the last value wins.
+func lookupEnv(environ []string, name string) (value string) {
 	for _, v := range environ {
 		if len(v) > len(name) && v[len(name)] == '=' && v[:len(name)] == name {
 			value = v[len(name)+1:]

@@ -1,7 +1,7 @@
 package main
 
-// Names of the program, help, exit codes, sources of flags, signals and errors. The tests call
-// run, which is the whole program except for what main gets from the operating system.
+// These tests run the whole program in-process, by calling run with their own arguments,
+// environment, output streams and signals.
 
 import (
 	"encoding/json"
@@ -21,11 +21,13 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// TestExitCodesAndOutput checks command lines that exit immediately: help, version, completion and
+// usage errors.
 func TestExitCodesAndOutput(t *testing.T) {
 	for _, tc := range []struct {
 		line           string
 		code           int
-		stdout, stderr string // texts that they must contain; "": they must be empty
+		stdout, stderr string // expected substrings; "" means that the stream must be empty
 	}{
 		{"mezzo", 0, "Daemons:", ""},
 		{"mezzo --help", 0, "Tasks:", ""},
@@ -93,7 +95,8 @@ func TestExitCodesAndOutput(t *testing.T) {
 	}
 }
 
-// TestUnread: if nothing reads the output, the program ends like other programs in a pipe.
+// TestUnread checks that a command whose stdout is a closed pipe exits silently with code 141, as if
+// SIGPIPE had killed it.
 func TestUnread(t *testing.T) {
 	read, write, err := os.Pipe()
 	if err != nil {
@@ -113,42 +116,44 @@ func TestUnread(t *testing.T) {
 	}
 }
 
-// running is a daemon that runs in the background.
-type running struct {
+// testDaemon is a daemon that runs in a goroutine of the test.
+type testDaemon struct {
 	stdout, stderr testenv.Output
 	interrupts     chan os.Signal
-	done           chan int
+	done           chan int // receives the exit code
 }
 
-func start(t *testing.T, environ []string, args ...string) *running {
+// startDaemon runs the command line args in a goroutine. It does not wait until the daemon is ready.
+func startDaemon(t *testing.T, environ []string, args ...string) *testDaemon {
 	t.Helper()
-	r := &running{interrupts: make(chan os.Signal, 1), done: make(chan int, 1)}
+	r := &testDaemon{interrupts: make(chan os.Signal, 1), done: make(chan int, 1)}
 	go func() {
 		r.done <- run(process{args: args, environ: environ, stdout: &r.stdout, stderr: &r.stderr, interrupts: r.interrupts})
 	}()
 	return r
 }
 
-// end sends a signal and returns the exit code.
-func (r *running) end(t *testing.T) int {
+// stop sends SIGTERM, waits for the daemon to exit, and returns its exit code.
+func (r *testDaemon) stop(t *testing.T) int {
 	t.Helper()
 	r.interrupts <- syscall.SIGTERM
 	return r.wait(t)
 }
 
-func (r *running) wait(t *testing.T) int {
+func (r *testDaemon) wait(t *testing.T) int {
 	t.Helper()
 	select {
 	case code := <-r.done:
 		return code
 	case <-time.After(time.Minute):
-		t.Fatalf("does not end; stderr:\n%s", r.stderr.String())
+		t.Fatalf("the daemon did not exit within a minute; stderr:\n%s", r.stderr.String())
 		return 0
 	}
 }
 
-// get requests path until the daemon at addr answers.
-func (r *running) get(t *testing.T, addr, path string, into any) {
+// get retries a GET of path until the daemon at addr responds, and decodes the JSON response. Tests
+// also use it to wait for the daemon to start.
+func (r *testDaemon) get(t *testing.T, addr, path string, into any) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
 		resp, err := http.Get("http://" + addr + path)
@@ -161,7 +166,7 @@ func (r *running) get(t *testing.T, addr, path string, into any) {
 		}
 		select {
 		case code := <-r.done:
-			t.Fatalf("ended with %d; stderr:\n%s", code, r.stderr.String())
+			t.Fatalf("the daemon exited early with code %d; stderr:\n%s", code, r.stderr.String())
 		case <-time.After(10 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {
@@ -182,8 +187,9 @@ func freeAddr(t *testing.T) (addr, port string) {
 	return addr, port
 }
 
-// TestMasterAsInTheDeck: flags from the command line, the environment and a file, with the
-// command line of a talk about Mesos from 2013.
+// TestMasterAsInTheDeck checks that mesos-master combines flags from the command line, the
+// environment and a config file, and warns about unknown variables. The invocation follows the slide
+// deck of a Mesos talk from 2013.
 func TestMasterAsInTheDeck(t *testing.T) {
 	addr, port := freeAddr(t)
 	file := filepath.Join(t.TempDir(), "config")
@@ -191,7 +197,7 @@ func TestMasterAsInTheDeck(t *testing.T) {
 		t.Fatal(err)
 	}
 	environ := []string{"MESOS_ip=127.0.0.1", "MESOS_PORT=" + port, "MESOS_SANDBOX=/elsewhere", "MEZZO_MASTER=x:1", "MEZZO_CONFIG=" + file}
-	r := start(t, environ, "mesos-master", "--work_dir="+t.TempDir(), "--no-root_submissions", "--slave_ping_timeout=20secs")
+	r := startDaemon(t, environ, "mesos-master", "--work_dir="+t.TempDir(), "--no-root_submissions", "--slave_ping_timeout=20secs")
 	var answer struct{ Flags map[string]string }
 	r.get(t, addr, "/flags", &answer)
 	for name, want := range map[string]string{
@@ -202,14 +208,15 @@ func TestMasterAsInTheDeck(t *testing.T) {
 			t.Errorf("flag %s is %q, want %q", name, got, want)
 		}
 	}
-	if code := r.end(t); code != 0 {
+	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d after SIGTERM; stderr:\n%s", code, r.stderr.String())
 	}
 	if log := r.stderr.String(); !strings.Contains(log, "MESOS_SANDBOX") || strings.Contains(log, "MEZZO_MASTER]") {
-		t.Errorf("log does not tell of MESOS_SANDBOX alone:\n%s", log)
+		t.Errorf("want a warning about MESOS_SANDBOX but not about MEZZO_MASTER, got:\n%s", log)
 	}
 }
 
+// TestBusyPort checks that a master whose port is in use exits with an error that suggests a fix.
 func TestBusyPort(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -217,46 +224,52 @@ func TestBusyPort(t *testing.T) {
 	}
 	defer l.Close()
 	_, port, _ := net.SplitHostPort(l.Addr().String())
-	r := start(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir())
-	if code := r.wait(t); code != 1 || !strings.Contains(r.stderr.String(), "address already in use: stop the program that uses this port, or choose another --port") {
+	r := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir())
+	if code := r.wait(t); code != 1 ||
+		!strings.Contains(r.stderr.String(), "address already in use: stop the program that uses this port, or choose another --port") {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
 }
 
-// TestLocalWithoutAgents: mezzo local prints which commands to try next.
+// TestLocalWithoutAgents checks that `mezzo local --agents=0` starts, and prints its address and the
+// commands to try next.
 func TestLocalWithoutAgents(t *testing.T) {
 	addr, port := freeAddr(t)
-	r := start(t, nil, "mesos-local", "--port="+port, "--agents=0", "--work_dir="+t.TempDir())
+	r := startDaemon(t, nil, "mesos-local", "--port="+port, "--agents=0", "--work_dir="+t.TempDir())
 	r.get(t, addr, "/flags", &struct{}{})
 	for _, want := range []string{"mezzo is up at http://" + addr + " with 0 agent(s)", "export MEZZO_MASTER=" + addr, "mezzo run --image"} {
 		if !strings.Contains(r.stdout.String(), want) {
 			t.Errorf("stdout lacks %q:\n%s", want, r.stdout.String())
 		}
 	}
-	if code := r.end(t); code != 0 {
+	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
 }
 
-// TestLocalTwice: a second mezzo local with the same work_dir exits, and the first continues.
+// TestLocalTwice checks that a second `mezzo local` with the same work_dir fails, and that the first
+// keeps running.
 func TestLocalTwice(t *testing.T) {
 	dir := t.TempDir()
 	addr, port := freeAddr(t)
-	first := start(t, nil, "mezzo", "local", "--port="+port, "--agents=0", "--work_dir="+dir)
+	first := startDaemon(t, nil, "mezzo", "local", "--port="+port, "--agents=0", "--work_dir="+dir)
 	first.get(t, addr, "/version", &struct{}{})
-	second := start(t, nil, "mezzo", "local", "--port=0", "--agents=0", "--work_dir="+dir)
+	second := startDaemon(t, nil, "mezzo", "local", "--port=0", "--agents=0", "--work_dir="+dir)
 	if code := second.wait(t); code != 1 || !strings.Contains(second.stderr.String(), dir+" is used by another process") {
 		t.Errorf("exit code %d; stderr:\n%s", code, second.stderr.String())
 	}
 	first.get(t, addr, "/version", &struct{}{})
-	first.end(t)
+	first.stop(t)
 }
 
+// TestLogFormat checks that with --log_format=json the first log line is JSON and contains the
+// flags.
 func TestLogFormat(t *testing.T) {
 	addr, port := freeAddr(t)
-	r := start(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir(), "--log_format=json", "--logging_level=INFO")
+	r := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir(),
+		"--log_format=json", "--logging_level=INFO")
 	r.get(t, addr, "/flags", &struct{}{})
-	r.end(t)
+	r.stop(t)
 	line, _, _ := strings.Cut(r.stderr.String(), "\n")
 	var first struct {
 		Msg   string
@@ -267,12 +280,12 @@ func TestLogFormat(t *testing.T) {
 	}
 }
 
-// TestLogDir: with --log_dir, the log is also in a file that the API can read. An invalid
-// directory is an error.
+// TestLogDir checks that --log_dir copies the log to a file that the API serves, that an invalid
+// directory is an error, and that the API also serves an --external_log_file.
 func TestLogDir(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "logs")
 	addr, port := freeAddr(t)
-	r := start(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir(), "--log_dir="+dir)
+	r := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir(), "--log_dir="+dir)
 	var part struct {
 		Data   string
 		Offset int
@@ -281,19 +294,20 @@ func TestLogDir(t *testing.T) {
 	if !strings.Contains(part.Data, "starting") || !strings.Contains(r.stderr.String(), "starting") {
 		t.Errorf("read %q, on stderr %q", part.Data, r.stderr.String())
 	}
-	r.end(t)
+	r.stop(t)
 	if text, err := os.ReadFile(filepath.Join(dir, "mezzo-master.log")); err != nil || !strings.Contains(string(text), "stopped") {
 		t.Errorf("the file has %q, %v", text, err)
 	}
 	file := filepath.Join(dir, "mezzo-master.log")
-	r = start(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port=0", "--work_dir="+t.TempDir(), "--log_dir="+file)
+	r = startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port=0", "--work_dir="+t.TempDir(), "--log_dir="+file)
 	if code := r.wait(t); code != 1 || !strings.Contains(r.stderr.String(), "--log_dir") {
-		t.Errorf("a directory that is a file: code %d, %q", code, r.stderr.String())
+		t.Errorf("--log_dir is a regular file: code %d, %q", code, r.stderr.String())
 	}
-	r = start(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir(), "--external_log_file="+file)
+	r = startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir(),
+		"--external_log_file="+file)
 	r.get(t, addr, "/files/read?path=/master/log", &part)
 	if part.Offset == 0 {
-		t.Errorf("somebody else's file is not shown: %+v", part)
+		t.Errorf("the API does not serve the external log file: %+v", part)
 	}
-	r.end(t)
+	r.stop(t)
 }

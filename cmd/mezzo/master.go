@@ -13,11 +13,15 @@ import (
 	"mezzo/master/ensemble"
 )
 
+// newMaster returns the master daemon with its flags registered. name is how it was invoked, such as
+// "mezzo master" or "mesos-master". When the daemon runs, it decides whether to require logins and
+// TLS (see openConfig), obtains its certificate, opens its replica of the replicated log, and then
+// runs the master.
 func newMaster(p process, name string) *service {
 	s := newService(p, name, "Run a master. It offers the resources of the agents to frameworks.")
 	cfg := master.Default()
 	cfg.WorkDir = "/var/lib/mezzo/master"
-	replica, audit := &replicaConfig{}, ""
+	replica, auditPath := &replicaConfig{}, ""
 	var secure secureConfig
 	secure.add(s.flags)
 	secure.addSite(s.flags)
@@ -27,20 +31,20 @@ func newMaster(p process, name string) *service {
 	replicaFlags(s.flags, replica)
 	sso := openid.Default()
 	openIDFlags(s.flags, &sso)
-	s.flags.Path(&audit, "audit_log",
+	s.flags.Path(&auditPath, "audit_log",
 		"File for the audit log: one line of JSON for each change that a caller makes and for each refused "+
 			"request. Without it, these lines are in the master's log.")
 	s.run = func(ctx context.Context, log *slog.Logger) error {
 		if err := secure.readSite(log); err != nil {
 			return err
 		}
-		open.settle(s.flags, authority.Master, cfg.WorkDir, &secure, &cfg.Guard)
+		open.resolve(s.flags, authority.Master, cfg.WorkDir, &secure, &cfg.Guard)
 		if cfg.Warning = open.warning(cfg.Guard); cfg.Warning != "" {
 			log.Warn(cfg.Warning)
 		}
 		if !open.insecure && cfg.Guard.Credentials == "" {
 			var err error
-			if cfg.Guard.Credentials, err = credentialsFile(cfg.WorkDir); err != nil {
+			if cfg.Guard.Credentials, err = ensureCredentialsFile(cfg.WorkDir); err != nil {
 				return err
 			}
 		}
@@ -51,41 +55,44 @@ func newMaster(p process, name string) *service {
 				return err
 			}
 		}
-		changes, err := openAudit(audit)
+		auditLog, err := openAudit(auditPath)
 		if err != nil {
 			return err
 		}
 		deps := master.Deps{
-			Log: log, Audit: changes, LogLevel: s.loud, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(),
-			Local: forAdministrators(-1), AnyMachine: open.insecure,
+			Log: log, Audit: auditLog, LogLevel: s.logLevel, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(),
+			Local: adminListener(-1), AnyMachine: open.insecure,
 		}
 		if deps.OpenID, err = openid.New(sso); err != nil {
 			return err
 		}
-		if err := secure.mayFound(ctx, &cfg, replica, open.insecure); errors.Is(err, errMustJoin) && secure.site.Joins(authority.Master) {
+		// A master that must join but has no join token can use a certificate from the site's own
+		// authority instead.
+		if err := secure.checkMayCreateAuthority(ctx, &cfg, replica, open.insecure); errors.Is(err, errMustJoin) &&
+			secure.site.Joins(authority.Master) {
 			secure.joining = secure.site.Joining()
 		} else if err != nil {
 			return err
 		}
-		if replica.dial, err = secure.master(ctx, &cfg, replica.masters, &deps); err != nil {
+		if replica.dial, err = secure.setUpMaster(ctx, &cfg, replica.masters, &deps); err != nil {
 			return err
 		}
-		e, l, err := replica.open(ctx, &cfg, log)
+		ens, replicatedLog, err := replica.open(ctx, &cfg, log)
 		if err != nil {
 			return err
 		}
-		deps.Contender, deps.Replica, deps.State = e, l.Server(), e.Variables(access)
+		deps.Contender, deps.Replica, deps.State = ens, replicatedLog.Server(), ens.Variables(access)
 		if deps.Registrar != nil {
-			go deps.Registrar.Follow(ctx, e.Machines())
+			go deps.Registrar.Follow(ctx, ens.Machines())
 		}
 		m, err := master.New(cfg, deps)
 		if err == nil && secure.founded && !open.insecure {
-			err = welcome(p.stdout, &cfg, m.Advertised(), replica.masters, lookup(p.environ, "JOURNAL_STREAM") != "")
+			err = printWelcome(p.stdout, &cfg, m.Advertised(), replica.masters, lookupEnv(p.environ, "JOURNAL_STREAM") != "")
 		}
 		if err == nil {
 			err = m.Run(ctx)
 		}
-		return errors.Join(err, e.Close())
+		return errors.Join(err, ens.Close())
 	}
 	return s
 }
@@ -99,14 +106,14 @@ func masterFlags(s *flags.Set, c *master.Config) {
 	s.Int(&c.AdvertisePort, "advertise_port", "Port to advertise to them, if it differs from --port.")
 	s.String(&c.Hostname, "hostname", "Host name to advertise to agents, frameworks and browsers.")
 	s.Path(&c.WorkDir, "work_dir", "Directory for the state that outlives the master's process.")
-	placeFlags(s, c)
-	masterTuning(s, c)
+	domainAndWhitelistFlags(s, c)
+	commonMasterFlags(s, c)
 	limitFlags(s, c)
 	guardFlags(s, &c.Guard)
 	loginFlags(s, &c.Guard)
 }
 
-// loginFlags adds the flags about logins that agents do not have.
+// loginFlags adds the authentication flags that only masters have.
 func loginFlags(s *flags.Set, c *guard.Config) {
 	s.Path(&c.Credentials, "credentials",
 		"File with the logins: either Mesos's JSON, where a login can have an access level (viewer, "+
@@ -127,8 +134,8 @@ func openIDFlags(s *flags.Set, c *openid.Config) {
 	s.String(&c.GroupsClaim, "oidc_groups_claim", "Claim of the ID token that lists a person's groups.")
 }
 
-// masterTuning adds the master's flags that `mezzo local` has, too.
-func masterTuning(s *flags.Set, c *master.Config) {
+// commonMasterFlags adds the master's flags that `mezzo local` has, too.
+func commonMasterFlags(s *flags.Set, c *master.Config) {
 	s.String(&c.Cluster, "cluster", "Name of the cluster, to show to people.")
 	offeringFlags(s, c)
 	registryFlags(s, c)

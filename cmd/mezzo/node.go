@@ -34,17 +34,18 @@ const (
 
 // nodeConfig contains the settings for containers and images. All agents in this process share them.
 type nodeConfig struct {
-	isolation  string
-	containerd string
-	users      string // value of --user_namespaces
-	seccomp    security.Profiles
-	images     images.Config
-	rotation   logger.Rotation
+	isolation      string // isolationCgroups2 or isolationNone
+	containerd     string // value of --containerd
+	userNamespaces string // value of --user_namespaces
+	seccomp        security.Profiles
+	images         images.Config
+	rotation       logger.Rotation
 }
 
+// add sets the defaults of c and registers its flags.
 func (c *nodeConfig) add(s *flags.Set) {
 	c.isolation = isolationCgroups2
-	c.users = containerizer.UsersAuto
+	c.userNamespaces = containerizer.UsersAuto
 	c.images.SetDefaults()
 	c.rotation = logger.Rotation{MaxBytes: 16 << 20, Files: 4}
 	s.Var("isolation",
@@ -57,7 +58,7 @@ func (c *nodeConfig) add(s *flags.Set) {
 	s.Var("user_namespaces",
 		"Whether root in a container with an image is an ordinary user of this machine: auto, if the machine can "+
 			"do it; required, or such containers don't start; or off, which is the default in open clusters.",
-		c.setUsers, func() string { return c.users })
+		c.setUserNamespaces, func() string { return c.userNamespaces })
 	s.Path(&c.seccomp.Dir, "seccomp_config_dir",
 		"Directory with seccomp profiles in Docker's format, one file for each. They say which system calls a "+
 			"task may make. Every task can name one of them.")
@@ -88,25 +89,28 @@ func (c *nodeConfig) setIsolation(v string) error {
 	return nil
 }
 
-func (c *nodeConfig) setUsers(v string) error {
+func (c *nodeConfig) setUserNamespaces(v string) error {
 	if !slices.Contains([]string{containerizer.UsersAuto, containerizer.UsersRequired, containerizer.UsersOff}, v) {
 		return fmt.Errorf("want auto, required or off: %w", errs.Invalid)
 	}
-	c.users = v
+	c.userNamespaces = v
 	return nil
 }
 
-// machine launches containers for all agents of this process.
+// machine holds what all agents of this process share to run containers: the connection to
+// containerd, the image store and the parent cgroup. Only `mezzo local` can have more than one
+// agent.
 type machine struct {
-	cfg    nodeConfig
-	daemon *daemon.Daemon
-	images *images.Store
-	place  cgroups2.Config // zero without isolation
-	log    *slog.Logger
+	cfg     nodeConfig
+	daemon  *daemon.Daemon
+	images  *images.Store
+	cgroups cgroups2.Config // where the containers' cgroups are created; zero with --isolation=none
+	log     *slog.Logger
 }
 
-// open connects to containerd and finds the cgroup in which containers can run. A private
-// containerd has its files in dir.
+// open connects to containerd and finds the parent cgroup for containers. If it starts a private
+// containerd instead of using the system's, that containerd keeps its files under dir. The caller
+// must call stop or leave on the result.
 func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*machine, error) {
 	if os.Getuid() != 0 {
 		return nil, fmt.Errorf("agents must run as root, because they use containerd and cgroups: start mezzo with sudo: %w", errs.Unsupported)
@@ -120,7 +124,7 @@ func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*ma
 		log.Warn("isolation is none: tasks run WITHOUT limits", "component", "isolator")
 	} else if _, err = cgroups2.Probe(); err != nil {
 		return nil, err
-	} else if m.place, err = cgroups2.Place(ctx); err != nil {
+	} else if m.cgroups, err = cgroups2.Place(ctx); err != nil {
 		return nil, err
 	}
 	containerd := daemon.Config{Address: c.containerd, Dir: filepath.Join(dir, "containerd"), Keep: true}
@@ -133,13 +137,14 @@ func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*ma
 	return m, nil
 }
 
-// containers returns the containerizer of the agent with that work_dir.
-func (m *machine) containers(workDir string, progress func(ids.ContainerID, images.Progress)) (*containerizer.Containerizer, error) {
+// newContainerizer returns the containerizer of the agent with that work_dir.
+func (m *machine) newContainerizer(workDir string, progress func(ids.ContainerID, images.Progress)) (*containerizer.Containerizer, error) {
 	isolators := []isolator.Isolator{security.New(m.cfg.seccomp)}
 	if m.cfg.isolation == isolationCgroups2 {
+		// Give each agent its own cgroup subtree, with a name that is stable across restarts.
 		sum := sha256.Sum256([]byte(workDir))
 		limits, err := cgroups2.New(cgroups2.Config{
-			Root: filepath.Join(m.place.Root, hex.EncodeToString(sum[:6])), Top: cmp.Or(m.place.Top, m.place.Root),
+			Root: filepath.Join(m.cgroups.Root, hex.EncodeToString(sum[:6])), Top: cmp.Or(m.cgroups.Top, m.cgroups.Root),
 		})
 		if err != nil {
 			return nil, err
@@ -151,21 +156,21 @@ func (m *machine) containers(workDir string, progress func(ids.ContainerID, imag
 		return nil, err
 	}
 	return containerizer.New(containerizer.Config{
-		StateDir: filepath.Join(workDir, "containers"), Rotation: m.cfg.rotation, UserNamespaces: m.cfg.users,
+		StateDir: filepath.Join(workDir, "containers"), Rotation: m.cfg.rotation, UserNamespaces: m.cfg.userNamespaces,
 		Hidden: []string{workdir.NamedRoot(workDir)}, Sandboxes: workdir.Sandboxes(workDir),
 	}, containerizer.Deps{
 		Daemon: m.daemon, Images: m.images, Isolators: set, Log: m.log, Progress: progress,
 	})
 }
 
-// stop ends a private containerd, even if containers still run.
+// stop shuts down a private containerd, even if containers still run.
 func (m *machine) stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
 	return errors.Join(m.daemon.Stop(ctx), m.daemon.Close())
 }
 
-// leave ends a private containerd, unless containers still run or another agent uses it.
+// leave shuts down a private containerd, unless containers still run or another agent uses it.
 func (m *machine) leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()

@@ -32,12 +32,12 @@ func offeringFlags(s *flags.Set, c *master.Config) {
 	s.Var("offer_sizing",
 		"How much of an agent one offer contains: shared splits the agent among the frameworks that wait, "+
 			"whole offers all of it to one framework, as Mesos does.",
-		choice(func(v string) { c.WholeAgents = v == sizingWhole }, sizingShared, sizingWhole),
+		enumSetter(func(v string) { c.WholeAgents = v == sizingWhole }, sizingShared, sizingWhole),
 		func() string { return map[bool]string{false: sizingShared, true: sizingWhole}[c.WholeAgents] })
 	s.Var("min_offer_share",
 		"The least that each framework gets when an agent is split, as \"cpus:1;mem:1024\".", func(v string) (err error) {
 			if c.MinOfferShare, err = resources.ParseQuantities(v); c.MinOfferShare == nil {
-				c.MinOfferShare = resources.Quantities{} // nil would be the default
+				c.MinOfferShare = resources.Quantities{} // no minimum; nil would select the default
 			}
 			return err
 		}, func() string { return c.MinOfferShare.String() })
@@ -58,9 +58,9 @@ func offeringFlags(s *flags.Set, c *master.Config) {
 		"Resources that don't count for fair sharing, separated by commas.")
 	sorters := []string{"drf", "random"}
 	s.Var("role_sorter", "Which role gets the next offer: drf picks the role with the smallest share, random picks any.",
-		choice(func(v string) { c.RoleSorter = v }, sorters...), func() string { return c.RoleSorter })
+		enumSetter(func(v string) { c.RoleSorter = v }, sorters...), func() string { return c.RoleSorter })
 	s.Var("framework_sorter", "Which framework in a role gets the next offer: drf or random, as above for roles.",
-		choice(func(v string) { c.FrameworkSorter = v }, sorters...), func() string { return c.FrameworkSorter })
+		enumSetter(func(v string) { c.FrameworkSorter = v }, sorters...), func() string { return c.FrameworkSorter })
 	s.Var("weights",
 		"Weights of roles when the cluster first starts, as \"role=2,other=0.5\". Roles that you don't list "+
 			"have weight 1.", func(v string) (err error) {
@@ -69,8 +69,9 @@ func offeringFlags(s *flags.Set, c *master.Config) {
 		}, func() string { return master.FormatWeights(c.Weights) })
 }
 
-// placeFlags adds the flags for this master's region, and for the agents that may be offered.
-func placeFlags(s *flags.Set, c *master.Config) {
+// domainAndWhitelistFlags adds --domain and --whitelist, which both restrict the agents that the
+// master offers.
+func domainAndWhitelistFlags(s *flags.Set, c *master.Config) {
 	s.Var("domain",
 		"Region and zone of this master, as "+
 			"{\"fault_domain\":{\"region\":{\"name\":\"west\"},\"zone\":{\"name\":\"a\"}}}. Agents in other "+
@@ -96,8 +97,8 @@ func placeFlags(s *flags.Set, c *master.Config) {
 			"5secs. Without it, all agents are offered.")
 }
 
-// choice returns a flag's setter that accepts only the given words.
-func choice(set func(string), words ...string) func(string) error {
+// enumSetter returns a flag's setter that accepts only the given words.
+func enumSetter(set func(string), words ...string) func(string) error {
 	return func(v string) error {
 		if !slices.Contains(words, v) {
 			return fmt.Errorf("want %s: %w", strings.Join(words, " or "), errs.Invalid)

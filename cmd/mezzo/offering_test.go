@@ -1,8 +1,5 @@
 package main
 
-// The flags that decide about offers: /flags shows their values, and invalid values are
-// errors. Tested as in main_test.go.
-
 import (
 	"os"
 	"path/filepath"
@@ -10,6 +7,8 @@ import (
 	"testing"
 )
 
+// TestOfferingFlags starts masters with the flags that control offers. It checks that /flags shows
+// default, explicit and empty values, and that invalid values make the master exit with an error.
 func TestOfferingFlags(t *testing.T) {
 	addr, port := freeAddr(t)
 	hosts := filepath.Join(t.TempDir(), "hosts")
@@ -36,9 +35,11 @@ func TestOfferingFlags(t *testing.T) {
 			"filter_gpu_resources": "false", "role_sorter": "random", "framework_sorter": "random", "weights": "a=2,b=0.5",
 			"whitelist": hosts, "domain": domain, "fair_sharing_excluded_resource_names": "gpus,disk",
 		}},
-		{[]string{"--min_offer_share=", "--min_allocatable_resources="}, map[string]string{"min_offer_share": "", "min_allocatable_resources": ""}},
+		{[]string{"--min_offer_share=", "--min_allocatable_resources="}, map[string]string{
+			"min_offer_share": "", "min_allocatable_resources": "",
+		}},
 	} {
-		r := start(t, nil, append([]string{"mesos-master"}, append(common, row.args...)...)...)
+		r := startDaemon(t, nil, append([]string{"mesos-master"}, append(common, row.args...)...)...)
 		var answer struct{ Flags map[string]string }
 		r.get(t, addr, "/flags", &answer)
 		for name, want := range row.want {
@@ -46,11 +47,11 @@ func TestOfferingFlags(t *testing.T) {
 				t.Errorf("%v: flag %s is %q, want %q", row.args, name, got, want)
 			}
 		}
-		if code := r.end(t); code != 0 {
+		if code := r.stop(t); code != 0 {
 			t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 		}
 	}
-	for flag, says := range map[string]string{
+	for flag, wantErr := range map[string]string{
 		"--offer_sizing=half":                        "want shared or whole",
 		"--role_sorter=lottery":                      "want drf or random",
 		"--min_offer_share=cpus":                     "cpus",
@@ -64,8 +65,8 @@ func TestOfferingFlags(t *testing.T) {
 		`--domain={}`:                                "needs a fault_domain with a region and a zone",
 		"--fair_sharing_excluded_resource_names=a,,": "excluded from fair sharing has an empty name",
 	} {
-		r := start(t, nil, append([]string{"mesos-master", flag}, common...)...)
-		if code := r.wait(t); code != 1 || !strings.Contains(r.stderr.String(), says) {
+		r := startDaemon(t, nil, append([]string{"mesos-master", flag}, common...)...)
+		if code := r.wait(t); code != 1 || !strings.Contains(r.stderr.String(), wantErr) {
 			t.Errorf("%s: exit code %d; stderr:\n%s", flag, code, r.stderr.String())
 		}
 	}

@@ -13,12 +13,15 @@ import (
 	"mezzo/internal/flags"
 )
 
-// openConfig decides whether a master or an agent is open, as Mesos is, or closed: then machines need
-// a certificate and callers a login.
+// openConfig decides whether a master or an agent is open or closed. An open server admits anyone
+// who can reach its port, as Mesos does. A closed server requires certificates from machines and
+// logins from callers.
 type openConfig struct {
-	insecure bool // --insecure
+	insecure bool // true if the server is open; final only after resolve
 }
 
+// add registers --insecure. Its default depends on name, the name under which the daemon was
+// invoked.
 func (c *openConfig) add(f *flags.Set, name string) {
 	c.insecure = !closedByDefault(name)
 	f.Bool(&c.insecure, "insecure",
@@ -26,20 +29,26 @@ func (c *openConfig) add(f *flags.Set, name string) {
 			"cluster that ran open; docs/closing.md says how to do that without ending tasks.")
 }
 
-// closedByDefault reports whether a program with this name is closed in a new work_dir. The guides
-// for Mesos expect its programs to be open.
+// closedByDefault reports whether the daemon with this name starts closed in a new work_dir. The
+// mesos-* names start open, because existing Mesos guides expect that.
 func closedByDefault(name string) bool { return !strings.HasPrefix(name, "mesos-") }
 
-// stateDirs are the directories that a master and an agent make in their work_dir at their first start.
+// stateDirs names the directory that each kind of server creates in its work_dir when it first
+// starts. If that directory exists, the server has run before.
 var stateDirs = map[authority.Kind]string{authority.Master: "log", authority.Agent: "meta"}
 
-// settle decides how a server of this kind and work_dir starts, and fills in the settings that no flag has
-// set. A server that ran open stays open until its operator closes it: an upgrade must cut nobody off.
-func (c *openConfig) settle(f *flags.Set, kind authority.Kind, workDir string, s *secureConfig, g *guard.Config) {
+// resolve decides whether the server is open or closed, and then fills in the TLS settings s and the
+// login settings g that no flag has set. The first rule that applies wins:
+//
+//  1. An explicit --insecure or --no-insecure decides.
+//  2. A server with TLS enabled, a join token or an existing certificate is closed.
+//  3. A server that has run before stays open, so that an upgrade locks nobody out.
+//  4. Otherwise closedByDefault decides.
+func (c *openConfig) resolve(f *flags.Set, kind authority.Kind, workDir string, s *secureConfig, g *guard.Config) {
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	switch {
 	case f.Given("insecure"):
-	case s.on || s.join != "" || exists(identityDir(workDir, kind)):
+	case s.enabled || s.joinToken != "" || exists(identityDir(workDir, kind)):
 		c.insecure = false
 	case exists(filepath.Join(workDir, stateDirs[kind])):
 		c.insecure = true
@@ -50,7 +59,7 @@ func (c *openConfig) settle(f *flags.Set, kind authority.Kind, workDir string, s
 		}
 		return
 	}
-	s.on = true
+	s.enabled = true
 	for name, required := range map[string]*bool{
 		"authenticate_http_readonly": &g.Login.Read, "authenticate_http_readwrite": &g.Login.Write,
 		"authenticate_http_frameworks": &g.Login.Schedulers, "authenticate_http_executors": &g.Login.Executors,
@@ -59,10 +68,11 @@ func (c *openConfig) settle(f *flags.Set, kind authority.Kind, workDir string, s
 			*required = true
 		}
 	}
-	g.Level = access.Framework
+	g.Level = access.Framework // for logins that specify no access level
 }
 
-// warning returns the sentence that an open server shows to its operator; empty if it is closed.
+// warning returns the security warning that an open server shows to its operator, or "" if the
+// server is closed.
 func (c *openConfig) warning(g guard.Config) string {
 	switch {
 	case !c.insecure:
@@ -75,10 +85,10 @@ func (c *openConfig) warning(g guard.Config) string {
 	}
 }
 
-// settleUsers switches user namespaces off on an open agent, unless its operator asks for them. Its tasks then run
-// as they did with Mesos, or before an upgrade.
-func (c *openConfig) settleUsers(f *flags.Set, n *nodeConfig) {
+// resolveUserNamespaces disables user namespaces on an open agent unless --user_namespaces is set,
+// so that its tasks run as they did with Mesos or before an upgrade. Call it after resolve.
+func (c *openConfig) resolveUserNamespaces(f *flags.Set, n *nodeConfig) {
 	if c.insecure && !f.Given("user_namespaces") {
-		n.users = containerizer.UsersOff
+		n.userNamespaces = containerizer.UsersOff
 	}
 }

@@ -1,8 +1,5 @@
 package main
 
-// Goal: a server is open or closed as its flags say, else as it ran before, else as its name says.
-// Method: the flags of a daemon, over directories as earlier releases left them.
-
 import (
 	"os"
 	"path/filepath"
@@ -13,8 +10,11 @@ import (
 	"mezzo/internal/flags"
 )
 
+// TestOpenOrClosed checks how a server decides whether to require logins and TLS (closed) or not
+// (open). Flags take precedence over the contents of work_dir, which take precedence over the
+// program name. An explicit authentication flag is never overridden.
 func TestOpenOrClosed(t *testing.T) {
-	dir := func(names ...string) string {
+	dirWith := func(names ...string) string {
 		d := t.TempDir()
 		for _, name := range names {
 			if err := os.Mkdir(filepath.Join(d, name), 0o700); err != nil {
@@ -23,8 +23,8 @@ func TestOpenOrClosed(t *testing.T) {
 		}
 		return d
 	}
-	fresh, ranOpen, ranClosed := dir(), dir("log"), dir("log", "identity")
-	agentRanOpen := dir("meta")
+	fresh, ranOpen, ranClosed := dirWith(), dirWith("log"), dirWith("log", "identity")
+	agentRanOpen := dirWith("meta")
 	for _, row := range []struct {
 		name, workDir string
 		args          []string
@@ -58,12 +58,12 @@ func TestOpenOrClosed(t *testing.T) {
 		if row.name == "mezzo agent" {
 			kind = authority.Agent
 		}
-		open.settle(f, kind, row.workDir, &secure, &g)
-		if open.insecure != row.open || (open.warning(g) != "") != row.open || g.Login.Write == row.open || !row.open && !secure.on {
-			t.Errorf("%s %v in %s: open=%v, logins %+v, TLS %v", row.name, row.args, row.workDir, open.insecure, g.Login, secure.on)
+		open.resolve(f, kind, row.workDir, &secure, &g)
+		if open.insecure != row.open || (open.warning(g) != "") != row.open || g.Login.Write == row.open || !row.open && !secure.enabled {
+			t.Errorf("%s %v in %s: open=%v, logins %+v, TLS %v", row.name, row.args, row.workDir, open.insecure, g.Login, secure.enabled)
 		}
 		if g.Login.Read {
-			t.Errorf("%s %v: a flag of the operator is overruled", row.name, row.args)
+			t.Errorf("%s %v: --no-authenticate_http_readonly was overridden", row.name, row.args)
 		}
 	}
 }

@@ -21,13 +21,17 @@ import (
 	"mezzo/internal/errs"
 )
 
-// ownLoginLife is how long a login of `mezzo local` for its own user lasts. It is renewed in time.
-const ownLoginLife = 12 * time.Hour
+// ownLoginTTL is the lifetime of the token that maintainLogin stores. It is renewed after half that
+// time.
+const ownLoginTTL = 12 * time.Hour
 
-// keepLogin stores a login in the files of the user who started `mezzo local`, and keeps it valid
-// until ctx ends. The user needs it only where the kernel can't say who calls, because a proxy or a
-// VM is in between. The returned function waits until the login is removed.
-func (l *local) keepLogin(ctx context.Context, r *enroll.Registrar, addr string, log *slog.Logger) (wait func()) {
+// maintainLogin saves an admin login in the config directory of the user who started `mezzo local`.
+// It renews the login in the background and removes it when ctx is canceled. The returned function
+// blocks until then.
+//
+// Normally the master asks the kernel which local user is calling. The login is only needed when
+// that is impossible, because the connection passes through a proxy or a VM.
+func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr string, log *slog.Logger) (wait func()) {
 	_, port, err := net.SplitHostPort(addr)
 	var store login.Store
 	var u *user.User
@@ -46,7 +50,7 @@ func (l *local) keepLogin(ctx context.Context, r *enroll.Registrar, addr string,
 				log.Debug("no login is stored for the user who started this", "err", err)
 			}
 			select {
-			case <-time.After(ownLoginLife / 2):
+			case <-time.After(ownLoginTTL / 2):
 			case <-ctx.Done():
 			}
 		}
@@ -61,7 +65,7 @@ func (l *local) keepLogin(ctx context.Context, r *enroll.Registrar, addr string,
 func (l *local) ownStore() (login.Store, *user.User, error) {
 	if l.owner < 0 {
 		u, err := user.Current()
-		return login.Store{Path: login.DefaultPath(func(name string) string { return lookup(l.p.environ, name) })}, u, err
+		return login.Store{Path: login.DefaultPath(func(name string) string { return lookupEnv(l.p.environ, name) })}, u, err
 	}
 	u, err := user.LookupId(strconv.Itoa(l.owner))
 	if err != nil {
@@ -70,6 +74,8 @@ func (l *local) ownStore() (login.Store, *user.User, error) {
 	return login.Store{Path: filepath.Join(u.HomeDir, ".config", "mezzo", "logins.json")}, u, nil
 }
 
+// putLogin signs an admin token for the user name, and saves it in s as the login for the local
+// cluster on port.
 func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 	a := r.Authority()
 	key, err := a.TokenKey()
@@ -80,7 +86,7 @@ func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 	if err != nil {
 		return err
 	}
-	expires := time.Now().Add(ownLoginLife)
+	expires := time.Now().Add(ownLoginTTL)
 	text, err := token.Sign(key, access.Caller{Principal: name, Level: access.Admin}, "", expires)
 	if err != nil {
 		return err
@@ -88,7 +94,9 @@ func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 	return s.PutOwn(port, login.Login{Principal: name, Authority: trust.Roots, Token: text, Expires: expires})
 }
 
-// asUser calls f with a user's file permissions. The files that f creates belong to that user.
+// asUser calls f with the file permissions of u, so that the files that f creates belong to u. It
+// sets the file system UID and GID of a single thread, so f must not access files from other
+// goroutines.
 func asUser(u *user.User, f func() error) error {
 	uid, err1 := strconv.Atoi(u.Uid)
 	gid, err2 := strconv.Atoi(u.Gid)
@@ -103,7 +111,9 @@ func asUser(u *user.User, f func() error) error {
 		runtime.LockOSThread() // never unlocked, so that the thread ends with this goroutine
 		_, _ = unix.SetfsgidRetGid(gid)
 		_, _ = unix.SetfsuidRetUid(uid)
-		if now, err := unix.SetfsuidRetUid(-1); err != nil || now != uid { // -1 changes nothing
+		// setfsuid does not report failure. Call it again with -1, which only returns the current
+		// value.
+		if current, err := unix.SetfsuidRetUid(-1); err != nil || current != uid {
 			done <- fmt.Errorf("act as user %s: %w", u.Username, errs.Unsupported)
 			return
 		}

@@ -10,7 +10,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestAsUser: what root does for a user has that user's permissions, and root keeps its own.
+// TestAsUser checks that asUser runs a function with another user's file permissions and ownership,
+// and that the caller keeps root's permissions.
 func TestAsUser(t *testing.T) {
 	testenv.NeedRoot(t, "acts as another user")
 	dir, err := os.MkdirTemp("/var/tmp", "mezzo")
@@ -28,7 +29,7 @@ func TestAsUser(t *testing.T) {
 	u := &user.User{Uid: "1234", Gid: "1234", Username: "somebody"}
 	create := func() error { return os.WriteFile(filepath.Join(home, "file"), nil, 0o600) }
 	if err := asUser(u, create); err == nil {
-		t.Error("the user writes to root's directory")
+		t.Error("the user could write to root's private directory")
 	}
 	if err := os.Chown(home, 1234, 1234); err != nil {
 		t.Fatal(err)

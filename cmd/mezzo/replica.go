@@ -25,12 +25,12 @@ import (
 
 // replicaConfig contains the flags for the replicated log: how this master's replica finds the others.
 type replicaConfig struct {
-	masters        string
-	zk             string
-	quorum         int
-	sessionTimeout time.Duration
-	initialize     bool
-	access         string
+	masters        string            // --masters
+	zk             string            // --zk
+	quorum         int               // --quorum; 0 if not set
+	sessionTimeout time.Duration     // --zk_session_timeout
+	initialize     bool              // --log_auto_initialize
+	access         string            // path of the --state_access file
 	dial           []grpc.DialOption // options to reach the other masters; nil: without TLS
 }
 
@@ -54,7 +54,8 @@ func replicaFlags(s *flags.Set, r *replicaConfig) {
 			"`mezzo log initialize` on each master first.")
 }
 
-// registryFlags adds the flags about the registry and its agents.
+// registryFlags adds the flags for the registry, the masters' persistent state. Most of them control
+// when agents are marked unreachable and when they are forgotten.
 func registryFlags(s *flags.Set, c *master.Config) {
 	s.Duration(&c.AgentReregisterTimeout, "agent_reregister_timeout",
 		"How long agents have to reregister after another master became the leader. Then they count as "+
@@ -121,7 +122,7 @@ func (r *replicaConfig) open(ctx context.Context, c *master.Config, log *slog.Lo
 	}
 	cfg.Addr = c.Advertised()
 	if r.masters != "" {
-		if cfg.Peers, cfg.Addr, err = peers(r.masters, c); err != nil {
+		if cfg.Peers, cfg.Addr, err = parseMasters(r.masters, c); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -136,6 +137,7 @@ func (r *replicaConfig) open(ctx context.Context, c *master.Config, log *slog.Lo
 	if err != nil {
 		return nil, nil, err
 	}
+	// Without a static list, the replicas discover each other through ZooKeeper.
 	if zk != nil && r.masters == "" {
 		go func() {
 			err := zk.Join(ctx, cfg.Addr, func(members []string) { _ = l.SetPeers(ctx, members) })
@@ -147,37 +149,41 @@ func (r *replicaConfig) open(ctx context.Context, c *master.Config, log *slog.Lo
 	return ensemble.New(l, zk, log), l, nil
 }
 
-// peers parses the list of --masters and finds this master in it: by its port, and by a
-// host that is an address of this machine or the name that this master advertises.
-func peers(list string, c *master.Config) (all []string, own string, err error) {
+// parseMasters parses --masters and returns all addresses, along with the one that belongs to this
+// master. Exactly one address must have this master's port and satisfy isOwnHost.
+func parseMasters(list string, c *master.Config) (all []string, own string, err error) {
 	if all, err = election.ParseList(list); err != nil {
 		return nil, "", fmt.Errorf("--masters=%s: %w", list, err)
 	}
-	var mine []string
+	var matches []string
 	for _, addr := range all {
 		host, port, _ := net.SplitHostPort(addr)
-		if port == strconv.Itoa(c.Port) && isOwn(host, c) {
-			mine = append(mine, addr)
+		if port == strconv.Itoa(c.Port) && isOwnHost(host, c) {
+			matches = append(matches, addr)
 		}
 	}
-	switch len(mine) {
+	switch len(matches) {
 	case 1:
-		return all, mine[0], nil
+		return all, matches[0], nil
 	case 0:
 		return nil, "", fmt.Errorf("--masters=%s does not contain this master, which listens on port %d: "+
 			"add its address, or set --ip, --advertise_ip or --hostname to the host in the list: %w",
 			list, c.Port, errs.Invalid)
 	default:
-		return nil, "", fmt.Errorf("--masters=%s contains this master more than once, as %s: %w", list, strings.Join(mine, " and "), errs.Invalid)
+		return nil, "", fmt.Errorf("--masters=%s contains this master more than once, as %s: %w",
+			list, strings.Join(matches, " and "), errs.Invalid)
 	}
 }
 
-func isOwn(host string, c *master.Config) bool {
+// isOwnHost reports whether host refers to this master. That is the case if it equals --ip,
+// --advertise_ip or --hostname or, when the flags name no specific IP address, if it resolves to a
+// local interface.
+func isOwnHost(host string, c *master.Config) bool {
 	if slices.Contains([]string{c.IP, c.AdvertiseIP, c.Hostname}, host) {
 		return true
 	}
 	if c.IP != "" && !net.ParseIP(c.IP).IsUnspecified() || c.AdvertiseIP != "" {
-		return false // the flags say which address is this master's
+		return false // the flags name a different address
 	}
 	ips, err := net.LookupHost(host)
 	own, err2 := net.InterfaceAddrs()

@@ -19,17 +19,19 @@ import (
 	"mezzo/internal/loglevel"
 )
 
-// service is what all daemons have in common: flags, log, signals and exit codes.
+// service implements what the master, agent and local daemons share: flag parsing, logging, signal
+// handling and exit codes. newMaster, newAgent and newLocal each create one, add their own flags and
+// set run.
 type service struct {
 	p     process
-	name  string // "mezzo master"
+	name  string // how the daemon was invoked, such as "mezzo master"
 	about string // first paragraph of --help
 	flags *flags.Set
 	// run is the daemon itself; it returns when ctx ends.
 	run func(ctx context.Context, log *slog.Logger) error
 
-	level, format string
-	loud          *loglevel.Level // the current log level; the API can change it
+	level, format string          // --logging_level and --log_format
+	logLevel      *loglevel.Level // the current log level; the API can change it
 	file          logFile
 }
 
@@ -88,30 +90,30 @@ func (s *service) main(args []string) int {
 	}
 	ignored, err := s.flags.Parse(args, s.p.environ)
 	if err != nil {
-		fmt.Fprintf(s.p.stderr, "%s: %s\nsee `%s --help`\n", s.name, text(err), s.name)
+		fmt.Fprintf(s.p.stderr, "%s: %s\nsee `%s --help`\n", s.name, errorText(err), s.name)
 		return 1
 	}
-	log, err := s.logger()
+	log, err := s.newLogger()
 	if err != nil {
-		fmt.Fprintf(s.p.stderr, "%s: %s\n", s.name, text(err))
+		fmt.Fprintf(s.p.stderr, "%s: %s\n", s.name, errorText(err))
 		return 1
 	}
-	if ignored = unexpected(ignored); len(ignored) > 0 {
+	if ignored = withoutKnownVariables(ignored); len(ignored) > 0 {
 		log.Warn("ignored environment variables: no flag has these names", "variables", ignored)
 	}
-	log.Info("starting", "program", s.name, "version", versionText(), changed(s.flags))
+	log.Info("starting", "program", s.name, "version", versionText(), changedFlags(s.flags))
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	go s.heedSignals(ctx, cancel, log)
+	go s.handleSignals(ctx, cancel, log)
 	err = s.run(ctx, log)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = fmt.Errorf("%w: stop the program that uses this port, or choose another --port", err)
 	}
 	if err != nil {
 		if s.format == "json" {
-			log.Error("failed", "err", text(err))
+			log.Error("failed", "err", errorText(err))
 		} else {
-			fmt.Fprintf(s.p.stderr, "%s: %s\n", s.name, text(err))
+			fmt.Fprintf(s.p.stderr, "%s: %s\n", s.name, errorText(err))
 		}
 		return 1
 	}
@@ -119,8 +121,8 @@ func (s *service) main(args []string) int {
 	return 0
 }
 
-// changed returns the flags that differ from their defaults, for the log: flags.port=5051.
-func changed(f *flags.Set) slog.Attr {
+// changedFlags returns the flags that differ from their defaults, for the log: flags.port=5051.
+func changedFlags(f *flags.Set) slog.Attr {
 	var all []slog.Attr
 	values := f.Changed()
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -129,8 +131,9 @@ func changed(f *flags.Set) slog.Attr {
 	return slog.GroupAttrs("flags", all...)
 }
 
-// heedSignals ends ctx at the first signal and the process at the second.
-func (s *service) heedSignals(ctx context.Context, cancel context.CancelFunc, log *slog.Logger) {
+// handleSignals cancels ctx on the first signal for a graceful shutdown, and exits the process on
+// the second.
+func (s *service) handleSignals(ctx context.Context, cancel context.CancelFunc, log *slog.Logger) {
 	select {
 	case sig := <-s.p.interrupts:
 		log.Info("stopping; send the signal again to exit at once", "signal", sig.String())
@@ -142,9 +145,10 @@ func (s *service) heedSignals(ctx context.Context, cancel context.CancelFunc, lo
 	os.Exit(1)
 }
 
-func (s *service) logger() (*slog.Logger, error) {
-	s.loud = loglevel.New(levels[s.level])
-	o := &slog.HandlerOptions{Level: s.loud}
+// newLogger creates the logger that the flags describe, and initializes s.logLevel.
+func (s *service) newLogger() (*slog.Logger, error) {
+	s.logLevel = loglevel.New(levels[s.level])
+	o := &slog.HandlerOptions{Level: s.logLevel}
 	out, err := s.file.open(s.name, s.p.stderr)
 	if err != nil {
 		return nil, err
@@ -155,11 +159,11 @@ func (s *service) logger() (*slog.Logger, error) {
 	return slog.New(slog.NewTextHandler(out, o)), nil
 }
 
-// logFile returns the path of the file that the log is also in, "" if there is none.
+// logFile returns the path of the log file that the API serves, or "" if there is none.
 func (s *service) logFile() string { return s.file.path(s.name) }
 
 // command returns the daemon as a command of `mezzo`. The daemon parses its flags itself,
-// because Mesos's flags have another syntax.
+// because Mesos's flags have a different syntax than cobra's.
 func (s *service) command(use, short string) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, GroupID: "daemon", DisableFlagParsing: true}
 	c.ValidArgsFunction = func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -179,9 +183,9 @@ func (s *service) command(use, short string) *cobra.Command {
 	return c
 }
 
-// unexpected returns names without the variables that are meant for other programs: the
-// commands of mezzo, and the libraries and tasks of Mesos.
-func unexpected(names []string) []string {
+// withoutKnownVariables removes from names the environment variables that the daemon should not warn
+// about, because they are meant for mezzo's CLI or for Mesos libraries and tasks.
+func withoutKnownVariables(names []string) []string {
 	var out []string
 	for _, n := range names {
 		switch n {
@@ -193,8 +197,9 @@ func unexpected(names []string) []string {
 	return out
 }
 
-// text returns err for people to read: one problem per line, without error classes.
-func text(err error) string {
+// errorText formats err for the user, without the error classes of package errs. If err is the
+// result of errors.Join, each joined error gets its own line.
+func errorText(err error) string {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) && err.Error() == errors.Join(joined.Unwrap()...).Error() {
 		var lines []string

@@ -17,6 +17,8 @@ import (
 	"mezzo/replog/paxos"
 )
 
+// stateCommand returns `mezzo state`, a read-only view of the variables (named, versioned values) in
+// the replicated log.
 func stateCommand(p process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "state",
@@ -38,9 +40,9 @@ type variable struct {
 	value   []byte
 }
 
-// variables returns the variables of a log, by name. Entries that are not known to be
-// chosen don't count.
-func variables(ctx context.Context, source logSource) (map[string]variable, error) {
+// readVariables replays the log and returns the resulting variables by name. It skips entries that
+// are not known to be chosen (committed).
+func readVariables(ctx context.Context, source logSource) (map[string]variable, error) {
 	all := map[string]variable{}
 	err := source.read(ctx, 0, 0, func(e paxos.Entry, chosen bool) error {
 		if e.Kind != paxos.Data || !chosen {
@@ -57,7 +59,7 @@ func variables(ctx context.Context, source logSource) (map[string]variable, erro
 				continue
 			}
 			version := v.GetVersion()
-			if version == 0 {
+			if version == 0 { // 0 stands for the entry's position
 				version = e.Position
 			}
 			all[v.GetName()] = variable{v.GetName(), version, len(v.GetValue()), v.GetValue()}
@@ -73,7 +75,7 @@ func stateList(p process) *cobra.Command {
 		Use: "ls [PREFIX]", Short: "List all variables, or those with a prefix", Args: cobra.MaximumNArgs(1),
 		Example: "  mezzo state ls registry/agent/",
 		RunE: func(c *cobra.Command, args []string) error {
-			asJSON, err := o.json()
+			asJSON, err := o.wantJSON()
 			if err != nil {
 				return err
 			}
@@ -81,7 +83,7 @@ func stateList(p process) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, err := variables(c.Context(), source)
+			all, err := readVariables(c.Context(), source)
 			if err != nil {
 				return err
 			}
@@ -118,7 +120,7 @@ func stateGet(p process) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, err := variables(c.Context(), source)
+			all, err := readVariables(c.Context(), source)
 			if err != nil {
 				return err
 			}

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/term"
 )
 
-// terminal is the terminal on which the program was started, by its file descriptors.
+// terminal implements cli.Terminal and cli.Keyboard for the real terminal. in and out are the file
+// descriptors of stdin and stdout.
 type terminal struct{ in, out int }
 
 // Size implements cli.Terminal.
@@ -21,8 +22,8 @@ func (t terminal) Size() (columns, rows int) {
 	return columns, rows
 }
 
-// Watch implements cli.Terminal. Its reading goroutine ends at the next key or with the
-// process: a read from a terminal can't be cancelled.
+// Watch implements cli.Terminal. A read from a terminal can't be canceled, so the goroutine that
+// reads keys outlives stop until the next key press.
 func (t terminal) Watch() (keys <-chan byte, stop func()) {
 	pressed, done := make(chan byte), make(chan struct{})
 	send := func(key byte) bool {
@@ -33,28 +34,28 @@ func (t terminal) Watch() (keys <-chan byte, stop func()) {
 			return false
 		}
 	}
-	before, err := unix.IoctlGetTermios(t.in, unix.TCGETS)
-	hasKeys := err == nil
-	prepare := func() {
-		if hasKeys {
-			single := *before
-			single.Lflag &^= unix.ICANON | unix.ECHO // deliver each key at once, without echo; Ctrl-C stays a signal
-			_ = unix.IoctlSetTermios(t.in, unix.TCSETS, &single)
+	saved, err := unix.IoctlGetTermios(t.in, unix.TCGETS)
+	isTTY := err == nil
+	setCbreakMode := func() {
+		if isTTY {
+			mode := *saved
+			mode.Lflag &^= unix.ICANON | unix.ECHO // deliver each key at once, without echo; Ctrl-C stays a signal
+			_ = unix.IoctlSetTermios(t.in, unix.TCSETS, &mode)
 		}
 	}
-	prepare()
+	setCbreakMode()
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, unix.SIGWINCH, unix.SIGCONT)
 	var handlers sync.WaitGroup
 	handlers.Go(func() {
 		for s := range signals {
 			if s == unix.SIGCONT {
-				prepare() // the shell may have changed the mode meanwhile
+				setCbreakMode() // the shell may have changed the mode meanwhile
 			}
-			send(0)
+			send(0) // 0 is not a key: it makes the caller redraw
 		}
 	})
-	if hasKeys {
+	if isTTY {
 		go func() {
 			var key [1]byte
 			for n, err := unix.Read(t.in, key[:]); n == 1 && err == nil && send(key[0]); {
@@ -67,19 +68,19 @@ func (t terminal) Watch() (keys <-chan byte, stop func()) {
 		close(signals)
 		close(done)
 		handlers.Wait()
-		if hasKeys {
-			_ = unix.IoctlSetTermios(t.in, unix.TCSETS, before)
+		if isTTY {
+			_ = unix.IoctlSetTermios(t.in, unix.TCSETS, saved)
 		}
 	}
 }
 
 // Raw implements cli.Keyboard.
 func (t terminal) Raw() (restore func(), err error) {
-	before, err := term.MakeRaw(t.in)
+	saved, err := term.MakeRaw(t.in)
 	if err != nil {
 		return nil, err
 	}
-	return func() { _ = term.Restore(t.in, before) }, nil // fails only if the terminal is gone
+	return func() { _ = term.Restore(t.in, saved) }, nil // fails only if the terminal is gone
 }
 
 // Resized implements cli.Keyboard.
@@ -92,7 +93,7 @@ func (t terminal) Resized() (changes <-chan struct{}, stop func()) {
 		for range signals {
 			select {
 			case c <- struct{}{}:
-			default: // the reader has not taken the previous one yet
+			default: // a notification is already pending
 			}
 		}
 	})

@@ -33,21 +33,25 @@ import (
 	"mezzo/master"
 )
 
-// secureConfig contains the flags for TLS and for joining the cluster.
+// secureConfig holds the TLS flags of a master or an agent, and obtains its identity: a private key
+// and a certificate signed by the cluster's certificate authority. A machine gets its first
+// certificate by presenting a join token, or a certificate from the authority of the site (the
+// organization that runs the cluster). See docs/security.md.
 type secureConfig struct {
-	founded bool // this master made the cluster's authority just now
-	on      bool
-	join    string // the join token
-	plain   channel.Networks
+	founded   bool             // this master created the cluster's authority during this start
+	enabled   bool             // TLS is in use: set by --tls, readSite or openConfig.resolve
+	joinToken string           // --join
+	plain     channel.Networks // clients that may connect without TLS
 
-	files   site.Files
+	files   site.Files         // --ca_cert, --cert and --key
 	site    *site.Certificates // certificates that readSite loaded from files; nil if there are none
-	joining *tls.Config        // see enroll.Config.Joining
+	joining *tls.Config        // for joining with a site certificate instead of a token; may be nil
 }
 
 func (s *secureConfig) add(f *flags.Set) {
-	f.Secret(&s.join, "join", "Join token of the cluster, needed at the first start. `mezzo token` on a master prints it.")
-	f.Bool(&s.on, "tls", "Use certificates. Closed masters and agents always do; with --insecure, they also accept connections without one.")
+	f.Secret(&s.joinToken, "join", "Join token of the cluster, needed at the first start. `mezzo token` on a master prints it.")
+	f.Bool(&s.enabled, "tls",
+		"Use certificates. Closed masters and agents always do; with --insecure, they also accept connections without one.")
 	s.plain = channel.Loopback
 	plain := "127.0.0.0/8,::1"
 	f.Var("allow_plaintext", "Networks whose clients may use plain HTTP, as \"10.1.0.0/16,10.2.0.7\". For "+
@@ -67,18 +71,20 @@ func (s *secureConfig) addSite(f *flags.Set) {
 	f.Path(&s.files.Key, "key", "File with the private key of --cert.")
 }
 
-// readSite reads the files of these flags. They imply --tls.
+// readSite loads the files named by --ca_cert, --cert and --key. These flags imply --tls.
 func (s *secureConfig) readSite(log *slog.Logger) (err error) {
 	s.site, err = site.Open(s.files, log)
-	s.on = s.on || s.site != nil
+	s.enabled = s.enabled || s.site != nil
 	return err
 }
 
-// canJoin reports whether this machine can prove that it may join as a kind.
-func (s *secureConfig) canJoin(k authority.Kind) bool { return s.join != "" || s.site.Joins(k) }
+// canJoin reports whether this machine has a join token, or a site certificate that lets it join as
+// k (master or agent).
+func (s *secureConfig) canJoin(k authority.Kind) bool { return s.joinToken != "" || s.site.Joins(k) }
 
-// identityDir returns where a master or an agent keeps its certificate. Guides for Mesos start both on
-// one machine with the same work_dir: then the second has a directory of its own.
+// identityDir returns the directory in which a master or an agent keeps its certificate, normally
+// workDir/identity. Mesos guides start a master and an agent with the same work_dir. In that case,
+// the one that starts second uses identity-master or identity-agent.
 func identityDir(workDir string, kind authority.Kind) string {
 	dir := filepath.Join(workDir, "identity")
 	m, err := enroll.Open(context.Background(), enroll.Config{Dir: dir, Log: slog.New(slog.DiscardHandler)})
@@ -90,15 +96,19 @@ func identityDir(workDir string, kind authority.Kind) string {
 
 // open returns the machine's identity, or nil if the flags don't ask for TLS.
 func (s *secureConfig) open(ctx context.Context, c enroll.Config) (*enroll.Machine, error) {
-	if !s.on && s.join == "" {
+	if !s.enabled && s.joinToken == "" {
 		return nil, nil
 	}
-	c.Token, c.Joining = s.join, s.joining
+	c.Token, c.Joining = s.joinToken, s.joining
 	return enroll.Open(ctx, c)
 }
 
-// agent returns the identity of an agent, or nil if the agent does not use TLS.
-func (s *secureConfig) agent(ctx context.Context, c agent.Config, masters election.Detector, log *slog.Logger) (*enroll.Machine, error) {
+// setUpAgent returns the identity of an agent, joining the cluster first if necessary, and renews
+// its certificate in the background until ctx is canceled. It returns nil if the agent does not use
+// TLS.
+func (s *secureConfig) setUpAgent(
+	ctx context.Context, c agent.Config, masters election.Detector, log *slog.Logger,
+) (*enroll.Machine, error) {
 	last := ""
 	cfg := enroll.Config{Dir: identityDir(c.WorkDir, authority.Agent), Names: []string{c.Hostname}, Log: log, Masters: func() []string {
 		next, err := masters.Detect(ctx, last)
@@ -111,8 +121,9 @@ func (s *secureConfig) agent(ctx context.Context, c agent.Config, masters electi
 	if ip := cmp.Or(c.AdvertiseIP, c.IP); ip != "" {
 		cfg.Names = append(cfg.Names, ip)
 	}
-	if s.on || s.join != "" {
-		// Tasks of ordinary users must reach their sandboxes in it, but not the identity.
+	if s.enabled || s.joinToken != "" {
+		// Create work_dir before the private identity directory inside it, with a mode that lets
+		// tasks of non-root users reach their sandboxes.
 		if err := os.MkdirAll(c.WorkDir, 0o711); err != nil {
 			return nil, fmt.Errorf("open work_dir: %w", err)
 		}
@@ -127,9 +138,14 @@ func (s *secureConfig) agent(ctx context.Context, c agent.Config, masters electi
 	return m, err
 }
 
-// master gives a master its identity. The first master of a cluster makes the authority.
-func (s *secureConfig) master(ctx context.Context, c *master.Config, masters string, d *master.Deps) ([]grpc.DialOption, error) {
-	if !s.on && s.join == "" {
+// setUpMaster loads a master's identity, joining the cluster first if necessary. If the master has
+// neither an identity nor a way to join, it creates a new authority; in a cluster with several
+// masters, call checkMayCreateAuthority first.
+//
+// It sets Channel, Lock and Registrar in d, and returns the options for dialing the other masters.
+// Without TLS, it does nothing and returns nil.
+func (s *secureConfig) setUpMaster(ctx context.Context, c *master.Config, masters string, d *master.Deps) ([]grpc.DialOption, error) {
+	if !s.enabled && s.joinToken == "" {
 		return nil, nil
 	}
 	if err := c.Validate(); err != nil {
@@ -143,7 +159,7 @@ func (s *secureConfig) master(ctx context.Context, c *master.Config, masters str
 			return slices.DeleteFunc(strings.Split(masters, ","), func(m string) bool { return m == "" || m == own })
 		},
 	}
-	if _, err := os.Stat(cfg.Dir); s.join != "" && err != nil && len(cfg.Masters()) == 0 {
+	if _, err := os.Stat(cfg.Dir); s.joinToken != "" && err != nil && len(cfg.Masters()) == 0 {
 		return nil, fmt.Errorf("--join needs the addresses of the masters to join: add --masters: %w", errs.Invalid)
 	}
 	m, err := s.open(ctx, cfg)
@@ -159,6 +175,7 @@ func (s *secureConfig) master(ctx context.Context, c *master.Config, masters str
 	if err != nil {
 		return nil, err
 	}
+	// Reserve the masters' names, so that an agent elsewhere can't get a certificate for them.
 	reserved := []string{c.Hostname, host}
 	for other := range strings.SplitSeq(masters, ",") {
 		if name, _, err := net.SplitHostPort(other); err == nil {
@@ -186,8 +203,8 @@ func replicaCredentials() credentials.TransportCredentials {
 	return channel.Credentials(m.Identity, authority.Master)
 }
 
-// tokenCommand prints join tokens. It reads the authority from the master's directory, so
-// that it works for root on a master's machine, and for nobody else.
+// tokenCommand returns `mezzo token`, which prints join tokens. It reads the authority from the
+// master's work_dir, so it only works for root on a master's machine.
 func tokenCommand(p process, d cli.Deps) *cobra.Command {
 	dir := "/var/lib/mezzo/master"
 	c := &cobra.Command{
@@ -233,7 +250,7 @@ func joinLine(kind authority.Kind, token string) string {
 	return fmt.Sprintf("mezzo %s %s --join=%s", kind, masters, token)
 }
 
-// joinToken returns the token with which machines of a kind join the cluster of the master with that
+// joinToken returns the join token for masters or agents, depending on kind. dir is a master's
 // work_dir.
 func joinToken(dir string, kind authority.Kind) (string, error) {
 	m, err := enroll.Open(context.Background(), enroll.Config{Dir: identityDir(dir, authority.Master), Log: slog.New(slog.DiscardHandler)})

@@ -6,7 +6,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// release is the version of this source.
+// release is mezzo's own version number.
 const release = "0.1.0"
 
 // mesosRelease is the version of Mesos whose API mezzo implements, and the version that
