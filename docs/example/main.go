@@ -25,11 +25,11 @@ import (
 type batch struct {
 	client  *scheduler.Client
 	command string
-	each    resources.Resources
-	waiting []string // names of tasks to be launched
-	running int
+	perTask resources.Resources // resources that each task needs
+	waiting []string            // names of tasks to be launched
+	running int                 // tasks that were launched and have not ended yet
 	failed  int
-	done    context.CancelFunc
+	done    context.CancelFunc // makes client.Run return
 }
 
 func main() {
@@ -50,6 +50,7 @@ func main() {
 	}
 }
 
+// run subscribes to the master and handles its events until all tasks have ended or ctx is canceled.
 func run(ctx context.Context, master, each string, tasks int, command string) (*batch, error) {
 	ctx, done := context.WithCancel(ctx)
 	defer done()
@@ -58,7 +59,7 @@ func run(ctx context.Context, master, each string, tasks int, command string) (*
 		b.waiting = append(b.waiting, fmt.Sprintf("task-%d", n))
 	}
 	var err error
-	if b.each, err = resources.Parse(each, resources.DefaultRole); err != nil {
+	if b.perTask, err = resources.Parse(each, resources.DefaultRole); err != nil {
 		return nil, err
 	}
 	detector, err := election.Parse(master)
@@ -79,20 +80,22 @@ func run(ctx context.Context, master, each string, tasks int, command string) (*
 	return b, err
 }
 
-// offers launches as many of the waiting tasks as fit, and declines the rest.
+// offers launches as many of the waiting tasks as fit, and declines offers that it can't use.
 func (b *batch) offers(ctx context.Context, offers []*v1.Offer) error {
 	for _, o := range offers {
-		left, err := resources.FromProto(o.GetResources())
+		remaining, err := resources.FromProto(o.GetResources())
 		if err != nil {
 			return err
 		}
 		var launch []*v1.TaskInfo
 		for len(b.waiting) > 0 {
-			part, ok := left.Unallocated().Find(b.each, resources.DefaultRole)
+			// Offered resources are tagged with the role that they are allocated to. Unallocated
+			// strips that tag, so that they can be compared with perTask.
+			part, ok := remaining.Unallocated().Find(b.perTask, resources.DefaultRole)
 			if !ok {
 				break
 			}
-			left, _ = left.Unallocated().Sub(part)
+			remaining, _ = remaining.Unallocated().Sub(part)
 			launch = append(launch, b.task(b.waiting[0], o, part))
 			b.waiting = b.waiting[1:]
 		}
@@ -107,15 +110,15 @@ func (b *batch) offers(ctx context.Context, offers []*v1.Offer) error {
 		b.running += len(launch)
 	}
 	if len(b.waiting) == 0 {
-		return b.client.Suppress(ctx)
+		return b.client.Suppress(ctx) // nothing left to launch, so stop receiving offers
 	}
 	return nil
 }
 
-func (b *batch) task(name string, on *v1.Offer, with resources.Resources) *v1.TaskInfo {
+func (b *batch) task(name string, offer *v1.Offer, res resources.Resources) *v1.TaskInfo {
 	return &v1.TaskInfo{
-		Name: &name, TaskId: &v1.TaskID{Value: &name}, AgentId: on.GetAgentId(),
-		Command: &v1.CommandInfo{Value: &b.command}, Resources: with.Proto(),
+		Name: &name, TaskId: &v1.TaskID{Value: &name}, AgentId: offer.GetAgentId(),
+		Command: &v1.CommandInfo{Value: &b.command}, Resources: res.Proto(),
 	}
 }
 
@@ -130,7 +133,7 @@ func (b *batch) update(ctx context.Context, s *v1.TaskStatus) error {
 	case v1.TaskState_TASK_LOST: // launch it again, under a new ID
 		b.running--
 		b.waiting = append(b.waiting, name+"-again")
-		return b.client.Revive(ctx)
+		return b.client.Revive(ctx) // undo Suppress
 	default:
 		return nil // the task has not ended yet
 	}

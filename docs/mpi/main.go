@@ -29,9 +29,9 @@ type program struct {
 	client    *scheduler.Client
 	argv      []string
 	ranks     int
-	each      resources.Resources // resources of one rank
+	perRank   resources.Resources // resources of one rank
 	collected []*v1.Offer         // offers collected until all ranks fit
-	ended     chan int            // receives the exit code of mpiexec
+	exitCode  chan int            // receives the exit code of mpiexec
 }
 
 func main() {
@@ -49,10 +49,12 @@ func main() {
 	os.Exit(code)
 }
 
+// run subscribes to the master, runs argv with the given number of ranks (MPI processes), and
+// returns the exit code of mpiexec.
 func run(ctx context.Context, master string, ranks int, argv []string) (code int, err error) {
 	ctx, done := context.WithCancel(ctx)
 	defer done()
-	p := &program{argv: argv, ranks: ranks, each: resources.MustParse("cpus:1;mem:128"), ended: make(chan int, 1)}
+	p := &program{argv: argv, ranks: ranks, perRank: resources.MustParse("cpus:1;mem:128"), exitCode: make(chan int, 1)}
 	detector, err := election.Parse(master)
 	if err != nil {
 		return 0, err
@@ -64,11 +66,11 @@ func run(ctx context.Context, master string, ranks int, argv []string) (code int
 		return 0, err
 	}
 	go func() {
-		code = <-p.ended
+		code = <-p.exitCode
 		done()
 	}()
-	lost := func(context.Context, error) error { p.collected = nil; return nil } // offers are only valid within one subscription
-	if err = p.client.Run(ctx, scheduler.Handler{Disconnected: lost, Offers: p.offers, Update: p.update}); ctx.Err() != nil {
+	dropOffers := func(context.Context, error) error { p.collected = nil; return nil } // offers are only valid within one subscription
+	if err = p.client.Run(ctx, scheduler.Handler{Disconnected: dropOffers, Offers: p.offers, Update: p.update}); ctx.Err() != nil {
 		err = nil // this program canceled ctx itself
 	}
 	return code, err
@@ -79,7 +81,7 @@ func (p *program) offers(ctx context.Context, offers []*v1.Offer) error {
 	p.collected = append(p.collected, offers...)
 	var counts []int
 	var parts []resources.Resources
-	left := p.ranks
+	unplaced := p.ranks
 	for _, o := range p.collected {
 		free, err := resources.FromProto(o.GetResources())
 		if err != nil {
@@ -88,18 +90,18 @@ func (p *program) offers(ctx context.Context, offers []*v1.Offer) error {
 		free = free.Unallocated()
 		var sum resources.Resources
 		n := 0
-		for ; n < left; n++ {
-			part, ok := free.Find(p.each, resources.DefaultRole)
+		for ; n < unplaced; n++ {
+			part, ok := free.Find(p.perRank, resources.DefaultRole)
 			if !ok {
 				break
 			}
 			free, _ = free.Sub(part)
 			sum = sum.Add(part)
 		}
-		left -= n
+		unplaced -= n
 		counts, parts = append(counts, n), append(parts, sum)
 	}
-	if left > 0 {
+	if unplaced > 0 {
 		return nil // more will be offered
 	}
 	collected := p.collected
@@ -107,6 +109,8 @@ func (p *program) offers(ctx context.Context, offers []*v1.Offer) error {
 	return p.launch(ctx, collected, counts, parts)
 }
 
+// launch starts mpiexec locally and launches one task per offer, which runs counts[i] ranks with the
+// resources parts[i]. It declines offers that were assigned no ranks.
 func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, parts []resources.Resources) error {
 	ranks := slices.DeleteFunc(slices.Clone(counts), func(n int) bool { return n == 0 })
 	job, err := mpich.Start(ctx, mpich.Config{Ranks: ranks, Address: address, Program: p.argv, Stdout: os.Stdout, Stderr: os.Stderr})
@@ -119,7 +123,7 @@ func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, 
 			fmt.Fprintln(os.Stderr, "mpi:", err)
 			code = 1
 		}
-		p.ended <- code
+		p.exitCode <- code
 	}()
 	next := 0
 	for i, o := range offers {
