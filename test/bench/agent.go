@@ -17,27 +17,28 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// wave has the measurements for n containers that were launched at once.
+// wave holds the results of one step of the agent benchmark (-waves), in which n containers are
+// launched at once.
 type wave struct {
-	n             int
-	running       []time.Duration // time from ACCEPT to each TASK_RUNNING, shortest first
-	ctr           time.Duration   // time for as many sequential `ctr run`; 0: not measured
-	agentPSS      int64           // the agent's memory in bytes, minus its memory without tasks
-	agentCPU      float64         // fraction of one CPU that the idle agent uses
-	ended         time.Duration   // time from the kills to the last TASK_KILLED
-	recovered     time.Duration   // time from the start of a new agent until it is registered with its tasks
-	recoveredSaid string          // how long the agent says that recovery took
+	n              int
+	running        []time.Duration // time from ACCEPT to each TASK_RUNNING, shortest first
+	ctr            time.Duration   // time for as many sequential `ctr run`; 0: not measured
+	agentPSS       int64           // the agent's memory in bytes, minus its memory without tasks
+	agentCPU       float64         // fraction of one CPU that the idle agent uses
+	killed         time.Duration   // time from the kills to the last TASK_KILLED
+	recovered      time.Duration   // time from the start of a new agent until it is registered with its tasks
+	loggedRecovery string          // recovery time according to the agent's log
 }
 
 const (
 	waveTimeout = 5 * time.Minute
-	quiet       = 20 * time.Second // how long an agent's CPU at rest is measured
+	idleWindow  = 20 * time.Second // how long to measure the CPU usage of an idle agent
 )
 
-// measureWaves asks for containers in ever larger waves. The largest is recovered
-// by a new agent, too.
-func measureWaves(ctx context.Context, c *processes, fw *framework, peer ctr, sizes []int) (waves []wave, err error) {
-	rest, err := pss(c.agentProcess.Process.Pid)
+// measureWaves launches and kills one wave of containers for each of sizes, and then starts as many
+// with ctr for comparison. During the last wave it also restarts the agent to measure recovery.
+func measureWaves(ctx context.Context, c *cluster, fw *framework, baseline ctr, sizes []int) (waves []wave, err error) {
+	idlePSS, err := pss(c.agentProcess.Process.Pid)
 	if err != nil {
 		return nil, err
 	}
@@ -48,32 +49,32 @@ func measureWaves(ctx context.Context, c *processes, fw *framework, peer ctr, si
 			return nil, err
 		}
 		if n >= 100 {
-			if w.agentCPU, err = cpuOf(ctx, c.agentProcess.Process.Pid, quiet); err != nil {
+			if w.agentCPU, err = cpuOf(ctx, c.agentProcess.Process.Pid, idleWindow); err != nil {
 				return nil, err
 			}
 			busy, err := pss(c.agentProcess.Process.Pid)
 			if err != nil {
 				return nil, err
 			}
-			w.agentPSS = busy - rest
+			w.agentPSS = busy - idlePSS
 		}
 		if i == len(sizes)-1 {
-			if w.recovered, w.recoveredSaid, err = c.recoverAgent(ctx); err != nil {
+			if w.recovered, w.loggedRecovery, err = c.recoverAgent(ctx); err != nil {
 				return nil, err
 			}
 		}
-		if w.ended, err = fw.killMany(ctx); err != nil {
+		if w.killed, err = fw.killMany(ctx); err != nil {
 			return nil, err
 		}
 		start := time.Now()
 		for j := range n {
-			if err := peer.begin(ctx, fmt.Sprint("wave", j)); err != nil {
+			if err := baseline.start(ctx, fmt.Sprint("wave", j)); err != nil {
 				return nil, err
 			}
 		}
 		w.ctr = time.Since(start)
 		for j := range n {
-			if err := peer.end(ctx, fmt.Sprint("wave", j)); err != nil {
+			if err := baseline.remove(ctx, fmt.Sprint("wave", j)); err != nil {
 				return nil, err
 			}
 		}
@@ -82,16 +83,16 @@ func measureWaves(ctx context.Context, c *processes, fw *framework, peer ctr, si
 	return waves, nil
 }
 
-// launchMany accepts an offer with n tasks and waits until they run.
+// launchMany launches n tasks with one ACCEPT, and returns how long each took to reach TASK_RUNNING.
 func (f *framework) launchMany(ctx context.Context, n int) (running []time.Duration, err error) {
-	o, err := f.large(ctx)
+	o, err := f.largeOffer(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var tasks []*v1.TaskInfo
 	waiting := make(map[string]bool, n)
 	for range n {
-		f.n++
+		f.taskSeq++
 		t := f.task(o)
 		t.Resources[0].Scalar.Value, t.Resources[1].Scalar.Value = proto.Float64(0.01), proto.Float64(8)
 		t.Limits = map[string]*v1.Value_Scalar{"cpus": {Value: proto.Float64(1)}}
@@ -103,7 +104,7 @@ func (f *framework) launchMany(ctx context.Context, n int) (running []time.Durat
 	if err := f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{op}, &v1.Filters{RefuseSeconds: proto.Float64(0)}); err != nil {
 		return nil, err
 	}
-	return running, f.each(waiting, v1.TaskState_TASK_RUNNING, func(s *v1.TaskStatus) {
+	return running, f.waitForAll(waiting, v1.TaskState_TASK_RUNNING, func(s *v1.TaskStatus) {
 		running = append(running, time.Since(start))
 		f.live = append(f.live, s)
 	})
@@ -120,12 +121,13 @@ func (f *framework) killMany(ctx context.Context) (time.Duration, error) {
 		}
 	}
 	f.live = nil
-	err := f.each(waiting, v1.TaskState_TASK_KILLED, func(*v1.TaskStatus) {})
+	err := f.waitForAll(waiting, v1.TaskState_TASK_KILLED, func(*v1.TaskStatus) {})
 	return time.Since(start), err
 }
 
-// each waits until all tasks have been in a state.
-func (f *framework) each(waiting map[string]bool, want v1.TaskState, reached func(*v1.TaskStatus)) error {
+// waitForAll waits until every task ID in waiting has reached the state want. As each task gets
+// there, it removes the ID from waiting and calls reached.
+func (f *framework) waitForAll(waiting map[string]bool, want v1.TaskState, reached func(*v1.TaskStatus)) error {
 	timeout := time.After(waveTimeout)
 	for len(waiting) > 0 {
 		select {
@@ -173,7 +175,7 @@ func cpuTicks(pid int) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	_, rest, _ := strings.Cut(string(b), ") ") // the name may hold anything
+	_, rest, _ := strings.Cut(string(b), ") ") // skip the command name, which may contain spaces
 	f := strings.Fields(rest)
 	if len(f) < 13 {
 		return 0, fmt.Errorf("process %d: unexpected stat %q", pid, b)
@@ -186,12 +188,13 @@ func cpuTicks(pid int) (int64, error) {
 	return user + system, err
 }
 
-// recoverAgent kills the agent and starts another in its place.
-func (c *processes) recoverAgent(ctx context.Context) (took time.Duration, said string, err error) {
+// recoverAgent kills and restarts the agent. It returns the time until the agent has reregistered,
+// and the recovery time that the agent logged. Both depend on the wording of the agent's log.
+func (c *cluster) recoverAgent(ctx context.Context) (took time.Duration, logged string, err error) {
 	if err := c.agentProcess.Process.Kill(); err != nil {
 		return 0, "", err
 	}
-	_ = c.agentProcess.Wait() // killed
+	_ = c.agentProcess.Wait() // the error only reports the kill
 	began := time.Now()
 	if err := c.startAgent(); err != nil {
 		return 0, "", err
@@ -204,9 +207,9 @@ func (c *processes) recoverAgent(ctx context.Context) (took time.Duration, said 
 			return 0, "", err
 		}
 		if log := string(b); strings.Contains(log, `msg="registered with master"`) {
-			_, said, _ = strings.Cut(log, "rebooted=false took=")
-			said, _, _ = strings.Cut(said, "\n")
-			return time.Since(began), said, nil
+			_, logged, _ = strings.Cut(log, "rebooted=false took=")
+			logged, _, _ = strings.Cut(logged, "\n")
+			return time.Since(began), logged, nil
 		}
 		<-time.After(time.Millisecond)
 	}
@@ -216,7 +219,7 @@ func (c *processes) recoverAgent(ctx context.Context) (took time.Duration, said 
 // measureUpdates makes an executor send two updates for each of n tasks, as fast as the agent
 // accepts them. It returns the time until the framework has received all.
 func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, error) {
-	o, err := fw.large(ctx)
+	o, err := fw.largeOffer(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -224,38 +227,38 @@ func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, e
 	if err != nil {
 		return 0, err
 	}
-	x := &v1.ExecutorInfo{
+	executor := &v1.ExecutorInfo{
 		ExecutorId: &v1.ExecutorID{Value: proto.String("teller")}, Type: v1.ExecutorInfo_CUSTOM.Enum(),
 		Command:   &v1.CommandInfo{Value: proto.String("exec " + self + " -executor")},
 		Resources: []*v1.Resource{scalar("cpus", 1), scalar("mem", 128)},
 	}
-	make := func(n int) (tasks []*v1.TaskInfo, waiting map[string]bool) {
+	newTasks := func(n int) (tasks []*v1.TaskInfo, waiting map[string]bool) {
 		waiting = map[string]bool{}
 		for range n {
-			fw.n++
+			fw.taskSeq++
 			t := fw.task(o)
-			t.Command, t.Container, t.KillPolicy, t.Executor = nil, nil, nil, x
+			t.Command, t.Container, t.KillPolicy, t.Executor = nil, nil, nil, executor
 			t.Resources = []*v1.Resource{scalar("cpus", 0.001), scalar("mem", 1)}
 			tasks = append(tasks, t)
 			waiting[t.GetTaskId().GetValue()] = true
 		}
 		return tasks, waiting
 	}
-	// The first launch also starts the executor.
+	// Launch a single task first to start the executor. Only the second launch counts.
 	var took time.Duration
 	for _, n := range []int{1, n} {
-		tasks, waiting := make(n)
+		tasks, waiting := newTasks(n)
 		start := time.Now()
 		op := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}}
 		if err := fw.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{op}, &v1.Filters{RefuseSeconds: proto.Float64(0)}); err != nil {
 			return 0, err
 		}
-		if err := fw.each(waiting, v1.TaskState_TASK_FINISHED, func(*v1.TaskStatus) {}); err != nil {
+		if err := fw.waitForAll(waiting, v1.TaskState_TASK_FINISHED, func(*v1.TaskStatus) {}); err != nil {
 			return 0, err
 		}
 		took = time.Since(start)
 		if n == 1 {
-			if o, err = fw.large(ctx); err != nil {
+			if o, err = fw.largeOffer(ctx); err != nil {
 				return 0, err
 			}
 		}
@@ -271,7 +274,7 @@ func printWaves(out io.Writer, waves []wave, updates int, updatesTook time.Durat
 		fmt.Fprintf(w, "%d\t%v\t%v\t%v\t%.1f\t%v\t%.1f\t%v\t\n",
 			x.n, x.running[0].Round(time.Millisecond), percentile(x.running, 50).Round(time.Millisecond),
 			last.Round(time.Millisecond), float64(x.n)/last.Seconds(), x.ctr.Round(time.Millisecond),
-			float64(x.n)/x.ctr.Seconds(), x.ended.Round(time.Millisecond))
+			float64(x.n)/x.ctr.Seconds(), x.killed.Round(time.Millisecond))
 	}
 	fmt.Fprintln(w)
 	for _, x := range waves {
@@ -281,7 +284,7 @@ func printWaves(out io.Writer, waves []wave, updates int, updatesTook time.Durat
 		}
 		if x.recovered > 0 {
 			fmt.Fprintf(w, "recovery of %d containers\t%v to be registered\t%s by the agent's own account\t\n",
-				x.n, x.recovered.Round(time.Millisecond), x.recoveredSaid)
+				x.n, x.recovered.Round(time.Millisecond), x.loggedRecovery)
 		}
 	}
 	fmt.Fprintf(w, "status updates, executor to framework\t%d in %v\t%.0f/s\t\n",

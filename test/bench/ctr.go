@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// ctr is the baseline: containerd's own client, on the same daemon.
+// ctr runs containers with containerd's own CLI, on the same containerd that the agent uses. It is
+// the baseline against which mezzo's launch times are compared.
 type ctr struct{ socket, image string }
 
 func (c ctr) command(ctx context.Context, args ...string) error {
@@ -22,23 +23,23 @@ func (c ctr) importImage(ctx context.Context, archive string) error {
 	return c.command(ctx, "images", "import", archive)
 }
 
-// run starts a container like bench's task, times that, and removes it.
+// run starts a container, removes it, and returns how long the start took.
 func (c ctr) run(ctx context.Context, id string) (time.Duration, error) {
 	start := time.Now()
-	if err := c.begin(ctx, id); err != nil {
+	if err := c.start(ctx, id); err != nil {
 		return 0, err
 	}
 	took := time.Since(start)
-	return took, c.end(ctx, id)
+	return took, c.remove(ctx, id)
 }
 
-// begin starts a container like bench's task.
-func (c ctr) begin(ctx context.Context, id string) error {
+// start starts a container with the same image and command as framework.task.
+func (c ctr) start(ctx context.Context, id string) error {
 	return c.command(ctx, "run", "--detach", "--net-host", "--seccomp", c.image, id, "sleep", "1000")
 }
 
-// end removes a container that begin started.
-func (c ctr) end(ctx context.Context, id string) error {
+// remove kills and deletes a container that start created.
+func (c ctr) remove(ctx context.Context, id string) error {
 	if err := c.command(ctx, "task", "rm", "--force", id); err != nil {
 		return err
 	}

@@ -13,23 +13,25 @@ import (
 	"mezzo/scheduler"
 )
 
-// framework launches sleeping tasks one by one and notes when they run.
+// framework is the benchmark's scheduler. It launches tasks that only sleep, and measures how long
+// they take to start. Its handlers forward events to channels, so that measurements can be written
+// as sequential code.
 type framework struct {
-	client *scheduler.Client
-	image  string
-	offers chan *v1.Offer
-	status chan *v1.TaskStatus
-	failed chan error
-	n      int
-	live   []*v1.TaskStatus
+	client  *scheduler.Client
+	image   string
+	offers  chan *v1.Offer
+	status  chan *v1.TaskStatus
+	failed  chan error       // receives the result of client.Run
+	taskSeq int              // number in the newest task ID; increment it before calling task
+	live    []*v1.TaskStatus // TASK_RUNNING updates of the tasks that have not been killed yet
 }
 
-func subscribe(ctx context.Context, c *processes, image string) (*framework, error) {
-	at, err := election.Parse(c.master)
+func subscribe(ctx context.Context, c *cluster, image string) (*framework, error) {
+	detector, err := election.Parse(c.master)
 	if err != nil {
 		return nil, err
 	}
-	cfg := scheduler.Config{Master: at, Framework: &v1.FrameworkInfo{User: proto.String("root"), Name: proto.String("bench")}}
+	cfg := scheduler.Config{Master: detector, Framework: &v1.FrameworkInfo{User: proto.String("root"), Name: proto.String("bench")}}
 	cfg.TLS, cfg.Credential = c.closed.Client()
 	client, err := scheduler.New(cfg)
 	if err != nil {
@@ -58,22 +60,22 @@ func subscribe(ctx context.Context, c *processes, image string) (*framework, err
 	return f, nil
 }
 
-// launch accepts an offer with one task and returns how long it took to run.
-// The rest of the agent comes back in another offer.
+// launch launches one task and returns the time from ACCEPT to TASK_RUNNING. It sets no refusal
+// filter, so that the agent's remaining resources are offered again right away.
 func (f *framework) launch(ctx context.Context) (time.Duration, error) {
 	o, err := f.offer()
 	if err != nil {
 		return 0, err
 	}
-	f.n++
+	f.taskSeq++
 	task := f.task(o)
 	start := time.Now()
-	accept := &v1.Filters{RefuseSeconds: proto.Float64(0)}
+	filters := &v1.Filters{RefuseSeconds: proto.Float64(0)}
 	op := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{task}}}
-	if err := f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{op}, accept); err != nil {
+	if err := f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{op}, filters); err != nil {
 		return 0, err
 	}
-	s, err := f.until(task.GetTaskId().GetValue(), v1.TaskState_TASK_RUNNING)
+	s, err := f.waitForState(task.GetTaskId().GetValue(), v1.TaskState_TASK_RUNNING)
 	if err != nil {
 		return 0, err
 	}
@@ -94,8 +96,8 @@ func (f *framework) offer() (*v1.Offer, error) {
 	}
 }
 
-// large waits for an offer of nearly all resources of the agent.
-func (f *framework) large(ctx context.Context) (*v1.Offer, error) {
+// largeOffer waits for an offer of nearly all resources of the agent.
+func (f *framework) largeOffer(ctx context.Context) (*v1.Offer, error) {
 	for {
 		o, err := f.offer()
 		if err != nil {
@@ -115,7 +117,7 @@ func scalar(name string, v float64) *v1.Resource {
 }
 
 func (f *framework) task(o *v1.Offer) *v1.TaskInfo {
-	id := fmt.Sprintf("bench-%d", f.n)
+	id := fmt.Sprintf("bench-%d", f.taskSeq)
 	return &v1.TaskInfo{
 		Name: proto.String(id), TaskId: &v1.TaskID{Value: proto.String(id)}, AgentId: o.GetAgentId(),
 		Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
@@ -127,8 +129,8 @@ func (f *framework) task(o *v1.Offer) *v1.TaskInfo {
 	}
 }
 
-// until waits for a task to be in a state.
-func (f *framework) until(task string, want v1.TaskState) (*v1.TaskStatus, error) {
+// waitForState waits until task reaches the state want. It discards the updates of other tasks.
+func (f *framework) waitForState(task string, want v1.TaskState) (*v1.TaskStatus, error) {
 	timeout := time.After(time.Minute)
 	for {
 		select {
@@ -154,7 +156,7 @@ func (f *framework) killAll(ctx context.Context) error {
 		if err := f.client.Kill(ctx, s.GetTaskId(), s.GetAgentId(), nil); err != nil {
 			return err
 		}
-		if _, err := f.until(s.GetTaskId().GetValue(), v1.TaskState_TASK_KILLED); err != nil {
+		if _, err := f.waitForState(s.GetTaskId().GetValue(), v1.TaskState_TASK_KILLED); err != nil {
 			return err
 		}
 	}

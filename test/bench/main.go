@@ -1,7 +1,10 @@
-// Command bench measures the whole system against `ctr run` on the same
-// containerd, in the same minute: from ACCEPT to TASK_RUNNING at the framework,
-// and what master, agent and each running task cost in memory. It prints ratios
-// beside the figures, since the figures are this machine's.
+// Command bench measures a real master and agent end to end: the time from ACCEPT until the
+// framework receives TASK_RUNNING, and the memory used by the master, the agent and each task.
+// Absolute times depend on the machine, so it also times `ctr run` on the same containerd and prints
+// the ratios.
+//
+// With -waves it measures the agent under many simultaneous launches instead (agent.go), and with
+// -security the overhead of the security features (security.go).
 package main
 
 import (
@@ -32,14 +35,14 @@ func main() {
 	waves := flag.String("waves", "", "comma-separated numbers of containers that are asked for at once; measures the agent instead")
 	updates := flag.Int("updates", 3000, "number of tasks, with two updates each, for measuring status updates")
 	security := flag.Bool("security", false, "compare launches in open and closed clusters instead")
-	teller := flag.Bool("executor", false, "run as the executor that sends these updates")
+	asExecutor := flag.Bool("executor", false, "run as the executor that sends these updates")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	sizes, err := numbers(*waves)
+	sizes, err := parseWaveSizes(*waves)
 	switch {
-	case *teller:
-		err = tell(ctx)
+	case *asExecutor:
+		err = runExecutor(ctx)
 	case err == nil:
 		err = run(ctx, *bin, *rounds, *tasks, sizes, *updates, *security)
 	}
@@ -49,7 +52,7 @@ func main() {
 	}
 }
 
-func numbers(list string) (all []int, err error) {
+func parseWaveSizes(list string) (all []int, err error) {
 	for _, s := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' }) {
 		n, err := strconv.Atoi(s)
 		if err != nil || n < 1 {
@@ -88,8 +91,8 @@ func run(ctx context.Context, bin string, rounds, tasks int, waves []int, update
 	}
 	defer c.stop()
 
-	peer := ctr{socket: d.Address(), image: "docker.io/library/busybox:latest"}
-	if err := peer.importImage(ctx, archive); err != nil {
+	baseline := ctr{socket: d.Address(), image: "docker.io/library/busybox:latest"}
+	if err := baseline.importImage(ctx, archive); err != nil {
 		return err
 	}
 	fw, err := subscribe(ctx, c, "file://"+archive)
@@ -101,13 +104,13 @@ func run(ctx context.Context, bin string, rounds, tasks int, waves []int, update
 		if err != nil {
 			return err
 		}
-		measured, err := measureWaves(ctx, c, fw, peer, waves)
+		measured, err := measureWaves(ctx, c, fw, baseline, waves)
 		if err != nil {
 			return err
 		}
 		return printWaves(os.Stdout, measured, updates, updatesTook)
 	}
-	launches, peers, err := measureLaunch(ctx, fw, peer, rounds)
+	launches, ctrLaunches, err := measureLaunch(ctx, fw, baseline, rounds)
 	if err != nil {
 		return err
 	}
@@ -115,11 +118,11 @@ func run(ctx context.Context, bin string, rounds, tasks int, waves []int, update
 	if err != nil {
 		return err
 	}
-	return printAll(os.Stdout, launches, peers, mem)
+	return printAll(os.Stdout, launches, ctrLaunches, mem)
 }
 
-// stopDaemon ends the bench's containerd, and what still runs on it: the executor of
-// measureUpdates, and whatever ran when something went wrong.
+// stopDaemon stops the benchmark's containerd after removing the remaining containers: the executor
+// of measureUpdates, and any that a failed run left behind.
 func stopDaemon(d *daemon.Daemon) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -133,7 +136,7 @@ func stopDaemon(d *daemon.Daemon) {
 
 // measureLaunch alternates between mezzo and ctr, so that both run under the same load. The
 // first launch of each warms caches and is not counted.
-func measureLaunch(ctx context.Context, fw *framework, peer ctr, rounds int) (ours, theirs []time.Duration, err error) {
+func measureLaunch(ctx context.Context, fw *framework, baseline ctr, rounds int) (ours, theirs []time.Duration, err error) {
 	for i := range rounds + 1 {
 		a, err := fw.launch(ctx)
 		if err != nil {
@@ -142,7 +145,7 @@ func measureLaunch(ctx context.Context, fw *framework, peer ctr, rounds int) (ou
 		if err := fw.killAll(ctx); err != nil {
 			return nil, nil, err
 		}
-		b, err := peer.run(ctx, fmt.Sprintf("bench%d", i))
+		b, err := baseline.run(ctx, fmt.Sprintf("bench%d", i))
 		if err != nil {
 			return nil, nil, err
 		}
@@ -173,7 +176,7 @@ func printAll(out io.Writer, ours, theirs []time.Duration, m memory) error {
 	fmt.Fprintf(w, "ratio\t%.2f\t%.2f\t%.2f\t\n\n", ratio(50), ratio(99), float64(slices.Min(ours))/float64(slices.Min(theirs)))
 	fmt.Fprintf(w, "memory (PSS)\tat rest\twith %d tasks\tper task\t\n", m.tasks)
 	for _, row := range m.rows {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t\n", row.name, mib(row.rest), mib(row.busy), mib((row.busy-row.rest)/int64(m.tasks)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t\n", row.name, mib(row.idle), mib(row.busy), mib((row.busy-row.idle)/int64(m.tasks)))
 	}
 	return w.Flush()
 }

@@ -21,18 +21,20 @@ import (
 	"mezzo/test/bench/closed"
 )
 
-// processes are a master and an agent. They are separate processes, so that each is measured
-// alone.
-type processes struct {
+// cluster is the master and the agent being measured. They run as separate processes, so that their
+// resource usage can be told apart.
+type cluster struct {
 	bin, dir      string
 	master        string          // host:port
-	closed        *closed.Cluster // nil: the cluster is open
+	closed        *closed.Cluster // nil if the cluster runs without TLS and logins
 	agentArgs     []string
 	masterProcess *exec.Cmd
 	agentProcess  *exec.Cmd
 }
 
-func startCluster(ctx context.Context, bin, dir, socket string, secrets *closed.Cluster, agentFlags ...string) (*processes, error) {
+// startCluster starts a master and an agent that uses the containerd at socket, and waits until the
+// agent is active.
+func startCluster(ctx context.Context, bin, dir, socket string, secrets *closed.Cluster, agentFlags ...string) (*cluster, error) {
 	masterPort, err := freePort()
 	if err != nil {
 		return nil, err
@@ -41,47 +43,48 @@ func startCluster(ctx context.Context, bin, dir, socket string, secrets *closed.
 	if err != nil {
 		return nil, err
 	}
-	c := &processes{bin: bin, dir: dir, master: "127.0.0.1:" + masterPort, closed: secrets}
+	c := &cluster{bin: bin, dir: dir, master: "127.0.0.1:" + masterPort, closed: secrets}
 	c.masterProcess, err = start(dir, bin, "master",
 		append(secrets.Flags(authority.Master), "--ip=127.0.0.1", "--port="+masterPort, "--work_dir="+filepath.Join(dir, "master"))...)
 	if err != nil {
 		return nil, err
 	}
 	c.agentArgs = []string{"--ip=127.0.0.1", "--port=" + agentPort, "--master=" + c.master, "--registration_backoff_factor=10ms",
-		"--work_dir=" + filepath.Join(dir, "agent"), "--containerd=" + socket, isolation(), "--resources=cpus:16;mem:8192"}
+		"--work_dir=" + filepath.Join(dir, "agent"), "--containerd=" + socket, isolationFlag(), "--resources=cpus:16;mem:8192"}
 	c.agentArgs = slices.Concat(c.agentArgs, secrets.Flags(authority.Agent), agentFlags)
 	if err := c.startAgent(); err != nil {
 		c.stop()
 		return nil, err
 	}
-	return c, c.ready(ctx)
+	return c, c.waitForAgent(ctx)
 }
 
-func (c *processes) startAgent() (err error) {
+func (c *cluster) startAgent() (err error) {
 	c.agentProcess, err = start(c.dir, c.bin, "agent", c.agentArgs...)
 	return err
 }
 
-// isolation selects real isolation if this machine can enforce limits.
-func isolation() string {
+// isolationFlag selects real isolation if this machine can enforce limits.
+func isolationFlag() string {
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err != nil {
 		return "--isolation=none"
 	}
 	return "--isolation=cgroups2"
 }
 
-func start(dir, bin, verb string, args ...string) (*exec.Cmd, error) {
-	log, err := os.Create(filepath.Join(dir, verb+".log"))
+// start runs a mezzo daemon and sends its output to dir/<subcommand>.log, which it truncates first.
+func start(dir, bin, subcommand string, args ...string) (*exec.Cmd, error) {
+	log, err := os.Create(filepath.Join(dir, subcommand+".log"))
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	cmd := exec.Command(bin, append([]string{verb}, args...)...)
+	cmd := exec.Command(bin, append([]string{subcommand}, args...)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	return cmd, cmd.Start()
 }
 
-func (c *processes) stop() {
+func (c *cluster) stop() {
 	for _, p := range []*exec.Cmd{c.agentProcess, c.masterProcess} {
 		if p != nil && p.Process != nil {
 			_ = p.Process.Signal(syscall.SIGTERM)
@@ -90,7 +93,7 @@ func (c *processes) stop() {
 	}
 }
 
-func (c *processes) ready(ctx context.Context) error {
+func (c *cluster) waitForAgent(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	hc := client.NewHTTP(c.closed.Client())
@@ -137,7 +140,7 @@ func freePort() (string, error) {
 	return port, err
 }
 
-// memory has the memory use of the processes, before and while tasks run.
+// memory holds the memory use of the processes, before and while tasks run.
 type memory struct {
 	tasks int
 	rows  []memoryRow
@@ -145,13 +148,13 @@ type memory struct {
 
 type memoryRow struct {
 	name       string
-	rest, busy int64 // bytes of PSS
+	idle, busy int64 // PSS in bytes, without and with tasks
 }
 
-func measureMemory(ctx context.Context, c *processes, fw *framework, tasks int) (memory, error) {
+func measureMemory(ctx context.Context, c *cluster, fw *framework, tasks int) (memory, error) {
 	m := memory{tasks: tasks, rows: []memoryRow{{name: "master"}, {name: "agent"}, {name: "shims and loggers"}}}
 	read := func(into func(*memoryRow) *int64) error {
-		for i, pids := range [][]int{{c.masterProcess.Process.Pid}, {c.agentProcess.Process.Pid}, helpers()} {
+		for i, pids := range [][]int{{c.masterProcess.Process.Pid}, {c.agentProcess.Process.Pid}, helperPIDs()} {
 			for _, pid := range pids {
 				n, err := pss(pid)
 				if err != nil {
@@ -162,7 +165,7 @@ func measureMemory(ctx context.Context, c *processes, fw *framework, tasks int) 
 		}
 		return nil
 	}
-	if err := read(func(r *memoryRow) *int64 { return &r.rest }); err != nil {
+	if err := read(func(r *memoryRow) *int64 { return &r.idle }); err != nil {
 		return m, err
 	}
 	for range tasks {
@@ -176,8 +179,8 @@ func measureMemory(ctx context.Context, c *processes, fw *framework, tasks int) 
 	return m, fw.killAll(ctx)
 }
 
-// helpers returns the PIDs of the processes that accompany tasks: shims and loggers.
-func helpers() []int {
+// helperPIDs returns the PIDs of the processes that accompany tasks: shims and loggers.
+func helperPIDs() []int {
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
 	var pids []int
 	for _, d := range dirs {
@@ -196,7 +199,8 @@ func helpers() []int {
 	return pids
 }
 
-// pss returns a process's share of physical memory (proc(5), smaps_rollup).
+// pss returns the proportional set size of a process in bytes: its resident memory, with each shared
+// page divided among the processes that map it (proc(5), smaps_rollup).
 func pss(pid int) (int64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {

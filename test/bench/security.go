@@ -12,29 +12,30 @@ import (
 	"mezzo/test/bench/closed"
 )
 
-// compareSecurity prints how long a launch takes in an open cluster and in closed ones. They share a containerd,
-// and launch in turn.
+// compareSecurity implements -security. It prints the median launch time in three clusters: one
+// without security, one with TLS, logins and ACLs, and one that also uses user namespaces. The
+// clusters share one containerd and take turns launching, so that they run under the same load.
 func compareSecurity(ctx context.Context, bin, dir, socket, image string, rounds int) (err error) {
 	rows := []*struct {
-		name, users string
-		closed      bool
-		framework   *framework
-		took        []time.Duration
+		name, userNamespaces string
+		closed               bool
+		framework            *framework
+		took                 []time.Duration
 	}{
-		{name: "open", users: "off"},
-		{name: "TLS, logins, rules", users: "off", closed: true},
-		{name: "and user namespaces", users: "required", closed: true},
+		{name: "open", userNamespaces: "off"},
+		{name: "TLS, logins, rules", userNamespaces: "off", closed: true},
+		{name: "and user namespaces", userNamespaces: "required", closed: true},
 	}
 	for _, row := range rows {
-		own, err := os.MkdirTemp(dir, "")
+		clusterDir, err := os.MkdirTemp(dir, "")
 		var secrets *closed.Cluster
 		if err == nil && row.closed {
-			secrets, err = closed.Found(filepath.Join(own, "master"))
+			secrets, err = closed.Found(filepath.Join(clusterDir, "master"))
 		}
 		if err != nil {
 			return err
 		}
-		c, err := startCluster(ctx, bin, own, socket, secrets, "--user_namespaces="+row.users)
+		c, err := startCluster(ctx, bin, clusterDir, socket, secrets, "--user_namespaces="+row.userNamespaces)
 		if err != nil {
 			return err
 		}

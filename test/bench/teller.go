@@ -7,8 +7,9 @@ import (
 	"mezzo/executor"
 )
 
-// tell runs the executor for measureUpdates. It reports each task as running, then as finished.
-func tell(ctx context.Context) error {
+// runExecutor is the custom executor that measureUpdates launches, by running this binary with
+// -executor. It runs nothing, and immediately reports each task as running and then as finished.
+func runExecutor(ctx context.Context) error {
 	cfg, err := executor.FromEnv()
 	if err != nil {
 		return err

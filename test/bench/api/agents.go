@@ -16,24 +16,27 @@ import (
 	"mezzo/resources"
 )
 
-const frameworks, tasksOfEach = 5, 2
+// Each simulated agent runs tasksPerFramework tasks for each of the frameworks.
+const frameworks, tasksPerFramework = 5, 2
 
-// fleet is a set of simulated agents. Each is a stream that answers pings.
+// fleet is a set of simulated agents. Each agent is only a gRPC stream to the master, on which it
+// registers and answers pings. streams and ids are indexed by agent number.
 type fleet struct {
-	conns   []*grpc.ClientConn
-	streams []grpc.BidiStreamingClient[link.FromAgent, link.FromMaster]
-	ids     []*v1.AgentID
-	readers sync.WaitGroup
-	pause   atomic.Int64 // milliseconds between two usage reports, as the master last requested
+	conns               []*grpc.ClientConn
+	streams             []grpc.BidiStreamingClient[link.FromAgent, link.FromMaster]
+	ids                 []*v1.AgentID
+	readers             sync.WaitGroup
+	usageIntervalMillis atomic.Int64 // milliseconds between two usage reports, as the master last requested
 }
 
-// streamsOfEach is the number of streams per connection. HTTP/2 servers allow 250.
-const streamsOfEach = 200
+// streamsPerConn is the number of streams per connection. HTTP/2 servers allow 250.
+const streamsPerConn = 200
 
-// attach registers agents, as if another master had known them with all their tasks.
+// attach registers n agents with the master at addr. They already have IDs and running tasks, like
+// agents that reregister after a master failover.
 func attach(ctx context.Context, addr string, n int) (*fleet, error) {
 	f := &fleet{streams: make([]grpc.BidiStreamingClient[link.FromAgent, link.FromMaster], n), ids: make([]*v1.AgentID, n)}
-	connections := n/streamsOfEach + 1
+	connections := n/streamsPerConn + 1
 	for range connections {
 		c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
@@ -65,17 +68,18 @@ func (f *fleet) attachHello(ctx context.Context, addr string, h *link.Hello) err
 		return err
 	}
 	f.conns = append(f.conns, c)
-	_, _, err = f.say(ctx, c, h)
+	_, _, err = f.register(ctx, c, h)
 	return err
 }
 
 func (f *fleet) attachOne(ctx context.Context, c *grpc.ClientConn, i int) (err error) {
-	f.streams[i], f.ids[i], err = f.say(ctx, c, hello(i))
+	f.streams[i], f.ids[i], err = f.register(ctx, c, hello(i))
 	return err
 }
 
-// say opens a stream with h, and answers pings from then on.
-func (f *fleet) say(
+// register opens a stream, sends h, and returns the stream and the agent ID from the master's reply.
+// A goroutine answers pings until the stream ends.
+func (f *fleet) register(
 	ctx context.Context, c *grpc.ClientConn, h *link.Hello,
 ) (grpc.BidiStreamingClient[link.FromAgent, link.FromMaster], *v1.AgentID, error) {
 	stream, err := link.NewAgentLinkClient(c).Attach(ctx)
@@ -96,7 +100,7 @@ func (f *fleet) say(
 				return
 			}
 			if p := m.GetPing(); p != nil {
-				f.pause.Store(p.GetUsageIntervalMillis())
+				f.usageIntervalMillis.Store(p.GetUsageIntervalMillis())
 				_ = stream.Send(&link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}})
 			}
 		}
@@ -116,11 +120,11 @@ func frameworkID(n int) *v1.FrameworkID {
 }
 
 var (
-	whole = allocated("cpus:10;mem:10240;disk:102400;ports:[31000-32000]")
-	part  = allocated("cpus:1;mem:1024")
+	agentResources = parseResources("cpus:10;mem:10240;disk:102400;ports:[31000-32000]")
+	taskResources  = parseResources("cpus:1;mem:1024")
 )
 
-func allocated(text string) []*v1.Resource {
+func parseResources(text string) []*v1.Resource {
 	return resources.MustParse(text).Proto()
 }
 
@@ -130,7 +134,7 @@ func hello(i int) *link.Hello {
 	id := &v1.AgentID{Value: proto.String(fmt.Sprintf("7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-S%d", i))}
 	h := &link.Hello{
 		Agent: &v1.AgentInfo{
-			Id: id, Hostname: &host, Port: proto.Int32(5051), Resources: whole,
+			Id: id, Hostname: &host, Port: proto.Int32(5051), Resources: agentResources,
 			Attributes: []*v1.Attribute{{
 				Name: proto.String("rack"), Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: proto.String(fmt.Sprint("r", i/40))},
 			}},
@@ -142,10 +146,10 @@ func hello(i int) *link.Hello {
 			Id: frameworkID(n), User: proto.String("nobody"), Name: proto.String(fmt.Sprint("framework-", n)), FailoverTimeout: proto.Float64(3600),
 		}
 		h.Frameworks = append(h.Frameworks, info)
-		for k := range tasksOfEach {
-			res := make([]*v1.Resource, len(part))
-			for r := range part {
-				res[r] = proto.CloneOf(part[r])
+		for k := range tasksPerFramework {
+			res := make([]*v1.Resource, len(taskResources))
+			for r := range taskResources {
+				res[r] = proto.CloneOf(taskResources[r])
 				res[r].AllocationInfo = &v1.Resource_AllocationInfo{Role: proto.String("*")}
 			}
 			h.Tasks = append(h.Tasks, task(info.Id, id, fmt.Sprintf("task-%05d-%d-%d", i, n, k), res))
@@ -155,7 +159,7 @@ func hello(i int) *link.Hello {
 }
 
 func task(f *v1.FrameworkID, a *v1.AgentID, id string, res []*v1.Resource) *v1.Task {
-	status := update(a, id)
+	status := runningStatus(a, id)
 	return &v1.Task{
 		Name: proto.String("web server"), TaskId: &v1.TaskID{Value: &id}, FrameworkId: f, AgentId: a, State: v1.TaskState_TASK_RUNNING.Enum(),
 		Resources: res, Statuses: []*v1.TaskStatus{status}, User: proto.String("nobody"),
@@ -163,7 +167,7 @@ func task(f *v1.FrameworkID, a *v1.AgentID, id string, res []*v1.Resource) *v1.T
 	}
 }
 
-func update(a *v1.AgentID, id string) *v1.TaskStatus {
+func runningStatus(a *v1.AgentID, id string) *v1.TaskStatus {
 	u := uuid.New()
 	return &v1.TaskStatus{
 		TaskId: &v1.TaskID{Value: &id}, State: v1.TaskState_TASK_RUNNING.Enum(), AgentId: a, Uuid: u[:],

@@ -66,11 +66,11 @@ func run(ctx context.Context, bin, sizes string, pollers int, onlyDocuments bool
 		for _, d := range r.documents {
 			fmt.Fprintf(w, "%v\t%.1f\t", round(d.took), float64(d.bytes)/1e6)
 		}
-		for _, l := range []latencies{r.quiet, r.polled} {
-			fmt.Fprintf(w, "%v\t%v\t%v\t", round(l.at(0.5)), round(l.at(0.99)), round(l.at(1)))
+		for _, l := range []latencies{r.unpolled, r.polled} {
+			fmt.Fprintf(w, "%v\t%v\t%v\t", round(l.quantile(0.5)), round(l.quantile(0.99)), round(l.quantile(1)))
 		}
 		fmt.Fprintf(w, "%.1f\t%.0f\t%.2f\t%v\t%d MB\t%d B\t\n",
-			r.rate, r.reported.rate, r.reported.cpu, round(r.reported.state), r.memory/1e6, (r.memory-r.empty)/int64(r.tasks))
+			r.rate, r.reporting.rate, r.reporting.cpu, round(r.reporting.state), r.memory/1e6, (r.memory-r.empty)/int64(r.tasks))
 	}
 	fmt.Fprintf(w, "\n%.0f calls/s by %d schedulers\t\n%.0f updates/s, acknowledged, to one framework\t\n", calls, callers, updates)
 	return w.Flush()
@@ -95,7 +95,8 @@ func round(d time.Duration) time.Duration {
 	return d.Round(time.Microsecond)
 }
 
-// startMaster runs a master on a free port and in a new directory, until stop is called.
+// startMaster starts a master on a free port with a temporary work_dir, and waits until it serves
+// requests. stop terminates it and removes the directory.
 func startMaster(ctx context.Context, bin string) (addr string, cmd *exec.Cmd, stop func(), err error) {
 	bin, err = filepath.Abs(bin)
 	if err != nil {

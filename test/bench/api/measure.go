@@ -24,16 +24,17 @@ import (
 	"mezzo/scheduler"
 )
 
-// row has the measurements for one cluster size.
+// row holds the measurements for one cluster size.
 type row struct {
-	agents, tasks int
-	documents     [3]document // /state; GET_STATE as JSON, and as protobuf
-	reported      reported
-	quiet, polled latencies
-	rate          float64 // documents served per second while clients poll
-	memory, empty int64   // the master's resident bytes, with and without the agents
+	agents, tasks    int
+	documents        [3]document // /state; GET_STATE as JSON, and as protobuf
+	reporting        reportingResult
+	unpolled, polled latencies // offer latencies without and with clients polling /state
+	rate             float64   // documents served per second while clients poll
+	memory, empty    int64     // the master's resident bytes, with and without the agents
 }
 
+// document holds the response time and size of one request for the cluster's state.
 type document struct {
 	took  time.Duration // median of several requests
 	bytes int64
@@ -42,21 +43,24 @@ type document struct {
 // latencies are the times that a framework waited for offers, sorted.
 type latencies []time.Duration
 
-func (l latencies) at(part float64) time.Duration {
+func (l latencies) quantile(q float64) time.Duration {
 	if len(l) == 0 {
 		return 0
 	}
-	return l[min(len(l)-1, int(part*float64(len(l))))]
+	return l[min(len(l)-1, int(q*float64(len(l))))]
 }
 
+// measure starts a master with the given number of simulated agents, and measures its memory and its
+// state responses. Unless onlyDocuments is set, it also measures the cost of usage reports, and
+// offer latency with and without clients polling /state.
 func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments bool) (row, error) {
 	addr, cmd, stop, err := startMaster(ctx, bin)
 	if err != nil {
 		return row{}, err
 	}
 	defer stop()
-	r := row{agents: agents, tasks: agents * frameworks * tasksOfEach}
-	if r.empty, err = resident(cmd.Process.Pid); err != nil {
+	r := row{agents: agents, tasks: agents * frameworks * tasksPerFramework}
+	if r.empty, err = residentBytes(cmd.Process.Pid); err != nil {
 		return r, err
 	}
 	start := time.Now()
@@ -66,7 +70,7 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 	}
 	defer f.close()
 	fmt.Fprintf(os.Stderr, "bench: they are there after %v\n", time.Since(start).Round(time.Millisecond))
-	if r.memory, err = resident(cmd.Process.Pid); err != nil {
+	if r.memory, err = residentBytes(cmd.Process.Pid); err != nil {
 		return r, err
 	}
 	asJSON, asProtobuf := "application/json", "application/x-protobuf"
@@ -77,7 +81,7 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 	} {
 		r.documents[i].took, err = median(func() error {
 			// Change the state and let some time pass. Otherwise the master would answer from its cache.
-			if err := f.change(); err != nil {
+			if err := f.invalidateCache(); err != nil {
 				return err
 			}
 			<-time.After(3 * time.Second)
@@ -90,28 +94,28 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 	if onlyDocuments {
 		return r, nil
 	}
-	if r.reported, err = f.measureReports(ctx, addr, cmd.Process.Pid); err != nil {
+	if r.reporting, err = f.measureReports(ctx, addr, cmd.Process.Pid); err != nil {
 		return r, err
 	}
 	const offers = 200
-	if r.quiet, err = offerLatencies(ctx, addr, offers); err != nil {
+	if r.unpolled, err = offerLatencies(ctx, addr, offers); err != nil {
 		return r, err
 	}
-	busy, end := context.WithCancel(ctx)
-	defer end()
+	pollCtx, stopPolling := context.WithCancel(ctx)
+	defer stopPolling()
 	var read atomic.Int64
 	var group sync.WaitGroup
 	for range pollers {
 		group.Go(func() {
 			tick := time.NewTicker(time.Second)
 			defer tick.Stop()
-			for busy.Err() == nil {
-				if poll(busy, addr) == nil {
+			for pollCtx.Err() == nil {
+				if poll(pollCtx, addr) == nil {
 					read.Add(1)
 				}
 				select {
 				case <-tick.C:
-				case <-busy.Done():
+				case <-pollCtx.Done():
 				}
 			}
 		})
@@ -119,12 +123,13 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 	start = time.Now()
 	r.polled, err = offerLatencies(ctx, addr, offers)
 	r.rate = float64(read.Load()) / time.Since(start).Seconds()
-	end()
+	stopPolling()
 	group.Wait()
 	return r, err
 }
 
-// median runs the steps three times and returns the median duration of the last step.
+// median runs the steps three times and returns the median duration of the last step. The earlier
+// steps are untimed setup.
 func median(steps ...func() error) (time.Duration, error) {
 	var took []time.Duration
 	for range 3 {
@@ -142,15 +147,15 @@ func median(steps ...func() error) (time.Duration, error) {
 	return took[len(took)/2], nil
 }
 
-// change modifies the master's state, so that its cached documents are out of date.
-func (f *fleet) change() error {
+// invalidateCache modifies the master's state, so that its cached documents are out of date.
+func (f *fleet) invalidateCache() error {
 	return f.streams[0].Send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
-		FrameworkId: frameworkID(0), Status: update(f.ids[0], "task-00000-0-0"),
+		FrameworkId: frameworkID(0), Status: runningStatus(f.ids[0], "task-00000-0-0"),
 	}}})
 }
 
-// atMost limits how long offerLatencies measures.
-const atMost = 30 * time.Second
+// offerTimeLimit limits how long offerLatencies measures.
+const offerTimeLimit = 30 * time.Second
 
 // offerLatencies adds an agent with free resources, and measures up to n times how long a
 // framework waits for an offer after REVIVE.
@@ -165,16 +170,16 @@ func offerLatencies(ctx context.Context, addr string, n int) (latencies, error) 
 	spare := hello(1 << 20)
 	spare.Agent.Id, spare.Tasks, spare.Frameworks = nil, nil, nil
 	spare.Address = fmt.Sprintf("10.255.0.%d:5051", n%250)
-	one := &fleet{}
-	defer one.close()
-	if err := one.attachHello(ctx, addr, spare); err != nil {
+	spareFleet := &fleet{}
+	defer spareFleet.close()
+	if err := spareFleet.attachHello(ctx, addr, spare); err != nil {
 		return nil, err
 	}
 	var all latencies
-	enough := time.Now().Add(atMost)
+	deadline := time.Now().Add(offerTimeLimit)
 	offer, err := fw.offer(ctx)
 	for range n {
-		if time.Now().After(enough) {
+		if time.Now().After(deadline) {
 			break
 		}
 		if err != nil {
@@ -195,7 +200,7 @@ func offerLatencies(ctx context.Context, addr string, n int) (latencies, error) 
 	return all, nil
 }
 
-// framework is a scheduler whose events come out of channels.
+// framework is a scheduler that forwards its offers and status updates to channels.
 type framework struct {
 	client  *scheduler.Client
 	offers  chan *v1.Offer
@@ -204,10 +209,12 @@ type framework struct {
 }
 
 func newFramework(ctx context.Context, addr, name string) (*framework, error) {
-	return takeFramework(ctx, addr, &v1.FrameworkInfo{User: proto.String("nobody"), Name: &name})
+	return subscribe(ctx, addr, &v1.FrameworkInfo{User: proto.String("nobody"), Name: &name})
 }
 
-func takeFramework(ctx context.Context, addr string, info *v1.FrameworkInfo) (*framework, error) {
+// subscribe starts a scheduler and waits until it is subscribed. If info has an ID, the scheduler
+// takes over that framework and its tasks.
+func subscribe(ctx context.Context, addr string, info *v1.FrameworkInfo) (*framework, error) {
 	detector, err := election.Parse(addr)
 	if err != nil {
 		return nil, err
@@ -249,6 +256,7 @@ func (f *framework) offer(ctx context.Context) (*v1.Offer, error) {
 	}
 }
 
+// callers is the number of schedulers that send calls concurrently in measureRates.
 const callers = 8
 
 // measureRates returns how many scheduler calls the master answers per second, and how many
@@ -268,13 +276,13 @@ func measureRates(ctx context.Context, bin string) (calls, updates float64, err 
 		defer f.stop()
 		list = append(list, f)
 	}
-	const each = 4000
+	const callsEach = 4000
 	var group sync.WaitGroup
 	failed := make(chan error, callers)
 	start := time.Now()
 	for _, f := range list {
 		group.Go(func() {
-			for range each {
+			for range callsEach {
 				if err := f.client.Suppress(ctx); err != nil {
 					failed <- err
 					return
@@ -283,7 +291,7 @@ func measureRates(ctx context.Context, bin string) (calls, updates float64, err 
 		})
 	}
 	group.Wait()
-	calls = callers * each / time.Since(start).Seconds()
+	calls = callers * callsEach / time.Since(start).Seconds()
 	select {
 	case err := <-failed:
 		return 0, 0, err
@@ -295,26 +303,26 @@ func measureRates(ctx context.Context, bin string) (calls, updates float64, err 
 		return 0, 0, err
 	}
 	defer fleet.close()
-	one, err := takeFramework(ctx, addr, &v1.FrameworkInfo{
+	receiver, err := subscribe(ctx, addr, &v1.FrameworkInfo{
 		Id: frameworkID(0), User: proto.String("nobody"), Name: proto.String("framework-0"), FailoverTimeout: proto.Float64(3600),
 	})
 	if err != nil {
 		return 0, 0, err
 	}
-	defer one.stop()
+	defer receiver.stop()
 	start = time.Now()
 	for i, s := range fleet.streams {
 		group.Go(func() {
 			for range updatesEach {
 				_ = s.Send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
-					FrameworkId: frameworkID(0), Status: update(fleet.ids[i], fmt.Sprintf("task-%05d-0-0", i)),
+					FrameworkId: frameworkID(0), Status: runningStatus(fleet.ids[i], fmt.Sprintf("task-%05d-0-0", i)),
 				}}})
 			}
 		})
 	}
 	for range agents * updatesEach {
 		select {
-		case <-one.updates:
+		case <-receiver.updates:
 		case <-time.After(time.Minute):
 			return 0, 0, fmt.Errorf("timed out waiting for status updates")
 		}
@@ -326,13 +334,13 @@ func measureRates(ctx context.Context, bin string) (calls, updates float64, err 
 
 var client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 200, DisableCompression: true}}
 
-// fetch reads a document to its end, and counts its bytes.
+// fetch sends a GET for path; see doAndDiscard for size.
 func fetch(ctx context.Context, addr, path string, size *int64) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
 	if err != nil {
 		return err
 	}
-	return swallow(req, size)
+	return doAndDiscard(req, size)
 }
 
 // poll reads /state as most clients do: compressed.
@@ -342,20 +350,22 @@ func poll(ctx context.Context, addr string) error {
 		return err
 	}
 	req.Header.Set("Accept-Encoding", "gzip")
-	return swallow(req, nil)
+	return doAndDiscard(req, nil)
 }
 
-func getState(ctx context.Context, addr, form string, size *int64) error {
+func getState(ctx context.Context, addr, mediaType string, size *int64) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/api/v1", bytes.NewReader([]byte(`{"type":"GET_STATE"}`)))
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("Accept", form)
-	return swallow(req, size)
+	req.Header.Set("Accept", mediaType)
+	return doAndDiscard(req, size)
 }
 
-func swallow(req *http.Request, size *int64) error {
+// doAndDiscard sends req and discards the response body. If size is not nil, it stores the body's
+// length there. A status other than 200 is an error.
+func doAndDiscard(req *http.Request, size *int64) error {
 	resp, err := client.Do(req)
 	if err != nil {
 		return err
@@ -381,8 +391,8 @@ func freePort() (string, error) {
 	return port, err
 }
 
-// resident returns the resident memory of a process, in bytes.
-func resident(pid int) (int64, error) {
+// residentBytes returns the resident memory of a process, in bytes.
+func residentBytes(pid int) (int64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err

@@ -17,11 +17,11 @@ import (
 	"mezzo/api/usage"
 )
 
-// reported has the measurements taken while all agents report usage.
-type reported struct {
-	rate  float64 // task samples per second
-	cpu   float64 // CPUs that the master uses
-	state time.Duration
+// reportingResult holds the measurements taken while all agents report usage.
+type reportingResult struct {
+	rate  float64       // task samples per second
+	cpu   float64       // CPUs that the master uses
+	state time.Duration // median response time of /state
 }
 
 // reporters is how many goroutines send reports. A slow master can block them.
@@ -29,17 +29,19 @@ const reporters = 8
 
 // measureReports makes every agent report once a second, or less often if the master asks for
 // that. The reports are spread over the interval.
-func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r reported, err error) {
-	ctx, end := context.WithCancel(ctx)
+func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r reportingResult, err error) {
+	ctx, cancel := context.WithCancel(ctx)
 	var sent atomic.Int64
 	var group sync.WaitGroup
 	defer group.Wait()
-	defer end()
+	defer cancel()
 	for n := range reporters {
 		group.Go(func() {
 			const step = 10 * time.Millisecond
 			tick := time.NewTicker(step)
 			defer tick.Stop()
+			// Goroutine n cycles through the agents n, n+reporters, n+2*reporters, …. due
+			// accumulates the fractional number of reports to send in each tick.
 			i, due := n, 0.0
 			for {
 				select {
@@ -47,12 +49,12 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 				case <-ctx.Done():
 					return
 				}
-				every := max(time.Second, time.Duration(f.pause.Load())*time.Millisecond)
-				for due += float64(len(f.streams)) / reporters * float64(step) / float64(every); due >= 1; due-- {
+				interval := max(time.Second, time.Duration(f.usageIntervalMillis.Load())*time.Millisecond)
+				for due += float64(len(f.streams)) / reporters * float64(step) / float64(interval); due >= 1; due-- {
 					if f.streams[i].Send(&link.FromAgent{Message: &link.FromAgent_Usage{Usage: f.report(i)}}) != nil {
 						return
 					}
-					sent.Add(frameworks * tasksOfEach)
+					sent.Add(frameworks * tasksPerFramework)
 					if i += reporters; i >= len(f.streams) {
 						i = n
 					}
@@ -62,13 +64,13 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 	}
 	const settle, window = 3 * time.Second, 10 * time.Second
 	<-time.After(settle)
-	before, err := processorTime(pid)
+	before, err := cpuTime(pid)
 	if err != nil {
 		return r, err
 	}
 	from, start := sent.Load(), time.Now()
 	<-time.After(window)
-	after, err := processorTime(pid)
+	after, err := cpuTime(pid)
 	if err != nil {
 		return r, err
 	}
@@ -82,7 +84,7 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 func (f *fleet) report(i int) *link.Usage {
 	u := &link.Usage{All: true, Node: &usage.NodeUsage{Timestamp: proto.Float64(1.7e9), Cpu: cpuUsage(), Memory: memoryUsage()}}
 	for n := range frameworks {
-		for k := range tasksOfEach {
+		for k := range tasksPerFramework {
 			u.Containers = append(u.Containers, &usage.ContainerUsage{
 				FrameworkId: frameworkID(n), TaskId: &v1.TaskID{Value: proto.String(fmt.Sprintf("task-%05d-%d-%d", i, n, k))},
 				ContainerId: &v1.ContainerID{Value: proto.String("84affea7-0787-444d-aebb-49d176f80ff5")},
@@ -109,8 +111,8 @@ func memoryUsage() *usage.Memory {
 	}
 }
 
-// processorTime returns the CPU time of a process, with the 10 ms resolution of proc(5).
-func processorTime(pid int) (time.Duration, error) {
+// cpuTime returns the CPU time of a process, with the 10 ms resolution of proc(5).
+func cpuTime(pid int) (time.Duration, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err
@@ -118,7 +120,7 @@ func processorTime(pid int) (time.Duration, error) {
 	_, rest, _ := strings.Cut(string(text), ") ")
 	fields := strings.Fields(rest)
 	var ticks int64
-	for _, f := range fields[11:13] {
+	for _, f := range fields[11:13] { // utime and stime
 		n, err := strconv.ParseInt(f, 10, 64)
 		if err != nil {
 			return 0, fmt.Errorf("/proc/%d/stat: %w", pid, err)

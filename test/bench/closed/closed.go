@@ -1,4 +1,5 @@
-// Package closed has what benchmarks need to measure a closed cluster: logins, rules and certificates.
+// Package closed provides the logins, ACLs and certificates with which benchmarks run a closed
+// cluster, that is, one that requires TLS and authentication.
 package closed
 
 import (
@@ -13,13 +14,15 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// Cluster has the secrets of a closed cluster. A nil *Cluster stands for an open one.
+// Cluster holds the secrets of a closed cluster. A nil *Cluster is valid, and stands for an open
+// cluster (--insecure).
 type Cluster struct {
-	dir       string // has the logins, and the identity of the first master
+	dir       string // work_dir of the first master; contains its identity and the credentials file
 	authority *authority.Authority
 }
 
-// rules make a master check each framework, each task and each part of an answer.
+// rules are ACLs that deny nothing that the benchmarks do, but force the master to authorize every
+// framework, every task and every item in a response.
 const rules = `{
 	"register_frameworks": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
 	"run_tasks":  [{"principals": {"type": "NONE"}, "users": {"values": ["secret"]}}],
@@ -32,7 +35,8 @@ const Principal = "bench"
 
 const secret = "only-on-loopback"
 
-// Found creates the authority of a cluster on 127.0.0.1, in the work_dir of its first master.
+// Found sets up a new closed cluster on 127.0.0.1. It creates the certificate authority and the
+// credentials file in workDir, which must be the work_dir of the first master.
 func Found(workDir string) (*Cluster, error) {
 	first, err := enroll.Found(enroll.Config{Dir: filepath.Join(workDir, "identity"), Names: []string{"127.0.0.1"}}, time.Now())
 	if err != nil {
@@ -45,7 +49,7 @@ func Found(workDir string) (*Cluster, error) {
 	return c, os.WriteFile(filepath.Join(workDir, "logins"), []byte(Principal+" "+secret), 0o600)
 }
 
-// Flags returns the flags of a master or an agent.
+// Flags returns the security flags for a master or an agent.
 func (c *Cluster) Flags(k authority.Kind) []string {
 	if c == nil {
 		return []string{"--insecure"}
@@ -57,7 +61,7 @@ func (c *Cluster) Flags(k authority.Kind) []string {
 	return flags
 }
 
-// Client returns how a framework connects and logs in. Both are nil in an open cluster.
+// Client returns a framework's TLS configuration and login. Both are nil in an open cluster.
 func (c *Cluster) Client() (*tls.Config, *v1.Credential) {
 	if c == nil {
 		return nil, nil

@@ -27,8 +27,8 @@ func openBare(dir string, n int) (system, error) {
 			return nil, err
 		}
 		zeros := make([]byte, 1<<20)
-		for at := int64(0); at < bareBytes; at += int64(len(zeros)) {
-			if _, err := f.WriteAt(zeros, at); err != nil {
+		for offset := int64(0); offset < bareBytes; offset += int64(len(zeros)) {
+			if _, err := f.WriteAt(zeros, offset); err != nil {
 				return nil, err
 			}
 		}
@@ -38,13 +38,13 @@ func openBare(dir string, n int) (system, error) {
 		jobs := make(chan []byte, 4)
 		b.files, b.jobs = append(b.files, f), append(b.jobs, jobs)
 		go func() {
-			at := int64(0)
+			offset := int64(0)
 			for data := range jobs {
-				if at+int64(len(data)) > bareBytes {
-					at = 0
+				if offset+int64(len(data)) > bareBytes {
+					offset = 0
 				}
-				_, err := f.WriteAt(data, at)
-				at += int64(len(data))
+				_, err := f.WriteAt(data, offset)
+				offset += int64(len(data))
 				if err == nil {
 					err = syscall.Fdatasync(int(f.Fd()))
 				}
@@ -55,10 +55,12 @@ func openBare(dir string, n int) (system, error) {
 	return b, nil
 }
 
+// append implements system. It is not safe for concurrent use.
 func (b *bare) append(_ int, data []byte) error {
 	for _, j := range b.jobs {
 		j <- data
 	}
+	// Also wait for the writes that the previous append left outstanding.
 	need := len(b.files)/2 + 1 + b.behind
 	for range need {
 		if err := <-b.done; err != nil {

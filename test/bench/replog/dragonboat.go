@@ -18,22 +18,23 @@ import (
 
 func mkdir(dir string) error { return os.MkdirAll(dir, 0o700) }
 
+// dragon is the system that measures the Dragonboat Raft library. All replicas run in this process.
 type dragon struct {
 	hosts   []*dragonboat.NodeHost
 	leader  *dragonboat.NodeHost
 	session *client.Session
 }
 
-// idle is a state machine that keeps nothing.
-type idle struct{}
+// nopStateMachine is a state machine that discards all entries.
+type nopStateMachine struct{}
 
-func (idle) Lookup(any) (any, error)                    { return nil, nil }
-func (idle) Update([]byte) (statemachine.Result, error) { return statemachine.Result{}, nil }
-func (idle) Close() error                               { return nil }
-func (idle) SaveSnapshot(io.Writer, statemachine.ISnapshotFileCollection, <-chan struct{}) error {
+func (nopStateMachine) Lookup(any) (any, error)                    { return nil, nil }
+func (nopStateMachine) Update([]byte) (statemachine.Result, error) { return statemachine.Result{}, nil }
+func (nopStateMachine) Close() error                               { return nil }
+func (nopStateMachine) SaveSnapshot(io.Writer, statemachine.ISnapshotFileCollection, <-chan struct{}) error {
 	return nil
 }
-func (idle) RecoverFromSnapshot(io.Reader, []statemachine.SnapshotFile, <-chan struct{}) error {
+func (nopStateMachine) RecoverFromSnapshot(io.Reader, []statemachine.SnapshotFile, <-chan struct{}) error {
 	return nil
 }
 
@@ -56,7 +57,7 @@ func openDragonboat(dir string, n int) (system, error) {
 			return nil, err
 		}
 		d.hosts = append(d.hosts, h)
-		err = h.StartCluster(members, false, func(uint64, uint64) statemachine.IStateMachine { return idle{} },
+		err = h.StartCluster(members, false, func(uint64, uint64) statemachine.IStateMachine { return nopStateMachine{} },
 			config.Config{NodeID: uint64(i + 1), ClusterID: cluster, ElectionRTT: 10, HeartbeatRTT: 1})
 		if err != nil {
 			return nil, err

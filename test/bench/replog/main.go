@@ -1,6 +1,7 @@
-// Command replog measures mezzo's replicated log beside its peers: how many appends a second
-// are durable on a quorum, how long each takes, and what they write. It is a separate module,
-// so that mezzo does not depend on the peers. See `make bench BENCH=replog`.
+// Command replog compares mezzo's replicated log with hashicorp/raft, Dragonboat, etcd and
+// ZooKeeper. It measures the throughput, latency and write amplification of appends that are durable
+// on a quorum. It is a separate module, so that mezzo does not depend on the other systems. See
+// `make bench BENCH=replog`.
 package main
 
 import (
@@ -26,7 +27,7 @@ type system interface {
 // contestant is a system to measure, with the function that starts it.
 type contestant struct {
 	name     string
-	replicas []int
+	replicas []int // cluster sizes to measure
 	open     func(dir string, replicas int) (system, error)
 }
 
@@ -39,8 +40,8 @@ var contestants = []contestant{
 	{"zookeeper", []int{1, 3}, openZooKeeper},
 }
 
-// cell is one workload: the size of a value and the number of writers.
-type cell struct{ bytes, writers int }
+// workload describes one measurement: the size of a value and the number of writers.
+type workload struct{ bytes, writers int }
 
 type result struct {
 	rate, p50, p99 float64 // appends a second, milliseconds
@@ -48,19 +49,19 @@ type result struct {
 }
 
 func main() {
-	if line := os.Getenv("MEZZO_BENCH_REPLICA"); line != "" {
-		replicate(strings.Fields(line))
+	if line := os.Getenv("MEZZO_BENCH_REPLICA"); line != "" { // this is a child process of failover
+		runReplica(strings.Fields(line))
 		return
 	}
 	quick := flag.Bool("quick", false, "one short round")
 	only := flag.String("only", "", "systems to measure, separated by commas")
 	dir := flag.String("dir", "", "directory on the disk to measure; default: a temporary one")
 	flag.Parse()
-	rounds, last := 3, 1500*time.Millisecond
-	cells := []cell{{100, 1}, {100, 16}, {100, 256}, {4 << 10, 1}, {4 << 10, 16}, {4 << 10, 256}, {1 << 20, 1}, {1 << 20, 16}}
+	rounds, duration := 3, 1500*time.Millisecond
+	workloads := []workload{{100, 1}, {100, 16}, {100, 256}, {4 << 10, 1}, {4 << 10, 16}, {4 << 10, 256}, {1 << 20, 1}, {1 << 20, 16}}
 	if *quick {
-		rounds, last = 1, 700*time.Millisecond
-		cells = []cell{{100, 1}, {100, 256}, {4 << 10, 16}}
+		rounds, duration = 1, 700*time.Millisecond
+		workloads = []workload{{100, 1}, {100, 256}, {4 << 10, 16}}
 	}
 	base, err := os.MkdirTemp(*dir, "bench")
 	if err != nil {
@@ -68,7 +69,7 @@ func main() {
 	}
 	defer os.RemoveAll(base)
 	wanted := func(name string) bool { return *only == "" || slices.Contains(strings.Split(*only, ","), name) }
-	results := map[string]map[cell][]result{}
+	results := map[string]map[workload][]result{}
 	var order, failed []string
 	for round := range rounds { // interleave the systems, because the disk's speed varies over time
 		for _, c := range contestants {
@@ -78,12 +79,12 @@ func main() {
 				}
 				label := fmt.Sprintf("%s ×%d", c.name, n)
 				fmt.Fprintf(os.Stderr, "round %d: %s\n", round+1, label)
-				measured, err := measure(c, n, filepath.Join(base, fmt.Sprint(round, len(order), n)), cells, last)
+				measured, err := measure(c, n, filepath.Join(base, fmt.Sprint(round, len(order), n)), workloads, duration)
 				if err != nil {
 					failed = append(failed, fmt.Sprintf("%s: %v", label, err))
 				}
 				if results[label] == nil {
-					results[label] = map[cell][]result{}
+					results[label] = map[workload][]result{}
 					order = append(order, label)
 				}
 				for k, v := range measured {
@@ -92,7 +93,7 @@ func main() {
 			}
 		}
 	}
-	print(order, cells, results)
+	printTables(order, workloads, results)
 	for _, f := range failed {
 		fmt.Printf("\nNot measured: %s\n", f)
 	}
@@ -108,7 +109,8 @@ func fatal(err error) {
 	os.Exit(1)
 }
 
-func measure(c contestant, replicas int, dir string, cells []cell, last time.Duration) (map[cell]result, error) {
+// measure starts one system and runs each workload on it for the given duration, after a warm-up.
+func measure(c contestant, replicas int, dir string, workloads []workload, duration time.Duration) (map[workload]result, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -118,27 +120,27 @@ func measure(c contestant, replicas int, dir string, cells []cell, last time.Dur
 		return nil, err
 	}
 	defer s.close()
-	out := map[cell]result{}
-	for _, k := range cells {
+	out := map[workload]result{}
+	for _, k := range workloads {
 		if c.name == "bare" && k.writers > 1 {
 			continue
 		}
-		if _, err := run(s, k, last/5); err != nil { // warm up
+		if _, err := run(s, k, duration/5); err != nil { // warm up
 			return out, err
 		}
 		before := writtenBytes(dir)
-		r, err := run(s, k, last)
+		r, err := run(s, k, duration)
 		if err != nil {
 			return out, err
 		}
-		r.written = float64(writtenBytes(dir)-before) / (r.rate * last.Seconds() * float64(k.bytes) * float64(replicas))
+		r.written = float64(writtenBytes(dir)-before) / (r.rate * duration.Seconds() * float64(k.bytes) * float64(replicas))
 		out[k] = r
 	}
 	return out, nil
 }
 
 // run measures concurrent writers. Each starts its next append when the previous one is done.
-func run(s system, k cell, last time.Duration) (result, error) {
+func run(s system, k workload, duration time.Duration) (result, error) {
 	data := make([]byte, k.bytes)
 	for i := range data {
 		data[i] = byte(i * 7)
@@ -151,7 +153,7 @@ func run(s system, k cell, last time.Duration) (result, error) {
 	for w := range k.writers {
 		writers.Go(func() {
 			var own []time.Duration
-			for begun := start; begun.Sub(start) < last; {
+			for begun := start; begun.Sub(start) < duration; {
 				if err := s.append(w, data); err != nil {
 					mu.Lock()
 					failure = err
@@ -173,23 +175,24 @@ func run(s system, k cell, last time.Duration) (result, error) {
 		return result{}, fmt.Errorf("%d bytes, %d writers: %w", k.bytes, k.writers, failure)
 	}
 	slices.Sort(times)
-	at := func(part float64) float64 { return times[int(part*float64(len(times)-1))].Seconds() * 1000 }
-	return result{rate: float64(len(times)) / took.Seconds(), p50: at(0.5), p99: at(0.99)}, nil
+	quantile := func(part float64) float64 { return times[int(part*float64(len(times)-1))].Seconds() * 1000 }
+	return result{rate: float64(len(times)) / took.Seconds(), p50: quantile(0.5), p99: quantile(0.99)}, nil
 }
 
 // writtenBytes returns how many bytes all processes have written to the disk that dir is on.
 // Per-process counters would be too high: they count whole pages, even if only a part is
 // written.
 func writtenBytes(dir string) int64 {
-	var at syscall.Stat_t
-	if err := syscall.Stat(dir, &at); err != nil {
+	var st syscall.Stat_t
+	if err := syscall.Stat(dir, &st); err != nil {
 		return 0
 	}
-	b, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", at.Dev>>8&0xfff, at.Dev&0xff|at.Dev>>12&0xfff00))
+	// The bit operations extract the major and minor device numbers.
+	b, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", st.Dev>>8&0xfff, st.Dev&0xff|st.Dev>>12&0xfff00))
 	if err != nil {
 		return 0
 	}
-	const sectors = 6 // field of Documentation/block/stat.rst
+	const sectors = 6 // index of "write sectors"; see the kernel's Documentation/block/stat.rst
 	if f := strings.Fields(string(b)); len(f) > sectors {
 		n, _ := strconv.ParseInt(f[sectors], 10, 64)
 		return n * 512
@@ -197,27 +200,27 @@ func writtenBytes(dir string) int64 {
 	return 0
 }
 
-// print prints a table for each size: the median of the rounds.
-func print(order []string, cells []cell, results map[string]map[cell][]result) {
+// printTables prints one Markdown table for each value size, with the medians over all rounds.
+func printTables(order []string, workloads []workload, results map[string]map[workload][]result) {
 	sizes := map[int]string{100: "100 B", 4 << 10: "4 KiB", 1 << 20: "1 MiB"}
 	for _, size := range []int{100, 4 << 10, 1 << 20} {
-		var of []cell
-		for _, k := range cells {
+		var columns []workload
+		for _, k := range workloads {
 			if k.bytes == size {
-				of = append(of, k)
+				columns = append(columns, k)
 			}
 		}
-		if len(of) == 0 {
+		if len(columns) == 0 {
 			continue
 		}
 		fmt.Printf("\n| %s |", sizes[size])
-		for _, k := range of {
+		for _, k := range columns {
 			fmt.Printf(" %d: appends/s | p50 ms | p99 ms | written |", k.writers)
 		}
-		fmt.Printf("\n|---|%s\n", strings.Repeat("---:|", 4*len(of)))
+		fmt.Printf("\n|---|%s\n", strings.Repeat("---:|", 4*len(columns)))
 		for _, label := range order {
 			fmt.Printf("| %s |", label)
-			for _, k := range of {
+			for _, k := range columns {
 				r, ok := median(results[label][k])
 				if !ok {
 					fmt.Print(" – | – | – | – |")
@@ -230,14 +233,15 @@ func print(order []string, cells []cell, results map[string]map[cell][]result) {
 	}
 }
 
+// median returns the median of each field separately, or false if all is empty.
 func median(all []result) (result, bool) {
 	if len(all) == 0 {
 		return result{}, false
 	}
-	pick := func(of func(result) float64) float64 {
+	pick := func(field func(result) float64) float64 {
 		var v []float64
 		for _, r := range all {
-			v = append(v, of(r))
+			v = append(v, field(r))
 		}
 		slices.Sort(v)
 		return v[len(v)/2]

@@ -23,6 +23,7 @@ import (
 	"mezzo/replog/state"
 )
 
+// addresses returns n distinct loopback addresses whose ports are currently free.
 func addresses(n int) (addrs []string) {
 	for range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -35,6 +36,7 @@ func addresses(n int) (addrs []string) {
 	return addrs
 }
 
+// serve opens a replica in dir and serves it over gRPC at addr.
 func serve(dir, addr string, peers []string) (*replog.Log, *grpc.Server, error) {
 	l, err := replog.Open(replog.Config{Dir: dir, Addr: addr, Peers: peers, Bootstrap: true},
 		replog.Deps{Log: slog.New(slog.DiscardHandler), Fatal: fatal})
@@ -51,6 +53,8 @@ func serve(dir, addr string, peers []string) (*replog.Log, *grpc.Server, error) 
 	return l, s, nil
 }
 
+// mezzo is the system that measures mezzo's own log. All replicas run in this process, and the first
+// one leads.
 type mezzo struct {
 	logs    []*replog.Log
 	servers []*grpc.Server
@@ -86,9 +90,10 @@ func (m *mezzo) close() {
 	}
 }
 
-// replicate runs one replica in a child process. While it leads, it appends and prints a line
-// for each append.
-func replicate(args []string) {
+// runReplica is the main function of the child processes that failover starts. args are the
+// replica's directory, its address and a comma-separated list of all addresses. While the replica
+// leads, it appends continuously and prints a line for each append.
+func runReplica(args []string) {
 	l, _, err := serve(args[0], args[1], strings.Split(args[2], ","))
 	if err != nil {
 		fatal(err)
@@ -108,12 +113,13 @@ func replicate(args []string) {
 	}
 }
 
-// failover kills the leader of three processes, again and again.
+// failover runs three replicas as child processes and repeatedly kills the leader. It prints the
+// time from each kill to the first append of the next leader, as a median and a maximum.
 func failover(base string, times int) {
 	addrs := addresses(3)
 	type line struct {
-		who int
-		at  time.Time
+		replica int
+		at      time.Time
 	}
 	lines := make(chan line, 1<<16)
 	var cmds [3]*exec.Cmd
@@ -139,13 +145,13 @@ func failover(base string, times int) {
 	for i := range cmds {
 		start(i)
 	}
-	leader := (<-lines).who
+	leader := (<-lines).replica
 	var gaps []time.Duration
 	for range times {
 		for until := time.After(1500 * time.Millisecond); until != nil; { // give all replicas time to rejoin
 			select {
 			case l := <-lines:
-				leader = l.who
+				leader = l.replica
 			case <-until:
 				until = nil
 			}
@@ -154,10 +160,10 @@ func failover(base string, times int) {
 		killed := time.Now()
 		_ = cmds[leader].Wait()
 		for {
-			if l := <-lines; l.who != leader {
+			if l := <-lines; l.replica != leader {
 				gaps = append(gaps, l.at.Sub(killed))
 				start(leader)
-				leader = l.who
+				leader = l.replica
 				break
 			}
 		}

@@ -12,30 +12,32 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
+// hashiRaft is the system that measures hashicorp/raft with raft-wal as its store. All replicas run
+// in this process.
 type hashiRaft struct {
 	nodes  []*raft.Raft
 	stores []*wal.WAL
 	leader *raft.Raft
 }
 
-// nothing is a state machine that keeps nothing.
-type nothing struct{}
+// nopFSM is a state machine that discards all entries.
+type nopFSM struct{}
 
-func (nothing) Apply(*raft.Log) any                 { return nil }
-func (nothing) Snapshot() (raft.FSMSnapshot, error) { return nothing{}, nil }
-func (nothing) Restore(r io.ReadCloser) error       { return r.Close() }
-func (nothing) Persist(s raft.SnapshotSink) error   { return s.Close() }
-func (nothing) Release()                            {}
+func (nopFSM) Apply(*raft.Log) any                 { return nil }
+func (nopFSM) Snapshot() (raft.FSMSnapshot, error) { return nopFSM{}, nil }
+func (nopFSM) Restore(r io.ReadCloser) error       { return r.Close() }
+func (nopFSM) Persist(s raft.SnapshotSink) error   { return s.Close() }
+func (nopFSM) Release()                            {}
 
 func openRaft(dir string, n int) (system, error) {
 	h := &hashiRaft{}
 	var servers []raft.Server
 	for i, addr := range addresses(n) {
-		at := filepath.Join(dir, strconv.Itoa(i))
-		if err := mkdir(at); err != nil {
+		replicaDir := filepath.Join(dir, strconv.Itoa(i))
+		if err := mkdir(replicaDir); err != nil {
 			return nil, err
 		}
-		store, err := wal.Open(at)
+		store, err := wal.Open(replicaDir)
 		if err != nil {
 			return nil, err
 		}
@@ -46,7 +48,7 @@ func openRaft(dir string, n int) (system, error) {
 		cfg := raft.DefaultConfig()
 		cfg.LocalID, cfg.Logger = raft.ServerID(addr), hclog.NewNullLogger()
 		cfg.BatchApplyCh, cfg.MaxAppendEntries = true, 512
-		node, err := raft.NewRaft(cfg, nothing{}, store, store, raft.NewInmemSnapshotStore(), transport)
+		node, err := raft.NewRaft(cfg, nopFSM{}, store, store, raft.NewInmemSnapshotStore(), transport)
 		if err != nil {
 			return nil, err
 		}

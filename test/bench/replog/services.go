@@ -16,7 +16,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// daemons are processes of a service.
+// daemons tracks the server processes of etcd or ZooKeeper. Unlike the other systems in this
+// benchmark, these run outside this process and are measured through their client libraries.
 type daemons struct{ cmds []*exec.Cmd }
 
 func (d *daemons) launch(dir string, name string, args ...string) error {
@@ -37,9 +38,10 @@ func (d *daemons) kill() {
 	}
 }
 
-// lanes is how many writers share a connection.
-const lanes = 16
+// writersPerConn is how many writers share a connection. The largest workload has 256 writers.
+const writersPerConn = 16
 
+// etcd is the system that measures an etcd cluster. An append overwrites the writer's own key.
 type etcd struct {
 	daemons
 	clients []*clientv3.Client
@@ -63,7 +65,7 @@ func openEtcd(dir string, n int) (system, error) {
 			return nil, err
 		}
 	}
-	for range 256 / lanes {
+	for range 256 / writersPerConn {
 		c, err := clientv3.New(clientv3.Config{Endpoints: client, DialTimeout: 30 * time.Second, Logger: zap.NewNop()})
 		if err != nil {
 			e.close()
@@ -87,7 +89,7 @@ func openEtcd(dir string, n int) (system, error) {
 }
 
 func (e *etcd) append(writer int, data []byte) error {
-	_, err := e.clients[writer/lanes].Put(context.Background(), fmt.Sprint("k", writer), string(data))
+	_, err := e.clients[writer/writersPerConn].Put(context.Background(), fmt.Sprint("k", writer), string(data))
 	return err
 }
 
@@ -98,14 +100,17 @@ func (e *etcd) close() {
 	e.kill()
 }
 
+// zooKeeper is the system that measures a ZooKeeper ensemble. An append overwrites the writer's own
+// znode.
 type zooKeeper struct {
 	daemons
 	conns []*zk.Conn
 }
 
-type quiet struct{}
+// nopLogger discards the ZooKeeper client's log.
+type nopLogger struct{}
 
-func (quiet) Printf(string, ...any) {}
+func (nopLogger) Printf(string, ...any) {}
 
 func openZooKeeper(dir string, n int) (system, error) {
 	z := &zooKeeper{}
@@ -120,26 +125,26 @@ func openZooKeeper(dir string, n int) (system, error) {
 		}
 	}
 	for i := range n {
-		at := filepath.Join(dir, fmt.Sprint(i))
-		if err := mkdir(filepath.Join(at, "data")); err != nil {
+		replicaDir := filepath.Join(dir, fmt.Sprint(i))
+		if err := mkdir(filepath.Join(replicaDir, "data")); err != nil {
 			return nil, err
 		}
 		conf := fmt.Sprintf("tickTime=500\ndataDir=%s/data\nclientPort=%s\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"+
-			"maxClientCnxns=0\n%s", at, port(client[i]), servers)
+			"maxClientCnxns=0\n%s", replicaDir, port(client[i]), servers)
 		for name, text := range map[string]string{"zoo.cfg": conf, "data/myid": fmt.Sprint(i + 1)} {
-			if err := os.WriteFile(filepath.Join(at, name), []byte(text), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(replicaDir, name), []byte(text), 0o600); err != nil {
 				return nil, err
 			}
 		}
-		err := z.launch(at, "java", "-Xmx1g", "-Djute.maxbuffer=4194304", "-cp", "/usr/share/java/zookeeper.jar",
-			main, filepath.Join(at, "zoo.cfg"))
+		err := z.launch(replicaDir, "java", "-Xmx1g", "-Djute.maxbuffer=4194304", "-cp", "/usr/share/java/zookeeper.jar",
+			main, filepath.Join(replicaDir, "zoo.cfg"))
 		if err != nil {
 			z.kill()
 			return nil, err
 		}
 	}
-	for i := range 256 / lanes {
-		c, _, err := zk.Connect([]string{client[i%n]}, 30*time.Second, zk.WithLogger(quiet{}), zk.WithMaxBufferSize(4<<20))
+	for i := range 256 / writersPerConn {
+		c, _, err := zk.Connect([]string{client[i%n]}, 30*time.Second, zk.WithLogger(nopLogger{}), zk.WithMaxBufferSize(4<<20))
 		if err != nil {
 			z.close()
 			return nil, err
@@ -149,7 +154,7 @@ func openZooKeeper(dir string, n int) (system, error) {
 	deadline := time.Now().Add(time.Minute)
 	for writer := range 256 {
 		for {
-			_, err := z.conns[writer/lanes].Create(fmt.Sprint("/k", writer), nil, 0, zk.WorldACL(zk.PermAll))
+			_, err := z.conns[writer/writersPerConn].Create(fmt.Sprint("/k", writer), nil, 0, zk.WorldACL(zk.PermAll))
 			if err == nil || err == zk.ErrNodeExists {
 				break
 			}
@@ -163,7 +168,7 @@ func openZooKeeper(dir string, n int) (system, error) {
 }
 
 func (z *zooKeeper) append(writer int, data []byte) error {
-	_, err := z.conns[writer/lanes].Set(fmt.Sprint("/k", writer), data, -1)
+	_, err := z.conns[writer/writersPerConn].Set(fmt.Sprint("/k", writer), data, -1)
 	return err
 }
 

@@ -13,34 +13,36 @@ import (
 	"mezzo/resources"
 )
 
-// idPrefix starts the IDs, as if an earlier master had assigned them.
+// idPrefix is the prefix of agent and framework IDs, which look as if an earlier master had assigned
+// them.
 const idPrefix = "7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-"
 
-// agent is a simulated agent. A task ends as soon as its TASK_RUNNING is acknowledged.
+// agent is a simulated agent that runs no containers. It reports a new task as running at once, and
+// as finished as soon as TASK_RUNNING is acknowledged.
 type agent struct {
 	number int
 	id     *v1.AgentID
-	hello  []byte       // encoded only once, to leave the CPUs to the master
+	hello  []byte       // registration message, encoded once to save CPU time
 	freeAt atomic.Int64 // Unix nanoseconds at which a task ended whose resources were not offered yet, or 0
-	// welcomed is when the agent was attached last, in Unix nanoseconds.
-	welcomed atomic.Int64
+	// registeredAt is the time of the latest registration, in Unix nanoseconds.
+	registeredAt atomic.Int64
 }
 
-func newAgent(i int, s shape) *agent {
+func newAgent(i int, s agentSpec) *agent {
 	a := &agent{number: i, id: &v1.AgentID{Value: proto.String(fmt.Sprintf("%sS%d", idPrefix, i))}}
-	a.hello, _ = encode(&link.FromAgent{Message: &link.FromAgent_Hello{Hello: a.register(s)}}) // no field is missing
+	a.hello, _ = encode(&link.FromAgent{Message: &link.FromAgent_Hello{Hello: a.buildHello(s)}}) // can't fail: all required fields are set
 	return a
 }
 
-func parse(text string) []*v1.Resource { return resources.MustParse(text).Proto() }
+func parseResources(text string) []*v1.Resource { return resources.MustParse(text).Proto() }
 
-// register returns the agent's Hello, with its resources and tasks.
-func (a *agent) register(s shape) *link.Hello {
+// buildHello returns the agent's Hello, with its resources and tasks.
+func (a *agent) buildHello(s agentSpec) *link.Hello {
 	host := fmt.Sprintf("agent-%05d.cluster.example", a.number)
 	h := &link.Hello{
 		Agent: &v1.AgentInfo{
 			Id: a.id, Hostname: &host, Port: proto.Int32(5051),
-			Resources: parse(fmt.Sprintf("cpus:%d;mem:%d;disk:102400;ports:[31000-32000]", s.cpus, s.cpus*1024)),
+			Resources: parseResources(fmt.Sprintf("cpus:%d;mem:%d;disk:102400;ports:[31000-32000]", s.cpus, s.cpus*1024)),
 			Attributes: []*v1.Attribute{{
 				Name: proto.String("rack"), Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: proto.String(fmt.Sprint("r", a.number/40))},
 			}},
@@ -55,7 +57,7 @@ func (a *agent) register(s shape) *link.Hello {
 			seen[n] = true
 			h.Frameworks = append(h.Frameworks, info)
 		}
-		part := parse("cpus:1;mem:1024")
+		part := parseResources("cpus:1;mem:1024")
 		for _, r := range part {
 			r.AllocationInfo = &v1.Resource_AllocationInfo{Role: proto.String("*")}
 		}
@@ -69,8 +71,8 @@ func (a *agent) register(s shape) *link.Hello {
 	return h
 }
 
-// take handles one message from the master.
-func (a *agent) take(s *stream, m *link.FromMaster) error {
+// handle handles one message from the master.
+func (a *agent) handle(s *stream, m *link.FromMaster) error {
 	switch m := m.GetMessage().(type) {
 	case *link.FromMaster_Ping:
 		return s.send(&link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}})
@@ -91,7 +93,7 @@ func (a *agent) update(framework *v1.FrameworkID, task *v1.TaskID, state v1.Task
 	}
 }
 
-// serial numbers all tasks and updates.
+// serial is a counter that makes task IDs and status update UUIDs unique.
 var serial atomic.Uint64
 
 // status returns a status update. Its UUID begins with the state, so that an acknowledgement

@@ -15,36 +15,37 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 )
 
-// connection sends a framework's calls to the master, one after the other. net/http's client
-// would pass each of them through two more goroutines, on processors that the master needs.
+// connection is a minimal HTTP/1.1 client that sends a framework's calls to the master one at a
+// time. net/http's client would pass each call through two more goroutines, and take CPU time away
+// from the master being measured.
 type connection struct {
-	addr    string
-	secure  *tls.Config   // nil: plain HTTP
-	head    string        // headers of each request, without the content length
-	conn    net.Conn      // nil before the first call, and after an error
-	answers *bufio.Reader // reads from conn
-	request []byte        // buffer that is reused for each request
+	addr      string
+	tlsConfig *tls.Config   // nil: plain HTTP
+	head      string        // headers of each request, without the content length
+	conn      net.Conn      // nil before the first call, and after an error
+	responses *bufio.Reader // reads from conn
+	request   []byte        // buffer that is reused for each request
 }
 
-func newConnection(m *master, stream string) *connection {
-	secure, login := m.closed.Client()
-	head := "POST /api/v1/scheduler HTTP/1.1\r\nHost: " + m.addr + "\r\nMesos-Stream-Id: " + stream + "\r\n" +
+func newConnection(m *master, streamID string) *connection {
+	tlsConfig, login := m.closed.Client()
+	head := "POST /api/v1/scheduler HTTP/1.1\r\nHost: " + m.addr + "\r\nMesos-Stream-Id: " + streamID + "\r\n" +
 		"Content-Type: application/x-protobuf\r\nAccept: application/x-protobuf\r\n"
 	if login != nil {
 		head += "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(login.GetPrincipal()+":"+login.GetSecret())) + "\r\n"
 	}
-	return &connection{addr: m.addr, secure: secure, head: head}
+	return &connection{addr: m.addr, tlsConfig: tlsConfig, head: head}
 }
 
 // dial opens a connection, with TLS unless secure is nil.
-func dial(ctx context.Context, addr string, secure *tls.Config) (net.Conn, error) {
-	if secure != nil {
-		return (&tls.Dialer{Config: secure}).DialContext(ctx, "tcp", addr)
+func dial(ctx context.Context, addr string, tlsConfig *tls.Config) (net.Conn, error) {
+	if tlsConfig != nil {
+		return (&tls.Dialer{Config: tlsConfig}).DialContext(ctx, "tcp", addr)
 	}
 	return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 }
 
-// post sends a call and returns the status of the answer.
+// post sends a call and returns the HTTP status. After an error, the next post reconnects.
 func (c *connection) post(call *wire.Call) (status int, err error) {
 	defer func() {
 		if err != nil && c.conn != nil {
@@ -53,10 +54,10 @@ func (c *connection) post(call *wire.Call) (status int, err error) {
 		}
 	}()
 	if c.conn == nil {
-		if c.conn, err = dial(context.Background(), c.addr, c.secure); err != nil {
+		if c.conn, err = dial(context.Background(), c.addr, c.tlsConfig); err != nil {
 			return 0, err
 		}
-		c.answers = bufio.NewReader(c.conn)
+		c.responses = bufio.NewReader(c.conn)
 	}
 	c.request = fmt.Appendf(c.request[:0], "%sContent-Length: %d\r\n\r\n", c.head, proto.Size(call))
 	if c.request, err = (proto.MarshalOptions{}).MarshalAppend(c.request, call); err != nil {
@@ -65,7 +66,7 @@ func (c *connection) post(call *wire.Call) (status int, err error) {
 	if _, err = c.conn.Write(c.request); err != nil {
 		return 0, err
 	}
-	resp, err := http.ReadResponse(c.answers, nil)
+	resp, err := http.ReadResponse(c.responses, nil)
 	if err != nil {
 		return 0, err
 	}

@@ -19,11 +19,11 @@ import (
 // observer is a framework that uses the real client library. It declines all offers and records
 // when they arrive.
 type observer struct {
-	offered atomic.Int64 // time of the first offer after the field was reset to 0, in Unix nanoseconds
+	firstOfferAt atomic.Int64 // time of the first offer after the field was reset to 0, in Unix nanoseconds
 }
 
 func (o *observer) run(ctx context.Context, lead *master, number int) error {
-	detector, err := election.Parse(lead.list)
+	detector, err := election.Parse(lead.allAddrs)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (o *observer) run(ctx context.Context, lead *master, number int) error {
 	}
 	return client.Run(ctx, scheduler.Handler{
 		Offers: func(ctx context.Context, offers []*v1.Offer) error {
-			o.offered.CompareAndSwap(0, time.Now().UnixNano())
+			o.firstOfferAt.CompareAndSwap(0, time.Now().UnixNano())
 			go func() { // if the master fails meanwhile, the next one offers again
 				_ = client.Suppress(ctx)
 				_ = client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(3600)}, offers...)
@@ -45,15 +45,15 @@ func (o *observer) run(ctx context.Context, lead *master, number int) error {
 	})
 }
 
-// calm is how long the cluster is left alone before a leader is killed, and patience how long
-// it may take to recover.
+// settleTime is how long the cluster idles before a measurement. recoveryTimeout is how long it may
+// take to recover from a failover.
 const (
-	calm     = 10 * time.Second
-	patience = 70 * time.Second
+	settleTime      = 10 * time.Second
+	recoveryTimeout = 70 * time.Second
 )
 
-// failovers kills the leading master, again and again.
-func failovers(ctx context.Context, o options, w *tabwriter.Writer) error {
+// measureFailovers starts a cluster and runs one failover per round.
+func measureFailovers(ctx context.Context, o options, w *tabwriter.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	all, err := newMasters(o, o.masters)
@@ -65,7 +65,7 @@ func failovers(ctx context.Context, o options, w *tabwriter.Writer) error {
 	if err != nil {
 		return err
 	}
-	f, err := attach(ctx, lead.list, lead, o.agents, shape{cpus: 12, tasks: 10, frameworks: o.frameworks})
+	f, err := attach(ctx, lead.allAddrs, lead, o.agents, agentSpec{cpus: 12, tasks: 10, frameworks: o.frameworks})
 	if err != nil {
 		return err
 	}
@@ -74,14 +74,14 @@ func failovers(ctx context.Context, o options, w *tabwriter.Writer) error {
 		observers[i] = &observer{}
 		go func() {
 			if err := observers[i].run(ctx, lead, i); ctx.Err() == nil {
-				say("framework %d ended: %v", i, err)
+				logf("framework %d ended: %v", i, err)
 			}
 		}()
 	}
 	fmt.Fprintln(w, "failover\tleader after\tleaders\tagents back: half\t99 %\tall\toffers: first\tall\tCPUs: leader\t"+
 		"agents, frameworks\tothers\tmemory\tattempts\t")
 	for round := range o.rounds {
-		_ = pause.For(ctx, calm)
+		_ = pause.For(ctx, settleTime)
 		if err := failover(ctx, round+1, all, f, observers, w); err != nil {
 			return err
 		}
@@ -89,22 +89,25 @@ func failovers(ctx context.Context, o options, w *tabwriter.Writer) error {
 	return nil
 }
 
+// failover kills the leader, waits until all agents have reregistered and all frameworks have
+// received an offer, and prints one row of timings. It restarts the killed master afterwards, or
+// immediately if it is the only one.
 func failover(ctx context.Context, round int, all masters, f *fleet, observers []*observer, w *tabwriter.Writer) error {
 	lead, err := all.leader(ctx)
 	if err != nil {
 		return err
 	}
 	for _, o := range observers {
-		o.offered.Store(0)
+		o.firstOfferAt.Store(0)
 	}
-	var rest masters
+	var candidates masters
 	for _, m := range all {
 		if m != lead {
-			rest = append(rest, m)
+			candidates = append(candidates, m)
 		}
 	}
-	if len(rest) == 0 {
-		rest = all
+	if len(candidates) == 0 {
+		candidates = all
 	}
 	attempts, killed := f.attempts.Load(), time.Now()
 	lead.kill()
@@ -113,36 +116,38 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 			return err
 		}
 	}
-	next, err := rest.leader(ctx)
+	next, err := candidates.leader(ctx)
 	if err != nil {
 		return err
 	}
-	used := began(next.pid())
+	used := sampleCPU(next.pid())
 	var offers durations
-	err = until(ctx, "everybody to be back", patience, func() bool {
-		if int(f.attached.Load()) < len(f.agents) || len(f.back(killed)) < len(f.agents) {
+	err = waitFor(ctx, "everybody to be back", recoveryTimeout, func() bool {
+		if int(f.attached.Load()) < len(f.agents) || len(f.registrationTimes(killed)) < len(f.agents) {
 			return false
 		}
 		offers = nil
 		for _, o := range observers {
-			if at := o.offered.Load(); at != 0 {
+			if at := o.firstOfferAt.Load(); at != 0 {
 				offers = append(offers, time.Duration(at-killed.UnixNano()))
 			}
 		}
 		return len(offers) == len(observers)
 	})
-	back := f.back(killed)
+	reregistered := f.registrationTimes(killed)
 	elected := slices.DeleteFunc(all.elections(), killed.After)
 	if len(elected) == 0 {
 		return fmt.Errorf("round %d: no master was elected", round)
 	}
-	master, generator, others := used.shares()
+	master, generator, others := used.cpusSince()
 	fmt.Fprintf(w, "%d\t%v\t%d\t%v\t%v\t%v\t%v\t%v\t%.2f\t%.2f\t%.2f\t%d MB\t%d\t\n",
 		round, elected[0].Sub(killed).Round(time.Millisecond), len(elected),
-		back.at(0.5), back.at(0.99), back.at(1), offers.at(0), offers.at(1), master, generator, others,
-		memory(next.pid()), f.attempts.Load()-attempts)
+		reregistered.quantile(0.5), reregistered.quantile(0.99), reregistered.quantile(1),
+		offers.quantile(0), offers.quantile(1), master, generator, others,
+		residentMB(next.pid()), f.attempts.Load()-attempts)
 	if err != nil {
-		return fmt.Errorf("round %d: %d of %d agents, %d of %d frameworks: %w", round, len(back), len(f.agents), len(offers), len(observers), err)
+		return fmt.Errorf("round %d: %d of %d agents, %d of %d frameworks: %w",
+			round, len(reregistered), len(f.agents), len(offers), len(observers), err)
 	}
 	if len(all) > 1 {
 		return lead.start()

@@ -14,8 +14,8 @@ import (
 	"mezzo/internal/pause"
 )
 
-// shape is what all agents of a fleet have in common.
-type shape struct {
+// agentSpec describes the resources and initial tasks of every agent in a fleet.
+type agentSpec struct {
 	cpus       int // CPUs per agent; it has as many GiB of memory
 	tasks      int // tasks that run on each agent from the start, with one CPU and one GiB each
 	frameworks int // number of frameworks that own these tasks
@@ -23,53 +23,55 @@ type shape struct {
 
 // fleet is the set of simulated agents. They find their masters as real ones do.
 type fleet struct {
-	agents   []*agent
-	list     string      // addresses of masters
-	secure   *tls.Config // nil: the cluster is open
-	attached atomic.Int64
-	attempts atomic.Int64
-	group    sync.WaitGroup
+	agents      []*agent
+	masterAddrs string       // comma-separated
+	tlsConfig   *tls.Config  // nil without TLS
+	attached    atomic.Int64 // agents that are currently registered
+	attempts    atomic.Int64 // connection attempts of all agents so far
+	group       sync.WaitGroup
 }
 
 const (
-	// together is how many agents attach for the first time at once.
-	together = 64
-	// answerTimeout is how long a master may take to welcome an agent, and waitFactor the
-	// factor of an agent's waits, as in mezzo/agent.
+	// maxConcurrentAttaches limits how many agents perform their first registration at once.
+	maxConcurrentAttaches = 64
+	// answerTimeout is how long a master may take to answer a registration, and backoffFactor scales
+	// the delay between attempts. Both match the real agent.
 	answerTimeout = 30 * time.Second
-	waitFactor    = time.Second
+	backoffFactor = time.Second
 )
 
-// attach makes n agents, which stay until ctx ends, and returns once all have registered.
-func attach(ctx context.Context, list string, leader *master, n int, s shape) (*fleet, error) {
-	secure, err := leader.closed.SimulatedAgent()
+// attach starts n simulated agents and returns once all have registered. They run until ctx is
+// canceled.
+func attach(ctx context.Context, masterAddrs string, leader *master, n int, s agentSpec) (*fleet, error) {
+	tlsConfig, err := leader.closed.SimulatedAgent()
 	if err != nil {
 		return nil, err
 	}
-	f := &fleet{list: list, secure: secure}
-	gate := make(chan struct{}, together)
+	f := &fleet{masterAddrs: masterAddrs, tlsConfig: tlsConfig}
+	sem := make(chan struct{}, maxConcurrentAttaches)
 	for i := range n {
 		f.agents = append(f.agents, newAgent(i, s))
 	}
 	for _, a := range f.agents {
 		f.group.Go(func() {
-			gate <- struct{}{}
-			f.run(ctx, a, leader.addr, sync.OnceFunc(func() { <-gate }))
+			sem <- struct{}{}
+			f.run(ctx, a, leader.addr, sync.OnceFunc(func() { <-sem }))
 		})
 	}
 	start := time.Now()
-	err = until(ctx, "agents to attach", 3*time.Minute, func() bool { return f.attached.Load() == int64(n) })
-	say("%d agents attached in %v", f.attached.Load(), time.Since(start).Round(time.Millisecond))
+	err = waitFor(ctx, "agents to attach", 3*time.Minute, func() bool { return f.attached.Load() == int64(n) })
+	logf("%d agents attached in %v", f.attached.Load(), time.Since(start).Round(time.Millisecond))
 	return f, err
 }
 
-// run keeps an agent attached. It calls welcome after the first registration.
-func (f *fleet) run(ctx context.Context, a *agent, next string, welcome func()) {
-	detector, err := election.Parse(f.list)
+// run keeps an agent registered, starting with the master at next and reconnecting with the real
+// agent's backoff. It calls onRegistered after every registration.
+func (f *fleet) run(ctx context.Context, a *agent, next string, onRegistered func()) {
+	detector, err := election.Parse(f.masterAddrs)
 	if err != nil {
 		panic(err) // this program built the list, so it is valid
 	}
-	r, random := route.New(waitFactor), rand.New(rand.NewPCG(uint64(a.number), 0))
+	r, random := route.New(backoffFactor), rand.New(rand.NewPCG(uint64(a.number), 0))
 	for addr, wait := "", time.Duration(0); ctx.Err() == nil; {
 		_ = pause.For(ctx, wait)
 		if next == "" {
@@ -80,18 +82,19 @@ func (f *fleet) run(ctx context.Context, a *agent, next string, welcome func()) 
 		}
 		addr = next
 		f.attempts.Add(1)
-		end := f.serve(ctx, a, addr, welcome)
+		end := f.serve(ctx, a, addr, onRegistered)
 		wait, next = r.Next(addr, end, random.Float64())
 	}
 }
 
-// serve attaches an agent to the master at addr until the stream ends.
-func (f *fleet) serve(ctx context.Context, a *agent, addr string, welcome func()) (end route.Ending) {
+// serve registers an agent with the master at addr and handles messages until the stream ends. The
+// result determines where and when run reconnects.
+func (f *fleet) serve(ctx context.Context, a *agent, addr string, onRegistered func()) (end route.Ending) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silent := time.AfterFunc(answerTimeout, cancel)
-	defer silent.Stop()
-	s, err := connect(ctx, addr, f.secure, a.hello)
+	timeout := time.AfterFunc(answerTimeout, cancel)
+	defer timeout.Stop()
+	s, err := connect(ctx, addr, f.tlsConfig, a.hello)
 	if err != nil {
 		return end
 	}
@@ -100,15 +103,15 @@ func (f *fleet) serve(ctx context.Context, a *agent, addr string, welcome func()
 		end.Leader, end.ComeBack = link.Refusal(s.trailer)
 		return end
 	}
-	silent.Stop()
-	a.welcomed.Store(time.Now().UnixNano())
+	timeout.Stop()
+	a.registeredAt.Store(time.Now().UnixNano())
 	f.attached.Add(1)
 	defer f.attached.Add(-1)
-	welcome()
+	onRegistered()
 	for end.Welcomed = true; ; {
 		m, err := s.recv()
 		if err == nil {
-			err = a.take(s, m)
+			err = a.handle(s, m)
 		}
 		if err != nil {
 			return end
@@ -116,10 +119,11 @@ func (f *fleet) serve(ctx context.Context, a *agent, addr string, welcome func()
 	}
 }
 
-// back returns, for each agent that attached after since, how long after since that was.
-func (f *fleet) back(since time.Time) (all durations) {
+// registrationTimes returns the time from since to each agent's latest registration. It omits agents
+// that have not registered since then.
+func (f *fleet) registrationTimes(since time.Time) (all durations) {
 	for _, a := range f.agents {
-		if d := time.Duration(a.welcomed.Load() - since.UnixNano()); d > 0 {
+		if d := time.Duration(a.registeredAt.Load() - since.UnixNano()); d > 0 {
 			all = append(all, d)
 		}
 	}

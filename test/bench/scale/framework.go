@@ -13,14 +13,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/test/bench/closed"
-
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/recordio"
 	"mezzo/internal/pause"
+	"mezzo/test/bench/closed"
 )
 
 func frameworkInfo(n int) *v1.FrameworkInfo {
@@ -30,25 +29,27 @@ func frameworkInfo(n int) *v1.FrameworkInfo {
 	}
 }
 
-// launcher is a framework that launches a task on whatever it is offered. Its client is a
-// cheap one, since it shares the processors with the master.
+// launcher is a framework that launches one task on every offer. It uses a minimal HTTP client (see
+// connection) instead of package scheduler, because it shares the CPUs with the master being
+// measured.
 type launcher struct {
-	fleet  *fleet
-	master *master
-	stream string // ID of its subscription
-	id     *v1.FrameworkID
+	fleet    *fleet
+	master   *master
+	streamID string // ID of its subscription
+	id       *v1.FrameworkID
 
-	// Acknowledgements go before launches: else all agents march in step, and the master is
-	// idle and flooded by turns.
+	// launches and acks queue the calls to send. Acknowledgements have priority. Otherwise all
+	// agents would proceed in lockstep, and the master would alternate between idle and overloaded.
 	launches, acks chan *wire.Call
-	running        atomic.Int64
+	running        atomic.Int64 // TASK_RUNNING updates since the last takeResults
 
 	mu      sync.Mutex
 	toRun   durations // time from ACCEPT to TASK_RUNNING
-	toOffer durations // time from the end of a task to the offer of what it used
+	toOffer durations // time from the end of a task until its resources are offered again
 }
 
-// subscribe returns the framework once the master knows it. It ends with ctx.
+// subscribe subscribes a launcher that sends its calls over the given number of connections. It runs
+// until ctx is canceled.
 func subscribe(ctx context.Context, f *fleet, m *master, number, connections int) (*launcher, error) {
 	info := frameworkInfo(number)
 	l := &launcher{fleet: f, master: m, id: info.Id, launches: make(chan *wire.Call, 1<<16), acks: make(chan *wire.Call, 1<<17)}
@@ -71,17 +72,17 @@ func subscribe(ctx context.Context, f *fleet, m *master, number, connections int
 		text, _ := io.ReadAll(resp.Body)
 		return nil, fmt.Errorf("subscribe: %s: %s", resp.Status, text)
 	}
-	l.stream = resp.Header.Get("Mesos-Stream-Id")
-	go l.read(resp.Body)
+	l.streamID = resp.Header.Get("Mesos-Stream-Id")
+	go l.readEvents(resp.Body)
 	for range connections {
-		go l.call(ctx)
+		go l.sendCalls(ctx)
 	}
 	return l, nil
 }
 
-// call sends the queued acknowledgements and launches.
-func (l *launcher) call(ctx context.Context) {
-	master := newConnection(l.master, l.stream)
+// sendCalls sends the queued acknowledgements and launches.
+func (l *launcher) sendCalls(ctx context.Context) {
+	master := newConnection(l.master, l.streamID)
 	for {
 		var call *wire.Call
 		select {
@@ -90,14 +91,14 @@ func (l *launcher) call(ctx context.Context) {
 			select {
 			case call = <-l.acks:
 			case call = <-l.launches:
-				stamp(call)
+				assignTaskID(call)
 			case <-ctx.Done():
 				return
 			}
 		}
 		for ctx.Err() == nil {
 			status, err := master.post(call)
-			if err != nil { // the master closed a connection that was not used for long
+			if err != nil { // the master closed an idle connection
 				_ = pause.For(ctx, time.Millisecond)
 				continue
 			}
@@ -109,7 +110,7 @@ func (l *launcher) call(ctx context.Context) {
 	}
 }
 
-func (l *launcher) read(body io.ReadCloser) {
+func (l *launcher) readEvents(body io.ReadCloser) {
 	defer body.Close()
 	r := recordio.NewReader(bufio.NewReaderSize(body, 64<<10), 64<<20)
 	for {
@@ -119,7 +120,7 @@ func (l *launcher) read(body io.ReadCloser) {
 		}
 		event := &wire.Event{}
 		if err := proto.Unmarshal(record, event); err != nil {
-			say("an event can't be read: %v", err)
+			logf("an event can't be read: %v", err)
 			return
 		}
 		switch event.GetType() {
@@ -134,13 +135,14 @@ func (l *launcher) read(body io.ReadCloser) {
 	}
 }
 
-var taskResources = parse("cpus:1;mem:1024")
+var taskResources = parseResources("cpus:1;mem:1024")
 
+// accept records how long the offered resources were free, and queues an ACCEPT with one task.
 func (l *launcher) accept(o *v1.Offer) {
 	_, number, _ := strings.Cut(o.GetAgentId().GetValue(), "-S")
 	if i, err := strconv.Atoi(number); err == nil && i < len(l.fleet.agents) {
 		if at := l.fleet.agents[i].freeAt.Swap(0); at != 0 {
-			l.note(&l.toOffer, at)
+			l.recordSince(&l.toOffer, at)
 		}
 	}
 	l.launches <- &wire.Call{Type: wire.Call_ACCEPT.Enum(), FrameworkId: l.id, Accept: &wire.Call_Accept{
@@ -152,8 +154,9 @@ func (l *launcher) accept(o *v1.Offer) {
 	}}
 }
 
-// stamp gives the task of an ACCEPT its id, which says when it was sent.
-func stamp(accept *wire.Call) {
+// assignTaskID sets the task ID in an ACCEPT just before it is sent. The ID encodes the current
+// time, from which update computes the launch latency.
+func assignTaskID(accept *wire.Call) {
 	id := strconv.FormatInt(time.Now().UnixNano(), 36) + "." + strconv.FormatUint(serial.Add(1), 36)
 	accept.GetAccept().GetOperations()[0].GetLaunch().GetTaskInfos()[0].TaskId.Value = &id
 }
@@ -163,7 +166,7 @@ func (l *launcher) update(s *v1.TaskStatus) {
 		l.running.Add(1)
 		sent, _, _ := strings.Cut(s.GetTaskId().GetValue(), ".")
 		if at, err := strconv.ParseInt(sent, 36, 64); err == nil {
-			l.note(&l.toRun, at)
+			l.recordSince(&l.toRun, at)
 		}
 	}
 	if len(s.GetUuid()) > 0 {
@@ -174,14 +177,15 @@ func (l *launcher) update(s *v1.TaskStatus) {
 	}
 }
 
-func (l *launcher) note(to *durations, since int64) {
+// recordSince appends the time elapsed since a timestamp, given in Unix nanoseconds.
+func (l *launcher) recordSince(to *durations, since int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	*to = append(*to, time.Duration(time.Now().UnixNano()-since))
 }
 
-// take returns the measurements since its previous call.
-func (l *launcher) take() (running int64, toRun, toOffer durations) {
+// takeResults returns the measurements since its previous call.
+func (l *launcher) takeResults() (running int64, toRun, toOffer durations) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	toRun, toOffer, l.toRun, l.toOffer = l.toRun, l.toOffer, nil, nil

@@ -1,7 +1,7 @@
-// Command scale measures masters under a whole cluster: how many tasks are launched in a
-// second, how long agents and frameworks are without a master after a failover, and what a
-// cluster at rest costs. Masters are the real ones. Agents are simulated, each with a separate
-// connection, and send the same messages as real ones.
+// Command scale measures masters under the load of a large cluster: task launches per second, the
+// time that agents and frameworks need to recover from a failover, and the cost of an idle cluster.
+// The masters are real processes. The agents are simulated, but each has its own connection and
+// sends the same messages as a real agent.
 package main
 
 import (
@@ -29,7 +29,7 @@ type options struct {
 	window     time.Duration
 	closed     bool
 
-	plainReader bool // not a flag: /state is read without TLS, to measure its filter alone
+	plainReader bool // not a flag: read /state without TLS, to isolate the cost of ACL filtering
 }
 
 func main() {
@@ -45,10 +45,10 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	debug.SetGCPercent(400) // this program's memory matters less than the processors that it shares with masters
+	debug.SetGCPercent(400) // trade memory for CPU time, which this program shares with the masters
 	for name := range strings.SplitSeq(*only, ",") {
 		measure := map[string]func(context.Context, options, *tabwriter.Writer) error{
-			"launch": launches, "failover": failovers, "rest": rests, "security": security,
+			"launch": measureLaunches, "failover": measureFailovers, "rest": measureIdle, "security": measureSecurity,
 		}[name]
 		if measure == nil {
 			fmt.Fprintf(os.Stderr, "scale: -only %q is none of launch, failover, rest, security\n", name)
@@ -65,15 +65,16 @@ func main() {
 	}
 }
 
-// say reports progress, beside the tables.
-func say(format string, args ...any) { fmt.Fprintf(os.Stderr, "scale: "+format+"\n", args...) }
+// logf prints progress to stderr. The result tables go to stdout.
+func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, "scale: "+format+"\n", args...) }
 
-// until waits until ok returns true, for at most the given time.
-func until(ctx context.Context, what string, most time.Duration, ok func() bool) error {
-	ctx, cancel := context.WithTimeout(ctx, most)
+// waitFor polls ok until it returns true or the timeout expires. what describes the condition in the
+// error.
+func waitFor(ctx context.Context, what string, timeout time.Duration, ok func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := pause.Until(ctx, 5*time.Millisecond, ok); err != nil {
-		return fmt.Errorf("waited %v for %s: %w", most, what, err)
+		return fmt.Errorf("waited %v for %s: %w", timeout, what, err)
 	}
 	return nil
 }

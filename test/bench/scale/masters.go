@@ -17,18 +17,19 @@ import (
 	"mezzo/test/bench/closed"
 )
 
-// master is one process, which is killed and started again.
+// master is a real `mezzo master` process. It keeps its address and directory when it is killed and
+// restarted.
 type master struct {
 	bin, dir, addr string
-	list           string // addresses of all masters
+	allAddrs       string // comma-separated addresses of all masters
 	cmd            *exec.Cmd
-	closed         *closed.Cluster // nil: the cluster is open
+	closed         *closed.Cluster // nil if the cluster runs without TLS and logins
 }
 
 // masters are all masters of one cluster.
 type masters []*master
 
-// newMasters makes the directories of n masters, which run starts.
+// newMasters chooses addresses and creates directories for n masters. Call run to start them.
 func newMasters(o options, n int) (all masters, err error) {
 	defer func() {
 		if err != nil {
@@ -45,11 +46,12 @@ func newMasters(o options, n int) (all masters, err error) {
 		addrs = append(addrs, l.Addr().String())
 	}
 	for _, addr := range addrs {
-		m := &master{bin: o.bin, addr: addr, list: strings.Join(addrs, ",")}
+		m := &master{bin: o.bin, addr: addr, allAddrs: strings.Join(addrs, ",")}
 		if m.dir, err = os.MkdirTemp("", "mezzoscale"); err != nil {
 			return all, err
 		}
 		all = append(all, m)
+		// In a closed cluster, the first master creates the secrets and the others share them.
 		if m.closed = all[0].closed; o.closed && m.closed == nil {
 			if m.closed, err = closed.Found(filepath.Join(m.dir, "work")); err != nil {
 				return all, err
@@ -79,7 +81,8 @@ func (m *master) start() error {
 		return err
 	}
 	defer log.Close()
-	m.cmd = exec.Command(m.bin, "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+filepath.Join(m.dir, "work"), "--masters="+m.list)
+	m.cmd = exec.Command(m.bin, "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+filepath.Join(m.dir, "work"),
+		"--masters="+m.allAddrs)
 	m.cmd.Args = append(m.cmd.Args, m.closed.Flags(authority.Master)...)
 	m.cmd.Stdout, m.cmd.Stderr = log, log
 	m.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -121,12 +124,13 @@ func (all masters) elections() (times []time.Time) {
 	return times
 }
 
-// leader waits for a master that leads.
+// leader waits until a master leads, and returns it. Only the leader answers GET /weights with 200;
+// followers redirect.
 func (all masters) leader(ctx context.Context) (lead *master, err error) {
 	client := all[0].client()
 	client.Timeout, client.CheckRedirect = time.Second, func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	defer client.CloseIdleConnections()
-	err = until(ctx, "a leader", time.Minute, func() bool {
+	err = waitFor(ctx, "a leader", time.Minute, func() bool {
 		for _, m := range all {
 			resp, err := client.Get("http://" + m.addr + "/weights")
 			if err != nil {

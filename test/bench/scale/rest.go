@@ -8,8 +8,9 @@ import (
 	"mezzo/internal/pause"
 )
 
-// rests measures what a cluster costs in which nothing happens: ten tasks run on each agent.
-func rests(ctx context.Context, o options, w *tabwriter.Writer) error {
+// measureIdle measures the master's CPU and memory usage in an idle cluster, where each simulated
+// agent has ten long-running tasks and nothing changes.
+func measureIdle(ctx context.Context, o options, w *tabwriter.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	all, err := newMasters(o, 1)
@@ -21,19 +22,19 @@ func rests(ctx context.Context, o options, w *tabwriter.Writer) error {
 	if err != nil {
 		return err
 	}
-	empty := memory(lead.pid())
-	if _, err = attach(ctx, lead.list, lead, o.agents, shape{cpus: 12, tasks: 10, frameworks: o.frameworks}); err != nil {
+	baselineMB := residentMB(lead.pid())
+	if _, err = attach(ctx, lead.allAddrs, lead, o.agents, agentSpec{cpus: 12, tasks: 10, frameworks: o.frameworks}); err != nil {
 		return err
 	}
-	_ = pause.For(ctx, calm)
+	_ = pause.For(ctx, settleTime)
 	fmt.Fprintln(w, "round\tagents\ttasks\tCPUs: master\tothers\tmemory\tfor each agent\t")
 	for round := range o.rounds {
-		used := began(lead.pid())
+		used := sampleCPU(lead.pid())
 		_ = pause.For(ctx, o.window)
-		master, _, others := used.shares()
-		resident := memory(lead.pid())
+		master, _, others := used.cpusSince()
+		resident := residentMB(lead.pid())
 		fmt.Fprintf(w, "%d\t%d\t%d\t%.3f\t%.2f\t%d MB\t%d kB\t\n",
-			round+1, o.agents, 10*o.agents, master, others, resident, (resident-empty)*1000/o.agents)
+			round+1, o.agents, 10*o.agents, master, others, resident, (resident-baselineMB)*1000/o.agents)
 	}
 	return nil
 }

@@ -23,22 +23,23 @@ const (
 	callsEach = 2000
 )
 
-// security compares an open master with one that has TLS, logins and rules. Both run at the same time and are
-// measured in turn, so that they see the same machine.
-func security(ctx context.Context, o options, w *tabwriter.Writer) error {
+// measureSecurity compares an open master (--insecure) with a closed one that has TLS, logins and
+// ACLs. Both run at the same time and are measured alternately, so that other load on the machine
+// affects them equally.
+func measureSecurity(ctx context.Context, o options, w *tabwriter.Writer) error {
 	fmt.Fprintln(w, "\topen\tclosed\tratio\t")
-	if err := compare(ctx, o, w, fmt.Sprintf("%d calls on %d connections", callers*callsEach, callers), calls); err != nil {
+	if err := compare(ctx, o, w, fmt.Sprintf("%d calls on %d connections", callers*callsEach, callers), callWorkload); err != nil {
 		return err
 	}
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		o.agents = min(o.agents, int(files.Cur/2)-50) // this process has the connections of both clusters
 	}
-	if err := compare(ctx, o, w, fmt.Sprintf("/state of %d agents, each task checked", o.agents), states); err != nil {
+	if err := compare(ctx, o, w, fmt.Sprintf("/state of %d agents, each task checked", o.agents), stateWorkload); err != nil {
 		return err
 	}
 	o.plainReader = true
-	return compare(ctx, o, w, "the same, read without TLS", states)
+	return compare(ctx, o, w, "the same, read without TLS", stateWorkload)
 }
 
 // workload prepares a master, and returns the work that is timed.
@@ -71,20 +72,21 @@ func compare(ctx context.Context, o options, w io.Writer, name string, prepare w
 		}
 		took[i%2] = append(took[i%2], time.Since(start))
 	}
-	open, closed := took[0].at(0.5), took[1].at(0.5)
+	open, closed := took[0].quantile(0.5), took[1].quantile(0.5)
 	fmt.Fprintf(w, "%s\t%v\t%v\t%.2f\t\n", name, open, closed, float64(closed)/float64(open))
 	return nil
 }
 
-// calls sends the cheapest call there is, so that nothing hides the cost of a login.
-func calls(ctx context.Context, _ options, m *master) (func() error, error) {
+// callWorkload sends empty DECLINE calls. These are the cheapest calls, so nothing hides the cost of
+// authentication.
+func callWorkload(ctx context.Context, _ options, m *master) (func() error, error) {
 	l, err := subscribe(ctx, &fleet{}, m, 0, 0)
 	if err != nil {
 		return nil, err
 	}
 	var all []*connection
 	for range callers {
-		all = append(all, newConnection(m, l.stream))
+		all = append(all, newConnection(m, l.streamID))
 	}
 	call := &wire.Call{Type: wire.Call_DECLINE.Enum(), FrameworkId: l.id, Decline: &wire.Call_Decline{}}
 	return func() error {
@@ -103,17 +105,18 @@ func calls(ctx context.Context, _ options, m *master) (func() error, error) {
 	}, nil
 }
 
-// states reads /state. The caller owns all tasks, so the filtered answer is as long as the open one. A call
-// before each read keeps an open master from returning the answer that it has made before.
-func states(ctx context.Context, o options, m *master) (func() error, error) {
-	_, err := attach(ctx, m.list, m, o.agents, shape{cpus: 12, tasks: 10, frameworks: o.frameworks})
+// stateWorkload reads /state. The caller owns all tasks, so the ACL-filtered response is as long as
+// the unfiltered one. A scheduler call before each read keeps the open master from serving a cached
+// response.
+func stateWorkload(ctx context.Context, o options, m *master) (func() error, error) {
+	_, err := attach(ctx, m.allAddrs, m, o.agents, agentSpec{cpus: 12, tasks: 10, frameworks: o.frameworks})
 	secure, login := m.closed.Client()
 	if o.plainReader {
 		secure = nil
 	}
-	client, nudge := client.NewHTTP(secure, login), newConnection(m, "none")
+	client, invalidator := client.NewHTTP(secure, login), newConnection(m, "none")
 	return func() error {
-		if _, err := nudge.post(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), FrameworkId: frameworkInfo(0).Id}); err != nil {
+		if _, err := invalidator.post(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), FrameworkId: frameworkInfo(0).Id}); err != nil {
 			return err
 		}
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.addr+"/state", nil)
@@ -126,9 +129,9 @@ func states(ctx context.Context, o options, m *master) (func() error, error) {
 			return err
 		}
 		defer resp.Body.Close()
-		const leastPerAgent = 3000 // bytes, with its tasks
+		const minBytesPerAgent = 3000 // bytes, with its tasks
 		n, err := io.Copy(io.Discard, resp.Body)
-		if err == nil && n < int64(o.agents*leastPerAgent) {
+		if err == nil && n < int64(o.agents*minBytesPerAgent) {
 			err = fmt.Errorf("/state: %s, only %d bytes", resp.Status, n)
 		}
 		return err

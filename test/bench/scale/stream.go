@@ -19,17 +19,20 @@ import (
 	"mezzo/internal/preface"
 )
 
-// stream is an agent's link to a master. It imitates a gRPC client. A real client has five
-// goroutines per connection and formats a trace of each, so ten thousand of them would use more
-// CPU than the master being measured. Only one goroutine uses a stream.
+// stream is a simulated agent's connection to a master: a minimal gRPC client, written directly on
+// HTTP/2 frames. The real client runs five goroutines per connection and formats a trace for each
+// connection, so ten thousand of them would use more CPU than the master being measured.
+//
+// Frames are written to an in-memory buffer, so only flush can report an I/O error. A stream is not
+// safe for concurrent use.
 type stream struct {
 	addr    string
 	conn    net.Conn
 	out     bytes.Buffer  // frames that flush sends
 	frames  *http2.Framer // reads from conn, and writes to out
-	hello   []byte        // the agent's first message, until the master's settings arrive
+	hello   []byte        // the agent's first message, held back until the master's settings arrive
 	in      []byte        // data that recv has not returned yet
-	used    int           // part of the window that the master has filled, in bytes
+	used    int           // bytes received since the last WINDOW_UPDATE
 	trailer metadata.MD   // set once the master has ended the stream
 }
 
@@ -37,12 +40,13 @@ const (
 	streamID      = 1 // HTTP/2 ID of a connection's first stream
 	messagePrefix = 5 // bytes before each message: whether it is compressed, and its length
 	maxFrameBytes = 16 << 10
-	windowBytes   = 64<<10 - 1 // what the master may send before it is allowed more
+	windowBytes   = 64<<10 - 1 // HTTP/2's initial flow-control window
 )
 
-// connect opens a stream, on which hello is the first message, encoded. It ends with ctx.
-func connect(ctx context.Context, addr string, secure *tls.Config, hello []byte) (*stream, error) {
-	conn, err := dial(ctx, addr, secure)
+// connect dials a master and sends the HTTP/2 preface. The encoded message hello is sent later, when
+// recv sees the master's settings. The connection is closed when ctx is canceled.
+func connect(ctx context.Context, addr string, tlsConfig *tls.Config, hello []byte) (*stream, error) {
+	conn, err := dial(ctx, addr, tlsConfig)
 	if err != nil {
 		return nil, err
 	}
@@ -52,10 +56,12 @@ func connect(ctx context.Context, addr string, secure *tls.Config, hello []byte)
 	s.frames.SetReuseFrames()
 	s.frames.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	s.out.WriteString(http2.ClientPreface)
+	// This setting identifies the connection as an agent's; see package preface.
 	_ = s.frames.WriteSettings(http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: preface.Setting(preface.Agent)}) // only buffered
 	return s, s.flush()
 }
 
+// encode marshals m as a length-prefixed gRPC message.
 func encode(m proto.Message) ([]byte, error) {
 	b := make([]byte, messagePrefix, messagePrefix+proto.Size(m))
 	b, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, m)
@@ -69,7 +75,7 @@ func (s *stream) flush() error {
 	return err
 }
 
-// attach begins the call.
+// attach buffers the headers of the Attach RPC, followed by the hello message.
 func (s *stream) attach() {
 	var block bytes.Buffer
 	headers := hpack.NewEncoder(&block)
@@ -90,7 +96,8 @@ func (s *stream) write(message []byte) {
 	}
 }
 
-// send sends a message. What an agent sends fits the window that the master opens.
+// send sends a message. It ignores flow control, because an agent's messages fit in the master's
+// window.
 func (s *stream) send(m *link.FromAgent) error {
 	b, err := encode(m)
 	if err != nil {
@@ -113,7 +120,7 @@ func (s *stream) recv() (*link.FromMaster, error) {
 		}
 		f, err := s.frames.ReadFrame()
 		if err == nil {
-			err = s.take(f)
+			err = s.handleFrame(f)
 		}
 		if err != nil {
 			return nil, err
@@ -132,7 +139,9 @@ func (s *stream) messageEnd() int {
 	return 0
 }
 
-func (s *stream) take(f http2.Frame) error {
+// handleFrame processes one frame from the master, and sends the reply that HTTP/2 requires, if any.
+// It returns io.EOF if the frame ends the stream.
+func (s *stream) handleFrame(f http2.Frame) error {
 	switch f := f.(type) {
 	case *http2.SettingsFrame:
 		if f.IsAck() {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// tick is the unit of the kernel's times.
+// tick is the unit of CPU times in /proc (USER_HZ).
 const tick = 10 * time.Millisecond
 
 // cpuTime returns the processor time that a process used, 0 if it is gone.
@@ -20,7 +20,7 @@ func cpuTime(pid int) time.Duration {
 	}
 	_, rest, _ := strings.Cut(string(text), ") ")
 	fields := strings.Fields(rest)
-	return ticks(fields[11]) + ticks(fields[12])
+	return ticks(fields[11]) + ticks(fields[12]) // utime and stime
 }
 
 func ticks(field string) time.Duration {
@@ -43,8 +43,8 @@ func busyTime() time.Duration {
 	return busy
 }
 
-// memory returns the memory use of a process, in MB.
-func memory(pid int) int {
+// residentMB returns the resident memory of a process in MiB, or 0 if it has exited.
+func residentMB(pid int) int {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, ok := strings.Cut(string(text), "VmRSS:")
 	if !ok {
@@ -54,9 +54,9 @@ func memory(pid int) int {
 	return n >> 10
 }
 
-// use measures the CPU time of the master, this program (the load generator) and the whole
-// machine.
-type use struct {
+// cpuSample is a snapshot of the CPU time used so far by the master, this program (the load
+// generator) and the whole machine.
+type cpuSample struct {
 	start     time.Time
 	pid       int // the master's process ID
 	master    time.Duration
@@ -64,26 +64,26 @@ type use struct {
 	machine   time.Duration
 }
 
-func began(pid int) use {
-	return use{time.Now(), pid, cpuTime(pid), cpuTime(os.Getpid()), busyTime()}
+func sampleCPU(pid int) cpuSample {
+	return cpuSample{time.Now(), pid, cpuTime(pid), cpuTime(os.Getpid()), busyTime()}
 }
 
-// shares returns how many CPUs the master, this program and all other processes used since u
-// began. If others is far above 0, the machine was too busy for a valid measurement.
-func (u use) shares() (master, generator, others float64) {
-	now, seconds := began(u.pid), time.Since(u.start).Seconds()
+// cpusSince returns how many CPUs the master, this program and all other processes used since u
+// was taken. If others is far above 0, the machine was too busy for a valid measurement.
+func (u cpuSample) cpusSince() (master, generator, others float64) {
+	now, seconds := sampleCPU(u.pid), time.Since(u.start).Seconds()
 	m, g := now.master-u.master, now.generator-u.generator
 	return m.Seconds() / seconds, g.Seconds() / seconds, (now.machine - u.machine - m - g).Seconds() / seconds
 }
 
-// durations is a list of measurements. The method at sorts it.
+// durations is a list of measurements. quantile sorts it in place.
 type durations []time.Duration
 
-// at returns a quantile: 0 gives the minimum, 0.5 the median, 1 the maximum.
-func (d durations) at(part float64) time.Duration {
+// quantile returns a quantile: 0 gives the minimum, 0.5 the median, 1 the maximum.
+func (d durations) quantile(q float64) time.Duration {
 	if len(d) == 0 {
 		return 0
 	}
 	slices.Sort(d)
-	return d[min(len(d)-1, int(part*float64(len(d))))].Round(time.Millisecond)
+	return d[min(len(d)-1, int(q*float64(len(d))))].Round(time.Millisecond)
 }

@@ -48,13 +48,13 @@ func run(in io.Reader, out io.Writer, markdown bool) error {
 		failed = failed || strings.HasPrefix(line, "FAIL") || strings.HasPrefix(line, "--- FAIL")
 		switch {
 		case strings.HasPrefix(line, "ok ") || line == "PASS":
-			print(out, rows, markdown)
+			printTable(out, rows, markdown)
 			rows = nil
 		case strings.TrimSpace(line) != "" && !strings.HasPrefix(line, "Benchmark"):
 			fmt.Fprintln(out, line)
 		}
 	}
-	print(out, rows, markdown)
+	printTable(out, rows, markdown)
 	if err := lines.Err(); err != nil {
 		return fmt.Errorf("read benchmarks: %w", err)
 	}
@@ -64,15 +64,17 @@ func run(in io.Reader, out io.Writer, markdown bool) error {
 	return nil
 }
 
-var processors = regexp.MustCompile(`-\d+$`)
+// procsSuffix matches the GOMAXPROCS suffix that go test appends to benchmark names.
+var procsSuffix = regexp.MustCompile(`-\d+$`)
 
-// parse reads "BenchmarkX-2  10  123 ns/op  45 B/op".
+// parse parses a result line such as "BenchmarkX-2  10  123 ns/op  45 B/op". It returns false for
+// any other line.
 func parse(line string) (row, bool) {
 	f := strings.Fields(line)
 	if len(f) < 4 || len(f)%2 != 0 || !strings.HasPrefix(f[0], "Benchmark") {
 		return row{}, false
 	}
-	r := row{processors.ReplaceAllString(strings.TrimPrefix(f[0], "Benchmark"), ""), map[string]float64{}}
+	r := row{procsSuffix.ReplaceAllString(strings.TrimPrefix(f[0], "Benchmark"), ""), map[string]float64{}}
 	for i := 2; i < len(f); i += 2 {
 		v, err := strconv.ParseFloat(f[i], 64)
 		if err != nil {
@@ -83,7 +85,8 @@ func parse(line string) (row, bool) {
 	return r, true
 }
 
-func print(out io.Writer, rows []row, markdown bool) {
+// printTable prints one line per benchmark, with a column for every unit that occurs in rows.
+func printTable(out io.Writer, rows []row, markdown bool) {
 	if len(rows) == 0 {
 		return
 	}
@@ -96,7 +99,7 @@ func print(out io.Writer, rows []row, markdown bool) {
 		}
 	}
 	slices.SortFunc(units, func(a, b string) int {
-		return 2*strings.Compare(rank(a), rank(b)) + strings.Compare(a, b)
+		return 2*strings.Compare(rank(a), rank(b)) + strings.Compare(a, b) // by rank, then by name
 	})
 	head := []string{"benchmark"}
 	for _, u := range units {
@@ -111,9 +114,9 @@ func print(out io.Writer, rows []row, markdown bool) {
 			case !ok:
 				cells = append(cells, "")
 			case strings.HasPrefix(u, "ns/"):
-				cells = append(cells, duration(v))
+				cells = append(cells, formatDuration(v))
 			default:
-				cells = append(cells, number(v))
+				cells = append(cells, formatNumber(v))
 			}
 		}
 		table = append(table, cells)
@@ -134,7 +137,7 @@ func print(out io.Writer, rows []row, markdown bool) {
 	w.Flush()
 }
 
-// rank puts the time of an operation first and memory last.
+// rank returns the sort key of a unit's column. Time per operation comes first, and memory last.
 func rank(unit string) string {
 	switch {
 	case unit == "ns/op":
@@ -148,8 +151,8 @@ func rank(unit string) string {
 	}
 }
 
-// duration formats nanoseconds with three significant digits and a unit.
-func duration(ns float64) string {
+// formatDuration formats nanoseconds with three significant digits and a unit.
+func formatDuration(ns float64) string {
 	d := time.Duration(ns)
 	for _, unit := range []time.Duration{time.Second, time.Millisecond, time.Microsecond} {
 		if d >= unit {
@@ -160,8 +163,8 @@ func duration(ns float64) string {
 	return strconv.FormatFloat(ns, 'g', 3, 64) + " ns"
 }
 
-// number formats a large value with grouped digits, and a small one with three digits.
-func number(v float64) string {
+// formatNumber formats a large value with grouped digits, and a small one with three digits.
+func formatNumber(v float64) string {
 	if v < 1000 {
 		return strconv.FormatFloat(v, 'g', 3, 64)
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Goal: what go test printed comes out as one aligned table, failures are not
-// swallowed. Method: a short example.
+// TestTable checks that benchmark output is formatted as an aligned table, and that a failed
+// benchmark makes run return an error.
 func TestTable(t *testing.T) {
 	const in = `goos: linux
 cpu: some
@@ -29,6 +29,6 @@ Idle                       950 ns               1.5
 		t.Errorf("got:\n%s\nwant:\n%s", out.String(), want)
 	}
 	if err := run(strings.NewReader("--- FAIL: BenchmarkX\nFAIL\n"), &out, false); err == nil {
-		t.Error("a failure is not told")
+		t.Error("run returned no error for a failed benchmark")
 	}
 }
