@@ -12,9 +12,9 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// forward makes loopback ports of the node reachable on this machine's loopback, until ctx
-// ends. The node treats every forwarded connection as coming from its root, so forward admits
-// only root and the user who runs the demo.
+// forward proxies ports on this machine's loopback interface to the same loopback ports in the VM
+// node, until ctx is canceled. Inside the VM, every forwarded connection appears to come from root
+// and needs no login, so forward admits only root and the user who runs the demo.
 func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
 	owner := -1
 	if id, err := strconv.Atoi(os.Getenv("SUDO_UID")); err == nil {
@@ -39,7 +39,7 @@ func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
 						from.Close()
 						return
 					}
-					join(ctx, from, node, addr)
+					proxyConn(ctx, from, node, addr)
 				}()
 			}
 		}()
@@ -47,8 +47,9 @@ func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
 	return nil
 }
 
-// join copies both ways until one side ends or ctx does.
-func join(ctx context.Context, from net.Conn, node *cluster.Node, addr string) {
+// proxyConn connects from to addr in the VM, and copies data both ways until either side closes or
+// ctx is canceled.
+func proxyConn(ctx context.Context, from net.Conn, node *cluster.Node, addr string) {
 	defer from.Close()
 	to, err := node.Dial(ctx, "tcp", addr)
 	if err != nil {

@@ -10,24 +10,26 @@ import (
 	"syscall"
 )
 
-func onHost(bin string) (*place, error) {
+// onHost returns an environment that runs `mezzo local` directly on this machine, in a temporary
+// directory. If the cluster exits with an error, the directory is kept so that its log can be read.
+func onHost(bin string) (*environment, error) {
 	dir, err := os.MkdirTemp("", "mezzo-demo")
 	if err != nil {
 		return nil, err
 	}
-	p := &place{
-		where: "on this machine, which has cgroups v2", bin: bin, master: "127.0.0.1:" + masterPort,
+	env := &environment{
+		description: "on this machine, which has cgroups v2", bin: bin, master: "127.0.0.1:" + masterPort,
 		image: "file://" + filepath.Join(dir, "busybox.tar"), http: http.DefaultClient, command: exec.CommandContext,
 	}
 	log, err := os.Create(filepath.Join(dir, "mezzo.log"))
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(bin, local("127.0.0.1", filepath.Join(dir, "work"))...)
+	cmd := exec.Command(bin, localArgs("127.0.0.1", filepath.Join(dir, "work"))...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only the demo, which stops the cluster
-	var failed error                                      // how it ended; set before p.ended is closed
-	p.start = func(ctx context.Context) error {
+	var waitErr error                                     // result of cmd.Wait; set before p.ended is closed
+	env.start = func(ctx context.Context) error {
 		if err := writeImage(filepath.Join(dir, "busybox.tar")); err != nil {
 			return err
 		}
@@ -35,26 +37,26 @@ func onHost(bin string) (*place, error) {
 			return err
 		}
 		ended := make(chan struct{})
-		p.ended = ended
-		go func() { defer close(ended); failed = cmd.Wait() }()
-		return p.ready(ctx, log.Name())
+		env.ended = ended
+		go func() { defer close(ended); waitErr = cmd.Wait() }()
+		return env.waitForAgent(ctx, log.Name())
 	}
-	p.log = func(ctx context.Context) string {
+	env.logTail = func(ctx context.Context) string {
 		lines, err := exec.CommandContext(ctx, "tail", "-n", "30", log.Name()).CombinedOutput()
 		if err != nil {
 			return err.Error()
 		}
 		return string(lines)
 	}
-	p.close = func(context.Context) error {
-		if p.ended != nil {
-			_ = cmd.Process.Signal(os.Interrupt) // it may have ended by itself
-			<-p.ended
-			if failed != nil {
-				return fmt.Errorf("mezzo local: %w (its log: %s)", failed, log.Name())
+	env.close = func(context.Context) error {
+		if env.ended != nil {
+			_ = cmd.Process.Signal(os.Interrupt) // it may have exited already
+			<-env.ended
+			if waitErr != nil {
+				return fmt.Errorf("mezzo local: %w (its log: %s)", waitErr, log.Name())
 			}
 		}
 		return os.RemoveAll(dir)
 	}
-	return p, nil
+	return env, nil
 }

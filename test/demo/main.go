@@ -27,36 +27,36 @@ func main() {
 }
 
 func run(ctx context.Context, bin string, stay bool) (err error) {
-	p, err := choosePlace(ctx, bin, stay)
+	env, err := chooseEnvironment(ctx, bin, stay)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
+		cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
 		defer cancel()
-		if cerr := p.close(end); err == nil {
+		if cerr := env.close(cleanupCtx); err == nil {
 			err = cerr
 		}
 	}()
-	say("Running %s", p.where)
-	if err := p.start(ctx); err != nil {
+	heading("Running %s", env.description)
+	if err := env.start(ctx); err != nil {
 		return err
 	}
-	say("mezzo local runs a master and an agent in one process, at http://%s", p.master)
-	if err := show(ctx, p); err != nil {
+	heading("mezzo local runs a master and an agent in one process, at http://%s", env.master)
+	if err := runDemo(ctx, env); err != nil {
 		if ctx.Err() == nil {
-			say("The demo failed. The log of `mezzo local` ends with")
-			fmt.Println(p.log(ctx))
+			heading("The demo failed. The log of `mezzo local` ends with")
+			fmt.Println(env.logTail(ctx))
 		}
 		return err
 	}
 	if stay {
-		p.stay(ctx)
+		env.stay(ctx)
 	}
 	return nil
 }
 
-// say prints a heading between the output of the commands.
-func say(format string, args ...any) {
+// heading prints a heading between the output of the commands.
+func heading(format string, args ...any) {
 	fmt.Printf("\n\x1b[1m# "+format+"\x1b[0m\n", args...)
 }

@@ -13,41 +13,45 @@ import (
 	"mezzo/images/imagetest"
 )
 
-// place is where the demo's cluster runs: this machine, or a VM.
-type place struct {
-	where  string // name of the place, for the demo's output
-	bin    string // path of the mezzo binary on this machine
-	master string // host:port
-	image  string // a reference that the agent can read
-	http   *http.Client
+// environment is where the demo's cluster runs. onHost and onVM each fill in the functions, so that
+// the rest of the demo works the same on this machine and in a VM.
+type environment struct {
+	description string // shown in the demo's output
+	bin         string // path of the mezzo binary on this machine
+	master      string // host:port
+	image       string // file:// URL of the demo's image, as the agent sees it
+	http        *http.Client
 
-	// command runs a program of this machine that reaches master.
+	// command is like exec.CommandContext, but ensures that the program can reach the master.
 	command func(ctx context.Context, name string, args ...string) *exec.Cmd
-	// start brings `mezzo local` up.
+	// start starts `mezzo local` and waits for its agent.
 	start func(context.Context) error
-	// log returns the end of its log, or why there is none: a VM may have frozen.
-	log   func(context.Context) string
+	// logTail returns the last lines of the cluster's log, or an error text if the log can't be
+	// read, for example because the VM has frozen.
+	logTail func(context.Context) string
+	// close stops the cluster and cleans up.
 	close func(context.Context) error
 	// ended is closed when `mezzo local` has ended; nil before it starts.
 	ended <-chan struct{}
 }
 
-// Where `mezzo local` listens: its master, and its one agent.
+// The ports of the master and the single agent of `mezzo local`.
 const masterPort, agentPort = "5050", "5051"
 
-func choosePlace(ctx context.Context, bin string, stay bool) (*place, error) {
+// chooseEnvironment uses this machine if it can enforce limits, and a VM otherwise.
+func chooseEnvironment(ctx context.Context, bin string, stay bool) (*environment, error) {
 	bin, err := filepath.Abs(bin)
 	if err != nil {
 		return nil, err
 	}
-	if why := hostLacks(); why != "" {
+	if why := whyHostUnsuitable(); why != "" {
 		return onVM(ctx, bin, why, stay)
 	}
 	return onHost(bin)
 }
 
-// hostLacks returns why limits can't be enforced on this machine; "" if they can.
-func hostLacks() string {
+// whyHostUnsuitable returns why limits can't be enforced on this machine; "" if they can.
+func whyHostUnsuitable() string {
 	if os.Getuid() != 0 {
 		return "you are not root"
 	}
@@ -57,8 +61,8 @@ func hostLacks() string {
 	return ""
 }
 
-// local returns the arguments for `mezzo local`.
-func local(ip, workDir string) []string {
+// localArgs returns the arguments for `mezzo local`.
+func localArgs(ip, workDir string) []string {
 	args := []string{"local", "--ip=" + ip, "--port=" + masterPort, "--agents=1", "--work_dir=" + workDir}
 	if ip != "127.0.0.1" {
 		args = append(args, "--insecure") // only root of this machine reaches the VM's network
@@ -71,9 +75,9 @@ func writeImage(path string) error {
 	return imagetest.WriteBusybox(path, imagetest.Options{})
 }
 
-// ready waits until the agent has registered.
-func (p *place) ready(ctx context.Context, log string) error {
-	err := await(ctx, p, func(c *usage.Cluster) error {
+// waitForAgent waits until the agent has registered. log is the log's location, for the error.
+func (env *environment) waitForAgent(ctx context.Context, log string) error {
+	err := pollUsage(ctx, env, func(c *usage.Cluster) error {
 		if len(c.GetAgents()) == 0 {
 			return errors.New("no agent yet")
 		}
@@ -86,12 +90,12 @@ func (p *place) ready(ctx context.Context, log string) error {
 }
 
 // stay waits until ctx ends or `mezzo local` exits.
-func (p *place) stay(ctx context.Context) {
-	say("The cluster runs at http://%s until you press Ctrl-C. Try `%s top` or `%s run --image %s -- echo hi` in another terminal",
-		p.master, p.bin, p.bin, p.image)
+func (env *environment) stay(ctx context.Context) {
+	heading("The cluster runs at http://%s until you press Ctrl-C. Try `%s top` or `%s run --image %s -- echo hi` in another terminal",
+		env.master, env.bin, env.bin, env.image)
 	select {
 	case <-ctx.Done():
-	case <-p.ended:
-		say("mezzo local has ended, because its agent was removed from the cluster")
+	case <-env.ended:
+		heading("mezzo local has ended, because its agent was removed from the cluster")
 	}
 }

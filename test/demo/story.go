@@ -18,21 +18,21 @@ import (
 	"mezzo/api/usage"
 )
 
-// show launches the three tasks, prints what the master knows of them, and
-// checks it.
-func show(ctx context.Context, p *place) error {
-	say("Task 1 stays within its limits: it has 0.2 CPUs and 64 MiB, and uses almost nothing")
-	if err := p.mezzo(ctx, "run", "--detach", "--name=behaved", "--image="+p.image, "--cpus=0.2", "--mem=64", "--",
+// runDemo is the script of the demo. It launches three tasks, waits until the master reports the
+// expected state and usage for each, and prints that report.
+func runDemo(ctx context.Context, env *environment) error {
+	heading("Task 1 stays within its limits: it has 0.2 CPUs and 64 MiB, and uses almost nothing")
+	if err := env.mezzo(ctx, "run", "--detach", "--name=behaved", "--image="+env.image, "--cpus=0.2", "--mem=64", "--",
 		"sh", "-c", "while :; do echo tick; sleep 1; done"); err != nil {
 		return err
 	}
-	say("Task 2 would use a whole CPU, but is limited to 0.5")
-	if err := p.mezzo(ctx, "run", "--detach", "--name=spinning", "--image="+p.image, "--cpus=0.5", "--mem=64", "--",
+	heading("Task 2 would use a whole CPU, but is limited to 0.5")
+	if err := env.mezzo(ctx, "run", "--detach", "--name=spinning", "--image="+env.image, "--cpus=0.5", "--mem=64", "--",
 		"sh", "-c", "while :; do :; done"); err != nil {
 		return err
 	}
-	say("Task 3 needs 256 MiB of memory, but is limited to 32: the kernel kills it, and mezzo says why")
-	err := p.mezzo(ctx, "run", "--name=greedy", "--image="+p.image, "--cpus=0.2", "--mem=32", "--",
+	heading("Task 3 needs 256 MiB of memory, but is limited to 32: the kernel kills it, and mezzo says why")
+	err := env.mezzo(ctx, "run", "--name=greedy", "--image="+env.image, "--cpus=0.2", "--mem=32", "--",
 		"dd", "if=/dev/zero", "of=/dev/null", "bs=256M", "count=1")
 	var exit *exec.ExitError
 	if err == nil {
@@ -41,20 +41,20 @@ func show(ctx context.Context, p *place) error {
 	if !errors.As(err, &exit) {
 		return err
 	}
-	say("What the master knows about the tasks: allocated, limit, used, throttled, state")
-	if err := await(ctx, p, settled); err != nil {
+	heading("What the master knows about the tasks: allocated, limit, used, throttled, state")
+	if err := pollUsage(ctx, env, checkTasks); err != nil {
 		return err
 	}
-	if err := p.mezzo(ctx, "top", "--once", "--all"); err != nil {
+	if err := env.mezzo(ctx, "top", "--once", "--all"); err != nil {
 		return err
 	}
-	say("What is allocated on the agent, and its total")
-	return p.mezzo(ctx, "agents")
+	heading("What is allocated on the agent, and its total")
+	return env.mezzo(ctx, "agents")
 }
 
-// settled returns nil once all three tasks show the expected state and usage. Until then, its
+// checkTasks returns nil once all three tasks show the expected state and usage. Until then, its
 // error names what is missing.
-func settled(c *usage.Cluster) error {
+func checkTasks(c *usage.Cluster) error {
 	byName := map[string]*usage.TaskUsage{}
 	for _, t := range c.GetTasks() {
 		byName[t.GetName()] = t
@@ -79,16 +79,16 @@ func settled(c *usage.Cluster) error {
 	return nil
 }
 
-// await polls GET_USAGE until ok returns nil.
-func await(ctx context.Context, p *place, ok func(*usage.Cluster) error) error {
+// pollUsage polls GET_USAGE until check returns nil, for at most 90 seconds.
+func pollUsage(ctx context.Context, env *environment, check func(*usage.Cluster) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 90*time.Second)
 	defer cancel()
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		c, err := getUsage(ctx, p)
+		c, err := getUsage(ctx, env)
 		if err == nil {
-			if err = ok(c); err == nil {
+			if err = check(c); err == nil {
 				return nil
 			}
 		}
@@ -100,13 +100,13 @@ func await(ctx context.Context, p *place, ok func(*usage.Cluster) error) error {
 	}
 }
 
-func getUsage(ctx context.Context, p *place) (*usage.Cluster, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+p.master+"/api/v1", strings.NewReader(`{"type":"GET_USAGE"}`))
+func getUsage(ctx context.Context, env *environment) (*usage.Cluster, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+env.master+"/api/v1", strings.NewReader(`{"type":"GET_USAGE"}`))
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := p.http.Do(req)
+	resp, err := env.http.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -125,13 +125,13 @@ func getUsage(ctx context.Context, p *place) (*usage.Cluster, error) {
 	return r.GetGetUsage(), nil
 }
 
-// patience is how long one command may take, also on a busy machine. A command without a
-// master would wait for one for ever.
-const patience = 5 * time.Minute
+// commandTimeout limits one mezzo command, which would otherwise wait forever if the master is down.
+// It is long enough for a busy machine.
+const commandTimeout = 5 * time.Minute
 
-// mezzo runs a user's command against the cluster and shows it as typed.
-func (p *place) mezzo(ctx context.Context, args ...string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("no end after %v", patience))
+// mezzo prints a mezzo command line as a user would type it, and runs it against the cluster.
+func (env *environment) mezzo(ctx context.Context, args ...string) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("no end after %v", commandTimeout))
 	defer cancel()
 	shown := make([]string, len(args))
 	for i, a := range args {
@@ -141,12 +141,12 @@ func (p *place) mezzo(ctx context.Context, args ...string) error {
 		shown[i] = a
 	}
 	fmt.Println("$ mezzo", strings.Join(shown, " "))
-	cmd := p.command(ctx, p.bin, args...)
-	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+p.master)
+	cmd := env.command(ctx, env.bin, args...)
+	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+env.master)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	err := cmd.Run()
 	if ctx.Err() != nil {
-		err = context.Cause(ctx) // not an exit code: the command did not end by itself
+		err = context.Cause(ctx) // the command was killed, so don't report its exit code
 	}
 	if err != nil {
 		return fmt.Errorf("mezzo %s: %w", args[0], err)

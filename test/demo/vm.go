@@ -14,10 +14,11 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// onVM runs the demo in the VM. With stay, it forwards the cluster's ports to this machine, so
-// that commands work here as with a local cluster.
-func onVM(ctx context.Context, bin, why string, stay bool) (*place, error) {
-	say("Starting a VM, because %s. The first time, this takes some minutes", why)
+// onVM boots the VM of the end-to-end tests and returns an environment that runs `mezzo local` in
+// it. why tells the user why a VM is needed. If stay is set, the cluster's ports are forwarded to
+// this machine, so that the user can run commands as against a local cluster.
+func onVM(ctx context.Context, bin, why string, stay bool) (*environment, error) {
+	heading("Starting a VM, because %s. The first time, this takes some minutes", why)
 	for _, cmd := range []*exec.Cmd{
 		exec.CommandContext(ctx, "test/e2e/vm/host-deps.sh"),
 		exec.CommandContext(ctx, "go", "run", "./test/e2e/vm", "up"),
@@ -33,28 +34,28 @@ func onVM(ctx context.Context, bin, why string, stay bool) (*place, error) {
 	}
 	node := c.Nodes[0]
 	ip := node.Address
-	p := &place{
-		where: "in a VM (" + node.Name + ")", bin: bin, master: net.JoinHostPort(ip, masterPort),
+	env := &environment{
+		description: "in a VM (" + node.Name + ")", bin: bin, master: net.JoinHostPort(ip, masterPort),
 		image: "file://" + nodeDir + "/busybox.tar", http: node.HTTPClient(), command: c.Command,
 	}
 	if stay {
 		ip = "127.0.0.1"
-		p.master, p.http, p.command = net.JoinHostPort(ip, masterPort), http.DefaultClient, exec.CommandContext
+		env.master, env.http, env.command = net.JoinHostPort(ip, masterPort), http.DefaultClient, exec.CommandContext
 	}
 	var process *cluster.Process
-	p.start = func(ctx context.Context) error {
+	env.start = func(ctx context.Context) error {
 		if process, err = startOn(ctx, node, bin, ip); err != nil {
 			return err
 		}
-		p.ended = process.Done()
+		env.ended = process.Done()
 		if stay {
 			if err := forward(ctx, node, masterPort, agentPort); err != nil {
 				return err
 			}
 		}
-		return p.ready(ctx, nodeDir+"/mezzo.log on "+node.Name)
+		return env.waitForAgent(ctx, nodeDir+"/mezzo.log on "+node.Name)
 	}
-	p.log = func(ctx context.Context) string {
+	env.logTail = func(ctx context.Context) string {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
 		lines, err := node.Output(ctx, "tail", "-n", "30", nodeDir+"/mezzo.log")
@@ -63,21 +64,21 @@ func onVM(ctx context.Context, bin, why string, stay bool) (*place, error) {
 		}
 		return lines
 	}
-	p.close = func(ctx context.Context) error {
+	env.close = func(ctx context.Context) error {
 		defer c.Close()
-		var stopped error
+		var stopErr error
 		if process != nil {
-			stopped = stop(ctx, process)
+			stopErr = stop(ctx, process)
 		}
 		down := exec.CommandContext(ctx, "go", "run", "./test/e2e/vm", "down")
 		down.Stderr = os.Stderr
-		return errors.Join(stopped, down.Run())
+		return errors.Join(stopErr, down.Run())
 	}
-	return p, nil
+	return env, nil
 }
 
-// stop ends `mezzo local`, which may have ended by itself: it does when its agent is
-// removed from the cluster.
+// stop interrupts `mezzo local` and waits for it to exit. It may have exited already, which happens
+// when its agent is removed from the cluster.
 func stop(ctx context.Context, process *cluster.Process) error {
 	select {
 	case <-process.Done():
@@ -96,9 +97,10 @@ func stop(ctx context.Context, process *cluster.Process) error {
 	return nil
 }
 
-// nodeDir is where the demo lives in the VM.
+// nodeDir is the directory of the demo's files in the VM.
 const nodeDir = "/var/lib/mezzo-demo"
 
+// startOn copies the image and the mezzo binary to the VM, and starts `mezzo local` there.
 func startOn(ctx context.Context, node *cluster.Node, bin, ip string) (*cluster.Process, error) {
 	archive := filepath.Join(os.TempDir(), fmt.Sprintf("mezzo-demo-%d.tar", os.Getpid()))
 	defer os.Remove(archive)
@@ -111,7 +113,8 @@ func startOn(ctx context.Context, node *cluster.Node, bin, ip string) (*cluster.
 	if err := node.Push(ctx, bin, nodeDir+"/mezzo"); err != nil {
 		return nil, err
 	}
-	args := append([]string{"sh", "-c", `exec "$0" "$@" >` + nodeDir + `/mezzo.log 2>&1`, nodeDir + "/mezzo"}, local(ip, nodeDir+"/work")...)
-	// It outlives ctx, so that an interrupted demo still stops it gently.
+	args := append([]string{"sh", "-c", `exec "$0" "$@" >` + nodeDir + `/mezzo.log 2>&1`, nodeDir + "/mezzo"},
+		localArgs(ip, nodeDir+"/work")...)
+	// The process outlives ctx, so that an interrupted demo can still shut it down gracefully.
 	return node.Start(context.WithoutCancel(ctx), cluster.Command{Args: args})
 }

@@ -16,7 +16,8 @@ import (
 	"time"
 )
 
-// Each agent offers these, whatever the machine has, because most of the jobs' time is waiting.
+// Each agent offers these resources regardless of the machine's real size. Overcommitting is
+// harmless, because the jobs mostly sleep.
 const (
 	agentCPUs      = 4
 	agentResources = "cpus:4;mem:4096;disk:4096"
@@ -32,8 +33,8 @@ type cluster struct {
 	log    string        // path of its log
 }
 
-// start returns a cluster whose agents are all registered.
-func start(ctx context.Context, bin, dir string, agents int) (*cluster, error) {
+// startCluster runs `mezzo local` in dir and waits until all its agents have registered.
+func startCluster(ctx context.Context, bin, dir string, agents int) (*cluster, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -49,15 +50,15 @@ func start(ctx context.Context, bin, dir string, agents int) (*cluster, error) {
 	defer log.Close()
 	args := []string{"local", "--ip=127.0.0.1", "--port=" + port, "--agents=" + strconv.Itoa(agents), "--work_dir=" + filepath.Join(dir, "w"),
 		"--containerd=private", "--allocation_interval=200ms", "--resources=" + agentResources,
-		// DPark's executors need their Python's own library, which is where newDPark puts it.
+		// DPark's executors need the shared library of the Python that newDPark copies.
 		fmt.Sprintf("--executor_environment_variables={%q:%q,%q:%q}", "PATH", "/usr/local/bin:/usr/bin:/bin",
 			"LD_LIBRARY_PATH", filepath.Join(filepath.Dir(dir), "python", "lib"))}
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err != nil {
-		args = append(args, "--isolation=none") // nothing here could hold tasks to their limits
+		args = append(args, "--isolation=none") // limits can't be enforced without cgroups v2
 	}
 	c.cmd = exec.Command(bin, args...)
 	c.cmd.Stdout, c.cmd.Stderr = log, log
-	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for this program, which stops it
+	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only this program, which stops the cluster
 	if err := c.cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -93,7 +94,7 @@ func stopAll(clusters []*cluster) {
 	all.Wait()
 }
 
-// stop ends the cluster with its tasks.
+// stop shuts down the cluster and its tasks. It resorts to SIGKILL after a minute.
 func (c *cluster) stop() {
 	_ = c.cmd.Process.Signal(syscall.SIGTERM) // it may have ended
 	select {
@@ -117,7 +118,7 @@ type state struct {
 	}
 }
 
-// allocated is the number of CPUs that tasks and executors have.
+// allocated returns the number of CPUs allocated to tasks and executors.
 func (s *state) allocated() (cpus float64) {
 	for _, a := range s.Slaves {
 		cpus += a.Used.CPUs

@@ -14,11 +14,12 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// job is a framework with work for it.
+// job is one framework's workload in the comparison. prepare builds the list of jobs from the
+// functions in this file.
 type job struct {
-	name string // part of the framework's name at the master, in lower case
-	work string // the work, for people
-	// run does the work on the cluster of a master and checks the result.
+	name        string // lower-case substring of the framework's name, used to find it in /state
+	description string // shown in the result table
+	// run runs the job against the given master and checks its result.
 	run func(ctx context.Context, master string) error
 }
 
@@ -41,31 +42,31 @@ func (p program) run(ctx context.Context) error {
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 15 * time.Second
 	out, err := cmd.CombinedOutput()
-	last := out[max(0, len(out)-4000):]
+	tail := out[max(0, len(out)-4000):]
 	if err != nil {
-		return fmt.Errorf("%s: %w\n%s", filepath.Base(p.args[0]), err, last)
+		return fmt.Errorf("%s: %w\n%s", filepath.Base(p.args[0]), err, tail)
 	}
 	if n := strings.Count(string(out), p.want); n != p.times {
-		return fmt.Errorf("%s printed %q %d times, want %d:\n%s", filepath.Base(p.args[0]), p.want, n, p.times, last)
+		return fmt.Errorf("%s printed %q %d times, want %d:\n%s", filepath.Base(p.args[0]), p.want, n, p.times, tail)
 	}
 	return nil
 }
 
-// brief has JVM options that make a short-lived JVM start with less work.
-const brief = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+// fastStartJVMFlags reduces the startup cost of a short-lived JVM.
+const fastStartJVMFlags = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 
-// spark counts words in 32 parts, each of which waits for 5 seconds, on up to 8 CPUs. Each
-// executor gets 4 CPUs, because starting a JVM is expensive.
-func spark(packages, lib string) func(context.Context, string) error {
+// sparkJob runs jobs/words.py, which counts words in 32 partitions that each sleep for 5 seconds, on
+// up to 8 CPUs. Each executor gets 4 CPUs, because starting a JVM is expensive.
+func sparkJob(packages, lib string) func(context.Context, string) error {
 	home := filepath.Join(packages, "pyspark")
 	return func(ctx context.Context, master string) error {
 		return program{
 			args: []string{filepath.Join(home, "bin", "spark-submit"), "--master", "mesos://" + master, "--driver-memory", "512m",
-				"--driver-java-options", brief, "--conf", "spark.executor.extraJavaOptions=" + brief,
+				"--driver-java-options", fastStartJVMFlags, "--conf", "spark.executor.extraJavaOptions=" + fastStartJVMFlags,
 				"--conf", "spark.cores.max=8", "--conf", "spark.executor.cores=4", "--conf", "spark.executor.memory=512m",
 				"--conf", "spark.mesos.executor.home=" + home,
 				"--conf", "spark.executorEnv.PYTHONPATH=" + packages, "--conf", "spark.ui.enabled=false", "--conf", "spark.locality.wait=0",
-				sources + "/words.py", "32", "5"},
+				sourceDir + "/words.py", "32", "5"},
 			env: []string{"SPARK_HOME=" + home, "SPARK_LOCAL_IP=127.0.0.1", "PYTHONPATH=" + packages,
 				"PYSPARK_PYTHON=/usr/bin/python3", "MESOS_NATIVE_JAVA_LIBRARY=" + lib},
 			want: "counted 20000 words", times: 1,
@@ -73,8 +74,9 @@ func spark(packages, lib string) func(context.Context, string) error {
 	}
 }
 
-// mpi runs two ranks for 20 steps of a second.
-func mpi(bin, steps string) func(context.Context, string) error {
+// mpiJob runs steps, the compiled jobs/steps.c, with two ranks for 20 one-second steps. Both ranks
+// must arrive at the sum 2^20 - 1.
+func mpiJob(bin, steps string) func(context.Context, string) error {
 	return func(ctx context.Context, master string) error {
 		return program{
 			args: []string{bin, "mpirun", "--master=" + master, "--address=127.0.0.1", "-n", "2", steps, "20"},
@@ -83,8 +85,9 @@ func mpi(bin, steps string) func(context.Context, string) error {
 	}
 }
 
-// counting is a framework in Java with 8 tasks of 6 seconds, and its own log.
-func counting(classpath, lib, dir string) func(context.Context, string) error {
+// javaJob runs jobs/Counting.java, a framework with its own replicated log, with 8 tasks of 6
+// seconds each.
+func javaJob(classpath, lib, dir string) func(context.Context, string) error {
 	return func(ctx context.Context, master string) error {
 		log, err := os.MkdirTemp(dir, "log")
 		if err != nil {
@@ -98,20 +101,20 @@ func counting(classpath, lib, dir string) func(context.Context, string) error {
 	}
 }
 
-// squares adds numbers on DPark, in 6 parts, each of which waits for 4 seconds.
-func squares(d *dpark) func(context.Context, string) error {
+// dparkJob runs jobs/squares.py, which sums squares in 6 partitions that each sleep for 4 seconds.
+func dparkJob(d *dpark) func(context.Context, string) error {
 	return func(ctx context.Context, master string) error {
 		return program{
 			args: []string{d.python, d.script, "-m", master},
-			env:  []string{"HOME=" + d.home, "LOGNAME=nobody", "LD_LIBRARY_PATH=" + d.libraries()},
+			env:  []string{"HOME=" + d.home, "LOGNAME=nobody", "LD_LIBRARY_PATH=" + d.libDir()},
 			uid:  nobody,
 			want: "added 8995500500", times: 1,
 		}.run(ctx)
 	}
 }
 
-// commands runs 32 commands of a user, submitted at once, each of 5 seconds.
-func commands(bin string) func(context.Context, string) error {
+// commandsJob starts 32 concurrent `mezzo run` commands that each take 5 seconds.
+func commandsJob(bin string) func(context.Context, string) error {
 	return func(ctx context.Context, master string) error {
 		all, ctx := errgroup.WithContext(ctx)
 		for i := range 32 {

@@ -1,7 +1,7 @@
-// Command frameworks shows what a shared cluster is for. It runs several frameworks at
-// once on one cluster (Spark, MPI, DPark, one in Java, commands of a user), checks their
-// results, then runs the same jobs on the same machines with an agent for each framework
-// alone, and compares how long both took and how much of the CPUs was allocated.
+// Command frameworks demonstrates the benefit of sharing a cluster. It runs several frameworks at
+// once (Spark, MPI, DPark, a Java framework and `mezzo run` commands) and checks their results. It
+// does so twice: on one shared cluster, and statically partitioned with one agent per framework.
+// Then it compares the completion times and the CPU allocation of both runs.
 package main
 
 import (
@@ -37,7 +37,7 @@ func run(ctx context.Context, bin, lib, only string) error {
 	if lib, err = filepath.Abs(lib); err != nil {
 		return err
 	}
-	// Not in /tmp, because tasks on the host's files see a private /tmp.
+	// Avoid /tmp, because even tasks that use the host's file system get a private /tmp.
 	dir, err := os.MkdirTemp("/var/tmp", "mezzo-frameworks")
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func run(ctx context.Context, bin, lib, only string) error {
 	if err := os.Chmod(dir, 0o755); err != nil { // tasks of other users read it
 		return err
 	}
-	say("Getting the frameworks ready (the first time downloads them)")
+	heading("Getting the frameworks ready (the first time downloads them)")
 	jobs, err := prepare(ctx, bin, lib, dir)
 	if err != nil {
 		return err
@@ -59,8 +59,8 @@ func run(ctx context.Context, bin, lib, only string) error {
 		}
 	}
 	if only != "shared" {
-		say("Partitioned: the same jobs on the same agents, one agent for each framework")
-		parts, err := startEach(ctx, bin, dir, jobs)
+		heading("Partitioned: the same jobs on the same agents, one agent for each framework")
+		parts, err := startPartitions(ctx, bin, dir, jobs)
 		if err != nil {
 			return err
 		}
@@ -76,8 +76,8 @@ func run(ctx context.Context, bin, lib, only string) error {
 
 // runShared runs all jobs on one cluster.
 func runShared(ctx context.Context, bin, dir string, jobs []job) (*result, error) {
-	say("Shared: %d frameworks at once on one cluster of %d agents", len(jobs), len(jobs))
-	c, err := start(ctx, bin, filepath.Join(dir, "shared"), len(jobs))
+	heading("Shared: %d frameworks at once on one cluster of %d agents", len(jobs), len(jobs))
+	c, err := startCluster(ctx, bin, filepath.Join(dir, "shared"), len(jobs))
 	if err != nil {
 		return nil, err
 	}
@@ -87,13 +87,13 @@ func runShared(ctx context.Context, bin, dir string, jobs []job) (*result, error
 	return measure(ctx, jobs, []*cluster{c})
 }
 
-// startEach returns a cluster of one agent for each job.
-func startEach(ctx context.Context, bin, dir string, jobs []job) ([]*cluster, error) {
+// startPartitions starts a separate single-agent cluster for each job.
+func startPartitions(ctx context.Context, bin, dir string, jobs []job) ([]*cluster, error) {
 	clusters := make([]*cluster, len(jobs))
 	var all errgroup.Group
 	for i, j := range jobs {
 		all.Go(func() (err error) {
-			clusters[i], err = start(ctx, bin, filepath.Join(dir, j.name), 1)
+			clusters[i], err = startCluster(ctx, bin, filepath.Join(dir, j.name), 1)
 			return err
 		})
 	}
@@ -104,7 +104,7 @@ func startEach(ctx context.Context, bin, dir string, jobs []job) ([]*cluster, er
 	return clusters, nil
 }
 
-// say prints a heading.
-func say(format string, args ...any) {
+// heading prints a heading.
+func heading(format string, args ...any) {
 	fmt.Printf("\n\x1b[1m# "+format+"\x1b[0m\n", args...)
 }

@@ -25,10 +25,10 @@ const (
 
 // result describes one run of all jobs.
 type result struct {
-	all       time.Duration   // time until the last job was done
-	each      []time.Duration // time until each job was done, in the jobs' order
-	allocated float64         // CPU-seconds that tasks and executors had
-	available float64         // CPU-seconds that the agents had
+	total     time.Duration   // time until the last job was done
+	perJob    []time.Duration // time until each job was done, in the jobs' order
+	allocated float64         // CPU-seconds allocated to tasks and executors
+	available float64         // capacity of all agents during the run, in CPU-seconds
 }
 
 // measure starts all jobs at once, job i on clusters[i] or all on the only cluster, and
@@ -38,53 +38,53 @@ func measure(ctx context.Context, jobs []job, clusters []*cluster) (*result, err
 	defer stopAll(clusters)
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
-	type end struct {
+	type jobResult struct {
 		job int
 		err error
 	}
-	ends := make(chan end)
+	results := make(chan jobResult)
 	began := time.Now()
 	for i, j := range jobs {
-		go func() { ends <- end{i, j.run(ctx, clusters[min(i, len(clusters)-1)].master)} }()
+		go func() { results <- jobResult{i, j.run(ctx, clusters[min(i, len(clusters)-1)].master)} }()
 	}
 	cpus := 0
 	for _, c := range clusters {
 		cpus += c.agents * agentCPUs
 	}
-	r := &result{each: make([]time.Duration, len(jobs))}
+	r := &result{perJob: make([]time.Duration, len(jobs))}
 	var failed error
 	sample, report := time.NewTicker(sampleInterval), time.NewTicker(reportInterval)
 	defer sample.Stop()
 	defer report.Stop()
-	last, now := began, usage{}
+	lastSampleAt, latest := began, usage{}
 	for left := len(jobs); left > 0; {
 		select {
-		case e := <-ends:
+		case e := <-results:
 			left--
-			r.each[e.job] = time.Since(began)
+			r.perJob[e.job] = time.Since(began)
 			if e.err != nil {
 				failed = errors.Join(failed, fmt.Errorf("%s: %w", jobs[e.job].name, e.err))
 				cancel() // ends the other jobs
 				continue
 			}
-			fmt.Printf("%4.0f s  %s is done, its result is right\n", r.each[e.job].Seconds(), jobs[e.job].name)
+			fmt.Printf("%4.0f s  %s is done, its result is right\n", r.perJob[e.job].Seconds(), jobs[e.job].name)
 		case t := <-sample.C:
-			if u, err := usageOf(ctx, jobs, clusters); err == nil { // else the next sample stands for this one, too
-				now = u
-				r.allocated += u.cpus * t.Sub(last).Seconds()
-				last = t
+			if u, err := usageOf(ctx, jobs, clusters); err == nil { // after an error, the next sample covers this interval too
+				latest = u
+				r.allocated += u.cpus * t.Sub(lastSampleAt).Seconds()
+				lastSampleAt = t
 			}
 		case <-report.C:
-			fmt.Printf("%4.0f s  %2.0f of %d CPUs allocated; tasks: %s\n", time.Since(began).Seconds(), now.cpus, cpus, now.tasksText(jobs))
+			fmt.Printf("%4.0f s  %2.0f of %d CPUs allocated; tasks: %s\n", time.Since(began).Seconds(), latest.cpus, cpus, latest.tasksText(jobs))
 		}
 	}
-	r.all = time.Since(began)
-	r.available = float64(cpus) * r.all.Seconds()
+	r.total = time.Since(began)
+	r.available = float64(cpus) * r.total.Seconds()
 	if failed != nil {
 		return nil, failed
 	}
 	fmt.Printf("%4.0f s  all is done; %.0f CPU-seconds were allocated, %.0f %% of those available\n",
-		r.all.Seconds(), r.allocated, 100*r.allocated/r.available)
+		r.total.Seconds(), r.allocated, 100*r.allocated/r.available)
 	return r, nil
 }
 
@@ -125,7 +125,8 @@ func (u usage) tasksText(jobs []job) string {
 // topJobs is how many jobs must have tasks before showTop prints.
 const topJobs = 3
 
-// showTop prints what `mezzo top` says while several jobs have tasks.
+// showTop waits until at least topJobs jobs have tasks, and then prints the output of `mezzo top`
+// once.
 func showTop(ctx context.Context, jobs []job, c *cluster) {
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
@@ -150,13 +151,13 @@ func showTop(ctx context.Context, jobs []job, c *cluster) {
 
 // compare prints both runs side by side.
 func compare(out io.Writer, jobs []job, shared, partitioned *result) {
-	say("The same jobs on the same %d agents of %d CPUs each", len(jobs), agentCPUs)
+	heading("The same jobs on the same %d agents of %d CPUs each", len(jobs), agentCPUs)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "\tshared\tpartitioned")
 	for i, j := range jobs {
-		fmt.Fprintf(w, "%s, %s\t%.0f s\t%.0f s\n", j.name, j.work, shared.each[i].Seconds(), partitioned.each[i].Seconds())
+		fmt.Fprintf(w, "%s, %s\t%.0f s\t%.0f s\n", j.name, j.description, shared.perJob[i].Seconds(), partitioned.perJob[i].Seconds())
 	}
-	fmt.Fprintf(w, "all done after\t%.0f s\t%.0f s\n", shared.all.Seconds(), partitioned.all.Seconds())
+	fmt.Fprintf(w, "all done after\t%.0f s\t%.0f s\n", shared.total.Seconds(), partitioned.total.Seconds())
 	fmt.Fprintf(w, "CPU-seconds allocated\t%.0f\t%.0f\n", shared.allocated, partitioned.allocated)
 	fmt.Fprintf(w, "of those available\t%.0f %%\t%.0f %%\n",
 		100*shared.allocated/shared.available, 100*partitioned.allocated/partitioned.available)

@@ -1,7 +1,7 @@
 // Command report reads the output of `go test -json` and prints a summary: one line for
 // each package, the whole output of failed tests, skipped tests with their reasons, and
-// a count. It fails if a test failed, if no test ran, or if a test was skipped that the
-// file of -skips does not name.
+// a count. It fails if a test failed, if no test ran, or if a test was skipped that is
+// not listed in the -skips file.
 package main
 
 import (
@@ -24,21 +24,22 @@ type event struct {
 func main() {
 	skips := flag.String("skips", "", "file with the tests that may be skipped, one \"package.Test\" a line, # starts a comment")
 	flag.Parse()
-	expected, err := readSkips(*skips)
+	allowedSkips, err := readSkips(*skips)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "report:", err)
 		os.Exit(2)
 	}
-	if err := report(os.Stdin, os.Stdout, expected); err != nil {
+	if err := report(os.Stdin, os.Stdout, allowedSkips); err != nil {
 		fmt.Fprintln(os.Stderr, "report:", err)
 		os.Exit(1)
 	}
 }
 
+// readSkips returns the set of tests that may be skipped, as "package.Test". path may be empty.
 func readSkips(path string) (map[string]bool, error) {
-	expected := map[string]bool{}
+	allowedSkips := map[string]bool{}
 	if path == "" {
-		return expected, nil
+		return allowedSkips, nil
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -47,21 +48,23 @@ func readSkips(path string) (map[string]bool, error) {
 	for line := range strings.Lines(string(b)) {
 		line, _, _ = strings.Cut(line, "#")
 		if line = strings.TrimSpace(line); line != "" {
-			expected[line] = true
+			allowedSkips[line] = true
 		}
 	}
-	return expected, nil
+	return allowedSkips, nil
 }
 
+// tally accumulates the results of a test run.
 type tally struct {
 	passed, failed int
-	skipped        []string // "package.Test: reason"
-	unexpected     int
-	broken         []string // packages that failed without a failed test
-	output         map[string]*strings.Builder
+	skipped        []string                    // "package.Test: reason"
+	unexpected     int                         // skipped tests that are not in the -skips file
+	broken         []string                    // packages that failed before any test had, e.g. with a build error
+	output         map[string]*strings.Builder // buffered output of unfinished tests, by "package.Test"
 }
 
-func report(in io.Reader, out io.Writer, expected map[string]bool) error {
+// report summarizes the events from in to out. It returns an error if the run counts as failed.
+func report(in io.Reader, out io.Writer, allowedSkips map[string]bool) error {
 	t := tally{output: map[string]*strings.Builder{}}
 	r := bufio.NewReader(in)
 	for {
@@ -69,9 +72,9 @@ func report(in io.Reader, out io.Writer, expected map[string]bool) error {
 		if len(line) > 0 {
 			var e event
 			if json.Unmarshal(line, &e) != nil {
-				fmt.Fprintf(out, "%s", line) // a message of the go command
+				fmt.Fprintf(out, "%s", line) // not an event, but a message from the go command
 			} else {
-				t.add(out, e, expected)
+				t.add(out, e, allowedSkips)
 			}
 		}
 		if err != nil {
@@ -93,7 +96,9 @@ func report(in io.Reader, out io.Writer, expected map[string]bool) error {
 	return nil
 }
 
-func (t *tally) add(out io.Writer, e event, expected map[string]bool) {
+// add processes one event. It buffers a test's output until the test ends, and prints it only if the
+// test failed.
+func (t *tally) add(out io.Writer, e event, allowedSkips map[string]bool) {
 	key := e.Package + "." + e.Test
 	switch e.Action {
 	case "output":
@@ -128,11 +133,11 @@ func (t *tally) add(out io.Writer, e event, expected map[string]bool) {
 		fmt.Fprintf(out, "FAIL %s\n%s", key, text)
 	case "skip":
 		note := ""
-		if !expected[key] {
+		if !allowedSkips[key] {
 			t.unexpected++
 			note = " (not expected)"
 		}
-		t.skipped = append(t.skipped, key+note+": "+reason(text))
+		t.skipped = append(t.skipped, key+note+": "+skipReason(text))
 	}
 }
 
@@ -149,14 +154,14 @@ func (t *tally) addPackage(out io.Writer, e event, text string) {
 	}
 }
 
-// reason returns why a test was skipped: the last line of its own output.
-func reason(text string) string {
-	best := ""
+// skipReason returns why a test was skipped: the last line of its own output.
+func skipReason(text string) string {
+	last := ""
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line != "" && !strings.HasPrefix(line, "=== ") && !strings.HasPrefix(line, "--- ") {
-			best = line
+			last = line
 		}
 	}
-	return best
+	return last
 }

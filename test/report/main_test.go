@@ -5,6 +5,7 @@ import (
 	"testing"
 )
 
+// TestReport feeds report hand-written `go test -json` events, and checks its summary and its error.
 func TestReport(t *testing.T) {
 	pass := `{"Action":"pass","Package":"p","Test":"TestA"}` + "\n"
 	skip := `{"Action":"output","Package":"p","Test":"TestB","Output":"    b_test.go:3: no kernel for it\n"}
@@ -14,26 +15,26 @@ func TestReport(t *testing.T) {
 	broken := `{"Action":"output","Package":"q","Output":"panic: boom\n"}
 {"Action":"fail","Package":"q"}` + "\n"
 	for _, tc := range []struct {
-		name, in string
-		expected []string
-		want     []string // parts of the output
-		err      string
+		name, in     string
+		allowedSkips []string
+		want         []string // parts of the output
+		err          string
 	}{
 		{"passes", pass, nil, []string{"1 passed, 0 failed, 0 skipped"}, ""},
 		{"nothing ran", "", nil, nil, "no test ran"},
 		{"expected skip", pass + skip, []string{"p.TestB"}, []string{"SKIP p.TestB: b_test.go:3: no kernel for it"}, ""},
 		{"unexpected skip", pass + skip, nil, []string{"not expected"}, "1 tests were skipped"},
 		{"failure shows its output", pass + fail, nil, []string{"FAIL p.TestC", "got 1, want 2", "1 passed, 1 failed"}, "1 failed"},
-		{"package that died", pass + broken, nil, []string{"panic: boom"}, "1 failed"},
-		{"words of the go command", "go: no such module\n", nil, []string{"go: no such module"}, "no test ran"},
+		{"package fails outside a test", pass + broken, nil, []string{"panic: boom"}, "1 failed"},
+		{"non-JSON output is passed through", "go: no such module\n", nil, []string{"go: no such module"}, "no test ran"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			expected := map[string]bool{}
-			for _, e := range tc.expected {
-				expected[e] = true
+			allowedSkips := map[string]bool{}
+			for _, e := range tc.allowedSkips {
+				allowedSkips[e] = true
 			}
 			var out strings.Builder
-			err := report(strings.NewReader(tc.in), &out, expected)
+			err := report(strings.NewReader(tc.in), &out, allowedSkips)
 			if (err == nil) != (tc.err == "") || err != nil && !strings.Contains(err.Error(), tc.err) {
 				t.Errorf("report: %v, want %q", err, tc.err)
 			}

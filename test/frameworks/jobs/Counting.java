@@ -8,18 +8,18 @@ import org.apache.mesos.*;
 import org.apache.mesos.Protos.*;
 
 /**
- * A framework that runs a command a number of times, and keeps in a replicated log
- * which runs have finished: a new scheduler on the same log goes on where the last one
- * ended.
+ * A framework that runs a command a number of times, and records each finished task in a
+ * replicated log in DIRECTORY. A new scheduler on the same log resumes where the previous one
+ * stopped. It uses Mesos's Java API, and so exercises mezzo's libmesos.so.
  *
- * Counting MASTER DIRECTORY TASKS COMMAND
+ * Usage: Counting MASTER DIRECTORY TASKS COMMAND
  */
 public class Counting implements Scheduler {
     final Log log;
     final Log.Writer writer;
     final int tasks;
     final String command;
-    /** Numbers of tasks: those that the log has as finished, and those that are launched or finished. */
+    /** Task IDs. finished mirrors the log; started also includes the tasks that are still running. */
     final Set<String> finished = new HashSet<>(), started = new HashSet<>();
 
     Counting(String directory, int tasks, String command) throws Exception {
@@ -39,6 +39,7 @@ public class Counting implements Scheduler {
         System.exit(status == Status.DRIVER_STOPPED ? 0 : 1);
     }
 
+    /** Returns the task IDs that are recorded in the log. */
     List<String> read() throws Exception {
         Log.Reader reader = new Log.Reader(log);
         List<String> all = new ArrayList<>();
@@ -83,6 +84,7 @@ public class Counting implements Scheduler {
                 driver.abort();
             }
         } else if (status.getState().getNumber() > TaskState.TASK_FINISHED.getNumber() && status.getState() != TaskState.TASK_STAGING) {
+            // The states numbered after TASK_FINISHED, except TASK_STAGING, count as failures.
             System.out.println(id + " " + status.getState() + " " + status.getMessage());
             driver.abort();
         }

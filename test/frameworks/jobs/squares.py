@@ -1,4 +1,4 @@
-"""Adds squares on DPark, over a shuffle. Each part waits first, as if it read a disk."""
+"""A DPark job that sums squares, with a shuffle. Each partition sleeps to simulate disk I/O."""
 from __future__ import print_function
 
 import time

@@ -1,5 +1,5 @@
-/* Ranks that compute in steps, each with the sum of all from the step before. A step
- * takes a second, in which a rank waits, as if it read its part from a disk. */
+/* An MPI job that runs for argv[1] steps. In each step, every rank adds its number to the previous
+ * sum and sleeps for a second to simulate disk I/O. Then the values of all ranks are summed. */
 #include <mpi.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,7 @@
-"""Counts words on Spark, over a shuffle. Each part waits first, as if it read a disk."""
+"""A Spark job that counts words, with a shuffle. Each partition sleeps to simulate disk I/O.
+
+Usage: words.py PARTITIONS SECONDS_TO_SLEEP
+"""
 import collections
 import sys
 import time
