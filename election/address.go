@@ -17,24 +17,24 @@ const DefaultPort = 5050
 // zooKeeperPort is the port of a ZooKeeper server if the address has none.
 const zooKeeperPort = 2181
 
-// parseAddr returns the address "host:port" for "host[:port]". Its errors don't contain s, because
-// that may be a password in the wrong place.
+// parseAddr normalizes "host[:port]" to "host:port". Its errors never quote s, because a mistyped
+// flag can put a password where the host is expected.
 func parseAddr(s string, defaultPort int) (string, error) {
 	bare := s
 	if strings.HasPrefix(s, "[") && strings.HasSuffix(s, "]") {
 		bare = s[1 : len(s)-1]
 	}
-	if ip, err := netip.ParseAddr(bare); err == nil && !strings.ContainsFunc(ip.Zone(), isOdd) {
+	if ip, err := netip.ParseAddr(bare); err == nil && !strings.ContainsFunc(ip.Zone(), invalidInHost) {
 		return net.JoinHostPort(ip.String(), strconv.Itoa(defaultPort)), nil
 	}
 	if !strings.Contains(s, ":") {
 		s += ":" + strconv.Itoa(defaultPort)
 	}
 	host, port, err := net.SplitHostPort(s)
-	if wrong := (*net.AddrError)(nil); errors.As(err, &wrong) {
-		return "", fmt.Errorf("%s: %w", wrong.Err, errs.Invalid)
+	if addrErr := (*net.AddrError)(nil); errors.As(err, &addrErr) {
+		return "", fmt.Errorf("%s: %w", addrErr.Err, errs.Invalid)
 	}
-	if host == "" || strings.ContainsFunc(host, isOdd) {
+	if host == "" || strings.ContainsFunc(host, invalidInHost) {
 		return "", fmt.Errorf("bad host: %w", errs.Invalid)
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
@@ -44,12 +44,12 @@ func parseAddr(s string, defaultPort int) (string, error) {
 	return net.JoinHostPort(host, strconv.FormatUint(n, 10)), nil
 }
 
-// isOdd reports whether r can't be part of a host name or address.
-func isOdd(r rune) bool {
+// invalidInHost reports whether r is not allowed in a host name or address.
+func invalidInHost(r rune) bool {
 	return r <= ' ' || r >= 0x7f || strings.ContainsRune(`/@?#"\[]`, r)
 }
 
-// ensemble is the content of a zk:// flag: the servers of ZooKeeper, a path, and a user.
+// ensemble is a parsed zk:// URL: the ZooKeeper servers, the election's path and the credentials.
 type ensemble struct {
 	servers []string // "host:port"; never empty
 	path    string   // "/mesos"; never "/"
@@ -59,7 +59,7 @@ type ensemble struct {
 // String returns the flag without the credentials.
 func (e ensemble) String() string { return "zk://" + strings.Join(e.servers, ",") + e.path }
 
-// parseEnsemble parses a flag without its zk://. As in Mesos, the servers end at the first slash,
+// parseEnsemble parses the part of a URL after zk://. As in Mesos, the servers end at the first slash,
 // and the credentials at the last @ before it.
 func parseEnsemble(s string) (ensemble, error) {
 	var e ensemble
@@ -82,9 +82,9 @@ func parseEnsemble(s string) (ensemble, error) {
 		e.servers = append(e.servers, addr)
 	}
 	e.path = "/" + strings.TrimSuffix(path, "/")
-	for step := range strings.SplitSeq(e.path[1:], "/") {
-		if step == "" || step == "." || step == ".." ||
-			strings.ContainsFunc(step, func(r rune) bool { return r <= ' ' || r == 0x7f || r == '\ufffd' }) {
+	for segment := range strings.SplitSeq(e.path[1:], "/") {
+		if segment == "" || segment == "." || segment == ".." ||
+			strings.ContainsFunc(segment, func(r rune) bool { return r <= ' ' || r == 0x7f || r == '\ufffd' }) {
 			return e, fmt.Errorf("the path %q must be like /mesos, and not / alone: %w", e.path, errs.Invalid)
 		}
 	}

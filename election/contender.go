@@ -24,22 +24,23 @@ import (
 //		term.Resign()
 //	}
 type Contender interface {
-	// Contend makes this master a candidate, described by info, and returns when it is elected. If
-	// ctx ends first, the candidacy is withdrawn. After that, the end of ctx does not end the term:
-	// a leader that shall stop first stops acting and then resigns.
+	// Contend registers this master as a candidate, described by info, and blocks until it is
+	// elected. If ctx is canceled first, the candidacy is withdrawn. Once Contend has returned,
+	// canceling ctx does not end the term, so that a leader that is shutting down can stop acting
+	// before it resigns.
 	//
 	// Errors: ctx's cause; errs.Invalid if info or the permissions make it impossible to lead.
 	Contend(ctx context.Context, info *v1.MasterInfo) (Term, error)
 }
 
-// Term is a period in which one master leads and certainly no other.
+// Term is a period during which one master is guaranteed to be the only leader.
 //
 // Concurrency: all methods may be called by any goroutine.
 type Term interface {
 	// Context returns a context that ends with the term, before another master can be elected. Its
 	// cause says why the term ended. It has the values of Contend's context.
 	Context() context.Context
-	// Until returns the time at which the term ends if it is not prolonged. It advances while
+	// Until returns the time at which the term ends unless it is renewed. It advances while
 	// ZooKeeper answers. Check it before an action that only the leader may do.
 	Until() time.Time
 	// Resign ends the term, so that another master can be elected at once instead of after a
@@ -49,15 +50,15 @@ type Term interface {
 
 // ZooKeeper elects a leader through ZooKeeper, in the same way as Mesos.
 type ZooKeeper struct {
-	of      ensemble
-	cfg     Config
-	connect func(ensemble, Config) session
+	ensemble ensemble
+	cfg      Config
+	connect  func(ensemble, Config) session
 }
 
 var _ Contender = (*ZooKeeper)(nil)
 
 // NewZooKeeper returns a contender for the value of a --zk flag: zk://… or file:///path. It
-// connects when a method is called.
+// does not connect until a method is called.
 //
 // Errors: errs.Invalid, which names the wrong part and never contains a password.
 func NewZooKeeper(flag string, cfg Config) (*ZooKeeper, error) {
@@ -70,16 +71,16 @@ func NewZooKeeper(flag string, cfg Config) (*ZooKeeper, error) {
 	if !ok {
 		return nil, fmt.Errorf("zk %q: want zk://host:port/path: %w", Redact(flag), errs.Invalid)
 	}
-	return &ZooKeeper{of: w.of, cfg: cfg, connect: connect}, nil
+	return &ZooKeeper{ensemble: w.ensemble, cfg: cfg, connect: connect}, nil
 }
 
 // Detector returns a detector that finds the leader of the masters that contend here.
-func (z *ZooKeeper) Detector() Detector { return newWatcher(z.of, z.cfg) }
+func (z *ZooKeeper) Detector() Detector { return newWatcher(z.ensemble, z.cfg) }
 
-// Contend implements Contender. It creates a znode with info and waits until no other has a lower
-// number. If a candidacy fails, it begins another one with a new session.
+// Contend implements Contender. It creates a znode that contains info and waits until that znode has
+// the lowest sequence number. If the attempt fails, it retries with a new session.
 func (z *ZooKeeper) Contend(ctx context.Context, info *v1.MasterInfo) (Term, error) {
-	body, err := record(info)
+	body, err := encodeRecord(info)
 	if err != nil {
 		return nil, fmt.Errorf("contend: %w", err)
 	}
@@ -90,12 +91,12 @@ func (z *ZooKeeper) Contend(ctx context.Context, info *v1.MasterInfo) (Term, err
 		case err == nil:
 			return t, nil
 		case ctx.Err() != nil:
-			return nil, fmt.Errorf("contend at %v: %w", z.of, context.Cause(ctx))
+			return nil, fmt.Errorf("contend at %v: %w", z.ensemble, context.Cause(ctx))
 		case errors.Is(err, errs.Invalid):
-			return nil, fmt.Errorf("contend at %v: %w", z.of, err)
+			return nil, fmt.Errorf("contend at %v: %w", z.ensemble, err)
 		}
 		if last.differs(err) {
-			z.cfg.Log.Warn("could not contend for leadership, trying again", "ensemble", z.of.String(), "err", err)
+			z.cfg.Log.Warn("could not contend for leadership, trying again", "ensemble", z.ensemble.String(), "err", err)
 		}
 		_ = pause.For(ctx, retryAfter) // if ctx ends, the next attempt returns its cause
 	}
@@ -111,24 +112,26 @@ func (l *lastError) differs(err error) bool {
 	return before != *l
 }
 
-// contendOnce is one candidacy, with one session. It returns the term if this master is elected.
+// contendOnce runs one candidacy in a new session, with body as the content of its znode. It blocks
+// until this master is elected or the candidacy fails.
 func (z *ZooKeeper) contendOnce(ctx context.Context, body []byte) (*term, error) {
-	s := z.connect(z.of, z.cfg)
-	release := context.AfterFunc(ctx, s.close)
-	made, err := register(s, z.of.path+"/"+label, body)
-	if !release() {
+	s := z.connect(z.ensemble, z.cfg)
+	// Session calls take no context, so closing the session is the only way to interrupt register.
+	stopAfterFunc := context.AfterFunc(ctx, s.close)
+	created, err := register(s, z.ensemble.path+"/"+contenderPrefix, body)
+	if !stopAfterFunc() {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
 		s.close()
 		return nil, err
 	}
-	_, name, _ := strings.Cut(made, z.of.path+"/")
-	z.cfg.Log.Info("contending", "ensemble", z.of.String(), "znode", name)
-	t := newTerm(context.WithoutCancel(ctx), s, z.cfg.Log, z.of.path, name)
+	_, name, _ := strings.Cut(created, z.ensemble.path+"/")
+	z.cfg.Log.Info("contending", "ensemble", z.ensemble.String(), "znode", name)
+	t := newTerm(context.WithoutCancel(ctx), s, z.cfg.Log, z.ensemble.path, name)
 	go t.run()
 	select {
-	case <-t.won:
+	case <-t.elected:
 		return t, nil
 	case <-ctx.Done():
 		t.end(context.Cause(ctx))
@@ -138,11 +141,12 @@ func (z *ZooKeeper) contendOnce(ctx context.Context, body []byte) (*term, error)
 	return nil, context.Cause(t.ctx)
 }
 
-// register creates a numbered, ephemeral znode, and the missing part of the path to it.
-func register(s session, prefix string, body []byte) (made string, err error) {
-	made, err = s.create(prefix, body, true)
+// register creates an ephemeral sequential znode whose path starts with prefix, and any missing
+// parents. It returns the znode's full path.
+func register(s session, prefix string, body []byte) (created string, err error) {
+	created, err = s.create(prefix, body, true)
 	if !errors.Is(err, errs.NotFound) {
-		return made, err
+		return created, err
 	}
 	if err := makePath(s, prefix[:strings.LastIndexByte(prefix, '/')]); err != nil {
 		return "", err
@@ -150,7 +154,7 @@ func register(s session, prefix string, body []byte) (made string, err error) {
 	return s.create(prefix, body, true)
 }
 
-// makePath creates a znode and those above it, if they do not exist.
+// makePath creates a znode and its parents, if they do not exist.
 func makePath(s session, path string) error {
 	_, err := s.create(path, nil, false)
 	if errors.Is(err, errs.NotFound) {

@@ -1,8 +1,8 @@
 package election
 
-// Goal: masters agree on one, through whatever happens to them and to ZooKeeper,
-// and readers find it. Method: contenders and detectors on a real server, some of
-// them through a proxy that cuts them off.
+// Goal: masters agree on one leader despite failures of masters and of ZooKeeper, and detectors
+// find that leader. Method: contenders and detectors run against a real server, some of them
+// through a proxy that can cut them off.
 
 import (
 	"bytes"
@@ -28,43 +28,45 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// patience is the session timeout of contenders that are to lose theirs.
-const patience = 2 * time.Second
+// shortSessionTimeout lets tests wait for a session to expire.
+const shortSessionTimeout = 2 * time.Second
 
-// master is what master n says of itself.
-func master(n int) *v1.MasterInfo {
+// masterInfo returns the MasterInfo of master n, where n is a single digit.
+func masterInfo(n int) *v1.MasterInfo {
 	return &v1.MasterInfo{
 		Id: proto.String("m" + string(rune('0'+n))), Ip: proto.Uint32(uint32(n)<<24 | 10), Port: proto.Uint32(5050),
 		Hostname: proto.String("h"), Address: &v1.Address{Ip: proto.String("10.0.0." + string(rune('0'+n))), Port: proto.Int32(5050)},
 	}
 }
 
+// addrOf returns the address in masterInfo(n).
 func addrOf(n int) string { return "10.0.0." + string(rune('0'+n)) + ":5050" }
 
-func contender(t testing.TB, addr string) *ZooKeeper {
+// newContender returns a contender for the path /run/mesos on the ZooKeeper server at addr.
+func newContender(t testing.TB, addr string) *ZooKeeper {
 	t.Helper()
-	z, err := NewZooKeeper("zk://"+addr+"/run/mesos", Config{SessionTimeout: patience, Log: testLog(t)})
+	z, err := NewZooKeeper("zk://"+addr+"/run/mesos", Config{SessionTimeout: shortSessionTimeout, Log: testLog(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return z
 }
 
-// won is a term, or why there is none.
-type won struct {
+// contendResult holds the return values of Contend.
+type contendResult struct {
 	term Term
 	err  error
 }
 
-// contend begins a candidacy, which ends with the test.
-func contend(t testing.TB, z *ZooKeeper, info *v1.MasterInfo) <-chan won {
+// contend calls Contend in the background. The candidacy is withdrawn when the test ends.
+func contend(t testing.TB, z *ZooKeeper, info *v1.MasterInfo) <-chan contendResult {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	result, done := make(chan won, 1), make(chan struct{})
+	result, done := make(chan contendResult, 1), make(chan struct{})
 	go func() {
 		defer close(done)
 		term, err := z.Contend(ctx, info)
-		result <- won{term, err}
+		result <- contendResult{term, err}
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -80,8 +82,8 @@ func contend(t testing.TB, z *ZooKeeper, info *v1.MasterInfo) <-chan won {
 	return result
 }
 
-// win waits for a candidacy to be won; the term ends with the test.
-func win(t testing.TB, result <-chan won) Term {
+// awaitElected waits until a candidacy succeeds. The master resigns when the test ends.
+func awaitElected(t testing.TB, result <-chan contendResult) Term {
 	t.Helper()
 	select {
 	case w := <-result:
@@ -96,7 +98,8 @@ func win(t testing.TB, result <-chan won) Term {
 	}
 }
 
-func ended(t testing.TB, term Term) error {
+// awaitTermEnd waits until term ends, and returns the cause.
+func awaitTermEnd(t testing.TB, term Term) error {
 	t.Helper()
 	select {
 	case <-term.Context().Done():
@@ -107,7 +110,7 @@ func ended(t testing.TB, term Term) error {
 	}
 }
 
-// znodes are the contenders' names, first come first.
+// znodes returns the names of the contenders' znodes, oldest first.
 func znodes(t testing.TB, c *zk.Conn) []string {
 	t.Helper()
 	names, _, err := c.Children("/run/mesos")
@@ -117,7 +120,8 @@ func znodes(t testing.TB, c *zk.Conn) []string {
 	return contenders(names)
 }
 
-func detect(t testing.TB, z *ZooKeeper) *watcher {
+// newTestDetector returns a detector for z that stops watching when the test ends.
+func newTestDetector(t testing.TB, z *ZooKeeper) *watcher {
 	t.Helper()
 	w := z.Detector().(*watcher)
 	t.Cleanup(func() {
@@ -131,8 +135,8 @@ func detect(t testing.TB, z *ZooKeeper) *watcher {
 	return w
 }
 
-// first is what a detector says first.
-func first(t testing.TB, d Detector) <-chan string {
+// detectAsync calls Detect in the background and sends the address on the returned channel.
+func detectAsync(t testing.TB, d Detector) <-chan string {
 	found := make(chan string, 1)
 	go func() {
 		addr, err := d.Detect(t.Context(), "")
@@ -144,15 +148,17 @@ func first(t testing.TB, d Detector) <-chan string {
 	return found
 }
 
+// TestElection checks that three masters lead in the order in which they contended, that their
+// records have Mesos's format, and that a detector follows the change of leader.
 func TestElection(t *testing.T) {
 	s := startServer(t)
-	raw := s.raw(t)
-	z := contender(t, s.addr())
-	d := detect(t, z)
+	raw := s.rawClient(t)
+	z := newContender(t, s.addr())
+	d := newTestDetector(t, z)
 
-	// A detector that was there first waits until somebody leads.
-	found := first(t, d)
-	leader := win(t, contend(t, z, master(1)))
+	// A detector that starts before any master blocks until a leader is elected.
+	found := detectAsync(t, d)
+	leader := awaitElected(t, contend(t, z, masterInfo(1)))
 	if got := <-found; got != addrOf(1) {
 		t.Errorf("Detect = %q, want %q", got, addrOf(1))
 	}
@@ -160,12 +166,12 @@ func TestElection(t *testing.T) {
 		t.Errorf("Until = %v, which is past", leader.Until())
 	}
 
-	second := contend(t, z, master(2))
+	second := contend(t, z, masterInfo(2))
 	testenv.Until(t, "both contend", func() bool { return len(znodes(t, raw)) == 2 })
-	third := contend(t, z, master(3))
+	third := contend(t, z, masterInfo(3))
 	testenv.Until(t, "all three contend", func() bool { return len(znodes(t, raw)) == 3 })
 
-	// What is written is what Mesos writes and reads.
+	// The record has the format that Mesos uses.
 	body, stat, err := raw.Get("/run/mesos/" + znodes(t, raw)[0])
 	if err != nil || stat.EphemeralOwner == 0 {
 		t.Fatalf("record: %v, owner %d", err, stat.EphemeralOwner)
@@ -182,41 +188,42 @@ func TestElection(t *testing.T) {
 		t.Errorf("record (-want +got):\n%s", diff)
 	}
 
-	// To renew a term changes nothing that others watch.
+	// Renewing the lease does not modify the znode, so it triggers no watch.
 	until := leader.Until()
-	testenv.Until(t, "the term is prolonged", func() bool { return leader.Until().After(until) })
+	testenv.Until(t, "the lease is renewed", func() bool { return leader.Until().After(until) })
 	if _, again, err := raw.Get("/run/mesos/" + znodes(t, raw)[0]); err != nil || again.Mzxid != stat.Mzxid {
 		t.Errorf("record changed from %v to %v: %v", stat, again, err)
 	}
 
 	leader.Resign()
-	if err := ended(t, leader); !errors.Is(err, errResigned) {
+	if err := awaitTermEnd(t, leader); !errors.Is(err, errResigned) {
 		t.Errorf("cause = %v", err)
 	}
-	term := win(t, second)
+	term := awaitElected(t, second)
 	if addr, err := d.Watch(t.Context(), addrOf(1)); err != nil || addr != addrOf(2) {
 		t.Errorf("Watch = %q, %v; want %q", addr, err, addrOf(2))
 	}
-	// A znode that is taken away ends its term.
+	// Deleting the leader's znode ends its term.
 	if err := raw.Delete("/run/mesos/"+znodes(t, raw)[0], -1); err != nil {
 		t.Fatal(err)
 	}
-	if err := ended(t, term); !errors.Is(err, errRemoved) {
+	if err := awaitTermEnd(t, term); !errors.Is(err, errRemoved) {
 		t.Errorf("cause = %v", err)
 	}
-	win(t, third)
+	awaitElected(t, third)
 }
 
-// TestContendEnds: a candidacy that is withdrawn leaves nothing.
+// TestContendEnds checks that a canceled candidacy leaves no znode behind, and that Contend rejects
+// a MasterInfo without an address.
 func TestContendEnds(t *testing.T) {
 	s := startServer(t)
-	raw := s.raw(t)
-	z := contender(t, s.addr())
-	win(t, contend(t, z, master(1)))
+	raw := s.rawClient(t)
+	z := newContender(t, s.addr())
+	awaitElected(t, contend(t, z, masterInfo(1)))
 	ctx, cancel := context.WithCancel(t.Context())
 	result := make(chan error, 1)
 	go func() {
-		_, err := z.Contend(ctx, master(2))
+		_, err := z.Contend(ctx, masterInfo(2))
 		result <- err
 	}()
 	testenv.Until(t, "both contend", func() bool { return len(znodes(t, raw)) == 2 })
@@ -225,23 +232,23 @@ func TestContendEnds(t *testing.T) {
 		t.Errorf("Contend = %v", err)
 	}
 	if got := znodes(t, raw); len(got) != 1 {
-		t.Errorf("left: %q", got)
+		t.Errorf("znodes = %q, want only the leader's", got)
 	}
 	if _, err := z.Contend(t.Context(), &v1.MasterInfo{Id: proto.String("m")}); !errors.Is(err, errs.Invalid) {
 		t.Errorf("Contend without an address = %v", err)
 	}
 }
 
-// TestPartition: a leader that hears nothing ends before the servers end its
-// session, so before the next one leads, and contends again afterwards.
+// TestPartition checks that a partitioned leader ends its term before ZooKeeper expires its session,
+// and thus before another master is elected. It can contend again afterwards.
 func TestPartition(t *testing.T) {
 	s := startServer(t)
-	raw := s.raw(t)
+	raw := s.rawClient(t)
 	p := startProxy(t, s.addr())
-	z, other := contender(t, p.addr()), contender(t, s.addr())
-	leader := win(t, contend(t, z, master(1)))
+	z, other := newContender(t, p.addr()), newContender(t, s.addr())
+	leader := awaitElected(t, contend(t, z, masterInfo(1)))
 	old := znodes(t, raw)[0]
-	second := contend(t, other, master(2))
+	second := contend(t, other, masterInfo(2))
 	testenv.Until(t, "both contend", func() bool { return len(znodes(t, raw)) == 2 })
 
 	_, _, gone, err := raw.ExistsW("/run/mesos/" + old)
@@ -253,64 +260,64 @@ func TestPartition(t *testing.T) {
 		t.Fatalf("event %v", event)
 	}
 	if leader.Context().Err() == nil {
-		t.Error("its znode was gone before the leader knew")
+		t.Error("the znode was deleted before the term ended")
 	}
-	if err := ended(t, leader); !errors.Is(err, errSilence) {
+	if err := awaitTermEnd(t, leader); !errors.Is(err, errLeaseExpired) {
 		t.Errorf("cause = %v", err)
 	}
-	term := win(t, second)
+	term := awaitElected(t, second)
 	p.heal()
-	third := contend(t, z, master(1))
+	third := contend(t, z, masterInfo(1))
 	testenv.Until(t, "it contends again", func() bool { return len(znodes(t, raw)) == 2 })
 	if got := znodes(t, raw); got[0] <= old || got[1] <= got[0] {
 		t.Errorf("znodes %q follow %q", got, old)
 	}
 	term.Resign()
-	win(t, third)
+	awaitElected(t, third)
 }
 
-// TestMinority: a leader ends in time whose server still answers it, but has lost
-// the other servers.
+// TestMinority checks that a term ends in time when the leader's ZooKeeper server still answers but
+// has lost its quorum.
 func TestMinority(t *testing.T) {
 	servers := startServers(t)
 	i := slices.IndexFunc(servers, func(s *server) bool { return s.mode() == "follower" })
-	near := servers[i]
-	raw := near.raw(t)
-	term := win(t, contend(t, contender(t, near.addr()), master(1)))
+	follower := servers[i]
+	raw := follower.rawClient(t)
+	term := awaitElected(t, contend(t, newContender(t, follower.addr()), masterInfo(1)))
 	for _, s := range servers {
-		if s != near {
-			s.stop()
+		if s != follower {
+			s.suspend()
 			defer s.resume()
 		}
 	}
 	stopped := time.Now()
-	if err := ended(t, term); !errors.Is(err, errSilence) {
+	if err := awaitTermEnd(t, term); !errors.Is(err, errLeaseExpired) {
 		t.Errorf("cause = %v", err)
 	}
-	if took := time.Since(stopped); took > 5*time.Second { // the servers take ten
-		t.Errorf("it took %v", took)
+	if took := time.Since(stopped); took > 5*time.Second { // the server needs 10 s to notice the loss
+		t.Errorf("the term ended after %v, want at most 5s", took)
 	}
 	if got := znodes(t, raw); len(got) != 1 {
-		t.Errorf("the server near it has %q", got)
+		t.Errorf("the isolated server lists %q, want one znode", got)
 	}
 }
 
-// TestConnectionLoss: a connection that breaks and comes back ends nothing.
+// TestConnectionLoss checks that a term and a detector's watch survive reconnections.
 func TestConnectionLoss(t *testing.T) {
 	s := startServer(t)
-	raw := s.raw(t)
+	raw := s.rawClient(t)
 	p := startProxy(t, s.addr())
-	z := contender(t, p.addr())
-	term := win(t, contend(t, z, master(1)))
-	d := detect(t, z)
+	z := newContender(t, p.addr())
+	term := awaitElected(t, contend(t, z, masterInfo(1)))
+	d := newTestDetector(t, z)
 	if addr, err := d.Detect(t.Context(), ""); err != nil || addr != addrOf(1) {
 		t.Fatalf("Detect = %q, %v", addr, err)
 	}
 	for range 3 {
 		until := term.Until()
 		p.cut()
-		testenv.Until(t, "the term is prolonged", func() bool {
-			return term.Until().After(until.Add(patience/4)) || term.Context().Err() != nil
+		testenv.Until(t, "the lease is renewed", func() bool {
+			return term.Until().After(until.Add(shortSessionTimeout/4)) || term.Context().Err() != nil
 		})
 		if err := context.Cause(term.Context()); err != nil {
 			t.Fatal(err)
@@ -319,7 +326,7 @@ func TestConnectionLoss(t *testing.T) {
 	if got := znodes(t, raw); len(got) != 1 {
 		t.Errorf("znodes: %q", got)
 	}
-	// The detector's watch came through as well.
+	// The detector's watch has survived as well.
 	changed := make(chan string, 1)
 	go func() {
 		addr, err := d.Watch(t.Context(), addrOf(1))
@@ -329,52 +336,53 @@ func TestConnectionLoss(t *testing.T) {
 		changed <- addr
 	}()
 	term.Resign()
-	win(t, contend(t, contender(t, s.addr()), master(2)))
+	awaitElected(t, contend(t, newContender(t, s.addr()), masterInfo(2)))
 	if got := <-changed; got != addrOf(2) {
 		t.Errorf("Watch = %q, want %q", got, addrOf(2))
 	}
 }
 
-// TestRestart: candidates that wait while the only server is down go on afterwards.
+// TestRestart checks that an outage of the only server ends the term, and that a waiting candidate
+// is elected after the server restarts.
 func TestRestart(t *testing.T) {
 	s := startServer(t)
-	z := contender(t, s.addr())
-	d := detect(t, z)
-	term := win(t, contend(t, z, master(1)))
+	z := newContender(t, s.addr())
+	d := newTestDetector(t, z)
+	term := awaitElected(t, contend(t, z, masterInfo(1)))
 	if _, err := d.Detect(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
 	s.kill()
-	if err := ended(t, term); !errors.Is(err, errs.Unavailable) {
+	if err := awaitTermEnd(t, term); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("cause = %v", err)
 	}
-	// The last one known is better than none.
+	// During the outage, Detect returns the last known leader.
 	if addr, err := d.Detect(t.Context(), ""); err != nil || addr != addrOf(1) {
 		t.Errorf("Detect = %q, %v", addr, err)
 	}
-	next := contend(t, z, master(2))
+	next := contend(t, z, masterInfo(2))
 	s.start()
-	s.serves()
-	win(t, next)
+	s.awaitServing()
+	awaitElected(t, next)
 	if addr, err := d.Watch(t.Context(), addrOf(1)); err != nil || addr != addrOf(2) {
 		t.Errorf("Watch = %q, %v", addr, err)
 	}
 }
 
-// TestNobodyThere: errors say where nobody answers, and who is no ZooKeeper.
+// TestNobodyThere checks that Detect reports the dial error when ZooKeeper is unreachable.
 func TestNobodyThere(t *testing.T) {
-	z := contender(t, "127.0.0.1:1")
+	z := newContender(t, "127.0.0.1:1")
 	ctx, cancel := context.WithCancel(t.Context())
-	d := detect(t, z)
+	d := newTestDetector(t, z)
 	result := make(chan error, 1)
 	go func() {
 		_, err := d.Detect(ctx, "")
 		result <- err
 	}()
-	testenv.Until(t, "a problem is known", func() bool {
+	testenv.Until(t, "the detector has recorded the error", func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		return d.problem != nil && strings.Contains(d.problem.Error(), "127.0.0.1:1: dial tcp")
+		return d.lookupErr != nil && strings.Contains(d.lookupErr.Error(), "127.0.0.1:1: dial tcp")
 	})
 	cancel()
 	if err := <-result; !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "connection refused") {
@@ -382,34 +390,34 @@ func TestNobodyThere(t *testing.T) {
 	}
 }
 
-// recorder keeps what several goroutines log.
-type recorder struct {
+// syncBuffer is a buffer that is safe for concurrent use.
+type syncBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (r *recorder) Write(p []byte) (int, error) {
+func (r *syncBuffer) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.buf.Write(p)
 }
 
-func (r *recorder) String() string {
+func (r *syncBuffer) String() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.buf.String()
 }
 
-// TestAuth: with a password, others can read and not write, also after a lost
-// connection, and nobody sees the password.
+// TestAuth checks that znodes created with credentials are read-only for other clients, that the
+// term survives a reconnection, and that no password appears in logs or errors.
 func TestAuth(t *testing.T) {
 	s := startServer(t)
-	raw := s.raw(t)
+	raw := s.rawClient(t)
 	p := startProxy(t, s.addr())
-	var log recorder
-	auth := func(who string) *ZooKeeper {
-		z, err := NewZooKeeper("zk://"+who+"@"+p.addr()+"/mesos", Config{
-			SessionTimeout: patience, Log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+	var log syncBuffer
+	auth := func(credentials string) *ZooKeeper {
+		z, err := NewZooKeeper("zk://"+credentials+"@"+p.addr()+"/mesos", Config{
+			SessionTimeout: shortSessionTimeout, Log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -417,7 +425,7 @@ func TestAuth(t *testing.T) {
 		return z
 	}
 	z := auth("user:se:cr@et")
-	term := win(t, contend(t, z, master(1)))
+	term := awaitElected(t, contend(t, z, masterInfo(1)))
 	names, _, err := raw.Children("/mesos")
 	if err != nil || len(names) != 1 {
 		t.Fatalf("children %q, %v", names, err)
@@ -429,7 +437,7 @@ func TestAuth(t *testing.T) {
 	if _, err := raw.Set(path, nil, -1); !errors.Is(err, zk.ErrNoAuth) {
 		t.Errorf("write by others: %v", err)
 	}
-	owner := s.raw(t)
+	owner := s.rawClient(t)
 	if err := owner.AddAuth("digest", []byte("user:se:cr@et")); err != nil {
 		t.Fatal(err)
 	}
@@ -438,20 +446,21 @@ func TestAuth(t *testing.T) {
 	if err != nil || !slices.Equal(acl, want) {
 		t.Errorf("acl of the path %v, %v; want %v", acl, err, want)
 	}
-	stranger, err := NewZooKeeper("zk://"+s.addr()+"/mesos", Config{})
+	anonymous, err := NewZooKeeper("zk://"+s.addr()+"/mesos", Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := <-first(t, detect(t, stranger)); got != addrOf(1) {
+	if got := <-detectAsync(t, newTestDetector(t, anonymous)); got != addrOf(1) {
 		t.Errorf("a detector without password found %q", got)
 	}
-	// It is known as who it is after a reconnection too.
+	// The authenticated session keeps working after a reconnection.
 	p.cut()
 	until := term.Until()
-	testenv.Until(t, "the term is prolonged", func() bool { return term.Until().After(until) })
-	for _, who := range []string{"user:wrong-1", "other:wrong-2"} {
-		if _, err := auth(who).Contend(t.Context(), master(2)); !errors.Is(err, errs.Invalid) || strings.Contains(err.Error(), "wrong") {
-			t.Errorf("%s: got %v", who, err)
+	testenv.Until(t, "the lease is renewed", func() bool { return term.Until().After(until) })
+	for _, credentials := range []string{"user:wrong-1", "other:wrong-2"} {
+		if _, err := auth(credentials).Contend(t.Context(), masterInfo(2)); !errors.Is(err, errs.Invalid) ||
+			strings.Contains(err.Error(), "wrong") {
+			t.Errorf("%s: got %v", credentials, err)
 		}
 	}
 	term.Resign()
@@ -462,33 +471,37 @@ func TestAuth(t *testing.T) {
 	}
 }
 
-// TestDamaged: nobody leads while the first record can't be read, neither it nor
-// the next; what is no record does not matter.
+// TestDamaged checks that a detector reports an error while the lowest-numbered record is
+// unreadable, instead of skipping to the next master. Znodes with other names are ignored.
 func TestDamaged(t *testing.T) {
 	s := startServer(t)
-	raw := s.raw(t)
+	raw := s.rawClient(t)
 	create := func(path, body string, flags int32) string {
 		t.Helper()
-		made, err := raw.Create(path, []byte(body), flags, zk.WorldACL(zk.PermAll))
+		created, err := raw.Create(path, []byte(body), flags, zk.WorldACL(zk.PermAll))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return made
+		return created
 	}
-	for _, path := range []string{"/run", "/run/mesos", "/run/mesos/json.info_", "/run/mesos/json.info_x", "/run/mesos/info_0000000000", "/run/mesos/log_replicas"} {
+	for _, path := range []string{
+		"/run", "/run/mesos", "/run/mesos/json.info_", "/run/mesos/json.info_x", "/run/mesos/info_0000000000", "/run/mesos/log_replicas",
+	} {
 		create(path, "?", 0)
 	}
-	z := contender(t, s.addr())
-	for i, body := range []string{"", "?", "{}", "[]", `{"address":{"ip":"here","port":1}}`, `{"ip":1,"port":70000}`, strings.Repeat("[", 100_000)} {
-		bad := create("/run/mesos/"+label, body, zk.FlagSequence)
-		next := contend(t, z, master(1))
+	z := newContender(t, s.addr())
+	for i, body := range []string{
+		"", "?", "{}", "[]", `{"address":{"ip":"here","port":1}}`, `{"ip":1,"port":70000}`, strings.Repeat("[", 100_000),
+	} {
+		bad := create("/run/mesos/"+contenderPrefix, body, zk.FlagSequence)
+		next := contend(t, z, masterInfo(1))
 		testenv.Until(t, "both contend", func() bool { return len(znodes(t, raw)) == 2 })
-		d := detect(t, z)
-		found := first(t, d)
-		testenv.Until(t, "a problem is known", func() bool {
+		d := newTestDetector(t, z)
+		found := detectAsync(t, d)
+		testenv.Until(t, "the detector has recorded the error", func() bool {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			return errors.Is(d.problem, errs.Invalid) && strings.Contains(d.problem.Error(), bad[len("/run/mesos/"):])
+			return errors.Is(d.lookupErr, errs.Invalid) && strings.Contains(d.lookupErr.Error(), bad[len("/run/mesos/"):])
 		})
 		if err := raw.Delete(bad, -1); err != nil {
 			t.Fatal(err)
@@ -496,76 +509,77 @@ func TestDamaged(t *testing.T) {
 		if got := <-found; got != addrOf(1) {
 			t.Errorf("body %d: Detect = %q", i, got)
 		}
-		win(t, next).Resign()
+		awaitElected(t, next).Resign()
 	}
 }
 
-// TestJoin: replicas of the log find each other, and who is gone is gone.
+// TestJoin checks that log replicas discover each other, and that a replica is dropped from the
+// member list when it leaves or its session expires.
 func TestJoin(t *testing.T) {
 	s := startServer(t)
-	raw := s.raw(t)
+	raw := s.rawClient(t)
 	p := startProxy(t, s.addr())
-	told := [2]chan []string{make(chan []string, 100), make(chan []string, 100)}
+	memberLists := [2]chan []string{make(chan []string, 100), make(chan []string, 100)}
 	await := func(i int, want ...string) {
 		t.Helper()
-		limit := time.After(time.Minute)
+		timeout := time.After(time.Minute)
 		for {
 			select {
-			case got := <-told[i]:
+			case got := <-memberLists[i]:
 				if slices.Equal(got, want) {
 					return
 				}
-			case <-limit:
-				t.Fatalf("replica %d was not told of %q within a minute", i, want)
+			case <-timeout:
+				t.Fatalf("replica %d did not receive the member list %q within a minute", i, want)
 			}
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	ends := make(chan error, 2)
+	joinErrs := make(chan error, 2)
 	join := func(ctx context.Context, i int, z *ZooKeeper) {
 		go func() {
-			ends <- z.Join(ctx, addrOf(i), func(members []string) { told[i] <- members })
+			joinErrs <- z.Join(ctx, addrOf(i), func(members []string) { memberLists[i] <- members })
 		}()
 	}
-	join(t.Context(), 0, contender(t, p.addr()))
+	join(t.Context(), 0, newContender(t, p.addr()))
 	await(0, addrOf(0))
-	join(ctx, 1, contender(t, s.addr()))
+	join(ctx, 1, newContender(t, s.addr()))
 	await(0, addrOf(0), addrOf(1))
 	await(1, addrOf(0), addrOf(1))
-	// One of Mesos.
-	made, err := raw.Create("/run/mesos/log_replicas/", []byte("log-replica(1)@10.0.0.9:5050"), zk.FlagSequence, zk.WorldACL(zk.PermAll))
+	// Register a replica in Mesos's format.
+	created, err := raw.Create("/run/mesos/log_replicas/", []byte("log-replica(1)@10.0.0.9:5050"), zk.FlagSequence, zk.WorldACL(zk.PermAll))
 	if err != nil {
 		t.Fatal(err)
 	}
 	await(1, addrOf(0), addrOf(1), "10.0.0.9:5050")
-	if err := raw.Delete(made, -1); err != nil {
+	if err := raw.Delete(created, -1); err != nil {
 		t.Fatal(err)
 	}
 	await(1, addrOf(0), addrOf(1))
 	p.partition()
-	await(1, addrOf(1)) // the other's session has ended
+	await(1, addrOf(1)) // replica 0's session has expired
 	p.heal()
 	await(1, addrOf(0), addrOf(1))
 	cancel()
-	if err := <-ends; !errors.Is(err, context.Canceled) {
+	if err := <-joinErrs; !errors.Is(err, context.Canceled) {
 		t.Errorf("Join = %v", err)
 	}
 	await(0, addrOf(0))
 }
 
-// TestKazoo: clients in Python find the leader.
+// TestKazoo checks that a Python client that uses kazoo finds the leader.
 func TestKazoo(t *testing.T) {
 	s := startServer(t)
-	z := contender(t, s.addr())
-	win(t, contend(t, z, master(1)))
-	contend(t, z, master(2))
-	got := python(t.Context(), t, "testdata/leader.py", s.addr(), "/run/mesos")
+	z := newContender(t, s.addr())
+	awaitElected(t, contend(t, z, masterInfo(1)))
+	contend(t, z, masterInfo(2))
+	got := runPython(t.Context(), t, "testdata/leader.py", s.addr(), "/run/mesos")
 	if want := addrOf(1) + " m1 1\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-// TestMesosGo: frameworks in Go find the leader, and the next one.
+// TestMesosGo checks that mesos-go's detector finds the leader and then its successor.
 func TestMesosGo(t *testing.T) {
 	const gocode = "/usr/share/gocode"
 	if _, err := os.Stat(gocode + "/src/github.com/mesos/mesos-go"); err != nil {
@@ -579,11 +593,11 @@ func TestMesosGo(t *testing.T) {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	s := startServer(t)
-	z := contender(t, s.addr())
-	term := win(t, contend(t, z, master(1)))
+	z := newContender(t, s.addr())
+	term := awaitElected(t, contend(t, z, masterInfo(1)))
 	cmd := exec.Command(bin, "zk://"+s.addr()+"/run/mesos")
-	var out, complaints recorder
-	cmd.Stdout, cmd.Stderr = &out, &complaints
+	var out, stderr syncBuffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -591,12 +605,12 @@ func TestMesosGo(t *testing.T) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // killed
 		if t.Failed() {
-			t.Logf("mesos-go:\n%s%s", out.String(), complaints.String())
+			t.Logf("mesos-go:\n%s%s", out.String(), stderr.String())
 		}
 	})
 	testenv.Until(t, "mesos-go finds the leader", func() bool { return strings.HasSuffix(out.String(), addrOf(1)+" m1\n") })
-	next := contend(t, z, master(2))
+	next := contend(t, z, masterInfo(2))
 	term.Resign()
-	win(t, next)
+	awaitElected(t, next)
 	testenv.Until(t, "mesos-go finds the next", func() bool { return strings.HasSuffix(out.String(), addrOf(2)+" m2\n") })
 }

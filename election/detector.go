@@ -19,19 +19,19 @@ type Detector interface {
 	// the leader, and Detect waits until there is one. previous is the address that has just failed
 	// or does not lead; it is empty on the first call.
 	Detect(ctx context.Context, previous string) (addr string, err error)
-	// Watch waits until another master leads than the one at addr, and returns its address. A
-	// detector that can't know who leads waits until ctx ends.
+	// Watch blocks until a master other than the one at addr is the leader, and returns its address.
+	// A detector that cannot identify the leader blocks until ctx is done.
 	Watch(ctx context.Context, addr string) (leader string, err error)
 }
 
-// Config says how to use ZooKeeper.
+// Config configures the ZooKeeper client of a Detector or Contender.
 type Config struct {
 	SessionTimeout time.Duration // default 10 s; the servers may choose another one within their limits
 	Log            *slog.Logger  // default: no log
 }
 
-// DefaultSessionTimeout is the time after which ZooKeeper ends the session of a client that is
-// silent.
+// DefaultSessionTimeout is the time after which ZooKeeper expires the session of a client that it
+// has not heard from.
 //
 // Source: mesos master/constants.hpp.
 const DefaultSessionTimeout = 10 * time.Second
@@ -49,8 +49,8 @@ func (c *Config) setDefaults() {
 // Parse returns a detector for the value of a --master flag, with the defaults of Config.
 func Parse(flag string) (Detector, error) { return NewDetector(flag, Config{}) }
 
-// NewDetector returns a detector for the value of a --master flag. It connects when a method is
-// called.
+// NewDetector returns a detector for the value of a --master flag. It does not connect until a
+// method is called.
 //
 // Errors: errs.Invalid, which names the wrong part and never contains a password; errs.Unsupported
 // for an unknown scheme.
@@ -85,7 +85,7 @@ func newDetector(flag string, cfg Config) (Detector, error) {
 		scheme, errs.Unsupported)
 }
 
-// maxFlagBytes is the largest size of a file that a flag names.
+// maxFlagBytes limits the size of the file behind a file:// flag.
 const maxFlagBytes = 64 << 10
 
 // readFlag returns the content of the file that a file:// flag names.
@@ -130,11 +130,11 @@ func ParseList(list string) ([]string, error) {
 
 func parseList(list string) (static, error) {
 	var s static
-	secret := Redact(list) != list
+	hasCredentials := Redact(list) != list
 	for part := range strings.SplitSeq(list, ",") {
 		part = strings.TrimPrefix(strings.TrimSpace(part), "master@")
 		addr, err := parseAddr(part, DefaultPort)
-		if err != nil && secret {
+		if err != nil && hasCredentials {
 			return static{}, fmt.Errorf("address %d: %w", len(s.addrs)+1, err)
 		} else if err != nil {
 			return static{}, fmt.Errorf("address %q: %w", part, err)
@@ -147,9 +147,10 @@ func parseList(list string) (static, error) {
 	return s, nil
 }
 
-// Detect returns the first master of the list, and then the one whose address follows that of
-// previous in alphabetical order. When a leader fails, the replicas of the log take turns in this
-// order to replace it, so that most callers reach the new leader at their first try.
+// Detect returns the address that follows previous in alphabetical order, wrapping around. If
+// previous is not in the list, it returns the first address as listed. When a leader fails, the
+// replicas of the log try to replace it in the same alphabetical order, so most callers reach the
+// new leader on their first try.
 func (s static) Detect(ctx context.Context, previous string) (string, error) {
 	if err := ctx.Err(); err != nil {
 		return "", err
@@ -161,7 +162,7 @@ func (s static) Detect(ctx context.Context, previous string) (string, error) {
 	return s.addrs[0], nil
 }
 
-// Watch waits until ctx ends, because a list does not say who leads.
+// Watch waits until ctx ends, because a list does not identify the leader.
 func (s static) Watch(ctx context.Context, _ string) (string, error) {
 	<-ctx.Done()
 	return "", context.Cause(ctx)

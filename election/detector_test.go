@@ -1,7 +1,7 @@
 package election
 
-// Goal: each form of the flag gives the right addresses in the right order,
-// and each wrong one an error of the right class that names what is wrong.
+// Goal: each form of the --master flag yields the right addresses in the right order, and each
+// invalid flag yields an error of the right class that names the problem.
 
 import (
 	"context"
@@ -19,10 +19,12 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestParseAsksInTurn checks that the detector for an address list normalizes the addresses and
+// cycles through them.
 func TestParseAsksInTurn(t *testing.T) {
 	for _, tc := range []struct {
 		flag string
-		want []string // what successive failures lead to
+		want []string // results of successive calls to Detect
 	}{
 		{"127.0.0.1:5050", []string{"127.0.0.1:5050", "127.0.0.1:5050"}},
 		{"host", []string{"host:5050"}},
@@ -31,7 +33,7 @@ func TestParseAsksInTurn(t *testing.T) {
 		{"::1", []string{"[::1]:5050"}},
 		{"[::1]", []string{"[::1]:5050"}},
 		{"a, b:1 ,c", []string{"a:5050", "b:1", "c:5050", "a:5050"}},
-		{"c,a,b", []string{"c:5050", "a:5050", "b:5050", "c:5050"}}, // as replicas take turns
+		{"c,a,b", []string{"c:5050", "a:5050", "b:5050", "c:5050"}}, // the first as listed, then alphabetically
 	} {
 		t.Run(tc.flag, func(t *testing.T) {
 			d, err := Parse(tc.flag)
@@ -53,6 +55,8 @@ func TestParseAsksInTurn(t *testing.T) {
 	}
 }
 
+// TestDetectStartsOverAfterAStranger checks that Detect returns the first address if the previous
+// one is not in the list.
 func TestDetectStartsOverAfterAStranger(t *testing.T) {
 	d, err := Parse("a,b")
 	if err != nil {
@@ -64,6 +68,7 @@ func TestDetectStartsOverAfterAStranger(t *testing.T) {
 	}
 }
 
+// TestDetectEndsWithItsContext checks that Detect fails if its context is canceled.
 func TestDetectEndsWithItsContext(t *testing.T) {
 	d, err := Parse("a")
 	if err != nil {
@@ -76,11 +81,12 @@ func TestDetectEndsWithItsContext(t *testing.T) {
 	}
 }
 
+// TestParseRefuses checks the class and text of the errors for invalid flags.
 func TestParseRefuses(t *testing.T) {
 	for _, tc := range []struct {
-		flag  string
-		class error
-		names string
+		flag     string
+		class    error
+		wantText string
 	}{
 		{"", errs.Invalid, "bad host"},
 		{"a,", errs.Invalid, "bad host"},
@@ -108,18 +114,20 @@ func TestParseRefuses(t *testing.T) {
 	} {
 		t.Run(tc.flag, func(t *testing.T) {
 			_, err := Parse(tc.flag)
-			if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.names) {
-				t.Errorf("Parse = %v, want class %v naming %q", err, tc.class, tc.names)
+			if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) {
+				t.Errorf("Parse = %v, want class %v naming %q", err, tc.class, tc.wantText)
 			}
 		})
 	}
 }
 
+// TestParseZooKeeper checks how zk:// URLs are parsed, and that NewZooKeeper rejects other
+// addresses.
 func TestParseZooKeeper(t *testing.T) {
 	for flag, want := range map[string]ensemble{
 		"zk://h/mesos":                       {[]string{"h:2181"}, "/mesos", ""},
 		"zk://h1:1, h2:2 ,[::1]/a/b/":        {[]string{"h1:1", "h2:2", "[::1]:2181"}, "/a/b", ""},
-		"zk://user:pa:s@s,://@h1,h2:3/mesos": {}, // a password with a slash
+		"zk://user:pa:s@s,://@h1,h2:3/mesos": {}, // invalid: the password contains a slash
 		"zk://user:pa:s@s,:@h1,h2:3/mesos":   {[]string{"h1:2181", "h2:3"}, "/mesos", "user:pa:s@s,:"},
 	} {
 		d, err := Parse(flag)
@@ -133,10 +141,10 @@ func TestParseZooKeeper(t *testing.T) {
 			t.Errorf("%s: %v", flag, err)
 			continue
 		}
-		if diff := cmp.Diff(want, d.(*watcher).of, cmp.AllowUnexported(ensemble{})); diff != "" {
+		if diff := cmp.Diff(want, d.(*watcher).ensemble, cmp.AllowUnexported(ensemble{})); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", flag, diff)
 		}
-		if z, err := NewZooKeeper(flag, Config{}); err != nil || !cmp.Equal(z.of, want, cmp.AllowUnexported(ensemble{})) {
+		if z, err := NewZooKeeper(flag, Config{}); err != nil || !cmp.Equal(z.ensemble, want, cmp.AllowUnexported(ensemble{})) {
 			t.Errorf("%s: NewZooKeeper = %+v, %v", flag, z, err)
 		}
 	}
@@ -147,15 +155,17 @@ func TestParseZooKeeper(t *testing.T) {
 	}
 }
 
+// TestParseFile checks that a file:// flag is replaced by the file's content, and that errors do not
+// reveal a password from the file.
 func TestParseFile(t *testing.T) {
-	for _, tc := range []struct{ content, addr, path, wrong string }{
+	for _, tc := range []struct{ content, addr, path, wantErr string }{
 		{content: "a:1\n", addr: "a:1"},
 		{content: " zk://user:pass@h/mesos\n", path: "/mesos"},
-		{content: "\n", wrong: "empty"},
-		{content: "file:///etc/passwd", wrong: "another file"},
-		{content: strings.Repeat("a", maxFlagBytes+1), wrong: "more than 65536 bytes"},
-		{content: "zk://user:secret@h:x/mesos", wrong: "port"},
-		{content: "user:secret,x@h:x/mesos", wrong: "address 1"},
+		{content: "\n", wantErr: "empty"},
+		{content: "file:///etc/passwd", wantErr: "another file"},
+		{content: strings.Repeat("a", maxFlagBytes+1), wantErr: "more than 65536 bytes"},
+		{content: "zk://user:secret@h:x/mesos", wantErr: "port"},
+		{content: "user:secret,x@h:x/mesos", wantErr: "address 1"},
 	} {
 		path := filepath.Join(t.TempDir(), "master")
 		if err := os.WriteFile(path, []byte(tc.content), 0o600); err != nil {
@@ -163,14 +173,14 @@ func TestParseFile(t *testing.T) {
 		}
 		d, err := Parse("file://" + path)
 		switch {
-		case tc.wrong != "":
-			if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), tc.wrong) || strings.Contains(err.Error(), "secret") {
-				t.Errorf("%.40q: got %v, want %q", tc.content, err, tc.wrong)
+		case tc.wantErr != "":
+			if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), tc.wantErr) || strings.Contains(err.Error(), "secret") {
+				t.Errorf("%.40q: got %v, want %q", tc.content, err, tc.wantErr)
 			}
 		case err != nil:
 			t.Errorf("%q: %v", tc.content, err)
 		case tc.path != "":
-			if got := d.(*watcher).of.path; got != tc.path {
+			if got := d.(*watcher).ensemble.path; got != tc.path {
 				t.Errorf("%q: path %q", tc.content, got)
 			}
 		default:
@@ -181,7 +191,8 @@ func TestParseFile(t *testing.T) {
 	}
 }
 
-// TestRedact: wherever a password stands, neither Redact nor an error shows it.
+// TestRedact checks that neither Redact nor a parse error reveals a password, even in a malformed
+// flag.
 func TestRedact(t *testing.T) {
 	for flag, want := range map[string]string{
 		"h:5050":                          "h:5050",
@@ -202,7 +213,7 @@ func TestRedact(t *testing.T) {
 		if got := Redact(flag); got != want {
 			t.Errorf("Redact(%q) = %q, want %q", flag, got, want)
 		}
-		for _, err := range []error{second(Parse(flag)), second(NewZooKeeper(flag, Config{}))} {
+		for _, err := range []error{errorOf(Parse(flag)), errorOf(NewZooKeeper(flag, Config{}))} {
 			if err != nil && strings.Contains(err.Error(), "secret") {
 				t.Errorf("%q: %v", flag, err)
 			}
@@ -214,9 +225,10 @@ func TestRedact(t *testing.T) {
 	}
 }
 
-func second[T any](_ T, err error) error { return err }
+func errorOf[T any](_ T, err error) error { return err }
 
-// FuzzRedact: what is before the last @ of a zk:// flag is shown by nobody.
+// FuzzRedact checks that a password before the last @ appears neither in Redact's result nor in a
+// parse error.
 func FuzzRedact(f *testing.F) {
 	for _, s := range []string{"", "a", "://", "a/b", "a,b", "x@y", "[::1]:1", "é"} {
 		f.Add(s, s)
@@ -229,7 +241,7 @@ func FuzzRedact(f *testing.F) {
 		for _, scheme := range []string{"zk://", ""} {
 			flag := scheme + before + "u:" + secret + "@" + after
 			shown := Redact(flag)
-			if err := second(Parse(flag)); err != nil {
+			if err := errorOf(Parse(flag)); err != nil {
 				shown += err.Error()
 			}
 			if strings.Contains(shown, secret) {
@@ -239,8 +251,8 @@ func FuzzRedact(f *testing.F) {
 	})
 }
 
-// FuzzEnsemble: what is accepted has servers that can be dialed and a path that
-// ZooKeeper takes, and means the same when written and read again.
+// FuzzEnsemble checks that an accepted URL has well-formed servers and an absolute path, and
+// survives a round trip through String.
 func FuzzEnsemble(f *testing.F) {
 	for _, s := range []string{"", "h/p", "u:p@h:1,[::1]/a/b/", "@/", "u:p/q@h/p", "h//", "h/./p", "h/a@b", "::1/p"} {
 		f.Add(s)
@@ -266,15 +278,17 @@ func FuzzEnsemble(f *testing.F) {
 	})
 }
 
-// FuzzParse: no input panics, and what is accepted is a dialable address that
-// means the same when parsed again.
+// FuzzParse checks that Parse never panics, and that an accepted address is a valid host:port that
+// parses to itself.
 func FuzzParse(f *testing.F) {
-	for _, s := range []string{"", "a", "a:1,b:2", "[::1]:5050", "::1", "zk://h/p", "a:99999", "master@x:1", "[a", "%eth0:1", "::%%", "fe80::1%a]b"} {
+	for _, s := range []string{
+		"", "a", "a:1,b:2", "[::1]:5050", "::1", "zk://h/p", "a:99999", "master@x:1", "[a", "%eth0:1", "::%%", "fe80::1%a]b",
+	} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, flag string) {
 		if strings.HasPrefix(flag, "file:") {
-			return // no file of this machine is anybody's business
+			return // don't let the fuzzer read local files
 		}
 		d, err := Parse(flag)
 		if err != nil {

@@ -16,8 +16,8 @@
 //
 // # What is in ZooKeeper
 //
-// The znodes are those of Mesos, so that programs made for Mesos find mezzo's leader, and the other
-// way round:
+// The znodes are those of Mesos, so that programs made for Mesos find mezzo's leader, and vice
+// versa:
 //
 //	/path/json.info_0000000007     a master that contends: its MasterInfo in JSON; ephemeral
 //	/path/json.info_0000000009     the next one
@@ -29,15 +29,15 @@
 //
 // # Why two masters never lead at the same time
 //
-//  1. A session of ZooKeeper belongs to one candidacy. When the session ends, its znode disappears, and
+//  1. Each candidacy has its own ZooKeeper session. When the session ends, its znode disappears, and
 //     the master needs a new session and a new znode to contend again.
 //  2. A leader stops by its own clock two thirds of the session timeout after it sent the last request
 //     that a majority of the servers has answered. The servers wait for the whole timeout, counted from
 //     at most a quarter of it before that request. So the leader has stopped before another one can be
 //     elected.
-//  3. In doubt, the term has ended.
+//  3. A leader that cannot be sure of its term treats it as ended.
 //
-// A machine that is paused can still act before its timers run. A caller that must prevent that
-// needs more than a promise about time, such as the ballots of the replicated log. Checking
-// Term.Until before each action makes the gap small.
+// A process that resumes after a long pause can still act before its timers fire. Checking
+// Term.Until before each action narrows that window. Closing it requires fencing that does not
+// depend on clocks, such as the ballots of the replicated log.
 package election

@@ -15,15 +15,16 @@ import (
 	"mezzo/internal/errs"
 )
 
-// label is the start of the names of the contenders' znodes.
+// contenderPrefix is the name prefix of the contenders' znodes.
 //
 // Source: mesos master/contender, MASTER_INFO_JSON_LABEL with its underscore.
-const label = "json.info_"
+const contenderPrefix = "json.info_"
 
 // contenders returns the names of the contenders' znodes, ordered by number. The first one leads.
 func contenders(children []string) []string {
+	// number returns the sequence number in name, or 1<<31 if name is not a contender's znode.
 	number := func(name string) uint64 {
-		digits, ok := strings.CutPrefix(name, label)
+		digits, ok := strings.CutPrefix(name, contenderPrefix)
 		n, err := strconv.ParseUint(digits, 10, 31)
 		if !ok || err != nil {
 			return 1 << 31
@@ -35,15 +36,15 @@ func contenders(children []string) []string {
 	return names
 }
 
-// record returns the content of a contender's znode.
+// encodeRecord returns the content of a contender's znode, called its record: info as JSON.
 //
 // Errors: errs.Invalid if info has no ID, or no address that readers could find.
-func record(info *v1.MasterInfo) ([]byte, error) {
+func encodeRecord(info *v1.MasterInfo) ([]byte, error) {
 	body, err := mesosjson.Marshal(info)
 	if err != nil {
 		return nil, fmt.Errorf("MasterInfo: %w: %w", err, errs.Invalid)
 	}
-	if _, err := address(body); err != nil {
+	if _, err := recordAddress(body); err != nil {
 		return nil, err
 	}
 	if info.GetId() == "" {
@@ -52,11 +53,11 @@ func record(info *v1.MasterInfo) ([]byte, error) {
 	return body, nil
 }
 
-// address returns the master's address, "host:port", from the content of its znode. Old versions of
-// Mesos write only ip and port, newer ones also address.
+// recordAddress parses a contender's record and returns the master's "host:port". Old versions of
+// Mesos write only the fields "ip" and "port"; newer ones also write "address", which is preferred.
 //
 // Errors: errs.Invalid for any other content.
-func address(body []byte) (string, error) {
+func recordAddress(body []byte) (string, error) {
 	var info struct {
 		IP      uint32 `json:"ip"` // network order, read on a little-endian machine
 		Port    uint16 `json:"port"`

@@ -1,7 +1,7 @@
 package election
 
-// Goal: whatever is in a znode or comes from a socket is read or refused, in
-// bounds. Method: tables and fuzzing.
+// Goal: arbitrary znode contents and arbitrary bytes from a server are either parsed correctly or
+// rejected. Method: table tests and fuzzing.
 
 import (
 	"bytes"
@@ -20,6 +20,7 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestContenders checks that contenders sorts znodes by sequence number and drops unrelated names.
 func TestContenders(t *testing.T) {
 	got := contenders([]string{
 		"json.info_0000000010", "log_replicas", "json.info_0000000009", "info_0000000001", "json.info_",
@@ -31,6 +32,7 @@ func TestContenders(t *testing.T) {
 	}
 }
 
+// TestAddress checks recordAddress on old, new and invalid records. An empty want means an error.
 func TestAddress(t *testing.T) {
 	for _, tc := range []struct{ body, want string }{
 		// As Mesos 1.11 writes it.
@@ -45,21 +47,20 @@ func TestAddress(t *testing.T) {
 		{`{"address":{"ip":"10.1.2.3","port":65536}}`, ""},
 		{`null`, ""}, {``, ""}, {`{`, ""}, {`"10.1.2.3:5050"`, ""}, {"\x00\x01", ""},
 	} {
-		got, err := address([]byte(tc.body))
+		got, err := recordAddress([]byte(tc.body))
 		if got != tc.want || (err == nil) != (tc.want != "") || err != nil && !errors.Is(err, errs.Invalid) {
 			t.Errorf("%s: got %q, %v, want %q", tc.body, got, err, tc.want)
 		}
 	}
 }
 
-// FuzzAddress: what is accepted is an address with a port, and no other error
-// than of one class comes.
+// FuzzAddress checks that recordAddress returns either an IP address with a port or errs.Invalid.
 func FuzzAddress(f *testing.F) {
 	for _, s := range []string{`{"address":{"ip":"10.1.2.3","port":5050}}`, `{"ip":50462986,"port":5050}`, `{"ip":1e3,"port":"5"}`, "[]", ""} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		addr, err := address(body)
+		addr, err := recordAddress(body)
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) {
 				t.Fatal(err)
@@ -72,12 +73,12 @@ func FuzzAddress(f *testing.F) {
 	})
 }
 
-// FuzzRecord: what a contender writes, a reader finds.
+// FuzzRecord checks that recordAddress can parse every record that encodeRecord produces.
 func FuzzRecord(f *testing.F) {
 	f.Add("id", uint32(50462986), uint32(5050), "10.1.2.3", int32(5050), "h")
 	f.Add("", uint32(0), uint32(0), "", int32(-1), "\xff")
 	f.Fuzz(func(t *testing.T, id string, ip, port uint32, addr string, addrPort int32, host string) {
-		body, err := record(&v1.MasterInfo{
+		body, err := encodeRecord(&v1.MasterInfo{
 			Id: proto.String(id), Ip: proto.Uint32(ip), Port: proto.Uint32(port), Hostname: proto.String(host),
 			Address: &v1.Address{Ip: proto.String(addr), Port: proto.Int32(addrPort), Hostname: proto.String(host)},
 		})
@@ -87,24 +88,24 @@ func FuzzRecord(f *testing.F) {
 			}
 			return
 		}
-		if _, err := address(body); err != nil || id == "" {
+		if _, err := recordAddress(body); err != nil || id == "" {
 			t.Fatalf("%s: %v", body, err)
 		}
 	})
 }
 
-// chunks is a connection on which some bytes arrive, a few at once.
-type chunks struct {
+// chunkedConn is a connection that reads from r, at most n bytes at a time.
+type chunkedConn struct {
 	net.Conn
 	r io.Reader
 	n int
 }
 
-func (c *chunks) Read(p []byte) (int, error) { return c.r.Read(p[:min(len(p), c.n)]) }
-func (c *chunks) Close() error               { return nil }
+func (c *chunkedConn) Read(p []byte) (int, error) { return c.r.Read(p[:min(len(p), c.n)]) }
+func (c *chunkedConn) Close() error               { return nil }
 
-// FuzzFrames: however the bytes arrive, what passes is what was sent, up to the
-// first length that is out of bounds, and the greeting is read rightly.
+// FuzzFrames checks that frameConn passes data through unchanged up to the first invalid length, and
+// reports the granted session timeout, however the data is split into reads.
 func FuzzFrames(f *testing.F) {
 	greeting := binary.BigEndian.AppendUint32(nil, 37)
 	greeting = append(greeting, make([]byte, 4)...)
@@ -117,10 +118,11 @@ func FuzzFrames(f *testing.F) {
 	f.Fuzz(func(t *testing.T, sent []byte, n int) {
 		n = max(1, min(n, 1000))
 		var granted []time.Duration
-		c := newFrames(&chunks{r: bytes.NewReader(sent), n: n}, time.Hour, func(d time.Duration) { granted = append(granted, d) })
+		c := newFrameConn(&chunkedConn{r: bytes.NewReader(sent), n: n}, time.Hour, func(d time.Duration) { granted = append(granted, d) })
 		defer c.Close()
+		// Compute the expected results by parsing the whole input at once.
 		var want []byte
-		var greeted []time.Duration
+		var wantGranted []time.Duration
 		var bad bool
 		for rest, low, high := sent, minGreeting, maxGreeting; len(rest) > 0; low, high = minFrame, maxFrame {
 			if len(rest) < 4 {
@@ -134,18 +136,19 @@ func FuzzFrames(f *testing.F) {
 			whole := len(rest) >= 4+size
 			if low == minGreeting && whole {
 				if ms := int32(binary.BigEndian.Uint32(rest[8:])); ms > 0 {
-					greeted = append(greeted, time.Duration(ms)*time.Millisecond)
+					wantGranted = append(wantGranted, time.Duration(ms)*time.Millisecond)
 				}
 			}
 			end := min(len(rest), 4+size)
 			want, rest = append(want, rest[:end]...), rest[end:]
 		}
+		// Up to 3 bytes of an invalid length prefix may pass before it can be checked.
 		got, err := io.ReadAll(c)
 		if bad != errors.Is(err, errs.Corrupt) || !bytes.HasPrefix(got, want) || len(got) > len(want)+3 {
 			t.Fatalf("got %x, %v, want %x, bad %v", got, err, want, bad)
 		}
-		if !slices.Equal(granted, greeted) {
-			t.Fatalf("granted %v, want %v", granted, greeted)
+		if !slices.Equal(granted, wantGranted) {
+			t.Fatalf("granted %v, want %v", granted, wantGranted)
 		}
 	})
 }

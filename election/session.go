@@ -15,11 +15,11 @@ import (
 	"mezzo/internal/errs"
 )
 
-// session is what this package needs of ZooKeeper. A call returns when a server has answered, or
-// when none can be reached.
+// session is the subset of a ZooKeeper client that this package uses. A call blocks until a server
+// has answered or none can be reached.
 //
-// Errors: errs.NotFound; errs.Exists; errs.Invalid for what is not permitted; errs.Unavailable if
-// no server answered, and then the call may have had an effect.
+// Errors: errs.NotFound; errs.Exists; errs.Invalid if permission is denied; errs.Unavailable if
+// no server answered, in which case the call may still have taken effect.
 type session interface {
 	// children returns the names below path. With watch, changed is closed when they change, or
 	// when the watch is lost.
@@ -30,11 +30,11 @@ type session interface {
 	// prove succeeds if a majority of the servers confirms that there is a znode at path. A read
 	// does not prove that: a server that has lost the others still answers it for a while.
 	prove(path string) error
-	// create creates a znode and returns its path. With member, the znode is ephemeral, and
+	// create creates a znode and returns its path. An ephemeral znode is also sequential:
 	// ZooKeeper appends a number to its name.
-	create(path string, data []byte, member bool) (made string, err error)
-	// lease returns how long the session certainly lives, counted from the call of a prove that
-	// succeeded.
+	create(path string, data []byte, ephemeral bool) (created string, err error)
+	// lease returns how long the session is guaranteed to last, counted from the start of a
+	// successful call to prove.
 	lease() time.Duration
 	// expired is closed when the servers have ended the session.
 	expired() <-chan struct{}
@@ -43,100 +43,100 @@ type session interface {
 	close()
 }
 
-// library implements session with go-zookeeper. That library begins a new session by itself when
-// the servers have ended the old one, so expired must be checked.
-type library struct {
-	conn    *zk.Conn
-	of      ensemble
-	acl     []zk.ACL      // permissions of the znodes that it creates
-	timeout atomic.Int64  // session timeout that the server has granted, in nanoseconds
-	over    chan struct{} // closed when the servers have ended the first session
-	expire  sync.Once     // closes over
+// zkSession implements session with go-zookeeper. That library silently opens a new session when the
+// old one expires, so callers that own ephemeral znodes must check expired.
+type zkSession struct {
+	conn       *zk.Conn
+	ensemble   ensemble
+	acl        []zk.ACL      // permissions of the znodes that it creates
+	timeout    atomic.Int64  // session timeout that the server has granted, in nanoseconds
+	expiredCh  chan struct{} // closed when the servers have ended the first session
+	expireOnce sync.Once     // closes expiredCh
 
 	mu      sync.Mutex // guards the following fields
-	authed  bool       // the server knows the user
-	link    net.Conn   // the last connection; nil before the first one
-	problem error      // why the last dial failed; nil if it succeeded
+	authed  bool       // AddAuth has succeeded
+	netConn net.Conn   // the last connection; nil before the first one
+	dialErr error      // why the last dial failed; nil if it succeeded
 }
 
-// connect begins a session and returns at once.
+// connect opens a session in the background and returns immediately.
 func connect(e ensemble, cfg Config) session {
-	l := &library{of: e, acl: zk.WorldACL(zk.PermAll), over: make(chan struct{})}
+	s := &zkSession{ensemble: e, acl: zk.WorldACL(zk.PermAll), expiredCh: make(chan struct{})}
 	if e.auth != "" {
-		l.acl = append(zk.AuthACL(zk.PermAll), zk.WorldACL(zk.PermRead)...)
+		s.acl = append(zk.AuthACL(zk.PermAll), zk.WorldACL(zk.PermRead)...)
 	}
-	l.timeout.Store(int64(cfg.SessionTimeout))
+	s.timeout.Store(int64(cfg.SessionTimeout))
 	dial := func(network, addr string, timeout time.Duration) (net.Conn, error) {
 		c, err := net.DialTimeout(network, addr, timeout)
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if l.problem = err; err != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.dialErr = err; err != nil {
 			return nil, err
 		}
-		l.link = newFrames(c, cfg.SessionTimeout/3, func(d time.Duration) { l.timeout.Store(int64(d)) })
-		return l.link, nil
+		s.netConn = newFrameConn(c, cfg.SessionTimeout/3, func(d time.Duration) { s.timeout.Store(int64(d)) })
+		return s.netConn, nil
 	}
-	conn, _, err := zk.Connect(e.servers, cfg.SessionTimeout, zk.WithDialer(dial), zk.WithHostProvider(&hosts{}),
-		zk.WithLogger(quiet{cfg.Log}), zk.WithMaxBufferSize(maxFrame), zk.WithEventCallback(func(ev zk.Event) {
+	conn, _, err := zk.Connect(e.servers, cfg.SessionTimeout, zk.WithDialer(dial), zk.WithHostProvider(&hostProvider{}),
+		zk.WithLogger(debugLogger{cfg.Log}), zk.WithMaxBufferSize(maxFrame), zk.WithEventCallback(func(ev zk.Event) {
 			if ev.State == zk.StateExpired {
-				l.expire.Do(func() { close(l.over) })
+				s.expireOnce.Do(func() { close(s.expiredCh) })
 			}
 		}))
 	if err != nil {
-		panic(err) // no servers, or hosts refused them
+		panic(err) // unreachable: e.servers is never empty, and hostProvider.Init never fails
 	}
-	l.conn = conn
-	return l
+	s.conn = conn
+	return s
 }
 
-// quiet writes the library's log at debug level.
-type quiet struct{ log *slog.Logger }
+// debugLogger writes the library's log at debug level.
+type debugLogger struct{ log *slog.Logger }
 
 // Printf implements zk.Logger.
-func (q quiet) Printf(format string, args ...any) {
-	q.log.Debug("zookeeper client", "says", fmt.Sprintf(format, args...))
+func (d debugLogger) Printf(format string, args ...any) {
+	d.log.Debug("zookeeper client", "says", fmt.Sprintf(format, args...))
 }
 
-// ready logs in before the first request, if there are credentials.
-func (l *library) ready() error {
-	l.mu.Lock()
-	authed := l.authed || l.of.auth == ""
-	l.mu.Unlock()
+// authenticate logs in before the first request, if there are credentials.
+func (s *zkSession) authenticate() error {
+	s.mu.Lock()
+	authed := s.authed || s.ensemble.auth == ""
+	s.mu.Unlock()
 	if authed {
 		return nil
 	}
-	if err := l.conn.AddAuth("digest", []byte(l.of.auth)); err != nil {
+	if err := s.conn.AddAuth("digest", []byte(s.ensemble.auth)); err != nil {
 		return err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.authed = true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.authed = true
 	return nil
 }
 
-func (l *library) children(path string, watch bool) (names []string, changed <-chan struct{}, err error) {
-	if err = l.ready(); err == nil && watch {
+func (s *zkSession) children(path string, watch bool) (names []string, changed <-chan struct{}, err error) {
+	if err = s.authenticate(); err == nil && watch {
 		var events <-chan zk.Event
-		names, _, events, err = l.conn.ChildrenW(path)
-		changed = signal(events)
+		names, _, events, err = s.conn.ChildrenW(path)
+		changed = closeOnEvent(events)
 	} else if err == nil {
-		names, _, err = l.conn.Children(path)
+		names, _, err = s.conn.Children(path)
 	}
-	return names, changed, l.wrap("list", path, err)
+	return names, changed, s.wrap("list", path, err)
 }
 
-func (l *library) exists(path string) (found bool, changed <-chan struct{}, err error) {
-	if err = l.ready(); err == nil {
+func (s *zkSession) exists(path string) (found bool, changed <-chan struct{}, err error) {
+	if err = s.authenticate(); err == nil {
 		var events <-chan zk.Event
-		found, _, events, err = l.conn.ExistsW(path)
-		changed = signal(events)
+		found, _, events, err = s.conn.ExistsW(path)
+		changed = closeOnEvent(events)
 	}
-	return found, changed, l.wrap("look for", path, err)
+	return found, changed, s.wrap("look for", path, err)
 }
 
-// signal returns a channel that is closed at the first event. The library always sends one, also
-// when a watch is lost.
-func signal(events <-chan zk.Event) <-chan struct{} {
+// closeOnEvent returns a channel that is closed at the first event. Its goroutine does not leak,
+// because the library always sends an event, even when the watch is lost.
+func closeOnEvent(events <-chan zk.Event) <-chan struct{} {
 	if events == nil {
 		return nil
 	}
@@ -148,34 +148,36 @@ func signal(events <-chan zk.Event) <-chan struct{} {
 	return c
 }
 
-func (l *library) read(path string) (data []byte, err error) {
-	if err = l.ready(); err == nil {
-		data, _, err = l.conn.Get(path)
+func (s *zkSession) read(path string) (data []byte, err error) {
+	if err = s.authenticate(); err == nil {
+		data, _, err = s.conn.Get(path)
 	}
-	return data, l.wrap("read", path, err)
+	return data, s.wrap("read", path, err)
 }
 
-// prove sends a transaction that changes nothing, so that it wakes no watcher.
-func (l *library) prove(path string) (err error) {
-	if err = l.ready(); err == nil {
-		_, err = l.conn.Multi(&zk.CheckVersionRequest{Path: path, Version: -1})
+// prove sends a transaction, which goes through the quorum. The transaction changes nothing, so it
+// triggers no watch.
+func (s *zkSession) prove(path string) (err error) {
+	if err = s.authenticate(); err == nil {
+		_, err = s.conn.Multi(&zk.CheckVersionRequest{Path: path, Version: -1})
 	}
-	return l.wrap("prove", path, err)
+	return s.wrap("prove", path, err)
 }
 
-func (l *library) create(path string, data []byte, member bool) (made string, err error) {
+func (s *zkSession) create(path string, data []byte, ephemeral bool) (created string, err error) {
 	flags := int32(zk.FlagPersistent)
-	if member {
+	if ephemeral {
 		flags = zk.FlagEphemeralSequential
 	}
-	if err = l.ready(); err == nil {
-		made, err = l.conn.Create(path, data, flags, l.acl)
+	if err = s.authenticate(); err == nil {
+		created, err = s.conn.Create(path, data, flags, s.acl)
 	}
-	return made, l.wrap("create", path, err)
+	return created, s.wrap("create", path, err)
 }
 
-// wrap adds the class to an error of the library, and the reason if no server can be reached.
-func (l *library) wrap(what, path string, err error) error {
+// wrap adds the operation and an errs class to an error from the library. If no server is reachable,
+// it reports the dial error instead.
+func (s *zkSession) wrap(op, path string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -188,27 +190,27 @@ func (l *library) wrap(what, path string, err error) error {
 	case errors.Is(err, zk.ErrNoAuth), errors.Is(err, zk.ErrInvalidACL), errors.Is(err, zk.ErrAuthFailed):
 		class = errs.Invalid
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if errors.Is(class, errs.Unavailable) && l.problem != nil {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if errors.Is(class, errs.Unavailable) && s.dialErr != nil {
 		return fmt.Errorf("%s %s: no ZooKeeper answers at %s: %w: %w",
-			what, path, strings.Join(l.of.servers, ","), l.problem, class)
+			op, path, strings.Join(s.ensemble.servers, ","), s.dialErr, class)
 	}
-	return fmt.Errorf("%s %s: %w: %w", what, path, err, class)
+	return fmt.Errorf("%s %s: %w: %w", op, path, err, class)
 }
 
-// lease returns two thirds of the session timeout. The leading server hears of a client of another
-// server up to half a tick late, which is a quarter of the shortest possible timeout. The rest is
-// for clocks that run at different speeds.
-func (l *library) lease() time.Duration { return time.Duration(l.timeout.Load()) / 3 * 2 }
+// lease returns two thirds of the session timeout. The remaining third is a safety margin: the
+// ZooKeeper leader learns of a follower's client activity up to half a tick late, which is a quarter
+// of the shortest possible timeout, and the rest allows for clock drift.
+func (s *zkSession) lease() time.Duration { return time.Duration(s.timeout.Load()) / 3 * 2 }
 
-func (l *library) expired() <-chan struct{} { return l.over }
+func (s *zkSession) expired() <-chan struct{} { return s.expiredCh }
 
-func (l *library) close() {
-	l.conn.Close()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.link != nil {
-		_ = l.link.Close() // otherwise the library's reader waits until its own deadline
+func (s *zkSession) close() {
+	s.conn.Close()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.netConn != nil {
+		_ = s.netConn.Close() // otherwise the library's reader waits until its own deadline
 	}
 }

@@ -14,43 +14,45 @@ import (
 
 // Reasons for the end of a term.
 var (
-	errSilence = fmt.Errorf("another master may lead: ZooKeeper has not answered for most of the session timeout: %w",
+	errLeaseExpired = fmt.Errorf("another master may lead: ZooKeeper has not answered for most of the session timeout: %w",
 		errs.Unavailable)
 	errExpired  = fmt.Errorf("another master may lead: ZooKeeper has ended the session: %w", errs.Unavailable)
 	errRemoved  = fmt.Errorf("another master may lead: this master's znode was removed: %w", errs.Unavailable)
 	errResigned = errors.New("this master has resigned")
 )
 
-// asksPerLease is how often the servers are asked during a lease. The servers count the session
-// timeout from an earlier request, so the time between two requests must be short compared with the
-// third of the timeout that the lease leaves.
-const asksPerLease = 8
+// pollsPerLease is how many times ZooKeeper is polled during one lease. The servers may count the
+// session timeout from an earlier request, so the poll interval must be short compared with the
+// safety margin, which is a third of the timeout (see zkSession.lease).
+const pollsPerLease = 8
 
-// term is one candidacy, and the term that follows if this master is elected.
+// term is one candidacy and, if this master is elected, the Term that follows. The leader holds a
+// lease, which each successful poll of ZooKeeper renews. The package comment explains why the lease
+// runs out before another master can be elected.
 type term struct {
 	s    session      // the ZooKeeper session; it serves only this candidacy
 	log  *slog.Logger // the contender's log
 	path string       // znode under which all masters contend
 	name string       // name of this master's znode below path
 
-	ctx    context.Context           // ends with the candidacy, or with the term
-	end    context.CancelCauseFunc   // cancels ctx with the reason
-	won    chan struct{}             // closed when this master is elected
-	closed chan struct{}             // closed when the session is closed
-	until  atomic.Pointer[time.Time] // end of the lease; never nil
+	ctx     context.Context           // ends with the candidacy, or with the term
+	end     context.CancelCauseFunc   // cancels ctx with the reason
+	elected chan struct{}             // closed when this master is elected
+	closed  chan struct{}             // closed when the session is closed
+	until   atomic.Pointer[time.Time] // end of the lease; never nil
 
 	// Only run uses the following fields.
 
 	leads   bool            // this master was elected
 	expiry  *time.Timer     // fires at until; armed only while leads is set
-	asking  bool            // a question is sent and not answered; there is only one at a time
+	polling bool            // a poll is in flight; there is only one at a time
 	changed <-chan struct{} // closed when the candidates change; nil if no watch is set
-	answers chan answer     // capacity 1
+	results chan pollResult // capacity 1
 }
 
-// answer is the result of asking ZooKeeper for the candidates.
-type answer struct {
-	askedAt time.Time // the lease counts from here, not from the arrival of the answer
+// pollResult is the result of asking ZooKeeper for the candidates.
+type pollResult struct {
+	sentAt  time.Time // the lease counts from here, not from the arrival of the answer
 	names   []string
 	changed <-chan struct{}
 	err     error
@@ -59,7 +61,7 @@ type answer struct {
 func newTerm(ctx context.Context, s session, log *slog.Logger, path, name string) *term {
 	t := &term{
 		s: s, log: log, path: path, name: name,
-		won: make(chan struct{}), closed: make(chan struct{}), answers: make(chan answer, 1),
+		elected: make(chan struct{}), closed: make(chan struct{}), results: make(chan pollResult, 1),
 	}
 	t.ctx, t.end = context.WithCancelCause(ctx)
 	t.until.Store(new(time.Time))
@@ -78,31 +80,31 @@ func (t *term) Resign() {
 	<-t.closed
 }
 
-// run asks ZooKeeper for the candidates, after each change and often enough to renew the lease,
-// until the term ends. It closes the session then.
+// run polls ZooKeeper whenever the candidates change, and often enough to renew the lease. When the
+// term ends, it closes the session.
 func (t *term) run() {
 	defer close(t.closed)
 	defer t.s.close()
 	t.expiry = time.NewTimer(0)
-	<-t.expiry.C
-	tick := time.NewTicker(t.s.lease() / asksPerLease)
+	<-t.expiry.C // start disarmed; handle arms the timer
+	tick := time.NewTicker(t.s.lease() / pollsPerLease)
 	defer tick.Stop()
-	t.ask()
+	t.poll()
 	for t.ctx.Err() == nil {
 		select {
 		case <-t.ctx.Done():
 		case <-t.expiry.C:
-			t.end(errSilence)
+			t.end(errLeaseExpired)
 		case <-t.s.expired():
 			t.end(errExpired)
 		case <-tick.C:
-			t.ask()
+			t.poll()
 		case <-t.changed:
 			t.changed = nil
-			t.ask()
-		case a := <-t.answers:
-			t.asking = false
-			t.handle(a)
+			t.poll()
+		case res := <-t.results:
+			t.polling = false
+			t.handle(res)
 		}
 	}
 	t.expiry.Stop()
@@ -111,56 +113,57 @@ func (t *term) run() {
 	}
 }
 
-// ask asks for the candidates, unless an answer is still outstanding.
-func (t *term) ask() {
-	if t.asking {
+// poll confirms this master's znode with a quorum and lists the candidates, in a goroutine that
+// sends the result to t.results. It does nothing if a poll is already in flight.
+func (t *term) poll() {
+	if t.polling {
 		return
 	}
-	t.asking = true
+	t.polling = true
 	watch := t.changed == nil
 	go func() {
-		a := answer{askedAt: time.Now()}
-		if a.err = t.s.prove(t.path + "/" + t.name); a.err == nil {
-			a.names, a.changed, a.err = t.s.children(t.path, watch)
+		res := pollResult{sentAt: time.Now()}
+		if res.err = t.s.prove(t.path + "/" + t.name); res.err == nil {
+			res.names, res.changed, res.err = t.s.children(t.path, watch)
 		}
-		t.answers <- a
+		t.results <- res
 	}()
 }
 
-// handle renews the lease after an answer, begins the term if this master has the lowest number,
-// and ends it if its znode is gone. An error means nothing, not even that the session is lost: the
-// next tick asks again.
-func (t *term) handle(a answer) {
+// handle processes the result of a poll. It renews the lease, starts the term if this master has the
+// lowest sequence number, and ends the term if the master's znode is gone. Other errors are only
+// logged, because they do not prove that the session is lost; the next tick retries.
+func (t *term) handle(res pollResult) {
 	select {
 	case <-t.s.expired(): // the answer may be from the library's next session, which does not count
 		t.end(errExpired)
 		return
 	default:
 	}
-	if a.err != nil && !errors.Is(a.err, errs.NotFound) {
-		t.log.Debug("no answer from ZooKeeper", "err", a.err)
+	if res.err != nil && !errors.Is(res.err, errs.NotFound) {
+		t.log.Debug("no answer from ZooKeeper", "err", res.err)
 		return
 	}
-	if a.changed != nil {
-		t.changed = a.changed
+	if res.changed != nil {
+		t.changed = res.changed
 	}
-	names := contenders(a.names)
+	names := contenders(res.names)
 	if !slices.Contains(names, t.name) {
 		t.end(errRemoved)
 		return
 	}
-	until := a.askedAt.Add(t.s.lease())
+	until := res.sentAt.Add(t.s.lease())
 	t.until.Store(&until)
 	left := time.Until(until)
 	if !t.leads && names[0] == t.name && left > 0 {
 		t.leads = true
 		t.log.Info("elected as leading master", "znode", t.name)
-		close(t.won)
+		close(t.elected)
 	}
 	if t.leads {
 		t.expiry.Reset(left)
 	}
 	if t.changed == nil {
-		t.ask() // the candidates changed while the question was under way
+		t.poll() // the candidates changed while the poll was in flight
 	}
 }

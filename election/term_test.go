@@ -1,7 +1,7 @@
 package election
 
-// Goal: a term ends in time whatever the servers do or don't say. Method: a
-// session that says what the test wants, and a clock that jumps.
+// Goal: a term ends on time whether ZooKeeper answers late, with errors or not at all. Method: a
+// fake session and synctest's fake clock.
 
 import (
 	"context"
@@ -15,125 +15,128 @@ import (
 	"mezzo/internal/errs"
 )
 
-// script is a session of one contest.
-type script struct {
-	granted time.Duration
-	gone    chan struct{} // closed: expired
+// fakeSession is a session that the test controls. Its timeout is 9 s, so a lease lasts 6 s.
+type fakeSession struct {
+	granted   time.Duration
+	expiredCh chan struct{} // closed to expire the session
 
-	mu      sync.Mutex
-	names   []string
-	deaf    chan struct{} // requests wait for its end; nil: they don't
-	fails   error
-	changed chan struct{}
-	asked   time.Time // when the last proof was asked for that was given
-	closed  bool
+	mu       sync.Mutex
+	names    []string
+	blocked  chan struct{} // if not nil, prove blocks until it is closed
+	err      error
+	changed  chan struct{}
+	provedAt time.Time // when the last successful prove was called
+	closed   bool
 }
 
-func newScript(names ...string) *script {
-	return &script{granted: 9 * time.Second, gone: make(chan struct{}), names: names, changed: make(chan struct{})}
+func newFakeSession(names ...string) *fakeSession {
+	return &fakeSession{granted: 9 * time.Second, expiredCh: make(chan struct{}), names: names, changed: make(chan struct{})}
 }
 
-func (s *script) answer() error {
-	asked := time.Now()
+func (s *fakeSession) answer() error {
+	provedAt := time.Now()
 	s.mu.Lock()
-	deaf := s.deaf
+	blocked := s.blocked
 	s.mu.Unlock()
-	if deaf != nil {
-		<-deaf
+	if blocked != nil {
+		<-blocked
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.fails == nil {
-		s.asked = asked
+	if s.err == nil {
+		s.provedAt = provedAt
 	}
-	return s.fails
+	return s.err
 }
 
-func (s *script) prove(string) error { return s.answer() }
+func (s *fakeSession) prove(string) error { return s.answer() }
 
-func (s *script) children(string, bool) ([]string, <-chan struct{}, error) {
+func (s *fakeSession) children(string, bool) ([]string, <-chan struct{}, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.names, s.changed, s.fails
+	return s.names, s.changed, s.err
 }
 
-func (s *script) set(f func()) {
+func (s *fakeSession) withLock(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
 }
 
-// become changes who contends.
-func (s *script) become(names ...string) {
-	s.set(func() {
+// setCandidates replaces the list of znodes and fires the watch.
+func (s *fakeSession) setCandidates(names ...string) {
+	s.withLock(func() {
 		s.names = names
 		close(s.changed)
 		s.changed = make(chan struct{})
 	})
 }
 
-func (s *script) exists(string) (bool, <-chan struct{}, error) { return true, nil, nil }
-func (s *script) read(string) ([]byte, error)                  { return nil, errs.NotFound }
-func (s *script) create(path string, _ []byte, _ bool) (string, error) {
+func (s *fakeSession) exists(string) (bool, <-chan struct{}, error) { return true, nil, nil }
+func (s *fakeSession) read(string) ([]byte, error)                  { return nil, errs.NotFound }
+func (s *fakeSession) create(path string, _ []byte, _ bool) (string, error) {
 	return path + "0000000005", nil
 }
-func (s *script) lease() time.Duration     { return s.granted / 3 * 2 }
-func (s *script) expired() <-chan struct{} { return s.gone }
-func (s *script) close()                   { s.set(func() { s.closed = true }) }
+func (s *fakeSession) lease() time.Duration     { return s.granted / 3 * 2 }
+func (s *fakeSession) expired() <-chan struct{} { return s.expiredCh }
+func (s *fakeSession) close()                   { s.withLock(func() { s.closed = true }) }
 
-const our, lower = "json.info_0000000005", "json.info_0000000004"
+const ownZnode, lowerZnode = "json.info_0000000005", "json.info_0000000004"
 
-// lead contends and wins, in a bubble of synctest.
-func lead(t *testing.T, s *script) Term {
+// lead contends with s and returns the term once elected. It must run in a synctest bubble.
+func lead(t *testing.T, s *fakeSession) Term {
 	t.Helper()
 	z, err := NewZooKeeper("zk://h/p", Config{Log: testLog(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	z.connect = func(ensemble, Config) session { return s }
-	term, err := z.Contend(t.Context(), master(1))
+	term, err := z.Contend(t.Context(), masterInfo(1))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return term
 }
 
+// TestTermEnds checks when, and with which cause, each kind of failure ends a term.
 func TestTermEnds(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		spoil func(*script)
-		cause error
-		at    func(asked time.Time) time.Time // when at the latest; zero: at once
+		name    string
+		inject  func(*fakeSession)
+		cause   error
+		wantEnd func(provedAt time.Time) time.Time // given the time of the last successful poll; nil means immediately
 	}{
-		{"silence", func(s *script) { s.set(func() { s.deaf = make(chan struct{}) }) }, errSilence, func(asked time.Time) time.Time { return asked.Add(6 * time.Second) }},
-		{"errors", func(s *script) { s.set(func() { s.fails = fmt.Errorf("lost: %w", errs.Unavailable) }) }, errSilence, func(asked time.Time) time.Time { return asked.Add(6 * time.Second) }},
-		{"expiry", func(s *script) { close(s.gone) }, errExpired, nil},
-		{"removal", func(s *script) { s.become() }, errRemoved, nil},
-		{"no path", func(s *script) { s.set(func() { s.fails = errs.NotFound }); s.become() }, errRemoved, nil},
+		{"silence", func(s *fakeSession) { s.withLock(func() { s.blocked = make(chan struct{}) }) }, errLeaseExpired,
+			func(provedAt time.Time) time.Time { return provedAt.Add(6 * time.Second) }},
+		{"errors", func(s *fakeSession) { s.withLock(func() { s.err = fmt.Errorf("lost: %w", errs.Unavailable) }) }, errLeaseExpired,
+			func(provedAt time.Time) time.Time { return provedAt.Add(6 * time.Second) }},
+		{"expiry", func(s *fakeSession) { close(s.expiredCh) }, errExpired, nil},
+		{"removal", func(s *fakeSession) { s.setCandidates() }, errRemoved, nil},
+		{"no path", func(s *fakeSession) { s.withLock(func() { s.err = errs.NotFound }); s.setCandidates() }, errRemoved, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newScript(our)
+				s := newFakeSession(ownZnode)
 				term := lead(t, s)
-				// As long as the servers answer it goes on.
+				// The lease is renewed as long as the servers answer.
 				for range 100 {
 					<-time.After(time.Second)
 					if err := context.Cause(term.Context()); err != nil {
 						t.Fatal(err)
 					}
 					if left := time.Until(term.Until()); left < 5*time.Second || left > 6*time.Second {
-						t.Fatalf("%v are left", left)
+						t.Fatalf("the lease has %v left, want 5s to 6s", left)
 					}
 				}
 				start := time.Now()
-				tc.spoil(s)
+				tc.inject(s)
 				<-term.Context().Done()
 				if cause := context.Cause(term.Context()); !errors.Is(cause, tc.cause) {
 					t.Errorf("cause = %v, want %v", cause, tc.cause)
 				}
 				want := start
-				if tc.at != nil {
-					want = tc.at(s.asked)
+				if tc.wantEnd != nil {
+					want = tc.wantEnd(s.provedAt)
 				}
 				if got := time.Now(); !got.Equal(want) {
 					t.Errorf("ended %v late", got.Sub(want))
@@ -142,8 +145,8 @@ func TestTermEnds(t *testing.T) {
 				if !s.closed {
 					t.Error("the session was left open")
 				}
-				if s.deaf != nil {
-					close(s.deaf)
+				if s.blocked != nil {
+					close(s.blocked)
 				}
 				term.Resign() // does nothing
 			})
@@ -151,37 +154,38 @@ func TestTermEnds(t *testing.T) {
 	}
 }
 
-// TestTermLateAnswer: an answer counts from when it was asked for.
+// TestTermLateAnswer checks that the lease counts from when a request was sent, not from when its
+// answer arrived.
 func TestTermLateAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScript(our)
+		s := newFakeSession(ownZnode)
 		term := lead(t, s)
 		synctest.Wait()
 		slow := make(chan struct{})
-		s.set(func() { s.deaf = slow })
+		s.withLock(func() { s.blocked = slow })
 		<-time.After(5 * time.Second)
-		s.set(func() { s.deaf = make(chan struct{}) })
-		close(slow) // it was asked for soon after the start
+		s.withLock(func() { s.blocked = make(chan struct{}) })
+		close(slow) // answer the poll that was sent soon after the start
 		synctest.Wait()
-		if got, want := term.Until(), s.asked.Add(6*time.Second); !got.Equal(want) {
+		if got, want := term.Until(), s.provedAt.Add(6*time.Second); !got.Equal(want) {
 			t.Errorf("Until is %v after what it should be", got.Sub(want))
 		}
 		<-term.Context().Done()
-		if got, want := time.Now(), s.asked.Add(6*time.Second); !got.Equal(want) {
+		if got, want := time.Now(), s.provedAt.Add(6*time.Second); !got.Equal(want) {
 			t.Errorf("ended %v late", got.Sub(want))
 		}
 		synctest.Wait()
-		close(s.deaf)
+		close(s.blocked)
 	})
 }
 
-// TestTermWaits: nobody leads while a lower number is there, however long, and
-// somebody does once it goes.
+// TestTermWaits checks that a candidate waits as long as a lower-numbered znode exists, and is
+// elected as soon as that znode disappears.
 func TestTermWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScript(our, lower)
+		s := newFakeSession(ownZnode, lowerZnode)
 		start := time.Now()
-		time.AfterFunc(time.Hour, func() { s.become(our, "json.info_0000000006") })
+		time.AfterFunc(time.Hour, func() { s.setCandidates(ownZnode, "json.info_0000000006") })
 		term := lead(t, s)
 		if got := time.Since(start); got != time.Hour {
 			t.Errorf("led after %v", got)

@@ -12,34 +12,34 @@ import (
 )
 
 const (
-	// lingering is how long the session is kept after the last caller has left. It is longer than
-	// the longest pause of an agent between two attempts.
-	lingering = 2 * time.Minute
+	// idleTimeout is how long the session stays open after the last caller has returned. It is
+	// longer than an agent's maximum backoff between connection attempts.
+	idleTimeout = 2 * time.Minute
 	// retryAfter is the pause before ZooKeeper is asked again after an error.
 	retryAfter = time.Second
 )
 
 // watcher is the Detector for ZooKeeper. It watches the leader as long as there are callers, and
-// shares one session among them. While ZooKeeper does not answer, it returns the last known leader:
-// if that is wrong, the master itself tells its callers.
+// shares one session among them. While ZooKeeper does not answer, it returns the last known leader.
+// A stale address does no harm, because a master that no longer leads reports that to its callers.
 type watcher struct {
-	of      ensemble
-	cfg     Config
-	connect func(ensemble, Config) session // opens a session; tests replace it
+	ensemble ensemble
+	cfg      Config
+	connect  func(ensemble, Config) session // opens a session; tests replace it
 
-	mu      sync.Mutex         // guards the following fields
-	callers int                // number of goroutines in Detect or Watch
-	idle    *time.Timer        // calls stopIfIdle; armed when the last caller has left
-	stop    context.CancelFunc // ends follow; nil while it does not run
-	leader  string             // "host:port"; "" if none is known
-	problem error              // why ZooKeeper names no leader, or does not answer; nil if it does
-	news    chan struct{}      // closed and replaced when leader changes
+	mu            sync.Mutex         // guards the following fields
+	callers       int                // number of goroutines in Detect or Watch
+	idle          *time.Timer        // calls stopIfIdle; armed when the last caller has left
+	stop          context.CancelFunc // ends follow; nil while it does not run
+	leader        string             // "host:port"; "" if none is known
+	lookupErr     error              // why the last lookup found no leader; nil if it found one
+	leaderChanged chan struct{}      // closed and replaced when leader changes
 }
 
 var _ Detector = (*watcher)(nil)
 
 func newWatcher(e ensemble, cfg Config) *watcher {
-	return &watcher{of: e, cfg: cfg, connect: connect, news: make(chan struct{})}
+	return &watcher{ensemble: e, cfg: cfg, connect: connect, leaderChanged: make(chan struct{})}
 }
 
 // Detect implements Detector. It may return the previous master again, because ZooKeeper notices
@@ -49,31 +49,31 @@ func (w *watcher) Detect(ctx context.Context, _ string) (string, error) { return
 // Watch implements Detector.
 func (w *watcher) Watch(ctx context.Context, addr string) (string, error) { return w.await(ctx, addr) }
 
-// await returns the leader as soon as it is known and not at the address `not`.
-func (w *watcher) await(ctx context.Context, not string) (string, error) {
+// await blocks until a leader other than exclude is known, and returns its address.
+func (w *watcher) await(ctx context.Context, exclude string) (string, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.enter()
 	defer w.leave()
 	for ctx.Err() == nil {
-		if w.leader != "" && w.leader != not {
+		if w.leader != "" && w.leader != exclude {
 			return w.leader, nil
 		}
-		news := w.news
+		leaderChanged := w.leaderChanged
 		w.mu.Unlock()
 		select {
 		case <-ctx.Done():
-		case <-news:
+		case <-leaderChanged:
 		}
 		w.mu.Lock()
 	}
-	if w.problem == nil {
+	if w.lookupErr == nil {
 		return "", context.Cause(ctx)
 	}
-	return "", fmt.Errorf("find the leading master at %v: %w: %w", w.of, context.Cause(ctx), w.problem)
+	return "", fmt.Errorf("find the leading master at %v: %w: %w", w.ensemble, context.Cause(ctx), w.lookupErr)
 }
 
-// enter begins to watch with the first caller. The caller holds w.mu.
+// enter counts a caller and starts follow if it is not running. The caller holds w.mu.
 func (w *watcher) enter() {
 	w.callers++
 	if w.idle != nil {
@@ -81,7 +81,7 @@ func (w *watcher) enter() {
 	}
 	if w.stop == nil {
 		ctx, stop := context.WithCancel(context.Background())
-		w.stop, w.leader, w.problem = stop, "", fmt.Errorf("no answer yet: %w", errs.Unavailable)
+		w.stop, w.leader, w.lookupErr = stop, "", fmt.Errorf("no answer yet: %w", errs.Unavailable)
 		go w.follow(ctx)
 	}
 }
@@ -89,7 +89,7 @@ func (w *watcher) enter() {
 // leave stops watching some time after the last caller has left. The caller holds w.mu.
 func (w *watcher) leave() {
 	if w.callers--; w.callers == 0 {
-		w.idle = time.AfterFunc(lingering, w.stopIfIdle)
+		w.idle = time.AfterFunc(idleTimeout, w.stopIfIdle)
 	}
 }
 
@@ -103,31 +103,31 @@ func (w *watcher) stopIfIdle() {
 	}
 }
 
-// set records the result of a look at ZooKeeper. If known is false, the last known leader stays.
-func (w *watcher) set(ctx context.Context, leader string, known bool, problem error) {
+// set records the result of findLeader. If known is false, the last known leader is kept.
+func (w *watcher) set(ctx context.Context, leader string, known bool, lookupErr error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if ctx.Err() != nil {
-		return // another follow may run by now
+		return // this follow goroutine was stopped, and a newer one may be running
 	}
 	if known && leader != w.leader {
 		w.cfg.Log.Info("leading master changed", "from", w.leader, "to", leader)
 		w.leader = leader
-		close(w.news)
-		w.news = make(chan struct{})
+		close(w.leaderChanged)
+		w.leaderChanged = make(chan struct{})
 	}
-	if problem != nil && (w.problem == nil || problem.Error() != w.problem.Error()) {
-		w.cfg.Log.Warn("leading master not found", "ensemble", w.of.String(), "err", problem)
+	if lookupErr != nil && (w.lookupErr == nil || lookupErr.Error() != w.lookupErr.Error()) {
+		w.cfg.Log.Warn("leading master not found", "ensemble", w.ensemble.String(), "err", lookupErr)
 	}
-	w.problem = problem
+	w.lookupErr = lookupErr
 }
 
-// follow finds out who leads, again after each change, until ctx ends.
+// follow keeps w.leader up to date until ctx is done.
 func (w *watcher) follow(ctx context.Context) {
-	s := w.connect(w.of, w.cfg)
+	s := w.connect(w.ensemble, w.cfg)
 	defer context.AfterFunc(ctx, s.close)()
 	for ctx.Err() == nil {
-		leader, changed, err := w.look(s)
+		leader, changed, err := w.findLeader(s)
 		known := err == nil || !errors.Is(err, errs.Unavailable)
 		w.set(ctx, leader, known, err)
 		if changed == nil {
@@ -141,18 +141,18 @@ func (w *watcher) follow(ctx context.Context) {
 	}
 }
 
-// look returns the leader's address, and a channel that is closed when the leader may have changed.
-// There can be a channel with an error too, if no master leads. Without a channel, ZooKeeper did
-// not answer.
-func (w *watcher) look(s session) (leader string, changed <-chan struct{}, err error) {
-	names, changed, err := s.children(w.of.path, true)
+// findLeader returns the leader's address, and a channel that is closed when the leader may have
+// changed. If there is no leader, it returns both the channel and an error. A nil channel means that
+// a request to ZooKeeper failed, and the caller must retry.
+func (w *watcher) findLeader(s session) (leader string, changed <-chan struct{}, err error) {
+	names, changed, err := s.children(w.ensemble.path, true)
 	if errors.Is(err, errs.NotFound) {
-		found, appeared, lost := s.exists(w.of.path)
+		found, appeared, existsErr := s.exists(w.ensemble.path)
 		switch {
-		case lost != nil:
-			return "", nil, lost
+		case existsErr != nil:
+			return "", nil, existsErr
 		case found:
-			return w.look(s)
+			return w.findLeader(s)
 		}
 		return "", appeared, err
 	}
@@ -160,14 +160,14 @@ func (w *watcher) look(s session) (leader string, changed <-chan struct{}, err e
 		return "", nil, err
 	}
 	for _, name := range contenders(names) {
-		body, err := s.read(w.of.path + "/" + name)
+		body, err := s.read(w.ensemble.path + "/" + name)
 		switch {
 		case errors.Is(err, errs.NotFound):
-			continue // it has gone meanwhile, and changed is closed
+			continue // the znode was deleted after the listing, so the watch fires
 		case errors.Is(err, errs.Unavailable):
 			return "", nil, err
 		case err == nil:
-			leader, err = address(body)
+			leader, err = recordAddress(body)
 		}
 		if err != nil {
 			err = fmt.Errorf("znode %s: %w", name, err)

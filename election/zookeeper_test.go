@@ -1,8 +1,8 @@
 package election
 
-// Goal: a real ZooKeeper, Debian's, to try everything on. Method: one server
-// for each test that breaks it, with its own directory and port, a short tick so
-// that sessions end soon, and a proxy between it and each client that a test cuts off.
+// Goal: provide a real ZooKeeper, from Debian's package, for the other test files. Method: each
+// test gets a server with its own directory and port, and a short tick so that sessions expire
+// quickly. A proxy in front of the server injects network faults.
 
 import (
 	"bytes"
@@ -27,28 +27,28 @@ import (
 
 const zooKeeperJar = "/usr/share/java/zookeeper.jar"
 
-// server is a ZooKeeper.
+// server is a ZooKeeper server process.
 type server struct {
-	t    testing.TB
-	dir  string
-	port int
-	main string // class
-	cmd  *exec.Cmd
-	done chan struct{}
+	t         testing.TB
+	dir       string
+	port      int
+	mainClass string
+	cmd       *exec.Cmd
+	done      chan struct{}
 }
 
-// startServer starts a ZooKeeper of one server and waits until it serves.
+// startServer starts a standalone ZooKeeper and waits until it serves clients.
 func startServer(t testing.TB) *server {
 	t.Helper()
 	s := newServer(t, "")
-	s.main = "org.apache.zookeeper.server.ZooKeeperServerMain"
+	s.mainClass = "org.apache.zookeeper.server.ZooKeeperServerMain"
 	s.start()
-	s.serves()
+	s.awaitServing()
 	return s
 }
 
-// startServers starts a ZooKeeper of three, and waits until all serve. They take
-// ten seconds to miss each other.
+// startServers starts a three-server ZooKeeper and waits until all servers serve clients. A server
+// needs ten seconds (40 ticks) to notice that it has lost its peers.
 func startServers(t testing.TB) []*server {
 	t.Helper()
 	peers := "initLimit=40\nsyncLimit=40\n"
@@ -58,7 +58,7 @@ func startServers(t testing.TB) []*server {
 	var all []*server
 	for i := range 3 {
 		s := newServer(t, peers)
-		s.main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+		s.mainClass = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 		if err := os.Mkdir(filepath.Join(s.dir, "data"), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -69,12 +69,14 @@ func startServers(t testing.TB) []*server {
 		s.start()
 	}
 	for _, s := range all {
-		s.serves()
+		s.awaitServing()
 	}
 	return all
 }
 
-func newServer(t testing.TB, more string) *server {
+// newServer writes a server's configuration but does not start it. It skips the test if ZooKeeper is
+// not installed.
+func newServer(t testing.TB, extraConfig string) *server {
 	t.Helper()
 	testenv.NotShort(t, "starts a ZooKeeper")
 	if _, err := os.Stat(zooKeeperJar); err != nil {
@@ -83,7 +85,7 @@ func newServer(t testing.TB, more string) *server {
 	testenv.NeedProgram(t, "java")
 	s := &server{t: t, dir: t.TempDir(), port: freePort(t)}
 	// A session may be as short as two ticks.
-	conf := fmt.Sprintf("tickTime=250\ndataDir=%s/data\nclientPort=%d\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\nforceSync=no\n4lw.commands.whitelist=srvr\nmaxClientCnxns=0\n%s", s.dir, s.port, more)
+	conf := fmt.Sprintf("tickTime=250\ndataDir=%s/data\nclientPort=%d\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\nforceSync=no\n4lw.commands.whitelist=srvr\nmaxClientCnxns=0\n%s", s.dir, s.port, extraConfig)
 	if err := os.WriteFile(filepath.Join(s.dir, "zoo.cfg"), []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +101,7 @@ func (s *server) start() {
 	}
 	defer log.Close()
 	s.cmd = exec.Command("java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-cp", zooKeeperJar,
-		s.main, filepath.Join(s.dir, "zoo.cfg"))
+		s.mainClass, filepath.Join(s.dir, "zoo.cfg"))
 	s.cmd.Stdout, s.cmd.Stderr = log, log
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := s.cmd.Start(); err != nil {
@@ -112,8 +114,8 @@ func (s *server) start() {
 	}(s.cmd, s.done)
 }
 
-// serves waits until clients are served.
-func (s *server) serves() {
+// awaitServing waits until the server accepts clients, and fails the test if it exits.
+func (s *server) awaitServing() {
 	s.t.Helper()
 	testenv.Until(s.t, "ZooKeeper serves", func() bool {
 		select {
@@ -126,7 +128,7 @@ func (s *server) serves() {
 	})
 }
 
-// mode is what the server is: standalone, leader or follower; empty if it does
+// mode returns the server's role: standalone, leader or follower; empty if it does
 // not serve.
 func (s *server) mode() string {
 	c, err := net.Dial("tcp", s.addr())
@@ -142,9 +144,9 @@ func (s *server) mode() string {
 	return mode
 }
 
-// stop halts the server as it is, and resume lets it go on.
-func (s *server) stop()   { _ = s.cmd.Process.Signal(syscall.SIGSTOP) }
-func (s *server) resume() { _ = s.cmd.Process.Signal(syscall.SIGCONT) }
+// suspend freezes the server process until resume is called.
+func (s *server) suspend() { _ = s.cmd.Process.Signal(syscall.SIGSTOP) }
+func (s *server) resume()  { _ = s.cmd.Process.Signal(syscall.SIGCONT) }
 
 // kill ends the server as a crash would; start brings it back.
 func (s *server) kill() {
@@ -167,10 +169,10 @@ func freePort(t testing.TB) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-// raw is a client of the server that is not ours to judge.
-func (s *server) raw(t testing.TB) *zk.Conn {
+// rawClient returns a plain ZooKeeper client that bypasses the code under test.
+func (s *server) rawClient(t testing.TB) *zk.Conn {
 	t.Helper()
-	c, _, err := zk.Connect([]string{s.addr()}, 10*time.Second, zk.WithLogger(silent{}))
+	c, _, err := zk.Connect([]string{s.addr()}, 10*time.Second, zk.WithLogger(discardLogger{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,19 +180,19 @@ func (s *server) raw(t testing.TB) *zk.Conn {
 	return c
 }
 
-type silent struct{}
+type discardLogger struct{}
 
-func (silent) Printf(string, ...any) {}
+func (discardLogger) Printf(string, ...any) {}
 
-// proxy stands between a client and the server.
+// proxy is a TCP proxy that can stall or break the connections to a server.
 type proxy struct {
 	listener net.Listener
 	to       string
 
-	mu    sync.Mutex
-	conns map[net.Conn]struct{}
-	holes chan struct{} // closed: all flows; else whatever is sent waits
-	deaf  bool
+	mu          sync.Mutex
+	conns       map[net.Conn]struct{}
+	gate        chan struct{} // forwarding blocks until this channel is closed
+	partitioned bool
 }
 
 func startProxy(t testing.TB, to string) *proxy {
@@ -199,8 +201,8 @@ func startProxy(t testing.TB, to string) *proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &proxy{listener: l, to: to, conns: make(map[net.Conn]struct{}), holes: make(chan struct{})}
-	close(p.holes)
+	p := &proxy{listener: l, to: to, conns: make(map[net.Conn]struct{}), gate: make(chan struct{})}
+	close(p.gate)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {
@@ -232,23 +234,23 @@ func (p *proxy) serve(c net.Conn) {
 	p.conns[c], p.conns[s] = struct{}{}, struct{}{}
 	p.mu.Unlock()
 	var wg sync.WaitGroup
-	pass := func(from, to net.Conn) {
+	forward := func(from, to net.Conn) {
 		defer from.Close()
 		defer to.Close()
 		buf := make([]byte, 32<<10)
 		for {
 			n, err := from.Read(buf)
 			p.mu.Lock()
-			holes := p.holes
+			gate := p.gate
 			p.mu.Unlock()
-			<-holes
-			if _, failed := to.Write(buf[:n]); err != nil || failed != nil {
+			<-gate
+			if _, writeErr := to.Write(buf[:n]); err != nil || writeErr != nil {
 				return
 			}
 		}
 	}
-	wg.Go(func() { pass(c, s) })
-	wg.Go(func() { pass(s, c) })
+	wg.Go(func() { forward(c, s) })
+	wg.Go(func() { forward(s, c) })
 	wg.Wait()
 	p.mu.Lock()
 	delete(p.conns, c)
@@ -256,12 +258,12 @@ func (p *proxy) serve(c net.Conn) {
 	p.mu.Unlock()
 }
 
-// partition lets connections stand and nothing through.
+// partition stops forwarding data but keeps the connections open.
 func (p *proxy) partition() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.deaf {
-		p.deaf, p.holes = true, make(chan struct{})
+	if !p.partitioned {
+		p.partitioned, p.gate = true, make(chan struct{})
 	}
 }
 
@@ -269,9 +271,9 @@ func (p *proxy) partition() {
 func (p *proxy) heal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.deaf {
-		p.deaf = false
-		close(p.holes)
+	if p.partitioned {
+		p.partitioned = false
+		close(p.gate)
 	}
 }
 
@@ -284,13 +286,13 @@ func (p *proxy) cut() {
 	}
 }
 
-// testLog logs through t, and is silent once t is over.
+// testLog returns a logger that writes to the test's output.
 func testLog(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))
 }
 
-// python runs a script with Debian's Python, which has Debian's kazoo.
-func python(ctx context.Context, t testing.TB, script string, args ...string) string {
+// runPython runs a script with Debian's Python, which has Debian's kazoo.
+func runPython(ctx context.Context, t testing.TB, script string, args ...string) string {
 	t.Helper()
 	const interpreter = "/usr/bin/python3"
 	if err := exec.Command(interpreter, "-c", "import kazoo").Run(); err != nil {
@@ -306,7 +308,7 @@ func python(ctx context.Context, t testing.TB, script string, args ...string) st
 	return string(out)
 }
 
-// causeOf is why ctx ended, which it must have.
+// causeOf returns ctx's cause, and fails the test if ctx is not done.
 func causeOf(t testing.TB, ctx context.Context) error {
 	t.Helper()
 	err := context.Cause(ctx)

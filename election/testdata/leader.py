@@ -1,5 +1,7 @@
-"""Prints address and id of the leading master as clients in Python find it: the
-lowest of the children that begin as records do, read as JSON."""
+"""Prints the leading master's address and ID, and whether its znode is ephemeral.
+
+Like other Python clients, it reads the lowest-numbered json.info_ znode as JSON.
+"""
 import json
 import sys
 

@@ -1,5 +1,5 @@
-// Command mesosgo prints the address of each master that mesos-go's detector
-// tells of, "none" for none. Built without modules, against Debian's package.
+// Command mesosgo prints each leader that mesos-go's detector reports, or "none" if there is no
+// leader. TestMesosGo builds it in GOPATH mode against Debian's package.
 package main
 
 import (
