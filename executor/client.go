@@ -56,10 +56,10 @@ func New(cfg Config) (*Client, error) {
 		cfg: cfg,
 		log: cfg.Log.With("component", "executor", "executor", string(cfg.Executor)),
 		agent: &client.Server{Name: "agent", HTTP: &hc, Codec: encoding, Timeout: cfg.CallTimeout, Classes: map[int]error{
-			http.StatusNotFound:     ErrDisconnected, // an agent that has just started doesn't know its paths yet
+			http.StatusNotFound:     ErrDisconnected, // an agent that has just started has not registered its routes yet
 			http.StatusUnauthorized: errs.Conflict,
 		}},
-		url:      "http://" + cfg.Agent + path,
+		url:      "http://" + cfg.Agent + apiPath,
 		header:   header,
 		requests: make(chan *request),
 		ended:    make(chan struct{}),
@@ -70,15 +70,15 @@ func New(cfg Config) (*Client, error) {
 // Run keeps the executor subscribed and calls h for each event. It returns when
 //
 //   - the agent shuts the executor down, or refuses its subscription,
-//   - the agent is lost: away for longer than Config.RecoveryTimeout, or at all if the
-//     framework does not checkpoint,
+//   - the agent is lost: it has been unreachable for Config.RecoveryTimeout, or the
+//     connection fails and the framework does not checkpoint,
 //   - Stop was called and the agent has acknowledged every update,
-//   - ctx ends, or a function of h returns an error.
+//   - ctx ends, or a callback of h returns an error.
 //
-// Before it returns, Run waits for the function of h that is running and, after SHUTDOWN,
+// Before it returns, Run waits for the running callback to return and, after SHUTDOWN,
 // until the agent has acknowledged the last updates. It waits for at most nine tenths of the
-// grace period, because the agent destroys the container when the period is over. Run can be
-// called once.
+// grace period, because the agent destroys the container when the period is over. Run may be
+// called only once.
 //
 // Errors: nil after SHUTDOWN or Stop; the cause of ctx; *LostError; *RefusedError; the
 // error of h; errs.Conflict if Run was called before.
@@ -97,9 +97,9 @@ func (c *Client) Stop() { c.stopOnce.Do(func() { close(c.stop) }) }
 // Update reports the state of a task. It sends a copy of s with uuid, source and executor_id
 // filled in, and with the current time if timestamp is not set.
 //
-// After Update returned nil, the client repeats the status in every subscription until the
+// Once Update has returned nil, the client resends the status in every subscription until the
 // agent acknowledges it. While the executor is subscribed, Update waits for the agent's
-// answer; otherwise it returns at once. If Run was not called yet, Update waits for that.
+// answer; otherwise it returns at once. Update blocks until Run has been called.
 //
 // Errors: errs.Invalid if executors can't report this status; errs.Conflict after the
 // task's terminal update or after Run returned; ErrDisconnected if Run is about to
@@ -110,21 +110,21 @@ func (c *Client) Update(ctx context.Context, s *v1.TaskStatus) error {
 	if err != nil {
 		return err
 	}
-	if err := c.ask(ctx, req); err != nil {
+	if err := c.submit(ctx, req); err != nil {
 		return err
 	}
 	select {
 	case err := <-req.done:
 		return err
 	case <-ctx.Done():
-		return nil // Run has the status and repeats it
+		return nil // Run has taken the status and will keep sending it
 	}
 }
 
-// Message sends data to the scheduler. The message can be lost.
+// Message sends data to the scheduler. Delivery is not guaranteed.
 //
 // Errors: ErrDisconnected if the executor is not subscribed or the agent does not answer;
-// *RefusedError; errs.Conflict after Run returned; the cause of ctx, and then the message
+// *RefusedError; errs.Conflict after Run returned; the cause of ctx, in which case the message
 // may still arrive.
 func (c *Client) Message(ctx context.Context, data []byte) error {
 	req, err := c.request(&wire.Call{
@@ -134,7 +134,7 @@ func (c *Client) Message(ctx context.Context, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := c.ask(ctx, req); err != nil {
+	if err := c.submit(ctx, req); err != nil {
 		return err
 	}
 	select {
@@ -145,8 +145,8 @@ func (c *Client) Message(ctx context.Context, data []byte) error {
 	}
 }
 
-// ask passes a request to Run.
-func (c *Client) ask(ctx context.Context, req *request) error {
+// submit hands a request to Run's goroutine. It does not wait for the outcome.
+func (c *Client) submit(ctx context.Context, req *request) error {
 	select {
 	case c.requests <- req:
 		return nil

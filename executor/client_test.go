@@ -2,7 +2,7 @@ package executor_test
 
 // Goal: no update or task is lost or repeated when a stream breaks or an agent fails for a
 // while, and Run returns a clear error if the fault is permanent. Method: a fake agent on a
-// real socket. A script says what it does in each subscription.
+// real socket. Each function passed to newFakeAgent serves one SUBSCRIBE, in order.
 
 import (
 	"context"
@@ -23,6 +23,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestLifeOfAnExecutor checks the order of callbacks from subscription to shutdown, and the fields
+// that Update fills in.
 func TestLifeOfAnExecutor(t *testing.T) {
 	var running *v1.TaskStatus
 	a := newFakeAgent(t, func(s *subscription) {
@@ -70,15 +72,16 @@ func TestLifeOfAnExecutor(t *testing.T) {
 	if got := strings.Join(log, ", "); got != want {
 		t.Errorf("handler saw\n%s, want\n%s", got, want)
 	}
-	if len(running.GetUuid()) != 16 || running.GetSource() != v1.TaskStatus_SOURCE_EXECUTOR || running.GetExecutorId().GetValue() != "exec-1" ||
+	if len(running.GetUuid()) != 16 || running.GetSource() != v1.TaskStatus_SOURCE_EXECUTOR ||
+		running.GetExecutorId().GetValue() != "exec-1" ||
 		time.Since(time.Unix(int64(running.GetTimestamp()), 0)) > time.Minute {
 		t.Errorf("update %v lacks what the library fills in", running)
 	}
 }
 
-// sent lists the unacknowledged tasks and updates in a SUBSCRIBE. Example: "t1, t2 | t1
+// unacknowledged lists the tasks and updates in a SUBSCRIBE. Example: "t1, t2 | t1
 // TASK_RUNNING" for two tasks and an update of the first.
-func sent(call *wire.Call) string {
+func unacknowledged(call *wire.Call) string {
 	var tasks, updates []string
 	for _, t := range call.GetSubscribe().GetUnacknowledgedTasks() {
 		tasks = append(tasks, t.GetTaskId().GetValue())
@@ -89,8 +92,8 @@ func sent(call *wire.Call) string {
 	return strings.Join(tasks, ", ") + " | " + strings.Join(updates, ", ")
 }
 
-// TestResubscribes: a client that subscribes again sends the tasks and updates that are not
-// acknowledged, in their old order. If the agent repeats an event, the handler sees it once.
+// TestResubscribes checks that a new SUBSCRIBE carries the unacknowledged tasks and updates in their
+// original order, and that the handler sees a repeated event only once.
 func TestResubscribes(t *testing.T) {
 	var first []*v1.TaskStatus
 	a := newFakeAgent(t, func(s *subscription) {
@@ -101,14 +104,14 @@ func TestResubscribes(t *testing.T) {
 		s.Send(ackEvent(first[2]))
 	}, func(s *subscription) {
 		s.Send(subscribedEvent(), launchEvent("t1"), launchEvent("t3"))
-		var again []*v1.TaskStatus
+		var resent []*v1.TaskStatus
 		for _, u := range s.Call.GetSubscribe().GetUnacknowledgedUpdates() {
-			again = append(again, u.GetStatus())
+			resent = append(resent, u.GetStatus())
 			s.Send(ackEvent(u.GetStatus()), ackEvent(u.GetStatus()))
 		}
-		if len(again) == 3 && !slices.Equal([]string{string(first[0].GetUuid()), string(first[1].GetUuid()), string(first[3].GetUuid())},
-			[]string{string(again[0].GetUuid()), string(again[1].GetUuid()), string(again[2].GetUuid())}) {
-			t.Error("updates came again under other uuids or in another order")
+		if len(resent) == 3 && !slices.Equal([]string{string(first[0].GetUuid()), string(first[1].GetUuid()), string(first[3].GetUuid())},
+			[]string{string(resent[0].GetUuid()), string(resent[1].GetUuid()), string(resent[2].GetUuid())}) {
+			t.Error("updates were resent with different UUIDs or in a different order")
 		}
 	}, func(s *subscription) {
 		s.Send(subscribedEvent(), shutdownEvent())
@@ -136,23 +139,23 @@ func TestResubscribes(t *testing.T) {
 		t.Errorf("acknowledged %s", got)
 	}
 	for i, want := range []string{" | ", "t1, t2, t4 | t1 TASK_RUNNING, t2 TASK_RUNNING, t4 TASK_RUNNING", " | "} {
-		if got := sent(a.Subscribed()[i]); got != want {
+		if got := unacknowledged(a.Subscribed()[i]); got != want {
 			t.Errorf("SUBSCRIBE %d carried %q, want %q", i, got, want)
 		}
 	}
 }
 
-// TestUpdatesWhileAway: an update made without a stream is sent in the next SUBSCRIBE. One
-// made while the client waits for the answer to a SUBSCRIBE is sent right after it.
+// TestUpdatesWhileAway checks that an update made without a subscription is not lost. It is sent
+// right after the SUBSCRIBE in flight or, if that fails, as part of the next one.
 func TestUpdatesWhileAway(t *testing.T) {
-	down, busy, up := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	secondAttempt, send503, thirdAttempt := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	a := newFakeAgent(t, func(s *subscription) { s.Send(subscribedEvent(), launchEvent("t1")) },
 		func(s *subscription) {
-			close(down)
-			<-busy
+			close(secondAttempt)
+			<-send503
 			http.Error(s.W, "recovering", http.StatusServiceUnavailable)
 		}, func(s *subscription) {
-			close(up)
+			close(thirdAttempt)
 			s.Send(subscribedEvent())
 			if got := ack(s).GetState(); got != v1.TaskState_TASK_FINISHED {
 				t.Errorf("update %v, want TASK_FINISHED", got)
@@ -164,15 +167,15 @@ func TestUpdatesWhileAway(t *testing.T) {
 		})
 	c := newClient(t, a.Addr(), nil)
 	wait := start(t, c, executor.Handler{Launch: func(context.Context, *v1.TaskInfo) error { return nil }})
-	<-down
+	<-secondAttempt
 	if err := c.Message(t.Context(), nil); !errors.Is(err, executor.ErrDisconnected) || !errors.Is(err, errs.Unavailable) {
 		t.Errorf("Message = %v", err)
 	}
 	if err := c.Update(t.Context(), status("t1", v1.TaskState_TASK_RUNNING)); err != nil {
 		t.Errorf("Update = %v", err)
 	}
-	close(busy)
-	<-up
+	close(send503)
+	<-thirdAttempt
 	if err := c.Update(t.Context(), status("t1", v1.TaskState_TASK_FINISHED)); err != nil {
 		t.Errorf("Update = %v", err)
 	}
@@ -180,11 +183,12 @@ func TestUpdatesWhileAway(t *testing.T) {
 	if err := wait(); err != nil {
 		t.Errorf("Run = %v", err)
 	}
-	if got, want := sent(a.Subscribed()[2]), "t1 | t1 TASK_RUNNING"; got != want {
+	if got, want := unacknowledged(a.Subscribed()[2]), "t1 | t1 TASK_RUNNING"; got != want {
 		t.Errorf("SUBSCRIBE carried %q, want %q", got, want)
 	}
 }
 
+// TestReconnects checks that the client resubscribes after each kind of stream failure.
 func TestReconnects(t *testing.T) {
 	wrongExecutor := subscribedEvent()
 	wrongExecutor.Subscribed.ExecutorInfo.ExecutorId.Value = proto.String("other")
@@ -194,12 +198,12 @@ func TestReconnects(t *testing.T) {
 	}{
 		{"closed before SUBSCRIBED", func(*subscription) {}},
 		{"closed after SUBSCRIBED", func(s *subscription) { s.Send(subscribedEvent()) }},
-		{"cut in a record", func(s *subscription) { s.Send(subscribedEvent()); s.Raw("100\nabc") }},
+		{"truncated record", func(s *subscription) { s.Send(subscribedEvent()); s.Raw("100\nabc") }},
 		{"connection dropped", func(s *subscription) { s.Send(subscribedEvent()); panic(http.ErrAbortHandler) }},
 		{"garbage for a length", func(s *subscription) { s.Raw("<html>\n"); s.Hold() }},
 		{"garbage for a record", func(s *subscription) { s.Raw("3\n\xff\xff\xff"); s.Hold() }},
-		{"record beyond measure", func(s *subscription) { s.Raw("99999999999\n"); s.Hold() }},
-		{"event with half a task", func(s *subscription) {
+		{"oversized record", func(s *subscription) { s.Raw("99999999999\n"); s.Hold() }},
+		{"task without an ID", func(s *subscription) {
 			ev := launchEvent("t")
 			ev.Launch.Task.TaskId = nil
 			s.Send(subscribedEvent(), ev)
@@ -220,26 +224,26 @@ func TestReconnects(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			impatient := tc.name == "silence" || tc.name == "no SUBSCRIBED" // they may time out once more on a slow machine
+			shortTimeouts := tc.name == "silence" || tc.name == "no SUBSCRIBED" // they may time out once more on a slow machine
 			a := newFakeAgent(t, subscribedThenEnd, tc.fault, tc.fault, subscribeAndShutDown)
 			c := newClient(t, a.Addr(), func(cfg *executor.Config) {
-				if impatient {
+				if shortTimeouts {
 					cfg.Heartbeat, cfg.CallTimeout = 20*time.Millisecond, 60*time.Millisecond
 				}
 			})
-			up, down := 0, 0
+			subscribes, disconnects := 0, 0
 			err := start(t, c, executor.Handler{
-				Subscribed:   func(context.Context, *wire.Event_Subscribed) error { up++; return nil },
-				Disconnected: func(context.Context, error) error { down++; return nil },
+				Subscribed:   func(context.Context, *wire.Event_Subscribed) error { subscribes++; return nil },
+				Disconnected: func(context.Context, error) error { disconnects++; return nil },
 			})()
 			if err != nil {
 				t.Fatalf("Run = %v", err)
 			}
-			if n := len(a.Subscribed()); n < 4 || n > 4 && !impatient {
+			if n := len(a.Subscribed()); n < 4 || n > 4 && !shortTimeouts {
 				t.Errorf("%d subscriptions, want 4", n)
 			}
-			if up < 2 || down != up-1 {
-				t.Errorf("%d times subscribed, %d disconnected; the last stream ends with SHUTDOWN", up, down)
+			if subscribes < 2 || disconnects != subscribes-1 {
+				t.Errorf("%d times subscribed, %d disconnected; the last stream ends with SHUTDOWN", subscribes, disconnects)
 			}
 		})
 	}
@@ -247,8 +251,8 @@ func TestReconnects(t *testing.T) {
 
 func subscribedThenEnd(s *subscription) { s.Send(subscribedEvent()) }
 
-// TestRecoveringAgent: an agent that answers 503 is not lost. The executor keeps trying, even
-// if it would have to end with its agent.
+// TestRecoveringAgent checks that the client retries while the agent answers 503, even if the
+// framework does not checkpoint.
 func TestRecoveringAgent(t *testing.T) {
 	busy := func(s *subscription) { http.Error(s.W, "recovering", http.StatusServiceUnavailable) }
 	a := newFakeAgent(t, busy, busy, busy, subscribeAndShutDown)
@@ -258,48 +262,51 @@ func TestRecoveringAgent(t *testing.T) {
 	}
 }
 
+// TestLostAgent checks that Run calls Shutdown and returns a LostError if the agent is unreachable:
+// after the recovery timeout with checkpointing, and immediately without.
 func TestLostAgent(t *testing.T) {
 	for _, tc := range []struct {
-		name       string
-		checkpoint bool
-		seen       bool // the executor was subscribed before
-		says       string
+		name          string
+		checkpoint    bool
+		wasSubscribed bool // the executor was subscribed before
+		wantText      string
 	}{
-		{"outlived", true, true, "has been away for 60ms"},
-		{"outlived, never seen", true, false, "has been away for 60ms"},
-		{"not outlived", false, true, "is lost and the framework does not checkpoint"},
-		{"not outlived, never seen", false, false, "is lost and the framework does not checkpoint"},
+		{"checkpointing", true, true, "has been away for 60ms"},
+		{"checkpointing, never subscribed", true, false, "has been away for 60ms"},
+		{"no checkpointing", false, true, "is lost and the framework does not checkpoint"},
+		{"no checkpointing, never subscribed", false, false, "is lost and the framework does not checkpoint"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			addr := clienttest.UnusedAddr(t)
 			var a *fakeAgent
-			if tc.seen {
+			if tc.wasSubscribed {
 				a = newFakeAgent(t, subscribeAndHold)
 				addr = a.Addr()
 			}
 			c := newClient(t, addr, func(cfg *executor.Config) {
 				cfg.Checkpoint, cfg.RecoveryTimeout = tc.checkpoint, 60*time.Millisecond
 			})
-			down := false
+			shutDown := false
 			err := start(t, c, executor.Handler{
 				Subscribed: func(context.Context, *wire.Event_Subscribed) error { go a.Die(); return nil },
 				Shutdown: func(ctx context.Context) error {
-					down = true
+					shutDown = true
 					return c.Update(ctx, status("t1", v1.TaskState_TASK_KILLED)) // the agent is gone, so this is not sent
 				},
 			})()
 			var lost *executor.LostError
-			if !errors.As(err, &lost) || !errors.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), tc.says) || !strings.Contains(err.Error(), addr) {
+			if !errors.As(err, &lost) || !errors.Is(err, errs.Unavailable) ||
+				!strings.Contains(err.Error(), tc.wantText) || !strings.Contains(err.Error(), addr) {
 				t.Errorf("Run = %v", err)
 			}
-			if !down {
+			if !shutDown {
 				t.Error("handler was not asked to shut down")
 			}
 		})
 	}
 }
 
-// TestLostWhileRecovering: an agent that answers 503 for too long counts as lost.
+// TestLostWhileRecovering checks that an agent that answers 503 for too long counts as lost.
 func TestLostWhileRecovering(t *testing.T) {
 	a := newFakeAgent(t, func(s *subscription) { http.Error(s.W, "recovering", http.StatusServiceUnavailable) })
 	c := newClient(t, a.Addr(), func(cfg *executor.Config) { cfg.RecoveryTimeout = 30 * time.Millisecond })
@@ -310,21 +317,24 @@ func TestLostWhileRecovering(t *testing.T) {
 	}
 }
 
+// TestRefusalEndsRun checks that a rejected SUBSCRIBE triggers Shutdown, and that Run returns a
+// RefusedError of the right class.
 func TestRefusalEndsRun(t *testing.T) {
 	for code, class := range map[int]error{
 		http.StatusBadRequest: errs.Invalid, http.StatusTemporaryRedirect: errs.Invalid, http.StatusUnauthorized: errs.Conflict,
 		http.StatusForbidden: errs.Conflict, http.StatusNotImplemented: errs.Unsupported,
 	} {
 		a := newFakeAgent(t, func(s *subscription) { http.Error(s.W, "unknown framework", code) })
-		down := false
-		err := start(t, newClient(t, a.Addr(), nil), executor.Handler{Shutdown: func(context.Context) error { down = true; return nil }})()
+		shutDown := false
+		err := start(t, newClient(t, a.Addr(), nil), executor.Handler{Shutdown: func(context.Context) error { shutDown = true; return nil }})()
 		var refusal *executor.RefusedError
-		if !errors.As(err, &refusal) || refusal.Status != code || refusal.Message != "unknown framework" || !errors.Is(err, class) || !down {
-			t.Errorf("%d: Run = %v, shut down: %v", code, err, down)
+		if !errors.As(err, &refusal) || refusal.Status != code || refusal.Message != "unknown framework" || !errors.Is(err, class) || !shutDown {
+			t.Errorf("%d: Run = %v, shut down: %v", code, err, shutDown)
 		}
 	}
 }
 
+// TestShutdown checks that Run returns after a SHUTDOWN event, even if a callback fails or hangs.
 func TestShutdown(t *testing.T) {
 	t.Run("last updates are acknowledged", func(t *testing.T) {
 		a := newFakeAgent(t, func(s *subscription) {
@@ -361,7 +371,7 @@ func TestShutdown(t *testing.T) {
 			t.Errorf("Run = %v", err)
 		}
 	})
-	t.Run("stream ends with it", func(t *testing.T) {
+	t.Run("stream ends after SHUTDOWN", func(t *testing.T) {
 		a := newFakeAgent(t, func(s *subscription) { s.Send(subscribedEvent(), shutdownEvent()) })
 		if err := start(t, newClient(t, a.Addr(), nil), executor.Handler{})(); err != nil || len(a.Subscribed()) != 1 {
 			t.Errorf("Run = %v after %d subscriptions", err, len(a.Subscribed()))
@@ -387,6 +397,8 @@ func TestShutdown(t *testing.T) {
 	}
 }
 
+// TestStopWaitsForAcknowledgements checks that after Stop, Run waits until the last update is
+// acknowledged, even if that requires a new subscription.
 func TestStopWaitsForAcknowledgements(t *testing.T) {
 	stopped := make(chan struct{})
 	a := newFakeAgent(t, func(s *subscription) {
@@ -413,18 +425,21 @@ func TestStopWaitsForAcknowledgements(t *testing.T) {
 	}
 }
 
+// TestHandlerErrorEndsRun checks that Run returns a callback's error without calling Shutdown.
 func TestHandlerErrorEndsRun(t *testing.T) {
 	a := newFakeAgent(t, subscribeAndHold)
 	want := errors.New("enough")
 	err := start(t, newClient(t, a.Addr(), nil), executor.Handler{
 		Subscribed: func(context.Context, *wire.Event_Subscribed) error { return want },
-		Shutdown:   func(context.Context) error { t.Error("shut down by whom?"); return nil },
+		Shutdown:   func(context.Context) error { t.Error("unexpected call of Shutdown"); return nil },
 	})()
 	if !errors.Is(err, want) {
 		t.Errorf("Run = %v, want %v", err, want)
 	}
 }
 
+// TestContextEndsRun checks that Run returns the cause of its canceled context, and that the client
+// can't be used afterwards.
 func TestContextEndsRun(t *testing.T) {
 	a := newFakeAgent(t, subscribeAndHold)
 	c := newClient(t, a.Addr(), nil)
@@ -446,16 +461,18 @@ func TestContextEndsRun(t *testing.T) {
 	}
 }
 
+// TestUpdateRefuses checks that Update rejects invalid statuses, and respects its context while it
+// waits for Run.
 func TestUpdateRefuses(t *testing.T) {
 	c := newClient(t, "127.0.0.1:5051", nil)
 	for name, s := range map[string]*v1.TaskStatus{
-		"nothing":   nil,
-		"no task":   {State: v1.TaskState_TASK_RUNNING.Enum()},
-		"bad task":  status("../t", v1.TaskState_TASK_RUNNING),
-		"no state":  {TaskId: status("t", 0).TaskId},
-		"staging":   status("t", v1.TaskState_TASK_STAGING),
-		"no such":   status("t", 99),
-		"half of a": {TaskId: status("t", 0).TaskId, State: v1.TaskState_TASK_RUNNING.Enum(), UnreachableTime: &v1.TimeInfo{}},
+		"nothing":          nil,
+		"no task":          {State: v1.TaskState_TASK_RUNNING.Enum()},
+		"bad task":         status("../t", v1.TaskState_TASK_RUNNING),
+		"no state":         {TaskId: status("t", 0).TaskId},
+		"staging":          status("t", v1.TaskState_TASK_STAGING),
+		"unknown state":    status("t", 99),
+		"incomplete field": {TaskId: status("t", 0).TaskId, State: v1.TaskState_TASK_RUNNING.Enum(), UnreachableTime: &v1.TimeInfo{}},
 	} {
 		if err := c.Update(t.Context(), s); !errors.Is(err, errs.Invalid) {
 			t.Errorf("%s: Update = %v", name, err)
@@ -468,18 +485,22 @@ func TestUpdateRefuses(t *testing.T) {
 	}
 }
 
-// TestRefusedUpdates: if the agent answers 400 to an update, Update returns the error and the
-// update is not sent again. After other errors, the client subscribes again and repeats it.
+// TestRefusedUpdates checks that an update rejected with 400 fails and is not resent. After other
+// errors, the client resubscribes and resends the update.
 func TestRefusedUpdates(t *testing.T) {
-	for code, want := range map[int]string{http.StatusBadRequest: "t1 | ", http.StatusForbidden: "t1 | t1 TASK_RUNNING", http.StatusServiceUnavailable: "t1 | t1 TASK_RUNNING"} {
-		again := make(chan struct{})
+	for code, want := range map[int]string{
+		http.StatusBadRequest:         "t1 | ",
+		http.StatusForbidden:          "t1 | t1 TASK_RUNNING",
+		http.StatusServiceUnavailable: "t1 | t1 TASK_RUNNING",
+	} {
+		endStream := make(chan struct{})
 		a := newFakeAgent(t, func(s *subscription) {
 			s.Send(subscribedEvent(), launchEvent("t1"))
-			<-again
+			<-endStream
 		}, subscribeAndHold)
 		a.Refuse(func(*wire.Call) (int, string) { return code, "not this" })
 		c := newClient(t, a.Addr(), nil)
-		told := errors.New("told")
+		errResubscribed := errors.New("resubscribed")
 		err := start(t, c, executor.Handler{
 			Launch: func(ctx context.Context, _ *v1.TaskInfo) error {
 				err := c.Update(ctx, status("t1", v1.TaskState_TASK_RUNNING))
@@ -487,27 +508,27 @@ func TestRefusedUpdates(t *testing.T) {
 				if final := code == http.StatusBadRequest; final != errors.As(err, &refusal) {
 					t.Errorf("%d: Update = %v", code, err)
 				}
-				close(again)
+				close(endStream)
 				return nil
 			},
 			Subscribed: func(context.Context, *wire.Event_Subscribed) error {
 				if len(a.Subscribed()) == 1 {
 					return nil
 				}
-				return told
+				return errResubscribed
 			},
 		})()
-		if !errors.Is(err, told) {
+		if !errors.Is(err, errResubscribed) {
 			t.Fatalf("%d: Run = %v", code, err)
 		}
-		if got := sent(a.Subscribed()[1]); got != want {
+		if got := unacknowledged(a.Subscribed()[1]); got != want {
 			t.Errorf("%d: SUBSCRIBE carried %q, want %q", code, got, want)
 		}
 	}
 }
 
-// TestUnhandledLaunches: if the handler has no function for launches, the client reports
-// TASK_ERROR for each task, so that none stays in TASK_STAGING.
+// TestUnhandledLaunches checks that without launch callbacks the client reports TASK_ERROR for each
+// task, so that none stays in TASK_STAGING.
 func TestUnhandledLaunches(t *testing.T) {
 	a := newFakeAgent(t, func(s *subscription) {
 		s.Send(subscribedEvent(), launchEvent("t1"), groupEvent("t2", "t3"))
@@ -524,7 +545,7 @@ func TestUnhandledLaunches(t *testing.T) {
 	}
 }
 
-// TestEventsOutOfPlace: the client ignores invalid events, and handles those after them.
+// TestEventsOutOfPlace checks that the client skips invalid events and handles later ones.
 func TestEventsOutOfPlace(t *testing.T) {
 	a := newFakeAgent(t, func(s *subscription) {
 		s.Send(subscribedEvent())
@@ -566,6 +587,7 @@ func TestEventsOutOfPlace(t *testing.T) {
 	}
 }
 
+// TestLargeFrame checks that a 20 MiB event is delivered.
 func TestLargeFrame(t *testing.T) {
 	const size = 20 << 20
 	a := newFakeAgent(t, func(s *subscription) {
@@ -584,7 +606,8 @@ func TestLargeFrame(t *testing.T) {
 	}
 }
 
-// TestManyEvents: while a slow handler holds up the events, the client still sends updates.
+// TestManyEvents checks that a burst of three times maxWaiting events is delivered completely, and
+// that a callback can call Update during the burst.
 func TestManyEvents(t *testing.T) {
 	const events = 3000
 	a := newFakeAgent(t, func(s *subscription) {
@@ -612,7 +635,7 @@ func TestManyEvents(t *testing.T) {
 	}
 }
 
-// TestHeartbeats: the client sends heartbeats, and goes on if the agent does not support them.
+// TestHeartbeats checks that the client keeps sending heartbeats even if the agent rejects them.
 func TestHeartbeats(t *testing.T) {
 	beats := make(chan struct{}, 100)
 	a := newFakeAgent(t, func(s *subscription) {

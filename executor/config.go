@@ -19,7 +19,7 @@ import (
 )
 
 // Config describes an executor and its agent. FromEnv fills it in from the environment
-// that the agent made. Agent, Framework and Executor are required; durations that are
+// that the agent sets. Agent, Framework and Executor are required; durations that are
 // zero have the defaults named in their comments.
 type Config struct {
 	Agent     string          // the agent's address, host:port
@@ -38,11 +38,11 @@ type Config struct {
 	ShutdownGracePeriod    time.Duration // time from SHUTDOWN until the agent destroys the container; default: 5s
 
 	Token string // authenticates the executor to the agent; may be empty
-	// TLS makes the default of HTTP use TLS. If it is nil, calls are not encrypted. Agents accept that,
-	// because the calls never leave the machine.
+	// TLS configures the default HTTP client. If it is nil, calls are not encrypted, which agents
+	// accept because the calls never leave the machine.
 	TLS *tls.Config
 
-	HTTP *http.Client // default: a client without proxy and without a timeout for whole exchanges
+	HTTP *http.Client // default: a client with no proxy and no overall request timeout
 	Log  *slog.Logger // default: no log
 
 	CallTimeout time.Duration // how long an answer to a call may take; default: 30s
@@ -52,21 +52,21 @@ type Config struct {
 
 // Environment variables that an agent sets.
 const (
-	envAgent     = "MESOS_AGENT_ENDPOINT"
-	envFramework = "MESOS_FRAMEWORK_ID"
-	envExecutor  = "MESOS_EXECUTOR_ID"
-	envDirectory = "MESOS_DIRECTORY"
-	envSandbox   = "MESOS_SANDBOX"
-	envCheck     = "MESOS_CHECKPOINT"
-	envRecovery  = "MESOS_RECOVERY_TIMEOUT"
-	envBackoff   = "MESOS_SUBSCRIPTION_BACKOFF_MAX"
-	envGrace     = "MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD"
-	envToken     = "MESOS_EXECUTOR_AUTHENTICATION_TOKEN"
+	envAgent      = "MESOS_AGENT_ENDPOINT"
+	envFramework  = "MESOS_FRAMEWORK_ID"
+	envExecutor   = "MESOS_EXECUTOR_ID"
+	envDirectory  = "MESOS_DIRECTORY"
+	envSandbox    = "MESOS_SANDBOX"
+	envCheckpoint = "MESOS_CHECKPOINT"
+	envRecovery   = "MESOS_RECOVERY_TIMEOUT"
+	envBackoff    = "MESOS_SUBSCRIPTION_BACKOFF_MAX"
+	envGrace      = "MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD"
+	envToken      = "MESOS_EXECUTOR_AUTHENTICATION_TOKEN"
 )
 
-// FromEnv returns the configuration that the agent passed in environment variables, with TLS as
-// LIBPROCESS_SSL_* describe it. It removes the token from the environment, so that tasks don't
-// inherit it: call it once.
+// FromEnv returns the configuration that the agent passed in environment variables, including the
+// TLS settings in LIBPROCESS_SSL_*. Call it only once, because it removes the token from the
+// environment so that tasks don't inherit it.
 //
 // Errors: errs.Invalid, naming each variable that is wrong.
 func FromEnv() (Config, error) {
@@ -74,28 +74,28 @@ func FromEnv() (Config, error) {
 	return cfg, errors.Join(err, os.Unsetenv(envToken))
 }
 
-func fromEnv(get func(string) string) (Config, error) {
-	secure, err := client.TLSFromEnv(get)
+func fromEnv(getenv func(string) string) (Config, error) {
+	tlsConfig, err := client.TLSFromEnv(getenv)
 	cfg := Config{
-		TLS:       secure,
-		Agent:     get(envAgent),
-		Framework: ids.FrameworkID(get(envFramework)),
-		Executor:  ids.ExecutorID(get(envExecutor)),
-		Directory: get(envDirectory),
-		Sandbox:   get(envSandbox),
-		Token:     get(envToken),
+		TLS:       tlsConfig,
+		Agent:     getenv(envAgent),
+		Framework: ids.FrameworkID(getenv(envFramework)),
+		Executor:  ids.ExecutorID(getenv(envExecutor)),
+		Directory: getenv(envDirectory),
+		Sandbox:   getenv(envSandbox),
+		Token:     getenv(envToken),
 	}
 	problems := []error{
 		err,
-		named(envAgent, checkEndpoint(cfg.Agent)),
-		named(envFramework, ids.Validate("framework", string(cfg.Framework))),
-		named(envExecutor, ids.Validate("executor", string(cfg.Executor))),
-		named(envToken, checkToken(cfg.Token)),
+		wrapEnvError(envAgent, checkEndpoint(cfg.Agent)),
+		wrapEnvError(envFramework, ids.Validate("framework", string(cfg.Framework))),
+		wrapEnvError(envExecutor, ids.Validate("executor", string(cfg.Executor))),
+		wrapEnvError(envToken, checkToken(cfg.Token)),
 	}
-	if v := get(envCheck); v != "" {
+	if v := getenv(envCheckpoint); v != "" {
 		b, err := strconv.ParseBool(v)
 		if err != nil {
-			problems = append(problems, fmt.Errorf("%s: %q is neither 1 nor 0: %w", envCheck, v, errs.Invalid))
+			problems = append(problems, fmt.Errorf("%s: %q is neither 1 nor 0: %w", envCheckpoint, v, errs.Invalid))
 		}
 		cfg.Checkpoint = b
 	}
@@ -104,16 +104,16 @@ func fromEnv(get func(string) string) (Config, error) {
 		envBackoff:  &cfg.SubscriptionBackoffMax,
 		envGrace:    &cfg.ShutdownGracePeriod,
 	} {
-		v := get(name)
+		v := getenv(name)
 		if v == "" {
 			continue
 		}
-		read, err := flags.ParseDuration(v)
-		if err == nil && read < 0 {
+		parsed, err := flags.ParseDuration(v)
+		if err == nil && parsed < 0 {
 			err = fmt.Errorf("%q is below zero: %w", v, errs.Invalid)
 		}
-		problems = append(problems, named(name, err))
-		*d = max(read, 1) // zero would mean the default
+		problems = append(problems, wrapEnvError(name, err))
+		*d = max(parsed, 1) // use 1ns for zero, which setDefaults would replace
 	}
 	if err := errors.Join(problems...); err != nil {
 		return Config{}, err
@@ -121,8 +121,8 @@ func fromEnv(get func(string) string) (Config, error) {
 	return cfg, nil
 }
 
-// named adds the name of the variable to err, unless err is nil.
-func named(variable string, err error) error {
+// wrapEnvError adds the name of the variable to err, unless err is nil.
+func wrapEnvError(variable string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -158,7 +158,7 @@ func (c *Config) check() error {
 
 // setDefaults fills in what the caller left out.
 func (c *Config) setDefaults() {
-	for d, unset := range map[*time.Duration]time.Duration{
+	for d, defaultValue := range map[*time.Duration]time.Duration{
 		&c.RecoveryTimeout:        15 * time.Minute,
 		&c.SubscriptionBackoffMax: 2 * time.Second,
 		&c.ShutdownGracePeriod:    5 * time.Second,
@@ -167,7 +167,7 @@ func (c *Config) setDefaults() {
 		&c.Heartbeat:              30 * time.Minute,
 	} {
 		if *d <= 0 {
-			*d = unset
+			*d = defaultValue
 		}
 	}
 	c.MinBackoff = min(c.MinBackoff, c.SubscriptionBackoffMax)

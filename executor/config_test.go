@@ -1,7 +1,7 @@
 package executor
 
-// Goal: what an agent of Mesos or mezzo sets is read, and what is wrong is
-// named. Method: a table over one good environment.
+// Goal: the environment that a Mesos or mezzo agent sets is parsed correctly, and errors name the
+// invalid variable. Method: each case changes one variable of a valid environment.
 
 import (
 	"errors"
@@ -19,10 +19,11 @@ import (
 func goodEnv() map[string]string {
 	return map[string]string{
 		envAgent: "10.0.0.1:5051", envFramework: "m-0001", envExecutor: "e", envDirectory: "/var/lib/x", envSandbox: "/mnt/mesos/sandbox",
-		envCheck: "1", envRecovery: "15mins", envBackoff: "2secs", envGrace: "5secs", envToken: "a.b-c",
+		envCheckpoint: "1", envRecovery: "15mins", envBackoff: "2secs", envGrace: "5secs", envToken: "a.b-c",
 	}
 }
 
+// TestFromEnv checks that each variable ends up in the right Config field.
 func TestFromEnv(t *testing.T) {
 	got, err := fromEnv(func(name string) string { return goodEnv()[name] })
 	if err != nil {
@@ -38,8 +39,9 @@ func TestFromEnv(t *testing.T) {
 	}
 }
 
+// TestFromEnvRefuses checks the errors for invalid and missing variables.
 func TestFromEnvRefuses(t *testing.T) {
-	for _, tc := range []struct{ name, value, says string }{
+	for _, tc := range []struct{ name, value, wantText string }{
 		{envAgent, "", `MESOS_AGENT_ENDPOINT: agent "" is not host:port: invalid`},
 		{envAgent, "10.0.0.1", "is not host:port"},
 		{envAgent, ":5051", "is not host:port"},
@@ -47,7 +49,7 @@ func TestFromEnvRefuses(t *testing.T) {
 		{envAgent, "h/x?:1", "is not host:port"},
 		{envFramework, "", "MESOS_FRAMEWORK_ID: framework id is empty"},
 		{envExecutor, "../x", "MESOS_EXECUTOR_ID: executor id"},
-		{envCheck, "perhaps", `MESOS_CHECKPOINT: "perhaps" is neither 1 nor 0`},
+		{envCheckpoint, "perhaps", `MESOS_CHECKPOINT: "perhaps" is neither 1 nor 0`},
 		{envRecovery, "soon", "MESOS_RECOVERY_TIMEOUT: want a time"},
 		{envBackoff, "-2secs", `MESOS_SUBSCRIPTION_BACKOFF_MAX: "-2secs" is below zero`},
 		{envGrace, "5", "MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD: want a time"},
@@ -56,8 +58,8 @@ func TestFromEnvRefuses(t *testing.T) {
 		env := maps.Clone(goodEnv())
 		env[tc.name] = tc.value
 		_, err := fromEnv(func(name string) string { return env[name] })
-		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), tc.says) {
-			t.Errorf("%s=%q: error %v, want %q", tc.name, tc.value, err, tc.says)
+		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), tc.wantText) {
+			t.Errorf("%s=%q: error %v, want %q", tc.name, tc.value, err, tc.wantText)
 		}
 	}
 	_, err := fromEnv(func(string) string { return "" })
@@ -68,6 +70,7 @@ func TestFromEnvRefuses(t *testing.T) {
 	}
 }
 
+// TestDefaults checks that unset durations get their defaults and an explicit zero does not.
 func TestDefaults(t *testing.T) {
 	cfg, err := fromEnv(func(name string) string {
 		return map[string]string{envAgent: "[::1]:5051", envFramework: "f", envExecutor: "e", envGrace: "0ns"}[name]
@@ -80,11 +83,12 @@ func TestDefaults(t *testing.T) {
 		t.Errorf("defaults %+v", cfg)
 	}
 	if cfg.ShutdownGracePeriod != 1 {
-		t.Errorf("no grace became %v", cfg.ShutdownGracePeriod)
+		t.Errorf("a grace period of zero became %v, want 1ns", cfg.ShutdownGracePeriod)
 	}
 }
 
-// TestTokenIsNotInherited: tasks see the environment of their executor.
+// TestTokenIsNotInherited checks that FromEnv removes the token from the environment, which tasks
+// would inherit.
 func TestTokenIsNotInherited(t *testing.T) {
 	for name, value := range goodEnv() {
 		t.Setenv(name, value)
@@ -93,11 +97,12 @@ func TestTokenIsNotInherited(t *testing.T) {
 	if err != nil || cfg.Token != "a.b-c" {
 		t.Errorf("token %q, %v", cfg.Token, err)
 	}
-	if _, there := os.LookupEnv(envToken); there {
+	if _, found := os.LookupEnv(envToken); found {
 		t.Error("token is still in the environment")
 	}
 }
 
+// TestNewRefuses checks that New rejects an incomplete Config and a malformed token.
 func TestNewRefuses(t *testing.T) {
 	for _, cfg := range []Config{{}, {Agent: "h:1", Framework: "f"}, {Agent: "h:1", Framework: "f", Executor: "e", Token: "a b"}} {
 		if _, err := New(cfg); !errors.Is(err, errs.Invalid) {

@@ -4,7 +4,7 @@
 // An executor is a program of a framework. The agent starts it and sends it tasks to
 // run. FromEnv reads the configuration that the agent passed, and a Client connects the
 // executor to the agent. Run subscribes, passes the agent's events to a Handler, and
-// subscribes again when the stream breaks or falls silent:
+// subscribes again when the stream breaks or its heartbeats stop:
 //
 //	           stream broken, silent, 503
 //	    ┌───────────────────────────────────────┐
@@ -19,16 +19,16 @@
 //
 //  1. A Handler's functions are called one at a time, in the order of the
 //     events.
-//  2. After Update returned nil, the client sends the status until the agent
+//  2. Once Update has returned nil, the client sends the status until the agent
 //     acknowledges it, in the order of the calls of Update. For this, each
 //     SUBSCRIBE carries all unacknowledged updates, and the tasks without an
 //     acknowledged update. This ends when Run returns.
 //  3. A task is launched once, even if the agent repeats the launch.
 //
-// Goroutines: the one of Run owns all state. Three others read the stream, make the
-// current call and run the current function of the Handler. They communicate with Run
-// through channels only. So the methods of Client may be called from any goroutine,
-// also from a Handler's functions.
+// Goroutines: Run's goroutine owns all state. Three others read the stream, make the
+// current call and run the current Handler callback. They communicate with Run only
+// through channels, so the methods of Client may be called from any goroutine,
+// including from a Handler's functions.
 //
 // The type pending decides what is sent again. It is pure. The rest is a shell: it does
 // I/O and uses the clock.

@@ -8,24 +8,23 @@ import (
 	"mezzo/internal/errs"
 )
 
-// ErrDisconnected is the class of errors that may not happen again after a new
-// subscription: there is no stream, no agent answers, or the agent is still recovering.
+// ErrDisconnected is the class of transient errors that a new subscription may resolve: there is no
+// stream, the agent does not answer, or the agent is still recovering.
 var ErrDisconnected = client.ErrDisconnected
 
-// RefusedError reports that the agent answered a call with an error status. It has the
+// RefusedError reports that the agent answered a call with an error status. It contains the
 // type of the Call, the HTTP Status and the agent's Message.
 type RefusedError = client.RefusedError
 
 var (
-	errOver  = fmt.Errorf("subscription was given up: %w", ErrDisconnected)
-	errEnded = fmt.Errorf("executor has ended: %w", errs.Conflict)
+	errSessionDropped = fmt.Errorf("subscription was given up: %w", ErrDisconnected)
+	errEnded          = fmt.Errorf("executor has ended: %w", errs.Conflict)
 )
 
-// LostError ends Run because the agent was away for longer than the executor may live
-// without one.
+// LostError is returned by Run when the executor gives up waiting for an unreachable agent.
 type LostError struct {
 	Agent string        // host:port
-	Away  time.Duration // zero if the framework doesn't checkpoint: then Run does not wait
+	Away  time.Duration // how long Run waited; zero if the framework doesn't checkpoint
 	Cause error         // why the last attempt to subscribe failed
 }
 

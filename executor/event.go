@@ -9,9 +9,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// checkEvent checks what decoding an event doesn't: that the field for its type is set,
-// and that IDs are valid. Executors may use IDs as file names, so an invalid ID could
-// lead out of the sandbox.
+// checkEvent validates a decoded event from the agent: the field for its type must be set, and its
+// IDs must be valid. Executors may use IDs as file names, so an invalid ID could allow path
+// traversal out of the sandbox.
 //
 // Errors: errs.Invalid.
 func (c *Client) checkEvent(ev *wire.Event) error {

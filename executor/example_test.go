@@ -12,7 +12,7 @@ import (
 	"mezzo/executor"
 )
 
-// A whole executor: it runs the command of each task by the shell.
+// This example is a complete executor that runs each task's command in a shell.
 func Example() {
 	cfg, err := executor.FromEnv()
 	if err != nil {
@@ -27,19 +27,19 @@ func Example() {
 	var tasks sync.WaitGroup
 	err = c.Run(context.Background(), executor.Handler{
 		Launch: func(ctx context.Context, t *v1.TaskInfo) error {
-			life, kill := context.WithCancel(ctx)
+			taskCtx, kill := context.WithCancel(ctx)
 			running.Store(t.GetTaskId().GetValue(), kill)
 			tasks.Go(func() {
-				tell := func(s v1.TaskState) { _ = c.Update(ctx, &v1.TaskStatus{TaskId: t.GetTaskId(), State: &s}) }
-				tell(v1.TaskState_TASK_RUNNING)
-				err := exec.CommandContext(life, "sh", "-c", t.GetCommand().GetValue()).Run()
+				report := func(s v1.TaskState) { _ = c.Update(ctx, &v1.TaskStatus{TaskId: t.GetTaskId(), State: &s}) }
+				report(v1.TaskState_TASK_RUNNING)
+				err := exec.CommandContext(taskCtx, "sh", "-c", t.GetCommand().GetValue()).Run()
 				switch {
-				case life.Err() != nil:
-					tell(v1.TaskState_TASK_KILLED)
+				case taskCtx.Err() != nil:
+					report(v1.TaskState_TASK_KILLED)
 				case err != nil:
-					tell(v1.TaskState_TASK_FAILED)
+					report(v1.TaskState_TASK_FAILED)
 				default:
-					tell(v1.TaskState_TASK_FINISHED)
+					report(v1.TaskState_TASK_FINISHED)
 				}
 			})
 			return nil

@@ -17,12 +17,14 @@ import (
 	"mezzo/executor"
 )
 
-// fakeAgent plays an agent.
+// fakeAgent is a scripted executor API server, and subscription is one of its event streams.
 type (
 	fakeAgent    = clienttest.Server[*wire.Call, wire.Call_Type]
 	subscription = clienttest.Stream[*wire.Call, wire.Call_Type]
 )
 
+// newFakeAgent starts an agent that serves each SUBSCRIBE with the next function of script. It
+// checks the IDs and headers of every call.
 func newFakeAgent(t *testing.T, script ...func(*subscription)) *fakeAgent {
 	a := clienttest.New(t, "/api/v1/executor", func() *wire.Call { return &wire.Call{} }, script...)
 	a.Check = func(r *http.Request, call *wire.Call) error {
@@ -88,12 +90,13 @@ func subscribeAndHold(s *subscription) {
 	s.Hold()
 }
 
-// subscribeAndShutDown is the script of an agent that has had enough.
+// subscribeAndShutDown is the script of an agent that sends SHUTDOWN right after SUBSCRIBED.
 func subscribeAndShutDown(s *subscription) {
 	s.Send(subscribedEvent(), shutdownEvent())
 	s.Hold()
 }
 
+// newClient returns a client with short backoffs. If change is not nil, it adjusts the Config.
 func newClient(t *testing.T, addr string, change func(*executor.Config)) *executor.Client {
 	t.Helper()
 	cfg := executor.Config{
@@ -110,13 +113,13 @@ func newClient(t *testing.T, addr string, change func(*executor.Config)) *execut
 	return c
 }
 
-// start runs c in the background. The returned function waits for its end.
+// start runs c in the background. The returned function waits for Run's result.
 func start(t *testing.T, c *executor.Client, h executor.Handler) (wait func() error) {
 	t.Helper()
 	return clienttest.Start(t, func(ctx context.Context) error { return c.Run(ctx, h) })
 }
 
-// status is an update as an executor makes it.
+// status returns a minimal status to pass to Update.
 func status(id string, state v1.TaskState) *v1.TaskStatus {
 	return &v1.TaskStatus{TaskId: ids.TaskID(id).Proto(), State: state.Enum()}
 }

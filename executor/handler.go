@@ -7,15 +7,14 @@ import (
 	wire "mezzo/api/mesos/v1/executor"
 )
 
-// Handler has the functions that Run calls for the agent's events. A function may be
-// nil: then its events are ignored, except that without Launch or LaunchGroup such tasks
-// end with TASK_ERROR.
+// Handler holds the callbacks that Run calls for the agent's events. Events with a nil callback are
+// ignored, except that if Launch or LaunchGroup is nil, the tasks fail with TASK_ERROR.
 //
-// The functions must return soon, because the next event is handled only then. Wait for tasks
-// in separate goroutines. The context that the functions receive ends with Run.
+// Callbacks run one at a time, so they must return promptly. Wait for tasks in separate goroutines.
+// A callback's context is canceled when Run returns.
 //
-// If a function fails, Run returns its error. There is one exception: an error of class
-// ErrDisconnected is only logged, because Run subscribes again anyway.
+// If a callback fails, Run returns its error. The exception is an error of class ErrDisconnected,
+// which is only logged because Run resubscribes anyway.
 type Handler struct {
 	// Subscribed is called at the start of every subscription.
 	Subscribed func(context.Context, *wire.Event_Subscribed) error
@@ -24,9 +23,9 @@ type Handler struct {
 	Disconnected func(context.Context, error) error
 	// Launch starts a task. Report its states with Client.Update.
 	Launch func(context.Context, *v1.TaskInfo) error
-	// LaunchGroup starts tasks that all end when one fails.
+	// LaunchGroup starts a task group. If one of its tasks fails, the others must be killed.
 	LaunchGroup func(context.Context, *v1.TaskGroupInfo) error
-	// Kill ends a task. The task may have ended already, or may never have been launched.
+	// Kill terminates a task. The task may have ended already, or may never have been launched.
 	Kill func(context.Context, *wire.Event_Kill) error
 	// Acknowledged receives each status update that the agent has saved.
 	Acknowledged func(context.Context, *v1.TaskStatus) error
@@ -34,17 +33,17 @@ type Handler struct {
 	Message func(context.Context, []byte) error
 	// Error receives the agent's reason for ending the stream.
 	Error func(context.Context, string) error
-	// Shutdown ends all tasks, reports their ends with Client.Update, and then returns. It
-	// is the last function that Run calls: when the agent asks for it, refuses the
-	// executor, or is lost. The context ends shortly before the grace period does; then
-	// Run returns even if Shutdown has not.
+	// Shutdown must kill all tasks and report their terminal states with Client.Update before it
+	// returns. It is the last callback, and is called when the agent requests a shutdown, rejects
+	// the executor, or is lost. Its context expires shortly before the grace period does, and Run
+	// then returns even if Shutdown has not.
 	Shutdown func(context.Context) error
 }
 
-// invocation is a call of a Handler's function that is due.
+// invocation is a Handler callback, bound to its argument and waiting to be called.
 type invocation struct {
 	f      func(context.Context) error // nil if the Handler has no such function
-	launch bool                        // it launches tasks
+	launch bool                        // set for Launch and LaunchGroup, which a shutdown skips
 }
 
 // bind returns the invocation f(arg).

@@ -13,39 +13,41 @@ import (
 	wire "mezzo/api/mesos/v1/executor"
 )
 
-// maxWaiting bounds the number of events that wait for the handler. While there are
-// more, the stream is not read, so that the agent can't fill the executor's memory.
+// maxWaiting limits the number of events queued for the handler. At the limit the loop stops reading
+// the stream, so that the agent can't exhaust the executor's memory.
 const maxWaiting = 1000
 
-// loop is the state of Run. Only the goroutine of Run uses it. The other goroutines
-// report through the channels sent, handled and session.received.
+// loop is the event loop behind Client.Run. It maintains the subscription, passes events to the
+// Handler and sends calls to the agent (see outbox.go). Only Run's goroutine may use it. Anything
+// that blocks runs in other goroutines, which report through the channels sent, handled and
+// session.received.
 type loop struct {
 	c *Client  // the Client whose Run this is
 	h *Handler // the Handler that was passed to Run
 
 	pending pending // what the agent hasn't acknowledged
 
-	session    *session   // nil between two attempts to subscribe
-	subscribed bool       // SUBSCRIBED has arrived in session
-	outbox     []*request // calls to make in session, in order; empty without a session
-	sending    *request   // the call under way, perhaps of an earlier session; nil: none
-	sent       chan sent  // receives the outcome of sending
+	session    *session        // nil between two attempts to subscribe
+	subscribed bool            // SUBSCRIBED has arrived in session
+	outbox     []*request      // calls to make in session, in order; empty without a session
+	sending    *request        // the call in flight, possibly from an earlier session; nil if none
+	sent       chan callResult // receives the outcome of sending
 
-	waiting []invocation // calls of the handler that are due, in order
-	busy    bool         // a function of the handler is running
-	handled chan error   // receives what that function returned
+	waiting []invocation // queued callbacks, in order
+	busy    bool         // a callback is running
+	handled chan error   // receives the result of that callback
 
-	backoff *client.Backoff // spaces attempts to subscribe
-	why     error           // why the last attempt failed
-	upSince time.Time       // when SUBSCRIBED arrived last
+	backoff      *client.Backoff // spaces attempts to subscribe
+	lastErr      error           // why the last attempt failed
+	subscribedAt time.Time       // when SUBSCRIBED arrived last
 
-	stopping bool  // Stop was called: return once every update is acknowledged
-	ending   bool  // return once the handler and the last updates are done
-	err      error // what Run returns, while ending
-	over     bool  // the grace period has passed: return at once
+	stopping     bool  // Stop was called: return once every update is acknowledged
+	ending       bool  // return once the handler and the last updates are done
+	err          error // what Run returns, while ending
+	graceExpired bool  // the grace period has passed: return at once
 
 	retry     *time.Timer // fires for the next attempt to subscribe
-	patience  *time.Timer // fires when a disconnected agent counts as lost
+	recovery  *time.Timer // fires when a disconnected agent counts as lost
 	heartbeat *time.Timer // fires when the next heartbeat to the agent is due
 	grace     *time.Timer // while ending, fires when Run must return
 }
@@ -53,16 +55,16 @@ type loop struct {
 func newLoop(c *Client, h *Handler) *loop {
 	return &loop{
 		c: c, h: h,
-		sent:    make(chan sent, 1),
+		sent:    make(chan callResult, 1),
 		handled: make(chan error, 1),
 		backoff: client.NewBackoff(c.cfg.MinBackoff, c.cfg.SubscriptionBackoffMax),
-		why:     fmt.Errorf("no answer: %w", ErrDisconnected),
-		retry:   stopped(), patience: stopped(), heartbeat: stopped(), grace: stopped(),
+		lastErr: fmt.Errorf("no answer: %w", ErrDisconnected),
+		retry:   newStoppedTimer(), recovery: newStoppedTimer(), heartbeat: newStoppedTimer(), grace: newStoppedTimer(),
 	}
 }
 
-// stopped returns a timer that runs only after a Reset.
-func stopped() *time.Timer {
+// newStoppedTimer returns a timer that runs only after a Reset.
+func newStoppedTimer() *time.Timer {
 	t := time.NewTimer(time.Hour)
 	t.Stop()
 	return t
@@ -72,21 +74,21 @@ func (l *loop) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(errEnded)
 	defer func() {
-		for _, t := range []*time.Timer{l.retry, l.patience, l.heartbeat, l.grace} {
+		for _, t := range []*time.Timer{l.retry, l.recovery, l.heartbeat, l.grace} {
 			t.Stop()
 		}
-		l.drop(errEnded)
+		l.dropSession(errEnded)
 		if l.sending != nil {
 			l.sending.answer(l.undelivered(l.sending, errEnded))
 		}
 	}()
 
-	l.patience.Reset(l.c.cfg.RecoveryTimeout)
+	l.recovery.Reset(l.c.cfg.RecoveryTimeout)
 	l.connect(ctx)
 	done, stop := ctx.Done(), l.c.stop
 	for {
-		l.handle(ctx)
-		l.send()
+		l.startCallback(ctx)
+		l.sendNext()
 		if l.finished() {
 			return l.err
 		}
@@ -97,39 +99,39 @@ func (l *loop) run(ctx context.Context) error {
 		select {
 		case <-done:
 			done = nil
-			l.end(context.Cause(ctx))
+			l.abort(context.Cause(ctx))
 		case <-stop:
 			stop, l.stopping = nil, true
 		case r := <-events:
 			if r.err != nil {
-				l.lost(ctx, r.err)
+				l.onSessionLost(ctx, r.err)
 			} else {
-				l.take(r.event)
+				l.onEvent(r.event)
 			}
 		case req := <-l.c.requests:
-			l.accept(req)
+			l.onRequest(req)
 		case s := <-l.sent:
 			l.sending = nil
-			l.outcome(ctx, s)
+			l.onCallDone(ctx, s)
 		case err := <-l.handled:
 			l.busy = false
-			l.judge(err)
+			l.onCallbackDone(err)
 		case <-l.retry.C:
 			l.connect(ctx)
-		case <-l.patience.C:
-			l.shutdown(&LostError{Agent: l.c.cfg.Agent, Away: l.c.cfg.RecoveryTimeout, Cause: l.why})
+		case <-l.recovery.C:
+			l.shutdown(&LostError{Agent: l.c.cfg.Agent, Away: l.c.cfg.RecoveryTimeout, Cause: l.lastErr})
 		case <-l.heartbeat.C:
-			l.beat()
+			l.queueHeartbeat()
 		case <-l.grace.C:
 			l.c.log.Warn("grace period is over", "handling", l.busy, "unacknowledged", len(l.pending.updates))
-			l.over = true
+			l.graceExpired = true
 		}
 	}
 }
 
 // finished reports whether Run can return.
 func (l *loop) finished() bool {
-	if l.over {
+	if l.graceExpired {
 		return true
 	}
 	if l.busy || len(l.waiting) > 0 {
@@ -142,8 +144,8 @@ func (l *loop) finished() bool {
 	return l.stopping && !unsent
 }
 
-// handle starts the next function of the handler, unless one is running.
-func (l *loop) handle(ctx context.Context) {
+// startCallback starts the next queued callback, unless one is already running.
+func (l *loop) startCallback(ctx context.Context) {
 	if l.busy || len(l.waiting) == 0 {
 		return
 	}
@@ -153,8 +155,8 @@ func (l *loop) handle(ctx context.Context) {
 	go func() { l.handled <- f(ctx) }()
 }
 
-// judge decides what the error of a function of the handler means for Run.
-func (l *loop) judge(err error) {
+// onCallbackDone handles a callback's result. Any error other than ErrDisconnected ends Run.
+func (l *loop) onCallbackDone(err error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, ErrDisconnected):
@@ -162,11 +164,11 @@ func (l *loop) judge(err error) {
 	case l.ending:
 		l.err = errors.Join(l.err, err)
 	default:
-		l.end(err)
+		l.abort(err)
 	}
 }
 
-// connect begins a subscription. Its call carries what the agent may have missed.
+// connect starts a session. Its SUBSCRIBE carries the unacknowledged tasks and updates.
 func (l *loop) connect(ctx context.Context) {
 	req, err := l.c.request(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), Subscribe: l.pending.subscribe()})
 	if err != nil {
@@ -176,60 +178,62 @@ func (l *loop) connect(ctx context.Context) {
 	l.session = l.c.open(ctx, req)
 }
 
-// drop gives up the session, if there is one, with the calls that were due in it.
-func (l *loop) drop(why error) {
+// dropSession cancels the current session, if any, and discards its unsent calls. Status updates
+// remain in l.pending.
+func (l *loop) dropSession(cause error) {
 	for _, req := range l.outbox {
-		req.answer(l.undelivered(req, why))
+		req.answer(l.undelivered(req, cause))
 	}
 	l.outbox = nil
 	if l.session != nil {
-		l.session.cancel(errOver)
+		l.session.cancel(errSessionDropped)
 	}
 	l.session, l.subscribed = nil, false
 	l.heartbeat.Stop()
 }
 
-// lost handles the end of a session: it plans the next attempt, or ends Run.
-func (l *loop) lost(ctx context.Context, why error) {
+// onSessionLost handles a failed session by scheduling a retry or by shutting down.
+func (l *loop) onSessionLost(ctx context.Context, cause error) {
 	if ctx.Err() != nil {
-		l.end(context.Cause(ctx)) // the session failed because of it
+		l.abort(context.Cause(ctx)) // the session failed because ctx was canceled
 		return
 	}
-	wasUp := l.subscribed
-	l.drop(why)
+	wasSubscribed := l.subscribed
+	l.dropSession(cause)
 	if l.ending {
 		return
 	}
-	l.why = why
-	if wasUp {
-		l.queue(bind(l.h.Disconnected, why))
-		l.patience.Reset(l.c.cfg.RecoveryTimeout)
+	l.lastErr = cause
+	if wasSubscribed {
+		l.queue(bind(l.h.Disconnected, cause))
+		l.recovery.Reset(l.c.cfg.RecoveryTimeout)
 		// A subscription that breaks at once does not reset the backoff.
-		if time.Since(l.upSince) > l.c.cfg.SubscriptionBackoffMax {
+		if time.Since(l.subscribedAt) > l.c.cfg.SubscriptionBackoffMax {
 			l.backoff.Reset()
 		}
 	}
 	var refusal *RefusedError
 	switch {
-	case !wasUp && !errors.Is(why, ErrDisconnected):
-		l.shutdown(why)
-	case !l.c.cfg.Checkpoint && !errors.As(why, &refusal): // an agent that answers is not lost
-		l.shutdown(&LostError{Agent: l.c.cfg.Agent, Cause: why})
+	case !wasSubscribed && !errors.Is(cause, ErrDisconnected): // SUBSCRIBE failed permanently
+		l.shutdown(cause)
+	case !l.c.cfg.Checkpoint && !errors.As(cause, &refusal): // an agent that answers is not lost
+		l.shutdown(&LostError{Agent: l.c.cfg.Agent, Cause: cause})
 	default:
-		l.c.log.Warn("no subscription", "agent", l.c.cfg.Agent, "err", why)
+		l.c.log.Warn("no subscription", "agent", l.c.cfg.Agent, "err", cause)
 		l.retry.Reset(l.backoff.Next())
 	}
 }
 
-// take handles a valid event.
-func (l *loop) take(ev *wire.Event) {
+// onEvent handles an event that has passed checkEvent. While Run is ending, it ignores everything
+// but acknowledgements.
+func (l *loop) onEvent(ev *wire.Event) {
 	if l.ending && ev.GetType() != wire.Event_ACKNOWLEDGED {
 		return
 	}
 	switch ev.GetType() {
 	case wire.Event_SUBSCRIBED:
-		l.subscribed, l.upSince = true, time.Now()
-		l.patience.Stop()
+		l.subscribed, l.subscribedAt = true, time.Now()
+		l.recovery.Stop()
 		l.heartbeat.Reset(l.c.cfg.Heartbeat)
 		l.queue(bind(l.h.Subscribed, ev.GetSubscribed()))
 	case wire.Event_LAUNCH:
@@ -241,7 +245,7 @@ func (l *loop) take(ev *wire.Event) {
 	case wire.Event_KILL:
 		l.queue(bind(l.h.Kill, ev.GetKill()))
 	case wire.Event_ACKNOWLEDGED:
-		l.acknowledged(ev.GetAcknowledged())
+		l.onAcknowledged(ev.GetAcknowledged())
 	case wire.Event_MESSAGE:
 		l.queue(bind(l.h.Message, ev.GetMessage().GetData()))
 	case wire.Event_ERROR:
@@ -253,7 +257,7 @@ func (l *loop) take(ev *wire.Event) {
 	}
 }
 
-// queue adds a call of the handler, if the handler has a function for it.
+// queue queues a callback, unless it is nil.
 func (l *loop) queue(i invocation) {
 	if i.f != nil {
 		l.waiting = append(l.waiting, i)
@@ -284,53 +288,55 @@ func (l *loop) launch(i invocation, tasks ...*v1.TaskInfo) {
 			l.c.log.Error("can't report the state of a launch", "err", err)
 			continue
 		}
-		l.accept(req)
+		l.onRequest(req)
 	}
 }
 
-// acknowledged forgets an update that the agent has saved.
-func (l *loop) acknowledged(ack *wire.Event_Acknowledged) {
+// onAcknowledged forgets an update that the agent has saved.
+func (l *loop) onAcknowledged(ack *wire.Event_Acknowledged) {
 	s := l.pending.acknowledge(ids.TaskID(ack.GetTaskId().GetValue()), ack.GetUuid())
 	if s != nil && !l.ending { // s is nil if a repeated update is acknowledged twice
 		l.queue(bind(l.h.Acknowledged, s))
 	}
 }
 
-// shutdown ends Run with err, after the handler has ended the tasks. Launches that the
-// handler has not seen yet are dropped.
+// shutdown queues Handler.Shutdown and makes Run return err afterwards. Queued launches are dropped.
+// If err is nil, the agent requested the shutdown, and the session stays open for the final updates.
 func (l *loop) shutdown(err error) {
 	if l.ending {
 		return
 	}
-	end := l.finish(err)
+	deadline := l.startGracePeriod(err)
 	if err != nil {
-		l.drop(err)
+		l.dropSession(err)
 	}
 	l.waiting = slices.DeleteFunc(l.waiting, func(i invocation) bool { return i.launch })
 	if f := l.h.Shutdown; f != nil {
 		l.queue(invocation{f: func(ctx context.Context) error {
-			ctx, cancel := context.WithDeadline(ctx, end)
+			ctx, cancel := context.WithDeadline(ctx, deadline)
 			defer cancel()
 			return f(ctx)
 		}})
 	}
 }
 
-// end ends Run with err as soon as the running function of the handler returns.
-func (l *loop) end(err error) {
+// abort makes Run return err as soon as the running callback returns. Unlike shutdown, it discards
+// all queued callbacks and does not call Handler.Shutdown.
+func (l *loop) abort(err error) {
 	if l.ending {
 		return
 	}
-	l.finish(err)
-	l.drop(err)
+	l.startGracePeriod(err)
+	l.dropSession(err)
 	l.waiting = nil
 }
 
-// finish begins the end of Run and returns the time when Run returns at the latest.
-func (l *loop) finish(err error) time.Time {
+// startGracePeriod marks Run as ending with err, and returns the deadline for Run to return. The
+// deadline leaves a tenth of the grace period to exit before the agent destroys the container.
+func (l *loop) startGracePeriod(err error) time.Time {
 	l.ending, l.err = true, err
 	l.retry.Stop()
-	l.patience.Stop()
+	l.recovery.Stop()
 	grace := l.c.cfg.ShutdownGracePeriod / 10 * 9
 	l.grace.Reset(grace)
 	return time.Now().Add(grace)

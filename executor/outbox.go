@@ -10,26 +10,28 @@ import (
 	"mezzo/internal/errs"
 )
 
-// sent is the outcome of a call in a session.
-type sent struct {
+// callResult is the outcome of a call to the agent.
+type callResult struct {
 	session *session // the session in which the call was made
 	req     *request
 	err     error
 }
 
-// send starts the next call, unless one is under way.
-func (l *loop) send() {
+// sendNext starts the next call in the outbox. Only one call is in flight at a time, so that status
+// updates reach the agent in order.
+func (l *loop) sendNext() {
 	if l.sending != nil || !l.subscribed || len(l.outbox) == 0 {
 		return
 	}
 	s, req := l.session, l.outbox[0]
 	l.outbox = slices.Delete(l.outbox, 0, 1)
 	l.sending = req
-	go func() { l.sent <- sent{s, req, s.call(req)} }()
+	go func() { l.sent <- callResult{s, req, s.call(req)} }()
 }
 
-// accept handles a request of Update or Message.
-func (l *loop) accept(req *request) {
+// onRequest adds a request from Update or Message to the outbox. Without a subscription a message
+// fails, whereas a status update is kept in l.pending and succeeds immediately.
+func (l *loop) onRequest(req *request) {
 	if l.ending && l.session == nil {
 		req.answer(fmt.Errorf("call %s: executor is ending because its agent is lost: %w", req.name, ErrDisconnected))
 		return
@@ -44,7 +46,7 @@ func (l *loop) accept(req *request) {
 			return
 		}
 		if !l.subscribed {
-			req.answer(nil) // the next SUBSCRIBE carries it
+			req.answer(nil) // it is sent after the SUBSCRIBE in flight, or as part of the next one
 		}
 	}
 	if l.session != nil {
@@ -52,42 +54,43 @@ func (l *loop) accept(req *request) {
 	}
 }
 
-// outcome handles the end of a call: the agent accepted it, refused it, or didn't answer.
-func (l *loop) outcome(ctx context.Context, s sent) {
+// onCallDone handles the result of a call. A call that the agent rejects as invalid or unsupported
+// fails permanently. Any other error ends the session.
+func (l *loop) onCallDone(ctx context.Context, res callResult) {
 	var refusal *RefusedError
 	switch {
-	case s.err == nil:
-		s.req.answer(nil)
-	case errors.As(s.err, &refusal) && (errors.Is(s.err, errs.Invalid) || errors.Is(s.err, errs.Unsupported)):
-		if s.req.status != nil {
-			l.pending.withdraw(s.req.status)
-			l.c.log.Error("update refused", "task", s.req.status.GetTaskId().GetValue(), "state", s.req.status.GetState(), "err", s.err)
+	case res.err == nil:
+		res.req.answer(nil)
+	case errors.As(res.err, &refusal) && (errors.Is(res.err, errs.Invalid) || errors.Is(res.err, errs.Unsupported)):
+		if res.req.status != nil {
+			l.pending.withdraw(res.req.status)
+			l.c.log.Error("update refused", "task", res.req.status.GetTaskId().GetValue(), "state", res.req.status.GetState(), "err", res.err)
 		}
-		s.req.answer(s.err)
+		res.req.answer(res.err)
 	default:
 		// An agent that restarted refuses calls until the executor subscribes again.
-		s.req.answer(l.undelivered(s.req, s.err))
-		if s.session == l.session {
-			l.lost(ctx, s.err)
+		res.req.answer(l.undelivered(res.req, res.err))
+		if res.session == l.session {
+			l.onSessionLost(ctx, res.err)
 		}
 	}
 }
 
 // undelivered returns the outcome of a request whose session ended. An update has not
 // failed as long as another SUBSCRIBE may carry it.
-func (l *loop) undelivered(req *request, why error) error {
+func (l *loop) undelivered(req *request, cause error) error {
 	var refusal *RefusedError
 	switch {
 	case req.status != nil && !l.ending:
 		return nil
-	case errors.Is(why, ErrDisconnected), errors.As(why, &refusal):
-		return why
+	case errors.Is(cause, ErrDisconnected), errors.As(cause, &refusal):
+		return cause
 	}
-	return fmt.Errorf("call %s: %w: %w", req.name, why, ErrDisconnected)
+	return fmt.Errorf("call %s: %w: %w", req.name, cause, ErrDisconnected)
 }
 
-// beat sends a heartbeat. Agents of Mesos before 1.10 refuse it, which does no harm.
-func (l *loop) beat() {
+// queueHeartbeat queues a heartbeat. Mesos agents before 1.10 refuse it, which does no harm.
+func (l *loop) queueHeartbeat() {
 	if req, err := l.c.request(&wire.Call{Type: wire.Call_HEARTBEAT.Enum()}); err == nil {
 		l.outbox = append(l.outbox, req)
 	}

@@ -13,12 +13,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// pending has the tasks and updates that the agent may not have saved. The next
+// pending tracks the tasks and updates that the agent may not have saved. The next
 // SUBSCRIBE carries them. pending is pure: no I/O, clock or randomness. The zero value
 // is empty.
 //
 //	launch ──► tasks ─────┐
-//	                      ├──► acknowledge(uuid): out of both
+//	                      ├──► acknowledge(uuid): removed from both
 //	update ──► updates ───┘
 //
 // The messages in it are never changed.
@@ -26,8 +26,8 @@ type pending struct {
 	tasks   []*v1.TaskInfo   // tasks without an acknowledged update, in the order of launch
 	updates []*v1.TaskStatus // updates that are not acknowledged, oldest first
 
-	// ended has each launched task until its terminal update is acknowledged. The value is
-	// true once that update was made.
+	// ended has an entry for each launched task until its terminal update is acknowledged. The value
+	// is true once the executor has reported that update.
 	ended map[ids.TaskID]bool
 }
 
@@ -38,7 +38,7 @@ func (p *pending) launch(tasks ...*v1.TaskInfo) error {
 	for i, t := range tasks {
 		id := taskID(t)
 		same := func(other *v1.TaskInfo) bool { return taskID(other) == id }
-		if _, here := p.ended[id]; here || slices.ContainsFunc(tasks[:i], same) {
+		if _, launched := p.ended[id]; launched || slices.ContainsFunc(tasks[:i], same) {
 			return fmt.Errorf("launch task %q again: %w", id, errs.Exists)
 		}
 	}
@@ -52,26 +52,25 @@ func (p *pending) launch(tasks ...*v1.TaskInfo) error {
 	return nil
 }
 
-// update adds s, which has a unique UUID and must not be changed afterwards. Even a task that
-// was never launched may have an update: the answer to a KILL.
+// update adds s, which has a unique UUID and must not be changed afterwards. The task need not
+// have been launched, because an executor may answer a KILL for an unknown task.
 //
 // Errors: errs.Conflict after the terminal update.
 func (p *pending) update(s *v1.TaskStatus) error {
 	id := ids.TaskID(s.GetTaskId().GetValue())
-	ended, here := p.ended[id]
+	ended, launched := p.ended[id]
 	if ended {
 		return fmt.Errorf("update %s of task %q after the terminal one: %w", s.GetState(), id, errs.Conflict)
 	}
-	if here && terminal(s.GetState()) {
+	if launched && terminal(s.GetState()) {
 		p.ended[id] = true
 	}
 	p.updates = append(p.updates, s)
 	return nil
 }
 
-// acknowledge removes an update that the agent has saved, and the task from those that
-// SUBSCRIBE carries, since the agent knows the task if it knows an update of it. It
-// returns the update, or nil if there is none with this UUID.
+// acknowledge removes and returns the update with this UUID, or returns nil if there is none. It
+// also removes the task from p.tasks, because an agent that has saved an update knows the task.
 func (p *pending) acknowledge(id ids.TaskID, uuid []byte) *v1.TaskStatus {
 	s := p.remove(id, uuid)
 	if s == nil {
@@ -88,7 +87,7 @@ func (p *pending) acknowledge(id ids.TaskID, uuid []byte) *v1.TaskStatus {
 func (p *pending) withdraw(s *v1.TaskStatus) {
 	id := ids.TaskID(s.GetTaskId().GetValue())
 	removed := p.remove(id, s.GetUuid())
-	if _, here := p.ended[id]; here && terminal(removed.GetState()) {
+	if _, launched := p.ended[id]; launched && terminal(removed.GetState()) {
 		p.ended[id] = false
 	}
 }

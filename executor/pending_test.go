@@ -1,8 +1,7 @@
 package executor
 
-// Goal: SUBSCRIBE carries exactly what the agent may lack, in order. Method:
-// scripts of what happens to pending, and what the next SUBSCRIBE would hold; a
-// fuzzer against the rule written the slow way.
+// Goal: SUBSCRIBE carries exactly the tasks and updates that the agent may have missed, in order.
+// Method: scripted operations on pending, and a fuzzer that compares it with a simple model.
 
 import (
 	"errors"
@@ -29,8 +28,8 @@ func status(id, state, uuid string) *v1.TaskStatus {
 	return &v1.TaskStatus{TaskId: ids.TaskID(id).Proto(), State: &s, Uuid: []byte(uuid)}
 }
 
-// shown is what p would send: "tasks | updates by uuid".
-func shown(p *pending) string {
+// formatSubscribe formats the content of p's next SUBSCRIBE as "task IDs | update UUIDs".
+func formatSubscribe(p *pending) string {
 	var tasks, updates []string
 	sub := p.subscribe()
 	for _, t := range sub.GetUnacknowledgedTasks() {
@@ -42,7 +41,12 @@ func shown(p *pending) string {
 	return strings.Join(tasks, " ") + " | " + strings.Join(updates, " ")
 }
 
-// perform does one step of a script.
+// perform applies one step of a script to p:
+//
+//	launch TASK...
+//	update TASK STATE UUID
+//	ack TASK UUID
+//	withdraw TASK STATE UUID
 func perform(p *pending, step string) error {
 	w := strings.Fields(step)
 	switch w[0] {
@@ -64,6 +68,7 @@ func perform(p *pending, step string) error {
 	return nil
 }
 
+// TestPending checks the content of the next SUBSCRIBE after each sequence of steps.
 func TestPending(t *testing.T) {
 	for name, tc := range map[string]struct {
 		steps []string
@@ -73,25 +78,27 @@ func TestPending(t *testing.T) {
 		"nothing":                       {nil, " | ", nil},
 		"tasks in order of launch":      {[]string{"launch b", "launch a c"}, "b a c | ", nil},
 		"update does not free its task": {[]string{"launch a", "update a RUNNING 1"}, "a | 1", nil},
-		"updates in order, tasks mixed": {[]string{"launch a b", "update b RUNNING 1", "update a RUNNING 2", "update b FINISHED 3"}, "a b | 1 2 3", nil},
-		"first ack frees the task":      {[]string{"launch a b", "update a STARTING 1", "update a RUNNING 2", "ack a 1"}, "b | 2", nil},
-		"acks out of order":             {[]string{"launch a", "update a STARTING 1", "update a RUNNING 2", "update a FAILED 3", "ack a 2"}, " | 1 3", nil},
-		"all acked":                     {[]string{"launch a", "update a FINISHED 1", "ack a 1"}, " | ", nil},
-		"ack twice":                     {[]string{"launch a", "update a RUNNING 1", "ack a 1", "ack a 1"}, " | ", errs.NotFound},
-		"ack of another task's uuid":    {[]string{"launch a b", "update a RUNNING 1", "ack b 1"}, "a b | 1", errs.NotFound},
-		"ack of nothing":                {[]string{"ack a 1"}, " | ", errs.NotFound},
-		"launched twice":                {[]string{"launch a", "launch a"}, "a | ", errs.Exists},
-		"launched twice, running":       {[]string{"launch a", "update a RUNNING 1", "ack a 1", "launch a"}, " | ", errs.Exists},
-		"launched twice, ended":         {[]string{"launch a", "update a FAILED 1", "launch a"}, "a | 1", errs.Exists},
-		"id used again":                 {[]string{"launch a", "update a FAILED 1", "ack a 1", "launch a"}, "a | ", nil},
-		"group with one known":          {[]string{"launch b", "launch a b"}, "b | ", errs.Exists},
-		"group with one twice":          {[]string{"launch a a"}, " | ", errs.Exists},
-		"after the end":                 {[]string{"launch a", "update a KILLED 1", "update a RUNNING 2"}, "a | 1", errs.Conflict},
-		"ended twice":                   {[]string{"launch a", "update a KILLED 1", "update a FAILED 2"}, "a | 1", errs.Conflict},
-		"of a task not launched":        {[]string{"update x KILLED 1", "update x KILLED 2", "ack x 1"}, " | 2", nil},
-		"withdrawn":                     {[]string{"launch a", "update a RUNNING 1", "withdraw a RUNNING 1"}, "a | ", nil},
-		"withdrawn end is none":         {[]string{"launch a", "update a FAILED 1", "withdraw a FAILED 1", "update a KILLED 2"}, "a | 2", nil},
-		"withdrawn after the ack":       {[]string{"launch a", "update a FAILED 1", "ack a 1", "withdraw a FAILED 1"}, " | ", nil},
+		"updates in order, tasks mixed": {[]string{"launch a b", "update b RUNNING 1", "update a RUNNING 2", "update b FINISHED 3"},
+			"a b | 1 2 3", nil},
+		"first ack frees the task": {[]string{"launch a b", "update a STARTING 1", "update a RUNNING 2", "ack a 1"}, "b | 2", nil},
+		"acks out of order": {[]string{"launch a", "update a STARTING 1", "update a RUNNING 2", "update a FAILED 3", "ack a 2"},
+			" | 1 3", nil},
+		"all acked":                   {[]string{"launch a", "update a FINISHED 1", "ack a 1"}, " | ", nil},
+		"ack twice":                   {[]string{"launch a", "update a RUNNING 1", "ack a 1", "ack a 1"}, " | ", errs.NotFound},
+		"ack of another task's uuid":  {[]string{"launch a b", "update a RUNNING 1", "ack b 1"}, "a b | 1", errs.NotFound},
+		"ack of nothing":              {[]string{"ack a 1"}, " | ", errs.NotFound},
+		"launched twice":              {[]string{"launch a", "launch a"}, "a | ", errs.Exists},
+		"launched twice, running":     {[]string{"launch a", "update a RUNNING 1", "ack a 1", "launch a"}, " | ", errs.Exists},
+		"launched twice, ended":       {[]string{"launch a", "update a FAILED 1", "launch a"}, "a | 1", errs.Exists},
+		"id used again":               {[]string{"launch a", "update a FAILED 1", "ack a 1", "launch a"}, "a | ", nil},
+		"group with one known":        {[]string{"launch b", "launch a b"}, "b | ", errs.Exists},
+		"group with one twice":        {[]string{"launch a a"}, " | ", errs.Exists},
+		"update after a terminal one": {[]string{"launch a", "update a KILLED 1", "update a RUNNING 2"}, "a | 1", errs.Conflict},
+		"ended twice":                 {[]string{"launch a", "update a KILLED 1", "update a FAILED 2"}, "a | 1", errs.Conflict},
+		"update of an unknown task":   {[]string{"update x KILLED 1", "update x KILLED 2", "ack x 1"}, " | 2", nil},
+		"withdrawn":                   {[]string{"launch a", "update a RUNNING 1", "withdraw a RUNNING 1"}, "a | ", nil},
+		"terminal update withdrawn":   {[]string{"launch a", "update a FAILED 1", "withdraw a FAILED 1", "update a KILLED 2"}, "a | 2", nil},
+		"withdrawn after the ack":     {[]string{"launch a", "update a FAILED 1", "ack a 1", "withdraw a FAILED 1"}, " | ", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var p pending
@@ -101,14 +108,15 @@ func TestPending(t *testing.T) {
 					t.Fatalf("%s: error %v", step, err)
 				}
 			}
-			if got := shown(&p); got != tc.want {
+			if got := formatSubscribe(&p); got != tc.want {
 				t.Errorf("SUBSCRIBE would carry %q, want %q", got, tc.want)
 			}
 		})
 	}
 }
 
-// TestPendingKeepsItsOwn: what a handler does to its task changes nothing.
+// TestPendingKeepsItsOwn checks that pending copies each task, so that a handler may modify the
+// original.
 func TestPendingKeepsItsOwn(t *testing.T) {
 	var p pending
 	given := task("a")
@@ -123,6 +131,8 @@ func TestPendingKeepsItsOwn(t *testing.T) {
 	}
 }
 
+// FuzzPending checks pending against a plain list of unacknowledged UUIDs. Each input byte is one
+// step: bits 0-1 select the operation, bits 4-5 the task, and bits 6-7 the update to acknowledge.
 func FuzzPending(f *testing.F) {
 	f.Add([]byte{0x00, 0x11, 0x21, 0x10, 0x30, 0x20})
 	f.Fuzz(func(t *testing.T, script []byte) {
@@ -146,18 +156,18 @@ func FuzzPending(f *testing.F) {
 				if i := int(b >> 6); i < len(p.updates) {
 					id, uuid = p.updates[i].GetTaskId().GetValue(), string(p.updates[i].GetUuid())
 				}
-				here := slices.Contains(updates, uuid)
-				if got := p.acknowledge(ids.TaskID(id), []byte(uuid)) != nil; got != here {
-					t.Fatalf("acknowledged %q: %v, want %v", uuid, got, here)
+				known := slices.Contains(updates, uuid)
+				if got := p.acknowledge(ids.TaskID(id), []byte(uuid)) != nil; got != known {
+					t.Fatalf("acknowledged %q: %v, want %v", uuid, got, known)
 				}
 				updates = slices.DeleteFunc(updates, func(u string) bool { return u == uuid })
 			}
-			if _, got, _ := strings.Cut(shown(&p), " | "); got != strings.Join(updates, " ") {
+			if _, got, _ := strings.Cut(formatSubscribe(&p), " | "); got != strings.Join(updates, " ") {
 				t.Fatalf("updates %q, want %q", got, updates)
 			}
 			for _, task := range p.tasks {
-				if _, here := p.ended[taskID(task)]; !here {
-					t.Fatalf("task %q is to be told of and not here", taskID(task))
+				if _, known := p.ended[taskID(task)]; !known {
+					t.Fatalf("task %q is in p.tasks but not in p.ended", taskID(task))
 				}
 			}
 		}

@@ -8,11 +8,12 @@ import (
 	wire "mezzo/api/mesos/v1/executor"
 )
 
-const path = "/api/v1/executor"
+const apiPath = "/api/v1/executor"
 
 var encoding = codec.Protobuf
 
-// session is one subscription, from the call on. It has a goroutine that reads.
+// session is one subscription to the agent, from the SUBSCRIBE call until the stream ends. Its
+// goroutine reads and validates events, and passes them to the loop.
 type session struct {
 	c      *Client
 	ctx    context.Context // ends with the session
@@ -23,7 +24,7 @@ type session struct {
 	received chan received
 }
 
-// received has either an event or an error.
+// received holds either an event or an error.
 type received struct {
 	event *wire.Event
 	err   error
@@ -40,7 +41,7 @@ func (c *Client) open(ctx context.Context, subscribe *request) *session {
 	return s
 }
 
-// deliver passes r to the loop. It returns false if the session was given up.
+// deliver passes r to the loop. It returns false if the session was canceled.
 func (s *session) deliver(r received) bool {
 	select {
 	case s.received <- r:
