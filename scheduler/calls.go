@@ -18,9 +18,9 @@ func (c *Client) Launch(ctx context.Context, offer *v1.Offer, tasks ...*v1.TaskI
 	return c.Accept(ctx, []*v1.Offer{offer}, []*v1.Offer_Operation{op}, nil)
 }
 
-// Accept performs operations on offers, which must be of one agent and one role.
-// filters say for how long the remaining resources are not offered again. Without
-// filters it is the master's default, 5 seconds.
+// Accept performs operations on offers, which must all be for the same agent and role. filters
+// specifies how long the unused resources are withheld from this framework; nil selects the master's
+// default of 5 seconds.
 func (c *Client) Accept(ctx context.Context, offers []*v1.Offer, ops []*v1.Offer_Operation, filters *v1.Filters) error {
 	return c.Call(ctx, &wire.Call{
 		Type:   wire.Call_ACCEPT.Enum(),
@@ -28,9 +28,9 @@ func (c *Client) Accept(ctx context.Context, offers []*v1.Offer, ops []*v1.Offer
 	})
 }
 
-// Decline returns offers to the master. filters say for how long their resources are
-// not offered again. Without filters it is the master's default, 5 seconds. Without
-// offers Decline does nothing.
+// Decline returns offers to the master. filters specifies how long their resources are withheld from
+// this framework; nil selects the master's default of 5 seconds. Decline does nothing if offers is
+// empty.
 func (c *Client) Decline(ctx context.Context, filters *v1.Filters, offers ...*v1.Offer) error {
 	if len(offers) == 0 {
 		return nil
@@ -68,8 +68,8 @@ func (c *Client) Revive(ctx context.Context, roles ...string) error {
 	return c.Call(ctx, &wire.Call{Type: wire.Call_REVIVE.Enum(), Revive: &wire.Call_Revive{Roles: roles}})
 }
 
-// Kill ends a task. agent and policy may be nil. When the task has ended, an update
-// reports it.
+// Kill asks the master to kill a task. agent and policy may be nil. A status update reports when the
+// task has terminated.
 func (c *Client) Kill(ctx context.Context, task *v1.TaskID, agent *v1.AgentID, policy *v1.KillPolicy) error {
 	return c.Call(ctx, &wire.Call{
 		Type: wire.Call_KILL.Enum(),
@@ -77,7 +77,7 @@ func (c *Client) Kill(ctx context.Context, task *v1.TaskID, agent *v1.AgentID, p
 	})
 }
 
-// Shutdown ends an executor of the framework, and its tasks.
+// Shutdown terminates an executor of the framework, and its tasks.
 func (c *Client) Shutdown(ctx context.Context, executor *v1.ExecutorID, agent *v1.AgentID) error {
 	return c.Call(ctx, &wire.Call{
 		Type:     wire.Call_SHUTDOWN.Enum(),
@@ -123,7 +123,7 @@ func (c *Client) Reconcile(ctx context.Context, tasks ...*wire.Call_Reconcile_Ta
 	})
 }
 
-// Message sends data to an executor of the framework. The message can be lost.
+// Message sends data to an executor of the framework. Delivery is not guaranteed.
 func (c *Client) Message(ctx context.Context, executor *v1.ExecutorID, agent *v1.AgentID, data []byte) error {
 	return c.Call(ctx, &wire.Call{
 		Type:    wire.Call_MESSAGE.Enum(),
@@ -133,7 +133,7 @@ func (c *Client) Message(ctx context.Context, executor *v1.ExecutorID, agent *v1
 
 // Request describes the resources that the framework needs. Among frameworks that are
 // equally entitled to resources, the master then prefers this one. Each call replaces
-// the requests of the call before; a call without requests withdraws them.
+// the requests of the previous call; a call without requests withdraws them.
 //
 // Errors: *RefusedError, with the reason, if no agent could ever satisfy a request.
 func (c *Client) Request(ctx context.Context, requests ...*v1.Request) error {
@@ -163,12 +163,12 @@ func (c *Client) UpdateFramework(ctx context.Context, u *wire.Call_UpdateFramewo
 	return nil
 }
 
-// Teardown removes the framework and ends all its tasks. Then Run returns nil.
+// Teardown removes the framework and kills all its tasks. Then Run returns nil.
 func (c *Client) Teardown(ctx context.Context) error {
-	// The master may close the stream before it answers.
-	c.setLeaving(true)
+	// The master may close the stream before it answers, so set the flag first.
+	c.setTearingDown(true)
 	if err := c.Call(ctx, &wire.Call{Type: wire.Call_TEARDOWN.Enum()}); err != nil {
-		c.setLeaving(false)
+		c.setTearingDown(false)
 		return err
 	}
 	c.mu.Lock()
@@ -177,10 +177,10 @@ func (c *Client) Teardown(ctx context.Context) error {
 	return nil
 }
 
-func (c *Client) setLeaving(is bool) {
+func (c *Client) setTearingDown(tearingDown bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.leaving = is
+	c.tearingDown = tearingDown
 }
 
 func offerIDs(offers []*v1.Offer) []*v1.OfferID {

@@ -26,21 +26,21 @@ import (
 // are required; everything else has a default, named in its comment.
 type Config struct {
 	Master election.Detector // finds the leading master: see election.Parse
-	// Framework describes the framework. With an Id, Run takes over the framework
-	// that has it.
+	// Framework describes the framework. If its Id is set, Run takes over the existing
+	// framework with that ID.
 	Framework *v1.FrameworkInfo
 
 	SuppressedRoles  []string               // roles that receive no offers at first; default: none
 	OfferConstraints *wire.OfferConstraints // which agents to receive offers from; default: all
 
-	// ExplicitAcknowledge makes the framework call Acknowledge for each update.
-	// Otherwise the client does it after Handler.Update returned.
+	// ExplicitAcknowledge disables automatic acknowledgements, so the framework must call
+	// Acknowledge for each update. By default, the client does so after Handler.Update returns.
 	ExplicitAcknowledge bool
 
 	// Credential is the principal and the secret with which the framework logs in; default: none.
 	Credential *v1.Credential
-	// TLS makes the client use TLS, see TLSFromEnv; default: plain HTTP, which closed clusters
-	// accept only from some networks.
+	// TLS makes the client use TLS, see TLSFromEnv; default: plain HTTP, which clusters that
+	// require logins accept only from some networks.
 	TLS *tls.Config
 
 	Codec codec.Codec  // encoding on the wire; default: protobuf
@@ -48,8 +48,8 @@ type Config struct {
 	Log   *slog.Logger // default: no log
 
 	CallTimeout time.Duration // how long an answer to a call may take; default: 15s
-	MinBackoff  time.Duration // wait before subscribing again, which doubles each time; default: 250ms
-	MaxBackoff  time.Duration // the longest such wait; default: 15s
+	MinBackoff  time.Duration // initial backoff before resubscribing; it doubles each time; default: 250ms
+	MaxBackoff  time.Duration // maximum backoff; default: 15s
 }
 
 // TLSFromEnv returns the value for Config.TLS that Mesos's environment variables describe, such as
@@ -82,20 +82,20 @@ func (c *Config) setDefaults() {
 
 // Client connects one framework to the master.
 //
-// Concurrency: Run is called once at a time. All other methods may be called by any
+// Concurrency: calls to Run must not overlap. All other methods may be called by any
 // goroutine.
 type Client struct {
 	cfg        Config
 	log        *slog.Logger
-	subscriber *client.Server // follows redirects to the leader
-	caller     *client.Server // follows none: a call must go to the master that has the stream
+	subscriber *client.Server // sends SUBSCRIBE; follows redirects to the leader
+	caller     *client.Server // sends other calls; no redirects, because they must reach the stream's master
 
-	mu        sync.Mutex              // protects the fields below
-	stop      context.CancelCauseFunc // ends Run; nil before Run
-	leaving   bool                    // a Teardown is under way or has succeeded
-	id        *v1.FrameworkID         // nil until the first SUBSCRIBED, unless Config names it
-	subscribe *wire.Call_Subscribe    // the next SUBSCRIBE, without the framework's ID
-	stream    *stream                 // nil while there is no subscription
+	mu          sync.Mutex              // protects the fields below
+	stop        context.CancelCauseFunc // ends Run; nil before Run
+	tearingDown bool                    // a Teardown is under way or has succeeded
+	id          *v1.FrameworkID         // nil until the first SUBSCRIBED, unless Config names it
+	subscribe   *wire.Call_Subscribe    // the next SUBSCRIBE, without the framework's ID
+	stream      *stream                 // nil while there is no subscription
 }
 
 // New returns a Client that is not subscribed yet. Run subscribes it.
@@ -114,11 +114,11 @@ func New(cfg Config) (*Client, error) {
 	cfg.setDefaults()
 	subscriber := client.Server{
 		Name: "master", HTTP: cfg.HTTP, Codec: cfg.Codec, Timeout: cfg.CallTimeout,
-		Classes: map[int]error{http.StatusTemporaryRedirect: ErrDisconnected}, // it no longer leads
+		Classes: map[int]error{http.StatusTemporaryRedirect: ErrDisconnected}, // the master no longer leads
 	}
-	caller, direct := subscriber, *cfg.HTTP
-	direct.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	caller.HTTP = &direct
+	caller, noRedirects := subscriber, *cfg.HTTP
+	noRedirects.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	caller.HTTP = &noRedirects
 	return &Client{
 		cfg:        cfg,
 		log:        cfg.Log.With("component", "scheduler"),
@@ -134,7 +134,7 @@ func New(cfg Config) (*Client, error) {
 }
 
 // FrameworkID returns the ID that the master gave the framework. It is nil before
-// the first SUBSCRIBED event.
+// the first SUBSCRIBED event, unless Config.Framework has an ID.
 func (c *Client) FrameworkID() *v1.FrameworkID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -163,6 +163,7 @@ func (c *Client) Run(ctx context.Context, h Handler) error {
 	return err
 }
 
+// run finds a master and subscribes, and retries with backoff after each ErrDisconnected.
 func (c *Client) run(ctx context.Context, h *Handler) error {
 	backoff, addr := client.NewBackoff(c.cfg.MinBackoff, c.cfg.MaxBackoff), ""
 	for {
@@ -171,11 +172,11 @@ func (c *Client) run(ctx context.Context, h *Handler) error {
 			return fmt.Errorf("detect master: %w", err)
 		}
 		addr = next
-		subscribed, err := c.session(ctx, addr, h)
+		subscribed, err := c.runSession(ctx, addr, h)
 		if !errors.Is(err, ErrDisconnected) || ctx.Err() != nil {
 			return err
 		}
-		if !c.isLeaving() {
+		if !c.isTearingDown() {
 			c.log.Warn("stream ended", "master", addr, "err", err)
 			if err := invoke(ctx, h.Disconnected, err); err != nil {
 				return err
@@ -189,16 +190,16 @@ func (c *Client) run(ctx context.Context, h *Handler) error {
 			return err
 		}
 		// A subscription during a Teardown would only receive an ERROR.
-		if err := pause.Until(ctx, wait, func() bool { return !c.isLeaving() }); err != nil {
+		if err := pause.Until(ctx, wait, func() bool { return !c.isTearingDown() }); err != nil {
 			return err
 		}
 	}
 }
 
-// isLeaving reports whether a Teardown is under way or has succeeded. The master then closes
+// isTearingDown reports whether a Teardown is under way or has succeeded. The master then closes
 // the stream, which is not a failure.
-func (c *Client) isLeaving() bool {
+func (c *Client) isTearingDown() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.leaving
+	return c.tearingDown
 }

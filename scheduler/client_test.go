@@ -2,7 +2,7 @@ package scheduler_test
 
 // Goal: a framework keeps its ID and its tasks when a stream breaks or a master fails for a
 // while, and Run returns a clear error if the fault is permanent. Method: a fake master on a
-// real socket. A script says what it does in each subscription.
+// real socket. Each function passed to newFakeMaster serves one SUBSCRIBE, in order.
 
 import (
 	"context"
@@ -22,6 +22,7 @@ import (
 	"mezzo/scheduler"
 )
 
+// TestLifeOfAFramework checks the events and calls from subscription to teardown, in both encodings.
 func TestLifeOfAFramework(t *testing.T) {
 	for name, cd := range map[string]codec.Codec{"protobuf": codec.Protobuf, "json": codec.JSON} {
 		t.Run(name, func(t *testing.T) {
@@ -70,26 +71,29 @@ func TestLifeOfAFramework(t *testing.T) {
 	}
 }
 
+// TestReconnects checks that the client reports each kind of stream failure to Disconnected, and
+// resubscribes with the same framework ID.
 func TestReconnects(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		fault func(*subscription)
-		says  string
+		name     string
+		fault    func(*subscription)
+		wantText string
 	}{
 		{"closed before SUBSCRIBED", func(*subscription) {}, "closed by the master"},
 		{"closed after SUBSCRIBED", func(s *subscription) { s.Send(subscribedEvent(15)) }, "closed by the master"},
-		{"cut in a record", func(s *subscription) { s.Send(subscribedEvent(15)); s.Raw("100\nabc") }, "unexpected EOF"},
+		{"truncated record", func(s *subscription) { s.Send(subscribedEvent(15)); s.Raw("100\nabc") }, "unexpected EOF"},
 		{"connection dropped", func(s *subscription) { s.Send(subscribedEvent(15)); panic(http.ErrAbortHandler) }, "unexpected EOF"},
 		{"garbage for a length", func(s *subscription) { s.Raw("<html>\n"); s.Hold() }, "not a digit"},
 		{"garbage for a record", func(s *subscription) { s.Raw("3\n\xff\xff\xff"); s.Hold() }, "not a valid event"},
-		{"record beyond measure", func(s *subscription) { s.Raw("99999999999\n"); s.Hold() }, "more than"},
+		{"oversized record", func(s *subscription) { s.Raw("99999999999\n"); s.Hold() }, "more than"},
 		{"silence", func(s *subscription) { s.Send(subscribedEvent(0.01)); s.Hold() }, "silent"},
-		{"503", func(s *subscription) { http.Error(s.W, "no leader yet", http.StatusServiceUnavailable) }, "503 Service Unavailable: no leader yet"},
+		{"503", func(s *subscription) { http.Error(s.W, "no leader yet", http.StatusServiceUnavailable) },
+			"503 Service Unavailable: no leader yet"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			m := newFakeMaster(t, subscribeOnce, tc.fault, tc.fault, subscribeAndHold)
 			c := newClient(t, m.Addr(), nil)
-			var why []error
+			var causes []error
 			wait := start(t, c, scheduler.Handler{
 				Subscribed: func(ctx context.Context, _ *wire.Event_Subscribed) error {
 					if len(m.Subscribed()) < 4 {
@@ -98,7 +102,7 @@ func TestReconnects(t *testing.T) {
 					return c.Teardown(ctx)
 				},
 				Disconnected: func(_ context.Context, err error) error {
-					why = append(why, err)
+					causes = append(causes, err)
 					return nil
 				},
 			})
@@ -115,8 +119,8 @@ func TestReconnects(t *testing.T) {
 					t.Errorf("SUBSCRIBE %d under framework id %q, want %q", i, got, want)
 				}
 			}
-			if len(why) != 3 || !strings.Contains(why[2].Error(), tc.says) || !errors.Is(why[2], scheduler.ErrDisconnected) {
-				t.Errorf("Disconnected was called with %q, want 3 errors with %q", why, tc.says)
+			if len(causes) != 3 || !strings.Contains(causes[2].Error(), tc.wantText) || !errors.Is(causes[2], scheduler.ErrDisconnected) {
+				t.Errorf("Disconnected was called with %q, want 3 errors with %q", causes, tc.wantText)
 			}
 		})
 	}
@@ -125,6 +129,7 @@ func TestReconnects(t *testing.T) {
 // subscribeOnce sends SUBSCRIBED, with the framework's ID, and ends the stream.
 func subscribeOnce(s *subscription) { s.Send(subscribedEvent(15)) }
 
+// TestFollowsTheLeader checks that SUBSCRIBE follows a redirect and later calls go to the leader.
 func TestFollowsTheLeader(t *testing.T) {
 	leader := newFakeMaster(t, subscribeAndHold)
 	follower := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -142,34 +147,35 @@ func TestFollowsTheLeader(t *testing.T) {
 	}
 }
 
-// TestTeardownOutlivesStream: the master closes the stream long before it answers the
-// TEARDOWN. The client must not subscribe again in the meantime.
+// TestTeardownOutlivesStream checks that the client does not resubscribe if the master closes the
+// stream long before it answers TEARDOWN.
 func TestTeardownOutlivesStream(t *testing.T) {
-	closing, again := make(chan struct{}), make(chan struct{}, 1)
+	closing, resubscribed := make(chan struct{}), make(chan struct{}, 1)
 	m := newFakeMaster(t, func(s *subscription) {
 		s.Send(subscribedEvent(15))
 		<-closing
-	}, func(*subscription) { again <- struct{}{} })
+	}, func(*subscription) { resubscribed <- struct{}{} })
 	m.Refuse(func(*wire.Call) (int, string) {
 		close(closing)
 		select {
-		case <-again:
+		case <-resubscribed:
 			t.Error("subscribed while the teardown was under way")
 		case <-time.After(50 * time.Millisecond): // many times MaxBackoff, after which the client would subscribe
 		}
 		return 0, ""
 	})
 	c := newClient(t, m.Addr(), nil)
-	torn := make(chan error, 1)
+	teardownErr := make(chan error, 1)
 	wait := start(t, c, scheduler.Handler{Subscribed: func(ctx context.Context, _ *wire.Event_Subscribed) error {
-		go func() { torn <- c.Teardown(ctx) }()
+		go func() { teardownErr <- c.Teardown(ctx) }()
 		return nil
 	}})
-	if err := errors.Join(wait(), <-torn); err != nil {
+	if err := errors.Join(wait(), <-teardownErr); err != nil {
 		t.Error(err)
 	}
 }
 
+// TestAsksTheNextMaster checks that the client tries the next master if the first is unreachable.
 func TestAsksTheNextMaster(t *testing.T) {
 	m := newFakeMaster(t, subscribeAndHold)
 	c := newClient(t, clienttest.UnusedAddr(t)+","+m.Addr(), nil)
@@ -181,6 +187,8 @@ func TestAsksTheNextMaster(t *testing.T) {
 	}
 }
 
+// TestRefusalEndsRun checks that Run returns a RefusedError of the right class if SUBSCRIBE is
+// rejected.
 func TestRefusalEndsRun(t *testing.T) {
 	for _, tc := range []struct {
 		code  int
@@ -204,15 +212,17 @@ func TestRefusalEndsRun(t *testing.T) {
 	}
 }
 
+// TestErrorEventEndsRun checks that Run returns a FrameworkError after an ERROR event.
 func TestErrorEventEndsRun(t *testing.T) {
 	m := newFakeMaster(t, func(s *subscription) { s.Send(subscribedEvent(15), errorEvent("framework has been removed")) })
 	err := start(t, newClient(t, m.Addr(), nil), scheduler.Handler{})()
-	var gone *scheduler.FrameworkError
-	if !errors.As(err, &gone) || gone.Message != "framework has been removed" {
+	var frameworkErr *scheduler.FrameworkError
+	if !errors.As(err, &frameworkErr) || frameworkErr.Message != "framework has been removed" {
 		t.Errorf("Run = %v", err)
 	}
 }
 
+// TestHandlerErrorEndsRun checks that Run returns a callback's error.
 func TestHandlerErrorEndsRun(t *testing.T) {
 	m := newFakeMaster(t, subscribeAndHold)
 	want := errors.New("enough")
@@ -224,6 +234,7 @@ func TestHandlerErrorEndsRun(t *testing.T) {
 	}
 }
 
+// TestDisconnectedMayEndRun checks that Disconnected can stop the retries by returning an error.
 func TestDisconnectedMayEndRun(t *testing.T) {
 	want := errors.New("no master")
 	err := start(t, newClient(t, clienttest.UnusedAddr(t), nil), scheduler.Handler{
@@ -234,6 +245,7 @@ func TestDisconnectedMayEndRun(t *testing.T) {
 	}
 }
 
+// TestContextEndsRun checks that Run returns the cause of its canceled context.
 func TestContextEndsRun(t *testing.T) {
 	m := newFakeMaster(t, subscribeAndHold)
 	c := newClient(t, m.Addr(), nil)
@@ -247,6 +259,7 @@ func TestContextEndsRun(t *testing.T) {
 	}
 }
 
+// TestCalls checks how the client handles each way in which a call can fail.
 func TestCalls(t *testing.T) {
 	t.Run("without a stream", func(t *testing.T) {
 		c := newClient(t, "127.0.0.1:5050", nil)
@@ -254,7 +267,7 @@ func TestCalls(t *testing.T) {
 			t.Errorf("Revive = %v", err)
 		}
 	})
-	t.Run("refused in words", func(t *testing.T) {
+	t.Run("rejected with a message", func(t *testing.T) {
 		m := newFakeMaster(t, subscribeAndHold)
 		m.Refuse(func(*wire.Call) (int, string) { return http.StatusBadRequest, "task_id is missing" })
 		c := newClient(t, m.Addr(), nil)
@@ -267,7 +280,7 @@ func TestCalls(t *testing.T) {
 			t.Errorf("Run = %v", err)
 		}
 	})
-	t.Run("found no leader", func(t *testing.T) {
+	t.Run("redirected by a former leader", func(t *testing.T) {
 		m := newFakeMaster(t, subscribeAndHold)
 		m.Refuse(func(*wire.Call) (int, string) { return http.StatusTemporaryRedirect, "" })
 		c := newClient(t, m.Addr(), nil)
@@ -285,7 +298,7 @@ func TestCalls(t *testing.T) {
 			t.Errorf("Run = %v", err)
 		}
 	})
-	t.Run("lost with the answer", func(t *testing.T) {
+	t.Run("answer times out", func(t *testing.T) {
 		m := newFakeMaster(t, subscribeAndHold)
 		c := newClient(t, m.Addr(), func(cfg *scheduler.Config) { cfg.CallTimeout = 50 * time.Millisecond })
 		never := make(chan struct{})
@@ -306,6 +319,7 @@ func TestCalls(t *testing.T) {
 	})
 }
 
+// TestOffersAreDeclinedByDefault checks that offers are declined if Handler.Offers is nil.
 func TestOffersAreDeclinedByDefault(t *testing.T) {
 	m := newFakeMaster(t, func(s *subscription) {
 		s.Send(subscribedEvent(15), offersEvent("o1", "o2"))
@@ -324,6 +338,7 @@ func TestOffersAreDeclinedByDefault(t *testing.T) {
 	}
 }
 
+// TestExplicitAcknowledge checks that ExplicitAcknowledge disables automatic acknowledgements.
 func TestExplicitAcknowledge(t *testing.T) {
 	m := newFakeMaster(t, func(s *subscription) {
 		s.Send(subscribedEvent(15), updateEvent(v1.TaskState_TASK_RUNNING, "a"), updateEvent(v1.TaskState_TASK_FINISHED, "b"))
@@ -345,8 +360,8 @@ func TestExplicitAcknowledge(t *testing.T) {
 	}
 }
 
-// TestUpdateFailedIsNotAcknowledged: if the handler fails, the client does not acknowledge
-// the update, so that the master sends it again.
+// TestUpdateFailedIsNotAcknowledged checks that an update is not acknowledged if its callback fails,
+// so that it will be resent.
 func TestUpdateFailedIsNotAcknowledged(t *testing.T) {
 	m := newFakeMaster(t, func(s *subscription) {
 		s.Send(subscribedEvent(15), updateEvent(v1.TaskState_TASK_RUNNING, "a"))
@@ -361,16 +376,16 @@ func TestUpdateFailedIsNotAcknowledged(t *testing.T) {
 	}
 }
 
-// TestTeardownIsNoDisconnection: the master closes the stream before it answers the TEARDOWN.
-// Handler.Disconnected is not called for that.
+// TestTeardownIsNoDisconnection checks that Handler.Disconnected is not called when the master
+// closes the stream before it answers TEARDOWN.
 func TestTeardownIsNoDisconnection(t *testing.T) {
-	torn := make(chan struct{})
+	teardownReceived := make(chan struct{})
 	m := newFakeMaster(t, func(s *subscription) {
 		s.Send(subscribedEvent(15))
-		<-torn
+		<-teardownReceived
 	})
 	m.Refuse(func(*wire.Call) (int, string) {
-		close(torn)
+		close(teardownReceived)
 		return 0, ""
 	})
 	c := newClient(t, m.Addr(), nil)
@@ -383,6 +398,7 @@ func TestTeardownIsNoDisconnection(t *testing.T) {
 	}
 }
 
+// TestNewRefuses checks that New rejects a Config without a Master.
 func TestNewRefuses(t *testing.T) {
 	for _, cfg := range []scheduler.Config{{}, {Framework: &v1.FrameworkInfo{}}} {
 		if _, err := scheduler.New(cfg); !errors.Is(err, errs.Invalid) {

@@ -2,8 +2,8 @@
 // Mesos's v1 HTTP API, to the master of mezzo or of Mesos.
 //
 // A Client connects one framework to the master. Run subscribes the framework and
-// passes the master's events to a Handler. When the stream breaks, falls silent, or
-// another master leads, Run subscribes again with the same framework ID:
+// passes the master's events to a Handler. When the stream breaks or its heartbeats
+// stop, as in a master failover, Run subscribes again with the same framework ID:
 //
 //	                      stream broken, silent, 503
 //	          ┌──────────────────────────────────────────────┐
@@ -19,12 +19,12 @@
 //  3. An update is acknowledged only after Handler.Update returned nil, unless
 //     Config.ExplicitAcknowledge is set.
 //
-// Calls may be made from any goroutine, also from a Handler's functions. A call fails
+// Calls may be made from any goroutine, including from a Handler's functions. A call fails
 // with ErrDisconnected while there is no subscription. Calls are not queued, because
 // the offers or tasks that they name may be gone later.
 //
 // Set FailoverTimeout in the FrameworkInfo. Without it the master removes the
-// framework, and ends its tasks, as soon as the stream breaks.
+// framework, and kills its tasks, as soon as the stream breaks.
 //
 // This package is a shell: it does I/O and uses the clock.
 package scheduler

@@ -6,16 +6,16 @@ import (
 	"mezzo/api/client"
 )
 
-// ErrDisconnected is the class of errors that may not happen again after a new
-// subscription: there is no stream, no master answers, or the master that answers
-// is not the leader.
+// ErrDisconnected is the class of transient errors that a new subscription may resolve: there is no
+// stream, no master answers, or the master that answers is not the leader.
 var ErrDisconnected = client.ErrDisconnected
 
 // RefusedError reports that the master answered a call with an error status. It
-// has the type of the Call, the HTTP Status and the master's Message.
+// contains the type of the Call, the HTTP Status and the master's Message.
 type RefusedError = client.RefusedError
 
-// FrameworkError reports that the master removed the framework: an ERROR event.
+// FrameworkError is returned by Run after an ERROR event, for example because the master has
+// removed the framework.
 type FrameworkError struct{ Message string }
 
 func (e *FrameworkError) Error() string { return "master ended the framework: " + e.Message }

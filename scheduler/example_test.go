@@ -14,8 +14,8 @@ import (
 	"mezzo/scheduler"
 )
 
-// A whole framework: it runs one command on the first offer with half a CPU and
-// ends with it.
+// This example is a complete framework. It runs one command on the first offer that is large enough,
+// and tears itself down when the command has finished.
 func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -49,7 +49,7 @@ func Example() {
 					continue
 				}
 				launched = true
-				if err := c.Launch(ctx, o, hello(o, res)); err != nil {
+				if err := c.Launch(ctx, o, helloTask(o, res)); err != nil {
 					return err
 				}
 			}
@@ -68,7 +68,7 @@ func Example() {
 	}
 }
 
-func hello(o *v1.Offer, res []*v1.Resource) *v1.TaskInfo {
+func helloTask(o *v1.Offer, res []*v1.Resource) *v1.TaskInfo {
 	return &v1.TaskInfo{
 		Name:      proto.String("hello"),
 		TaskId:    &v1.TaskID{Value: proto.String("hello-1")},

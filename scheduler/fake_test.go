@@ -14,22 +14,23 @@ import (
 	"mezzo/scheduler"
 )
 
-// fakeMaster plays a master.
+// fakeMaster is a scripted scheduler API server, and subscription is one of its event streams.
 type (
 	fakeMaster   = clienttest.Server[*wire.Call, wire.Call_Type]
 	subscription = clienttest.Stream[*wire.Call, wire.Call_Type]
 )
 
+// newFakeMaster starts a master that serves each SUBSCRIBE with the next function of script.
 func newFakeMaster(t *testing.T, script ...func(*subscription)) *fakeMaster {
 	m := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} }, script...)
 	m.StreamIDs = true
 	return m
 }
 
-func subscribedEvent(heartbeat float64) *wire.Event {
+func subscribedEvent(heartbeatSeconds float64) *wire.Event {
 	return &wire.Event{Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{
 		FrameworkId:              &v1.FrameworkID{Value: proto.String("fw-1")},
-		HeartbeatIntervalSeconds: proto.Float64(heartbeat),
+		HeartbeatIntervalSeconds: proto.Float64(heartbeatSeconds),
 	}}
 }
 
@@ -68,6 +69,7 @@ func subscribeAndHold(s *subscription) {
 	s.Hold()
 }
 
+// newClient returns a client with short backoffs. If change is not nil, it adjusts the Config.
 func newClient(t *testing.T, addr string, change func(*scheduler.Config)) *scheduler.Client {
 	t.Helper()
 	masters, err := election.Parse(addr)
@@ -90,7 +92,7 @@ func newClient(t *testing.T, addr string, change func(*scheduler.Config)) *sched
 	return c
 }
 
-// start runs c in the background. The returned function waits for its end.
+// start runs c in the background. The returned function waits for Run's result.
 func start(t *testing.T, c *scheduler.Client, h scheduler.Handler) (wait func() error) {
 	t.Helper()
 	return clienttest.Start(t, func(ctx context.Context) error { return c.Run(ctx, h) })

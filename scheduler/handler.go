@@ -7,12 +7,11 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 )
 
-// Handler has the functions that Run calls for the master's events. A function may be
-// nil: then its events are ignored, except that offers are declined.
+// Handler holds the callbacks that Run calls for the master's events. Events with a nil callback are
+// ignored, except that offers are declined.
 //
-// If a function fails, Run returns its error. There is one exception: after an error of
-// class ErrDisconnected, such as from a call that reached no master, Run subscribes
-// again.
+// If a callback fails, Run returns its error. The exception is an error of class ErrDisconnected,
+// such as from a call that reached no master, after which Run resubscribes.
 type Handler struct {
 	// Event receives every event, including HEARTBEAT and ERROR, before the function for
 	// its type does. Programs that forward events use it.
@@ -39,7 +38,7 @@ type Handler struct {
 	OperationUpdate func(context.Context, *v1.OperationStatus) error
 	// Message receives data from an executor of the framework.
 	Message func(context.Context, *wire.Event_Message) error
-	// Failure receives an agent or an executor that is lost.
+	// Failure is called when an agent or an executor is lost.
 	Failure func(context.Context, *wire.Event_Failure) error
 }
 
@@ -61,9 +60,9 @@ func (c *Client) dispatch(ctx context.Context, h *Handler, ev *wire.Event) error
 	case wire.Event_RESCIND_INVERSE_OFFER:
 		return invoke(ctx, h.RescindInverseOffer, ev.GetRescindInverseOffer().GetInverseOfferId())
 	case wire.Event_UPDATE:
-		return c.update(ctx, h, ev.GetUpdate().GetStatus())
+		return c.handleUpdate(ctx, h, ev.GetUpdate().GetStatus())
 	case wire.Event_UPDATE_OPERATION_STATUS:
-		return c.operationUpdate(ctx, h, ev.GetUpdateOperationStatus().GetStatus())
+		return c.handleOperationUpdate(ctx, h, ev.GetUpdateOperationStatus().GetStatus())
 	case wire.Event_MESSAGE:
 		return invoke(ctx, h.Message, ev.GetMessage())
 	case wire.Event_FAILURE:
@@ -75,39 +74,39 @@ func (c *Client) dispatch(ctx context.Context, h *Handler, ev *wire.Event) error
 	}
 }
 
-func (c *Client) update(ctx context.Context, h *Handler, s *v1.TaskStatus) error {
+func (c *Client) handleUpdate(ctx context.Context, h *Handler, s *v1.TaskStatus) error {
 	if err := invoke(ctx, h.Update, s); err != nil {
 		return err
 	}
-	if c.acknowledges() {
-		c.acknowledged(c.Acknowledge(ctx, s))
+	if c.autoAcknowledges() {
+		c.logAckError(c.Acknowledge(ctx, s))
 	}
 	return nil
 }
 
-func (c *Client) operationUpdate(ctx context.Context, h *Handler, s *v1.OperationStatus) error {
+func (c *Client) handleOperationUpdate(ctx context.Context, h *Handler, s *v1.OperationStatus) error {
 	if err := invoke(ctx, h.OperationUpdate, s); err != nil {
 		return err
 	}
-	if c.acknowledges() {
-		c.acknowledged(c.AcknowledgeOperation(ctx, s))
+	if c.autoAcknowledges() {
+		c.logAckError(c.AcknowledgeOperation(ctx, s))
 	}
 	return nil
 }
 
-// acknowledges reports whether the client acknowledges updates. After a Teardown the
-// master doesn't expect it.
-func (c *Client) acknowledges() bool { return !c.cfg.ExplicitAcknowledge && !c.isLeaving() }
+// autoAcknowledges reports whether the client should acknowledge updates for the framework. The
+// master expects no acknowledgements after a Teardown.
+func (c *Client) autoAcknowledges() bool { return !c.cfg.ExplicitAcknowledge && !c.isTearingDown() }
 
-// acknowledged logs a failed acknowledgement. It does no harm: the agent repeats the
+// logAckError logs a failed acknowledgement. The failure is harmless, because the agent resends the
 // update.
-func (c *Client) acknowledged(err error) {
+func (c *Client) logAckError(err error) {
 	if err != nil {
 		c.log.Warn("update not acknowledged", "err", err)
 	}
 }
 
-// invoke calls f, if there is one.
+// invoke calls f, unless it is nil.
 func invoke[T any](ctx context.Context, f func(context.Context, T) error, arg T) error {
 	if f == nil {
 		return nil

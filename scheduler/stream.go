@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	path           = "/api/v1/scheduler"
+	apiPath        = "/api/v1/scheduler"
 	streamIDHeader = "Mesos-Stream-Id"
 
 	// defaultHeartbeat is the time between heartbeats, in seconds, if the master sends no
@@ -27,16 +27,16 @@ type stream struct {
 	header http.Header // sent with these calls; contains the stream's ID
 }
 
-// session subscribes at addr and handles events until the stream ends. It reports
+// runSession subscribes at addr and handles events until the stream ends. It reports
 // whether the master accepted the subscription.
 //
 // Errors: ErrDisconnected if another attempt may succeed.
-func (c *Client) session(ctx context.Context, addr string, h *Handler) (subscribed bool, err error) {
+func (c *Client) runSession(ctx context.Context, addr string, h *Handler) (subscribed bool, err error) {
 	body, err := c.cfg.Codec.Marshal(c.subscribeCall())
 	if err != nil {
 		return false, err
 	}
-	events, err := c.subscriber.Subscribe(ctx, "http://"+addr+path, nil, body)
+	events, err := c.subscriber.Subscribe(ctx, "http://"+addr+apiPath, nil, body)
 	if err != nil {
 		return false, fmt.Errorf("subscribe at %s: %w", addr, err)
 	}

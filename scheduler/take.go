@@ -31,7 +31,7 @@ func TakeAll(o *v1.Offer, wants ...map[string]float64) (picked [][]*v1.Resource,
 	return take(o, func(r *v1.Resource) bool { return r.Revocable == nil }, wants)
 }
 
-// TakeRevocable is TakeAll with revocable CPUs, which the agent can take back at any
+// TakeRevocable is like TakeAll but picks revocable CPUs, which the agent can take back at any
 // time. Offers have them if the framework has the capability REVOCABLE_RESOURCES and
 // the agent oversubscribes.
 func TakeRevocable(o *v1.Offer, wants ...map[string]float64) (picked [][]*v1.Resource, ok bool) {
@@ -40,31 +40,31 @@ func TakeRevocable(o *v1.Offer, wants ...map[string]float64) (picked [][]*v1.Res
 
 // take picks resources for each of wants, among those for which usable returns true.
 func take(o *v1.Offer, usable func(*v1.Resource) bool, wants []map[string]float64) (picked [][]*v1.Resource, ok bool) {
-	rest := make([]int64, len(o.GetResources())) // thousandths that are not picked yet
+	available := make([]int64, len(o.GetResources())) // thousandths that are not picked yet
 	for i, r := range o.GetResources() {
-		rest[i] = milli(r.GetScalar().GetValue())
+		available[i] = milli(r.GetScalar().GetValue())
 	}
 	for _, want := range wants {
 		var part []*v1.Resource
 		for _, name := range slices.Sorted(maps.Keys(want)) {
-			left := milli(want[name])
-			for _, reserved := range []bool{true, false} {
+			needed := milli(want[name])
+			for _, reserved := range []bool{true, false} { // reserved resources first
 				for i, r := range o.GetResources() {
-					if r.GetName() != name || !plain(r) || !usable(r) || isReserved(r) != reserved {
+					if r.GetName() != name || !isPlainScalar(r) || !usable(r) || isReserved(r) != reserved {
 						continue
 					}
-					n := min(left, rest[i])
+					n := min(needed, available[i])
 					if n <= 0 {
 						continue
 					}
-					left -= n
-					rest[i] -= n
+					needed -= n
+					available[i] -= n
 					r = proto.CloneOf(r)
 					r.Scalar.Value = proto.Float64(float64(n) / 1000)
 					part = append(part, r)
 				}
 			}
-			if left > 0 {
+			if needed > 0 {
 				return nil, false
 			}
 		}
@@ -73,13 +73,15 @@ func take(o *v1.Offer, usable func(*v1.Resource) bool, wants []map[string]float6
 	return picked, true
 }
 
+// milli converts v to integer thousandths, so that sums are exact.
 func milli(v float64) int64 { return int64(math.Round(v * 1000)) }
 
-func plain(r *v1.Resource) bool {
+// isPlainScalar reports whether r is a scalar that is not shared and has no DiskInfo.
+func isPlainScalar(r *v1.Resource) bool {
 	return r.Scalar != nil && r.Disk == nil && r.Shared == nil
 }
 
-// isReserved reports whether r belongs to one role, in the present or the old format.
+// isReserved reports whether r is reserved for a role, in the current or the legacy format.
 func isReserved(r *v1.Resource) bool {
 	return len(r.GetReservations()) > 0 || r.GetRole() != "*" && r.GetRole() != ""
 }

@@ -19,8 +19,8 @@ func resource(name string, v float64, change func(*v1.Resource)) *v1.Resource {
 	return r
 }
 
-// Goal: what is picked was offered, sums to what was wanted and is taken in the
-// right order. Method: a table over one offer.
+// TestTake checks that Take and its variants pick exactly the requested amounts, prefer reserved
+// resources, skip unsuitable ones, and leave the offer unchanged.
 func TestTake(t *testing.T) {
 	offer := &v1.Offer{Resources: []*v1.Resource{
 		resource("cpus", 1.5, nil),
@@ -59,13 +59,15 @@ func TestTake(t *testing.T) {
 		}
 	}
 	picked, ok := scheduler.TakeRevocable(offer, map[string]float64{"cpus": 5, "mem": 32}, map[string]float64{"cpus": 3})
-	if !ok || len(picked) != 2 || picked[0][0].Revocable == nil || picked[0][0].GetScalar().GetValue() != 5 || picked[0][1].Revocable != nil || picked[1][0].GetScalar().GetValue() != 3 {
+	if !ok || len(picked) != 2 || picked[0][0].Revocable == nil || picked[0][0].GetScalar().GetValue() != 5 ||
+		picked[0][1].Revocable != nil || picked[1][0].GetScalar().GetValue() != 3 {
 		t.Errorf("TakeRevocable picked %v, %t", picked, ok)
 	}
 	if got, ok := scheduler.TakeRevocable(offer, map[string]float64{"cpus": 5}, map[string]float64{"cpus": 3.1}); ok {
-		t.Errorf("more than there is: %v", got)
+		t.Errorf("TakeRevocable picked more than was offered: %v", got)
 	}
-	if got, ok := scheduler.TakeAll(offer, map[string]float64{"cpus": 1}, map[string]float64{"cpus": 0.7}, map[string]float64{"cpus": 0.1}); !ok || len(got) != 3 {
+	if got, ok := scheduler.TakeAll(offer, map[string]float64{"cpus": 1}, map[string]float64{"cpus": 0.7},
+		map[string]float64{"cpus": 0.1}); !ok || len(got) != 3 {
 		t.Errorf("TakeAll picked %v, %t", got, ok)
 	}
 	if offer.GetResources()[0].GetScalar().GetValue() != 1.5 {

@@ -19,7 +19,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Config is one run of a program.
+// Config describes one run of an MPI program.
 type Config struct {
 	Mpiexec string   // path of mpiexec; if empty, mpiexec.hydra is looked up in PATH
 	Ranks   []int    // number of ranks (MPI processes) on each host; at least 1
@@ -38,9 +38,9 @@ type Job struct {
 	// command ends when the job ends.
 	Commands []string
 
-	cmd    *exec.Cmd
-	copied sync.WaitGroup // done once all output of mpiexec was read
-	lost   error          // why some output did not reach Config.Stdout; nil if all did
+	cmd     *exec.Cmd
+	copied  sync.WaitGroup // done once all output of mpiexec was read
+	copyErr error          // why some output did not reach Config.Stdout; nil if all did
 }
 
 // maxLine limits the length of each line that mpiexec prints before the ranks start.
@@ -50,7 +50,7 @@ const maxLine = 64 << 10
 // ctx ends, mpiexec is killed, and the ranks end with it.
 //
 // Errors: errs.NotFound if mpiexec is not installed, errs.Invalid if cfg is not valid,
-// errs.Unavailable if mpiexec ends early or prints something unexpected.
+// errs.Unavailable if mpiexec exits early or prints something unexpected.
 func Start(ctx context.Context, cfg Config) (*Job, error) {
 	args, err := cfg.arguments()
 	if err != nil {
@@ -82,19 +82,19 @@ func Start(ctx context.Context, cfg Config) (*Job, error) {
 		_, _ = io.Copy(io.Discard, r)
 		return nil, errors.Join(fmt.Errorf("mpiexec: %w", err), j.cmd.Wait())
 	}
-	to := cfg.Stdout
-	if to == nil {
-		to = io.Discard
+	stdout := cfg.Stdout
+	if stdout == nil {
+		stdout = io.Discard
 	}
 	j.copied.Go(func() {
-		if _, j.lost = io.Copy(to, r); j.lost != nil {
+		if _, j.copyErr = io.Copy(stdout, r); j.copyErr != nil {
 			_, _ = io.Copy(io.Discard, r) // mpiexec would block on a full pipe
 		}
 	})
 	return j, nil
 }
 
-// Wait waits until mpiexec ends and returns its exit code, which is that of the program.
+// Wait waits until mpiexec exits and returns its exit code, which is that of the program.
 // Call it exactly once.
 //
 // Errors: mpiexec was killed, or its output could not be written to Config.Stdout.
@@ -108,7 +108,7 @@ func (j *Job) Wait() (code int, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("mpiexec: %w", err)
 	}
-	return j.cmd.ProcessState.ExitCode(), j.lost
+	return j.cmd.ProcessState.ExitCode(), j.copyErr
 }
 
 // arguments returns the arguments for mpiexec.
@@ -139,7 +139,7 @@ func (c *Config) arguments() ([]string, error) {
 	return append(args, c.Program...), nil
 }
 
-// mpiexec prints a line with launchLine and a command for each host, and then lastLine.
+// For each host, mpiexec prints launchLine followed by a command. Then it prints lastLine.
 const (
 	launchLine = "HYDRA_LAUNCH: "
 	lastLine   = "HYDRA_LAUNCH_END"

@@ -30,13 +30,14 @@ func script(t *testing.T, text string) string {
 	return path
 }
 
+// TestJob checks the output and exit code of three ranks on two hosts, with the real mpiexec.
 func TestJob(t *testing.T) {
 	testenv.NeedProgram(t, "mpiexec.hydra")
 	for _, tt := range []struct {
-		program []string
-		code    int
-		says    string // expected in the output of the ranks, this many times
-		times   int
+		program    []string
+		code       int
+		wantOutput string // expected in the output of the ranks, wantCount times
+		wantCount  int
 	}{
 		{[]string{"/bin/echo", "a rank"}, 0, "a rank\n", 3},
 		{[]string{"/bin/sh", "-c", "exit 7"}, 7, "", 0},
@@ -49,33 +50,37 @@ func TestJob(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var ran sync.WaitGroup
+		var wg sync.WaitGroup
 		for _, command := range j.Commands {
-			ran.Go(func() { _ = exec.Command("sh", "-c", command).Run() })
+			wg.Go(func() { _ = exec.Command("sh", "-c", command).Run() })
 		}
 		code, err := j.Wait()
-		ran.Wait()
-		if code != tt.code || err != nil || tt.says != "" && strings.Count(out.String(), tt.says) != tt.times {
+		wg.Wait()
+		if code != tt.code || err != nil || tt.wantOutput != "" && strings.Count(out.String(), tt.wantOutput) != tt.wantCount {
 			t.Errorf("%v: code %d, %v, %q, %q", tt.program, code, err, &out, &stderr)
 		}
 	}
 }
 
+// TestStartRefuses checks the error class for invalid configurations and a misbehaving mpiexec.
 func TestStartRefuses(t *testing.T) {
 	program := []string{"/bin/true"}
 	for name, tt := range map[string]struct {
 		cfg   Config
 		class error
 	}{
-		"no program":      {Config{Ranks: []int{1}}, errs.Invalid},
-		"no hosts":        {Config{Program: program}, errs.Invalid},
-		"no ranks":        {Config{Ranks: []int{1, 0}, Program: program}, errs.Invalid},
-		"a flag":          {Config{Ranks: []int{1}, Program: []string{"-launcher"}}, errs.Invalid},
-		"no mpiexec":      {Config{Mpiexec: "/none/mpiexec", Ranks: []int{1}, Program: program}, errs.NotFound},
-		"ends at once":    {Config{Mpiexec: script(t, "exit 3"), Ranks: []int{1}, Program: program}, errs.Unavailable},
-		"something else":  {Config{Mpiexec: script(t, "echo hello; exec sleep 1000"), Ranks: []int{1}, Program: program}, errs.Unavailable},
-		"too few":         {Config{Mpiexec: script(t, "echo HYDRA_LAUNCH_END; exec sleep 1000"), Ranks: []int{1}, Program: program}, errs.Unavailable},
-		"a line too long": {Config{Mpiexec: script(t, "yes | tr -d '\\n' | head -c 100000; exec sleep 1000"), Ranks: []int{1}, Program: program}, errs.Unavailable},
+		"no program":   {Config{Ranks: []int{1}}, errs.Invalid},
+		"no hosts":     {Config{Program: program}, errs.Invalid},
+		"no ranks":     {Config{Ranks: []int{1, 0}, Program: program}, errs.Invalid},
+		"a flag":       {Config{Ranks: []int{1}, Program: []string{"-launcher"}}, errs.Invalid},
+		"no mpiexec":   {Config{Mpiexec: "/none/mpiexec", Ranks: []int{1}, Program: program}, errs.NotFound},
+		"ends at once": {Config{Mpiexec: script(t, "exit 3"), Ranks: []int{1}, Program: program}, errs.Unavailable},
+		"wrong output": {Config{Mpiexec: script(t, "echo hello; exec sleep 1000"),
+			Ranks: []int{1}, Program: program}, errs.Unavailable},
+		"too few commands": {Config{Mpiexec: script(t, "echo HYDRA_LAUNCH_END; exec sleep 1000"),
+			Ranks: []int{1}, Program: program}, errs.Unavailable},
+		"a line too long": {Config{Mpiexec: script(t, "yes | tr -d '\\n' | head -c 100000; exec sleep 1000"),
+			Ranks: []int{1}, Program: program}, errs.Unavailable},
 	} {
 		if _, err := Start(t.Context(), tt.cfg); !errors.Is(err, tt.class) {
 			t.Errorf("%s: %v, want %v", name, err, tt.class)
@@ -83,9 +88,11 @@ func TestStartRefuses(t *testing.T) {
 	}
 }
 
+// TestCancel checks that canceling the context kills mpiexec and makes Wait fail.
 func TestCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	j, err := Start(ctx, Config{Mpiexec: script(t, "echo HYDRA_LAUNCH: true; echo HYDRA_LAUNCH_END; exec sleep 1000"), Ranks: []int{1}, Program: []string{"x"}})
+	j, err := Start(ctx, Config{Mpiexec: script(t, "echo HYDRA_LAUNCH: true; echo HYDRA_LAUNCH_END; exec sleep 1000"),
+		Ranks: []int{1}, Program: []string{"x"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,12 +102,15 @@ func TestCancel(t *testing.T) {
 	}
 }
 
+// FuzzReadCommands checks that readCommands succeeds only if the input contains lastLine, returns at
+// most one command per launchLine, and fails only with errs.Unavailable.
 func FuzzReadCommands(f *testing.F) {
 	f.Add("HYDRA_LAUNCH: a b\nHYDRA_LAUNCH_END\nrank 0\n")
 	f.Add("HYDRA_LAUNCH: a")
 	f.Fuzz(func(t *testing.T, text string) {
 		commands, err := readCommands(bufio.NewReaderSize(strings.NewReader(text), maxLine))
-		if err != nil && !errors.Is(err, errs.Unavailable) || err == nil && !strings.Contains(text, lastLine) || len(commands) > strings.Count(text, launchLine) {
+		if err != nil && !errors.Is(err, errs.Unavailable) || err == nil && !strings.Contains(text, lastLine) ||
+			len(commands) > strings.Count(text, launchLine) {
 			t.Fatalf("%q: %q, %v", text, commands, err)
 		}
 	})
