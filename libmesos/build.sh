@@ -1,7 +1,8 @@
 #!/bin/sh
-# build.sh FILE [ARCH] builds libmesos.so: for this machine with its own compiler, or
-# for amd64 or arm64 against glibc 2.17, so that any distribution since 2014 loads it.
-# It needs Go and a JDK; with ARCH also Python, whose package ziglang is the compiler.
+# build.sh FILE [ARCH] builds libmesos.so and writes it to FILE. It needs Go and a JDK.
+# Without ARCH, it builds for this machine with the local C compiler. With ARCH (amd64 or
+# arm64), it links against glibc 2.17, so that any distribution since 2014 can load the
+# library. That also needs Python, because pip installs the cross-compiler (ziglang).
 set -eu
 file=$1 arch=${2:-}
 cd "$(dirname "$0")/.."

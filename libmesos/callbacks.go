@@ -12,11 +12,11 @@ import (
 	"unsafe"
 )
 
-// peer calls the framework's own Java object, whose methods are the callbacks. That
-// object is in a field of the Java driver. All calls are made on one thread: see enter.
+// peer invokes callbacks on the framework's Java Scheduler or Executor, which it finds in a field of
+// the Java driver object. All callbacks run on one thread; see enter.
 type peer struct {
 	driver     C.jobject // a weak reference, so that an unused driver can be finalized
-	field, sig string    // name and JNI type of the driver's field that has the framework's object
+	field, sig string    // name and JNI type of the driver's field that holds the framework's object
 	thread     string    // name of the thread that makes callbacks
 	env        env       // JNI environment of that thread
 }
@@ -40,17 +40,17 @@ func (p *peer) enter() (leave func()) {
 	_ = p.try(func(e env) {
 		// Set the context class loader, as Java does for its threads: frameworks load their classes
 		// with it.
-		thread := e.callStatic(e.jdk("java/lang/Thread"), "currentThread", "()Ljava/lang/Thread;")
+		thread := e.callStatic(e.jdkClass("java/lang/Thread"), "currentThread", "()Ljava/lang/Thread;")
 		e.callVoid(thread, "setContextClassLoader", "(Ljava/lang/ClassLoader;)V", object(loader))
 	})
 	return func() { C.DetachCurrentThread(jvm) }
 }
 
-// localRefs is the number of references to Java objects that a callback may make.
+// localRefs is the number of JNI local references reserved for each callback.
 const localRefs = 32
 
-// try runs f, which calls Java, and releases the references that the calls made. It prints
-// an exception and returns an error.
+// try runs f, which calls Java, and then releases the local references that f created. If Java
+// throws or f panics, try prints the cause and returns errThrown.
 func (p *peer) try(f func(env)) (err error) {
 	if p.env.jni == nil {
 		return errThrown
@@ -76,8 +76,9 @@ func (p *peer) try(f func(env)) (err error) {
 	return nil
 }
 
-// call calls a method of the framework's object. The first argument of each is the
-// driver; args makes the others. types are the others' types, as JNI writes them.
+// call invokes a void method of the framework's object. The first argument is always the driver,
+// declared as driverClass. args, which may be nil, creates the remaining arguments, and types is the
+// concatenation of their JNI type signatures.
 func (p *peer) call(method, driverClass, types string, args func(env) []C.jvalue) error {
 	return p.try(func(e env) {
 		driver := C.NewLocalRef(e.jni, p.driver)
@@ -94,5 +95,5 @@ func (p *peer) call(method, driverClass, types string, args func(env) []C.jvalue
 	})
 }
 
-// forget releases the driver. Call it when the driver is finalized.
+// forget deletes the weak reference to the driver. Call it when the driver is finalized.
 func (p *peer) forget(e env) { C.DeleteWeakGlobalRef(e.jni, p.driver) }

@@ -12,14 +12,17 @@ import (
 
 // The native methods of org.apache.mesos.MesosExecutorDriver.
 
+// executorHandle is the Java field that holds the handle of the executorPeer (see handles.go).
 const executorHandle = "__driver"
 
+// executorPeer is the Go counterpart of a Java MesosExecutorDriver.
 type executorPeer struct {
 	*driver.ExecutorDriver
 	java *javaExecutor
 }
 
-// onExecutor calls a method of the driver and returns its status.
+// onExecutor calls f with the Go driver behind the Java object self, and converts the resulting
+// status for Java.
 func onExecutor(jni *C.JNIEnv, self C.jobject, f func(env, *driver.ExecutorDriver) driver.Status) C.jobject {
 	return native(jni, func(e env) C.jobject {
 		d := valueOf[*executorPeer](e.getLong(self, executorHandle))
@@ -43,7 +46,7 @@ func Java_org_apache_mesos_MesosExecutorDriver_initialize(jni *C.JNIEnv, self C.
 //export Java_org_apache_mesos_MesosExecutorDriver_finalize
 func Java_org_apache_mesos_MesosExecutorDriver_finalize(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
-		if d, ok := drop(e.getLong(self, executorHandle)).(*executorPeer); ok {
+		if d, ok := dropHandle(e.getLong(self, executorHandle)).(*executorPeer); ok {
 			d.Abort()
 			d.java.forget(e)
 		}
@@ -92,35 +95,38 @@ func (x *javaExecutor) notify(method, types string, args func(env) []C.jvalue) e
 	return x.call(method, "org.apache.mesos.ExecutorDriver", types, args)
 }
 
+// JNI type signatures of callback arguments.
 const (
 	javaExecutorInfo  = "Lorg/apache/mesos/Protos$ExecutorInfo;"
 	javaFrameworkInfo = "Lorg/apache/mesos/Protos$FrameworkInfo;"
-	javaAgent         = "Lorg/apache/mesos/Protos$SlaveInfo;"
-	javaTask          = "Lorg/apache/mesos/Protos$TaskInfo;"
+	javaAgentInfo     = "Lorg/apache/mesos/Protos$SlaveInfo;"
+	javaTaskInfo      = "Lorg/apache/mesos/Protos$TaskInfo;"
 	javaTaskID        = "Lorg/apache/mesos/Protos$TaskID;"
 )
 
 func (x *javaExecutor) Registered(executor *v1.ExecutorInfo, framework *v1.FrameworkInfo, agent *v1.AgentInfo) error {
-	return x.notify("registered", javaExecutorInfo+javaFrameworkInfo+javaAgent, func(e env) []C.jvalue {
+	return x.notify("registered", javaExecutorInfo+javaFrameworkInfo+javaAgentInfo, func(e env) []C.jvalue {
 		return []C.jvalue{
-			object(e.write(protos+"ExecutorInfo", executor)), object(e.write(protos+"FrameworkInfo", framework)),
-			object(e.write(protos+"SlaveInfo", agent)),
+			object(e.newMessage(protos+"ExecutorInfo", executor)), object(e.newMessage(protos+"FrameworkInfo", framework)),
+			object(e.newMessage(protos+"SlaveInfo", agent)),
 		}
 	})
 }
 
 func (x *javaExecutor) Reregistered(agent *v1.AgentInfo) error {
-	return x.notify("reregistered", javaAgent, func(e env) []C.jvalue { return []C.jvalue{object(e.write(protos+"SlaveInfo", agent))} })
+	return x.notify("reregistered", javaAgentInfo, func(e env) []C.jvalue {
+		return []C.jvalue{object(e.newMessage(protos+"SlaveInfo", agent))}
+	})
 }
 
 func (x *javaExecutor) Disconnected() error { return x.notify("disconnected", "", nil) }
 
 func (x *javaExecutor) LaunchTask(task *v1.TaskInfo) error {
-	return x.notify("launchTask", javaTask, func(e env) []C.jvalue { return []C.jvalue{object(e.write(protos+"TaskInfo", task))} })
+	return x.notify("launchTask", javaTaskInfo, func(e env) []C.jvalue { return []C.jvalue{object(e.newMessage(protos+"TaskInfo", task))} })
 }
 
 func (x *javaExecutor) KillTask(task *v1.TaskID) error {
-	return x.notify("killTask", javaTaskID, func(e env) []C.jvalue { return []C.jvalue{object(e.write(protos+"TaskID", task))} })
+	return x.notify("killTask", javaTaskID, func(e env) []C.jvalue { return []C.jvalue{object(e.newMessage(protos+"TaskID", task))} })
 }
 
 func (x *javaExecutor) FrameworkMessage(data []byte) error {
@@ -130,5 +136,5 @@ func (x *javaExecutor) FrameworkMessage(data []byte) error {
 func (x *javaExecutor) Shutdown() error { return x.notify("shutdown", "", nil) }
 
 func (x *javaExecutor) Error(message string) error {
-	return x.notify("error", javaString, func(e env) []C.jvalue { return []C.jvalue{object(e.newText(message))} })
+	return x.notify("error", javaString, func(e env) []C.jvalue { return []C.jvalue{object(e.newString(message))} })
 }

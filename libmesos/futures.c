@@ -1,6 +1,8 @@
 //go:build libmesos
 
-// The native methods of Java's futures, which differ in their names alone.
+// The native methods of the futures that org.apache.mesos.state.AbstractState returns. They are
+// the same for all four operations except for their names, so macros generate them. Each one calls
+// into futures.go. In JNI names, _00024 stands for "$", _1 for "_" and _2 for ";".
 #include "_cgo_export.h"
 
 // NEW defines the methods of one class of futures, for jars since 0.22.1.

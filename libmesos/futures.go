@@ -14,9 +14,9 @@ import (
 	"mezzo/libmesos/state"
 )
 
-// future is the outcome of an operation on a State. Java has four classes of futures, and jars
-// before 0.22.1 four sets of methods of AbstractState in their place; futures.c defines all
-// their native methods, which call the functions in this file.
+// future is an asynchronous operation on a State, which Java sees as a Future. Java has one future
+// class per operation; jars before 0.22.1 have one set of AbstractState methods per operation
+// instead. futures.c defines all these native methods and forwards them to this file.
 type future struct {
 	done   chan struct{} // closed when result and err are set
 	result any
@@ -25,6 +25,7 @@ type future struct {
 	cancel context.CancelFunc
 }
 
+// newFuture runs do in a new goroutine.
 func newFuture(do func(context.Context) (any, error)) *future {
 	f := &future{done: make(chan struct{})}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
@@ -46,7 +47,7 @@ func (f *future) isDone() bool {
 
 func (f *future) isCancelled() bool { return f.isDone() && errors.Is(f.err, context.Canceled) }
 
-// onFuture calls f with the future of a handle, if there is one.
+// onFuture returns the result of f for the future with this handle, or false if there is none.
 func onFuture(jni *C.JNIEnv, handle C.jlong, f func(*future) bool) C.jboolean {
 	return native(jni, func(env) C.jboolean {
 		if it := valueOf[*future](handle); it != nil && f(it) {
@@ -82,7 +83,7 @@ func futureIsDone(jni *C.JNIEnv, handle C.jlong) C.jboolean {
 
 //export futureFinalize
 func futureFinalize(jni *C.JNIEnv, handle C.jlong) {
-	native(jni, func(env) (_ void) { drop(handle); return }) // the operation goes on
+	native(jni, func(env) (_ void) { dropHandle(handle); return }) // does not cancel the operation
 }
 
 //export futureGet
@@ -100,15 +101,15 @@ func futureGetFor(jni *C.JNIEnv, handle, timeout C.jlong, unit C.jobject) C.jobj
 }
 
 // await waits for the result and returns it to Java. It throws the exceptions that
-// java.util.concurrent.Future documents.
-func (e env) await(f *future, late <-chan time.Time) C.jobject {
+// java.util.concurrent.Future documents. If timeout is nil, it waits indefinitely.
+func (e env) await(f *future, timeout <-chan time.Time) C.jobject {
 	if f == nil {
 		e.throw("java/lang/IllegalStateException", "this future has no operation")
 		return 0
 	}
 	select {
 	case <-f.done:
-	case <-late:
+	case <-timeout:
 		e.throw("java/util/concurrent/TimeoutException", "the state did not answer in time")
 		return 0
 	}
@@ -117,8 +118,8 @@ func (e env) await(f *future, late <-chan time.Time) C.jobject {
 		e.throw("java/util/concurrent/CancellationException", "cancelled")
 		return 0
 	case f.err != nil:
-		exception := e.create(e.jdk("java/util/concurrent/ExecutionException"), "(Ljava/lang/String;Ljava/lang/Throwable;)V",
-			object(e.newText(f.err.Error())), object(0))
+		exception := e.newObject(e.jdkClass("java/util/concurrent/ExecutionException"), "(Ljava/lang/String;Ljava/lang/Throwable;)V",
+			object(e.newString(f.err.Error())), object(0))
 		C.Throw(e.jni, exception)
 		return 0
 	}
@@ -133,11 +134,11 @@ func (e env) await(f *future, late <-chan time.Time) C.jobject {
 		if r {
 			yes = 1
 		}
-		return e.callStatic(e.jdk("java/lang/Boolean"), "valueOf", "(Z)Ljava/lang/Boolean;", integer(yes))
+		return e.callStatic(e.jdkClass("java/lang/Boolean"), "valueOf", "(Z)Ljava/lang/Boolean;", integer(yes))
 	case []string:
-		list := e.list()
+		list := e.newList()
 		for _, s := range r {
-			e.add(list, e.newText(s))
+			e.add(list, e.newString(s))
 		}
 		return e.callObject(list, "iterator", "()Ljava/util/Iterator;")
 	}

@@ -7,8 +7,9 @@ import "C"
 
 import "sync"
 
-// handles maps the numbers that Java objects keep, their handles, to Go values. No number
-// is used twice, so an object that is finalized late can't reach another object's value.
+// handles lets Java objects refer to Go values, since they cannot hold Go pointers. A Java object
+// stores a number, its handle, in a long field. Handles are never reused, so an object that is
+// finalized late can't reach another object's value.
 var handles = struct {
 	sync.Mutex
 	values map[C.jlong]any
@@ -32,8 +33,8 @@ func valueOf[T any](handle C.jlong) T {
 	return value
 }
 
-// drop removes a handle and returns its value.
-func drop(handle C.jlong) any {
+// dropHandle removes a handle and returns its value.
+func dropHandle(handle C.jlong) any {
 	handles.Lock()
 	defer handles.Unlock()
 	value := handles.values[handle]

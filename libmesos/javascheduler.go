@@ -7,35 +7,36 @@ import "C"
 
 import v1 "mezzo/api/mesos/v1"
 
-// Names of classes and types. Java calls agents slaves.
+// Java class names and JNI type signatures. The Java API uses the old term "slave" for an agent.
 const (
-	protos         = "org.apache.mesos.Protos$"
-	javaDriver     = "org.apache.mesos.SchedulerDriver"
-	javaString     = "Ljava/lang/String;"
-	javaFramework  = "Lorg/apache/mesos/Protos$FrameworkID;"
-	javaMaster     = "Lorg/apache/mesos/Protos$MasterInfo;"
-	javaOffer      = "Lorg/apache/mesos/Protos$OfferID;"
-	javaStatus     = "Lorg/apache/mesos/Protos$TaskStatus;"
-	javaExecutorID = "Lorg/apache/mesos/Protos$ExecutorID;"
-	javaAgentID    = "Lorg/apache/mesos/Protos$SlaveID;"
+	protos          = "org.apache.mesos.Protos$"
+	javaDriver      = "org.apache.mesos.SchedulerDriver"
+	javaString      = "Ljava/lang/String;"
+	javaFrameworkID = "Lorg/apache/mesos/Protos$FrameworkID;"
+	javaMasterInfo  = "Lorg/apache/mesos/Protos$MasterInfo;"
+	javaOfferID     = "Lorg/apache/mesos/Protos$OfferID;"
+	javaStatus      = "Lorg/apache/mesos/Protos$TaskStatus;"
+	javaExecutorID  = "Lorg/apache/mesos/Protos$ExecutorID;"
+	javaAgentID     = "Lorg/apache/mesos/Protos$SlaveID;"
 )
 
 // javaScheduler is a driver.Scheduler that calls a framework's org.apache.mesos.Scheduler.
 type javaScheduler struct{ *peer }
 
+// notify invokes a method of the Java Scheduler. See peer.call for the parameters.
 func (s *javaScheduler) notify(method, types string, args func(env) []C.jvalue) error {
 	return s.call(method, javaDriver, types, args)
 }
 
 func (s *javaScheduler) Registered(id *v1.FrameworkID, master *v1.MasterInfo) error {
-	return s.notify("registered", javaFramework+javaMaster, func(e env) []C.jvalue {
-		return []C.jvalue{object(e.write(protos+"FrameworkID", id)), object(e.write(protos+"MasterInfo", master))}
+	return s.notify("registered", javaFrameworkID+javaMasterInfo, func(e env) []C.jvalue {
+		return []C.jvalue{object(e.newMessage(protos+"FrameworkID", id)), object(e.newMessage(protos+"MasterInfo", master))}
 	})
 }
 
 func (s *javaScheduler) Reregistered(master *v1.MasterInfo) error {
-	return s.notify("reregistered", javaMaster, func(e env) []C.jvalue {
-		return []C.jvalue{object(e.write(protos+"MasterInfo", master))}
+	return s.notify("reregistered", javaMasterInfo, func(e env) []C.jvalue {
+		return []C.jvalue{object(e.newMessage(protos+"MasterInfo", master))}
 	})
 }
 
@@ -43,44 +44,48 @@ func (s *javaScheduler) Disconnected() error { return s.notify("disconnected", "
 
 func (s *javaScheduler) ResourceOffers(offers []*v1.Offer) error {
 	return s.notify("resourceOffers", "Ljava/util/List;", func(e env) []C.jvalue {
-		list := e.list()
+		list := e.newList()
 		for _, o := range offers {
-			e.add(list, e.write(protos+"Offer", o))
+			e.add(list, e.newMessage(protos+"Offer", o))
 		}
 		return []C.jvalue{object(list)}
 	})
 }
 
 func (s *javaScheduler) OfferRescinded(id *v1.OfferID) error {
-	return s.notify("offerRescinded", javaOffer, func(e env) []C.jvalue {
-		return []C.jvalue{object(e.write(protos+"OfferID", id))}
+	return s.notify("offerRescinded", javaOfferID, func(e env) []C.jvalue {
+		return []C.jvalue{object(e.newMessage(protos+"OfferID", id))}
 	})
 }
 
 func (s *javaScheduler) StatusUpdate(status *v1.TaskStatus) error {
 	return s.notify("statusUpdate", javaStatus, func(e env) []C.jvalue {
-		return []C.jvalue{object(e.write(protos+"TaskStatus", status))}
+		return []C.jvalue{object(e.newMessage(protos+"TaskStatus", status))}
 	})
 }
 
 func (s *javaScheduler) FrameworkMessage(executor *v1.ExecutorID, agent *v1.AgentID, data []byte) error {
 	return s.notify("frameworkMessage", javaExecutorID+javaAgentID+"[B", func(e env) []C.jvalue {
-		return []C.jvalue{object(e.write(protos+"ExecutorID", executor)), object(e.write(protos+"SlaveID", agent)), object(e.newBytes(data))}
+		return []C.jvalue{
+			object(e.newMessage(protos+"ExecutorID", executor)), object(e.newMessage(protos+"SlaveID", agent)), object(e.newBytes(data)),
+		}
 	})
 }
 
 func (s *javaScheduler) AgentLost(agent *v1.AgentID) error {
 	return s.notify("slaveLost", javaAgentID, func(e env) []C.jvalue {
-		return []C.jvalue{object(e.write(protos+"SlaveID", agent))}
+		return []C.jvalue{object(e.newMessage(protos+"SlaveID", agent))}
 	})
 }
 
 func (s *javaScheduler) ExecutorLost(executor *v1.ExecutorID, agent *v1.AgentID, status int) error {
 	return s.notify("executorLost", javaExecutorID+javaAgentID+"I", func(e env) []C.jvalue {
-		return []C.jvalue{object(e.write(protos+"ExecutorID", executor)), object(e.write(protos+"SlaveID", agent)), integer(status)}
+		return []C.jvalue{
+			object(e.newMessage(protos+"ExecutorID", executor)), object(e.newMessage(protos+"SlaveID", agent)), integer(status),
+		}
 	})
 }
 
 func (s *javaScheduler) Error(message string) error {
-	return s.notify("error", javaString, func(e env) []C.jvalue { return []C.jvalue{object(e.newText(message))} })
+	return s.notify("error", javaString, func(e env) []C.jvalue { return []C.jvalue{object(e.newString(message))} })
 }

@@ -14,15 +14,17 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// env calls Java on one thread. It wraps that thread's JNIEnv.
+// env wraps one thread's JNIEnv with helpers for calling Java. It is valid only on that thread. The
+// helpers panic with thrown if Java throws, so they must run inside native or peer.try, which
+// recover. A sig parameter is a JNI type signature such as "(J)V".
 type env struct{ jni *C.JNIEnv }
 
-// thrown is the value with which a call of Java panics if Java threw an exception. The
-// exception is pending: Java has it as soon as the native method returns.
+// thrown is the panic value that unwinds the Go stack after a Java exception. The exception stays
+// pending, and the JVM throws it when the native method returns.
 type thrown struct{}
 
-// native runs the body of a native method. An exception that Java threw goes back to Java.
-// A panic of ours becomes an exception, too: it must not end the framework's process.
+// native runs the body of a native method. A Java exception propagates to the Java caller. A Go
+// panic becomes an IllegalStateException, because it must not crash the framework's process.
 func native[T any](jni *C.JNIEnv, body func(env) T) (result T) {
 	e := env{jni}
 	defer func() {
@@ -39,13 +41,15 @@ func native[T any](jni *C.JNIEnv, body func(env) T) (result T) {
 // void is the result of native methods that return nothing.
 type void struct{}
 
+// check panics with thrown if a Java exception is pending.
 func (e env) check() {
 	if C.ExceptionCheck(e.jni) != 0 {
 		panic(thrown{})
 	}
 }
 
-// throw makes an exception pending. class is one of the JDK's.
+// throw makes an exception of a JDK class pending. It returns normally, and the caller must not call
+// Java afterwards.
 func (e env) throw(class, message string) {
 	name, text := C.CString(class), C.CString(message)
 	defer C.free(unsafe.Pointer(name))
@@ -93,7 +97,7 @@ func (e env) field(obj C.jobject, name, sig string) C.jfieldID {
 	return member(e, e.classOf(obj), name, sig, getField)
 }
 
-// hasField reports whether the object's class has a field: older jars lack some.
+// hasField reports whether the object's class has a field. Older jars lack some fields.
 func (e env) hasField(obj C.jobject, name, sig string) bool {
 	n, s := C.CString(name), C.CString(sig)
 	defer C.free(unsafe.Pointer(n))
@@ -106,36 +110,39 @@ func (e env) hasField(obj C.jobject, name, sig string) bool {
 	return true
 }
 
-// Arguments of Java methods.
+// object, integer and long wrap a method argument in the C union jvalue.
 func object(o C.jobject) (v C.jvalue) { *(*C.jobject)(unsafe.Pointer(&v)) = o; return v }
 func integer(n int) (v C.jvalue)      { *(*C.jint)(unsafe.Pointer(&v)) = C.jint(n); return v }
 func long(n int64) (v C.jvalue)       { *(*C.jlong)(unsafe.Pointer(&v)) = C.jlong(n); return v }
 
-func first(args []C.jvalue) *C.jvalue { return unsafe.SliceData(args) }
+// argsPtr returns args as the C array that JNI's call functions expect.
+func argsPtr(args []C.jvalue) *C.jvalue { return unsafe.SliceData(args) }
 
 func (e env) callObject(obj C.jobject, name, sig string, args ...C.jvalue) C.jobject {
-	r := C.CallObjectMethodA(e.jni, obj, e.method(obj, name, sig), first(args))
+	r := C.CallObjectMethodA(e.jni, obj, e.method(obj, name, sig), argsPtr(args))
 	e.check()
 	return r
 }
 
 func (e env) callVoid(obj C.jobject, name, sig string, args ...C.jvalue) {
-	C.CallVoidMethodA(e.jni, obj, e.method(obj, name, sig), first(args))
+	C.CallVoidMethodA(e.jni, obj, e.method(obj, name, sig), argsPtr(args))
 	e.check()
 }
 
 func (e env) callStatic(class C.jclass, name, sig string, args ...C.jvalue) C.jobject {
-	r := C.CallStaticObjectMethodA(e.jni, class, member(e, class, name, sig, getStaticMethod), first(args))
+	r := C.CallStaticObjectMethodA(e.jni, class, member(e, class, name, sig, getStaticMethod), argsPtr(args))
 	e.check()
 	return r
 }
 
-func (e env) create(class C.jclass, sig string, args ...C.jvalue) C.jobject {
-	r := C.NewObjectA(e.jni, class, member(e, class, "<init>", sig, getMethod), first(args))
+// newObject calls the constructor with the signature sig.
+func (e env) newObject(class C.jclass, sig string, args ...C.jvalue) C.jobject {
+	r := C.NewObjectA(e.jni, class, member(e, class, "<init>", sig, getMethod), argsPtr(args))
 	e.check()
 	return r
 }
 
+// release deletes a local reference.
 func (e env) release(obj C.jobject) { C.DeleteLocalRef(e.jni, obj) }
 
 func (e env) getObject(obj C.jobject, name, sig string) C.jobject {
@@ -171,26 +178,27 @@ func (e env) newBytes(b []byte) C.jobject {
 
 const utf8 = "UTF-8"
 
-// text returns a String. Java converts it to UTF-8, since JNI's own functions use
-// another encoding.
-func (e env) text(s C.jobject) string {
+// goString converts a Java String to a Go string. It calls String.getBytes, because JNI's own string
+// functions use modified UTF-8.
+func (e env) goString(s C.jobject) string {
 	e.notNull(s, "String")
-	charset := e.latin(utf8)
+	charset := e.newASCIIString(utf8)
 	defer e.release(charset)
 	b := e.callObject(s, "getBytes", "(Ljava/lang/String;)[B", object(charset))
 	defer e.release(b)
 	return string(e.bytes(b))
 }
 
-func (e env) newText(s string) C.jobject {
-	b, charset := e.newBytes([]byte(s)), e.latin(utf8)
+// newString converts a Go string to a Java String.
+func (e env) newString(s string) C.jobject {
+	b, charset := e.newBytes([]byte(s)), e.newASCIIString(utf8)
 	defer e.release(b)
 	defer e.release(charset)
-	return e.create(e.jdk("java/lang/String"), "([BLjava/lang/String;)V", object(b), object(charset))
+	return e.newObject(e.jdkClass("java/lang/String"), "([BLjava/lang/String;)V", object(b), object(charset))
 }
 
-// latin makes a String from ASCII text.
-func (e env) latin(s string) C.jobject {
+// newASCIIString creates a Java String from ASCII text.
+func (e env) newASCIIString(s string) C.jobject {
 	text := C.CString(s)
 	defer C.free(unsafe.Pointer(text))
 	r := C.NewStringUTF(e.jni, text)
@@ -198,8 +206,8 @@ func (e env) latin(s string) C.jobject {
 	return C.jobject(r)
 }
 
-// jdk returns a class that every class loader has.
-func (e env) jdk(name string) C.jclass {
+// jdkClass returns a JDK class such as "java/lang/String". For Mesos's classes, use env.class.
+func (e env) jdkClass(name string) C.jclass {
 	n := C.CString(name)
 	defer C.free(unsafe.Pointer(n))
 	c := C.FindClass(e.jni, n)
@@ -207,7 +215,7 @@ func (e env) jdk(name string) C.jclass {
 	return c
 }
 
-// read decodes a Java message.
+// read copies a Java protobuf message into a Go message through its wire encoding.
 func (e env) read(message C.jobject, into proto.Message) {
 	e.notNull(message, string(into.ProtoReflect().Descriptor().Name()))
 	b := e.callObject(message, "toByteArray", "()[B")
@@ -218,7 +226,7 @@ func (e env) read(message C.jobject, into proto.Message) {
 	}
 }
 
-// readAs is read into a new message.
+// readAs converts a Java protobuf message to a new Go message of type T.
 func readAs[T any, P interface {
 	*T
 	proto.Message
@@ -228,7 +236,7 @@ func readAs[T any, P interface {
 	return into
 }
 
-// readAll reads a Collection of messages; null is an empty one.
+// readAll reads a Collection of messages. It treats null as empty.
 func readAll[T any, P interface {
 	*T
 	proto.Message
@@ -237,12 +245,14 @@ func readAll[T any, P interface {
 	return all
 }
 
-// texts reads a Collection of Strings; null is an empty one.
-func (e env) texts(collection C.jobject) (all []string) {
-	e.each(collection, func(o C.jobject) { all = append(all, e.text(o)) })
+// goStrings reads a Collection of Strings. It treats null as empty.
+func (e env) goStrings(collection C.jobject) (all []string) {
+	e.each(collection, func(o C.jobject) { all = append(all, e.goString(o)) })
 	return all
 }
 
+// each calls f for each element of a Collection, which may be null. The reference is valid only
+// until f returns.
 func (e env) each(collection C.jobject, f func(C.jobject)) {
 	if collection == 0 {
 		return
@@ -258,8 +268,8 @@ func (e env) each(collection C.jobject, f func(C.jobject)) {
 	e.check()
 }
 
-// write makes a Java message of a class such as org.apache.mesos.Protos$Offer.
-func (e env) write(class string, m proto.Message) C.jobject {
+// newMessage converts m to a Java message of a class such as org.apache.mesos.Protos$Offer.
+func (e env) newMessage(class string, m proto.Message) C.jobject {
 	b, err := proto.MarshalOptions{AllowPartial: true}.Marshal(m)
 	if err != nil {
 		panic(err)
@@ -271,13 +281,14 @@ func (e env) write(class string, m proto.Message) C.jobject {
 	return e.callStatic(c, "parseFrom", "([B)"+signature(class), object(array))
 }
 
-// list makes an ArrayList.
-func (e env) list() C.jobject { return e.create(e.jdk("java/util/ArrayList"), "()V") }
+// newList creates an empty ArrayList.
+func (e env) newList() C.jobject { return e.newObject(e.jdkClass("java/util/ArrayList"), "()V") }
 
+// add appends element to list and releases the reference to element.
 func (e env) add(list, element C.jobject) {
 	add := e.method(list, "add", "(Ljava/lang/Object;)Z")
 	args := []C.jvalue{object(element)}
-	C.CallBooleanMethodA(e.jni, list, add, first(args))
+	C.CallBooleanMethodA(e.jni, list, add, argsPtr(args))
 	e.check()
 	e.release(element)
 }

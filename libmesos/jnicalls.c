@@ -1,5 +1,6 @@
 //go:build libmesos
 
+// Wrappers that let Go call JNI's function pointers. See jnicalls.h.
 #include "jnicalls.h"
 
 jint GetEnv(JavaVM *vm, JNIEnv **env) { return (*vm)->GetEnv(vm, (void **)env, JNI_VERSION_1_6); }

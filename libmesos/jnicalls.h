@@ -1,8 +1,8 @@
-// JNI's functions are members of a struct of pointers, which Go can't call. Each has
-// a function here that does nothing else. Names and arguments are JNI's.
+// JNI's functions are function pointers in a struct, which cgo can't call. This header declares
+// a thin wrapper, with the same name, for each one that the library uses.
 #include <jni.h>
 
-// Other libraries in the process may have functions of the same names.
+// Hide the wrappers, because other libraries in the process may define the same names.
 #pragma GCC visibility push(hidden)
 
 jint GetEnv(JavaVM *vm, JNIEnv **env);

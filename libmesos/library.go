@@ -14,12 +14,13 @@ import (
 // Set by JNI_OnLoad, constant after that.
 var (
 	jvm *C.JavaVM
-	// loader is the class loader of the class that loaded the library. Threads that we
-	// attach use the system's class loader, which may not have org.apache.mesos.
+	// loader is the context class loader of the thread that loaded the library. It is saved because
+	// threads that Go attaches use the system class loader, which may not find org.apache.mesos.
 	loader C.jobject
 )
 
-// JNI_OnLoad is called when Java loads the library.
+// JNI_OnLoad is called when Java loads the library. It sets jvm and loader, and the Java flag
+// MesosNativeLibrary.loaded.
 //
 //export JNI_OnLoad
 func JNI_OnLoad(vm *C.JavaVM, _ unsafe.Pointer) C.jint {
@@ -29,7 +30,7 @@ func JNI_OnLoad(vm *C.JavaVM, _ unsafe.Pointer) C.jint {
 	}
 	jvm = vm
 	return native(jni, func(e env) C.jint {
-		thread := e.callStatic(e.jdk("java/lang/Thread"), "currentThread", "()Ljava/lang/Thread;")
+		thread := e.callStatic(e.jdkClass("java/lang/Thread"), "currentThread", "()Ljava/lang/Thread;")
 		loader = C.NewGlobalRef(jni, e.callObject(thread, "getContextClassLoader", "()Ljava/lang/ClassLoader;"))
 		library := e.class("org.apache.mesos.MesosNativeLibrary")
 		C.SetStaticBooleanField(jni, library, member(e, library, "loaded", "Z", getStaticField), C.JNI_TRUE)
@@ -43,24 +44,24 @@ func getStaticField(e *C.JNIEnv, c C.jclass, name, sig *C.char) C.jfieldID {
 
 // class returns one of the framework's classes by its Java name.
 func (e env) class(name string) C.jclass {
-	s := e.latin(name)
+	s := e.newASCIIString(name)
 	defer e.release(s)
 	if loader == 0 {
-		return e.jdk(strings.ReplaceAll(name, ".", "/"))
+		return e.jdkClass(strings.ReplaceAll(name, ".", "/"))
 	}
 	return C.jclass(e.callObject(loader, "loadClass", "(Ljava/lang/String;)Ljava/lang/Class;", object(s)))
 }
 
-// signature returns a class as JNI writes it in the signature of a method.
+// signature returns the JNI type signature of a class: "a.b.C" becomes "La/b/C;".
 func signature(class string) string { return "L" + strings.ReplaceAll(class, ".", "/") + ";" }
 
-// The release of Mesos that this library stands in for. The Java classes choose their
-// native methods by it.
+// The Mesos release that this library reports. The Java classes use it to decide which native
+// methods to call.
 const major, minor, patch = 1, 11, 0
 
 //export Java_org_apache_mesos_MesosNativeLibrary__1version
 func Java_org_apache_mesos_MesosNativeLibrary__1version(jni *C.JNIEnv, _ C.jclass) C.jobject {
 	return native(jni, func(e env) C.jobject {
-		return e.create(e.class("org.apache.mesos.MesosNativeLibrary$Version"), "(JJJ)V", long(major), long(minor), long(patch))
+		return e.newObject(e.class("org.apache.mesos.MesosNativeLibrary$Version"), "(JJJ)V", long(major), long(minor), long(patch))
 	})
 }

@@ -2,7 +2,7 @@
 
 // Command libmesos is the library libmesos.so, which frameworks on the JVM load: the
 // classes of org.apache.mesos call native methods, which this package implements. `make libmesos`
-// builds it, with the build tag libmesos: the other packages need neither C nor a JDK.
+// builds it, with the build tag libmesos so that the other packages need neither C nor a JDK.
 //
 //	framework ──► MesosSchedulerDriver.java ──► schedulerdriver.go ──► libmesos/driver ──► master
 //
@@ -10,12 +10,12 @@
 // mesos.v1 have the same fields under the same numbers.
 //
 // The library runs in the framework's process. Invariants:
-//  1. A native method never ends the process: see native.
+//  1. A native method never crashes the process: the function native recovers panics.
 //  2. Java is only called by threads that are attached to the JVM, and nothing is
 //     called while an exception is pending.
-//  3. A Java object that has a counterpart here keeps its handle in a field of type
+//  3. A Java object that has a Go counterpart keeps its handle in a field of type
 //     long, and drops it in finalize. Calls with a handle that has no value do nothing.
 package main
 
-// main is never called: the JVM has the main program.
+// main is never called, but -buildmode=c-shared requires it.
 func main() {}

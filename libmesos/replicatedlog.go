@@ -16,7 +16,9 @@ import (
 	"mezzo/replog"
 )
 
-// The native methods of org.apache.mesos.Log, Log.Reader and Log.Writer.
+// The native methods of org.apache.mesos.Log, Log.Reader and Log.Writer, which give frameworks
+// a replicated log of their own. JNI dictates the function names. The constants ending in Handle
+// name the Java fields that hold handles (see handles.go).
 
 const (
 	logHandle    = "__log"
@@ -32,6 +34,7 @@ func zooKeeperURL(servers, login, znode string) string {
 	return "zk://" + login + servers + "/" + strings.Trim(znode, "/")
 }
 
+// openLog opens a replica and stores its handle in the Java Log self, or throws an exception.
 func openLog(e env, self C.jobject, cfg state.ReplicaConfig) {
 	r, err := state.OpenReplica(cfg)
 	if err != nil {
@@ -46,8 +49,8 @@ func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_util_Set_2(
 	jni *C.JNIEnv, self C.jobject, quorum C.jint, dir, pids C.jobject,
 ) {
 	native(jni, func(e env) (_ void) {
-		cfg := replicaConfig(e.text(dir), int(quorum))
-		for _, pid := range e.texts(pids) { // "log-replica(1)@10.0.0.1:5050"
+		cfg := replicaConfig(e.goString(dir), int(quorum))
+		for _, pid := range e.goStrings(pids) { // "log-replica(1)@10.0.0.1:5050"
 			cfg.Peers = append(cfg.Peers, pid[strings.LastIndexByte(pid, '@')+1:])
 		}
 		openLog(e, self, cfg)
@@ -60,22 +63,24 @@ func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_lang_String
 	jni *C.JNIEnv, self C.jobject, quorum C.jint, dir, servers C.jobject, timeout C.jlong, unit, znode C.jobject,
 ) {
 	native(jni, func(e env) (_ void) {
-		cfg := replicaConfig(e.text(dir), int(quorum))
-		cfg.ZooKeeper = zooKeeperURL(e.text(servers), "", e.text(znode))
+		cfg := replicaConfig(e.goString(dir), int(quorum))
+		cfg.ZooKeeper = zooKeeperURL(e.goString(servers), "", e.goString(znode))
 		openLog(e, self, cfg)
 		return
 	})
 }
 
 //export Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2Ljava_lang_String_2_3B
-func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2Ljava_lang_String_2_3B(jni *C.JNIEnv, self C.jobject, quorum C.jint, dir, servers C.jobject, timeout C.jlong, unit, znode, scheme, credentials C.jobject) {
+func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2Ljava_lang_String_2_3B(
+	jni *C.JNIEnv, self C.jobject, quorum C.jint, dir, servers C.jobject, timeout C.jlong, unit, znode, scheme, credentials C.jobject,
+) {
 	native(jni, func(e env) (_ void) {
-		if s := e.text(scheme); s != "digest" {
+		if s := e.goString(scheme); s != "digest" {
 			e.throw("java/lang/IllegalArgumentException", "ZooKeeper's scheme "+s+" is not known: use digest")
 			return
 		}
-		cfg := replicaConfig(e.text(dir), int(quorum))
-		cfg.ZooKeeper = zooKeeperURL(e.text(servers), string(e.bytes(credentials)), e.text(znode))
+		cfg := replicaConfig(e.goString(dir), int(quorum))
+		cfg.ZooKeeper = zooKeeperURL(e.goString(servers), string(e.bytes(credentials)), e.goString(znode))
 		openLog(e, self, cfg)
 		return
 	})
@@ -84,8 +89,8 @@ func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_lang_String
 //export Java_org_apache_mesos_Log_finalize
 func Java_org_apache_mesos_Log_finalize(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
-		if r, ok := drop(e.getLong(self, logHandle)).(*state.Replica); ok {
-			go func() { _ = r.Close() }() // the JVM finalizes all objects on one thread
+		if r, ok := dropHandle(e.getLong(self, logHandle)).(*state.Replica); ok {
+			go func() { _ = r.Close() }() // don't block the JVM's only finalizer thread
 		}
 		return
 	})
@@ -104,7 +109,7 @@ func (e env) replica(log C.jobject) *state.Replica {
 }
 
 func (e env) newPosition(p uint64) C.jobject {
-	return e.create(e.class(javaPosition), "(J)V", long(int64(p)))
+	return e.newObject(e.class(javaPosition), "(J)V", long(int64(p)))
 }
 
 func (e env) position(p C.jobject) uint64 {
@@ -112,13 +117,13 @@ func (e env) position(p C.jobject) uint64 {
 	return uint64(e.getLong(p, "value"))
 }
 
-// fail throws one of Log's own exceptions, or TimeoutException.
-func (e env) fail(class string, err error) {
+// throwLogError throws TimeoutException if err is a timeout, and otherwise the named exception of Log.
+func (e env) throwLogError(class string, err error) {
 	if errors.Is(err, context.DeadlineExceeded) {
 		e.throw("java/util/concurrent/TimeoutException", "the log did not answer in time")
 		return
 	}
-	C.Throw(e.jni, e.create(e.class("org.apache.mesos.Log$"+class), "("+javaString+")V", object(e.newText(err.Error()))))
+	C.Throw(e.jni, e.newObject(e.class("org.apache.mesos.Log$"+class), "("+javaString+")V", object(e.newString(err.Error()))))
 }
 
 //export Java_org_apache_mesos_Log_00024Reader_initialize
@@ -129,22 +134,22 @@ func Java_org_apache_mesos_Log_00024Reader_initialize(jni *C.JNIEnv, self, log C
 //export Java_org_apache_mesos_Log_00024Reader_finalize
 func Java_org_apache_mesos_Log_00024Reader_finalize(*C.JNIEnv, C.jobject) {}
 
-// ofReader returns the replica that a Reader reads.
-func (e env) ofReader(self C.jobject) *state.Replica {
+// readerReplica returns the replica that a Reader reads.
+func (e env) readerReplica(self C.jobject) *state.Replica {
 	return e.replica(e.getObject(self, "log", "Lorg/apache/mesos/Log;"))
 }
 
 //export Java_org_apache_mesos_Log_00024Reader_beginning
 func Java_org_apache_mesos_Log_00024Reader_beginning(jni *C.JNIEnv, self C.jobject) C.jobject {
-	return native(jni, func(e env) C.jobject { return e.newPosition(e.ofReader(self).Begin()) })
+	return native(jni, func(e env) C.jobject { return e.newPosition(e.readerReplica(self).Begin()) })
 }
 
-// last returns the position of the last entry, which Mesos calls the ending.
-func last(r *state.Replica) uint64 { return max(r.End(), 1) - 1 }
+// lastPosition returns the position of the last entry, which Mesos calls the ending.
+func lastPosition(r *state.Replica) uint64 { return max(r.End(), 1) - 1 }
 
 //export Java_org_apache_mesos_Log_00024Reader_ending
 func Java_org_apache_mesos_Log_00024Reader_ending(jni *C.JNIEnv, self C.jobject) C.jobject {
-	return native(jni, func(e env) C.jobject { return e.newPosition(last(e.ofReader(self))) })
+	return native(jni, func(e env) C.jobject { return e.newPosition(lastPosition(e.readerReplica(self))) })
 }
 
 // catchup returns at once, because replicas copy the log by themselves.
@@ -157,15 +162,15 @@ func Java_org_apache_mesos_Log_00024Reader_catchup(jni *C.JNIEnv, self C.jobject
 //export Java_org_apache_mesos_Log_00024Reader_read
 func Java_org_apache_mesos_Log_00024Reader_read(jni *C.JNIEnv, self, from, to C.jobject, timeout C.jlong, unit C.jobject) C.jobject {
 	return native(jni, func(e env) C.jobject {
-		r, first, end := e.ofReader(self), e.position(from), e.position(to)+1 // to is included
-		list, entry := e.list(), e.class("org.apache.mesos.Log$Entry")
+		r, first, end := e.readerReplica(self), e.position(from), e.position(to)+1 // to is included
+		list, entry := e.newList(), e.class("org.apache.mesos.Log$Entry")
 		for it, err := range r.Read(first, end) {
 			if err != nil {
-				e.fail("OperationFailedException", err)
+				e.throwLogError("OperationFailedException", err)
 				return 0
 			}
 			p, data := e.newPosition(it.Position), e.newBytes(it.Data)
-			e.add(list, e.create(entry, "(Lorg/apache/mesos/Log$Position;[B)V", object(p), object(data)))
+			e.add(list, e.newObject(entry, "(Lorg/apache/mesos/Log$Position;[B)V", object(p), object(data)))
 			e.release(p)
 			e.release(data)
 		}
@@ -173,11 +178,12 @@ func Java_org_apache_mesos_Log_00024Reader_read(jni *C.JNIEnv, self, from, to C.
 	})
 }
 
-// writer is a Log.Writer: the exclusive right to append, until another writer has it.
+// writer is the Go counterpart of a Log.Writer. It has the exclusive right to append until another
+// writer is elected.
 type writer struct {
-	mu    sync.Mutex
-	write *replog.Term // nil if the election failed
-	why   error        // why the election failed
+	mu       sync.Mutex
+	term     *replog.Term // nil if the election failed
+	electErr error        // why the election failed
 }
 
 //export Java_org_apache_mesos_Log_00024Writer_initialize
@@ -187,8 +193,8 @@ func Java_org_apache_mesos_Log_00024Writer_initialize(jni *C.JNIEnv, self, log C
 		ctx, cancel := context.WithTimeout(context.Background(), e.duration(timeout, unit)*time.Duration(max(retries, 0)+1))
 		defer cancel()
 		w := &writer{}
-		if w.write, w.why = r.Elect(ctx); w.why != nil {
-			w.write = nil
+		if w.term, w.electErr = r.Elect(ctx); w.electErr != nil {
+			w.term = nil
 		}
 		e.setLong(self, writerHandle, newHandle(w)) // the first append reports a failed election
 		return
@@ -198,20 +204,21 @@ func Java_org_apache_mesos_Log_00024Writer_initialize(jni *C.JNIEnv, self, log C
 //export Java_org_apache_mesos_Log_00024Writer_finalize
 func Java_org_apache_mesos_Log_00024Writer_finalize(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
-		if w, ok := drop(e.getLong(self, writerHandle)).(*writer); ok && w.write != nil {
+		if w, ok := dropHandle(e.getLong(self, writerHandle)).(*writer); ok && w.term != nil {
 			go func() {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 				defer cancel()
-				_ = w.write.Resign(ctx)
+				_ = w.term.Resign(ctx)
 			}()
 		}
 		return
 	})
 }
 
-// change appends or truncates, and returns the position that results.
-func change(
-	jni *C.JNIEnv, self C.jobject, timeout C.jlong, unit C.jobject, do func(env) func(context.Context, *replog.Term) (uint64, error),
+// runWriterOp runs an append or truncate on the Java Writer self, and returns the resulting Position.
+// prepare reads the Java arguments and returns the operation.
+func runWriterOp(
+	jni *C.JNIEnv, self C.jobject, timeout C.jlong, unit C.jobject, prepare func(env) func(context.Context, *replog.Term) (uint64, error),
 ) C.jobject {
 	return native(jni, func(e env) C.jobject {
 		w := valueOf[*writer](e.getLong(self, writerHandle))
@@ -219,18 +226,18 @@ func change(
 			e.throw("java/lang/IllegalStateException", "this Writer was not opened")
 			return 0
 		}
-		f := do(e)
+		f := prepare(e)
 		ctx, cancel := context.WithTimeout(context.Background(), e.duration(timeout, unit))
 		defer cancel()
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.write == nil {
-			e.fail("WriterFailedException", w.why)
+		if w.term == nil {
+			e.throwLogError("WriterFailedException", w.electErr)
 			return 0
 		}
-		p, err := f(ctx, w.write)
+		p, err := f(ctx, w.term)
 		if err != nil {
-			e.fail("WriterFailedException", err)
+			e.throwLogError("WriterFailedException", err)
 			return 0
 		}
 		return e.newPosition(p)
@@ -239,7 +246,7 @@ func change(
 
 //export Java_org_apache_mesos_Log_00024Writer_append
 func Java_org_apache_mesos_Log_00024Writer_append(jni *C.JNIEnv, self, data C.jobject, timeout C.jlong, unit C.jobject) C.jobject {
-	return change(jni, self, timeout, unit, func(e env) func(context.Context, *replog.Term) (uint64, error) {
+	return runWriterOp(jni, self, timeout, unit, func(e env) func(context.Context, *replog.Term) (uint64, error) {
 		b := e.bytes(data)
 		return func(ctx context.Context, w *replog.Term) (uint64, error) { return w.AppendWait(ctx, b) }
 	})
@@ -247,7 +254,7 @@ func Java_org_apache_mesos_Log_00024Writer_append(jni *C.JNIEnv, self, data C.jo
 
 //export Java_org_apache_mesos_Log_00024Writer_truncate
 func Java_org_apache_mesos_Log_00024Writer_truncate(jni *C.JNIEnv, self, to C.jobject, timeout C.jlong, unit C.jobject) C.jobject {
-	return change(jni, self, timeout, unit, func(e env) func(context.Context, *replog.Term) (uint64, error) {
+	return runWriterOp(jni, self, timeout, unit, func(e env) func(context.Context, *replog.Term) (uint64, error) {
 		p := e.position(to)
 		return func(ctx context.Context, w *replog.Term) (uint64, error) {
 			done := make(chan error, 1)

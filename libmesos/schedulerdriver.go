@@ -11,18 +11,20 @@ import (
 	"mezzo/libmesos/driver"
 )
 
-// The native methods of org.apache.mesos.MesosSchedulerDriver. Java finds them by
-// their names; overloaded ones have their arguments in the name.
+// The native methods of org.apache.mesos.MesosSchedulerDriver. The JVM looks them up by name,
+// so the names must not change. Overloaded methods have their argument types encoded in the name.
 
-// schedulerHandle is the field of the Java object that holds its counterpart.
+// schedulerHandle is the Java field that holds the handle of the schedulerPeer (see handles.go).
 const schedulerHandle = "__driver"
 
+// schedulerPeer is the Go counterpart of a Java MesosSchedulerDriver.
 type schedulerPeer struct {
 	*driver.SchedulerDriver
 	java *javaScheduler
 }
 
-// onScheduler calls a method of the driver and returns its status.
+// onScheduler calls f with the Go driver behind the Java object self, and converts the resulting
+// status for Java.
 func onScheduler(jni *C.JNIEnv, self C.jobject, f func(env, *driver.SchedulerDriver) driver.Status) C.jobject {
 	return native(jni, func(e env) C.jobject {
 		d := valueOf[*schedulerPeer](e.getLong(self, schedulerHandle))
@@ -33,6 +35,7 @@ func onScheduler(jni *C.JNIEnv, self C.jobject, f func(env, *driver.SchedulerDri
 	})
 }
 
+// status converts s to the Java enum Protos.Status.
 func (e env) status(s driver.Status) C.jobject {
 	const class = "org.apache.mesos.Protos$Status"
 	return e.callStatic(e.class(class), "valueOf", "(I)"+signature(class), integer(int(s)))
@@ -43,7 +46,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_initialize(jni *C.JNIEnv, self C
 	native(jni, func(e env) (_ void) {
 		java := &javaScheduler{newPeer(e, self, "scheduler", "org.apache.mesos.Scheduler", "mesos-scheduler")}
 		cfg := driver.SchedulerConfig{
-			Master:      e.text(e.getObject(self, "master", "Ljava/lang/String;")),
+			Master:      e.goString(e.getObject(self, "master", "Ljava/lang/String;")),
 			Framework:   readAs[v1.FrameworkInfo](e, e.getObject(self, "framework", signature(protos+"FrameworkInfo"))),
 			Acknowledge: true,
 			Log:         log,
@@ -53,7 +56,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_initialize(jni *C.JNIEnv, self C
 			cfg.Acknowledge = C.GetBooleanField(jni, self, e.field(self, "implicitAcknowledgements", "Z")) != 0
 		}
 		if e.hasField(self, "suppressedRoles", "Ljava/util/Collection;") {
-			cfg.SuppressedRoles = e.texts(e.getObject(self, "suppressedRoles", "Ljava/util/Collection;"))
+			cfg.SuppressedRoles = e.goStrings(e.getObject(self, "suppressedRoles", "Ljava/util/Collection;"))
 		}
 		cfg.Credential = e.credential(self, protos+"Credential")
 		e.setLong(self, schedulerHandle, newHandle(&schedulerPeer{driver.NewSchedulerDriver(cfg, java), java}))
@@ -64,7 +67,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_initialize(jni *C.JNIEnv, self C
 //export Java_org_apache_mesos_MesosSchedulerDriver_finalize
 func Java_org_apache_mesos_MesosSchedulerDriver_finalize(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
-		if d, ok := drop(e.getLong(self, schedulerHandle)).(*schedulerPeer); ok {
+		if d, ok := dropHandle(e.getLong(self, schedulerHandle)).(*schedulerPeer); ok {
 			d.Abort()
 			d.java.forget(e)
 		}
@@ -100,14 +103,18 @@ func Java_org_apache_mesos_MesosSchedulerDriver_requestResources(jni *C.JNIEnv, 
 }
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_launchTasks__Lorg_apache_mesos_Protos_00024OfferID_2Ljava_util_Collection_2Lorg_apache_mesos_Protos_00024Filters_2
-func Java_org_apache_mesos_MesosSchedulerDriver_launchTasks__Lorg_apache_mesos_Protos_00024OfferID_2Ljava_util_Collection_2Lorg_apache_mesos_Protos_00024Filters_2(jni *C.JNIEnv, self, offer, tasks, filters C.jobject) C.jobject {
+func Java_org_apache_mesos_MesosSchedulerDriver_launchTasks__Lorg_apache_mesos_Protos_00024OfferID_2Ljava_util_Collection_2Lorg_apache_mesos_Protos_00024Filters_2(
+	jni *C.JNIEnv, self, offer, tasks, filters C.jobject,
+) C.jobject {
 	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status {
 		return d.Launch([]*v1.OfferID{readAs[v1.OfferID](e, offer)}, readAll[v1.TaskInfo](e, tasks), readAs[v1.Filters](e, filters))
 	})
 }
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_launchTasks__Ljava_util_Collection_2Ljava_util_Collection_2Lorg_apache_mesos_Protos_00024Filters_2
-func Java_org_apache_mesos_MesosSchedulerDriver_launchTasks__Ljava_util_Collection_2Ljava_util_Collection_2Lorg_apache_mesos_Protos_00024Filters_2(jni *C.JNIEnv, self, offers, tasks, filters C.jobject) C.jobject {
+func Java_org_apache_mesos_MesosSchedulerDriver_launchTasks__Ljava_util_Collection_2Ljava_util_Collection_2Lorg_apache_mesos_Protos_00024Filters_2(
+	jni *C.JNIEnv, self, offers, tasks, filters C.jobject,
+) C.jobject {
 	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status {
 		return d.Launch(readAll[v1.OfferID](e, offers), readAll[v1.TaskInfo](e, tasks), readAs[v1.Filters](e, filters))
 	})
@@ -141,7 +148,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_reviveOffers__(jni *C.JNIEnv, se
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_reviveOffers__Ljava_util_Collection_2
 func Java_org_apache_mesos_MesosSchedulerDriver_reviveOffers__Ljava_util_Collection_2(jni *C.JNIEnv, self, roles C.jobject) C.jobject {
-	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status { return d.Revive(e.texts(roles)) })
+	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status { return d.Revive(e.goStrings(roles)) })
 }
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_suppressOffers__
@@ -151,7 +158,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_suppressOffers__(jni *C.JNIEnv, 
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_suppressOffers__Ljava_util_Collection_2
 func Java_org_apache_mesos_MesosSchedulerDriver_suppressOffers__Ljava_util_Collection_2(jni *C.JNIEnv, self, roles C.jobject) C.jobject {
-	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status { return d.Suppress(e.texts(roles)) })
+	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status { return d.Suppress(e.goStrings(roles)) })
 }
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_acknowledgeStatusUpdate
@@ -178,7 +185,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_reconcileTasks(jni *C.JNIEnv, se
 //export Java_org_apache_mesos_MesosSchedulerDriver_updateFramework
 func Java_org_apache_mesos_MesosSchedulerDriver_updateFramework(jni *C.JNIEnv, self, framework, suppressed C.jobject) C.jobject {
 	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status {
-		return d.Update(readAs[v1.FrameworkInfo](e, framework), e.texts(suppressed), nil)
+		return d.Update(readAs[v1.FrameworkInfo](e, framework), e.goStrings(suppressed), nil)
 	})
 }
 
@@ -187,6 +194,6 @@ func Java_org_apache_mesos_MesosSchedulerDriver_updateFrameworkWithConstraints(
 	jni *C.JNIEnv, self, framework, suppressed, constraints C.jobject,
 ) C.jobject {
 	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status {
-		return d.Update(readAs[v1.FrameworkInfo](e, framework), e.texts(suppressed), readAs[wire.OfferConstraints](e, constraints))
+		return d.Update(readAs[v1.FrameworkInfo](e, framework), e.goStrings(suppressed), readAs[wire.OfferConstraints](e, constraints))
 	})
 }

@@ -14,7 +14,9 @@ import (
 )
 
 // The native methods of org.apache.mesos.state: ZooKeeperState, LevelDBState, LogState,
-// their base class AbstractState, and Variable. Futures are in futures.go.
+// their base class AbstractState, and Variable. Futures are in futures.go. JNI dictates the
+// function names. The constants ending in Handle name the Java fields that hold handles (see
+// handles.go).
 
 const (
 	stateHandle    = "__state"
@@ -22,11 +24,11 @@ const (
 	javaUnit       = "Ljava/util/concurrent/TimeUnit;"
 )
 
-// duration converts a number of a TimeUnit.
+// duration converts n of a Java TimeUnit to a Duration, which it caps to avoid overflow.
 func (e env) duration(n C.jlong, unit C.jobject) time.Duration {
 	e.notNull(unit, "TimeUnit")
 	args := []C.jvalue{long(int64(n))}
-	ms := C.CallLongMethodA(e.jni, unit, e.method(unit, "toMillis", "(J)J"), first(args))
+	ms := C.CallLongMethodA(e.jni, unit, e.method(unit, "toMillis", "(J)J"), argsPtr(args))
 	e.check()
 	return time.Duration(min(int64(ms), int64(time.Duration(1<<63-1)/time.Millisecond))) * time.Millisecond
 }
@@ -43,9 +45,9 @@ func openState(e env, self C.jobject, open func() (state.Store, error)) {
 
 func openZooKeeper(jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit, znode C.jobject, scheme, credentials C.jobject) {
 	native(jni, func(e env) (_ void) {
-		cfg := state.ZooKeeperConfig{Servers: e.text(servers), Timeout: e.duration(timeout, unit), Znode: e.text(znode), Log: log}
+		cfg := state.ZooKeeperConfig{Servers: e.goString(servers), Timeout: e.duration(timeout, unit), Znode: e.goString(znode), Log: log}
 		if scheme != 0 && credentials != 0 {
-			cfg.Scheme, cfg.Credentials = e.text(scheme), e.bytes(credentials)
+			cfg.Scheme, cfg.Credentials = e.goString(scheme), e.bytes(credentials)
 		}
 		openState(e, self, func() (state.Store, error) { return state.NewZooKeeper(cfg) })
 		return
@@ -60,14 +62,16 @@ func Java_org_apache_mesos_state_ZooKeeperState_initialize__Ljava_lang_String_2J
 }
 
 //export Java_org_apache_mesos_state_ZooKeeperState_initialize__Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2Ljava_lang_String_2_3B
-func Java_org_apache_mesos_state_ZooKeeperState_initialize__Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2Ljava_lang_String_2_3B(jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit, znode, scheme, credentials C.jobject) {
+func Java_org_apache_mesos_state_ZooKeeperState_initialize__Ljava_lang_String_2JLjava_util_concurrent_TimeUnit_2Ljava_lang_String_2Ljava_lang_String_2_3B(
+	jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit, znode, scheme, credentials C.jobject,
+) {
 	openZooKeeper(jni, self, servers, timeout, unit, znode, scheme, credentials)
 }
 
 //export Java_org_apache_mesos_state_LevelDBState_initialize
 func Java_org_apache_mesos_state_LevelDBState_initialize(jni *C.JNIEnv, self, dir C.jobject) {
 	native(jni, func(e env) (_ void) {
-		path := e.text(dir)
+		path := e.goString(dir)
 		openState(e, self, func() (state.Store, error) { return state.OpenLevelDB(path) })
 		return
 	})
@@ -86,9 +90,9 @@ func Java_org_apache_mesos_state_LogState_initialize(
 	jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit, znode C.jobject, quorum C.jlong, dir C.jobject, _ C.jint,
 ) {
 	native(jni, func(e env) (_ void) {
-		cfg := replicaConfig(e.text(dir), int(quorum))
-		if all := e.text(servers); all != "" {
-			cfg.ZooKeeper = zooKeeperURL(all, "", e.text(znode))
+		cfg := replicaConfig(e.goString(dir), int(quorum))
+		if all := e.goString(servers); all != "" {
+			cfg.ZooKeeper = zooKeeperURL(all, "", e.goString(znode))
 		}
 		openState(e, self, func() (state.Store, error) {
 			r, err := state.OpenReplica(cfg)
@@ -103,8 +107,8 @@ func Java_org_apache_mesos_state_LogState_initialize(
 
 func closeState(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
-		if s, ok := drop(e.getLong(self, stateHandle)).(state.Store); ok {
-			go func() { // the JVM finalizes all objects on one thread
+		if s, ok := dropHandle(e.getLong(self, stateHandle)).(state.Store); ok {
+			go func() { // don't block the JVM's only finalizer thread
 				if err := s.Close(); err != nil {
 					log.Warn("state not closed", "err", err)
 				}
@@ -124,8 +128,10 @@ func Java_org_apache_mesos_state_LogState_finalize(jni *C.JNIEnv, self C.jobject
 	closeState(jni, self)
 }
 
-// begin starts an operation on a State and returns the handle of its future.
-func begin(jni *C.JNIEnv, self C.jobject, prepare func(env) func(context.Context, state.Store) (any, error)) C.jlong {
+// startStateOp starts an operation on a State and returns the handle of its future. prepare reads
+// the Java arguments on the calling thread. The function that it returns runs in another goroutine
+// and must not call Java.
+func startStateOp(jni *C.JNIEnv, self C.jobject, prepare func(env) func(context.Context, state.Store) (any, error)) C.jlong {
 	return native(jni, func(e env) C.jlong {
 		s := valueOf[state.Store](e.getLong(self, stateHandle))
 		if s == nil {
@@ -137,6 +143,7 @@ func begin(jni *C.JNIEnv, self C.jobject, prepare func(env) func(context.Context
 	})
 }
 
+// variable returns the Go value behind a Java Variable, or nil if its handle is unknown.
 func (e env) variable(v C.jobject) *state.Variable {
 	e.notNull(v, "Variable")
 	return valueOf[*state.Variable](e.getLong(v, variableHandle))
@@ -144,15 +151,15 @@ func (e env) variable(v C.jobject) *state.Variable {
 
 //export Java_org_apache_mesos_state_AbstractState__1_1fetch
 func Java_org_apache_mesos_state_AbstractState__1_1fetch(jni *C.JNIEnv, self, name C.jobject) C.jlong {
-	return begin(jni, self, func(e env) func(context.Context, state.Store) (any, error) {
-		n := e.text(name)
+	return startStateOp(jni, self, func(e env) func(context.Context, state.Store) (any, error) {
+		n := e.goString(name)
 		return func(ctx context.Context, s state.Store) (any, error) { return s.Fetch(ctx, n) }
 	})
 }
 
 //export Java_org_apache_mesos_state_AbstractState__1_1store
 func Java_org_apache_mesos_state_AbstractState__1_1store(jni *C.JNIEnv, self, variable C.jobject) C.jlong {
-	return begin(jni, self, func(e env) func(context.Context, state.Store) (any, error) {
+	return startStateOp(jni, self, func(e env) func(context.Context, state.Store) (any, error) {
 		v := e.variable(variable)
 		return func(ctx context.Context, s state.Store) (any, error) { return s.Store(ctx, v) }
 	})
@@ -160,7 +167,7 @@ func Java_org_apache_mesos_state_AbstractState__1_1store(jni *C.JNIEnv, self, va
 
 //export Java_org_apache_mesos_state_AbstractState__1_1expunge
 func Java_org_apache_mesos_state_AbstractState__1_1expunge(jni *C.JNIEnv, self, variable C.jobject) C.jlong {
-	return begin(jni, self, func(e env) func(context.Context, state.Store) (any, error) {
+	return startStateOp(jni, self, func(e env) func(context.Context, state.Store) (any, error) {
 		v := e.variable(variable)
 		return func(ctx context.Context, s state.Store) (any, error) { return s.Expunge(ctx, v) }
 	})
@@ -168,14 +175,14 @@ func Java_org_apache_mesos_state_AbstractState__1_1expunge(jni *C.JNIEnv, self, 
 
 //export Java_org_apache_mesos_state_AbstractState__1_1names
 func Java_org_apache_mesos_state_AbstractState__1_1names(jni *C.JNIEnv, self C.jobject) C.jlong {
-	return begin(jni, self, func(env) func(context.Context, state.Store) (any, error) {
+	return startStateOp(jni, self, func(env) func(context.Context, state.Store) (any, error) {
 		return func(ctx context.Context, s state.Store) (any, error) { return s.Names(ctx) }
 	})
 }
 
-// newVariable makes a Java Variable.
+// newVariable creates a Java Variable.
 func (e env) newVariable(v *state.Variable) C.jobject {
-	o := e.create(e.class("org.apache.mesos.state.Variable"), "()V")
+	o := e.newObject(e.class("org.apache.mesos.state.Variable"), "()V")
 	e.setLong(o, variableHandle, newHandle(v))
 	return o
 }
@@ -192,5 +199,5 @@ func Java_org_apache_mesos_state_Variable_mutate(jni *C.JNIEnv, self, value C.jo
 
 //export Java_org_apache_mesos_state_Variable_finalize
 func Java_org_apache_mesos_state_Variable_finalize(jni *C.JNIEnv, self C.jobject) {
-	native(jni, func(e env) (_ void) { drop(e.getLong(self, variableHandle)); return })
+	native(jni, func(e env) (_ void) { dropHandle(e.getLong(self, variableHandle)); return })
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // The native methods of org.apache.mesos.v1.scheduler.V1Mesos and V0Mesos. Both have the
-// same interface for frameworks.
+// same interface for frameworks, and driver.Mesos implements both.
 
 const (
 	mesosHandle    = "__mesos"
@@ -21,6 +21,8 @@ const (
 	javaCredential = v1Package + "Protos$Credential"
 )
 
+// mesosPeer is the Go counterpart of a V1Mesos or V0Mesos. The Java field named by mesosHandle holds
+// its handle (see handles.go).
 type mesosPeer struct {
 	*driver.Mesos
 	java *javaV1Scheduler
@@ -30,7 +32,7 @@ func openMesos(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
 		java := &javaV1Scheduler{newPeer(e, self, "scheduler", v1Package+"scheduler.Scheduler", "mesos-scheduler")}
 		cfg := driver.MesosConfig{
-			Master: e.text(e.getObject(self, "master", javaString)), Credential: e.credential(self, javaCredential),
+			Master: e.goString(e.getObject(self, "master", javaString)), Credential: e.credential(self, javaCredential),
 			Log: log, Enter: java.enter,
 		}
 		e.setLong(self, mesosHandle, newHandle(&mesosPeer{driver.Connect(cfg, java), java}))
@@ -40,7 +42,7 @@ func openMesos(jni *C.JNIEnv, self C.jobject) {
 
 func closeMesos(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
-		if m, ok := drop(e.getLong(self, mesosHandle)).(*mesosPeer); ok {
+		if m, ok := dropHandle(e.getLong(self, mesosHandle)).(*mesosPeer); ok {
 			m.Abort()
 			m.java.forget(e)
 		}
@@ -97,7 +99,8 @@ func Java_org_apache_mesos_v1_scheduler_V1Mesos_reconnect(jni *C.JNIEnv, self C.
 	})
 }
 
-// javaV1Scheduler is a framework's org.apache.mesos.v1.scheduler.Scheduler.
+// javaV1Scheduler is a driver.V1Scheduler that calls a framework's
+// org.apache.mesos.v1.scheduler.Scheduler.
 type javaV1Scheduler struct{ *peer }
 
 func (s *javaV1Scheduler) Connected() error { return s.call("connected", javaMesos, "", nil) }
@@ -106,6 +109,6 @@ func (s *javaV1Scheduler) Disconnected() error { return s.call("disconnected", j
 
 func (s *javaV1Scheduler) Received(ev *wire.Event) error {
 	return s.call("received", javaMesos, signature(javaV1Event), func(e env) []C.jvalue {
-		return []C.jvalue{object(e.write(javaV1Event, ev))}
+		return []C.jvalue{object(e.newMessage(javaV1Event, ev))}
 	})
 }

@@ -1,10 +1,10 @@
-// Package driver does what the native half of Mesos's old drivers does:
-// MesosSchedulerDriver and MesosExecutorDriver of org.apache.mesos, without Java.
+// Package driver implements the native side of Mesos's legacy Java drivers, MesosSchedulerDriver
+// and MesosExecutorDriver. It is pure Go; the JNI bindings are in the parent package.
 //
 // A framework implements Scheduler or Executor; a driver calls these methods, one at a time and
 // in order, on one dedicated goroutine. The methods of the drivers return at once with the
-// driver's Status, whether or not there is a master or an agent. That is what frameworks from
-// before the v1 HTTP API are written for:
+// driver's Status, whether or not there is a master or an agent. Frameworks that predate the
+// v1 HTTP API rely on this behavior:
 //
 //	Java method ──► driver method ──► queue of calls ──► mezzo/scheduler ──► master
 //	Java callback ◄── queue of callbacks ◄── Handler ◄── mezzo/scheduler ◄── events
@@ -13,10 +13,10 @@
 //  1. After Abort, and after a callback that failed, no callback is made.
 //  2. A task that was launched while there was no master is reported TASK_LOST, or
 //     TASK_DROPPED to frameworks with PARTITION_AWARE. If it is unknown whether
-//     the master received the launch, the driver asks once it is subscribed again.
+//     the master received the launch, the driver reconciles the task after resubscribing.
 //  3. An update is acknowledged after StatusUpdate returned, unless the framework
-//     acknowledges for itself.
-//  4. Stop without failover ends the framework at the master, too. If there is no
+//     acknowledges updates explicitly.
+//  4. Stop without failover also tears the framework down at the master. If there is no
 //     subscription at that moment, the driver waits for the next one, but only if a
 //     master may know the framework.
 //

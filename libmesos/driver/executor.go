@@ -43,18 +43,19 @@ type ExecutorConfig struct {
 const (
 	// defaultGrace is how long an executor may take to shut down if the agent sets no grace period.
 	defaultGrace = 5 * time.Second
-	// stopPatience is how long Stop waits for the agent to acknowledge the last status updates.
-	stopPatience = 15 * time.Second
+	// stopTimeout limits how long a stopped driver waits for its last status updates to be
+	// acknowledged (executor) or for a master to send TEARDOWN to (scheduler).
+	stopTimeout = 15 * time.Second
 )
 
 // ExecutorDriver behaves like Mesos's MesosExecutorDriver. All methods may be called at any time
-// by any goroutine, also from the callbacks of the Executor.
+// by any goroutine, including from the callbacks of the Executor.
 type ExecutorDriver struct {
-	*life
+	*lifecycle
 	cfg      ExecutorConfig
 	executor Executor
-	client   *executor.Client // set by connect, the first function in life.calls; nil if connect failed
-	over     chan struct{}    // closed when client.Run has returned, or connect has failed
+	client   *executor.Client // set by connect, the first function in lifecycle.calls; nil if connect failed
+	runDone  chan struct{}    // closed when client.Run has returned, or connect has failed
 
 	mu         sync.Mutex
 	registered bool // Registered was called
@@ -71,7 +72,7 @@ func NewExecutorDriver(cfg ExecutorConfig, e Executor) *ExecutorDriver {
 	if cfg.Kill == nil {
 		cfg.Kill = killGroup
 	}
-	return &ExecutorDriver{life: newLife(), cfg: cfg, executor: e, over: make(chan struct{})}
+	return &ExecutorDriver{lifecycle: newLifecycle(), cfg: cfg, executor: e, runDone: make(chan struct{})}
 }
 
 // killGroup kills all processes of the executor, except in tests that set MESOS_LOCAL, as in Mesos.
@@ -92,7 +93,7 @@ func (d *ExecutorDriver) connect() {
 		d.client, err = executor.New(cfg)
 	}
 	if err != nil {
-		close(d.over)
+		close(d.runDone)
 		d.callback(func() error {
 			_ = d.executor.Error(err.Error()) // the driver ends in any case
 			return err
@@ -104,7 +105,7 @@ func (d *ExecutorDriver) connect() {
 		if err != nil && d.ctx.Err() == nil {
 			d.cfg.Log.Warn("the executor's subscription failed; the driver aborts", "err", err)
 		}
-		close(d.over)
+		close(d.runDone)
 		d.end(Aborted, nil)
 	}()
 }
@@ -115,11 +116,11 @@ func (d *ExecutorDriver) handler(grace time.Duration) executor.Handler {
 	return executor.Handler{
 		Subscribed: func(_ context.Context, s *wire.Event_Subscribed) error {
 			d.mu.Lock()
-			again := d.registered
+			reregistered := d.registered
 			d.registered = true
 			d.mu.Unlock()
 			d.callback(func() error {
-				if again {
+				if reregistered {
 					return d.executor.Reregistered(s.GetAgentInfo())
 				}
 				return d.executor.Registered(s.GetExecutorInfo(), s.GetFrameworkInfo(), s.GetAgentInfo())
@@ -149,16 +150,16 @@ func (d *ExecutorDriver) handler(grace time.Duration) executor.Handler {
 		Shutdown: func(ctx context.Context) error {
 			time.AfterFunc(grace, d.cfg.Kill)
 			done := make(chan struct{})
-			end := func() { close(done) }
-			asked := d.callbacks.push(func() {
+			signalDone := func() { close(done) }
+			queued := d.callbacks.push(func() {
 				if d.Status() == Running {
 					_ = d.executor.Shutdown() // the driver ends in any case
 				}
-				if !d.calls.push(end) { // after the updates that Shutdown sent
-					end()
+				if !d.calls.push(signalDone) { // after the updates that Shutdown sent
+					signalDone()
 				}
 			})
-			if asked {
+			if queued {
 				select {
 				case <-done:
 				case <-ctx.Done():
@@ -194,8 +195,8 @@ func (d *ExecutorDriver) SendFrameworkMessage(data []byte) Status {
 	})
 }
 
-// Stop ends the driver after the agent has acknowledged all status updates, or after
-// stopPatience.
+// Stop stops the driver and returns immediately. In the background, the client waits up to
+// stopTimeout for the agent to acknowledge the remaining status updates.
 func (d *ExecutorDriver) Stop() Status {
 	return d.end(Stopped, func(context.Context) {
 		if d.client == nil {
@@ -203,8 +204,8 @@ func (d *ExecutorDriver) Stop() Status {
 		}
 		d.client.Stop()
 		select {
-		case <-d.over:
-		case <-time.After(stopPatience):
+		case <-d.runDone:
+		case <-time.After(stopTimeout):
 		}
 	})
 }

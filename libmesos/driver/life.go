@@ -15,37 +15,39 @@ const (
 	Stopped
 )
 
-// life is the common part of both drivers: a status, callbacks, and the queue of
-// outgoing calls.
-type life struct {
-	callbacks *queue // run by the goroutine that callbacks are made on
-	calls     *queue // run by the goroutine that sends calls to the master or the agent
+// lifecycle is the state that SchedulerDriver, ExecutorDriver and Mesos have in common: a Status and
+// two queues, each drained by its own goroutine. The callback goroutine runs the framework's code.
+// The call goroutine sends calls to the master or agent, so that driver methods never block on the
+// network.
+type lifecycle struct {
+	callbacks *queue // drained by the callback goroutine
+	calls     *queue // drained by the call goroutine
 	ctx       context.Context
 	cancel    context.CancelFunc // ends the client
-	leave     func()             // called after cancel, by the same goroutine as calls; may be nil
+	cleanup   func()             // called after cancel, on the call goroutine; may be nil
 
 	mu     sync.Mutex
 	status Status
 	ended  chan struct{} // closed when Join may return: the driver is Aborted or Stopped, and its last call was sent
 }
 
-func newLife() *life {
-	l := &life{callbacks: newQueue(), calls: newQueue(), status: NotStarted, ended: make(chan struct{})}
+func newLifecycle() *lifecycle {
+	l := &lifecycle{callbacks: newQueue(), calls: newQueue(), status: NotStarted, ended: make(chan struct{})}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
 
 // Status returns the driver's status.
-func (l *life) Status() Status {
+func (l *lifecycle) Status() Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.status
 }
 
-// begin starts a driver that was not started before. The goroutine of the callbacks calls enter
-// when it starts, and enter's result when it ends; enter may be nil. The goroutine of the calls
-// runs connect first.
-func (l *life) begin(enter func() (leave func()), connect func()) Status {
+// begin starts both goroutines, unless the driver has already been started. If enter is not nil, the
+// callback goroutine calls it first, and calls leave when it exits. The call goroutine runs connect
+// first.
+func (l *lifecycle) begin(enter func() (leave func()), connect func()) Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.status != NotStarted {
@@ -63,9 +65,9 @@ func (l *life) begin(enter func() (leave func()), connect func()) Status {
 	return Running
 }
 
-// call queues a call to the master or the agent if the driver runs, and returns the
+// call queues a call to the master or the agent if the driver is running, and returns the
 // driver's status.
-func (l *life) call(f func(context.Context)) Status {
+func (l *lifecycle) call(f func(context.Context)) Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.status == Running {
@@ -74,9 +76,9 @@ func (l *life) call(f func(context.Context)) Status {
 	return l.status
 }
 
-// callback queues a call of the framework's code. It is not made if the driver no
-// longer runs when its turn comes. If it fails, the driver is aborted.
-func (l *life) callback(f func() error) {
+// callback queues f, which calls the framework's code. f is skipped if the driver is no longer
+// running when its turn comes. If f fails, the driver aborts.
+func (l *lifecycle) callback(f func() error) {
 	l.callbacks.push(func() {
 		if l.Status() == Running && f() != nil {
 			l.end(Aborted, nil)
@@ -84,28 +86,28 @@ func (l *life) callback(f func() error) {
 	})
 }
 
-// end makes a running driver Aborted or Stopped. last, if not nil, is the last call
-// that it makes.
-func (l *life) end(to Status, last func(context.Context)) Status {
+// end changes a running driver's status to Aborted or Stopped. It does not block. The call goroutine
+// still sends the queued calls, then runs finalCall if it is not nil, and only then cancels l.ctx.
+func (l *lifecycle) end(to Status, finalCall func(context.Context)) Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.status == Running:
 	case l.status == Aborted && to == Stopped:
 		l.status = Stopped
-		return Aborted // as libmesos answers
+		return Aborted // Mesos's libmesos returns the previous status here
 	default:
 		return l.status
 	}
 	l.status = to
 	l.callbacks.close()
 	l.calls.push(func() {
-		if last != nil {
-			last(l.ctx)
+		if finalCall != nil {
+			finalCall(l.ctx)
 		}
 		l.cancel()
-		if l.leave != nil {
-			l.leave()
+		if l.cleanup != nil {
+			l.cleanup()
 		}
 		close(l.ended)
 	})
@@ -113,11 +115,11 @@ func (l *life) end(to Status, last func(context.Context)) Status {
 	return to
 }
 
-// Abort ends all callbacks. The framework's tasks go on as if its process had died.
-func (l *life) Abort() Status { return l.end(Aborted, nil) }
+// Abort prevents further callbacks. The framework's tasks keep running, as if its process had died.
+func (l *lifecycle) Abort() Status { return l.end(Aborted, nil) }
 
 // Join waits until a running driver is stopped or aborted.
-func (l *life) Join() Status {
+func (l *lifecycle) Join() Status {
 	if s := l.Status(); s != Running {
 		return s
 	}
@@ -125,17 +127,17 @@ func (l *life) Join() Status {
 	return l.Status()
 }
 
-// queue runs functions one after the other.
+// queue is an unbounded FIFO queue of functions.
 type queue struct {
 	mu     sync.Mutex
-	filled sync.Cond
-	turns  []func()
+	ready  sync.Cond
+	funcs  []func()
 	closed bool // push refuses more; run returns after the queued functions
 }
 
 func newQueue() *queue {
 	q := &queue{}
-	q.filled.L = &q.mu
+	q.ready.L = &q.mu
 	return q
 }
 
@@ -146,8 +148,8 @@ func (q *queue) push(f func()) bool {
 	if q.closed {
 		return false
 	}
-	q.turns = append(q.turns, f)
-	q.filled.Signal()
+	q.funcs = append(q.funcs, f)
+	q.ready.Signal()
 	return true
 }
 
@@ -155,22 +157,23 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.filled.Signal()
+	q.ready.Signal()
 }
 
+// run calls the queued functions in order until the queue is closed and empty.
 func (q *queue) run() {
 	for {
 		q.mu.Lock()
-		for len(q.turns) == 0 && !q.closed {
-			q.filled.Wait()
+		for len(q.funcs) == 0 && !q.closed {
+			q.ready.Wait()
 		}
-		turns := q.turns
-		q.turns = nil
+		funcs := q.funcs
+		q.funcs = nil
 		q.mu.Unlock()
-		if len(turns) == 0 {
+		if len(funcs) == 0 {
 			return
 		}
-		for _, f := range turns {
+		for _, f := range funcs {
 			f()
 		}
 	}

@@ -6,51 +6,55 @@ import (
 	"testing"
 )
 
-// TestStatuses: what each method answers in each state, as libmesos does.
+// TestStatuses checks that start, stop, Abort and Join return the same statuses as in Mesos's
+// libmesos.
 func TestStatuses(t *testing.T) {
-	stop := func(l *life) Status { return l.end(Stopped, nil) }
-	start := func(l *life) Status { return l.begin(nil, func() {}) }
+	stop := func(l *lifecycle) Status { return l.end(Stopped, nil) }
+	start := func(l *lifecycle) Status { return l.begin(nil, func() {}) }
 	for _, tt := range []struct {
 		name  string
-		calls []func(*life) Status
+		calls []func(*lifecycle) Status
 		want  []Status
 	}{
-		{"stopped", []func(*life) Status{start, start, stop, (*life).Join, (*life).Abort, start}, []Status{Running, Running, Stopped, Stopped, Stopped, Stopped}},
-		{"aborted, then stopped", []func(*life) Status{start, (*life).Abort, (*life).Join, stop, (*life).Join}, []Status{Running, Aborted, Aborted, Aborted, Stopped}},
-		{"never started", []func(*life) Status{stop, (*life).Abort, (*life).Join}, []Status{NotStarted, NotStarted, NotStarted}},
+		{"stopped", []func(*lifecycle) Status{start, start, stop, (*lifecycle).Join, (*lifecycle).Abort, start},
+			[]Status{Running, Running, Stopped, Stopped, Stopped, Stopped}},
+		{"aborted, then stopped", []func(*lifecycle) Status{start, (*lifecycle).Abort, (*lifecycle).Join, stop, (*lifecycle).Join},
+			[]Status{Running, Aborted, Aborted, Aborted, Stopped}},
+		{"never started", []func(*lifecycle) Status{stop, (*lifecycle).Abort, (*lifecycle).Join}, []Status{NotStarted, NotStarted, NotStarted}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			l := newLife()
+			l := newLifecycle()
 			for i, call := range tt.calls {
 				if got := call(l); got != tt.want[i] {
-					t.Errorf("call %d answers %d, want %d", i, got, tt.want[i])
+					t.Errorf("call %d returned %d, want %d", i, got, tt.want[i])
 				}
 			}
 		})
 	}
 }
 
-// TestCallbackThatFails: it is the last one, and Join returns.
+// TestCallbackThatFails checks that a failed callback aborts the driver, so that later callbacks are
+// skipped and Join returns.
 func TestCallbackThatFails(t *testing.T) {
-	l := newLife()
-	left := make(chan struct{})
-	l.begin(func() func() { return func() { close(left) } }, func() {})
-	var made []string
-	l.callback(func() error { made = append(made, "first"); return nil })
-	l.callback(func() error { made = append(made, "failed"); return errors.New("thrown") })
-	l.callback(func() error { made = append(made, "late"); return nil })
+	l := newLifecycle()
+	exited := make(chan struct{})
+	l.begin(func() func() { return func() { close(exited) } }, func() {})
+	var called []string
+	l.callback(func() error { called = append(called, "first"); return nil })
+	l.callback(func() error { called = append(called, "failed"); return errors.New("thrown") })
+	l.callback(func() error { called = append(called, "late"); return nil })
 	if got := l.Join(); got != Aborted {
 		t.Errorf("status %d, want %d", got, Aborted)
 	}
-	<-left
-	if len(made) != 2 {
-		t.Errorf("callbacks made: %q", made)
+	<-exited
+	if len(called) != 2 {
+		t.Errorf("callbacks made: %q", called)
 	}
 }
 
-// TestLastCalls: what was asked for before the end is sent, and nothing after it.
+// TestLastCalls checks that calls queued before the driver stops are sent, and later ones are not.
 func TestLastCalls(t *testing.T) {
-	l := newLife()
+	l := newLifecycle()
 	l.begin(nil, func() {})
 	var sent []string
 	send := func(what string) func(context.Context) {

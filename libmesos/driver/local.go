@@ -20,40 +20,41 @@ import (
 )
 
 const (
-	// localMaster is the name of a master with which a driver starts its own cluster.
+	// localMaster is the special master address that makes a driver start its own cluster.
 	localMaster = "local"
-	// localPatience is the time that this cluster may take to start, and to stop.
-	localPatience = time.Minute
+	// localTimeout limits how long that cluster may take to start or stop.
+	localTimeout = time.Minute
 	// localGreeting is the text that `mezzo local` prints before its master's address.
 	localGreeting = "mezzo is up at http://"
 )
 
-// detect returns a detector for the master that a framework names, and a function to call
-// when the driver ends.
-func detect(ctx context.Context, master string) (election.Detector, func(), error) {
-	leave := func() {}
+// newDetector returns a detector for a framework's master address, and a cleanup function to call
+// when the driver ends. For the address "local" it first starts a cluster, which cleanup stops.
+func newDetector(ctx context.Context, master string) (election.Detector, func(), error) {
+	cleanup := func() {}
 	if master == localMaster {
 		l, err := startLocal(ctx)
 		if err != nil {
 			return nil, nil, fmt.Errorf("master %q: %w", master, err)
 		}
-		master, leave = l.addr, l.stop
+		master, cleanup = l.addr, l.stop
 	}
 	d, err := election.Parse(master)
-	return d, leave, err
+	return d, cleanup, err
 }
 
-// local is a child process `mezzo local`. It has a port and a work_dir of its own, and
-// ends with this process at the latest.
-type local struct {
+// localCluster is a `mezzo local` child process with its own port and work_dir. It receives SIGTERM
+// if this process dies.
+type localCluster struct {
 	addr string // address of its master
-	dir  string // its work_dir, removed after its end
+	dir  string // its work_dir, removed when it exits
 	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended, and dir is gone
+	done chan struct{} // closed when it has exited and dir has been removed
 	logs tail          // the end of its log
 }
 
-func startLocal(ctx context.Context) (*local, error) {
+// startLocal starts `mezzo local` and waits until it prints its master's address.
+func startLocal(ctx context.Context) (*localCluster, error) {
 	program, err := exec.LookPath("mezzo")
 	if err != nil {
 		return nil, fmt.Errorf("mezzo is not in PATH: install it to run a local cluster, or name a running master as host:port: %w",
@@ -63,27 +64,28 @@ func startLocal(ctx context.Context) (*local, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &local{dir: dir, done: make(chan struct{})}
+	l := &localCluster{dir: dir, done: make(chan struct{})}
 	l.cmd = exec.Command(program, "local", "--ip=127.0.0.1", "--port=0", "--work_dir="+dir)
-	l.cmd.Env = os.Environ() // MESOS_RESOURCES and the like are its flags
+	l.cmd.Env = os.Environ() // variables such as MESOS_RESOURCES configure the cluster
 	if library := os.Getenv("MESOS_NATIVE_JAVA_LIBRARY"); library != "" && os.Getenv("MEZZO_LIBMESOS") == "" {
 		l.cmd.Env = append(l.cmd.Env, "MEZZO_LIBMESOS="+library)
 	}
-	// Ctrl-C is for the framework, which may want to end its tasks itself.
+	// A separate process group keeps Ctrl-C from reaching the cluster, because the framework may
+	// want to kill its tasks first.
 	l.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	l.cmd.Stderr = &l.logs
-	out, said, err := os.Pipe()
+	stdoutR, stdoutW, err := os.Pipe()
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(dir))
 	}
-	l.cmd.Stdout = said
+	l.cmd.Stdout = stdoutW
 	started := make(chan error)
 	go func() {
-		// The kernel ends the child with the thread that started it.
+		// Pdeathsig fires when the thread that started the child exits, so keep that thread alive.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := l.cmd.Start()
-		said.Close()
+		stdoutW.Close()
 		started <- err
 		if err == nil {
 			_ = l.cmd.Wait() // the log says why it ended
@@ -92,25 +94,25 @@ func startLocal(ctx context.Context) (*local, error) {
 		close(l.done)
 	}()
 	if err := <-started; err != nil {
-		out.Close()
+		stdoutR.Close()
 		return nil, err
 	}
-	up := make(chan string, 1)
+	addrCh := make(chan string, 1)
 	go func() {
-		defer close(up)
-		defer out.Close()
-		for lines := bufio.NewScanner(out); lines.Scan(); {
+		defer close(addrCh)
+		defer stdoutR.Close()
+		for lines := bufio.NewScanner(stdoutR); lines.Scan(); {
 			if rest, ok := strings.CutPrefix(lines.Text(), localGreeting); ok {
-				up <- strings.Fields(rest + " ")[0]
+				addrCh <- strings.Fields(rest + " ")[0]
 				break
 			}
 		}
-		_, _ = io.Copy(io.Discard, out) // more output must not block it
+		_, _ = io.Copy(io.Discard, stdoutR) // drain the pipe so that the child never blocks
 	}()
-	ctx, cancel := context.WithTimeout(ctx, localPatience)
+	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
 	select {
-	case addr, ok := <-up:
+	case addr, ok := <-addrCh:
 		if ok {
 			l.addr = addr
 			return l, nil
@@ -119,16 +121,16 @@ func startLocal(ctx context.Context) (*local, error) {
 		return nil, fmt.Errorf("`%s local` ended: %s: %w", program, cmp.Or(l.logs.text(), "it printed nothing"), errs.Unavailable)
 	case <-ctx.Done():
 		l.stop()
-		return nil, fmt.Errorf("`%s local` is not up after %v: %s: %w", program, localPatience, l.logs.text(), errs.Unavailable)
+		return nil, fmt.Errorf("`%s local` is not up after %v: %s: %w", program, localTimeout, l.logs.text(), errs.Unavailable)
 	}
 }
 
-// stop ends the cluster with its tasks.
-func (l *local) stop() {
-	_ = l.cmd.Process.Signal(syscall.SIGTERM) // it may have ended
+// stop terminates the cluster and its tasks, and waits for the process to exit.
+func (l *localCluster) stop() {
+	_ = l.cmd.Process.Signal(syscall.SIGTERM) // it may already have exited
 	select {
 	case <-l.done:
-	case <-time.After(localPatience):
+	case <-time.After(localTimeout):
 		_ = l.cmd.Process.Kill()
 		<-l.done
 	}

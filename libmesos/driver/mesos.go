@@ -35,26 +35,26 @@ type MesosConfig struct {
 // org.apache.mesos. It calls Connected; then the framework sends SUBSCRIBE and other
 // calls. When the stream ends it calls Disconnected, and starts again.
 type Mesos struct {
-	*life
+	*lifecycle
 	cfg       MesosConfig
 	framework V1Scheduler
 
-	// These belong to the goroutine of the calls.
-	detector election.Detector
-	client   *scheduler.Client  // the client of the current subscription; nil without one
-	hangUp   context.CancelFunc // ends that subscription
+	// The call goroutine (see lifecycle) owns the following fields.
+	detector    election.Detector
+	client      *scheduler.Client  // the client of the current subscription; nil without one
+	unsubscribe context.CancelFunc // ends that subscription
 }
 
-// retry is the pause before the next connection.
-const retry = time.Second
+// reconnectDelay is the delay between the end of a subscription and the next master lookup.
+const reconnectDelay = time.Second
 
-// Connect returns a connection that looks for a master at once.
+// Connect returns a connection that immediately starts looking for a master.
 func Connect(cfg MesosConfig, framework V1Scheduler) *Mesos {
-	m := &Mesos{life: newLife(), cfg: cfg, framework: framework}
+	m := &Mesos{lifecycle: newLifecycle(), cfg: cfg, framework: framework}
 	m.begin(cfg.Enter, func() {
 		var err error
-		if m.detector, m.leave, err = detect(m.ctx, cfg.Master); err != nil {
-			m.receive(failure(fmt.Sprintf("Failed to create a master detector for '%s': %v", election.Redact(cfg.Master), err)))
+		if m.detector, m.cleanup, err = newDetector(m.ctx, cfg.Master); err != nil {
+			m.receive(errorEvent(fmt.Sprintf("Failed to create a master detector for '%s': %v", election.Redact(cfg.Master), err)))
 			return
 		}
 		m.detect(0)
@@ -62,8 +62,8 @@ func Connect(cfg MesosConfig, framework V1Scheduler) *Mesos {
 	return m
 }
 
-// failure returns an ERROR event for a problem on this side.
-func failure(message string) *wire.Event {
+// errorEvent returns a locally generated ERROR event.
+func errorEvent(message string) *wire.Event {
 	return &wire.Event{Type: wire.Event_ERROR.Enum(), Error: &wire.Event_Error{Message: proto.String(message)}}
 }
 
@@ -71,13 +71,13 @@ func (m *Mesos) receive(ev *wire.Event) {
 	m.callback(func() error { return m.framework.Received(ev) })
 }
 
-// detect waits until there is a master and calls Connected.
-func (m *Mesos) detect(after time.Duration) {
+// detect looks for a master in the background after delay, and calls Connected when it finds one.
+func (m *Mesos) detect(delay time.Duration) {
 	go func() {
 		select {
 		case <-m.ctx.Done():
 			return
-		case <-time.After(after):
+		case <-time.After(delay):
 		}
 		if _, err := m.detector.Detect(m.ctx, ""); err == nil {
 			m.callback(m.framework.Connected)
@@ -99,6 +99,7 @@ func (m *Mesos) Send(c *wire.Call) {
 	})
 }
 
+// subscribe handles the framework's SUBSCRIBE call by starting a client that forwards every event.
 func (m *Mesos) subscribe(c *wire.Call) {
 	if m.client != nil || m.detector == nil {
 		m.cfg.Log.Warn("SUBSCRIBE is ignored: there is a subscription")
@@ -114,41 +115,41 @@ func (m *Mesos) subscribe(c *wire.Call) {
 		OfferConstraints: c.GetSubscribe().GetOfferConstraints(), ExplicitAcknowledge: true, Credential: m.cfg.Credential, Log: m.cfg.Log,
 	})
 	if err != nil {
-		m.receive(failure(err.Error()))
+		m.receive(errorEvent(err.Error()))
 		return
 	}
-	ctx, hangUp := context.WithCancel(m.ctx)
-	m.client, m.hangUp = client, hangUp
+	ctx, unsubscribe := context.WithCancel(m.ctx)
+	m.client, m.unsubscribe = client, unsubscribe
 	go func() {
 		err := client.Run(ctx, scheduler.Handler{
 			Event:        func(_ context.Context, ev *wire.Event) error { m.receive(ev); return nil },
 			Offers:       func(context.Context, []*v1.Offer) error { return nil }, // Event has already delivered them
-			Disconnected: func(_ context.Context, why error) error { return errors.Join(errEnded, why) },
+			Disconnected: func(_ context.Context, cause error) error { return errors.Join(errEnded, cause) },
 		})
-		hangUp()
-		m.call(func(context.Context) { m.over(err) })
+		unsubscribe()
+		m.call(func(context.Context) { m.onSubscriptionEnded(err) })
 	}()
 }
 
 // errEnded keeps the client from subscribing again, because the framework does that.
 var errEnded = errors.New("the subscription has ended")
 
-// over starts again after a subscription has ended.
-func (m *Mesos) over(err error) {
+// onSubscriptionEnded notifies the framework and starts looking for a master again.
+func (m *Mesos) onSubscriptionEnded(err error) {
 	m.client = nil
 	var refused *scheduler.RefusedError
 	if errors.As(err, &refused) && !errors.Is(err, scheduler.ErrDisconnected) {
-		m.receive(failure(refused.Message))
+		m.receive(errorEvent(refused.Message))
 	}
 	m.callback(m.framework.Disconnected)
-	m.detect(retry)
+	m.detect(reconnectDelay)
 }
 
 // Reconnect ends the subscription, as if its stream had broken.
 func (m *Mesos) Reconnect() {
 	m.call(func(context.Context) {
 		if m.client != nil {
-			m.hangUp()
+			m.unsubscribe()
 		}
 	})
 }

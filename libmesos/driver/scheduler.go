@@ -37,42 +37,43 @@ type Scheduler interface {
 
 // SchedulerConfig configures a SchedulerDriver.
 type SchedulerConfig struct {
-	Master          string // as election.Parse reads it, or "local": a cluster for this driver alone
+	Master          string // an address for election.Parse, or "local" to start a private cluster
 	Framework       *v1.FrameworkInfo
 	SuppressedRoles []string
-	// Acknowledge has the driver acknowledge updates after StatusUpdate. Otherwise
+	// Acknowledge makes the driver acknowledge updates after StatusUpdate. Otherwise
 	// the framework calls SchedulerDriver.Acknowledge.
 	Acknowledge bool
 	Credential  *v1.Credential // nil: the framework does not log in
 	Log         *slog.Logger
-	// Enter is called first on the goroutine that calls the Scheduler, and the function
-	// that it returns is called last. It may be nil.
+	// Enter, if not nil, is called on the callback goroutine before the first callback, and leave
+	// after the last. The JNI bindings use it to attach the goroutine's thread to the JVM.
 	Enter func() (leave func())
 }
 
-// SchedulerDriver is a MesosSchedulerDriver. All methods may be called at any time by
-// any goroutine, the Scheduler's included.
+// SchedulerDriver implements Mesos's MesosSchedulerDriver on top of scheduler.Client. All methods
+// may be called at any time from any goroutine, including from the Scheduler's callbacks.
 type SchedulerDriver struct {
-	*life
+	*lifecycle
 	cfg       SchedulerConfig
 	framework Scheduler
 	log       *slog.Logger
-	client    *scheduler.Client // belongs to the goroutine of the calls; nil before connect
-	master    *subscription
+	client    *scheduler.Client // set by connect on the call goroutine; nil until then
+	sub       *subscription
 
-	mu         sync.Mutex
-	registered bool           // Registered was called
-	unsure     []*v1.TaskInfo // launched by calls that the master may or may not have received
+	mu          sync.Mutex
+	registered  bool           // Registered was called
+	unconfirmed []*v1.TaskInfo // launches with an unknown outcome; reconciled after the next SUBSCRIBED
 }
 
 // NewSchedulerDriver returns a driver that is not started.
 func NewSchedulerDriver(cfg SchedulerConfig, framework Scheduler) *SchedulerDriver {
-	cfg.Framework = complete(cfg.Framework)
-	return &SchedulerDriver{life: newLife(), cfg: cfg, framework: framework, log: cfg.Log, master: newSubscription()}
+	cfg.Framework = withDefaults(cfg.Framework)
+	return &SchedulerDriver{lifecycle: newLifecycle(), cfg: cfg, framework: framework, log: cfg.Log, sub: newSubscription()}
 }
 
-// complete returns a copy of f with user and hostname, which frameworks may leave out.
-func complete(f *v1.FrameworkInfo) *v1.FrameworkInfo {
+// withDefaults returns a copy of f with the libmesos label, and with the user and hostname filled in
+// if the framework omitted them.
+func withDefaults(f *v1.FrameworkInfo) *v1.FrameworkInfo {
 	f = proto.CloneOf(f)
 	if f.GetUser() == "" {
 		f.User = proto.String("root")
@@ -100,20 +101,21 @@ func newClient(cfg scheduler.Config) (_ *scheduler.Client, err error) {
 // Start subscribes the framework. Problems are reported to Scheduler.Error.
 func (d *SchedulerDriver) Start() Status { return d.begin(d.cfg.Enter, d.connect) }
 
+// connect creates the client and runs it in the background.
 func (d *SchedulerDriver) connect() {
-	detector, leave, err := detect(d.ctx, d.cfg.Master)
-	d.leave = leave
+	detector, cleanup, err := newDetector(d.ctx, d.cfg.Master)
+	d.cleanup = cleanup
 	if err != nil {
 		d.fail(fmt.Sprintf("Failed to create a master detector for '%s': %v", election.Redact(d.cfg.Master), err))
 		return
 	}
-	first, longest, err := backoff()
+	first, longest, err := backoffFromEnv()
 	if err != nil {
 		d.fail(err.Error())
 		return
 	}
 	d.client, err = newClient(scheduler.Config{
-		Master:    d.master.watched(detector, func() bool { return d.client.FrameworkID() != nil }),
+		Master:    d.sub.wrapDetector(detector, func() bool { return d.client.FrameworkID() != nil }),
 		Framework: d.cfg.Framework, SuppressedRoles: d.cfg.SuppressedRoles,
 		ExplicitAcknowledge: true, Credential: d.cfg.Credential, Log: d.log, MinBackoff: first, MaxBackoff: longest,
 	})
@@ -123,9 +125,9 @@ func (d *SchedulerDriver) connect() {
 	}
 	go func() {
 		err := d.client.Run(d.ctx, d.handler())
-		d.master.set(over)
+		d.sub.set(finished)
 		if err != nil && d.ctx.Err() == nil {
-			d.fail(message(err))
+			d.fail(errorMessage(err))
 		}
 	}()
 }
@@ -138,20 +140,20 @@ func (d *SchedulerDriver) fail(message string) {
 	})
 }
 
-// message returns the text of the master's error, without the client library's prefix.
-func message(err error) string {
-	var said *scheduler.FrameworkError
+// errorMessage returns the text of the master's error, without the client library's prefix.
+func errorMessage(err error) string {
+	var frameworkErr *scheduler.FrameworkError
 	var refused *scheduler.RefusedError
 	switch {
-	case errors.As(err, &said):
-		return said.Message
+	case errors.As(err, &frameworkErr):
+		return frameworkErr.Message
 	case errors.As(err, &refused) && refused.Message != "":
 		return refused.Message
 	}
 	return err.Error()
 }
 
-// Stop ends the driver. Without failover it also ends the framework and its tasks.
+// Stop stops the driver. Unless failover is set, it also tears down the framework and its tasks.
 func (d *SchedulerDriver) Stop(failover bool) Status {
 	if failover {
 		return d.end(Stopped, nil)
@@ -159,56 +161,58 @@ func (d *SchedulerDriver) Stop(failover bool) Status {
 	return d.end(Stopped, d.tearDown)
 }
 
-// tearDown ends the framework at the master. While there is no subscription, it waits for
-// the next one if a master may know the framework: by its ID, or by a SUBSCRIBE whose
-// answer has not arrived.
+// tearDown sends TEARDOWN. Without a subscription, it waits up to stopTimeout for the next one, but
+// only if a master may know the framework, because the framework has an ID or a SUBSCRIBE is in
+// flight.
 func (d *SchedulerDriver) tearDown(ctx context.Context) {
 	if d.client == nil {
 		return // connect failed
 	}
-	patience := time.NewTimer(stopPatience)
-	defer patience.Stop()
-	d.master.leave()
+	timeout := time.NewTimer(stopTimeout)
+	defer timeout.Stop()
+	d.sub.markStopping()
 	for {
-		phase, changed := d.master.now()
+		phase, changed := d.sub.current()
 		if phase == subscribed {
 			err := d.client.Teardown(ctx)
 			if !errors.Is(err, scheduler.ErrDisconnected) {
-				d.judge("TEARDOWN", err)
+				d.logCallError("TEARDOWN", err)
 				return
 			}
 		}
-		if phase == over || phase == away && d.client.FrameworkID() == nil {
+		if phase == finished || phase == disconnected && d.client.FrameworkID() == nil {
 			return
 		}
 		select {
 		case <-changed:
-		case <-patience.C:
+		case <-timeout.C:
 			d.log.Warn("no master answers: the framework ends there after its failover timeout", "framework_id", d.client.FrameworkID().GetValue())
 			return
 		}
 	}
 }
 
-// mayCall returns the client if there is a subscription, or nil. It is for the goroutine
-// of the calls alone.
-func (d *SchedulerDriver) mayCall() *scheduler.Client {
-	if phase, _ := d.master.now(); phase != subscribed {
+// subscribedClient returns the client, or nil if it is not subscribed. It must be called on the call
+// goroutine.
+func (d *SchedulerDriver) subscribedClient() *scheduler.Client {
+	if phase, _ := d.sub.current(); phase != subscribed {
 		return nil
 	}
 	return d.client
 }
 
-func (d *SchedulerDriver) judge(call string, err error) {
+// logCallError logs a failed call, unless the driver has ended.
+func (d *SchedulerDriver) logCallError(call string, err error) {
 	if err != nil && d.ctx.Err() == nil {
 		d.log.Warn("call failed", "call", call, "err", err)
 	}
 }
 
+// handler returns a Handler that queues the Scheduler's callback for each event.
 func (d *SchedulerDriver) handler() scheduler.Handler {
 	return scheduler.Handler{
-		Subscribed:   d.subscribed,
-		Disconnected: d.disconnected,
+		Subscribed:   d.onSubscribed,
+		Disconnected: d.onDisconnected,
 		Offers: func(_ context.Context, offers []*v1.Offer) error {
 			d.callback(func() error { return d.framework.ResourceOffers(offers) })
 			return nil
@@ -218,7 +222,7 @@ func (d *SchedulerDriver) handler() scheduler.Handler {
 			return nil
 		},
 		Update: func(_ context.Context, s *v1.TaskStatus) error {
-			d.update(s)
+			d.deliverUpdate(s)
 			return nil
 		},
 		Message: func(_ context.Context, m *wire.Event_Message) error {
@@ -237,35 +241,36 @@ func (d *SchedulerDriver) handler() scheduler.Handler {
 	}
 }
 
-func (d *SchedulerDriver) subscribed(ctx context.Context, s *wire.Event_Subscribed) error {
-	d.master.set(subscribed)
+func (d *SchedulerDriver) onSubscribed(ctx context.Context, s *wire.Event_Subscribed) error {
+	d.sub.set(subscribed)
 	d.mu.Lock()
-	again := d.registered
+	reregistered := d.registered
 	d.registered = true
-	unsure := d.unsure
-	d.unsure = nil
+	unconfirmed := d.unconfirmed
+	d.unconfirmed = nil
 	d.mu.Unlock()
 	d.callback(func() error {
-		if again {
+		if reregistered {
 			return d.framework.Reregistered(s.GetMasterInfo())
 		}
 		return d.framework.Registered(s.GetFrameworkId(), s.GetMasterInfo())
 	})
-	if len(unsure) > 0 {
-		d.reconcile(unsure)
+	if len(unconfirmed) > 0 {
+		d.reconcile(unconfirmed)
 	}
 	return nil
 }
 
-func (d *SchedulerDriver) disconnected(context.Context, error) error {
-	if d.master.set(away) == subscribed {
+func (d *SchedulerDriver) onDisconnected(context.Context, error) error {
+	if d.sub.set(disconnected) == subscribed {
 		d.callback(d.framework.Disconnected)
 	}
 	return nil
 }
 
-// update passes a status to the framework and then acknowledges it.
-func (d *SchedulerDriver) update(s *v1.TaskStatus) {
+// deliverUpdate passes a status to the framework, and then acknowledges it if cfg.Acknowledge is
+// set.
+func (d *SchedulerDriver) deliverUpdate(s *v1.TaskStatus) {
 	d.callback(func() error {
 		if err := d.framework.StatusUpdate(s); err != nil {
 			return err
@@ -277,13 +282,14 @@ func (d *SchedulerDriver) update(s *v1.TaskStatus) {
 	})
 }
 
-// lost reports tasks that were never launched.
-func (d *SchedulerDriver) lost(tasks []*v1.TaskInfo, state v1.TaskState, reason v1.TaskStatus_Reason, message string) {
+// reportNotLaunched generates terminal status updates for tasks whose launch was not sent or was
+// rejected. Partition-aware frameworks get TASK_DROPPED instead of TASK_LOST.
+func (d *SchedulerDriver) reportNotLaunched(tasks []*v1.TaskInfo, state v1.TaskState, reason v1.TaskStatus_Reason, message string) {
 	if state == v1.TaskState_TASK_LOST && d.partitionAware() {
 		state = v1.TaskState_TASK_DROPPED
 	}
 	for _, t := range tasks {
-		d.update(&v1.TaskStatus{
+		d.deliverUpdate(&v1.TaskStatus{
 			TaskId: t.GetTaskId(), AgentId: t.GetAgentId(), State: state.Enum(), Reason: reason.Enum(),
 			Source: v1.TaskStatus_SOURCE_MASTER.Enum(), Message: &message,
 			Timestamp: proto.Float64(float64(time.Now().UnixNano()) / 1e9),

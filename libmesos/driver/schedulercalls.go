@@ -10,12 +10,13 @@ import (
 	"mezzo/scheduler"
 )
 
-// send queues a call. Without a subscription the call is dropped: the framework got
-// Disconnected, and the offers that the call names are invalid after the next subscription.
+// send queues a call to the master and returns the driver's status. Without a subscription the call
+// is dropped, because the framework has been notified through Disconnected, and any offers in the
+// call would be invalid after resubscribing.
 func (d *SchedulerDriver) send(c *wire.Call) Status {
 	return d.call(func(ctx context.Context) {
-		if client := d.mayCall(); client != nil {
-			d.judge(c.GetType().String(), client.Call(ctx, c))
+		if client := d.subscribedClient(); client != nil {
+			d.logCallError(c.GetType().String(), client.Call(ctx, c))
 		}
 	})
 }
@@ -31,10 +32,12 @@ func (d *SchedulerDriver) Launch(offers []*v1.OfferID, tasks []*v1.TaskInfo, fil
 	}}, filters)
 }
 
-// Accept performs operations on offers of one agent.
+// Accept performs operations on offers of one agent. If the call fails, its tasks are reported as
+// lost (no subscription), reported as TASK_ERROR (rejected), or reconciled after the next
+// subscription (outcome unknown).
 func (d *SchedulerDriver) Accept(offers []*v1.OfferID, ops []*v1.Offer_Operation, filters *v1.Filters) Status {
 	return d.call(func(ctx context.Context) {
-		client, err := d.mayCall(), scheduler.ErrDisconnected
+		client, err := d.subscribedClient(), scheduler.ErrDisconnected
 		if client != nil {
 			err = client.Call(ctx, &wire.Call{
 				Type: wire.Call_ACCEPT.Enum(), Accept: &wire.Call_Accept{OfferIds: offers, Operations: ops, Filters: filters},
@@ -43,23 +46,24 @@ func (d *SchedulerDriver) Accept(offers []*v1.OfferID, ops []*v1.Offer_Operation
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		tasks := launched(ops)
+		tasks := tasksOf(ops)
 		var refused *scheduler.RefusedError
 		switch {
 		case client == nil:
-			d.lost(tasks, v1.TaskState_TASK_LOST, v1.TaskStatus_REASON_MASTER_DISCONNECTED, "Master disconnected")
+			d.reportNotLaunched(tasks, v1.TaskState_TASK_LOST, v1.TaskStatus_REASON_MASTER_DISCONNECTED, "Master disconnected")
 		case errors.As(err, &refused) && !errors.Is(err, errs.Unavailable):
-			d.lost(tasks, v1.TaskState_TASK_ERROR, v1.TaskStatus_REASON_TASK_INVALID, refused.Message)
+			d.reportNotLaunched(tasks, v1.TaskState_TASK_ERROR, v1.TaskStatus_REASON_TASK_INVALID, refused.Message)
 		default:
 			d.mu.Lock()
-			d.unsure = append(d.unsure, tasks...)
+			d.unconfirmed = append(d.unconfirmed, tasks...)
 			d.mu.Unlock()
 		}
-		d.judge("ACCEPT", err)
+		d.logCallError("ACCEPT", err)
 	})
 }
 
-func launched(ops []*v1.Offer_Operation) (tasks []*v1.TaskInfo) {
+// tasksOf returns the tasks that ops launch.
+func tasksOf(ops []*v1.Offer_Operation) (tasks []*v1.TaskInfo) {
 	for _, op := range ops {
 		tasks = append(tasks, op.GetLaunch().GetTaskInfos()...)
 		tasks = append(tasks, op.GetLaunchGroup().GetTaskGroup().GetTasks()...)
@@ -81,17 +85,17 @@ func (d *SchedulerDriver) Decline(offers []*v1.OfferID, filters *v1.Filters) Sta
 	return d.send(&wire.Call{Type: wire.Call_DECLINE.Enum(), Decline: &wire.Call_Decline{OfferIds: offers, Filters: filters}})
 }
 
-// Kill ends a task.
+// Kill asks the master to kill a task.
 func (d *SchedulerDriver) Kill(task *v1.TaskID) Status {
 	return d.send(&wire.Call{Type: wire.Call_KILL.Enum(), Kill: &wire.Call_Kill{TaskId: task}})
 }
 
-// Revive asks for offers again, for the given roles or, without roles, for all.
+// Revive asks for offers again, for the given roles or, if roles is empty, for all roles.
 func (d *SchedulerDriver) Revive(roles []string) Status {
 	return d.send(&wire.Call{Type: wire.Call_REVIVE.Enum(), Revive: &wire.Call_Revive{Roles: roles}})
 }
 
-// Suppress stops offers for the given roles or, without roles, for all.
+// Suppress stops offers for the given roles or, if roles is empty, for all roles.
 func (d *SchedulerDriver) Suppress(roles []string) Status {
 	return d.send(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), Suppress: &wire.Call_Suppress{Roles: roles}})
 }
@@ -111,7 +115,7 @@ func (d *SchedulerDriver) Acknowledge(s *v1.TaskStatus) Status {
 	}})
 }
 
-// Reconcile asks for the states of the given tasks or, without tasks, of all.
+// Reconcile asks for the states of the given tasks or, if statuses is empty, of all tasks.
 func (d *SchedulerDriver) Reconcile(statuses []*v1.TaskStatus) Status {
 	r := &wire.Call_Reconcile{}
 	for _, s := range statuses {
@@ -127,10 +131,10 @@ func (d *SchedulerDriver) Message(executor *v1.ExecutorID, agent *v1.AgentID, da
 
 // Update changes the framework's description, now and for later subscriptions.
 func (d *SchedulerDriver) Update(framework *v1.FrameworkInfo, suppressed []string, constraints *wire.OfferConstraints) Status {
-	u := &wire.Call_UpdateFramework{FrameworkInfo: complete(framework), SuppressedRoles: suppressed, OfferConstraints: constraints}
+	u := &wire.Call_UpdateFramework{FrameworkInfo: withDefaults(framework), SuppressedRoles: suppressed, OfferConstraints: constraints}
 	return d.call(func(ctx context.Context) {
-		if client := d.mayCall(); client != nil {
-			d.judge("UPDATE_FRAMEWORK", client.UpdateFramework(ctx, u))
+		if client := d.subscribedClient(); client != nil {
+			d.logCallError("UPDATE_FRAMEWORK", client.UpdateFramework(ctx, u))
 		}
 	})
 }

@@ -17,31 +17,31 @@ import (
 type phase int
 
 const (
-	away        phase = iota // no SUBSCRIBE is under way
-	subscribing              // a master may have received a SUBSCRIBE; SUBSCRIBED did not arrive
-	subscribed               // SUBSCRIBED arrived, and its stream has not ended
-	over                     // the client has ended and never subscribes again
+	disconnected phase = iota // no SUBSCRIBE is under way
+	subscribing               // a master may have received a SUBSCRIBE; SUBSCRIBED has not arrived yet
+	subscribed                // SUBSCRIBED arrived, and its stream has not ended
+	finished                  // the client has ended and never subscribes again
 )
 
-// subscription tracks the phase of a client, so that a driver that ends knows whether there is
+// subscription tracks the phase of a client, so that a stopping driver knows whether there is
 // a framework to tear down.
 type subscription struct {
-	mu      sync.Mutex
-	phase   phase
-	leaving bool          // the driver ends: a framework that no master knows must not subscribe
-	changed chan struct{} // closed at the next change of phase
+	mu       sync.Mutex
+	phase    phase
+	stopping bool          // the driver is stopping, so a framework without an ID must not subscribe
+	changed  chan struct{} // closed at the next change of phase
 }
 
 func newSubscription() *subscription { return &subscription{changed: make(chan struct{})} }
 
-// now returns the phase, and a channel that is closed when it changes.
-func (s *subscription) now() (phase, <-chan struct{}) {
+// current returns the phase, and a channel that is closed when it changes.
+func (s *subscription) current() (phase, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.phase, s.changed
 }
 
-// set changes the phase and returns the one before.
+// set changes the phase and returns the previous one.
 func (s *subscription) set(to phase) (before phase) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,51 +55,53 @@ func (s *subscription) setLocked(to phase) (before phase) {
 	return before
 }
 
-// leave marks the driver as ending.
-func (s *subscription) leave() {
+// markStopping records that the driver is stopping.
+func (s *subscription) markStopping() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leaving = true
+	s.stopping = true
 }
 
-// errLeaving ends a client whose driver was stopped before its first SUBSCRIBE.
-var errLeaving = errors.New("the driver was stopped")
+// errStopped ends a client whose driver was stopped before its first SUBSCRIBE.
+var errStopped = errors.New("the driver was stopped")
 
-// watched returns a detector for the client, which looks for a master right before each
-// SUBSCRIBE. known reports whether the framework has an ID.
-func (s *subscription) watched(d election.Detector, known func() bool) election.Detector {
-	return &watchedDetector{d, s, known}
+// wrapDetector wraps d in a trackingDetector. hasID reports whether the framework has an ID.
+func (s *subscription) wrapDetector(d election.Detector, hasID func() bool) election.Detector {
+	return &trackingDetector{d, s, hasID}
 }
 
-type watchedDetector struct {
+// trackingDetector uses Detect as a hook, because the client calls it right before each SUBSCRIBE.
+// It enters the subscribing phase, or prevents a stopping driver from registering a new framework.
+type trackingDetector struct {
 	election.Detector
 	s     *subscription
-	known func() bool
+	hasID func() bool
 }
 
-func (w *watchedDetector) Detect(ctx context.Context, previous string) (string, error) {
+func (w *trackingDetector) Detect(ctx context.Context, previous string) (string, error) {
 	addr, err := w.Detector.Detect(ctx, previous)
 	if err != nil {
 		return "", err
 	}
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
-	if w.s.leaving && !w.known() {
-		return "", errLeaving
+	if w.s.stopping && !w.hasID() {
+		return "", errStopped
 	}
 	w.s.setLocked(subscribing)
 	return addr, nil
 }
 
 const (
-	// backoffVariable is the setting of Mesos's drivers for the pause before they
-	// subscribe again: the first one, which doubles up to maxBackoff.
+	// backoffVariable is Mesos's environment variable for the initial backoff before resubscribing.
+	// The backoff doubles up to maxBackoff.
 	backoffVariable = "MESOS_REGISTRATION_BACKOFF_FACTOR"
 	maxBackoff      = time.Minute
 )
 
-// backoff returns the pauses that the environment asks for; zeros if it asks for none.
-func backoff() (first, longest time.Duration, err error) {
+// backoffFromEnv returns the initial and maximum backoff. If backoffVariable is not set, it returns
+// zeros, which select the client's defaults.
+func backoffFromEnv() (first, longest time.Duration, err error) {
 	text := os.Getenv(backoffVariable)
 	if text == "" {
 		return 0, 0, nil

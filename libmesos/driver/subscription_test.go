@@ -18,26 +18,28 @@ import (
 	"mezzo/api/recordio"
 )
 
-// silent is a framework that no callback may reach: its driver was stopped.
-type silent struct {
+// noCallbacks is a Scheduler that expects no callbacks. Error fails the test, and the other methods
+// panic because the embedded interface is nil.
+type noCallbacks struct {
 	Scheduler
 	t *testing.T
 }
 
-func (s silent) Error(message string) error {
+func (s noCallbacks) Error(message string) error {
 	s.t.Errorf("the framework got an error: %s", message)
 	return nil
 }
 
-// TestStopWithoutSubscription: a driver that is stopped while it has no subscription
-// tears its framework down if a master may know it, and ends at once if none can.
+// TestStopWithoutSubscription checks that a driver that is stopped without a subscription still
+// sends TEARDOWN if a master may know the framework, and otherwise ends immediately. The fake master
+// delays its answer to SUBSCRIBE until Stop has been called.
 func TestStopWithoutSubscription(t *testing.T) {
 	for _, tt := range []struct {
-		name    string
-		id      string // the framework's, from an earlier process
-		refused int    // SUBSCRIBE calls that the master drops before it answers one
-		dead    bool   // there is no master
-		want    string // calls that reach the master
+		name  string
+		id    string // framework ID from an earlier process
+		drops int    // SUBSCRIBE calls that the master drops before it answers one
+		dead  bool   // there is no master
+		want  string // calls that reach the master
 	}{
 		{"subscribing", "", 0, false, "SUBSCRIBE TEARDOWN"},
 		{"known from before, and the master fails over", "f1", 1, false, "SUBSCRIBE SUBSCRIBE TEARDOWN"},
@@ -45,8 +47,8 @@ func TestStopWithoutSubscription(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			calls := make(chan string, 10)
-			asked, stopped := make(chan struct{}, 10), make(chan struct{})
-			seen := 0
+			gotSubscribe, stopped := make(chan struct{}, 10), make(chan struct{})
+			subscribes := 0
 			master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				body, _ := io.ReadAll(r.Body)
 				call := &wire.Call{}
@@ -58,9 +60,9 @@ func TestStopWithoutSubscription(t *testing.T) {
 					w.WriteHeader(http.StatusAccepted)
 					return
 				}
-				asked <- struct{}{}
+				gotSubscribe <- struct{}{}
 				<-stopped
-				if seen++; seen <= tt.refused {
+				if subscribes++; subscribes <= tt.drops {
 					panic(http.ErrAbortHandler)
 				}
 				w.Header().Set("Content-Type", codec.Protobuf.ContentType())
@@ -85,10 +87,10 @@ func TestStopWithoutSubscription(t *testing.T) {
 			}
 			d := NewSchedulerDriver(SchedulerConfig{
 				Master: master.Listener.Addr().String(), Framework: framework, Log: slog.New(slog.NewTextHandler(&log, nil)),
-			}, silent{t: t})
+			}, noCallbacks{t: t})
 			d.Start()
 			if !tt.dead {
-				<-asked
+				<-gotSubscribe
 			}
 			d.Stop(false)
 			close(stopped)
@@ -102,12 +104,13 @@ func TestStopWithoutSubscription(t *testing.T) {
 				t.Errorf("the master got %q, want %q", got, tt.want)
 			}
 			if strings.Contains(log.String(), "no master answers") {
-				t.Errorf("it waited for a master:\n%s", &log)
+				t.Errorf("the driver waited for a master:\n%s", &log)
 			}
 		})
 	}
 }
 
+// TestBackoff checks how MESOS_REGISTRATION_BACKOFF_FACTOR is parsed.
 func TestBackoff(t *testing.T) {
 	for _, tt := range []struct {
 		text           string
@@ -121,7 +124,7 @@ func TestBackoff(t *testing.T) {
 		{"2", 0, 0, false},
 	} {
 		t.Setenv(backoffVariable, tt.text)
-		first, longest, err := backoff()
+		first, longest, err := backoffFromEnv()
 		if first != tt.first || longest != tt.longest || (err == nil) != tt.ok {
 			t.Errorf("%q: %v, %v, %v", tt.text, first, longest, err)
 		}

@@ -1,5 +1,6 @@
-// Package state stores the variables of Mesos's Java State: named values. A process can
-// replace only the newest value, and must have read it. Variables can be in three places:
+// Package state implements the storage behind Mesos's Java State API. A variable is a named value
+// with compare-and-swap semantics: a write succeeds only if it is based on the latest version.
+// There are three backends:
 //
 //	ZooKeeper  znodes in Mesos's format, so frameworks find their earlier variables
 //	LevelDB    a directory, in the same format
@@ -23,15 +24,15 @@ type Variable struct {
 	version any // only the Store that returned the variable interprets it
 }
 
-// Mutate returns the variable with another value. Store accepts it if the variable was
-// not stored or expunged in between.
+// Mutate returns a copy of v with another value. Store accepts the copy only if the variable has
+// not been stored or expunged since v was read.
 func (v *Variable) Mutate(value []byte) *Variable {
 	return &Variable{Name: v.Name, Value: value, version: v.version}
 }
 
 // Store holds variables. All methods may be called by any goroutine.
 type Store interface {
-	// Fetch returns the newest version of a variable, without a value if there is none.
+	// Fetch returns the newest version of a variable. A missing variable has an empty value.
 	Fetch(ctx context.Context, name string) (*Variable, error)
 	// Store stores a variable and returns its new version, or nil if another process
 	// stored or expunged it since it was fetched.
@@ -44,8 +45,8 @@ type Store interface {
 	Close() error
 }
 
-// entry is how Mesos writes a variable: a message with name = 1, uuid = 2, value = 3. Each
-// stored value has a new uuid.
+// entry is a variable in Mesos's storage format, a protobuf message with the fields name = 1, uuid =
+// 2 and value = 3. The UUID is the version: each write generates a new one.
 type entry struct {
 	name        string
 	uuid, value []byte
@@ -60,8 +61,8 @@ func (e entry) variable() *Variable {
 	return &Variable{Name: e.name, Value: e.value, version: string(e.uuid)}
 }
 
-// is reports whether e is still the version that v was fetched from.
-func (e entry) is(v *Variable) bool { return v.version == string(e.uuid) }
+// hasVersionOf reports whether e is still the version that v was fetched from.
+func (e entry) hasVersionOf(v *Variable) bool { return v.version == string(e.uuid) }
 
 func (e entry) marshal() []byte {
 	b := protowire.AppendTag(nil, 1, protowire.BytesType)
@@ -72,25 +73,26 @@ func (e entry) marshal() []byte {
 	return protowire.AppendBytes(b, e.value)
 }
 
-var errNoEntry = errors.New("the stored value is not a variable in Mesos's format")
+var errBadEntry = errors.New("the stored value is not a variable in Mesos's format")
 
+// unmarshal decodes an entry. It skips unknown fields and requires a UUID.
 func unmarshal(b []byte) (e entry, err error) {
 	for len(b) > 0 {
 		number, kind, n := protowire.ConsumeTag(b)
 		if n < 0 {
-			return entry{}, errNoEntry
+			return entry{}, errBadEntry
 		}
 		b = b[n:]
 		if kind != protowire.BytesType {
 			if n = protowire.ConsumeFieldValue(number, kind, b); n < 0 {
-				return entry{}, errNoEntry
+				return entry{}, errBadEntry
 			}
 			b = b[n:]
 			continue
 		}
 		field, n := protowire.ConsumeBytes(b)
 		if n < 0 {
-			return entry{}, errNoEntry
+			return entry{}, errBadEntry
 		}
 		b = b[n:]
 		switch number {
@@ -104,7 +106,7 @@ func unmarshal(b []byte) (e entry, err error) {
 		}
 	}
 	if len(e.uuid) == 0 {
-		return entry{}, errNoEntry
+		return entry{}, errBadEntry
 	}
 	return e, nil
 }

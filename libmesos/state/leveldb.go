@@ -10,13 +10,13 @@ import (
 	"github.com/syndtr/goleveldb/leveldb/opt"
 )
 
-// levelDB is a directory of LevelDB, which one process uses at a time.
+// levelDB is a Store in a local LevelDB database, which only one process can open at a time.
 type levelDB struct {
-	mu sync.Mutex // locked while a variable is read and then written
+	mu sync.Mutex // makes the version check and the write atomic
 	db *leveldb.DB
 }
 
-// OpenLevelDB returns a Store in a directory, which it makes if it is missing.
+// OpenLevelDB returns a Store in a directory, which it creates if it is missing.
 func OpenLevelDB(dir string) (Store, error) {
 	db, err := leveldb.OpenFile(dir, nil)
 	if err != nil {
@@ -27,7 +27,7 @@ func OpenLevelDB(dir string) (Store, error) {
 
 func (l *levelDB) Close() error { return l.db.Close() }
 
-// read returns an entry without a uuid if there is none.
+// read returns a variable's entry. The UUID is empty if the variable does not exist.
 func (l *levelDB) read(name string) (entry, error) {
 	b, err := l.db.Get([]byte(name), nil)
 	if errors.Is(err, leveldb.ErrNotFound) {
@@ -47,17 +47,17 @@ func (l *levelDB) Fetch(_ context.Context, name string) (*Variable, error) {
 	return e.variable(), nil
 }
 
-var synced = &opt.WriteOptions{Sync: true}
+var syncWrite = &opt.WriteOptions{Sync: true}
 
 func (l *levelDB) Store(_ context.Context, v *Variable) (*Variable, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, err := l.read(v.Name)
-	if err != nil || !now.is(v) {
+	current, err := l.read(v.Name)
+	if err != nil || !current.hasVersionOf(v) {
 		return nil, err
 	}
 	next := newEntry(v)
-	if err := l.db.Put([]byte(v.Name), next.marshal(), synced); err != nil {
+	if err := l.db.Put([]byte(v.Name), next.marshal(), syncWrite); err != nil {
 		return nil, fmt.Errorf("store variable %s: %w", v.Name, err)
 	}
 	return next.variable(), nil
@@ -66,11 +66,11 @@ func (l *levelDB) Store(_ context.Context, v *Variable) (*Variable, error) {
 func (l *levelDB) Expunge(_ context.Context, v *Variable) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, err := l.read(v.Name)
-	if err != nil || len(now.uuid) == 0 || !now.is(v) {
+	current, err := l.read(v.Name)
+	if err != nil || len(current.uuid) == 0 || !current.hasVersionOf(v) {
 		return false, err
 	}
-	if err := l.db.Delete([]byte(v.Name), synced); err != nil {
+	if err := l.db.Delete([]byte(v.Name), syncWrite); err != nil {
 		return false, fmt.Errorf("expunge variable %s: %w", v.Name, err)
 	}
 	return true, nil

@@ -10,48 +10,49 @@ import (
 	"mezzo/replog/state"
 )
 
-// idle is the time that a process keeps leading the log without an operation. Other
-// processes wait that long for their turn.
-const idle = 500 * time.Millisecond
+// idleTimeout is how long a process keeps leading the log after its last operation. Other processes
+// must wait that long for their turn.
+const idleTimeout = 500 * time.Millisecond
 
-// inLog is a Store in a replicated log. Operations are done one after the other by
-// one goroutine, and only while this process leads the log: it contends when there is
-// something to do, and lets others lead when there is not.
-type inLog struct {
+// logStore is a Store in a replicated log. One goroutine runs the operations sequentially, and only
+// while this process leads the log. It seeks election when an operation arrives and resigns when
+// idle, so that other processes can lead.
+type logStore struct {
 	replica *Replica
 	state   *state.State
-	todo    chan operation
+	ops     chan operation
 	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc
-	ended   chan struct{}
+	ended   chan struct{} // closed when run has returned
 }
 
+// operation is a function that must run while this process leads. done receives its result.
 type operation struct {
 	ctx  context.Context
 	do   func(context.Context, *state.Term) error
 	done chan error
 }
 
-// NewLog returns a Store in a log, which is closed with it.
+// NewLog returns a Store in r's log. Closing the Store also closes r.
 func NewLog(r *Replica) Store {
-	s := &inLog{replica: r, state: state.Open(r.Log, state.Config{}), todo: make(chan operation), ended: make(chan struct{})}
+	s := &logStore{replica: r, state: state.Open(r.Log, state.Config{}), ops: make(chan operation), ended: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	go s.run()
 	return s
 }
 
-func (s *inLog) Close() error {
+func (s *logStore) Close() error {
 	s.cancel()
 	<-s.ended
 	s.state.Close()
 	return s.replica.Close()
 }
 
-func (s *inLog) run() {
+func (s *logStore) run() {
 	defer close(s.ended)
 	for {
 		select {
-		case op := <-s.todo:
+		case op := <-s.ops:
 			s.lead(op)
 		case <-s.ctx.Done():
 			return
@@ -59,27 +60,28 @@ func (s *inLog) run() {
 	}
 }
 
-// lead performs op and further operations, until there was none for a while.
-func (s *inLog) lead(op operation) {
+// lead becomes the leader and runs op. It then runs further operations until it has been idle for
+// idleTimeout, the term ends or the Store is closed.
+func (s *logStore) lead(op operation) {
 	w, err := s.replica.Elect(op.ctx)
 	if err != nil {
 		op.done <- err
 		return
 	}
 	defer func() { _ = w.Resign(s.ctx) }() // no need to resign if the term has ended
-	leader, err := s.state.Lead(op.ctx, w)
+	term, err := s.state.Lead(op.ctx, w)
 	if err != nil {
 		op.done <- err
 		return
 	}
-	rest := time.NewTimer(idle)
-	defer rest.Stop()
+	idleTimer := time.NewTimer(idleTimeout)
+	defer idleTimer.Stop()
 	for {
-		op.done <- op.do(op.ctx, leader)
-		rest.Reset(idle)
+		op.done <- op.do(op.ctx, term)
+		idleTimer.Reset(idleTimeout)
 		select {
-		case op = <-s.todo:
-		case <-rest.C:
+		case op = <-s.ops:
+		case <-idleTimer.C:
 			return
 		case <-w.Done():
 			return
@@ -89,13 +91,13 @@ func (s *inLog) lead(op operation) {
 	}
 }
 
-// do queues an operation and waits for it. If this process lost the lead, do repeats
-// the operation, so the operation must be correct when it is done twice.
-func (s *inLog) do(ctx context.Context, f func(context.Context, *state.Term) error) error {
+// do runs f as the leader and waits for the result. It retries if this process loses the leadership,
+// so f must be idempotent.
+func (s *logStore) do(ctx context.Context, f func(context.Context, *state.Term) error) error {
 	for {
 		op := operation{ctx: ctx, do: f, done: make(chan error, 1)}
 		select {
-		case s.todo <- op:
+		case s.ops <- op:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-s.ctx.Done():
@@ -107,10 +109,10 @@ func (s *inLog) do(ctx context.Context, f func(context.Context, *state.Term) err
 	}
 }
 
-// read returns a variable as the log has it, and the entry in it; one without a uuid
-// if it was never stored.
-func read(ctx context.Context, l *state.Term, name string) (state.Variable, entry, error) {
-	v, err := l.Fetch(ctx, name)
+// read returns a variable of the log and the entry that it contains. The entry's UUID is empty if
+// the variable does not exist.
+func read(ctx context.Context, term *state.Term, name string) (state.Variable, entry, error) {
+	v, err := term.Fetch(ctx, name)
 	if err != nil || v.Version() == 0 {
 		return v, entry{name: name}, err
 	}
@@ -118,25 +120,25 @@ func read(ctx context.Context, l *state.Term, name string) (state.Variable, entr
 	return v, e, err
 }
 
-func (s *inLog) Fetch(ctx context.Context, name string) (v *Variable, err error) {
-	err = s.do(ctx, func(ctx context.Context, l *state.Term) error {
-		_, e, err := read(ctx, l, name)
+func (s *logStore) Fetch(ctx context.Context, name string) (v *Variable, err error) {
+	err = s.do(ctx, func(ctx context.Context, term *state.Term) error {
+		_, e, err := read(ctx, term, name)
 		v = e.variable()
 		return err
 	})
 	return v, err
 }
 
-func (s *inLog) Store(ctx context.Context, v *Variable) (stored *Variable, err error) {
+func (s *logStore) Store(ctx context.Context, v *Variable) (stored *Variable, err error) {
 	next := newEntry(v)
-	err = s.do(ctx, func(ctx context.Context, l *state.Term) error {
-		now, e, err := read(ctx, l, v.Name)
+	err = s.do(ctx, func(ctx context.Context, term *state.Term) error {
+		current, e, err := read(ctx, term, v.Name)
 		if err != nil {
 			return err
 		}
 		ok := string(e.uuid) == string(next.uuid) // stored by an earlier try, whose answer was lost
-		if !ok && e.is(v) {
-			if _, ok, err = l.Store(ctx, now.Mutate(next.marshal())); err != nil {
+		if !ok && e.hasVersionOf(v) {
+			if _, ok, err = term.Store(ctx, current.Mutate(next.marshal())); err != nil {
 				return err
 			}
 		}
@@ -148,27 +150,27 @@ func (s *inLog) Store(ctx context.Context, v *Variable) (stored *Variable, err e
 	return stored, err
 }
 
-func (s *inLog) Expunge(ctx context.Context, v *Variable) (gone bool, err error) {
+func (s *logStore) Expunge(ctx context.Context, v *Variable) (expunged bool, err error) {
 	tried := false
-	err = s.do(ctx, func(ctx context.Context, l *state.Term) error {
-		now, e, err := read(ctx, l, v.Name)
+	err = s.do(ctx, func(ctx context.Context, term *state.Term) error {
+		current, e, err := read(ctx, term, v.Name)
 		if err != nil {
 			return err
 		}
-		if now.Version() == 0 || !e.is(v) {
-			gone = tried && now.Version() == 0 // expunged by an earlier try, whose answer was lost
+		if current.Version() == 0 || !e.hasVersionOf(v) {
+			expunged = tried && current.Version() == 0 // expunged by an earlier try, whose answer was lost
 			return nil
 		}
 		tried = true
-		gone, err = l.Expunge(ctx, now)
+		expunged, err = term.Expunge(ctx, current)
 		return err
 	})
-	return gone, err
+	return expunged, err
 }
 
-func (s *inLog) Names(ctx context.Context) (names []string, err error) {
-	err = s.do(ctx, func(ctx context.Context, l *state.Term) error {
-		names, err = l.Names(ctx, "")
+func (s *logStore) Names(ctx context.Context) (names []string, err error) {
+	err = s.do(ctx, func(ctx context.Context, term *state.Term) error {
+		names, err = term.Names(ctx, "")
 		return err
 	})
 	return names, err

@@ -20,19 +20,19 @@ import (
 
 // ReplicaConfig configures a replica of a log that a framework's processes share.
 type ReplicaConfig struct {
-	Dir    string // the replica's copy of the log, and its port
+	Dir    string // directory for the replica's copy of the log and its saved port number
 	Quorum int    // how many replicas are a majority
 	// The replicas find each other in ZooKeeper or by their addresses. Set one of these.
 	ZooKeeper string   // zk://…/path
 	Peers     []string // "host:port"
 	// IP, Advertise and Port are LIBPROCESS_IP, LIBPROCESS_ADVERTISE_IP and
-	// LIBPROCESS_PORT. By default, the IP is that of the machine's name, and the port a
-	// free one, which stays the same after a restart.
+	// LIBPROCESS_PORT. By default, the IP is resolved from the host name, and a free port
+	// is chosen and reused after restarts.
 	IP, Advertise, Port string
 	Log                 *slog.Logger
 }
 
-// Replica takes part in a log until it is closed.
+// Replica is this process's replica of a log, with the gRPC server that its peers connect to.
 type Replica struct {
 	*replog.Log
 	server *grpc.Server
@@ -44,12 +44,12 @@ func OpenReplica(cfg ReplicaConfig) (*Replica, error) {
 	if cfg.Quorum < 1 {
 		return nil, fmt.Errorf("quorum is %d: want the number of replicas that are a majority, such as 2 of 3", cfg.Quorum)
 	}
-	l, err := cfg.listen()
+	listener, err := cfg.listen()
 	if err != nil {
 		return nil, err
 	}
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	addr := l.Addr().String()
+	_, port, _ := net.SplitHostPort(listener.Addr().String())
+	addr := listener.Addr().String()
 	if cfg.Advertise != "" {
 		addr = net.JoinHostPort(cfg.Advertise, port)
 	}
@@ -61,12 +61,12 @@ func OpenReplica(cfg ReplicaConfig) (*Replica, error) {
 		os.Exit(1)
 	}})
 	if err != nil {
-		return nil, errors.Join(err, l.Close())
+		return nil, errors.Join(err, listener.Close())
 	}
 	ctx, leave := context.WithCancel(context.Background())
 	r := &Replica{Log: log, leave: leave, server: grpc.NewServer(grpc.MaxRecvMsgSize(api.MaxMessageBytes))}
 	api.RegisterReplicaServer(r.server, log.Server())
-	go func() { _ = r.server.Serve(l) }()
+	go func() { _ = r.server.Serve(listener) }()
 	if cfg.ZooKeeper == "" {
 		return r, nil
 	}
@@ -78,7 +78,7 @@ func OpenReplica(cfg ReplicaConfig) (*Replica, error) {
 	return r, nil
 }
 
-// Close ends the replica.
+// Close stops the replica.
 func (r *Replica) Close() error {
 	r.leave()
 	err := r.Log.Close()
@@ -86,7 +86,8 @@ func (r *Replica) Close() error {
 	return err
 }
 
-// listen listens on the port that this replica had before, because the other ones know it.
+// listen opens the replica's listener and saves its port in Dir. Unless Port is set, it reuses the
+// saved port, because the other replicas know this replica by that address.
 func (cfg *ReplicaConfig) listen() (net.Listener, error) {
 	ip := cfg.IP
 	if ip == "" {
@@ -111,13 +112,13 @@ func (cfg *ReplicaConfig) listen() (net.Listener, error) {
 		}
 		port = strings.TrimSpace(string(b))
 	}
-	l, err := net.Listen("tcp", net.JoinHostPort(ip, port))
+	listener, err := net.Listen("tcp", net.JoinHostPort(ip, port))
 	if err != nil {
 		return nil, fmt.Errorf("listen for the other replicas of the log: %w", err)
 	}
-	_, port, _ = net.SplitHostPort(l.Addr().String())
+	_, port, _ = net.SplitHostPort(listener.Addr().String())
 	if err := os.WriteFile(file, []byte(port+"\n"), 0o600); err != nil {
-		return nil, errors.Join(err, l.Close())
+		return nil, errors.Join(err, listener.Close())
 	}
-	return l, nil
+	return listener, nil
 }

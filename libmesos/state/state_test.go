@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// stores are all kinds that need no other program.
+// stores returns a function that opens each backend that needs no external server.
 func stores(t *testing.T) map[string]func(dir string) Store {
 	return map[string]func(string) Store{
 		"LevelDB": func(dir string) Store {
@@ -30,12 +30,13 @@ func stores(t *testing.T) map[string]func(dir string) Store {
 	}
 }
 
-func deadline(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
+// must returns a function that unwraps a (value, error) result and fails the test on an error.
 func must[T any](t *testing.T) func(T, error) T {
 	return func(v T, err error) T {
 		t.Helper()
@@ -46,64 +47,64 @@ func must[T any](t *testing.T) func(T, error) T {
 	}
 }
 
-// TestStores: only a client that has read the newest value can replace it, also after a
-// restart.
+// TestStores checks that only the latest version of a variable can be replaced or expunged, and that
+// versions survive a restart.
 func TestStores(t *testing.T) {
 	for name, open := range stores(t) {
 		t.Run(name, func(t *testing.T) {
-			variable, yes, names := must[*Variable](t), must[bool](t), must[[]string](t)
-			ctx, dir := deadline(t), t.TempDir()
+			mustVar, mustBool, mustNames := must[*Variable](t), must[bool](t), must[[]string](t)
+			ctx, dir := testContext(t), t.TempDir()
 			s := open(dir)
-			first := variable(s.Fetch(ctx, "jobs"))
+			first := mustVar(s.Fetch(ctx, "jobs"))
 			if len(first.Value) > 0 {
 				t.Errorf("a new variable has the value %q", first.Value)
 			}
-			one := variable(s.Store(ctx, first.Mutate([]byte("one"))))
+			one := mustVar(s.Store(ctx, first.Mutate([]byte("one"))))
 			if one == nil || string(one.Value) != "one" {
 				t.Fatalf("stored %v", one)
 			}
-			if late := variable(s.Store(ctx, first.Mutate([]byte("late")))); late != nil {
-				t.Error("a value was replaced by who had not seen it")
+			if late := mustVar(s.Store(ctx, first.Mutate([]byte("late")))); late != nil {
+				t.Error("Store accepted a stale version")
 			}
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
 			s = open(dir)
 			defer s.Close()
-			again := variable(s.Fetch(ctx, "jobs"))
+			again := mustVar(s.Fetch(ctx, "jobs"))
 			if string(again.Value) != "one" {
 				t.Errorf("after a restart the value is %q", again.Value)
 			}
-			two := variable(s.Store(ctx, one.Mutate([]byte("two"))))
+			two := mustVar(s.Store(ctx, one.Mutate([]byte("two"))))
 			if two == nil {
-				t.Fatal("what was stored last can't be replaced")
+				t.Fatal("Store rejected the latest version")
 			}
-			if got := names(s.Names(ctx)); !slices.Equal(got, []string{"jobs"}) {
+			if got := mustNames(s.Names(ctx)); !slices.Equal(got, []string{"jobs"}) {
 				t.Errorf("names are %q", got)
 			}
-			if yes(s.Expunge(ctx, again)) {
-				t.Error("a value was expunged by who had not seen it")
+			if mustBool(s.Expunge(ctx, again)) {
+				t.Error("Expunge accepted a stale version")
 			}
-			if !yes(s.Expunge(ctx, two)) || yes(s.Expunge(ctx, two)) {
-				t.Error("the newest value is expunged once")
+			if !mustBool(s.Expunge(ctx, two)) || mustBool(s.Expunge(ctx, two)) {
+				t.Error("Expunge of the latest version did not succeed exactly once")
 			}
-			if stale := variable(s.Store(ctx, two.Mutate([]byte("three")))); stale != nil {
+			if stale := mustVar(s.Store(ctx, two.Mutate([]byte("three")))); stale != nil {
 				t.Error("an expunged variable came back")
 			}
-			if got := names(s.Names(ctx)); len(got) > 0 {
+			if got := mustNames(s.Names(ctx)); len(got) > 0 {
 				t.Errorf("names are %q", got)
 			}
 		})
 	}
 }
 
-// TestCounting: goal, that no change is lost or made twice; method, several who count
-// in one variable, each as often as it succeeds.
+// TestCounting checks that no write is lost or applied twice. Several goroutines increment one
+// counter and retry on conflicts.
 func TestCounting(t *testing.T) {
 	const writers, times = 4, 20
 	for name, open := range stores(t) {
 		t.Run(name, func(t *testing.T) {
-			ctx, s := deadline(t), open(t.TempDir())
+			ctx, s := testContext(t), open(t.TempDir())
 			defer s.Close()
 			var group sync.WaitGroup
 			for range writers {
@@ -115,7 +116,7 @@ func TestCounting(t *testing.T) {
 							return
 						}
 						var n int
-						_, _ = fmt.Sscan(string(v.Value), &n) // nothing yet: 0
+						_, _ = fmt.Sscan(string(v.Value), &n) // an empty value counts as 0
 						stored, err := s.Store(ctx, v.Mutate(fmt.Append(nil, n+1)))
 						if err != nil {
 							t.Error(err)
@@ -135,15 +136,17 @@ func TestCounting(t *testing.T) {
 	}
 }
 
-// TestEntry: what is not a variable of Mesos's is refused, not taken for an empty one.
+// TestEntry checks that an entry survives a round trip, and that malformed data is rejected instead
+// of being read as an empty variable.
 func TestEntry(t *testing.T) {
 	e := newEntry(&Variable{Name: "n", Value: []byte("v")})
-	if back, err := unmarshal(e.marshal()); err != nil || back.name != "n" || string(back.value) != "v" || string(back.uuid) != string(e.uuid) {
-		t.Errorf("%+v, %v", back, err)
+	if got, err := unmarshal(e.marshal()); err != nil || got.name != "n" || string(got.value) != "v" ||
+		string(got.uuid) != string(e.uuid) {
+		t.Errorf("%+v, %v", got, err)
 	}
 	for _, b := range []string{"", "x", "\x0a\x05ab", "\x0a\x01n"} {
 		if _, err := unmarshal([]byte(b)); err == nil {
-			t.Errorf("%q is taken for a variable", b)
+			t.Errorf("unmarshal(%q) succeeded, want an error", b)
 		}
 	}
 }

@@ -15,18 +15,20 @@ import (
 // maxZnodeBytes is the largest value that ZooKeeper accepts.
 const maxZnodeBytes = 1 << 20
 
-// ZooKeeperConfig names the place of the variables in ZooKeeper.
+// ZooKeeperConfig configures a Store in ZooKeeper.
 type ZooKeeperConfig struct {
 	Servers string // "host:port,…"
 	Timeout time.Duration
 	Znode   string // the parent of the variables' znodes
-	// Scheme and Credentials log in. Znodes that are made then can only be changed with
-	// the same login.
+	// Scheme and Credentials, if set, authenticate the session. The znodes that it creates are then
+	// read-only for other users.
 	Scheme      string
 	Credentials []byte
 	Log         *slog.Logger
 }
 
+// zooKeeper is a Store with one znode per variable. A write first compares the entry's UUID, and is
+// then conditional on the znode's version, which detects a concurrent writer.
 type zooKeeper struct {
 	conn *zk.Conn
 	root string
@@ -52,6 +54,7 @@ func NewZooKeeper(cfg ZooKeeperConfig) (Store, error) {
 	return z, nil
 }
 
+// zkLog writes the ZooKeeper client's log at debug level.
 type zkLog struct{ log *slog.Logger }
 
 func (l zkLog) Printf(format string, args ...any) {
@@ -65,9 +68,9 @@ func (z *zooKeeper) Close() error {
 
 func (z *zooKeeper) znode(name string) string { return path.Join(z.root, name) }
 
-// again calls f until it has a connection. f must be correct when it runs twice, because
-// the first answer may have been lost.
-func again(ctx context.Context, f func() error) error {
+// retry calls f, and retries after connection and session errors until ctx is done. f must be
+// idempotent, because a request may have taken effect although its answer was lost.
+func retry(ctx context.Context, f func() error) error {
 	for {
 		err := f()
 		switch {
@@ -98,7 +101,7 @@ func (z *zooKeeper) read(name string) (entry, int32, error) {
 }
 
 func (z *zooKeeper) Fetch(ctx context.Context, name string) (v *Variable, err error) {
-	err = again(ctx, func() error {
+	err = retry(ctx, func() error {
 		e, _, err := z.read(name)
 		if errors.Is(err, zk.ErrNoNode) {
 			e, err = entry{name: name}, nil
@@ -115,21 +118,21 @@ func (z *zooKeeper) Store(ctx context.Context, v *Variable) (stored *Variable, e
 	if len(b) > maxZnodeBytes {
 		return nil, fmt.Errorf("variable %s has %d bytes; ZooKeeper accepts %d: split it into several variables", v.Name, len(b), maxZnodeBytes)
 	}
-	err = again(ctx, func() error {
-		stored = nil
-		now, version, err := z.read(v.Name)
+	err = retry(ctx, func() error {
+		stored = nil // stays nil, with a nil error, on a version conflict
+		current, version, err := z.read(v.Name)
 		switch {
 		case errors.Is(err, zk.ErrNoNode):
 			if v.version != "" {
-				return nil // expunged since
+				return nil // the variable was expunged after v was fetched
 			}
 			if err = z.create(z.znode(v.Name), b); errors.Is(err, zk.ErrNodeExists) {
 				return nil
 			}
 		case err != nil:
 			return err
-		case string(now.uuid) == string(next.uuid): // stored by an earlier try, whose answer was lost
-		case !now.is(v):
+		case string(current.uuid) == string(next.uuid): // stored by an earlier try, whose answer was lost
+		case !current.hasVersionOf(v):
 			return nil
 		default:
 			if _, err = z.conn.Set(z.znode(v.Name), b, version); errors.Is(err, zk.ErrBadVersion) || errors.Is(err, zk.ErrNoNode) {
@@ -144,7 +147,7 @@ func (z *zooKeeper) Store(ctx context.Context, v *Variable) (stored *Variable, e
 	return stored, err
 }
 
-// create makes a znode, and those above it if they are missing.
+// create creates a znode and any missing parents.
 func (z *zooKeeper) create(znode string, b []byte) error {
 	_, err := z.conn.Create(znode, b, 0, z.acl)
 	if !errors.Is(err, zk.ErrNoNode) {
@@ -157,10 +160,10 @@ func (z *zooKeeper) create(znode string, b []byte) error {
 	return err
 }
 
-func (z *zooKeeper) Expunge(ctx context.Context, v *Variable) (gone bool, err error) {
-	err = again(ctx, func() error {
-		now, version, err := z.read(v.Name)
-		if errors.Is(err, zk.ErrNoNode) || err == nil && !now.is(v) {
+func (z *zooKeeper) Expunge(ctx context.Context, v *Variable) (expunged bool, err error) {
+	err = retry(ctx, func() error {
+		current, version, err := z.read(v.Name)
+		if errors.Is(err, zk.ErrNoNode) || err == nil && !current.hasVersionOf(v) {
 			return nil
 		}
 		if err != nil {
@@ -170,14 +173,14 @@ func (z *zooKeeper) Expunge(ctx context.Context, v *Variable) (gone bool, err er
 		if errors.Is(err, zk.ErrBadVersion) || errors.Is(err, zk.ErrNoNode) {
 			return nil
 		}
-		gone = err == nil
+		expunged = err == nil
 		return err
 	})
-	return gone, err
+	return expunged, err
 }
 
 func (z *zooKeeper) Names(ctx context.Context) (names []string, err error) {
-	err = again(ctx, func() error {
+	err = retry(ctx, func() error {
 		names, _, err = z.conn.Children(z.root)
 		if errors.Is(err, zk.ErrNoNode) {
 			return nil
