@@ -19,27 +19,27 @@ import (
 )
 
 var (
-	deaths     = flag.Int("deaths", 20, "how often agent or containerd are killed")
-	deathsSeed = flag.Uint64("deaths-seed", 0, "when they are; 0: at other times in each run")
+	deaths     = flag.Int("deaths", 20, "number of rounds in which processes are killed at random")
+	deathsSeed = flag.Uint64("deaths-seed", 0, "random seed for the kills; 0 picks a new seed in each run")
 )
 
-// TestAgents: goal, that an agent, its containerd, or both at once may die at any
-// moment: tasks that run go on, each short one runs once and has one end, and
-// nothing is left over; method, a framework that counts, and tasks that note on the
-// host that they ran.
+// TestAgents kills the agent, its containerd or both at random moments. It checks that running
+// tasks survive, that each short task runs at most once and reaches exactly one terminal state, and
+// that no container is left behind. Short tasks record each run in a file on the host.
 func TestAgents(t *testing.T) {
-	dieAtRandom(t, false)
+	killAtRandom(t, false)
 }
 
-// TestShims: goal, that whatever holds a task may die, with the agent or without:
-// each task still has one end, none runs twice, and nothing is left over; method,
-// as TestAgents, where shims and tasks are killed as well.
+// TestShims is like TestAgents, but also kills containerd shims and task processes. Tasks may then
+// fail, but each must still reach exactly one terminal state, run at most once and leave no
+// container behind.
 func TestShims(t *testing.T) {
-	dieAtRandom(t, true)
+	killAtRandom(t, true)
 }
 
-// dieAtRandom kills agent and containerd; mortal: and what holds the tasks.
-func dieAtRandom(t *testing.T, mortal bool) {
+// killAtRandom repeatedly kills the agent and containerd while a framework runs tasks. If killTasks
+// is set, it also kills shims and the processes of long tasks.
+func killAtRandom(t *testing.T, killTasks bool) {
 	t.Helper()
 	dir, archive := workspace(t)
 	seed := *deathsSeed
@@ -48,32 +48,33 @@ func dieAtRandom(t *testing.T, mortal bool) {
 	}
 	t.Logf("-deaths-seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
-	runs := filepath.Join(dir, "runs")
-	if err := os.Mkdir(runs, 0o777); err != nil {
+	runsDir := filepath.Join(dir, "runs")
+	if err := os.Mkdir(runsDir, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	addr := addresses(t, 1)
-	launchMasters(t, addr).leader()
+	addr := freeAddrs(t, 1)
+	launchMasters(t, addr).awaitLeader()
 	work := dir + "/a"
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+addr[0], "--work_dir="+work, "--isolation=none", "--containerd=private",
+	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+addr[0], "--work_dir="+work,
+		"--isolation=none", "--containerd=private",
 		"--resources=cpus:8;mem:4096", "--registration_backoff_factor=50ms")
-	t.Cleanup(func() { endContainerd(t, agent, work) })
+	t.Cleanup(func() { stopAgentAndContainerd(t, agent, work) })
 	f := newFramework(t, addr[0], "file://"+archive)
-	f.runs, f.mortal = runs, mortal
+	f.runsDir, f.tasksMayDie = runsDir, killTasks
 	f.launchLong(3)
-	f.begin()
-	again := func() {
+	f.startShortTasks()
+	restartAgent := func() {
 		agent.kill()
 		agent.start()
 	}
 	for round := range *deaths {
 		pause := time.After(time.Duration(rng.Int64N(int64(700 * time.Millisecond))))
-		f.progress(fmt.Sprintf("death %d", round))
+		f.awaitProgress(fmt.Sprintf("death %d", round))
 		<-pause
-		if mortal {
-			killSome(rng, shims(work))
+		if killTasks {
+			killSome(rng, shimPIDs(work))
 			if rng.IntN(3) == 0 {
-				killSome(rng, processes("sleep 100000; : of "+runs))
+				killSome(rng, findProcesses("sleep 100000; : of "+runsDir))
 			}
 		}
 		switch rng.IntN(4) {
@@ -81,32 +82,32 @@ func dieAtRandom(t *testing.T, mortal bool) {
 			killContainerd(t, work)
 		case 1:
 			killContainerd(t, work)
-			again()
+			restartAgent()
 		case 2:
-			if !mortal {
-				again()
+			if !killTasks {
+				restartAgent()
 			}
 		default:
-			again()
+			restartAgent()
 		}
 	}
 	f.finish(3)
 	f.check()
-	t.Logf("%d launches failed", f.unlaunched)
-	checkRuns(t, f, runs)
-	testenv.Until(t, "no container is left", func() bool { return len(shims(work)) == 0 && len(processes("of "+runs)) == 0 })
+	t.Logf("%d launches failed", f.failedLaunches)
+	checkRuns(t, f, runsDir)
+	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(work)) == 0 && len(findProcesses("of "+runsDir)) == 0 })
 }
 
-// killSome kills one of pids, or two.
+// killSome kills one or two randomly chosen processes from pids.
 func killSome(rng *rand.Rand, pids []int) {
 	for range min(len(pids), 1+rng.IntN(2)) {
 		_ = syscall.Kill(pids[rng.IntN(len(pids))], syscall.SIGKILL) // it may have ended
 	}
 }
 
-// checkRuns: each task that is said to be finished ran once, the others no more
-// than that.
-func checkRuns(t *testing.T, f *framework, runs string) {
+// checkRuns checks that no short task ran more than once, and that each finished one did run. Every
+// run appends a line to the task's file in runsDir.
+func checkRuns(t *testing.T, f *framework, runsDir string) {
 	t.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -114,60 +115,65 @@ func checkRuns(t *testing.T, f *framework, runs string) {
 		if x.long {
 			continue
 		}
-		ran, err := os.ReadFile(filepath.Join(runs, id))
+		ran, err := os.ReadFile(filepath.Join(runsDir, id))
 		n := bytes.Count(ran, []byte("\n"))
-		finished := x.end.GetState().String() == "TASK_FINISHED"
+		finished := x.status.GetState().String() == "TASK_FINISHED"
 		if n > 1 || finished && n == 0 {
-			t.Errorf("task %s ran %d times (%v) and ended as %v", id, n, err, x.end)
+			t.Errorf("task %s ran %d times (%v) and ended as %v", id, n, err, x.status)
 		}
 	}
 }
 
-// processes are those whose command line has all words in it.
-func processes(words ...string) (pids []int) {
+// findProcesses returns the IDs of the processes whose command line contains all of words.
+func findProcesses(words ...string) (pids []int) {
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
 	for _, d := range dirs {
 		line, err := os.ReadFile(d + "/cmdline")
 		if err != nil || len(line) == 0 {
-			continue // gone, or the kernel's
+			continue // the process has exited or is a kernel thread
 		}
-		has := true
+		matches := true
 		for _, w := range words {
-			has = has && strings.Contains(string(line), w)
+			matches = matches && strings.Contains(string(line), w)
 		}
-		if pid, err := strconv.Atoi(filepath.Base(d)); err == nil && has {
+		if pid, err := strconv.Atoi(filepath.Base(d)); err == nil && matches {
 			pids = append(pids, pid)
 		}
 	}
 	return pids
 }
 
-// containerd of a work_dir: the daemon's configuration is in it.
-func containerd(work string) []int { return processes("containerd", work+"/containerd/config.toml") }
+// containerdPIDs finds the private containerd of the agent whose work_dir is work, by the path of
+// its configuration file.
+func containerdPIDs(work string) []int {
+	return findProcesses("containerd", work+"/containerd/config.toml")
+}
 
-// shims of a work_dir: they are told where the containerd is.
-func shims(work string) []int {
+// shimPIDs finds the containerd shims, one per container, of the agent whose work_dir is work.
+// Their command line contains containerd's socket path, which is derived from a hash of its
+// directory.
+func shimPIDs(work string) []int {
 	sum := sha256.Sum256([]byte(work + "/containerd"))
-	return processes("containerd-shim", "/run/mezzo/"+hex.EncodeToString(sum[:6]))
+	return findProcesses("containerd-shim", "/run/mezzo/"+hex.EncodeToString(sum[:6]))
 }
 
 func killContainerd(t *testing.T, work string) {
 	t.Helper()
-	pids := containerd(work)
+	pids := containerdPIDs(work)
 	if len(pids) == 0 {
-		t.Log("no containerd runs just now")
+		t.Log("containerd is not running at the moment")
 	}
 	for _, pid := range pids {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 	}
 }
 
-// endContainerd stops what outlives the agent.
-func endContainerd(t *testing.T, agent *process, work string) {
+// stopAgentAndContainerd stops the agent, and kills containerd and the shims, which can outlive it.
+func stopAgentAndContainerd(t *testing.T, agent *process, work string) {
 	agent.signal(syscall.SIGTERM)
 	<-agent.done
 	killContainerd(t, work)
-	for _, pid := range shims(work) {
+	for _, pid := range shimPIDs(work) {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
 }

@@ -1,8 +1,5 @@
 package failover
 
-// Goal: a cluster that ran open is closed without ending a task, and each step leaves it usable.
-// Method: what docs/closing.md says, with three masters, an agent and a task that notes its start.
-
 import (
 	"os"
 	"path/filepath"
@@ -13,7 +10,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// restart ends a process gently and starts it with other arguments.
+// restart stops the process with SIGTERM and starts it again with new arguments.
 func (p *process) restart(args ...string) {
 	p.t.Helper()
 	p.signal(syscall.SIGTERM)
@@ -22,46 +19,51 @@ func (p *process) restart(args ...string) {
 	p.start()
 }
 
+// TestClosing checks that a running open (--insecure) cluster can be converted to a closed one,
+// which requires certificates and logins. It follows docs/closing.md with three masters and an
+// agent. After each step the cluster must be usable, and its task must not have been restarted.
 func TestClosing(t *testing.T) {
-	t.Setenv("MEZZO_INSECURE", "") // the flags decide, as they do for operators
+	t.Setenv("MEZZO_INSECURE", "") // keep process.start from making the processes insecure by default
 	dir, archive := workspace(t)
 	credentials := filepath.Join(dir, "credentials.json")
-	if err := os.WriteFile(credentials, []byte(`{"credentials": [{"principal": "ann", "secret": "a", "access": "admin"}]}`), 0o600); err != nil {
+	if err := os.WriteFile(credentials,
+		[]byte(`{"credentials": [{"principal": "ann", "secret": "a", "access": "admin"}]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	addrs := addresses(t, 4)
-	at := addrs[3]
+	addrs := freeAddrs(t, 4)
+	agentAddr := addrs[3]
 	addrs = addrs[:3]
-	all := strings.Join(addrs, ",")
+	masterList := strings.Join(addrs, ",")
 	m := &masters{t: t, addrs: addrs}
 	first := filepath.Join(dir, "m0")
 	args := func(i int, more ...string) []string {
-		return append(append(m.args(addrs[i], filepath.Join(dir, "m"+string(rune('0'+i)))), "--masters="+all), more...)
+		return append(append(m.args(addrs[i], filepath.Join(dir, "m"+string(rune('0'+i)))), "--masters="+masterList), more...)
 	}
 	for i := range addrs {
-		m.all = append(m.all, launch(t, args(i, "--insecure")...))
+		m.procs = append(m.procs, launch(t, args(i, "--insecure")...))
 	}
 	agentArgs := func(more ...string) []string {
 		return append([]string{
-			"agent", "--ip=127.0.0.1", "--port=" + strings.Split(at, ":")[1], "--master=" + all, "--work_dir=" + filepath.Join(dir, "a"),
+			"agent", "--ip=127.0.0.1", "--port=" + strings.Split(agentAddr, ":")[1], "--master=" + masterList,
+			"--work_dir=" + filepath.Join(dir, "a"),
 			"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024", "--registration_backoff_factor=50ms",
 		}, more...)
 	}
 	agent := launch(t, agentArgs("--insecure")...)
-	t.Cleanup(func() { endContainerd(t, agent, filepath.Join(dir, "a")) })
+	t.Cleanup(func() { stopAgentAndContainerd(t, agent, filepath.Join(dir, "a")) })
 
-	root := user{t: t, home: t.TempDir(), at: all}
-	nobody := user{t: t, home: "/nonexistent", at: all, stranger: true}
+	root := user{t: t, home: t.TempDir(), master: masterList}
+	nobody := user{t: t, home: "/nonexistent", master: masterList, unprivileged: true}
 	token := func(kind string) string {
 		t.Helper()
-		out, err := command(t, "token", kind, "--work_dir="+first)
+		out, err := runMezzo(t, "token", kind, "--work_dir="+first)
 		_, join, found := strings.Cut(strings.TrimSpace(out), "--join=")
 		if err != nil || !found {
 			t.Fatalf("mezzo token: %v, %s", err, out)
 		}
 		return "--join=" + join
 	}
-	steady := func(after string) {
+	checkUsable := func(after string) {
 		t.Helper()
 		testenv.Until(t, "the cluster works after this step: "+after, func() bool {
 			agents, err := root.run("", "agents")
@@ -79,32 +81,32 @@ func TestClosing(t *testing.T) {
 		out, err := root.run("", "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
-	root.says(false, "", "run", "--detach", "--name=steady", "--image=file://"+archive, "--", "sh", "-c", "echo started; sleep 10000")
-	steady("none")
-	nobody.says(false, "steady", "ps")
+	root.expect(false, "", "run", "--detach", "--name=steady", "--image=file://"+archive, "--", "sh", "-c", "echo started; sleep 10000")
+	checkUsable("none")
+	nobody.expect(false, "steady", "ps")
 
 	logins := "--credentials=" + credentials
-	m.all[0].restart(args(0, "--insecure", "--tls", logins)...)
-	steady("the first master has an authority")
+	m.procs[0].restart(args(0, "--insecure", "--tls", logins)...)
+	checkUsable("the first master has an authority")
 	for i := 1; i < len(addrs); i++ {
-		m.all[i].restart(args(i, "--insecure", token("master"), logins)...)
-		steady("a further master has a certificate")
+		m.procs[i].restart(args(i, "--insecure", token("master"), logins)...)
+		checkUsable("another master has a certificate")
 	}
-	nobody.says(false, "steady", "ps")
+	nobody.expect(false, "steady", "ps")
 
 	agent.restart(agentArgs(token("agent"))...)
-	steady("the agent is closed")
+	checkUsable("the agent is closed")
 
-	ann := user{t: t, home: t.TempDir(), at: all}
+	ann := user{t: t, home: t.TempDir(), master: masterList}
 	for i := range addrs {
-		m.all[i].restart(args(i, logins)...)
-		steady("a master is closed")
+		m.procs[i].restart(args(i, logins)...)
+		checkUsable("a master is closed")
 	}
-	nobody.says(true, "log in", "ps")
+	nobody.expect(true, "log in", "ps")
 	testenv.Until(t, "ann logs in", func() bool {
 		out, err := ann.run("a\n", "login", "--ca_cert="+filepath.Join(first, "identity", "authority.crt"), "ann")
 		return err == nil && strings.Contains(out, "logged in as ann")
 	})
-	ann.says(false, "inside", "exec", "steady", "echo", "inside")
-	ann.says(false, "", "kill", "steady")
+	ann.expect(false, "inside", "exec", "steady", "echo", "inside")
+	ann.expect(false, "", "kill", "steady")
 }

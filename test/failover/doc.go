@@ -1,4 +1,7 @@
-// Package failover tests the loss of masters. It kills and stops real processes while
-// an agent and a framework work, with the election of the replicated log and with
-// ZooKeeper.
+// Package failover tests clusters of real mezzo processes on this machine. Most tests kill or
+// suspend masters, agents, executors or containerd while a framework runs tasks. Others cover
+// upgrades, security and JVM frameworks.
+//
+// The main helpers are process and masters (cluster_test.go), testCluster (executors_test.go),
+// framework (failover_test.go) and user (closed_test.go).
 package failover

@@ -12,12 +12,11 @@ import (
 	"mezzo/test/native"
 )
 
-// TestDrain: goal, that what executors and groups run ends with the drain of their
-// agent, with the reason; method, the user's command, and afterwards a
-// task on the agent that is offered again.
+// TestDrain checks that `mezzo drain` kills the tasks of a custom executor and of a task group with
+// REASON_AGENT_DRAINING, and that the agent runs tasks again after it is reactivated.
 func TestDrain(t *testing.T) {
-	s := newSite(t)
-	path := program(t, "runner")
+	s := newTestCluster(t)
+	path := buildProgram(t, "runner")
 	command := func(c string) *v1.CommandInfo { return &v1.CommandInfo{Value: &c} }
 	task := func(o *v1.Offer, id string) *v1.TaskInfo {
 		return &v1.TaskInfo{
@@ -37,7 +36,7 @@ func TestDrain(t *testing.T) {
 		}
 		return launch(o, x)
 	})
-	s.is("given", v1.TaskState_TASK_RUNNING)
+	s.awaitTask("given", v1.TaskState_TASK_RUNNING)
 	s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 		group := &v1.TaskGroupInfo{}
 		for _, id := range []string{"one", "two"} {
@@ -51,9 +50,9 @@ func TestDrain(t *testing.T) {
 		}}
 	})
 	for _, id := range []string{"one", "two"} {
-		s.is(id, v1.TaskState_TASK_RUNNING)
+		s.awaitTask(id, v1.TaskState_TASK_RUNNING)
 	}
-	agent := s.is("given", v1.TaskState_TASK_RUNNING).GetAgentId().GetValue()
+	agent := s.awaitTask("given", v1.TaskState_TASK_RUNNING).GetAgentId().GetValue()
 	mezzo := func(args ...string) {
 		t.Helper()
 		if out, err := exec.CommandContext(t.Context(), native.Binary(t), append(args, "--master="+s.master)...).CombinedOutput(); err != nil {
@@ -62,17 +61,17 @@ func TestDrain(t *testing.T) {
 	}
 	mezzo("drain", agent, "--grace=1s")
 	for _, id := range []string{"given", "one", "two"} {
-		if st := s.is(id, v1.TaskState_TASK_KILLED); st.GetReason() != v1.TaskStatus_REASON_AGENT_DRAINING {
-			t.Errorf("the end of %s: %v", id, st)
+		if st := s.awaitTask(id, v1.TaskState_TASK_KILLED); st.GetReason() != v1.TaskStatus_REASON_AGENT_DRAINING {
+			t.Errorf("terminal status of %s is %v, want REASON_AGENT_DRAINING", id, st)
 		}
 	}
-	// The executor itself is its framework's to end.
-	testenv.Until(t, "only the executor is left", func() bool { return len(shims(s.work)) == 1 })
+	// Draining leaves the custom executor running. Shutting it down is up to its framework.
+	testenv.Until(t, "only the executor is left", func() bool { return len(shimPIDs(s.work)) == 1 })
 	mezzo("agents", "reactivate", agent)
 	s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 		x := task(o, "again")
 		x.Command = command("exit 0")
 		return launch(o, x)
 	})
-	s.is("again", v1.TaskState_TASK_FINISHED)
+	s.awaitTask("again", v1.TaskState_TASK_FINISHED)
 }

@@ -12,10 +12,9 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestExecutorDeaths: goal, that executors may die at any moment, with their agent,
-// their shims and containerd or without: each task has one end, which nothing
-// contradicts, and nothing is left over; method, executors that share an agent,
-// tasks that end by themselves or never, and deaths at random.
+// TestExecutorDeaths kills executors, their agent, their shims and containerd at random moments. It
+// checks that every task reaches exactly one terminal state and that no container is left behind.
+// Four executors share the agent, and run tasks that succeed, fail or keep running.
 func TestExecutorDeaths(t *testing.T) {
 	seed := *deathsSeed
 	if seed == 0 {
@@ -23,8 +22,8 @@ func TestExecutorDeaths(t *testing.T) {
 	}
 	t.Logf("-deaths-seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 2))
-	s := newSite(t)
-	path := program(t, "runner")
+	s := newTestCluster(t)
+	path := buildProgram(t, "runner")
 	executors := make([]*v1.ExecutorInfo, 4)
 	for i := range executors {
 		executors[i] = &v1.ExecutorInfo{
@@ -54,33 +53,32 @@ func TestExecutorDeaths(t *testing.T) {
 	for range *deaths {
 		launchSome()
 		<-time.After(time.Duration(rng.Int64N(int64(600 * time.Millisecond))))
-		own := processes(path)
+		executorPIDs := findProcesses(path)
 		switch rng.IntN(6) {
 		case 0:
 			s.agent.kill()
-			killSome(rng, own)
+			killSome(rng, executorPIDs)
 			s.agent.start()
 		case 1:
-			killSome(rng, shims(s.work))
+			killSome(rng, shimPIDs(s.work))
 		case 2:
-			killSome(rng, own)
+			killSome(rng, executorPIDs)
 			killContainerd(t, s.work)
 		case 3:
 			s.agent.kill()
 			s.agent.start()
 		default:
-			killSome(rng, own)
+			killSome(rng, executorPIDs)
 		}
 	}
-	// All are told to end until all have: a KILL may be lost with an executor that
-	// was about to hear it.
-	ends := func() map[string]v1.TaskState {
+	// terminalStates returns the state of each terminated task, and reports conflicting states.
+	terminalStates := func() map[string]v1.TaskState {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		all := map[string]v1.TaskState{}
 		for id, statuses := range s.statuses {
 			for _, st := range statuses {
-				if !over(st.GetState()) {
+				if !isTerminal(st.GetState()) {
 					continue
 				}
 				if was, ok := all[id]; ok && was != st.GetState() {
@@ -91,14 +89,16 @@ func TestExecutorDeaths(t *testing.T) {
 		}
 		return all
 	}
-	next := time.Now()
-	testenv.Until(t, "all tasks have an end", func() bool {
-		all := ends()
+	// Kill the remaining tasks. KILL is retried because it can be lost if the executor dies just
+	// before receiving it.
+	nextKill := time.Now()
+	testenv.Until(t, "all tasks are terminal", func() bool {
+		all := terminalStates()
 		if len(all) == tasks {
 			return true
 		}
-		if time.Now().After(next) {
-			next = time.Now().Add(2 * time.Second)
+		if time.Now().After(nextKill) {
+			nextKill = time.Now().Add(2 * time.Second)
 			for i := range tasks {
 				id := fmt.Sprint("t", i)
 				if _, ok := all[id]; !ok {
@@ -111,17 +111,17 @@ func TestExecutorDeaths(t *testing.T) {
 		return false
 	})
 	count := map[v1.TaskState]int{}
-	for _, state := range ends() {
+	for _, state := range terminalStates() {
 		count[state]++
 	}
 	t.Logf("%d tasks: %v", tasks, count)
 	if count[v1.TaskState_TASK_FINISHED] == 0 || count[v1.TaskState_TASK_FAILED] == 0 {
-		t.Error("none finished, or none failed")
+		t.Error("want at least one finished and one failed task")
 	}
 	for _, x := range executors {
 		if err := s.client.Shutdown(t.Context(), x.ExecutorId, agentID); err != nil {
 			t.Fatal(err)
 		}
 	}
-	testenv.Until(t, "no container is left", func() bool { return len(shims(s.work)) == 0 && len(processes(path)) == 0 })
+	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(s.work)) == 0 && len(findProcesses(path)) == 0 })
 }

@@ -26,93 +26,101 @@ import (
 	"mezzo/test/native"
 )
 
-var rounds = flag.Int("rounds", 6, "how many leaders are lost")
+var rounds = flag.Int("rounds", 6, "number of leader failovers")
 
-// TestLeaders: goal, that no task is lost and none runs twice, and a framework
-// keeps its id, whichever master is lost; method, leaders killed, or stopped
-// and continued, while a framework runs long tasks and many short ones.
+// TestLeaders checks that leader failovers neither lose a task nor run one twice, and that the
+// framework keeps its ID. It kills or suspends the leader repeatedly while a framework runs a few
+// long tasks and many short ones.
 func TestLeaders(t *testing.T) {
-	addrs := addresses(t, 3)
+	addrs := freeAddrs(t, 3)
 	list := strings.Join(addrs, ",")
-	loseLeaders(t, addrs, list, *rounds, "--masters="+list)
+	testFailovers(t, addrs, list, *rounds, "--masters="+list)
 }
 
-// TestZooKeeper is the same where ZooKeeper says who leads.
+// TestZooKeeper is like TestLeaders, but the masters elect their leader through ZooKeeper.
 func TestZooKeeper(t *testing.T) {
 	zk := "zk://" + startZooKeeper(t) + "/some/mesos"
-	loseLeaders(t, addresses(t, 3), zk, min(*rounds, 3), "--zk="+zk, "--quorum=2", "--zk_session_timeout=2secs")
+	testFailovers(t, freeAddrs(t, 3), zk, min(*rounds, 3), "--zk="+zk, "--quorum=2", "--zk_session_timeout=2secs")
 }
 
-// loseLeaders runs masters that are found by a --master flag.
-func loseLeaders(t *testing.T, addrs []string, flag string, rounds int, args ...string) {
+// testFailovers starts masters on addrs with the additional flags args, and forces one failover per
+// round. masterFlag is the --master value with which the agent and the framework find the leader.
+func testFailovers(t *testing.T, addrs []string, masterFlag string, rounds int, args ...string) {
 	t.Helper()
 	dir, archive := workspace(t)
 	m := launchMasters(t, addrs, args...)
-	m.leader()
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+flag, "--work_dir="+dir+"/a", "--isolation=none", "--containerd=private",
+	m.awaitLeader()
+	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+masterFlag, "--work_dir="+dir+"/a",
+		"--isolation=none", "--containerd=private",
 		"--resources=cpus:8;mem:4096", "--registration_backoff_factor=100ms")
-	t.Cleanup(func() { endContainerd(t, agent, dir+"/a") })
-	f := newFramework(t, flag, "file://"+archive)
+	t.Cleanup(func() { stopAgentAndContainerd(t, agent, dir+"/a") })
+	f := newFramework(t, masterFlag, "file://"+archive)
 	f.launchLong(3)
-	f.begin()
+	f.startShortTasks()
 	for round := range rounds {
-		f.progress(fmt.Sprintf("round %d begins", round))
-		lost := m.leader()
+		f.awaitProgress(fmt.Sprintf("round %d begins", round))
+		lost := m.awaitLeader()
 		switch round % 3 {
 		case 0, 1:
-			m.all[lost].kill()
-			m.leader(lost)
-			f.progress(fmt.Sprintf("round %d goes on without master %d", round, lost))
-			m.all[lost].start()
+			m.procs[lost].kill()
+			m.awaitLeader(lost)
+			f.awaitProgress(fmt.Sprintf("round %d goes on without master %d", round, lost))
+			m.procs[lost].start()
 		case 2:
-			m.all[lost].signal(syscall.SIGSTOP)
-			m.leader(lost)
-			// Nobody hears of the next one as long as this one is only silent;
-			// when it goes on it must not lead any more, and say so.
-			m.all[lost].signal(syscall.SIGCONT)
-			testenv.Until(t, "the stopped master leads no more", func() bool { return get(addrs[lost], "/state", nil) == http.StatusTemporaryRedirect })
+			m.procs[lost].signal(syscall.SIGSTOP)
+			m.awaitLeader(lost)
+			// A suspended master keeps its connections open, so its clients do not notice the new
+			// leader yet. Once resumed, it must step down and redirect them.
+			m.procs[lost].signal(syscall.SIGCONT)
+			testenv.Until(t, "the resumed master redirects to the new leader",
+				func() bool { return get(addrs[lost], "/state", nil) == http.StatusTemporaryRedirect })
 		}
 	}
 	f.finish(3)
-	testenv.Until(t, "no container is left", func() bool { return len(shims(dir+"/a")) == 0 })
-	if out, err := exec.Command(native.Binary(t), "agents", "--master="+flag).CombinedOutput(); err != nil || !strings.Contains(string(out), "127.0.0.1") && !strings.Contains(string(out), "active") {
-		t.Errorf("mezzo agents --master=%s: %v\n%s", flag, err, out)
+	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(dir+"/a")) == 0 })
+	if out, err := exec.Command(native.Binary(t), "agents", "--master="+masterFlag).CombinedOutput(); err != nil ||
+		!strings.Contains(string(out), "127.0.0.1") && !strings.Contains(string(out), "active") {
+		t.Errorf("mezzo agents --master=%s: %v\n%s", masterFlag, err, out)
 	}
 }
 
-// framework runs tasks and notes all that it is told.
+// framework is a scheduler that generates load and checks every status update that it receives. It
+// keeps a fixed number of long tasks running, which sleep, and launches a stream of short tasks,
+// which exit immediately.
 type framework struct {
-	t      *testing.T
-	client *scheduler.Client
-	image  string
-	runs   string // where short tasks note on the host that they ran; empty: nowhere
-	mortal bool   // what holds a task may be killed, and the task with it
-	ended  chan error
-	stop   context.CancelFunc
+	t           *testing.T
+	client      *scheduler.Client
+	image       string
+	runsDir     string     // host directory in which short tasks record their runs; optional
+	tasksMayDie bool       // the test kills shims and tasks, so running tasks may be lost
+	ended       chan error // receives the result of client.Run
+	stop        context.CancelFunc
 
-	mu         sync.Mutex
-	id         string
-	made       int
-	tasks      map[string]*task
-	long       int // wanted
-	unlaunched int
-	short      bool
-	broken     error
+	mu             sync.Mutex
+	id             string // framework ID from the first subscription
+	created        int    // number of tasks created so far
+	tasks          map[string]*task
+	wantLong       int   // number of long tasks to keep running
+	failedLaunches int   // number of updates that reported a tolerated launch failure
+	launchShort    bool  // whether to launch short tasks
+	violations     error // violated invariants, which check reports
 }
 
-// task is what is known of one.
+// task is the framework's record of one task.
 type task struct {
 	info      *v1.TaskInfo
 	state     v1.TaskState
-	end       *v1.TaskStatus
-	sent      bool   // its launch was; before, nobody may be asked for it
-	container string // that it ran in
+	status    *v1.TaskStatus // latest status, up to and including the first terminal one
+	sent      bool           // the ACCEPT call has returned; the task must not be reconciled earlier
+	container string         // container ID, once a status has reported it
 	long      bool
 }
 
-func newFramework(t *testing.T, list, image string) *framework {
+// newFramework subscribes a framework, which launches nothing until launchLong or startShortTasks
+// is called. master has the format of the --master flag.
+func newFramework(t *testing.T, master, image string) *framework {
 	t.Helper()
-	detector, err := election.Parse(list)
+	detector, err := election.Parse(master)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +156,7 @@ func (f *framework) subscribed(_ context.Context, ev *wire.Event_Subscribed) err
 	return nil
 }
 
-// reconcile asks for tasks whose end is not known, again and again.
+// reconcile periodically requests the state of all non-terminal tasks until ctx is done.
 func (f *framework) reconcile(ctx context.Context) {
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
@@ -161,20 +169,21 @@ func (f *framework) reconcile(ctx context.Context) {
 		var ask []*wire.Call_Reconcile_Task
 		f.mu.Lock()
 		for _, x := range f.tasks {
-			if x.sent && !over(x.state) {
+			if x.sent && !isTerminal(x.state) {
 				ask = append(ask, &wire.Call_Reconcile_Task{TaskId: x.info.TaskId, AgentId: x.info.AgentId})
 			}
 		}
 		f.mu.Unlock()
 		if len(ask) > 0 {
-			_ = f.client.Reconcile(ctx, ask...) // again soon
+			_ = f.client.Reconcile(ctx, ask...) // retried on the next tick
 		}
 	}
 }
 
-func over(s v1.TaskState) bool {
+func isTerminal(s v1.TaskState) bool {
 	switch s {
-	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING, v1.TaskState_TASK_UNREACHABLE:
+	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING,
+		v1.TaskState_TASK_KILLING, v1.TaskState_TASK_UNREACHABLE:
 		return false
 	}
 	return true
@@ -182,12 +191,14 @@ func over(s v1.TaskState) bool {
 
 func (f *framework) offers(ctx context.Context, offers []*v1.Offer) error {
 	for _, o := range offers {
-		tasks := f.next(o)
+		tasks := f.tasksFor(o)
 		var err error
 		if len(tasks) == 0 {
 			err = f.client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(0.1)}, o)
 		} else {
-			err = f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}}}, &v1.Filters{RefuseSeconds: proto.Float64(0)})
+			err = f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{{
+				Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks},
+			}}, &v1.Filters{RefuseSeconds: proto.Float64(0)})
 		}
 		f.mu.Lock()
 		for _, info := range tasks {
@@ -201,121 +212,136 @@ func (f *framework) offers(ctx context.Context, offers []*v1.Offer) error {
 	return nil
 }
 
-// next are tasks for an offer.
-func (f *framework) next(o *v1.Offer) (tasks []*v1.TaskInfo) {
+// tasksFor returns the tasks to launch on an offer: any missing long tasks, and one short task if
+// those are enabled and fewer than four are active.
+func (f *framework) tasksFor(o *v1.Offer) (tasks []*v1.TaskInfo) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	long, open := 0, 0
+	long, activeShort := 0, 0
 	for _, x := range f.tasks {
 		switch {
-		case x.long && !over(x.state):
+		case x.long && !isTerminal(x.state):
 			long++
-		case !over(x.state):
-			open++
+		case !isTerminal(x.state):
+			activeShort++
 		}
 	}
 	want := map[string]float64{"cpus": 0.1, "mem": 32}
-	for ; long < f.long; long++ {
+	for ; long < f.wantLong; long++ {
 		picked, ok := scheduler.Take(o, want)
 		if !ok {
 			return tasks
 		}
-		tasks = append(tasks, f.make(o, picked, "sleep 100000; : of "+f.runs, true))
+		// The no-op ": of DIR" marks the command line so that killAtRandom can find the process.
+		tasks = append(tasks, f.newTask(o, picked, "sleep 100000; : of "+f.runsDir, true))
 	}
-	if f.short && open < 4 {
+	if f.launchShort && activeShort < 4 {
 		if picked, ok := scheduler.Take(o, want); ok {
-			tasks = append(tasks, f.make(o, picked, f.shortCommand(), false))
+			tasks = append(tasks, f.newTask(o, picked, f.shortCommand(), false))
 		}
 	}
 	return tasks
 }
 
+// shortCommand returns the command for the short task that newTask creates next.
 func (f *framework) shortCommand() string {
-	if f.runs == "" {
+	if f.runsDir == "" {
 		return "exit 0"
 	}
-	return fmt.Sprintf("echo ran >> /runs/t%d", f.made+1)
+	return fmt.Sprintf("echo ran >> /runs/t%d", f.created+1)
 }
 
-func (f *framework) make(o *v1.Offer, picked []*v1.Resource, command string, long bool) *v1.TaskInfo {
-	f.made++
-	id := fmt.Sprint("t", f.made)
+// newTask creates and records a task with the next ID. The caller must hold f.mu.
+func (f *framework) newTask(o *v1.Offer, picked []*v1.Resource, command string, long bool) *v1.TaskInfo {
+	f.created++
+	id := fmt.Sprint("t", f.created)
 	info := &v1.TaskInfo{
 		Name: proto.String(id), TaskId: &v1.TaskID{Value: &id}, AgentId: o.GetAgentId(), Resources: picked,
-		Command:   &v1.CommandInfo{Value: &command},
-		Container: &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), Mesos: &v1.ContainerInfo_MesosInfo{Image: &v1.Image{Type: v1.Image_DOCKER.Enum(), Docker: &v1.Image_Docker{Name: &f.image}}}},
+		Command: &v1.CommandInfo{Value: &command},
+		Container: &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), Mesos: &v1.ContainerInfo_MesosInfo{
+			Image: &v1.Image{Type: v1.Image_DOCKER.Enum(), Docker: &v1.Image_Docker{Name: &f.image}},
+		}},
 	}
-	if f.runs != "" {
-		info.Container.Volumes = []*v1.Volume{{ContainerPath: proto.String("/runs"), HostPath: &f.runs, Mode: v1.Volume_RW.Enum()}}
+	if f.runsDir != "" {
+		info.Container.Volumes = []*v1.Volume{{ContainerPath: proto.String("/runs"), HostPath: &f.runsDir, Mode: v1.Volume_RW.Enum()}}
 	}
 	f.tasks[id] = &task{info: info, state: v1.TaskState_TASK_STAGING, long: long}
 	return info
 }
 
+// update records a status update. It adds to f.violations if a task runs in two containers, leaves
+// a terminal state, has two different terminal states or is lost after it started, or if a long
+// task finishes.
 func (f *framework) update(_ context.Context, s *v1.TaskStatus) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	x := f.tasks[s.GetTaskId().GetValue()]
 	if x == nil {
-		return fmt.Errorf("a status of a task that nobody launched: %v", s)
+		return fmt.Errorf("status update for an unknown task: %v", s)
 	}
 	if c := s.GetContainerStatus().GetContainerId().GetValue(); c != "" {
 		if x.container != "" && x.container != c {
-			f.broken = errors.Join(f.broken, fmt.Errorf("task %s runs twice: in %s and %s", s.GetTaskId().GetValue(), x.container, c))
+			f.violations = errors.Join(f.violations, fmt.Errorf("task %s runs twice: in %s and %s", s.GetTaskId().GetValue(), x.container, c))
 		}
 		x.container = c
 	}
 	ran := x.container != ""
 	switch s.GetState() {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING:
-		if over(x.state) && s.GetReason() != v1.TaskStatus_REASON_RECONCILIATION {
-			f.broken = errors.Join(f.broken, fmt.Errorf("task %s is over and then not: %v, then %v", s.GetTaskId().GetValue(), x.end, s))
+		if isTerminal(x.state) && s.GetReason() != v1.TaskStatus_REASON_RECONCILIATION {
+			f.violations = errors.Join(f.violations,
+				fmt.Errorf("task %s left its terminal state: %v, then %v", s.GetTaskId().GetValue(), x.status, s))
 		}
 	case v1.TaskState_TASK_FINISHED:
 		if x.long {
-			f.broken = errors.Join(f.broken, fmt.Errorf("long task %s: %v", s.GetTaskId().GetValue(), s))
+			f.violations = errors.Join(f.violations, fmt.Errorf("long task %s: %v", s.GetTaskId().GetValue(), s))
 		}
-	default: // its launch may be lost with a master; it may not be once it ran
-		// A short one may be there where containerd dies under its launch, and if
-		// it did nothing, or said that nobody knows; the long ones never.
-		unlaunched := f.runs != "" && !x.long && (s.GetReason() == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED ||
-			s.GetReason() == v1.TaskStatus_REASON_EXECUTOR_TERMINATED || !f.left(s.GetTaskId().GetValue()))
-		if unlaunched {
-			f.unlaunched++
+	default:
+		// A launch may be lost with a master, but a task that has started must not be lost. The
+		// exception is a short task in the tests that kill containerd (they set runsDir): it may
+		// fail with one of these two reasons, or if its command never ran.
+		launchFailed := f.runsDir != "" && !x.long && (s.GetReason() == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED ||
+			s.GetReason() == v1.TaskStatus_REASON_EXECUTOR_TERMINATED || !f.hasRun(s.GetTaskId().GetValue()))
+		if launchFailed {
+			f.failedLaunches++
 		}
-		if ran && !over(x.state) && !unlaunched && !f.mortal {
-			f.broken = errors.Join(f.broken, fmt.Errorf("task %s ran and is lost: %v", s.GetTaskId().GetValue(), s))
+		if ran && !isTerminal(x.state) && !launchFailed && !f.tasksMayDie {
+			f.violations = errors.Join(f.violations, fmt.Errorf("task %s was lost after it started: %v", s.GetTaskId().GetValue(), s))
 		}
 	}
-	if over(x.state) && len(s.GetUuid()) > 0 && over(s.GetState()) && !bytes.Equal(s.GetUuid(), x.end.GetUuid()) && s.GetState() != x.state {
-		f.broken = errors.Join(f.broken, fmt.Errorf("task %s has two ends: %v, then %v", s.GetTaskId().GetValue(), x.end, s))
+	if isTerminal(x.state) && len(s.GetUuid()) > 0 && isTerminal(s.GetState()) &&
+		!bytes.Equal(s.GetUuid(), x.status.GetUuid()) && s.GetState() != x.state {
+		f.violations = errors.Join(f.violations,
+			fmt.Errorf("task %s has two terminal states: %v, then %v", s.GetTaskId().GetValue(), x.status, s))
 	}
-	if !over(x.state) {
-		x.state, x.end = s.GetState(), s
+	if !isTerminal(x.state) {
+		x.state, x.status = s.GetState(), s
 	}
 	return nil
 }
 
-// left tells whether a short task left the trace that it ran.
-func (f *framework) left(id string) bool {
-	_, err := os.Stat(filepath.Join(f.runs, id))
+// hasRun reports whether a short task has recorded a run in f.runsDir.
+func (f *framework) hasRun(id string) bool {
+	_, err := os.Stat(filepath.Join(f.runsDir, id))
 	return err == nil
 }
 
+// launchLong makes the framework keep n long tasks running, and waits until they are.
 func (f *framework) launchLong(n int) {
 	f.t.Helper()
 	f.mu.Lock()
-	f.long = n
+	f.wantLong = n
 	f.mu.Unlock()
 	testenv.Until(f.t, "long tasks run", func() bool { return f.count(true, v1.TaskState_TASK_RUNNING) == n })
 }
 
-func (f *framework) begin() {
+func (f *framework) startShortTasks() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.short = true
+	f.launchShort = true
 }
 
+// count returns the number of long tasks, or of short tasks if long is false, in the given state.
 func (f *framework) count(long bool, state v1.TaskState) (n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -327,20 +353,21 @@ func (f *framework) count(long bool, state v1.TaskState) (n int) {
 	return n
 }
 
-// progress waits until more short tasks have run.
-func (f *framework) progress(when string) {
+// awaitProgress waits until two more short tasks have finished, and then calls check.
+func (f *framework) awaitProgress(when string) {
 	f.t.Helper()
 	before := f.count(false, v1.TaskState_TASK_FINISHED)
 	testenv.Until(f.t, when+": tasks run", func() bool { return f.count(false, v1.TaskState_TASK_FINISHED) >= before+2 })
 	f.check()
 }
 
+// check fails the test if an invariant was violated or the scheduler has stopped.
 func (f *framework) check() {
 	f.t.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.broken != nil {
-		f.t.Fatal(f.broken)
+	if f.violations != nil {
+		f.t.Fatal(f.violations)
 	}
 	select {
 	case err := <-f.ended:
@@ -350,17 +377,18 @@ func (f *framework) check() {
 	}
 }
 
-// finish waits for all short tasks, and that the long ones still run.
+// finish stops launching short tasks and waits for the remaining ones. It then checks that the
+// given number of long tasks is running, and tears the framework down.
 func (f *framework) finish(long int) {
 	f.t.Helper()
 	f.mu.Lock()
-	f.short = false
+	f.launchShort = false
 	f.mu.Unlock()
 	testenv.Until(f.t, "all short tasks are over", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for _, x := range f.tasks {
-			if !x.long && !over(x.state) {
+			if !x.long && !isTerminal(x.state) {
 				return false
 			}
 		}
@@ -368,14 +396,14 @@ func (f *framework) finish(long int) {
 	})
 	f.check()
 	testenv.Until(f.t, fmt.Sprintf("%d long tasks run", long), func() bool { return f.count(true, v1.TaskState_TASK_RUNNING) == long })
-	if f.made < long+10 {
-		f.t.Errorf("only %d tasks were made", f.made)
+	if f.created < long+10 {
+		f.t.Errorf("only %d tasks were created", f.created)
 	}
-	f.t.Logf("%d tasks, %d finished", f.made, f.count(false, v1.TaskState_TASK_FINISHED))
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	f.t.Logf("%d tasks, %d finished", f.created, f.count(false, v1.TaskState_TASK_FINISHED))
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	var err error
-	testenv.Until(f.t, "teardown", func() bool { // it may be on its way to the next master
+	testenv.Until(f.t, "teardown", func() bool { // the client may still be reconnecting to a new leader
 		err = f.client.Teardown(ctx)
 		return !errors.Is(err, scheduler.ErrDisconnected)
 	})

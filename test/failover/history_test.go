@@ -10,18 +10,19 @@ import (
 	"mezzo/test/native"
 )
 
-// TestHistory: goal, that nobody has to be there when a task of `mezzo run --detach`
-// ends: how it ended is known after a failover, agents are drained without its
-// framework, and an agent that died is listed; method, the user's commands around the
-// deaths of master and agent.
+// TestHistory checks that tasks from `mezzo run --detach` can be managed without a connected
+// scheduler. The outcome and output of a failed task are still available after a master restart,
+// the agent can be drained, and a killed agent is listed as unreachable. The test observes the
+// cluster only through the command line.
 func TestHistory(t *testing.T) {
 	dir, image := workspace(t)
-	addr := addresses(t, 1)
+	addr := freeAddrs(t, 1)
 	m := launchMasters(t, addr, "--agent_ping_timeout=1secs", "--max_agent_ping_timeouts=3")
-	m.leader()
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--hostname=host1", "--master="+addr[0], "--work_dir="+dir+"/a", "--isolation=none",
+	m.awaitLeader()
+	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--hostname=host1", "--master="+addr[0],
+		"--work_dir="+dir+"/a", "--isolation=none",
 		"--containerd=private", "--resources=cpus:8;mem:4096", "--registration_backoff_factor=50ms")
-	t.Cleanup(func() { endContainerd(t, agent, dir+"/a") })
+	t.Cleanup(func() { stopAgentAndContainerd(t, agent, dir+"/a") })
 	mezzo := func(args ...string) string {
 		c := exec.CommandContext(t.Context(), native.Binary(t), args...)
 		c.Env = append(os.Environ(), "MEZZO_MASTER="+addr[0])
@@ -31,7 +32,7 @@ func TestHistory(t *testing.T) {
 		}
 		return string(out)
 	}
-	shows := func(text string, args ...string) {
+	awaitOutput := func(text string, args ...string) {
 		t.Helper()
 		last := ""
 		defer func() {
@@ -44,19 +45,19 @@ func TestHistory(t *testing.T) {
 			return strings.Contains(last, text)
 		})
 	}
-	shows("ACTIVE", "agents")
+	awaitOutput("ACTIVE", "agents")
 	for name, script := range map[string]string{"doomed": "echo famous last words; exit 3", "stays": "sleep 1000"} {
 		if out := mezzo("run", "--detach", "--name="+name, "--image=file://"+image, "--", "sh", "-c", script); strings.HasPrefix(out, "failed") {
 			t.Fatal(out)
 		}
 	}
-	shows("famous last words", "describe", "doomed")
+	awaitOutput("famous last words", "describe", "doomed")
 
-	m.all[0].kill()
-	m.all[0].start()
-	m.leader()
-	shows("famous last words", "describe", "doomed")
-	shows("stays-", "ps")
+	m.procs[0].kill()
+	m.procs[0].start()
+	m.awaitLeader()
+	awaitOutput("famous last words", "describe", "doomed")
+	awaitOutput("stays-", "ps")
 	if all := mezzo("ps", "--all"); !strings.Contains(all, "doomed-") || !strings.Contains(all, "FAILED") {
 		t.Errorf("after a failover the master's tasks are:\n%s", all)
 	}
@@ -65,8 +66,8 @@ func TestHistory(t *testing.T) {
 	}
 
 	agent.kill()
-	shows("UNREACHABLE", "agents")
-	shows("host1 (it is unreachable)", "ps", "--all")
+	awaitOutput("UNREACHABLE", "agents")
+	awaitOutput("host1 (it is unreachable)", "ps", "--all")
 	agent.start()
-	shows("DRAINED", "agents")
+	awaitOutput("DRAINED", "agents")
 }

@@ -11,10 +11,10 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestIdleAgent: goal, that an agent which is stopped leaves its containerd running
-// only for tasks that run; method, the agent stopped with a task and without.
+// TestIdleAgent checks that an agent that is stopped with SIGTERM leaves its private containerd
+// running if it has a task, and shuts containerd down otherwise.
 func TestIdleAgent(t *testing.T) {
-	s := newSite(t)
+	s := newTestCluster(t)
 	id, command := "t", "while [ ! -e gate ]; do sleep 0.05; done"
 	s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 		return &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{{
@@ -22,26 +22,27 @@ func TestIdleAgent(t *testing.T) {
 			Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 		}}}}
 	})
-	s.is(id, v1.TaskState_TASK_RUNNING)
+	s.awaitTask(id, v1.TaskState_TASK_RUNNING)
 	stop := func() {
 		s.agent.signal(syscall.SIGTERM)
 		<-s.agent.done
 	}
 	stop()
-	if len(containerd(s.work)) != 1 || len(shims(s.work)) != 1 {
-		t.Fatalf("with a task, containerd is %v and shims are %v", containerd(s.work), shims(s.work))
+	if len(containerdPIDs(s.work)) != 1 || len(shimPIDs(s.work)) != 1 {
+		t.Fatalf("with a task, containerd is %v and shims are %v", containerdPIDs(s.work), shimPIDs(s.work))
 	}
 	s.agent.start()
-	if err := s.client.Kill(t.Context(), &v1.TaskID{Value: &id}, nil, &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(0)}}); err != nil {
+	if err := s.client.Kill(t.Context(), &v1.TaskID{Value: &id}, nil,
+		&v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(0)}}); err != nil {
 		t.Fatal(err)
 	}
-	s.is(id, v1.TaskState_TASK_KILLED)
+	s.awaitTask(id, v1.TaskState_TASK_KILLED)
 	testenv.Until(t, "the container is removed", func() bool {
 		var all []any
-		return get(s.at, "/containers", &all) == http.StatusOK && len(all) == 0
+		return get(s.agentAddr, "/containers", &all) == http.StatusOK && len(all) == 0
 	})
 	stop()
-	if left := append(containerd(s.work), shims(s.work)...); len(left) > 0 {
+	if left := append(containerdPIDs(s.work), shimPIDs(s.work)...); len(left) > 0 {
 		t.Errorf("without a task, containerd or shims are left: %v", left)
 	}
 }

@@ -15,42 +15,42 @@ import (
 	"mezzo/test/native"
 )
 
-// TestJavaDrivers: goal, that frameworks on Mesos's old Java drivers run unchanged,
-// whichever release of the classes they have, and don't notice that a master or an
-// agent dies; method, a framework with an executor of its own, whose tasks run until
-// both were killed.
+// TestJavaDrivers checks that a framework built on Mesos's old Java drivers runs unchanged with
+// several releases of the Mesos jar, and survives the restart of the master and the agent. The
+// tasks of testdata/jvm/Drivers.java keep running until the test creates a file, after both
+// restarts.
 func TestJavaDrivers(t *testing.T) {
 	for _, mesos := range []struct{ classes, protobuf string }{{"0.21.0", "2.5.0"}, {"1.4.3", "3.5.0"}, {"1.11.0", "3.5.0"}} {
 		t.Run(mesos.classes, func(t *testing.T) {
 			classpath := native.Jars(t, "org.apache.mesos:mesos:"+mesos.classes, "com.google.protobuf:protobuf-java:"+mesos.protobuf)
 			classes := native.Compile(t, classpath, "testdata/jvm/Drivers.java")
-			masters := launchMasters(t, addresses(t, 1))
-			masters.leader()
-			s := newSiteOf(t, masters.addrs[0], native.Binary(t))
-			// The site's own framework would hold what is offered.
-			testenv.Until(t, "it is gone", func() bool { return s.client.Teardown(t.Context()) == nil })
+			masters := launchMasters(t, freeAddrs(t, 1))
+			masters.awaitLeader()
+			s := newTestClusterWith(t, masters.addrs[0], native.Binary(t))
+			// Remove the fixture's framework, which would otherwise hold on to all offers.
+			testenv.Until(t, "the fixture's framework is torn down", func() bool { return s.client.Teardown(t.Context()) == nil })
 			file := filepath.Join(t.TempDir(), "end")
-			p := runJava(t, classes+":"+classpath, "Drivers", "scheduler", s.master, "4", file)
-			p.says("message hello back")
-			masters.all[0].kill()
-			p.says("disconnected")
-			masters.all[0].start()
-			p.says("reregistered")
+			p := startJava(t, classes+":"+classpath, "Drivers", "scheduler", s.master, "4", file)
+			p.awaitLine("message hello back")
+			masters.procs[0].kill()
+			p.awaitLine("disconnected")
+			masters.procs[0].start()
+			p.awaitLine("reregistered")
 			s.agent.kill()
 			s.agent.start()
 			if err := os.WriteFile(file, nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			p.says("all finished")
+			p.awaitLine("all finished")
 			if err := p.wait(); err != nil {
-				t.Errorf("%v\n%s", err, p.text())
+				t.Errorf("%v\n%s", err, p.output())
 			}
 		})
 	}
 }
 
-// java is a program on the JVM whose output is read while it runs.
-type java struct {
+// javaProcess is a running JVM. It collects stdout and stderr so that a test can wait for output.
+type javaProcess struct {
 	t    *testing.T
 	done chan error
 
@@ -58,12 +58,13 @@ type java struct {
 	out bytes.Buffer
 }
 
-func runJava(t *testing.T, classpath string, args ...string) *java {
+// startJava starts a JVM that uses the libmesos.so under test. It is killed when the test ends.
+func startJava(t *testing.T, classpath string, args ...string) *javaProcess {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(ctx, "java", append([]string{"-Xmx200m", "-cp", classpath}, args...)...)
 	cmd.Env = append(os.Environ(), "MESOS_NATIVE_JAVA_LIBRARY="+native.Libmesos(t), "LIBPROCESS_IP=127.0.0.1")
-	p := &java{t: t, done: make(chan error, 1)}
+	p := &javaProcess{t: t, done: make(chan error, 1)}
 	cmd.Stdout, cmd.Stderr = p, p
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -72,52 +73,53 @@ func runJava(t *testing.T, classpath string, args ...string) *java {
 	t.Cleanup(func() {
 		cancel()
 		if t.Failed() {
-			t.Logf("it said\n%s", p.text())
+			t.Logf("output of the JVM:\n%s", p.output())
 		}
 	})
 	return p
 }
 
-func (p *java) Write(b []byte) (int, error) {
+func (p *javaProcess) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.out.Write(b)
 }
 
-func (p *java) text() string {
+func (p *javaProcess) output() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.out.String()
 }
 
-// says waits for a line, after those that were waited for before.
-func (p *java) says(line string) {
+// awaitLine waits until line appears anywhere in the output. It fails the test if the JVM has
+// exited.
+func (p *javaProcess) awaitLine(line string) {
 	p.t.Helper()
-	testenv.Until(p.t, "Java says "+line, func() bool {
+	testenv.Until(p.t, "Java prints "+line, func() bool {
 		select {
 		case err := <-p.done:
-			p.t.Fatalf("it ended before it said %q: %v", line, err)
+			p.t.Fatalf("the JVM exited while the test waited for %q: %v", line, err)
 		default:
 		}
-		return strings.Contains(p.text(), line+"\n")
+		return strings.Contains(p.output(), line+"\n")
 	})
 }
 
-// said is says of a program that has ended.
-func (p *java) said(line string) {
+// checkPrinted checks, without waiting, that the output contains line. Use it after wait.
+func (p *javaProcess) checkPrinted(line string) {
 	p.t.Helper()
-	if !strings.Contains(p.text(), line+"\n") {
-		p.t.Errorf("it never said %q:\n%s", line, p.text())
+	if !strings.Contains(p.output(), line+"\n") {
+		p.t.Errorf("the JVM did not print %q:\n%s", line, p.output())
 	}
 }
 
-func (p *java) wait() error {
+func (p *javaProcess) wait() error {
 	p.t.Helper()
 	select {
 	case err := <-p.done:
 		return err
-	case <-time.After(patience):
-		p.t.Fatal("it does not end")
+	case <-time.After(waitTimeout):
+		p.t.Fatal("the JVM did not exit")
 		return nil
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"mezzo/test/native"
 )
 
-// TestJavaState: Mesos's State and Log in Java, with the classes of the first and the
-// last release, on the places that there are for them. Each program runs twice: what
-// the first kept is there for the second.
+// TestJavaState checks Mesos's Java classes State (on LevelDB, ZooKeeper and the replicated log)
+// and Log, with an old and the latest Mesos jar. It runs testdata/jvm/States.java twice for each
+// backend, and the second run must see the counter that the first one stored in State.
 func TestJavaState(t *testing.T) {
 	for _, mesos := range []struct{ classes, protobuf string }{{"0.21.0", "2.5.0"}, {"1.11.0", "3.5.0"}} {
 		t.Run(mesos.classes, func(t *testing.T) {
@@ -22,7 +22,7 @@ func TestJavaState(t *testing.T) {
 			classes := native.Compile(t, classpath, "testdata/jvm/States.java")
 			zk := startZooKeeper(t)
 			dir := t.TempDir()
-			say := func(args ...string) string {
+			run := func(args ...string) string {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				cmd := exec.CommandContext(ctx, "java", append([]string{"-Xmx100m", "-cp", classes + ":" + classpath, "States"}, args...)...)
@@ -37,12 +37,12 @@ func TestJavaState(t *testing.T) {
 				{"leveldb", filepath.Join(dir, "leveldb")}, {"zookeeper", zk}, {"log", zk, filepath.Join(dir, "log")},
 			} {
 				const rest = "late null\nnames 2\nexpunged true false\n"
-				if first, second := say(args...), say(args...); first != "count 1\n"+rest || second != "count 2\n"+rest {
+				if first, second := run(args...), run(args...); first != "count 1\n"+rest || second != "count 2\n"+rest {
 					t.Errorf("%s:\n%s%s", args[0], first, second)
 				}
 			}
-			own := filepath.Join(dir, "own")
-			if out := say("append", own) + say("append", own); strings.Count(out, "entry one\nentry two\n") != 2 {
+			logDir := filepath.Join(dir, "own")
+			if out := run("append", logDir) + run("append", logDir); strings.Count(out, "entry one\nentry two\n") != 2 {
 				t.Errorf("log: %s", out)
 			}
 		})

@@ -11,15 +11,16 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestLibraryInTasks: tasks find libmesos.so where their environment says, on the host's
-// files and in the images of a framework that uses it.
+// TestLibraryInTasks checks that MESOS_NATIVE_JAVA_LIBRARY and MESOS_NATIVE_LIBRARY point to
+// libmesos.so in the tasks of a framework that uses the library, both with and without an image. A
+// small text file stands in for the library.
 func TestLibraryInTasks(t *testing.T) {
 	library := filepath.Join(t.TempDir(), "libmesos.so")
 	if err := os.WriteFile(library, []byte("library"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("MEZZO_LIBMESOS", library)
-	s := newSite(t, labels.AddLibmesos)
+	s := newTestCluster(t, labels.AddLibmesos)
 	for id, container := range map[string]*v1.ContainerInfo{
 		"host": nil,
 		"image": {Type: v1.ContainerInfo_MESOS.Enum(), Mesos: &v1.ContainerInfo_MesosInfo{Image: &v1.Image{
@@ -33,6 +34,6 @@ func TestLibraryInTasks(t *testing.T) {
 				Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 			}}}}
 		})
-		s.is(id, v1.TaskState_TASK_FINISHED)
+		s.awaitTask(id, v1.TaskState_TASK_FINISHED)
 	}
 }

@@ -13,18 +13,20 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// object is a JSON object.
 type object = map[string]any
 
-// agentCall makes a call of the agent's operator API.
-func (s *site) agentCall(call object) (int, object) {
+// agentCall sends a call to the agent's operator API and returns the HTTP status and the decoded
+// response. The status is 0 if the agent cannot be reached.
+func (s *testCluster) agentCall(call object) (int, object) {
 	s.t.Helper()
 	body, err := json.Marshal(call)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	resp, err := http.Post("http://"+s.at+"/api/v1", "application/json", bytes.NewReader(body))
+	resp, err := http.Post("http://"+s.agentAddr+"/api/v1", "application/json", bytes.NewReader(body))
 	if err != nil {
-		s.t.Logf("%v: %v", call["type"], err) // the agent may be on its way
+		s.t.Logf("%v: %v", call["type"], err) // the agent may still be starting
 		return 0, nil
 	}
 	defer resp.Body.Close()
@@ -39,21 +41,20 @@ func (s *site) agentCall(call object) (int, object) {
 	return resp.StatusCode, answer
 }
 
-// TestNested: goal, that containers within containers, and standalone ones, run
-// with images of their own, are there when the agent comes back from a kill -9,
-// and that their ends are told; method, the calls on real containers.
+// TestNested checks that nested and standalone containers, launched through the agent's operator
+// API, run with their own images, survive a SIGKILL of the agent and report their exit status.
 func TestNested(t *testing.T) {
-	s := newSite(t)
+	s := newTestCluster(t)
 	s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 		return &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{{
 			Name: proto.String("around"), TaskId: &v1.TaskID{Value: proto.String("around")}, AgentId: o.GetAgentId(),
 			Command: &v1.CommandInfo{Value: proto.String("sleep 1000")}, Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 		}}}}
 	})
-	st := s.is("around", v1.TaskState_TASK_RUNNING)
-	around := object{"value": st.GetContainerStatus().GetContainerId().GetValue()}
-	in := func(name string) object { return object{"value": name, "parent": around} }
-	alone := object{"value": "alone"}
+	st := s.awaitTask("around", v1.TaskState_TASK_RUNNING)
+	parentID := object{"value": st.GetContainerStatus().GetContainerId().GetValue()}
+	nestedID := func(name string) object { return object{"value": name, "parent": parentID} }
+	standaloneID := object{"value": "alone"}
 	image := object{"type": "MESOS", "mesos": object{"image": object{"type": "DOCKER", "docker": object{"name": s.image}}}}
 	launch := func(id object, command string) {
 		t.Helper()
@@ -69,17 +70,18 @@ func TestNested(t *testing.T) {
 		if code != 200 {
 			t.Fatalf("wait for %v: %d", id, code)
 		}
-		end, _ := answer["wait_container"].(object)
-		return end
+		result, _ := answer["wait_container"].(object)
+		return result
 	}
-	launch(in("side"), "echo beside; trap 'exit 7' TERM; while :; do sleep 0.1; done")
-	launch(in("stays"), "sleep 1000")
-	launch(in("quick"), "exit 2")
-	launch(alone, "sleep 1000")
-	if end := wait(in("quick")); end["exit_status"] != 512.0 {
-		t.Errorf("the quick one: %v", end)
+	launch(nestedID("side"), "echo beside; trap 'exit 7' TERM; while :; do sleep 0.1; done")
+	launch(nestedID("stays"), "sleep 1000")
+	launch(nestedID("quick"), "exit 2")
+	launch(standaloneID, "sleep 1000")
+	// exit_status is a wait(2) status: the exit code times 256, or the number of the fatal signal.
+	if result := wait(nestedID("quick")); result["exit_status"] != 512.0 {
+		t.Errorf("container quick: %v, want exit status 512", result)
 	}
-	if n := len(shims(s.work)); n < 4 {
+	if n := len(shimPIDs(s.work)); n < 4 {
 		t.Errorf("%d containers, want 4", n)
 	}
 
@@ -89,30 +91,33 @@ func TestNested(t *testing.T) {
 		code, _ := s.agentCall(object{"type": "GET_HEALTH"})
 		return code == 200
 	})
-	if code, _ := s.agentCall(object{"type": "LAUNCH_CONTAINER", "launch_container": object{"container_id": alone, "command": object{"value": "sleep 1000"}}}); code != 202 {
-		t.Errorf("launch what runs: %d, want 202", code)
+	if code, _ := s.agentCall(object{"type": "LAUNCH_CONTAINER", "launch_container": object{
+		"container_id": standaloneID, "command": object{"value": "sleep 1000"},
+	}}); code != 202 {
+		t.Errorf("launching a container that is already running: %d, want 202", code)
 	}
-	if end := wait(in("quick")); end["exit_status"] != 512.0 {
-		t.Errorf("the quick one, asked again: %v", end)
+	if result := wait(nestedID("quick")); result["exit_status"] != 512.0 {
+		t.Errorf("container quick after the restart: %v, want exit status 512", result)
 	}
 	for id, signal := range map[string]int{"side": 15, "alone": 9} {
-		of, want := in(id), 7*256.0
+		containerID, want := nestedID(id), 7*256.0
 		if id == "alone" {
-			of, want = alone, 9.0
+			containerID, want = standaloneID, 9.0
 		}
-		if code, _ := s.agentCall(object{"type": "KILL_CONTAINER", "kill_container": object{"container_id": of, "signal": signal}}); code != 200 {
+		if code, _ := s.agentCall(object{"type": "KILL_CONTAINER",
+			"kill_container": object{"container_id": containerID, "signal": signal}}); code != 200 {
 			t.Errorf("kill %s: %d", id, code)
 		}
-		if end := wait(of); end["exit_status"] != want {
-			t.Errorf("%s ended by %v, want status %v", id, end, want)
+		if result := wait(containerID); result["exit_status"] != want {
+			t.Errorf("%s ended with %v, want status %v", id, result, want)
 		}
-		if code, _ := s.agentCall(object{"type": "REMOVE_CONTAINER", "remove_container": object{"container_id": of}}); code != 200 {
+		if code, _ := s.agentCall(object{"type": "REMOVE_CONTAINER", "remove_container": object{"container_id": containerID}}); code != 200 {
 			t.Errorf("remove %s: %d", id, code)
 		}
 	}
 	if err := s.client.Kill(t.Context(), st.GetTaskId(), st.GetAgentId(), nil); err != nil {
 		t.Fatal(err)
 	}
-	s.is("around", v1.TaskState_TASK_KILLED)
-	testenv.Until(t, "no container is left", func() bool { return len(shims(s.work)) == 0 })
+	s.awaitTask("around", v1.TaskState_TASK_KILLED)
+	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(s.work)) == 0 })
 }

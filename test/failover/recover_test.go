@@ -13,8 +13,8 @@ import (
 	"mezzo/test/native"
 )
 
-// command runs `mezzo args…` to its end and returns what it printed.
-func command(t *testing.T, args ...string) (string, error) {
+// runMezzo runs `mezzo args…` to completion and returns its combined output.
+func runMezzo(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	cmd := exec.Command(native.Binary(t), args...)
 	cmd.Env = append(os.Environ(), "MEZZO_MASTER=")
@@ -22,9 +22,9 @@ func command(t *testing.T, args ...string) (string, error) {
 	return string(out), err
 }
 
-// documented returns the commands of a page that contain some words, as a user would
-// type them, for another directory than the page's.
-func documented(t *testing.T, page, words, dir string) (commands [][]string) {
+// documentedCommands returns the arguments of the example mezzo commands in docs/page that contain
+// words. It replaces the work directory used in the examples with dir.
+func documentedCommands(t *testing.T, page, words, dir string) (commands [][]string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
 	if err != nil {
@@ -41,84 +41,86 @@ func documented(t *testing.T, page, words, dir string) (commands [][]string) {
 	return commands
 }
 
-// TestRecoverLog: goal, that one of two masters can go on alone with everything, by
-// the commands in docs/replog.md, and that the other one does no harm when it comes
-// back; method, the built binary, and weights as what must not be lost.
+// TestRecoverLog checks that after one of two masters is lost, the commands in docs/replog.md let
+// the survivor lead alone without losing data, represented here by a role's weight. When the lost
+// master returns, it must not disturb the survivor, and it can rejoin once its log is removed.
 func TestRecoverLog(t *testing.T) {
-	addrs := addresses(t, 2)
+	addrs := freeAddrs(t, 2)
 	dirs := []string{t.TempDir(), t.TempDir()}
-	var all []*process
+	var procs []*process
 	m := &masters{t: t, addrs: addrs}
 	for i, addr := range addrs {
-		all = append(all, launch(t, append(m.args(addr, dirs[i]), "--masters="+strings.Join(addrs, ","))...))
+		procs = append(procs, launch(t, append(m.args(addr, dirs[i]), "--masters="+strings.Join(addrs, ","))...))
 	}
-	m.leader()
+	m.awaitLeader()
 	both := "--master=" + strings.Join(addrs, ",")
-	if out, err := command(t, "weights", "set", "web=2.5", both); err != nil {
+	if out, err := runMezzo(t, "weights", "set", "web=2.5", both); err != nil {
 		t.Fatal(err, out)
 	}
-	all[1].kill()
-	testenv.Until(t, "the one that is left leads no more", func() bool { return get(addrs[0], "/state", nil) == http.StatusServiceUnavailable })
-	if out, err := command(t, "log", "remove", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "mezzo log recover") {
+	procs[1].kill()
+	testenv.Until(t, "the survivor steps down", func() bool { return get(addrs[0], "/state", nil) == http.StatusServiceUnavailable })
+	if out, err := runMezzo(t, "log", "remove", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "mezzo log recover") {
 		t.Errorf("mezzo log remove without a leader: %v, %s", err, out)
 	}
-	for _, c := range documented(t, "replog.md", "log recover", dirs[0]) {
-		if out, err := command(t, c...); err == nil {
+	for _, c := range documentedCommands(t, "replog.md", "log recover", dirs[0]) {
+		if out, err := runMezzo(t, c...); err == nil {
 			t.Errorf("recovered a log that is in use: %s", out)
 		}
 	}
-	all[0].kill()
+	procs[0].kill()
 	for _, words := range []string{"log status --dir", "log recover"} {
-		for _, c := range documented(t, "replog.md", words, dirs[0]) {
-			out, err := command(t, c...)
+		for _, c := range documentedCommands(t, "replog.md", words, dirs[0]) {
+			out, err := runMezzo(t, c...)
 			if err != nil || !strings.Contains(out, addrs[0]) {
 				t.Errorf("mezzo %s: %v, %s", strings.Join(c, " "), err, out)
 			}
 		}
 	}
-	all[0].start()
-	testenv.Until(t, "the one that is left leads", func() bool { return get(addrs[0], "/state", nil) == http.StatusOK })
-	if out, err := command(t, "weights", "ls", "--master="+addrs[0]); err != nil || !strings.Contains(out, "2.5") {
-		t.Errorf("the recovered log: %v, %s", err, out)
+	procs[0].start()
+	testenv.Until(t, "the survivor is the leader", func() bool { return get(addrs[0], "/state", nil) == http.StatusOK })
+	if out, err := runMezzo(t, "weights", "ls", "--master="+addrs[0]); err != nil || !strings.Contains(out, "2.5") {
+		t.Errorf("weights after the recovery: %v, %s", err, out)
 	}
 
-	// The other one comes back with an old view, and then as a new one.
-	all[1].start()
-	testenv.Until(t, "the other one knows that it is left out", func() bool {
-		out, _ := command(t, "log", "status", "--master="+addrs[1])
+	// The lost master returns, first with its stale log and then with an empty one.
+	procs[1].start()
+	testenv.Until(t, "the returning master reports that it is no longer a member", func() bool {
+		out, _ := runMezzo(t, "log", "status", "--master="+addrs[1])
 		return strings.Contains(out, "to join again, stop it and remove "+filepath.Join(dirs[1], "log"))
 	})
 	if get(addrs[0], "/state", nil) != http.StatusOK {
-		t.Error("the one that was recovered leads no more")
+		t.Error("the survivor is no longer the leader")
 	}
-	all[1].kill()
+	procs[1].kill()
 	if err := os.RemoveAll(filepath.Join(dirs[1], "log")); err != nil {
 		t.Fatal(err)
 	}
-	all[1].start()
-	testenv.Until(t, "both vote", func() bool {
-		out, _ := command(t, "log", "status", "--master="+addrs[0])
+	procs[1].start()
+	testenv.Until(t, "both masters are voters", func() bool {
+		out, _ := runMezzo(t, "log", "status", "--master="+addrs[0])
 		return strings.Contains(out, "2 of "+strings.Join(addrs, ", "))
 	})
 }
 
-// TestStrangeReplica: goal, that a master which nobody named gets no vote in the log of
-// a lone one, which goes on leading when the stranger is gone, also after a restart.
+// TestStrangeReplica checks that a single master does not give a vote in its replicated log to a
+// master that it was not configured with. It must therefore still be able to become the leader
+// after the unknown master is gone.
 func TestStrangeReplica(t *testing.T) {
-	addrs := addresses(t, 2)
+	addrs := freeAddrs(t, 2)
 	m := &masters{t: t, addrs: addrs[:1]}
 	lone := launch(t, m.args(addrs[0], t.TempDir())...)
-	m.leader()
+	m.awaitLeader()
 	stranger := launch(t, append(m.args(addrs[1], t.TempDir()), "--masters="+strings.Join(addrs, ","))...)
-	testenv.Until(t, "the stranger has a copy", func() bool {
-		out, _ := command(t, "log", "status", "--master="+addrs[0])
+	testenv.Until(t, "the unknown master is a learner", func() bool {
+		out, _ := runMezzo(t, "log", "status", "--master="+addrs[0])
 		return strings.Contains(out, "without a vote: "+addrs[1])
 	})
-	if out, err := command(t, "log", "add", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "none of the replicas that the leader was started with") {
-		t.Errorf("the stranger asks for a vote: %v, %s", err, out)
+	if out, err := runMezzo(t, "log", "add", addrs[1], "--master="+addrs[0]); err == nil ||
+		!strings.Contains(out, "none of the replicas that the leader was started with") {
+		t.Errorf("mezzo log add for the unknown master: %v, %s", err, out)
 	}
 	stranger.kill()
 	lone.kill()
 	lone.start()
-	m.leader()
+	m.awaitLeader()
 }

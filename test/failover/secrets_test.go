@@ -1,9 +1,5 @@
 package failover
 
-// Goal: tasks have their secrets, also after masters and agents died, and the values are nowhere else.
-// Method: the built binary with --tls; tasks print the hashes of their secrets; then every file of the
-// masters and of the agent, every log and what people can read is searched for the values.
-
 import (
 	"bytes"
 	"crypto/sha256"
@@ -21,14 +17,19 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// inFile and inVariable are the values, named for how tasks get them.
-const inFile, inVariable = "correct-horse-battery", "staple-in-a-variable"
+// fileSecret and envSecret are the values that tasks receive in a file and in an environment
+// variable.
+const fileSecret, envSecret = "correct-horse-battery", "staple-in-a-variable"
 
 func hash(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(value))) }
 
+// TestSecrets checks that tasks receive their secrets, even after the leader and the agent were
+// killed, and that the values do not leak. The cluster runs with --tls, and its tasks print only
+// hashes of the secrets. The test then searches for the values in command output, HTTP endpoints,
+// logs and the work directories of the masters and the agent.
 func TestSecrets(t *testing.T) {
 	dir, _ := workspace(t)
-	addrs := addresses(t, 2)
+	addrs := freeAddrs(t, 2)
 	list := strings.Join(addrs, ",")
 	m := &masters{t: t, addrs: addrs}
 	first, credentials := filepath.Join(dir, "m0"), filepath.Join(t.TempDir(), "credentials.json")
@@ -37,24 +38,24 @@ func TestSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	common := []string{"--masters=" + list, "--credentials=" + credentials}
-	m.all = append(m.all, launch(t, append(append(m.args(addrs[0], first), common...), "--tls")...))
+	m.procs = append(m.procs, launch(t, append(append(m.args(addrs[0], first), common...), "--tls")...))
 	token := func(kind string) (join string) {
 		t.Helper()
 		testenv.Until(t, "the first master has an authority", func() bool {
-			out, err := command(t, "token", kind, "--work_dir="+first)
+			out, err := runMezzo(t, "token", kind, "--work_dir="+first)
 			_, join, _ = strings.Cut(strings.TrimSpace(out), "--join=")
 			return err == nil && join != ""
 		})
 		return join
 	}
-	m.all = append(m.all, launch(t, append(append(m.args(addrs[1], filepath.Join(dir, "m1")), common...), "--join="+token("master"))...))
+	m.procs = append(m.procs, launch(t, append(append(m.args(addrs[1], filepath.Join(dir, "m1")), common...), "--join="+token("master"))...))
 	work := filepath.Join(dir, "a")
-	_, port, _ := strings.Cut(addresses(t, 1)[0], ":")
+	_, port, _ := strings.Cut(freeAddrs(t, 1)[0], ":")
 	agent := launch(t, "agent", "--ip=127.0.0.1", "--port="+port, "--master="+list, "--work_dir="+work, "--join="+token("agent"),
 		"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024", "--registration_backoff_factor=50ms")
-	t.Cleanup(func() { endContainerd(t, agent, work) })
-	fromLeader(t, addrs, "/state")
-	root := user{t: t, home: t.TempDir(), at: list}
+	t.Cleanup(func() { stopAgentAndContainerd(t, agent, work) })
+	getFromLeader(t, addrs, "/state") // wait for a leader
+	root := user{t: t, home: t.TempDir(), master: list}
 	mezzo := func(stdin string, args ...string) string {
 		t.Helper()
 		out, err := root.run(stdin, args...)
@@ -63,30 +64,34 @@ func TestSecrets(t *testing.T) {
 		}
 		return out
 	}
-	mezzo(inFile, "secret", "put", "db")
-	mezzo(inVariable, "secret", "put", "api-token")
+	mezzo(fileSecret, "secret", "put", "db")
+	mezzo(envSecret, "secret", "put", "api-token")
 	if out := mezzo("", "secret", "ls"); !strings.Contains(out, "api-token") || !strings.Contains(out, "db") {
 		t.Errorf("mezzo secret ls: %s", out)
 	}
-	testenv.Until(t, "the agent is there", func() bool {
+	testenv.Until(t, "the agent is active", func() bool {
 		out, err := root.run("", "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
-	const show = `cat $MESOS_SANDBOX/secrets/db | sha256sum; cat /etc/db | sha256sum; printf %s "$TOKEN" | sha256sum; stat -c %a-%u /etc/db`
+	const printHashes = `cat $MESOS_SANDBOX/secrets/db | sha256sum; cat /etc/db | sha256sum; printf %s "$TOKEN" | sha256sum; stat -c %a-%u /etc/db`
 	image, err := imagetest.Build(imagetest.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	registry := imagetest.NewRegistry(t)
 	private := registry.Push(t, "web/site:1", image)
-	registry.Misbehave(imagetest.Fault{User: "web", Password: inFile}) // so the search below covers it
-	mezzo(fmt.Sprintf(`{"auths": {%q: {"username": "web", "password": %q}}}`, registry.Host, inFile), "secret", "put", "registry")
+	// The registry requires fileSecret as its password, so the search for leaks covers pull secrets
+	// too.
+	registry.Misbehave(imagetest.Fault{User: "web", Password: fileSecret})
+	mezzo(fmt.Sprintf(`{"auths": {%q: {"username": "web", "password": %q}}}`, registry.Host, fileSecret),
+		"secret", "put", "registry")
 	options := []string{"--image=" + private, "--pull-secret=registry",
 		"--user=1234", "--secret=db", "--secret=db:/etc/db", "--secret=api-token=TOKEN"}
-	want := fmt.Sprintf("%s  -\n%[1]s  -\n%s  -\n400-1234\n", hash(inFile), hash(inVariable))
+	want := fmt.Sprintf("%s  -\n%[1]s  -\n%s  -\n400-1234\n", hash(fileSecret), hash(envSecret))
 	launchSite := append([]string{"run", "--detach", "--name=site"}, options...)
-	mezzo("", append(launchSite, "--", "sh", "-c", "while sleep 0.1; do "+show+"; done")...)
-	alive := func(when string) {
+	mezzo("", append(launchSite, "--", "sh", "-c", "while sleep 0.1; do "+printHashes+"; done")...)
+	// awaitHashes waits until the task prints the expected hashes once more.
+	awaitHashes := func(when string) {
 		t.Helper()
 		before := -1
 		testenv.Until(t, "the task has its secrets "+when, func() bool {
@@ -98,58 +103,58 @@ func TestSecrets(t *testing.T) {
 			return err == nil && n > before
 		})
 	}
-	alive("at first")
+	awaitHashes("at first")
 
 	agent.kill()
 	agent.start()
-	leader, _ := fromLeader(t, addrs, "/state")
-	m.all[leader].kill()
-	m.all[leader].start()
-	fromLeader(t, addrs, "/state")
+	leader, _ := getFromLeader(t, addrs, "/state")
+	m.procs[leader].kill()
+	m.procs[leader].start()
+	getFromLeader(t, addrs, "/state")
 	testenv.Until(t, "a new task has the secrets", func() bool {
-		out, err := root.run("", append(append([]string{"run", "-q", "--name=again"}, options...), "--", "sh", "-c", show)...)
+		out, err := root.run("", append(append([]string{"run", "-q", "--name=again"}, options...), "--", "sh", "-c", printHashes)...)
 		return err == nil && out == want
 	})
-	alive("after the agent and the leader died")
-	if out := mezzo("", "exec", "site", "sh", "-c", "cat /etc/db | sha256sum"); !strings.Contains(out, hash(inFile)) {
-		t.Errorf("a process beside the task reads %s", out)
+	awaitHashes("after the agent and the leader died")
+	if out := mezzo("", "exec", "site", "sh", "-c", "cat /etc/db | sha256sum"); !strings.Contains(out, hash(fileSecret)) {
+		t.Errorf("mezzo exec printed %s, want the hash of the secret", out)
 	}
 
-	shown := map[string]string{"describe": mezzo("", "describe", "site"), "ps": mezzo("", "ps", "-o=json")}
+	outputs := map[string]string{"describe": mezzo("", "describe", "site"), "ps": mezzo("", "ps", "-o=json")}
 	for _, path := range []string{"/state", "/tasks", "/frameworks"} {
-		_, shown[path] = fromLeader(t, addrs, path)
+		_, outputs[path] = getFromLeader(t, addrs, path)
 	}
-	if !strings.Contains(shown["/state"], `"site`) {
-		t.Errorf("/state has no task: %s", shown["/state"])
+	if !strings.Contains(outputs["/state"], `"site`) {
+		t.Errorf("/state has no task: %s", outputs["/state"])
 	}
-	for _, p := range append(m.all, agent) {
+	for _, p := range append(m.procs, agent) {
 		text, err := os.ReadFile(p.log)
 		if err != nil {
 			t.Error(err)
 		}
-		shown["log of "+p.args[0]] = string(text)
+		outputs["log of "+p.args[0]] = string(text)
 	}
-	for what, text := range shown {
-		if found := valueIn([]byte(text), inFile, inVariable); found != "" {
+	for what, text := range outputs {
+		if found := findSecret([]byte(text), fileSecret, envSecret); found != "" {
 			t.Errorf("%s shows %s", what, found)
 		}
 	}
 	searched := 0
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
-			return nil // sandboxes come and go
+			return nil // files may be removed during the walk
 		}
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil
 		}
 		searched++
-		values := []string{inFile, inVariable}
-		if strings.HasPrefix(path, work+"/containerd/") { // which has the variables of its containers
+		values := []string{fileSecret, envSecret}
+		if strings.HasPrefix(path, work+"/containerd/") { // containerd stores the environment of its containers
 			values = values[:1]
 		}
-		if found := valueIn(text, values...); found != "" {
-			t.Errorf("%s has %s", path, found)
+		if found := findSecret(text, values...); found != "" {
+			t.Errorf("%s contains %s", path, found)
 		}
 		return nil
 	})
@@ -157,12 +162,13 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("searched %d files: %v", searched, err)
 	}
 	mezzo("", "secret", "rm", "db")
-	root.says(true, `there is no secret "db"`, append(append([]string{"run"}, options...), "--", "true")...)
+	root.expect(true, `there is no secret "db"`, append(append([]string{"run"}, options...), "--", "true")...)
 	mezzo("", "kill", "site")
 }
 
-// valueIn returns the first value that a text contains, in one of the forms in which it could be written.
-func valueIn(text []byte, values ...string) string {
+// findSecret searches text for each value in plain, base64 and hex encoding. It returns the first
+// match, or "" if there is none.
+func findSecret(text []byte, values ...string) string {
 	for _, v := range values {
 		for _, form := range []string{v, base64.StdEncoding.EncodeToString([]byte(v)), fmt.Sprintf("%x", v)} {
 			if bytes.Contains(text, []byte(form)) {
@@ -173,8 +179,9 @@ func valueIn(text []byte, values ...string) string {
 	return ""
 }
 
-// fromLeader waits until a master leads, and returns it with a document of it.
-func fromLeader(t *testing.T, addrs []string, path string) (leader int, text string) {
+// getFromLeader requests path from the masters, as the admin ann, until the leader responds. It
+// returns the leader's index and the response body.
+func getFromLeader(t *testing.T, addrs []string, path string) (leader int, text string) {
 	t.Helper()
 	testenv.Until(t, "a master leads", func() bool {
 		for i, addr := range addrs {
@@ -183,7 +190,7 @@ func fromLeader(t *testing.T, addrs []string, path string) (leader int, text str
 				t.Fatal(err)
 			}
 			req.SetBasicAuth("ann", "a")
-			resp, err := http.DefaultTransport.RoundTrip(req) // it follows no redirects
+			resp, err := http.DefaultTransport.RoundTrip(req) // RoundTrip does not follow redirects
 			if err != nil {
 				continue
 			}

@@ -1,7 +1,8 @@
 package failover
 
-// Goal: a site uses the accounts and the certificate authority that it has already. Method: the built binary
-// as docs/security.md says, with a provider and an authority in this process.
+// The tests in this file check that a site (the organization that runs a cluster) can use its
+// existing accounts and certificate authority, as docs/security.md describes. The identity provider
+// and the authority are fakes in the test process.
 
 import (
 	"net/http"
@@ -11,21 +12,24 @@ import (
 	"testing"
 
 	"mezzo/access/openid/openidtest"
-	own "mezzo/access/site"
+	"mezzo/access/site"
 	"mezzo/access/site/sitetest"
 	"mezzo/api/client"
 	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
 
+// TestSingleSignOn checks logins through an OpenID Connect provider, with --sso and with an ID
+// token, and that the user's group determines the access level.
 func TestSingleSignOn(t *testing.T) {
 	provider := openidtest.Start(t)
 	m := native.StartMaster(t, "127.0.0.1", "",
 		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=viewer,ops=operator")
-	ann, authority := user{t: t, home: t.TempDir(), at: m.Addr}, "--ca_cert="+m.Authority
-	ann.says(false, openidtest.UserCode, "login", authority, "--sso")
-	ann.says(false, "", "ps")
-	ann.says(true, "ann@example.org may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
+	ann, authority := user{t: t, home: t.TempDir(), master: m.Addr}, "--ca_cert="+m.Authority
+	// The first argument of expect is whether the command must fail.
+	ann.expect(false, openidtest.UserCode, "login", authority, "--sso")
+	ann.expect(false, "", "ps")
+	ann.expect(true, "ann@example.org may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
 
 	for group, want := range map[string]string{"ops": "logged in as ann@example.org", "sales": "is in no group"} {
 		out, _ := ann.run(provider.Token(map[string]any{"groups": group}), "login", authority, "--id_token=/dev/stdin")
@@ -33,14 +37,17 @@ func TestSingleSignOn(t *testing.T) {
 			t.Errorf("in the group %s: %s", group, out)
 		}
 	}
-	ann.says(false, "", "quota", "set", "ads", "--limit=cpus:1")
+	ann.expect(false, "", "quota", "set", "ads", "--limit=cpus:1")
 }
 
-// with returns args and the flags for a certificate.
-func with(f own.Files, args ...string) []string {
+// withCert appends the flags that select the certificate files f to args.
+func withCert(f site.Files, args ...string) []string {
 	return append(args, "--ca_cert="+f.Authority, "--cert="+f.Certificate, "--key="+f.Key)
 }
 
+// TestSiteAuthority checks that masters, agents and users can authenticate with certificates from
+// the site's authority. Certificates that are foreign, revoked or not listed in the credentials are
+// rejected.
 func TestSiteAuthority(t *testing.T) {
 	dir, archive := workspace(t)
 	ours, other := sitetest.New(t), sitetest.New(t)
@@ -49,60 +56,61 @@ func TestSiteAuthority(t *testing.T) {
 		{"principal": "bob", "secret": "b"}]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m := &masters{t: t, addrs: addresses(t, 2)}
+	m := &masters{t: t, addrs: freeAddrs(t, 2)}
 	list := strings.Join(m.addrs, ",")
-	for i, name := range []string{"m1", "m2"} { // nobody has a join token
+	for i, name := range []string{"m1", "m2"} { // no join token is needed
 		args := append(m.args(m.addrs[i], filepath.Join(dir, name)), "--no-insecure", "--masters="+list, "--credentials="+credentials)
-		launch(t, with(ours.Issue("master", name), args...)...)
+		launch(t, withCert(ours.Issue("master", name), args...)...)
 	}
 	agent := func(work, masters string) []string {
-		return with(ours.Issue("agent", "h1"), "agent", "--no-insecure", "--ip=127.0.0.1", "--port=0", "--master="+masters,
+		return withCert(ours.Issue("agent", "h1"), "agent", "--no-insecure", "--ip=127.0.0.1", "--port=0", "--master="+masters,
 			"--work_dir="+filepath.Join(dir, work), "--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024")
 	}
 	first := launch(t, agent("a", list)...)
-	t.Cleanup(func() { endContainerd(t, first, filepath.Join(dir, "a")) })
-	leader := m.addrs[m.leader()]
+	t.Cleanup(func() { stopAgentAndContainerd(t, first, filepath.Join(dir, "a")) })
+	leader := m.addrs[m.awaitLeader()]
 
-	ann := user{t: t, home: t.TempDir(), at: list}
+	ann := user{t: t, home: t.TempDir(), master: list}
 	forged := other.Issue("", "ann")
 	forged.Authority = ours.File
-	ann.says(true, "log in", with(forged, "login")...)
-	ann.says(true, "a certificate that the master's credentials list", with(ours.Issue("", "bob"), "login")...)
-	ann.says(false, "logged in as ann", with(ours.Issue("", "ann"), "login")...)
-	ann.says(false, "hello", "run", "--image=file://"+archive, "--", "echo", "hello")
+	ann.expect(true, "log in", withCert(forged, "login")...)
+	ann.expect(true, "a certificate that the master's credentials list", withCert(ours.Issue("", "bob"), "login")...)
+	ann.expect(false, "logged in as ann", withCert(ours.Issue("", "ann"), "login")...)
+	ann.expect(false, "hello", "run", "--image=file://"+archive, "--", "echo", "hello")
 	testenv.Until(t, "the leader knows the agent's machine", func() bool {
 		out, _ := ann.run("", "authority")
 		return strings.Contains(out, "h1.agent")
 	})
 
 	for _, row := range []struct {
-		as               own.Files
+		cert             site.Files
 		login, path, why string
 		status           int
 	}{
 		{ours.Issue("", "ann"), "", "/state", "a certificate needs no token", http.StatusOK},
-		{ours.Issue("", "eve"), "ann:@", "/state", "ann has no secret, not an empty one", http.StatusUnauthorized},
-		{ours.Issue("", "ann"), "", "/join", "a person is no machine", http.StatusForbidden},
-		{ours.Issue("master", "m3"), "", "/renew", "a certificate of the site is none of the cluster", http.StatusForbidden},
+		{ours.Issue("", "eve"), "ann:@", "/state", "a missing secret is not an empty secret", http.StatusUnauthorized},
+		{ours.Issue("", "ann"), "", "/join", "a user's certificate cannot join a machine", http.StatusForbidden},
+		{ours.Issue("master", "m3"), "", "/renew", "the cluster does not renew a site's certificate", http.StatusForbidden},
 	} {
-		if status := postWith(t, row.as, "https://"+row.login+leader+row.path); status != row.status {
+		if status := postWithCert(t, row.cert, "https://"+row.login+leader+row.path); status != row.status {
 			t.Errorf("%s: status %d, want %d", row.why, status, row.status)
 		}
 	}
 
-	ann.says(false, "is revoked", "authority", "revoke", "h1.agent")
-	ann.says(true, "was revoked", agent("again", leader)...)
+	ann.expect(false, "is revoked", "authority", "revoke", "h1.agent")
+	ann.expect(true, "was revoked", agent("again", leader)...)
 }
 
-// postWith posts an empty object with a certificate, and returns the status. It trusts only the site's authority.
-func postWith(t *testing.T, f own.Files, url string) int {
+// postWithCert posts an empty JSON object with the client certificate f and returns the HTTP
+// status. It trusts only the site's authority.
+func postWithCert(t *testing.T, f site.Files, url string) int {
 	t.Helper()
 	env := map[string]string{"ENABLED": "1", "CA_FILE": f.Authority, "CERT_FILE": f.Certificate, "KEY_FILE": f.Key}
-	secure, err := client.TLSFromEnv(func(name string) string { return env[strings.TrimPrefix(name, "LIBPROCESS_SSL_")] })
+	tlsConfig, err := client.TLSFromEnv(func(name string) string { return env[strings.TrimPrefix(name, "LIBPROCESS_SSL_")] })
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := client.NewHTTP(secure, nil).Post(url, "application/json", strings.NewReader("{}"))
+	resp, err := client.NewHTTP(tlsConfig, nil).Post(url, "application/json", strings.NewReader("{}"))
 	if err != nil {
 		t.Fatal(err)
 	}

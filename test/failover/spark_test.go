@@ -13,16 +13,17 @@ import (
 	"mezzo/test/native"
 )
 
-// TestSpark: Spark as PyPI has it, which finds the master by its address or in
-// ZooKeeper, counts words right over a shuffle.
+// TestSpark checks that unmodified Spark from PyPI correctly runs a word count that includes a
+// shuffle. Spark finds the master once by its address and once through ZooKeeper.
 func TestSpark(t *testing.T) {
 	packages := native.PythonPackages(t, "pyspark==3.5.1", "py4j==0.10.9.7")
 	home := filepath.Join(packages, "pyspark")
 	zk := startZooKeeper(t)
-	masters := launchMasters(t, addresses(t, 1), "--zk=zk://"+zk+"/mesos", "--quorum=1")
-	masters.leader()
-	s := newSiteOf(t, masters.addrs[0], native.Binary(t))
-	testenv.Until(t, "the site's own framework is gone", func() bool { return s.client.Teardown(t.Context()) == nil })
+	masters := launchMasters(t, freeAddrs(t, 1), "--zk=zk://"+zk+"/mesos", "--quorum=1")
+	masters.awaitLeader()
+	s := newTestClusterWith(t, masters.addrs[0], native.Binary(t))
+	// Remove the fixture's framework, which would otherwise hold on to all offers.
+	testenv.Until(t, "the fixture's framework is torn down", func() bool { return s.client.Teardown(t.Context()) == nil })
 	for name, master := range map[string]string{"address": masters.addrs[0], "ZooKeeper": "zk://" + zk + "/mesos"} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -19,24 +19,24 @@ import (
 	"mezzo/test/native"
 )
 
-// The releases of the test, by what the linker sets in api/features: one from before
-// files and peers named features, the mezzo under test, one that knows two features
-// more, and one that uses the required one of them.
+// The releases that TestUpgrade simulates, oldest first. The linker stores the value in the
+// variable pretend of package api/features.
 const (
-	before = "before"
-	tested = ""
-	next   = "next"
-	later  = "later"
+	releaseBefore = "before" // does not write, send or check feature names
+	releaseTested = ""       // the mezzo under test
+	releaseNext   = "next"   // knows two more features, one of them a required feature
+	releaseLater  = "later"  // also uses that required feature
 )
 
-// releases builds a binary for each; of the mezzo under test there is one. A real
-// earlier release takes the place of the one that pretends if MEZZO_TEST_BEFORE names it.
-func releases(t *testing.T) map[string]string {
+// buildReleases returns the path of a binary for each release, building all but the mezzo under
+// test. If MEZZO_TEST_BEFORE names the binary of a real earlier release, that is used as
+// releaseBefore.
+func buildReleases(t *testing.T) map[string]string {
 	t.Helper()
-	all := map[string]string{tested: native.Binary(t)}
+	all := map[string]string{releaseTested: native.Binary(t)}
 	var builds sync.WaitGroup
 	dir := t.TempDir()
-	for _, r := range []string{before, next, later} {
+	for _, r := range []string{releaseBefore, releaseNext, releaseLater} {
 		all[r] = filepath.Join(dir, "mezzo-"+r)
 		builds.Go(func() {
 			build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w -X mezzo/api/features.pretend="+r, "-o", all[r], "mezzo/cmd/mezzo")
@@ -50,20 +50,20 @@ func releases(t *testing.T) map[string]string {
 		t.FailNow()
 	}
 	if real := os.Getenv("MEZZO_TEST_BEFORE"); real != "" {
-		all[before] = real
+		all[releaseBefore] = real
 	}
 	return all
 }
 
-// fleet is a cluster whose nodes are upgraded one at a time.
+// fleet is a cluster whose masters and agent are upgraded one at a time.
 type fleet struct {
-	*site
+	*testCluster
 	masters  *masters
-	releases map[string]string
-	pids     []int // of the tasks
+	releases map[string]string // path of each release's binary
+	pids     []int             // the tasks' process IDs at the start, sorted
 }
 
-// replace restarts a node as another release.
+// replace restarts a master or agent with the binary of another release.
 func (f *fleet) replace(p *process, release string) {
 	f.t.Helper()
 	p.signal(syscall.SIGTERM)
@@ -72,8 +72,9 @@ func (f *fleet) replace(p *process, release string) {
 	p.start()
 }
 
-// refuses restarts a node as a release that must end at once, with a sentence.
-func (f *fleet) refuses(p *process, release string, words ...string) {
+// checkRefusesToStart restarts p with a release that must exit with code 1 and log a message that
+// contains all of words. The tasks must be unaffected.
+func (f *fleet) checkRefusesToStart(p *process, release string, words ...string) {
 	f.t.Helper()
 	f.replace(p, release)
 	<-p.done
@@ -84,48 +85,52 @@ func (f *fleet) refuses(p *process, release string, words ...string) {
 			f.t.Errorf("mezzo %s of another release: exit code %d, want %q in\n%s", p.args[0], p.cmd.ProcessState.ExitCode(), w, last)
 		}
 	}
-	f.whole("after " + p.args[0] + " refused")
+	f.checkTasksIntact("after " + p.args[0] + " refused")
 }
 
-// masterTo replaces one master, and agentTo the agent. What runs goes on.
-func (f *fleet) masterTo(i int, release string) {
+// switchMaster restarts master i with another release and checks that the tasks are unaffected.
+func (f *fleet) switchMaster(i int, release string) {
 	f.t.Helper()
-	f.replace(f.masters.all[i], release)
-	testenv.Until(f.t, "the master takes part", func() bool {
+	f.replace(f.masters.procs[i], release)
+	testenv.Until(f.t, "the master leads or follows", func() bool {
 		code := get(f.masters.addrs[i], "/state", nil)
 		return code == http.StatusOK || code == http.StatusTemporaryRedirect
 	})
-	f.whole(fmt.Sprintf("master %d is %q", i, release))
+	f.checkTasksIntact(fmt.Sprintf("master %d is %q", i, release))
 }
 
-func (f *fleet) agentTo(release string) {
+// switchAgent restarts the agent with another release and waits for the cluster to recover.
+func (f *fleet) switchAgent(release string) {
 	f.t.Helper()
 	f.replace(f.agent, release)
-	f.known(fmt.Sprintf("the agent is %q", release))
+	f.awaitRecovery(fmt.Sprintf("the agent is %q", release))
 }
 
-func (f *fleet) mastersTo(release string) {
+// switchMasters restarts each master in turn with another release and waits for the cluster to
+// recover.
+func (f *fleet) switchMasters(release string) {
 	f.t.Helper()
-	for i := range f.masters.all {
-		f.masterTo(i, release)
+	for i := range f.masters.procs {
+		f.switchMaster(i, release)
 	}
-	f.known(fmt.Sprintf("the masters are %q", release))
+	f.awaitRecovery(fmt.Sprintf("the masters are %q", release))
 }
 
-// nap is what the tasks of this run do, and nobody else on this machine.
-var nap = fmt.Sprint("sleep 9", os.Getpid())
+// sleepCommand is the command that the tasks run. It includes the test's process ID so that
+// taskPIDs can tell them from other processes on this machine.
+var sleepCommand = fmt.Sprint("sleep 9", os.Getpid())
 
-// tasksPIDs are the processes of the long tasks.
-func (f *fleet) tasksPIDs() []int {
-	pids := processes(strings.ReplaceAll(nap, " ", "\x00"))
+// taskPIDs returns the sorted IDs of the processes that run sleepCommand.
+func (f *fleet) taskPIDs() []int {
+	pids := findProcesses(strings.ReplaceAll(sleepCommand, " ", "\x00"))
 	slices.Sort(pids)
 	return pids
 }
 
-// whole checks that no task was touched.
-func (f *fleet) whole(when string) {
+// checkTasksIntact checks that all tasks are still running, with their original processes.
+func (f *fleet) checkTasksIntact(when string) {
 	f.t.Helper()
-	if now := f.tasksPIDs(); !slices.Equal(now, f.pids) {
+	if now := f.taskPIDs(); !slices.Equal(now, f.pids) {
 		f.t.Fatalf("%s: the tasks' processes are %v, and were %v", when, now, f.pids)
 	}
 	f.mu.Lock()
@@ -137,11 +142,11 @@ func (f *fleet) whole(when string) {
 	}
 }
 
-// known waits until the master that leads knows all that there is: the agent, what is
-// reserved there, the tasks; and until the executor answers.
-func (f *fleet) known(when string) {
+// awaitRecovery waits until the leader reports the agent, its reservations and all three tasks, and
+// until the executor answers a message. It then calls checkTasksIntact.
+func (f *fleet) awaitRecovery(when string) {
 	f.t.Helper()
-	testenv.Until(f.t, when+": the leader knows everything", func() bool {
+	testenv.Until(f.t, when+": the leader reports the agent, reservations and tasks", func() bool {
 		var state struct {
 			Slaves []struct {
 				Active   bool
@@ -161,7 +166,7 @@ func (f *fleet) known(when string) {
 		}
 		return false
 	})
-	f.note(func() { f.messages = nil })
+	f.withLock(func() { f.messages = nil })
 	testenv.Until(f.t, when+": the executor answers", func() bool {
 		f.mu.Lock()
 		answered, agent := len(f.messages) > 0, f.statuses["owned"][0].GetAgentId()
@@ -171,14 +176,15 @@ func (f *fleet) known(when string) {
 		}
 		return answered
 	})
-	f.whole(when)
+	f.checkTasksIntact(when)
 }
 
-// registryUses waits until the masters' registry requires a feature, or none.
-func (f *fleet) registryUses(feature string) {
+// awaitRegistryFeature waits until the masters' registry requires feature or, if feature is empty,
+// until it requires none.
+func (f *fleet) awaitRegistryFeature(feature string) {
 	f.t.Helper()
 	testenv.Until(f.t, fmt.Sprintf("the registry requires %q", feature), func() bool {
-		out, err := command(f.t, "state", "get", "registry/features", "--master="+f.master)
+		out, err := runMezzo(f.t, "state", "get", "registry/features", "--master="+f.master)
 		if feature == "" {
 			return strings.Contains(out, "there is no variable")
 		}
@@ -186,88 +192,97 @@ func (f *fleet) registryUses(feature string) {
 	})
 }
 
-// TestUpgrade: goal, that a cluster is upgraded and rolled back one node at a time,
-// between releases next to each other, without a task noticing; and that a release
-// which does not know what is in use says so and touches nothing. Method, binaries
-// that pretend to be of other releases, three masters, and an agent with a task, one in
-// a persistent volume on reserved resources, and an executor.
+// TestUpgrade checks that a cluster can be upgraded and rolled back between adjacent releases, one
+// process at a time, without affecting tasks. A release that does not know a required feature that
+// is in use must refuse to start, explain why and leave the state intact.
+//
+// The cluster has three masters and an agent with three tasks: a plain command, a command with a
+// persistent volume on reserved resources, and a task of a custom executor.
 func TestUpgrade(t *testing.T) {
-	addrs := addresses(t, 3)
-	f := &fleet{releases: releases(t), masters: &masters{t: t, addrs: addrs}}
+	addrs := freeAddrs(t, 3)
+	f := &fleet{releases: buildReleases(t), masters: &masters{t: t, addrs: addrs}}
 	list := strings.Join(addrs, ",")
 	for _, addr := range addrs {
-		f.masters.all = append(f.masters.all, launchAs(t, f.releases[before], append(f.masters.args(addr, t.TempDir()), "--masters="+list)...))
+		f.masters.procs = append(f.masters.procs,
+			launchAs(t, f.releases[releaseBefore], append(f.masters.args(addr, t.TempDir()), "--masters="+list)...))
 	}
-	f.masters.leader()
-	f.site = newSiteOf(t, list, f.releases[before], func(info *v1.FrameworkInfo) {
+	f.masters.awaitLeader()
+	f.testCluster = newTestClusterWith(t, list, f.releases[releaseBefore], func(info *v1.FrameworkInfo) {
 		info.Roles, info.Principal = []string{"r"}, proto.String("p")
-		for _, c := range []v1.FrameworkInfo_Capability_Type{v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT} {
+		for _, c := range []v1.FrameworkInfo_Capability_Type{
+			v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT,
+		} {
 			info.Capabilities = append(info.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
 		}
 	})
 	plain, owned := "plain", "owned"
-	f.operate([]*v1.TaskInfo{
-		f.inVolume("stored", "echo kept > data/file; exec "+nap),
+	f.acceptOperations([]*v1.TaskInfo{
+		f.taskWithVolume("stored", "echo kept > data/file; exec "+sleepCommand),
 		{
 			Name: &plain, TaskId: &v1.TaskID{Value: &plain}, Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
-			Command: &v1.CommandInfo{Value: proto.String("exec " + nap)},
+			Command: &v1.CommandInfo{Value: proto.String("exec " + sleepCommand)},
 		},
 		{
-			Name: &owned, TaskId: &v1.TaskID{Value: &owned}, Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)}, Data: []byte("exec " + nap),
+			Name: &owned, TaskId: &v1.TaskID{Value: &owned}, Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
+			Data: []byte("exec " + sleepCommand),
 			Executor: &v1.ExecutorInfo{
 				ExecutorId: &v1.ExecutorID{Value: proto.String("own")}, Type: v1.ExecutorInfo_CUSTOM.Enum(),
-				Command: &v1.CommandInfo{Value: proto.String("exec " + program(t, "runner"))}, Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
+				Command:   &v1.CommandInfo{Value: proto.String("exec " + buildProgram(t, "runner"))},
+				Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 			},
 		},
 	},
-		&v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Reserve: &v1.Offer_Operation_Reserve{Resources: []*v1.Resource{reserved("cpus", 1), reserved("disk", 100)}}},
-		&v1.Offer_Operation{Type: v1.Offer_Operation_CREATE.Enum(), Create: &v1.Offer_Operation_Create{Volumes: []*v1.Resource{volume("store", 64)}}},
+		&v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(),
+			Reserve: &v1.Offer_Operation_Reserve{Resources: []*v1.Resource{reserved("cpus", 1), reserved("disk", 100)}}},
+		&v1.Offer_Operation{Type: v1.Offer_Operation_CREATE.Enum(),
+			Create: &v1.Offer_Operation_Create{Volumes: []*v1.Resource{volume("store", 64)}}},
 	)
 	for _, id := range []string{"stored", plain, owned} {
-		f.is(id, v1.TaskState_TASK_RUNNING)
+		f.awaitTask(id, v1.TaskState_TASK_RUNNING)
 	}
-	t.Cleanup(func() { // of a test that failed: their shims end without them
-		for _, pid := range f.tasksPIDs() {
+	t.Cleanup(func() { // after a failure, the tasks would outlive their killed shims
+		for _, pid := range f.taskPIDs() {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	})
-	testenv.Until(t, "a process of each task", func() bool {
-		f.pids = f.tasksPIDs()
+	testenv.Until(t, "each task has a process", func() bool {
+		f.pids = f.taskPIDs()
 		return len(f.pids) == 3
 	})
-	f.known("at the start")
+	f.awaitRecovery("at the start")
 
-	for _, release := range []string{tested, next} {
-		f.mastersTo(release)
-		f.agentTo(release)
+	for _, release := range []string{releaseTested, releaseNext} {
+		f.switchMasters(release)
+		f.switchAgent(release)
 	}
 
-	// What is in use now is known to the release before, but not to the one before that.
+	// releaseLater uses a feature that releaseNext knows but releaseTested does not. Rolling back
+	// by one release must work, and rolling back by two must be refused.
 	const required = `requires the feature "pretended-required" of "mezzo `
-	f.agentTo(later)
-	f.refuses(f.agent, tested, filepath.Join(f.work, "meta"), required, "start the release that wrote it")
-	f.agentTo(next)
-	f.masterTo(0, later)
-	for leader := f.masters.leader(); leader != 0; leader = f.masters.leader() {
-		f.masterTo(leader, next) // another one's turn
+	f.switchAgent(releaseLater)
+	f.checkRefusesToStart(f.agent, releaseTested, filepath.Join(f.work, "meta"), required, "start the release that wrote it")
+	f.switchAgent(releaseNext)
+	f.switchMaster(0, releaseLater)
+	for leader := f.masters.awaitLeader(); leader != 0; leader = f.masters.awaitLeader() {
+		f.switchMaster(leader, releaseNext) // force elections until master 0 wins
 	}
-	f.registryUses("pretended-required")
-	f.refuses(f.masters.all[0], tested, required, "start the release that wrote it")
-	f.masterTo(0, next)
-	f.known("nothing new is in use any more")
-	f.registryUses("")
+	f.awaitRegistryFeature("pretended-required")
+	f.checkRefusesToStart(f.masters.procs[0], releaseTested, required, "start the release that wrote it")
+	f.switchMaster(0, releaseNext)
+	f.awaitRecovery("nothing new is in use any more")
+	f.awaitRegistryFeature("")
 
-	for _, release := range []string{tested, before} {
-		f.agentTo(release)
-		f.mastersTo(release)
+	for _, release := range []string{releaseTested, releaseBefore} {
+		f.switchAgent(release)
+		f.switchMasters(release)
 	}
-	f.end(plain, "stored")
+	f.killWorkload(plain, "stored")
 }
 
-// end ends the tasks and the executor.
-func (f *fleet) end(tasks ...string) {
+// killWorkload kills the given tasks, shuts down the executor and waits until no container is left.
+func (f *fleet) killWorkload(tasks ...string) {
 	f.t.Helper()
-	agent := f.is(tasks[0], v1.TaskState_TASK_RUNNING).GetAgentId()
+	agent := f.awaitTask(tasks[0], v1.TaskState_TASK_RUNNING).GetAgentId()
 	for _, id := range tasks {
 		if err := f.client.Kill(f.t.Context(), &v1.TaskID{Value: &id}, agent, nil); err != nil {
 			f.t.Fatal(err)
@@ -276,5 +291,5 @@ func (f *fleet) end(tasks ...string) {
 	if err := f.client.Shutdown(f.t.Context(), &v1.ExecutorID{Value: proto.String("own")}, agent); err != nil {
 		f.t.Fatal(err)
 	}
-	testenv.Until(f.t, "no container is left", func() bool { return len(shims(f.work)) == 0 && len(f.tasksPIDs()) == 0 })
+	testenv.Until(f.t, "no container is left", func() bool { return len(shimPIDs(f.work)) == 0 && len(f.taskPIDs()) == 0 })
 }

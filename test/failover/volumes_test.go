@@ -17,7 +17,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// reserved is a resource dynamically reserved for role r by principal p.
+// reserved returns a scalar resource that principal "p" has dynamically reserved for role "r".
 func reserved(name string, v float64) *v1.Resource {
 	res := scalar(name, v)
 	res.Reservations = []*v1.Resource_ReservationInfo{{
@@ -26,6 +26,7 @@ func reserved(name string, v float64) *v1.Resource {
 	return res
 }
 
+// volume returns a persistent volume on reserved disk, mounted at "data" in the sandbox.
 func volume(id string, mebibytes float64) *v1.Resource {
 	res := reserved("disk", mebibytes)
 	res.Disk = &v1.Resource_DiskInfo{
@@ -35,8 +36,8 @@ func volume(id string, mebibytes float64) *v1.Resource {
 	return res
 }
 
-// done waits until an operation is in a state.
-func (s *site) done(id string, state v1.OperationState) {
+// awaitOperation waits until the latest status of an operation has the given state.
+func (s *testCluster) awaitOperation(id string, state v1.OperationState) {
 	s.t.Helper()
 	testenv.Until(s.t, fmt.Sprintf("operation %s is %s", id, state), func() bool {
 		s.mu.Lock()
@@ -46,8 +47,9 @@ func (s *site) done(id string, state v1.OperationState) {
 	})
 }
 
-// operate performs operations with ids of their own, then launches tasks.
-func (s *site) operate(tasks []*v1.TaskInfo, ops ...*v1.Offer_Operation) {
+// acceptOperations waits for an offer, and accepts all outstanding offers with ops followed by a
+// LAUNCH of tasks. It fills in the tasks' agent ID.
+func (s *testCluster) acceptOperations(tasks []*v1.TaskInfo, ops ...*v1.Offer_Operation) {
 	s.t.Helper()
 	var offers []*v1.Offer
 	testenv.Until(s.t, "an offer", func() bool {
@@ -56,7 +58,7 @@ func (s *site) operate(tasks []*v1.TaskInfo, ops ...*v1.Offer_Operation) {
 		offers = s.offers
 		return len(offers) > 0
 	})
-	s.note(func() { s.offers = nil })
+	s.withLock(func() { s.offers = nil })
 	if len(tasks) > 0 {
 		for _, t := range tasks {
 			t.AgentId = offers[0].GetAgentId()
@@ -68,42 +70,47 @@ func (s *site) operate(tasks []*v1.TaskInfo, ops ...*v1.Offer_Operation) {
 	}
 }
 
-func (s *site) inVolume(id, command string) *v1.TaskInfo {
+// taskWithVolume returns a task that runs command as the user nobody, with the volume "store".
+func (s *testCluster) taskWithVolume(id, command string) *v1.TaskInfo {
 	return &v1.TaskInfo{
 		Name: &id, TaskId: &v1.TaskID{Value: &id}, Command: &v1.CommandInfo{Value: &command, User: proto.String("nobody")},
 		Resources: []*v1.Resource{reserved("cpus", 0.1), scalar("mem", 32), volume("store", 64)},
 	}
 }
 
-// TestVolumes: goal, that what is reserved stays so, and that the data of a
-// persistent volume outlives tasks and the agent's process, and goes with the
-// volume; method, a framework's operations and an operator's, on real containers.
+// TestVolumes checks that reservations and the data in a persistent volume outlive tasks and an
+// agent restart, and that destroying the volume deletes the data. A framework creates the
+// reservations and the volume, and an operator removes them.
 func TestVolumes(t *testing.T) {
-	s := newSite(t, func(f *v1.FrameworkInfo) {
+	s := newTestCluster(t, func(f *v1.FrameworkInfo) {
 		f.Roles, f.Principal = []string{"r"}, proto.String("p")
-		for _, c := range []v1.FrameworkInfo_Capability_Type{v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT} {
+		for _, c := range []v1.FrameworkInfo_Capability_Type{
+			v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT,
+		} {
 			f.Capabilities = append(f.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
 		}
 	})
 	id := func(v string) *v1.OperationID { return &v1.OperationID{Value: &v} }
-	s.operate([]*v1.TaskInfo{s.inVolume("writer", "echo kept > data/file")},
+	s.acceptOperations([]*v1.TaskInfo{s.taskWithVolume("writer", "echo kept > data/file")},
 		&v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Id: id("reserve"), Reserve: &v1.Offer_Operation_Reserve{
 			Resources: []*v1.Resource{reserved("cpus", 1), reserved("disk", 100)},
 		}},
-		&v1.Offer_Operation{Type: v1.Offer_Operation_CREATE.Enum(), Id: id("create"), Create: &v1.Offer_Operation_Create{Volumes: []*v1.Resource{volume("store", 64)}}},
-		&v1.Offer_Operation{Type: v1.Offer_Operation_UNRESERVE.Enum(), Id: id("wrong"), Unreserve: &v1.Offer_Operation_Unreserve{Resources: []*v1.Resource{reserved("mem", 1)}}},
+		&v1.Offer_Operation{Type: v1.Offer_Operation_CREATE.Enum(), Id: id("create"),
+			Create: &v1.Offer_Operation_Create{Volumes: []*v1.Resource{volume("store", 64)}}},
+		&v1.Offer_Operation{Type: v1.Offer_Operation_UNRESERVE.Enum(), Id: id("wrong"),
+			Unreserve: &v1.Offer_Operation_Unreserve{Resources: []*v1.Resource{reserved("mem", 1)}}},
 	)
-	s.is("writer", v1.TaskState_TASK_FINISHED)
-	s.done("reserve", v1.OperationState_OPERATION_FINISHED)
-	s.done("create", v1.OperationState_OPERATION_FINISHED)
-	s.done("wrong", v1.OperationState_OPERATION_ERROR)
+	s.awaitTask("writer", v1.TaskState_TASK_FINISHED)
+	s.awaitOperation("reserve", v1.OperationState_OPERATION_FINISHED)
+	s.awaitOperation("create", v1.OperationState_OPERATION_FINISHED)
+	s.awaitOperation("wrong", v1.OperationState_OPERATION_ERROR)
 	dir := filepath.Join(s.work, "volumes", "roles", "r", "store")
 	if b, err := os.ReadFile(filepath.Join(dir, "file")); err != nil || string(b) != "kept\n" {
 		t.Errorf("the volume has %q, %v", b, err)
 	}
 
 	s.agent.kill()
-	s.note(func() { s.offers = nil })
+	s.withLock(func() { s.offers = nil })
 	s.agent.start()
 	testenv.Until(t, "the agent is offered again, with its volume", func() bool {
 		s.mu.Lock()
@@ -117,40 +124,41 @@ func TestVolumes(t *testing.T) {
 		}
 		return false
 	})
-	s.operate([]*v1.TaskInfo{s.inVolume("reader", "grep -q kept data/file && exec sleep 1000")})
-	st := s.is("reader", v1.TaskState_TASK_RUNNING)
+	s.acceptOperations([]*v1.TaskInfo{s.taskWithVolume("reader", "grep -q kept data/file && exec sleep 1000")})
+	st := s.awaitTask("reader", v1.TaskState_TASK_RUNNING)
 
-	// An operator: what is in use stays.
+	// An operator cannot destroy the volume while a task uses it.
 	operator := func(kind, part, field string, list ...*v1.Resource) int {
 		t.Helper()
-		return post(t, s.master, kind, part, object{"agent_id": object{"value": st.GetAgentId().GetValue()}, field: list})
+		return masterCall(t, s.master, kind, part, object{"agent_id": object{"value": st.GetAgentId().GetValue()}, field: list})
 	}
 	if code := operator("DESTROY_VOLUMES", "destroy_volumes", "volumes", volume("store", 64)); code < 400 {
-		t.Errorf("destroy what is in use: %d", code)
+		t.Errorf("destroying a volume that is in use: status %d, want an error", code)
 	}
 	if err := s.client.Kill(t.Context(), st.GetTaskId(), st.GetAgentId(), nil); err != nil {
 		t.Fatal(err)
 	}
-	s.is("reader", v1.TaskState_TASK_KILLED)
-	testenv.Until(t, "it can be destroyed", func() bool {
+	s.awaitTask("reader", v1.TaskState_TASK_KILLED)
+	testenv.Until(t, "the volume can be destroyed", func() bool {
 		return operator("DESTROY_VOLUMES", "destroy_volumes", "volumes", volume("store", 64)) == 202
 	})
-	testenv.Until(t, "its data are gone", func() bool {
+	testenv.Until(t, "the volume's data is deleted", func() bool {
 		entries, err := os.ReadDir(filepath.Dir(dir))
 		return err == nil && len(entries) == 0
 	})
-	testenv.Until(t, "it is unreserved", func() bool {
+	testenv.Until(t, "the resources can be unreserved", func() bool {
 		return operator("UNRESERVE_RESOURCES", "unreserve_resources", "resources", reserved("cpus", 1), reserved("disk", 100)) == 202
 	})
 	if code := operator("UNRESERVE_RESOURCES", "unreserve_resources", "resources", reserved("cpus", 1)); code != 409 {
-		t.Errorf("unreserve what is not reserved any more: %d, want 409", code)
+		t.Errorf("unreserving the resources a second time: status %d, want 409", code)
 	}
 }
 
-// post makes a call of the master's operator API.
-func post(t *testing.T, master, kind, part string, of object) int {
+// masterCall sends {"type": kind, part: args} to the master's operator API and returns the HTTP
+// status. It replaces resource lists in args with their Mesos JSON encoding.
+func masterCall(t *testing.T, master, kind, part string, args object) int {
 	t.Helper()
-	for field, v := range of {
+	for field, v := range args {
 		list, ok := v.([]*v1.Resource)
 		if !ok {
 			continue
@@ -163,9 +171,9 @@ func post(t *testing.T, master, kind, part string, of object) int {
 			}
 			all = append(all, b)
 		}
-		of[field] = all
+		args[field] = all
 	}
-	body, err := json.Marshal(object{"type": kind, part: of})
+	body, err := json.Marshal(object{"type": kind, part: args})
 	if err != nil {
 		t.Fatal(err)
 	}

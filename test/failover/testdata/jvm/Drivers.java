@@ -8,11 +8,11 @@ import org.apache.mesos.*;
 import org.apache.mesos.Protos.*;
 
 /**
- * A framework on Mesos's old Java drivers: the scheduler, and the executor of its
- * tasks. The tasks end when a file is there, and the program when all have. It prints
- * each callback, for the test that kills masters and agents meanwhile.
+ * A scheduler and an executor built on Mesos's old Java drivers. The scheduler launches TASKS
+ * tasks, which finish once FILE exists, and exits when they all have. It prints its callbacks
+ * so that TestJavaDrivers can follow its progress while killing the master and the agent.
  *
- * Drivers scheduler MASTER TASKS FILE, or Drivers executor.
+ * Usage: "Drivers scheduler MASTER TASKS FILE" or "Drivers executor".
  */
 public class Drivers {
     public static void main(String[] args) {
@@ -27,7 +27,7 @@ public class Drivers {
         System.exit(status == Status.DRIVER_STOPPED && scheduler.failed == null ? 0 : 1);
     }
 
-    /** Launches tasks once, and counts how they fare. */
+    /** A scheduler that launches each task once and tracks its state. */
     static class Counting implements Scheduler {
         final int tasks;
         final String file;
@@ -69,7 +69,10 @@ public class Drivers {
         static ExecutorInfo executor() {
             String java = System.getProperty("java.home") + "/bin/java -Xmx64m -cp " + System.getProperty("java.class.path");
             return ExecutorInfo.newBuilder().setExecutorId(ExecutorID.newBuilder().setValue("waiting"))
-                .setCommand(CommandInfo.newBuilder().setValue("exec " + java + " Drivers executor")) // the agent says where the library is
+                // The agent sets
+                // MESOS_NATIVE_JAVA_LIBRARY for the
+                // executor.
+                .setCommand(CommandInfo.newBuilder().setValue("exec " + java + " Drivers executor"))
                 .addResources(resource("cpus", 0.1)).addResources(resource("mem", 256)).build();
         }
 
@@ -84,7 +87,10 @@ public class Drivers {
                 return; // the answer to a reconciliation
             }
             System.out.println(id + " " + status.getState() + " " + status.getMessage());
-            if (before == TaskState.TASK_FINISHED || status.getState().getNumber() > TaskState.TASK_FINISHED.getNumber() && status.getState().getNumber() != 6) {
+            // States numbered above TASK_FINISHED count as
+            // failures, except 6 (TASK_STAGING).
+            if (before == TaskState.TASK_FINISHED
+            	|| status.getState().getNumber() > TaskState.TASK_FINISHED.getNumber() && status.getState().getNumber() != 6) {
                 failed = id + " " + before + " " + status.getState();
                 driver.abort();
             }
@@ -127,7 +133,7 @@ public class Drivers {
         }
     }
 
-    /** Ends each task when the file is there that its data names. */
+    /** An executor that finishes each task once the file named in the task's data exists. */
     static class Waiting implements Executor {
         public void registered(ExecutorDriver driver, ExecutorInfo executor, FrameworkInfo framework, SlaveInfo agent) {
             System.out.println("registered");

@@ -10,9 +10,10 @@ import org.apache.mesos.*;
 import org.apache.mesos.Protos.*;
 
 /**
- * Uses the drivers as nobody should. The JVM goes on all the same.
+ * Misuses the drivers in several ways, none of which may crash or hang the JVM. TestJavaGuest
+ * runs this program.
  *
- * Guest MASTER
+ * Usage: Guest MASTER
  */
 public class Guest {
     static final FrameworkInfo FRAMEWORK = FrameworkInfo.newBuilder().setUser("root").setName("guest").build();
@@ -55,7 +56,7 @@ public class Guest {
         return driver;
     }
 
-    /** Calls each method of a driver that does not run, with what it takes, and with null. */
+    /** Calls the methods of a driver that is not running, with valid arguments and with nulls. */
     static void callAll(Object driver, Class<?> type) throws Exception {
         for (Method m : type.getMethods()) {
             if (m.getName().equals("start") || m.getName().equals("run")) {
@@ -81,6 +82,7 @@ public class Guest {
         }
     }
 
+    /** Returns a valid argument of the given type. */
     static Object some(Class<?> type) throws Exception {
         if (type == boolean.class) {
             return true;
@@ -100,7 +102,7 @@ public class Guest {
         return type.getMethod("getDefaultInstance").invoke(null);
     }
 
-    /** A callback that throws ends its driver, and no other. */
+    /** Checks that an exception in a callback aborts only that callback's driver. */
     static void twoDrivers(String master) throws Exception {
         final CountDownLatch registered = new CountDownLatch(1);
         SchedulerDriver good = scheduler(new Silent() {
@@ -120,7 +122,7 @@ public class Guest {
         expect(good.stop(), Status.DRIVER_STOPPED);
     }
 
-    /** Drivers that nobody stops, or even starts. */
+    /** Leaves drivers to the garbage collector without stopping them. Most are never started. */
     static void garbage(String master) {
         for (int i = 0; i < 200; i++) {
             MesosSchedulerDriver driver = scheduler(new Silent(), master);
@@ -132,7 +134,7 @@ public class Guest {
         }
     }
 
-    /** Many threads, which call whatever comes to mind. */
+    /** Makes random calls on shared drivers from many threads. */
     static void crowd(final String master) throws Exception {
         List<Thread> threads = new ArrayList<>();
         for (int round = 0; round < 5; round++) {
@@ -157,6 +159,7 @@ public class Guest {
         }
     }
 
+    /** Makes the call that a random number selects. Calls that stop the driver are rare. */
     static void any(SchedulerDriver driver, int what) {
         switch (what) {
             case 0: driver.stop(true); break;

@@ -5,7 +5,12 @@ import java.util.concurrent.TimeUnit;
 import org.apache.mesos.Log;
 import org.apache.mesos.state.*;
 
-/** What Mesos's Java classes keep: State in three places, and the log. States KIND [ARGUMENT…] */
+/**
+ * Exercises Mesos's three Java State implementations and its Log, and prints the results for
+ * TestJavaState.
+ *
+ * Usage: States (leveldb DIR | zookeeper SERVERS | log SERVERS DIR | append DIR)
+ */
 public class States {
     public static void main(String[] args) throws Exception {
         switch (args[0]) {
@@ -24,7 +29,7 @@ public class States {
         System.exit(0);
     }
 
-    /** Counts in a variable, and tries to do what may not be done. */
+    /** Increments a stored counter. Also tries a stale write and a second expunge, which must fail. */
     static void keep(State state) throws Exception {
         Variable seen = state.fetch("count").get();
         Variable stored = state.store(seen.mutate(new byte[] {(byte) (seen.value().length == 0 ? 1 : seen.value()[0] + 1)})).get(60, TimeUnit.SECONDS);
@@ -39,6 +44,7 @@ public class States {
         System.out.println("expunged " + state.expunge(other).get() + " " + state.expunge(other).get());
     }
 
+    /** Appends two entries to a log with a single replica, and reads them back. */
     static void append(String dir) throws Exception {
         Log log = new Log(1, dir, Collections.<String>emptySet());
         Log.Writer writer = new Log.Writer(log, 60, TimeUnit.SECONDS, 1);

@@ -1,4 +1,4 @@
-"""Counts words on Spark, over a shuffle, and compares with what Python counts."""
+"""Counts words with a Spark job that includes a shuffle, and checks the result in plain Python."""
 import collections
 
 from pyspark.sql import SparkSession

@@ -1,6 +1,6 @@
-// Command runner is an executor on package mezzo/executor. What a task's data
-// says is done by the shell; a message from the scheduler is sent back with the
-// number of tasks that run.
+// Command runner is a custom executor for tests, built on package mezzo/executor. It runs each
+// task's data as a shell command. It echoes each message from the scheduler, with the number of
+// running tasks appended.
 package main
 
 import (
@@ -62,7 +62,7 @@ func run() error {
 				if cmd.ProcessState.Sys().(syscall.WaitStatus).Signaled() {
 					state = v1.TaskState_TASK_KILLED
 				}
-				_ = c.Update(ctx, &v1.TaskStatus{TaskId: t.GetTaskId(), State: &state}) // it ends, and all with it
+				_ = c.Update(ctx, &v1.TaskStatus{TaskId: t.GetTaskId(), State: &state}) // may fail while the executor is exiting
 			})
 			return nil
 		},
