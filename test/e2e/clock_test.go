@@ -10,27 +10,27 @@ import (
 	"mezzo/api/usage"
 )
 
-// TestClockJumps: the machine's clock is set a day on, and two days back; no task
-// ends for it, nor any agent, not even one that restarts meanwhile; what is
-// measured makes sense.
+// TestClockJumps checks that a task and its agent survive jumps of the node's clock, and that the
+// reported usage stays plausible. The clock jumps a day forward, two days back and forward again.
+// After the backward jump, the master and the agent are also killed and restarted.
 func TestClockJumps(t *testing.T) {
 	s := setup(t)
-	task := s.background(t, "steady", []string{"--cpus=0.5", "--mem=32", "--health-cmd=true", "--health-interval=1s"}, "sleep", "3600")
-	set := func(seconds int) { s.sh(t, fmt.Sprintf("date -s @$(($(date +%%s)%+d))", seconds)) }
+	task := s.startTask(t, "steady", []string{"--cpus=0.5", "--mem=32", "--health-cmd=true", "--health-interval=1s"}, "sleep", "3600")
+	moveClock := func(seconds int) { s.sh(t, fmt.Sprintf("date -s @$(($(date +%%s)%+d))", seconds)) }
 	const day = 24 * 3600
-	off := 0
+	offset := 0 // sum of the jumps so far, in seconds
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.Slow(time.Minute))
 		defer cancel()
-		if _, err := s.node.Output(ctx, "sh", "-c", fmt.Sprintf("date -s @$(($(date +%%s)%+d))", -off)); err != nil {
-			t.Errorf("set the clock right: %v", err)
+		if _, err := s.node.Output(ctx, "sh", "-c", fmt.Sprintf("date -s @$(($(date +%%s)%+d))", -offset)); err != nil {
+			t.Errorf("restoring the clock: %v", err)
 		}
 	})
 	for n, jump := range []int{day, -2 * day, day + 1800} {
-		off += jump
-		set(jump)
-		now := number(t, s.sh(t, "date +%s"))
-		s.await(t, "the task is sampled by the new clock", func(c *usage.Cluster) *usage.TaskUsage {
+		offset += jump
+		moveClock(jump)
+		now := parseFloat(t, s.sh(t, "date +%s"))
+		s.await(t, "a usage sample has a timestamp from the new clock", func(c *usage.Cluster) *usage.TaskUsage {
 			u := byName(c, "steady")
 			if rate := u.GetUsed().GetCpu().GetRateCpus(); rate < 0 || rate > 4 {
 				t.Fatalf("a task that sleeps uses %v CPUs", rate)
@@ -52,7 +52,7 @@ func TestClockJumps(t *testing.T) {
 		}
 	}
 	if got := s.lastStatus(t, "steady"); got.GetState() != v1.TaskState_TASK_RUNNING {
-		t.Errorf("the task: %v", got)
+		t.Errorf("last status is %v, want TASK_RUNNING", got)
 	}
 	s.kill(t, task)
 }

@@ -11,10 +11,10 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// TestContainerd2: what holds with Debian's containerd 1.6 holds with a private
-// one of 2.x, too.
+// TestContainerd2 checks CPU limits, memory limits, output and exit codes with a private containerd
+// 2.x. The other tests use Debian's containerd 1.6.
 func TestContainerd2(t *testing.T) {
-	s := setup(t).beside(t, "containerd2")
+	s := setup(t).secondCluster(t, "containerd2")
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestContainerd2(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
 	defer cancel()
-	from, to := filepath.Dir(string(build)), dir+"/containerd2"
+	from, to := filepath.Dir(string(build)), installDir+"/containerd2"
 	for _, name := range []string{"containerd", "containerd-shim-runc-v2"} {
 		if err := s.node.Push(ctx, filepath.Join(from, name), to+"/"+name); err != nil {
 			t.Fatal(err)
@@ -40,63 +40,69 @@ func TestContainerd2(t *testing.T) {
 		}
 	})
 	if log := s.log(ctx); !strings.Contains(log, "containerd=2.") {
-		t.Fatalf("not the containerd that was meant:\n%s", log)
+		t.Fatalf("the agent does not use containerd 2.x:\n%s", log)
 	}
-	s.heldToCPU(t)
-	s.heldToMemory(t)
-	if r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.2", "--mem=32", "--", "sh", "-c", "echo out; echo err >&2; exit 7"); r.code != 7 ||
+	s.checkCPULimit(t)
+	s.checkMemoryLimit(t)
+	if r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.2", "--mem=32", "--",
+		"sh", "-c", "echo out; echo err >&2; exit 7"); r.code != 7 ||
 		r.stdout != "out\n" || !strings.Contains(r.stderr, "err\n") {
 		t.Errorf("code %d, stdout %q, stderr %q", r.code, r.stdout, r.stderr)
 	}
 }
 
-// TestUnit: an agent that is a unit of systemd restarts at once with a task
-// running; its private containerd is none of the unit's.
+// TestUnit checks that an agent that runs as a systemd unit restarts promptly while a task is
+// running. Its private containerd must run outside the unit, so that both containerd and the task
+// survive the restart.
 func TestUnit(t *testing.T) {
-	s := setup(t).beside(t, "unit")
-	mezzo := "systemd-run --quiet --collect -p Delegate=yes -p StandardError=append:" + s.work + ".log --unit="
+	s := setup(t).secondCluster(t, "unit")
+	systemdRun := "systemd-run --quiet --collect -p Delegate=yes -p StandardError=append:" + s.work + ".log --unit="
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.Slow(time.Minute))
 		defer cancel()
-		if r, err := s.node.Run(ctx, "sh", "-c", "systemctl stop mezzo-e2e-agent mezzo-e2e-master; for p in "+s.containerd()+"; do kill $p; done"); err != nil || r.Code != 0 {
+		if r, err := s.node.Run(ctx, "sh", "-c",
+			"systemctl stop mezzo-e2e-agent mezzo-e2e-master; for p in "+s.containerdPIDExpr()+"; do kill $p; done"); err != nil || r.Code != 0 {
 			t.Errorf("clean up: %v, %+v", err, r)
 		}
 	})
-	s.sh(t, mezzo+"mezzo-e2e-master "+dir+"/mezzo master --insecure --ip="+s.node.Address+" --port=5060 --work_dir="+s.work+"/master")
-	s.sh(t, mezzo+"mezzo-e2e-agent "+dir+"/mezzo agent --insecure --master="+s.master+" --ip="+s.node.Address+" --port=5061 --containerd=private --work_dir="+s.work+"/agent")
+	s.sh(t, systemdRun+"mezzo-e2e-master "+installDir+"/mezzo master --insecure --ip="+s.node.Address+
+		" --port=5060 --work_dir="+s.work+"/master")
+	s.sh(t, systemdRun+"mezzo-e2e-agent "+installDir+"/mezzo agent --insecure --master="+s.master+" --ip="+s.node.Address+
+		" --port=5061 --containerd=private --work_dir="+s.work+"/agent")
 	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
 	defer cancel()
-	if err := s.active(ctx); err != nil {
+	if err := s.awaitAgent(ctx); err != nil {
 		t.Fatal(err)
 	}
-	task := s.background(t, "in-unit", []string{"--cpus=0.1", "--mem=32"}, "sleep", "3600")
-	before := s.sh(t, "echo "+s.containerd())
+	task := s.startTask(t, "in-unit", []string{"--cpus=0.1", "--mem=32"}, "sleep", "3600")
+	before := s.sh(t, "echo "+s.containerdPIDExpr())
 	cgroup := s.cgroup(t, task)
-	held := func() string {
+	readCgroup := func() string {
 		return s.sh(t, "cat "+cgroup+"/ctr/cgroup.procs "+cgroup+"/cpu.max "+cgroup+"/memory.max")
 	}
-	runs := held()
-	// A unit that leaves processes behind takes systemd's 90 s to stop.
+	cgroupBefore := readCgroup()
+	// If processes were left in the unit, systemd would wait for its 90 s stop timeout.
 	s.sh(t, "timeout 45 systemctl restart mezzo-e2e-agent")
-	if after := s.sh(t, "echo "+s.containerd()); after != before || before == "" {
-		t.Errorf("containerd had pid %q and has %q", before, after)
+	if after := s.sh(t, "echo "+s.containerdPIDExpr()); after != before || before == "" {
+		t.Errorf("containerd's pid was %q before the restart and is %q now", before, after)
 	}
-	if err := s.active(ctx); err != nil {
+	if err := s.awaitAgent(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.1", "--mem=32", "--", "echo", "again"); r.stdout != "again\n" {
 		t.Errorf("after the restart: code %d, %q, %q", r.code, r.stdout, r.stderr)
 	}
-	// The task goes on, the same process within the same limits, and is the
-	// agent's to end.
-	if now := held(); now != runs || runs == "" {
-		t.Errorf("the task was %q and is %q", runs, now)
+	// The task must still have the same process and limits, and the restarted agent must be able to
+	// kill it.
+	if now := readCgroup(); now != cgroupBefore || cgroupBefore == "" {
+		t.Errorf("the task's processes and limits were %q and are now %q", cgroupBefore, now)
 	}
 	s.kill(t, task)
-	s.empty(t)
+	s.awaitNoContainers(t)
 }
 
-// containerd is for a shell on the node the pid of the agent's private one.
-func (s *suite) containerd() string {
+// containerdPIDExpr returns a shell expression that expands, on the node, to the process ID of the
+// agent's private containerd.
+func (s *suite) containerdPIDExpr() string {
 	return "$(pgrep -f '^[^ ]*containerd --config " + s.work + "/')"
 }

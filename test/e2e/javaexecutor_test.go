@@ -13,24 +13,26 @@ import (
 	"mezzo/test/native"
 )
 
-// javaDir is where the node has a JVM and the executor's classes.
-const javaDir = dir + "/java"
+// javaDir is the directory on the node that holds a JVM and the executor's classes.
+const javaDir = installDir + "/java"
 
-// TestJavaExecutor: a framework on the JVM gets a right result from its executor, which
-// stays within its limits; the agent kills an executor that takes more memory than its
-// limit, and the framework gets the reason. Spark's executors have the same limits, but one takes
-// minutes to start on an emulated CPU.
+// TestJavaExecutor checks that a Java executor computes the correct result within its memory limit,
+// and that an executor that exceeds the limit is killed and the framework learns why. The small
+// framework in testdata/Squares.java stands in for Spark, whose executors are limited in the same
+// way but take minutes to start on an emulated CPU.
 func TestJavaExecutor(t *testing.T) {
 	s := setup(t)
 	classpath := native.Jars(t, "org.apache.mesos:mesos:1.11.0", "com.google.protobuf:protobuf-java:3.5.0")
 	classes := native.Compile(t, classpath, "testdata/Squares.java")
 	s.installJava(t, append(filepath.SplitList(classpath), classes))
-	const java = "env MESOS_NATIVE_JAVA_LIBRARY=" + javaDir + "/libmesos.so " + javaDir + "/jre/bin/java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '" + javaDir + "/classes:" + javaDir + "/jars/*' "
+	const java = "env MESOS_NATIVE_JAVA_LIBRARY=" + javaDir + "/libmesos.so " +
+		javaDir + "/jre/bin/java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '" + javaDir + "/classes:" + javaDir + "/jars/*' "
 	run := func(memory, command string) string {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
 		defer cancel()
-		cmd := s.Command(ctx, "java", "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classes+":"+classpath, "Squares", "scheduler", s.master, memory, command)
+		cmd := s.Command(ctx, "java", "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classes+":"+classpath,
+			"Squares", "scheduler", s.master, memory, command)
 		cmd.Env = append(os.Environ(), "MESOS_NATIVE_JAVA_LIBRARY="+native.Libmesos(t), "LIBPROCESS_IP="+s.Host)
 		var stdout, stderr bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -41,20 +43,20 @@ func TestJavaExecutor(t *testing.T) {
 	}
 
 	if got := run("256", java+"-Xmx48m Squares executor"); got != "sum 8995500500\n" {
-		t.Errorf("the framework says %q", got)
+		t.Errorf("the framework printed %q, want the sum of squares", got)
 	}
 
 	got := run("192", java+"-Xmx1g Squares executor greedy")
 	if !strings.HasPrefix(got, "TASK_FAILED REASON_CONTAINER_LIMITATION_MEMORY Executor ended; memory limit ") {
-		t.Errorf("of an executor that takes too much memory, the framework says %q", got)
+		t.Errorf("the framework printed %q, want a failure due to the memory limit", got)
 	}
 	_, message, _ := strings.Cut(strings.TrimSpace(got), "MEMORY ")
 	if r := s.mezzo(t, "ps", "-a"); !strings.Contains(r.stdout, message) {
-		t.Errorf("mezzo ps has no %q:\n%s", message, r.stdout)
+		t.Errorf("mezzo ps does not show %q:\n%s", message, r.stdout)
 	}
 }
 
-// installJava brings a small JVM, libmesos.so and classes to the node.
+// installJava copies a small JVM, libmesos.so and classes to the node.
 func (s *suite) installJava(t *testing.T, classpath []string) {
 	t.Helper()
 	tmp := t.TempDir()
@@ -64,7 +66,8 @@ func (s *suite) installJava(t *testing.T, classpath []string) {
 			t.Fatalf("%s: %v\n%s", name, err, out)
 		}
 	}
-	tool("jlink", "--add-modules=java.base,java.logging,jdk.unsupported", "--strip-debug", "--no-header-files", "--no-man-pages", "--output="+tmp+"/jre")
+	tool("jlink", "--add-modules=java.base,java.logging,jdk.unsupported",
+		"--strip-debug", "--no-header-files", "--no-man-pages", "--output="+tmp+"/jre")
 	tool("mkdir", tmp+"/jars")
 	for _, c := range classpath {
 		if strings.HasSuffix(c, ".jar") {

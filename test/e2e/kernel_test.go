@@ -12,16 +12,18 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// TestKernel runs the tests of isolators that need root and a kernel with cgroups
-// v2 and quotas on the first node. They make cgroups and file systems of their own,
-// beside those of an agent.
+// TestKernel runs the isolator tests that need root and a kernel with cgroups v2 and project
+// quotas. They run on the first node and create their own cgroups and file systems, separate from
+// those of any agent.
 func TestKernel(t *testing.T) {
-	for _, of := range []string{"cgroups2", "projquota"} {
-		t.Run(of, func(t *testing.T) { testKernel(t, of) })
+	for _, pkg := range []string{"cgroups2", "projquota"} {
+		t.Run(pkg, func(t *testing.T) { testKernel(t, pkg) })
 	}
 }
 
-func testKernel(t *testing.T, of string) {
+// testKernel builds the test binary of isolator/pkg, copies it to the node and runs its TestRoot*
+// tests.
+func testKernel(t *testing.T, pkg string) {
 	c := cluster.Require(t)
 	root, err := cluster.Root()
 	if err != nil {
@@ -29,13 +31,13 @@ func testKernel(t *testing.T, of string) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), c.Slow(2*time.Minute))
 	defer cancel()
-	bin := filepath.Join(t.TempDir(), of+".test")
-	build := exec.CommandContext(ctx, "go", "test", "-c", "-tags", "root", "-o", bin, "./isolator/"+of)
+	bin := filepath.Join(t.TempDir(), pkg+".test")
+	build := exec.CommandContext(ctx, "go", "test", "-c", "-tags", "root", "-o", bin, "./isolator/"+pkg)
 	build.Dir, build.Env = root, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
-	remote := dir + "/" + of + ".test"
+	remote := installDir + "/" + pkg + ".test"
 	if err := c.Nodes[0].Push(ctx, bin, remote); err != nil {
 		t.Fatal(err)
 	}
@@ -44,29 +46,29 @@ func testKernel(t *testing.T, of string) {
 		t.Fatal(err)
 	}
 	if r.Code != 0 || strings.Contains(r.Stdout, "--- SKIP") || !strings.Contains(r.Stdout, "--- PASS") {
-		t.Errorf("code %d, want 0 and no test skipped\n%s%s\nof these:\n%s", r.Code, r.Stdout, r.Stderr, notPassed(r.Stdout))
+		t.Errorf("code %d, want 0 and no test skipped\n%s%s\nfailed or skipped:\n%s", r.Code, r.Stdout, r.Stderr, failedOrSkipped(r.Stdout))
 	}
 }
 
-// notPassed are the lines of tests that failed or were skipped: the end of a report
-// is what is read first.
-func notPassed(out string) string {
-	var all, one strings.Builder
+// failedOrSkipped extracts the output of the failed and skipped top-level tests from verbose test
+// output. testKernel repeats it at the end of its report, where readers look first.
+func failedOrSkipped(out string) string {
+	var all, current strings.Builder
 	bad := false
-	end := func() {
+	flush := func() {
 		if bad {
-			all.WriteString(one.String())
+			all.WriteString(current.String())
 		}
-		one.Reset()
+		current.Reset()
 		bad = false
 	}
 	for line := range strings.Lines(out) {
 		if strings.HasPrefix(line, "=== RUN   ") && !strings.Contains(line, "/") {
-			end()
+			flush()
 		}
-		one.WriteString(line)
+		current.WriteString(line)
 		bad = bad || strings.Contains(line, "--- FAIL") || strings.Contains(line, "--- SKIP") || strings.HasPrefix(line, "panic:")
 	}
-	end()
+	flush()
 	return all.String()
 }

@@ -12,7 +12,7 @@ import (
 	"mezzo/api/usage"
 )
 
-// stat is one counter of a flat-keyed cgroup file's text.
+// stat returns the counter called key from a cgroup file of "key value" lines, such as cpu.stat.
 func stat(t *testing.T, text, key string) uint64 {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -28,28 +28,28 @@ func stat(t *testing.T, text, key string) uint64 {
 	return 0
 }
 
-// TestCPU: a task that spins on 0.5 CPUs gets 0.5, by the kernel's clock and
-// counters; the master says the same.
-func TestCPU(t *testing.T) { setup(t).heldToCPU(t) }
+// TestCPU checks that a busy task with 0.5 CPUs uses 0.5 according to the kernel's counters, and
+// that the master reports the same.
+func TestCPU(t *testing.T) { setup(t).checkCPULimit(t) }
 
-// heldToCPU accepts less than 0.5 CPUs if the kernel stopped the task in most periods:
-// then the limit is what holds it. A VM on a busy host loses time, and the task with
-// it. TestRootCPULimit has the rest.
-func (s *suite) heldToCPU(t *testing.T) {
+// checkCPULimit implements TestCPU. It accepts less than 0.5 CPUs if the kernel throttled the task
+// in most periods, which shows that the limit is in effect. This tolerance is needed because a VM
+// on a busy host loses CPU time. TestRootCPULimit in isolator/cgroups2 tests the limit further.
+func (s *suite) checkCPULimit(t *testing.T) {
 	t.Helper()
-	task := s.background(t, "spin", []string{"--cpus=0.5", "--mem=32"}, "sh", "-c", "while :; do :; done")
+	task := s.startTask(t, "spin", []string{"--cpus=0.5", "--mem=32"}, "sh", "-c", "while :; do :; done")
 	cg := s.cgroup(t, task)
 	if got := s.sh(t, "cat "+cg+"/cpu.max"); got != "50000 100000" {
 		t.Errorf("cpu.max is %q", got)
 	}
-	// Each reading is one script, so that the clock and the counters lie close together.
+	// One script reads both the clock and the counters, so that they are sampled close together.
 	const read = `cat /proc/uptime; cat `
 	first := s.sh(t, read+cg+"/cpu.stat")
 	var used, throttled float64
 	s.await(t, "20 s have passed, in which the task used no more than 0.5 CPUs", func(c *usage.Cluster) *usage.TaskUsage {
 		last := s.sh(t, read+cg+"/cpu.stat")
 		since := func(key string) float64 { return float64(stat(t, last, key) - stat(t, first, key)) }
-		wall := number(t, strings.Fields(last)[0]) - number(t, strings.Fields(first)[0])
+		wall := parseFloat(t, strings.Fields(last)[0]) - parseFloat(t, strings.Fields(first)[0])
 		used, throttled = since("usage_usec")/1e6/wall, since("nr_throttled")/since("nr_periods")
 		if wall < 20 || used > 0.525 {
 			return nil
@@ -61,14 +61,15 @@ func (s *suite) heldToCPU(t *testing.T) {
 	}
 	s.await(t, "the master sees 0.5 CPUs, throttled", func(c *usage.Cluster) *usage.TaskUsage {
 		u := byName(c, "spin")
-		if cpu := u.GetUsed().GetCpu(); cpu.GetRateCpus() > 0 && cpu.GetRateCpus() < 0.525 && cpu.GetThrottledShare() > 0.5 && cpu.GetLimitCpus() == 0.5 {
+		if cpu := u.GetUsed().GetCpu(); cpu.GetRateCpus() > 0 && cpu.GetRateCpus() < 0.525 &&
+			cpu.GetThrottledShare() > 0.5 && cpu.GetLimitCpus() == 0.5 {
 			return u
 		}
 		return nil
 	})
 }
 
-func number(t *testing.T, s string) float64 {
+func parseFloat(t *testing.T, s string) float64 {
 	t.Helper()
 	n, err := strconv.ParseFloat(s, 64)
 	if err != nil {
@@ -77,13 +78,14 @@ func number(t *testing.T, s string) float64 {
 	return n
 }
 
-// TestMemory: a task over its memory dies whole, with the reason, and its
-// neighbour doesn't notice.
-func TestMemory(t *testing.T) { setup(t).heldToMemory(t) }
+// TestMemory checks that all processes of a task are killed when it exceeds its memory limit, that
+// its status gives the reason, and that another task on the agent is unaffected.
+func TestMemory(t *testing.T) { setup(t).checkMemoryLimit(t) }
 
-func (s *suite) heldToMemory(t *testing.T) {
+// checkMemoryLimit implements TestMemory.
+func (s *suite) checkMemoryLimit(t *testing.T) {
 	t.Helper()
-	neighbour := s.background(t, "neighbour", []string{"--cpus=0.1", "--mem=32"}, "sleep", "3600")
+	neighbour := s.startTask(t, "neighbour", []string{"--cpus=0.1", "--mem=32"}, "sleep", "3600")
 	// The shell would outlive its child if only one process were killed.
 	r := s.mezzo(t, "run", "--name=greedy", "--image="+plainImage, "--cpus=0.1", "--mem=32", "--",
 		"sh", "-c", "dd if=/dev/zero of=/dev/null bs=128M count=1; echo survived")
@@ -95,10 +97,10 @@ func (s *suite) heldToMemory(t *testing.T) {
 		t.Errorf("status is %v, %v", status.GetState(), status.GetReason())
 	}
 	if m := status.GetMessage(); !strings.Contains(m, "32") || !strings.Contains(strings.ToLower(m), "peak") {
-		t.Errorf("message %q names no limit or no peak", m)
+		t.Errorf("message %q does not mention both the limit and the peak usage", m)
 	}
 	if !strings.Contains(r.stderr, status.GetMessage()) {
-		t.Errorf("mezzo run did not say why: %s", r.stderr)
+		t.Errorf("mezzo run did not print the status message: %s", r.stderr)
 	}
 	c, err := s.usage(t.Context())
 	if err != nil {
@@ -112,7 +114,7 @@ func (s *suite) heldToMemory(t *testing.T) {
 	}
 }
 
-// lastStatus is the newest status of the newest task called name, running or ended.
+// lastStatus returns the newest status that the master has for any task called name.
 func (s *suite) lastStatus(t *testing.T, name string) *v1.TaskStatus {
 	t.Helper()
 	r, err := s.operator(t.Context(), `{"type":"GET_TASKS"}`)
@@ -137,19 +139,20 @@ func (s *suite) lastStatus(t *testing.T, name string) *v1.TaskStatus {
 	return last
 }
 
-// TestForkBomb: processes are limited; the node stays usable; a kill gets all.
+// TestForkBomb checks that a fork bomb stays within its process limit, that the node remains
+// usable, and that killing the task removes all of its processes.
 func TestForkBomb(t *testing.T) {
 	s := setup(t)
-	task := s.background(t, "bomb", []string{"--cpus=0.2", "--mem=256"}, "sh", "-c", "b() { b | b & }; sleep 2; while :; do b; sleep 1; done")
+	task := s.startTask(t, "bomb", []string{"--cpus=0.2", "--mem=256"}, "sh", "-c", "b() { b | b & }; sleep 2; while :; do b; sleep 1; done")
 	cg := s.cgroup(t, task)
-	limit := number(t, s.sh(t, "cat "+cg+"/pids.max"))
+	limit := parseFloat(t, s.sh(t, "cat "+cg+"/pids.max"))
 	s.await(t, "the bomb was seen by the master", func(c *usage.Cluster) *usage.TaskUsage {
 		if u := byName(c, "bomb"); u.GetUsed().GetPids().GetCurrent() > 20 {
 			return u
 		}
 		return nil
 	})
-	peak := number(t, s.sh(t, "cat "+cg+"/pids.current"))
+	peak := parseFloat(t, s.sh(t, "cat "+cg+"/pids.current"))
 	if peak > limit {
 		t.Errorf("%v processes, limit %v", peak, limit)
 	}
@@ -157,23 +160,23 @@ func TestForkBomb(t *testing.T) {
 		t.Errorf("node said %q", got)
 	}
 	s.kill(t, task)
-	s.empty(t)
+	s.awaitNoContainers(t)
 }
 
-// empty waits until no container's cgroup is left below the agent's root.
-func (s *suite) empty(t *testing.T) {
+// awaitNoContainers waits until all tasks are terminal and no container's cgroup is left.
+func (s *suite) awaitNoContainers(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(30*time.Second))
 	defer cancel()
 	var left string
 	err := s.until(ctx, "the cgroup tree is empty", func(c *usage.Cluster) bool {
 		for _, u := range c.GetTasks() {
-			if !ended(u.GetState()) {
+			if !isTerminal(u.GetState()) {
 				left = "task " + u.GetName()
 				return false
 			}
 		}
-		left = s.sh(t, "find "+domain+" -path '*mezzo*' -name ctr -type d")
+		left = s.sh(t, "find "+cgroupRoot+" -path '*mezzo*' -name ctr -type d")
 		return left == ""
 	})
 	if err != nil {
@@ -181,14 +184,16 @@ func (s *suite) empty(t *testing.T) {
 	}
 }
 
-// TestUsageIsTheKernels: what the master shows lies between two readings of the
-// kernel's own counters around it.
+// TestUsageIsTheKernels checks that the master reports the kernel's numbers. Each counter must lie
+// between readings of the cgroup taken before and after the sample, and each limit must equal the
+// value in its cgroup file.
 func TestUsageIsTheKernels(t *testing.T) {
 	s := setup(t)
-	task := s.background(t, "counted", []string{"--cpus=0.3", "--mem=48"}, "sh", "-c", "while :; do i=0; while [ $i -lt 300 ]; do i=$((i+1)); done; sleep 1; done")
+	task := s.startTask(t, "counted", []string{"--cpus=0.3", "--mem=48"},
+		"sh", "-c", "while :; do i=0; while [ $i -lt 300 ]; do i=$((i+1)); done; sleep 1; done")
 	cg := s.cgroup(t, task)
 	before := s.sh(t, "cat "+cg+"/cpu.stat; date +%s.%N")
-	since := number(t, before[strings.LastIndex(before, "\n")+1:])
+	since := parseFloat(t, before[strings.LastIndex(before, "\n")+1:])
 	seen := s.await(t, "a newer sample arrived", func(c *usage.Cluster) *usage.TaskUsage {
 		if u := byName(c, "counted"); u.GetUsed().GetTimestamp() > since {
 			return u

@@ -9,8 +9,10 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// The machines themselves: what every other test here takes for granted.
+// The tests in this file check the properties of the test machines that all other tests rely on.
 
+// TestMachineHasCgroups2 checks that each node has the required cgroup v2 controllers and pressure
+// stall information (PSI).
 func TestMachineHasCgroups2(t *testing.T) {
 	eachNode(t, func(ctx context.Context, t *testing.T, n *cluster.Node) {
 		got, err := n.Output(ctx, "cat", "/sys/fs/cgroup/cgroup.controllers")
@@ -28,6 +30,7 @@ func TestMachineHasCgroups2(t *testing.T) {
 	})
 }
 
+// TestMachineRunsContainers checks that containerd can run a container on each node without mezzo.
 func TestMachineRunsContainers(t *testing.T) {
 	eachNode(t, func(ctx context.Context, t *testing.T, n *cluster.Node) {
 		got, err := n.Output(ctx, "ctr", "run", "--rm", "--rootfs", "/var/lib/mezzo-e2e/rootfs", "machine-test", "/bin/echo", "it runs")
@@ -37,6 +40,7 @@ func TestMachineRunsContainers(t *testing.T) {
 	})
 }
 
+// TestMachineClock checks that each node's clock is within 30 seconds of this machine's.
 func TestMachineClock(t *testing.T) {
 	eachNode(t, func(ctx context.Context, t *testing.T, n *cluster.Node) {
 		got, err := n.Output(ctx, "date", "+%s")
@@ -44,11 +48,11 @@ func TestMachineClock(t *testing.T) {
 			t.Fatal(err)
 		}
 		now := time.Now()
-		first, err := time.ParseDuration(got + "s")
+		sinceEpoch, err := time.ParseDuration(got + "s")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if off := now.Sub(time.Unix(int64(first.Seconds()), 0)); off.Abs() > 30*time.Second {
+		if off := now.Sub(time.Unix(int64(sinceEpoch.Seconds()), 0)); off.Abs() > 30*time.Second {
 			t.Errorf("the node's clock is off by %v", off)
 		}
 	})

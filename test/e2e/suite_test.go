@@ -26,23 +26,23 @@ import (
 
 // Paths on the node.
 const (
-	dir    = "/opt/mezzo-e2e"
-	work   = "/var/lib/mezzo-e2e-work"
-	domain = "/sys/fs/cgroup"
+	installDir = "/opt/mezzo-e2e"
+	work       = "/var/lib/mezzo-e2e-work"
+	cgroupRoot = "/sys/fs/cgroup"
 )
 
-// suite is a cluster on the first node, shared by the tests, which clean up
-// their own tasks.
+// suite is a mezzo cluster on the first node, with helpers to drive it from this machine. Most
+// tests share the one that setup returns, so they must clean up their own tasks.
 type suite struct {
 	*cluster.Cluster
 	node   *cluster.Node
-	bin    string // on this machine
-	master string
+	bin    string // path of the mezzo binary on this machine
+	master string // host:port
 	work   string // directory of `mezzo local` on the node
 	http   *http.Client
 
 	mu    sync.Mutex
-	local *cluster.Process
+	local *cluster.Process // the `mezzo local` process, or nil if it is stopped; guarded by mu
 }
 
 var shared struct {
@@ -73,8 +73,9 @@ func (s *suite) logIfFailed(t *testing.T) {
 	})
 }
 
-// beside returns another cluster on the same node. The caller starts it.
-func (s *suite) beside(t *testing.T, name string) *suite {
+// secondCluster returns a suite with its own work directory on the same node. The caller must start
+// it. Its master always uses port 5060, so only one such cluster can run at a time.
+func (s *suite) secondCluster(t *testing.T, name string) *suite {
 	t.Helper()
 	o := &suite{Cluster: s.Cluster, node: s.node, bin: s.bin, http: s.http,
 		master: net.JoinHostPort(s.node.Address, "5060"), work: work + "-" + name}
@@ -82,6 +83,7 @@ func (s *suite) beside(t *testing.T, name string) *suite {
 	return o
 }
 
+// TestMain stops the shared suite after the last test.
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if shared.s != nil {
@@ -110,7 +112,7 @@ func newSuite() (*suite, error) {
 	if err := s.install(ctx); err != nil {
 		return nil, err
 	}
-	return s, s.start(ctx, dir)
+	return s, s.start(ctx, installDir)
 }
 
 // install copies the binary and the images to the node.
@@ -128,14 +130,15 @@ func (s *suite) install(ctx context.Context) error {
 		return err
 	}
 	for from, to := range map[string]string{plain: "plain.tar", full: "full.tar", s.bin: "mezzo"} {
-		if err := s.node.Push(ctx, from, dir+"/"+to); err != nil {
+		if err := s.node.Push(ctx, from, installDir+"/"+to); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// start starts `mezzo local` with additional flags. path is put before PATH.
+// start starts `mezzo local` with additional flags and waits for its agent to register. path is
+// prepended to its PATH.
 func (s *suite) start(ctx context.Context, path string, flags ...string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,7 +147,7 @@ func (s *suite) start(ctx context.Context, path string, flags ...string) error {
 		return err
 	}
 	args := []string{"sh", "-c", `PATH=$0:$PATH; exec "$@" >>` + s.work + `.log 2>&1`, path,
-		dir + "/mezzo", "local", "--ip=" + ip, "--port=" + port, "--agents=1", "--work_dir=" + s.work,
+		installDir + "/mezzo", "local", "--ip=" + ip, "--port=" + port, "--agents=1", "--work_dir=" + s.work,
 		"--insecure",                            // the tests call from another machine
 		"--user_namespaces=required",            // as in closed clusters
 		"--executor_registration_timeout=5mins"} // a JVM starts slowly on an emulated CPU
@@ -153,11 +156,11 @@ func (s *suite) start(ctx context.Context, path string, flags ...string) error {
 		return err
 	}
 	s.local = p
-	return s.active(ctx)
+	return s.awaitAgent(ctx)
 }
 
-// active waits until the agent is registered.
-func (s *suite) active(ctx context.Context) error {
+// awaitAgent waits until the agent is registered.
+func (s *suite) awaitAgent(ctx context.Context) error {
 	return s.until(ctx, "an agent is active", func(c *usage.Cluster) bool { return len(c.GetAgents()) == 1 })
 }
 
@@ -179,11 +182,12 @@ func (s *suite) restartHard(t *testing.T) {
 	s.killHard(t)
 	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
 	defer cancel()
-	if err := s.start(ctx, dir); err != nil {
+	if err := s.start(ctx, installDir); err != nil {
 		t.Fatal(err)
 	}
 }
 
+// stop sends SIGTERM to `mezzo local` and returns an error unless it exits cleanly.
 func (s *suite) stop(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,6 +207,7 @@ func (s *suite) stop(ctx context.Context) error {
 	return err
 }
 
+// log returns the tail of the cluster's log, or the error text if the log cannot be read.
 func (s *suite) log(ctx context.Context) string {
 	out, err := s.node.Output(ctx, "tail", "-c", "20000", s.work+".log")
 	if err != nil {
@@ -229,7 +234,7 @@ type result struct {
 	code           int
 }
 
-// mezzo runs a command on this machine with the master on the node.
+// mezzo runs `mezzo args…` on this machine against the master on the node.
 func (s *suite) mezzo(t *testing.T, args ...string) result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
@@ -246,11 +251,12 @@ func (s *suite) mezzo(t *testing.T, args ...string) result {
 	return result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
 }
 
-const plainImage, fullImage = "file://" + dir + "/plain.tar", "file://" + dir + "/full.tar"
+// The busybox images that install copies to the node. fullImage is built with fullOptions.
+const plainImage, fullImage = "file://" + installDir + "/plain.tar", "file://" + installDir + "/full.tar"
 
-// background launches a task of the plain image, waits until it runs, and kills it when
-// the test ends. It returns the task as the master reports it.
-func (s *suite) background(t *testing.T, name string, flags []string, argv ...string) *usage.TaskUsage {
+// startTask launches a detached task from plainImage, waits until it is running and has a usage
+// sample, and returns the master's report of it. The task is killed when the test ends.
+func (s *suite) startTask(t *testing.T, name string, flags []string, argv ...string) *usage.TaskUsage {
 	t.Helper()
 	args := append([]string{"run", "--detach", "--name=" + name, "--image=" + plainImage}, flags...)
 	if r := s.mezzo(t, append(append(args, "--"), argv...)...); r.code != 0 {
@@ -266,7 +272,7 @@ func (s *suite) background(t *testing.T, name string, flags []string, argv ...st
 	return task
 }
 
-// kill kills a task, unless it has ended, and waits for its end.
+// kill kills a task if it is still running, and waits until it is terminal.
 func (s *suite) kill(t *testing.T, task *usage.TaskUsage) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.Slow(time.Minute))
@@ -275,14 +281,14 @@ func (s *suite) kill(t *testing.T, task *usage.TaskUsage) {
 	out, _ := cmd.CombinedOutput()
 	err := s.until(ctx, "the task has ended", func(c *usage.Cluster) bool {
 		u := byName(c, task.GetName())
-		return u == nil || ended(u.GetState()) // a master that was restarted may not know it
+		return u == nil || isTerminal(u.GetState()) // a master that was restarted may not know it
 	})
 	if err != nil {
 		t.Errorf("kill %s: %v\n%s", task.GetName(), err, out)
 	}
 }
 
-func ended(s v1.TaskState) bool {
+func isTerminal(s v1.TaskState) bool {
 	switch s {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING:
 		return false
@@ -301,7 +307,8 @@ func byName(c *usage.Cluster, name string) *usage.TaskUsage {
 	return found
 }
 
-// await polls GET_USAGE until pick returns something.
+// await polls GET_USAGE until pick returns a task, and returns that task. On a timeout it fails the
+// test with a message that includes what.
 func (s *suite) await(t *testing.T, what string, pick func(*usage.Cluster) *usage.TaskUsage) *usage.TaskUsage {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(2*time.Minute))
@@ -313,6 +320,7 @@ func (s *suite) await(t *testing.T, what string, pick func(*usage.Cluster) *usag
 	return found
 }
 
+// until polls GET_USAGE until ok returns true or ctx is done. Failed calls are retried.
 func (s *suite) until(ctx context.Context, what string, ok func(*usage.Cluster) bool) error {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
@@ -334,7 +342,7 @@ func (s *suite) usage(ctx context.Context) (*usage.Cluster, error) {
 	return r.GetGetUsage(), err
 }
 
-// operator makes a call of the master's operator API, in JSON.
+// operator sends a JSON-encoded call to the master's operator API.
 func (s *suite) operator(ctx context.Context, call string) (*master.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.master+"/api/v1", strings.NewReader(call))
 	if err != nil {
@@ -365,7 +373,7 @@ func (s *suite) cgroup(t *testing.T, task *usage.TaskUsage) string {
 	if id == "" {
 		t.Fatalf("task %s has no container id", task.GetName())
 	}
-	path := s.sh(t, "find "+domain+" -type d -name '"+id+"' | head -n 1")
+	path := s.sh(t, "find "+cgroupRoot+" -type d -name '"+id+"' | head -n 1")
 	if path == "" {
 		t.Fatalf("no cgroup called %s", id)
 	}

@@ -12,7 +12,7 @@ import (
 	"mezzo/images/imagetest"
 )
 
-// fullOptions make an image that sets all a task inherits.
+// fullOptions describes an image that sets every property that a task inherits from its image.
 var fullOptions = imagetest.Options{
 	Entrypoint: []string{"sh", "-c", `echo "user=$(id -u):$(id -g) dir=$(pwd) color=$COLOR extra=$EXTRA args=$*"`, "entry"},
 	Cmd:        []string{"from-cmd"},
@@ -21,8 +21,8 @@ var fullOptions = imagetest.Options{
 	WorkingDir: "/srv",
 }
 
-// TestImageConfig: ENTRYPOINT, ENV, USER and WORKDIR of the image are honoured,
-// and what the task says goes over them.
+// TestImageConfig checks that a task inherits ENTRYPOINT, ENV, USER and WORKDIR from its image, and
+// that the task's own settings override them.
 func TestImageConfig(t *testing.T) {
 	s := setup(t)
 	for _, tc := range []struct {
@@ -30,8 +30,8 @@ func TestImageConfig(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"image's own", nil, "user=1000:1000 dir=/srv color=blue extra= args=from-cmd"},
-		{"task's over it", []string{"--env=COLOR=red", "--env=EXTRA=x", "--user=0"}, "user=0:0 dir=/srv color=red extra=x args=from-cmd"},
+		{"image defaults", nil, "user=1000:1000 dir=/srv color=blue extra= args=from-cmd"},
+		{"task overrides", []string{"--env=COLOR=red", "--env=EXTRA=x", "--user=0"}, "user=0:0 dir=/srv color=red extra=x args=from-cmd"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := s.mezzo(t, append([]string{"run", "--image=" + fullImage, "--cpus=0.2", "--mem=32"}, tc.args...)...)
@@ -42,7 +42,8 @@ func TestImageConfig(t *testing.T) {
 	}
 }
 
-// TestConfinement: what a task of a plain image can't do.
+// TestConfinement checks the default restrictions of a task: no_new_privs, a seccomp filter,
+// reduced capabilities, a cgroup namespace, and no permission to mount or to write to cgroups.
 func TestConfinement(t *testing.T) {
 	s := setup(t)
 	script := `
@@ -71,7 +72,8 @@ ls -d /proc/[0-9]* | wc -l
 	}
 }
 
-// TestUserNamespace: root of an image is an ordinary user of the machine, and can still do what images do.
+// TestUserNamespace checks that root in a container is mapped to an unprivileged host user, and can
+// still do what images expect: open /dev/stdout, read /sys, listen on port 80 and create files.
 func TestUserNamespace(t *testing.T) {
 	s := setup(t)
 	script := `
@@ -89,25 +91,26 @@ touch /new "$MESOS_SANDBOX/new" && stat -c %u /new "$MESOS_SANDBOX/new" /bin/bus
 	}
 }
 
-// TestHostTask: a task without an image sees the host's file system, in the
-// same kind of container.
+// TestHostTask checks that a task without an image sees the host's file system, but still has its
+// own PID namespace and a writable sandbox.
 func TestHostTask(t *testing.T) {
 	s := setup(t)
-	r := s.mezzo(t, "run", "--host-files", "--cpus=0.2", "--mem=64", "--", "sh", "-c", "cat /etc/hostname; tr '\\0' ' ' </proc/1/cmdline; echo; touch here && ls here")
+	r := s.mezzo(t, "run", "--host-files", "--cpus=0.2", "--mem=64", "--",
+		"sh", "-c", "cat /etc/hostname; tr '\\0' ' ' </proc/1/cmdline; echo; touch here && ls here")
 	if r.code != 0 {
 		t.Fatalf("code %d: %s", r.code, r.stderr)
 	}
 	lines := strings.Split(r.stdout, "\n")
 	if want := s.sh(t, "cat /etc/hostname"); lines[0] != want {
-		t.Errorf("host name file says %q, the node's %q", lines[0], want)
+		t.Errorf("/etc/hostname is %q in the task and %q on the node", lines[0], want)
 	}
 	if len(lines) < 3 || strings.Contains(lines[1], "systemd") || lines[2] != "here" {
-		t.Errorf("not a container of its own with a writable sandbox: %q", lines)
+		t.Errorf("output %q, want a private PID namespace and a writable sandbox", lines)
 	}
 }
 
-// TestFailures: what can't run ends with a sentence that names the cause, and
-// disturbs nobody.
+// TestFailures checks that `mezzo run` fails with a message that names the cause when a task cannot
+// start or exits with an error.
 func TestFailures(t *testing.T) {
 	s := setup(t)
 	for _, tc := range []struct {
@@ -125,54 +128,58 @@ func TestFailures(t *testing.T) {
 				t.Errorf("code %d, %q; want a failure that says %q", r.code, r.stderr, tc.want)
 			}
 			if tc.name == "exit code" && r.code != 7 {
-				t.Errorf("code %d, want the task's own", r.code)
+				t.Errorf("code %d, want the task's exit code 7", r.code)
 			}
 		})
 	}
 }
 
-// TestKillGrace: TERM first, KILL only once the grace period is over.
+// TestKillGrace checks that a killed task first gets SIGTERM, and SIGKILL only after its grace
+// period.
 func TestKillGrace(t *testing.T) {
 	s := setup(t)
 	const grace = 6
-	// uptime is the guest's clock; the trap notes when TERM came, or a little later, the loop goes on. It
-	// may be killed between opening a file and writing to it: nothing is written over.
+	// The task writes the guest's uptime to "term" when it handles SIGTERM, and keeps appending the
+	// uptime to "alive" until it dies. It appends because SIGKILL could arrive between truncating
+	// the file and writing to it.
 	script := `trap 'cut -d" " -f1 /proc/uptime >$MESOS_SANDBOX/term' TERM; while :; do cut -d" " -f1 /proc/uptime >>$MESOS_SANDBOX/alive; sleep 0.2; done`
-	task := s.background(t, "stubborn", []string{"--cpus=0.5", "--mem=32", "--kill-grace=6s"}, "sh", "-c", script)
+	task := s.startTask(t, "stubborn", []string{"--cpus=0.5", "--mem=32", "--kill-grace=6s"}, "sh", "-c", script)
 	s.kill(t, task)
 	if got := s.lastStatus(t, "stubborn").GetState(); got != v1.TaskState_TASK_KILLED {
 		t.Errorf("state is %v", got)
 	}
 	sandbox := s.sh(t, "find "+s.work+" -type d -name '"+task.GetUsed().GetContainerId().GetValue()+"' | head -n 1")
-	term := number(t, s.sh(t, "cat "+sandbox+"/term"))
-	alive := number(t, s.sh(t, "tail -n 1 "+sandbox+"/alive"))
+	term := parseFloat(t, s.sh(t, "cat "+sandbox+"/term"))
+	alive := parseFloat(t, s.sh(t, "tail -n 1 "+sandbox+"/alive"))
 	if lived := alive - term; lived < grace-s.Slow(500*time.Millisecond).Seconds() || lived > grace+s.Slow(time.Second).Seconds() {
 		t.Errorf("lived %.1f s after TERM, grace was %d s", lived, grace)
 	}
 }
 
-// TestOutputSurvives: kill -9 of master and agent at once; the task runs on and
-// its output is not lost; the next agent finds nothing it can't clean up.
+// TestOutputSurvives checks that a task keeps running and writing its output after the master and
+// the agent are killed with SIGKILL, and that the restarted agent can recover, kill and clean it
+// up.
 func TestOutputSurvives(t *testing.T) {
 	s := setup(t)
-	task := s.background(t, "chatty", []string{"--cpus=0.5", "--mem=32"}, "sh", "-c", "i=0; while :; do i=$((i+1)); echo line $i; done")
+	task := s.startTask(t, "chatty", []string{"--cpus=0.5", "--mem=32"}, "sh", "-c", "i=0; while :; do i=$((i+1)); echo line $i; done")
 	id := task.GetUsed().GetContainerId().GetValue()
 	sandbox := s.sh(t, "find "+s.work+" -type d -name '"+id+"' | head -n 1")
 	s.killHard(t)
-	// More than a pipe holds must flow with nobody there.
-	size := number(t, s.sh(t, "stat -c %s "+sandbox+"/stdout"))
-	s.sh(t, `n=0; until [ $(stat -c %s `+sandbox+`/stdout) -gt `+fmt.Sprint(int64(size)+100000)+` ]; do n=$((n+1)); [ $n -lt 300 ] || exit 1; sleep 0.2; done`)
+	// While the agent is down, stdout must grow by more than a pipe can buffer (64 KiB).
+	size := parseFloat(t, s.sh(t, "stat -c %s "+sandbox+"/stdout"))
+	s.sh(t, `n=0; until [ $(stat -c %s `+sandbox+`/stdout) -gt `+fmt.Sprint(int64(size)+100000)+
+		` ]; do n=$((n+1)); [ $n -lt 300 ] || exit 1; sleep 0.2; done`)
 	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
 	defer cancel()
-	if err := s.start(ctx, dir); err != nil {
+	if err := s.start(ctx, installDir); err != nil {
 		t.Fatal(err)
 	}
-	s.await(t, "the task goes on", func(c *usage.Cluster) *usage.TaskUsage {
+	s.await(t, "the restarted agent reports the task as running", func(c *usage.Cluster) *usage.TaskUsage {
 		if u := byName(c, "chatty"); u.GetState() == v1.TaskState_TASK_RUNNING && u.GetUsed().GetCpu() != nil {
 			return u
 		}
 		return nil
 	})
 	s.kill(t, task)
-	s.empty(t)
+	s.awaitNoContainers(t)
 }

@@ -25,7 +25,7 @@ const File = ".e2e/cluster.json"
 
 // Cluster is the content of a cluster file.
 type Cluster struct {
-	// Netns is the network namespace of the nodes. Empty means that of this machine.
+	// Netns is the network namespace of the nodes. If empty, they are reachable directly.
 	Netns string `json:"netns,omitempty"`
 	// Host is the address of this machine in the nodes' network.
 	Host string `json:"host"`
@@ -80,7 +80,8 @@ func Require(tb testing.TB) *Cluster {
 	return c
 }
 
-// Root returns the root of the checkout: the nearest directory above with a go.mod.
+// Root returns the root of the checkout: the closest directory at or above the working directory
+// that contains a go.mod.
 func Root() (string, error) {
 	wd, err := os.Getwd()
 	if err != nil {
@@ -96,6 +97,7 @@ func Root() (string, error) {
 	}
 }
 
+// parse decodes and validates a cluster file.
 func parse(b []byte) (*Cluster, error) {
 	var c Cluster
 	if err := json.Unmarshal(b, &c); err != nil {
@@ -156,8 +158,7 @@ func (c *Cluster) Node(name string) *Node {
 	return nil
 }
 
-// Slow returns how long these machines may need for something that takes d on real
-// hardware.
+// Slow scales d, a timeout for real hardware, to the speed of the nodes.
 func (c *Cluster) Slow(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * c.Factor)
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-const good = `{
+const validFile = `{
   "netns": "ns", "host": "10.0.0.1", "slow": 5,
   "nodes": [
     {"name": "n1", "address": "10.0.0.11", "ssh": "10.0.0.11:22", "user": "root", "key": "/k"},
@@ -19,8 +19,9 @@ const good = `{
   ]
 }`
 
+// TestParse checks that a valid cluster file yields its nodes and its slowdown factor.
 func TestParse(t *testing.T) {
-	c, err := parse([]byte(good))
+	c, err := parse([]byte(validFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,27 +33,30 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// TestParseRefuses checks that invalid cluster files are rejected. Each case replaces one substring
+// of validFile.
 func TestParseRefuses(t *testing.T) {
 	for name, change := range map[string][2]string{
-		"not JSON":       {"{", "["},
-		"no slow":        {`"slow": 5,`, ``},
-		"fast":           {`"slow": 5`, `"slow": 0.5`},
-		"same names":     {`"n2"`, `"n1"`},
-		"no name":        {`"n2"`, `""`},
-		"null node":      {`"nodes": [`, `"nodes": [null,`},
-		"address a name": {`"10.0.0.12"`, `"host"`},
-		"ssh no port":    {`"10.0.0.12:22"`, `"10.0.0.12"`},
-		"no user":        {`"root"`, `""`},
-		"no key":         {`"/k"`, `""`},
+		"not JSON":          {"{", "["},
+		"no slow":           {`"slow": 5,`, ``},
+		"slow below 1":      {`"slow": 5`, `"slow": 0.5`},
+		"same names":        {`"n2"`, `"n1"`},
+		"no name":           {`"n2"`, `""`},
+		"null node":         {`"nodes": [`, `"nodes": [null,`},
+		"address not an IP": {`"10.0.0.12"`, `"host"`},
+		"ssh without port":  {`"10.0.0.12:22"`, `"10.0.0.12"`},
+		"no user":           {`"root"`, `""`},
+		"no key":            {`"/k"`, `""`},
 	} {
-		if _, err := parse([]byte(strings.Replace(good, change[0], change[1], 1))); err == nil {
+		if _, err := parse([]byte(strings.Replace(validFile, change[0], change[1], 1))); err == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
 }
 
+// FuzzParse checks that a file that parse accepts is still accepted after it is re-encoded.
 func FuzzParse(f *testing.F) {
-	f.Add([]byte(good))
+	f.Add([]byte(validFile))
 	f.Add([]byte(`{"slow":1,"nodes":[null]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := parse(b)
@@ -69,9 +73,11 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
+// TestSaveAndLoad checks that Load reads what Save wrote, and reports a missing file as
+// fs.ErrNotExist.
 func TestSaveAndLoad(t *testing.T) {
 	root := t.TempDir()
-	c, err := parse([]byte(good))
+	c, err := parse([]byte(validFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,6 +98,7 @@ func TestSaveAndLoad(t *testing.T) {
 	}
 }
 
+// TestQuote checks that a real shell splits the result of Quote into the original arguments.
 func TestQuote(t *testing.T) {
 	args := []string{"", "a b", "it's", `$HOME "x" \`, "new\nline", "*"}
 	out, err := exec.CommandContext(t.Context(), "sh", "-c", "printf '%s\\0' "+Quote(args...)).Output()
@@ -103,6 +110,8 @@ func TestQuote(t *testing.T) {
 	}
 }
 
+// TestPIDLine checks that pidLine parses a process ID that is split across writes, forwards the
+// remaining output, and rejects a first line that is not a number.
 func TestPIDLine(t *testing.T) {
 	var rest strings.Builder
 	l := &pidLine{found: make(chan int, 1), rest: &rest}
@@ -116,10 +125,11 @@ func TestPIDLine(t *testing.T) {
 	}
 	bad := &pidLine{found: make(chan int, 1)}
 	if _, err := bad.Write([]byte("Welcome!\n")); err == nil {
-		t.Error("no error for a line that is no pid")
+		t.Error("no error for a line that is not a pid")
 	}
 }
 
+// TestLine checks that the shell line of a Command applies its Env and Dir.
 func TestLine(t *testing.T) {
 	c := Command{Args: []string{"sh", "-c", `echo "$A" "$PWD"`}, Env: []string{"A=b c"}, Dir: "/"}
 	out, err := exec.CommandContext(t.Context(), "sh", "-c", c.line()).Output()

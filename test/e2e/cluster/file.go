@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Push copies a file of this machine to the node, with its mode, and creates the
+// Push copies a local file to the node, with its mode, and creates the
 // directory for it. It replaces an existing file atomically, so that it can replace a
 // running program.
 func (n *Node) Push(ctx context.Context, local, remote string) error {
@@ -26,7 +26,7 @@ func (n *Node) Push(ctx context.Context, local, remote string) error {
 	return n.WriteFile(ctx, remote, f, info.Mode().Perm())
 }
 
-// WriteFile writes what r returns to a file on the node, like Push.
+// WriteFile writes the content of r to a file on the node, like Push.
 func (n *Node) WriteFile(ctx context.Context, remote string, r io.Reader, mode os.FileMode) error {
 	script := `mkdir -p "$1" && cat >"$2.new" && chmod "$3" "$2.new" && mv -f "$2.new" "$2"`
 	var stderr bytes.Buffer

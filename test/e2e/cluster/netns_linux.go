@@ -8,21 +8,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inNetns calls f in a network namespace. Sockets that f opens stay in it.
+// inNetns calls f in the named network namespace, or in the current one if name is empty. Sockets
+// that f opens remain in that namespace after f returns.
 func inNetns(name string, f func() error) error {
 	if name == "" {
 		return f()
 	}
 	done := make(chan error, 1)
 	go func() {
-		// It stays locked, so that this thread, which is in another namespace now, ends
-		// with the goroutine.
+		// The thread is deliberately never unlocked. The runtime then discards it when the
+		// goroutine exits, instead of running other goroutines in the wrong namespace.
 		runtime.LockOSThread()
 		done <- enterNetns(name, f)
 	}()
 	return <-done
 }
 
+// enterNetns moves the calling thread, which must be locked, into the namespace and calls f.
 func enterNetns(name string, f func() error) error {
 	fd, err := unix.Open(filepath.Join("/run/netns", name), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -32,7 +32,7 @@ func (c *Cluster) Listen(ctx context.Context, network, addr string) (l net.Liste
 	return l, err
 }
 
-// Command returns a command for this machine whose network is that of the nodes.
+// Command returns a command that runs on this machine, in the nodes' network namespace.
 func (c *Cluster) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	if c.Netns == "" {
 		return exec.CommandContext(ctx, name, args...)
@@ -40,7 +40,8 @@ func (c *Cluster) Command(ctx context.Context, name string, args ...string) *exe
 	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", c.Netns, name}, args...)...)
 }
 
-// Dial connects to addr. If addr is a loopback address, it means that of the node.
+// Dial connects to addr. A loopback address refers to the node itself and is reached through an SSH
+// tunnel.
 func (n *Node) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	ap, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -56,8 +57,8 @@ func (n *Node) Dial(ctx context.Context, network, addr string) (net.Conn, error)
 	return client.DialContext(ctx, network, addr)
 }
 
-// HTTPClient returns a client that connects with Dial. It follows no redirects. It has
-// no timeout, because of streams: limit the context of a request instead.
+// HTTPClient returns a client that connects with Dial and does not follow redirects. It has no
+// timeout because responses may be streams, so set a deadline on the request's context instead.
 func (n *Node) HTTPClient() *http.Client {
 	return &http.Client{
 		Transport:     &http.Transport{DialContext: n.Dial},

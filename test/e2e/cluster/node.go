@@ -12,7 +12,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// Node is one machine.
+// Node is one test machine. Its methods share an SSH connection, which is opened on first use.
 //
 // Concurrency: all methods may be called by any goroutine.
 type Node struct {
@@ -21,7 +21,7 @@ type Node struct {
 	Address string `json:"address"`
 	// SSH is the address and port of its SSH server.
 	SSH string `json:"ssh"`
-	// User is root, since nothing here uses sudo.
+	// User is the SSH user. It must be root, since nothing here uses sudo.
 	User string `json:"user"`
 	// Key is the path of the private key.
 	Key string `json:"key"`
@@ -35,10 +35,10 @@ type Node struct {
 // Result is the outcome of a command that has ended.
 type Result struct {
 	Stdout, Stderr string
-	Code           int // as a shell sees it: 128 + the signal that ended the command
+	Code           int // exit code, or 128 + the signal number if a signal killed the command
 }
 
-// Run runs a command and waits for its end. An exit code other than 0 is not an error.
+// Run runs a command and waits for it to exit. An exit code other than 0 is not an error.
 func (n *Node) Run(ctx context.Context, args ...string) (Result, error) {
 	var stdout, stderr bytes.Buffer
 	p, err := n.Start(ctx, Command{Args: args, Stdout: &stdout, Stderr: &stderr})
@@ -59,7 +59,7 @@ func (n *Node) Output(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(r.Stdout), err
 }
 
-// Quote returns args as a line that a shell splits into args again.
+// Quote joins args into a shell command line, quoting each argument.
 func Quote(args ...string) string {
 	quoted := make([]string, len(args))
 	for i, a := range args {
@@ -109,8 +109,7 @@ func (n *Node) connect(ctx context.Context) (*ssh.Client, error) {
 	c, chans, reqs, err := ssh.NewClientConn(conn, n.SSH, &ssh.ClientConfig{
 		User: n.User,
 		Auth: []ssh.AuthMethod{ssh.PublicKeys(key)},
-		// These machines are created all the time, on a private network, so their keys
-		// are not known.
+		// The host keys are unknown because these are throwaway machines on a private network.
 		HostKeyCallback: ssh.InsecureIgnoreHostKey(),
 		Timeout:         n.cluster.Slow(20 * time.Second),
 	})

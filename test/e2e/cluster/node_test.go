@@ -15,6 +15,8 @@ import (
 
 // These need a machine; without one they are skipped.
 
+// testNode returns a context with a timeout, the cluster and its first node. All tests in this file
+// need a machine; see Require for what happens without one.
 func testNode(t *testing.T) (context.Context, *Cluster, *Node) {
 	t.Helper()
 	c := Require(t)
@@ -23,6 +25,8 @@ func testNode(t *testing.T) (context.Context, *Cluster, *Node) {
 	return ctx, c, c.Nodes[0]
 }
 
+// TestRun checks that Run returns a command's output and exit code, and that Output treats a
+// nonzero code as an error.
 func TestRun(t *testing.T) {
 	ctx, _, n := testNode(t)
 	for _, test := range []struct {
@@ -46,6 +50,8 @@ func TestRun(t *testing.T) {
 	}
 }
 
+// TestProcessGroupIsKilled checks that both Kill and canceling the context kill a process together
+// with its children.
 func TestProcessGroupIsKilled(t *testing.T) {
 	ctx, _, n := testNode(t)
 	for name, end := range map[string]func(*Process, context.CancelFunc) error{
@@ -69,14 +75,15 @@ func TestProcessGroupIsKilled(t *testing.T) {
 		if code, err := p.Wait(); code != 137 || err != nil {
 			t.Errorf("%s: ended with %d, %v, want 137", name, code, err)
 		}
-		// Orphaned, it is init's to reap, which takes a moment.
+		// The orphaned child is reaped by init, which takes a moment.
 		gone := "while [ -e /proc/" + strings.TrimSpace(child) + " ]; do sleep 0.1; done"
 		if _, err := n.Output(ctx, "sh", "-c", gone); err != nil {
-			t.Errorf("%s: the child lives: %v", name, err)
+			t.Errorf("%s: the child is still running: %v", name, err)
 		}
 	}
 }
 
+// TestSignal checks that Signal reaches the process: SIGTERM yields exit code 128 + 15.
 func TestSignal(t *testing.T) {
 	ctx, _, n := testNode(t)
 	p, err := n.Start(ctx, Command{Args: []string{"sleep", "1000"}})
@@ -91,6 +98,8 @@ func TestSignal(t *testing.T) {
 	}
 }
 
+// TestPushAndPull checks that a binary file keeps its mode on the node and is copied back
+// unchanged.
 func TestPushAndPull(t *testing.T) {
 	ctx, _, n := testNode(t)
 	local := filepath.Join(t.TempDir(), "f")
@@ -109,13 +118,15 @@ func TestPushAndPull(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(local + "2"); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("came back changed: %d bytes, %v", len(got), err)
+		t.Errorf("the pulled file differs from the pushed one: %d bytes, %v", len(got), err)
 	}
 	if _, err := n.ReadFile(ctx, "/no/such/file"); err == nil {
 		t.Error("missing file: no error")
 	}
 }
 
+// TestHTTP checks connections in both directions: to a server on the node, through its own address
+// and through loopback, and from the node to a listener on this machine.
 func TestHTTP(t *testing.T) {
 	ctx, c, n := testNode(t)
 	if _, err := n.Output(ctx, "sh", "-c", "mkdir -p /tmp/www && echo hello >/tmp/www/f"); err != nil {
@@ -150,6 +161,6 @@ func TestHTTP(t *testing.T) {
 	go func() { _ = http.Serve(l, http.NotFoundHandler()) }()
 	r, err := n.Run(ctx, "busybox", "wget", "-O-", "http://"+l.Addr().String())
 	if err != nil || !strings.Contains(r.Stderr, "404") {
-		t.Errorf("the node's request here: %+v, %v, want 404", r, err)
+		t.Errorf("request from the node to this machine: %+v, %v, want 404", r, err)
 	}
 }

@@ -17,9 +17,9 @@ import (
 // Command describes a process to start on a node.
 type Command struct {
 	Args []string
-	Env  []string // NAME=VALUE, on top of the node's own
+	Env  []string // NAME=VALUE, added to the node's environment
 	Dir  string   // empty for root's home
-	// Stdin, Stdout and Stderr may be nil. Two goroutines write to Stdout and Stderr.
+	// Stdin, Stdout and Stderr may be nil. Stdout and Stderr are written concurrently.
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 }
@@ -34,7 +34,8 @@ type Process struct {
 	err  error
 }
 
-// Start starts a command. If ctx ends before the command, its process group is killed.
+// Start starts a command on the node and returns once its process ID is known. If ctx is done
+// before the command exits, its process group is killed.
 func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 	client, err := n.client(ctx)
 	if err != nil {
@@ -42,7 +43,7 @@ func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 	}
 	started := make(chan struct{})
 	defer close(started)
-	stop := context.AfterFunc(ctx, func() { n.giveUp(client, started) })
+	stop := context.AfterFunc(ctx, func() { n.closeIfStuck(client, started) })
 	defer stop()
 	session, err := client.NewSession()
 	if ctx.Err() != nil {
@@ -67,7 +68,7 @@ func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 	case p.PID = <-pid.found:
 	case <-p.done:
 		select {
-		case p.PID = <-pid.found: // ended at once
+		case p.PID = <-pid.found: // the command started and has already exited
 		default:
 			return nil, fmt.Errorf("start %s on %s: no pid seen: code %d, %w", strings.Join(c.Args, " "), n.Name, p.code, p.err)
 		}
@@ -75,13 +76,14 @@ func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 		session.Close()
 		return nil, ctx.Err()
 	}
-	go p.killAfter(ctx, session)
+	go p.killOnCancel(ctx, session)
 	return p, nil
 }
 
-// giveUp closes the connection if a command has not started a while after its context
-// ended: the node is frozen, and only that ends the calls that wait for it.
-func (n *Node) giveUp(client *ssh.Client, started <-chan struct{}) {
+// closeIfStuck closes the SSH connection unless started is closed within a grace period. It runs
+// when the context of a Start call is done. SSH calls take no context, so closing the connection is
+// the only way to unblock them if the node is frozen.
+func (n *Node) closeIfStuck(client *ssh.Client, started <-chan struct{}) {
 	grace := time.NewTimer(n.cluster.Slow(10 * time.Second))
 	defer grace.Stop()
 	select {
@@ -92,7 +94,7 @@ func (n *Node) giveUp(client *ssh.Client, started <-chan struct{}) {
 }
 
 // line returns the command for the login shell. The shell prints its process ID, which
-// is also that of the process group, and then becomes the command.
+// is also that of the process group, and then execs the command.
 func (c Command) line() string {
 	var b strings.Builder
 	b.WriteString("echo $$; ")
@@ -111,7 +113,7 @@ func (c Command) line() string {
 func (p *Process) Done() <-chan struct{} { return p.done }
 
 // Wait waits until the process and all others that write to its output have ended. It
-// returns the exit code, as Result has it.
+// returns the exit code, as defined for Result.Code.
 func (p *Process) Wait() (int, error) {
 	<-p.done
 	return p.code, p.err
@@ -142,8 +144,8 @@ func (p *Process) Kill(ctx context.Context) error {
 	}
 }
 
-// killAfter kills the process when ctx ends.
-func (p *Process) killAfter(ctx context.Context, session *ssh.Session) {
+// killOnCancel kills the process group when ctx is done. If that fails, it closes the session.
+func (p *Process) killOnCancel(ctx context.Context, session *ssh.Session) {
 	select {
 	case <-p.done:
 		return
@@ -164,14 +166,15 @@ func exitCode(err error) (int, error) {
 	return 0, err
 }
 
-// pidLine parses the first line as the process ID and passes on the rest.
+// pidLine is the io.Writer for a command's stdout. It parses the first line, which is the process
+// ID (see Command.line), and forwards everything after it to rest.
 type pidLine struct {
 	found chan int // gets the pid once
 	rest  io.Writer
 
 	mu   sync.Mutex
-	head []byte
-	seen bool
+	head []byte // the part of the first line received so far
+	seen bool   // whether the first line has been parsed
 }
 
 func (l *pidLine) Write(b []byte) (int, error) {

@@ -6,12 +6,14 @@ import org.apache.mesos.*;
 import org.apache.mesos.Protos.*;
 
 /**
- * A framework that adds squares on an executor of its own, a JVM on an agent, which gets
- * a part of the numbers with each task. It prints the sum, or why a task failed.
+ * A framework for TestJavaExecutor that sums squares in a custom Java executor. Each task
+ * handles a part of the numbers. The scheduler prints the sum, or the reason why a task failed.
  *
- * Squares scheduler MASTER MEMORY COMMAND, where COMMAND starts the executor: a JVM with
- * the arguments "Squares executor", and "greedy" to have it fill its heap instead. The
- * executor has MEMORY MiB, its tasks included.
+ * Usage: Squares scheduler MASTER MEMORY COMMAND
+ *
+ * COMMAND must start a JVM with the arguments "Squares executor". With the additional argument
+ * "greedy", the executor allocates memory until it is killed. MEMORY is the total memory of the
+ * executor and its tasks, in MiB.
  */
 public class Squares implements Scheduler {
     static final int PARTS = 3, NUMBERS = 3000, TASK_MEMORY = 8;
@@ -102,7 +104,7 @@ public class Squares implements Scheduler {
         public void launchTask(ExecutorDriver driver, TaskInfo task) {
             send(driver, task, TaskState.TASK_RUNNING, "");
             while (greedy) {
-                kept.add(new byte[1 << 20]); // Java writes zeros to it
+                kept.add(new byte[1 << 20]); // the JVM zeroes the array, so its pages are really used
             }
             long sum = 0;
             for (long i = Long.parseLong(task.getData().toStringUtf8()); i < NUMBERS; i += PARTS) {

@@ -12,13 +12,13 @@ import (
 
 const qemu = "qemu-system-x86_64"
 
-// accel is a way for QEMU to run the guest, KVM or emulation, with the settings for it.
+// accel describes a QEMU accelerator: KVM, or software emulation (TCG).
 type accel struct {
-	Name   string
-	CPU    string
-	Kernel string  // arguments for the kernel's command line
-	Slow   float64 // how many times slower than real hardware
-	tried  bool    // chosen automatically, so it may turn out not to work
+	Name         string  // value of QEMU's -accel option
+	CPU          string  // value of QEMU's -cpu option
+	Kernel       string  // arguments for the kernel's command line
+	Slow         float64 // how many times slower than real hardware
+	autodetected bool    // chosen automatically, so it may turn out not to work
 }
 
 var (
@@ -28,7 +28,8 @@ var (
 	tcg = accel{Name: "tcg,thread=multi", CPU: "Nehalem", Kernel: "clocksource=tsc tsc=reliable", Slow: 5}
 )
 
-// findAccel returns KVM if it works here, unless MEZZO_VM_ACCEL names one.
+// findAccel returns the accelerator that MEZZO_VM_ACCEL names. If the variable is not set, it
+// returns KVM if that works on this host, and emulation otherwise.
 func (w *workplace) findAccel(ctx context.Context) (accel, error) {
 	switch name := os.Getenv("MEZZO_VM_ACCEL"); name {
 	case "kvm":
@@ -39,42 +40,44 @@ func (w *workplace) findAccel(ctx context.Context) (accel, error) {
 	default:
 		return accel{}, fmt.Errorf("MEZZO_VM_ACCEL=%q, want kvm or tcg", name)
 	}
-	if broken, err := w.broken(); err != nil || broken {
+	if broken, err := w.isKVMBroken(); err != nil || broken {
 		return tcg, err
 	}
 	if works, err := kvmWorks(ctx); err != nil {
 		return accel{}, err
 	} else if !works {
-		return tcg, w.markBroken()
+		return tcg, w.markKVMBroken()
 	}
 	a := kvm
-	a.tried = true
+	a.autodetected = true
 	return a, nil
 }
 
-// brokenMark is a file that says, until this machine restarts, that KVM can't run a
-// guest. Nested KVM may run a boot sector and still fail while a kernel boots ("KVM
-// internal error").
-func (w *workplace) brokenMark() string { return filepath.Join(w.cache, "kvm-broken") }
+// kvmBrokenFile returns the path of a marker file which records that KVM cannot run a guest. The
+// file contains the host's boot ID, so it is only valid until the next reboot. The probe in
+// kvmWorks is not sufficient by itself: nested KVM may run a boot sector and still fail while a
+// kernel boots ("KVM internal error").
+func (w *workplace) kvmBrokenFile() string { return filepath.Join(w.cache, "kvm-broken") }
 
-func (w *workplace) broken() (bool, error) {
-	mark, err := os.ReadFile(w.brokenMark())
+// isKVMBroken reports whether markKVMBroken was called since the host booted.
+func (w *workplace) isKVMBroken() (bool, error) {
+	mark, err := os.ReadFile(w.kvmBrokenFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	boot, err := os.ReadFile(bootID)
+	boot, err := os.ReadFile(bootIDFile)
 	return bytes.Equal(mark, boot), err
 }
 
-func (w *workplace) markBroken() error {
-	boot, err := os.ReadFile(bootID)
+func (w *workplace) markKVMBroken() error {
+	boot, err := os.ReadFile(bootIDFile)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(w.brokenMark(), boot, 0o644)
+	return os.WriteFile(w.kvmBrokenFile(), boot, 0o644)
 }
 
-const bootID = "/proc/sys/kernel/random/boot_id"
+const bootIDFile = "/proc/sys/kernel/random/boot_id"

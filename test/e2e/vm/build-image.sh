@@ -1,10 +1,10 @@
 #!/bin/bash
-# build-image.sh: builds the disk image, kernel and initrd of an e2e node and
-# prints the directory that holds them. Root; no virtual machine is started.
+# build-image.sh builds the disk image, kernel and initrd of an e2e node and prints the directory
+# that holds them. It needs root and does not start a virtual machine.
 #
-# The result is cached under ${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/vm (or
-# $MEZZO_VM_CACHE) by the hash of the scripts that make it; the two newest are
-# kept. A run that is interrupted leaves nothing that looks like a result.
+# The result is cached under ${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/vm (or $MEZZO_VM_CACHE), keyed
+# by the hash of the build scripts. The two most recently used images are kept. The directory is
+# renamed into place last, so an interrupted run leaves no partial image.
 set -euo pipefail
 
 suite=bookworm
@@ -16,6 +16,7 @@ image=$cache/image-$(cat "${sources[@]}" | sha256sum | cut -c1-12)
 
 step() { printf 'image: %3ds %s\n' "$SECONDS" "$*" >&2; }
 
+# finish marks the image as recently used, prunes old images and prints the image's directory.
 finish() {
 	touch "$image"
 	find "$cache" -maxdepth 1 -name 'image-*' -printf '%T@ %p\n' | sort -rn | tail -n +3 | cut -d' ' -f2- |
@@ -35,7 +36,7 @@ trap 'rm -rf --one-file-system "$work"' EXIT
 root=$work/root out=$work/out debs=$cache/debs
 mkdir -p "$out" "$debs"
 
-# The mirrors this machine's own apt uses, if they carry Debian.
+# Use the same Debian mirrors as this machine's apt, if it has any.
 uris() { grep -rhE '^(URIs:|deb )' /etc/apt/sources.list /etc/apt/sources.list.d 2>/dev/null | grep -oE 'https?://[^ ]+' || true; }
 mirror=$(uris | grep -E '/debian/?$' | head -n1 || true)
 security=$(uris | grep -E '/debian-security/?$' | head -n1 || true)
@@ -71,6 +72,8 @@ initrd=$work/initrd
 mkdir -p "$initrd"/{bin,dev,root,modules}
 cp "$root/bin/busybox" "$initrd/bin/"
 install -m755 "$here/guest/init.sh" "$initrd/init"
+# add_module copies a kernel module and its dependencies into the initrd, and lists them in
+# modules/order in the order in which guest/init.sh must load them.
 add_module() {
 	local file dep
 	grep -qsx "$1" "$initrd/modules/order" && return 0

@@ -1,6 +1,6 @@
 #!/bin/sh
-# host-deps.sh: installs on this machine (Debian or Ubuntu) what building and
-# running the e2e nodes needs. Does nothing, quickly, when all is there.
+# host-deps.sh installs the packages that this machine (Debian or Ubuntu) needs to build and run
+# the e2e nodes. It exits immediately if they are all installed.
 set -eu
 
 miss=

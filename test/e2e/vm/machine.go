@@ -14,14 +14,15 @@ import (
 	"time"
 )
 
-// size is the size of a guest.
+// size is the number of CPUs and the amount of memory of a guest.
 type size struct{ CPUs, MemoryMiB int }
 
 // defaultSize is the fastest on a host with two cores: a task can use its share of one
 // CPU while containerd works on the other.
 var defaultSize = size{CPUs: 2, MemoryMiB: 2048}
 
-// machine is one QEMU process and its directory.
+// machine describes one QEMU process and its files. It is either the guest that is booted to create
+// a template, or a node that is restored from the template.
 type machine struct {
 	name string // unique on this host
 	dir  string // directory with the sockets, pid file, console and, for a node, the disk
@@ -72,8 +73,8 @@ func escape(path string) string { return strings.ReplaceAll(path, ",", ",,") }
 
 func (m machine) path(name string) string { return filepath.Join(m.dir, name) }
 
-// launch starts QEMU in a network namespace, or in a new one if netns is empty. QEMU
-// continues after this program has ended.
+// launch starts QEMU in the network namespace netns, or in a new one if netns is empty. QEMU keeps
+// running after this program exits.
 func (m machine) launch(netns string) (*exec.Cmd, error) {
 	args := append([]string{"ip", "netns", "exec", netns, qemu}, m.args()...)
 	if netns == "" {
@@ -98,13 +99,13 @@ func (m machine) diagnose(err error) error {
 	if err == nil {
 		return nil
 	}
-	log, _ := os.ReadFile(m.path("log"))         // missing is as good as empty
+	log, _ := os.ReadFile(m.path("log"))         // a missing file is treated as empty
 	console, _ := os.ReadFile(m.path("console")) // likewise
 	return fmt.Errorf("%s: %w\n%s%s", m.name, err, log, console[max(0, len(console)-2000):])
 }
 
-// pid returns the process ID of the machine called name that runs in dir, or 0 if there
-// is none.
+// pid returns the process ID from the pid file in dir, or 0 if the named machine is not running. It
+// checks the process's command line because the ID in a stale file may have been reused.
 func pid(dir, name string) int {
 	b, err := os.ReadFile(filepath.Join(dir, "pid"))
 	if err != nil {
@@ -121,7 +122,7 @@ func pid(dir, name string) int {
 	return pid
 }
 
-// kill ends the machine called name that runs in dir, if there is one.
+// kill kills the named machine in dir, if it is running, and waits for it to exit.
 func kill(ctx context.Context, dir, name string) error {
 	p := pid(dir, name)
 	if p == 0 {
@@ -132,7 +133,7 @@ func kill(ctx context.Context, dir, name string) error {
 	}
 	return poll(ctx, 10*time.Second, func() error {
 		if pid(dir, name) != 0 {
-			return fmt.Errorf("%s (pid %d) does not end", name, p)
+			return fmt.Errorf("%s (pid %d) did not exit", name, p)
 		}
 		return nil
 	})

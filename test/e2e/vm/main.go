@@ -11,12 +11,12 @@
 //	template  a node, booted and saved  boot once         cached by the QEMU command line
 //	nodes     restored from it          every `up`        2 to 5 seconds
 //
-// A template has the RAM in a file, the state of the devices, and a disk overlay. Nodes
+// A template consists of a RAM file, the saved device state, and a disk overlay. Nodes
 // map the RAM copy-on-write, so that many nodes need little memory. A program on the
 // guest's second serial port gives each node its name, address, clock and randomness.
-// The nodes share a bridge in a network namespace. Each checkout has its own, so that
-// two checkouts don't disturb each other. In the checkout, only the cluster file is
-// written.
+// The nodes share a bridge in a network namespace. Each checkout has its own namespace, so
+// checkouts don't interfere with each other. The only file written inside the checkout is the
+// cluster file, which tells the tests how to reach the nodes (see test/e2e/cluster).
 package main
 
 import (
@@ -59,6 +59,7 @@ func main() {
 	}
 }
 
+// dispatch runs the subcommand that args[0] names.
 func dispatch(ctx context.Context, args []string) error {
 	if len(args) == 0 {
 		args = []string{"help"}
@@ -75,7 +76,7 @@ func dispatch(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet(name, flag.ExitOnError)
 	flags.Usage = func() { fmt.Fprint(os.Stderr, usage) }
 	size := defaultSize
-	sized := func() {
+	addSizeFlags := func() {
 		flags.IntVar(&size.CPUs, "cpus", size.CPUs, "")
 		flags.IntVar(&size.MemoryMiB, "memory", size.MemoryMiB, "")
 	}
@@ -88,7 +89,7 @@ func dispatch(ctx context.Context, args []string) error {
 		}
 		return err
 	case "template":
-		sized()
+		addSizeFlags()
 		_ = flags.Parse(args)
 		t, err := w.template(ctx, size)
 		if err == nil {
@@ -96,7 +97,7 @@ func dispatch(ctx context.Context, args []string) error {
 		}
 		return err
 	case "up":
-		sized()
+		addSizeFlags()
 		n := flags.Int("n", 1, "")
 		fresh := flags.Bool("fresh", false, "")
 		_ = flags.Parse(args)

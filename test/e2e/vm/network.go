@@ -9,7 +9,8 @@ import (
 
 func tapName(i int) string { return fmt.Sprintf("tap%d", i) }
 
-// makeNetwork makes the namespace, with a bridge that has a tap for each node.
+// makeNetwork creates the checkout's network namespace and, inside it, a bridge with one tap device
+// per node. The bridge has the address at which the nodes reach the host.
 func (w *workplace) makeNetwork(ctx context.Context, nodes int) error {
 	ns := w.netns()
 	if err := command(ctx, "ip", "netns", "add", ns); err != nil {
@@ -34,7 +35,7 @@ func (w *workplace) makeNetwork(ctx context.Context, nodes int) error {
 	return nil
 }
 
-// removeNetwork removes the namespace, if it is there, with all that is in it.
+// removeNetwork removes the network namespace and its devices, if it exists.
 func (w *workplace) removeNetwork(ctx context.Context) error {
 	if _, err := os.Stat(filepath.Join("/run/netns", w.netns())); err != nil {
 		return nil

@@ -26,7 +26,8 @@ func (w *workplace) netns() string                  { return "mezzo-" + w.id }
 func (w *workplace) nodeDir(node string) string     { return filepath.Join(w.state, node) }
 func (w *workplace) machineName(node string) string { return w.netns() + "-" + node }
 
-// up starts n nodes and writes the cluster file.
+// up restores n nodes from the template and writes the cluster file. If matching nodes are already
+// running, it reuses them unless fresh is set.
 func (w *workplace) up(ctx context.Context, n int, s size, fresh bool) error {
 	if n < 1 || n > maxNodes {
 		return fmt.Errorf("up: %d nodes, want 1 to %d", n, maxNodes)
@@ -69,7 +70,7 @@ func (w *workplace) cluster(n int, t template) *cluster.Cluster {
 	return c
 }
 
-// isUp reports whether exactly n nodes of the template run.
+// isUp reports whether exactly n nodes are running and were restored from t.
 func (w *workplace) isUp(n int, t template) bool {
 	from, err := os.ReadFile(filepath.Join(w.state, "template"))
 	nodes := w.nodes()
@@ -93,6 +94,7 @@ func (w *workplace) nodes() []string {
 	return dirs
 }
 
+// restoreAll creates the state directory and the network, and starts all nodes of c in parallel.
 func (w *workplace) restoreAll(ctx context.Context, c *cluster.Cluster, t template) error {
 	if err := os.MkdirAll(w.state, 0o700); err != nil {
 		return err
@@ -120,7 +122,7 @@ func (w *workplace) restoreAll(ctx context.Context, c *cluster.Cluster, t templa
 	return errors.Join(errs...)
 }
 
-// restore starts node number i and waits until it answers over SSH.
+// restore starts node i, counting from 1, and waits until its SSH port accepts connections.
 func (w *workplace) restore(ctx context.Context, c *cluster.Cluster, i int, t template) error {
 	node := nodeName(i)
 	dir := w.nodeDir(node)
@@ -138,7 +140,7 @@ func (w *workplace) restore(ctx context.Context, c *cluster.Cluster, i int, t te
 	if err != nil {
 		return err
 	}
-	go func() { _ = proc.Wait() }() // reaps it; how it ended is in its log
+	go func() { _ = proc.Wait() }() // reap QEMU; its errors are in its log
 	if err := w.resume(ctx, m, c, i, t); ctx.Err() != nil {
 		return ctx.Err()
 	} else if err != nil {
@@ -193,6 +195,7 @@ func (w *workplace) down(ctx context.Context) error {
 	return w.stop(ctx)
 }
 
+// stop implements down. The caller must hold the lock on the state directory.
 func (w *workplace) stop(ctx context.Context) error {
 	file := filepath.Join(w.root, cluster.File)
 	if c, err := cluster.LoadFile(file); err == nil && c.Netns == w.netns() {

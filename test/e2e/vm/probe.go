@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// bootSector ends QEMU with the exit code sectorDone as soon as the BIOS starts it:
+// bootSector is x86 code that makes QEMU exit with bootSectorExitCode as soon as the BIOS runs it:
 // mov al,0x20; mov dx,0x501; out dx,al; hlt; jmp to the hlt.
 var bootSector = []byte{0xb0, 0x20, 0xba, 0x01, 0x05, 0xee, 0xf4, 0xeb, 0xfd}
 
 const (
-	sectorDone = 0x20<<1 | 1 // the exit code into which QEMU's isa-debug-exit turns 0x20
-	floppySize = 1440 << 10
+	bootSectorExitCode = 0x20<<1 | 1 // QEMU's isa-debug-exit device turns the value v into exit code v<<1 | 1
+	floppySize         = 1440 << 10
 )
 
 // kvmWorks reports whether KVM can run a guest here. It isn't enough that /dev/kvm
@@ -34,7 +34,7 @@ func kvmWorks(ctx context.Context) (bool, error) {
 	return boot(ctx, "kvm") == nil, nil
 }
 
-// boot runs the boot sector and waits for its end.
+// boot runs bootSector in QEMU with the given accelerator and waits for QEMU to exit.
 func boot(ctx context.Context, accel string) error {
 	floppy, err := os.CreateTemp("", "mezzo-boot")
 	if err != nil {
@@ -44,14 +44,14 @@ func boot(ctx context.Context, accel string) error {
 	defer floppy.Close()
 	sector := make([]byte, floppySize)
 	copy(sector, bootSector)
-	sector[510], sector[511] = 0x55, 0xaa
+	sector[510], sector[511] = 0x55, 0xaa // boot signature
 	if _, err := floppy.Write(sector); err != nil {
 		return err
 	}
 	err = exec.CommandContext(ctx, qemu, "-accel", accel, "-machine", "pc", "-m", "16", "-nodefaults", "-display", "none",
 		"-drive", "if=floppy,format=raw,readonly=on,file="+escape(floppy.Name()), "-device", "isa-debug-exit,iobase=0x501,iosize=2").Run()
 	var exit *exec.ExitError
-	if errors.As(err, &exit) && exit.ExitCode() == sectorDone {
+	if errors.As(err, &exit) && exit.ExitCode() == bootSectorExitCode {
 		return nil
 	}
 	return errors.Join(err, errors.New("the boot sector did not run"))

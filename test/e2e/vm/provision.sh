@@ -1,9 +1,9 @@
 #!/bin/sh
-# provision.sh: makes a mezzo e2e node of a plain Debian bookworm.
+# provision.sh turns a plain Debian bookworm system into a mezzo e2e node.
 #
-# Three callers: Vagrant's shell provisioner (root in a running machine), the
-# image builder's hook (root in a chroot, nothing running), a person by hand.
-# Repeatable. Never installs mezzo: binaries are pushed for each run.
+# It is run as root by Vagrant (in a running machine), by build-image.sh (in a chroot without
+# running services), or by hand. It is idempotent. It does not install mezzo, because each test run
+# pushes its own binaries.
 set -eu
 export DEBIAN_FRONTEND=noninteractive
 
@@ -19,8 +19,8 @@ if [ -n "$miss" ]; then
 	apt-get install -y -qq --no-install-recommends $miss
 fi
 
-# mezzo speaks containerd's own API: without CRI it starts faster and asks for
-# no CNI configuration.
+# mezzo uses containerd's native API. With CRI disabled, containerd starts faster and needs no CNI
+# configuration.
 mkdir -p /etc/containerd
 cat >/etc/containerd/config.toml <<'EOF'
 version = 2
@@ -57,7 +57,7 @@ MaxSessions 200
 SetEnv PATH=/opt/mezzo/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 EOF
 
-# Nothing periodic wakes up in the middle of a resource test.
+# Disable periodic jobs, which would disturb tests that measure resource usage.
 for t in apt-daily apt-daily-upgrade man-db e2scrub_all fstrim dpkg-db-backup logrotate systemd-tmpfiles-clean; do
 	ln -sf /dev/null "/etc/systemd/system/$t.timer"
 	if running; then systemctl stop "$t.timer" 2>/dev/null || true; fi

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// qmp is a connection to QEMU's control socket.
+// qmp is a client for the QEMU Machine Protocol, the JSON protocol on QEMU's control socket. It is
+// used to save a template and to restore nodes from it.
 type qmp struct {
 	conn net.Conn
 	in   *json.Decoder
@@ -17,7 +18,7 @@ type qmp struct {
 
 type object map[string]any
 
-// dialQMP connects to a machine. It waits if the machine was just started.
+// dialQMP connects to the control socket of m and performs the QMP handshake.
 func dialQMP(ctx context.Context, m machine) (*qmp, error) {
 	conn, err := dialUnix(ctx, m.path("qmp"))
 	if err != nil {
@@ -36,6 +37,7 @@ func dialQMP(ctx context.Context, m machine) (*qmp, error) {
 	return q, nil
 }
 
+// dialUnix connects to a unix socket. It retries because QEMU may not have created the socket yet.
 func dialUnix(ctx context.Context, path string) (conn net.Conn, err error) {
 	err = poll(ctx, 20*time.Second, func() (err error) {
 		conn, err = new(net.Dialer).DialContext(ctx, "unix", path)
@@ -69,7 +71,7 @@ func (q *qmp) do(name string, args object, result any) error {
 		switch {
 		case reply.Error != nil:
 			return fmt.Errorf("qmp %s: %s", name, reply.Error.Desc)
-		case reply.Return == nil: // an event
+		case reply.Return == nil: // an asynchronous event; skip it
 		case result == nil:
 			return nil
 		default:
@@ -78,7 +80,9 @@ func (q *qmp) do(name string, args object, result any) error {
 	}
 }
 
-// migrate saves or restores the state of the devices. The RAM is in its own file.
+// migrate saves the device state to uri (command "migrate") or restores it from uri
+// ("migrate-incoming"), and waits for completion. The RAM is excluded because it is in its own
+// file.
 func (q *qmp) migrate(ctx context.Context, command, uri string) error {
 	ignoreRAM := []object{{"capability": "x-ignore-shared", "state": true}}
 	if err := q.do("migrate-set-capabilities", object{"capabilities": ignoreRAM}, nil); err != nil {
@@ -87,7 +91,7 @@ func (q *qmp) migrate(ctx context.Context, command, uri string) error {
 	if err := q.do(command, object{"uri": uri}, nil); err != nil {
 		return err
 	}
-	var failed error
+	var failed error // a permanent error, which must stop the polling
 	err := poll(ctx, time.Minute, func() error {
 		var s struct {
 			Status string

@@ -10,14 +10,15 @@ import (
 	"time"
 )
 
-// serial is a connection to the program on a guest's second serial port.
+// serial is a connection to guest/serial-agent.sh, which runs the shell commands that it reads from
+// the guest's second serial port. Unlike SSH, it works before the network is configured.
 type serial struct {
 	conn net.Conn
 	in   *bufio.Reader
 }
 
-// dialSerial connects to a machine until ctx ends. It waits if the machine was just
-// started.
+// dialSerial connects to the serial agent of m, retrying while QEMU starts. The connection is
+// closed when ctx is done.
 func dialSerial(ctx context.Context, m machine) (*serial, error) {
 	conn, err := dialUnix(ctx, m.path("serial"))
 	if err != nil {
@@ -35,7 +36,7 @@ func (s *serial) ready(timeout time.Duration) error {
 	return err
 }
 
-// run runs a line of shell on the guest. It must succeed.
+// run runs a shell command line on the guest. A nonzero exit code is an error.
 func (s *serial) run(line string, timeout time.Duration) error {
 	if _, err := io.WriteString(s.conn, line+"\n"); err != nil {
 		return fmt.Errorf("serial: %w", err)

@@ -15,7 +15,8 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// template is the saved state of a node that has booted.
+// template is a snapshot of a booted guest. Nodes are restored from it, which is much faster than
+// booting each of them.
 type template struct {
 	dir   string
 	image image
@@ -27,8 +28,8 @@ func (t template) disk() string  { return filepath.Join(t.dir, "disk.qcow2") }
 func (t template) ram() string   { return filepath.Join(t.dir, "ram") }
 func (t template) state() string { return filepath.Join(t.dir, "state") }
 
-// machine returns the machine that boots and is saved in dir. The template moves to its
-// own place when it is complete.
+// machine returns the machine that is booted to create t, with its files in dir. makeTemplate
+// renames dir to t.dir once the template is complete.
 func (t template) machine(dir string) machine {
 	return machine{
 		name: "mezzo-template", dir: dir, disk: filepath.Join(dir, "disk.qcow2"), ram: filepath.Join(dir, "ram"), tap: "tap0",
@@ -36,8 +37,8 @@ func (t template) machine(dir string) machine {
 	}
 }
 
-// warmUp runs in the template before it is saved, so that nodes need not do it: it
-// waits for containerd and runs a container.
+// warmUp lists the commands that run in the guest before it is saved, so that nodes are ready as
+// soon as they are restored. They wait for containerd and sshd and run a first container.
 var warmUp = []string{
 	"until ctr version >/dev/null 2>&1; do sleep 0.2; done",
 	"until systemctl -q is-active ssh; do sleep 0.2; done",
@@ -46,8 +47,8 @@ var warmUp = []string{
 	"sync; echo 1 >/proc/sys/vm/compact_memory",
 }
 
-// template returns the template. It creates the template, and its image, unless they
-// exist.
+// template returns the template for nodes of size s, creating it and its image if necessary. If KVM
+// was chosen automatically and the attempt fails, it falls back to emulation.
 func (w *workplace) template(ctx context.Context, s size) (template, error) {
 	img, err := w.image(ctx)
 	if err != nil {
@@ -58,16 +59,18 @@ func (w *workplace) template(ctx context.Context, s size) (template, error) {
 		return template{}, err
 	}
 	t, err := w.templateOn(ctx, img, s, a)
-	if err == nil || ctx.Err() != nil || !a.tried {
+	if err == nil || ctx.Err() != nil || !a.autodetected {
 		return t, err
 	}
-	w.log("template: kvm does not carry a whole machine here, emulating: %v", err)
-	if err := w.markBroken(); err != nil {
+	w.log("template: kvm failed, falling back to emulation: %v", err)
+	if err := w.markKVMBroken(); err != nil {
 		return template{}, err
 	}
 	return w.templateOn(ctx, img, s, tcg)
 }
 
+// templateOn returns the template for accelerator a, creating it if it is not cached. The cache key
+// is a hash of QEMU's version, its command line and warmUp.
 func (w *workplace) templateOn(ctx context.Context, img image, s size, a accel) (template, error) {
 	version, err := exec.CommandContext(ctx, qemu, "--version").Output()
 	if err != nil {
@@ -84,7 +87,7 @@ func (w *workplace) templateOn(ctx context.Context, img image, s size, a accel) 
 	defer unlock()
 	if _, err := os.Stat(t.dir); err == nil {
 		now := time.Now()
-		return t, os.Chtimes(t.dir, now, now)
+		return t, os.Chtimes(t.dir, now, now) // record the use for pruneTemplates
 	}
 	if err := w.makeTemplate(ctx, t); err != nil {
 		return template{}, err
@@ -96,7 +99,7 @@ func (w *workplace) makeTemplate(ctx context.Context, t template) error {
 	w.log("template: booting (%s, %d CPUs, %d MiB)", t.accel.Name, t.size.CPUs, t.size.MemoryMiB)
 	work := filepath.Join(w.cache, "template.new")
 	m := t.machine(work)
-	// Left by a run that was interrupted.
+	// Clean up after an earlier run that was interrupted.
 	if err := kill(ctx, work, m.name); err != nil {
 		return err
 	}
@@ -115,7 +118,7 @@ func (w *workplace) makeTemplate(ctx context.Context, t template) error {
 	}
 	err = w.bootAndSave(ctx, m)
 	_ = proc.Process.Kill() // saved or not, it is no longer needed
-	_ = proc.Wait()         // says only that it was killed
+	_ = proc.Wait()         // the exit status is irrelevant
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -126,6 +129,7 @@ func (w *workplace) makeTemplate(ctx context.Context, t template) error {
 	return os.Rename(work, t.dir)
 }
 
+// bootAndSave waits for m to boot, runs warmUp, saves the device state and shuts QEMU down.
 func (w *workplace) bootAndSave(ctx context.Context, m machine) error {
 	s, err := dialSerial(ctx, m)
 	if err != nil {
@@ -153,26 +157,27 @@ func (w *workplace) bootAndSave(ctx context.Context, m machine) error {
 	if err := q.migrate(ctx, "migrate", "exec:cat >"+cluster.Quote(m.path("state"))); err != nil {
 		return err
 	}
-	// This lets QEMU end properly, so that the disk is complete.
+	// A clean exit makes QEMU flush the disk image.
 	if err := q.do("quit", nil, nil); err != nil {
 		return err
 	}
 	return poll(ctx, 20*time.Second, func() error {
 		if pid(m.dir, m.name) != 0 {
-			return errors.New("does not quit")
+			return errors.New("QEMU did not exit")
 		}
 		return nil
 	})
 }
 
+// timeout scales a timeout for real hardware to the speed of a.
 func (a accel) timeout(d time.Duration) time.Duration { return time.Duration(float64(d) * a.Slow) }
 
-// overlay creates a disk that has only the differences from the one below.
-func overlay(ctx context.Context, path, below, format string) error {
-	return command(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", format, "-b", below, path)
+// overlay creates a copy-on-write disk at path on top of backing, a disk in the given format.
+func overlay(ctx context.Context, path, backing, format string) error {
+	return command(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", format, "-b", backing, path)
 }
 
-// pruneTemplates removes all templates of an image but the two that were used last.
+// pruneTemplates removes all but the two most recently used templates in an image's directory.
 func pruneTemplates(dir string) error {
 	templates, err := filepath.Glob(filepath.Join(dir, "template-*"))
 	if err != nil {

@@ -16,8 +16,11 @@ import (
 	"time"
 )
 
-// Only what needs no QEMU; the whole is tested by the tests that use the nodes.
+// The tests in this file boot no guest system. The end-to-end tests cover the rest of the command
+// by using the nodes that it creates.
 
+// TestPIDKnowsItsOwn checks that pid only returns a process whose command line contains the
+// machine's exact name. A shell with a -name argument stands in for QEMU.
 func TestPIDKnowsItsOwn(t *testing.T) {
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "echo; read _", "-name", "mezzo-1-n1")
@@ -32,7 +35,7 @@ func TestPIDKnowsItsOwn(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := stdout.Read(make([]byte, 1)); err != nil { // it has its command line by now
+	if _, err := stdout.Read(make([]byte, 1)); err != nil { // wait until the shell is running
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { stdin.Close(); _ = cmd.Wait() })
@@ -48,12 +51,12 @@ func TestPIDKnowsItsOwn(t *testing.T) {
 			t.Errorf("pid file %q: %d, want %d", content, got, want)
 		}
 		if got := pid(dir, "mezzo-1-n"); got != 0 {
-			t.Errorf("pid file %q, another's name: %d, want 0", content, got)
+			t.Errorf("pid file %q, another machine's name: %d, want 0", content, got)
 		}
 	}
 }
 
-// TestBootSector: what the probe of KVM runs does run.
+// TestBootSector checks that the boot sector with which kvmWorks probes KVM runs under emulation.
 func TestBootSector(t *testing.T) {
 	if _, err := exec.LookPath(qemu); err != nil {
 		t.Skip("QEMU is not installed")
@@ -63,6 +66,8 @@ func TestBootSector(t *testing.T) {
 	}
 }
 
+// TestRestoredMachineHasTheSameDevices checks that the QEMU command lines for saving and restoring
+// differ only in RAM sharing and -incoming.
 func TestRestoredMachineHasTheSameDevices(t *testing.T) {
 	m := machine{name: "m", dir: "/d,1", disk: "/d,1/disk", ram: "/ram", tap: "tap0", size: defaultSize, accel: tcg}
 	saved := m.args()
@@ -85,6 +90,8 @@ func TestRestoredMachineHasTheSameDevices(t *testing.T) {
 	}
 }
 
+// TestPruneTemplatesKeepsTheLastUsed checks that templates are pruned by modification time, not by
+// name.
 func TestPruneTemplatesKeepsTheLastUsed(t *testing.T) {
 	dir := t.TempDir()
 	base := time.Now()
@@ -110,6 +117,8 @@ func TestPruneTemplatesKeepsTheLastUsed(t *testing.T) {
 	}
 }
 
+// TestSerialRun checks serial.run against a fake guest with a successful command, a failing command
+// and a closed port.
 func TestSerialRun(t *testing.T) {
 	host, guest := net.Pipe()
 	defer host.Close()
@@ -126,13 +135,15 @@ func TestSerialRun(t *testing.T) {
 		t.Error(err)
 	}
 	if err := s.run("false", time.Minute); err == nil || !strings.Contains(err.Error(), "exit code 2: why") {
-		t.Errorf("a line that fails: %v", err)
+		t.Errorf("run of a failing command = %v, want its exit code and output", err)
 	}
 	if err := s.run("true", time.Minute); err == nil {
-		t.Error("the port is closed: no error")
+		t.Error("run succeeded on a closed port")
 	}
 }
 
+// TestPollGivesTheLastError checks that on a timeout poll returns both the error of the last
+// attempt and context.DeadlineExceeded.
 func TestPollGivesTheLastError(t *testing.T) {
 	want := errors.New("not yet")
 	err := poll(context.Background(), time.Millisecond, func() error { return want })

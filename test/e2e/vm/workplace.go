@@ -15,13 +15,14 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// workplace has the directories: the checkout and, outside it, the cache.
+// workplace holds the directories that this command works in: the checkout, and the cache outside
+// it. The subcommands are implemented as its methods.
 type workplace struct {
-	root  string // root directory of the checkout
-	cache string // directory of the images, which contain their templates
-	id    string // identifies the checkout in names of namespaces and machines
-	state string // directory with one subdirectory for each node of this checkout
-	start time.Time
+	root  string    // root directory of the checkout
+	cache string    // directory of the images, which contain their templates
+	id    string    // identifies the checkout in names of namespaces and machines
+	state string    // directory with one subdirectory for each node of this checkout
+	start time.Time // when this program started; log prints the elapsed time
 }
 
 func openWorkplace() (*workplace, error) {
@@ -39,7 +40,7 @@ func openWorkplace() (*workplace, error) {
 	}
 	id := fmt.Sprintf("%x", sha256.Sum256([]byte(root)))[:8]
 	w := &workplace{root: root, cache: cache, id: id, state: filepath.Join(cache, "run-"+id), start: time.Now()}
-	// The longest socket address the kernel takes has 107 bytes.
+	// The path of a unix socket is limited to 107 bytes.
 	if longest := filepath.Join(w.state, "n100", "serial"); len(longest) > 107 {
 		return nil, fmt.Errorf("path %s is too long for a socket; set MEZZO_VM_CACHE to a shorter one", longest)
 	}
@@ -51,7 +52,8 @@ func (w *workplace) log(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "vm: %6.1fs %s\n", time.Since(w.start).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// lock makes other runs of this program wait until unlock is called.
+// lock takes an exclusive file lock on path, waiting if another run of this program holds it. It
+// fails if the user is not root.
 func (w *workplace) lock(ctx context.Context, path string) (unlock func(), err error) {
 	if os.Geteuid() != 0 {
 		return nil, errors.New("needs root, for network namespaces and the image; without it use Vagrant")
@@ -63,11 +65,11 @@ func (w *workplace) lock(ctx context.Context, path string) (unlock func(), err e
 	if err != nil {
 		return nil, err
 	}
-	waits := false
+	logged := false
 	err = poll(ctx, time.Hour, func() error {
 		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if err != nil && !waits {
-			waits = true
+		if err != nil && !logged {
+			logged = true
 			w.log("waiting for another run")
 		}
 		return err
@@ -87,7 +89,7 @@ func (i image) kernel() string { return filepath.Join(i.dir, "vmlinuz") }
 func (i image) initrd() string { return filepath.Join(i.dir, "initrd") }
 func (i image) key() string    { return filepath.Join(i.dir, "key") }
 
-// image returns the image. It builds the image unless it exists.
+// image returns the guest image, building it if it is not cached.
 func (w *workplace) image(ctx context.Context) (image, error) {
 	cmd := exec.CommandContext(ctx, filepath.Join(w.root, "test/e2e/vm/build-image.sh"))
 	cmd.Env = append(os.Environ(), "MEZZO_VM_CACHE="+w.cache)
@@ -102,7 +104,7 @@ func (w *workplace) image(ctx context.Context) (image, error) {
 	return image{strings.TrimSpace(string(out))}, nil
 }
 
-// command runs a short command on the host. It must succeed.
+// command runs a command on the host. If it fails, the error includes its output.
 func command(ctx context.Context, name string, args ...string) error {
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {
