@@ -8,8 +8,8 @@ COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 LDFLAGS := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 export CGO_ENABLED := 0
 
-# The library that tests use. Tasks have a /tmp of their own, and this checkout may be
-# below the agent's, so that it lies elsewhere.
+# The libmesos.so that tests use. It is built outside the checkout because the checkout may be
+# under /tmp, and tasks cannot see the host's /tmp.
 LIBMESOS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/mezzo/test/libmesos.so
 
 # Packages whose tests need a VM with cgroup v2; the rest runs natively.
@@ -72,14 +72,14 @@ GOLANGCI := $(shell go env GOPATH)/bin/golangci-lint-$(GOLANGCI_VERSION)
 lint: vet $(GOLANGCI) ## run vet, and golangci-lint with the settings in .golangci.yml
 	$(GOLANGCI) run
 
-# Built from source, which takes two minutes once. Its name has the version, so that
-# another version elsewhere does no harm.
+# golangci-lint is built from source, which takes two minutes the first time. The file name
+# includes the version so that it does not conflict with another installed version.
 $(GOLANGCI):
 	d=$$(mktemp -d); GOBIN=$$d go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION); \
 	mkdir -p $(@D); mv $$d/golangci-lint $@; rmdir $$d
 
-# Packages that start goroutines or have locks: the others can't have a race. The commands
-# are left out, because what they do at the same time is in these packages.
+# The packages that `make race` tests: those that start goroutines or use locks. cli and cmd are
+# excluded because the concurrent code that they rely on is in these packages.
 CONCURRENT = $$(git grep -lE '^[[:space:]]*go [a-zA-Z]|\.Go\(|sync\.(RW)?Mutex' -- '*.go' ':!*_test.go' ':!*.pb.go' ':!test' ':!docs' ':!cli' ':!cmd' ':(exclude,glob)libmesos/*.go' | \
 	xargs -n1 dirname | sort -u | sed 's|^|./|')
 race: ## run the short tests of packages with goroutines or locks under the race detector (needs gcc)

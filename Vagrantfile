@@ -1,23 +1,26 @@
 # -*- mode: ruby -*-
-# The machines of the end-to-end tests for those who have KVM or VirtualBox:
+# Creates the machines for the end-to-end tests on a host with KVM or VirtualBox:
 #
 #   vagrant up && go test ./test/e2e/...
 #
-# Without either, `make vm` makes the same machines with QEMU alone. Both end in
-# .e2e/cluster.json, which is all that the tests read.
+# Without either, `make vm` creates the same machines with QEMU alone. Both methods write
+# .e2e/cluster.json, which tells the tests how to reach the machines.
 #
-# MEZZO_NODES  how many (1)     MEZZO_BOX  the box (debian/bookworm64)
-# MEZZO_NET    the first three numbers of their network (192.168.56)
+# Environment variables, with their defaults:
+#   MEZZO_NODES  number of machines (1)
+#   MEZZO_BOX    Vagrant box (debian/bookworm64)
+#   MEZZO_NET    first three octets of the machines' network (192.168.56)
 
 require "fileutils"
 require "json"
 
 NODES = Integer(ENV.fetch("MEZZO_NODES", "1"))
-NET = ENV.fetch("MEZZO_NET", "192.168.56") # VirtualBox allows this one by default
+NET = ENV.fetch("MEZZO_NET", "192.168.56") # VirtualBox allows this network by default
 OUT = File.join(__dir__, ".e2e")
 NAMES = (1..NODES).to_h { |i| ["n#{i}", "#{NET}.#{10 + i}"] }
 
-# The tests are root on the nodes, by the key that Vagrant made for each.
+# This script lets the tests log in as root with the key that Vagrant generated for the node, and
+# adds all nodes to /etc/hosts.
 ROOT = <<~SHELL
   install -d -m700 /root/.ssh
   install -m600 /home/vagrant/.ssh/authorized_keys /root/.ssh/authorized_keys
@@ -53,7 +56,7 @@ Vagrant.configure("2") do |config|
       node.vm.hostname = name
       node.vm.network :private_network, ip: ip, libvirt__network_name: "mezzo-e2e",
                                         libvirt__forward_mode: "none", libvirt__dhcp_enabled: false
-      # The kernel measures pressure only after a reboot.
+      # provision.sh enables pressure stall information (PSI), which requires a reboot.
       node.vm.provision "node", type: :shell, path: "test/e2e/vm/provision.sh", reboot: true
       node.vm.provision "root", type: :shell, inline: ROOT
     end

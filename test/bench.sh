@@ -2,11 +2,12 @@
 # bench.sh [NAME…] runs the named benchmarks, or all of them:
 #   allocator  allocation cycles, with the cluster sizes of Mesos's own benchmarks
 #   parts      the benchmarks of the other packages
-#   replog     the replicated log beside hashicorp/raft, dragonboat, etcd, ZooKeeper
-#   launch     the whole system beside ctr on the same containerd
+#   replog     the replicated log, compared with hashicorp/raft, dragonboat, etcd, ZooKeeper
+#   launch     the whole system, compared with ctr on the same containerd
 #   api        one master with many agents and readers (AGENTS=1000,10000,40000; ONLY=documents)
-#   scale      masters with 10,000 agents: launches, failovers, rest (ONLY=failover, AGENTS=1000, ROUNDS=10, CLOSED=1)
-#   security   launches, calls and /state with TLS, logins and rules, beside without
+#   scale      masters with 10,000 agents: launches, failovers, idle load ("rest")
+#              (ONLY=failover, AGENTS=1000, ROUNDS=10, CLOSED=1)
+#   security   launches, calls and /state with and without TLS, logins and ACLs
 #   agent      1, 10, 100, 500 containers at once (WAVES=…), recovery, updates, sweeps
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -26,7 +27,7 @@ for name in ${*:-allocator parts replog launch api scale security agent}; do
 	security) test/deps.sh native && go run ./test/bench -security -n 100 && go run ./test/bench/scale -agents "${AGENTS:-10000}" -only security ;;
 	agent) test/deps.sh native && go build -o bin/agentbench ./test/bench && bin/agentbench -waves "${WAVES:-1,10,100,500}" && bench 1s -bench Sample ./isolator/cgroups2 ;;
 	*)
-		echo "bench: $name is none of allocator, parts, replog, launch, api, scale, security, agent" >&2
+		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, api, scale, security, agent" >&2
 		exit 1
 		;;
 	esac

@@ -1,7 +1,8 @@
 #!/bin/sh
-# deps.sh GROUP… installs the Debian packages that a group needs, unless they are installed
-# already. Groups: native (tests and demo on this machine), gen (regenerate code), libmesos
-# (build it). The VM's are in test/e2e/vm/host-deps.sh.
+# deps.sh GROUP… installs the Debian packages that each group needs, unless they are already
+# installed. Groups: native (tests and demo on this machine), gen (code generation), libmesos
+# (building libmesos.so), bench (benchmarks). test/e2e/vm/host-deps.sh installs the packages for
+# running VMs.
 set -eu
 
 packages() {
@@ -10,13 +11,13 @@ packages() {
 		echo containerd runc busybox-static ca-certificates golang-github-mesos-mesos-go-dev
 		# A real ZooKeeper, which runs on Java, and its client for Python.
 		echo zookeeper default-jre-headless python3-kazoo
-		# Frameworks on clients from PyPI and Maven Central.
+		# For test frameworks that use client libraries from PyPI and Maven Central.
 		echo python3-pip python3-six python3-http-parser maven
 		command -v javac >/dev/null || echo default-jdk-headless
-		# MPI programs, and what builds one.
+		# For building and running MPI programs.
 		echo mpich libmpich-dev gcc libc6-dev
 		echo curl
-		# Any Node with npm will do; Debian's only where there is none.
+		# Any Node.js with npm will do, so install Debian's only if npm is missing.
 		command -v npm >/dev/null || echo nodejs npm
 		;;
 	libmesos)
@@ -44,10 +45,10 @@ sudo=""
 [ "$(id -u)" = 0 ] || sudo=sudo
 echo "installing$missing"
 export DEBIAN_FRONTEND=noninteractive
-# Another program may install something at this moment: wait for it.
+# Wait for the dpkg lock in case another program is installing packages.
 apt="$sudo apt-get -o DPkg::Lock::Timeout=600"
 $apt update -qq
-# Debian starts a system containerd on install where systemd runs; mezzo works
-# beside it.
+# On a systemd host, installing containerd also starts it as a system service. That does not
+# interfere with mezzo.
 # shellcheck disable=SC2086
 $apt install -y -qq --no-install-recommends $missing >/dev/null

@@ -1,8 +1,8 @@
 #!/bin/bash
-# Runs every fuzz test of the module, each for the time given: test/fuzz.sh 20s
+# Runs every fuzz test of the module, each for the given time: test/fuzz.sh 20s
 #
-# Go before 1.27 fails at random when the time is over, with a deadline but without an input
-# (go.dev/issue/75804): that alone is not a failure.
+# Before Go 1.27, a fuzz test sometimes fails with "context deadline exceeded" when its time is up
+# (go.dev/issue/75804). The script ignores that error unless a failing input is reported too.
 set -eu -o pipefail
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT

@@ -1,3 +1,3 @@
-// Package docker launches containers of the type DOCKER, described as present
-// frameworks do it, on a master and an agent on this machine.
+// Package docker tests containers of type DOCKER against a master and an agent on this machine. The
+// tests describe the containers in the same way as real frameworks do.
 package docker

@@ -1,9 +1,5 @@
 package docker
 
-// Goal: what living frameworks send launches, and does what docker would have done.
-// Method: their TaskInfos, in protobuf's text format, by a scheduler of our own; the
-// tasks look around and say what they see.
-
 import (
 	"context"
 	"fmt"
@@ -22,25 +18,28 @@ import (
 	"mezzo/test/native"
 )
 
-// framework launches one task after the other.
+// framework is a minimal scheduler that runs one task at a time.
 type framework struct {
 	t       *testing.T
 	cluster *native.Cluster
 	client  *scheduler.Client
 	offers  chan *v1.Offer
 	updates chan *v1.TaskStatus
-	name    string
-	n       int
-	stop    func() // declines its offers
+	name    string // prefix of the task IDs
+	n       int    // number of tasks so far
+	stop    func() // disconnects the framework, which releases its offers
 }
 
+// subscribe connects a framework with the given principal and the role "web" to c. The framework
+// runs until the test ends or its stop function is called.
 func subscribe(t *testing.T, c *native.Cluster, principal string) *framework {
 	t.Helper()
 	detector, err := election.NewDetector(c.Master, election.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &framework{t: t, cluster: c, name: strings.ReplaceAll(principal, " ", "-"), offers: make(chan *v1.Offer, 100), updates: make(chan *v1.TaskStatus, 100)}
+	f := &framework{t: t, cluster: c, name: strings.ReplaceAll(principal, " ", "-"),
+		offers: make(chan *v1.Offer, 100), updates: make(chan *v1.TaskStatus, 100)}
 	f.client, err = scheduler.New(scheduler.Config{Master: detector, Framework: &v1.FrameworkInfo{
 		User: proto.String("root"), Name: proto.String("docker " + principal), Principal: &principal,
 		Roles: []string{"web"}, Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()}},
@@ -52,7 +51,7 @@ func subscribe(t *testing.T, c *native.Cluster, principal string) *framework {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = f.client.Run(ctx, scheduler.Handler{ // it ends with ctx
+		_ = f.client.Run(ctx, scheduler.Handler{ // Run returns when ctx is canceled
 			Offers: func(_ context.Context, offers []*v1.Offer) error {
 				for _, o := range offers {
 					f.offers <- o
@@ -73,9 +72,10 @@ func subscribe(t *testing.T, c *native.Cluster, principal string) *framework {
 	return f
 }
 
-// run launches a task and returns its end and what it wrote. ready is called once it
-// runs; nil: nobody is.
-func (f *framework) run(container, script string, ready func(*v1.TaskStatus)) (*v1.TaskStatus, string) {
+// run launches a task that executes script, and returns its terminal status and its stdout.
+// container is a ContainerInfo in protobuf text format, in which IMAGE stands for the cluster's
+// busybox image. If onRunning is not nil, it is called with the TASK_RUNNING update.
+func (f *framework) run(container, script string, onRunning func(*v1.TaskStatus)) (*v1.TaskStatus, string) {
 	f.t.Helper()
 	info := &v1.TaskInfo{Command: &v1.CommandInfo{Shell: proto.Bool(true), Value: &script}, Container: &v1.ContainerInfo{}}
 	if err := prototext.Unmarshal([]byte(strings.ReplaceAll(container, "IMAGE", f.cluster.Image)), info.Container); err != nil {
@@ -84,16 +84,16 @@ func (f *framework) run(container, script string, ready func(*v1.TaskStatus)) (*
 	f.n++
 	id := fmt.Sprintf("%s-%d", f.name, f.n)
 	info.Name, info.TaskId = &id, &v1.TaskID{Value: &id}
-	after := time.After(2 * time.Minute)
+	timeout := time.After(2 * time.Minute)
 	for launched := false; ; {
 		select {
 		case o := <-f.offers:
-			given, ok := scheduler.Take(o, map[string]float64{"cpus": 0.1, "mem": 64, "disk": 64})
+			resources, ok := scheduler.Take(o, map[string]float64{"cpus": 0.1, "mem": 64, "disk": 64})
 			if launched || !ok {
-				_ = f.client.Decline(f.t.Context(), nil, o) // it may be gone already
+				_ = f.client.Decline(f.t.Context(), nil, o) // the offer may already have been rescinded
 				continue
 			}
-			info.AgentId, info.Resources = o.GetAgentId(), given
+			info.AgentId, info.Resources = o.GetAgentId(), resources
 			if err := f.client.Launch(f.t.Context(), o, info); err != nil {
 				f.t.Fatal(err)
 			}
@@ -102,21 +102,23 @@ func (f *framework) run(container, script string, ready func(*v1.TaskStatus)) (*
 			switch s.GetState() {
 			case v1.TaskState_TASK_STARTING:
 			case v1.TaskState_TASK_RUNNING:
-				if ready != nil {
-					ready(s)
+				if onRunning != nil {
+					onRunning(s)
 				}
 			default:
 				return s, f.output(id)
 			}
-		case <-after:
+		case <-timeout:
 			f.t.Fatal("the task did not end")
 		}
 	}
 }
 
+// output returns the stdout file from the task's sandbox, or "" if the file does not exist.
 func (f *framework) output(task string) string {
 	f.t.Helper()
-	found, err := filepath.Glob(filepath.Join(f.cluster.Dir, "w", "agent0", "slaves", "*", "frameworks", "*", "executors", task, "runs", "latest", "stdout"))
+	found, err := filepath.Glob(filepath.Join(f.cluster.Dir, "w", "agent0",
+		"slaves", "*", "frameworks", "*", "executors", task, "runs", "latest", "stdout"))
 	if err != nil || len(found) != 1 {
 		return ""
 	}
@@ -127,13 +129,18 @@ func (f *framework) output(task string) string {
 	return string(text)
 }
 
+// TestContainers checks that the ContainerInfos that real frameworks send have the same effect as
+// with Docker, and that unsupported ones are rejected with a helpful message. Each task prints what
+// it observes inside its container.
+//
+// The subtests must run in order because they share the named volume "opensearch".
 func TestContainers(t *testing.T) {
 	c := native.Start(t)
 	f := subscribe(t, c, "me")
 	for _, row := range []struct {
 		name, container, script string
 		state                   v1.TaskState
-		want                    string // in the output, or in the message if it did not finish
+		want                    string // substring of stdout, or of the status message if the task did not finish
 	}{
 		{"mesos-compose", `type: DOCKER
 			volumes { container_path: "/data" mode: RW source { type: DOCKER_VOLUME docker_volume { name: "opensearch" driver: "local" } } }
@@ -141,7 +148,7 @@ func TestContainers(t *testing.T) {
 				parameters { key: "volume-driver" value: "local" } parameters { key: "ulimit" value: "core=0:0" } parameters { key: "ulimit" value: "nofile=1024:1024" } }
 			network_infos { name: "default" } linux_info { }`,
 			"ulimit -c; ulimit -n; echo kept > /data/file", v1.TaskState_TASK_FINISHED, "0\n1024\n"},
-		{"the volume is there again", `type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data:ro" } }`,
+		{"named volume persists", `type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data:ro" } }`,
 			"cat /data/file; touch /data/x 2>/dev/null || echo read-only", v1.TaskState_TASK_FINISHED, "kept\nread-only\n"},
 		{"options", `type: DOCKER docker { image: "IMAGE"
 			parameters { key: "hostname" value: "web" } parameters { key: "add-host" value: "db:10.0.0.7" } parameters { key: "shm-size" value: "1m" }
@@ -150,23 +157,26 @@ func TestContainers(t *testing.T) {
 			"hostname; grep db /etc/hosts; df -k /dev/shm /scratch | awk 'NR>1 {print $2}'; echo $COLOR; pwd; touch /x 2>/dev/null || echo read-only",
 			v1.TaskState_TASK_FINISHED, "web\n10.0.0.7\tdb\n1024\n1024\nblue\n/bin\nread-only\n"},
 		{"no network", `type: DOCKER docker { image: "IMAGE" network: NONE }`, "ls /sys/class/net", v1.TaskState_TASK_FINISHED, "lo\n"},
-		{"Airflow's provider", `type: DOCKER docker { image: "IMAGE" network: HOST privileged: true }`, "true", v1.TaskState_TASK_ERROR, "--allow_privileged"},
-		{"an unknown option", `type: DOCKER docker { image: "IMAGE" parameters { key: "ulimits" value: "x" } }`, "true", v1.TaskState_TASK_ERROR, "did you mean ulimit?"},
-		{"a bridge", `type: DOCKER docker { image: "IMAGE" network: BRIDGE port_mappings { host_port: 31000 container_port: 80 } }`, "true", v1.TaskState_TASK_ERROR, "ask for the network HOST"},
+		{"Airflow's provider", `type: DOCKER docker { image: "IMAGE" network: HOST privileged: true }`,
+			"true", v1.TaskState_TASK_ERROR, "--allow_privileged"},
+		{"an unknown option", `type: DOCKER docker { image: "IMAGE" parameters { key: "ulimits" value: "x" } }`,
+			"true", v1.TaskState_TASK_ERROR, "did you mean ulimit?"},
+		{"a bridge", `type: DOCKER docker { image: "IMAGE" network: BRIDGE port_mappings { host_port: 31000 container_port: 80 } }`,
+			"true", v1.TaskState_TASK_ERROR, "ask for the network HOST"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			end, out := f.run(row.container, row.script, nil)
-			said := out
-			if end.GetState() != v1.TaskState_TASK_FINISHED {
-				said = end.GetMessage()
+			status, out := f.run(row.container, row.script, nil)
+			got := out
+			if status.GetState() != v1.TaskState_TASK_FINISHED {
+				got = status.GetMessage()
 			}
-			if end.GetState() != row.state || !strings.Contains(said, row.want) {
-				t.Errorf("%v, output %q; want %s, %q", end, out, row.state, row.want)
+			if status.GetState() != row.state || !strings.Contains(got, row.want) {
+				t.Errorf("%v, output %q; want %s, %q", status, out, row.state, row.want)
 			}
 		})
 	}
 	t.Run("stop signal", func(t *testing.T) {
-		end, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "stop-signal" value: "SIGUSR1" } }`,
+		status, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "stop-signal" value: "SIGUSR1" } }`,
 			"trap 'echo asked; exit 0' USR1; trap '' TERM; echo up; while :; do sleep 0.1; done", func(s *v1.TaskStatus) {
 				for f.output(s.GetTaskId().GetValue()) == "" {
 					if t.Context().Err() != nil {
@@ -178,7 +188,7 @@ func TestContainers(t *testing.T) {
 				}
 			})
 		if out != "up\nasked\n" {
-			t.Errorf("%v, output %q", end, out)
+			t.Errorf("%v, output %q", status, out)
 		}
 	})
 	t.Run("volumes", func(t *testing.T) {
@@ -191,42 +201,48 @@ func TestContainers(t *testing.T) {
 			return string(out)
 		}
 		rm := []string{"volumes", "rm", "", "opensearch", "--role=web", "--principal=me"}
-		f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`, "sleep 1000", func(s *v1.TaskStatus) {
-			rm[2] = s.GetAgentId().GetValue()
-			if list := command("volumes"); !strings.Contains(list, s.GetTaskId().GetValue()) {
-				t.Errorf("volumes:\n%s", list)
-			}
-			if out, err := c.Command(t.Context(), rm[0], rm[1:]...).CombinedOutput(); err == nil || !strings.Contains(string(out), "is used by "+s.GetTaskId().GetValue()) {
-				t.Errorf("remove what is used: %v, %s", err, out)
-			}
-			if err := f.client.Kill(t.Context(), s.GetTaskId(), s.GetAgentId(), nil); err != nil {
-				t.Error(err)
-			}
-		})
+		f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
+			"sleep 1000", func(s *v1.TaskStatus) {
+				rm[2] = s.GetAgentId().GetValue()
+				if list := command("volumes"); !strings.Contains(list, s.GetTaskId().GetValue()) {
+					t.Errorf("volumes:\n%s", list)
+				}
+				if out, err := c.Command(t.Context(), rm[0], rm[1:]...).CombinedOutput(); err == nil ||
+					!strings.Contains(string(out), "is used by "+s.GetTaskId().GetValue()) {
+					t.Errorf("removing a volume that is in use: %v, %s", err, out)
+				}
+				if err := f.client.Kill(t.Context(), s.GetTaskId(), s.GetAgentId(), nil); err != nil {
+					t.Error(err)
+				}
+			})
 		command(rm...)
 		if list := command("volumes"); strings.Contains(list, "opensearch") {
-			t.Errorf("after its removal:\n%s", list)
+			t.Errorf("the volume is still listed after its removal:\n%s", list)
 		}
-		if end, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`, "ls -A /data; echo end", nil); out != "end\n" {
-			t.Errorf("%v, output %q", end, out)
+		if status, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
+			"ls -A /data; echo end", nil); out != "end\n" {
+			t.Errorf("%v, output %q", status, out)
 		}
 	})
-	t.Run("another's volume", func(t *testing.T) {
+	t.Run("another principal's volume", func(t *testing.T) {
 		f.stop()
 		other := subscribe(t, c, "somebody else")
-		end, out := other.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`, "ls -A /data; echo end", nil)
+		status, out := other.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
+			"ls -A /data; echo end", nil)
 		if out != "end\n" {
-			t.Errorf("%v, output %q", end, out)
+			t.Errorf("%v, output %q", status, out)
 		}
-		// Nor by its path on the host.
+		// The volume must not be reachable through a host path either.
 		path := filepath.Join(c.Dir, "w", "agent0", "volumes", "named")
-		end, out = other.run(fmt.Sprintf(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "%s:/data" } }`, path), "ls -AR /data", nil)
-		if end.GetState() == v1.TaskState_TASK_FINISHED {
-			t.Errorf("%v, output %q", end, out)
+		status, out = other.run(fmt.Sprintf(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "%s:/data" } }`, path),
+			"ls -AR /data", nil)
+		if status.GetState() == v1.TaskState_TASK_FINISHED {
+			t.Errorf("%v, output %q", status, out)
 		}
-		end, out = other.run(fmt.Sprintf(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "%s:/data" } }`, filepath.Dir(path)), "ls -A /data/named; echo end", nil)
+		status, out = other.run(fmt.Sprintf(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "%s:/data" } }`,
+			filepath.Dir(path)), "ls -A /data/named; echo end", nil)
 		if out != "end\n" {
-			t.Errorf("%v, output %q", end, out)
+			t.Errorf("%v, output %q", status, out)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-// Package native runs the built binary on this machine, with real containerd and
-// without resource limits (--isolation=none). It is for tests that need no cgroups v2:
-// clients, the command line, crashes.
+// Package native lets tests run the built binary directly on this machine instead of in a VM, with
+// a real containerd but without resource limits (--isolation=none). It serves tests that do not
+// need cgroups v2, such as those of clients, the command line and crash recovery.
 package native

@@ -12,8 +12,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// jvmPatience bounds one run of Maven or javac. The first run downloads packages.
-const jvmPatience = 10 * time.Minute
+// toolTimeout bounds one run of Maven, javac or pip. The first run downloads packages.
+const toolTimeout = 10 * time.Minute
 
 // Libmesos returns the path of the libmesos.so under test, from MEZZO_LIBMESOS.
 func Libmesos(tb testing.TB) string {
@@ -25,8 +25,8 @@ func Libmesos(tb testing.TB) string {
 	return lib
 }
 
-// Jars downloads artifacts of Maven Central, each "group:artifact:version", and returns
-// a class path with them.
+// Jars downloads artifacts, each given as "group:artifact:version", from Maven Central and returns
+// a class path that contains them and their dependencies.
 func Jars(tb testing.TB, artifacts ...string) string {
 	tb.Helper()
 	testenv.NotShort(tb, "runs Maven")
@@ -64,9 +64,10 @@ func Compile(tb testing.TB, classpath string, files ...string) string {
 	return dir
 }
 
+// runTool runs a build tool and fails the test if the tool fails or exceeds toolTimeout.
 func runTool(tb testing.TB, name string, args ...string) {
 	tb.Helper()
-	ctx, cancel := context.WithTimeout(tb.Context(), jvmPatience)
+	ctx, cancel := context.WithTimeout(tb.Context(), toolTimeout)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, name, args...).CombinedOutput(); err != nil {
 		tb.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)

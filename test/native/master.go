@@ -12,14 +12,16 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// Master is a running `mezzo master` that is closed, and has no agents.
+// Master is a running `mezzo master` without agents. It is closed, which means that it requires
+// authentication (see docs/glossary.md).
 type Master struct {
 	Addr      string // host:port
 	Authority string // path of the certificate of the cluster's authority
 }
 
-// StartMaster starts a master on a free port of ip, and waits until it leads. logins are the elements of
-// its list of credentials, in JSON. The master ends with the test.
+// StartMaster starts a master on a free port of ip and waits until it is the leader. logins holds
+// the entries of its credentials file as comma-separated JSON objects. The master is stopped when
+// the test ends.
 func StartMaster(tb testing.TB, ip, logins string, args ...string) *Master {
 	tb.Helper()
 	bin, dir, port := Binary(tb), tb.TempDir(), strconv.Itoa(freePort(tb))
@@ -32,7 +34,7 @@ func StartMaster(tb testing.TB, ip, logins string, args ...string) *Master {
 	if err := cmd.Start(); err != nil {
 		tb.Fatal(err)
 	}
-	tb.Cleanup(func() { _ = cmd.Wait() }) // its error is that the test has ended
+	tb.Cleanup(func() { _ = cmd.Wait() }) // Wait reports the cancellation of the test's context
 	m := &Master{Addr: net.JoinHostPort(ip, port), Authority: filepath.Join(dir, "identity", "authority.crt")}
 	testenv.Until(tb, "the master leads", func() bool { return exec.Command(bin, "agents", "--master="+m.Addr).Run() == nil })
 	return m

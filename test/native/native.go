@@ -21,8 +21,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// Tasks on the host's files have their own /tmp. So the directories that tests share
-// with them must be elsewhere.
+// init moves temporary directories out of /tmp so that tests can share them with tasks. Even a task
+// that uses the host's file system has a private /tmp.
 func init() {
 	if os.Getenv("TMPDIR") == "" {
 		os.Setenv("TMPDIR", "/var/tmp")
@@ -38,10 +38,10 @@ type Cluster struct {
 
 	bin string
 	cmd *exec.Cmd
-	log string
+	log string // path of the file that receives stdout and stderr
 }
 
-// Cache returns a directory that later runs of the tests can use too, for downloads.
+// Cache returns a directory for downloads that persists across test runs.
 func Cache(tb testing.TB) string {
 	tb.Helper()
 	base, err := os.UserCacheDir()
@@ -108,7 +108,7 @@ func Start(tb testing.TB, args ...string) *Cluster {
 	return c
 }
 
-// JoinToken returns the token with which a further agent joins the cluster.
+// JoinToken returns the token with which an additional agent joins the cluster.
 func (c *Cluster) JoinToken(tb testing.TB) string {
 	tb.Helper()
 	out, err := exec.Command(c.bin, "token", "agent", "--work_dir="+filepath.Join(c.Dir, "w", "master")).CombinedOutput()
@@ -119,10 +119,11 @@ func (c *Cluster) JoinToken(tb testing.TB) string {
 	return token
 }
 
-// PID returns the ID of the process that has the master and the agents.
+// PID returns the ID of the process that runs the master and the agents.
 func (c *Cluster) PID() int { return c.cmd.Process.Pid }
 
-// Wreckage returns the first trace of a crash in a log, such as a panic, or "".
+// Wreckage searches a log for signs of a crash, such as a panic or a data race report. It returns
+// an excerpt around the match, or "" if there is none.
 func Wreckage(log []byte) string {
 	for _, sign := range []string{"panic", "fatal error:", "DATA RACE", "\ngoroutine "} {
 		if i := bytes.Index(log, []byte(sign)); i >= 0 {
@@ -132,6 +133,8 @@ func Wreckage(log []byte) string {
 	return ""
 }
 
+// stop terminates the cluster and removes its directory. It fails the test if the process does not
+// exit cleanly or its log shows a crash. exited delivers the result of cmd.Wait.
 func (c *Cluster) stop(tb testing.TB, exited chan error) {
 	_ = c.cmd.Process.Signal(syscall.SIGTERM)
 	select {
@@ -148,14 +151,14 @@ func (c *Cluster) stop(tb testing.TB, exited chan error) {
 	if err != nil {
 		tb.Error(err)
 	}
-	if wrong := Wreckage(log); wrong != "" {
-		tb.Errorf("log of mezzo local has %s", wrong)
+	if crash := Wreckage(log); crash != "" {
+		tb.Errorf("log of mezzo local shows a crash: %s", crash)
 	}
 	if tb.Failed() {
 		tb.Logf("log of mezzo local:\n%s", tail(log, 16<<10))
 	}
 	if err := os.RemoveAll(c.Dir); err != nil {
-		tb.Errorf("something is left of the cluster: %v", err)
+		tb.Errorf("removing the cluster's directory: %v", err)
 	}
 }
 
@@ -182,7 +185,7 @@ func (c *Cluster) await(tb testing.TB, exited chan error) {
 		}
 		select {
 		case err := <-exited:
-			exited <- err
+			exited <- err // put it back for stop
 			tb.Fatalf("mezzo local ended before its agent was active: %v", err)
 		case <-ctx.Done():
 			tb.Fatal("no agent became active in time")
@@ -191,8 +194,8 @@ func (c *Cluster) await(tb testing.TB, exited chan error) {
 	}
 }
 
-// Get requests a JSON document and decodes it into into.
-func (c *Cluster) Get(ctx context.Context, url string, into any) error {
+// Get fetches the JSON document at url and decodes it into v.
+func (c *Cluster) Get(ctx context.Context, url string, v any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
@@ -209,7 +212,7 @@ func (c *Cluster) Get(ctx context.Context, url string, into any) error {
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("GET %s: %s: %s", url, resp.Status, body)
 	}
-	return json.Unmarshal(body, into)
+	return json.Unmarshal(body, v)
 }
 
 // Command returns the command `mezzo VERB args…` for this cluster.

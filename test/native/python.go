@@ -7,13 +7,13 @@ import (
 	"testing"
 )
 
-// Python is the interpreter of Debian, which has the package python3-http-parser. The
-// one on PyPI does not build with Python 3.11 or later.
+// Python is the path of Debian's interpreter. Tests use it because they need Debian's
+// python3-http-parser: the http-parser package on PyPI does not build with Python 3.11 or later.
 const Python = "/usr/bin/python3"
 
-// PythonPackages downloads packages of PyPI, each "name==version", and returns a
-// directory for PYTHONPATH. The caller also names their dependencies, unless Debian has
-// them.
+// PythonPackages installs packages, each given as "name==version", from PyPI and returns a cached
+// directory for PYTHONPATH. Dependencies are not resolved, so the caller must list those that
+// Debian does not provide.
 func PythonPackages(tb testing.TB, packages ...string) string {
 	tb.Helper()
 	dir := filepath.Join(Cache(tb), strings.Join(packages, "-"))
@@ -21,13 +21,13 @@ func PythonPackages(tb testing.TB, packages ...string) string {
 		return dir
 	}
 	PyPI(tb)
-	part, err := os.MkdirTemp(filepath.Dir(dir), "packages") // a run that is interrupted leaves nothing at dir
+	tmp, err := os.MkdirTemp(filepath.Dir(dir), "packages") // renamed when complete, so dir is never partial
 	if err != nil {
 		tb.Fatal(err)
 	}
-	defer os.RemoveAll(part)
-	runTool(tb, Python, append([]string{"-m", "pip", "install", "--quiet", "--no-deps", "--target=" + part}, packages...)...)
-	if err := os.Rename(part, dir); err != nil {
+	defer os.RemoveAll(tmp)
+	runTool(tb, Python, append([]string{"-m", "pip", "install", "--quiet", "--no-deps", "--target=" + tmp}, packages...)...)
+	if err := os.Rename(tmp, dir); err != nil {
 		tb.Fatal(err)
 	}
 	return dir

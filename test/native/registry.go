@@ -11,16 +11,17 @@ import (
 // test/skips.txt allows that skip.
 func PyPI(tb testing.TB) {
 	tb.Helper()
-	reachable(tb, "PyPI", "https://pypi.org/simple/pymesos/")
+	skipIfUnreachable(tb, "PyPI", "https://pypi.org/simple/pymesos/")
 }
 
 // MavenCentral skips the test if this machine can't reach the package registry of Java.
 func MavenCentral(tb testing.TB) {
 	tb.Helper()
-	reachable(tb, "Maven Central", "https://repo.maven.apache.org/maven2/org/apache/mesos/mesos/1.11.0/mesos-1.11.0.pom")
+	skipIfUnreachable(tb, "Maven Central", "https://repo.maven.apache.org/maven2/org/apache/mesos/mesos/1.11.0/mesos-1.11.0.pom")
 }
 
-func reachable(tb testing.TB, name, url string) {
+// skipIfUnreachable skips the test if url does not respond. Any HTTP status counts as a response.
+func skipIfUnreachable(tb testing.TB, name, url string) {
 	tb.Helper()
 	ctx, cancel := context.WithTimeout(tb.Context(), 30*time.Second)
 	defer cancel()
