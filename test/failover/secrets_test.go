@@ -73,7 +73,7 @@ func TestSecrets(t *testing.T) {
 		out, err := root.run("", "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
-	const printHashes = `cat $MESOS_SANDBOX/secrets/db | sha256sum; cat /etc/db | sha256sum; printf %s "$TOKEN" | sha256sum; stat -c %a-%u /etc/db`
+	const script = `cat $MESOS_SANDBOX/secrets/db | sha256sum; cat /etc/db | sha256sum; printf %s "$TOKEN" | sha256sum; stat -c %a-%u /etc/db`
 	image, err := imagetest.Build(imagetest.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +89,7 @@ func TestSecrets(t *testing.T) {
 		"--user=1234", "--secret=db", "--secret=db:/etc/db", "--secret=api-token=TOKEN"}
 	want := fmt.Sprintf("%s  -\n%[1]s  -\n%s  -\n400-1234\n", hash(fileSecret), hash(envSecret))
 	launchSite := append([]string{"run", "--detach", "--name=site"}, options...)
-	mezzo("", append(launchSite, "--", "sh", "-c", "while sleep 0.1; do "+printHashes+"; done")...)
+	mezzo("", append(launchSite, "--", "sh", "-c", "while sleep 0.1; do "+script+"; done")...)
 	// awaitHashes waits until the task prints the expected hashes once more.
 	awaitHashes := func(when string) {
 		t.Helper()
@@ -112,7 +112,7 @@ func TestSecrets(t *testing.T) {
 	m.procs[leader].start()
 	getFromLeader(t, addrs, "/state")
 	testenv.Until(t, "a new task has the secrets", func() bool {
-		out, err := root.run("", append(append([]string{"run", "-q", "--name=again"}, options...), "--", "sh", "-c", printHashes)...)
+		out, err := root.run("", append(append([]string{"run", "-q", "--name=again"}, options...), "--", "sh", "-c", script)...)
 		return err == nil && out == want
 	})
 	awaitHashes("after the agent and the leader died")

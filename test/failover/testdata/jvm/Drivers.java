@@ -69,9 +69,7 @@ public class Drivers {
         static ExecutorInfo executor() {
             String java = System.getProperty("java.home") + "/bin/java -Xmx64m -cp " + System.getProperty("java.class.path");
             return ExecutorInfo.newBuilder().setExecutorId(ExecutorID.newBuilder().setValue("waiting"))
-                // The agent sets
-                // MESOS_NATIVE_JAVA_LIBRARY for the
-                // executor.
+                // The agent sets MESOS_NATIVE_JAVA_LIBRARY for the executor.
                 .setCommand(CommandInfo.newBuilder().setValue("exec " + java + " Drivers executor"))
                 .addResources(resource("cpus", 0.1)).addResources(resource("mem", 256)).build();
         }
@@ -87,10 +85,9 @@ public class Drivers {
                 return; // the answer to a reconciliation
             }
             System.out.println(id + " " + status.getState() + " " + status.getMessage());
-            // States numbered above TASK_FINISHED count as
-            // failures, except 6 (TASK_STAGING).
+            // States numbered above TASK_FINISHED count as failures, except 6 (TASK_STAGING).
             if (before == TaskState.TASK_FINISHED
-            	|| status.getState().getNumber() > TaskState.TASK_FINISHED.getNumber() && status.getState().getNumber() != 6) {
+                || status.getState().getNumber() > TaskState.TASK_FINISHED.getNumber() && status.getState().getNumber() != 6) {
                 failed = id + " " + before + " " + status.getState();
                 driver.abort();
             }
