@@ -1,7 +1,7 @@
 #!/bin/sh
-# Writes the Go code of every .proto file below this folder, the same bytes on
-# every machine: protoc must be the version below (its number is in the output),
-# the plugins are go.mod's tools.
+# Generates the Go code for every .proto file below this directory. To keep the output
+# reproducible, protoc is pinned to the version below (which appears in the generated
+# files), and the plugins are pinned as tools in go.mod.
 set -eu
 cd "$(dirname "$0")"
 

@@ -1,10 +1,10 @@
-// Package bounds has the limits on what frameworks, tasks and executors send, and checks them.
-// Masters and agents apply the same limits.
+// Package bounds defines and checks the size limits on messages from frameworks, tasks and
+// executors. Masters and agents apply the same limits.
 //
-// A limit counts the bytes of the protobuf encoding, and the elements: an empty message takes two
-// bytes on the wire, but a hundred in memory. Messages within the limits fit into one gRPC message
-// between agent and master (link.MaxMessageBytes). Lists that grow with the number of tasks are
-// sent in several messages.
+// A limit covers both the size of the protobuf encoding and the number of elements (see Elements),
+// because an empty message takes two bytes on the wire but about a hundred in memory. A message
+// within the limits fits into one gRPC message between agent and master (link.MaxMessageBytes).
+// Lists that grow with the number of tasks are split over several messages.
 package bounds
 
 import (
@@ -24,14 +24,14 @@ const (
 
 // Limit is the limit for one kind of message.
 type Limit struct {
-	What     string // the kind, for errors and docs/compat.md
-	Bytes    int    // the largest encoding
-	Elements int    // most messages, strings and byte strings in it; 0: not counted
-	Room     string // what real programs send, for docs/compat.md
-	Answer   string // what the sender gets if it exceeds the limit, for docs/compat.md
+	What     string // names the kind of message, for errors and docs/compat.md
+	Bytes    int    // maximum size of the protobuf encoding
+	Elements int    // maximum number of nested messages, strings and byte strings; 0 means not counted
+	Room     string // why the limit suffices for real programs, for docs/compat.md
+	Answer   string // the response to a sender that exceeds the limit, for docs/compat.md
 }
 
-// The limits.
+// The limits. OnAgent, InCluster and Pending apply to many messages together (see CheckSum).
 var (
 	Call = Limit{
 		"a call to a master, or of an executor", 64 * MiB, 1_500_000,
@@ -106,21 +106,21 @@ func (l Limit) Check(m proto.Message) error { return l.check(proto.Size(m), m) }
 // CheckData is Check for a byte string.
 func (l Limit) CheckData(data []byte) error { return l.CheckSize(len(data)) }
 
-// CheckSum returns an error if several things together exceed the limit, such as all tasks of a
-// framework. size is the sum of their sizes. Elements limits their number.
+// CheckSum returns an error if a collection, such as all tasks of a framework, exceeds the limit.
+// count is the number of items and is compared with l.Elements. size is their total size in bytes.
 //
 // Errors: errs.Exhausted.
-func (l Limit) CheckSum(things, size int) error {
+func (l Limit) CheckSum(count, size int) error {
 	switch {
-	case things > l.Elements:
-		return fmt.Errorf("%s: %d are more than the %d allowed: %w", l.What, things, l.Elements, errs.Exhausted)
+	case count > l.Elements:
+		return fmt.Errorf("%s: %d are more than the %d allowed: %w", l.What, count, l.Elements, errs.Exhausted)
 	case size > l.Bytes:
 		return fmt.Errorf("%s: %d bytes are more than the %d allowed: %w", l.What, size, l.Bytes, errs.Exhausted)
 	}
 	return nil
 }
 
-// CheckSize is Check for something whose size is known.
+// CheckSize returns an error if size exceeds l.Bytes.
 func (l Limit) CheckSize(size int) error {
 	if size > l.Bytes {
 		return fmt.Errorf("%s: %d bytes are more than the %d allowed: %w", l.What, size, l.Bytes, errs.Invalid)
@@ -128,12 +128,13 @@ func (l Limit) CheckSize(size int) error {
 	return nil
 }
 
-// check is Check for a message of which only size bytes count for this limit.
+// check is like Check, but takes the size as an argument so that the caller can subtract fields that
+// have a limit of their own.
 func (l Limit) check(size int, m proto.Message) error {
 	if err := l.CheckSize(size); err != nil {
 		return err
 	}
-	// An element takes two bytes at least: a small message need not be counted.
+	// Each element takes at least two bytes, so counting is unnecessary for a small message.
 	if l.Elements > 0 && size > 2*l.Elements && Elements(m, l.Elements) > l.Elements {
 		return fmt.Errorf("%s: more than the %d messages and strings allowed in it: %w", l.What, l.Elements, errs.Invalid)
 	}

@@ -1,8 +1,5 @@
 package bounds
 
-// Goal: what is larger than a limit is refused with its name, whatever it is made of;
-// what is shortened fits, and keeps what masters and frameworks decide by.
-
 import (
 	"errors"
 	"strings"
@@ -15,7 +12,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-func long(n int) *string { return proto.String(strings.Repeat("x", n)) }
+func longString(n int) *string { return proto.String(strings.Repeat("x", n)) }
 
 func emptyLabels(n int) *v1.Labels {
 	l := &v1.Labels{}
@@ -25,16 +22,18 @@ func emptyLabels(n int) *v1.Labels {
 	return l
 }
 
+// TestCheckTask checks that large but realistic tasks are accepted, and that an oversized task is
+// rejected with an error that names the exceeded limit.
 func TestCheckTask(t *testing.T) {
 	label := func(n int) *v1.Labels {
-		return &v1.Labels{Labels: []*v1.Label{{Key: proto.String("k"), Value: long(n)}}}
+		return &v1.Labels{Labels: []*v1.Label{{Key: proto.String("k"), Value: longString(n)}}}
 	}
 	for _, c := range []struct {
 		name, want string
 		task       *v1.TaskInfo
 	}{
 		{"Spark's data", "", &v1.TaskInfo{Data: make([]byte, 10*MiB)}},
-		{"long command line", "", &v1.TaskInfo{Command: &v1.CommandInfo{Value: long(512 * KiB)}}},
+		{"long command line", "", &v1.TaskInfo{Command: &v1.CommandInfo{Value: longString(512 * KiB)}}},
 		{"many variables", "", &v1.TaskInfo{Labels: emptyLabels(5_000)}},
 		{"label", "TaskInfo without data and executor", &v1.TaskInfo{Labels: label(9_000_000)}},
 		{"empty labels", "more than the 50000 messages", &v1.TaskInfo{Labels: emptyLabels(400_000)}},
@@ -48,37 +47,40 @@ func TestCheckTask(t *testing.T) {
 	}
 }
 
+// TestShortTask checks that a shortened task fits the limit and keeps its ID, resources, final state
+// and exit code, and that the original is not modified.
 func TestShortTask(t *testing.T) {
 	states := []*v1.TaskStatus{
-		{State: v1.TaskState_TASK_RUNNING.Enum(), Message: long(MiB)},
-		{State: v1.TaskState_TASK_FINISHED.Enum(), Message: long(MiB), Labels: labels.WithExitCode(3)},
+		{State: v1.TaskState_TASK_RUNNING.Enum(), Message: longString(MiB)},
+		{State: v1.TaskState_TASK_FINISHED.Enum(), Message: longString(MiB), Labels: labels.WithExitCode(3)},
 	}
-	whole := &v1.Task{
-		Name: long(MiB), TaskId: &v1.TaskID{Value: proto.String("t")}, State: v1.TaskState_TASK_FINISHED.Enum(),
-		Labels: emptyLabels(100_000), Statuses: states, Container: &v1.ContainerInfo{Hostname: long(MiB)},
+	original := &v1.Task{
+		Name: longString(MiB), TaskId: &v1.TaskID{Value: proto.String("t")}, State: v1.TaskState_TASK_FINISHED.Enum(),
+		Labels: emptyLabels(100_000), Statuses: states, Container: &v1.ContainerInfo{Hostname: longString(MiB)},
 		Resources: []*v1.Resource{{Name: proto.String("cpus"), Scalar: &v1.Value_Scalar{Value: proto.Float64(1)}}},
 	}
-	before := proto.CloneOf(whole)
-	short := ShortTask(whole, 10*KiB)
-	if !proto.Equal(whole, before) {
+	before := proto.CloneOf(original)
+	short := ShortTask(original, 10*KiB)
+	if !proto.Equal(original, before) {
 		t.Error("the argument was changed")
 	}
 	if n := proto.Size(short); n > 10*KiB {
-		t.Errorf("%d bytes are left", n)
+		t.Errorf("shortened task is %d bytes, want at most 10 KiB", n)
 	}
 	last := short.GetStatuses()[len(short.GetStatuses())-1]
 	if code, ok := labels.ExitCodeOf(last.GetLabels()); !ok || code != 3 || last.GetState() != v1.TaskState_TASK_FINISHED {
-		t.Errorf("the end is %v", last)
+		t.Errorf("last status = %v, want TASK_FINISHED with exit code 3", last)
 	}
-	if short.GetTaskId().GetValue() != "t" || !proto.Equal(short.GetResources()[0], whole.GetResources()[0]) {
-		t.Errorf("became %v", short)
+	if short.GetTaskId().GetValue() != "t" || !proto.Equal(short.GetResources()[0], original.GetResources()[0]) {
+		t.Errorf("shortened task lost its ID or resources: %v", short)
 	}
 	if ShortTask(short, 10*KiB) != short {
-		t.Error("a small task is not left alone")
+		t.Error("ShortTask copied a task that already fits")
 	}
 }
 
-// TestShortResources: what was the same reservation stays the same, others stay others.
+// TestShortResources checks that equal reservations stay equal and different ones stay different
+// when their oversized labels are replaced by a digest.
 func TestShortResources(t *testing.T) {
 	reserved := func(label string) *v1.Resource {
 		return &v1.Resource{Name: proto.String("cpus"), Reservations: []*v1.Resource_ReservationInfo{{
@@ -89,7 +91,7 @@ func TestShortResources(t *testing.T) {
 	list := []*v1.Resource{reserved("small"), reserved(a), reserved(b), reserved(a)}
 	short := ShortResources(list)
 	if !proto.Equal(short[0], list[0]) || !proto.Equal(short[1], short[3]) || proto.Equal(short[1], short[2]) || proto.Size(short[1]) > KiB {
-		t.Errorf("became %v", short)
+		t.Errorf("ShortResources = %v", short)
 	}
 	if proto.Size(list[1]) < MiB {
 		t.Error("the argument was changed")

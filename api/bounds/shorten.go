@@ -14,27 +14,27 @@ import (
 )
 
 // An earlier release may have accepted tasks and updates that exceed the limits. Agents
-// report them shortened, with the functions of this file: masters refuse a larger
-// report, and that would cut off all other tasks of the agent too. Identity, state and
-// amounts of resources stay exact. The functions return their argument if it is small
+// shorten them with the functions in this file before reporting them, because the master
+// would reject an oversized report, and with it all other tasks of the agent. IDs, states and
+// resource amounts are preserved. The Short functions return their argument if it is small
 // enough, and never change it.
 
-// maxShortText is the length that texts for people are cut to, in bytes.
+// maxShortText is the length in bytes to which human-readable text is truncated.
 const maxShortText = 1000
 
-// MaxTaskReport is how many bytes of one task agents report and masters keep: Task,
-// with the statuses it had.
+// MaxTaskReport is the maximum size of a v1.Task, including its statuses, that agents report and
+// masters store.
 const MaxTaskReport = 2 * MiB
 
-// ShortTask returns t shortened to at most `most` bytes. It removes texts that only people
-// read, the least important ones first.
-func ShortTask(t *v1.Task, most int) *v1.Task {
+// ShortTask shortens t to fit into maxBytes. It drops or truncates informational fields, the least
+// important first, until the task fits or nothing more can be removed.
+func ShortTask(t *v1.Task, maxBytes int) *v1.Task {
 	size := proto.Size(t)
-	if size <= most {
+	if size <= maxBytes {
 		return t
 	}
-	t = shallow(t)
-	for _, leaveOut := range []func(){
+	t = shallowCopy(t)
+	for _, trim := range []func(){
 		func() { t.Labels = labels.WithShortened(size) },
 		func() { t.Discovery = nil },
 		func() {
@@ -47,7 +47,7 @@ func ShortTask(t *v1.Task, most int) *v1.Task {
 		func() { t.Name, t.User = cutText(t.Name), cutText(t.User) },
 		func() { t.Resources = ShortResources(t.Resources) },
 	} {
-		if leaveOut(); proto.Size(t) <= most {
+		if trim(); proto.Size(t) <= maxBytes {
 			break
 		}
 	}
@@ -62,24 +62,25 @@ func ShortStatus(s *v1.TaskStatus) *v1.TaskStatus {
 	return CutStatus(s)
 }
 
-// withoutData returns s without its data, which only the framework that gets the
-// update reads.
+// withoutData returns s without its data field, which only matters to the framework that receives
+// the update.
 func withoutData(s *v1.TaskStatus) *v1.TaskStatus {
 	if s.Data == nil {
 		return s
 	}
-	s = shallow(s)
+	s = shallowCopy(s)
 	s.Data = nil
 	return s
 }
 
-// ShortTaskInfo is ShortTask for a task that has ended and is not launched again.
-func ShortTaskInfo(t *v1.TaskInfo, most int) *v1.TaskInfo {
+// ShortTaskInfo is like ShortTask for a TaskInfo. The task must have terminated, because the result
+// is no longer sufficient to launch it.
+func ShortTaskInfo(t *v1.TaskInfo, maxBytes int) *v1.TaskInfo {
 	size := proto.Size(t)
-	if size <= most {
+	if size <= maxBytes {
 		return t
 	}
-	t = shallow(t)
+	t = shallowCopy(t)
 	t.Data, t.Labels, t.Discovery, t.Container = nil, labels.WithShortened(size), nil, nil
 	t.HealthCheck, t.Check = nil, nil
 	t.Name, t.Command, t.Resources = cutText(t.Name), cutCommand(t.Command), ShortResources(t.Resources)
@@ -91,7 +92,7 @@ func ShortTaskInfo(t *v1.TaskInfo, most int) *v1.TaskInfo {
 	return t
 }
 
-// cutCommand returns the part of a command that people read.
+// cutCommand returns a copy of c with only the command line and the user, both truncated.
 func cutCommand(c *v1.CommandInfo) *v1.CommandInfo {
 	if c == nil {
 		return nil
@@ -99,26 +100,27 @@ func cutCommand(c *v1.CommandInfo) *v1.CommandInfo {
 	return &v1.CommandInfo{Value: cutText(c.Value), User: cutText(c.User)}
 }
 
-// MaxStatuses is how many statuses of a task agents and masters keep, and maxNewest and
-// maxOlder how much of each.
+// MaxStatuses is how many statuses of a task agents and masters keep, and the other two
+// constants are the sizes above which KeepStatus shortens the newest and the older statuses.
 const (
-	MaxStatuses = 32
-	maxNewest   = 64 * KiB
-	maxOlder    = 8 * KiB
+	MaxStatuses          = 32
+	maxNewestStatusBytes = 64 * KiB
+	maxOlderStatusBytes  = 8 * KiB
 )
 
-// KeepStatus returns a new list that ends with s. The framework has received s, so that only a
-// shortened copy is kept.
+// KeepStatus returns a copy of a task's status history with s appended, limited to the newest
+// MaxStatuses entries. The framework receives s in full, so the history only needs a shortened copy.
 func KeepStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
-	list = append(slices.Clip(list), keptStatus(s, maxNewest))
+	list = append(slices.Clip(list), trimStatus(s, maxNewestStatusBytes))
 	if n := len(list); n > 1 {
-		list[n-2] = keptStatus(list[n-2], maxOlder)
+		list[n-2] = trimStatus(list[n-2], maxOlderStatusBytes)
 	}
 	return list[max(0, len(list)-MaxStatuses):]
 }
 
-func keptStatus(s *v1.TaskStatus, most int) *v1.TaskStatus {
-	if s = withoutData(s); proto.Size(s) > most {
+// trimStatus drops the data of s, and applies CutStatus if s is still larger than maxBytes.
+func trimStatus(s *v1.TaskStatus, maxBytes int) *v1.TaskStatus {
+	if s = withoutData(s); proto.Size(s) > maxBytes {
 		return CutStatus(s)
 	}
 	return s
@@ -127,7 +129,7 @@ func keptStatus(s *v1.TaskStatus, most int) *v1.TaskStatus {
 // CutStatus returns the part of s that a framework needs to follow the task's state.
 func CutStatus(s *v1.TaskStatus) *v1.TaskStatus {
 	size := proto.Size(s)
-	s = shallow(s)
+	s = shallowCopy(s)
 	s.Data, s.Message = nil, cutText(s.Message)
 	code, exited := labels.ExitCodeOf(s.Labels)
 	if s.Labels = labels.WithShortened(size); exited {
@@ -148,14 +150,14 @@ func ShortExecutor(x *v1.ExecutorInfo) *v1.ExecutorInfo {
 		return x
 	}
 	size := proto.Size(x)
-	x = shallow(x)
+	x = shallowCopy(x)
 	x.Data, x.Labels, x.Discovery, x.Container = nil, labels.WithShortened(size), nil, nil
 	x.Name, x.Source, x.Command, x.Resources = cutText(x.Name), cutText(x.Source), cutCommand(x.Command), ShortResources(x.Resources)
 	return x
 }
 
-// ShortResources replaces the labels of reservations that are too long by a checksum:
-// equal reservations stay equal, and different ones different.
+// ShortResources replaces oversized reservation labels with their digest, so that equal reservations
+// stay equal and different ones stay different.
 func ShortResources(list []*v1.Resource) []*v1.Resource {
 	isLong := func(r *v1.Resource_ReservationInfo) bool { return proto.Size(r.GetLabels()) > maxReservationLabels }
 	var out []*v1.Resource
@@ -198,8 +200,8 @@ func cutText(s *string) *string {
 	return proto.String(readable.Cut(*s, maxShortText))
 }
 
-// shallow returns a copy of m. Its fields are shared with m.
-func shallow[M proto.Message](m M) M {
+// shallowCopy returns a copy of m that shares its nested messages and lists with m.
+func shallowCopy[M proto.Message](m M) M {
 	out := m.ProtoReflect().New()
 	m.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		out.Set(f, v)

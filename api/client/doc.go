@@ -1,6 +1,6 @@
-// Package client is the caller's side of Mesos's v1 HTTP API: it posts calls,
-// reads the stream of events that answers SUBSCRIBE, and spaces attempts to
-// subscribe again. The libraries for schedulers and executors are built on it.
+// Package client implements the client side of Mesos's v1 HTTP API. It posts calls, reads the event
+// stream that SUBSCRIBE returns, and provides the backoff for resubscribing. The scheduler and
+// executor libraries are built on it.
 //
-// It is a shell: it does I/O and uses the clock.
+// It is a shell (see docs/glossary.md): it does I/O and uses the clock.
 package client

@@ -10,16 +10,15 @@ import (
 	"mezzo/internal/errs"
 )
 
-// ErrDisconnected is the class of errors that may not happen again after a new
-// subscription: there is no stream, no server answers, or the server is still
-// starting or overloaded. It belongs to errs.Unavailable.
-var ErrDisconnected error = disconnected{}
+// ErrDisconnected marks transient errors that resubscribing may resolve: there is no stream, no
+// server responds, or the server is still starting or overloaded. It wraps errs.Unavailable.
+var ErrDisconnected error = disconnectedError{}
 
-type disconnected struct{}
+type disconnectedError struct{}
 
-func (disconnected) Error() string { return errs.Unavailable.Error() }
+func (disconnectedError) Error() string { return errs.Unavailable.Error() }
 
-func (disconnected) Unwrap() error { return errs.Unavailable }
+func (disconnectedError) Unwrap() error { return errs.Unavailable }
 
 // RefusedError reports that the server answered a call with an error status.
 type RefusedError struct {
@@ -27,7 +26,7 @@ type RefusedError struct {
 	Status  int    // HTTP status code
 	Message string // the server's explanation, may be empty
 
-	class error // ErrDisconnected or one of package errs: what the caller can do about it
+	class error // ErrDisconnected or a sentinel error from package errs
 }
 
 func (e *RefusedError) Error() string {
@@ -38,12 +37,12 @@ func (e *RefusedError) Error() string {
 	return s
 }
 
-// Unwrap returns the class of the error: ErrDisconnected, or one of package errs.
+// Unwrap returns the class of the error: ErrDisconnected, or a sentinel error from package errs.
 func (e *RefusedError) Unwrap() error { return e.class }
 
-// classes has the class of error for each status code, from masters and agents. Any
-// other code means that the call itself is wrong. Server.Classes has exceptions.
-var classes = map[int]error{
+// defaultClasses maps the HTTP status codes of masters and agents to error classes. Unlisted codes
+// map to errs.Invalid. Server.Classes overrides this table.
+var defaultClasses = map[int]error{
 	http.StatusServiceUnavailable: ErrDisconnected,
 	http.StatusBadGateway:         ErrDisconnected,
 	http.StatusGatewayTimeout:     ErrDisconnected,
@@ -57,11 +56,11 @@ var classes = map[int]error{
 // maxMessageBytes is how much of the body of an error response is read.
 const maxMessageBytes = 4 << 10
 
-// refused returns the error for a response with an error status.
-func (s *Server) refused(call string, resp *http.Response) *RefusedError {
-	// A body that was cut short still explains something, so its error is ignored.
+// refusedError returns the error for a response with an error status.
+func (s *Server) refusedError(call string, resp *http.Response) *RefusedError {
+	// Ignore a read error: even a truncated body is a useful explanation.
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxMessageBytes))
-	all := maps.Clone(classes)
+	all := maps.Clone(defaultClasses)
 	maps.Copy(all, s.Classes)
 	class := all[resp.StatusCode]
 	if class == nil {

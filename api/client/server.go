@@ -18,39 +18,41 @@ type Server struct {
 	Name    string        // "master" or "agent", for error messages
 	HTTP    *http.Client  // decides whether redirects are followed
 	Codec   codec.Codec   // encoding of calls and events
-	Timeout time.Duration // how long an answer may take
+	Timeout time.Duration // how long to wait for a response
 
-	// Classes maps status codes to classes of errors, where this kind of server
-	// differs from the other.
+	// Classes overrides the error class for status codes whose meaning is specific to masters or to
+	// agents (see defaultClasses).
 	Classes map[int]error
 }
 
-// silent is the error for a server that didn't answer in time.
-func (s *Server) silent() error { return fmt.Errorf("%s fell silent: %w", s.Name, ErrDisconnected) }
+// timeoutError returns the error for a server that didn't respond in time.
+func (s *Server) timeoutError() error {
+	return fmt.Errorf("%s did not respond in time: %w", s.Name, ErrDisconnected)
+}
 
 // Call posts an encoded call other than SUBSCRIBE. It returns when the server has
 // accepted the call, which may be before the call takes effect. name is the type
 // of the call.
 //
 // Errors: ErrDisconnected if there is no answer; *RefusedError.
-func (s *Server) Call(ctx context.Context, name, to string, header http.Header, body []byte) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.Timeout, s.silent())
+func (s *Server) Call(ctx context.Context, name, endpoint string, header http.Header, body []byte) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, s.Timeout, s.timeoutError())
 	defer cancel()
-	resp, err := s.post(ctx, to, header, body)
+	resp, err := s.post(ctx, endpoint, header, body)
 	if err != nil {
 		return fmt.Errorf("call %s: %w", name, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 {
-		return s.refused(name, resp)
+		return s.refusedError(name, resp)
 	}
-	// The body should be empty. HTTP reuses the connection only after it was read.
+	// The body should be empty. Drain it so that the connection can be reused.
 	_, _ = io.CopyN(io.Discard, resp.Body, maxMessageBytes)
 	return nil
 }
 
-func (s *Server) post(ctx context.Context, to string, header http.Header, body []byte) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
+func (s *Server) post(ctx context.Context, endpoint string, header http.Header, body []byte) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -64,14 +66,14 @@ func (s *Server) post(ctx context.Context, to string, header http.Header, body [
 		err = wrapper.Err // the wrapper only adds the method and the URL
 	}
 	if err != nil {
-		return nil, because(ctx, fmt.Errorf("%w: %w", err, ErrDisconnected))
+		return nil, causeOr(ctx, fmt.Errorf("%w: %w", err, ErrDisconnected))
 	}
 	return resp, nil
 }
 
-// because returns the reason why ctx ended, which explains more than the network
-// error that followed from it. If ctx has not ended it returns err.
-func because(ctx context.Context, err error) error {
+// causeOr returns the cause of ctx's cancellation, which is more informative than the resulting
+// network error. If ctx is not done, it returns err.
+func causeOr(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxEventBytes bounds an event: the OFFERS of a very large cluster, or a
-	// LAUNCH_GROUP with much data.
+	// maxEventBytes is the maximum size of an event. It must accommodate the OFFERS of a very large
+	// cluster, and a LAUNCH_GROUP with a lot of task data.
 	maxEventBytes = 64 << 20
 
 	// missedHeartbeats is the number of heartbeat intervals after which a stream
@@ -24,31 +24,31 @@ const (
 )
 
 // Stream is a subscription: the events that a server sends until one side closes
-// the connection. One goroutine uses it.
+// the connection. It is not safe for concurrent use.
 type Stream struct {
 	URL    string      // where SUBSCRIBE was answered, after redirects
-	Header http.Header // headers of the answer
+	Header http.Header // response headers
 
-	server  *Server
-	body    io.Closer
-	records *recordio.Reader
-	ctx     context.Context // ends with the stream, and when the server is silent
-	cancel  context.CancelCauseFunc
-	timeout time.Duration // how long the next event may take
-	silence *time.Timer   // cancels ctx; runs only while Next reads
+	server   *Server
+	body     io.Closer
+	records  *recordio.Reader
+	ctx      context.Context // canceled by Close or by watchdog
+	cancel   context.CancelCauseFunc
+	timeout  time.Duration // how long the next event may take
+	watchdog *time.Timer   // cancels ctx on timeout; armed only during Next
 }
 
 // Subscribe posts an encoded SUBSCRIBE call and returns its stream, which the
 // caller closes.
 //
 // Errors: ErrDisconnected if another attempt may succeed; *RefusedError.
-func (s *Server) Subscribe(ctx context.Context, to string, header http.Header, body []byte) (*Stream, error) {
+func (s *Server) Subscribe(ctx context.Context, endpoint string, header http.Header, body []byte) (*Stream, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	silence := time.AfterFunc(s.Timeout, func() { cancel(s.silent()) })
-	resp, err := s.post(ctx, to, header, body)
-	silence.Stop()
+	watchdog := time.AfterFunc(s.Timeout, func() { cancel(s.timeoutError()) })
+	resp, err := s.post(ctx, endpoint, header, body)
+	watchdog.Stop()
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = s.refused("SUBSCRIBE", resp)
+		err = s.refusedError("SUBSCRIBE", resp)
 		_ = resp.Body.Close()
 	}
 	if err != nil {
@@ -58,7 +58,7 @@ func (s *Server) Subscribe(ctx context.Context, to string, header http.Header, b
 	return &Stream{
 		URL: resp.Request.URL.String(), Header: resp.Header,
 		server: s, body: resp.Body, records: recordio.NewReader(resp.Body, maxEventBytes),
-		ctx: ctx, cancel: cancel, timeout: s.Timeout, silence: silence,
+		ctx: ctx, cancel: cancel, timeout: s.Timeout, watchdog: watchdog,
 	}, nil
 }
 
@@ -67,18 +67,18 @@ func (s *Server) Subscribe(ctx context.Context, to string, header http.Header, b
 func (s *Stream) ExpectHeartbeats(interval time.Duration) { s.timeout = missedHeartbeats * interval }
 
 // Next waits for the next event and decodes it into event. After an error the
-// stream is of no use.
+// stream is unusable and must be closed.
 //
 // Errors: ErrDisconnected; the cause of the context that Subscribe was given.
 func (s *Stream) Next(event proto.Message) error {
-	s.silence.Reset(s.timeout)
-	defer s.silence.Stop()
+	s.watchdog.Reset(s.timeout)
+	defer s.watchdog.Stop()
 	record, err := s.records.Next()
 	if errors.Is(err, io.EOF) {
-		return because(s.ctx, fmt.Errorf("closed by the %s: %w", s.server.Name, ErrDisconnected))
+		return causeOr(s.ctx, fmt.Errorf("closed by the %s: %w", s.server.Name, ErrDisconnected))
 	}
 	if err != nil {
-		return because(s.ctx, fmt.Errorf("%w: %w", err, ErrDisconnected))
+		return causeOr(s.ctx, fmt.Errorf("%w: %w", err, ErrDisconnected))
 	}
 	if err := s.server.Codec.Unmarshal(record, event); err != nil {
 		return fmt.Errorf("record is not a valid event: %w: %w", err, ErrDisconnected)

@@ -13,7 +13,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// sslPrefix begins the names of the environment variables that configure TLS in Mesos's libraries.
+// sslPrefix is the prefix of the environment variables that configure TLS in Mesos's libraries.
 const sslPrefix = "LIBPROCESS_SSL_"
 
 // TLSFromEnv returns the TLS configuration that the variables LIBPROCESS_SSL_* describe, or nil if they
@@ -24,45 +24,46 @@ const sslPrefix = "LIBPROCESS_SSL_"
 //	CERT_FILE, KEY_FILE a certificate with which the client logs in
 //	VERIFY_SERVER_CERT  false or 0: accept any server. VERIFY_CERT is an older name
 //
-// Unlike Mesos, the client checks the server's certificate by default, because it sends its secret there.
+// Unlike Mesos, the client checks the server's certificate by default, because it sends its
+// password to that server.
 //
 // Errors: errs.Invalid, naming the variable.
 func TLSFromEnv(getenv func(string) string) (*tls.Config, error) {
 	get := func(name string) string { return getenv(sslPrefix + name) }
-	wrong := func(name string, err error) error {
+	invalidVar := func(name string, err error) error {
 		return fmt.Errorf("%s%s: %w: %w", sslPrefix, name, err, errs.Invalid)
 	}
 	enabled, err := strconv.ParseBool(cmp.Or(get("ENABLED"), "false"))
 	if err != nil {
-		return nil, wrong("ENABLED", errNoBool)
+		return nil, invalidVar("ENABLED", errNotBool)
 	}
 	if !enabled {
 		return nil, nil
 	}
 	verify, err := strconv.ParseBool(cmp.Or(get("VERIFY_SERVER_CERT"), get("VERIFY_CERT"), "true"))
 	if err != nil {
-		return nil, wrong("VERIFY_SERVER_CERT", errNoBool)
+		return nil, invalidVar("VERIFY_SERVER_CERT", errNotBool)
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: !verify}
 	for _, name := range []string{"CA_FILE", "CA_DIR"} {
 		if path := get(name); path != "" {
 			cfg.RootCAs = cmp.Or(cfg.RootCAs, x509.NewCertPool())
 			if err := addAuthorities(cfg.RootCAs, path); err != nil {
-				return nil, wrong(name, err)
+				return nil, invalidVar(name, err)
 			}
 		}
 	}
 	if get("CERT_FILE") != "" || get("KEY_FILE") != "" {
 		pair, err := tls.LoadX509KeyPair(get("CERT_FILE"), get("KEY_FILE"))
 		if err != nil {
-			return nil, wrong("CERT_FILE and KEY_FILE", err)
+			return nil, invalidVar("CERT_FILE and KEY_FILE", err)
 		}
 		cfg.Certificates = []tls.Certificate{pair}
 	}
 	return cfg, nil
 }
 
-var errNoBool = errors.New("want true or false")
+var errNotBool = errors.New("want true or false")
 
 // addAuthorities adds the certificates in a file, or in all files of a directory, to pool.
 func addAuthorities(pool *x509.CertPool, path string) error {

@@ -1,8 +1,5 @@
 package client_test
 
-// Goal: a client sends its secret only to servers that it trusts, and never in clear text once TLS is on.
-// Method: a follower that redirects to the leader with http://, and Mesos's environment variables.
-
 import (
 	"encoding/pem"
 	"net/http"
@@ -18,6 +15,9 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestTLS checks that, with TLS enabled through LIBPROCESS_SSL_*, a client sends its password only
+// to trusted servers and never in clear text. The follower redirects to the leader with an http://
+// URL, which the client must upgrade to HTTPS. Each case gives the environment as a URL query.
 func TestTLS(t *testing.T) {
 	leader := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if principal, secret, _ := r.BasicAuth(); principal != "web" || secret != "w" {
@@ -34,11 +34,11 @@ func TestTLS(t *testing.T) {
 	}
 	call := func(variables string) string {
 		env, _ := url.ParseQuery(variables)
-		secure, err := client.TLSFromEnv(func(name string) string { return env.Get(strings.TrimPrefix(name, "LIBPROCESS_SSL_")) })
+		tlsConfig, err := client.TLSFromEnv(func(name string) string { return env.Get(strings.TrimPrefix(name, "LIBPROCESS_SSL_")) })
 		if err != nil {
 			return errs.Text(err)
 		}
-		c := client.NewHTTP(secure, &v1.Credential{Principal: new("web"), Secret: new("w")})
+		c := client.NewHTTP(tlsConfig, &v1.Credential{Principal: new("web"), Secret: new("w")})
 		defer c.CloseIdleConnections()
 		resp, err := c.Get("http://" + follower.Listener.Addr().String())
 		if err != nil {

@@ -8,29 +8,30 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// NewHTTP returns an HTTP client for the v1 API. It uses no proxy, and has no timeout for whole
-// exchanges, because a subscription never ends. If secure is not nil, all requests use TLS. If login is
-// not nil, all requests have its principal and secret.
-func NewHTTP(secure *tls.Config, login *v1.Credential) *http.Client {
-	base := &http.Transport{TLSClientConfig: secure, MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute}
-	if secure == nil && login == nil {
+// NewHTTP returns an HTTP client for the v1 API. It uses no proxy and has no overall request
+// timeout, because a subscription stays open indefinitely. If tlsConfig is not nil, all requests use
+// TLS. If login is not nil, all requests carry it as basic authentication.
+func NewHTTP(tlsConfig *tls.Config, login *v1.Credential) *http.Client {
+	base := &http.Transport{TLSClientConfig: tlsConfig, MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute}
+	if tlsConfig == nil && login == nil {
 		return &http.Client{Transport: base}
 	}
-	return &http.Client{Transport: &transport{Transport: base, secure: secure != nil, login: login}}
+	return &http.Client{Transport: &transport{Transport: base, useTLS: tlsConfig != nil, login: login}}
 }
 
-// transport changes each request, also those that follow a redirect. So the leader gets the login, which
-// http.Client would remove, and no redirect can switch TLS off.
+// transport applies TLS and the login to every request, including those that follow a redirect.
+// http.Client would otherwise strip the Authorization header when a follower redirects to the
+// leader, and a redirect could downgrade the connection to plain HTTP.
 type transport struct {
 	*http.Transport
-	secure bool           // requests use TLS
-	login  *v1.Credential // nil: requests have none
+	useTLS bool           // force the https scheme
+	login  *v1.Credential // nil means no authentication
 }
 
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	if t.secure {
+	if t.useTLS {
 		r.URL.Scheme = "https"
 	}
 	if t.login != nil {

@@ -16,8 +16,8 @@ type Codec interface {
 	ContentType() string
 	// Marshal encodes a message. Errors: errs.Invalid if a required field is missing.
 	Marshal(m proto.Message) ([]byte, error)
-	// Unmarshal replaces the content of m by the decoded data. Errors: errs.Invalid, with a text
-	// that can be sent to the program that sent data.
+	// Unmarshal resets m and decodes data into it. Errors: errs.Invalid, with a message that is
+	// suitable for the sender of data.
 	Unmarshal(data []byte, m proto.Message) error
 }
 
@@ -39,12 +39,13 @@ func (protobufCodec) ContentType() string { return "application/x-protobuf" }
 
 func (protobufCodec) Marshal(m proto.Message) ([]byte, error) {
 	if err := required.Check(m); err != nil {
-		return nil, fmt.Errorf("write %s: %w", name(m), err)
+		return nil, fmt.Errorf("write %s: %w", messageName(m), err)
 	}
 	return proto.Marshal(m)
 }
 
-// recursionLimit is protobuf's own default in every language but Go.
+// recursionLimit is the maximum nesting depth of messages. The value is protobuf's default in every
+// language but Go.
 const recursionLimit = 100
 
 func (protobufCodec) Unmarshal(data []byte, m proto.Message) error {
@@ -52,14 +53,14 @@ func (protobufCodec) Unmarshal(data []byte, m proto.Message) error {
 	// message could otherwise carry as many unchecked bytes as a whole call may have.
 	opts := proto.UnmarshalOptions{AllowPartial: true, RecursionLimit: recursionLimit, DiscardUnknown: true}
 	if err := opts.Unmarshal(data, m); err != nil {
-		return fmt.Errorf("read %s: malformed protobuf: %w", name(m), errs.Invalid)
+		return fmt.Errorf("read %s: malformed protobuf: %w", messageName(m), errs.Invalid)
 	}
 	if err := required.Check(m); err != nil {
-		return fmt.Errorf("read %s: %w", name(m), err)
+		return fmt.Errorf("read %s: %w", messageName(m), err)
 	}
 	return nil
 }
 
-func name(m proto.Message) string {
+func messageName(m proto.Message) string {
 	return string(m.ProtoReflect().Descriptor().FullName())
 }

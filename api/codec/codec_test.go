@@ -1,8 +1,5 @@
 package codec_test
 
-// Goal: the codec chosen is the one that real clients and RFC 9110 §12.5.1 ask
-// for, and both codecs refuse bad input with a sentence for its sender.
-
 import (
 	"bytes"
 	"errors"
@@ -12,12 +9,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/codec"
-	"mezzo/internal/errs"
-
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/errs"
 )
 
+// contentType returns the content type of the selected codec, or "none" if ok is false.
 func contentType(c codec.Codec, ok bool) string {
 	if !ok {
 		return "none"
@@ -30,6 +27,7 @@ const (
 	protobufType = "application/x-protobuf"
 )
 
+// TestForContentType checks codec selection by Content-Type, which ignores case and parameters.
 func TestForContentType(t *testing.T) {
 	for header, want := range map[string]string{
 		"application/json":                     jsonType,
@@ -51,6 +49,8 @@ func TestForContentType(t *testing.T) {
 	}
 }
 
+// TestNegotiate checks that codec selection by Accept follows RFC 9110 §12.5.1, prefers JSON on a
+// tie, and skips malformed elements.
 func TestNegotiate(t *testing.T) {
 	for accept, want := range map[string]string{
 		"":                                  jsonType,
@@ -84,7 +84,7 @@ func TestNegotiate(t *testing.T) {
 	}
 }
 
-func decline() *scheduler.Call {
+func declineCall() *scheduler.Call {
 	return &scheduler.Call{
 		FrameworkId: &v1.FrameworkID{Value: proto.String("f")},
 		Type:        scheduler.Call_DECLINE.Enum(),
@@ -92,9 +92,11 @@ func decline() *scheduler.Call {
 	}
 }
 
+// TestRoundTrip checks that both codecs decode what they encode, and that Unmarshal discards the
+// previous contents of the message.
 func TestRoundTrip(t *testing.T) {
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
-		want := decline()
+		want := declineCall()
 		data, err := c.Marshal(want)
 		if err != nil {
 			t.Fatal(err)
@@ -109,8 +111,10 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
+// TestRequiredFields checks that both codecs report the path of a missing required field, when
+// encoding and when decoding.
 func TestRequiredFields(t *testing.T) {
-	m := decline()
+	m := declineCall()
 	m.Decline.OfferIds[1].Value = nil
 	partial, err := proto.MarshalOptions{AllowPartial: true}.Marshal(m)
 	if err != nil {
@@ -128,8 +132,9 @@ func TestRequiredFields(t *testing.T) {
 	}
 }
 
+// TestMalformed checks that truncated, malformed or too deeply nested input fails with errs.Invalid.
 func TestMalformed(t *testing.T) {
-	// A ContainerID within a ContainerID, deeper than any reader should go.
+	// Nest ContainerIDs through their parent field, beyond the recursion limit.
 	deep := []byte("\x0a\x01x")
 	for range 200 {
 		deep = append(append([]byte("\x0a\x01x\x12"), varint(len(deep))...), deep...)
@@ -158,6 +163,8 @@ func varint(n int) []byte {
 	return append([]byte{byte(n) | 0x80}, varint(n>>7)...)
 }
 
+// FuzzNegotiate checks that no header causes a panic, and that a codec is returned exactly when ok
+// is true.
 func FuzzNegotiate(f *testing.F) {
 	f.Add("application/json;q=0.5,application/x-protobuf;q=0.6, */*;q=0")
 	f.Fuzz(func(t *testing.T, header string) {
@@ -170,9 +177,10 @@ func FuzzNegotiate(f *testing.F) {
 	})
 }
 
-// FuzzProtobuf checks that whatever is read can be written and read again.
+// FuzzProtobuf checks that any message decoded from protobuf can be encoded and decoded again by
+// both codecs.
 func FuzzProtobuf(f *testing.F) {
-	data, err := codec.Protobuf.Marshal(decline())
+	data, err := codec.Protobuf.Marshal(declineCall())
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -182,7 +190,7 @@ func FuzzProtobuf(f *testing.F) {
 			var m scheduler.Call
 			if err := codec.Protobuf.Unmarshal(data, &m); err != nil {
 				if !errors.Is(err, errs.Invalid) {
-					t.Fatalf("error of no class: %v", err)
+					t.Fatalf("error does not wrap errs.Invalid: %v", err)
 				}
 				return
 			}
@@ -197,9 +205,9 @@ func FuzzProtobuf(f *testing.F) {
 	})
 }
 
-// TestUnknownFields: Unmarshal drops unknown fields, because no check sees them. Once, a
-// KILL had 64 MB in an unknown field of its kill_policy. The master repeated it to the agent
-// each time the agent came back, until the stream broke.
+// TestUnknownFields checks that Unmarshal drops unknown fields, which would bypass validation. This
+// is a regression test: a KILL once carried 64 MB in an unknown field of its kill_policy, and the
+// master resent it on every reconnect of the agent until the stream broke.
 func TestUnknownFields(t *testing.T) {
 	data := append([]byte("\x0a\x01x"), "\xba\x3e\xe8\x07"+strings.Repeat("u", 1000)...) // field 999, 1000 bytes
 	id := &v1.ContainerID{}

@@ -1,7 +1,7 @@
-// Package codec has the two encodings of the v1 API, JSON and protobuf, and chooses between them. A
-// request names its own encoding in Content-Type, and the one for the answer in Accept. Streams
-// have records (package recordio) in that encoding.
+// Package codec implements the two encodings of the v1 API, JSON and protobuf, and HTTP content
+// negotiation between them. Content-Type selects the encoding of the request, and Accept that of the
+// response. On a stream, the encoding applies to each record (see package recordio).
 //
-// Content types are sent without parameters, because clients compare the whole header. Parameters
-// in requests are ignored, except for the q of Accept.
+// Content types are sent without parameters, because clients compare the whole header. Parameters in
+// requests are ignored, except for the quality value (q) in Accept.
 package codec

@@ -6,20 +6,22 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Elements returns the number of messages, strings and byte strings in data, the protobuf encoding
-// of a message like m. It does not decode data, so that it needs no memory. It stops after most
-// elements, and at the first malformed byte.
-func Elements(data []byte, m proto.Message, most int) int {
-	n, _ := elements(data, m.ProtoReflect().Descriptor(), most, recursionLimit)
+// Elements counts the messages, strings and byte strings in data, which is the protobuf encoding of
+// a message of m's type. It scans the wire format without allocating, so that package intake can
+// estimate the memory a call needs before decoding it. It stops when the count exceeds limit, or at
+// the first malformed byte.
+func Elements(data []byte, m proto.Message, limit int) int {
+	n, _ := elements(data, m.ProtoReflect().Descriptor(), limit, recursionLimit)
 	return n
 }
 
-// elements counts for one message. It returns false if the count must stop.
-func elements(data []byte, d protoreflect.MessageDescriptor, most, depth int) (n int, ok bool) {
+// elements counts the elements of one encoded message of type d, recursively. ok is false if
+// counting must stop because data is malformed, nested too deeply, or over the limit.
+func elements(data []byte, d protoreflect.MessageDescriptor, limit, depthLeft int) (n int, ok bool) {
 	fields := d.Fields()
 	for len(data) > 0 {
 		number, kind, size := protowire.ConsumeTag(data)
-		if size < 0 || depth == 0 {
+		if size < 0 || depthLeft == 0 {
 			return n, false
 		}
 		data = data[size:]
@@ -39,11 +41,11 @@ func elements(data []byte, d protoreflect.MessageDescriptor, most, depth int) (n
 		if f == nil {
 			continue // unknown fields are dropped
 		}
-		if n++; n > most {
+		if n++; n > limit {
 			return n, false
 		}
-		if below := f.Message(); below != nil && len(value) > 0 {
-			more, ok := elements(value, below, most-n, depth-1)
+		if nested := f.Message(); nested != nil && len(value) > 0 {
+			more, ok := elements(value, nested, limit-n, depthLeft-1)
 			if n += more; !ok {
 				return n, false
 			}

@@ -10,7 +10,7 @@ import (
 func ForContentType(header string) (Codec, bool) {
 	mediaType, _, _ := strings.Cut(header, ";")
 	mediaType = strings.TrimSpace(mediaType)
-	for _, c := range preference() {
+	for _, c := range codecsByPreference() {
 		if strings.EqualFold(mediaType, c.ContentType()) {
 			return c, true
 		}
@@ -18,9 +18,9 @@ func ForContentType(header string) (Codec, bool) {
 	return nil, false
 }
 
-// Negotiate returns the codec that an Accept header prefers. JSON wins a tie, and an empty header.
-// It returns false if the header accepts neither. The caller joins several Accept headers with
-// commas.
+// Negotiate returns the codec that an Accept header prefers, or false if it accepts neither. JSON is
+// chosen on a tie and for an empty header. If a request has several Accept headers, the caller must
+// join them with commas.
 func Negotiate(accept string) (Codec, bool) {
 	if strings.TrimSpace(accept) == "" {
 		return JSON, true
@@ -28,7 +28,7 @@ func Negotiate(accept string) (Codec, bool) {
 	ranges := parseAccept(accept)
 	var best Codec
 	bestQ := 0.0
-	for _, c := range preference() {
+	for _, c := range codecsByPreference() {
 		if q := quality(ranges, c.ContentType()); q > bestQ {
 			best, bestQ = c, q
 		}
@@ -36,7 +36,7 @@ func Negotiate(accept string) (Codec, bool) {
 	return best, best != nil
 }
 
-func preference() [2]Codec { return [2]Codec{JSON, Protobuf} }
+func codecsByPreference() [2]Codec { return [2]Codec{JSON, Protobuf} }
 
 // mediaRange is one element of an Accept header, such as "application/*;q=0.5".
 type mediaRange struct {
@@ -44,7 +44,7 @@ type mediaRange struct {
 	q       float64
 }
 
-// parseAccept returns the elements of an Accept header, without malformed ones.
+// parseAccept returns the elements of an Accept header, skipping malformed ones.
 func parseAccept(accept string) []mediaRange {
 	var ranges []mediaRange
 	for element := range strings.SplitSeq(accept, ",") {

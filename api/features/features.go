@@ -1,14 +1,14 @@
-// Package features lets neighbouring releases of mezzo read each other's files and
-// talk to each other. A file, or a peer at the start of a conversation, has a Set: the
-// names of the features that it uses. A program refuses a file or peer only if the Set
-// requires a feature that the program does not know. The package is pure.
+// Package features lets adjacent releases of mezzo read each other's files and talk to each other.
+// Every file stores a Set, which names the features that it uses, and peers exchange Sets when they
+// connect. A program rejects a file or peer only if its Set requires a feature that the program does
+// not know. The package is pure (no I/O, clock or randomness).
 //
-//	set := features.AgentFiles.Using(release, "reservations") // written beside the data
+//	set := features.AgentFiles.Using(release, "reservations") // stored with the data
 //	err := features.AgentFiles.Check(set, where, fix)         // before anything is read or changed
 //
-// To add a feature, add a line to one of the tables below. It is Required if a program
-// that ignores it would do harm. The release that adds a required feature can only read
-// it; the next release begins to use it. docs/design/010-versions.md says why.
+// To add a feature, add a line to one of the tables below. Mark it Required if a program that
+// ignores it would do harm. The release that introduces a required feature may only read it; the
+// next release starts to use it. See docs/design/010-versions.md for the reasons.
 package features
 
 import (
@@ -19,19 +19,19 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Feature is a part of a format that only some files or conversations use.
+// Feature is a part of a format that only some files or connections use.
 type Feature struct {
 	Name string
 	// Required is true if a program that does not know the feature must not touch data
 	// that use it.
 	Required bool
-	// First is true if the feature is older than Sets. Programs that know no Sets
-	// know this feature.
+	// First is true if the feature predates feature Sets, so that even releases that don't check
+	// Sets support it.
 	First bool
 }
 
-// Format is one kind of file or conversation, with all its features that this release
-// knows. It is immutable.
+// Format is a file format or protocol, with all of its features that this release knows. It is
+// immutable.
 type Format struct{ known []Feature }
 
 // The formats. Each feature of a file is explained where the file is written.
@@ -47,9 +47,9 @@ var (
 	Registry = newFormat()
 	// Log is the directory of a replica of the replicated log.
 	Log = newFormat()
-	// Replicas is the conversation between replicas of the log.
+	// Replicas is the protocol between replicas of the log.
 	Replicas = newFormat()
-	// Link is the conversation between an agent and the master.
+	// Link is the protocol between an agent and the master.
 	Link = newFormat(
 		Feature{Name: History}, // HistoryQuery and its answer
 		Feature{Name: Secrets}, // RunTask.secrets and RunTaskGroup.secrets
@@ -74,7 +74,7 @@ func (s *Set) Understands(feature string) bool { return slices.Contains(s.GetUnd
 //	later   the release after that: uses both
 var pretend string
 
-// future has the features that only the pretended releases "next" and "later" know.
+// future lists the features that only the pretended releases "next" and "later" know.
 var future = []Feature{{Name: "pretended-optional"}, {Name: "pretended-required", Required: true}}
 
 func newFormat(known ...Feature) *Format {
@@ -109,8 +109,8 @@ func (f *Format) Using(release string, names ...string) *Set {
 	return s
 }
 
-// Speaking returns the Set to send at the start of a conversation that uses these
-// features. The Set also lists all features that this release understands.
+// Speaking returns the Set to send when opening a connection that uses the named features. Unlike
+// Using, it also lists all features that this release understands.
 func (f *Format) Speaking(release string, names ...string) *Set {
 	s := f.Using(release, names...)
 	if s != nil {
@@ -132,22 +132,22 @@ func (f *Format) Check(s *Set, where, fix string) error {
 		return nil
 	}
 	more := ""
-	if len(unknown) > maxNamed {
-		more = fmt.Sprintf(" and %d more", len(unknown)-maxNamed)
-		unknown = unknown[:maxNamed]
+	if len(unknown) > maxNamesInError {
+		more = fmt.Sprintf(" and %d more", len(unknown)-maxNamesInError)
+		unknown = unknown[:maxNamesInError]
 	}
 	for i, name := range unknown {
-		unknown[i] = fmt.Sprintf("%.*q", maxName, name)
+		unknown[i] = fmt.Sprintf("%.*q", maxNameLen, name)
 	}
 	return fmt.Errorf("%s requires the feature %s%s of %.*q, which this release does not know: %s: %w",
-		where, strings.Join(unknown, ", "), more, maxName, s.GetRelease(), fix, errs.Unsupported)
+		where, strings.Join(unknown, ", "), more, maxNameLen, s.GetRelease(), fix, errs.Unsupported)
 }
 
-// A Set may come from a hostile client. So an error repeats only some of its names, and
-// only the beginning of each.
+// A Set may come from a hostile client, so error messages limit the number and the length of
+// the names that they quote.
 const (
-	maxNamed = 5
-	maxName  = 100 // bytes
+	maxNamesInError = 5
+	maxNameLen      = 100 // in runes
 )
 
 // unknown returns the names of features that this release does not know.
@@ -160,20 +160,19 @@ func (f *Format) unknown(names []string) (unknown []string) {
 	return unknown
 }
 
-// Merge adds features to s, the new Set of a file, and returns it. before is the Set that
-// the file had until now. Its features that this release does not know are added, because
-// the file still has the data that use them.
-func (f *Format) Merge(s, before *Set) *Set {
+// Merge adds to s, the new Set of a file, the features of its previous Set that this release does
+// not know, and returns s. They must be preserved because the file still contains their data.
+func (f *Format) Merge(s, previous *Set) *Set {
 	if s != nil {
-		s.Required = append(s.Required, f.unknown(before.GetRequired())...)
-		s.Optional = append(s.Optional, f.unknown(before.GetOptional())...)
+		s.Required = append(s.Required, f.unknown(previous.GetRequired())...)
+		s.Optional = append(s.Optional, f.unknown(previous.GetOptional())...)
 	}
 	return s
 }
 
-// Barred returns the required features of s that are newer than Sets. A program that
-// knows no Sets would ignore these features, and do harm. So a file that uses one needs
-// another mark, which stops such programs too.
+// Barred returns the required features of s that were introduced after feature Sets. A release that
+// predates Sets would ignore these features and do harm. If the result is not empty, the caller must
+// therefore lock such releases out by other means, such as a new format version.
 func (f *Format) Barred(s *Set) (barred []string) {
 	for _, name := range s.GetRequired() {
 		if !slices.ContainsFunc(f.known, func(k Feature) bool { return k.Name == name && k.First }) {

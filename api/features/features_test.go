@@ -10,8 +10,8 @@ import (
 
 var format = newFormat(Feature{Name: "a", Required: true, First: true}, Feature{Name: "b"}, Feature{Name: "c", Required: true})
 
-// TestCheck: goal, that only an unknown feature that is required is refused, with a
-// sentence that has the feature, the place, the release and the fix.
+// TestCheck checks that a Set is rejected only for an unknown required feature, and that the error
+// names the feature, the file, the release and the fix.
 func TestCheck(t *testing.T) {
 	for _, s := range []*Set{nil, {}, {Required: []string{"a", "c"}, Optional: []string{"x"}, Understood: []string{"y"}}} {
 		if err := format.Check(s, "here", "upgrade"); err != nil {
@@ -28,7 +28,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// TestCheckStranger: the error for a huge Set is short.
+// TestCheckStranger checks that the error message stays short for a huge Set from a hostile peer.
 func TestCheckStranger(t *testing.T) {
 	s := &Set{Release: strings.Repeat("r", 1<<20)}
 	for range 10_000 {
@@ -39,20 +39,21 @@ func TestCheckStranger(t *testing.T) {
 	}
 }
 
-// TestSets: a Set lists required and optional features separately. Merge preserves the
-// features of other releases. Barred has only features that are newer than Sets.
+// TestSets checks that Using separates required from optional features, that Merge preserves unknown
+// features, that Barred omits features marked First, and that Speaking lists all known features.
 func TestSets(t *testing.T) {
 	s := format.Merge(format.Using("r", "b", "a"), &Set{Required: []string{"a", "c"}, Optional: []string{"b", "x"}})
-	if got := s.String(); strings.Join(s.GetRequired(), " ") != "a" || strings.Join(s.GetOptional(), " ") != "b x" || s.GetUnderstood() != nil {
+	if got := s.String(); strings.Join(s.GetRequired(), " ") != "a" || strings.Join(s.GetOptional(), " ") != "b x" ||
+		s.GetUnderstood() != nil {
 		t.Errorf("got %s", got)
 	}
 	if barred := format.Barred(s); barred != nil {
-		t.Errorf("bars %v", barred)
+		t.Errorf("Barred = %v, want none", barred)
 	}
 	if barred := format.Barred(format.Using("r", "a", "c")); len(barred) != 1 || barred[0] != "c" {
-		t.Errorf("bars %v", barred)
+		t.Errorf("Barred = %v, want [c]", barred)
 	}
 	if s := format.Speaking("r", "b"); len(s.GetUnderstood()) != 3 || len(s.GetRequired()) != 0 {
-		t.Errorf("speaks %v", s)
+		t.Errorf("Speaking = %v, want 3 understood features and no required one", s)
 	}
 }

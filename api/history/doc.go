@@ -1,3 +1,3 @@
-// Package history has the messages with which agents keep records of ended tasks and
-// masters ask for them. All but limit.go is generated.
+// Package history defines the records of terminated tasks that agents store, and the query with
+// which masters retrieve them. Everything except limit.go is generated from history.proto.
 package history

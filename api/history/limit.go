@@ -7,7 +7,7 @@ const (
 	MaxLimit     = 10_000
 )
 
-// Most returns how many records an answer to q has at most.
+// Most returns the maximum number of records to return for q.
 func (q *Query) Most() int {
 	if q.Limit == nil {
 		return DefaultLimit

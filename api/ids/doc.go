@@ -1,4 +1,5 @@
-// Package ids has a string type for each kind of ID, so that they can't be mixed up and can be keys
-// of maps. On the wire each is a message with one field "value", such as mesos.v1.FrameworkID.
-// T(m.GetValue()) and the method Proto convert them.
+// Package ids defines a string type for each kind of ID, so that IDs can't be mixed up and can be
+// used as map keys. On the wire, an ID is a message with a "value" field, such as
+// mesos.v1.FrameworkID. Convert from a message with FrameworkID(m.GetValue()), and back with the
+// Proto method.
 package ids

@@ -9,6 +9,7 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestValidate checks which IDs are accepted, and the exact error message for the others.
 func TestValidate(t *testing.T) {
 	for id, want := range map[string]string{
 		"a": "", "web.1": "", "...": "", " ": "", "grüße": "", "a:b": "", "\xff": "",
@@ -34,6 +35,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
+// TestProto checks that Proto preserves the value for each ID type.
 func TestProto(t *testing.T) {
 	for got, want := range map[string]string{
 		ids.FrameworkID("f").Proto().GetValue(): "f",

@@ -10,9 +10,9 @@ import (
 // maxLen is the longest name that file systems allow for a directory.
 const maxLen = 255
 
-// Validate returns an error unless id, which comes from outside, can be used as the name of a
-// directory: it needs 1 to 255 bytes, must not be "." or "..", and must not contain a slash, a
-// backslash or an ASCII control character. kind is the word for the error, such as "task".
+// Validate checks that an untrusted ID is safe to use as a directory name. It must be 1 to 255 bytes
+// long, must not be "." or "..", and must not contain a slash, a backslash or an ASCII control
+// character. kind names the type of ID in the error message, such as "task".
 //
 // Errors: errs.Invalid.
 // Source: mesos src/common/validation.cpp, validateID.

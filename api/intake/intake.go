@@ -1,5 +1,7 @@
-// Package intake reads and decodes API calls within a fixed amount of memory. If many large calls
-// arrive at once, some wait or are refused, and small ones go on.
+// Package intake reads and decodes the API calls of a master or agent within a memory budget. Under
+// pressure, large calls wait or are rejected, while small calls always proceed.
+//
+// An HTTP handler calls Intake.Read, then Call.Decode, and finally Call.Done.
 package intake
 
 import (
@@ -20,50 +22,55 @@ import (
 )
 
 const (
-	// smallBody is the size up to which a body is always read.
-	smallBody = 64 << 10
-	// smallCall is the memory up to which a call is decoded without waiting.
-	smallCall = 256 << 10
-	// elementBytes is about the memory of a decoded message beside its texts.
+	// smallBodyBytes is the size up to which a body is always read.
+	smallBodyBytes = 64 << 10
+	// smallCallBytes is the estimated memory up to which a call is decoded without waiting.
+	smallCallBytes = 256 << 10
+	// elementBytes estimates the memory of one decoded element, excluding string contents.
 	elementBytes = 128
 )
 
 // Intake limits the memory for the calls of one server. It is safe for concurrent use.
 type Intake struct {
-	room    int64               // bytes for the bodies that are being read, and as many for decoded calls
+	budget  int64               // in bytes; applies separately to reading and to decoded
 	reading atomic.Int64        // bytes of the bodies that are being read
-	decoded *semaphore.Weighted // the room for decoded calls
+	decoded *semaphore.Weighted // estimated bytes of the large calls that are decoded and still in use
 }
 
-// New returns an Intake with room bytes for the bodies that are being read, and as many for decoded calls.
-func New(room int64) *Intake { return &Intake{room: room, decoded: semaphore.NewWeighted(room)} }
+// New returns an Intake that allows budget bytes for request bodies that are being read, and another
+// budget bytes for decoded calls.
+func New(budget int64) *Intake {
+	return &Intake{budget: budget, decoded: semaphore.NewWeighted(budget)}
+}
 
 // Account counts the memory of one client's large calls. It must be safe for concurrent use.
 type Account interface {
-	// Take adds n bytes. own is what the same call took before. An error refuses the call.
+	// Take charges n more bytes to the client. own is the amount already charged for the same call.
+	// If Take returns an error, the call is rejected.
 	Take(own, n int64) error
-	// Return removes n bytes.
+	// Return refunds n bytes.
 	Return(n int64)
 }
 
-// Call is a call that was read. The caller calls Decode, and Done when it no longer uses the message.
+// Call is a request body that has been read. The caller must call Done once it no longer uses the
+// body or the decoded message.
 type Call struct {
 	Body     []byte
-	from     *Intake
-	acquired int64     // bytes that the call has acquired from from.decoded
+	intake   *Intake
+	acquired int64     // bytes that the call has acquired from intake.decoded
 	account  Account   // the client's account; may be nil
-	taken    int64     // bytes that the call has taken from account
-	once     sync.Once // makes a second call of Done harmless
+	charged  int64     // bytes charged to account
+	once     sync.Once // makes Done idempotent
 }
 
-// Read reads a body. The caller limits the size of each one. account counts the memory of a
-// large call until Done; it may be nil.
+// Read reads body to its end. It does not enforce a maximum body size; the caller must do that. If
+// account is not nil, the memory of a large call is charged to it until Done.
 //
-// Errors: errs.Exhausted if the body is large and too many others are being read; errors of body and
-// account.
+// Errors: errs.Exhausted if the body is large and the budget for reading is used up; any error from
+// body or account.
 func (i *Intake) Read(body io.Reader, account Account) (*Call, error) {
-	c := &Call{from: i, account: account}
-	counted := &reader{call: c, body: body}
+	c := &Call{intake: i, account: account}
+	counted := &countingReader{call: c, body: body}
 	b, err := io.ReadAll(counted)
 	i.reading.Add(-counted.n)
 	if err != nil {
@@ -74,81 +81,84 @@ func (i *Intake) Read(body io.Reader, account Account) (*Call, error) {
 	return c, nil
 }
 
-// take adds n bytes to the client's account.
-func (c *Call) take(n int64) error {
+// charge adds n bytes to the client's account.
+func (c *Call) charge(n int64) error {
 	if c.account == nil {
 		return nil
 	}
-	err := c.account.Take(c.taken, n)
+	err := c.account.Take(c.charged, n)
 	if err == nil {
-		c.taken += n
+		c.charged += n
 	}
 	return err
 }
 
-// reader counts the bytes that it reads, and stops large bodies when there is no room.
-type reader struct {
+// countingReader counts the bytes of a body as they arrive. It fails a large body once the budget or
+// the client's account is exhausted.
+type countingReader struct {
 	call *Call
 	body io.Reader
 	n    int64 // bytes that were read
 }
 
-func (r *reader) Read(b []byte) (int, error) {
+func (r *countingReader) Read(b []byte) (int, error) {
 	n, err := r.body.Read(b)
 	r.n += int64(n)
-	i := r.call.from
-	if all := i.reading.Add(int64(n)); all > i.room && r.n > smallBody {
+	i := r.call.intake
+	if total := i.reading.Add(int64(n)); total > i.budget && r.n > smallBodyBytes {
 		return n, fmt.Errorf("too many large calls are being read, try again: %w", errs.Exhausted)
 	}
-	if r.n > smallBody {
-		if refused := r.call.take(r.n - r.call.taken); refused != nil {
-			return n, refused
+	if r.n > smallBodyBytes {
+		if chargeErr := r.call.charge(r.n - r.call.charged); chargeErr != nil {
+			return n, chargeErr
 		}
 	}
 	return n, err
 }
 
-// Decode decodes the body into m. If the call is large, it waits until there is room for the
-// message. Done releases the room.
+// Decode decodes the body into m. It first estimates the memory that the message will need. If that
+// is large, it waits until the budget allows it, and holds that amount until Done.
 //
-// Errors: errs.Invalid if the body is malformed or has too many elements; errs.Unavailable if ctx
-// ends first; errors of the account.
+// Errors: errs.Invalid if the body is malformed or has too many elements; errs.Unavailable if ctx is
+// done first; any error from the account.
 func (c *Call) Decode(ctx context.Context, in codec.Codec, m proto.Message) error {
-	most, elements := bounds.Call.Elements, 0
+	maxElements, elements := bounds.Call.Elements, 0
 	switch {
-	case len(c.Body) <= smallCall/elementBytes: // an element takes two bytes at least
+	case len(c.Body) <= smallCallBytes/elementBytes: // too short to need much memory, so skip counting
 	case in == codec.JSON:
-		elements = min(most, bytes.Count(c.Body, []byte("{"))+bytes.Count(c.Body, []byte(",")))
+		// This is only an estimate. UnmarshalBounded enforces the limit below.
+		elements = min(maxElements, bytes.Count(c.Body, []byte("{"))+bytes.Count(c.Body, []byte(",")))
 	default:
-		if elements = codec.Elements(c.Body, m, most); elements > most {
-			return fmt.Errorf("%s: more than the %d messages and strings allowed in it: %w", bounds.Call.What, most, errs.Invalid)
+		if elements = codec.Elements(c.Body, m, maxElements); elements > maxElements {
+			return fmt.Errorf("%s: more than the %d messages and strings allowed in it: %w", bounds.Call.What, maxElements, errs.Invalid)
 		}
 	}
-	needs := min(int64(len(c.Body)+elements*elementBytes), c.from.room)
-	if needs > smallCall {
-		if err := c.take(needs); err != nil {
+	// Cap the estimate at the budget, or Acquire could never succeed.
+	estimate := min(int64(len(c.Body)+elements*elementBytes), c.intake.budget)
+	if estimate > smallCallBytes {
+		if err := c.charge(estimate); err != nil {
 			return err
 		}
-		if err := c.from.decoded.Acquire(ctx, needs); err != nil {
+		if err := c.intake.decoded.Acquire(ctx, estimate); err != nil {
 			return fmt.Errorf("the call waited for other large ones: %w: %w", err, errs.Unavailable)
 		}
-		c.acquired = needs
+		c.acquired = estimate
 	}
 	if in == codec.JSON {
-		return mesosjson.UnmarshalBounded(c.Body, m, most)
+		return mesosjson.UnmarshalBounded(c.Body, m, maxElements)
 	}
 	return in.Unmarshal(c.Body, m)
 }
 
-// Done releases the room of the decoded message. The caller must not use the message any more. Done
-// may be called again.
+// Done returns the call's memory to the budget and the account. The caller must not use the message
+// afterwards. Done is idempotent.
 func (c *Call) Done() {
 	c.once.Do(func() {
 		if c.acquired > 0 {
-			c.from.decoded.Release(c.acquired)
+			c.intake.decoded.Release(c.acquired)
 		}
-		if c.taken > 0 {
-			c.account.Return(c.taken)
+		if c.charged > 0 {
+			c.account.Return(c.charged)
 		}
 	})
 }

@@ -1,8 +1,5 @@
 package intake
 
-// Goal: calls that would take much memory are refused before they take it, and all
-// together are bounded. Method: bodies of hostile shapes, and an Intake with little room.
-
 import (
 	"bytes"
 	"context"
@@ -20,17 +17,21 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// hostile is a SUBSCRIBE or RECONCILE of so many bytes, full of empty messages.
-func hostile(in codec.Codec, size int) []byte {
+// hostileBody returns a RECONCILE call of about size bytes that consists of empty messages, which
+// need far more memory decoded than encoded. They lack required fields, so decoding always ends with
+// an error.
+func hostileBody(in codec.Codec, size int) []byte {
 	if in == codec.JSON {
 		return []byte(`{"type":"RECONCILE","reconcile":{"tasks":[` + strings.Repeat("{},", size/3) + `{}]}}`)
 	}
+	// Each task is field 1 with length 0. They are wrapped in Call.reconcile (field 9), whose length
+	// is written as a four-byte varint.
 	tasks := bytes.Repeat([]byte{1<<3 | 2, 0}, size/2)
 	length := []byte{9<<3 | 2, byte(len(tasks)) | 0x80, byte(len(tasks)>>7) | 0x80, byte(len(tasks)>>14) | 0x80, byte(len(tasks) >> 21)}
 	return append(length, tasks...)
 }
 
-func take(i *Intake, in codec.Codec, body []byte) (*Call, error) {
+func readAndDecode(i *Intake, in codec.Codec, body []byte) (*Call, error) {
 	c, err := i.Read(bytes.NewReader(body), nil)
 	if err == nil {
 		err = c.Decode(context.Background(), in, &scheduler.Call{})
@@ -38,21 +39,24 @@ func take(i *Intake, in codec.Codec, body []byte) (*Call, error) {
 	return c, err
 }
 
+// TestManyElements checks that both encodings enforce the element limit, and that a call below the
+// limit gets as far as validation.
 func TestManyElements(t *testing.T) {
 	testenv.NotShort(t, "decodes millions of messages")
 	i := New(1 << 30)
 	for _, in := range []codec.Codec{codec.JSON, codec.Protobuf} {
-		_, err := take(i, in, hostile(in, 32<<20))
+		_, err := readAndDecode(i, in, hostileBody(in, 32<<20))
 		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "more than the 1500000 messages") {
 			t.Errorf("%s: %v", in.ContentType(), err)
 		}
-		if _, err := take(i, in, hostile(in, 1<<20)); err == nil || strings.Contains(err.Error(), "more than") {
-			t.Errorf("%s: a small one is not looked at: %v", in.ContentType(), err)
+		if _, err := readAndDecode(i, in, hostileBody(in, 1<<20)); err == nil || strings.Contains(err.Error(), "more than") {
+			t.Errorf("%s: call below the limit: got %v, want a missing-field error", in.ContentType(), err)
 		}
 	}
 }
 
-// TestElements: the count on the wire is that of the decoded message.
+// TestElements checks that codec.Elements counts as many elements in the encoding as bounds.Elements
+// does in the decoded message.
 func TestElements(t *testing.T) {
 	call := &scheduler.Call{}
 	if err := codec.JSON.Unmarshal([]byte(`{"framework_id":{"value":"f"},"type":"RECONCILE","reconcile":{"tasks":[
@@ -63,20 +67,21 @@ func TestElements(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if wire, made := codec.Elements(b, call, 1000), bounds.Elements(call, 1000); wire != made || made != 11 {
-		t.Errorf("%d on the wire, %d decoded", wire, made)
+	if wire, decoded := codec.Elements(b, call, 1000), bounds.Elements(call, 1000); wire != decoded || decoded != 11 {
+		t.Errorf("%d on the wire, %d decoded", wire, decoded)
 	}
 }
 
-// TestDecodingWaits: large calls wait until there is memory, small ones don't.
+// TestDecodingWaits checks that a large call blocks until another one releases its memory, and that
+// a small call does not block.
 func TestDecodingWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := New(100 << 20)
-		large := hostile(codec.Protobuf, 1<<20) // decoded, 64 MiB
-		first, _ := take(i, codec.Protobuf, large)
+		large := hostileBody(codec.Protobuf, 1<<20) // estimated at 65 MiB, so only one fits
+		first, _ := readAndDecode(i, codec.Protobuf, large)
 		done := false
 		go func() {
-			second, _ := take(i, codec.Protobuf, large)
+			second, _ := readAndDecode(i, codec.Protobuf, large)
 			done = true
 			second.Done()
 		}()
@@ -84,71 +89,72 @@ func TestDecodingWaits(t *testing.T) {
 		if done {
 			t.Error("two large calls are decoded at once")
 		}
-		small, _ := take(i, codec.Protobuf, hostile(codec.Protobuf, 100))
+		small, _ := readAndDecode(i, codec.Protobuf, hostileBody(codec.Protobuf, 100))
 		small.Done()
 		first.Done()
 		first.Done()
 		if synctest.Wait(); !done {
-			t.Error("the second never is")
+			t.Error("the second call is still blocked after the first was released")
 		}
 	})
 }
 
-// TestReadingIsBounded: of many bodies that come at once, small ones are read.
+// TestReadingIsBounded checks that while a slow upload uses the whole budget, a small body is still
+// read and a large one is rejected.
 func TestReadingIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := New(1 << 20)
 		r, w := io.Pipe()
-		var slow error
-		go func() { _, slow = i.Read(r, nil) }()
+		var slowErr error
+		go func() { _, slowErr = i.Read(r, nil) }()
 		if _, err := w.Write(make([]byte, 1<<20)); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if _, err := i.Read(bytes.NewReader(make([]byte, smallBody)), nil); err != nil {
+		if _, err := i.Read(bytes.NewReader(make([]byte, smallBodyBytes)), nil); err != nil {
 			t.Errorf("a small body: %v", err)
 		}
-		if _, err := i.Read(bytes.NewReader(make([]byte, 2*smallBody)), nil); !errors.Is(err, errs.Exhausted) {
+		if _, err := i.Read(bytes.NewReader(make([]byte, 2*smallBodyBytes)), nil); !errors.Is(err, errs.Exhausted) {
 			t.Errorf("a large body: %v", err)
 		}
 		_ = w.Close() // never fails
-		if synctest.Wait(); slow != nil {
-			t.Errorf("the body that came first: %v", slow)
+		if synctest.Wait(); slowErr != nil {
+			t.Errorf("the body that came first: %v", slowErr)
 		}
 		if n := i.reading.Load(); n != 0 {
-			t.Errorf("%d bytes are still read", n)
+			t.Errorf("%d bytes are still counted as being read", n)
 		}
 	})
 }
 
-// account is that of a client that may use most bytes.
-type account struct{ used, most int64 }
+// fakeAccount is an Account that allows up to limit bytes.
+type fakeAccount struct{ used, limit int64 }
 
-func (a *account) Take(_, n int64) error {
-	if a.used+n > a.most {
+func (a *fakeAccount) Take(_, n int64) error {
+	if a.used+n > a.limit {
 		return errs.Exhausted
 	}
 	a.used += n
 	return nil
 }
 
-func (a *account) Return(n int64) { a.used -= n }
+func (a *fakeAccount) Return(n int64) { a.used -= n }
 
-// TestAccount: the client of a call pays for its body and for the decoded message, if they are
-// large, and gets all back.
+// TestAccount checks that the body and the decoded message of a large call are charged to the
+// client's account, and that everything is refunded afterwards.
 func TestAccount(t *testing.T) {
 	i := New(100 << 20)
 	for _, row := range []struct {
-		size, most, used int64
-		refused          bool
+		size, limit, used int64
+		refused           bool
 	}{
 		{1000, 0, 0, false},
 		{100 << 10, 50 << 10, 0, true},
-		{1 << 20, 10 << 20, 0, true}, // there is room for the body only
+		{1 << 20, 10 << 20, 0, true}, // the body fits, the decoded message does not
 		{1 << 20, 70 << 20, 65 << 20, false},
 	} {
-		a := &account{most: row.most}
-		c, err := i.Read(bytes.NewReader(hostile(codec.Protobuf, int(row.size))), a)
+		a := &fakeAccount{limit: row.limit}
+		c, err := i.Read(bytes.NewReader(hostileBody(codec.Protobuf, int(row.size))), a)
 		if err == nil {
 			err = c.Decode(context.Background(), codec.Protobuf, &scheduler.Call{})
 			if err == nil && (a.used < row.used || a.used > row.used+row.used/10) {
@@ -157,25 +163,26 @@ func TestAccount(t *testing.T) {
 			c.Done()
 		}
 		if errors.Is(err, errs.Exhausted) != row.refused || a.used != 0 {
-			t.Errorf("%d bytes: %v, and %d are used in the end", row.size, err, a.used)
+			t.Errorf("body of %d bytes: error %v, %d bytes still charged", row.size, err, a.used)
 		}
 	}
 }
 
-// BenchmarkHostile: 32 MB of empty messages. peak-MB is what decoding takes.
+// BenchmarkHostile measures the memory allocated (MB/op) to decode 32 MiB of empty messages, with
+// and without an Intake.
 func BenchmarkHostile(b *testing.B) {
 	for _, in := range []codec.Codec{codec.Protobuf, codec.JSON} {
-		body := hostile(in, 32<<20)
+		body := hostileBody(in, 32<<20)
 		for name, decode := range map[string]func() error{
 			"unbounded": func() error { return in.Unmarshal(body, &scheduler.Call{}) },
-			"bounded":   func() error { _, err := take(New(1<<30), in, body); return err },
+			"bounded":   func() error { _, err := readAndDecode(New(1<<30), in, body); return err },
 		} {
 			b.Run(in.ContentType()+"/"+name, func(b *testing.B) {
 				var before, after runtime.MemStats
 				runtime.ReadMemStats(&before)
 				for b.Loop() {
 					if decode() == nil {
-						b.Fatal("it makes sense")
+						b.Fatal("decoding succeeded, want an error")
 					}
 				}
 				runtime.ReadMemStats(&after)

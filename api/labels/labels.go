@@ -35,17 +35,19 @@ const Shortened = "mezzo.shortened_bytes"
 // repeated in every offer. Its value is their SHA-256.
 const Digest = "mezzo.labels_sha256"
 
-// WithShortened returns labels with Shortened, for a message of size bytes.
+// WithShortened returns a label list that contains only Shortened. size is the original size in
+// bytes.
 func WithShortened(size int) *v1.Labels {
 	return &v1.Labels{Labels: []*v1.Label{{Key: proto.String(Shortened), Value: proto.String(strconv.Itoa(size))}}}
 }
 
-// WithDigest returns labels with Digest. sum is the SHA-256 of the labels that they replace.
+// WithDigest returns a label list that contains only Digest. sum is the SHA-256 of the replaced
+// labels.
 func WithDigest(sum string) *v1.Labels {
 	return &v1.Labels{Labels: []*v1.Label{{Key: proto.String(Digest), Value: proto.String(sum)}}}
 }
 
-// WithDetached returns labels with Detached.
+// WithDetached returns a label list that contains only Detached.
 func WithDetached() *v1.Labels {
 	return &v1.Labels{Labels: []*v1.Label{{Key: proto.String(Detached)}}}
 }
@@ -71,7 +73,7 @@ func has(l *v1.Labels, key string) bool {
 	return slices.ContainsFunc(l.GetLabels(), func(label *v1.Label) bool { return label.GetKey() == key })
 }
 
-// WithExitCode returns labels with ExitCode.
+// WithExitCode returns a label list that contains only ExitCode.
 func WithExitCode(code int) *v1.Labels {
 	return &v1.Labels{Labels: []*v1.Label{{Key: proto.String(ExitCode), Value: proto.String(strconv.Itoa(code))}}}
 }
@@ -87,10 +89,10 @@ func ExitCodeOf(l *v1.Labels) (code int, ok bool) {
 	return 0, false
 }
 
-// waiting is the beginning of a label's key. A framework has such a label for each task that
-// waits for an offer that is large enough. The rest of the key is the task's id. The value is
-// what the task needs, such as "cpus:0.5;mem:64".
-const waiting = "mezzo.waiting."
+// waitingPrefix is the key prefix of framework labels that announce tasks waiting for a large enough
+// offer. The rest of the key is the task ID. The value lists the resources that the task needs, such
+// as "cpus:0.5;mem:64".
+const waitingPrefix = "mezzo.waiting."
 
 // Waiting is a task that its framework will launch when it gets a large enough offer.
 type Waiting struct {
@@ -98,11 +100,11 @@ type Waiting struct {
 	Resources string // "cpus:0.5;mem:64"
 }
 
-// WithWaiting returns l with a label for each of the tasks.
+// WithWaiting returns a copy of l with one more label for each waiting task.
 func WithWaiting(l *v1.Labels, tasks []Waiting) *v1.Labels {
 	all := &v1.Labels{Labels: slices.Clone(l.GetLabels())}
 	for _, t := range tasks {
-		all.Labels = append(all.Labels, &v1.Label{Key: proto.String(waiting + t.TaskID), Value: proto.String(t.Resources)})
+		all.Labels = append(all.Labels, &v1.Label{Key: proto.String(waitingPrefix + t.TaskID), Value: proto.String(t.Resources)})
 	}
 	return all
 }
@@ -111,7 +113,7 @@ func WithWaiting(l *v1.Labels, tasks []Waiting) *v1.Labels {
 func WaitingOf(l *v1.Labels) []Waiting {
 	var tasks []Waiting
 	for _, label := range l.GetLabels() {
-		if id, ok := strings.CutPrefix(label.GetKey(), waiting); ok {
+		if id, ok := strings.CutPrefix(label.GetKey(), waitingPrefix); ok {
 			tasks = append(tasks, Waiting{id, label.GetValue()})
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
+// TestExitCode checks that exit codes round-trip, and that a missing or invalid label is reported as
+// absent.
 func TestExitCode(t *testing.T) {
 	for _, code := range []int{0, 3, 137, 255} {
 		if got, ok := labels.ExitCodeOf(labels.WithExitCode(code)); got != code || !ok {
@@ -23,16 +25,18 @@ func TestExitCode(t *testing.T) {
 		}
 	}
 	if got, ok := labels.ExitCodeOf(nil); ok {
-		t.Errorf("nothing read as %d", got)
+		t.Errorf("ExitCodeOf(nil) = %d, want no exit code", got)
 	}
 }
 
+// TestDetached checks that IsDetached recognizes only the Detached label.
 func TestDetached(t *testing.T) {
 	if !labels.IsDetached(labels.WithDetached()) || labels.IsDetached(labels.WithExitCode(0)) || labels.IsDetached(nil) {
 		t.Error("IsDetached does not distinguish the label Detached from others")
 	}
 }
 
+// TestWaiting checks that waiting tasks round-trip and that other labels are preserved.
 func TestWaiting(t *testing.T) {
 	tasks := []labels.Waiting{{"web-1", "cpus:1"}, {"log.2", ""}}
 	l := labels.WithWaiting(labels.WithDetached(), tasks)
@@ -40,6 +44,6 @@ func TestWaiting(t *testing.T) {
 		t.Errorf("read back %v", got)
 	}
 	if got := labels.WaitingOf(labels.WithDetached()); got != nil {
-		t.Errorf("of none: %v", got)
+		t.Errorf("WaitingOf without waiting labels = %v, want nil", got)
 	}
 }

@@ -6,8 +6,9 @@ import (
 	"mezzo/internal/preface"
 )
 
-// windowBytes is how much a master may send before the agent reads it. It is fixed: to
-// find a better one, gRPC would ping the master for most messages that arrive.
+// windowBytes is the HTTP/2 flow-control window: how much a master may send before the agent reads
+// it. It is static because gRPC's dynamic window sizing would ping the master for most incoming
+// messages.
 const windowBytes = 1 << 20
 
 // DialOptions returns the options with which agents connect to masters, except for credentials.

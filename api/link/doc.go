@@ -1,4 +1,4 @@
-// Package link is generated from mezzo.link.v1: the gRPC stream between master and
-// agent. It is internal to mezzo; master and agent are of the same release or of
-// neighbouring ones, so fields are only ever added.
+// Package link defines the gRPC stream between an agent and the leading master. Most of it is
+// generated from link.proto (mezzo.link.v1). The protocol is internal to mezzo, but master and agent
+// may run adjacent releases, so fields may only ever be added.
 package link

@@ -11,10 +11,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Opening returns the messages that an agent sends first on a new stream: h as one message,
-// or as several HelloParts if it is too large for one.
+// Opening returns the messages with which an agent registers on a new stream: h as a single message,
+// or several HelloParts if h is too large. The master reassembles the parts with Joined.
 func (h *Hello) Opening() []*FromAgent {
-	if proto.Size(h) <= maxWholeBytes {
+	if proto.Size(h) <= maxUnsplitBytes {
 		return []*FromAgent{{Message: &FromAgent_Hello{Hello: h}}}
 	}
 	return h.parts(partBytes)
@@ -23,6 +23,7 @@ func (h *Hello) Opening() []*FromAgent {
 // parts splits h into messages of at most maxBytes each. A single task or framework that is
 // larger gets a message of its own. The parts share memory with h.
 func (h *Hello) parts(maxBytes int) []*FromAgent {
+	// Only lists of messages are spread over the parts. All other fields go into the first part.
 	part := &Hello{}
 	var lists []protoreflect.FieldDescriptor
 	h.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
@@ -35,7 +36,7 @@ func (h *Hello) parts(maxBytes int) []*FromAgent {
 	})
 	slices.SortFunc(lists, func(a, b protoreflect.FieldDescriptor) int { return cmp.Compare(a.Number(), b.Number()) })
 	var out []*FromAgent
-	end := func(last bool) {
+	flush := func(last bool) {
 		out = append(out, &FromAgent{Message: &FromAgent_HelloPart{HelloPart: &HelloPart{Hello: part, Last: last}}})
 		part = &Hello{}
 	}
@@ -45,14 +46,14 @@ func (h *Hello) parts(maxBytes int) []*FromAgent {
 		for i := range list.Len() {
 			n := proto.Size(list.Get(i).Message().Interface())
 			if size > 0 && size+n > maxBytes {
-				end(false)
+				flush(false)
 				size = 0
 			}
 			part.ProtoReflect().Mutable(f).List().Append(list.Get(i))
 			size += n
 		}
 	}
-	end(true)
+	flush(true)
 	return out
 }
 
@@ -64,7 +65,7 @@ type Joined struct {
 
 // Add adds the next part, and reports whether the Hello is complete.
 //
-// Errors: errs.Exhausted if the parts have more than MaxHelloBytes.
+// Errors: errs.Exhausted if the parts together exceed MaxHelloBytes.
 func (j *Joined) Add(p *HelloPart) (complete bool, err error) {
 	if j.bytes += proto.Size(p); j.bytes > MaxHelloBytes {
 		return false, fmt.Errorf("the Hello is larger than %d bytes: %w", MaxHelloBytes, errs.Exhausted)

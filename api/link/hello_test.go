@@ -1,8 +1,5 @@
 package link
 
-// Goal: a Hello of any size arrives as it was. Method: random ones are split after few
-// bytes, sent as bytes, and joined; those that are small stay one message.
-
 import (
 	"errors"
 	"strings"
@@ -15,6 +12,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestHelloInParts checks that a random Hello is unchanged after it is split into small parts,
+// encoded, decoded and reassembled.
 func TestHelloInParts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringN(0, 40, -1)
@@ -25,11 +24,11 @@ func TestHelloInParts(t *testing.T) {
 		for range rapid.IntRange(0, 5).Draw(t, "frameworks") {
 			h.Frameworks = append(h.Frameworks, &v1.FrameworkInfo{Name: proto.String(text.Draw(t, "framework"))})
 		}
-		before, most := proto.CloneOf(h), rapid.IntRange(1, 500).Draw(t, "most")
+		before, maxBytes := proto.CloneOf(h), rapid.IntRange(1, 500).Draw(t, "most")
 		var joined Joined
-		parts := h.parts(most)
+		parts := h.parts(maxBytes)
 		for i, m := range parts {
-			if n := proto.Size(m); n > max(most, 60)+60 {
+			if n := proto.Size(m); n > max(maxBytes, 60)+60 {
 				t.Fatalf("part %d has %d bytes", i, n)
 			}
 			b, err := proto.MarshalOptions{AllowPartial: true}.Marshal(m)
@@ -40,9 +39,9 @@ func TestHelloInParts(t *testing.T) {
 			if err := (proto.UnmarshalOptions{AllowPartial: true}).Unmarshal(b, got); err != nil {
 				t.Fatal(err)
 			}
-			whole, err := joined.Add(got.GetHelloPart())
-			if err != nil || whole != (i == len(parts)-1) {
-				t.Fatalf("part %d of %d: whole %v, %v", i, len(parts), whole, err)
+			complete, err := joined.Add(got.GetHelloPart())
+			if err != nil || complete != (i == len(parts)-1) {
+				t.Fatalf("part %d of %d: complete %v, %v", i, len(parts), complete, err)
 			}
 		}
 		if !proto.Equal(&joined.Hello, before) || !proto.Equal(h, before) {
@@ -51,13 +50,15 @@ func TestHelloInParts(t *testing.T) {
 	})
 }
 
+// TestSmallHelloIsOneMessage checks that a small Hello is not split.
 func TestSmallHelloIsOneMessage(t *testing.T) {
 	h := &Hello{Version: "1"}
 	if all := h.Opening(); len(all) != 1 || all[0].GetHello() != h {
-		t.Errorf("opens with %v", all)
+		t.Errorf("Opening = %v, want just the Hello", all)
 	}
 }
 
+// TestHelloIsBounded checks that Joined rejects the part that takes the total over MaxHelloBytes.
 func TestHelloIsBounded(t *testing.T) {
 	part := &HelloPart{Hello: &Hello{Version: strings.Repeat("x", 32<<20)}}
 	var joined Joined
@@ -67,6 +68,6 @@ func TestHelloIsBounded(t *testing.T) {
 		}
 	}
 	if _, err := joined.Add(part); !errors.Is(err, errs.Exhausted) {
-		t.Errorf("more than allowed: %v", err)
+		t.Errorf("Add beyond the limit = %v, want errs.Exhausted", err)
 	}
 }

@@ -5,12 +5,12 @@ package link
 const MaxMessageBytes = 64 << 20
 
 const (
-	// maxWholeBytes is the largest Hello that is sent as one message, which masters of
+	// maxUnsplitBytes is the largest Hello that is sent as one message, which masters of
 	// every version understand.
-	maxWholeBytes = 60 << 20
+	maxUnsplitBytes = 60 << 20
 	// partBytes is the size limit of a HelloPart. Only a part with a single element may exceed it.
 	partBytes = 8 << 20
-	// MaxHelloBytes is the most that the parts of one Hello have together: 250,000
-	// tasks, each with a description of one kilobyte.
+	// MaxHelloBytes limits the total size of all parts of a Hello. It is enough for 250,000 tasks of
+	// one kilobyte each.
 	MaxHelloBytes = 256 << 20
 )

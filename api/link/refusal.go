@@ -7,30 +7,30 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Keys of the trailers that a master sends when it refuses an Attach.
+// Keys of the trailers that a master sends when it rejects an agent's stream (the Attach RPC).
 const (
-	// LeaderTrailer names the master that leads, "host:port", if another one does.
+	// LeaderTrailer holds the leader's "host:port" if another master is the leader.
 	LeaderTrailer = "mezzo-leader"
-	// comeBackTrailer is the time after which the agent is to come back, in milliseconds. Each
-	// agent gets a different time, so that they don't all return at once.
-	comeBackTrailer = "mezzo-come-back-ms"
+	// retryAfterTrailer holds the delay in milliseconds before the agent should retry. Each agent
+	// gets a different delay, so that they don't all reconnect at once.
+	retryAfterTrailer = "mezzo-come-back-ms"
 )
 
-// ComeBack returns the trailer that asks an agent to come back after a time.
+// ComeBack returns the trailer that asks an agent to retry after the given delay.
 func ComeBack(after time.Duration) metadata.MD {
-	return metadata.Pairs(comeBackTrailer, strconv.FormatInt(after.Milliseconds(), 10))
+	return metadata.Pairs(retryAfterTrailer, strconv.FormatInt(after.Milliseconds(), 10))
 }
 
 // Refusal parses the trailer of a refused Attach. It returns the leader's address and how long
 // the agent should wait before it tries again. Each is zero if the master did not send it.
-func Refusal(trailer metadata.MD) (leader string, comeBack time.Duration) {
+func Refusal(trailer metadata.MD) (leader string, retryAfter time.Duration) {
 	if v := trailer.Get(LeaderTrailer); len(v) > 0 {
 		leader = v[0]
 	}
-	if v := trailer.Get(comeBackTrailer); len(v) > 0 {
+	if v := trailer.Get(retryAfterTrailer); len(v) > 0 {
 		if ms, err := strconv.ParseUint(v[0], 10, 32); err == nil {
-			comeBack = time.Duration(ms) * time.Millisecond
+			retryAfter = time.Duration(ms) * time.Millisecond
 		}
 	}
-	return leader, comeBack
+	return leader, retryAfter
 }

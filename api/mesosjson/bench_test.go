@@ -7,13 +7,12 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/mesosjson"
-
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/mesosjson"
 )
 
-// offers is an event of n offers of four resources each.
+// offers returns an OFFERS event with n offers of four resources each.
 func offers(n int) *scheduler.Event {
 	e := &scheduler.Event{Type: scheduler.Event_OFFERS.Enum(), Offers: &scheduler.Event_Offers{}}
 	for i := range n {

@@ -1,20 +1,18 @@
 package mesosjson_test
 
-// Goal: mezzo understands the calls of other projects' clients. Method:
-// testdata/clients.txt has calls that these clients send. Below each is the message that
-// mezzo reads, written as JSON again. The calls of npm and mesos-go were recorded from the
-// network, with shortened ids. Those of pymesos follow its source.
-
 import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
 
-	"mezzo/api/mesosjson"
-
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/mesosjson"
 )
 
+// TestClients checks that calls from third-party client libraries are decoded correctly. Each case
+// in testdata/clients.txt is a call as the client sends it, followed by the decoded message
+// re-encoded as JSON. The npm and mesos-go calls were captured from the network, with IDs shortened.
+// The pymesos calls were derived from its source.
 func TestClients(t *testing.T) {
 	datadriven.RunTest(t, "testdata/clients.txt", func(t *testing.T, d *datadriven.TestData) string {
 		if d.Cmd != "call" {

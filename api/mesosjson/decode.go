@@ -13,17 +13,17 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Unmarshal resets m and reads data into it. After an error, m has some of the fields.
+// Unmarshal resets m and decodes data into it. After an error, m may be partially filled.
 //
 // Errors: always errs.Invalid, with a text that can be sent to the client.
 func Unmarshal(data []byte, m proto.Message) error { return UnmarshalBounded(data, m, math.MaxInt) }
 
-// UnmarshalBounded is like Unmarshal, but returns an error if data has more than most
-// messages and elements of lists and maps, counted together. These can need far more
-// memory than their text: "{}," is a whole message.
-func UnmarshalBounded(data []byte, m proto.Message, most int) error {
+// UnmarshalBounded is like Unmarshal, but fails if the total number of messages, list elements and
+// map entries exceeds limit. This bounds memory, since the three bytes "{}," decode to a whole
+// message.
+func UnmarshalBounded(data []byte, m proto.Message, limit int) error {
 	proto.Reset(m)
-	err := unmarshal(data, m, most)
+	err := unmarshal(data, m, limit)
 	if err == nil {
 		err = required.Check(m)
 	}
@@ -33,11 +33,11 @@ func UnmarshalBounded(data []byte, m proto.Message, most int) error {
 	return nil
 }
 
-func unmarshal(data []byte, m proto.Message, most int) error {
+func unmarshal(data []byte, m proto.Message, limit int) error {
 	if !utf8.Valid(data) {
 		return fmt.Errorf("not UTF-8: %w", errs.Invalid)
 	}
-	d := decoder{lexer: lexer{in: string(data)}, most: most}
+	d := decoder{lexer: lexer{in: string(data)}, limit: limit}
 	d.peek()
 	if err := d.message(m.ProtoReflect()); err != nil {
 		return err
@@ -48,25 +48,25 @@ func unmarshal(data []byte, m proto.Message, most int) error {
 	return nil
 }
 
-// decoder reads a text into messages. Its methods read the value at the cursor, which must be on
-// the value's first byte.
+// decoder is a recursive-descent parser that decodes JSON directly into protobuf messages, guided by
+// their descriptors. Each method consumes one value and expects the cursor on its first byte.
 type decoder struct {
 	lexer
-	made int // number of messages, and of elements of lists and maps, so far
-	most int // largest value that made may have
+	decoded int // number of messages, and of elements of lists and maps, so far
+	limit   int // maximum for decoded
 }
 
-// count adds one to made, and returns an error if that exceeds most.
+// count records one more decoded element and fails if that exceeds the limit.
 func (d *decoder) count() error {
-	if d.made++; d.made > d.most {
-		return d.errorf("more than the %d messages and elements of lists allowed in a call", d.most)
+	if d.decoded++; d.decoded > d.limit {
+		return d.errorf("more than the %d messages and elements of lists allowed in a call", d.limit)
 	}
 	return nil
 }
 
 func (d *decoder) message(m protoreflect.Message) error {
 	if d.peek() != '{' {
-		return d.want("an object")
+		return d.typeError("an object")
 	}
 	if err := d.count(); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (d *decoder) message(m protoreflect.Message) error {
 		}
 		v, err := d.field(m, fd)
 		if err != nil {
-			return under(key, err)
+			return prefixPath(key, err)
 		}
 		if v.IsValid() {
 			m.Set(fd, v)
@@ -90,8 +90,8 @@ func (d *decoder) message(m protoreflect.Message) error {
 	})
 }
 
-// field reads the value of field fd of m. For null, and for an unknown enum name, it returns a
-// Value that is not valid: the field is not set.
+// field decodes the value of field fd of m. It returns the zero Value if the field should stay
+// unset, which is the case for null and for some unknown enum names (see enum).
 func (d *decoder) field(m protoreflect.Message, fd protoreflect.FieldDescriptor) (protoreflect.Value, error) {
 	switch {
 	case d.peek() == 'n':
@@ -110,6 +110,7 @@ func (d *decoder) field(m protoreflect.Message, fd protoreflect.FieldDescriptor)
 	}
 }
 
+// list decodes a repeated field. Like Mesos, it accepts a single value in place of a list.
 func (d *decoder) list(fd protoreflect.FieldDescriptor, list protoreflect.List) error {
 	if d.peek() != '[' {
 		return d.element(fd, list)
@@ -117,7 +118,7 @@ func (d *decoder) list(fd protoreflect.FieldDescriptor, list protoreflect.List) 
 	n := 0
 	return d.elements('[', ']', func() error {
 		if err := d.element(fd, list); err != nil {
-			return under(fmt.Sprintf("[%d]", n), err)
+			return prefixPath(fmt.Sprintf("[%d]", n), err)
 		}
 		n++
 		return nil
@@ -134,16 +135,16 @@ func (d *decoder) element(fd protoreflect.FieldDescriptor, list protoreflect.Lis
 
 func (d *decoder) mapEntries(fd protoreflect.FieldDescriptor, entries protoreflect.Map) error {
 	if d.peek() != '{' {
-		return d.want("an object")
+		return d.typeError("an object")
 	}
 	return d.object(func(key string) error {
 		k, err := d.mapKey(fd.MapKey(), key)
 		if err != nil {
-			return under(fmt.Sprintf("[%.64q]", key), err)
+			return prefixPath(fmt.Sprintf("[%.64q]", key), err)
 		}
 		v, err := d.item(fd.MapValue(), entries.NewValue)
 		if err != nil {
-			return under(fmt.Sprintf("[%.64q]", key), err)
+			return prefixPath(fmt.Sprintf("[%.64q]", key), err)
 		}
 		if v.IsValid() {
 			entries.Set(k, v)
@@ -154,14 +155,14 @@ func (d *decoder) mapEntries(fd protoreflect.FieldDescriptor, entries protorefle
 	})
 }
 
-// item reads an element of a list or map. For null, and for an unknown enum name, it returns a
-// Value that is not valid: the element is left out. fresh returns a new element.
-func (d *decoder) item(fd protoreflect.FieldDescriptor, fresh func() protoreflect.Value) (protoreflect.Value, error) {
+// item decodes a list element or map value. It returns the zero Value if the item should be skipped,
+// in the same cases as field. newValue allocates an empty item.
+func (d *decoder) item(fd protoreflect.FieldDescriptor, newValue func() protoreflect.Value) (protoreflect.Value, error) {
 	switch {
 	case d.peek() == 'n':
 		return protoreflect.Value{}, d.literal("null")
 	case fd.Message() != nil:
-		v := fresh()
+		v := newValue()
 		return v, d.message(v.Message())
 	default:
 		if err := d.count(); err != nil {
@@ -171,9 +172,9 @@ func (d *decoder) item(fd protoreflect.FieldDescriptor, fresh func() protoreflec
 	}
 }
 
-// want returns an error that says what was expected at the cursor, and what is there.
-func (d *decoder) want(what string) error {
-	return fmt.Errorf("want %s, found %s: %w", what, d.found(), errs.Invalid)
+// typeError returns an error that says what was expected at the cursor, and what is there.
+func (d *decoder) typeError(what string) error {
+	return fmt.Errorf("want %s, found %s: %w", what, d.describeNext(), errs.Invalid)
 }
 
 // pathError is an error in the value of a field.
@@ -185,16 +186,16 @@ type pathError struct {
 func (e *pathError) Error() string { return e.path + ": " + e.err.Error() }
 func (e *pathError) Unwrap() error { return e.err }
 
-// under adds a step to the beginning of an error's path: under("accept", err) turns
-// "offer_ids[2]" into "accept.offer_ids[2]".
-func under(step string, err error) error {
-	var below *pathError
+// prefixPath prepends a field name or index to an error's path. For example, prefixPath("accept",
+// err) turns "offer_ids[2]" into "accept.offer_ids[2]".
+func prefixPath(step string, err error) error {
+	var inner *pathError
 	switch {
-	case !errors.As(err, &below):
+	case !errors.As(err, &inner):
 		return &pathError{step, err}
-	case below.path[0] == '[':
-		return &pathError{step + below.path, below.err}
+	case inner.path[0] == '[':
+		return &pathError{step + inner.path, inner.err}
 	default:
-		return &pathError{step + "." + below.path, below.err}
+		return &pathError{step + "." + inner.path, inner.err}
 	}
 }

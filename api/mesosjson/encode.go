@@ -15,8 +15,8 @@ import (
 	"mezzo/api/internal/required"
 )
 
-// Marshal returns the JSON of m, without white space. In strings, each byte that is not
-// UTF-8 becomes a replacement character.
+// Marshal encodes m as compact JSON in Mesos's dialect (see the package comment). Invalid UTF-8
+// bytes in strings are replaced by U+FFFD.
 //
 // Errors: errs.Invalid if a required field is missing.
 func Marshal(m proto.Message) ([]byte, error) {
@@ -130,7 +130,8 @@ func appendValue(b []byte, fd protoreflect.FieldDescriptor, v protoreflect.Value
 	}
 }
 
-// appendFloat writes the shortest number that reads back as f.
+// appendFloat appends the shortest representation that parses back to f. Whole numbers get a ".0"
+// suffix. Infinities and NaN, which JSON lacks, are written as strings.
 func appendFloat(b []byte, f float64, bits int) []byte {
 	switch {
 	case math.IsInf(f, 1):
@@ -153,9 +154,11 @@ func appendFloat(b []byte, f float64, bits int) []byte {
 
 const hex = "0123456789abcdef"
 
+// appendString appends s as a JSON string. Runs of bytes that need no escaping are copied in one
+// step.
 func appendString(b []byte, s string) []byte {
 	b = append(b, '"')
-	done := 0 // s[:done] is written
+	done := 0 // s[:done] has been appended
 	for i := 0; i < len(s); {
 		c := s[i]
 		if c >= ' ' && c != '"' && c != '\\' && c < utf8.RuneSelf {

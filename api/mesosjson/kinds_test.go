@@ -15,12 +15,13 @@ import (
 	"mezzo/api/mesosjson"
 )
 
-// kinds describes a message with, for every scalar kind K of protobuf, an
-// optional field o_K, a repeated one r_K and a map from K (where K may be a
-// key) to K, m_K.
-func kinds(tb testing.TB) protoreflect.MessageDescriptor {
+// allKindsDescriptor builds a message type that covers every protobuf field kind except groups. For
+// each kind K it has an optional field o_K, a repeated field r_K and, if K is a valid map key, a
+// field m_K of type map<K, K>.
+func allKindsDescriptor(tb testing.TB) protoreflect.MessageDescriptor {
 	msg := &descriptorpb.DescriptorProto{Name: proto.String("Kinds")}
-	field := func(in *descriptorpb.DescriptorProto, name string, typ descriptorpb.FieldDescriptorProto_Type, label descriptorpb.FieldDescriptorProto_Label, typeName string) {
+	addField := func(in *descriptorpb.DescriptorProto, name string, typ descriptorpb.FieldDescriptorProto_Type,
+		label descriptorpb.FieldDescriptorProto_Label, typeName string) {
 		fd := &descriptorpb.FieldDescriptorProto{Name: &name, Type: &typ, Label: &label, Number: proto.Int32(int32(len(in.Field) + 1))}
 		if typeName != "" {
 			fd.TypeName = &typeName
@@ -37,8 +38,8 @@ func kinds(tb testing.TB) protoreflect.MessageDescriptor {
 		if kind == "group" {
 			continue
 		}
-		field(msg, "o_"+kind, typ, optional, typeName)
-		field(msg, "r_"+kind, typ, repeated, typeName)
+		addField(msg, "o_"+kind, typ, optional, typeName)
+		addField(msg, "r_"+kind, typ, repeated, typeName)
 		switch kind {
 		case "double", "float", "bytes", "message", "enum":
 			continue
@@ -47,10 +48,10 @@ func kinds(tb testing.TB) protoreflect.MessageDescriptor {
 			Name:    proto.String("M" + strings.ToUpper(kind[:1]) + kind[1:] + "Entry"),
 			Options: &descriptorpb.MessageOptions{MapEntry: proto.Bool(true)},
 		}
-		field(entry, "key", typ, optional, "")
-		field(entry, "value", typ, optional, "")
+		addField(entry, "key", typ, optional, "")
+		addField(entry, "value", typ, optional, "")
 		msg.NestedType = append(msg.NestedType, entry)
-		field(msg, "m_"+kind, descriptorpb.FieldDescriptorProto_TYPE_MESSAGE, repeated, ".k.Kinds."+entry.GetName())
+		addField(msg, "m_"+kind, descriptorpb.FieldDescriptorProto_TYPE_MESSAGE, repeated, ".k.Kinds."+entry.GetName())
 	}
 	file, err := protodesc.NewFile(&descriptorpb.FileDescriptorProto{
 		Name: proto.String("kinds.proto"), Package: proto.String("k"), Syntax: proto.String("proto2"),
@@ -65,8 +66,10 @@ func kinds(tb testing.TB) protoreflect.MessageDescriptor {
 	return file.Messages().Get(0)
 }
 
+// TestKinds checks that the boundary values of every field kind round-trip unchanged, as optional
+// fields, list elements and map entries.
 func TestKinds(t *testing.T) {
-	md := kinds(t)
+	md := allKindsDescriptor(t)
 	signed32 := []string{"0", "-2147483648", "2147483647"}
 	signed64 := []string{"0", "-9223372036854775808", "9223372036854775807"}
 	unsigned32 := []string{"0", "4294967295"}
@@ -80,15 +83,15 @@ func TestKinds(t *testing.T) {
 		"enum": {`"RED"`, `"BLUE"`, "7"}, "message": {"{}", `{"o_bool":true}`},
 	}
 	for kind, texts := range values {
-		var whole []string
+		var documents []string
 		for _, text := range texts {
-			whole = append(whole, `{"o_`+kind+`":`+text+`}`, `{"r_`+kind+`":[`+text+`,`+text+`]}`)
+			documents = append(documents, `{"o_`+kind+`":`+text+`}`, `{"r_`+kind+`":[`+text+`,`+text+`]}`)
 			if md.Fields().ByName(protoreflect.Name("m_"+kind)) != nil {
-				whole = append(whole, `{"m_`+kind+`":{"`+strings.Trim(text, `"`)+`":`+text+`}}`)
+				documents = append(documents, `{"m_`+kind+`":{"`+strings.Trim(text, `"`)+`":`+text+`}}`)
 			}
 		}
-		whole = append(whole, `{"r_`+kind+`":[`+strings.Join(texts, ",")+`]}`)
-		for _, want := range whole {
+		documents = append(documents, `{"r_`+kind+`":[`+strings.Join(texts, ",")+`]}`)
+		for _, want := range documents {
 			m := dynamicpb.NewMessage(md)
 			if err := mesosjson.Unmarshal([]byte(want), m); err != nil {
 				t.Error(err)
@@ -105,8 +108,10 @@ func TestKinds(t *testing.T) {
 	}
 }
 
+// TestKindsOutOfRange checks that values and map keys that don't fit their field's type are
+// rejected.
 func TestKindsOutOfRange(t *testing.T) {
-	md := kinds(t)
+	md := allKindsDescriptor(t)
 	for _, in := range []string{
 		`{"o_int32":2147483648}`, `{"o_sint32":-2147483649}`, `{"o_uint32":4294967296}`, `{"o_fixed32":-1}`,
 		`{"o_int64":-9223372036854775809}`, `{"o_float":3.5e38}`, `{"o_enum":2147483648}`,
@@ -118,8 +123,10 @@ func TestKindsOutOfRange(t *testing.T) {
 	}
 }
 
+// TestFloat32IsShortest checks that a float field is written with 32-bit rather than 64-bit
+// precision.
 func TestFloat32IsShortest(t *testing.T) {
-	m := dynamicpb.NewMessage(kinds(t))
+	m := dynamicpb.NewMessage(allKindsDescriptor(t))
 	m.Set(m.Descriptor().Fields().ByName("o_float"), protoreflect.ValueOfFloat32(math.Pi))
 	got, err := mesosjson.Marshal(m)
 	if want := `{"o_float":3.1415927}`; err != nil || string(got) != want {

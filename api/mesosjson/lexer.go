@@ -12,10 +12,11 @@ import (
 // maxDepth bounds the nesting of objects and lists, as Mesos does.
 const maxDepth = 200
 
-// lexer reads a JSON text from left to right, token by token.
+// lexer scans JSON syntax and knows nothing about protobuf. decoder embeds it and converts the
+// tokens to field values.
 type lexer struct {
 	in    string // the text, in valid UTF-8
-	pos   int    // the cursor: position in bytes of what is read next
+	pos   int    // the cursor: offset of the next unread byte
 	depth int    // number of objects and lists around the cursor
 }
 
@@ -35,8 +36,8 @@ func (l *lexer) peek() byte {
 	return 0
 }
 
-// found describes the value at the cursor, for errors.
-func (l *lexer) found() string {
+// describeNext describes the value at the cursor, for errors.
+func (l *lexer) describeNext() string {
 	switch c := l.peek(); {
 	case l.pos == len(l.in):
 		return "the end"
@@ -58,8 +59,8 @@ func (l *lexer) found() string {
 	}
 }
 
-// take skips white space, and consumes c if it comes next. It reports whether it did.
-func (l *lexer) take(c byte) bool {
+// consume skips white space, and consumes c if it comes next. It reports whether it did.
+func (l *lexer) consume(c byte) bool {
 	if l.peek() != c {
 		return false
 	}
@@ -77,17 +78,17 @@ func (l *lexer) literal(word string) error {
 	return nil
 }
 
-// elements reads a list or an object, including its brackets open and end. It calls each for
-// every element, with the cursor at its beginning; each must read the element.
+// elements consumes a list or an object, including its delimiters open and end. For every element it
+// invokes the callback each, which must consume the element at the cursor.
 func (l *lexer) elements(open, end byte, each func() error) error {
 	if l.depth == maxDepth {
 		return l.errorf("nested deeper than %d", maxDepth)
 	}
 	l.depth++
-	l.take(open)
-	for first := true; !l.take(end); first = false {
-		if !first && !l.take(',') {
-			return l.errorf("want ',' or '%c', found %s", end, l.found())
+	l.consume(open)
+	for first := true; !l.consume(end); first = false {
+		if !first && !l.consume(',') {
+			return l.errorf("want ',' or '%c', found %s", end, l.describeNext())
 		}
 		l.peek()
 		if err := each(); err != nil {
@@ -98,19 +99,19 @@ func (l *lexer) elements(open, end byte, each func() error) error {
 	return nil
 }
 
-// object reads an object. It calls each for every key, with the cursor at the beginning of the
-// key's value; each must read the value.
+// object consumes an object. For every key it invokes the callback each, which must consume the
+// value at the cursor.
 func (l *lexer) object(each func(key string) error) error {
 	return l.elements('{', '}', func() error {
 		if l.peek() != '"' {
-			return l.errorf("want a key, found %s", l.found())
+			return l.errorf("want a key, found %s", l.describeNext())
 		}
 		key, err := l.str()
 		if err != nil {
 			return err
 		}
-		if !l.take(':') {
-			return l.errorf("want ':', found %s", l.found())
+		if !l.consume(':') {
+			return l.errorf("want ':', found %s", l.describeNext())
 		}
 		l.peek()
 		return each(key)
@@ -138,7 +139,7 @@ func numberLen(s string) int {
 		}
 		return i > start
 	}
-	at := func(set string) bool {
+	accept := func(set string) bool {
 		for j := range len(set) {
 			if i < len(s) && s[i] == set[j] {
 				i++
@@ -147,15 +148,15 @@ func numberLen(s string) int {
 		}
 		return false
 	}
-	at("-")
-	if !at("0") && !digits() {
+	accept("-")
+	if !accept("0") && !digits() {
 		return 0
 	}
-	if at(".") && !digits() {
+	if accept(".") && !digits() {
 		return 0
 	}
-	if at("eE") {
-		at("+-")
+	if accept("eE") {
+		accept("+-")
 		if !digits() {
 			return 0
 		}
@@ -173,7 +174,7 @@ func (l *lexer) str() (string, error) {
 			l.pos = i + 1
 			return l.in[start:i], nil
 		case c == '\\':
-			return l.escaped(start, i)
+			return l.strWithEscapes(start, i)
 		case c < ' ':
 			l.pos = i
 			return "", l.errorf("control character in a string")
@@ -182,9 +183,9 @@ func (l *lexer) str() (string, error) {
 	return "", l.errorf("string without end")
 }
 
-// escaped does the work of str for a string with escapes. The first one is at i; start is the
-// position after the opening quote.
-func (l *lexer) escaped(start, i int) (string, error) {
+// strWithEscapes is the slow path of str. start is the offset after the opening quote, and i is the
+// offset of the first backslash.
+func (l *lexer) strWithEscapes(start, i int) (string, error) {
 	open := l.pos
 	b := append(make([]byte, 0, 2*(i-start)+16), l.in[start:i]...)
 	l.pos = i
@@ -238,6 +239,7 @@ func (l *lexer) escape() (rune, error) {
 	return rune(c), nil
 }
 
+// unicodeEscape consumes a six-byte \uXXXX escape, or two of them if they form a surrogate pair.
 func (l *lexer) unicodeEscape() (rune, error) {
 	r, ok := hex4(l.in[l.pos:])
 	if ok && utf16.IsSurrogate(r) {
@@ -282,7 +284,7 @@ func (l *lexer) skip() error {
 		return l.literal("null")
 	default:
 		if c != '-' && (c < '0' || c > '9') {
-			return l.errorf("want a value, found %s", l.found())
+			return l.errorf("want a value, found %s", l.describeNext())
 		}
 		_, err := l.number()
 		return err

@@ -1,9 +1,5 @@
 package mesosjson_test
 
-// Goal: messages are written as Mesos writes them, not in protobuf's canonical JSON, and
-// an error names the place in the text. Method: tables of real API messages, and of a
-// dynamic message that has every kind of field (kinds_test.go).
-
 import (
 	"errors"
 	"math"
@@ -15,14 +11,15 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
-
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/mesosjson"
+	"mezzo/internal/errs"
 )
 
+// TestMarshal checks that API messages are encoded as Mesos encodes them, which differs from
+// protobuf's canonical JSON.
 func TestMarshal(t *testing.T) {
 	for _, tc := range []struct {
 		name string
@@ -30,7 +27,8 @@ func TestMarshal(t *testing.T) {
 		want string
 	}{
 		{"empty", &scheduler.Call{}, `{}`},
-		{"enum by name, declared order", &scheduler.Call{Type: scheduler.Call_REVIVE.Enum(), FrameworkId: &v1.FrameworkID{Value: proto.String("f-1")}},
+		{"enum by name, declared order",
+			&scheduler.Call{Type: scheduler.Call_REVIVE.Enum(), FrameworkId: &v1.FrameworkID{Value: proto.String("f-1")}},
 			`{"framework_id":{"value":"f-1"},"type":"REVIVE"}`},
 		{"enum without name", &scheduler.Call{Type: scheduler.Call_Type(99).Enum()}, `{"type":99}`},
 		{"defaults", &v1.Filters{}, `{"refuse_seconds":5.0}`},
@@ -39,13 +37,17 @@ func TestMarshal(t *testing.T) {
 		{"64-bit integers as numbers", &v1.Value_Range{Begin: proto.Uint64(0), End: proto.Uint64(math.MaxUint64)},
 			`{"begin":0,"end":18446744073709551615}`},
 		{"negative integer", &v1.TimeInfo{Nanoseconds: proto.Int64(math.MinInt64)}, `{"nanoseconds":-9223372036854775808}`},
-		{"duration is a message", &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: proto.String("a")}, MaxGracePeriod: &durationpb.Duration{Seconds: 600}},
+		{"duration is a message",
+			&master.Call_DrainAgent{AgentId: &v1.AgentID{Value: proto.String("a")}, MaxGracePeriod: &durationpb.Duration{Seconds: 600}},
 			`{"agent_id":{"value":"a"},"max_grace_period":{"seconds":600},"mark_gone":false}`},
-		{"bytes", &v1.TaskStatus{TaskId: &v1.TaskID{Value: proto.String("t")}, State: v1.TaskState_TASK_RUNNING.Enum(), Data: []byte{0xff, 0xef, 0xbe, 1}, Uuid: []byte{}},
+		{"bytes", &v1.TaskStatus{TaskId: &v1.TaskID{Value: proto.String("t")}, State: v1.TaskState_TASK_RUNNING.Enum(),
+			Data: []byte{0xff, 0xef, 0xbe, 1}, Uuid: []byte{}},
 			`{"task_id":{"value":"t"},"state":"TASK_RUNNING","data":"/+++AQ==","uuid":""}`},
-		{"list and empty list", &v1.Value_Ranges{Range: []*v1.Value_Range{{Begin: proto.Uint64(1), End: proto.Uint64(2)}, {Begin: proto.Uint64(4), End: proto.Uint64(4)}}},
+		{"list and empty list", &v1.Value_Ranges{Range: []*v1.Value_Range{
+			{Begin: proto.Uint64(1), End: proto.Uint64(2)}, {Begin: proto.Uint64(4), End: proto.Uint64(4)}}},
 			`{"range":[{"begin":1,"end":2},{"begin":4,"end":4}]}`},
-		{"map in key order", &v1.OfferFilters_ResourceQuantities{Quantities: map[string]*v1.Value_Scalar{"mem": scalar(32), "cpus": scalar(.1), "disk": scalar(0)}},
+		{"map in key order", &v1.OfferFilters_ResourceQuantities{
+			Quantities: map[string]*v1.Value_Scalar{"mem": scalar(32), "cpus": scalar(.1), "disk": scalar(0)}},
 			`{"quantities":{"cpus":{"value":0.1},"disk":{"value":0.0},"mem":{"value":32.0}}}`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -60,6 +62,7 @@ func TestMarshal(t *testing.T) {
 	}
 }
 
+// TestMarshalRequired checks that Marshal names a missing required field.
 func TestMarshalRequired(t *testing.T) {
 	_, err := mesosjson.Marshal(&v1.TaskInfo{Name: proto.String("n"), TaskId: &v1.TaskID{Value: proto.String("t")}})
 	const want = "write mesos.v1.TaskInfo: agent_id is missing: invalid"
@@ -68,6 +71,7 @@ func TestMarshalRequired(t *testing.T) {
 	}
 }
 
+// TestFloats checks how doubles are formatted, and that they decode to the same bits.
 func TestFloats(t *testing.T) {
 	for f, want := range map[float64]string{
 		0: "0.0", math.Copysign(0, -1): "-0.0", 1: "1.0", -2.5: "-2.5", 0.1: "0.1", 1.0 / 3: "0.3333333333333333",
@@ -95,6 +99,7 @@ func TestFloats(t *testing.T) {
 
 func scalar(f float64) *v1.Value_Scalar { return &v1.Value_Scalar{Value: proto.Float64(f)} }
 
+// TestStrings checks string escaping and the replacement of invalid UTF-8.
 func TestStrings(t *testing.T) {
 	for s, want := range map[string]string{
 		"":              `""`,
@@ -126,6 +131,7 @@ func TestStrings(t *testing.T) {
 // would write only one for several bytes in a row.
 func validString(s string) string { return string([]rune(s)) }
 
+// TestUnmarshal checks the lenient input forms that the package comment lists.
 func TestUnmarshal(t *testing.T) {
 	call := func(c scheduler.Call_Type) *scheduler.Call { return &scheduler.Call{Type: c.Enum()} }
 	for _, tc := range []struct {
@@ -151,14 +157,17 @@ func TestUnmarshal(t *testing.T) {
 			&scheduler.Call{Decline: &scheduler.Call_Decline{Filters: &v1.Filters{}}}},
 		{"null as last key", `{"type":"REVIVE","type":null}`, &scheduler.Call{}},
 		{"one value for a list", `{"offer_ids":{"value":"a"}}`, &scheduler.Call_Decline{OfferIds: []*v1.OfferID{{Value: proto.String("a")}}}},
-		{"number in a string", `{"begin":"18446744073709551615","end":"1e3"}`, &v1.Value_Range{Begin: proto.Uint64(math.MaxUint64), End: proto.Uint64(1000)}},
+		{"number in a string", `{"begin":"18446744073709551615","end":"1e3"}`,
+			&v1.Value_Range{Begin: proto.Uint64(math.MaxUint64), End: proto.Uint64(1000)}},
 		{"whole float for an integer", `{"begin":3.0,"end":-0.0}`, &v1.Value_Range{Begin: proto.Uint64(3), End: proto.Uint64(0)}},
 		{"float in a string", `{"value":"2.5"}`, scalar(2.5)},
 		{"infinity", `{"value":"Infinity"}`, scalar(math.Inf(1))},
 		{"boolean in a string", `{"user":"u","name":"n","checkpoint":"true"}`,
 			&v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n"), Checkpoint: proto.Bool(true)}},
 		{"base64 of any sort", `{"type":"REVIVE","message":{"agent_id":{"value":"a"},"executor_id":{"value":"e"},"data":"_---\n AQ"}}`,
-			&scheduler.Call{Type: scheduler.Call_REVIVE.Enum(), Message: &scheduler.Call_Message{AgentId: &v1.AgentID{Value: proto.String("a")}, ExecutorId: &v1.ExecutorID{Value: proto.String("e")}, Data: []byte{0xff, 0xef, 0xbe, 1}}}},
+			&scheduler.Call{Type: scheduler.Call_REVIVE.Enum(), Message: &scheduler.Call_Message{
+				AgentId: &v1.AgentID{Value: proto.String("a")}, ExecutorId: &v1.ExecutorID{Value: proto.String("e")},
+				Data: []byte{0xff, 0xef, 0xbe, 1}}}},
 		{"escapes", `{"value":"\"\\\/\b\f\n\r\t\u00e9\uD834\udd1e"}`, &v1.TaskID{Value: proto.String("\"\\/\b\f\n\r\té𝄞")}},
 		{"duration", `{"agent_id":{"value":"a"},"max_grace_period":{"seconds":600}}`,
 			&master.Call_DrainAgent{AgentId: &v1.AgentID{Value: proto.String("a")}, MaxGracePeriod: &durationpb.Duration{Seconds: 600}}},
@@ -175,13 +184,16 @@ func TestUnmarshal(t *testing.T) {
 	}
 }
 
+// TestUnmarshalReplaces checks that Unmarshal clears the message, even if it then fails.
 func TestUnmarshalReplaces(t *testing.T) {
 	m := &v1.TaskID{Value: proto.String("old")}
 	if err := mesosjson.Unmarshal([]byte(`{}`), m); err == nil || m.Value != nil {
-		t.Errorf("left %v, error %v", m, err)
+		t.Errorf("got message %v and error %v, want an empty message and an error", m, err)
 	}
 }
 
+// TestUnmarshalErrors checks the exact error messages, first for malformed JSON and then for JSON
+// that doesn't match the message type.
 func TestUnmarshalErrors(t *testing.T) {
 	for _, tc := range []struct {
 		in   string
@@ -232,8 +244,10 @@ func TestUnmarshalErrors(t *testing.T) {
 		{`{"decline":{"filters":{"refuse_seconds":"soon"}}}`, &scheduler.Call{}, `decline.filters.refuse_seconds: "soon" is not a number`},
 		{`{"decline":{"filters":{"refuse_seconds":""}}}`, &scheduler.Call{}, `decline.filters.refuse_seconds: "" is not a number`},
 		{`{"decline":{"filters":{"refuse_seconds":"inf"}}}`, &scheduler.Call{}, `decline.filters.refuse_seconds: "inf" is not a number`},
-		{`{"decline":{"filters":{"refuse_seconds":1e400}}}`, &scheduler.Call{}, `decline.filters.refuse_seconds: 1e400 is out of range for a 64-bit float`},
-		{`{"quantities":{"cpus":{"value":1},"a/b":{"value":[]}}}`, &v1.OfferFilters_ResourceQuantities{}, `quantities["a/b"].value: want a number, found a list`},
+		{`{"decline":{"filters":{"refuse_seconds":1e400}}}`, &scheduler.Call{},
+			`decline.filters.refuse_seconds: 1e400 is out of range for a 64-bit float`},
+		{`{"quantities":{"cpus":{"value":1},"a/b":{"value":[]}}}`, &v1.OfferFilters_ResourceQuantities{},
+			`quantities["a/b"].value: want a number, found a list`},
 		{`{"quantities":{"cpus":{}}}`, &v1.OfferFilters_ResourceQuantities{}, `quantities["cpus"].value is missing`},
 		{`{"quantities":[]}`, &v1.OfferFilters_ResourceQuantities{}, `quantities: want an object, found a list`},
 		{`{"begin":-1,"end":1}`, &v1.Value_Range{}, `begin: -1 is out of range for an unsigned 64-bit integer`},
@@ -263,14 +277,15 @@ func TestUnmarshalErrors(t *testing.T) {
 	}
 }
 
-// TestErrorsAreShort: the error for an input of megabytes is one sentence.
+// TestErrorsAreShort checks that error messages don't echo a megabyte of input.
 func TestErrorsAreShort(t *testing.T) {
 	long := strings.Repeat("9", 1<<20)
 	for _, in := range []string{
 		`{"type":` + long + `}`, `{"type":1` + long + `.5}`, `{"decline":{"filters":{"refuse_seconds":"x` + long + `"}}}`,
 		`{"decline":{"filters":{"refuse_seconds":` + long + `}}}`,
 		`{"subscribe":{"offer_constraints":{"role_constraints":{"` + long + `":1}}}}`,
-		`{"subscribe":{"framework_info":{"user":"u","name":"n","offer_filters":{"r":{"min_allocatable_resources":{"quantities":{"quantities":{"` + long + `":{}}}}}}}}}`,
+		`{"subscribe":{"framework_info":{"user":"u","name":"n","offer_filters":{"r":{"min_allocatable_resources":{"quantities":{"quantities":{"` +
+			long + `":{}}}}}}}}}`,
 	} {
 		if err := mesosjson.Unmarshal([]byte(in), &scheduler.Call{}); err == nil || len(err.Error()) > 400 {
 			t.Errorf("error %.400v", err)

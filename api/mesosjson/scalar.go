@@ -12,8 +12,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// scalar reads a value of fd's kind: anything but a message, list or map. For an unknown enum
-// name, it may return a Value that is not valid: see enum.
+// scalar decodes a value of any kind other than a message, list or map. It may return the zero Value
+// for an unknown enum name (see enum).
 func (d *decoder) scalar(fd protoreflect.FieldDescriptor) (protoreflect.Value, error) {
 	switch fd.Kind() {
 	case protoreflect.StringKind:
@@ -62,7 +62,7 @@ func (d *decoder) mapKey(fd protoreflect.FieldDescriptor, key string) (protorefl
 // in memory for as long as the message exists.
 func (d *decoder) text() (string, error) {
 	if d.peek() != '"' {
-		return "", d.want("a string")
+		return "", d.typeError("a string")
 	}
 	s, err := d.str()
 	return strings.Clone(s), err
@@ -70,7 +70,7 @@ func (d *decoder) text() (string, error) {
 
 func (d *decoder) bytes() ([]byte, error) {
 	if d.peek() != '"' {
-		return nil, d.want("base64 in a string")
+		return nil, d.typeError("base64 in a string")
 	}
 	s, err := d.str()
 	if err != nil {
@@ -114,21 +114,21 @@ func (d *decoder) boolean() (bool, error) {
 		}
 		return s == "true", err
 	default:
-		return false, d.want("a boolean")
+		return false, d.typeError("a boolean")
 	}
 }
 
-// enum reads the name or the number of an enum value. It accepts numbers without a name, as
-// protobuf's Go runtime does in binary messages. A name that is unknown becomes UNKNOWN. If the
-// enum has no such value, enum returns an error for a required field, otherwise a Value that is
-// not valid.
+// enum decodes an enum value from its name or number. It accepts undeclared numbers, as protobuf's
+// Go runtime does in binary messages. An unknown name is decoded as UNKNOWN. If the enum has no such
+// value, the result is an error for a required field, and otherwise the zero Value, which means
+// "unset".
 func (d *decoder) enum(fd protoreflect.FieldDescriptor) (protoreflect.Value, error) {
 	if c := d.peek(); c == '-' || c >= '0' && c <= '9' {
 		n, err := d.signed(32)
 		return protoreflect.ValueOfEnum(protoreflect.EnumNumber(n)), err
 	}
 	if d.peek() != '"' {
-		return protoreflect.Value{}, d.want("a name of " + string(fd.Enum().FullName()))
+		return protoreflect.Value{}, d.typeError("a name of " + string(fd.Enum().FullName()))
 	}
 	s, err := d.str()
 	if err != nil {
@@ -220,7 +220,7 @@ func (d *decoder) integer() (string, error) {
 // isNumber reports whether all of s is a JSON number.
 func isNumber(s string) bool { return s != "" && numberLen(s) == len(s) }
 
-// numeral reads a number, or a string in its place, and returns the text. The caller checks it.
+// numeral consumes a bare or quoted number and returns its text. The caller must validate the text.
 func (d *decoder) numeral() (string, error) {
 	switch c := d.peek(); {
 	case c == '"':
@@ -228,6 +228,6 @@ func (d *decoder) numeral() (string, error) {
 	case c == '-' || c >= '0' && c <= '9':
 		return d.number()
 	default:
-		return "", d.want("a number")
+		return "", d.typeError("a number")
 	}
 }

@@ -13,13 +13,14 @@ import (
 // maxLengthDigits is the number of digits in the largest 64-bit size.
 const maxLengthDigits = 20
 
-// growStep bounds how far the buffer grows ahead of what has arrived.
+// growStep limits how far the buffer grows beyond the bytes received, so that a peer can't force a
+// large allocation just by announcing a long record.
 const growStep = 64 << 10
 
 // Reader reads records from a stream.
 type Reader struct {
 	src *bufio.Reader
-	max int    // bytes of the largest record that is accepted
+	max int    // maximum record size in bytes
 	buf []byte // the last record
 	err error  // the first error; after it the position in the stream is unknown
 }
@@ -46,7 +47,7 @@ func (r *Reader) Next() ([]byte, error) {
 }
 
 func (r *Reader) next() error {
-	n, err := r.length()
+	n, err := r.readLength()
 	if err != nil {
 		return err
 	}
@@ -56,14 +57,14 @@ func (r *Reader) next() error {
 		step := min(n-have, max(growStep, cap(r.buf)-have))
 		r.buf = slices.Grow(r.buf, step)[:have+step]
 		if _, err := io.ReadFull(r.src, r.buf[have:]); err != nil {
-			return fmt.Errorf("read record of %d bytes: %w", n, midRecord(err))
+			return fmt.Errorf("read record of %d bytes: %w", n, noEOF(err))
 		}
 	}
 	return nil
 }
 
-// length reads the length of the next record and the line feed.
-func (r *Reader) length() (int, error) {
+// readLength reads the length of the next record and the line feed.
+func (r *Reader) readLength() (int, error) {
 	n := 0
 	for digits := 0; ; digits++ {
 		c, err := r.src.ReadByte()
@@ -71,7 +72,7 @@ func (r *Reader) length() (int, error) {
 		case err != nil && digits == 0:
 			return 0, err
 		case err != nil:
-			return 0, fmt.Errorf("read record length: %w", midRecord(err))
+			return 0, fmt.Errorf("read record length: %w", noEOF(err))
 		case c == '\n' && digits > 0:
 			return n, nil
 		case c < '0' || c > '9':
@@ -80,14 +81,15 @@ func (r *Reader) length() (int, error) {
 			return 0, fmt.Errorf("record length: more than %d digits: %w", maxLengthDigits, errs.Invalid)
 		}
 		d := int(c - '0')
-		if d > r.max || n > (r.max-d)/10 {
+		if d > r.max || n > (r.max-d)/10 { // n*10+d > r.max, without overflow
 			return 0, fmt.Errorf("record of more than %d bytes: %w", r.max, errs.Exhausted)
 		}
 		n = n*10 + d
 	}
 }
 
-func midRecord(err error) error {
+// noEOF converts io.EOF to io.ErrUnexpectedEOF, for reads in the middle of a record.
+func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}

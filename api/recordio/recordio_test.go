@@ -1,9 +1,5 @@
 package recordio_test
 
-// Goal: Reader returns each record that Writer wrote, and the right class of error for an
-// invalid stream. Method: tables of raw streams, read at once and byte by byte; a fuzz test
-// that compares Reader with a simple, slow decoder.
-
 import (
 	"bytes"
 	"errors"
@@ -20,6 +16,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// readAll returns the records of r and the error that ended the stream, which is io.EOF for a clean
+// end.
 func readAll(r io.Reader, maxBytes int) (recs []string, err error) {
 	rd := recordio.NewReader(r, maxBytes)
 	for {
@@ -34,6 +32,8 @@ func readAll(r io.Reader, maxBytes int) (recs []string, err error) {
 	}
 }
 
+// TestReader checks the records and the final error for valid and malformed streams. Each stream is
+// read both at once and byte by byte.
 func TestReader(t *testing.T) {
 	long := strings.Repeat("x", 200_000)
 	for _, tc := range []struct {
@@ -82,6 +82,8 @@ func TestReader(t *testing.T) {
 	}
 }
 
+// TestReaderPassesOnErrors checks that an I/O error is returned whether it occurs before a record,
+// in its length or in its payload.
 func TestReaderPassesOnErrors(t *testing.T) {
 	broken := errors.New("connection reset")
 	for _, in := range []string{"", "1", "5\nhe"} {
@@ -92,8 +94,8 @@ func TestReaderPassesOnErrors(t *testing.T) {
 	}
 }
 
-// TestReaderAllocatesWhatArrives: a stream announces a long record and sends a few bytes.
-// Reader must not allocate memory for bytes that have not arrived.
+// TestReaderAllocatesWhatArrives checks that announcing a 1 GB record does not make Reader allocate
+// memory for bytes that never arrive.
 func TestReaderAllocatesWhatArrives(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -118,6 +120,7 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 	return c.Buffer.Write(p)
 }
 
+// TestWriter checks that each record takes exactly one write and can be read back.
 func TestWriter(t *testing.T) {
 	var dst countingWriter
 	w := recordio.NewWriter(&dst)
@@ -139,6 +142,7 @@ func TestWriter(t *testing.T) {
 	}
 }
 
+// TestWriterPassesOnErrors checks that Write returns the underlying writer's error.
 func TestWriterPassesOnErrors(t *testing.T) {
 	r, w := io.Pipe()
 	r.Close()
@@ -161,6 +165,8 @@ func slowRead(in []byte, maxBytes int) (recs []string, clean bool) {
 	return recs, true
 }
 
+// FuzzReader checks that Reader agrees with the reference decoder slowRead and only returns the
+// documented errors.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte("5\nhello6\nworld!"), 10)
 	f.Add([]byte("0\n00\n11\n"), 10)
@@ -177,7 +183,7 @@ func FuzzReader(f *testing.F) {
 			t.Errorf("error %v, clean end: %v", err, clean)
 		case clean, errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, errs.Invalid), errors.Is(err, errs.Exhausted):
 		default:
-			t.Errorf("error of no class: %v", err)
+			t.Errorf("undocumented error: %v", err)
 		}
 	})
 }

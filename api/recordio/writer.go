@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// maxKept is the largest buffer a Writer keeps between records.
-const maxKept = 1 << 20
+// maxRetainedBytes is the largest buffer a Writer keeps between records.
+const maxRetainedBytes = 1 << 20
 
 // Writer writes records to a stream.
 type Writer struct {
@@ -23,13 +23,13 @@ func NewWriter(w io.Writer) *Writer {
 // Write writes one record with a single call of the stream's Write. An HTTP server that flushes
 // after each record then sends one chunk per record.
 //
-// Errors: those of the stream. It may have got part of the record.
+// Errors: any error from the stream. Part of the record may have been written.
 func (w *Writer) Write(rec []byte) error {
 	w.buf = strconv.AppendInt(w.buf[:0], int64(len(rec)), 10)
 	w.buf = append(w.buf, '\n')
 	w.buf = append(w.buf, rec...)
 	_, err := w.dst.Write(w.buf)
-	if cap(w.buf) > maxKept {
+	if cap(w.buf) > maxRetainedBytes {
 		w.buf = nil
 	}
 	if err != nil {

@@ -1,7 +1,7 @@
-// Package replog has the wire formats of the replicated log: messages between replicas, calls
+// Package replog defines the wire formats of the replicated log: messages between replicas, calls
 // of operators, and the encoding of variables in an entry.
 package replog
 
-// MaxMessageBytes bounds one message. The largest is a promise, which can carry all entries
+// MaxMessageBytes bounds one message. The largest is a Paxos promise, which can carry all entries
 // that a leader had in flight.
 const MaxMessageBytes = 96 << 20

@@ -4,11 +4,11 @@
 // and write them to logs. The values of secrets must not be in any of these places.
 //
 // Idea: before the master does anything else with a launch, it moves the values out of the
-// descriptions. They travel beside the task to its agent, which uses them to start the container,
-// and forgets them:
+// descriptions. The values are sent to the agent in a separate field. The agent uses them to
+// start the container and then discards them:
 //
 //	the framework sends     PASSWORD = VALUE "hunter2"             TOKEN = REFERENCE "api-token"
-//	everybody remembers     PASSWORD = VALUE "value 1 of task web" TOKEN = REFERENCE "api-token"
+//	stored and shown as     PASSWORD = VALUE "value 1 of task web" TOKEN = REFERENCE "api-token"
 //	only the launch has     Values{"value 1 of task web": "hunter2", "api-token": "…"}
 package secrets
 
@@ -35,7 +35,7 @@ const (
 	maxNameBytes = 128
 )
 
-// Values has the values of the secrets in a launch, by Key.
+// Values holds the secret values of one launch, indexed by Key.
 type Values map[string][]byte
 
 // Key returns the key of a secret in Values.
@@ -52,8 +52,9 @@ func (v Values) Of(s *v1.Secret) (value []byte, ok bool) {
 	return value, ok
 }
 
-// Withhold moves the values that m contains into v. In m, a text takes the place of each value. It
-// names owner, which must be different for each m: "task web".
+// Withhold moves the inline secret values of m into v, and replaces each with a placeholder such as
+// "value 1 of task web". owner ("task web") must be unique among the messages that share v, because
+// the placeholder determines the key.
 func (v Values) Withhold(m proto.Message, owner string) {
 	n := 0
 	for _, s := range All(m) {
@@ -77,7 +78,7 @@ func (v Values) Restore(m proto.Message) {
 	}
 }
 
-// Check returns an error if a value is too large, or all of them are.
+// Check returns an error if a value exceeds MaxValueBytes, or their total exceeds MaxLaunchBytes.
 //
 // Errors: errs.Invalid.
 func (v Values) Check() error {
@@ -119,9 +120,9 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Split returns whose secret a reference names. Principals use their own secrets by their name, and
-// those of others as PRINCIPAL/NAME. A principal may contain slashes; it is empty for secrets that
-// were stored without a login.
+// Split parses a secret reference into the owning principal and the name. A plain NAME refers to a
+// secret of caller, and PRINCIPAL/NAME to a secret of that principal. The principal may contain
+// slashes, and is empty for secrets that were stored without a login.
 func Split(reference, caller string) (principal, name string) {
 	if i := strings.LastIndexByte(reference, '/'); i >= 0 {
 		return reference[:i], reference[i+1:]
@@ -129,10 +130,10 @@ func Split(reference, caller string) (principal, name string) {
 	return caller, reference
 }
 
-// Pick returns the part of a value that a reference with a key asks for: the value must be a JSON
-// object, and key names one of its strings. Without a key, it is the whole value.
+// Pick resolves the optional key of a secret reference. If key is empty, it returns the whole value.
+// Otherwise value must be a JSON object, and Pick returns the string stored under key.
 //
-// Errors: errs.Invalid. They don't contain the value.
+// Errors: errs.Invalid. The message never contains the value.
 func Pick(value []byte, key string) ([]byte, error) {
 	if key == "" {
 		return value, nil
@@ -148,7 +149,8 @@ func Pick(value []byte, key string) ([]byte, error) {
 	return []byte(text), nil
 }
 
-// All returns all secrets in m, in the order of their fields.
+// All returns the secrets in m, in field order. m must be a TaskInfo or a type that can occur in
+// one; for other types All finds nothing.
 func All(m proto.Message) []*v1.Secret {
 	if m == nil {
 		return nil
@@ -160,7 +162,7 @@ func collect(found []*v1.Secret, m protoreflect.Message) []*v1.Secret {
 	if s, ok := m.Interface().(*v1.Secret); ok {
 		return append(found, s)
 	}
-	for _, f := range leading[m.Descriptor().FullName()] {
+	for _, f := range secretFields[m.Descriptor().FullName()] {
 		switch {
 		case !m.Has(f):
 		case f.IsList():
@@ -175,34 +177,37 @@ func collect(found []*v1.Secret, m protoreflect.Message) []*v1.Secret {
 	return found
 }
 
-// leading has the fields through which a message can contain secrets, by the name of its type. All
-// looks at no others, because tasks have many fields. No map of the API leads to a secret.
-var leading = fieldsToSecrets((&v1.TaskInfo{}).ProtoReflect().Descriptor())
+// secretFields maps a message type to those of its fields that can contain a secret, directly or
+// nested. collect visits only these fields, because tasks have many others. Map fields are not
+// followed.
+var secretFields = fieldsToSecrets((&v1.TaskInfo{}).ProtoReflect().Descriptor())
 
-func fieldsToSecrets(from protoreflect.MessageDescriptor) map[protoreflect.FullName][]protoreflect.FieldDescriptor {
-	types := []protoreflect.MessageDescriptor{from}
+// fieldsToSecrets computes secretFields in three passes. It lists the message types reachable from
+// root, marks those that can contain a Secret, and then selects the fields whose type is marked.
+func fieldsToSecrets(root protoreflect.MessageDescriptor) map[protoreflect.FullName][]protoreflect.FieldDescriptor {
+	types := []protoreflect.MessageDescriptor{root}
 	for i := 0; i < len(types); i++ { // the loop appends to types
-		for f := range each(types[i].Fields()) {
+		for f := range eachField(types[i].Fields()) {
 			if t := f.Message(); t != nil && !f.IsMap() && !slices.Contains(types, t) {
 				types = append(types, t)
 			}
 		}
 	}
-	leads := map[protoreflect.FullName]bool{(&v1.Secret{}).ProtoReflect().Descriptor().FullName(): true}
-	for before := 0; before < len(leads); { // until nothing is added
-		before = len(leads)
+	containsSecret := map[protoreflect.FullName]bool{(&v1.Secret{}).ProtoReflect().Descriptor().FullName(): true}
+	for before := 0; before < len(containsSecret); { // until nothing is added
+		before = len(containsSecret)
 		for _, t := range types {
-			for f := range each(t.Fields()) {
-				if f.Message() != nil && !f.IsMap() && leads[f.Message().FullName()] {
-					leads[t.FullName()] = true
+			for f := range eachField(t.Fields()) {
+				if f.Message() != nil && !f.IsMap() && containsSecret[f.Message().FullName()] {
+					containsSecret[t.FullName()] = true
 				}
 			}
 		}
 	}
 	fields := map[protoreflect.FullName][]protoreflect.FieldDescriptor{}
 	for _, t := range types {
-		for f := range each(t.Fields()) {
-			if f.Message() != nil && !f.IsMap() && leads[f.Message().FullName()] {
+		for f := range eachField(t.Fields()) {
+			if f.Message() != nil && !f.IsMap() && containsSecret[f.Message().FullName()] {
 				fields[t.FullName()] = append(fields[t.FullName()], f)
 			}
 		}
@@ -210,7 +215,7 @@ func fieldsToSecrets(from protoreflect.MessageDescriptor) map[protoreflect.FullN
 	return fields
 }
 
-func each(fields protoreflect.FieldDescriptors) func(func(protoreflect.FieldDescriptor) bool) {
+func eachField(fields protoreflect.FieldDescriptors) func(func(protoreflect.FieldDescriptor) bool) {
 	return func(yield func(protoreflect.FieldDescriptor) bool) {
 		for i := range fields.Len() {
 			if !yield(fields.Get(i)) {

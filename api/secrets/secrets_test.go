@@ -1,8 +1,5 @@
 package secrets_test
 
-// Goal: no value of a secret stays in the description of a task, wherever the API has room for one.
-// Method: a task with a secret in each place that its descriptors have; rows for names and keys.
-
 import (
 	"errors"
 	"fmt"
@@ -18,11 +15,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// fill puts a secret into each field of m that can have one, and returns their number. It follows the
-// descriptors, and stops where a type contains itself.
-func fill(m protoreflect.Message, above ...protoreflect.FullName) (n int) {
+// fillSecrets puts a secret into every field of m that can hold one, recursively, and returns how
+// many it added. It skips maps. ancestors lists the enclosing message types, to stop at recursive
+// types.
+func fillSecrets(m protoreflect.Message, ancestors ...protoreflect.FullName) (n int) {
 	name := m.Descriptor().FullName()
-	for _, a := range above {
+	for _, a := range ancestors {
 		if a == name {
 			return 0
 		}
@@ -44,17 +42,19 @@ func fill(m protoreflect.Message, above ...protoreflect.FullName) (n int) {
 			n++
 			continue
 		}
-		n += fill(v.Message(), append(above, name)...)
+		n += fillSecrets(v.Message(), append(ancestors, name)...)
 	}
 	return n
 }
 
+// TestWithhold checks that Withhold removes every secret value from a task that fillSecrets
+// populated, and that Restore puts them back.
 func TestWithhold(t *testing.T) {
 	task := &v1.TaskInfo{}
-	n := fill(task.ProtoReflect())
+	n := fillSecrets(task.ProtoReflect())
 	before := proto.CloneOf(task)
 	if n < 10 {
-		t.Fatalf("the API has room for %d secrets in a task", n)
+		t.Fatalf("found only %d secret fields in a task, want at least 10", n)
 	}
 	values := secrets.Values{}
 	values.Withhold(task, "task web")
@@ -66,26 +66,28 @@ func TestWithhold(t *testing.T) {
 		t.Error("the restored task differs")
 	}
 	if len(secrets.All(nil)) != 0 {
-		t.Error("nothing has a secret")
+		t.Error("All(nil) returned secrets")
 	}
 }
 
-// TestRestoreReference: an executor gets the value of a secret that the framework named.
+// TestRestoreReference checks that Restore replaces a reference with its value only if both the name
+// and the key match.
 func TestRestoreReference(t *testing.T) {
-	s := func(name, key string) *v1.Secret {
+	reference := func(name, key string) *v1.Secret {
 		return &v1.Secret{Type: v1.Secret_REFERENCE.Enum(), Reference: &v1.Secret_Reference{Name: &name, Key: &key}}
 	}
-	values := secrets.Values{secrets.Key(s("db", "password")): []byte("x")}
-	m := &v1.Environment{Variables: []*v1.Environment_Variable{{Secret: s("db", "password")}, {Secret: s("db", "")}}}
+	values := secrets.Values{secrets.Key(reference("db", "password")): []byte("x")}
+	m := &v1.Environment{Variables: []*v1.Environment_Variable{{Secret: reference("db", "password")}, {Secret: reference("db", "")}}}
 	values.Restore(m)
 	if got := m.Variables[0].Secret; got.GetType() != v1.Secret_VALUE || string(got.GetValue().GetData()) != "x" {
 		t.Errorf("restored: %v", got)
 	}
 	if got := m.Variables[1].Secret; got.GetType() != v1.Secret_REFERENCE {
-		t.Errorf("the value of another key: %v", got)
+		t.Errorf("a reference with a different key was resolved: %v", got)
 	}
 }
 
+// TestCheck checks the limits on the size of one value and of all values, and the rules for names.
 func TestCheck(t *testing.T) {
 	large := make([]byte, secrets.MaxValueBytes)
 	values := secrets.Values{}
@@ -97,10 +99,10 @@ func TestCheck(t *testing.T) {
 	}
 	values["another"] = []byte("x")
 	if err := values.Check(); !errors.Is(err, errs.Invalid) {
-		t.Errorf("too much: %v", err)
+		t.Errorf("total over the limit: got %v, want errs.Invalid", err)
 	}
 	if err := (secrets.Values{"a": append(large, 0)}).Check(); !errors.Is(err, errs.Invalid) {
-		t.Errorf("too large: %v", err)
+		t.Errorf("value over the limit: got %v, want errs.Invalid", err)
 	}
 	for name, ok := range map[string]bool{
 		"db": true, "db.password_2-x": true, ".hidden": true, strings.Repeat("x", 128): true,
@@ -112,6 +114,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+// TestSplit checks that a reference is split at its last slash, and that the principal defaults to
+// the caller.
 func TestSplit(t *testing.T) {
 	for reference, want := range map[string][2]string{
 		"db": {"web", "db"}, "ann/db": {"ann", "db"}, "/db": {"", "db"}, "service/ads/db": {"service/ads", "db"},
@@ -122,6 +126,7 @@ func TestSplit(t *testing.T) {
 	}
 }
 
+// TestPick checks the lookup of a key in a JSON secret, and that errors don't leak the value.
 func TestPick(t *testing.T) {
 	const value = `{"user": "ann", "password": "hunter2", "port": 5432}`
 	for _, row := range []struct{ value, key, want string }{

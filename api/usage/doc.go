@@ -1,4 +1,3 @@
-// Package usage is generated from mezzo.usage.v1: samples of what containers and
-// nodes really use, as they travel from agent to master and to the readers of
-// GET_USAGE.
+// Package usage is generated from mezzo.usage.v1: measured resource usage of containers and
+// machines. Agents send these samples to the master, which serves them through GET_USAGE.
 package usage

@@ -1,5 +1,5 @@
-// Package clienttest has a server for the tests of clients: it plays a master or an
-// agent, and follows a script.
+// Package clienttest provides a scripted fake master or agent for testing API clients, such as the
+// scheduler and executor libraries.
 package clienttest
 
 import (
@@ -21,27 +21,28 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// Call is a call of the API, whose types are T.
+// Call is the constraint for an API's call message, such as *scheduler.Call. T is the enum of its
+// call types.
 type Call[T comparable] interface {
 	proto.Message
 	GetType() T
 }
 
-// Server plays a master or an agent on a real socket. The next function of the script
-// serves each SUBSCRIBE; the last one serves all further ones. Other calls are accepted
-// and kept for Next.
+// Server is a fake master or agent on a real socket. Its script is a list of handlers: the nth
+// handler serves the nth SUBSCRIBE call, and the last handler also serves any later ones. All other
+// calls are accepted and queued for Next.
 type Server[C Call[T], T comparable] struct {
 	// Check returns an error if a request is invalid. If Check is nil, all requests are valid.
 	Check func(r *http.Request, call C) error
 	// StreamIDs makes the server give each stream an ID, and refuse calls without it.
 	StreamIDs bool
 
-	t      testing.TB            // the test that owns the server
-	http   *httptest.Server      // serves the socket
-	path   string                // URL path of all calls
-	make   func() C              // returns an empty call
-	script []func(*Stream[C, T]) // serves the subscriptions, in order
-	calls  chan C                // accepted calls that Next has not returned yet
+	t       testing.TB            // the test that owns the server
+	http    *httptest.Server      // serves the socket
+	path    string                // URL path of all calls
+	newCall func() C              // returns an empty call
+	script  []func(*Stream[C, T]) // serves the subscriptions, in order
+	calls   chan C                // accepted calls that Next has not returned yet
 
 	mu         sync.Mutex                        // protects the fields below
 	subscribes []C                               // all SUBSCRIBE calls so far
@@ -55,14 +56,14 @@ type Stream[C Call[T], T comparable] struct {
 	Call   C // the SUBSCRIBE
 	W      http.ResponseWriter
 
-	ctx   context.Context // ends when the client leaves
+	ctx   context.Context // canceled when the client disconnects
 	codec codec.Codec
 }
 
-// New starts a server, which ends with the test. Set its fields before a client connects.
+// New starts a server, which is stopped at test cleanup. Set its fields before a client connects.
 // newCall returns an empty call.
 func New[C Call[T], T comparable](t testing.TB, path string, newCall func() C, script ...func(*Stream[C, T])) *Server[C, T] {
-	s := &Server[C, T]{t: t, path: path, make: newCall, script: script, calls: make(chan C, 100)}
+	s := &Server[C, T]{t: t, path: path, newCall: newCall, script: script, calls: make(chan C, 100)}
 	s.http = httptest.NewServer(http.HandlerFunc(s.serve))
 	t.Cleanup(s.Die)
 	return s
@@ -77,8 +78,8 @@ func (s *Server[C, T]) Die() {
 	s.http.Close()
 }
 
-// Refuse makes the server ask f about each call but SUBSCRIBE. If f returns a status other
-// than 0, it is the answer. If f is nil, the server accepts everything again.
+// Refuse installs f as a filter for all calls except SUBSCRIBE. If f returns a non-zero status, the
+// server rejects the call with that status and text. A nil f removes the filter.
 func (s *Server[C, T]) Refuse(f func(C) (status int, text string)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,8 +96,8 @@ func (s *Server[C, T]) Subscribed() []C {
 // Pending returns the number of accepted calls that Next has not returned yet.
 func (s *Server[C, T]) Pending() int { return len(s.calls) }
 
-// Next waits for the next accepted call. If it is of another type than want, the test fails,
-// but goes on, since scripts run in separate goroutines.
+// Next waits for the next accepted call and marks the test as failed if its type is not want. It
+// does not call Fatal, because scripts run outside the test's goroutine.
 func (s *Server[C, T]) Next(want T) C {
 	s.t.Helper()
 	select {
@@ -106,15 +107,15 @@ func (s *Server[C, T]) Next(want T) C {
 		}
 		return c
 	case <-time.After(testenv.Patience):
-		s.t.Errorf("no call %v", want)
-		return s.make()
+		s.t.Errorf("timed out waiting for a %v call", want)
+		return s.newCall()
 	}
 }
 
 func (s *Server[C, T]) serve(w http.ResponseWriter, r *http.Request) {
 	cd, ok := codec.ForContentType(r.Header.Get("Content-Type"))
 	body, err := io.ReadAll(r.Body)
-	call := s.make()
+	call := s.newCall()
 	if !ok || err != nil || cd.Unmarshal(body, call) != nil || r.Method != http.MethodPost || r.URL.Path != s.path {
 		s.t.Errorf("bad request %s %s %v %q: %v", r.Method, r.URL, r.Header, body, err)
 		http.Error(w, "bad request", http.StatusBadRequest)
@@ -142,7 +143,7 @@ func (s *Server[C, T]) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	s.calls <- call // before the answer, so that calls stay in order
+	s.calls <- call // enqueue before responding, so that calls stay in order
 	w.WriteHeader(http.StatusAccepted)
 }
 
@@ -173,19 +174,19 @@ func (s *Stream[C, T]) Send(events ...proto.Message) {
 			return
 		}
 		if err := w.Write(b); err != nil {
-			return // the client has left
+			return // the client has disconnected
 		}
 		s.W.(http.Flusher).Flush()
 	}
 }
 
-// Raw sends text that need not be a record.
+// Raw sends text without RecordIO framing, so that a test can send a malformed stream.
 func (s *Stream[C, T]) Raw(text string) {
 	_, _ = io.WriteString(s.W, text)
 	s.W.(http.Flusher).Flush()
 }
 
-// Hold keeps the stream open until the client leaves.
+// Hold blocks until the client disconnects, which keeps the stream open.
 func (s *Stream[C, T]) Hold() { <-s.ctx.Done() }
 
 // UnusedAddr returns an address on which nothing listens.
@@ -210,7 +211,7 @@ func Start(t testing.TB, run func(context.Context) error) (wait func() error) {
 		case err := <-done:
 			return err
 		case <-time.After(testenv.Patience):
-			t.Fatal("Run does not return")
+			t.Fatal("timed out waiting for Run to return")
 			return nil
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Check returns nil if m and all below it have their required fields.
+// Check returns nil if m and all nested messages have their required fields.
 //
 // Errors: errs.Invalid with the path of the first one missing, in field order:
 // "accept.offer_ids[2].value is missing".
@@ -19,11 +19,11 @@ func Check(m proto.Message) error {
 	if proto.CheckInitialized(m) == nil {
 		return nil
 	}
-	return fmt.Errorf("%s is missing: %w", missing(m.ProtoReflect()), errs.Invalid)
+	return fmt.Errorf("%s is missing: %w", findMissing(m.ProtoReflect()), errs.Invalid)
 }
 
-// missing returns the path of the first missing field, "" if there is none.
-func missing(m protoreflect.Message) string {
+// findMissing returns the path of the first missing field, "" if there is none.
+func findMissing(m protoreflect.Message) string {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		fd := fields.Get(i)
@@ -34,15 +34,16 @@ func missing(m protoreflect.Message) string {
 			}
 			continue
 		}
-		if rest := missingBelow(fd, m.Get(fd)); rest != "" {
+		if rest := findMissingInField(fd, m.Get(fd)); rest != "" {
 			return name + rest
 		}
 	}
 	return ""
 }
 
-// missingBelow looks into the messages that a field holds.
-func missingBelow(fd protoreflect.FieldDescriptor, v protoreflect.Value) string {
+// findMissingInField searches the messages in v, the value of field fd. It returns the path of the
+// first missing field relative to fd, such as "[2].value", or "" if there is none.
+func findMissingInField(fd protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	switch {
 	case fd.IsMap():
 		if fd.MapValue().Message() == nil {
@@ -50,23 +51,23 @@ func missingBelow(fd protoreflect.FieldDescriptor, v protoreflect.Value) string 
 		}
 		var found []string
 		v.Map().Range(func(k protoreflect.MapKey, v protoreflect.Value) bool {
-			if rest := missing(v.Message()); rest != "" {
+			if rest := findMissing(v.Message()); rest != "" {
 				found = append(found, fmt.Sprintf("[%.64q].%s", k.String(), rest))
 			}
 			return true
 		})
 		if len(found) > 0 {
-			return slices.MinFunc(found, strings.Compare)
+			return slices.MinFunc(found, strings.Compare) // map order is random; keep the error deterministic
 		}
 	case fd.Message() == nil:
 	case fd.IsList():
 		for i := range v.List().Len() {
-			if rest := missing(v.List().Get(i).Message()); rest != "" {
+			if rest := findMissing(v.List().Get(i).Message()); rest != "" {
 				return fmt.Sprintf("[%d].%s", i, rest)
 			}
 		}
 	default:
-		if rest := missing(v.Message()); rest != "" {
+		if rest := findMissing(v.Message()); rest != "" {
 			return "." + rest
 		}
 	}

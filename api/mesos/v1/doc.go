@@ -1,8 +1,7 @@
-// Package v1 is generated from the messages of mesos.v1: ids, resources, tasks,
-// agents, offers and what they are made of. The .proto files beside it are
-// written for mezzo, with the field names, numbers and defaults of Mesos' v1 API;
-// their comments are the reference.
+// Package v1 contains the generated messages of mesos.v1: IDs, resources, tasks, agents, offers and
+// their components. The .proto files in this directory were written for mezzo, with the field names,
+// numbers and defaults of Mesos's v1 API. Their comments are the reference documentation.
 //
-// Every optional field is a pointer: read with the getters, which know the
-// defaults. For maps and logs use the typed ids of package ids.
+// Optional fields are pointers. Read them with the getters, which apply the defaults. For map keys
+// and logs, use the ID types of package ids.
 package v1
