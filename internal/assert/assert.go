@@ -1,5 +1,5 @@
-// Package assert stops the program when it finds a mistake in itself. Never assert what
-// comes from outside (network, disk, flags): check it and return an error.
+// Package assert checks internal invariants and panics if one is violated. Never assert on external
+// input (network, disk, flags); validate it and return an error instead.
 package assert
 
 import "fmt"

@@ -1,4 +1,5 @@
-// Package bitset has sets of small integers that take one bit for each integer.
+// Package bitset implements sets of small integers as bitmaps. The allocator uses them for sets of
+// its clients, which package slots numbers.
 package bitset
 
 import (
@@ -6,7 +7,7 @@ import (
 	"slices"
 )
 
-// Set is a set of integers of 0 or more. The zero value is empty. Its memory grows with
+// Set is a set of non-negative integers. The zero value is empty. Its memory grows with
 // the largest integer in it.
 type Set []uint64
 

@@ -1,13 +1,12 @@
 package bitset
 
-// Goal: a Set is a set. Method: a rapid state machine against a map.
-
 import (
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
+// TestAgainstMap checks that a Set agrees with a map after random additions and removals.
 func TestAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s, o Set
@@ -26,11 +25,11 @@ func TestAgainstMap(t *testing.T) {
 		}
 		s.RemoveAll(o)
 		if s.Len() != len(m) || s.IsEmpty() != (len(m) == 0) {
-			t.Fatalf("has %d, empty: %t, want %d", s.Len(), s.IsEmpty(), len(m))
+			t.Fatalf("Len = %d, IsEmpty = %t, want length %d", s.Len(), s.IsEmpty(), len(m))
 		}
 		for i := range int32(400) {
 			if s.Has(i) != m[i] {
-				t.Fatalf("has %d: %t", i, s.Has(i))
+				t.Fatalf("Has(%d) = %t, but the map disagrees", i, s.Has(i))
 			}
 		}
 	})

@@ -1,6 +1,6 @@
-// Package deadline drops HTTP clients that send only part of a request, or that stop
-// reading the answer. The timeouts of http.Server limit a whole exchange, so a server
-// with streams or long answers can't use them. The limits here apply to each part.
+// Package deadline disconnects HTTP clients that stall while sending a request or reading the
+// response. The timeouts of http.Server cover the whole response, so they don't suit a server with
+// streams or large responses. This package sets a new deadline for each chunk instead.
 package deadline
 
 import (
@@ -8,40 +8,40 @@ import (
 	"time"
 )
 
-// Handler passes requests to next. It drops a client that takes longer than d to send
-// its request, or to read any part of the answer. If next reads from the connection
-// after it began to answer, it must reset the read deadline first.
-func Handler(next http.Handler, d time.Duration) http.Handler {
+// Handler wraps next so that a client is disconnected if it takes longer than timeout to send its
+// request, or to read one chunk of the response. If next keeps reading from the connection after it
+// has started to respond, it must reset the read deadline first.
+func Handler(next http.Handler, timeout time.Duration) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		p := &parts{ResponseWriter: w, control: http.NewResponseController(w), d: d}
-		// Only a writer in a test has no deadlines.
-		_ = p.control.SetReadDeadline(time.Now().Add(d))
-		p.renew()
-		next.ServeHTTP(p, r)
+		dw := &deadlineWriter{ResponseWriter: w, control: http.NewResponseController(w), timeout: timeout}
+		// Ignore the error: only the fake writers in tests don't support deadlines.
+		_ = dw.control.SetReadDeadline(time.Now().Add(timeout))
+		dw.renew()
+		next.ServeHTTP(dw, r)
 	})
 }
 
-// parts writes an answer in parts. Each has its own deadline.
-type parts struct {
+// deadlineWriter is a ResponseWriter that writes in chunks, each with its own deadline.
+type deadlineWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
-	d       time.Duration
+	timeout time.Duration
 }
 
 // Unwrap lets http.ResponseController find the original writer.
-func (p *parts) Unwrap() http.ResponseWriter { return p.ResponseWriter }
+func (dw *deadlineWriter) Unwrap() http.ResponseWriter { return dw.ResponseWriter }
 
-func (p *parts) renew() { _ = p.control.SetWriteDeadline(time.Now().Add(p.d)) }
+func (dw *deadlineWriter) renew() { _ = dw.control.SetWriteDeadline(time.Now().Add(dw.timeout)) }
 
-const partBytes = 64 << 10
+const chunkBytes = 64 << 10
 
-// Write writes all of b, and renews the deadline after each part.
-func (p *parts) Write(b []byte) (n int, err error) {
+// Write writes b in chunks and renews the deadline before each one. An empty b is passed on too.
+func (dw *deadlineWriter) Write(b []byte) (n int, err error) {
 	for first := true; err == nil && (first || n < len(b)); first = false {
-		p.renew()
-		var part int
-		part, err = p.ResponseWriter.Write(b[n:min(len(b), n+partBytes)])
-		n += part
+		dw.renew()
+		var written int
+		written, err = dw.ResponseWriter.Write(b[n:min(len(b), n+chunkBytes)])
+		n += written
 	}
 	return n, err
 }

@@ -1,7 +1,6 @@
 package deadline_test
 
-// Goal: slow clients are dropped in time, and no others. Method: a server and a client
-// on a pipe without a buffer, with synctest's clock.
+// These tests connect a client and a server with an unbuffered pipe, and use synctest's fake clock.
 
 import (
 	"errors"
@@ -17,45 +16,45 @@ import (
 
 const timeout = 30 * time.Second
 
-// once is a listener with one connection.
-type once chan net.Conn
+// chanListener is a net.Listener that accepts the connections sent on the channel.
+type chanListener chan net.Conn
 
-func (o once) Accept() (net.Conn, error) {
-	conn, open := <-o
+func (l chanListener) Accept() (net.Conn, error) {
+	conn, open := <-l
 	if !open {
 		return nil, net.ErrClosed
 	}
 	return conn, nil
 }
 
-func (o once) Close() error   { return nil }
-func (o once) Addr() net.Addr { return &net.UnixAddr{} }
+func (l chanListener) Close() error   { return nil }
+func (l chanListener) Addr() net.Addr { return &net.UnixAddr{} }
 
 // exchange is the outcome of reading a request and writing its answer.
 type exchange struct {
-	read, written error
-	took          time.Duration
+	readErr, writeErr error
+	took              time.Duration
 }
 
-// serve runs peer at the other end of a connection to a server whose answers
-// have a size, and returns what the server saw.
-func serve(t *testing.T, answer int, peer func(conn net.Conn)) (seen []exchange) {
+// serve runs client against a server that responds to each request with responseBytes bytes. It
+// returns the server's view of each request.
+func serve(t *testing.T, responseBytes int, client func(conn net.Conn)) (seen []exchange) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &http.Server{Handler: deadline.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			start := time.Now()
 			var e exchange
-			_, e.read = io.Copy(io.Discard, r.Body)
-			_, e.written = w.Write(make([]byte, answer))
+			_, e.readErr = io.Copy(io.Discard, r.Body)
+			_, e.writeErr = w.Write(make([]byte, responseBytes))
 			e.took = time.Since(start)
 			seen = append(seen, e)
 		}), timeout)}
-		ours, theirs := net.Pipe()
-		listener := make(once, 1)
-		listener <- theirs
+		clientConn, serverConn := net.Pipe()
+		listener := make(chanListener, 1)
+		listener <- serverConn
 		go func() { _ = s.Serve(listener) }()
-		peer(ours)
-		ours.Close()
+		client(clientConn)
+		clientConn.Close()
 		synctest.Wait()
 		close(listener)
 		s.Close()
@@ -63,39 +62,43 @@ func serve(t *testing.T, answer int, peer func(conn net.Conn)) (seen []exchange)
 	return seen
 }
 
-func say(conn net.Conn, s string) { _, _ = io.WriteString(conn, s) }
+func send(conn net.Conn, s string) { _, _ = io.WriteString(conn, s) }
 
 func isTimeout(err error) bool {
 	var t net.Error
 	return errors.As(err, &t) && t.Timeout()
 }
 
+// TestHalfARequest checks that reading an incomplete request body fails after exactly the timeout.
 func TestHalfARequest(t *testing.T) {
 	seen := serve(t, 0, func(conn net.Conn) {
-		say(conn, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nhalf")
+		send(conn, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nhalf")
 		_, _ = io.Copy(io.Discard, conn)
 	})
-	if len(seen) != 1 || !isTimeout(seen[0].read) || seen[0].took != timeout {
-		t.Errorf("%+v", seen)
+	if len(seen) != 1 || !isTimeout(seen[0].readErr) || seen[0].took != timeout {
+		t.Errorf("got %+v, want one read timeout", seen)
 	}
 }
 
+// TestAnswerNotTaken checks that writing to a client that never reads fails after exactly the
+// timeout.
 func TestAnswerNotTaken(t *testing.T) {
 	seen := serve(t, 1<<20, func(conn net.Conn) {
-		say(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+		send(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		<-time.After(2 * timeout)
 	})
-	if len(seen) != 1 || seen[0].read != nil || !isTimeout(seen[0].written) || seen[0].took != timeout {
-		t.Errorf("%+v", seen)
+	if len(seen) != 1 || seen[0].readErr != nil || !isTimeout(seen[0].writeErr) || seen[0].took != timeout {
+		t.Errorf("got %+v, want one write timeout", seen)
 	}
 }
 
-// TestSlowReader takes longer than the deadline for all, but not for a part.
+// TestSlowReader checks that a client that reads slowly but steadily gets the whole response, even
+// though that takes longer than the timeout.
 func TestSlowReader(t *testing.T) {
 	const size = 1 << 20
 	var got int
 	seen := serve(t, size, func(conn net.Conn) {
-		say(conn, "GET / HTTP/1.0\r\n\r\n")
+		send(conn, "GET / HTTP/1.0\r\n\r\n")
 		for buf := make([]byte, 16<<10); ; <-time.After(timeout / 10) {
 			n, err := conn.Read(buf)
 			if got += n; err != nil {
@@ -103,21 +106,22 @@ func TestSlowReader(t *testing.T) {
 			}
 		}
 	})
-	if len(seen) != 1 || seen[0].written != nil || got < size || seen[0].took < 2*timeout {
+	if len(seen) != 1 || seen[0].writeErr != nil || got < size || seen[0].took < 2*timeout {
 		t.Errorf("%+v, %d bytes read", seen, got)
 	}
 }
 
-// TestNextRequest: what was left of one exchange's time does not end the next.
+// TestNextRequest checks that the expired deadlines of one request don't affect the next request on
+// the same connection.
 func TestNextRequest(t *testing.T) {
 	seen := serve(t, 0, func(conn net.Conn) {
 		for range 3 {
-			say(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+			send(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 			_, _ = conn.Read(make([]byte, 1000))
 			<-time.After(2 * timeout)
 		}
 	})
 	if len(seen) != 3 {
-		t.Errorf("%+v", seen)
+		t.Errorf("got %+v, want three requests", seen)
 	}
 }

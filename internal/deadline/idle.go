@@ -7,45 +7,45 @@ import (
 	"sync"
 )
 
-// Idle limits how many connections of a server may be open without a request. If there
-// are more, it closes the one that has been idle for longest; HTTP clients expect that
-// at any time. Set http.Server.ConnState to its ConnState.
+// Idle limits the number of idle keep-alive connections of an HTTP server. Above the limit it closes
+// the connection that has been idle longest, which HTTP clients must tolerate at any time. To use
+// it, assign its ConnState method to http.Server.ConnState.
 type Idle struct {
-	most int
+	limit int
 
-	mu    sync.Mutex
-	conns *list.List                 // net.Conn, idle for longest first
-	at    map[net.Conn]*list.Element // its element in conns
+	mu       sync.Mutex
+	conns    *list.List                 // the idle net.Conns, longest idle first
+	elements map[net.Conn]*list.Element // each idle connection's element in conns
 }
 
-// NewIdle allows most idle connections.
-func NewIdle(most int) *Idle {
-	return &Idle{most: most, conns: list.New(), at: map[net.Conn]*list.Element{}}
+// NewIdle returns an Idle that allows up to limit idle connections.
+func NewIdle(limit int) *Idle {
+	return &Idle{limit: limit, conns: list.New(), elements: map[net.Conn]*list.Element{}}
 }
 
 // ConnState records the new state of a connection.
 func (i *Idle) ConnState(c net.Conn, s http.ConnState) {
-	if old := i.note(c, s == http.StateIdle); old != nil {
-		_ = old.Close() // the server sees its end
+	if oldest := i.track(c, s == http.StateIdle); oldest != nil {
+		_ = oldest.Close() // the server notices and cleans up
 	}
 }
 
-// note records whether c is idle. It returns the connection to close, or nil.
-func (i *Idle) note(c net.Conn, idle bool) net.Conn {
+// track records whether c is idle. It returns the connection to close, or nil.
+func (i *Idle) track(c net.Conn, idle bool) net.Conn {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if e, ok := i.at[c]; ok {
+	if e, ok := i.elements[c]; ok {
 		i.conns.Remove(e)
-		delete(i.at, c)
+		delete(i.elements, c)
 	}
 	if !idle {
 		return nil
 	}
-	i.at[c] = i.conns.PushBack(c)
-	if i.conns.Len() <= i.most {
+	i.elements[c] = i.conns.PushBack(c)
+	if i.conns.Len() <= i.limit {
 		return nil
 	}
-	old := i.conns.Remove(i.conns.Front()).(net.Conn)
-	delete(i.at, old)
-	return old
+	oldest := i.conns.Remove(i.conns.Front()).(net.Conn)
+	delete(i.elements, oldest)
+	return oldest
 }

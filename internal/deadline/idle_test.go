@@ -12,26 +12,26 @@ import (
 	"mezzo/internal/deadline"
 )
 
-// TestIdle: of more connections than may be idle one is closed, over either version of
-// HTTP.
+// TestIdle checks that the server closes a connection when the idle limit is exceeded, for both
+// HTTP/1 and HTTP/2.
 func TestIdle(t *testing.T) {
 	for _, version := range []int{1, 2} {
-		const most = 3
+		const maxIdle = 3
 		srv := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-		srv.Config.ConnState = deadline.NewIdle(most).ConnState
+		srv.Config.ConnState = deadline.NewIdle(maxIdle).ConnState
 		srv.Config.Protocols = &http.Protocols{}
 		srv.Config.Protocols.SetHTTP1(true)
 		srv.Config.Protocols.SetUnencryptedHTTP2(true)
 		srv.Start()
 		defer srv.Close()
-		ended := make(chan struct{}, most+1)
-		for range most + 1 {
+		closed := make(chan struct{}, maxIdle+1)
+		for range maxIdle + 1 {
 			transport := &http.Transport{Protocols: &http.Protocols{}}
 			transport.Protocols.SetHTTP1(version == 1)
 			transport.Protocols.SetUnencryptedHTTP2(version == 2)
 			transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				c, err := (&net.Dialer{}).DialContext(ctx, network, addr)
-				return &watched{Conn: c, ended: func() { ended <- struct{}{} }}, err
+				return &watchedConn{Conn: c, onClose: func() { closed <- struct{}{} }}, err
 			}
 			defer transport.CloseIdleConnections()
 			resp, err := (&http.Client{Transport: transport}).Get(srv.URL)
@@ -44,25 +44,26 @@ func TestIdle(t *testing.T) {
 			_ = resp.Body.Close()
 		}
 		select {
-		case <-ended:
+		case <-closed:
 		case <-time.After(time.Minute):
 			t.Errorf("HTTP/%d: no connection was closed", version)
 		}
 	}
 }
 
-// watched tells when its peer closed it.
-type watched struct {
+// watchedConn calls onClose on the first failed read, which indicates that the connection was
+// closed.
+type watchedConn struct {
 	net.Conn
-	ended func()
-	told  bool
+	onClose  func()
+	notified bool
 }
 
-func (w *watched) Read(b []byte) (int, error) {
+func (w *watchedConn) Read(b []byte) (int, error) {
 	n, err := w.Conn.Read(b)
-	if err != nil && !w.told {
-		w.told = true
-		w.ended()
+	if err != nil && !w.notified {
+		w.notified = true
+		w.onClose()
 	}
 	return n, err
 }

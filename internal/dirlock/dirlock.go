@@ -10,10 +10,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Take locks dir until the caller closes the returned file, or the process ends. The
-// lock is on a file called "lock" in dir.
+// Take locks dir exclusively until the caller closes the returned file or the process exits. It uses
+// flock(2) on a file named "lock" in dir, and does not block.
 //
-// Errors: errs.Conflict if dir is locked already, by another process or by this one.
+// Errors: errs.Conflict if dir is already locked, by another process or by this one.
 func Take(dir string) (*os.File, error) {
 	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestTake checks that a directory can't be locked twice, that closing the file releases the lock,
+// and that the directory must exist.
 func TestTake(t *testing.T) {
 	dir := t.TempDir()
 	lock, err := dirlock.Take(dir)
@@ -17,7 +19,7 @@ func TestTake(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := dirlock.Take(dir); !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), dir) {
-		t.Errorf("a second: got %v; want class %v", err, errs.Conflict)
+		t.Errorf("second Take: got %v; want class %v", err, errs.Conflict)
 	}
 	if err := lock.Close(); err != nil {
 		t.Fatal(err)

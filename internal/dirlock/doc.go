@@ -1,2 +1,3 @@
-// Package dirlock keeps a second process out of a directory.
+// Package dirlock provides an advisory lock that prevents two processes from using the same
+// directory.
 package dirlock

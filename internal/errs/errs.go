@@ -1,6 +1,7 @@
-// Package errs has classes of errors, by what a caller can do about them.
+// Package errs defines error classes: sentinel errors that group failures by what a caller
+// can do about them.
 //
-// An error wraps its class with %w and names what it is about:
+// An error wraps its class with %w and names the affected object:
 //
 //	fmt.Errorf("task %q: %w", id, errs.NotFound)
 //
@@ -16,9 +17,9 @@ import (
 
 // Classes, tested with errors.Is.
 var (
-	Invalid     = errors.New("invalid")        // the request is wrong; repeating it doesn't help
-	NotFound    = errors.New("not found")      // the thing that it names does not exist
-	Exists      = errors.New("already exists") // the thing that it would create exists
+	Invalid     = errors.New("invalid")        // the request is wrong; retrying doesn't help
+	NotFound    = errors.New("not found")      // the requested object does not exist
+	Exists      = errors.New("already exists") // the object to create already exists
 	Conflict    = errors.New("conflict")       // the current state does not allow it
 	Exhausted   = errors.New("exhausted")      // a limit is reached, or there is no space left
 	Unavailable = errors.New("unavailable")    // a later attempt may succeed
@@ -30,8 +31,8 @@ var (
 // and its text is stored and logged.
 const maxText = 2000
 
-// Text returns the text of err for people: without the class at its end, and shortened
-// if it is very long.
+// Text formats err for users. It removes the class suffix, such as ": invalid", and elides the
+// middle of a very long message.
 func Text(err error) string {
 	text := err.Error()
 	for _, class := range []error{Invalid, NotFound, Exists, Conflict, Exhausted, Unavailable, Unsupported, Corrupt} {
@@ -40,7 +41,7 @@ func Text(err error) string {
 		}
 	}
 	if len(text) > maxText {
-		// The beginning says what was done, the end says why it failed.
+		// Keep both ends: the start names the operation, and the end gives the cause.
 		const half = maxText / 2
 		text = strings.ToValidUTF8(text[:half], "") + " … " + strings.ToValidUTF8(text[len(text)-half:], "")
 	}

@@ -1,5 +1,6 @@
-// Package files serves files of a directory to people and tools, as the endpoints below
-// /files do. No path and no symbolic link leads out of the directory.
+// Package files implements the /files endpoints and the LIST_FILES and READ_FILE calls of masters
+// and agents, which serve sandboxes and logs. Tasks control the contents of their sandboxes, so
+// files are opened through os.Root: neither ".." nor a symlink can escape the served directory.
 package files
 
 import (
@@ -27,14 +28,14 @@ const MaxRead = 16 * 4096
 
 // Place names a file or directory that a caller asks for.
 type Place struct {
-	Root    string // directory on the host that no caller can leave
+	Root    string // host directory to which access is confined
 	Rel     string // path below Root; "." is Root itself
-	Virtual string // the path as callers write it, for errors and lists
+	Virtual string // the path as API clients see it, for errors and listings
 }
 
 // Log returns the place of a daemon's own log file.
 //
-// Errors: errs.NotFound if the daemon logs to no file.
+// Errors: errs.NotFound if the daemon has no log file.
 func Log(file, virtual string) (Place, error) {
 	if file == "" {
 		return Place{}, fmt.Errorf("%q: no log file is configured (--log_dir, --external_log_file): %w", virtual, errs.NotFound)
@@ -44,7 +45,7 @@ func Log(file, virtual string) (Place, error) {
 
 // Open opens the regular file at p.
 //
-// Errors: errs.NotFound; errs.Invalid if it is not a regular file or lies outside p.Root.
+// Errors: errs.NotFound; errs.Invalid if it is not a regular file or is outside p.Root.
 func Open(p Place) (*os.File, error) {
 	f, err := open(p)
 	if err != nil {
@@ -60,9 +61,9 @@ func Open(p Place) (*os.File, error) {
 	return f, nil
 }
 
-// Identity returns a text that differs between an open file and any other file that
-// has, or had, its name. It has the inode and, since inodes are reused, the time of
-// creation if the file system records it (statx(2)).
+// Identity returns a string that distinguishes f from any other file that has or had the same name.
+// It consists of the inode number and, because inodes are reused, the creation time if the file
+// system records it (statx(2)).
 func Identity(f *os.File) (string, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
@@ -71,8 +72,8 @@ func Identity(f *os.File) (string, error) {
 	return fmt.Sprintf("%x-%x.%x", st.Ino, st.Btime.Sec, st.Btime.Nsec), nil
 }
 
-// Read returns up to length bytes of the file at p, from offset on, and the size of the
-// file. It returns at most MaxRead bytes, also if length is negative, which means all.
+// Read returns up to length bytes of the file at p, starting at offset, and the size of the file.
+// length is capped at MaxRead, and a negative length means MaxRead.
 func Read(p Place, offset, length int64) (data []byte, size int64, err error) {
 	f, err := Open(p)
 	if err != nil {
@@ -98,12 +99,12 @@ func Read(p Place, offset, length int64) (data []byte, size int64, err error) {
 
 // Info describes a file.
 type Info struct {
-	Path     string // as callers write it
+	Path     string // virtual path (see Place.Virtual)
 	Size     int64
 	Modified time.Time
 	Nlink    uint32
 	Mode     uint32 // st_mode of inode(7)
-	UID, GID string // names, or numbers where there are none
+	UID, GID string // user and group name, or the numeric ID if there is no name
 }
 
 // List returns the files in the directory at p, sorted by name.
@@ -136,7 +137,7 @@ func List(p Place) ([]Info, error) {
 	return infos, nil
 }
 
-// open opens the file or directory at p. It doesn't wait for the other end of a fifo.
+// open opens the file or directory at p. O_NONBLOCK keeps it from blocking on a FIFO.
 func open(p Place) (f *os.File, err error) {
 	root, err := os.OpenRoot(p.Root)
 	if err != nil {
@@ -154,8 +155,8 @@ func open(p Place) (f *os.File, err error) {
 	return f, nil
 }
 
-// classify adds a class to an error of open if the caller caused it. An error that is not a
-// system error comes from os.Root, because the path leads out of the directory.
+// classify wraps an error from open in errs.NotFound or errs.Invalid if the requested path is at
+// fault. An error without an errno is os.Root's report that the path escapes the directory.
 func classify(p Place, err error) error {
 	var errno syscall.Errno
 	switch {
@@ -201,12 +202,12 @@ func (o owners) group(id uint32) string {
 	})
 }
 
-func (o owners) name(kind string, id uint32, look func(string) (string, error)) string {
+func (o owners) name(kind string, id uint32, lookup func(string) (string, error)) string {
 	n := strconv.FormatUint(uint64(id), 10)
 	name, ok := o[kind+n]
 	if !ok {
 		var err error
-		if name, err = look(n); err != nil {
+		if name, err = lookup(n); err != nil {
 			name = n
 		}
 		o[kind+n] = name

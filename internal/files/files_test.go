@@ -1,8 +1,5 @@
 package files
 
-// Goal: nothing that a reader asks for leads out, whatever lies there. Method: real
-// directories, with what a hostile task might leave in them.
-
 import (
 	"errors"
 	"os"
@@ -14,8 +11,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// hostile fills a sandbox with what a task might leave to be read.
-func hostile(t *testing.T) (root, secret string) {
+// hostileSandbox creates a sandbox as a malicious task might leave it: besides regular files, it
+// contains escaping symlinks, a symlink loop and a FIFO. It returns the sandbox, and the path of a
+// file outside it that must stay unreadable.
+func hostileSandbox(t *testing.T) (root, secret string) {
 	t.Helper()
 	root, outside := t.TempDir(), t.TempDir()
 	secret = filepath.Join(outside, "secret")
@@ -38,8 +37,9 @@ func hostile(t *testing.T) (root, secret string) {
 	return root, secret
 }
 
+// TestRead checks offsets and lengths, including reads past the end and the MaxRead cap.
 func TestRead(t *testing.T) {
-	root, _ := hostile(t)
+	root, _ := hostileSandbox(t)
 	big := strings.Repeat("x", MaxRead+10)
 	if err := os.WriteFile(filepath.Join(root, "big"), []byte(big), 0o644); err != nil {
 		t.Fatal(err)
@@ -69,8 +69,10 @@ func TestRead(t *testing.T) {
 	}
 }
 
+// TestNothingLeadsOut checks that paths that escape the sandbox, or that don't name a regular file,
+// fail with the right error class.
 func TestNothingLeadsOut(t *testing.T) {
-	root, secret := hostile(t)
+	root, secret := hostileSandbox(t)
 	for _, tc := range []struct {
 		rel   string
 		class error
@@ -102,8 +104,10 @@ func TestNothingLeadsOut(t *testing.T) {
 	}
 }
 
+// TestList checks the order and metadata of a listing, and the errors for a regular file and a
+// missing path.
 func TestList(t *testing.T) {
-	root, _ := hostile(t)
+	root, _ := hostileSandbox(t)
 	infos, err := List(Place{Root: root, Rel: ".", Virtual: "/v"})
 	if err != nil {
 		t.Fatal(err)
@@ -119,25 +123,25 @@ func TestList(t *testing.T) {
 		t.Errorf("listed %q", got)
 	}
 	if _, err := List(Place{Root: root, Rel: "stdout", Virtual: "/v/stdout"}); !errors.Is(err, errs.Invalid) {
-		t.Errorf("listed a file: %v", err)
+		t.Errorf("List of a regular file = %v, want errs.Invalid", err)
 	}
 	if _, err := List(Place{Root: root, Rel: "none", Virtual: "/v/none"}); !errors.Is(err, errs.NotFound) {
-		t.Errorf("listed nothing: %v", err)
+		t.Errorf("List of a missing directory = %v, want errs.NotFound", err)
 	}
 }
 
-// FuzzPlace: no path reads the secret beside the sandbox, and no error is
-// anything but the reader's own.
+// FuzzPlace checks that no path can read the file outside the sandbox, and that every error is
+// classified as the client's fault.
 func FuzzPlace(f *testing.F) {
 	for _, p := range []string{"stdout", "..", "away/secret", "absolute", "relative", "dir/../../x", "/", "", "a\x00", "fifo", "loop/x"} {
 		f.Add(p)
 	}
 	f.Fuzz(func(t *testing.T, rel string) {
-		root, _ := hostile(t)
+		root, _ := hostileSandbox(t)
 		p := Place{Root: root, Rel: rel, Virtual: rel}
 		data, _, err := Read(p, 0, -1)
 		if strings.Contains(string(data), "secret") {
-			t.Fatalf("%q leads out", rel)
+			t.Fatalf("%q escapes the sandbox", rel)
 		}
 		if err != nil && !errors.Is(err, errs.Invalid) && !errors.Is(err, errs.NotFound) {
 			t.Fatalf("%q: %v", rel, err)

@@ -11,7 +11,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// PathOf returns the path that a query asks for.
+// PathOf returns the required "path" parameter of a request to a /files endpoint.
 func PathOf(q url.Values) (string, error) {
 	p := q.Get("path")
 	if p == "" {
@@ -77,20 +77,21 @@ func ReadPart(p Place, q url.Values) (Part, error) {
 	return Part{string(data), offset}, err
 }
 
-// ReadCall reads a file for the call READ_FILE. A nil length means all.
+// ReadCall implements the operator call READ_FILE. A nil length reads as much as MaxRead allows.
+// Values that overflow int64 are rejected.
 func ReadCall(p Place, offset uint64, length *uint64) (data []byte, size int64, err error) {
-	from, most := int64(offset), int64(-1)
+	start, count := int64(offset), int64(-1)
 	if length != nil {
-		most = int64(*length)
+		count = int64(*length)
 	}
-	if from < 0 || length != nil && most < 0 {
-		return nil, 0, fmt.Errorf("offset %d, length %d: %w", from, most, errs.Invalid)
+	if start < 0 || length != nil && count < 0 {
+		return nil, 0, fmt.Errorf("offset %d, length %d: %w", start, count, errs.Invalid)
 	}
-	return Read(p, from, most)
+	return Read(p, start, count)
 }
 
-// fileHeader has the file's Identity. With it a client notices that another file has
-// the name by the next request.
+// fileHeader is the response header that carries the file's Identity. It lets a client detect that
+// the file was replaced between two requests, for example by log rotation.
 const fileHeader = "Mezzo-File"
 
 // Download sends the file at p, or the range that r asks for. If it returns an error,
@@ -105,13 +106,13 @@ func Download(w http.ResponseWriter, r *http.Request, p Place) error {
 	if err != nil {
 		return fmt.Errorf("download %q: %w", p.Virtual, err)
 	}
-	file, err := Identity(f)
+	identity, err := Identity(f)
 	if err != nil {
 		return fmt.Errorf("download %q: %w", p.Virtual, err)
 	}
 	name := path.Base(p.Virtual)
-	w.Header().Set(fileHeader, file)
-	// A browser must not run what a task wrote.
+	w.Header().Set(fileHeader, identity)
+	// Force a download, so that a browser never renders HTML or runs scripts that a task wrote.
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))

@@ -12,8 +12,10 @@ import (
 	"mezzo/internal/errs"
 )
 
+// TestReadCall checks reads with and without a length, and that values that overflow int64 are
+// rejected.
 func TestReadCall(t *testing.T) {
-	root, _ := hostile(t)
+	root, _ := hostileSandbox(t)
 	p := Place{Root: root, Rel: "stdout", Virtual: "stdout"}
 	three, huge := uint64(3), uint64(math.MaxUint64)
 	if data, size, err := ReadCall(p, 2, &three); string(data) != "234" || size != 10 || err != nil {
@@ -32,7 +34,8 @@ func TestReadCall(t *testing.T) {
 	}
 }
 
-// FuzzReadPart: a query is refused, or answered with what is in the file.
+// FuzzReadPart checks that any query either fails with errs.Invalid or returns a substring of the
+// file.
 func FuzzReadPart(f *testing.F) {
 	for _, s := range []string{"offset=1&length=2", "offset=-1", "", "offset=&length=", "offset=9999999999999999999", "length=-2"} {
 		f.Add(s)
@@ -42,7 +45,7 @@ func FuzzReadPart(f *testing.F) {
 		if err != nil {
 			return
 		}
-		root, _ := hostile(t)
+		root, _ := hostileSandbox(t)
 		part, err := ReadPart(Place{Root: root, Rel: "stdout", Virtual: "stdout"}, q)
 		if err == nil && (part.Offset < 0 || !strings.Contains("0123456789", part.Data)) || err != nil && !errors.Is(err, errs.Invalid) {
 			t.Fatalf("%q: %v, %v", query, part, err)
@@ -50,25 +53,29 @@ func FuzzReadPart(f *testing.F) {
 	})
 }
 
+// TestBrowseAndDownload checks a directory listing and a range download, and the errors for an
+// escaping symlink and a missing path parameter.
 func TestBrowseAndDownload(t *testing.T) {
-	root, _ := hostile(t)
+	root, _ := hostileSandbox(t)
 	list, err := Browse(Place{Root: root, Rel: "dir", Virtual: "/v/dir"})
 	if err != nil || len(list) != 1 || list[0].Path != "/v/dir/f" || list[0].Mode != "-rw-------" || list[0].Mtime == 0 {
 		t.Errorf("%v, %v", list, err)
 	}
 	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil)
 	r.Header.Set("Range", "bytes=3-5")
-	if err := Download(w, r, Place{Root: root, Rel: "stdout", Virtual: "/v/stdout"}); err != nil || w.Code != http.StatusPartialContent || w.Body.String() != "345" {
+	if err := Download(w, r, Place{Root: root, Rel: "stdout", Virtual: "/v/stdout"}); err != nil ||
+		w.Code != http.StatusPartialContent || w.Body.String() != "345" {
 		t.Errorf("%d %q, %v", w.Code, w.Body, err)
 	}
 	if err := Download(httptest.NewRecorder(), r, Place{Root: root, Rel: "away/secret", Virtual: "x"}); !errors.Is(err, errs.Invalid) {
-		t.Errorf("downloaded what lies outside: %v", err)
+		t.Errorf("Download outside the sandbox = %v, want errs.Invalid", err)
 	}
 	if _, err := PathOf(url.Values{}); !errors.Is(err, errs.Invalid) {
 		t.Errorf("no path: %v", err)
 	}
 }
 
+// TestModeText checks the ls-style formatting of each file type.
 func TestModeText(t *testing.T) {
 	for mode, want := range map[uint32]string{
 		0o100644: "-rw-r--r--", 0o040755: "drwxr-xr-x", 0o120777: "lrwxrwxrwx", 0o010600: "prw-------",

@@ -2,8 +2,11 @@ package flags
 
 import "testing"
 
+// TestBytes checks that ParseBytes accepts valid sizes, rejects invalid ones, and parses the output
+// of FormatBytes.
 func TestBytes(t *testing.T) {
-	for text, want := range map[string]int64{"0B": 0, "1B": 1, "4096B": 4096, "3KB": 3 << 10, "512MB": 512 << 20, "2GB": 2 << 30, "1TB": 1 << 40} {
+	for text, want := range map[string]int64{"0B": 0, "1B": 1, "4096B": 4096, "3KB": 3 << 10,
+		"512MB": 512 << 20, "2GB": 2 << 30, "1TB": 1 << 40} {
 		if got, err := ParseBytes(text); err != nil || got != want {
 			t.Errorf("%s: %d, %v", text, got, err)
 		}

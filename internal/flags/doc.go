@@ -1,5 +1,5 @@
-// Package flags reads the configuration of a daemon from the sources that Mesos's
-// daemons have, the strongest first:
+// Package flags reads the configuration of a daemon from the same sources as Mesos's
+// daemons. In order of decreasing precedence, they are:
 //
 //	--name=value  --name value  --name (true)  --no-name (false)
 //	MEZZO_NAME=value, then MESOS_NAME=value; lower case works too
@@ -11,5 +11,5 @@
 // not set.
 //
 // An unknown flag is an error on the command line and in the file. In the environment it
-// is only reported, because Mesos also passes variables MESOS_… to tasks and libraries.
+// is only reported, because Mesos also passes MESOS_* variables to tasks and libraries.
 package flags

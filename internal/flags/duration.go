@@ -21,8 +21,8 @@ var mesosUnits = []struct {
 	{"secs", time.Second}, {"ms", time.Millisecond}, {"us", time.Microsecond}, {"ns", time.Nanosecond},
 }
 
-// ParseDuration reads "10mins" or "1.5hrs", one number and one unit of Mesos,
-// or a Go duration such as "1h30m".
+// ParseDuration parses a duration in Mesos's format, which is one number with one unit ("10mins",
+// "1.5hrs"), or in Go's format ("1h30m").
 func ParseDuration(s string) (time.Duration, error) {
 	if d, err := time.ParseDuration(s); err == nil {
 		return d, nil
@@ -32,6 +32,7 @@ func ParseDuration(s string) (time.Duration, error) {
 		if s[len(number):] != u.name {
 			continue
 		}
+		// Multiplying and dividing again detects overflow.
 		if n, err := strconv.ParseInt(number, 10, 64); err == nil && time.Duration(n)*u.d/u.d == time.Duration(n) {
 			return time.Duration(n) * u.d, nil // a float would lose precision beyond 104 days
 		}
@@ -45,7 +46,7 @@ func ParseDuration(s string) (time.Duration, error) {
 	return 0, fmt.Errorf("want a time like 15secs, 10mins, 1hrs or 1h30m: %w", errs.Invalid)
 }
 
-// FormatDuration prints d in the longest unit of Mesos that needs no fraction.
+// FormatDuration formats d in the largest Mesos unit that needs no fraction. Zero is "0secs".
 func FormatDuration(d time.Duration) string {
 	for _, u := range mesosUnits {
 		if d%u.d == 0 && (d != 0 || u.name == "secs") {

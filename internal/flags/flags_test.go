@@ -1,8 +1,5 @@
 package flags_test
 
-// Goal: each way of giving a flag does what it does in Mesos, the stronger
-// source wins, and what is wrong is named. Method: tables over one Set.
-
 import (
 	"errors"
 	"maps"
@@ -18,7 +15,7 @@ import (
 	"mezzo/internal/flags"
 )
 
-// config is what the flags of the tests set.
+// config holds the values of the test flags.
 type config struct {
 	IP, Password string
 	WorkDir      string
@@ -28,6 +25,7 @@ type config struct {
 	Timeout      time.Duration
 }
 
+// newSet returns a Set with flags of various types, and the config that they write to.
 func newSet() (*flags.Set, *config) {
 	c := &config{Port: 5050, Strict: true, Timeout: 75 * time.Second}
 	s := flags.New()
@@ -42,7 +40,7 @@ func newSet() (*flags.Set, *config) {
 	return s, c
 }
 
-func write(t *testing.T, text string) string {
+func writeTempFile(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -51,10 +49,12 @@ func write(t *testing.T, text string) string {
 	return path
 }
 
+// TestParse checks each way to set a flag, and that the command line overrides the environment,
+// which overrides the config file.
 func TestParse(t *testing.T) {
-	secret := write(t, "  s3cret\n")
-	file := write(t, "# for the tests\n\nip = 3.3.3.3\nport=3\nroles=a, b\n")
-	base := func(change func(*config)) config {
+	secret := writeTempFile(t, "  s3cret\n")
+	file := writeTempFile(t, "# for the tests\n\nip = 3.3.3.3\nport=3\nroles=a, b\n")
+	defaultsWith := func(change func(*config)) config {
 		c := config{Port: 5050, Strict: true, Timeout: 75 * time.Second}
 		change(&c)
 		return c
@@ -64,26 +64,29 @@ func TestParse(t *testing.T) {
 		args, env []string
 		want      config
 	}{
-		{"defaults", nil, nil, base(func(*config) {})},
-		{"equals sign", []string{"--ip=1.1.1.1", "--port=1"}, nil, base(func(c *config) { c.IP, c.Port = "1.1.1.1", 1 })},
-		{"two words", []string{"--port", "1"}, nil, base(func(c *config) { c.Port = 1 })},
-		{"empty value", []string{"--ip="}, []string{"MESOS_IP=2.2.2.2"}, base(func(*config) {})},
-		{"equals sign in the value", []string{"--ip=a=b"}, nil, base(func(c *config) { c.IP = "a=b" })},
-		{"no", []string{"--no-strict"}, nil, base(func(c *config) { c.Strict = false })},
-		{"bool with value", []string{"--strict=false"}, nil, base(func(c *config) { c.Strict = false })},
-		{"bool by number", []string{"--strict=0"}, nil, base(func(c *config) { c.Strict = false })},
-		{"bool alone", []string{"--strict"}, []string{"MESOS_STRICT=false"}, base(func(*config) {})},
-		{"environment, upper case", nil, []string{"MESOS_IP=2.2.2.2", "PATH=/bin"}, base(func(c *config) { c.IP = "2.2.2.2" })},
-		{"environment, as in the deck", nil, []string{"MESOS_ip=2.2.2.2"}, base(func(c *config) { c.IP = "2.2.2.2" })},
-		{"environment, own prefix first", nil, []string{"MESOS_PORT=2", "MEZZO_PORT=4"}, base(func(c *config) { c.Port = 4 })},
-		{"environment, empty", nil, []string{"MESOS_PORT="}, base(func(*config) {})},
+		{"defaults", nil, nil, defaultsWith(func(*config) {})},
+		{"equals sign", []string{"--ip=1.1.1.1", "--port=1"}, nil, defaultsWith(func(c *config) { c.IP, c.Port = "1.1.1.1", 1 })},
+		{"two words", []string{"--port", "1"}, nil, defaultsWith(func(c *config) { c.Port = 1 })},
+		{"empty value", []string{"--ip="}, []string{"MESOS_IP=2.2.2.2"}, defaultsWith(func(*config) {})},
+		{"equals sign in the value", []string{"--ip=a=b"}, nil, defaultsWith(func(c *config) { c.IP = "a=b" })},
+		{"negated bool", []string{"--no-strict"}, nil, defaultsWith(func(c *config) { c.Strict = false })},
+		{"bool with value", []string{"--strict=false"}, nil, defaultsWith(func(c *config) { c.Strict = false })},
+		{"bool by number", []string{"--strict=0"}, nil, defaultsWith(func(c *config) { c.Strict = false })},
+		{"bool alone", []string{"--strict"}, []string{"MESOS_STRICT=false"}, defaultsWith(func(*config) {})},
+		{"environment, upper case", nil, []string{"MESOS_IP=2.2.2.2", "PATH=/bin"}, defaultsWith(func(c *config) { c.IP = "2.2.2.2" })},
+		{"environment, lower case", nil, []string{"MESOS_ip=2.2.2.2"}, defaultsWith(func(c *config) { c.IP = "2.2.2.2" })},
+		{"environment, MEZZO_ overrides MESOS_", nil, []string{"MESOS_PORT=2", "MEZZO_PORT=4"}, defaultsWith(func(c *config) { c.Port = 4 })},
+		{"environment, empty", nil, []string{"MESOS_PORT="}, defaultsWith(func(*config) {})},
 		{"flag over environment over file", []string{"--ip=1.1.1.1", "--config=" + file}, []string{"MESOS_IP=2.2.2.2", "MESOS_PORT=2"},
-			base(func(c *config) { c.IP, c.Port, c.Roles = "1.1.1.1", 2, []string{"a", "b"} })},
-		{"file named by the environment", nil, []string{"MEZZO_CONFIG=" + file}, base(func(c *config) { c.IP, c.Port, c.Roles = "3.3.3.3", 3, []string{"a", "b"} })},
-		{"value from a file", []string{"--password=file://" + secret}, nil, base(func(c *config) { c.Password = "s3cret" })},
-		{"path", []string{"--work_dir=file:///w"}, []string{"MEZZO_CONFIG=file://" + file}, base(func(c *config) { c.WorkDir, c.IP, c.Port, c.Roles = "/w", "3.3.3.3", 3, []string{"a", "b"} })},
-		{"old name", []string{"--slave_ping_timeout=10secs"}, nil, base(func(c *config) { c.Timeout = 10 * time.Second })},
-		{"old name in the environment", nil, []string{"MESOS_SLAVE_PING_TIMEOUT=10secs"}, base(func(c *config) { c.Timeout = 10 * time.Second })},
+			defaultsWith(func(c *config) { c.IP, c.Port, c.Roles = "1.1.1.1", 2, []string{"a", "b"} })},
+		{"file named by the environment", nil, []string{"MEZZO_CONFIG=" + file},
+			defaultsWith(func(c *config) { c.IP, c.Port, c.Roles = "3.3.3.3", 3, []string{"a", "b"} })},
+		{"value from a file", []string{"--password=file://" + secret}, nil, defaultsWith(func(c *config) { c.Password = "s3cret" })},
+		{"path", []string{"--work_dir=file:///w"}, []string{"MEZZO_CONFIG=file://" + file},
+			defaultsWith(func(c *config) { c.WorkDir, c.IP, c.Port, c.Roles = "/w", "3.3.3.3", 3, []string{"a", "b"} })},
+		{"old name", []string{"--slave_ping_timeout=10secs"}, nil, defaultsWith(func(c *config) { c.Timeout = 10 * time.Second })},
+		{"old name in the environment", nil, []string{"MESOS_SLAVE_PING_TIMEOUT=10secs"},
+			defaultsWith(func(c *config) { c.Timeout = 10 * time.Second })},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s, c := newSet()
@@ -98,10 +101,11 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// TestParseRefuses checks the error messages for invalid arguments and config files.
 func TestParseRefuses(t *testing.T) {
 	for _, tc := range []struct {
-		args []string
-		says string
+		args    []string
+		wantErr string
 	}{
 		{[]string{"--nope=1"}, "unknown flag --nope"},
 		{[]string{"--work-dir=/x"}, "unknown flag --work-dir; did you mean --work_dir?"},
@@ -121,21 +125,22 @@ func TestParseRefuses(t *testing.T) {
 		{[]string{"--"}, `argument "--"`},
 		{[]string{"--ip=file:///no/such/file"}, "no such file"},
 		{[]string{"--config=/no/such/file"}, "no such file"},
-		{[]string{"--config=" + write(t, "port=1\nnope=2\n")}, `line 2: unknown flag "nope": invalid`},
-		{[]string{"--config=" + write(t, "prot=1\n")}, `line 1: unknown flag "prot"; did you mean --port?`},
-		{[]string{"--config=" + write(t, "port\n")}, "line 1: want name=value"},
-		{[]string{"--config=" + write(t, "port=1\nport=2\n")}, "line 2: port is given twice"},
-		{[]string{"--config=" + write(t, "config=x\n")}, `line 1: unknown flag "config"`},
-		{[]string{"--config=" + write(t, "\nport=x\n")}, `line 2: value "x"`},
+		{[]string{"--config=" + writeTempFile(t, "port=1\nnope=2\n")}, `line 2: unknown flag "nope": invalid`},
+		{[]string{"--config=" + writeTempFile(t, "prot=1\n")}, `line 1: unknown flag "prot"; did you mean --port?`},
+		{[]string{"--config=" + writeTempFile(t, "port\n")}, "line 1: want name=value"},
+		{[]string{"--config=" + writeTempFile(t, "port=1\nport=2\n")}, "line 2: port is given twice"},
+		{[]string{"--config=" + writeTempFile(t, "config=x\n")}, `line 1: unknown flag "config"`},
+		{[]string{"--config=" + writeTempFile(t, "\nport=x\n")}, `line 2: value "x"`},
 	} {
 		s, _ := newSet()
 		_, err := s.Parse(tc.args, nil)
-		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), tc.says) {
-			t.Errorf("Parse(%q) = %v, want one that says %q", tc.args, err, tc.says)
+		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), tc.wantErr) {
+			t.Errorf("Parse(%q) = %v, want an error containing %q", tc.args, err, tc.wantErr)
 		}
 	}
 }
 
+// TestParseTellsAllProblems checks that Parse reports every invalid value, not just the first.
 func TestParseTellsAllProblems(t *testing.T) {
 	s, _ := newSet()
 	_, err := s.Parse([]string{"--port=x"}, []string{"MESOS_STRICT=y"})
@@ -144,6 +149,8 @@ func TestParseTellsAllProblems(t *testing.T) {
 	}
 }
 
+// TestUnknownVariablesAreReported checks that unknown MESOS_* and MEZZO_* variables are returned as
+// ignored and don't cause an error.
 func TestUnknownVariablesAreReported(t *testing.T) {
 	s, _ := newSet()
 	got, err := s.Parse(nil, []string{"MESOS_SANDBOX=/x", "MEZZO_NOPE=1", "MESOS_PORT=1", "HOME=/root"})
@@ -152,6 +159,7 @@ func TestUnknownVariablesAreReported(t *testing.T) {
 	}
 }
 
+// TestSecretsAreMasked checks that Values masks secret flags but not the others.
 func TestSecretsAreMasked(t *testing.T) {
 	s, _ := newSet()
 	if _, err := s.Parse([]string{"--password=s3cret"}, nil); err != nil {
@@ -162,6 +170,8 @@ func TestSecretsAreMasked(t *testing.T) {
 	}
 }
 
+// TestChanged checks that a flag that is explicitly set to its default counts as Given but not as
+// Changed.
 func TestChanged(t *testing.T) {
 	s, _ := newSet()
 	if _, err := s.Parse([]string{"--password=s3cret", "--port=5051", "--strict"}, []string{"MESOS_AGENT_PING_TIMEOUT=2mins"}); err != nil {
@@ -172,10 +182,11 @@ func TestChanged(t *testing.T) {
 		t.Errorf("changed: %v, want %v", got, want)
 	}
 	if !s.Given("strict") || s.Given("ip") || s.Given("nope") {
-		t.Error("flags that were given are not told from others")
+		t.Error("Given must be true for strict, and false for ip and nope")
 	}
 }
 
+// TestUsage checks the layout of the help text.
 func TestUsage(t *testing.T) {
 	s, _ := newSet()
 	const want = `  --agent_ping_timeout=VALUE  (default: 75secs)
@@ -201,6 +212,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
+// TestDurations checks that ParseDuration accepts Mesos's and Go's formats and rejects other input.
 func TestDurations(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"15secs": 15 * time.Second, "1.5hrs": 90 * time.Minute, "10mins": 10 * time.Minute, "2weeks": 14 * 24 * time.Hour,
@@ -217,7 +229,8 @@ func TestDurations(t *testing.T) {
 	}
 }
 
-// FuzzParse: no argument panics; what a duration prints reads back the same.
+// FuzzParse checks that no argument makes Parse panic, and that durations round-trip through
+// FormatDuration.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{"--ip=1", "--no-strict", "--agent_ping_timeout=5mins", "--", "--=", "--port= ", "1.5hrs"} {
 		f.Add(s)

@@ -14,24 +14,23 @@ import (
 	"mezzo/internal/spell"
 )
 
-// prefixes of environment variables. The first that sets a flag wins.
-var prefixes = []string{"MEZZO_", "MESOS_"}
+// envPrefixes lists the prefixes of environment variables that set flags, in order of precedence.
+var envPrefixes = []string{"MEZZO_", "MESOS_"}
 
-// Parse sets the flags from args (without the program's name), environ (as os.Environ
-// returns it) and the file of --config. An argument wins over a variable, a variable
-// over the file. It returns the names of variables that have our prefixes and match no
-// flag.
+// Parse sets the flags from args (without the program name), environ (as os.Environ returns it) and
+// the --config file, in that order of precedence. It returns the names of MEZZO_* and MESOS_*
+// variables that match no flag.
 //
-// Errors: errs.Invalid, with all problems, each naming the flag and its source.
+// Errors: errs.Invalid. All invalid values are reported together, each with its source.
 func (s *Set) Parse(args, environ []string) (ignored []string, err error) {
-	given, err := s.arguments(args)
+	given, err := s.parseArgs(args)
 	if err != nil {
 		return nil, err
 	}
-	vars, ignored := s.environment(environ)
+	vars, ignored := s.parseEnv(environ)
 	var lines map[string]source
 	if path := strings.TrimPrefix(cmp.Or(given["config"], vars["config"]).value, "file://"); path != "" {
-		if lines, err = s.file(path); err != nil {
+		if lines, err = s.parseFile(path); err != nil {
 			return nil, err
 		}
 	}
@@ -42,7 +41,7 @@ func (s *Set) Parse(args, environ []string) (ignored []string, err error) {
 			continue
 		}
 		s.flags[name].given = true
-		if err := s.flags[name].take(v.value); err != nil {
+		if err := s.flags[name].apply(v.value); err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", v.from, err))
 		}
 	}
@@ -57,7 +56,9 @@ type source struct{ value, from string }
 // maxFileBytes bounds the size of files that flags are read from.
 const maxFileBytes = 1 << 20
 
-func (f *entry) take(value string) error {
+// apply sets the flag to value. Unless the flag is a path, a "file://" value is first replaced by
+// the contents of that file. The error quotes the value unless the flag is secret.
+func (f *entry) apply(value string) error {
 	if path, ok := strings.CutPrefix(value, "file://"); ok && !f.isPath {
 		info, err := os.Stat(path)
 		if err == nil && info.Size() > maxFileBytes {
@@ -81,24 +82,26 @@ func (f *entry) take(value string) error {
 	return nil
 }
 
-// known returns the present name of a flag, and its entry. name may be an old name. The
-// entry is nil if there is no such flag.
-func (s *Set) known(name string) (string, *entry) {
+// lookup resolves aliases and returns the canonical name of a flag and its entry. The entry is nil
+// if there is no such flag.
+func (s *Set) lookup(name string) (string, *entry) {
 	if to, ok := s.aliases[name]; ok {
 		name = to
 	}
 	return name, s.flags[name]
 }
 
-// meant returns a hint at the flag that an unknown name may stand for, or "".
-func (s *Set) meant(name string) string {
+// suggestion returns a "did you mean" suffix for the error about an unknown flag, or "" if no flag
+// has a similar name.
+func (s *Set) suggestion(name string) string {
 	if guess := spell.Closest(name, s.Names()); guess != "" {
 		return "; did you mean --" + guess + "?"
 	}
 	return ""
 }
 
-func (s *Set) arguments(args []string) (map[string]source, error) {
+// parseArgs returns the values on the command line, by canonical flag name.
+func (s *Set) parseArgs(args []string) (map[string]source, error) {
 	given := make(map[string]source)
 	for len(args) > 0 {
 		arg := args[0]
@@ -108,11 +111,11 @@ func (s *Set) arguments(args []string) (map[string]source, error) {
 			return nil, fmt.Errorf("argument %q: want --name=value: %w", arg, errs.Invalid)
 		}
 		word, value, hasValue := strings.Cut(text, "=")
-		name, f := s.known(word)
+		name, f := s.lookup(word)
 		if f == nil {
-			positive, no := strings.CutPrefix(word, "no-")
-			if name, f = s.known(positive); !no || f == nil || !f.isBool {
-				return nil, fmt.Errorf("unknown flag --%s%s: %w", word, s.meant(word), errs.Invalid)
+			positive, negated := strings.CutPrefix(word, "no-")
+			if name, f = s.lookup(positive); !negated || f == nil || !f.isBool {
+				return nil, fmt.Errorf("unknown flag --%s%s: %w", word, s.suggestion(word), errs.Invalid)
 			}
 			if hasValue {
 				return nil, fmt.Errorf("flag --%s takes no value: %w", word, errs.Invalid)
@@ -133,16 +136,18 @@ func (s *Set) arguments(args []string) (map[string]source, error) {
 	return given, nil
 }
 
-func (s *Set) environment(environ []string) (vars map[string]source, ignored []string) {
+// parseEnv returns the values in the environment, by canonical flag name, and the sorted names of
+// prefixed variables that match no flag.
+func (s *Set) parseEnv(environ []string) (vars map[string]source, ignored []string) {
 	vars = make(map[string]source)
-	for _, prefix := range prefixes {
+	for _, prefix := range envPrefixes {
 		for _, v := range environ {
 			key, value, _ := strings.Cut(v, "=")
-			rest, ours := strings.CutPrefix(key, prefix)
-			if !ours || value == "" {
+			rest, hasPrefix := strings.CutPrefix(key, prefix)
+			if !hasPrefix || value == "" {
 				continue
 			}
-			name, f := s.known(strings.ToLower(rest))
+			name, f := s.lookup(strings.ToLower(rest))
 			if f == nil {
 				ignored = append(ignored, key)
 				continue
@@ -154,8 +159,8 @@ func (s *Set) environment(environ []string) (vars map[string]source, ignored []s
 	return vars, ignored
 }
 
-// file reads the file of --config.
-func (s *Set) file(path string) (map[string]source, error) {
+// parseFile returns the values in the --config file, by canonical flag name.
+func (s *Set) parseFile(path string) (map[string]source, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("flag --config: %w: %w", err, errs.Invalid)
@@ -170,12 +175,12 @@ func (s *Set) file(path string) (map[string]source, error) {
 		}
 		where := fmt.Sprintf("%s line %d", path, n)
 		key, value, ok := strings.Cut(line, "=")
-		name, f := s.known(strings.TrimSpace(key))
+		name, f := s.lookup(strings.TrimSpace(key))
 		switch {
 		case !ok:
 			return nil, fmt.Errorf("%s: want name=value: %w", where, errs.Invalid)
 		case f == nil || name == "config":
-			return nil, fmt.Errorf("%s: unknown flag %q%s: %w", where, name, s.meant(name), errs.Invalid)
+			return nil, fmt.Errorf("%s: unknown flag %q%s: %w", where, name, s.suggestion(name), errs.Invalid)
 		case lines[name].from != "":
 			return nil, fmt.Errorf("%s: %s is given twice: %w", where, name, errs.Invalid)
 		}

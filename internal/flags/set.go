@@ -12,18 +12,20 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Set has the flags of one program.
+// Set holds the flags of one program. Register the flags with methods such as String and Bool, then
+// call Parse. The value of a variable at registration is the flag's default.
 type Set struct {
 	flags   map[string]*entry
-	aliases map[string]string // old name → present name
-	config  string            // path of the file with more flags
+	aliases map[string]string // old name → canonical name
+	config  string            // value of --config
 }
 
+// entry is a registered flag.
 type entry struct {
 	usage  string
 	isBool bool               // it can be written as --name and --no-name
 	isPath bool               // a value file:///path is a path, not the content of a file
-	secret bool               // people must not see the value
+	secret bool               // the value is masked in output
 	set    func(string) error // parses and sets the value
 	get    func() string      // returns the current value, in a form that set accepts
 	def    string             // the value at registration, which is the default
@@ -42,7 +44,7 @@ func (s *Set) Var(name, usage string, set func(string) error, get func() string)
 	s.flags[name] = &entry{usage: usage, set: set, get: get, def: get()}
 }
 
-// String registers a flag for a text.
+// String registers a string flag.
 func (s *Set) String(p *string, name, usage string) {
 	s.Var(name, usage, func(v string) error { *p = v; return nil }, func() string { return *p })
 }
@@ -54,13 +56,13 @@ func (s *Set) Path(p *string, name, usage string) {
 	s.flags[name].isPath = true
 }
 
-// Secret registers a flag for a text that Usage and Values don't show.
+// Secret registers a string flag whose value Usage and Values don't show.
 func (s *Set) Secret(p *string, name, usage string) {
 	s.String(p, name, usage)
 	s.flags[name].secret = true
 }
 
-// Strings registers a flag for words separated by commas.
+// Strings registers a flag for a comma-separated list.
 func (s *Set) Strings(p *[]string, name, usage string) {
 	s.Var(name, usage, func(v string) error {
 		*p = nil
@@ -71,7 +73,7 @@ func (s *Set) Strings(p *[]string, name, usage string) {
 	}, func() string { return strings.Join(*p, ",") })
 }
 
-// Bool registers a flag for true or false: --name, --no-name or --name=false.
+// Bool registers a boolean flag: --name, --no-name or --name=false.
 func (s *Set) Bool(p *bool, name, usage string) {
 	s.Var(name, usage, func(v string) (err error) {
 		switch v {
@@ -87,7 +89,7 @@ func (s *Set) Bool(p *bool, name, usage string) {
 	s.flags[name].isBool = true
 }
 
-// Int registers a flag for a whole number.
+// Int registers an integer flag.
 func (s *Set) Int(p *int, name, usage string) {
 	s.Var(name, usage, func(v string) error {
 		n, err := strconv.Atoi(v)
@@ -121,7 +123,7 @@ func (s *Set) Given(name string) bool { return s.flags[name] != nil && s.flags[n
 func (s *Set) Values() map[string]string {
 	out := make(map[string]string, len(s.flags))
 	for name, f := range s.flags {
-		out[name] = f.shown()
+		out[name] = f.displayValue()
 	}
 	return out
 }
@@ -131,14 +133,14 @@ func (s *Set) Changed() map[string]string {
 	out := make(map[string]string)
 	for name, f := range s.flags {
 		if f.get() != f.def {
-			out[name] = f.shown()
+			out[name] = f.displayValue()
 		}
 	}
 	return out
 }
 
-// shown returns the flag's value for people.
-func (f *entry) shown() string {
+// displayValue returns the flag's current value, masked if it is secret.
+func (f *entry) displayValue() string {
 	v := f.get()
 	if f.secret && v != "" {
 		return "***"

@@ -1,5 +1,6 @@
-// Package lanes bounds how much work runs at once, separately for each key. Work that hangs then only delays
-// other work with the same key.
+// Package lanes provides a semaphore per key, called a lane. Work that hangs then only delays other
+// work with the same key. For example, the agent limits concurrent launches per principal, and image
+// pulls per registry.
 package lanes
 
 import (
@@ -9,43 +10,45 @@ import (
 
 // Lanes has a semaphore for each key that is in use. It is safe for concurrent use.
 type Lanes struct {
-	width int
+	width int // capacity of each semaphore
 
 	mu    sync.Mutex
 	byKey map[string]*lane
 }
 
 type lane struct {
-	inside chan struct{} // has one token for each caller that has entered
-	users  int           // callers that are inside or wait; at least 1, guarded by Lanes.mu
+	sem  chan struct{} // has one token for each caller that has entered
+	refs int           // callers that hold or wait for a token; at least 1, guarded by Lanes.mu
 }
 
-// New returns Lanes that let width callers in for each key.
+// New returns Lanes that admit up to width concurrent callers per key.
 func New(width int) *Lanes { return &Lanes{width: width, byKey: map[string]*lane{}} }
 
-// Enter waits for a place in the lane of key. Unless ctx ends first, the caller must call leave, at least once.
+// Enter acquires the semaphore for key, or fails if ctx is done first. On success, the caller must
+// call leave to release it. leave is idempotent.
 func (l *Lanes) Enter(ctx context.Context, key string) (leave func(), err error) {
-	own := l.count(key, +1)
+	ln := l.addRef(key, +1)
 	select {
-	case own.inside <- struct{}{}:
-		return sync.OnceFunc(func() { <-own.inside; l.count(key, -1) }), nil
+	case ln.sem <- struct{}{}:
+		return sync.OnceFunc(func() { <-ln.sem; l.addRef(key, -1) }), nil
 	case <-ctx.Done():
-		l.count(key, -1)
+		l.addRef(key, -1)
 		return nil, ctx.Err()
 	}
 }
 
-// count changes the number of users of a lane, and returns the lane.
-func (l *Lanes) count(key string, by int) *lane {
+// addRef adds delta to the reference count of key's lane and returns the lane. It creates the lane
+// on first use and deletes it when the count reaches zero.
+func (l *Lanes) addRef(key string, delta int) *lane {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	own := l.byKey[key]
-	if own == nil {
-		own = &lane{inside: make(chan struct{}, l.width)}
-		l.byKey[key] = own
+	ln := l.byKey[key]
+	if ln == nil {
+		ln = &lane{sem: make(chan struct{}, l.width)}
+		l.byKey[key] = ln
 	}
-	if own.users += by; own.users == 0 {
+	if ln.refs += delta; ln.refs == 0 {
 		delete(l.byKey, key)
 	}
-	return own
+	return ln
 }

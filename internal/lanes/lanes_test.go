@@ -7,21 +7,23 @@ import (
 	"time"
 )
 
+// TestLanes checks that a full lane blocks only its own key, that leave is idempotent, and that
+// unused lanes are deleted.
 func TestLanes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(1)
-		enter := func(key string, want bool) (leave func()) {
+		enter := func(key string, wantOK bool) (leave func()) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 			defer cancel()
 			leave, err := l.Enter(ctx, key)
-			if (err == nil) != want {
+			if (err == nil) != wantOK {
 				t.Fatalf("enter %s: %v", key, err)
 			}
 			return leave
 		}
 		leave := enter("slow", true)
-		enter("slow", false)
+		enter("slow", false) // times out, because the lane is full
 		enter("other", true)()
 		leave()
 		leave()

@@ -10,11 +10,11 @@ import (
 	"testing"
 )
 
-// TestEveryActionIsUsed finds actions of package access that no call, path or filter asks about. An
-// operator's rule for such an action would silently do nothing.
+// TestEveryActionIsUsed checks that every access.Action is referenced by code that authorizes
+// requests. An ACL rule for an unreferenced action would silently have no effect.
 func TestEveryActionIsUsed(t *testing.T) {
-	// These files name actions and decide about them, but ask about none.
-	deciding := []string{"action.go", "level.go", "policy.go", "rule.go"}
+	// These files define actions and evaluate rules, so their references don't count as uses.
+	policyFiles := []string{"action.go", "level.go", "policy.go", "rule.go"}
 	actions, used := map[string]bool{}, map[string]bool{}
 	for _, p := range packages(t) {
 		for _, path := range p.files(p.GoFiles) {
@@ -22,19 +22,19 @@ func TestEveryActionIsUsed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			inside := p.room() == "access"
+			inAccess := p.relPath() == "access"
 			ast.Inspect(f, func(n ast.Node) bool {
 				switch n := n.(type) {
 				case *ast.ValueSpec:
-					if kind, ok := n.Type.(*ast.Ident); inside && ok && kind.Name == "Action" && filepath.Base(path) == "action.go" {
+					if kind, ok := n.Type.(*ast.Ident); inAccess && ok && kind.Name == "Action" && filepath.Base(path) == "action.go" {
 						actions[n.Names[0].Name] = true
 					}
 				case *ast.Ident:
-					if inside && !slices.Contains(deciding, filepath.Base(path)) {
+					if inAccess && !slices.Contains(policyFiles, filepath.Base(path)) {
 						used[n.Name] = true
 					}
 				case *ast.SelectorExpr:
-					if from, ok := n.X.(*ast.Ident); ok && from.Name == "access" && !strings.HasPrefix(p.room(), "cmd/") {
+					if from, ok := n.X.(*ast.Ident); ok && from.Name == "access" && !strings.HasPrefix(p.relPath(), "cmd/") {
 						used[n.Sel.Name] = true
 					}
 				}
@@ -43,11 +43,11 @@ func TestEveryActionIsUsed(t *testing.T) {
 		}
 	}
 	if len(actions) < 54 {
-		t.Fatalf("access/action.go has %d actions only: does it have another form?", len(actions))
+		t.Fatalf("found only %d actions in access/action.go: has its layout changed?", len(actions))
 	}
 	for name := range actions {
 		if !used[name] {
-			t.Errorf("nothing asks about access.%s, so a rule for it does nothing", name)
+			t.Errorf("access.%s is never checked, so an ACL rule for it has no effect", name)
 		}
 	}
 }

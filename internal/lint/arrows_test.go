@@ -6,109 +6,145 @@ import (
 	"testing"
 )
 
-// arrow says which packages of the module a room may import. A room is a folder with all
-// packages below it; they may always import each other. If several rooms match a package,
-// the longest one decides.
-type arrow struct {
-	room string
-	may  []string // "x" allows the package x, "x/..." also all below it
-	why  string   // printed when a test fails
+// importRule lists the packages of this module that the packages in and below dir may import.
+// Together, the rules are the arrows of the dependency graph. Imports within dir are always allowed.
+// If several rules match a package, the one with the longest dir applies.
+type importRule struct {
+	dir     string
+	allowed []string // "x" allows the package x, "x/..." also all below it
+	reason  string   // printed when a test fails
 }
 
-var arrows = []arrow{
-	{"api", []string{"api/...", "internal/..."}, "the wire depends on nothing, so that everybody may depend on it"},
-	{"access", []string{"api/...", "internal/..."}, "who may do what is decided without knowing the server that asks"},
-	{"resources", []string{"api/...", "internal/errs"}, "the algebra knows the wire's shapes only"},
-	{"allocator", []string{"resources/...", "api/...", "internal/..."}, "who is offered what is decided without master or network"},
-	{"master/constraint", []string{"allocator", "api/...", "internal/errs"}, "what a framework says of agents is compiled without knowing who is there"},
-	{"master/validation", []string{"resources", "api/...", "internal/errs"}, "the checks of a message need no state of the cluster"},
-	{"master/policy", []string{"master/registry", "resources/...", "api/...", "internal/errs"}, "what operators decided about roles depends on no allocator"},
-	{"master/roster", []string{"master/registry", "api/...", "internal/..."}, "the state of agents depends on nothing that they run"},
-	{"master/maintenance", []string{"master/registry", "api/...", "internal/errs"}, "machines are scheduled without knowing what runs there"},
-	{"master/framework", []string{"master/constraint", "master/offer", "master/registry", "master/workload", "allocator", "resources", "api/...", "internal/..."}, "who subscribed is known without knowing agents"},
-	{"master/offer", []string{"allocator", "resources", "api/...", "internal/..."}, "an offer is kept without knowing what frameworks run"},
-	{"master/operation", []string{"master/roster", "resources", "api/...", "internal/errs"}, "an operation is checked and tracked without an allocator"},
-	{"master/workload", []string{"master/roster", "master/validation", "resources", "api/...", "internal/..."}, "what runs is known without knowing what is offered"},
-	{"master/core", []string{"master/constraint", "master/framework", "master/maintenance", "master/offer", "master/operation", "master/policy", "master/registry", "master/roster", "master/validation", "master/workload", "allocator/...", "resources/...", "api/...", "internal/..."}, "the master's decisions are pure: no shell, no storage"},
-	{"master/registry", []string{"resources/...", "api/...", "internal/..."}, "durable state knows its own operations only"},
-	{"master", []string{"access/...", "master/...", "allocator/...", "replog/...", "election", "resources/...", "api/...", "internal/..."}, "the master never reaches into agents or their containers"},
-	{"replog/paxos", []string{"internal/assert"}, "the protocol core imports nothing"},
-	{"replog", []string{"api/...", "internal/..."}, "the log serves everyone and knows nobody"},
-	{"election", []string{"api/...", "internal/..."}, "agents carry the detector, so it must not carry the log"},
-	{"isolator", []string{"isolator", "resources", "api/ids", "internal/..."}, "limits become kernel settings without knowing who asked"},
-	{"images", []string{"api/...", "internal/..."}, "an image is content, not yet a container"},
-	{"containerizer", []string{"isolator/...", "images/...", "resources", "api/...", "internal/..."}, "a container knows no agent"},
-	{"agent", []string{"access/...", "containerizer/...", "images/...", "isolator/...", "election", "resources", "api/...", "internal/..."}, "agent and master meet on the wire only; agents never carry allocator or log"},
-	{"scheduler", []string{"api/...", "resources", "election", "internal/..."}, "frameworks get the v1 API and nothing private"},
-	{"executor", []string{"api/...", "resources", "internal/..."}, "executors get the v1 API and nothing private"},
-	{"libmesos", []string{"scheduler", "executor", "election", "replog", "replog/state", "api/...", "internal/errs", "internal/flags"}, "old frameworks get what new ones have, in their own language"},
-	{"cli", []string{"scheduler/...", "api/...", "resources", "election", "internal/..."}, "user commands use the public HTTP API alone"},
-	{"internal", []string{"internal/..."}, "small things without domain words"},
-	{"test/e2e", []string{"test/...", "api/...", "scheduler", "images/imagetest/...", "internal/..."}, "end-to-end tests see the product from outside"},
-	{"docs", []string{"scheduler/...", "executor", "api/...", "resources", "election"}, "examples use what people who write frameworks have"},
-	{"cmd", []string{"..."}, "wiring may know everything"},
-	{"test", []string{"..."}, "tests may know everything"},
+var importRules = []importRule{
+	{"api", []string{"api/...", "internal/..."},
+		"every package must be able to import the wire formats"},
+	{"access", []string{"api/...", "internal/..."},
+		"authorization is independent of the server that uses it"},
+	{"resources", []string{"api/...", "internal/errs"},
+		"resource arithmetic needs only the wire types"},
+	{"allocator", []string{"resources/...", "api/...", "internal/..."},
+		"allocation is independent of the master and the network"},
+	{"master/constraint", []string{"allocator", "api/...", "internal/errs"},
+		"compiling offer constraints needs no cluster state"},
+	{"master/validation", []string{"resources", "api/...", "internal/errs"},
+		"validating a message needs no cluster state"},
+	{"master/policy", []string{"master/registry", "resources/...", "api/...", "internal/errs"},
+		"quota and weights are independent of the allocator"},
+	{"master/roster", []string{"master/registry", "api/...", "internal/..."},
+		"the state of agents is independent of their tasks"},
+	{"master/maintenance", []string{"master/registry", "api/...", "internal/errs"},
+		"maintenance schedules are independent of tasks"},
+	{"master/framework", []string{"master/constraint", "master/offer", "master/registry", "master/workload",
+		"allocator", "resources", "api/...", "internal/..."},
+		"subscriptions are tracked independently of agents"},
+	{"master/offer", []string{"allocator", "resources", "api/...", "internal/..."},
+		"offers are tracked independently of tasks"},
+	{"master/operation", []string{"master/roster", "resources", "api/...", "internal/errs"},
+		"an operation is checked and tracked without an allocator"},
+	{"master/workload", []string{"master/roster", "master/validation", "resources", "api/...", "internal/..."},
+		"tasks are tracked independently of offers"},
+	{"master/core", []string{"master/constraint", "master/framework", "master/maintenance", "master/offer", "master/operation", "master/policy",
+		"master/registry", "master/roster", "master/validation", "master/workload",
+		"allocator/...", "resources/...", "api/...", "internal/..."},
+		"the master's decisions are pure: no shell, no storage"},
+	{"master/registry", []string{"resources/...", "api/...", "internal/..."},
+		"persistent state is independent of the rest of the master"},
+	{"master", []string{"access/...", "master/...", "allocator/...", "replog/...", "election", "resources/...", "api/...", "internal/..."},
+		"the master never reaches into agents or their containers"},
+	{"replog/paxos", []string{"internal/assert"},
+		"the protocol core imports nothing"},
+	{"replog", []string{"api/...", "internal/..."},
+		"the log is generic and must not depend on its users"},
+	{"election", []string{"api/...", "internal/..."},
+		"agents import leader detection, so it must not pull in the log"},
+	{"isolator", []string{"isolator", "resources", "api/ids", "internal/..."},
+		"isolators apply limits independently of their callers"},
+	{"images", []string{"api/...", "internal/..."},
+		"images are independent of containers"},
+	{"containerizer", []string{"isolator/...", "images/...", "resources", "api/...", "internal/..."},
+		"the containerizer must not depend on the agent"},
+	{"agent", []string{"access/...", "containerizer/...", "images/...", "isolator/...", "election", "resources", "api/...", "internal/..."},
+		"the agent must not depend on the master, the allocator or the log"},
+	{"scheduler", []string{"api/...", "resources", "election", "internal/..."},
+		"frameworks get the v1 API and nothing private"},
+	{"executor", []string{"api/...", "resources", "internal/..."},
+		"executors get the v1 API and nothing private"},
+	{"libmesos", []string{"scheduler", "executor", "election", "replog", "replog/state", "api/...", "internal/errs", "internal/flags"},
+		"the legacy drivers only adapt the Go libraries"},
+	{"cli", []string{"scheduler/...", "api/...", "resources", "election", "internal/..."},
+		"user commands use the public HTTP API alone"},
+	{"internal", []string{"internal/..."},
+		"generic utilities must not depend on domain packages"},
+	{"test/e2e", []string{"test/...", "api/...", "scheduler", "images/imagetest/...", "internal/..."},
+		"end-to-end tests see the product from outside"},
+	{"docs", []string{"scheduler/...", "executor", "api/...", "resources", "election"},
+		"examples may only use what is available to framework authors"},
+	{"cmd", []string{"..."},
+		"commands wire all packages together"},
+	{"test", []string{"..."},
+		"tests may import anything"},
 }
 
-// allows reports whether may has room.
-func allows(may []string, room string) bool {
-	for _, m := range may {
-		base, below := strings.CutSuffix(m, "...")
+// allows reports whether dir matches one of the patterns in allowed.
+func allows(allowed []string, dir string) bool {
+	for _, m := range allowed {
+		base, recursive := strings.CutSuffix(m, "...")
 		base = strings.TrimSuffix(base, "/")
-		if room == base || below && (base == "" || strings.HasPrefix(room, base+"/")) {
+		if dir == base || recursive && (base == "" || strings.HasPrefix(dir, base+"/")) {
 			return true
 		}
 	}
 	return false
 }
 
-// arrowOf returns the arrow of a room.
-func arrowOf(room string) (arrow, bool) {
-	best, found := arrow{}, false
-	for _, a := range arrows {
-		if (room == a.room || strings.HasPrefix(room, a.room+"/")) && len(a.room) >= len(best.room) {
-			best, found = a, true
+// ruleFor returns the most specific rule for the package in dir, or false if there is none.
+func ruleFor(dir string) (importRule, bool) {
+	best, found := importRule{}, false
+	for _, rule := range importRules {
+		if (dir == rule.dir || strings.HasPrefix(dir, rule.dir+"/")) && len(rule.dir) >= len(best.dir) {
+			best, found = rule, true
 		}
 	}
 	return best, found
 }
 
-// TestArrows: a package imports only what its arrow allows.
+// TestArrows checks that every package has an import rule and obeys it.
 func TestArrows(t *testing.T) {
 	for _, p := range packages(t) {
-		a, ok := arrowOf(p.room())
+		rule, ok := ruleFor(p.relPath())
 		if !ok {
-			t.Errorf("package %s matches no room in arrows_test.go: add a line with its reason", p.ImportPath)
+			t.Errorf("package %s matches no rule in arrows_test.go: add a line with its reason", p.ImportPath)
 			continue
 		}
 		for _, imp := range p.Imports {
-			room, ours := strings.CutPrefix(imp, module+"/")
-			if !ours || room == a.room || strings.HasPrefix(room, a.room+"/") || allows(a.may, room) {
+			dir, inModule := strings.CutPrefix(imp, module+"/")
+			if !inModule || dir == rule.dir || strings.HasPrefix(dir, rule.dir+"/") || allows(rule.allowed, dir) {
 				continue
 			}
-			t.Errorf("%s imports %s, but %s may import only %s: %s", p.room(), room, a.room, strings.Join(a.may, " "), a.why)
+			t.Errorf("%s imports %s, but %s may import only %s: %s", p.relPath(), dir, rule.dir, strings.Join(rule.allowed, " "), rule.reason)
 		}
 	}
 }
 
-// TestNobodyImportsTheTop: commands and tests import others, and are not imported.
+// TestNobodyImportsTheTop checks that no package imports cmd/..., and that test/... is only imported
+// from within test/.
 func TestNobodyImportsTheTop(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imp := range p.Imports {
-			room, ours := strings.CutPrefix(imp, module+"/")
-			if ours && (strings.HasPrefix(room, "cmd/") || strings.HasPrefix(room, "test/") && !strings.HasPrefix(p.room(), "test/")) {
-				t.Errorf("%s imports %s: commands and tests are not libraries", p.room(), room)
+			dir, inModule := strings.CutPrefix(imp, module+"/")
+			if inModule && (strings.HasPrefix(dir, "cmd/") || strings.HasPrefix(dir, "test/") && !strings.HasPrefix(p.relPath(), "test/")) {
+				t.Errorf("%s imports %s: commands and tests are not libraries", p.relPath(), dir)
 			}
 		}
 	}
 }
 
-// TestNames: the name of a package says what is in it.
+// TestNames checks that no package has a catch-all name such as util.
 func TestNames(t *testing.T) {
 	banned := []string{"util", "utils", "common", "helper", "helpers", "types", "misc", "base"}
 	for _, p := range packages(t) {
 		if slices.Contains(banned, p.Name) {
-			t.Errorf("package %s is called %s, which says nothing of what is in it", p.ImportPath, p.Name)
+			t.Errorf("package %s is called %s, which does not describe its contents", p.ImportPath, p.Name)
 		}
 	}
 }

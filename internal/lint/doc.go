@@ -1,8 +1,8 @@
-// Package lint has this repository's own rules, as tests: which package may import which,
-// what a pure package may use, how large a file or a type gets, what must be documented.
-// General rules are golangci-lint's (.golangci.yml).
+// Package lint enforces this repository's own rules as tests: allowed imports, what a pure package
+// may use, size limits for files and types, and required documentation. General Go rules are left to
+// golangci-lint (.golangci.yml).
 //
-// Each rule is data in one of the test files. A failure names the line, the rule and its
-// reason. If a rule makes the code worse, change the rule in the same commit, and say
+// Each rule is defined as data in one of the test files. A failure reports the location, the rule
+// and its reason. If a rule makes the code worse, change the rule in the same commit and explain
 // why.
 package lint

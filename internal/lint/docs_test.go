@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// TestPackageComments: every package says what it is for.
+// TestPackageComments checks that every package with handwritten code has a package comment.
 func TestPackageComments(t *testing.T) {
 	for _, p := range packages(t) {
 		files := p.files(p.GoFiles)
@@ -25,45 +25,46 @@ func TestPackageComments(t *testing.T) {
 				t.Error(err)
 				continue
 			}
-			documented = documented || parsed.Doc != nil && strings.HasPrefix(parsed.Doc.Text(), packageWord(p))
+			documented = documented || parsed.Doc != nil && strings.HasPrefix(parsed.Doc.Text(), docPrefix(p))
 		}
 		if !documented {
-			t.Errorf("package %s has no comment that starts with %q", p.ImportPath, packageWord(p))
+			t.Errorf("package %s has no comment that starts with %q", p.ImportPath, docPrefix(p))
 		}
 	}
 }
 
-func packageWord(p pkg) string {
+// docPrefix returns the words with which p's package comment must start.
+func docPrefix(p pkg) string {
 	if p.Name == "main" {
 		return "Command "
 	}
 	return "Package " + p.Name
 }
 
-// roomName matches a folder in docs/architecture.md, such as `master/core/`.
-var roomName = regexp.MustCompile("`([a-z0-9/]+)/`")
+// dirPattern matches a folder in docs/architecture.md, such as `master/core/`.
+var dirPattern = regexp.MustCompile("`([a-z0-9/]+)/`")
 
-// TestRoomsDocumented: docs/architecture.md names every package, except those generated
-// below api/mesos/v1, and no folder that doesn't exist.
+// TestRoomsDocumented checks that docs/architecture.md lists every package, except the generated
+// ones below api/mesos/v1, and that every directory it lists exists.
 func TestRoomsDocumented(t *testing.T) {
 	doc, err := os.ReadFile(filepath.Join("..", "..", "docs", "architecture.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range packages(t) {
-		if room := p.room(); !strings.HasPrefix(room, "api/mesos/v1/") && !strings.Contains(string(doc), "`"+room+"/`") {
-			t.Errorf("docs/architecture.md has no line for `%s/`", room)
+		if dir := p.relPath(); !strings.HasPrefix(dir, "api/mesos/v1/") && !strings.Contains(string(doc), "`"+dir+"/`") {
+			t.Errorf("docs/architecture.md has no line for `%s/`", dir)
 		}
 	}
-	for _, m := range roomName.FindAllStringSubmatch(string(doc), -1) {
+	for _, m := range dirPattern.FindAllStringSubmatch(string(doc), -1) {
 		if _, err := os.Stat(filepath.Join("..", "..", m[1])); err != nil {
 			t.Errorf("docs/architecture.md names a folder that does not exist: %v", err)
 		}
 	}
 }
 
-// TestDependenciesDocumented: docs/dependencies.md has the reason for each direct
-// dependency.
+// TestDependenciesDocumented checks that docs/dependencies.md lists every direct dependency, and
+// that go.mod has no replace directive.
 func TestDependenciesDocumented(t *testing.T) {
 	mod, err := os.ReadFile(filepath.Join("..", "..", "go.mod"))
 	if err != nil {
@@ -87,7 +88,7 @@ func TestDependenciesDocumented(t *testing.T) {
 	}
 }
 
-// TestFilesInContributing: the checklists for contributors name files that exist.
+// TestFilesInContributing checks that the files mentioned in CONTRIBUTING.md exist.
 func TestFilesInContributing(t *testing.T) {
 	text, err := os.ReadFile("../../CONTRIBUTING.md")
 	if err != nil {
@@ -95,7 +96,7 @@ func TestFilesInContributing(t *testing.T) {
 	}
 	for _, m := range regexp.MustCompile("`([a-z0-9_/-]+/[a-z0-9_.-]+\\.(?:go|proto|txt|md|sh))`").FindAllStringSubmatch(string(text), -1) {
 		if _, err := os.Stat(filepath.Join("..", "..", m[1])); err != nil {
-			t.Errorf("CONTRIBUTING.md names a file that is not there: %v", err)
+			t.Errorf("CONTRIBUTING.md names a file that does not exist: %v", err)
 		}
 	}
 }

@@ -10,114 +10,116 @@ import (
 	"testing"
 )
 
-// pure returns the packages that docs/architecture.md marks P. They turn events into
-// effects and do nothing else.
-func pure(t *testing.T) []string {
+// purePackages returns the directories that the package table in docs/architecture.md marks P
+// (pure).
+func purePackages(t *testing.T) []string {
 	t.Helper()
 	doc, err := os.ReadFile(filepath.Join("..", "..", "docs", "architecture.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var rooms []string
+	var dirs []string
 	for line := range strings.Lines(string(doc)) {
 		cells := strings.Split(line, "|")
 		if len(cells) < 4 || strings.TrimSpace(cells[2]) != "P" {
 			continue
 		}
-		for _, m := range roomName.FindAllStringSubmatch(cells[1], -1) {
-			rooms = append(rooms, m[1])
+		for _, m := range dirPattern.FindAllStringSubmatch(cells[1], -1) {
+			dirs = append(dirs, m[1])
 		}
 	}
-	if len(rooms) < 20 {
-		t.Fatalf("docs/architecture.md marks only %d packages P: has the table another form?", len(rooms))
+	if len(dirs) < 20 {
+		t.Fatalf("docs/architecture.md marks only %d packages P: has the table's format changed?", len(dirs))
 	}
-	return rooms
+	return dirs
 }
 
-// impure has packages that a pure package can't import.
-var impure = []string{
+// impureImports lists the packages that a pure package must not import.
+var impureImports = []string{
 	"os", "io/fs", "net", "net/http", "log", "log/slog", "sync", "sync/atomic", "context",
 	"math/rand", "crypto/rand", "os/exec", "syscall", "golang.org/x/sys/unix",
 	"google.golang.org/grpc", "github.com/google/uuid",
 }
 
-// clocks has calls that a pure package can't make, each with the reason.
-var clocks = map[string]string{
-	"time.Now":       "time comes in with the event",
-	"time.Since":     "time comes in with the event",
-	"time.Until":     "time comes in with the event",
-	"time.After":     "timers are the shell's",
-	"time.AfterFunc": "timers are the shell's",
-	"time.NewTimer":  "timers are the shell's",
-	"time.NewTicker": "timers are the shell's",
-	"time.Sleep":     "nothing waits in a core",
+// clockFuncs maps the functions that a pure package must not call to the advice shown on failure.
+var clockFuncs = map[string]string{
+	"time.Now":       "use the time in the event",
+	"time.Since":     "use the time in the event",
+	"time.Until":     "use the time in the event",
+	"time.After":     "timers belong in the shell",
+	"time.AfterFunc": "timers belong in the shell",
+	"time.NewTimer":  "timers belong in the shell",
+	"time.NewTicker": "timers belong in the shell",
+	"time.Sleep":     "a core must not block",
 }
 
-// dice are the functions of math/rand/v2 that use its global source. A pure package may
-// use a generator whose seed comes in with an event.
-var dice = []string{
+// globalRandFuncs lists the functions of math/rand/v2 that use its global source. A pure package may
+// only use a generator whose seed is passed in.
+var globalRandFuncs = []string{
 	"ExpFloat64", "Float32", "Float64", "Int", "Int32", "Int32N", "Int64", "Int64N", "IntN", "N",
 	"NormFloat64", "Perm", "Shuffle", "Uint", "Uint32", "Uint32N", "Uint64", "Uint64N", "UintN",
 }
 
-// TestPurity: a pure package gives the same result for the same events, always. So it has
-// no I/O, goroutine, lock, clock or randomness.
+// TestPurity checks that pure packages don't use the standard APIs for I/O, locking, clocks or
+// randomness. The same events must always give the same result. It does not detect go statements,
+// which are forbidden too.
 func TestPurity(t *testing.T) {
-	banned := maps.Clone(clocks)
-	for _, name := range dice {
-		banned["rand."+name] = "use a generator whose seed comes in"
+	banned := maps.Clone(clockFuncs)
+	for _, name := range globalRandFuncs {
+		banned["rand."+name] = "use a generator whose seed is passed in"
 	}
-	rooms := pure(t)
+	dirs := purePackages(t)
 	for _, p := range packages(t) {
-		if !slices.Contains(rooms, p.room()) {
+		if !slices.Contains(dirs, p.relPath()) {
 			continue
 		}
 		for _, f := range p.files(p.GoFiles) {
 			for _, imp := range imports(t, f) {
-				if slices.Contains(impure, imp) {
+				if slices.Contains(impureImports, imp) {
 					t.Errorf("%s: a pure package can't import %s", f, imp)
 				}
 			}
-			calls(t, f, banned, func(pos token.Position, name, why string) {
+			findBannedUses(t, f, banned, func(pos token.Position, name, why string) {
 				t.Errorf("%s: %s in a pure package: %s", pos, name, why)
 			})
 		}
 	}
 }
 
-// TestNoSleepInTests: a sleep is too short on a busy machine and too long on any other.
+// TestNoSleepInTests checks that no test calls time.Sleep. A fixed sleep is flaky on a busy machine
+// and wastes time on an idle one.
 func TestNoSleepInTests(t *testing.T) {
 	banned := map[string]string{"time.Sleep": "wait for the condition with testenv.Until"}
 	for _, p := range packages(t) {
 		for _, f := range p.files(slices.Concat(p.TestGoFiles, p.XTestGoFiles)) {
-			calls(t, f, banned, func(pos token.Position, name, why string) {
+			findBannedUses(t, f, banned, func(pos token.Position, name, why string) {
 				t.Errorf("%s: %s in a test: %s", pos, name, why)
 			})
 		}
 	}
 }
 
-// TestNoGlobalLogger: a package logs to the logger that it was given, so that tests see
-// its log and programs decide where it goes.
+// TestNoGlobalLogger checks that no package uses slog's default logger. Loggers are injected, so
+// that tests can capture the output and programs decide where it goes.
 func TestNoGlobalLogger(t *testing.T) {
 	banned := map[string]string{
-		"slog.Default": "the logger comes in with Deps", "slog.Info": "the logger comes in with Deps",
-		"slog.Warn": "the logger comes in with Deps", "slog.Error": "the logger comes in with Deps",
+		"slog.Default": "use the logger in Deps", "slog.Info": "use the logger in Deps",
+		"slog.Warn": "use the logger in Deps", "slog.Error": "use the logger in Deps",
 	}
 	for _, p := range packages(t) {
 		for _, f := range p.files(p.GoFiles) {
-			calls(t, f, banned, func(pos token.Position, name, why string) {
+			findBannedUses(t, f, banned, func(pos token.Position, name, why string) {
 				t.Errorf("%s: %s: %s", pos, name, why)
 			})
 		}
 	}
 }
 
-// maxLines bounds a file. From 400 lines on look for a second noun in it; at 600 there is
-// one.
+// maxLines is the maximum length of a source file. Consider splitting a file from about 400 lines.
 const maxLines = 600
 
-// TestFileSizes: one file has one noun, so that its name says what is in it.
+// TestFileSizes checks that no handwritten non-test file exceeds maxLines. A file should cover one
+// topic, so that its name describes its contents.
 func TestFileSizes(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, f := range p.files(p.GoFiles) {
@@ -127,7 +129,7 @@ func TestFileSizes(t *testing.T) {
 				continue
 			}
 			if n := strings.Count(string(b), "\n"); n > maxLines {
-				t.Errorf("%s has %d lines, more than %d: split it by noun", f, n, maxLines)
+				t.Errorf("%s has %d lines, more than %d: split it by topic", f, n, maxLines)
 			}
 		}
 	}

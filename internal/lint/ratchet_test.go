@@ -14,26 +14,27 @@ import (
 	"unicode/utf8"
 )
 
-// maxLongTestLines is how many lines of tests may be longer than maxColumns: rows of tables are often easier to
-// read in one piece. The number may only get smaller. Other code has no exceptions.
+// maxLongTestLines is the number of test lines that may exceed maxColumns, since a table row is
+// often easier to read on one line. It is a ratchet: lower it when possible, and never raise it.
+// Non-test code has no exceptions.
 const maxLongTestLines = 660
 
 const (
-	// maxColumns is the longest line that fits a screen beside another one. A longer line
-	// usually does two things.
+	// maxColumns is the maximum line length, chosen so that two files fit side by side. A longer
+	// line usually does two things.
 	maxColumns = 140
-	// manyFields is the size from which on a struct needs a comment for each field, because
-	// a reader can't guess what holds between so many.
+	// manyFields is the number of fields at which a struct must document all of them, because a
+	// reader can no longer guess their invariants.
 	manyFields = 12
 )
 
-// finding is one exception.
+// finding is one violation of a rule.
 type finding struct {
 	pos     string
-	changed time.Time // when its file was changed
+	modTime time.Time // when its file was changed
 }
 
-// TestLongLines: lines have at most 140 characters.
+// TestLongLines checks that lines are at most maxColumns characters long.
 func TestLongLines(t *testing.T) {
 	var code, tests []finding
 	for _, p := range packages(t) {
@@ -44,33 +45,33 @@ func TestLongLines(t *testing.T) {
 			tests = append(tests, longLines(t, path)...)
 		}
 	}
-	ratchet(t, "lines of code are too long: break them, or name a part of them", code, 0)
+	ratchet(t, "lines of code are too long: break them, or extract a variable", code, 0)
 	ratchet(t, "lines of tests are too long: break them", tests, maxLongTestLines)
 }
 
-// TestFieldComments: in a large struct each field has a comment: its meaning, unit, owner,
-// and what holds between it and other fields. One comment may be for several fields in a
-// row. If that is hard to write, the struct may be two. Fields with a tag belong to a
-// format that is described elsewhere.
+// TestFieldComments checks that every field of a large struct has a comment, which should give its
+// meaning, unit, owner and invariants. If that is hard to write, consider splitting the struct. One
+// comment may cover several consecutive fields. Tagged fields are exempt, because they belong to a
+// format that is documented elsewhere.
 func TestFieldComments(t *testing.T) {
 	var all []finding
 	for _, p := range packages(t) {
 		for _, path := range p.files(p.GoFiles) {
-			all = append(all, unexplained(t, path)...)
+			all = append(all, uncommentedFields(t, path)...)
 		}
 	}
 	ratchet(t, "fields of large structs have no comment", all, 0)
 }
 
-// ratchet fails if there are more findings than most. It prints those in the files that
-// were changed last, which are probably new.
-func ratchet(t *testing.T, what string, all []finding, most int) {
+// ratchet fails the test if there are more than limit findings. It prints the ten findings in the
+// most recently modified files, since those are probably the new ones.
+func ratchet(t *testing.T, what string, all []finding, limit int) {
 	t.Helper()
-	if len(all) <= most {
+	if len(all) <= limit {
 		return
 	}
-	slices.SortStableFunc(all, func(a, b finding) int { return b.changed.Compare(a.changed) })
-	t.Errorf("%d %s; at most %d are allowed. In the files that were changed last:", len(all), what, most)
+	slices.SortStableFunc(all, func(a, b finding) int { return b.modTime.Compare(a.modTime) })
+	t.Errorf("%d %s; at most %d are allowed. In the files that were changed last:", len(all), what, limit)
 	for _, f := range all[:min(len(all), 10)] {
 		t.Errorf("  %s", f.pos)
 	}
@@ -86,7 +87,7 @@ func longLines(t *testing.T, path string) (found []finding) {
 	lines := bufio.NewScanner(f)
 	for n := 1; lines.Scan(); n++ {
 		if utf8.RuneCount(lines.Bytes()) > maxColumns {
-			found = append(found, finding{fmt.Sprintf("%s:%d", shortPath(path), n), changed(t, path)})
+			found = append(found, finding{fmt.Sprintf("%s:%d", shortPath(path), n), modTime(t, path)})
 		}
 	}
 	if err := lines.Err(); err != nil {
@@ -95,8 +96,8 @@ func longLines(t *testing.T, path string) (found []finding) {
 	return found
 }
 
-// unexplained returns the fields without a comment in large structs of a file.
-func unexplained(t *testing.T, path string) (found []finding) {
+// uncommentedFields returns the fields without a comment in large structs of a file.
+func uncommentedFields(t *testing.T, path string) (found []finding) {
 	t.Helper()
 	fset := token.NewFileSet()
 	f, err := parser.ParseFile(fset, path, nil, parser.ParseComments|parser.SkipObjectResolution)
@@ -114,12 +115,12 @@ func unexplained(t *testing.T, path string) (found []finding) {
 			if field.Doc != nil || field.Comment != nil {
 				described = true
 			} else if line > last+1 {
-				described = false // an empty line ends what a comment is for
+				described = false // a blank line ends the group that a comment covers
 			}
 			last = fset.Position(field.End()).Line
 			if !described && field.Tag == nil && len(field.Names) > 0 {
 				pos := fmt.Sprintf("%s:%d: %s", shortPath(path), line, field.Names[0])
-				found = append(found, finding{pos, changed(t, path)})
+				found = append(found, finding{pos, modTime(t, path)})
 			}
 		}
 		return true
@@ -127,7 +128,7 @@ func unexplained(t *testing.T, path string) (found []finding) {
 	return found
 }
 
-func changed(t *testing.T, path string) time.Time {
+func modTime(t *testing.T, path string) time.Time {
 	t.Helper()
 	st, err := os.Stat(path)
 	if err != nil {

@@ -14,6 +14,8 @@ import (
 	"testing"
 )
 
+// This file contains the helpers with which the lint tests list and parse the module's packages.
+
 const module = "mezzo"
 
 // pkg describes one package of the module, as `go list` does.
@@ -24,12 +26,15 @@ type pkg struct {
 	Error                              *struct{ Err string }
 }
 
-// room returns the path of the package in the repository.
-func (p pkg) room() string { return strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/") }
+// relPath returns the path of the package in the repository.
+func (p pkg) relPath() string {
+	return strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
+}
 
-// load lists the packages of the module, once for all tests.
-var load = sync.OnceValues(func() ([]pkg, error) {
-	cmd := exec.Command("go", "list", "-e", "-json=Dir,ImportPath,Name,GoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports,XTestImports,Error", "./...")
+// loadPackages lists the packages of the module, once for all tests.
+var loadPackages = sync.OnceValues(func() ([]pkg, error) {
+	cmd := exec.Command("go", "list", "-e",
+		"-json=Dir,ImportPath,Name,GoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports,XTestImports,Error", "./...")
 	cmd.Dir = "../.."
 	out, err := cmd.Output()
 	if err != nil {
@@ -49,7 +54,7 @@ var load = sync.OnceValues(func() ([]pkg, error) {
 
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	pkgs, err := load()
+	pkgs, err := loadPackages()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,11 +64,12 @@ func packages(t *testing.T) []pkg {
 	return pkgs
 }
 
-// generated reports whether protoc made the file.
-func generated(file string) bool { return strings.HasSuffix(file, ".pb.go") }
+// isGenerated reports whether protoc generated the file.
+func isGenerated(file string) bool { return strings.HasSuffix(file, ".pb.go") }
 
-// calls reports each use of a name in banned, such as "time.Now", in a file.
-func calls(t *testing.T, path string, banned map[string]string, report func(pos token.Position, name, why string)) {
+// findBannedUses calls report for each use of a banned name in the file at path. banned maps
+// qualified names, such as "time.Now", to the reason for the ban.
+func findBannedUses(t *testing.T, path string, banned map[string]string, report func(pos token.Position, name, why string)) {
 	t.Helper()
 	fset := token.NewFileSet()
 	f, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)
@@ -103,11 +109,11 @@ func imports(t *testing.T, path string) []string {
 	return all
 }
 
-// files returns the paths of files that people wrote, of those in names.
+// files returns the full paths of the named files of p, omitting generated ones.
 func (p pkg) files(names []string) []string {
 	var out []string
 	for _, n := range names {
-		if !generated(n) {
+		if !isGenerated(n) {
 			out = append(out, filepath.Join(p.Dir, n))
 		}
 	}

@@ -18,7 +18,7 @@ func (s typeSize) exceeds(limit typeSize) bool {
 	return s.fields > limit.fields || s.methods > limit.methods
 }
 
-// maxTypeSize is about as much as a reader can keep in mind: each method may change each field.
+// maxTypeSize is about as much as a reader can keep in mind, since any method may change any field.
 var maxTypeSize = typeSize{fields: 24, methods: 50}
 
 // largeTypes lists the types that may exceed maxTypeSize. Each ceiling is a little above the type's
@@ -34,8 +34,8 @@ var largeTypes = map[string]struct {
 	"replog/paxos.Core":   {typeSize{26, 75}, "a replica plays all roles of Paxos over the same log"},
 }
 
-// TestTypeSizes: no type has so many fields or methods that it probably does several jobs.
-// Generated code and tests are not checked.
+// TestTypeSizes checks that no type has so many fields or methods that it probably has several
+// responsibilities. Generated code and tests are exempt.
 func TestTypeSizes(t *testing.T) {
 	sizes := make(map[string]typeSize)
 	for _, p := range packages(t) {
@@ -44,7 +44,7 @@ func TestTypeSizes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			addTypeSizes(sizes, p.room(), f)
+			addTypeSizes(sizes, p.relPath(), f)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
@@ -65,7 +65,8 @@ func TestTypeSizes(t *testing.T) {
 	}
 }
 
-// TestTypeSizesAreCounted: the rule counts all forms of fields and receivers, and skips plain data.
+// TestTypeSizesAreCounted checks that addTypeSizes counts all forms of fields and receivers, and
+// skips configuration and tagged fields.
 func TestTypeSizesAreCounted(t *testing.T) {
 	const source = `package p
 		type queue[T any] struct { a, b T; embedded }
@@ -87,10 +88,10 @@ func TestTypeSizesAreCounted(t *testing.T) {
 	}
 }
 
-// addTypeSizes adds the fields and methods that a file declares to sizes, whose keys are "room.Type".
-func addTypeSizes(sizes map[string]typeSize, room string, f *ast.File) {
+// addTypeSizes adds the fields and methods that a file declares to sizes, whose keys are "dir.Type".
+func addTypeSizes(sizes map[string]typeSize, dir string, f *ast.File) {
 	add := func(name string, fields, methods int) {
-		key := room + "." + name
+		key := dir + "." + name
 		sizes[key] = typeSize{sizes[key].fields + fields, sizes[key].methods + methods}
 	}
 	ast.Inspect(f, func(n ast.Node) bool {
@@ -108,8 +109,8 @@ func addTypeSizes(sizes map[string]typeSize, room string, f *ast.File) {
 	})
 }
 
-// stateFields counts the fields of a struct. It leaves out those that are only a list of independent
-// values: all fields of a configuration (…Config, …Options), and fields with a tag, which belong to a format.
+// stateFields counts the fields of a struct that hold state. It skips plain data: all fields of a
+// type named …Config or …Options, and tagged fields, which belong to a serialization format.
 func stateFields(spec *ast.TypeSpec) (n int) {
 	s, ok := spec.Type.(*ast.StructType)
 	if !ok || strings.HasSuffix(spec.Name.Name, "Config") || strings.HasSuffix(spec.Name.Name, "Options") {

@@ -1,5 +1,5 @@
-// Package loglevel sets how detailed a process's log is. An operator can make it more
-// detailed for a limited time.
+// Package loglevel holds the log level of a master or agent, and lets an operator raise the
+// verbosity temporarily.
 package loglevel
 
 import (
@@ -11,70 +11,71 @@ import (
 	"mezzo/internal/errs"
 )
 
-// MaxVerbosity is the highest level of Mesos. Here all levels above 0 mean debug.
+// MaxVerbosity is Mesos's highest verbosity. mezzo treats every verbosity above 0 as debug.
 const MaxVerbosity = 3
 
-// MaxFor is the longest time for a change.
+// MaxFor is the longest duration that Set accepts.
 const MaxFor = 24 * time.Hour
 
-// Level is the lowest level that is logged.
+// Level is a slog.Leveler that can be switched to debug for a limited time.
 //
 // Concurrency: all methods may be called by any goroutine.
 type Level struct {
-	usual slog.Level
+	base slog.Level
 
-	mu        sync.Mutex
-	verbosity uint32 // 0 while the log is as usual
-	back      *time.Timer
+	mu         sync.Mutex
+	verbosity  uint32      // 0 means that base applies
+	resetTimer *time.Timer // resets verbosity; nil while verbosity is 0
 }
 
 var _ slog.Leveler = (*Level)(nil)
 
-// New returns a Level with the value usual, which applies until Set changes it.
-func New(usual slog.Level) *Level { return &Level{usual: usual} }
+// New returns a Level that reports base unless Set overrides it.
+func New(base slog.Level) *Level { return &Level{base: base} }
 
 // Level implements slog.Leveler.
 func (l *Level) Level() slog.Level {
 	if l.Verbosity() > 0 {
-		return min(l.usual, slog.LevelDebug)
+		return min(l.base, slog.LevelDebug)
 	}
-	return l.usual
+	return l.base
 }
 
-// Verbosity returns 0, or the level of Set while its time lasts.
+// Verbosity returns the verbosity last passed to Set, or 0 if that has expired.
 func (l *Level) Verbosity() uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.verbosity
 }
 
-// Set makes the log more detailed for a limited time. A verbosity of 0 ends that.
+// Set raises the verbosity for the given duration, replacing any earlier override. A verbosity of 0
+// restores the base level at once.
 //
 // Errors: errs.Invalid if a value is out of range.
-func (l *Level) Set(verbosity uint32, during time.Duration) error {
+func (l *Level) Set(verbosity uint32, duration time.Duration) error {
 	if verbosity > MaxVerbosity {
 		return fmt.Errorf("logging level %d is above %d: %w", verbosity, MaxVerbosity, errs.Invalid)
 	}
-	if during < 0 || during > MaxFor {
-		return fmt.Errorf("logging level for %v: want 0 to %v: %w", during, MaxFor, errs.Invalid)
+	if duration < 0 || duration > MaxFor {
+		return fmt.Errorf("logging level for %v: want 0 to %v: %w", duration, MaxFor, errs.Invalid)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.back != nil {
-		l.back.Stop()
+	if l.resetTimer != nil {
+		l.resetTimer.Stop()
 	}
-	l.verbosity, l.back = verbosity, nil
+	l.verbosity, l.resetTimer = verbosity, nil
 	if verbosity == 0 {
 		return nil
 	}
-	var mine *time.Timer
-	mine = time.AfterFunc(during, func() {
+	var timer *time.Timer
+	timer = time.AfterFunc(duration, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.back == mine { // otherwise Set was called again
-			l.verbosity, l.back = 0, nil
+		if l.resetTimer == timer { // otherwise Set was called again
+			l.verbosity, l.resetTimer = 0, nil
 		}
 	})
-	l.back = mine
+	l.resetTimer = timer
 	return nil
 }

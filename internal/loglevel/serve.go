@@ -11,18 +11,20 @@ import (
 	"mezzo/internal/flags"
 )
 
-// ErrFixed says that the process can't change its logging level.
+// ErrFixed is returned by Call if the process has no adjustable Level.
 var ErrFixed = fmt.Errorf("the logging level of this process cannot be changed: %w", errs.Unsupported)
 
-// Call performs the call SET_LOGGING_LEVEL. l may be nil.
-func (l *Level) Call(verbosity uint32, during time.Duration) error {
+// Call implements the operator call SET_LOGGING_LEVEL. It is like Set, but returns ErrFixed if l is
+// nil.
+func (l *Level) Call(verbosity uint32, duration time.Duration) error {
 	if l == nil {
 		return ErrFixed
 	}
-	return l.Set(verbosity, during)
+	return l.Set(verbosity, duration)
 }
 
-// Ask answers the call GET_LOGGING_LEVEL. l may be nil.
+// Ask implements the operator call GET_LOGGING_LEVEL. It is like Verbosity, but returns 0 if l is
+// nil.
 func (l *Level) Ask() uint32 {
 	if l == nil {
 		return 0
@@ -31,7 +33,7 @@ func (l *Level) Ask() uint32 {
 }
 
 // Serve serves /logging/toggle. Without a query it answers with the verbosity. With
-// level=3&duration=30secs it changes it.
+// level=3&duration=30secs it sets the verbosity for that duration.
 //
 // Source: 3rdparty/libprocess/src/logging.cpp.
 func Serve(w http.ResponseWriter, r *http.Request, l *Level) {
@@ -50,12 +52,12 @@ func Serve(w http.ResponseWriter, r *http.Request, l *Level) {
 		http.Error(w, fmt.Sprintf("level %q is not a number", q.Get("level")), http.StatusBadRequest)
 		return
 	}
-	during, err := flags.ParseDuration(q.Get("duration"))
+	duration, err := flags.ParseDuration(q.Get("duration"))
 	if err != nil {
 		http.Error(w, fmt.Sprintf("duration %q: %v", q.Get("duration"), err), http.StatusBadRequest)
 		return
 	}
-	switch err := l.Call(uint32(verbosity), during); {
+	switch err := l.Call(uint32(verbosity), duration); {
 	case errors.Is(err, errs.Unsupported):
 		http.Error(w, errs.Text(err), http.StatusNotImplemented)
 	case err != nil:
@@ -63,7 +65,7 @@ func Serve(w http.ResponseWriter, r *http.Request, l *Level) {
 	}
 }
 
-// Changes reports whether a request to Serve asks for another level.
+// Changes reports whether a request to Serve would change the level rather than read it.
 func Changes(r *http.Request) bool {
 	q := r.URL.Query()
 	return q.Has("level") || q.Has("duration")

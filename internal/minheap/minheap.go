@@ -1,5 +1,5 @@
-// Package minheap has a heap for values of one type. Unlike container/heap it needs no
-// interface values, and so no allocation for each value.
+// Package minheap implements a generic binary min-heap. Unlike container/heap, it does not box
+// values in interfaces, which saves an allocation per value.
 package minheap
 
 // Heap returns its values in order, the smallest first. Create it with New.
@@ -15,7 +15,7 @@ func New[T any](less func(a, b *T) bool) Heap[T] { return Heap[T]{less: less} }
 func (h *Heap[T]) Len() int { return len(h.list) }
 
 // Min returns the smallest value, or nil if the heap is empty. The pointer is valid
-// until the next call.
+// until the heap is modified.
 func (h *Heap[T]) Min() *T {
 	if len(h.list) == 0 {
 		return nil
@@ -42,7 +42,7 @@ func (h *Heap[T]) Pop() T {
 	h.list[0] = h.list[last]
 	h.list[last] = *new(T)
 	h.list = h.list[:last]
-	h.sink(0)
+	h.siftDown(0)
 	return v
 }
 
@@ -57,22 +57,23 @@ func (h *Heap[T]) Filter(keep func(*T) bool) {
 	clear(h.list[len(kept):])
 	h.list = kept
 	for i := len(kept)/2 - 1; i >= 0; i-- {
-		h.sink(i)
+		h.siftDown(i)
 	}
 }
 
-func (h *Heap[T]) sink(i int) {
+// siftDown moves the value at index i down until neither child is smaller.
+func (h *Heap[T]) siftDown(i int) {
 	for {
-		least := i
+		smallest := i
 		for c := 2*i + 1; c <= 2*i+2 && c < len(h.list); c++ {
-			if h.less(&h.list[c], &h.list[least]) {
-				least = c
+			if h.less(&h.list[c], &h.list[smallest]) {
+				smallest = c
 			}
 		}
-		if least == i {
+		if smallest == i {
 			return
 		}
-		h.list[i], h.list[least] = h.list[least], h.list[i]
-		i = least
+		h.list[i], h.list[smallest] = h.list[smallest], h.list[i]
+		i = smallest
 	}
 }

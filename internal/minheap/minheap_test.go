@@ -1,8 +1,5 @@
 package minheap
 
-// Goal: values come out in order, whatever went in and was filtered out.
-// Method: a rapid state machine against a sorted slice.
-
 import (
 	"slices"
 	"testing"
@@ -10,6 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+// TestAgainstSorted checks that a Heap agrees with a sorted slice under random Push, Pop and Filter
+// calls.
 func TestAgainstSorted(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := New(func(a, b *int) bool { return *a < *b })
@@ -31,16 +30,16 @@ func TestAgainstSorted(t *testing.T) {
 				want = want[1:]
 			},
 			"filter": func(t *rapid.T) {
-				odd := rapid.IntRange(2, 5).Draw(t, "odd")
-				h.Filter(func(v *int) bool { return *v%odd != 0 })
-				want = slices.DeleteFunc(want, func(v int) bool { return v%odd == 0 })
+				divisor := rapid.IntRange(2, 5).Draw(t, "divisor")
+				h.Filter(func(v *int) bool { return *v%divisor != 0 })
+				want = slices.DeleteFunc(want, func(v int) bool { return v%divisor == 0 })
 			},
-			"": func(t *rapid.T) {
+			"": func(t *rapid.T) { // rapid runs this check after every action
 				if h.Len() != len(want) || len(h.All()) != len(want) {
 					t.Fatalf("has %d values, want %d", h.Len(), len(want))
 				}
 				if m := h.Min(); (m == nil) != (len(want) == 0) || m != nil && *m != want[0] {
-					t.Fatalf("least is %v of %v", m, want)
+					t.Fatalf("Min = %v, want the first of %v", m, want)
 				}
 			},
 		})

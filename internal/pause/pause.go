@@ -1,4 +1,4 @@
-// Package pause waits in a way that a context can end.
+// Package pause provides sleeping and polling that a context can cancel.
 package pause
 
 import (
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// For waits for d. If ctx ends first, it returns the cause.
+// For sleeps for d. If ctx is done first, it returns context.Cause(ctx).
 func For(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -18,8 +18,8 @@ func For(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Until calls ok every interval until it returns true. If ctx ends first, it
-// returns the cause.
+// Until polls ok every interval until ok returns true. If ctx is done first, Until returns
+// context.Cause(ctx).
 func Until(ctx context.Context, interval time.Duration, ok func() bool) error {
 	for !ok() {
 		if err := For(ctx, interval); err != nil {

@@ -1,13 +1,13 @@
-// Package preface tells the cluster's own gRPC connections from all others on the same
+// Package preface distinguishes the cluster's own gRPC connections from all others on the same
 // port, by their first bytes.
 //
 // Problem: agents, replicas of the log, frameworks and browsers share the master's port.
 // gRPC's own server costs fewer goroutines and less memory for each agent than net/http's,
 // but serves nothing else, and a client of the plain API may speak HTTP/2 too.
 //
-// Idea: an HTTP/2 client begins with fixed bytes and its settings. Mark sets SETTINGS_MAX_HEADER_LIST_SIZE
-// to a value that no other client uses, and that is harmless to other servers. A connection without the
-// mark is still served, by net/http.
+// Idea: an HTTP/2 client begins with a fixed preface and a SETTINGS frame. Mark sets
+// SETTINGS_MAX_HEADER_LIST_SIZE to a value that no other client uses and that is harmless to other
+// servers. A connection without this mark is still served, by net/http.
 //
 //	PRI * HTTP/2.0 SM   SETTINGS  max header list = 1 MiB + 21 → Agent
 //	PRI * HTTP/2.0 SM   SETTINGS  …                            → Other
@@ -29,14 +29,14 @@ type Kind uint32
 const (
 	Other   Kind = iota // HTTP of any version, and gRPC of clients without a mark
 	Agent               // an agent's link to its master
-	Replica             // a replica of the log to another
+	Replica             // a connection between replicas of the log
 )
 
-// mark is added to a Kind to make the value of the setting.
-const mark = 1<<20 + 20
+// markBase plus a Kind gives the setting value that marks that kind.
+const markBase = 1<<20 + 20
 
 // Setting returns the value of SETTINGS_MAX_HEADER_LIST_SIZE that identifies k.
-func Setting(k Kind) uint32 { return mark + uint32(k) }
+func Setting(k Kind) uint32 { return markBase + uint32(k) }
 
 // Mark returns the option with which a gRPC client sends that setting.
 func Mark(k Kind) grpc.DialOption { return grpc.WithMaxHeaderListSize(Setting(k)) }
@@ -45,16 +45,16 @@ func Mark(k Kind) grpc.DialOption { return grpc.WithMaxHeaderListSize(Setting(k)
 const (
 	magic             = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 	frameHeaderBytes  = 9
-	settingsFrame     = 4 // a type of frames
+	settingsFrame     = 4 // frame type of SETTINGS
 	settingBytes      = 6
-	maxHeaderListSize = 6 // an id of settings
+	maxHeaderListSize = 6 // identifier of SETTINGS_MAX_HEADER_LIST_SIZE
 )
 
-// maxHeadBytes bounds what is read. No client has more settings than fit.
+// maxHeadBytes limits how much Read consumes. The preface and settings of any real client fit.
 const maxHeadBytes = 256
 
-// Read reads the beginning of a connection until its kind is known. It returns what it
-// read, which is the server's to read again.
+// Read reads from a new connection until it can determine its kind. It returns the consumed bytes as
+// head, which the caller must replay to the server that handles the connection.
 func Read(r io.Reader) (k Kind, head []byte, err error) {
 	head = make([]byte, 0, maxHeadBytes)
 	for {
@@ -66,8 +66,7 @@ func Read(r io.Reader) (k Kind, head []byte, err error) {
 	}
 }
 
-// kindOf returns the kind of a connection that begins with head, and whether that is
-// enough to know it.
+// kindOf classifies a connection that begins with head. known is false if more bytes are needed.
 func kindOf(head []byte) (k Kind, known bool) {
 	n := min(len(head), len(magic))
 	if string(head[:n]) != magic[:n] {
@@ -77,6 +76,7 @@ func kindOf(head []byte) (k Kind, known bool) {
 	if len(frame) < frameHeaderBytes {
 		return Other, false
 	}
+	// A frame header starts with a 24-bit length, followed by the frame type.
 	length := int(binary.BigEndian.Uint32(append([]byte{0}, frame[:3]...)))
 	if frame[3] != settingsFrame || len(magic)+frameHeaderBytes+length > maxHeadBytes {
 		return Other, true
@@ -86,7 +86,7 @@ func kindOf(head []byte) (k Kind, known bool) {
 	}
 	for s := range slices.Chunk(frame[:length], settingBytes) {
 		if len(s) == settingBytes && binary.BigEndian.Uint16(s) == maxHeaderListSize {
-			if k := Kind(binary.BigEndian.Uint32(s[2:]) - mark); k == Agent || k == Replica {
+			if k := Kind(binary.BigEndian.Uint32(s[2:]) - markBase); k == Agent || k == Replica {
 				return k, true
 			}
 		}

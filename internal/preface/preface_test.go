@@ -17,9 +17,9 @@ import (
 	"mezzo/internal/preface"
 )
 
-// first returns the kind of the first connection that connect makes, and sees that
-// nothing of what was read is lost.
-func first(t *testing.T, connect func(addr string)) preface.Kind {
+// detectKind returns the kind that Read detects for the first connection opened by connect. It also
+// checks that replaying the returned head byte by byte gives the same kind.
+func detectKind(t *testing.T, connect func(addr string)) preface.Kind {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -37,7 +37,7 @@ func first(t *testing.T, connect func(addr string)) preface.Kind {
 	}
 	again, _, err := preface.Read(iotest.OneByteReader(strings.NewReader(string(head))))
 	if again != kind || err != nil {
-		t.Errorf("byte by byte it is %v, %v", again, err)
+		t.Errorf("Read byte by byte = %v, %v", again, err)
 	}
 	_ = l.Close()
 	_ = c.Close()
@@ -45,8 +45,7 @@ func first(t *testing.T, connect func(addr string)) preface.Kind {
 	return kind
 }
 
-// TestRead: goal, that every client reaches the server that serves it; method, the
-// first bytes of real clients.
+// TestRead checks that connections from real gRPC and HTTP clients are classified correctly.
 func TestRead(t *testing.T) {
 	dial := func(options ...grpc.DialOption) func(string) {
 		return func(addr string) {
@@ -82,16 +81,18 @@ func TestRead(t *testing.T) {
 		{"HTTP/1", get(func(p *http.Protocols) { p.SetHTTP1(true) }), preface.Other},
 		{"HTTP/2", get(func(p *http.Protocols) { p.SetUnencryptedHTTP2(true) }), preface.Other},
 	} {
-		if got := first(t, row.connect); got != row.want {
+		if got := detectKind(t, row.connect); got != row.want {
 			t.Errorf("%s: kind %d, want %d", row.name, got, row.want)
 		}
 	}
 }
 
-// FuzzRead: goal, that no bytes break it or are lost; method, any bytes, in any pieces.
+// FuzzRead checks that Read returns a prefix of its input, and gives the same result whether the
+// input arrives at once or byte by byte.
 func FuzzRead(f *testing.F) {
 	const magic = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	for _, s := range []string{"", "GET / HTTP/1.1\r\n\r\n", "P", "PRI", magic, magic + "\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00\x06\x00\x10\x00\x15rest", magic + "\xff\xff\xff\x04\x00\x00\x00\x00\x00"} {
+	for _, s := range []string{"", "GET / HTTP/1.1\r\n\r\n", "P", "PRI", magic,
+		magic + "\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00\x06\x00\x10\x00\x15rest", magic + "\xff\xff\xff\x04\x00\x00\x00\x00\x00"} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

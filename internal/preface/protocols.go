@@ -2,23 +2,25 @@ package preface
 
 import "slices"
 
-// cluster is a name in the list of protocols (ALPN) that a TLS client offers. No server selects it. It only
-// marks clients that know the cluster's own authority.
-const cluster = "mezzo-cluster"
+// clusterProtocol is a pseudo-protocol that a TLS client lists in ALPN to signal that it trusts the
+// cluster's own certificate authority. Servers never select it.
+const clusterProtocol = "mezzo-cluster"
 
-// ClusterProtocols returns tls.Config.NextProtos for a client that wants the server's certificate of the
-// cluster, even if the server also has one of the site's own authority.
-func ClusterProtocols() []string { return []string{"http/1.1", cluster} }
+// ClusterProtocols returns tls.Config.NextProtos for a client that wants the server to present its
+// cluster-issued certificate, even if the server also has one from the site's (the operating
+// organization's) certificate authority.
+func ClusterProtocols() []string { return []string{"http/1.1", clusterProtocol} }
 
 // WantsCluster reports whether a client offers ClusterProtocols.
-func WantsCluster(protocols []string) bool { return slices.Contains(protocols, cluster) }
+func WantsCluster(protocols []string) bool { return slices.Contains(protocols, clusterProtocol) }
 
-// agent is like cluster, and marks agents.
-const agent = "mezzo-agent"
+// agentProtocol is a pseudo-protocol like clusterProtocol. It marks the client as an agent.
+const agentProtocol = "mezzo-agent"
 
-// AgentProtocols returns ClusterProtocols for an agent. Thousands of agents may connect at once, so servers let
-// other clients go first.
-func AgentProtocols() []string { return append(ClusterProtocols(), agent) }
+// AgentProtocols returns ClusterProtocols plus the agent marker. Thousands of agents may connect at
+// once, so servers queue their TLS handshakes separately from those of other clients.
+func AgentProtocols() []string { return append(ClusterProtocols(), agentProtocol) }
 
-// IsAgent reports whether a client offers AgentProtocols. That proves nothing.
-func IsAgent(protocols []string) bool { return slices.Contains(protocols, agent) }
+// IsAgent reports whether a client offers AgentProtocols. Any client can do so, so the result must
+// not be used for authentication.
+func IsAgent(protocols []string) bool { return slices.Contains(protocols, agentProtocol) }

@@ -1,5 +1,5 @@
-// Package prom serves metrics to Prometheus. It turns names of Mesos, such as
-// frameworks/web/7/tasks, into names with labels.
+// Package prom serves metrics in Prometheus's format. It converts Mesos's path-like metric names to
+// Prometheus names with labels (see Series).
 package prom
 
 import (
@@ -21,21 +21,21 @@ type Sample struct {
 	Value float64
 }
 
-// Serve answers a request of Prometheus with samples.
+// Serve responds to a Prometheus scrape with samples. It sorts the slice in place.
 func Serve(w http.ResponseWriter, r *http.Request, samples []Sample) {
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(collector(samples)) // can't fail: collector describes no metric
 	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 }
 
-// collector passes samples to the Prometheus library. It describes none beforehand,
-// because metrics of frameworks and roles come and go.
+// collector is a prometheus.Collector for a list of samples. Its Describe method is empty (an
+// "unchecked" collector), because the metrics of frameworks and roles come and go.
 type collector []Sample
 
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect sends each series once. Series of one name must have the same help and type,
-// so all get those of the first.
+// Collect sends each series once, dropping duplicates. Prometheus requires all series with the same
+// name to share their help text and type, so these are taken from the first sample.
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	type family struct {
 		help string
@@ -73,22 +73,24 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// kinds has the types for the values of Sample.Kind.
+// kinds maps Sample.Kind to the Prometheus value type.
 var kinds = map[string]prometheus.ValueType{"": prometheus.UntypedValue, "counter": prometheus.CounterValue, "gauge": prometheus.GaugeValue}
 
-// prefix begins all names.
+// prefix is prepended to every metric name.
 const prefix = "mezzo_"
 
-// Series returns the name for Prometheus of a metric of Mesos, and its labels. The
-// parts of Mesos's name that identify a framework, role, resource, source, reason or
-// percentile become labels.
+// Series converts a Mesos metric name to a Prometheus name and labels. Path segments that identify a
+// principal, framework, role, resource, source, reason or percentile become labels:
+//
+//	master/frameworks/web/F1/calls → mezzo_master_framework_calls{framework="web",framework_id="F1"}
 func Series(name string) (string, map[string]string) {
 	parts := strings.Split(name, "/")
 	labels := make(map[string]string)
-	var kept []string
+	var kept []string // the segments that form the Prometheus name
 	for i := 0; i < len(parts); i++ {
 		p := parts[i]
-		next := func(label string) {
+		// takeLabel consumes the next segment as the value of label.
+		takeLabel := func(label string) {
 			if i++; i < len(parts) {
 				labels[label] = unescape(parts[i])
 			}
@@ -96,17 +98,17 @@ func Series(name string) (string, map[string]string) {
 		switch {
 		case p == "frameworks" && i == 0 && len(parts) > 2:
 			kept = append(kept, "framework")
-			next("principal")
+			takeLabel("principal")
 		case p == "frameworks" && i > 0 && len(parts) > i+2:
 			kept = append(kept, "framework")
-			next("framework")
-			next("framework_id")
+			takeLabel("framework")
+			takeLabel("framework_id")
 		case p == "roles" && i > 0 && len(parts) > i+2:
 			kept = append(kept, "role")
-			next("role")
+			takeLabel("role")
 		case p == "resources" && slices.Contains(kept, "role") && len(parts) > i+2:
 			kept = append(kept, "resource")
-			next("resource")
+			takeLabel("resource")
 		case strings.HasPrefix(p, "source_") && i > 0 && strings.HasPrefix(parts[i-1], "task_"):
 			labels["source"] = strings.TrimPrefix(p, "source_")
 		case strings.HasPrefix(p, "reason_") && labels["source"] != "":
@@ -118,7 +120,7 @@ func Series(name string) (string, map[string]string) {
 			kept = append(kept, p)
 		}
 	}
-	return prefix + word(strings.Join(kept, "_")), labels
+	return prefix + sanitizeName(strings.Join(kept, "_")), labels
 }
 
 // pattern returns Mesos's name with placeholders for the parts that became labels.
@@ -139,6 +141,7 @@ func pattern(name string, labels map[string]string) string {
 	return strings.Join(parts, "/")
 }
 
+// unescape decodes a URL-escaped segment into a label value, which must be valid UTF-8.
 func unescape(p string) string {
 	if u, err := url.QueryUnescape(p); err == nil {
 		return strings.ToValidUTF8(u, "�")
@@ -146,9 +149,9 @@ func unescape(p string) string {
 	return strings.ToValidUTF8(p, "�")
 }
 
-// word replaces everything in s but letters, digits and underscores, which Prometheus
-// allows.
-func word(s string) string {
+// sanitizeName replaces everything but ASCII letters and digits with underscores, so that s is valid
+// in a Prometheus name.
+func sanitizeName(s string) string {
 	return strings.Map(func(r rune) rune {
 		if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
 			return r

@@ -8,20 +8,27 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
+// TestSeries checks the conversion of Mesos metric names to Prometheus names and labels.
 func TestSeries(t *testing.T) {
 	for name, want := range map[string]struct {
 		name   string
 		labels map[string]string
 	}{
-		"master/cpus_total":                                    {"mezzo_master_cpus_total", nil},
-		"frameworks/a%2Fb/messages_received":                   {"mezzo_framework_messages_received", map[string]string{"principal": "a/b"}},
-		"master/frameworks/my+fw%2Fx/F-1/offers/sent":          {"mezzo_master_framework_offers_sent", map[string]string{"framework": "my fw/x", "framework_id": "F-1"}},
-		"master/frameworks/fw/F-1/roles/a%2Fb/suppressed":      {"mezzo_master_framework_role_suppressed", map[string]string{"framework": "fw", "framework_id": "F-1", "role": "a/b"}},
-		"allocator/mesos/quota/roles/eng/resources/cpus/limit": {"mezzo_allocator_mesos_quota_role_resource_limit", map[string]string{"role": "eng", "resource": "cpus"}},
-		"master/task_lost/source_master/reason_slave_removed":  {"mezzo_master_task_lost", map[string]string{"source": "master", "reason": "slave_removed"}},
-		"allocator/mesos/allocation_run_ms/p9999":              {"mezzo_allocator_mesos_allocation_run_ms_percentile", map[string]string{"percentile": "9999"}},
-		"master/frameworks_active":                             {"mezzo_master_frameworks_active", nil},
-		"containerizer/mesos/container_destroy_errors":         {"mezzo_containerizer_mesos_container_destroy_errors", nil},
+		"master/cpus_total": {"mezzo_master_cpus_total", nil},
+		"frameworks/a%2Fb/messages_received": {"mezzo_framework_messages_received",
+			map[string]string{"principal": "a/b"}},
+		"master/frameworks/my+fw%2Fx/F-1/offers/sent": {"mezzo_master_framework_offers_sent",
+			map[string]string{"framework": "my fw/x", "framework_id": "F-1"}},
+		"master/frameworks/fw/F-1/roles/a%2Fb/suppressed": {"mezzo_master_framework_role_suppressed",
+			map[string]string{"framework": "fw", "framework_id": "F-1", "role": "a/b"}},
+		"allocator/mesos/quota/roles/eng/resources/cpus/limit": {"mezzo_allocator_mesos_quota_role_resource_limit",
+			map[string]string{"role": "eng", "resource": "cpus"}},
+		"master/task_lost/source_master/reason_slave_removed": {"mezzo_master_task_lost",
+			map[string]string{"source": "master", "reason": "slave_removed"}},
+		"allocator/mesos/allocation_run_ms/p9999": {"mezzo_allocator_mesos_allocation_run_ms_percentile",
+			map[string]string{"percentile": "9999"}},
+		"master/frameworks_active":                     {"mezzo_master_frameworks_active", nil},
+		"containerizer/mesos/container_destroy_errors": {"mezzo_containerizer_mesos_container_destroy_errors", nil},
 	} {
 		got, labels := Series(name)
 		if want.labels == nil {
@@ -33,6 +40,8 @@ func TestSeries(t *testing.T) {
 	}
 }
 
+// TestServe checks help texts, types and label escaping in the output. The samples run_ms and run.ms
+// map to the same series, which must not break the scrape.
 func TestServe(t *testing.T) {
 	w := httptest.NewRecorder()
 	Serve(w, httptest.NewRequest("GET", "/metrics", nil), []Sample{
@@ -53,7 +62,7 @@ func TestServe(t *testing.T) {
 	}
 }
 
-// FuzzServe: whatever metrics are called, they can be read.
+// FuzzServe checks that no metric name makes a scrape fail.
 func FuzzServe(f *testing.F) {
 	for _, s := range []string{"master/cpus", "a/frameworks/%zz/\xff/x", "", "//", "0", "a/roles/r/é"} {
 		f.Add(s)

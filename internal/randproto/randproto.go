@@ -13,23 +13,24 @@ import (
 // Generator fills messages. Only Rand is required.
 type Generator struct {
 	*rand.Rand
-	// Keep returns whether a field may be set, and whether it must be. If nil, all may
-	// be.
+	// Keep reports whether a field may be set, and whether it must be. If Keep is nil, any field may
+	// be set.
 	Keep func(protoreflect.FieldDescriptor) (may, always bool)
-	// Enum returns the values to pick from for an enum. If nil, it is all that the enum
-	// declares.
+	// Enum returns the values to pick from for an enum. If Enum is nil, all declared values are
+	// used.
 	Enum func(protoreflect.EnumDescriptor) []protoreflect.EnumNumber
-	// Words are strings with a meaning for the code under test. Every second string is
-	// one of them.
+	// Words lists strings that are meaningful to the code under test. About half of the generated
+	// strings are picked from it.
 	Words []string
-	// Letters make up the other strings. If nil, they are letters that often cause
-	// trouble.
+	// Letters is the alphabet for the other strings. If nil, it defaults to characters that often
+	// cause trouble, such as quotes and control characters.
 	Letters []rune
 	// Wild allows infinite numbers, NaN and empty bytes.
 	Wild bool
 }
 
-// maxDepth is the depth from which on only required fields are set.
+// maxDepth scales how quickly optional fields become rarer with nesting depth (see size). It is not
+// a hard limit.
 const maxDepth = 6
 
 // Fill sets fields of m, which must be empty. All required fields are set.
@@ -61,9 +62,9 @@ func (g *Generator) fill(m protoreflect.Message, depth int) {
 	}
 }
 
-// FillCall fills a call of the API: a message with an enum "type", and one field for
-// each value of the enum. Three of four times the field for the type is set; then
-// FillCall returns the name of the type.
+// FillCall fills an API call: a message with a "type" enum and fields named after the enum's values.
+// Three times out of four, it picks a type, makes sure that the matching field is set, and returns
+// the type's name. Otherwise it leaves the call fully random and returns "".
 func (g *Generator) FillCall(m protoreflect.Message) (chosen protoreflect.Name) {
 	g.Fill(m)
 	if g.IntN(4) == 0 {
@@ -82,16 +83,16 @@ func (g *Generator) FillCall(m protoreflect.Message) (chosen protoreflect.Name) 
 	return value.Name()
 }
 
-// size returns 0 to 2, on average less the deeper the field is.
+// size returns a random element count from 0 to 2 that tends to be smaller at greater depth.
 func (g *Generator) size(depth int) int {
 	return max(0, g.IntN(3)-g.IntN(depth+1)*2/maxDepth)
 }
 
-func (g *Generator) value(fd protoreflect.FieldDescriptor, fresh func() protoreflect.Value, depth int) protoreflect.Value {
+func (g *Generator) value(fd protoreflect.FieldDescriptor, newValue func() protoreflect.Value, depth int) protoreflect.Value {
 	if fd.Message() == nil {
 		return g.scalar(fd)
 	}
-	v := fresh()
+	v := newValue()
 	g.fill(v.Message(), min(depth+1, maxDepth*2))
 	return v
 }
@@ -136,19 +137,19 @@ func (g *Generator) enum(e protoreflect.EnumDescriptor) protoreflect.EnumNumber 
 	return e.Values().Get(g.IntN(e.Values().Len())).Number()
 }
 
-var letters = []rune("aZ09-_./:* \"\\\n\r\t\b\x01\x7f<>&'äß€𝄞\u2028")
+var defaultLetters = []rune("aZ09-_./:* \"\\\n\r\t\b\x01\x7f<>&'äß€𝄞\u2028")
 
 func (g *Generator) text() string {
 	if len(g.Words) > 0 && g.IntN(2) == 0 {
 		return g.Words[g.IntN(len(g.Words))]
 	}
-	from := g.Letters
-	if from == nil {
-		from = letters
+	alphabet := g.Letters
+	if alphabet == nil {
+		alphabet = defaultLetters
 	}
 	s := make([]rune, g.IntN(12))
 	for i := range s {
-		s[i] = from[g.IntN(len(from))]
+		s[i] = alphabet[g.IntN(len(alphabet))]
 	}
 	return string(s)
 }
@@ -162,7 +163,7 @@ func (g *Generator) integer(largest uint64) uint64 {
 	case 1:
 		return largest
 	case 2:
-		return largest + 1 // 0 or the smallest
+		return largest + 1 // wraps to the type's minimum
 	default:
 		return g.Uint64()
 	}

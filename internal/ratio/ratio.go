@@ -1,4 +1,5 @@
-// Package ratio compares fractions exactly, without floats.
+// Package ratio compares fractions exactly, without floating point. The allocator uses it to
+// compare dominant shares.
 package ratio
 
 import (
@@ -16,6 +17,7 @@ func (r Ratio) Compare(o Ratio) int {
 	if r.Num == 0 || o.Num == 0 {
 		return cmp.Compare(r.Num, o.Num)
 	}
+	// Cross-multiply in 128 bits, which can't overflow.
 	hi1, lo1 := bits.Mul64(r.Num, o.Den)
 	hi2, lo2 := bits.Mul64(o.Num, r.Den)
 	return cmp.Or(cmp.Compare(hi1, hi2), cmp.Compare(lo1, lo2))

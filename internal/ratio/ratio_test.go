@@ -1,7 +1,5 @@
 package ratio
 
-// Goal: comparisons are exact over the whole range. Method: against big.Rat.
-
 import (
 	"math"
 	"math/big"
@@ -10,6 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+// TestCompareIsExact checks Compare and CompareWeighted against big.Rat, for random operands of up
+// to 63 bits.
 func TestCompareIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		num := rapid.Uint64Range(0, math.MaxInt64)

@@ -1,5 +1,4 @@
-// Package readable formats amounts, times and texts for people: short, rounded, with a
-// unit.
+// Package readable formats quantities, ages and strings in a short, human-readable form.
 package readable
 
 import (
@@ -11,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// CPUs returns 0.5 as "0.5" and 2 as "2", with at most two decimals; three if two
-// would round it to nothing.
+// CPUs formats a number of CPUs with up to two decimals, such as "0.5" or "2". Values below 0.01 get
+// three decimals.
 func CPUs(v float64) string {
 	decimals := 100.0
 	if v < 0.01 {
@@ -21,29 +20,30 @@ func CPUs(v float64) string {
 	return strconv.FormatFloat(math.Round(v*decimals)/decimals, 'f', -1, 64)
 }
 
-// MiB returns an amount in the API's unit of memory and disk, "1.5GiB" for 1536.
+// MiB formats a size given in MiB, the API's unit for memory and disk. For example, 1536 is
+// "1.5GiB".
 func MiB(v float64) string { return Bytes(v * (1 << 20)) }
 
-// Bytes returns an amount with a unit and at most one decimal.
+// Bytes formats a size with a binary unit and at most one decimal.
 func Bytes(bytes float64) string {
 	const units = "KMGTPE"
 	if bytes < 1024 {
 		return strconv.FormatFloat(math.Round(bytes), 'f', 0, 64) + "B"
 	}
 	i := -1
-	for bytes >= 1023.95 && i < len(units)-1 {
+	for bytes >= 1023.95 && i < len(units)-1 { // 1023.95 would be rounded to 1024
 		bytes /= 1024
 		i++
 	}
 	return strconv.FormatFloat(math.Round(bytes*10)/10, 'f', -1, 64) + units[i:i+1] + "iB"
 }
 
-// Percent returns a share from 0 to 1 as "12.5%".
+// Percent formats a fraction as a percentage. For example, 0.125 is "12.5%".
 func Percent(share float64) string {
 	return strconv.FormatFloat(math.Round(share*1000)/10, 'f', -1, 64) + "%"
 }
 
-// Age returns the time from t to now in its largest unit, for hours in two units; "" if
+// Age formats the time elapsed from t to now, such as "45s", "10m", "2h5m" or "3d". It returns "" if
 // t is zero.
 func Age(now, t time.Time) string {
 	d := now.Sub(t)
@@ -62,15 +62,15 @@ func Age(now, t time.Time) string {
 	return fmt.Sprintf("%dd", d/(24*time.Hour))
 }
 
-// Cut returns s as valid UTF-8 of at most `most` bytes. A longer text is truncated and ends
+// Cut returns s as valid UTF-8 of at most maxBytes bytes. A longer text is truncated and ends
 // with "…".
-func Cut(s string, most int) string {
-	if s = strings.ToValidUTF8(s, "?"); len(s) <= most {
+func Cut(s string, maxBytes int) string {
+	if s = strings.ToValidUTF8(s, "?"); len(s) <= maxBytes {
 		return s
 	}
-	most -= len("…")
-	for !utf8.RuneStart(s[most]) {
-		most--
+	maxBytes -= len("…")
+	for !utf8.RuneStart(s[maxBytes]) {
+		maxBytes--
 	}
-	return s[:most] + "…"
+	return s[:maxBytes] + "…"
 }

@@ -7,6 +7,7 @@ import (
 	"mezzo/internal/readable"
 )
 
+// TestAmounts checks the rounding and units of Bytes, CPUs, MiB and Percent.
 func TestAmounts(t *testing.T) {
 	for bytes, want := range map[float64]string{
 		0: "0B", 1023: "1023B", 1024: "1KiB", 1 << 20: "1MiB", 1.5 * (1 << 30): "1.5GiB",
@@ -26,6 +27,7 @@ func TestAmounts(t *testing.T) {
 	}
 }
 
+// TestAge checks the thresholds at which Age switches units, and the zero time.
 func TestAge(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	for d, want := range map[time.Duration]string{
@@ -36,6 +38,6 @@ func TestAge(t *testing.T) {
 		}
 	}
 	if got := readable.Age(now, time.Time{}); got != "" {
-		t.Errorf("age of no time = %q", got)
+		t.Errorf("age of the zero time = %q", got)
 	}
 }

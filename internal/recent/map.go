@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// Map remembers values by key, up to a limit. When it is full, a new value replaces the
-// oldest one. Create one with NewMap.
+// Map is a map with a bounded number of entries. When it is full, Put evicts the entry that was
+// stored longest ago; lookups don't affect the order. The master uses it for completed frameworks
+// and unreachable agents, for example. Create one with NewMap.
 type Map[K comparable, V any] struct {
 	limit  int
 	values map[K]V
@@ -27,9 +28,9 @@ func NewMap[K comparable, V any](limit int) *Map[K, V] {
 // Len returns the number of values.
 func (m *Map[K, V]) Len() int { return len(m.order) }
 
-// Put adds v as the newest value, in place of an earlier one with the same key. If the Map
-// was full, it removes the oldest value and returns it; otherwise it returns nil. With a
-// limit of 0 that is v itself.
+// Put stores v under k as the newest entry, replacing any existing entry for k. If that exceeds the
+// limit, it evicts and returns the oldest entry; otherwise it returns nil. With a limit of 0, the
+// new entry itself is evicted.
 func (m *Map[K, V]) Put(k K, v V) (removed *Entry[K, V]) {
 	m.Remove(k)
 	m.values[k], m.order = v, append(m.order, k)

@@ -1,8 +1,5 @@
 package recent
 
-// Goal: a Map has the newest values, oldest first. Method: random changes, compared with a
-// list that is searched from its end.
-
 import (
 	"slices"
 	"testing"
@@ -10,6 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+// TestMap checks the contents, order and evictions of a Map against a slice, under random Put and
+// Remove calls.
 func TestMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := rapid.IntRange(0, 4).Draw(t, "limit")
@@ -23,7 +22,7 @@ func TestMap(t *testing.T) {
 				removed := m.Put(k, n)
 				want = append(want, Entry[int, int]{k, n})
 				if (removed != nil) != (len(want) > limit) || removed != nil && *removed != want[0] {
-					t.Fatalf("removed %v of %v", removed, want)
+					t.Fatalf("Put evicted %v; entries before eviction: %v", removed, want)
 				}
 				want = want[max(0, len(want)-limit):]
 			}
@@ -32,7 +31,7 @@ func TestMap(t *testing.T) {
 				got = append(got, Entry[int, int]{k, v})
 			}
 			if v, ok := m.Get(k); !slices.Equal(got, want) || m.Len() != len(want) || m.Has(k) != ok || ok && v != n {
-				t.Fatalf("has %v, want %v", got, want)
+				t.Fatalf("entries = %v, want %v", got, want)
 			}
 		}
 	})

@@ -1,76 +1,77 @@
-// Package recent bounds the memory for things that are over, such as ended tasks, in
-// bytes and for all owners together. When it is full, the owner with most bytes has to
-// forget its oldest things. So an owner that fills the memory loses its own past, not
-// that of others.
+// Package recent bounds the records that masters and agents keep of past objects, such as completed
+// tasks. Map limits their number, and Memory limits their size in bytes.
 package recent
 
 import "container/heap"
 
-// Memory counts the bytes of all owners. The things themselves are with their owners.
+// Memory is a byte budget shared by several owners, such as frameworks. It only does the accounting;
+// the owners store the records. When the budget is exceeded, the largest owner must evict its oldest
+// records, so an owner that floods the budget loses its own history and not that of others.
 //
-// Invariant: the field bytes is the sum over all owners. The field by is a heap of the owners
-// that have any bytes, with the largest first.
+// Invariant: bytes is the sum over all owners, and bySize is a max-heap of the owners whose size is
+// not zero.
 type Memory[T any] struct {
-	most  int
-	bytes int
-	by    owners[T]
+	limit  int
+	bytes  int
+	bySize ownerHeap[T]
 }
 
-// Owner is one user of a Memory. Create it with only Of set.
+// Owner is one owner's account in a Memory. Create it with only Of set, which identifies the owner
+// to the caller.
 type Owner[T any] struct {
 	Of    T
 	bytes int
-	at    int // index in Memory.by, if bytes is not 0
+	index int // index in Memory.bySize, if bytes is not 0
 }
 
-// Bytes returns the size of o's things.
+// Bytes returns the total size of o's records.
 func (o *Owner[T]) Bytes() int { return o.bytes }
 
-// New returns a Memory of most bytes.
-func New[T any](most int) *Memory[T] { return &Memory[T]{most: most} }
+// New returns a Memory with a budget of limit bytes.
+func New[T any](limit int) *Memory[T] { return &Memory[T]{limit: limit} }
 
-// Add adds to the bytes of o; a negative number means that things were forgotten. After Add, as
-// long as Over returns an owner, the caller must remove that owner's oldest thing.
+// Add charges bytes to o. A negative number accounts for removed records. Afterwards, as long as
+// Over returns an owner, the caller must evict that owner's oldest record and report that with Add.
 func (m *Memory[T]) Add(o *Owner[T], bytes int) {
 	before := o.bytes
 	o.bytes += bytes
 	m.bytes += bytes
 	switch {
 	case before == 0 && o.bytes != 0:
-		heap.Push(&m.by, o)
+		heap.Push(&m.bySize, o)
 	case before != 0 && o.bytes == 0:
-		heap.Remove(&m.by, o.at)
+		heap.Remove(&m.bySize, o.index)
 	case before != 0:
-		heap.Fix(&m.by, o.at)
+		heap.Fix(&m.bySize, o.index)
 	}
 }
 
-// Over returns the owner with most bytes if all together exceed the memory, else nil.
+// Over returns the largest owner if the budget is exceeded, and nil otherwise.
 func (m *Memory[T]) Over() *Owner[T] {
-	if m.bytes <= m.most {
+	if m.bytes <= m.limit {
 		return nil
 	}
-	return m.by[0]
+	return m.bySize[0]
 }
 
-// owners is a heap.
-type owners[T any] []*Owner[T]
+// ownerHeap implements heap.Interface, with the largest owner first.
+type ownerHeap[T any] []*Owner[T]
 
-func (l owners[T]) Len() int           { return len(l) }
-func (l owners[T]) Less(i, j int) bool { return l[i].bytes > l[j].bytes }
-func (l owners[T]) Swap(i, j int) {
-	l[i], l[j] = l[j], l[i]
-	l[i].at, l[j].at = i, j
+func (h ownerHeap[T]) Len() int           { return len(h) }
+func (h ownerHeap[T]) Less(i, j int) bool { return h[i].bytes > h[j].bytes }
+func (h ownerHeap[T]) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index, h[j].index = i, j
 }
 
-func (l *owners[T]) Push(o any) {
-	o.(*Owner[T]).at = len(*l)
-	*l = append(*l, o.(*Owner[T]))
+func (h *ownerHeap[T]) Push(o any) {
+	o.(*Owner[T]).index = len(*h)
+	*h = append(*h, o.(*Owner[T]))
 }
 
-func (l *owners[T]) Pop() any {
-	last := len(*l) - 1
-	o := (*l)[last]
-	(*l)[last], *l = nil, (*l)[:last]
+func (h *ownerHeap[T]) Pop() any {
+	last := len(*h) - 1
+	o := (*h)[last]
+	(*h)[last], *h = nil, (*h)[:last]
 	return o
 }

@@ -1,18 +1,18 @@
 package recent
 
-// Goal: all lists together stay within the memory, and the largest gives way. Method:
-// random additions and removals, compared with sums computed each time.
-
 import (
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
+// TestMemory checks that Over always picks the largest owner, and that evicting from it keeps the
+// total within the limit. It adds and removes random records, and recomputes the sums from a list of
+// record sizes per owner.
 func TestMemory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		const most = 100
-		m := New[int](most)
+		const limit = 100
+		m := New[int](limit)
 		owners, lists := make([]*Owner[int], 5), make([][]int, 5)
 		for i := range owners {
 			owners[i] = &Owner[int]{Of: i}
@@ -23,14 +23,14 @@ func TestMemory(t *testing.T) {
 			}
 			return n
 		}
-		forget := func(i int) {
+		evictOldest := func(i int) {
 			m.Add(owners[i], -lists[i][0])
 			lists[i] = lists[i][1:]
 		}
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			i := rapid.IntRange(0, len(owners)-1).Draw(t, "owner")
 			if rapid.IntRange(0, 3).Draw(t, "forget") == 0 && len(lists[i]) > 0 {
-				forget(i)
+				evictOldest(i)
 				continue
 			}
 			size := rapid.IntRange(1, 60).Draw(t, "size")
@@ -39,19 +39,19 @@ func TestMemory(t *testing.T) {
 			for o := m.Over(); o != nil; o = m.Over() {
 				for _, list := range lists {
 					if sum(list) > sum(lists[o.Of]) {
-						t.Fatalf("%v gives way, of %v", lists[o.Of], lists)
+						t.Fatalf("Over picked %v, which is not the largest of %v", lists[o.Of], lists)
 					}
 				}
-				forget(o.Of)
+				evictOldest(o.Of)
 			}
-			all := 0
+			total := 0
 			for i, list := range lists {
-				if all += sum(list); sum(list) != owners[i].Bytes() {
-					t.Fatalf("%v counts %d bytes", list, owners[i].Bytes())
+				if total += sum(list); sum(list) != owners[i].Bytes() {
+					t.Fatalf("records %v: Bytes = %d, want their sum", list, owners[i].Bytes())
 				}
 			}
-			if all > most {
-				t.Fatalf("%v are remembered", lists)
+			if total > limit {
+				t.Fatalf("records %v exceed the limit", lists)
 			}
 		}
 	})

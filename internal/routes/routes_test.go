@@ -2,6 +2,8 @@ package routes
 
 import "testing"
 
+// TestFind checks that Trim and Find together accept the legacy spellings of a path, and match
+// prefixes only at segment boundaries.
 func TestFind(t *testing.T) {
 	table := map[string]string{"/state": "state", "/api/v1": "operator", "/api/v1/executor": "executor"}
 	for _, tt := range []struct {

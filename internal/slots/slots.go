@@ -1,8 +1,8 @@
-// Package slots gives values small numbers, for example as indexes into a bitset. A
-// value keeps its number until it is removed; then another value can get it.
+// Package slots assigns small, dense numbers to values, for use as bitset indexes, for example. A
+// value keeps its number until it is removed, after which the number is reused.
 package slots
 
-// Slots has values by number. The zero value is empty.
+// Slots is a slice of values with a free list. The zero value is empty and ready to use.
 type Slots[T comparable] struct {
 	list []T
 	free []int32
@@ -31,6 +31,6 @@ func (s *Slots[T]) Set(i int32, v T) { s.list[i] = v }
 // At returns the value with number i.
 func (s *Slots[T]) At(i int32) T { return s.list[i] }
 
-// All returns the values by number. A free number has the zero value. The caller must
-// not change them.
+// All returns the underlying slice, indexed by number. Unused slots hold the zero value. The caller
+// must not modify the slice.
 func (s *Slots[T]) All() []T { return s.list }

@@ -1,52 +1,51 @@
 package slots
 
-// Goal: each value keeps its number, no number is given twice at a time. Method:
-// random histories against a map.
-
 import (
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
+// TestAgainstMap checks that values keep their numbers, that no number is assigned while in use, and
+// that freed numbers are reused. It applies random operations to both a Slots and a map.
 func TestAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s Slots[string]
-		have := map[int32]string{}
-		most := 0
+		model := map[int32]string{}
+		peak := 0
 		for range rapid.IntRange(0, 60).Draw(t, "steps") {
 			v := rapid.StringN(1, 3, -1).Draw(t, "value")
 			switch n := rapid.IntRange(0, 4).Draw(t, "step"); {
-			case n < 2 || len(have) == 0:
+			case n < 2 || len(model) == 0:
 				i := s.Add(v)
-				if _, taken := have[i]; taken {
-					t.Fatalf("%d is given twice", i)
+				if _, taken := model[i]; taken {
+					t.Fatalf("Add returned %d, which is in use", i)
 				}
-				have[i] = v
+				model[i] = v
 			default:
 				var numbers []int32
 				for i := range s.All() {
-					if _, ok := have[int32(i)]; ok {
+					if _, ok := model[int32(i)]; ok {
 						numbers = append(numbers, int32(i))
 					}
 				}
 				i := rapid.SampledFrom(numbers).Draw(t, "number")
 				if n == 2 {
 					s.Set(i, v)
-					have[i] = v
+					model[i] = v
 				} else {
 					s.Remove(i)
-					delete(have, i)
+					delete(model, i)
 				}
 			}
-			most = max(most, len(have))
+			peak = max(peak, len(model))
 			for i, v := range s.All() {
-				if v != have[int32(i)] || s.At(int32(i)) != v {
-					t.Fatalf("%d is %q, want %q", i, v, have[int32(i)])
+				if v != model[int32(i)] || s.At(int32(i)) != v {
+					t.Fatalf("%d is %q, want %q", i, v, model[int32(i)])
 				}
 			}
-			if len(s.All()) > most {
-				t.Fatalf("%d numbers for %d values at most", len(s.All()), most)
+			if len(s.All()) > peak {
+				t.Fatalf("%d slots allocated, but at most %d were ever in use", len(s.All()), peak)
 			}
 		}
 	})

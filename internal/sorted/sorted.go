@@ -1,4 +1,4 @@
-// Package sorted reads maps in the order of their keys.
+// Package sorted helps to iterate over maps in a deterministic order.
 package sorted
 
 import (

@@ -5,6 +5,7 @@ import (
 	"testing"
 )
 
+// TestKeys checks that the keys are sorted, and that an empty map causes no allocation.
 func TestKeys(t *testing.T) {
 	if got := Keys(map[string]int{"b": 1, "c": 2, "a": 3}); !slices.Equal(got, []string{"a", "b", "c"}) {
 		t.Errorf("got %v", got)

@@ -1,4 +1,4 @@
-// Package spell corrects misspelt words.
+// Package spell finds "did you mean" suggestions for misspelled words.
 package spell
 
 // Closest returns the known word that is most similar to typed, or "" if none is
@@ -6,16 +6,15 @@ package spell
 // similar words it returns the first.
 func Closest(typed string, known []string) string { return closest(typed, known, (len(typed)+2)/3) }
 
-// Slip returns the known word that differs from typed by one mistake: a letter too
-// many, missing, wrong, or swapped with its neighbour. It suits short words that
-// resemble each other, such as names of commands.
+// Slip is like Closest, but allows only one typo: an extra, missing or wrong letter, or two adjacent
+// letters swapped. It suits short words that resemble each other, such as command names.
 func Slip(typed string, known []string) string { return closest(typed, known, 1) }
 
-func closest(typed string, known []string, slips int) string {
+func closest(typed string, known []string, maxDistance int) string {
 	best := ""
 	for _, word := range known {
-		if d := distance([]rune(typed), []rune(word)); d <= slips {
-			best, slips = word, d-1
+		if d := distance([]rune(typed), []rune(word)); d <= maxDistance {
+			best, maxDistance = word, d-1 // a later word must be strictly closer
 		}
 	}
 	return best
@@ -25,24 +24,25 @@ func closest(typed string, known []string, slips int) string {
 // dropped, changed or swapped with their neighbour (the optimal string alignment
 // distance).
 func distance(a, b []rune) int {
-	before, last := []int(nil), make([]int, len(b)+1)
-	for j := range last {
-		last[j] = j
+	// row[j] is the distance between a[:i+1] and b[:j]. prev and prev2 are the two rows before it.
+	prev2, prev := []int(nil), make([]int, len(b)+1)
+	for j := range prev {
+		prev[j] = j
 	}
 	for i := range a {
 		row := make([]int, len(b)+1)
 		row[0] = i + 1
 		for j := range b {
-			change := last[j]
+			substitution := prev[j]
 			if a[i] != b[j] {
-				change++
+				substitution++
 			}
-			row[j+1] = min(change, last[j+1]+1, row[j]+1)
+			row[j+1] = min(substitution, prev[j+1]+1, row[j]+1)
 			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				row[j+1] = min(row[j+1], before[j-1]+1)
+				row[j+1] = min(row[j+1], prev2[j-1]+1)
 			}
 		}
-		before, last = last, row
+		prev2, prev = prev, row
 	}
-	return last[len(b)]
+	return prev[len(b)]
 }

@@ -6,6 +6,8 @@ import (
 	"mezzo/internal/spell"
 )
 
+// TestClosest checks that typos get a suggestion, that dissimilar words get none, and that the first
+// word wins a tie.
 func TestClosest(t *testing.T) {
 	known := []string{"web", "work_dir", "isolation", "ip", "名前"}
 	for typed, want := range map[string]string{
@@ -17,13 +19,14 @@ func TestClosest(t *testing.T) {
 		}
 	}
 	if got := spell.Closest("web", nil); got != "" {
-		t.Errorf("Closest to nothing: %q", got)
+		t.Errorf("Closest without known words = %q, want none", got)
 	}
 	if got := spell.Closest("ac", []string{"ab", "aa"}); got != "ab" {
-		t.Errorf("of two equally near: %q", got)
+		t.Errorf("Closest with a tie = %q, want the first word", got)
 	}
 }
 
+// TestSlip checks that Slip tolerates one typo but no more.
 func TestSlip(t *testing.T) {
 	known := []string{"kill", "ps", "run", "agents"}
 	for typed, want := range map[string]string{

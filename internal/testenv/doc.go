@@ -1,9 +1,8 @@
-// Package testenv has what the tests of several packages share: waiting for a
-// condition, output that a test reads while a program writes it, and skipping
-// what this machine can't run.
+// Package testenv provides shared test helpers: polling for a condition, a concurrency-safe
+// output buffer, and skipping tests whose prerequisites this machine lacks.
 //
 // Two switches decide what runs:
 //
-//	go test -short            tests of code alone: no root, no daemon, no VM (`make check`)
+//	go test -short            only tests that need no root, daemon or VM (`make check`)
 //	MEZZO_TEST_REQUIRED=1     a test that would be skipped fails instead (`make test`)
 package testenv

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Skip ends the test because this machine lacks something that it needs. With
+// Skip skips the test because this machine lacks something that it needs. With
 // MEZZO_TEST_REQUIRED set the test fails, so that CI never passes by skipping.
 func Skip(t testing.TB, why string) {
 	t.Helper()
@@ -26,8 +26,8 @@ func NotShort(t testing.TB, why string) {
 	}
 }
 
-// Rounds returns how often a test repeats something with other random values: n times, or
-// a tenth of that under `go test -short`.
+// Rounds returns the number of iterations for a randomized test: n, or a tenth of n under `go test
+// -short`.
 func Rounds(n int) int {
 	if testing.Short() {
 		return max(1, n/10)
@@ -35,7 +35,7 @@ func Rounds(n int) int {
 	return n
 }
 
-// NeedRoot skips the test under `go test -short`, and where it does not run as root.
+// NeedRoot skips the test under `go test -short`, or if it does not run as root.
 func NeedRoot(t testing.TB, why string) {
 	t.Helper()
 	NotShort(t, "needs root: "+why)

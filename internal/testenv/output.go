@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// Output collects what a program writes. A test may read it at the same time.
+// Output is a buffer that is safe for concurrent use, so that a test can read a program's output
+// while it is being written.
 type Output struct {
 	mu   sync.Mutex
 	text bytes.Buffer

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// Patience is how long Until waits. It is far more than a condition needs, since
-// tests run on busy and on emulated machines.
+// Patience is the timeout of Until and similar waits. It is generous because tests also run on busy
+// and emulated machines.
 const Patience = 3 * time.Minute
 
-// Until waits until ok returns true. After Patience it fails the test with what,
-// the condition in words ("the agent is registered"), and with the stacks of all
-// goroutines, which show where the code under test waits.
+// Until polls ok until it returns true. what describes the condition, such as "the agent is
+// registered". After Patience, Until fails the test and prints the stacks of all goroutines, to show
+// where the code under test is blocked.
 func Until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(Patience)
@@ -23,7 +23,7 @@ func Until(t testing.TB, what string, ok func() bool) {
 		case <-tick.C:
 		case <-deadline:
 			stacks := make([]byte, 1<<20)
-			t.Fatalf("not within %v: %s\n%s", Patience, what, stacks[:runtime.Stack(stacks, true)])
+			t.Fatalf("timed out after %v waiting for: %s\n%s", Patience, what, stacks[:runtime.Stack(stacks, true)])
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package timers calls functions once their time has come. It has no clock: its owner says what time it
-// is, so that a pure core can use it.
+// Package timers implements a timer queue without a clock or goroutines. The caller passes in the
+// current time and calls Fire, so that deterministic code (a core, see docs/glossary.md) can use it.
 package timers
 
 import (
@@ -8,39 +8,41 @@ import (
 	"time"
 )
 
-// Queue has the timers that did not fire yet. Its zero value is empty.
+// Queue holds the pending timers. The zero value is an empty queue. It is not safe for concurrent
+// use.
 type Queue struct {
-	heap timerHeap
-	made uint64 // number of timers created so far
+	heap    timerHeap
+	lastSeq uint64 // number of timers created so far
 }
 
-// Timer calls a function at a time.
+// Timer is a scheduled callback. Queue.Stop cancels it.
 type Timer struct {
-	at     time.Time
-	number uint64 // Timers with the same time fire in the order in which they were made.
-	fire   func()
-	index  int // position in the heap; -1 once it fired or was stopped
+	at    time.Time
+	seq   uint64 // creation order, which breaks ties between timers with the same time
+	fire  func()
+	index int // position in the heap; -1 once it fired or was stopped
 }
 
 // After returns a timer that calls fire when d has passed since now.
 func (q *Queue) After(now time.Time, d time.Duration, fire func()) *Timer {
-	q.made++
-	t := &Timer{at: now.Add(d), number: q.made, fire: fire}
+	q.lastSeq++
+	t := &Timer{at: now.Add(d), seq: q.lastSeq, fire: fire}
 	heap.Push(&q.heap, t)
 	return t
 }
 
-// Stop keeps t from firing. It does nothing for nil, or a timer that fired.
+// Stop cancels t. It does nothing if t is nil, has fired or is already stopped.
 func (q *Queue) Stop(t *Timer) {
 	if t != nil && t.index >= 0 {
 		heap.Remove(&q.heap, t.index)
 	}
 }
 
-// Next returns when the next timer is due. There must be one.
+// Next returns when the next timer is due. The queue must not be empty.
 func (q *Queue) Next() time.Time { return q.heap[0].at }
 
-// Fire calls the functions of all timers whose time has come, also of those that are made meanwhile.
+// Fire runs the callbacks of all timers that are due at now, in order. This includes due timers that
+// the callbacks themselves create.
 func (q *Queue) Fire(now time.Time) {
 	for len(q.heap) > 0 && !q.heap[0].at.After(now) {
 		heap.Pop(&q.heap).(*Timer).fire()
@@ -53,7 +55,7 @@ type timerHeap []*Timer
 func (h timerHeap) Len() int { return len(h) }
 
 func (h timerHeap) Less(i, j int) bool {
-	return cmp.Or(h[i].at.Compare(h[j].at), cmp.Compare(h[i].number, h[j].number)) < 0
+	return cmp.Or(h[i].at.Compare(h[j].at), cmp.Compare(h[i].seq, h[j].seq)) < 0
 }
 
 func (h timerHeap) Swap(i, j int) {

@@ -1,8 +1,5 @@
 package timers_test
 
-// Goal: timers fire in order, once, and not after they were stopped. Method: random timers, some of which
-// are stopped, compared with a sorted list.
-
 import (
 	"cmp"
 	"slices"
@@ -14,6 +11,8 @@ import (
 	"mezzo/internal/timers"
 )
 
+// TestQueue checks that random timers fire once each, ordered by time and then by creation, and that
+// stopped timers don't fire.
 func TestQueue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type row struct{ at, number int }
@@ -44,6 +43,8 @@ func TestQueue(t *testing.T) {
 	})
 }
 
+// TestTimerThatMakesAnother checks that a due timer created by a callback fires within the same call
+// of Fire.
 func TestTimerThatMakesAnother(t *testing.T) {
 	var q timers.Queue
 	now, fired := time.Unix(0, 0), 0

@@ -1,5 +1,5 @@
-// Package trace has the log lines that a pure core asks its shell to write. A core can't hold
-// a logger; it emits a Line, and the shell passes it to Log.
+// Package trace represents log lines as values. A core (a package without I/O, see docs/glossary.md)
+// can't use a logger, so it emits a Line, and the shell around it calls Line.Log.
 package trace
 
 import (
@@ -25,7 +25,7 @@ const (
 	Warn
 )
 
-// Attr is one key of a Line with its value.
+// Attr is a key-value pair.
 type Attr [2]string
 
 var levels = map[Level]slog.Level{Debug: slog.LevelDebug, Info: slog.LevelInfo, Warn: slog.LevelWarn}
@@ -39,5 +39,5 @@ func (l Line) Log(ctx context.Context, log *slog.Logger) {
 	for _, a := range l.Attrs {
 		r.AddAttrs(slog.String(a[0], a[1]))
 	}
-	_ = log.Handler().Handle(ctx, r) // as slog.Logger does
+	_ = log.Handler().Handle(ctx, r) // slog.Logger ignores this error too
 }

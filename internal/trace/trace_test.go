@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Log writes a line with its level and attributes, and nothing below the logger's level.
+// TestLog checks that Log writes a line's level and attributes, and drops lines below the logger's
+// level.
 func TestLog(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{
