@@ -140,11 +140,11 @@ type Executor struct {
 	AgentId     *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // the agent's ID when the executor arrived
 	Info        *v1.ExecutorInfo       `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
 	Arrived     int64                  `protobuf:"varint,5,opt,name=arrived,proto3" json:"arrived,omitempty"`
-	Group       bool                   `protobuf:"varint,6,opt,name=group,proto3" json:"group,omitempty"`       // it is for task groups: the agent runs them, without an executor process
+	Group       bool                   `protobuf:"varint,6,opt,name=group,proto3" json:"group,omitempty"`       // executor of task groups, which the agent runs without an executor process
 	State       uint32                 `protobuf:"varint,7,opt,name=state,proto3" json:"state,omitempty"`       // as in package agent/core
 	Deadline    int64                  `protobuf:"varint,8,opt,name=deadline,proto3" json:"deadline,omitempty"` // when the current state times out; 0: never
 	Pid         uint32                 `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
-	Held        bool                   `protobuf:"varint,10,opt,name=held,proto3" json:"held,omitempty"` // a container exists, or a launch may still make one
+	Held        bool                   `protobuf:"varint,10,opt,name=held,proto3" json:"held,omitempty"` // a container exists, or a launch may still create one
 	// The reason and message that its tasks get when the executor ends.
 	EndReason     *int32 `protobuf:"varint,11,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason
 	EndMessage    string `protobuf:"bytes,12,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
@@ -282,7 +282,7 @@ func (x *Executor) GetLeft() *Left {
 	return nil
 }
 
-// Task is the part of a task that never changes. Life has the rest.
+// Task is the part of a task that never changes. The mutable part is in Life.
 type Task struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
@@ -293,7 +293,7 @@ type Task struct {
 	// The task's executor. Empty for a command task.
 	ExecutorId          string `protobuf:"bytes,6,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
 	ExecutorContainerId string `protobuf:"bytes,7,opt,name=executor_container_id,json=executorContainerId,proto3" json:"executor_container_id,omitempty"`
-	Group               int64  `protobuf:"varint,8,opt,name=group,proto3" json:"group,omitempty"` // tasks with the same number live and die together; 0: alone
+	Group               int64  `protobuf:"varint,8,opt,name=group,proto3" json:"group,omitempty"` // tasks with the same number form a task group; 0: not in a group
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -395,12 +395,12 @@ type Life struct {
 	EndMessage     string           `protobuf:"bytes,4,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
 	Grace          int64            `protobuf:"varint,5,opt,name=grace,proto3" json:"grace,omitempty"`       // grace period of that kill, in nanoseconds
 	Deadline       int64            `protobuf:"varint,6,opt,name=deadline,proto3" json:"deadline,omitempty"` // when the current state times out; 0: never
-	Statuses       []*v1.TaskStatus `protobuf:"bytes,7,rep,name=statuses,proto3" json:"statuses,omitempty"`  // consecutive statuses with one state keep only the newest
+	Statuses       []*v1.TaskStatus `protobuf:"bytes,7,rep,name=statuses,proto3" json:"statuses,omitempty"`  // of consecutive statuses with the same state, only the newest is kept
 	Unacknowledged []*v1.TaskStatus `protobuf:"bytes,8,rep,name=unacknowledged,proto3" json:"unacknowledged,omitempty"`
 	Acknowledged   [][]byte         `protobuf:"bytes,9,rep,name=acknowledged,proto3" json:"acknowledged,omitempty"` // UUIDs of the most recently acknowledged updates
-	Ended          bool             `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`             // the terminal update was made
+	Ended          bool             `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`             // the terminal update was generated
 	Pid            uint32           `protobuf:"varint,11,opt,name=pid,proto3" json:"pid,omitempty"`
-	Held           bool             `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`           // a container exists, or a launch may still make one
+	Held           bool             `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`           // a container exists, or a launch may still create one
 	Completed      int64            `protobuf:"varint,13,opt,name=completed,proto3" json:"completed,omitempty"` // when the agent had nothing left to do for the task; 0: not yet
 	Killing        bool             `protobuf:"varint,14,opt,name=killing,proto3" json:"killing,omitempty"`     // the agent asked the executor to kill the task
 	Left           *Left            `protobuf:"bytes,15,opt,name=left,proto3" json:"left,omitempty"`            // time remaining until deadline

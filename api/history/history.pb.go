@@ -235,7 +235,7 @@ func (x *Output) GetCut() bool {
 // Query selects records. Each field that is set narrows it.
 type Query struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A task's id, the beginning of its id, or its name.
+	// A task ID, a prefix of a task ID, or a task name.
 	Task        *string         `protobuf:"bytes,1,opt,name=task" json:"task,omitempty"`
 	FrameworkId *v1.FrameworkID `protobuf:"bytes,2,opt,name=framework_id,json=frameworkId" json:"framework_id,omitempty"`
 	// Selects tasks that ended at this time or later.

@@ -5,7 +5,7 @@
 // source: link/link.proto
 
 // The link between master and agent: one gRPC stream, which the agent opens to the
-// leader. A broken stream loses messages, so the owner of a fact repeats it: the agent
+// leader. A broken stream loses messages, so important state is sent again: the agent
 // resends status updates until they are acknowledged, and lists its tasks in the Hello
 // that opens every stream.
 
@@ -691,7 +691,7 @@ func (x *HelloPart) GetLast() bool {
 	return false
 }
 
-// Welcome admits the agent. Both sides consider the stream dead when it is silent for
+// Welcome admits the agent. Both sides consider the stream dead if nothing arrives for
 // ping_interval × max_missed_pings.
 type Welcome struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
@@ -937,8 +937,8 @@ func (x *StatusUpdate) GetKnown() bool {
 	return false
 }
 
-// Usage is the latest sample of the node and of each container on it, or the last one
-// of a container that ended.
+// Usage carries the latest usage sample of the machine and of each container on it, or the final
+// sample of a container that has exited.
 type Usage struct {
 	state      protoimpl.MessageState  `protogen:"open.v1"`
 	Node       *usage.NodeUsage        `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`

@@ -5,7 +5,7 @@
 // source: link/link.proto
 
 // The link between master and agent: one gRPC stream, which the agent opens to the
-// leader. A broken stream loses messages, so the owner of a fact repeats it: the agent
+// leader. A broken stream loses messages, so important state is sent again: the agent
 // resends status updates until they are acknowledged, and lists its tasks in the Hello
 // that opens every stream.
 

@@ -140,7 +140,7 @@ type Agent struct {
 	Deactivated bool                   `protobuf:"varint,5,opt,name=deactivated,proto3" json:"deactivated,omitempty"`
 	Drain       *v1.DrainInfo          `protobuf:"bytes,6,opt,name=drain,proto3" json:"drain,omitempty"`
 	DrainSince  int64                  `protobuf:"varint,7,opt,name=drain_since,json=drainSince,proto3" json:"drain_since,omitempty"`
-	// The machine that the agent registered from, by its certificate; empty: it had none.
+	// The machine that the agent registered from, as its certificate names it; empty without one.
 	Machine       string `protobuf:"bytes,8,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -24,7 +24,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Message mirrors mezzo/replog/paxos.Message.
+// Message mirrors mezzo/replog/paxos.Message, which documents the fields.
 type Message struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Type     uint32                 `protobuf:"varint,1,opt,name=type,proto3" json:"type,omitempty"`
@@ -328,7 +328,7 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 type StatusReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ensemble      string                 `protobuf:"bytes,1,opt,name=ensemble,proto3" json:"ensemble,omitempty"` // the ensemble's ID in hex; empty: none yet
-	Member        string                 `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	Member        string                 `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`     // this replica's ID
 	Addr          string                 `protobuf:"bytes,3,opt,name=addr,proto3" json:"addr,omitempty"`
 	Leader        string                 `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"` // the leader's address; empty: unknown
 	Promised      uint64                 `protobuf:"varint,5,opt,name=promised,proto3" json:"promised,omitempty"`

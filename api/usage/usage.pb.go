@@ -27,7 +27,7 @@ const (
 
 // Pressure is one PSI file (kernel Documentation/accounting/psi.rst). Averages
 // are shares of wall time in percent; totals are microseconds since the cgroup
-// was made.
+// was created.
 type Pressure struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	SomeAvg10       *float64               `protobuf:"fixed64,1,opt,name=some_avg10,json=someAvg10" json:"some_avg10,omitempty"`
@@ -112,7 +112,7 @@ func (x *Pressure) GetFullTotalMicros() uint64 {
 	return 0
 }
 
-// CPU is the processor side of a sample.
+// CPU holds the CPU counters of a sample.
 type CPU struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The guaranteed CPUs and the limit. An unset limit_cpus means unlimited.
@@ -242,7 +242,7 @@ func (x *CPU) GetPressure() *Pressure {
 	return nil
 }
 
-// Memory is the memory side of a sample, in bytes.
+// Memory holds the memory counters of a sample, in bytes.
 type Memory struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	RequestBytes *uint64                `protobuf:"varint,1,opt,name=request_bytes,json=requestBytes" json:"request_bytes,omitempty"`

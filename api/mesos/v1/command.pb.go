@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: mesos/v1/command.proto
 
-// What a task runs, how it is checked, how it is ended.
+// The command of a task, its checks and its kill policy.
 
 package v1
 
@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Type says which of the probes below is made.
+// Type selects one of the probes below.
 type CheckInfo_Type int32
 
 const (
@@ -86,7 +86,7 @@ func (CheckInfo_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_command_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Type says which of the probes below is made.
+// Type selects one of the probes below.
 type HealthCheck_Type int32
 
 const (
@@ -379,7 +379,7 @@ func (x *HealthCheck) GetTcp() *HealthCheck_TCPCheckInfo {
 	return nil
 }
 
-// KillPolicy says how a task is ended.
+// KillPolicy says how a task is killed.
 type KillPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time between SIGTERM and SIGKILL. Unset means 3 s. A second kill can shorten the
@@ -892,7 +892,7 @@ type CommandInfo_URI struct {
 	Value *string `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
 	// Set the execute bit; the file is then never extracted.
 	Executable *bool `protobuf:"varint,2,opt,name=executable" json:"executable,omitempty"`
-	// Unpack the file if its name ends like an archive's (.tar, .tgz, .tar.gz, .tbz2,
+	// Unpack the file if it has an archive extension (.tar, .tgz, .tar.gz, .tbz2,
 	// .tar.bz2, .txz, .tar.xz, .zip, .gz).
 	Extract *bool `protobuf:"varint,3,opt,name=extract,def=1" json:"extract,omitempty"`
 	// Keep the file on the agent for other tasks with the same user and URI. A cached

@@ -569,8 +569,7 @@ func (x *WeightInfo) GetRole() string {
 	return ""
 }
 
-// Role is a role that is known: it has frameworks, a weight, a quota or a
-// reservation.
+// Role describes a role that has frameworks, a weight, a quota or a reservation.
 type Role struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   *string                `protobuf:"bytes,1,req,name=name" json:"name,omitempty"`

@@ -23,9 +23,9 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// FrameworkID names a framework for as long as the master remembers it, across
-// failovers of both. Masters make it as "<master id>-<4 digits>"; a framework
-// that subscribes with an id of its own choice keeps that.
+// FrameworkID identifies a framework for as long as the master remembers it, across failovers of the
+// master and the scheduler. Masters generate it as "<master id>-<4 digits>". A framework that
+// subscribes with an ID of its own choice keeps that ID.
 type FrameworkID struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         *string                `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
@@ -70,8 +70,7 @@ func (x *FrameworkID) GetValue() string {
 	return ""
 }
 
-// OfferID names one offer or inverse offer. Masters make it as "<master
-// id>-O<n>".
+// OfferID identifies an offer or inverse offer. Masters generate it as "<master id>-O<n>".
 type OfferID struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         *string                `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
@@ -116,8 +115,8 @@ func (x *OfferID) GetValue() string {
 	return ""
 }
 
-// AgentID names an agent, across its restarts. Masters make it as "<master
-// id>-S<n>" when the agent first registers.
+// AgentID identifies an agent across its restarts. Masters generate it as "<master id>-S<n>" when
+// the agent first registers.
 type AgentID struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         *string                `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`
@@ -255,7 +254,7 @@ func (x *ExecutorID) GetValue() string {
 	return ""
 }
 
-// ContainerID names a container, unique in the cluster. Agents make it for
+// ContainerID names a container, unique in the cluster. Agents generate it for
 // tasks and executors; users choose it for nested and standalone containers.
 type ContainerID struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -546,7 +545,7 @@ func (x *MachineID) GetIp() string {
 	return ""
 }
 
-// UUID is a random RFC 9562 identifier in its 16 bytes.
+// UUID is a random RFC 9562 identifier in its 16-byte binary form.
 type UUID struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         []byte                 `protobuf:"bytes,1,req,name=value" json:"value,omitempty"`

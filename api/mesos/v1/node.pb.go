@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// DrainState is how far the draining of an agent has come.
+// DrainState is the progress of draining an agent.
 type DrainState int32
 
 const (
@@ -225,7 +225,7 @@ const (
 	AgentInfo_Capability_MULTI_ROLE AgentInfo_Capability_Type = 1
 	// Accepts roles with slashes.
 	AgentInfo_Capability_HIERARCHICAL_ROLE AgentInfo_Capability_Type = 2
-	// Keeps reservations within reservations.
+	// Supports nested reservations.
 	AgentInfo_Capability_RESERVATION_REFINEMENT AgentInfo_Capability_Type = 3
 	// Has resource providers.
 	AgentInfo_Capability_RESOURCE_PROVIDER AgentInfo_Capability_Type = 4
@@ -484,7 +484,7 @@ type MasterInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// New each time a master starts.
 	Id *string `protobuf:"bytes,1,req,name=id" json:"id,omitempty"`
-	// The IPv4 address, with its first byte as the lowest. Only for old clients: use
+	// The IPv4 address, first octet in the lowest byte. Only for old clients: use
 	// address.
 	Ip *uint32 `protobuf:"varint,2,req,name=ip" json:"ip,omitempty"`
 	// Only for old clients: use address.
@@ -828,7 +828,7 @@ type CSIPluginInfo struct {
 	Endpoints  []*CSIPluginEndpoint      `protobuf:"bytes,4,rep,name=endpoints" json:"endpoints,omitempty"`
 	// Where volumes are published; unset means below the work directory.
 	TargetPathRoot *string `protobuf:"bytes,5,opt,name=target_path_root,json=targetPathRoot" json:"target_path_root,omitempty"`
-	// Make a volume's target path before NodePublishVolume, against the CSI
+	// Create a volume's target path before NodePublishVolume, contrary to the CSI
 	// specification.
 	TargetPathExists *bool `protobuf:"varint,6,opt,name=target_path_exists,json=targetPathExists" json:"target_path_exists,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -1149,7 +1149,7 @@ func (x *Flag) GetValue() string {
 	return ""
 }
 
-// FileInfo is one entry of a directory, as stat(2) has it.
+// FileInfo is one entry of a directory, as stat(2) reports it.
 type FileInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The virtual path that the /files endpoints accept.

@@ -34,7 +34,7 @@ const (
 	Resource_DiskInfo_Source_MOUNT Resource_DiskInfo_Source_Type = 2
 	// A block device. It can't be divided.
 	Resource_DiskInfo_Source_BLOCK Resource_DiskInfo_Source_Type = 3
-	// Space at a storage system that no volume was made of yet.
+	// Capacity of a storage system that is not provisioned as a volume yet.
 	Resource_DiskInfo_Source_RAW Resource_DiskInfo_Source_Type = 4
 )
 

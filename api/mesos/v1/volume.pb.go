@@ -268,7 +268,7 @@ func (Volume_Source_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_volume_proto_rawDescGZIP(), []int{2, 0, 0}
 }
 
-// Type says whose sandbox.
+// Type selects the sandbox.
 type Volume_Source_SandboxPath_Type int32
 
 const (
@@ -883,7 +883,7 @@ func (x *Volume_Source_DockerVolume) GetDriverOptions() *Parameters {
 	return nil
 }
 
-// SandboxPath is a path in a sandbox, made if it is missing. It is how the
+// SandboxPath is a path in a sandbox, created if it is missing. It is how the
 // containers of one task group share files.
 type Volume_Source_SandboxPath struct {
 	state protoimpl.MessageState          `protogen:"open.v1"`
@@ -1140,7 +1140,7 @@ func (*Volume_Source_CSIVolume_VolumeCapability_Block) isVolume_Source_CSIVolume
 func (*Volume_Source_CSIVolume_VolumeCapability_Mount) isVolume_Source_CSIVolume_VolumeCapability_AccessType() {
 }
 
-// StaticProvisioning names a volume made beforehand, and what the plugin
+// StaticProvisioning names a pre-provisioned volume, and what the plugin
 // needs to use it.
 type Volume_Source_CSIVolume_StaticProvisioning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`

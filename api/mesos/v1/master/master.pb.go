@@ -81,7 +81,7 @@ const (
 	// A mezzo extension: returns allocation and usage, per agent and per task.
 	Call_GET_USAGE Call_Type = 1001
 	// A mezzo extension: an operator kills one task of any framework. Answers 202, or
-	// 404 when no such task runs; the end reaches the framework as TASK_KILLED.
+	// 404 when no such task runs; the framework receives TASK_KILLED.
 	Call_KILL_TASK Call_Type = 1002
 	// A mezzo extension: explains why a framework does or does not get offers. Answers
 	// 404 for an unknown framework, agent, or role that the framework is not subscribed
@@ -2515,10 +2515,10 @@ func (x *Call_Explain) GetAgentId() *v1.AgentID {
 // RotateAuthority replaces the authority that signs the machines' certificates.
 type Call_RotateAuthority struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Don't wait for machines that are silent. They have to join again.
+	// Don't wait for machines that don't respond. They will have to join again.
 	SkipSilent *bool `protobuf:"varint,1,opt,name=skip_silent,json=skipSilent" json:"skip_silent,omitempty"`
-	// How long each of the two steps takes at least: meanwhile, logins and
-	// clients that know only the old authority work.
+	// The minimum duration of each of the two steps. During that time, logins and
+	// clients that know only the old authority keep working.
 	Notice        *durationpb.Duration `protobuf:"bytes,2,opt,name=notice" json:"notice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
