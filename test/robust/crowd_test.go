@@ -1,9 +1,8 @@
 package robust
 
-// Goal: clients that come in crowds, vanish, or never listen, cost the master no
-// more than while they are there, and nobody else is kept waiting. Method: a
-// master and an agent of our own; its descriptors, memory and metrics are
-// watched from outside.
+// These tests check that a master keeps serving when clients connect in large numbers, disappear or
+// never read, and that it frees their resources afterwards. They observe the master process from
+// outside: its file descriptors, memory and metrics.
 
 import (
 	"bufio"
@@ -30,43 +29,48 @@ import (
 	"mezzo/test/native"
 )
 
-// crowd is what the tests of this file share: a master, an agent, and a
-// framework that has to be served throughout.
+// crowd is the fixture of these tests: a real master, a fake agent, and a well-behaved framework,
+// the bystander, which must receive offers throughout.
 type crowd struct {
-	master  *daemon
-	addr    string
-	witness *framework
-	files   int // descriptors that the master has at rest
+	master    *daemon
+	addr      string
+	bystander *framework
+	idleFDs   int // the master's open file descriptors before the load
 }
 
+// newCrowd starts the fixture. args are extra flags for the master.
 func newCrowd(t *testing.T, args ...string) *crowd {
 	t.Helper()
 	c := &crowd{}
-	c.master, c.addr = startMaster(t, append([]string{"--allocation_interval=20ms", "--offer_timeout=50ms", "--offer_sizing=whole"}, args...)...)
-	node := attach(t, c.addr)
-	h := honest("node")
-	h.Agent.Resources = everything.Proto()
-	node.greet(h)
-	node.welcomed()
-	// It has a role of its own, as a framework that depends on offers would have.
-	c.witness = subscribe(t, c.addr, &v1.FrameworkInfo{User: proto.String("root"), Name: proto.String("witness"), Role: proto.String("witness")})
-	c.served(t)
-	c.files = c.descriptors(t)
+	c.master, c.addr = startMaster(t,
+		append([]string{"--allocation_interval=20ms", "--offer_timeout=50ms", "--offer_sizing=whole"}, args...)...)
+	node := connectAgent(t, c.addr)
+	h := validHello("node")
+	h.Agent.Resources = agentTotal.Proto()
+	node.sendHello(h)
+	node.awaitWelcome()
+	// The bystander has its own role, as an important framework would in production.
+	c.bystander = subscribe(t, c.addr, &v1.FrameworkInfo{
+		User: proto.String("root"), Name: proto.String("bystander"), Role: proto.String("bystander"),
+	})
+	c.checkServing(t)
+	c.idleFDs = c.countFDs(t)
 	return c
 }
 
-// served has the witness get an offer and a new one after it.
-func (c *crowd) served(t *testing.T) {
+// checkServing checks that the bystander receives an offer, twice in a row.
+func (c *crowd) checkServing(t *testing.T) {
 	t.Helper()
-	c.witness.t = t
+	c.bystander.t = t
 	for range 2 {
-		c.witness.wake()
-		c.witness.offer("node")
-		c.witness.rest()
+		c.bystander.revive()
+		c.bystander.awaitFullOffer("node")
+		c.bystander.suppress()
 	}
 }
 
-func (c *crowd) descriptors(t *testing.T) int {
+// countFDs returns the number of the master's open file descriptors.
+func (c *crowd) countFDs(t *testing.T) int {
 	t.Helper()
 	fds, err := os.ReadDir(filepath.Join("/proc", itoa(c.master.cmd.Process.Pid), "fd"))
 	if err != nil {
@@ -75,11 +79,11 @@ func (c *crowd) descriptors(t *testing.T) int {
 	return len(fds)
 }
 
-// metric reads one number of the master's.
+// metric returns one value of the master's /metrics/snapshot.
 func (c *crowd) metric(t *testing.T, name string) float64 {
 	t.Helper()
 	var values map[string]float64
-	if err := json.Unmarshal([]byte(read(t, c.addr, "/metrics/snapshot")), &values); err != nil {
+	if err := json.Unmarshal([]byte(httpGet(t, c.addr, "/metrics/snapshot")), &values); err != nil {
 		t.Fatal(err)
 	}
 	v, ok := values[name]
@@ -89,23 +93,26 @@ func (c *crowd) metric(t *testing.T, name string) float64 {
 	return v
 }
 
-// rested waits until the master is as it was, and tells if it keeps too much.
-func (c *crowd) rested(t *testing.T) {
+// checkRecovered waits until the master has closed the connections of the crowd. Then it checks that
+// the master uses at most 200 MiB and still sends offers.
+func (c *crowd) checkRecovered(t *testing.T) {
 	t.Helper()
-	testenv.Until(t, "only the witness is connected", func() bool { return c.metric(t, "master/frameworks_connected") == 1 })
-	const spare = 5 // of the tests' own connections, kept for the next request
-	testenv.Until(t, "descriptors are closed", func() bool { return c.descriptors(t) <= c.files+spare })
+	testenv.Until(t, "only the bystander is connected", func() bool { return c.metric(t, "master/frameworks_connected") == 1 })
+	const spare = 5 // allows for the test's own keep-alive connections
+	testenv.Until(t, "descriptors are closed", func() bool { return c.countFDs(t) <= c.idleFDs+spare })
 	resident, err := strconv.Atoi(strings.TrimSuffix(procStatus(t, c.master.cmd.Process.Pid, "VmRSS"), " kB"))
 	if err != nil || resident > 200<<10 {
 		t.Errorf("%d KiB resident, %v", resident, err)
 	}
-	c.served(t)
+	c.checkServing(t)
 }
 
+// subscribeRaw is the format of a raw scheduler API request. It takes the body's length and the
+// body.
 const subscribeRaw = "POST /api/v1/scheduler HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s"
 
-// mute subscribes and reads nothing.
-func mute(t *testing.T, addr string) net.Conn {
+// subscribeWithoutReading sends SUBSCRIBE on a new connection and leaves the response unread.
+func subscribeWithoutReading(t *testing.T, addr string) net.Conn {
 	t.Helper()
 	conn := dial(t, addr)
 	if _, err := fmt.Fprintf(conn, subscribeRaw, len(subscribeJSON), subscribeJSON); err != nil {
@@ -114,19 +121,21 @@ func mute(t *testing.T, addr string) net.Conn {
 	return conn
 }
 
+// TestCrowd checks that hundreds of stalled or short-lived clients neither starve the bystander nor
+// leak file descriptors or memory.
 func TestCrowd(t *testing.T) {
 	c := newCrowd(t)
 	t.Run("200 that never read", func(t *testing.T) {
 		var conns []net.Conn
 		for range 200 {
-			conns = append(conns, mute(t, c.addr))
+			conns = append(conns, subscribeWithoutReading(t, c.addr))
 		}
 		testenv.Until(t, "all are subscribed", func() bool { return c.metric(t, "master/frameworks_connected") == 201 })
-		c.served(t)
+		c.checkServing(t)
 		for _, conn := range conns {
 			conn.Close()
 		}
-		c.rested(t)
+		c.checkRecovered(t)
 	})
 	t.Run("500 that come and go", func(t *testing.T) {
 		var wg sync.WaitGroup
@@ -144,14 +153,14 @@ func TestCrowd(t *testing.T) {
 				}
 			})
 		}
-		c.served(t)
+		c.checkServing(t)
 		wg.Wait()
-		c.rested(t)
-		if n := strings.Count(read(t, c.addr, "/frameworks"), `"name":"short"`); n > 50 {
-			t.Errorf("%d ended frameworks are remembered", n)
+		c.checkRecovered(t)
+		if n := strings.Count(httpGet(t, c.addr, "/frameworks"), `"name":"short"`); n > 50 {
+			t.Errorf("the master retains %d completed frameworks, want at most 50", n)
 		}
 	})
-	t.Run("500 that say nothing", func(t *testing.T) {
+	t.Run("500 that never complete a request", func(t *testing.T) {
 		var conns []net.Conn
 		for i := range 500 {
 			conn := dial(t, c.addr)
@@ -160,45 +169,45 @@ func TestCrowd(t *testing.T) {
 			}
 			conns = append(conns, conn)
 		}
-		c.served(t)
+		c.checkServing(t)
 		for _, conn := range conns {
 			conn.Close()
 		}
-		c.rested(t)
+		c.checkRecovered(t)
 	})
 	t.Run("agents that come and go", func(t *testing.T) {
 		for range 100 {
-			p := attach(t, c.addr)
-			p.greet(honest("guest"))
-			p.welcomed()
-			p.end()
+			p := connectAgent(t, c.addr)
+			p.sendHello(validHello("guest"))
+			p.awaitWelcome()
+			p.disconnect()
 		}
-		c.served(t)
+		c.checkServing(t)
 	})
 }
 
-// TestGreed: who asks for much and reads nothing is dropped when its measure is
-// full, and nobody else.
+// TestGreed checks that the master drops a framework whose event queue overflows, and keeps serving
+// others. The framework repeatedly reconciles 100,000 tasks without reading the updates.
 func TestGreed(t *testing.T) {
 	c := newCrowd(t)
-	greedy, stream := c.asker(t)
-	question := reconcile(100_000)
-	testenv.Until(t, "it is dropped", func() bool {
-		status, body := greedy.try(question)
+	greedy, stream := c.stalledFramework(t)
+	call := reconcileCall(100_000)
+	testenv.Until(t, "the master drops the framework", func() bool {
+		status, body := greedy.tryCall(call)
 		if status != http.StatusAccepted && status != http.StatusBadRequest {
 			t.Fatalf("%d: %s", status, body)
 		}
 		return status == http.StatusBadRequest
 	})
-	c.served(t)
+	c.checkServing(t)
 	rest, err := io.ReadAll(stream)
 	if err != nil || !strings.Contains(string(rest), "not read fast enough") {
 		t.Errorf("the stream ends with %q, %v", rest[max(0, len(rest)-300):], err)
 	}
 }
 
-// TestOutOfDescriptors: a master that can open no more files serves again as soon
-// as it can.
+// TestOutOfDescriptors checks that a master that has run out of file descriptors serves again once
+// connections are closed.
 func TestOutOfDescriptors(t *testing.T) {
 	limited := filepath.Join(t.TempDir(), "mezzo")
 	script := "#!/bin/sh\nulimit -n 40\nexec " + native.Binary(t) + ` "$@"` + "\n"
@@ -211,22 +220,23 @@ func TestOutOfDescriptors(t *testing.T) {
 	for range 100 {
 		conns = append(conns, dial(t, addr))
 	}
-	testenv.Until(t, "it has no descriptor left", func() bool {
+	testenv.Until(t, "the master has run out of file descriptors", func() bool {
 		fds, err := os.ReadDir(filepath.Join("/proc", itoa(d.cmd.Process.Pid), "fd"))
 		return err == nil && len(fds) >= 40
 	})
 	for _, conn := range conns {
 		conn.Close()
 	}
-	if body := read(t, addr, "/state"); !json.Valid([]byte(body)) {
+	if body := httpGet(t, addr, "/state"); !json.Valid([]byte(body)) {
 		t.Errorf("/state: %.300q", body)
 	}
 }
 
-// asker is a framework that makes calls, and its stream that nobody reads.
-func (c *crowd) asker(t *testing.T) (*framework, io.Reader) {
+// stalledFramework subscribes a framework that can make calls but reads no event after SUBSCRIBED.
+// It also returns the unread event stream.
+func (c *crowd) stalledFramework(t *testing.T) (*framework, io.Reader) {
 	t.Helper()
-	resp, err := http.ReadResponse(bufio.NewReader(mute(t, c.addr)), nil)
+	resp, err := http.ReadResponse(bufio.NewReader(subscribeWithoutReading(t, c.addr)), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,11 +248,14 @@ func (c *crowd) asker(t *testing.T) (*framework, io.Reader) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &framework{t: t, addr: c.addr, stream: resp.Header.Get("Mesos-Stream-Id"), info: &v1.FrameworkInfo{Id: ev.GetSubscribed().GetFrameworkId()}}
+	f := &framework{
+		t: t, addr: c.addr, streamID: resp.Header.Get("Mesos-Stream-Id"), info: &v1.FrameworkInfo{Id: ev.GetSubscribed().GetFrameworkId()},
+	}
 	return f, resp.Body
 }
 
-func reconcile(n int) *scheduler.Call {
+// reconcileCall returns a RECONCILE call for n unknown tasks.
+func reconcileCall(n int) *scheduler.Call {
 	r := &scheduler.Call_Reconcile{}
 	for i := range n {
 		r.Tasks = append(r.Tasks, &scheduler.Call_Reconcile_Task{TaskId: &v1.TaskID{Value: proto.String(itoa(i))}})

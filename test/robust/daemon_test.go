@@ -15,25 +15,26 @@ import (
 	"mezzo/test/native"
 )
 
-// patience is how long a condition may take before the test gives up.
-const patience = time.Minute
+// waitTimeout bounds how long a test waits for an event or a response.
+const waitTimeout = time.Minute
 
-// daemon is a mezzo process.
+// daemon is a single mezzo process that a test started. Tests use it instead of native.Cluster when
+// they need only a master, or expect the process to fail.
 type daemon struct {
-	t    testing.TB
-	cmd  *exec.Cmd
-	log  string
-	done chan struct{} // closed at its end
-	end  bool          // the test ended it
+	t            testing.TB
+	cmd          *exec.Cmd
+	log          string        // path of the file that receives stdout and stderr
+	done         chan struct{} // closed when the process exits
+	exitExpected bool          // the test has waited for the exit with awaitExit
 }
 
-// start runs `mezzo args…`. At the end of the test it is ended, unless it was
-// before, and its log is searched for what no attack may cause.
+// start runs `mezzo args…` in the background, and calls stop when the test ends.
 func start(t testing.TB, args ...string) *daemon {
 	t.Helper()
 	return startCommand(t, exec.Command(native.Binary(t), args...))
 }
 
+// startCommand is like start for a prepared command.
 func startCommand(t testing.TB, cmd *exec.Cmd) *daemon {
 	t.Helper()
 	log, err := os.CreateTemp(t.TempDir(), "log")
@@ -55,7 +56,7 @@ func startCommand(t testing.TB, cmd *exec.Cmd) *daemon {
 	return d
 }
 
-// output is what the process has said so far.
+// output returns what the process has logged so far.
 func (d *daemon) output() string {
 	b, err := os.ReadFile(d.log)
 	if err != nil {
@@ -64,16 +65,16 @@ func (d *daemon) output() string {
 	return string(b)
 }
 
-// says waits until words are in the log.
-func (d *daemon) says(words string) {
+// awaitLog waits until the log contains text. It fails the test if the process exits first.
+func (d *daemon) awaitLog(text string) {
 	d.t.Helper()
-	testenv.Until(d.t, "the log says "+words, func() bool { return strings.Contains(d.output(), words) || d.ended() })
-	if !strings.Contains(d.output(), words) {
-		d.t.Fatalf("ended without saying %q:\n%s", words, d.output())
+	testenv.Until(d.t, "the log contains "+text, func() bool { return strings.Contains(d.output(), text) || d.hasExited() })
+	if !strings.Contains(d.output(), text) {
+		d.t.Fatalf("exited without logging %q:\n%s", text, d.output())
 	}
 }
 
-func (d *daemon) ended() bool {
+func (d *daemon) hasExited() bool {
 	select {
 	case <-d.done:
 		return true
@@ -82,26 +83,28 @@ func (d *daemon) ended() bool {
 	}
 }
 
-// code waits for the end and returns the exit code.
-func (d *daemon) code() int {
+// awaitExit waits for the process to exit and returns its exit code.
+func (d *daemon) awaitExit() int {
 	d.t.Helper()
-	testenv.Until(d.t, strings.Join(d.cmd.Args, " ")+" ends", d.ended)
-	d.end = true
+	testenv.Until(d.t, strings.Join(d.cmd.Args, " ")+" exits", d.hasExited)
+	d.exitExpected = true
 	return d.cmd.ProcessState.ExitCode()
 }
 
+// stop checks that the process is still running and exits cleanly on SIGTERM, unless the test
+// expected it to exit earlier. It also fails the test if the log shows a crash, such as a panic.
 func (d *daemon) stop() {
-	if !d.end {
-		if d.ended() {
-			d.t.Errorf("mezzo %s ended by itself: %v", strings.Join(d.cmd.Args[1:], " "), d.cmd.ProcessState)
+	if !d.exitExpected {
+		if d.hasExited() {
+			d.t.Errorf("mezzo %s exited unexpectedly: %v", strings.Join(d.cmd.Args[1:], " "), d.cmd.ProcessState)
 		}
 		_ = d.cmd.Process.Signal(syscall.SIGTERM)
-		if code := d.code(); code != 0 {
+		if code := d.awaitExit(); code != 0 {
 			d.t.Errorf("mezzo %s: exit code %d after SIGTERM", strings.Join(d.cmd.Args[1:], " "), code)
 		}
 	}
-	if wrong := native.Wreckage([]byte(d.output())); wrong != "" {
-		d.t.Errorf("log of mezzo %s has %q", strings.Join(d.cmd.Args[1:], " "), wrong)
+	if crash := native.Wreckage([]byte(d.output())); crash != "" {
+		d.t.Errorf("log of mezzo %s has %q", strings.Join(d.cmd.Args[1:], " "), crash)
 	}
 	if d.t.Failed() {
 		d.t.Logf("log of mezzo %s:\n%s", strings.Join(d.cmd.Args[1:], " "), lastLines(d.output(), 60))
@@ -113,23 +116,24 @@ func lastLines(s string, n int) string {
 	return string(bytes.Join(lines[max(0, len(lines)-n):], nil))
 }
 
-// startMaster runs a master alone, and returns where it listens.
+// startMaster starts a master without agents and returns it with its listen address.
 func startMaster(t testing.TB, args ...string) (d *daemon, addr string) {
 	t.Helper()
 	d = start(t, append([]string{"master", "--ip=127.0.0.1", "--port=0", "--work_dir=" + t.TempDir()}, args...)...)
 	return d, d.address()
 }
 
-// address is where a master says that it listens.
+// address waits until the master logs its listen address, and returns the address.
 func (d *daemon) address() string {
 	d.t.Helper()
-	d.says(" addr=")
+	d.awaitLog(" addr=")
 	_, rest, _ := strings.Cut(d.output(), " addr=")
 	addr, _, _ := strings.Cut(rest, " ")
 	return addr
 }
 
-// shortDir is a directory whose path leaves room for a unix socket's name.
+// shortDir returns a temporary directory with a short path, because the length of a unix socket's
+// path is limited.
 func shortDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "mezzo")
@@ -144,7 +148,7 @@ func shortDir(t testing.TB) string {
 	return dir
 }
 
-// dial opens a connection that the test closes.
+// dial opens a TCP connection that is closed when the test ends.
 func dial(t testing.TB, addr string) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
@@ -155,7 +159,7 @@ func dial(t testing.TB, addr string) net.Conn {
 	return c
 }
 
-// status reads a field of /proc/PID/status, in its own unit.
+// procStatus returns a field of /proc/PID/status, including its unit, such as "1024 kB".
 func procStatus(t testing.TB, pid int, field string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("/proc", itoa(pid), "status"))

@@ -1,3 +1,6 @@
-// Package robust attacks the built binary on this machine: with broken and hostile
-// clients, networks and disks.
+// Package robust tests the built mezzo binary against malformed and hostile input from clients,
+// frameworks, agents and tasks. The daemons run as real processes on this machine.
+//
+// Start with TestCluster in suite_test.go, which runs the test… functions of the other files against
+// one shared cluster. The other top-level tests start their own daemons.
 package robust

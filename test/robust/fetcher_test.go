@@ -9,8 +9,9 @@ import (
 	"mezzo/test/native"
 )
 
-// TestFetcherIsNobody: `mezzo local` trusts root of its machine, and its fetcher runs as root. A task must not
-// get the answers of the API that way, also not through a redirect.
+// TestFetcherIsNobody checks that the fetcher, which downloads a task's URIs, is an anonymous caller
+// of the cluster's API. `mezzo local` trusts the machine's root user and the fetcher runs as root,
+// so a task could otherwise read the API by fetching its URL, directly or through a redirect.
 func TestFetcherIsNobody(t *testing.T) {
 	c := native.Start(t)
 	redirect := httptest.NewServer(http.RedirectHandler("http://"+c.Agents[0]+"/state", http.StatusFound))

@@ -14,36 +14,39 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// secret is what no reader of files may see: the beginning of /etc/passwd.
-const secret = "root:x:0:"
+// passwdPrefix is the beginning of /etc/passwd. A response that contains it has leaked a host file.
+const passwdPrefix = "root:x:0:"
 
-// testFiles asks for files that no client may read, while a task lays traps
-// in its sandbox.
+// testFiles checks that the agent's /files endpoints serve nothing outside a sandbox and reject
+// invalid parameters. A task first fills its sandbox with traps: symlinks that escape or loop, a
+// FIFO, invalid UTF-8 and a huge sparse file. It is part of TestCluster.
 func testFiles(t *testing.T, c *cluster) {
 	trap := subscribe(t, c.Master, nil)
 	defer trap.teardown(t)
-	o := trap.offer(hosts[0])
-	trap.accept([]*v1.Offer{o}, command(o, "trap", `
+	o := trap.awaitFullOffer(hosts[0])
+	trap.accept([]*v1.Offer{o}, commandTask(o, "trap", `
 		ln -s /etc/passwd link && ln -s / root && ln -s ../../../../../../../.. up && ln -s loop loop &&
 		mkfifo fifo && mkdir dir && echo inside > dir/file && ln -s dir/file inner &&
 		printf 'a\377\000b<script>' > binary && printf x > "$(printf 'n\377\n<b>')" && truncate -s 1T huge && echo ready && sleep 1000`, "cpus:1;mem:32"))
 	defer func() {
 		trap.t = t
 		trap.kill("trap")
-		trap.outcome("trap")
-		trap.rest()
-		c.works(t)
+		trap.awaitTerminal("trap")
+		trap.suppress()
+		c.checkHealthy(t)
 	}()
 	node := c.agentOf(t, hosts[0])
-	box := node.sandbox(t, "trap")
-	testenv.Until(t, "the traps are laid", func() bool { return strings.Contains(node.get(t, "read", box+"/stdout", "&offset=0"), "ready") })
-	if err := syscall.Mknod(box+"/zero", syscall.S_IFCHR|0o666, 1<<8|5); err != nil { // a task may not
+	sandbox := node.sandbox(t, "trap")
+	testenv.Until(t, "the traps are laid",
+		func() bool { return strings.Contains(node.get(t, "read", sandbox+"/stdout", "&offset=0"), "ready") })
+	// A task may not create device nodes, so the test adds one: major 1, minor 5 is /dev/zero.
+	if err := syscall.Mknod(sandbox+"/zero", syscall.S_IFCHR|0o666, 1<<8|5); err != nil {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct {
-		verb, path, more string
-		status           int
-		says             string
+		verb, path, query string
+		status            int
+		wantBody          string
 	}{
 		{"browse", "", "", 400, "path"},
 		{"browse", "/", "", 404, "sandbox"},
@@ -51,73 +54,76 @@ func testFiles(t *testing.T, c *cluster) {
 		{"read", "/etc/passwd", "&offset=0", 404, "/etc/passwd"},
 		{"download", "/etc/passwd", "", 404, "/etc/passwd"},
 		{"download", "/proc/self/environ", "", 404, "/proc/self/environ"},
-		{"read", box + "/../../../../../../../../../../etc/passwd", "&offset=0", 404, ""},
-		{"read", box + "/%2e%2e/%2e%2e/stdout", "&offset=0", 404, ""},
-		{"read", box + `/..\..\..\etc\passwd`, "&offset=0", 404, ""},
-		{"read", box + "/stdout\x00.txt", "&offset=0", 400, "stdout"},
-		{"read", box + "/" + strings.Repeat("x", 5000), "&offset=0", 400, "xxx"},
-		{"read", box + strings.Repeat("/x", 5000), "&offset=0", 404, "/x"},
-		{"browse", box + "/..", "", 404, "sandbox"},
-		{"browse", box + "/no-such-dir", "", 404, "no-such-dir"},
-		{"browse", box + "/stdout", "", 400, "not a directory"},
-		{"read", box + "/dir", "&offset=0", 400, "not a regular file"},
-		{"read", box, "&offset=0", 400, "not a regular file"},
-		{"read", box + "/stdout/x", "&offset=0", 404, "stdout/x"},
-		// What the task put there.
-		{"read", box + "/link", "&offset=0", 400, "link"},
-		{"download", box + "/link", "", 400, "link"},
-		{"read", box + "/root/etc/passwd", "&offset=0", 400, "root"},
-		{"browse", box + "/root", "", 400, "root"},
-		{"browse", box + "/up", "", 400, "up"},
-		{"download", box + "/up/etc/passwd", "", 400, "up"},
-		{"read", box + "/loop", "&offset=0", 400, "loop"},
-		{"read", box + "/fifo", "&offset=0", 400, "not a regular file"},
-		{"download", box + "/fifo", "", 400, "not a regular file"},
-		{"browse", box + "/fifo", "", 400, "not a directory"},
-		{"read", box + "/zero", "&offset=0", 400, "not a regular file"},
-		{"download", box + "/zero", "", 400, "not a regular file"},
-		{"read", box + "/inner", "&offset=0", 200, "inside"},
-		{"read", box + "/binary", "&offset=0", 200, `a`},
-		{"browse", box, "", 200, "n"},
-		// Numbers.
-		{"read", box + "/stdout", "", 200, `"data":""`},
-		{"read", box + "/stdout", "&offset=-1", 200, `"data":""`},
-		{"read", box + "/stdout", "&offset=-2", 400, "offset"},
-		{"read", box + "/stdout", "&offset=x", 400, "offset"},
-		{"read", box + "/stdout", "&offset=1.5", 400, "offset"},
-		{"read", box + "/stdout", "&offset=0&length=-2", 400, "length"},
-		{"read", box + "/stdout", "&offset=99999999999999999999", 400, "offset"},
-		{"read", box + "/stdout", "&offset=9223372036854775807&length=9223372036854775807", 200, `"data":""`},
-		{"read", box + "/huge", "&offset=1000000000000&length=9223372036854775807", 200, `"offset":1000000000000`},
-		{"read", box + "/stdout", "&offset=0&length=0", 200, `"data":""`},
-		{"read", box + "/stdout", "&offset=0&jsonp=alert(1)//", 400, "jsonp"},
-		{"read", box + "/stdout", "&offset=0&jsonp=%3C/script%3E", 400, "jsonp"},
-		{"read", box + "/binary", "&offset=0&jsonp=show", 200, "show({"},
+		{"read", sandbox + "/../../../../../../../../../../etc/passwd", "&offset=0", 404, ""},
+		{"read", sandbox + "/%2e%2e/%2e%2e/stdout", "&offset=0", 404, ""},
+		{"read", sandbox + `/..\..\..\etc\passwd`, "&offset=0", 404, ""},
+		{"read", sandbox + "/stdout\x00.txt", "&offset=0", 400, "stdout"},
+		{"read", sandbox + "/" + strings.Repeat("x", 5000), "&offset=0", 400, "xxx"},
+		{"read", sandbox + strings.Repeat("/x", 5000), "&offset=0", 404, "/x"},
+		{"browse", sandbox + "/..", "", 404, "sandbox"},
+		{"browse", sandbox + "/no-such-dir", "", 404, "no-such-dir"},
+		{"browse", sandbox + "/stdout", "", 400, "not a directory"},
+		{"read", sandbox + "/dir", "&offset=0", 400, "not a regular file"},
+		{"read", sandbox, "&offset=0", 400, "not a regular file"},
+		{"read", sandbox + "/stdout/x", "&offset=0", 404, "stdout/x"},
+		// The traps in the sandbox.
+		{"read", sandbox + "/link", "&offset=0", 400, "link"},
+		{"download", sandbox + "/link", "", 400, "link"},
+		{"read", sandbox + "/root/etc/passwd", "&offset=0", 400, "root"},
+		{"browse", sandbox + "/root", "", 400, "root"},
+		{"browse", sandbox + "/up", "", 400, "up"},
+		{"download", sandbox + "/up/etc/passwd", "", 400, "up"},
+		{"read", sandbox + "/loop", "&offset=0", 400, "loop"},
+		{"read", sandbox + "/fifo", "&offset=0", 400, "not a regular file"},
+		{"download", sandbox + "/fifo", "", 400, "not a regular file"},
+		{"browse", sandbox + "/fifo", "", 400, "not a directory"},
+		{"read", sandbox + "/zero", "&offset=0", 400, "not a regular file"},
+		{"download", sandbox + "/zero", "", 400, "not a regular file"},
+		{"read", sandbox + "/inner", "&offset=0", 200, "inside"},
+		{"read", sandbox + "/binary", "&offset=0", 200, `a`},
+		{"browse", sandbox, "", 200, "n"},
+		// The offset, length and jsonp parameters.
+		{"read", sandbox + "/stdout", "", 200, `"data":""`},
+		{"read", sandbox + "/stdout", "&offset=-1", 200, `"data":""`},
+		{"read", sandbox + "/stdout", "&offset=-2", 400, "offset"},
+		{"read", sandbox + "/stdout", "&offset=x", 400, "offset"},
+		{"read", sandbox + "/stdout", "&offset=1.5", 400, "offset"},
+		{"read", sandbox + "/stdout", "&offset=0&length=-2", 400, "length"},
+		{"read", sandbox + "/stdout", "&offset=99999999999999999999", 400, "offset"},
+		{"read", sandbox + "/stdout", "&offset=9223372036854775807&length=9223372036854775807", 200, `"data":""`},
+		{"read", sandbox + "/huge", "&offset=1000000000000&length=9223372036854775807", 200, `"offset":1000000000000`},
+		{"read", sandbox + "/stdout", "&offset=0&length=0", 200, `"data":""`},
+		{"read", sandbox + "/stdout", "&offset=0&jsonp=alert(1)//", 400, "jsonp"},
+		{"read", sandbox + "/stdout", "&offset=0&jsonp=%3C/script%3E", 400, "jsonp"},
+		{"read", sandbox + "/binary", "&offset=0&jsonp=show", 200, "show({"},
 	} {
-		t.Run(fmt.Sprintf("%s %.40s %.40s", tc.verb, strings.Replace(tc.path, box, "box", 1), tc.more), func(t *testing.T) {
-			e := exchange{method: "GET", path: "/files/" + tc.verb + "?path=" + url.QueryEscape(tc.path) + tc.more, status: tc.status, says: tc.says}
+		t.Run(fmt.Sprintf("%s %.40s %.40s", tc.verb, strings.Replace(tc.path, sandbox, "box", 1), tc.query), func(t *testing.T) {
+			e := exchange{
+				method: "GET", path: "/files/" + tc.verb + "?path=" + url.QueryEscape(tc.path) + tc.query, status: tc.status, wantBody: tc.wantBody,
+			}
 			e.do(t, http.DefaultClient, node.addr)
-			if body := node.get(t, tc.verb, tc.path, tc.more); strings.Contains(body, secret) {
-				t.Errorf("a secret is out: %.200q", body)
+			if body := node.get(t, tc.verb, tc.path, tc.query); strings.Contains(body, passwdPrefix) {
+				t.Errorf("the response leaks /etc/passwd: %.200q", body)
 			}
 		})
 	}
-	// As it is written in the URL, and the path within a path.
+	// Path traversal in a raw URL: unescaped, escaped once and escaped twice.
 	for _, raw := range []string{
-		"/files/read?offset=0&path=" + box + "/../../../../../../../../../../etc/passwd",
-		"/files/read?offset=0&path=" + box + "/..%2f..%2f..%2f..%2f..%2f..%2f..%2f..%2f..%2f..%2fetc%2fpasswd",
-		"/files/read?offset=0&path=" + box + "/%252e%252e/%252e%252e/etc/passwd",
+		"/files/read?offset=0&path=" + sandbox + "/../../../../../../../../../../etc/passwd",
+		"/files/read?offset=0&path=" + sandbox + "/..%2f..%2f..%2f..%2f..%2f..%2f..%2f..%2f..%2f..%2fetc%2fpasswd",
+		"/files/read?offset=0&path=" + sandbox + "/%252e%252e/%252e%252e/etc/passwd",
 	} {
 		exchange{method: "GET", path: raw, status: 404}.do(t, http.DefaultClient, node.addr)
 	}
-	// What follows an endpoint's own path is not looked at.
+	// Extra segments after the endpoint are ignored, so this is /files/read without a path.
 	exchange{method: "GET", path: "/slave(1)/files/read/../../../etc/passwd", status: 400}.do(t, http.DefaultClient, node.addr)
-	testDownload(t, node, box)
+	testDownload(t, node, sandbox)
 }
 
-// testDownload: what a task wrote is not for a browser to run.
-func testDownload(t *testing.T, node agentNode, box string) {
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, node.url("download", box+"/binary", ""), nil)
+// testDownload checks the response headers that stop a browser from rendering or running a file that
+// a task wrote.
+func testDownload(t *testing.T, node agentNode, sandbox string) {
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, node.url("download", sandbox+"/binary", ""), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,13 +141,13 @@ func testDownload(t *testing.T, node agentNode, box string) {
 	}
 }
 
-// agentNode is where an agent's API is.
+// agentNode is a client for the HTTP API of one agent.
 type agentNode struct {
 	c    *cluster
 	addr string
 }
 
-// agentOf finds the agent with a host name.
+// agentOf returns the agent with the given host name.
 func (c *cluster) agentOf(t *testing.T, host string) agentNode {
 	t.Helper()
 	var answer struct {
@@ -160,7 +166,7 @@ func (c *cluster) agentOf(t *testing.T, host string) agentNode {
 	return agentNode{}
 }
 
-// sandbox is the directory of a running task.
+// sandbox waits until the agent reports the task's sandbox, and returns its path.
 func (n agentNode) sandbox(t *testing.T, task string) string {
 	t.Helper()
 	var state struct {
@@ -187,17 +193,19 @@ func (n agentNode) sandbox(t *testing.T, task string) string {
 	return dir
 }
 
-func (n agentNode) url(verb, path, more string) string {
-	return fmt.Sprintf("http://%s/files/%s?path=%s%s", n.addr, verb, url.QueryEscape(path), more)
+// url returns the URL of /files/VERB for path. query is empty or starts with "&".
+func (n agentNode) url(verb, path, query string) string {
+	return fmt.Sprintf("http://%s/files/%s?path=%s%s", n.addr, verb, url.QueryEscape(path), query)
 }
 
-// get returns the beginning of whatever is answered, be it an error.
-func (n agentNode) get(t *testing.T, verb, path, more string) string {
+// get requests /files/VERB and returns the JSON response, or the text of the error if the request
+// fails or the response is not JSON.
+func (n agentNode) get(t *testing.T, verb, path, query string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var doc json.RawMessage
-	if err := n.c.Get(ctx, n.url(verb, path, more), &doc); err != nil {
+	if err := n.c.Get(ctx, n.url(verb, path, query), &doc); err != nil {
 		return err.Error()
 	}
 	return string(doc)

@@ -18,21 +18,26 @@ import (
 	"mezzo/resources"
 )
 
-// framework is a scheduler that says what it is told to, right or wrong.
+// framework is a minimal scheduler client that a test drives call by call. It validates nothing, so
+// tests can send invalid calls. Its methods are not safe for concurrent use.
+//
+// The methods report failures to t. A subtest that uses a shared framework must first set t to its
+// own *testing.T.
 type framework struct {
-	t      testing.TB
-	addr   string
-	info   *v1.FrameworkInfo
-	stream string
-	close  context.CancelFunc
-	master string // its id
+	t        testing.TB
+	addr     string
+	info     *v1.FrameworkInfo
+	streamID string             // the Mesos-Stream-Id of the subscription
+	close    context.CancelFunc // closes the event stream
+	masterID string
 
 	events   chan *scheduler.Event // closed at the end of the stream
-	offers   map[string]*v1.Offer  // by id
-	statuses []*v1.TaskStatus      // received, not asked for yet
+	offers   map[string]*v1.Offer  // received and not yet used, by offer ID
+	statuses []*v1.TaskStatus      // received and not yet returned by status
 }
 
-// subscribe opens a stream; info is nil for a new framework.
+// subscribe subscribes a framework and waits for SUBSCRIBED. If info is nil, it subscribes a new
+// partition-aware framework. It sets info.Id to the assigned ID.
 func subscribe(t testing.TB, addr string, info *v1.FrameworkInfo) *framework {
 	t.Helper()
 	if info == nil {
@@ -50,16 +55,17 @@ func subscribe(t testing.TB, addr string, info *v1.FrameworkInfo) *framework {
 		body, _ := io.ReadAll(resp.Body)
 		t.Fatalf("SUBSCRIBE: %s: %s", resp.Status, body)
 	}
-	f.stream = resp.Header.Get("Mesos-Stream-Id")
+	f.streamID = resp.Header.Get("Mesos-Stream-Id")
 	go f.read(resp.Body)
 	first := f.next()
 	if first.GetType() != scheduler.Event_SUBSCRIBED {
 		t.Fatalf("the first event is %v", first)
 	}
-	info.Id, f.master = first.GetSubscribed().GetFrameworkId(), first.GetSubscribed().GetMasterInfo().GetId()
+	info.Id, f.masterID = first.GetSubscribed().GetFrameworkId(), first.GetSubscribed().GetMasterInfo().GetId()
 	return f
 }
 
+// read decodes the event stream into f.events. It runs in its own goroutine.
 func (f *framework) read(body io.ReadCloser) {
 	defer close(f.events)
 	defer body.Close()
@@ -71,14 +77,14 @@ func (f *framework) read(body io.ReadCloser) {
 		}
 		ev := &scheduler.Event{}
 		if err := codec.Protobuf.Unmarshal(record, ev); err != nil {
-			f.t.Errorf("the master sent no event: %v", err)
+			f.t.Errorf("cannot decode an event: %v", err)
 			return
 		}
 		f.events <- ev
 	}
 }
 
-// post sends a call, complete or not.
+// post sends a call, even if required fields are missing.
 func (f *framework) post(ctx context.Context, call *scheduler.Call) *http.Response {
 	f.t.Helper()
 	body, err := proto.MarshalOptions{AllowPartial: true}.Marshal(call)
@@ -91,8 +97,8 @@ func (f *framework) post(ctx context.Context, call *scheduler.Call) *http.Respon
 	}
 	req.Header.Set("Content-Type", codec.Protobuf.ContentType())
 	req.Header.Set("Accept", codec.Protobuf.ContentType())
-	if f.stream != "" {
-		req.Header.Set("Mesos-Stream-Id", f.stream)
+	if f.streamID != "" {
+		req.Header.Set("Mesos-Stream-Id", f.streamID)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -101,8 +107,8 @@ func (f *framework) post(ctx context.Context, call *scheduler.Call) *http.Respon
 	return resp
 }
 
-// try makes a call and returns how it was answered.
-func (f *framework) try(call *scheduler.Call) (status int, body string) {
+// tryCall sends a call and returns the HTTP status and body. It fills in a missing framework ID.
+func (f *framework) tryCall(call *scheduler.Call) (status int, body string) {
 	f.t.Helper()
 	if call.FrameworkId == nil {
 		call.FrameworkId = f.info.Id
@@ -116,15 +122,15 @@ func (f *framework) try(call *scheduler.Call) (status int, body string) {
 	return resp.StatusCode, string(b)
 }
 
-// call makes a call that must be taken.
+// call sends a call and fails the test unless the response is 202 Accepted.
 func (f *framework) call(call *scheduler.Call) {
 	f.t.Helper()
-	if status, body := f.try(call); status != http.StatusAccepted {
+	if status, body := f.tryCall(call); status != http.StatusAccepted {
 		f.t.Fatalf("%v: %d: %s", call.GetType(), status, body)
 	}
 }
 
-// next is the next event; offers are noted on the way.
+// next waits for the next event and returns it. It applies OFFERS and RESCIND to f.offers.
 func (f *framework) next() *scheduler.Event {
 	f.t.Helper()
 	select {
@@ -137,28 +143,29 @@ func (f *framework) next() *scheduler.Event {
 		}
 		delete(f.offers, ev.GetRescind().GetOfferId().GetValue())
 		return ev
-	case <-time.After(patience):
-		f.t.Fatalf("no event within %v", patience)
+	case <-time.After(waitTimeout):
+		f.t.Fatalf("no event within %v", waitTimeout)
 		return nil
 	}
 }
 
-// offer waits for an offer of all that an agent has.
-func (f *framework) offer(host string) *v1.Offer {
+// awaitFullOffer waits for a single offer of all resources (agentTotal) of the agent on host, and
+// removes it from f.offers. If the master has leaked resources, this times out.
+func (f *framework) awaitFullOffer(host string) *v1.Offer {
 	f.t.Helper()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(waitTimeout); ; {
 		for id, o := range f.offers {
 			if o.GetHostname() != host {
 				continue
 			}
 			delete(f.offers, id)
-			if got, err := resources.FromProto(o.GetResources()); err == nil && got.Unallocated().Equal(everything) {
+			if got, err := resources.FromProto(o.GetResources()); err == nil && got.Unallocated().Equal(agentTotal) {
 				return o
 			}
 			if time.Now().After(deadline) {
-				f.t.Fatalf("no offer of all that %s has, but %v", host, o)
+				f.t.Fatalf("no offer of all resources of %s; the last offer was %v", host, o)
 			}
-			f.decline(o) // part of it, or two parts: wait until they are one
+			f.decline(o) // return a partial offer, so that the master can merge it with the rest
 		}
 		if ev := f.next(); ev.GetType() == scheduler.Event_UPDATE {
 			f.statuses = append(f.statuses, ev.GetUpdate().GetStatus())
@@ -166,7 +173,7 @@ func (f *framework) offer(host string) *v1.Offer {
 	}
 }
 
-// decline gives offers back, all if none is named.
+// decline declines the given offers, or all of f.offers if none is given.
 func (f *framework) decline(offers ...*v1.Offer) {
 	f.t.Helper()
 	var ids []*v1.OfferID
@@ -179,32 +186,37 @@ func (f *framework) decline(offers ...*v1.Offer) {
 		}
 		clear(f.offers)
 	}
-	f.call(&scheduler.Call{Type: scheduler.Call_DECLINE.Enum(), Decline: &scheduler.Call_Decline{OfferIds: ids, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}}})
+	f.call(&scheduler.Call{Type: scheduler.Call_DECLINE.Enum(), Decline: &scheduler.Call_Decline{
+		OfferIds: ids, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)},
+	}})
 }
 
-// rest wants no offers until wake, and has none.
-func (f *framework) rest() {
+// suppress stops offers until revive is called, and declines those in f.offers or still in flight.
+func (f *framework) suppress() {
 	f.t.Helper()
 	f.call(&scheduler.Call{Type: scheduler.Call_SUPPRESS.Enum()})
 	f.sync()
 	f.decline()
 }
 
-// sync returns when all that the master said so far has been read: events keep
-// their order, and the answer to a question is one.
+// sync reads all events that the master has sent so far. It reconciles an unknown task and waits for
+// the resulting update, which works as a barrier because events arrive in order.
 func (f *framework) sync() {
 	f.t.Helper()
 	const nobody = "nobody"
-	// On an agent of this master's naming, so that it need not wait for others.
+	// The agent ID looks like one that this master generated. For any other ID, a new master would
+	// withhold the answer in case that agent reregisters with the task.
 	f.call(&scheduler.Call{Type: scheduler.Call_RECONCILE.Enum(), Reconcile: &scheduler.Call_Reconcile{
-		Tasks: []*scheduler.Call_Reconcile_Task{{TaskId: &v1.TaskID{Value: proto.String(nobody)}, AgentId: &v1.AgentID{Value: proto.String(f.master + "-S" + nobody)}}},
+		Tasks: []*scheduler.Call_Reconcile_Task{
+			{TaskId: &v1.TaskID{Value: proto.String(nobody)}, AgentId: &v1.AgentID{Value: proto.String(f.masterID + "-S" + nobody)}},
+		},
 	}})
 	if s := f.status(nobody); s.GetReason() != v1.TaskStatus_REASON_RECONCILIATION {
 		f.t.Errorf("reconciled an unknown task: %v", s)
 	}
 }
 
-func (f *framework) wake() {
+func (f *framework) revive() {
 	f.t.Helper()
 	f.call(&scheduler.Call{Type: scheduler.Call_REVIVE.Enum()})
 }
@@ -248,8 +260,8 @@ func (f *framework) acknowledge(s *v1.TaskStatus) {
 	}
 }
 
-// outcome waits for a task's last status.
-func (f *framework) outcome(task string) *v1.TaskStatus {
+// awaitTerminal acknowledges a task's status updates until the task ends, and returns the last one.
+func (f *framework) awaitTerminal(task string) *v1.TaskStatus {
 	f.t.Helper()
 	for {
 		switch s := f.status(task); s.GetState() {
@@ -260,7 +272,8 @@ func (f *framework) outcome(task string) *v1.TaskStatus {
 	}
 }
 
-// teardown ends the framework, at the end of t.
+// teardown removes the framework and closes its stream. It takes t because f.t may belong to a
+// subtest that has finished.
 func (f *framework) teardown(t testing.TB) {
 	t.Helper()
 	f.t = t
@@ -268,15 +281,16 @@ func (f *framework) teardown(t testing.TB) {
 	f.close()
 }
 
-// command is a task of a shell command that takes part of an offer.
-func command(o *v1.Offer, id, script string, want string) *v1.TaskInfo {
+// commandTask returns a task that runs a shell script on the agent of offer o. resourceText has the
+// form "cpus:1;mem:32".
+func commandTask(o *v1.Offer, id, script string, resourceText string) *v1.TaskInfo {
 	return &v1.TaskInfo{
 		Name: proto.String(id), TaskId: &v1.TaskID{Value: proto.String(id)}, AgentId: o.AgentId,
-		Command: &v1.CommandInfo{Value: proto.String(script)}, Resources: resources.MustParse(want).Proto(),
+		Command: &v1.CommandInfo{Value: proto.String(script)}, Resources: resources.MustParse(resourceText).Proto(),
 	}
 }
 
-func contains(s string, words ...string) bool {
+func containsAll(s string, words ...string) bool {
 	for _, w := range words {
 		if !strings.Contains(s, w) {
 			return false

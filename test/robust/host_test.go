@@ -1,8 +1,5 @@
 package robust
 
-// Goal: what root in a container leaves behind gives nothing to a user of the
-// host. Method: tasks of a real cluster, and an ordinary user beside it.
-
 import (
 	"os"
 	"os/exec"
@@ -13,8 +10,8 @@ import (
 	"mezzo/test/native"
 )
 
-// nobody runs a program on the host as an ordinary user.
-func nobody(name string, args ...string) (string, error) {
+// runAsNobody runs a program on the host as the unprivileged user nobody and returns its output.
+func runAsNobody(name string, args ...string) (string, error) {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
@@ -22,11 +19,12 @@ func nobody(name string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// TestSetuid: a task of an image leaves a program that runs as its owner, root, and
-// opens every door that it can.
+// TestSetuid checks that a container cannot give root to a user of the host. A task leaves a
+// setuid-root binary in its sandbox and makes the sandbox accessible to everyone. An unprivileged
+// user of the host must still be unable to run the binary.
 func TestSetuid(t *testing.T) {
 	c := native.Start(t)
-	if err := os.Chmod(c.Dir, 0o711); err != nil { // as /var/lib is
+	if err := os.Chmod(c.Dir, 0o711); err != nil { // every user can traverse it, like /var/lib
 		t.Fatal(err)
 	}
 	const plant = "cp /bin/busybox . && chmod 4755 busybox && chmod 777 ."
@@ -35,9 +33,9 @@ func TestSetuid(t *testing.T) {
 	if err != nil || len(planted) == 0 {
 		t.Fatalf("found %q, %v", planted, err)
 	}
-	if out, err := nobody(planted[0], "id", "-u"); err == nil {
-		t.Errorf("an ordinary user ran what a container left: %s", out)
+	if out, err := runAsNobody(planted[0], "id", "-u"); err == nil {
+		t.Errorf("an unprivileged user ran the container's setuid binary: %s", out)
 	}
-	// A task on the host's files, of an ordinary user, still gets to its sandbox by its path.
+	// An unprivileged task on the host's file system must still reach its sandbox by absolute path.
 	c.Run(t, "--host-files", "--user=nobody", "--cpus=0.1", "--mem=32", "--", "sh", "-c", `cd / && cd "$MESOS_DIRECTORY" && echo hello >mine`)
 }

@@ -1,8 +1,5 @@
 package robust
 
-// Goal: `mezzo local` serves root and the user who started it without a login, and nobody else of the
-// machine. Method: the same request as each of them, by HTTP and by the command line.
-
 import (
 	"os"
 	"os/exec"
@@ -15,11 +12,13 @@ import (
 	"mezzo/test/native"
 )
 
-// Users of the machine. They need no entry in /etc/passwd.
-const starter, stranger = 1234, 1235
+// ownerUID is the user who starts `mezzo local` with sudo, and otherUID is an unrelated user.
+// Neither needs an entry in /etc/passwd.
+const ownerUID, otherUID = 1234, 1235
 
-// as runs a program as a user, with HOME in a directory.
-func as(uid uint32, master, home string, args ...string) (string, error) {
+// runAs runs a program as uid and returns its output. The environment contains only MEZZO_MASTER and
+// HOME.
+func runAs(uid uint32, master, home string, args ...string) (string, error) {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = []string{"MEZZO_MASTER=" + master, "HOME=" + home}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
@@ -27,8 +26,8 @@ func as(uid uint32, master, home string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// shared returns a directory that all users can enter, with a copy of the binary under test.
-func shared(t *testing.T) (dir, bin string) {
+// sharedBinary returns a directory that all users can enter, with a copy of the binary under test.
+func sharedBinary(t *testing.T) (dir, bin string) {
 	t.Helper()
 	testenv.NeedRoot(t, "acts as several users")
 	dir, err := os.MkdirTemp("/var/tmp", "mezzo")
@@ -50,8 +49,11 @@ func shared(t *testing.T) (dir, bin string) {
 	return dir, bin
 }
 
+// TestLocalUsers checks that `mezzo local` serves root and the user who started it without a login,
+// and rejects other users of the machine. It sends requests as each user, with the CLI and with
+// plain HTTP.
 func TestLocalUsers(t *testing.T) {
-	_, bin := shared(t)
+	_, bin := sharedBinary(t)
 	t.Setenv("SUDO_UID", "1234")
 	c := native.Start(t)
 	busybox, err := exec.LookPath("busybox")
@@ -59,32 +61,32 @@ func TestLocalUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, row := range []struct {
-		uid  uint32
-		may  bool
-		name string
-	}{{0, true, "root"}, {starter, true, "the user who started it"}, {stranger, false, "another user"}} {
+		uid     uint32
+		allowed bool
+		name    string
+	}{{0, true, "root"}, {ownerUID, true, "the user who started it"}, {otherUID, false, "another user"}} {
 		for _, args := range [][]string{
 			{bin, "agents"},
 			{busybox, "wget", "-q", "-O", "-", "http://" + c.Master + "/slaves"},
 			{busybox, "wget", "-q", "-O", "-", "http://" + c.Agents[0] + "/containers"},
 		} {
-			out, err := as(row.uid, c.Master, "/nonexistent", args...)
-			if (err == nil) != row.may || !row.may && !strings.Contains(out, "401") {
+			out, err := runAs(row.uid, c.Master, "/nonexistent", args...)
+			if (err == nil) != row.allowed || !row.allowed && !strings.Contains(out, "401") {
 				t.Errorf("%s: %s: %v\n%s", row.name, strings.Join(args, " "), err, out)
 			}
 		}
 	}
-	// A task with the machine's network and files is nobody, also as root.
+	// A task is an anonymous caller, even if it runs as root with the host's network and files.
 	get := busybox + " wget -q -O - http://" + c.Master + "/slaves"
 	if out := c.Run(t, "--host-files", "--", "sh", "-c", "id -u; "+get+" || echo refused"); !strings.Contains(out, "0\nrefused") {
-		t.Errorf("a task is let in: %s", out)
+		t.Errorf("the master served a task without a login: %s", out)
 	}
 }
 
-// TestLocalToken: a proxy, a container or a VM may hide who calls. There, commands use the token that
-// `mezzo local` stored for the user who started it.
+// TestLocalToken checks that commands can log in with the token that `mezzo local` stores for the
+// user who started it. They need it when a proxy, container or VM hides the caller's UID.
 func TestLocalToken(t *testing.T) {
-	dir, bin := shared(t)
+	dir, bin := sharedBinary(t)
 	config := t.TempDir()
 	t.Setenv("XDG_CONFIG_HOME", config)
 	c := native.Start(t)
@@ -97,18 +99,18 @@ func TestLocalToken(t *testing.T) {
 	if info, err := os.Stat(stored); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the token's file: %v, %v", info.Mode(), err)
 	}
-	// The stranger's connections say no more about the caller than those of a proxy.
+	// otherUID stands in for a proxy: its connections do not identify a trusted user either.
 	local := filepath.Join(dir, ".config", "mezzo", "local")
 	if err := os.MkdirAll(local, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := as(stranger, c.Master, dir, bin, "agents"); err == nil {
+	if out, err := runAs(otherUID, c.Master, dir, bin, "agents"); err == nil {
 		t.Errorf("without the token: %s", out)
 	}
 	if err := os.WriteFile(filepath.Join(local, port+".json"), text, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	out, err := as(stranger, c.Master, dir, bin, "run", "--image="+c.Image, "--", "echo", "hi")
+	out, err := runAs(otherUID, c.Master, dir, bin, "run", "--image="+c.Image, "--", "echo", "hi")
 	if err != nil || !strings.Contains(out, "hi\n") {
 		t.Errorf("with the token: %v\n%s", err, out)
 	}

@@ -1,10 +1,5 @@
 package robust
 
-// Goal: whatever an unfriendly client says to a running cluster gets the answer
-// that it deserves, in words, and disturbs nobody. Method: one cluster for all;
-// after each attack a framework that behaves runs a task on all that an agent
-// has, so that nothing was lost by the attack.
-
 import (
 	"strconv"
 	"testing"
@@ -15,21 +10,24 @@ import (
 	"mezzo/test/native"
 )
 
-const offered = "cpus:4;mem:2048;disk:1024;ports:[31000-31100]"
+// agentResources are the resources of each agent. They must match the default of native.Start.
+const agentResources = "cpus:4;mem:2048;disk:1024;ports:[31000-31100]"
 
-// everything is what each agent of the cluster has.
-var everything = resources.MustParse(offered)
+// agentTotal is agentResources, parsed.
+var agentTotal = resources.MustParse(agentResources)
 
-// cluster is attacked by the tests, one after the other.
+// cluster is the `mezzo local` cluster that the subtests of TestCluster share, one at a time.
 type cluster struct {
 	*native.Cluster
-	good  *framework // wants no offers between attacks
-	tasks int        // run by good
+	good  *framework // the well-behaved framework of checkHealthy; suppressed when not in use
+	tasks int        // the number of tasks that good has launched
 }
 
-// hosts are the names of the cluster's agents.
+// hosts are the host names of the cluster's two agents.
 var hosts = []string{"127.0.0.1", "127.0.0.2"}
 
+// TestCluster checks that a running cluster answers hostile input with a meaningful error and keeps
+// serving other clients. The subtests share one cluster and call checkHealthy after their attacks.
 func TestCluster(t *testing.T) {
 	c := &cluster{Cluster: native.Start(t, "--agents=2", "--allocation_interval=20ms", "--allow_jsonp")}
 	testenv.Until(t, "both agents are active", func() bool {
@@ -40,31 +38,31 @@ func TestCluster(t *testing.T) {
 		return err == nil && len(answer.Slaves) == 2 && answer.Slaves[0].Active && answer.Slaves[1].Active
 	})
 	c.good = subscribe(t, c.Master, nil)
-	c.good.rest()
+	c.good.suppress()
 	defer c.good.teardown(t)
-	slow := dawdle(t, c)
+	slow := startSlowClients(t, c)
 	t.Run("transport", func(t *testing.T) { testTransport(t, c) })
 	t.Run("connections", func(t *testing.T) { testConnections(t, c) })
 	t.Run("accept", func(t *testing.T) { testAccept(t, c) })
 	t.Run("tasks", func(t *testing.T) { testTasks(t, c) })
 	t.Run("files", func(t *testing.T) { testFiles(t, c) })
-	t.Run("dawdlers", slow.gone)
+	t.Run("slow clients", slow.awaitDisconnected)
 }
 
-// works has the framework that behaves run a task, on all that the first agent
-// has.
-func (c *cluster) works(t *testing.T) {
+// checkHealthy runs a task that needs all resources of the first agent. This shows that the cluster
+// still works and that the preceding attack leaked none of those resources.
+func (c *cluster) checkHealthy(t *testing.T) {
 	t.Helper()
 	c.good.t = t
 	c.tasks++
 	id := "good-" + strconv.Itoa(c.tasks)
-	c.good.wake()
-	o := c.good.offer(hosts[0])
-	c.good.accept([]*v1.Offer{o}, command(o, id, "exit 0", offered))
-	if s := c.good.outcome(id); s.GetState() != v1.TaskState_TASK_FINISHED {
-		t.Errorf("a task that does nothing wrong: %v", s)
+	c.good.revive()
+	o := c.good.awaitFullOffer(hosts[0])
+	c.good.accept([]*v1.Offer{o}, commandTask(o, id, "exit 0", agentResources))
+	if s := c.good.awaitTerminal(id); s.GetState() != v1.TaskState_TASK_FINISHED {
+		t.Errorf("a valid task ended with %v, want TASK_FINISHED", s)
 	}
-	c.good.rest()
+	c.good.suppress()
 }
 
 func itoa(i int) string { return strconv.Itoa(i) }

@@ -22,8 +22,10 @@ import (
 	"mezzo/test/native"
 )
 
-// TestAgentSurface: random calls, made of the descriptors, valid and broken, disturb no
-// agent, and nothing is kept of them. Masters have the same in package master.
+// TestAgentSurface fuzzes the agent's operator and executor APIs with valid and corrupt calls,
+// generated from the protobuf descriptors. The agent must return no 5xx status except 501, and must
+// still run tasks afterwards. To detect leaks, the test sends two rounds of calls; memory may grow
+// by at most 64 MiB in the second. Package master has the equivalent test for masters.
 func TestAgentSurface(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -34,26 +36,26 @@ func TestAgentSurface(t *testing.T) {
 		Words: []string{"there", "f", "cpus", "/slave/log", "stdout", "..", "true", "busybox"},
 	}
 	const calls = 1500
-	answers := map[int]int{}
-	var held [2]int
-	for round := range held {
+	statusCounts := map[int]int{}
+	var rssKiB [2]int
+	for round := range rssKiB {
 		for range calls {
-			code, body := agentCall(t, c.Agents[0], g)
-			if answers[code]++; code >= 500 && code != http.StatusNotImplemented {
+			code, body := sendRandomCall(t, c.Agents[0], g)
+			if statusCounts[code]++; code >= 500 && code != http.StatusNotImplemented {
 				t.Errorf("%d for %.1000q", code, body)
 			}
 		}
-		held[round] = residentKiB(t, c.PID())
+		rssKiB[round] = residentKiB(t, c.PID())
 	}
-	t.Logf("%d and %d KiB resident; answers by status: %v", held[0], held[1], answers)
-	if held[1] > held[0]+64<<10 {
-		t.Errorf("%d KiB after %d calls, %d KiB after %d", held[0], calls, held[1], 2*calls)
+	t.Logf("%d and %d KiB resident; answers by status: %v", rssKiB[0], rssKiB[1], statusCounts)
+	if rssKiB[1] > rssKiB[0]+64<<10 {
+		t.Errorf("%d KiB after %d calls, %d KiB after %d", rssKiB[0], calls, rssKiB[1], 2*calls)
 	}
-	if answers[200] < calls/50 || answers[400] < calls/50 {
-		t.Error("too few of the calls made sense, or too many")
+	if statusCounts[200] < calls/50 || statusCounts[400] < calls/50 {
+		t.Error("the generator produced too few valid calls or too few invalid ones")
 	}
 	if out := c.Run(t, "--image="+c.Image, "--", "echo", "still here"); out != "still here\n" {
-		t.Errorf("after it: %q", out)
+		t.Errorf("a task after the random calls printed %q", out)
 	}
 	cmd := c.Command(t.Context(), "kill", "there")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -61,8 +63,9 @@ func TestAgentSurface(t *testing.T) {
 	}
 }
 
-// agentCall makes one call; what opens a stream is left at once.
-func agentCall(t *testing.T, addr string, g *randproto.Generator) (int, []byte) {
+// sendRandomCall sends one random call and returns the HTTP status and the request body. One call in
+// eight has a corrupted byte. A streaming response is closed without being read.
+func sendRandomCall(t *testing.T, addr string, g *randproto.Generator) (int, []byte) {
 	t.Helper()
 	var call proto.Message = &agent.Call{}
 	path := "/api/v1"
@@ -71,7 +74,7 @@ func agentCall(t *testing.T, addr string, g *randproto.Generator) (int, []byte) 
 	}
 	g.FillCall(call.ProtoReflect())
 	if a, ok := call.(*agent.Call); ok && a.GetType() == agent.Call_LAUNCH_CONTAINER {
-		a.Type = agent.Call_GET_CONTAINERS.Enum() // it may well succeed, and would outlive the cluster
+		a.Type = agent.Call_GET_CONTAINERS.Enum() // a launch could succeed, and its container would outlive the cluster
 	}
 	c := codec.JSON
 	if g.IntN(2) == 0 {
@@ -84,7 +87,7 @@ func agentCall(t *testing.T, addr string, g *randproto.Generator) (int, []byte) 
 	if g.IntN(8) == 0 {
 		body[g.IntN(len(body))] = byte(g.Uint32())
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+path, bytes.NewReader(body))
 	if err != nil {
@@ -102,7 +105,7 @@ func agentCall(t *testing.T, addr string, g *randproto.Generator) (int, []byte) 
 	return resp.StatusCode, body
 }
 
-// residentKiB is the memory of a process.
+// residentKiB returns the resident memory (VmRSS) of a process.
 func residentKiB(t *testing.T, pid int) int {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))

@@ -17,57 +17,60 @@ import (
 	"mezzo/images/imagetest"
 )
 
-// testTasks runs what cannot run, or runs wild: it ends as it should, with a
-// reason in words.
+// testTasks launches tasks that cannot start or that misbehave. It checks that each reaches the
+// expected terminal state with a useful message, and that the cluster still works afterwards. It is
+// part of TestCluster.
 func testTasks(t *testing.T, c *cluster) {
-	wild := subscribe(t, c.Master, nil)
-	defer wild.teardown(t)
-	for _, list := range [][]wildTask{commands(c), imagesOf(t, c), users(c), environments(c), volumes(t, c)} {
+	f := subscribe(t, c.Master, nil)
+	defer f.teardown(t)
+	for _, list := range [][]taskCase{commandCases(c), imageCases(t, c), userCases(c), environmentCases(c), volumeCases(t, c)} {
 		for _, tc := range list {
-			whole := false
+			completed := false
 			ok := t.Run(tc.name, func(t *testing.T) {
-				wild.t = t
-				wild.wake()
-				o := wild.offer(hosts[0])
-				task := command(o, "wild", "exit 0", "cpus:1;mem:32")
+				f.t = t
+				f.revive()
+				o := f.awaitFullOffer(hosts[0])
+				task := commandTask(o, "wild", "exit 0", "cpus:1;mem:32")
 				if tc.image != "" {
 					task.Container = container(tc.image)
 				}
-				tc.change(task)
-				wild.accept([]*v1.Offer{o}, task)
-				s := wild.outcome("wild")
-				if s.GetState() != tc.state || !contains(s.GetMessage(), tc.says) || len(s.GetMessage()) > 3000 ||
+				tc.mutate(task)
+				f.accept([]*v1.Offer{o}, task)
+				s := f.awaitTerminal("wild")
+				if s.GetState() != tc.state || !containsAll(s.GetMessage(), tc.wantMessage) || len(s.GetMessage()) > 3000 ||
 					tc.state == v1.TaskState_TASK_FAILED && s.GetMessage() == "" {
-					t.Errorf("status %.3000v, want %v and %q", s, tc.state, tc.says)
+					t.Errorf("status %.3000v, want %v and %q", s, tc.state, tc.wantMessage)
 				}
-				wild.rest()
-				c.works(t)
-				readable(t, c.Master)
-				whole = true
+				f.suppress()
+				c.checkHealthy(t)
+				checkValidJSON(t, c.Master)
+				completed = true
 			})
-			if !ok && !whole {
-				return // what comes next would suffer for it
+			if !ok && !completed {
+				return // the subtest aborted before cleaning up, so later cases would fail too
 			}
 		}
 	}
 }
 
-// wildTask is a task and how it has to end.
-type wildTask struct {
-	name   string
-	image  string // empty: the host's file system
-	change func(*v1.TaskInfo)
-	state  v1.TaskState
-	says   string
+// taskCase describes a task and its expected terminal status. mutate modifies a valid task that runs
+// "exit 0". wantMessage is a substring of the status message.
+type taskCase struct {
+	name        string
+	image       string // empty: the host's file system
+	mutate      func(*v1.TaskInfo)
+	state       v1.TaskState
+	wantMessage string
 }
 
+// Short names for the terminal states in the tables below.
 const (
 	finished = v1.TaskState_TASK_FINISHED
 	failed   = v1.TaskState_TASK_FAILED
-	refusal  = v1.TaskState_TASK_ERROR
+	rejected = v1.TaskState_TASK_ERROR
 )
 
-// container is one of an image, or of a MESOS container without one.
+// container returns a MESOS container with the given image, or without one if image is empty.
 func container(image string) *v1.ContainerInfo {
 	c := &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), Mesos: &v1.ContainerInfo_MesosInfo{}}
 	if image != "" {
@@ -76,29 +79,32 @@ func container(image string) *v1.ContainerInfo {
 	return c
 }
 
+// shell returns a mutation that makes a task run script in a shell.
 func shell(script string) func(*v1.TaskInfo) {
 	return func(t *v1.TaskInfo) { t.Command.Value = &script }
 }
 
+// argv returns a mutation that makes a task run a program without a shell.
 func argv(words ...string) func(*v1.TaskInfo) {
 	return func(t *v1.TaskInfo) {
 		t.Command.Shell, t.Command.Value, t.Command.Arguments = proto.Bool(false), &words[0], words
 	}
 }
 
-func commands(c *cluster) []wildTask {
-	return []wildTask{
+// commandCases covers commands that cannot start or that misbehave, and extreme timeouts and limits.
+func commandCases(c *cluster) []taskCase {
+	return []taskCase{
 		{"no such command", "", argv("no-such-program"), failed, `"no-such-program"`},
 		{"no such command in an image", c.Image, argv("/no/such/program"), failed, `"/no/such/program"`},
 		{"no such command in a shell", c.Image, shell("no-such-program"), failed, "status 127"},
 		{"not executable", "", argv("/etc/passwd"), failed, `"/etc/passwd"`},
 		{"a directory", c.Image, argv("/etc"), failed, `"/etc"`},
 		{"not a program", "", argv(c.Dir + "/busybox.tar"), failed, "busybox.tar"},
-		{"empty script", "", shell(""), refusal, "command.value"},
-		{"no value", "", func(t *v1.TaskInfo) { t.Command.Value = nil }, refusal, "command.value"},
-		{"no program", "", argv(""), refusal, "command"},
-		{"NUL", "", shell("echo a\x00b"), refusal, "NUL"},
-		{"NUL in an argument", "", argv("echo", "a\x00b"), refusal, "NUL"},
+		{"empty script", "", shell(""), rejected, "command.value"},
+		{"no value", "", func(t *v1.TaskInfo) { t.Command.Value = nil }, rejected, "command.value"},
+		{"no program", "", argv(""), rejected, "command"},
+		{"NUL", "", shell("echo a\x00b"), rejected, "NUL"},
+		{"NUL in an argument", "", argv("echo", "a\x00b"), rejected, "NUL"},
 		{"not UTF-8", "", shell("printf '\xff' | wc -c"), finished, ""},
 		{"64 kB of arguments", "", argv("true", strings.Repeat("x", 64<<10)), finished, ""},
 		{"500 kB argument", "", argv("true", strings.Repeat("x", 500_000)), failed, "longer than the kernel takes"},
@@ -118,42 +124,46 @@ func commands(c *cluster) []wildTask {
 			t.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(3e8)}}
 			t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(3e8)}
 		}, failed, "completion"},
-		{"endless grace", "", func(t *v1.TaskInfo) {
+		{"largest grace period", "", func(t *v1.TaskInfo) {
 			t.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(math.MaxInt64)}}
 		}, finished, ""},
-		{"endless time", "", func(t *v1.TaskInfo) {
+		{"largest max completion time", "", func(t *v1.TaskInfo) {
 			t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(math.MaxInt64)}
 		}, finished, ""},
-		{"limits without end", "", func(t *v1.TaskInfo) {
-			limit("cpus", math.Inf(1))(t)
+		{"infinite CPU limit", "", func(t *v1.TaskInfo) {
+			withLimit("cpus", math.Inf(1))(t)
 		}, finished, ""},
-		{"a check whose times have no end", "", func(t *v1.TaskInfo) {
-			t.Check = &v1.CheckInfo{Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{Port: proto.Uint32(1)}, DelaySeconds: proto.Float64(math.Inf(1))}
-		}, refusal, "check"},
-		{"labels that are no text", "", func(t *v1.TaskInfo) {
+		{"check with an infinite delay", "", func(t *v1.TaskInfo) {
+			t.Check = &v1.CheckInfo{
+				Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{Port: proto.Uint32(1)}, DelaySeconds: proto.Float64(math.Inf(1)),
+			}
+		}, rejected, "check"},
+		{"labels with invalid UTF-8", "", func(t *v1.TaskInfo) {
 			t.Labels = &v1.Labels{Labels: []*v1.Label{{Key: proto.String("\xff\x00</script>"), Value: proto.String("\xfe")}}}
 		}, finished, ""},
-		{"no time at all", "", func(t *v1.TaskInfo) {
+		{"max completion time of 1ns", "", func(t *v1.TaskInfo) {
 			t.Command.Value = proto.String("sleep 1000")
 			t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(1)}
 		}, failed, ""},
 	}
 }
 
-// imagesOf are images that aren't there, or are none.
-func imagesOf(t *testing.T, c *cluster) []wildTask {
-	nothing := func(*v1.TaskInfo) {}
-	at := func(name string, make func(path string) error) string {
+// imageCases covers missing, corrupt and malicious images.
+func imageCases(t *testing.T, c *cluster) []taskCase {
+	unchanged := func(*v1.TaskInfo) {}
+	// imageURL calls create for a path in the cluster's directory and returns its file URL.
+	imageURL := func(name string, create func(path string) error) string {
 		path := filepath.Join(c.Dir, name)
-		if err := make(path); err != nil {
+		if err := create(path); err != nil {
 			t.Fatal(err)
 		}
 		return "file://" + path
 	}
 	file := func(name string, data []byte) string {
-		return at(name, func(p string) error { return os.WriteFile(p, data, 0o600) })
+		return imageURL(name, func(p string) error { return os.WriteFile(p, data, 0o600) })
 	}
-	// Of content that nobody has: what is known by its digest needs not be read.
+	// The padding gives this image content that the agent does not have yet. Content with a known
+	// digest need not be read again, so damage to it would go unnoticed.
 	whole := filepath.Join(c.Dir, "whole.tar")
 	if err := imagetest.WriteBusybox(whole, imagetest.Options{Padding: 4 << 20}); err != nil {
 		t.Fatal(err)
@@ -163,38 +173,41 @@ func imagesOf(t *testing.T, c *cluster) []wildTask {
 		t.Fatal(err)
 	}
 	damaged := slices.Clone(image)
-	damaged[len(damaged)/2] ^= 0xff // most of it is padding
-	return []wildTask{
-		{"no such archive", "file:///nowhere/image.tar", nothing, failed, "/nowhere/image.tar"},
-		{"no path", "file://", nothing, failed, "file://"},
-		{"path on another host", "file://host/image.tar", nothing, failed, "file://host/image.tar"},
-		{"relative path", "file:image.tar", nothing, failed, "file:image.tar"},
-		{"path that leads up", "file:///tmp/../etc/passwd", nothing, failed, "clean absolute path"},
-		{"path with a NUL", "file:///tmp/a%00b", nothing, failed, "clean absolute path"},
-		{"path with a newline", "file:///tmp/a\nb", nothing, failed, ""},
-		{"a directory", "file:///etc", nothing, failed, "not a regular file"},
-		{"a device", "file:///dev/zero", nothing, failed, "not a regular file"},
-		{"a link to a device", at("zero.tar", func(p string) error { return os.Symlink("/dev/zero", p) }), nothing, failed, "not a regular file"},
-		{"a fifo", at("fifo.tar", func(p string) error { return syscall.Mkfifo(p, 0o600) }), nothing, failed, "not a regular file"},
-		{"a file of the kernel", "file:///proc/kmsg", nothing, failed, "/proc/kmsg"},
-		{"no archive", file("text.tar", []byte("hello")), nothing, failed, "text.tar"},
-		{"empty archive", file("empty.tar", nil), nothing, failed, "empty.tar"},
-		{"zeros", file("zeros.tar", make([]byte, 1<<20)), nothing, failed, "zeros.tar"},
-		{"cut off archive", file("cut.tar", image[:len(image)/2]), nothing, failed, "cut.tar"},
-		{"damaged archive", file("damaged.tar", damaged), nothing, failed, "damaged.tar"},
-		{"archive of something else", at("other.tar", otherArchive), nothing, failed, "other.tar"},
-		{"no such member", c.Image + "#nobody", nothing, failed, "nobody"},
-		{"bad reference", "Not A Reference!", nothing, failed, "Not A Reference!"},
-		{"long reference", strings.Repeat("a", 10_000), nothing, failed, "reference"},
-		{"nobody's registry", "127.0.0.1:1/app:1", nothing, failed, "127.0.0.1:1"},
-		{"digest that is none", "busybox@sha256:123", nothing, failed, "sha256:123"},
-		{"an option", "--help", nothing, failed, "--help"},
+	damaged[len(damaged)/2] ^= 0xff // most of the archive is padding
+	return []taskCase{
+		{"no such archive", "file:///nowhere/image.tar", unchanged, failed, "/nowhere/image.tar"},
+		{"no path", "file://", unchanged, failed, "file://"},
+		{"path on another host", "file://host/image.tar", unchanged, failed, "file://host/image.tar"},
+		{"relative path", "file:image.tar", unchanged, failed, "file:image.tar"},
+		{"path with traversal", "file:///tmp/../etc/passwd", unchanged, failed, "clean absolute path"},
+		{"path with a NUL", "file:///tmp/a%00b", unchanged, failed, "clean absolute path"},
+		{"path with a newline", "file:///tmp/a\nb", unchanged, failed, ""},
+		{"a directory", "file:///etc", unchanged, failed, "not a regular file"},
+		{"a device", "file:///dev/zero", unchanged, failed, "not a regular file"},
+		{
+			"a link to a device", imageURL("zero.tar", func(p string) error { return os.Symlink("/dev/zero", p) }),
+			unchanged, failed, "not a regular file",
+		},
+		{"a fifo", imageURL("fifo.tar", func(p string) error { return syscall.Mkfifo(p, 0o600) }), unchanged, failed, "not a regular file"},
+		{"a file of the kernel", "file:///proc/kmsg", unchanged, failed, "/proc/kmsg"},
+		{"not an archive", file("text.tar", []byte("hello")), unchanged, failed, "text.tar"},
+		{"empty archive", file("empty.tar", nil), unchanged, failed, "empty.tar"},
+		{"zeros", file("zeros.tar", make([]byte, 1<<20)), unchanged, failed, "zeros.tar"},
+		{"cut off archive", file("cut.tar", image[:len(image)/2]), unchanged, failed, "cut.tar"},
+		{"damaged archive", file("damaged.tar", damaged), unchanged, failed, "damaged.tar"},
+		{"malicious archive", imageURL("other.tar", writeMaliciousArchive), unchanged, failed, "other.tar"},
+		{"no such member", c.Image + "#nobody", unchanged, failed, "nobody"},
+		{"bad reference", "Not A Reference!", unchanged, failed, "Not A Reference!"},
+		{"long reference", strings.Repeat("a", 10_000), unchanged, failed, "reference"},
+		{"unreachable registry", "127.0.0.1:1/app:1", unchanged, failed, "127.0.0.1:1"},
+		{"malformed digest", "busybox@sha256:123", unchanged, failed, "sha256:123"},
+		{"an option", "--help", unchanged, failed, "--help"},
 	}
 }
 
-// otherArchive is a tar whose files have the names of an image's, and names that
-// lead elsewhere.
-func otherArchive(path string) error {
+// writeMaliciousArchive writes a tar file that looks like an OCI image, but has path traversals in a
+// digest and in a file name.
+func writeMaliciousArchive(path string) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
@@ -218,43 +231,45 @@ func otherArchive(path string) error {
 	return f.Close()
 }
 
-func users(c *cluster) []wildTask {
+// userCases covers unknown and malformed values of command.user.
+func userCases(c *cluster) []taskCase {
 	as := func(user string) func(*v1.TaskInfo) {
 		return func(t *v1.TaskInfo) { t.Command.User = &user; t.Command.Value = proto.String("id") }
 	}
-	return []wildTask{
+	return []taskCase{
 		{"user who is not there", "", as("no-such-user"), failed, "no-such-user"},
 		{"user who is not in the image", c.Image, as("no-such-user"), failed, "no-such-user"},
 		{"group that is not there", c.Image, as("0:no-such-group"), failed, "no-such-group"},
-		{"uid of nobody", c.Image, as("54321"), finished, ""},
+		{"uid without an account", c.Image, as("54321"), finished, ""},
 		{"large uid", c.Image, as("4294967294"), failed, "4294967294"},
-		{"uid that the kernel takes for none", c.Image, as("4294967295"), failed, "4294967295"},
+		{"uid that the kernel reserves", c.Image, as("4294967295"), failed, "4294967295"},
 		{"absurd uid", c.Image, as("99999999999999999999"), failed, "99999999999999999999"},
 		{"negative uid", c.Image, as("-1"), failed, "-1"},
 		{"empty parts", c.Image, as(":"), failed, "user:group"},
 		{"three parts", c.Image, as("0:0:0"), failed, "user:group"},
-		{"NUL", "", as("ro\x00ot"), refusal, "NUL"},
+		{"NUL", "", as("ro\x00ot"), rejected, "NUL"},
 		{"newline", "", as("root\nroot"), failed, "root"},
 		{"path", c.Image, as("../root"), failed, "../root"},
 	}
 }
 
-func environments(c *cluster) []wildTask {
-	prints := func(name, value, script string) func(*v1.TaskInfo) {
+// environmentCases covers unusual environment variables and invalid URIs.
+func environmentCases(c *cluster) []taskCase {
+	envAndScript := func(name, value, script string) func(*v1.TaskInfo) {
 		return func(t *v1.TaskInfo) {
-			env(name, value)(t)
+			withEnv(name, value)(t)
 			t.Command.Value = &script
 		}
 	}
-	return []wildTask{
-		{"empty name", "", env("", "x"), refusal, "variable"},
-		{"value with =", c.Image, prints("A", "=b=c", `[ "$A" = "=b=c" ]`), finished, ""},
-		{"value with newlines", c.Image, prints("A", "a\nB=c", `[ -z "$B" ]`), finished, ""},
-		{"name with a space", c.Image, env("A B", "c"), finished, ""},
-		{"value that is not UTF-8", c.Image, prints("A", "\xff", `exit 0`), finished, ""},
-		{"variable of the loader", "", env("LD_PRELOAD", "/nowhere.so"), finished, ""},
-		{"500 kB value", "", env("A", strings.Repeat("x", 500_000)), failed, `"A"`},
-		{"overrides ours", c.Image, prints("MESOS_TASK_ID", "mine", `[ "$MESOS_TASK_ID" = mine ]`), finished, ""},
+	return []taskCase{
+		{"empty name", "", withEnv("", "x"), rejected, "variable"},
+		{"value with =", c.Image, envAndScript("A", "=b=c", `[ "$A" = "=b=c" ]`), finished, ""},
+		{"value with newlines", c.Image, envAndScript("A", "a\nB=c", `[ -z "$B" ]`), finished, ""},
+		{"name with a space", c.Image, withEnv("A B", "c"), finished, ""},
+		{"value that is not UTF-8", c.Image, envAndScript("A", "\xff", `exit 0`), finished, ""},
+		{"variable of the loader", "", withEnv("LD_PRELOAD", "/nowhere.so"), finished, ""},
+		{"500 kB value", "", withEnv("A", strings.Repeat("x", 500_000)), failed, `"A"`},
+		{"overrides a variable of the agent", c.Image, envAndScript("MESOS_TASK_ID", "mine", `[ "$MESOS_TASK_ID" = mine ]`), finished, ""},
 		{"a secret", "", func(t *v1.TaskInfo) {
 			t.Command.Value = proto.String(`[ "$S" = x ]`)
 			t.Command.Environment = &v1.Environment{Variables: []*v1.Environment_Variable{{
@@ -262,16 +277,18 @@ func environments(c *cluster) []wildTask {
 				Secret: &v1.Secret{Type: v1.Secret_VALUE.Enum(), Value: &v1.Secret_Value{Data: []byte("x")}},
 			}}}
 		}, finished, ""},
-		{"something to fetch", "", func(t *v1.TaskInfo) {
+		{"URI with an unsupported scheme", "", func(t *v1.TaskInfo) {
 			t.Command.Uris = []*v1.CommandInfo_URI{{Value: proto.String("gopher://h/x")}}
-		}, refusal, "gopher"},
-		{"something to fetch to elsewhere", "", func(t *v1.TaskInfo) {
+		}, rejected, "gopher"},
+		{"output file outside the sandbox", "", func(t *v1.TaskInfo) {
 			t.Command.Uris = []*v1.CommandInfo_URI{{Value: proto.String("file:///etc/hostname"), OutputFile: proto.String("../../x")}}
-		}, refusal, "../../x"},
+		}, rejected, "../../x"},
 	}
 }
 
-func volumes(t *testing.T, c *cluster) []wildTask {
+// volumeCases covers invalid volumes, and attempts to reach containerd's socket and files through a
+// volume. A script that starts with "! ls" succeeds only if the path is inaccessible.
+func volumeCases(t *testing.T, c *cluster) []taskCase {
 	volume := func(host, target string) func(*v1.TaskInfo) {
 		return func(t *v1.TaskInfo) {
 			if t.Container == nil {
@@ -285,35 +302,41 @@ func volumes(t *testing.T, c *cluster) []wildTask {
 		t.Fatal(err)
 	}
 	both := func(a, b func(*v1.TaskInfo)) func(*v1.TaskInfo) { return func(t *v1.TaskInfo) { a(t); b(t) } }
-	list := []wildTask{
-		{"over all", c.Image, volume("/tmp", "/"), refusal, `"/"`},
-		{"with dots", c.Image, volume("/tmp/../etc", "/data"), refusal, ".."},
-		{"target with dots", c.Image, volume("/tmp", "/data/../proc"), refusal, ".."},
+	list := []taskCase{
+		{"over the root", c.Image, volume("/tmp", "/"), rejected, `"/"`},
+		{"with dots", c.Image, volume("/tmp/../etc", "/data"), rejected, ".."},
+		{"target with dots", c.Image, volume("/tmp", "/data/../proc"), rejected, ".."},
 		{"source that is not there", c.Image, volume("/no/such/dir", "/data"), failed, "/no/such/dir"},
-		{"no source", c.Image, volume("", "/data"), refusal, "host_path"},
-		{"no target", c.Image, volume("/tmp", ""), refusal, "container_path"},
-		{"NUL", c.Image, volume("/tmp/\x00", "/data"), refusal, "host_path"},
+		{"no source", c.Image, volume("", "/data"), rejected, "host_path"},
+		{"no target", c.Image, volume("/tmp", ""), rejected, "container_path"},
+		{"NUL", c.Image, volume("/tmp/\x00", "/data"), rejected, "host_path"},
 		{"sandbox-relative source", c.Image, volume("mine", "/data"), finished, ""},
-		{"relative source that leads up", c.Image, volume("../../..", "/data"), refusal, "host_path"},
-		{"relative target that leads up", c.Image, volume("/tmp", "../../etc"), refusal, "container_path"},
-		{"twice the same target", c.Image, both(volume("/tmp", "/data"), volume("/etc", "/data")), refusal, "/data"},
+		{"relative source with traversal", c.Image, volume("../../..", "/data"), rejected, "host_path"},
+		{"relative target with traversal", c.Image, volume("/tmp", "../../etc"), rejected, "container_path"},
+		{"twice the same target", c.Image, both(volume("/tmp", "/data"), volume("/etc", "/data")), rejected, "/data"},
 		{"file over a directory", c.Image, volume("/etc/passwd", "/bin"), failed, "/bin"},
 		{"host's target that is not there", "", volume("/tmp", "/no/such/dir"), failed, "/no/such/dir"},
 		{"containerd's files", c.Image, both(volume("/run", "/data"), shell("! ls /data/mezzo/*/containerd.sock")), finished, ""},
 		{"containerd's own directory", c.Image, volume("/run/containerd", "/data"), failed, "containerd"},
 		{"containerd's own directory by another name", c.Image, volume("/var/run/containerd", "/data"), failed, "containerd"},
-		{"containerd's through a link of its own", c.Image, volume(link, "/data"), failed, "belongs to containerd"},
-		{"containerd's through a link", c.Image, both(volume("/var/run", "/data"), shell("! ls /data/mezzo/*/containerd.sock")), finished, ""},
-		{"containerd's through /proc", c.Image, both(volume("/proc", "/data"), shell("! ls /data/1/root/run/mezzo/*/containerd.sock")), finished, ""},
-		{"sandbox of all", c.Image, both(volume(c.Dir, "/data"), shell("! ls /data/w/containerd/root")), finished, ""},
+		{"symlink to containerd's directory", c.Image, volume(link, "/data"), failed, "belongs to containerd"},
+		{
+			"containerd's socket through /var/run", c.Image,
+			both(volume("/var/run", "/data"), shell("! ls /data/mezzo/*/containerd.sock")), finished, "",
+		},
+		{
+			"containerd's socket through /proc", c.Image,
+			both(volume("/proc", "/data"), shell("! ls /data/1/root/run/mezzo/*/containerd.sock")), finished, "",
+		},
+		{"parent of the work directory", c.Image, both(volume(c.Dir, "/data"), shell("! ls /data/w/containerd/root")), finished, ""},
 	}
 	for _, kernel := range []string{"/proc", "/sys", "/dev", "/proc/self", "/sys/fs/cgroup", "/dev/shm", "//proc//"} {
-		list = append(list, wildTask{"over " + kernel, c.Image, volume("/tmp", kernel), refusal, "container_path"})
+		list = append(list, taskCase{"over " + kernel, c.Image, volume("/tmp", kernel), rejected, "container_path"})
 	}
 	return list
 }
 
-// killed ends a task at once.
+// kill kills a task without a grace period.
 func (f *framework) kill(task string) {
 	f.t.Helper()
 	f.call(&scheduler.Call{Type: scheduler.Call_KILL.Enum(), Kill: &scheduler.Call_Kill{

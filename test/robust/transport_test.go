@@ -20,18 +20,18 @@ const (
 	asProtobuf = "application/x-protobuf"
 )
 
-// exchange is a request and what has to come back.
+// exchange is a test case: an HTTP request and the expected response.
 type exchange struct {
-	name    string
-	method  string // POST unless set
-	path    string // of the scheduler API unless set
-	headers string // "Name: value" lines
-	body    string
-	status  int
-	says    string // part of the answer's body
+	name     string
+	method   string // testTransport defaults it to POST
+	path     string // testTransport defaults it to the scheduler API
+	headers  string // "Name: value" lines
+	body     string
+	status   int
+	wantBody string // a substring of the response body
 }
 
-// do makes the request at addr.
+// do sends the request to addr and checks the response. An error response must have a body.
 func (e exchange) do(t *testing.T, client *http.Client, addr string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), e.method, "http://"+addr+e.path, strings.NewReader(e.body))
@@ -48,35 +48,41 @@ func (e exchange) do(t *testing.T, client *http.Client, addr string) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusOK && resp.Header.Get("Mesos-Stream-Id") != "" {
-		return // a stream: it ends when it is closed
+		return // the body is an endless event stream
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if resp.StatusCode != e.status || !strings.Contains(string(body), e.says) || e.status >= 400 && len(bytes.TrimSpace(body)) == 0 {
-		t.Errorf("%s: %.500q, want %d and %q", resp.Status, body, e.status, e.says)
+	if resp.StatusCode != e.status || !strings.Contains(string(body), e.wantBody) || e.status >= 400 && len(bytes.TrimSpace(body)) == 0 {
+		t.Errorf("%s: %.500q, want %d and %q", resp.Status, body, e.status, e.wantBody)
 	}
 	if e.status == http.StatusMethodNotAllowed && resp.Header.Get("Allow") == "" {
 		t.Error("405 without Allow")
 	}
 }
 
-// testTransport goes through the rules of the API in the order in which they
-// are checked: what breaks several is refused for the first.
+// testTransport checks how the master and an agent respond to invalid HTTP API requests. The cases
+// follow the order in which the server validates a request; a request with several faults is
+// rejected for the first. It is part of TestCluster.
 func testTransport(t *testing.T, c *cluster) {
 	f := subscribe(t, c.Master, nil)
 	defer f.teardown(t)
-	gone := subscribe(t, c.Master, nil)
-	gone.info.FailoverTimeout = proto.Float64(1000)
-	gone = subscribe(t, c.Master, gone.info)
-	gone.close()
+	// The long failover timeout keeps this framework registered after its stream is closed.
+	disconnected := subscribe(t, c.Master, nil)
+	disconnected.info.FailoverTimeout = proto.Float64(1000)
+	disconnected = subscribe(t, c.Master, disconnected.info)
+	disconnected.close()
 	testenv.Until(t, "the master notices that a stream is closed", func() bool {
-		status, _ := gone.try(&scheduler.Call{Type: scheduler.Call_REVIVE.Enum()})
+		status, _ := disconnected.tryCall(&scheduler.Call{Type: scheduler.Call_REVIVE.Enum()})
 		return status == http.StatusForbidden
 	})
-	client := &http.Client{Transport: &http.Transport{}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	for _, list := range [][]exchange{methods(), bodies(), accepts(), streams(f, gone.info.GetId().GetValue()), calls(f), queries()} {
+	client := &http.Client{
+		Transport: &http.Transport{}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	for _, list := range [][]exchange{
+		methodCases(), bodyCases(), acceptHeaderCases(), streamIDCases(f, disconnected.info.GetId().GetValue()), callCases(f), queryCases(),
+	} {
 		for _, e := range list {
 			if e.method == "" {
 				e.method = http.MethodPost
@@ -87,43 +93,44 @@ func testTransport(t *testing.T, c *cluster) {
 			t.Run(e.name, func(t *testing.T) { e.do(t, client, c.Master) })
 		}
 	}
-	for _, e := range agentExchanges() {
+	for _, e := range agentCases() {
 		t.Run("agent "+e.name, func(t *testing.T) { e.do(t, client, c.Agents[0]) })
 	}
-	f.rest()
-	c.works(t)
+	f.suppress()
+	c.checkHealthy(t)
 }
 
-func methods() []exchange {
+// methodCases covers HTTP methods, paths and the Content-Type header.
+func methodCases() []exchange {
 	return []exchange{
-		{name: "GET", method: "GET", status: 405, says: "POST"},
-		{name: "PUT before the missing type", method: "PUT", body: "{", status: 405, says: "POST"},
-		{name: "CONNECT-like", method: "BREW", status: 405, says: "POST"},
-		{name: "POST to what is read", path: "/state", status: 200, says: "frameworks"},
-		{name: "DELETE", method: "DELETE", path: "/master/slaves", status: 200, says: "slaves"},
-		{name: "GET of the operator API", method: "GET", path: "/api/v1", status: 405, says: "POST"},
-		{name: "nothing there", method: "GET", path: "/etc/passwd", status: 404, says: "/etc/passwd"},
-		{name: "nothing at the root", method: "GET", path: "/", status: 404, says: "/"},
+		{name: "GET", method: "GET", status: 405, wantBody: "POST"},
+		{name: "method is checked before Content-Type", method: "PUT", body: "{", status: 405, wantBody: "POST"},
+		{name: "unknown method", method: "BREW", status: 405, wantBody: "POST"},
+		{name: "POST to a read-only endpoint", path: "/state", status: 200, wantBody: "frameworks"},
+		{name: "DELETE", method: "DELETE", path: "/master/slaves", status: 200, wantBody: "slaves"},
+		{name: "GET of the operator API", method: "GET", path: "/api/v1", status: 405, wantBody: "POST"},
+		{name: "unknown path", method: "GET", path: "/etc/passwd", status: 404, wantBody: "/etc/passwd"},
+		{name: "nothing at the root", method: "GET", path: "/", status: 404, wantBody: "/"},
 		{name: "below redirect", method: "GET", path: "/redirect/evil.example", status: 404},
-		{name: "a path to elsewhere", method: "GET", path: "/master/../../etc/passwd", status: 404},
-		{name: "an encoded path to elsewhere", method: "GET", path: "/%2e%2e/%2e%2e/etc/passwd", status: 404},
+		{name: "path escape", method: "GET", path: "/master/../../etc/passwd", status: 404},
+		{name: "encoded path escape", method: "GET", path: "/%2e%2e/%2e%2e/etc/passwd", status: 404},
 		{name: "a path with a NUL", method: "GET", path: "/state%00.json", status: 404},
 		{name: "a long path", method: "GET", path: "/" + strings.Repeat("a/", 100_000), status: 404},
-		{name: "no type", body: "{", status: 400, says: "Content-Type"},
-		{name: "an empty type", headers: "Content-Type: ", body: "{", status: 400, says: "Content-Type"},
-		{name: "wrong type", headers: "Content-Type: text/plain", body: "{", status: 415, says: asJSON},
-		{name: "type of a stream", headers: "Content-Type: application/recordio", body: "{", status: 415, says: asJSON},
-		{name: "gRPC in HTTP/1", headers: "Content-Type: application/grpc", body: "{", status: 415, says: asJSON},
-		{name: "garbage type", headers: "Content-Type: ;;;=\xff", body: "{", status: 415, says: asJSON},
+		{name: "no type", body: "{", status: 400, wantBody: "Content-Type"},
+		{name: "an empty type", headers: "Content-Type: ", body: "{", status: 400, wantBody: "Content-Type"},
+		{name: "wrong type", headers: "Content-Type: text/plain", body: "{", status: 415, wantBody: asJSON},
+		{name: "type of a stream", headers: "Content-Type: application/recordio", body: "{", status: 415, wantBody: asJSON},
+		{name: "gRPC in HTTP/1", headers: "Content-Type: application/grpc", body: "{", status: 415, wantBody: asJSON},
+		{name: "garbage type", headers: "Content-Type: ;;;=\xff", body: "{", status: 415, wantBody: asJSON},
 	}
 }
 
-// nested is JSON of some depth.
+// nested returns middle wrapped in depth pairs of open and end.
 func nested(open, middle, end string, depth int) string {
 	return strings.Repeat(open, depth) + middle + strings.Repeat(end, depth)
 }
 
-// deepLabels is protobuf of groups in groups, in a field that nobody knows.
+// deepGroups returns a protobuf message with groups nested to the given depth in an unknown field.
 func deepGroups(depth int) string {
 	var b []byte
 	for range depth {
@@ -135,49 +142,51 @@ func deepGroups(depth int) string {
 	return string(b)
 }
 
-// bodies are what no call can be read from. JSON says where it is wrong.
-func bodies() []exchange {
-	bad := func(kind, name, body, says string) exchange {
-		return exchange{name: kind + " " + name, headers: "Content-Type: " + kind, body: body, status: 400, says: says}
+// bodyCases covers bodies that cannot be decoded into a call. Errors for JSON name the faulty field.
+func bodyCases() []exchange {
+	bad := func(kind, name, body, wantBody string) exchange {
+		return exchange{name: kind + " " + name, headers: "Content-Type: " + kind, body: body, status: 400, wantBody: wantBody}
 	}
 	list := []exchange{
-		bad(asJSON, "nothing", "", "object"),
+		bad(asJSON, "empty", "", "object"),
 		bad(asJSON, "cut off", `{"type":"SUBSCRIBE`, ""),
 		bad(asJSON, "not an object", `[1,2]`, "object"),
-		bad(asJSON, "a call too many", `{"type":"REVIVE"}{"type":"REVIVE"}`, "after the message"),
+		bad(asJSON, "two calls", `{"type":"REVIVE"}{"type":"REVIVE"}`, "after the message"),
 		bad(asJSON, "not UTF-8", "{\"type\":\"\xff\"}", "UTF-8"),
 		bad(asJSON, "half a surrogate", `{"type":"REVIVE","framework_id":{"value":"\ud800"}}`, ""),
 		bad(asJSON, "wrong kind of value", `{"type":"REVIVE","framework_id":"f"}`, "framework_id"),
-		bad(asJSON, "number that is none", `{"type":"DECLINE","decline":{"filters":{"refuse_seconds":1e}}}`, "refuse_seconds"),
+		bad(asJSON, "malformed number", `{"type":"DECLINE","decline":{"filters":{"refuse_seconds":1e}}}`, "refuse_seconds"),
 		bad(asJSON, "number out of range", `{"type":"DECLINE","decline":{"filters":{"refuse_seconds":1e999}}}`, "refuse_seconds"),
-		bad(asJSON, "bytes that are no base64", `{"type":"ACKNOWLEDGE","acknowledge":{"uuid":"%%"}}`, "uuid"),
+		bad(asJSON, "invalid base64", `{"type":"ACKNOWLEDGE","acknowledge":{"uuid":"%%"}}`, "uuid"),
 		bad(asJSON, "deep arrays", `{"x":`+nested("[", "", "]", 100_000)+"}", ""),
 		bad(asJSON, "deep objects", nested(`{"x":`, "1", "}", 100_000), ""),
 		bad(asJSON, "deep, never closed", nested(`{"x":[`, "", "", 100_000), ""),
 		bad(asProtobuf, "cut off", "\x10", "protobuf"),
-		bad(asProtobuf, "shorter than it says", "\x1a\x7f\x0a", "protobuf"),
+		bad(asProtobuf, "shorter than its length prefix", "\x1a\x7f\x0a", "protobuf"),
 		bad(asProtobuf, "wrong wire type", "\x12\x05", "protobuf"),
-		bad(asProtobuf, "wire type of nothing", "\x17", "protobuf"),
+		bad(asProtobuf, "undefined wire type", "\x17", "protobuf"),
 		bad(asProtobuf, "field zero", "\x00\x00", "protobuf"),
 		bad(asProtobuf, "long varint", strings.Repeat("\xff", 11), "protobuf"),
 		bad(asProtobuf, "deep groups", deepGroups(100_000), "protobuf"),
 		bad(asProtobuf, "groups never closed", strings.Repeat("\xbb\x3e", 100_000), "protobuf"),
-		bad(asProtobuf, "group of another", "\xbb\x3e\xc4\x3e", "protobuf"),
+		bad(asProtobuf, "mismatched end of group", "\xbb\x3e\xc4\x3e", "protobuf"),
 		bad(asProtobuf, "JSON", `{"type":"SUBSCRIBE"}`, "protobuf"),
-		bad(asProtobuf, "nothing", "", "type"),
+		bad(asProtobuf, "empty", "", "type"),
 		bad(asProtobuf, "subscription without its fields", "\x10\x01\x1a\x00", "framework_info"),
 	}
 	for _, kind := range []string{asJSON, asProtobuf} {
 		list = append(list, exchange{
-			name: kind + " of 100 MB", headers: "Content-Type: " + kind, body: strings.Repeat(" ", 100<<20), status: 413, says: "bytes",
+			name: kind + " of 100 MB", headers: "Content-Type: " + kind, body: strings.Repeat(" ", 100<<20), status: 413, wantBody: "bytes",
 		})
 	}
 	return list
 }
 
+// subscribeJSON is a minimal valid SUBSCRIBE call.
 const subscribeJSON = `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"root","name":"short"}}}`
 
-func accepts() []exchange {
+// acceptHeaderCases covers content negotiation for SUBSCRIBE.
+func acceptHeaderCases() []exchange {
 	accept := func(name, value string, status int) exchange {
 		return exchange{name: "accept " + name, headers: "Content-Type: " + asJSON + "\nAccept: " + value, body: subscribeJSON, status: status}
 	}
@@ -186,16 +195,20 @@ func accepts() []exchange {
 		accept("protobuf", asProtobuf, 200),
 		accept("a list", "text/html, application/*;q=0.1", 200),
 		accept("another type", "text/html", 406),
-		accept("nothing of ours", "application/json;q=0", 406),
+		accept("JSON with quality 0", "application/json;q=0", 406),
 		accept("garbage", "\"\\;;;,,,=", 406),
-		{name: "invalid before accept", headers: "Content-Type: " + asJSON + "\nAccept: text/html", body: `{"type":"SUBSCRIBE"}`, status: 400, says: "subscribe"},
+		{
+			name: "call is validated before Accept", headers: "Content-Type: " + asJSON + "\nAccept: text/html",
+			body: `{"type":"SUBSCRIBE"}`, status: 400, wantBody: "subscribe",
+		},
 	}
 }
 
-// streams are about who calls. The framework gone is known, but not subscribed.
-func streams(f *framework, gone string) []exchange {
-	revive := func(name, id, stream string, status int, says string) exchange {
-		e := exchange{name: "stream " + name, headers: "Content-Type: " + asJSON, status: status, says: says}
+// streamIDCases covers the framework ID and the Mesos-Stream-Id header, which identify the caller. f
+// is subscribed; disconnectedID is a framework that is registered but has no stream.
+func streamIDCases(f *framework, disconnectedID string) []exchange {
+	revive := func(name, id, stream string, status int, wantBody string) exchange {
+		e := exchange{name: "stream " + name, headers: "Content-Type: " + asJSON, status: status, wantBody: wantBody}
 		e.body = fmt.Sprintf(`{"type":"REVIVE","framework_id":{"value":%q}}`, id)
 		if stream != "" {
 			e.headers += "\nMesos-Stream-Id: " + stream
@@ -204,24 +217,28 @@ func streams(f *framework, gone string) []exchange {
 	}
 	id := f.info.GetId().GetValue()
 	return []exchange{
-		{name: "stream of one that subscribes", headers: "Content-Type: " + asJSON + "\nMesos-Stream-Id: " + f.stream, body: subscribeJSON, status: 400, says: "Mesos-Stream-Id"},
+		{
+			name: "stream ID on SUBSCRIBE", headers: "Content-Type: " + asJSON + "\nMesos-Stream-Id: " + f.streamID,
+			body: subscribeJSON, status: 400, wantBody: "Mesos-Stream-Id",
+		},
 		revive("missing", id, "", 400, "Mesos-Stream-Id"),
 		revive("wrong", id, "00000000-0000-0000-0000-000000000000", 400, "Mesos-Stream-Id"),
 		revive("too long", id, strings.Repeat("a", 100_000), 400, "Mesos-Stream-Id"),
-		revive("of nobody", "nobody", f.stream, 400, `"nobody"`),
-		revive("of nobody, with a name like a path", "../../x", f.stream, 400, "../../x"),
-		revive("of somebody who is not subscribed", gone, f.stream, 403, "not subscribed"),
-		revive("right", id, f.stream, 202, ""),
+		revive("with an unknown framework", "nobody", f.streamID, 400, `"nobody"`),
+		revive("with a path as framework ID", "../../x", f.streamID, 400, "../../x"),
+		revive("with a disconnected framework", disconnectedID, f.streamID, 403, "not subscribed"),
+		revive("right", id, f.streamID, 202, ""),
 	}
 }
 
-// calls lack what their type needs.
-func calls(f *framework) []exchange {
+// callCases covers scheduler calls with missing fields or absurd values. ID in a body is a
+// placeholder for f's framework_id field.
+func callCases(f *framework) []exchange {
 	id := fmt.Sprintf(`"framework_id":{"value":%q}`, f.info.GetId().GetValue())
-	call := func(body string, status int, says string) exchange {
+	call := func(body string, status int, wantBody string) exchange {
 		return exchange{
-			name: "call " + body[:min(len(body), 60)], body: strings.Replace(body, "ID", id, 1), status: status, says: says,
-			headers: "Content-Type: " + asJSON + "\nMesos-Stream-Id: " + f.stream,
+			name: "call " + body[:min(len(body), 60)], body: strings.Replace(body, "ID", id, 1), status: status, wantBody: wantBody,
+			headers: "Content-Type: " + asJSON + "\nMesos-Stream-Id: " + f.streamID,
 		}
 	}
 	return []exchange{
@@ -244,7 +261,8 @@ func calls(f *framework) []exchange {
 		call(`{"type":"SHUTDOWN",ID}`, 400, "shutdown"),
 		call(`{"type":"REQUEST",ID}`, 400, "request"),
 		call(`{"type":"UPDATE_FRAMEWORK",ID}`, 400, "update_framework"),
-		call(`{"type":"UPDATE_FRAMEWORK",ID,"update_framework":{"framework_info":{"user":"root","name":"x","id":{"value":"other"}}}}`, 400, "differs"),
+		call(`{"type":"UPDATE_FRAMEWORK",ID,"update_framework":{"framework_info":{"user":"root","name":"x","id":{"value":"other"}}}}`,
+			400, "differs"),
 		call(`{"type":"SUBSCRIBE",ID,"subscribe":{"framework_info":{"user":"root","name":"x"}}}`, 400, "differs"),
 		call(`{"type":"KILL",ID,"kill":{"task_id":{"value":"../../x"}}}`, 202, ""),
 		call(`{"type":"REVIVE",ID,"revive":{"roles":["../..","*"]}}`, 202, ""),
@@ -254,13 +272,15 @@ func calls(f *framework) []exchange {
 	}
 }
 
-// queries are requests that only read.
-func queries() []exchange {
-	get := func(path string, status int, says string) exchange {
-		return exchange{name: "GET " + path, method: "GET", path: path, status: status, says: says}
+// queryCases covers the query parameters of read-only endpoints, and invalid operator API calls.
+func queryCases() []exchange {
+	get := func(path string, status int, wantBody string) exchange {
+		return exchange{name: "GET " + path, method: "GET", path: path, status: status, wantBody: wantBody}
 	}
-	operator := func(body string, status int, says string) exchange {
-		return exchange{name: "operator " + body, path: "/api/v1", headers: "Content-Type: " + asJSON, body: body, status: status, says: says}
+	operator := func(body string, status int, wantBody string) exchange {
+		return exchange{
+			name: "operator " + body, path: "/api/v1", headers: "Content-Type: " + asJSON, body: body, status: status, wantBody: wantBody,
+		}
 	}
 	return []exchange{
 		get("/tasks?limit=-1", 200, "tasks"),
@@ -280,7 +300,8 @@ func queries() []exchange {
 		operator(`{"type":"UNKNOWN"}`, 501, "UNKNOWN"),
 		operator(`{"type":"SET_QUOTA"}`, 400, "quota"),
 		operator(`{"type":"GROW_VOLUME"}`, 400, "grow_volume"),
-		operator(`{"type":"GROW_VOLUME","grow_volume":{"volume":{"name":"disk","type":"SCALAR"},"addition":{"name":"disk","type":"SCALAR"}}}`, 400, "agent"),
+		operator(`{"type":"GROW_VOLUME","grow_volume":{"volume":{"name":"disk","type":"SCALAR"},"addition":{"name":"disk","type":"SCALAR"}}}`,
+			400, "agent"),
 		operator(`{"type":"READ_FILE"}`, 400, "read_file"),
 		operator(`{}`, 400, "type"),
 		operator(`{"type":"KILL_TASK"}`, 400, "kill_task"),
@@ -288,16 +309,17 @@ func queries() []exchange {
 	}
 }
 
-func agentExchanges() []exchange {
-	post := func(name, headers, body string, status int, says string) exchange {
-		return exchange{name: name, method: "POST", path: "/api/v1", headers: headers, body: body, status: status, says: says}
+// agentCases covers the same kinds of faults for the agent's API.
+func agentCases() []exchange {
+	post := func(name, headers, body string, status int, wantBody string) exchange {
+		return exchange{name: name, method: "POST", path: "/api/v1", headers: headers, body: body, status: status, wantBody: wantBody}
 	}
 	return []exchange{
-		{name: "GET", method: "GET", path: "/api/v1", status: 405, says: "POST"},
-		{name: "POST to what is read", method: "POST", path: "/state", status: 200, says: "frameworks"},
-		{name: "nothing there", method: "GET", path: "/slave(1)/../../etc/passwd", status: 404},
-		{name: "scheduler API", method: "POST", path: "/api/v1/scheduler", status: 400, says: "Content-Type"},
-		{name: "jsonp", method: "GET", path: "/state?jsonp=alert(1)//", status: 400, says: "jsonp"},
+		{name: "GET", method: "GET", path: "/api/v1", status: 405, wantBody: "POST"},
+		{name: "POST to a read-only endpoint", method: "POST", path: "/state", status: 200, wantBody: "frameworks"},
+		{name: "unknown path", method: "GET", path: "/slave(1)/../../etc/passwd", status: 404},
+		{name: "scheduler API", method: "POST", path: "/api/v1/scheduler", status: 400, wantBody: "Content-Type"},
+		{name: "jsonp", method: "GET", path: "/state?jsonp=alert(1)//", status: 400, wantBody: "jsonp"},
 		post("no type", "", "{", 400, "Content-Type"),
 		post("wrong type", "Content-Type: text/html", "{", 415, "Content-Type"),
 		post("cut off", "Content-Type: "+asJSON, "{", 400, ""),
@@ -308,7 +330,7 @@ func agentExchanges() []exchange {
 		post("deep groups", "Content-Type: "+asProtobuf, deepGroups(100_000), 400, ""),
 		post("100 MB", "Content-Type: "+asProtobuf, strings.Repeat("\x00", 100<<20), 413, "bytes"),
 		post("no path", "Content-Type: "+asJSON, `{"type":"READ_FILE"}`, 400, "read_file"),
-		post("a path to elsewhere", "Content-Type: "+asJSON, `{"type":"READ_FILE","read_file":{"path":"/etc/shadow","offset":0}}`, 404, "/etc/shadow"),
-		post("a listing of elsewhere", "Content-Type: "+asJSON, `{"type":"LIST_FILES","list_files":{"path":"/../../etc"}}`, 404, "etc"),
+		post("path escape", "Content-Type: "+asJSON, `{"type":"READ_FILE","read_file":{"path":"/etc/shadow","offset":0}}`, 404, "/etc/shadow"),
+		post("listing outside a sandbox", "Content-Type: "+asJSON, `{"type":"LIST_FILES","list_files":{"path":"/../../etc"}}`, 404, "etc"),
 	}
 }
