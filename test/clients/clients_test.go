@@ -18,7 +18,7 @@ import (
 // gocode is where Debian's golang-*-dev packages put their sources.
 const gocode = "/usr/share/gocode"
 
-// run executes a client to its end and returns what it printed.
+// run runs cmd and returns its combined output. The command must succeed.
 func run(t *testing.T, cmd *exec.Cmd) string {
 	t.Helper()
 	out, err := cmd.CombinedOutput()
@@ -28,35 +28,38 @@ func run(t *testing.T, cmd *exec.Cmd) string {
 	return string(out)
 }
 
-func deadline(t *testing.T) context.Context {
+// timeoutContext returns a context that bounds one external command.
+func timeoutContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// mesosGo builds a program in testdata on Debian's mesos-go.
-func mesosGo(t *testing.T, name string) string {
+// buildMesosGo builds testdata/name against Debian's mesos-go in GOPATH mode, and returns the path
+// of the binary.
+func buildMesosGo(t *testing.T, name string) string {
 	t.Helper()
 	testenv.NotShort(t, "builds mesos-go")
 	if _, err := os.Stat(filepath.Join(gocode, "src/github.com/mesos/mesos-go")); err != nil {
 		testenv.Skip(t, "Debian package golang-github-mesos-mesos-go-dev is not installed")
 	}
 	bin := filepath.Join(t.TempDir(), name)
-	build := exec.CommandContext(deadline(t), "go", "build", "-o", bin, ".")
+	build := exec.CommandContext(timeoutContext(t), "go", "build", "-o", bin, ".")
 	build.Dir = "testdata/" + name
 	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode, "GOFLAGS=")
 	run(t, build)
 	return bin
 }
 
-// TestMesosGoVolume: reservations and a persistent volume, in the form from before
-// reservations could be refined and in that since then.
+// TestMesosGoVolume checks that a mesos-go scheduler can reserve resources, use a persistent volume
+// and release both. It covers both encodings, and the resource formats with and without
+// RESERVATION_REFINEMENT.
 func TestMesosGoVolume(t *testing.T) {
-	bin := mesosGo(t, "mesosgovolume")
+	bin := buildMesosGo(t, "mesosgovolume")
 	c := native.Start(t)
 	for _, args := range [][]string{{"-codec=protobuf"}, {"-codec=json"}, {"-codec=protobuf", "-refined"}, {"-codec=json", "-refined"}} {
 		t.Run(strings.Join(args, " "), func(t *testing.T) {
-			out := run(t, exec.CommandContext(deadline(t), bin, append(args, "-master="+c.Master)...))
+			out := run(t, exec.CommandContext(timeoutContext(t), bin, append(args, "-master="+c.Master)...))
 			if !strings.Contains(out, "reader TASK_FINISHED") || !strings.HasSuffix(out, "all is given back\n") {
 				t.Errorf("%s", out)
 			}
@@ -64,8 +67,10 @@ func TestMesosGoVolume(t *testing.T) {
 	}
 }
 
+// TestMesosGoScheduler checks that a mesos-go scheduler runs three tasks to completion, in both
+// encodings, with and without MULTI_ROLE, and with an image.
 func TestMesosGoScheduler(t *testing.T) {
-	bin := mesosGo(t, "mesosgo")
+	bin := buildMesosGo(t, "mesosgo")
 	c := native.Start(t)
 	for _, tc := range []struct {
 		name string
@@ -78,7 +83,7 @@ func TestMesosGoScheduler(t *testing.T) {
 		{"image", []string{"-codec=protobuf", "-image=" + c.Image}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			out := run(t, exec.CommandContext(deadline(t), bin, append(tc.args, "-master="+c.Master, "-tasks=3")...))
+			out := run(t, exec.CommandContext(timeoutContext(t), bin, append(tc.args, "-master="+c.Master, "-tasks=3")...))
 			if got := strings.Count(out, "TASK_FINISHED"); got != 3 {
 				t.Errorf("%d tasks finished, want 3:\n%s", got, out)
 			}
@@ -86,20 +91,23 @@ func TestMesosGoScheduler(t *testing.T) {
 	}
 }
 
+// TestNpmScheduler checks that a scheduler written with npm's mesos-framework runs two tasks to
+// completion.
 func TestNpmScheduler(t *testing.T) {
 	testenv.NotShort(t, "runs npm")
 	if _, err := exec.LookPath("npm"); err != nil {
 		testenv.Skip(t, "npm is not installed")
 	}
 	dir := t.TempDir()
-	run(t, exec.CommandContext(deadline(t), "npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", dir, "mesos-framework@0.5.3"))
+	run(t, exec.CommandContext(timeoutContext(t), "npm", "install", "--silent",
+		"--no-audit", "--no-fund", "--prefix", dir, "mesos-framework@0.5.3"))
 
 	c := native.Start(t)
 	host, port, err := net.SplitHostPort(c.Master)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(deadline(t), "node", "testdata/npm/scheduler.js")
+	cmd := exec.CommandContext(timeoutContext(t), "node", "testdata/npm/scheduler.js")
 	cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(dir, "node_modules"), "MASTER_HOST="+host, "MASTER_PORT="+port, "LOG_DIR="+dir)
 	out := run(t, cmd)
 	if got := strings.Count(out, "finished: "); got != 2 {
@@ -107,14 +115,14 @@ func TestNpmScheduler(t *testing.T) {
 	}
 }
 
-// TestTelegraf has telegraf's mesos input read master and agent while a task
-// runs: every metric it knows by name must be there, and the numbers true.
+// TestTelegraf checks that Telegraf's mesos input can scrape a master and an agent. Telegraf must
+// report no missing metric, and the values must reflect the one running task.
 func TestTelegraf(t *testing.T) {
 	testenv.NotShort(t, "builds telegraf")
 	gobin := filepath.Join(native.Cache(t), "telegraf-1.37.2")
 	bin := filepath.Join(gobin, "telegraf")
 	if _, err := os.Stat(bin); err != nil {
-		install := exec.CommandContext(deadline(t), "go", "install", "-tags", "custom,inputs.mesos,outputs.file,serializers.influx",
+		install := exec.CommandContext(timeoutContext(t), "go", "install", "-tags", "custom,inputs.mesos,outputs.file,serializers.influx",
 			"github.com/influxdata/telegraf/cmd/telegraf@v1.37.2")
 		install.Env = append(os.Environ(), "GOBIN="+gobin)
 		run(t, install)
@@ -136,15 +144,15 @@ func TestTelegraf(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := run(t, exec.CommandContext(deadline(t), bin, "--config", conf, "--once"))
+	out := run(t, exec.CommandContext(timeoutContext(t), bin, "--config", conf, "--once"))
 
-	// The input names each key of its own list that an answer lacks.
+	// Look for errors, and for complaints about metrics that the input expects but did not find.
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, "key(s)") || strings.Contains(line, "E!") || strings.Contains(line, "not found") {
 			t.Errorf("telegraf complains: %s", strings.TrimSpace(line))
 		}
 	}
-	master, agent := fields(out, "role=master"), fields(out, "role=slave")
+	master, agent := parseInfluxFields(out, "role=master"), parseInfluxFields(out, "role=slave")
 	for _, want := range []struct {
 		from       map[string]string
 		key, value string
@@ -167,8 +175,9 @@ func TestTelegraf(t *testing.T) {
 	}
 }
 
-// fields reads the InfluxDB line protocol: the fields of all lines with tag.
-func fields(out, tag string) map[string]string {
+// parseInfluxFields parses out as InfluxDB line protocol and returns the fields of all "mesos" lines
+// that have the given tag.
+func parseInfluxFields(out, tag string) map[string]string {
 	all := map[string]string{}
 	s := bufio.NewScanner(strings.NewReader(out))
 	s.Buffer(nil, 1<<20)

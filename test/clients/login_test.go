@@ -1,7 +1,8 @@
 package clients
 
-// Goal: Mesos's client libraries log in to a closed cluster, unmodified. Method: each registers a framework
-// that names no principal. The master then shows the principal that the library logged in with.
+// These tests check that unmodified Mesos client libraries can log in to a cluster that requires
+// authentication. Their frameworks set no principal in FrameworkInfo, so a principal that the
+// master reports must come from the login.
 
 import (
 	"os"
@@ -14,8 +15,8 @@ import (
 	"mezzo/test/native"
 )
 
-// withLogin starts a cluster in which web can log in with the secret w.
-func withLogin(t *testing.T) *native.Cluster {
+// startClusterWithLogin starts a cluster in which the principal "web" has the secret "w".
+func startClusterWithLogin(t *testing.T) *native.Cluster {
 	t.Helper()
 	credentials := filepath.Join(t.TempDir(), "credentials")
 	if err := os.WriteFile(credentials, []byte("web w\n"), 0o600); err != nil {
@@ -39,27 +40,31 @@ func wantLoggedIn(t *testing.T, c *native.Cluster) {
 	}
 }
 
+// TestMesosGoLogin checks that mesos-go logs in with HTTP basic authentication, and reports a wrong
+// secret.
 func TestMesosGoLogin(t *testing.T) {
-	c := withLogin(t)
-	bin := mesosGo(t, "mesosgo")
-	with := func(secret string) *exec.Cmd {
-		return exec.CommandContext(deadline(t), bin, "-master="+c.Master, "-image="+c.Image, "-principal=web", "-secret="+secret)
+	c := startClusterWithLogin(t)
+	bin := buildMesosGo(t, "mesosgo")
+	withSecret := func(secret string) *exec.Cmd {
+		return exec.CommandContext(timeoutContext(t), bin, "-master="+c.Master, "-image="+c.Image, "-principal=web", "-secret="+secret)
 	}
-	if out, err := with("wrong").CombinedOutput(); err == nil || !strings.Contains(string(out), "wrong principal or secret") {
+	if out, err := withSecret("wrong").CombinedOutput(); err == nil || !strings.Contains(string(out), "wrong principal or secret") {
 		t.Errorf("with a wrong secret: %v, %s", err, out)
 	}
-	run(t, with("w"))
+	run(t, withSecret("w"))
 	wantLoggedIn(t, c)
 }
 
+// TestPymesosLogin checks that pymesos logs in with a principal and a secret.
 func TestPymesosLogin(t *testing.T) {
-	c := withLogin(t)
+	c := startClusterWithLogin(t)
 	runPymesos(t, c, "web", "w")
 	wantLoggedIn(t, c)
 }
 
-// TestJavaLogin also needs TLS: the master accepts plain HTTP only if both ends have the same address, and
-// connections to 127.0.0.2 come from 127.0.0.1.
+// TestJavaLogin checks that Mesos's Java driver logs in over TLS, using mezzo's libmesos. The master
+// listens on 127.0.0.2 to force TLS: it accepts plain HTTP only if both ends have the same address,
+// and connections to 127.0.0.2 come from 127.0.0.1.
 func TestJavaLogin(t *testing.T) {
 	classpath := native.Jars(t, "org.apache.mesos:mesos:1.11.0", "com.google.protobuf:protobuf-java:3.5.0")
 	classpath += ":" + native.Compile(t, classpath, "testdata/jvm/Login.java")
@@ -69,7 +74,7 @@ func TestJavaLogin(t *testing.T) {
 		{"true", "wrong", "wrong principal or secret"},
 		{"true", "w", "DRIVER_STOPPED"},
 	} {
-		cmd := exec.CommandContext(deadline(t), "java", "-cp", classpath, "Login", m.Addr, "web", row.secret)
+		cmd := exec.CommandContext(timeoutContext(t), "java", "-cp", classpath, "Login", m.Addr, "web", row.secret)
 		cmd.Env = append(os.Environ(), "MESOS_NATIVE_JAVA_LIBRARY="+native.Libmesos(t),
 			"LIBPROCESS_SSL_ENABLED="+row.tls, "LIBPROCESS_SSL_CA_FILE="+m.Authority)
 		if out := run(t, cmd); !strings.Contains(out, row.want) {

@@ -1,9 +1,9 @@
 package clients
 
-// Goal: what real clients were seen to need of a server, each by itself: by the bytes,
-// for their libraries would hide them. Requirement 14, records in ZooKeeper as pymesos
-// and mesos-dns read them, is package election's; the redirects of masters that do not
-// lead, of 12, are test/failover's.
+// This file tests details of the API that real Mesos clients were found to depend on, with one
+// subtest per numbered requirement. It uses raw HTTP and JSON, because a client library would hide
+// those details. Two requirements are tested elsewhere: 14 (the ZooKeeper records that pymesos and
+// mesos-dns read) in package election, and part of 12 (redirects from followers) in test/failover.
 
 import (
 	"context"
@@ -23,10 +23,10 @@ import (
 	"mezzo/test/native"
 )
 
-// object is JSON, found its way in by get.
+// object is a decoded JSON object.
 type object map[string]any
 
-// get follows a path of keys and indices; nil if there is nothing.
+// get returns the value at a path of object keys and array indices, or nil if there is none.
 func (o object) get(path ...any) any {
 	var at any = map[string]any(o)
 	for _, step := range path {
@@ -45,19 +45,21 @@ func (o object) get(path ...any) any {
 	return at
 }
 
+// text returns the string at path, or "" if there is none.
 func (o object) text(path ...any) string { s, _ := o.get(path...).(string); return s }
 
-// raw is a client that knows JSON and HTTP.
-type raw struct {
+// rawClient holds one streaming API response, and sends handwritten JSON calls to the same URL.
+type rawClient struct {
 	t      *testing.T
 	url    string
-	header http.Header // of what opened the stream
+	header http.Header // the headers of the streaming response
 	events *recordio.Reader
-	id     string // framework's
+	id     string // the framework ID, if the client is a scheduler
 }
 
-// open subscribes by a body.
-func open(t *testing.T, url, body string) *raw {
+// openStream posts body to url and returns a client that reads the streaming response. The stream is
+// closed after two minutes, so that a missing event fails the test.
+func openStream(t *testing.T, url, body string) *rawClient {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
@@ -75,13 +77,13 @@ func open(t *testing.T, url, body string) *raw {
 		text, _ := io.ReadAll(resp.Body)
 		t.Fatalf("%s: %s %s", body, resp.Status, text)
 	}
-	late := time.AfterFunc(2*time.Minute, cancel)
-	t.Cleanup(func() { late.Stop() })
-	return &raw{t: t, url: url, header: resp.Header, events: recordio.NewReader(resp.Body, 1<<20)}
+	timeout := time.AfterFunc(2*time.Minute, cancel)
+	t.Cleanup(func() { timeout.Stop() })
+	return &rawClient{t: t, url: url, header: resp.Header, events: recordio.NewReader(resp.Body, 1<<20)}
 }
 
-// next is the next event of a type.
-func (r *raw) next(kind string) object {
+// next skips to the next event of the given type and returns it. An ERROR event fails the test.
+func (r *rawClient) next(kind string) object {
 	r.t.Helper()
 	for {
 		data, err := r.events.Next()
@@ -101,10 +103,11 @@ func (r *raw) next(kind string) object {
 	}
 }
 
-// call sends a body, with the stream's id under a header's name.
-func (r *raw) call(header, body string) (*http.Response, string) {
+// call posts body and returns the response and its body. Unless header is empty, the stream ID is
+// sent under that header name, with its exact capitalization.
+func (r *rawClient) call(header, body string) (*http.Response, string) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.t.Context()), 30*time.Second) // cleaning up, too
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.t.Context()), 30*time.Second) // must also work in t.Cleanup
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url, strings.NewReader(body))
 	if err != nil {
@@ -126,50 +129,57 @@ func (r *raw) call(header, body string) (*http.Response, string) {
 	return resp, string(text)
 }
 
-// must is call for what has to be accepted.
-func (r *raw) must(body string) {
+// mustCall sends a scheduler call and expects 202 Accepted without a body or Content-Type. FRAMEWORK
+// in body is replaced with the framework ID.
+func (r *rawClient) mustCall(body string) {
 	r.t.Helper()
-	if resp, text := r.call("Mesos-Stream-Id", strings.ReplaceAll(body, "FRAMEWORK", r.id)); resp.StatusCode != http.StatusAccepted || text != "" || resp.Header.Get("Content-Type") != "" {
+	if resp, text := r.call("Mesos-Stream-Id", strings.ReplaceAll(body, "FRAMEWORK", r.id)); resp.StatusCode != http.StatusAccepted ||
+		text != "" || resp.Header.Get("Content-Type") != "" {
 		r.t.Fatalf("%s: %s %q %v", body, resp.Status, text, resp.Header)
 	}
 }
 
-// scheduler subscribes a framework, of which more may be said.
-func scheduler(t *testing.T, c *native.Cluster, more string) (*raw, object) {
+// subscribe subscribes a framework until the test ends, and returns its client and the SUBSCRIBED
+// event. extraFields is added to the JSON of FrameworkInfo; it is empty or starts with a comma.
+func subscribe(t *testing.T, c *native.Cluster, extraFields string) (*rawClient, object) {
 	t.Helper()
-	r := open(t, "http://"+c.Master+"/api/v1/scheduler", `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"root","name":"raw"`+more+`}}}`)
+	r := openStream(t, "http://"+c.Master+"/api/v1/scheduler",
+		`{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"root","name":"raw"`+extraFields+`}}}`)
 	ev := r.next("SUBSCRIBED")
 	r.id = ev.text("subscribed", "framework_id", "value")
 	t.Cleanup(func() {
 		r.t = t
-		if resp, _ := r.call("Mesos-Stream-Id", `{"type":"TEARDOWN","framework_id":{"value":"`+r.id+`"}}`); resp.StatusCode != http.StatusAccepted {
+		if resp, _ := r.call("Mesos-Stream-Id",
+			`{"type":"TEARDOWN","framework_id":{"value":"`+r.id+`"}}`); resp.StatusCode != http.StatusAccepted {
 			t.Errorf("teardown: %s", resp.Status)
 		}
 	})
 	return r, ev
 }
 
-const some = `"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.1}},{"name":"mem","type":"SCALAR","scalar":{"value":32}}]`
+const smallResources = `"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.1}},{"name":"mem","type":"SCALAR","scalar":{"value":32}}]`
 
-// launch accepts an offer with one task.
-func (r *raw) launch(offer object, id, rest string) {
+// launch launches one task on the first offer of an OFFERS event. extraFields is added to the JSON
+// of TaskInfo and must include a command or an executor.
+func (r *rawClient) launch(offer object, id, extraFields string) {
 	r.t.Helper()
-	r.must(fmt.Sprintf(`{"type":"ACCEPT","framework_id":{"value":"FRAMEWORK"},"accept":{"offer_ids":[{"value":%q}],"filters":{"refuse_seconds":0},
+	r.mustCall(fmt.Sprintf(`{"type":"ACCEPT","framework_id":{"value":"FRAMEWORK"},"accept":{"offer_ids":[{"value":%q}],"filters":{"refuse_seconds":0},
 		"operations":[{"type":"LAUNCH","launch":{"task_infos":[{"name":"x","task_id":{"value":%q},"agent_id":{"value":%q},%s,%s}]}}]}}`,
-		offer.text("offers", "offers", 0, "id", "value"), id, offer.text("offers", "offers", 0, "agent_id", "value"), some, rest))
+		offer.text("offers", "offers", 0, "id", "value"), id,
+		offer.text("offers", "offers", 0, "agent_id", "value"), smallResources, extraFields))
 }
 
-// acknowledge answers a status, if it is to be.
-func (r *raw) acknowledge(s object) {
+// acknowledge acknowledges the status s if it has a UUID.
+func (r *rawClient) acknowledge(s object) {
 	r.t.Helper()
 	if uuid := s.text("uuid"); uuid != "" {
-		r.must(fmt.Sprintf(`{"type":"ACKNOWLEDGE","framework_id":{"value":"FRAMEWORK"},"acknowledge":{"agent_id":{"value":%q},"task_id":{"value":%q},"uuid":%q}}`,
+		r.mustCall(fmt.Sprintf(`{"type":"ACKNOWLEDGE","framework_id":{"value":"FRAMEWORK"},"acknowledge":{"agent_id":{"value":%q},"task_id":{"value":%q},"uuid":%q}}`,
 			s.text("agent_id", "value"), s.text("task_id", "value"), uuid))
 	}
 }
 
-// reaches waits for a state of a task, acknowledging.
-func (r *raw) reaches(task, state string) object {
+// awaitState acknowledges status updates until task reaches state, and returns that status.
+func (r *rawClient) awaitState(task, state string) object {
 	r.t.Helper()
 	for {
 		ev := r.next("UPDATE")
@@ -187,42 +197,48 @@ func (r *raw) reaches(task, state string) object {
 	}
 }
 
-// TestRequirements goes through them by their numbers.
+// TestRequirements checks the requirements in order on one cluster. Keep the numbers stable, because
+// docs/faults.md refers to them. Subtest 22 depends on 11 having run.
 func TestRequirements(t *testing.T) {
-	// No round of offers but those that something sets off.
+	// The long interval disables periodic allocation, so every offer must be triggered by an event.
 	c := native.Start(t, "--allocation_interval=1hrs", `--executor_environment_variables={"SITE":"paris","MESOS_CHECKPOINT":"no"}`)
 	for _, tt := range []struct {
 		name string
-		try  func(*testing.T, *native.Cluster)
+		test func(*testing.T, *native.Cluster)
 	}{
-		{"2 content types are exact", contentTypes},
-		{"3 the stream's id", streamID},
-		{"4 nulls and unknown fields", nulls},
-		{"5 allocation_info and reservations in the form subscribed for", forms},
-		{"6 nothing to decline, nothing to launch", nothing},
-		{"7 what SUBSCRIBED tells", subscribedTells},
-		{"8 an id of the framework's own", ownID},
-		{"9 and 10 the executor's environment and updates", executorAPI},
-		{"11 a fetched program, and argv without a shell", fetched},
-		{"12 routes of all ages", routes},
-		{"13 what is left is offered again", leftovers},
-		{"15 all tasks, as the Mesos CLI lists them", allTasks},
-		{"16 reading by any method, and calls below /api/v1", anyMethod},
-		{"17 the first status names the container", containerOfTask},
-		{"18 a terminal of no size, to have it drawn again", redrawn},
-		{"19 a health check without a type", oldHealthCheck},
-		{"20 a heartbeat follows SUBSCRIBED at once", firstHeartbeat},
-		{"21 each update once, however late it is acknowledged", updatesOnce},
-		{"22 the metrics that mesos_exporter asks for", exporterMetrics},
+		{"2 content types are exact", testContentTypes},
+		{"3 the stream's id", testStreamID},
+		{"4 nulls and unknown fields", testLenientJSON},
+		{"5 allocation_info and reservations in the form subscribed for", testResourceFormats},
+		{"6 nothing to decline, nothing to launch", testEmptyLists},
+		{"7 the fields of SUBSCRIBED", testSubscribedEvent},
+		{"8 a framework chooses its own ID", testOwnFrameworkID},
+		{"9 and 10 the executor's environment and updates", testExecutorAPI},
+		{"11 a fetched program, and argv without a shell", testFetchedProgram},
+		{"12 current and legacy routes", testRoutes},
+		{"13 unused resources are offered again", testRemainderReoffered},
+		{"15 all tasks, as the Mesos CLI lists them", testListAllTasks},
+		{"16 reading by any method, and calls below /api/v1", testAnyMethod},
+		{"17 the first status names the container", testContainerIDInStatus},
+		{"18 a zero window size forces a redraw", testZeroWindowSize},
+		{"19 a health check without a type", testUntypedHealthCheck},
+		{"20 a heartbeat follows SUBSCRIBED at once", testFirstHeartbeat},
+		{"21 each update once, however late it is acknowledged", testUpdatesOnce},
+		{"22 the metrics that mesos_exporter asks for", testExporterMetrics},
 	} {
-		t.Run(tt.name, func(t *testing.T) { tt.try(t, c) })
+		t.Run(tt.name, func(t *testing.T) { tt.test(t, c) })
 	}
 }
 
-func contentTypes(t *testing.T, c *native.Cluster) {
-	for accept, want := range map[string]string{"": "application/json", "*/*": "application/json", "application/x-protobuf": "application/x-protobuf"} {
+// testContentTypes checks that responses have a bare Content-Type, without parameters such as
+// charset, and default to JSON.
+func testContentTypes(t *testing.T, c *native.Cluster) {
+	for accept, want := range map[string]string{
+		"": "application/json", "*/*": "application/json", "application/x-protobuf": "application/x-protobuf",
+	} {
 		for _, addr := range []string{c.Master, c.Agents[0]} {
-			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+addr+"/api/v1", strings.NewReader(`{"type":"GET_VERSION"}`))
+			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
+				"http://"+addr+"/api/v1", strings.NewReader(`{"type":"GET_VERSION"}`))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -242,8 +258,10 @@ func contentTypes(t *testing.T, c *native.Cluster) {
 	}
 }
 
-func streamID(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, "")
+// testStreamID checks that the Mesos-Stream-Id header is required and that its name is
+// case-insensitive.
+func testStreamID(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, "")
 	body := `{"type":"REVIVE","framework_id":{"value":"` + r.id + `"}}`
 	for _, name := range []string{"Mesos-Stream-Id", "mesos-stream-id", "MESOS-STREAM-ID"} {
 		if resp, text := r.call(name, body); resp.StatusCode != http.StatusAccepted || text != "" || len(resp.Header["Content-Type"]) != 0 {
@@ -251,14 +269,15 @@ func streamID(t *testing.T, c *native.Cluster) {
 		}
 	}
 	if resp, _ := r.call("", body); resp.StatusCode != http.StatusBadRequest {
-		t.Errorf("without: %s", resp.Status)
+		t.Errorf("without the header: %s, want 400", resp.Status)
 	}
 }
 
-func nulls(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, `,"role":null,"roles":null,"capabilities":null,"failover_timeout":null,"labels":null,"of_tomorrow":{"a":[1]}`)
-	r.must(`{"type":"DECLINE","framework_id":{"value":"FRAMEWORK"},"subscribe":null,"accept":null,"decline":{"offer_ids":null,"filters":null},"x":null}`)
-	// A body in chunks has no length.
+// testLenientJSON checks that the master accepts null values, unknown fields and a chunked body.
+func testLenientJSON(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, `,"role":null,"roles":null,"capabilities":null,"failover_timeout":null,"labels":null,"of_tomorrow":{"a":[1]}`)
+	r.mustCall(`{"type":"DECLINE","framework_id":{"value":"FRAMEWORK"},"subscribe":null,"accept":null,"decline":{"offer_ids":null,"filters":null},"x":null}`)
+	// A pipe has no known length, so net/http sends the body chunked.
 	piped, w := io.Pipe()
 	go func() {
 		_, _ = io.WriteString(w, `{"type":"REVIVE",`)
@@ -277,36 +296,44 @@ func nulls(t *testing.T, c *native.Cluster) {
 	}
 	_ = resp.Body.Close()
 	if resp.StatusCode != http.StatusAccepted {
-		t.Errorf("in chunks: %s", resp.Status)
+		t.Errorf("chunked body: %s, want 202", resp.Status)
 	}
 }
 
-func forms(t *testing.T, c *native.Cluster) {
-	t.Run("of old", func(t *testing.T) {
-		r, _ := scheduler(t, c, "")
+// testResourceFormats checks that the format of offers follows the framework's capabilities.
+func testResourceFormats(t *testing.T, c *native.Cluster) {
+	t.Run("legacy", func(t *testing.T) {
+		r, _ := subscribe(t, c, "")
 		o := r.next("OFFERS")
-		if o.get("offers", "offers", 0, "allocation_info") != nil || o.get("offers", "offers", 0, "resources", 0, "allocation_info") != nil || o.text("offers", "offers", 0, "resources", 0, "role") != "*" {
+		if o.get("offers", "offers", 0, "allocation_info") != nil || o.get("offers", "offers", 0, "resources", 0, "allocation_info") != nil ||
+			o.text("offers", "offers", 0, "resources", 0, "role") != "*" {
 			t.Errorf("without MULTI_ROLE: %v", o)
 		}
 	})
-	t.Run("of today", func(t *testing.T) {
-		r, _ := scheduler(t, c, `,"roles":["*"],"capabilities":[{"type":"MULTI_ROLE"},{"type":"RESERVATION_REFINEMENT"}]`)
+	t.Run("multi-role and refined", func(t *testing.T) {
+		r, _ := subscribe(t, c, `,"roles":["*"],"capabilities":[{"type":"MULTI_ROLE"},{"type":"RESERVATION_REFINEMENT"}]`)
 		o := r.next("OFFERS")
-		if o.text("offers", "offers", 0, "allocation_info", "role") != "*" || o.text("offers", "offers", 0, "resources", 0, "allocation_info", "role") != "*" || o.get("offers", "offers", 0, "resources", 0, "role") != nil {
+		if o.text("offers", "offers", 0, "allocation_info", "role") != "*" ||
+			o.text("offers", "offers", 0, "resources", 0, "allocation_info", "role") != "*" ||
+			o.get("offers", "offers", 0, "resources", 0, "role") != nil {
 			t.Errorf("with MULTI_ROLE and RESERVATION_REFINEMENT: %v", o)
 		}
 	})
 }
 
-func nothing(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, "")
-	r.must(`{"type":"DECLINE","framework_id":{"value":"FRAMEWORK"},"decline":{"offer_ids":[]}}`)
+// testEmptyLists checks that the master accepts a DECLINE without offers and a LAUNCH without tasks.
+func testEmptyLists(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, "")
+	r.mustCall(`{"type":"DECLINE","framework_id":{"value":"FRAMEWORK"},"decline":{"offer_ids":[]}}`)
 	o := r.next("OFFERS")
-	r.must(`{"type":"ACCEPT","framework_id":{"value":"FRAMEWORK"},"accept":{"offer_ids":[{"value":"` + o.text("offers", "offers", 0, "id", "value") + `"}],"operations":[{"type":"LAUNCH","launch":{"task_infos":[]}}]}}`)
+	r.mustCall(`{"type":"ACCEPT","framework_id":{"value":"FRAMEWORK"},"accept":{"offer_ids":[{"value":"` +
+		o.text("offers", "offers", 0, "id", "value") + `"}],"operations":[{"type":"LAUNCH","launch":{"task_infos":[]}}]}}`)
 }
 
-func subscribedTells(t *testing.T, c *native.Cluster) {
-	_, ev := scheduler(t, c, "")
+// testSubscribedEvent checks that SUBSCRIBED contains the framework ID, the heartbeat interval, and
+// the master's identity and address.
+func testSubscribedEvent(t *testing.T, c *native.Cluster) {
+	_, ev := subscribe(t, c, "")
 	host, port, _ := strings.Cut(c.Master, ":")
 	for _, path := range [][]any{
 		{"framework_id", "value"}, {"master_info", "id"}, {"master_info", "hostname"}, {"master_info", "version"},
@@ -316,25 +343,30 @@ func subscribedTells(t *testing.T, c *native.Cluster) {
 		}
 	}
 	if ev.get("subscribed", "heartbeat_interval_seconds") != 15.0 || ev.text("subscribed", "master_info", "address", "ip") != host ||
-		fmt.Sprint(ev.get("subscribed", "master_info", "address", "port")) != port || fmt.Sprint(ev.get("subscribed", "master_info", "port")) != port {
+		fmt.Sprint(ev.get("subscribed", "master_info", "address", "port")) != port ||
+		fmt.Sprint(ev.get("subscribed", "master_info", "port")) != port {
 		t.Errorf("%v", ev)
 	}
 }
 
-func ownID(t *testing.T, c *native.Cluster) {
-	r := open(t, "http://"+c.Master+"/api/v1/scheduler", `{"type":"SUBSCRIBE","framework_id":{"value":"sleepy-1"},"subscribe":{"framework_info":{"user":"root","name":"own","id":{"value":"sleepy-1"}}}}`)
+// testOwnFrameworkID checks that a new framework can subscribe with an ID that it chose itself.
+func testOwnFrameworkID(t *testing.T, c *native.Cluster) {
+	r := openStream(t, "http://"+c.Master+"/api/v1/scheduler",
+		`{"type":"SUBSCRIBE","framework_id":{"value":"sleepy-1"},"subscribe":{"framework_info":{"user":"root","name":"own","id":{"value":"sleepy-1"}}}}`)
 	r.id = "sleepy-1"
 	if got := r.next("SUBSCRIBED").text("subscribed", "framework_id", "value"); got != r.id {
-		t.Errorf("it is %q", got)
+		t.Errorf("the master changed the framework ID to %q", got)
 	}
-	r.must(`{"type":"TEARDOWN","framework_id":{"value":"FRAMEWORK"}}`)
+	r.mustCall(`{"type":"TEARDOWN","framework_id":{"value":"FRAMEWORK"}}`)
 }
 
-// executorAPI is the executor of a task that it launches: what the process that was
-// started in its place found in its environment lets it be that.
-func executorAPI(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, `,"checkpoint":true,"failover_timeout":60`)
-	r.launch(r.next("OFFERS"), "own", `"executor":{"type":"CUSTOM","executor_id":{"value":"mine"},"command":{"value":"env > found; exec sleep 1000"},`+some+`}`)
+// testExecutorAPI checks a custom executor's environment and the handling of its status updates. The
+// executor process only writes its environment to a file and sleeps. The test reads that file and
+// then subscribes to the agent in the executor's place.
+func testExecutorAPI(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, `,"checkpoint":true,"failover_timeout":60`)
+	r.launch(r.next("OFFERS"), "own",
+		`"executor":{"type":"CUSTOM","executor_id":{"value":"mine"},"command":{"value":"env > found; exec sleep 1000"},`+smallResources+`}`)
 	env := map[string]string{}
 	agent := "http://" + c.Agents[0]
 	for deadline := time.Now().Add(time.Minute); env["MESOS_FRAMEWORK_ID"] == ""; {
@@ -351,9 +383,10 @@ func executorAPI(t *testing.T, c *native.Cluster) {
 		}
 	}
 	for name, want := range map[string]string{
-		"MESOS_FRAMEWORK_ID": r.id, "MESOS_EXECUTOR_ID": "mine", "MESOS_AGENT_ENDPOINT": c.Agents[0], "MESOS_SLAVE_PID": "slave(1)@" + c.Agents[0],
-		"MESOS_AGENT_ID": env["MESOS_SLAVE_ID"], "MESOS_CHECKPOINT": "1", "MESOS_SANDBOX": env["MESOS_DIRECTORY"],
-		"SITE": "paris", // of --executor_environment_variables
+		"MESOS_FRAMEWORK_ID": r.id, "MESOS_EXECUTOR_ID": "mine", "MESOS_AGENT_ENDPOINT": c.Agents[0],
+		"MESOS_SLAVE_PID": "slave(1)@" + c.Agents[0],
+		"MESOS_AGENT_ID":  env["MESOS_SLAVE_ID"], "MESOS_CHECKPOINT": "1", "MESOS_SANDBOX": env["MESOS_DIRECTORY"],
+		"SITE": "paris", // from --executor_environment_variables
 	} {
 		if env[name] != want || want == "" {
 			t.Errorf("%s is %q, want %q", name, env[name], want)
@@ -364,30 +397,37 @@ func executorAPI(t *testing.T, c *native.Cluster) {
 			t.Errorf("%s is %q", name, env[name])
 		}
 	}
-	who := fmt.Sprintf(`"framework_id":{"value":%q},"executor_id":{"value":"mine"}`, r.id)
-	x := open(t, agent+"/api/v1/executor", `{"type":"SUBSCRIBE",`+who+`,"subscribe":{"unacknowledged_tasks":[],"unacknowledged_updates":[]}}`)
-	// SUBSCRIBED, and then the task: no heartbeat between them.
+	idFields := fmt.Sprintf(`"framework_id":{"value":%q},"executor_id":{"value":"mine"}`, r.id)
+	executor := openStream(t, agent+"/api/v1/executor",
+		`{"type":"SUBSCRIBE",`+idFields+`,"subscribe":{"unacknowledged_tasks":[],"unacknowledged_updates":[]}}`)
+	// LAUNCH must directly follow SUBSCRIBED, without a heartbeat in between.
 	for _, want := range []string{"SUBSCRIBED", "LAUNCH"} {
-		data, err := x.events.Next()
+		data, err := executor.events.Next()
 		if err != nil || !strings.Contains(string(data), `"type":"`+want+`"`) {
 			t.Fatalf("%s, %v, want %s", data, err, want)
 		}
 	}
+	// finish sends TASK_FINISHED with id, which must be 16 bytes long, as its UUID, and expects an
+	// acknowledgement. It returns the UUID in base64.
 	finish := func(id string) string {
 		t.Helper()
 		uuid := base64.StdEncoding.EncodeToString([]byte(id))
-		resp, text := x.call("", `{"type":"UPDATE",`+who+`,"update":{"status":{"task_id":{"value":"own"},"state":"TASK_FINISHED","source":"SOURCE_EXECUTOR","executor_id":{"value":"mine"},"uuid":"`+uuid+`"}}}`)
+		resp, text := executor.call("",
+			`{"type":"UPDATE",`+idFields+
+				`,"update":{"status":{"task_id":{"value":"own"},"state":"TASK_FINISHED","source":"SOURCE_EXECUTOR","executor_id":{"value":"mine"},"uuid":"`+uuid+`"}}}`)
 		if resp.StatusCode != http.StatusAccepted || text != "" {
 			t.Errorf("update %s: %s %q", id, resp.Status, text)
 		}
-		if ev := x.next("ACKNOWLEDGED"); ev.text("acknowledged", "uuid") != uuid {
+		if ev := executor.next("ACKNOWLEDGED"); ev.text("acknowledged", "uuid") != uuid {
 			t.Errorf("update %s: %v", id, ev)
 		}
 		return uuid
 	}
 	uuid := finish("0123456789abcdef")
-	finish("another, as well") // some executors report the end twice
-	s := r.reaches("own", "TASK_FINISHED")
+	finish("another, as well") // some executors send two terminal updates
+	s := r.awaitState("own", "TASK_FINISHED")
+	// The agent must also acknowledge new and repeated updates after the framework has acknowledged
+	// the terminal one.
 	finish("and one at last.")
 	finish("0123456789abcdef")
 	if at, _ := s.get("timestamp").(float64); s.text("agent_id", "value") != env["MESOS_AGENT_ID"] || at < 1e9 || s.text("uuid") != uuid {
@@ -395,21 +435,31 @@ func executorAPI(t *testing.T, c *native.Cluster) {
 	}
 }
 
-func fetched(t *testing.T, c *native.Cluster) {
+// testFetchedProgram checks that a task can run a fetched executable without a shell, and that an
+// argument with a space arrives intact.
+func testFetchedProgram(t *testing.T, c *native.Cluster) {
 	files := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "#!/bin/sh\n[ \"$1\" = 'two words' ] && [ $# = 1 ]\n")
 	}))
 	defer files.Close()
-	r, _ := scheduler(t, c, "")
-	r.launch(r.next("OFFERS"), "fetched", `"command":{"shell":false,"value":"./program","arguments":["program","two words"],"uris":[{"value":"`+files.URL+`/program","executable":true,"extract":false}]}`)
-	r.reaches("fetched", "TASK_FINISHED")
+	r, _ := subscribe(t, c, "")
+	r.launch(r.next("OFFERS"), "fetched",
+		`"command":{"shell":false,"value":"./program","arguments":["program","two words"],"uris":[{"value":"`+
+			files.URL+`/program","executable":true,"extract":false}]}`)
+	r.awaitState("fetched", "TASK_FINISHED")
 }
 
-func routes(t *testing.T, c *native.Cluster) {
+// testRoutes checks that current and legacy paths return JSON, and that /redirect points to the
+// leader with a scheme-relative URL.
+func testRoutes(t *testing.T, c *native.Cluster) {
 	for addr, paths := range map[string][]string{
-		c.Master: {"/state", "/state.json", "/master/state", "/master/state.json", "/master/state/", "/state/below/it", "/metrics/snapshot", "/master/flags", "/version",
+		c.Master: {"/state", "/state.json", "/master/state", "/master/state.json", "/master/state/",
+			"/state/below/it", "/metrics/snapshot", "/master/flags", "/version",
 			"/slaves", "/frameworks", "/roles", "/tasks", "/state-summary", "/files/debug.json"},
-		c.Agents[0]: {"/state", "/state.json", "/slave(1)/state", "/slave(1)/state.json", "/metrics/snapshot", "/monitor/statistics.json", "/slave(1)/monitor/statistics", "/flags", "/version"},
+		c.Agents[0]: {
+			"/state", "/state.json", "/slave(1)/state", "/slave(1)/state.json", "/metrics/snapshot",
+			"/monitor/statistics.json", "/slave(1)/monitor/statistics", "/flags", "/version",
+		},
 	} {
 		for _, path := range paths {
 			if err := c.Get(t.Context(), "http://"+addr+path, new(any)); err != nil {
@@ -428,20 +478,22 @@ func routes(t *testing.T, c *native.Cluster) {
 	}
 }
 
-func leftovers(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, "")
-	for i := range 3 { // the next offer comes of what the last task left, or gave back
+// testRemainderReoffered checks that a new offer follows each launch without waiting for the
+// allocation interval.
+func testRemainderReoffered(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, "")
+	for i := range 3 { // later offers contain resources that earlier tasks left unused or released
 		id := fmt.Sprint("left-", i)
 		r.launch(r.next("OFFERS"), id, `"command":{"value":"true"}`)
 	}
 	r.next("OFFERS")
 }
 
-// allTasks: the Mesos CLI asks for them without a limit, which it writes as -1.
-func allTasks(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, "")
+// testListAllTasks checks that /tasks accepts limit=-1, which the Mesos CLI sends to mean no limit.
+func testListAllTasks(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, "")
 	r.launch(r.next("OFFERS"), "listed", `"command":{"value":"true"}`)
-	r.reaches("listed", "TASK_FINISHED")
+	r.awaitState("listed", "TASK_FINISHED")
 	var page struct {
 		Tasks []struct{ ID string }
 	}
@@ -453,27 +505,28 @@ func allTasks(t *testing.T, c *native.Cluster) {
 	}
 }
 
-// anyMethod: clients POST to what only reads, and make calls below /api/v1.
-func anyMethod(t *testing.T, c *native.Cluster) {
+// testAnyMethod checks that read-only endpoints accept POST, and that operator calls also work on
+// paths below /api/v1.
+func testAnyMethod(t *testing.T, c *native.Cluster) {
 	const call = `{"type":"GET_VERSION"}`
 	for _, target := range []string{
 		c.Master + "/slaves/some-id", c.Master + "/tasks/?task_id=x", c.Master + "/state", c.Master + "/api/v1/operator",
 		c.Agents[0] + "/state", c.Agents[0] + "/api/v1/operator", c.Agents[0] + "/api/v1/state",
 	} {
-		resp, text := (&raw{t: t, url: "http://" + target}).call("", call)
+		resp, text := (&rawClient{t: t, url: "http://" + target}).call("", call)
 		if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != "application/json" {
 			t.Errorf("POST %s: %s %s", target, resp.Status, text)
 		}
 	}
 }
 
-// containerOfTask: "mesos task exec" reads the container's id of a task's first status,
-// which is TASK_STARTING.
-func containerOfTask(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, "")
+// testContainerIDInStatus checks that a task's first status, TASK_STARTING, already contains the
+// container ID. "mesos task exec" reads it from there.
+func testContainerIDInStatus(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, "")
 	r.launch(r.next("OFFERS"), "named", `"command":{"value":"true"}`)
-	first := r.reaches("named", "TASK_STARTING").text("container_status", "container_id", "value")
-	last := r.reaches("named", "TASK_FINISHED").text("container_status", "container_id", "value")
+	first := r.awaitState("named", "TASK_STARTING").text("container_status", "container_id", "value")
+	last := r.awaitState("named", "TASK_FINISHED").text("container_status", "container_id", "value")
 	if first == "" || last != first {
 		t.Errorf("container %q at first, %q at the end", first, last)
 	}
@@ -486,17 +539,18 @@ func containerOfTask(t *testing.T, c *native.Cluster) {
 	}
 }
 
-// redrawn: before it sets the size of its own window, "mesos task exec -it" sets 0×0,
-// so that the program draws again even if it had that size.
-func redrawn(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, "")
+// testZeroWindowSize checks that the agent accepts a terminal size of 0×0. "mesos task exec -it"
+// sends that before the real size, so that the program gets SIGWINCH and redraws even if its size
+// was already correct.
+func testZeroWindowSize(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, "")
 	r.launch(r.next("OFFERS"), "drawn", `"command":{"value":"sleep 600"}`)
-	parent := r.reaches("drawn", "TASK_RUNNING").text("container_status", "container_id", "value")
+	parent := r.awaitState("drawn", "TASK_RUNNING").text("container_status", "container_id", "value")
 	id := fmt.Sprintf(`"container_id":{"value":"session","parent":{"value":%q}}`, parent)
 	const window = `"tty_info":{"window_size":{"rows":31,"columns":101}}`
-	out := open(t, "http://"+c.Agents[0]+"/api/v1", `{"type":"LAUNCH_NESTED_CONTAINER_SESSION","launch_nested_container_session":{`+id+`,
+	out := openStream(t, "http://"+c.Agents[0]+"/api/v1", `{"type":"LAUNCH_NESTED_CONTAINER_SESSION","launch_nested_container_session":{`+id+`,
 		"command":{"value":"trap 'stty size; exit' WINCH; echo ready; while :; do sleep 0.1; done"},"container":{"type":"MESOS",`+window+`}}}`)
-	says := func(want string) {
+	awaitOutput := func(want string) {
 		t.Helper()
 		for text := ""; !strings.Contains(text, want); {
 			piece, err := base64.StdEncoding.DecodeString(out.next("DATA").text("data", "data"))
@@ -506,7 +560,7 @@ func redrawn(t *testing.T, c *native.Cluster) {
 			text += string(piece)
 		}
 	}
-	says("ready")
+	awaitOutput("ready")
 
 	body, in := io.Pipe()
 	records := recordio.NewWriter(in)
@@ -536,38 +590,41 @@ func redrawn(t *testing.T, c *native.Cluster) {
 		text, _ := io.ReadAll(resp.Body)
 		answer <- resp.Status + " " + string(text)
 	}()
-	says("31 101")
+	awaitOutput("31 101")
 	_ = in.Close()
 	if got := <-answer; got != "200 OK " {
 		t.Errorf("the input ended with %s", got)
 	}
 }
 
-// oldHealthCheck: old frameworks set the command or the request alone.
-func oldHealthCheck(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, "")
-	r.launch(r.next("OFFERS"), "old-check", `"command":{"value":"sleep 600"},"health_check":{"delay_seconds":0,"interval_seconds":0.1,"command":{"value":"true"}}`)
-	for !strings.Contains(fmt.Sprint(r.reaches("old-check", "TASK_RUNNING")["healthy"]), "true") {
-		continue // it runs, and is not checked yet
+// testUntypedHealthCheck checks that a health check without a type works. Old frameworks set only
+// the command or the HTTP request.
+func testUntypedHealthCheck(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, "")
+	r.launch(r.next("OFFERS"), "old-check",
+		`"command":{"value":"sleep 600"},"health_check":{"delay_seconds":0,"interval_seconds":0.1,"command":{"value":"true"}}`)
+	for !strings.Contains(fmt.Sprint(r.awaitState("old-check", "TASK_RUNNING")["healthy"]), "true") {
+		continue // the task is running, but has not passed a check yet
 	}
 }
 
-// firstHeartbeat: clients that wait for an event before they go on need not wait for 15 s.
-func firstHeartbeat(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, "")
-	watcher := open(t, "http://"+c.Master+"/api/v1", `{"type":"SUBSCRIBE"}`)
+// testFirstHeartbeat checks that a HEARTBEAT directly follows SUBSCRIBED. Some clients wait for
+// another event before they continue, and would otherwise stall for 15 s.
+func testFirstHeartbeat(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, "")
+	watcher := openStream(t, "http://"+c.Master+"/api/v1", `{"type":"SUBSCRIBE"}`)
 	watcher.next("SUBSCRIBED")
-	for name, s := range map[string]*raw{"scheduler": r, "operator": watcher} {
+	for name, s := range map[string]*rawClient{"scheduler": r, "operator": watcher} {
 		if data, err := s.events.Next(); err != nil || string(data) != `{"type":"HEARTBEAT"}` {
 			t.Errorf("%s: the second event is %s, %v", name, data, err)
 		}
 	}
 }
 
-// updatesOnce: a framework that takes its time sees each state once. The master knows
-// the newest all the while.
-func updatesOnce(t *testing.T, c *native.Cluster) {
-	r, _ := scheduler(t, c, "")
+// testUpdatesOnce checks that a framework that acknowledges late receives each state exactly once
+// and in order, while /tasks already shows the newest state.
+func testUpdatesOnce(t *testing.T, c *native.Cluster) {
+	r, _ := subscribe(t, c, "")
 	r.launch(r.next("OFFERS"), "slow", `"command":{"value":"true"}`)
 	first := r.next("UPDATE")
 	for page := (object{}); page.text("tasks", 0, "state") != "TASK_FINISHED"; {
@@ -588,30 +645,35 @@ func updatesOnce(t *testing.T, c *native.Cluster) {
 	}
 }
 
-// exporterMetrics: mesos_exporter complains of each metric that it does not find. Those
-// that others ask for too are in the tests of master and agent.
-func exporterMetrics(t *testing.T, c *native.Cluster) {
+// testExporterMetrics checks the metrics that only mesos_exporter needs; it complains about each one
+// that is missing. Packages master and agent test the metrics that other clients use too.
+func testExporterMetrics(t *testing.T, c *native.Cluster) {
 	const latency = "allocator/mesos/allocation_run_latency_ms"
 	for addr, names := range map[string]string{
-		c.Master: "allocator/event_queue_dispatches " + latency + " " + latency + "/" + strings.Join(strings.Fields("count min max p50 p90 p95 p99 p999 p9999"), " "+latency+"/"),
+		c.Master: "allocator/event_queue_dispatches " + latency + " " + latency + "/" +
+			strings.Join(strings.Fields("count min max p50 p90 p95 p99 p999 p9999"), " "+latency+"/"),
 		c.Agents[0]: `slave/recovery_time_secs containerizer/fetcher/cache_size_total_bytes containerizer/fetcher/cache_size_used_bytes
 			containerizer/fetcher/task_fetches_failed containerizer/fetcher/task_fetches_succeeded
 			containerizer/mesos/disk/project_ids_free containerizer/mesos/disk/project_ids_total
 			containerizer/mesos/filesystem/containers_new_rootfs containerizer/mesos/provisioner/bind/remove_rootfs_errors
 			containerizer/mesos/provisioner/remove_container_errors`,
 	} {
-		var have map[string]float64
-		if err := c.Get(t.Context(), "http://"+addr+"/metrics/snapshot", &have); err != nil {
+		var metrics map[string]float64
+		if err := c.Get(t.Context(), "http://"+addr+"/metrics/snapshot", &metrics); err != nil {
 			t.Fatal(err)
 		}
 		for name := range strings.FieldsSeq(names) {
-			if _, ok := have[name]; !ok {
+			if _, ok := metrics[name]; !ok {
 				t.Errorf("no metric %s", name)
 			}
 		}
-		// Measured, not made up: rounds were made, and requirement 11 fetched.
-		for _, name := range []string{latency + "/count", "slave/recovery_time_secs", "containerizer/fetcher/cache_size_total_bytes", "containerizer/fetcher/task_fetches_succeeded"} {
-			if v, ok := have[name]; ok && v <= 0 {
+		// These must be real measurements rather than zero placeholders. By now the allocator has run,
+		// and subtest 11 has fetched a file.
+		for _, name := range []string{
+			latency + "/count", "slave/recovery_time_secs", "containerizer/fetcher/cache_size_total_bytes",
+			"containerizer/fetcher/task_fetches_succeeded",
+		} {
+			if v, ok := metrics[name]; ok && v <= 0 {
 				t.Errorf("%s is %v", name, v)
 			}
 		}

@@ -2,15 +2,20 @@ import java.lang.reflect.Proxy;
 import org.apache.mesos.*;
 import org.apache.mesos.Protos.*;
 
-/** Login MASTER PRINCIPAL SECRET registers a framework with Mesos's driver, and ends it. */
+/**
+ * Usage: Login MASTER PRINCIPAL SECRET
+ *
+ * Registers a framework with Mesos's driver, stops it, and prints any error and the driver's final
+ * status for TestJavaLogin. A dynamic proxy avoids implementing every Scheduler callback.
+ */
 public class Login {
     public static void main(String[] args) {
         Scheduler scheduler = (Scheduler) Proxy.newProxyInstance(Login.class.getClassLoader(), new Class<?>[] {Scheduler.class},
-            (self, method, with) -> {
+            (self, method, params) -> {
                 if (method.getName().equals("registered")) {
-                    ((SchedulerDriver) with[0]).stop();
+                    ((SchedulerDriver) params[0]).stop();
                 } else if (method.getName().equals("error")) {
-                    System.out.println(with[1]);
+                    System.out.println(params[1]);
                 }
                 return null;
             });

@@ -1,7 +1,6 @@
-// Command mesosgo is a scheduler on the mesos-go library (v1 HTTP API): it runs
-// -tasks command tasks to TASK_FINISHED, tears itself down and exits 0. It is
-// built in GOPATH mode against the packaged library, so no code of mezzo is in
-// it.
+// Command mesosgo is a test scheduler that uses the mesos-go library (v1 HTTP API). It runs the
+// number of command tasks given by -tasks to TASK_FINISHED, tears itself down and exits 0. It is
+// built in GOPATH mode against Debian's package of the library and contains no mezzo code.
 package main
 
 import (
@@ -51,7 +50,7 @@ type framework struct {
 	finished map[string]bool
 }
 
-// What a task asks for.
+// The resources of each task: CPUs, and memory in MiB.
 const taskCPUs, taskMem = 0.1, 32
 
 func run(ctx context.Context) error {
@@ -108,6 +107,7 @@ func (f *framework) handle(ctx context.Context, e *scheduler.Event) error {
 		if id == "" || e.GetSubscribed().GetHeartbeatIntervalSeconds() <= 0 || e.GetSubscribed().GetMasterInfo().GetID() == "" {
 			return errors.New("SUBSCRIBED lacks framework id, heartbeat interval or master info")
 		}
+		// Add the framework ID to all later calls.
 		inner := f.caller
 		f.caller = calls.CallerFunc(func(ctx context.Context, c *scheduler.Call) (mesos.Response, error) {
 			c.FrameworkID = &mesos.FrameworkID{Value: id}
@@ -127,6 +127,7 @@ func (f *framework) handle(ctx context.Context, e *scheduler.Event) error {
 	return nil
 }
 
+// accept launches as many of the remaining tasks as fit in the offer, possibly none.
 func (f *framework) accept(ctx context.Context, o *mesos.Offer) error {
 	if has := o.GetAllocationInfo() != nil; has != *multi {
 		return fmt.Errorf("offer has allocation_info: %v, want %v", has, *multi)
@@ -146,7 +147,7 @@ func (f *framework) accept(ctx context.Context, o *mesos.Offer) error {
 		id := "t" + strconv.Itoa(f.launched)
 		t := mesos.TaskInfo{
 			Name: "mesosgo " + id, TaskID: mesos.TaskID{Value: id}, AgentID: o.AgentID, Resources: f.resources(),
-			Command: &mesos.CommandInfo{Value: proto("echo hello from $0"), Shell: boolean(true)},
+			Command: &mesos.CommandInfo{Value: stringPtr("echo hello from $0"), Shell: boolPtr(true)},
 		}
 		if *image != "" {
 			t.Container = &mesos.ContainerInfo{Type: mesos.ContainerInfo_MESOS.Enum(), Mesos: &mesos.ContainerInfo_MesosInfo{
@@ -155,10 +156,12 @@ func (f *framework) accept(ctx context.Context, o *mesos.Offer) error {
 		}
 		tasks = append(tasks, t)
 	}
-	return calls.CallNoData(ctx, f.caller, calls.Accept(calls.OfferOperations{calls.OpLaunch(tasks...)}.WithOffers(o.ID)).With(calls.RefuseSeconds(0)))
+	return calls.CallNoData(ctx, f.caller,
+		calls.Accept(calls.OfferOperations{calls.OpLaunch(tasks...)}.WithOffers(o.ID)).With(calls.RefuseSeconds(0)))
 }
 
-// resources of one task, allocated to our role where offers say theirs.
+// resources returns the resources of one task. With -multi-role they carry allocation_info, as the
+// offers do.
 func (f *framework) resources() []mesos.Resource {
 	out := []mesos.Resource{resources.NewCPUs(taskCPUs).Resource, resources.NewMemory(taskMem).Resource}
 	if *multi {
@@ -169,6 +172,7 @@ func (f *framework) resources() []mesos.Resource {
 	return out
 }
 
+// update prints and acknowledges a status. It returns an error if the task ended unsuccessfully.
 func (f *framework) update(ctx context.Context, s mesos.TaskStatus) error {
 	fmt.Println(s.TaskID.Value, s.GetState(), s.GetMessage())
 	if len(s.GetUUID()) > 0 {
@@ -187,5 +191,5 @@ func (f *framework) update(ctx context.Context, s mesos.TaskStatus) error {
 	return nil
 }
 
-func proto(s string) *string { return &s }
-func boolean(b bool) *bool   { return &b }
+func stringPtr(s string) *string { return &s }
+func boolPtr(b bool) *bool       { return &b }

@@ -1,7 +1,7 @@
-// Command mesosgoexec is an executor on the mesos-go library (v1 HTTP API): it
-// does what a task's data says by the shell, and answers messages with the
-// number of tasks that run. -codec=json speaks JSON. It is built in GOPATH mode
-// against the packaged library, so no code of mezzo is in it.
+// Command mesosgoexec is a test executor that uses the mesos-go library (v1 HTTP API); test/failover
+// runs it. It executes each task's data field as a shell command, and echoes framework messages with
+// the number of running tasks appended. It is built in GOPATH mode against Debian's package of the
+// library and contains no mezzo code.
 package main
 
 import (
@@ -34,7 +34,9 @@ func main() {
 	if err != nil {
 		fail(err)
 	}
-	e := &own{cfg: cfg, running: map[string]*exec.Cmd{}, tasks: map[string]mesos.TaskInfo{}, updates: map[string]executor.Call_Update{}}
+	e := &shellExecutor{
+		cfg: cfg, running: map[string]*exec.Cmd{}, tasks: map[string]mesos.TaskInfo{}, updates: map[string]executor.Call_Update{},
+	}
 	if err := e.run(context.Background()); err != nil {
 		fail(err)
 	}
@@ -45,7 +47,9 @@ func fail(err error) {
 	os.Exit(1)
 }
 
-type own struct {
+// shellExecutor tracks the running tasks, and the unacknowledged tasks and updates that it must
+// resend when it resubscribes.
+type shellExecutor struct {
 	cfg    config.Config
 	sender calls.Sender
 
@@ -57,8 +61,9 @@ type own struct {
 
 var errDone = errors.New("shut down")
 
-// run subscribes again and again, as long as the agent may be away.
-func (e *own) run(ctx context.Context) error {
+// run subscribes, and resubscribes after each disconnection. It returns after SHUTDOWN, or when it
+// is disconnected and the last event is older than the recovery timeout.
+func (e *shellExecutor) run(ctx context.Context) error {
 	c := codecs.ByMediaType[codecs.MediaTypeProtobuf]
 	if *codec == "json" {
 		c = codecs.ByMediaType[codecs.MediaTypeJSON]
@@ -71,20 +76,21 @@ func (e *own) run(ctx context.Context) error {
 	options := executor.CallOptions{calls.Framework(e.cfg.FrameworkID), calls.Executor(e.cfg.ExecutorID)}
 	e.sender = calls.SenderWith(httpexec.NewSender(http.Send), options...)
 	subscriber := calls.SenderWith(httpexec.NewSender(http.Send, httpcli.Close(true)), options...)
-	for away := time.Now(); ; {
-		err := e.subscribe(ctx, subscriber, &away)
+	for lastEventAt := time.Now(); ; {
+		err := e.subscribe(ctx, subscriber, &lastEventAt)
 		if err == errDone {
 			return nil
 		}
 		fmt.Fprintln(os.Stderr, "disconnected:", err)
-		if time.Since(away) > e.cfg.RecoveryTimeout {
+		if time.Since(lastEventAt) > e.cfg.RecoveryTimeout {
 			return errors.New("the agent does not come back")
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-func (e *own) subscribe(ctx context.Context, sender calls.Sender, away *time.Time) error {
+// subscribe handles the events of one subscription until it ends, updating *lastEventAt on each.
+func (e *shellExecutor) subscribe(ctx context.Context, sender calls.Sender, lastEventAt *time.Time) error {
 	e.mu.Lock()
 	var tasks []mesos.TaskInfo
 	for _, t := range e.tasks {
@@ -107,14 +113,14 @@ func (e *own) subscribe(ctx context.Context, sender calls.Sender, away *time.Tim
 		if err := resp.Decode(&ev); err != nil {
 			return err
 		}
-		*away = time.Now()
+		*lastEventAt = time.Now()
 		if err := e.handle(ctx, &ev); err != nil {
 			return err
 		}
 	}
 }
 
-func (e *own) handle(ctx context.Context, ev *executor.Event) error {
+func (e *shellExecutor) handle(ctx context.Context, ev *executor.Event) error {
 	switch ev.GetType() {
 	case executor.Event_SUBSCRIBED:
 		fmt.Println("subscribed to", ev.GetSubscribed().AgentInfo.GetHostname())
@@ -145,8 +151,9 @@ func (e *own) handle(ctx context.Context, ev *executor.Event) error {
 	return nil
 }
 
-// shutdown ends all tasks and waits until their ends are told.
-func (e *own) shutdown() {
+// shutdown kills all tasks and waits up to a second for them to exit, then briefly for their
+// terminal updates to be sent.
+func (e *shellExecutor) shutdown() {
 	e.mu.Lock()
 	for _, cmd := range e.running {
 		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
@@ -163,7 +170,7 @@ func (e *own) shutdown() {
 	}
 }
 
-func (e *own) launch(ctx context.Context, t mesos.TaskInfo) {
+func (e *shellExecutor) launch(ctx context.Context, t mesos.TaskInfo) {
 	cmd := exec.Command("sh", "-c", string(t.GetData()))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	e.mu.Lock()
@@ -174,10 +181,10 @@ func (e *own) launch(ctx context.Context, t mesos.TaskInfo) {
 	}
 	e.mu.Unlock()
 	if err != nil {
-		e.tell(ctx, t, mesos.TASK_FAILED)
+		e.sendUpdate(ctx, t, mesos.TASK_FAILED)
 		return
 	}
-	e.tell(ctx, t, mesos.TASK_RUNNING)
+	e.sendUpdate(ctx, t, mesos.TASK_RUNNING)
 	go func() {
 		state := mesos.TASK_FINISHED
 		if err := cmd.Wait(); err != nil {
@@ -189,11 +196,12 @@ func (e *own) launch(ctx context.Context, t mesos.TaskInfo) {
 		e.mu.Lock()
 		delete(e.running, t.TaskID.Value)
 		e.mu.Unlock()
-		e.tell(ctx, t, state)
+		e.sendUpdate(ctx, t, state)
 	}()
 }
 
-func (e *own) tell(ctx context.Context, t mesos.TaskInfo, state mesos.TaskState) {
+// sendUpdate sends a status update and stores it until the agent acknowledges it.
+func (e *shellExecutor) sendUpdate(ctx context.Context, t mesos.TaskInfo, state mesos.TaskState) {
 	uuid := make([]byte, 16)
 	rand.Read(uuid)
 	source := mesos.SOURCE_EXECUTOR
@@ -204,6 +212,6 @@ func (e *own) tell(ctx context.Context, t mesos.TaskInfo, state mesos.TaskState)
 	e.updates[string(uuid)] = *update.Update
 	e.mu.Unlock()
 	if err := calls.SendNoData(ctx, e.sender, calls.NonStreaming(update)); err != nil {
-		fmt.Fprintln(os.Stderr, "update:", err) // it goes with the next SUBSCRIBE
+		fmt.Fprintln(os.Stderr, "update:", err) // the next SUBSCRIBE resends the update
 	}
 }

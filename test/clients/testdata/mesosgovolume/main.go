@@ -1,7 +1,6 @@
-// Command mesosgovolume is a scheduler on the mesos-go library (v1 HTTP API) that
-// reserves, makes a persistent volume and writes to it in one ACCEPT, reads from it by
-// another task, and takes all back. It is built in GOPATH mode against the packaged
-// library, so no code of mezzo is in it.
+// Command mesosgovolume is a test scheduler that takes a persistent volume through its life cycle
+// with the mesos-go library (v1 HTTP API). It is built in GOPATH mode against Debian's package of
+// the library and contains no mezzo code.
 package main
 
 import (
@@ -44,12 +43,14 @@ func main() {
 	fmt.Println("all is given back")
 }
 
-// framework goes through steps: each begins with an offer, and all but the last end
-// with a task that finished.
+// framework goes through four steps, each triggered by an offer. Step 0 reserves resources, creates
+// the volume and launches a task that writes to it, all in one ACCEPT. Step 1 launches a task that
+// reads the file. Step 2 destroys the volume and unreserves the resources. Step 3 waits for an offer
+// without reservations.
 type framework struct {
 	caller  calls.Caller
 	step    int
-	waiting bool // for a task
+	waiting bool // the current step's task has not finished yet
 	done    bool
 }
 
@@ -102,7 +103,8 @@ func (f *framework) handle(ctx context.Context, e *scheduler.Event) error {
 			if err != nil {
 				return err
 			}
-			if err := calls.CallNoData(ctx, f.caller, calls.Accept(calls.OfferOperations(ops).WithOffers(o.ID)).With(calls.RefuseSeconds(0))); err != nil {
+			if err := calls.CallNoData(ctx, f.caller,
+				calls.Accept(calls.OfferOperations(ops).WithOffers(o.ID)).With(calls.RefuseSeconds(0))); err != nil {
 				return err
 			}
 		}
@@ -114,7 +116,7 @@ func (f *framework) handle(ctx context.Context, e *scheduler.Event) error {
 	return nil
 }
 
-// operations are what this step does with an offer.
+// operations returns the operations that the current step applies to an offer, if any.
 func (f *framework) operations(o *mesos.Offer) ([]mesos.Offer_Operation, error) {
 	if f.waiting {
 		return nil, nil
@@ -129,7 +131,7 @@ func (f *framework) operations(o *mesos.Offer) ([]mesos.Offer_Operation, error) 
 		}, nil
 	case 1:
 		if volume == nil {
-			return nil, nil // offered once the first task gave it back
+			return nil, nil // wait until the writer's volume is offered again
 		}
 		f.waiting = true
 		return []mesos.Offer_Operation{f.launch(o, "reader", "grep -q kept data/file")}, nil
@@ -147,7 +149,7 @@ func (f *framework) operations(o *mesos.Offer) ([]mesos.Offer_Operation, error) 
 	}
 }
 
-// find looks for the volume, and for anything reserved to our role.
+// find returns the volume if the offer contains it, and reports whether any resource is reserved.
 func (f *framework) find(o *mesos.Offer) (volume *mesos.Resource, reserved bool) {
 	for i := range o.Resources {
 		r := &o.Resources[i]
@@ -159,11 +161,14 @@ func (f *framework) find(o *mesos.Offer) (volume *mesos.Resource, reserved bool)
 	return volume, reserved
 }
 
-// reserved is an amount, reserved to our role in the form that we subscribed with.
+// reserved returns a scalar resource that is reserved for our role, in the format that -refined
+// selects.
 func (f *framework) reserved(name string, amount float64) mesos.Resource {
 	r := mesos.Resource{Name: name, Type: mesos.SCALAR.Enum(), Scalar: &mesos.Value_Scalar{Value: amount}}
 	if *refined {
-		r.Reservations = []mesos.Resource_ReservationInfo{{Type: mesos.Resource_ReservationInfo_DYNAMIC.Enum(), Role: text(role), Principal: text(principal)}}
+		r.Reservations = []mesos.Resource_ReservationInfo{
+			{Type: mesos.Resource_ReservationInfo_DYNAMIC.Enum(), Role: text(role), Principal: text(principal)},
+		}
 		r.AllocationInfo = &mesos.Resource_AllocationInfo{Role: text(role)}
 	} else {
 		r.Role, r.Reservation = text(role), &mesos.Resource_ReservationInfo{Principal: text(principal)}

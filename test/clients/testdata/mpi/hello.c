@@ -1,5 +1,6 @@
-/* Each rank says who it is and what all ranks together are; the exit code is the
- * first argument. */
+/* The MPI program of TestMPI. Each rank prints its number, its executor's ID, and the sum of
+ * rank + 1 over all ranks, which shows that the ranks can communicate. The optional first
+ * argument is the exit code. */
 #include <mpi.h>
 #include <stdio.h>
 #include <stdlib.h>

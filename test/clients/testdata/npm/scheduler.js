@@ -1,5 +1,5 @@
-// A framework on the Scheduler of the npm package mesos-framework: two command
-// tasks with a port each, run to TASK_FINISHED; exit 0. The module is found
+// The scheduler of TestNpmScheduler, written with the npm package mesos-framework. It runs two
+// command tasks with one port each to TASK_FINISHED and exits 0. The test provides the package
 // through NODE_PATH.
 "use strict";
 const { Scheduler, Mesos } = require("mesos-framework");
@@ -43,7 +43,7 @@ scheduler.on("update", (u) => {
 });
 scheduler.on("sent_teardown", () => process.exit(0));
 scheduler.on("error", (e) => {
-    // The stream ends with our own teardown.
+    // Our own teardown closes the stream, so ignore errors once all tasks have finished.
     if (finished.size < wanted) {
         fail(e.message || JSON.stringify(e));
     }

@@ -1,4 +1,4 @@
-"""An executor on pymesos: says what it was given, and that it is done."""
+"""A pymesos executor that echoes each task's data as a framework message, then finishes the task."""
 import time
 from threading import Thread
 

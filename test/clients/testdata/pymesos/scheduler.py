@@ -1,4 +1,7 @@
-"""A scheduler on pymesos: two tasks of an executor of its own, to their end."""
+"""A pymesos scheduler that runs two tasks on executor.py and expects a message from each.
+
+Usage: scheduler.py MASTER EXECUTOR_PATH [PRINCIPAL SECRET]
+"""
 import os
 import sys
 
@@ -7,9 +10,9 @@ from pymesos import MesosSchedulerDriver, Scheduler, decode_data, encode_data
 WANT = 2
 
 
-class Both(Scheduler):
+class EchoScheduler(Scheduler):
     def __init__(self, executor):
-        self.executor, self.launched, self.finished, self.heard = executor, 0, 0, 0
+        self.executor, self.launched, self.finished, self.messages = executor, 0, 0, 0
 
     def registered(self, driver, framework_id, master_info):
         print("registered", framework_id["value"])
@@ -28,7 +31,7 @@ class Both(Scheduler):
 
     def frameworkMessage(self, driver, executor_id, agent_id, message):
         print("message", decode_data(message).decode())
-        self.heard += 1
+        self.messages += 1
         self.stop_when_done(driver)
 
     def statusUpdate(self, driver, update):
@@ -40,7 +43,7 @@ class Both(Scheduler):
             driver.abort()
 
     def stop_when_done(self, driver):
-        if self.finished == WANT and self.heard == WANT:
+        if self.finished == WANT and self.messages == WANT:
             driver.stop()
 
     def error(self, driver, message):
@@ -59,7 +62,7 @@ def main(master, path, principal=None, secret=None):
             {"name": "PYTHONPATH", "value": os.environ.get("PYTHONPATH", "")}]}},
         "resources": [resource("cpus", 0.1), resource("mem", 64)],
     }
-    scheduler = Both(executor)
+    scheduler = EchoScheduler(executor)
     MesosSchedulerDriver(scheduler, {"user": "root", "name": "pymesos", "hostname": "localhost"}, master, principal=principal, secret=secret).run()
     print("finished", scheduler.finished)
     return 0 if scheduler.finished == WANT else 1

@@ -14,7 +14,7 @@ import org.apache.mesos.v1.scheduler.Protos.Call;
 import org.apache.mesos.v1.scheduler.Protos.Event;
 import rx.Observable;
 
-/** A scheduler on mesos-rxjava that chooses its own framework id: two tasks, to their end. */
+/** The mesos-rxjava scheduler of TestRxJava. It chooses its own framework ID and runs two tasks. */
 public class Scheduler {
     static final int WANT = 2;
     static final FrameworkID ID = FrameworkID.newBuilder().setValue("rxjava-" + UUID.randomUUID()).build();
@@ -30,7 +30,7 @@ public class Scheduler {
             .build().openStream().await();
     }
 
-    /** The call that answers an event, if one does. */
+    /** Returns the calls to send in response to an event, if any. */
     static Observable<Optional<SinkOperation<Call>>> answer(Event event) {
         switch (event.getType()) {
             case SUBSCRIBED:
