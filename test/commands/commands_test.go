@@ -1,10 +1,5 @@
 package commands
 
-// Goal: each command does what its help says, and what goes wrong ends with the
-// right exit code and a sentence that names it. Method: the built binary
-// against `mezzo local` with real containerd, without limits; one cluster for
-// all, every test with tasks of its own.
-
 import (
 	"bytes"
 	"crypto/sha256"
@@ -25,48 +20,54 @@ import (
 	"mezzo/test/native"
 )
 
-// result is how a command ended.
+// result is the output and exit code of a command.
 type result struct {
 	stdout, stderr string
 	code           int
 }
 
+// run runs `mezzo args…` against the cluster and waits for it to exit.
 func run(t *testing.T, c *native.Cluster, args ...string) result {
 	t.Helper()
-	return finish(t, begin(t, c, args...))
+	return wait(t, start(t, c, args...))
 }
 
-// begun is a command that runs.
-type begun struct {
+// process is a mezzo command whose output can be read while it runs.
+type process struct {
 	*exec.Cmd
 	stdout, stderr testenv.Output
 }
 
-func begin(t *testing.T, c *native.Cluster, args ...string) *begun {
+// start starts `mezzo args…` in the background. Use wait to get its result.
+func start(t *testing.T, c *native.Cluster, args ...string) *process {
 	t.Helper()
-	b := prepare(t, c, args...)
-	if err := b.Start(); err != nil {
+	proc := prepare(t, c, args...)
+	if err := proc.Start(); err != nil {
 		t.Fatal(err)
 	}
-	return b
+	return proc
 }
 
-// prepare makes a command that is not begun.
-func prepare(t *testing.T, c *native.Cluster, args ...string) *begun {
-	b := &begun{Cmd: c.Command(t.Context(), args[0], args[1:]...)}
-	b.Stdout, b.Stderr = &b.stdout, &b.stderr
-	return b
+// prepare returns `mezzo args…` without starting it, so that the caller can set its stdin.
+func prepare(t *testing.T, c *native.Cluster, args ...string) *process {
+	proc := &process{Cmd: c.Command(t.Context(), args[0], args[1:]...)}
+	proc.Stdout, proc.Stderr = &proc.stdout, &proc.stderr
+	return proc
 }
 
-func finish(t *testing.T, b *begun) result {
+// wait waits for proc to exit. A nonzero exit code does not fail the test.
+func wait(t *testing.T, proc *process) result {
 	t.Helper()
 	var exit *exec.ExitError
-	if err := b.Wait(); err != nil && !errors.As(err, &exit) {
+	if err := proc.Wait(); err != nil && !errors.As(err, &exit) {
 		t.Fatal(err)
 	}
-	return result{b.stdout.String(), b.stderr.String(), b.ProcessState.ExitCode()}
+	return result{proc.stdout.String(), proc.stderr.String(), proc.ProcessState.ExitCode()}
 }
 
+// TestCommands checks that each command behaves as its help describes, and that failures produce the
+// right exit code and message. It uses `mezzo local` with a real containerd but without cgroup
+// limits. The subtests share the cluster, so each must stop the tasks that it starts.
 func TestCommands(t *testing.T) {
 	c := native.Start(t, "--container_disk_watch_interval=500ms")
 	t.Run("run", func(t *testing.T) { testRun(t, c) })
@@ -90,6 +91,9 @@ func TestCommands(t *testing.T) {
 	})
 }
 
+// testRun checks the output and exit code of `mezzo run`. As with `docker run`, 125 means that the
+// task could not be launched, 126 that the command is not executable, 127 that it was not found, and
+// 128+n that signal n killed it.
 func testRun(t *testing.T, c *native.Cluster) {
 	full := filepath.Join(c.Dir, "full.tar")
 	err := imagetest.WriteBusybox(full, imagetest.Options{
@@ -101,7 +105,8 @@ func testRun(t *testing.T, c *native.Cluster) {
 	}
 	image := "--image=" + c.Image
 	archive := filepath.Join(c.Dir, "packed.tgz")
-	if out, err := exec.Command("sh", "-c", "cd $(mktemp -d) && mkdir in && echo packed > in/side && tar czf "+archive+" in").CombinedOutput(); err != nil {
+	if out, err := exec.Command("sh", "-c",
+		"cd $(mktemp -d) && mkdir in && echo packed > in/side && tar czf "+archive+" in").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	content := []byte("from afar\n")
@@ -111,7 +116,7 @@ func testRun(t *testing.T, c *native.Cluster) {
 			http.NotFound(w, r)
 			return
 		}
-		_, _ = w.Write(content) // the task says whether it came
+		_, _ = w.Write(content) // a failed write shows in the task's output
 	}))
 	defer web.Close()
 	sh := func(script string) []string { return []string{image, "--", "sh", "-c", script} }
@@ -119,43 +124,58 @@ func testRun(t *testing.T, c *native.Cluster) {
 		name           string
 		args           []string
 		code           int
-		stdout, stderr string // contained in it; stdout "": nothing at all
+		stdout, stderr string // expected substrings; an empty stdout expects no output
 	}{
 		{"output and success", sh("echo out; echo err >&2"), 0, "out\n", "err\n"},
 		{"exit code", sh("exit 3"), 3, "", "Command exited with status 3"},
 		{"a signal", sh("sh -c 'kill -SEGV $$'; exit $?"), 139, "", "SIGSEGV"},
 		{"much output", sh("yes | head -c 3000000 | tail -c 3; echo end"), 0, "\ny\nend\n", ""},
-		{"all of it", sh("i=0; while [ $i -lt 2000 ]; do echo line $i; i=$((i+1)); done"), 0, "line 1998\nline 1999\n", ""},
+		{"output is not truncated", sh("i=0; while [ $i -lt 2000 ]; do echo line $i; i=$((i+1)); done"), 0, "line 1998\nline 1999\n", ""},
 		{"no such command", []string{image, "--", "no-such-program"}, 127, "", `command "no-such-program" is not in the container`},
-		{"no program", []string{image, "--", "/etc"}, 126, "", `command "/etc"`},
+		{"not executable", []string{image, "--", "/etc"}, 126, "", `command "/etc"`},
 		{"no such archive", []string{"--image=file:///nowhere.tar", "--", "true"}, 125, "", "/nowhere.tar"},
 		{"no such registry", []string{"--image=127.0.0.1:1/app", "--", "true"}, 125, "", "127.0.0.1:1"},
 		{"bad reference", []string{"--image=Upper Case", "--", "true"}, 125, "", "invalid reference"},
 		{"the image's own command", []string{"--image=file://" + full}, 0, "uid=1000 dir=/srv color=blue args=from-cmd\n", ""},
-		{"and over it", []string{"--image=file://" + full, "--env=COLOR=red", "--user=0"}, 0, "uid=0 dir=/srv color=red args=from-cmd\n", ""},
+		{
+			"flags override the image", []string{"--image=file://" + full, "--env=COLOR=red", "--user=0"},
+			0, "uid=0 dir=/srv color=red args=from-cmd\n", "",
+		},
 		{"no image", []string{"--host-files", "--", "sh", "-c", "echo $MESOS_TASK_ID; pwd"}, 0, "sh-", ""},
 		{"volume", []string{image, "--volume=" + c.Dir + ":/data:ro", "--", "ls", "/data/busybox.tar"}, 0, "/data/busybox.tar\n", ""},
-		{"fetched", []string{image, "--uri=" + web.URL + "/dir/file.txt#sha256:" + digest, "--user=1000", "--", "sh", "-c", "cat file.txt && echo more >> file.txt"}, 0, "from afar\n", "Fetching " + web.URL},
+		{
+			"fetched",
+			[]string{
+				image, "--uri=" + web.URL + "/dir/file.txt#sha256:" + digest, "--user=1000",
+				"--", "sh", "-c", "cat file.txt && echo more >> file.txt",
+			},
+			0, "from afar\n", "Fetching " + web.URL,
+		},
 		{"unpacked", []string{image, "--uri=file://" + archive, "--", "cat", "in/side"}, 0, "packed\n", ""},
-		{"nothing to fetch", []string{image, "--uri=" + web.URL + "/none", "--", "true"}, 125, "", web.URL + "/none: "},
-		{"other content", []string{image, "--uri=" + web.URL + "/dir/file.txt#sha256:" + strings.Repeat("0", 64), "--", "true"}, 125, "", digest},
+		{"URI not found", []string{image, "--uri=" + web.URL + "/none", "--", "true"}, 125, "", web.URL + "/none: "},
+		{
+			"checksum mismatch", []string{image, "--uri=" + web.URL + "/dir/file.txt#sha256:" + strings.Repeat("0", 64), "--", "true"},
+			125, "", digest,
+		},
 		{"no such scheme", []string{image, "--uri=gopher://x/y", "--", "true"}, 125, "", "gopher"},
-		{"time is over", []string{image, "--timeout=500ms", "--", "sleep", "100"}, 137, "", "Ran longer than"},
+		{"timeout", []string{image, "--timeout=500ms", "--", "sleep", "100"}, 137, "", "Ran longer than"},
 		{"quiet", []string{"-q", image, "--", "echo", "hi"}, 0, "hi\n", ""},
 		{"json", []string{"-o", "json", image, "--", "echo", "hi"}, 0, "hi\n", `"state":"TASK_FINISHED"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := run(t, c, append([]string{"run"}, tc.args...)...)
-			if r.code != tc.code || !strings.Contains(r.stdout, tc.stdout) || tc.stdout == "" && r.stdout != "" || !strings.Contains(r.stderr, tc.stderr) {
+			if r.code != tc.code || !strings.Contains(r.stdout, tc.stdout) ||
+				tc.stdout == "" && r.stdout != "" || !strings.Contains(r.stderr, tc.stderr) {
 				t.Errorf("exit code %d, want %d; stdout %q; stderr:\n%s", r.code, tc.code, tail(r.stdout), r.stderr)
 			}
 		})
 	}
 }
 
+// tail returns the last 200 bytes of s, to keep failure messages short.
 func tail(s string) string { return s[max(0, len(s)-200):] }
 
-// testStdin: a task's command reads what run -i reads, as it is, and then its end.
+// testStdin checks that `mezzo run -i` passes its stdin to the task unchanged, followed by EOF.
 func testStdin(t *testing.T, c *native.Cluster) {
 	data := make([]byte, 3_000_000)
 	for i := range data {
@@ -168,7 +188,7 @@ func testStdin(t *testing.T, c *native.Cluster) {
 		code   int
 		stdout string
 	}{
-		{"all of it", []string{"sha256sum"}, data, 0, fmt.Sprintf("%x  -\n", sha256.Sum256(data))},
+		{"large input", []string{"sha256sum"}, data, 0, fmt.Sprintf("%x  -\n", sha256.Sum256(data))},
 		{"none", []string{"wc", "-c"}, nil, 0, "0\n"},
 		{"more than is read", []string{"head", "-c", "3"}, bytes.Repeat([]byte("abc"), 1_000_000), 0, "abc"},
 		{"not read at all", []string{"true"}, data, 0, ""},
@@ -176,45 +196,48 @@ func testStdin(t *testing.T, c *native.Cluster) {
 		{"no such command", []string{"nonesuch"}, nil, 127, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b := prepare(t, c, append([]string{"run", "-i", "--image=" + c.Image, "--"}, tc.args...)...)
-			b.Stdin = bytes.NewReader(tc.stdin)
-			if err := b.Start(); err != nil {
+			proc := prepare(t, c, append([]string{"run", "-i", "--image=" + c.Image, "--"}, tc.args...)...)
+			proc.Stdin = bytes.NewReader(tc.stdin)
+			if err := proc.Start(); err != nil {
 				t.Fatal(err)
 			}
-			if r := finish(t, b); r.code != tc.code || r.stdout != tc.stdout {
+			if r := wait(t, proc); r.code != tc.code || r.stdout != tc.stdout {
 				t.Errorf("exit code %d, want %d; stdout %q, want %q; stderr:\n%s", r.code, tc.code, tail(r.stdout), tc.stdout, r.stderr)
 			}
 		})
 	}
 }
 
+// testInterrupt checks the ways to interrupt `mezzo run`. The first SIGINT kills the task with its
+// grace period, and a second one kills it immediately. Further subtests cover a closed stdout and
+// tasks that are still waiting for resources.
 func testInterrupt(t *testing.T, c *native.Cluster) {
 	for _, tc := range []struct {
 		name, script, flag string
 		signals            int
-		says               string
+		wantSuffix         string
 	}{
-		{"kindly", "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done", "--kill-grace=30s", 1, "bye\n"},
+		{"gracefully", "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done", "--kill-grace=30s", 1, "bye\n"},
 		{"after the grace", "trap '' TERM; echo up; while :; do sleep 0.05; done", "--kill-grace=500ms", 1, "up\n"},
 		{"at once", "trap '' TERM; echo up; while :; do sleep 0.05; done", "--kill-grace=10m", 2, "up\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			name := strings.ReplaceAll(tc.name, " ", "-")
-			b := begin(t, c, "run", "--name="+name, tc.flag, "--image="+c.Image, "--", "sh", "-c", tc.script)
-			testenv.Until(t, "the task says up", func() bool { return b.stdout.String() == "up\n" })
+			proc := start(t, c, "run", "--name="+name, tc.flag, "--image="+c.Image, "--", "sh", "-c", tc.script)
+			testenv.Until(t, "the task prints up", func() bool { return proc.stdout.String() == "up\n" })
 			for range tc.signals {
-				if err := b.Process.Signal(os.Interrupt); err != nil {
+				if err := proc.Process.Signal(os.Interrupt); err != nil {
 					t.Fatal(err)
 				}
-				testenv.Until(t, "the task is told", func() bool { return !strings.Contains(run(t, c, "ps").stdout, "RUNNING") })
+				testenv.Until(t, "the task is being killed", func() bool { return !strings.Contains(run(t, c, "ps").stdout, "RUNNING") })
 			}
-			if r := finish(t, b); r.code != 130 || !strings.HasSuffix(r.stdout, tc.says) {
+			if r := wait(t, proc); r.code != 130 || !strings.HasSuffix(r.stdout, tc.wantSuffix) {
 				t.Errorf("exit code %d, stdout %q; stderr:\n%s", r.code, r.stdout, r.stderr)
 			}
 			testenv.Until(t, "the task is gone", func() bool { return !strings.Contains(run(t, c, "ps").stdout, name) })
 		})
 	}
-	t.Run("when nobody reads", func(t *testing.T) {
+	t.Run("closed stdout", func(t *testing.T) {
 		read, write, err := os.Pipe()
 		if err != nil {
 			t.Fatal(err)
@@ -228,24 +251,24 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 			t.Error(err)
 		}
 		read.Close()
-		if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 141 {
+		if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 141 { // 128 + SIGPIPE
 			t.Errorf("ended with %v", cmd.ProcessState)
 		}
 		if r := run(t, c, "ps"); strings.Contains(r.stdout, "unread") {
-			t.Errorf("the task runs on:\n%s", r.stdout)
+			t.Errorf("the task is still running:\n%s", r.stdout)
 		}
 	})
-	t.Run("while it waits", func(t *testing.T) {
-		b := begin(t, c, "run", "--cpus=64", "--image="+c.Image, "--", "true")
-		testenv.Until(t, "the framework is there", func() bool { return strings.Contains(run(t, c, "frameworks").stdout, "busybox") })
-		if err := b.Process.Signal(syscall.SIGTERM); err != nil {
+	t.Run("while waiting for resources", func(t *testing.T) {
+		proc := start(t, c, "run", "--cpus=64", "--image="+c.Image, "--", "true")
+		testenv.Until(t, "the framework subscribes", func() bool { return strings.Contains(run(t, c, "frameworks").stdout, "busybox") })
+		if err := proc.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		if r := finish(t, b); r.code != 130 {
+		if r := wait(t, proc); r.code != 130 {
 			t.Errorf("exit code %d; stderr:\n%s", r.code, r.stderr)
 		}
 	})
-	t.Run("in the background", func(t *testing.T) {
+	t.Run("waits for quota in the background", func(t *testing.T) {
 		if r := run(t, c, "quota", "set", "few", "--limit=cpus:0.5"); r.code != 0 {
 			t.Fatalf("quota: %+v", r)
 		}
@@ -262,7 +285,7 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 		if r := run(t, c, "quota", "set", "few", "--limit=cpus:1"); r.code != 0 {
 			t.Fatalf("quota: %+v", r)
 		}
-		testenv.Until(t, "there is room, and it runs", func() bool { return strings.Contains(run(t, c, "ps").stdout, id+"  RUNNING") })
+		testenv.Until(t, "the task runs", func() bool { return strings.Contains(run(t, c, "ps").stdout, id+"  RUNNING") })
 		if r := run(t, c, "kill", "--grace=0s", id); r.code != 0 {
 			t.Errorf("kill: %+v", r)
 		}
@@ -277,16 +300,19 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 			t.Errorf("ps:\n%s", r.stdout)
 		}
 	})
-	t.Run("says what is missing", func(t *testing.T) {
-		b := begin(t, c, "run", "--cpus=64", "--image="+c.Image, "--", "true")
-		testenv.Until(t, "it says so", func() bool { return strings.Contains(b.stderr.String(), "no agent fits cpus:64: the largest is ") })
-		if err := b.Process.Signal(os.Interrupt); err != nil {
+	t.Run("reports the missing resources", func(t *testing.T) {
+		proc := start(t, c, "run", "--cpus=64", "--image="+c.Image, "--", "true")
+		testenv.Until(t, "run reports that no agent fits",
+			func() bool { return strings.Contains(proc.stderr.String(), "no agent fits cpus:64: the largest is ") })
+		if err := proc.Process.Signal(os.Interrupt); err != nil {
 			t.Fatal(err)
 		}
-		finish(t, b)
+		wait(t, proc)
 	})
 }
 
+// testDetached checks that logs, kill and drain work on tasks of `mezzo run --detach`, which have no
+// connected scheduler.
 func testDetached(t *testing.T, c *native.Cluster) {
 	r := run(t, c, "run", "--detach", "--name=web", "--image="+c.Image, "--", "sh", "-c", "while :; do echo tick; sleep 0.2; done")
 	id := strings.TrimSpace(r.stdout)
@@ -294,11 +320,11 @@ func testDetached(t *testing.T, c *native.Cluster) {
 		t.Fatalf("exit code %d, stdout %q; stderr:\n%s", r.code, r.stdout, r.stderr)
 	}
 	testenv.Until(t, "two ticks", func() bool { return strings.HasPrefix(run(t, c, "logs", "web").stdout, "tick\ntick\n") })
-	follow := begin(t, c, "logs", "-f", id[:6])
+	follow := start(t, c, "logs", "-f", id[:6])
 	if r := run(t, c, "kill", id); r.code != 0 || r.stdout != id+"\tKILLED\n" {
 		t.Errorf("kill: exit code %d, %q; stderr:\n%s", r.code, r.stdout, r.stderr)
 	}
-	if r := finish(t, follow); r.code != 0 || !strings.HasPrefix(r.stdout, "tick\n") {
+	if r := wait(t, follow); r.code != 0 || !strings.HasPrefix(r.stdout, "tick\n") {
 		t.Errorf("logs -f: exit code %d, %q; stderr:\n%s", r.code, r.stdout, r.stderr)
 	}
 	if r := run(t, c, "kill", id); r.code != 1 || !strings.Contains(r.stderr, "has ended") {
@@ -308,10 +334,10 @@ func testDetached(t *testing.T, c *native.Cluster) {
 		t.Errorf("logs after the end: %+v", r)
 	}
 
-	// Nobody but the master acknowledges the end of a detached task; without that an
-	// agent would drain for ever.
-	for _, kept := range []string{"first", "second"} {
-		if r := run(t, c, "run", "--detach", "--name="+kept, "--image="+c.Image, "--", "sleep", "1000"); r.code != 0 {
+	// The master itself must acknowledge the terminal updates of detached tasks. Otherwise the agent
+	// would never finish draining.
+	for _, name := range []string{"first", "second"} {
+		if r := run(t, c, "run", "--detach", "--name="+name, "--image="+c.Image, "--", "sleep", "1000"); r.code != 0 {
 			t.Fatalf("run: %+v", r)
 		}
 	}
@@ -324,21 +350,25 @@ func testDetached(t *testing.T, c *native.Cluster) {
 		t.Errorf("reactivate: %+v", r)
 	}
 
-	// Somebody else's task, its framework there: killed under its eyes.
-	b := begin(t, c, "run", "--name=theirs", "--image="+c.Image, "--", "sleep", "1000")
+	// `mezzo kill` also works while the task's own `mezzo run` is connected. That command then exits
+	// with the code for SIGKILL (137) or SIGTERM (143).
+	proc := start(t, c, "run", "--name=theirs", "--image="+c.Image, "--", "sleep", "1000")
 	testenv.Until(t, "theirs runs", func() bool { return strings.Contains(run(t, c, "ps").stdout, "RUNNING") })
 	if r := run(t, c, "kill", "--grace=0s", "theirs"); r.code != 0 || !strings.HasSuffix(r.stdout, "\tKILLED\n") {
 		t.Errorf("kill: %+v", r)
 	}
-	if r := finish(t, b); r.code != 137 && r.code != 143 {
+	if r := wait(t, proc); r.code != 137 && r.code != 143 {
 		t.Errorf("run: exit code %d; stderr:\n%s", r.code, r.stderr)
 	}
 }
 
+// testTables checks that top, ps, agents and frameworks reflect a running task, and that each prints
+// valid JSON with -o json.
 func testTables(t *testing.T, c *native.Cluster) {
-	id := strings.TrimSpace(run(t, c, "run", "--detach", "--name=shown", "--cpus=0.2", "--mem=48", "--image="+c.Image, "--", "sleep", "1000").stdout)
+	id := strings.TrimSpace(run(t, c, "run", "--detach", "--name=shown", "--cpus=0.2",
+		"--mem=48", "--image="+c.Image, "--", "sleep", "1000").stdout)
 	defer run(t, c, "kill", id)
-	testenv.Until(t, "a sample", func() bool {
+	testenv.Until(t, "top shows the task's usage", func() bool {
 		r := run(t, c, "top", "--once")
 		for line := range strings.Lines(r.stdout) {
 			// TASK STATE CPUS LIMIT USED THROTTLED MEM LIMIT USED PEAK OOM AGENT
@@ -352,7 +382,8 @@ func testTables(t *testing.T, c *native.Cluster) {
 	if r := run(t, c, "ps"); !strings.Contains(r.stdout, id) || !strings.Contains(r.stdout, "mezzo run shown") {
 		t.Errorf("ps:\n%s", r.stdout)
 	}
-	if r := run(t, c, "agents"); !strings.Contains(r.stdout, "ACTIVE") || !strings.Contains(r.stdout, "0.2/4") || !strings.Contains(r.stdout, "48MiB/2GiB") {
+	if r := run(t, c, "agents"); !strings.Contains(r.stdout, "ACTIVE") ||
+		!strings.Contains(r.stdout, "0.2/4") || !strings.Contains(r.stdout, "48MiB/2GiB") {
 		t.Errorf("agents:\n%s", r.stdout)
 	}
 	if r := run(t, c, "frameworks"); !strings.Contains(r.stdout, "mezzo run shown") {

@@ -8,24 +8,26 @@ import (
 	"mezzo/test/native"
 )
 
-var exceeded = regexp.MustCompile(`Disk limit exceeded: ([0-9]+) MiB used of 8 MiB`)
+var diskExceeded = regexp.MustCompile(`Disk limit exceeded: ([0-9]+) MiB used of 8 MiB`)
 
-// testDisk: a task is held to the disk it asked for, wherever it writes.
+// testDisk checks that a task is killed when it exceeds --disk, whether it writes to its sandbox or
+// to its container's root file system, and that a task below the limit finishes. It is part of
+// TestCommands.
 func testDisk(t *testing.T, c *native.Cluster) {
-	for name, file := range map[string]string{"sandbox": "file", "over the image": "/tmp/file"} {
+	for name, file := range map[string]string{"sandbox": "file", "root file system": "/tmp/file"} {
 		t.Run(name, func(t *testing.T) {
 			r := run(t, c, "run", "--disk=8", "--image="+c.Image, "--", "sh", "-c", "head -c 20000000 /dev/zero > "+file+"; sleep 1000")
-			told := exceeded.FindStringSubmatch(r.stderr)
-			if r.code != 137 || told == nil {
+			match := diskExceeded.FindStringSubmatch(r.stderr)
+			if r.code != 137 || match == nil {
 				t.Fatalf("got %+v", r)
 			}
-			if used, _ := strconv.Atoi(told[1]); used <= 8 || used > 20 { // it may be measured while the task writes
+			if used, _ := strconv.Atoi(match[1]); used <= 8 || used > 20 { // usage may be measured while the task writes
 				t.Errorf("%d MiB are used: %+v", used, r)
 			}
 		})
 	}
 	r := run(t, c, "run", "--disk=64", "--image="+c.Image, "--", "sh", "-c", "head -c 20000000 /dev/zero > file; sleep 2")
 	if r.code != 0 {
-		t.Errorf("within its disk: %+v", r)
+		t.Errorf("a task below its disk limit: %+v", r)
 	}
 }

@@ -1,3 +1,3 @@
-// Package commands tests the commands for users with the built binary and a cluster on
-// this machine.
+// Package commands tests mezzo's command line end to end, by running the built binary against a
+// `mezzo local` cluster on this machine. The helpers that run commands are in commands_test.go.
 package commands

@@ -17,21 +17,22 @@ import (
 	"mezzo/test/native"
 )
 
-// TestDocs: goal, that what the operators' pages say is to be typed does what they say;
-// method, their lines, by a shell, in their order. Those of other pages are tried where
-// what they are about is; package main's TestDocs has them all understood.
+// TestDocs runs the example commands of docs/quota.md and docs/maintenance.md in a shell, and checks
+// that they succeed. Examples on other pages are run by the tests of their features. TestDocs in
+// cmd/mezzo checks that the commands on all pages parse.
 func TestDocs(t *testing.T) {
 	c := native.Start(t, "--resources=cpus:16;mem:8192")
 	bin, err := filepath.Abs(native.Binary(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := t.TempDir()
-	if err := os.Symlink(bin, filepath.Join(path, "mezzo")); err != nil {
+	binDir := t.TempDir()
+	if err := os.Symlink(bin, filepath.Join(binDir, "mezzo")); err != nil {
 		t.Fatal(err)
 	}
-	// typed runs a line as a user would, and wants its answer to be no refusal.
-	typed := func(line string, ids ...string) {
+	// runLine runs one example, which must succeed. It first replaces the placeholders MASTER:5050
+	// and host2, and also "ID" if an ID is given.
+	runLine := func(line string, ids ...string) {
 		t.Helper()
 		line = strings.NewReplacer("MASTER:5050", c.Master, "host2", "$(mezzo agents | awk 'NR == 2 { print $1 }')").Replace(line)
 		if len(ids) > 0 {
@@ -43,62 +44,66 @@ func TestDocs(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, "sh", "-c", line)
-		cmd.Env = append(os.Environ(), "PATH="+path+":"+os.Getenv("PATH"), "MEZZO_MASTER="+c.Master)
+		cmd.Env = append(os.Environ(), "PATH="+binDir+":"+os.Getenv("PATH"), "MEZZO_MASTER="+c.Master)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%s\n%v\n%s", line, err, out)
 		}
 	}
 
-	id := stand(t, c, `{"user":"nobody","name":"spark","roles":["eng"],"capabilities":[{"type":"MULTI_ROLE"}]}`)
-	quota := pageLines(t, "quota.md")
+	id := subscribeIdleFramework(t, c, `{"user":"nobody","name":"spark","roles":["eng"],"capabilities":[{"type":"MULTI_ROLE"}]}`)
+	quota := pageCommands(t, "quota.md")
 	if len(quota) < 6 {
-		t.Fatalf("quota.md has %q", quota)
+		t.Fatalf("found too few commands in quota.md: %q", quota)
 	}
 	for _, line := range quota {
-		typed(line, id)
+		runLine(line, id)
 	}
 
-	s := &spare{c: c, dir: t.TempDir(), containerd: daemontest.Start(t).Address(), host: "host1"}
-	b, _ := s.join(t)
-	maintenance := pageLines(t, "maintenance.md")
+	spare := &spareAgent{c: c, dir: t.TempDir(), containerd: daemontest.Start(t).Address(), host: "host1"}
+	proc, _ := spare.join(t)
+	maintenance := pageCommands(t, "maintenance.md")
 	if len(maintenance) < 7 {
-		t.Fatalf("maintenance.md has %q", maintenance)
+		t.Fatalf("found too few commands in maintenance.md: %q", maintenance)
 	}
 	for _, line := range maintenance {
 		if !strings.HasPrefix(line, "mezzo ") {
 			continue
 		}
-		typed(line)
+		runLine(line)
 		if strings.HasPrefix(line, "mezzo maintenance start") {
-			finish(t, b) // its agent shuts down
+			wait(t, proc) // starting maintenance shuts the agent down
 		}
 	}
-	b, agent := s.join(t)
+	// The curl examples take the machine down again, so they need a new agent.
+	proc, agentID := spare.join(t)
 	for _, line := range maintenance {
 		if strings.HasPrefix(line, "curl ") {
-			typed(line, agent)
+			runLine(line, agentID)
 		}
 	}
-	finish(t, b)
+	wait(t, proc)
 }
 
-var shown = regexp.MustCompile(`(?m)^ {4}(?:\$ )?((?:mezzo|curl) .*(?:\n {6}\S.*)*)$`)
+// commandPattern matches a mezzo or curl command in a Markdown code block: a line indented by four
+// spaces, with an optional "$ " prompt, and continuation lines indented by six.
+var commandPattern = regexp.MustCompile(`(?m)^ {4}(?:\$ )?((?:mezzo|curl) .*(?:\n {6}\S.*)*)$`)
 
-// pageLines are the commands of a page; what a line is continued by is indented more.
-func pageLines(t *testing.T, page string) (lines []string) {
+// pageCommands returns the example commands of a page in docs/.
+func pageCommands(t *testing.T, page string) (lines []string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../docs", page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range shown.FindAllStringSubmatch(string(text), -1) {
+	for _, m := range commandPattern.FindAllStringSubmatch(string(text), -1) {
 		lines = append(lines, m[1])
 	}
 	return lines
 }
 
-// stand is a framework that is there until the test ends, and does nothing.
-func stand(t *testing.T, c *native.Cluster, info string) (id string) {
+// subscribeIdleFramework subscribes a framework that ignores all events until the test ends, and
+// returns its ID. info is its FrameworkInfo in JSON.
+func subscribeIdleFramework(t *testing.T, c *native.Cluster, info string) (id string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	body := strings.NewReader(`{"type":"SUBSCRIBE","subscribe":{"framework_info":` + info + `}}`)

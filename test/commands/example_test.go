@@ -9,7 +9,8 @@ import (
 	"mezzo/test/native"
 )
 
-// testExample: the framework of docs/frameworks/writing.md runs as the page says.
+// testExample builds the example framework of docs/frameworks/writing.md and runs it with tasks that
+// succeed, tasks that fail, and an invalid flag. It is part of TestCommands.
 func testExample(t *testing.T, c *native.Cluster) {
 	bin := filepath.Join(t.TempDir(), "example")
 	if out, err := exec.Command("go", "build", "-o", bin, "mezzo/docs/example").CombinedOutput(); err != nil {
@@ -25,6 +26,6 @@ func testExample(t *testing.T, c *native.Cluster) {
 	}
 	out, err = exec.CommandContext(t.Context(), bin, "--each=cpus:x").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "cpus") {
-		t.Errorf("no amount: %v\n%s", err, out)
+		t.Errorf("invalid --each: %v\n%s", err, out)
 	}
 }

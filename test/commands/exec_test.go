@@ -11,10 +11,11 @@ import (
 	"mezzo/test/native"
 )
 
-// testExec: a command beside a task sees what the task sees, and is told apart
-// from it.
+// testExec checks that a command of `mezzo exec` shares the task's files and environment, but has
+// its own standard streams and exit code. It also covers `mezzo attach`. It is part of TestCommands.
 func testExec(t *testing.T, c *native.Cluster) {
-	r := run(t, c, "run", "--detach", "--name=host", "--env=COLOR=blue", "--image="+c.Image, "--", "sh", "-c", "echo mine > file; while :; do echo tick; sleep 0.2; done")
+	r := run(t, c, "run", "--detach", "--name=host", "--env=COLOR=blue", "--image="+c.Image,
+		"--", "sh", "-c", "echo mine > file; while :; do echo tick; sleep 0.2; done")
 	if r.code != 0 {
 		t.Fatalf("run: %+v", r)
 	}
@@ -27,12 +28,12 @@ func testExec(t *testing.T, c *native.Cluster) {
 		code           int
 		stdout, stderr string
 	}{
-		{"what the task has", sh("cat file; echo $COLOR; pwd"), "", 0, "mine\nblue\n/mnt/mesos/sandbox\n", ""},
+		{"task's files and environment", sh("cat file; echo $COLOR; pwd"), "", 0, "mine\nblue\n/mnt/mesos/sandbox\n", ""},
 		{"streams and code", sh("echo out; echo err >&2; exit 9"), "", 9, "out\n", "err\n"},
 		{"stdin", append([]string{"-i"}, sh("cat; echo end")...), "one\ntwo\n", 0, "one\ntwo\nend\n", ""},
 		{"no stdin", sh("cat; echo end"), "one\n", 0, "end\n", ""},
 		{"environment and user", append([]string{"--env=A=b", "--user=1000:1000"}, sh("echo $A $(id -u)")...), "", 0, "b 1000\n", ""},
-		{"much", sh("yes | head -c 3000000 | tail -c 4"), "", 0, "\ny\n", ""},
+		{"large pipeline", sh("yes | head -c 3000000 | tail -c 4"), "", 0, "\ny\n", ""},
 		{"by name", []string{"host", "echo", "hi"}, "", 0, "hi\n", ""},
 		{"no such command", []string{task, "--", "nonesuch"}, "", 127, "", "mezzo: nonesuch: not found in task " + task + "\n"},
 		{"a directory", []string{task, "--", "/etc"}, "", 126, "", "mezzo: /etc: can't be executed in task " + task},
@@ -42,41 +43,42 @@ func testExec(t *testing.T, c *native.Cluster) {
 		{"killed", sh("kill -9 $$"), "", 137, "", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b := prepare(t, c, append([]string{"exec"}, tc.args...)...)
-			b.Stdin = strings.NewReader(tc.stdin)
-			if err := b.Start(); err != nil {
+			proc := prepare(t, c, append([]string{"exec"}, tc.args...)...)
+			proc.Stdin = strings.NewReader(tc.stdin)
+			if err := proc.Start(); err != nil {
 				t.Fatal(err)
 			}
-			r := finish(t, b)
-			if r.code != tc.code || !strings.HasSuffix(r.stdout, tc.stdout) || tc.stdout == "" && r.stdout != "" || !strings.Contains(r.stderr, tc.stderr) {
+			r := wait(t, proc)
+			if r.code != tc.code || !strings.HasSuffix(r.stdout, tc.stdout) ||
+				tc.stdout == "" && r.stdout != "" || !strings.Contains(r.stderr, tc.stderr) {
 				t.Errorf("exit code %d, want %d; stdout %q; stderr:\n%s", r.code, tc.code, tail(r.stdout), r.stderr)
 			}
 		})
 	}
 	t.Run("interrupted", func(t *testing.T) {
-		b := begin(t, c, append([]string{"exec"}, sh("trap 'echo bye; exit 5' INT; echo up; while :; do sleep 0.05; done")...)...)
-		testenv.Until(t, "it is up", func() bool { return b.stdout.String() == "up\n" })
-		if err := b.Process.Signal(syscall.SIGINT); err != nil {
+		proc := start(t, c, append([]string{"exec"}, sh("trap 'echo bye; exit 5' INT; echo up; while :; do sleep 0.05; done")...)...)
+		testenv.Until(t, "the command prints up", func() bool { return proc.stdout.String() == "up\n" })
+		if err := proc.Process.Signal(syscall.SIGINT); err != nil {
 			t.Fatal(err)
 		}
-		if r := finish(t, b); r.code != 5 || r.stdout != "up\nbye\n" {
+		if r := wait(t, proc); r.code != 5 || r.stdout != "up\nbye\n" {
 			t.Errorf("got %+v", r)
 		}
 	})
 	t.Run("attach", func(t *testing.T) {
-		b := begin(t, c, "attach", task)
-		testenv.Until(t, "it ticks", func() bool { return strings.Contains(b.stdout.String(), "tick\ntick\n") })
+		proc := start(t, c, "attach", task)
+		testenv.Until(t, "attach shows the task's output", func() bool { return strings.Contains(proc.stdout.String(), "tick\ntick\n") })
 		if r := run(t, c, "kill", "--grace=0s", task); r.code != 0 {
 			t.Errorf("kill: %+v", r)
 		}
-		if r := finish(t, b); r.code != 0 {
+		if r := wait(t, proc); r.code != 0 {
 			t.Errorf("got %+v", r)
 		}
 	})
 }
 
-// testTerminal: with -it a command beside a task, and a task itself, have a terminal of
-// this one's size, and get every key. Method: script(1) plays the person's terminal.
+// testTerminal checks that `mezzo exec -it` and `mezzo run -it` give the command a terminal of the
+// same size as the user's, and forward keys such as Ctrl-C. script(1) provides the user's terminal.
 func testTerminal(t *testing.T, c *native.Cluster) {
 	if _, err := exec.LookPath("script"); err != nil {
 		testenv.Skip(t, "script(1) is not installed: "+err.Error())
@@ -93,37 +95,39 @@ func testTerminal(t *testing.T, c *native.Cluster) {
 	}
 }
 
-// tryTerminal plays a person at a shell that a command opens.
+// tryTerminal runs `mezzo args…`, which must open a shell, in a pseudo-terminal. It types commands
+// and waits for their output on the screen.
 func tryTerminal(t *testing.T, c *native.Cluster, args ...string) {
 	inner := prepare(t, c, args...)
-	keys, typed, err := os.Pipe()
+	stdin, keyboard, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer keys.Close()
-	defer typed.Close()
+	defer stdin.Close()
+	defer keyboard.Close()
 	var screen testenv.Output
 	cmd := exec.CommandContext(t.Context(), "script", "-qec", "stty rows 30 cols 99; "+strings.Join(inner.Args, " "), "/dev/null")
-	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(inner.Env, "TERM=vt100"), keys, &screen, &screen
+	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(inner.Env, "TERM=vt100"), stdin, &screen, &screen
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	testenv.Until(t, "a prompt", func() bool { return strings.Contains(screen.String(), "# ") })
-	for _, step := range []struct{ typed, shows string }{
+	for _, step := range []struct{ typed, want string }{
 		{"stty size\r", "30 99"},
-		// The program itself reports that it runs: a Ctrl-C before that would not reach it. No text that
-		// is waited for may be part of the typed line, or of a random task ID.
+		// Wait until awk reports that it is running, because an earlier Ctrl-C would not reach it.
+		// The expected texts must not occur in the typed line, which is echoed, or in a random task
+		// ID.
 		{`awk 'BEGIN { print "now" "reading"; fflush(); while (getline > 0); }'` + "\r", "nowreading"},
 		{"\x03", "^C\r\n"},
 		{"echo sum$((40+2)); tty\r", "sum42"},
 		{"echo ${TERM}inal\r", "vt100inal"},
 	} {
-		if _, err := typed.Write([]byte(step.typed)); err != nil {
+		if _, err := keyboard.Write([]byte(step.typed)); err != nil {
 			t.Fatal(err)
 		}
-		testenv.Until(t, step.shows, func() bool { return strings.Contains(screen.String(), step.shows) })
+		testenv.Until(t, step.want, func() bool { return strings.Contains(screen.String(), step.want) })
 	}
-	if _, err := typed.Write([]byte("exit 6\r")); err != nil {
+	if _, err := keyboard.Write([]byte("exit 6\r")); err != nil {
 		t.Fatal(err)
 	}
 	err = cmd.Wait()

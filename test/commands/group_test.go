@@ -11,8 +11,12 @@ import (
 	"mezzo/test/native"
 )
 
-// testGroup: tasks of a file run together, and each is what it would be alone.
+// testGroup checks `mezzo run --group`. The tasks of a group can share a volume, one failing task
+// ends the whole group, and logs, exec and kill accept the ID of each task. It is part of
+// TestCommands.
 func testGroup(t *testing.T, c *native.Cluster) {
+	// group writes a task group file with one task per command, named t0, t1 and so on, and returns
+	// the --group flag for it. All tasks mount the same volume at /shared.
 	group := func(t *testing.T, commands ...string) string {
 		t.Helper()
 		var tasks []string
@@ -26,8 +30,9 @@ func testGroup(t *testing.T, c *native.Cluster) {
 		}
 		return "--group=" + file
 	}
-	t.Run("they share", func(t *testing.T) {
-		r := run(t, c, "run", group(t, "echo hello > /shared/part; mv /shared/part /shared/file; echo written", "until cat /shared/file; do sleep 0.1; done"))
+	t.Run("shared volume", func(t *testing.T) {
+		r := run(t, c, "run",
+			group(t, "echo hello > /shared/part; mv /shared/part /shared/file; echo written", "until cat /shared/file; do sleep 0.1; done"))
 		if r.code != 0 || !strings.Contains(r.stdout, "t0 | written\n") || !strings.Contains(r.stdout, "t1 | hello\n") {
 			t.Errorf("got %+v", r)
 		}
@@ -45,7 +50,7 @@ func testGroup(t *testing.T, c *native.Cluster) {
 			t.Fatalf("got %+v", r)
 		}
 		for i, id := range ids {
-			testenv.Until(t, "its output is there", func() bool { return run(t, c, "logs", id).stdout == fmt.Sprintf("from %d\n", i) })
+			testenv.Until(t, "logs shows the task's output", func() bool { return run(t, c, "logs", id).stdout == fmt.Sprintf("from %d\n", i) })
 		}
 		if r := run(t, c, "exec", ids[1], "--", "cat", "mine"); r.stdout != "its own\n" {
 			t.Errorf("exec: %+v", r)

@@ -10,10 +10,11 @@ import (
 	"mezzo/test/native"
 )
 
-// testHealth: a check of each kind finds the task healthy, then not, and the task
-// is killed for it.
+// testHealth checks command, HTTP and TCP health checks of `mezzo run`. Each task is healthy until
+// the test creates the file "go" in its sandbox. The task then breaks its own check, and must be
+// reported as unhealthy and killed. It is part of TestCommands.
 func testHealth(t *testing.T, c *native.Cluster) {
-	port := func() int {
+	freePort := func() int {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -21,23 +22,30 @@ func testHealth(t *testing.T, c *native.Cluster) {
 		defer l.Close()
 		return l.Addr().(*net.TCPAddr).Port
 	}
-	web, tcp := port(), port()
+	web, tcp := freePort(), freePort()
 	for _, tc := range []struct{ name, flag, script string }{
 		{"command", "--health-cmd=test -e well", "touch well; until test -e go; do sleep 0.1; done; rm well; sleep 1000"},
-		{"http", fmt.Sprintf("--health-http=%d/page", web), fmt.Sprintf("echo hi > page; httpd -p %d; until test -e go; do sleep 0.1; done; rm page; sleep 1000", web)},
-		{"tcp", fmt.Sprintf("--health-tcp=%d", tcp), fmt.Sprintf("httpd -f -p %d & until test -e go; do sleep 0.1; done; kill $!; sleep 1000", tcp)},
+		{
+			"http", fmt.Sprintf("--health-http=%d/page", web),
+			fmt.Sprintf("echo hi > page; httpd -p %d; until test -e go; do sleep 0.1; done; rm page; sleep 1000", web),
+		},
+		{
+			"tcp", fmt.Sprintf("--health-tcp=%d", tcp),
+			fmt.Sprintf("httpd -f -p %d & until test -e go; do sleep 0.1; done; kill $!; sleep 1000", tcp),
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b := begin(t, c, "run", "--name="+tc.name, "--image="+c.Image, tc.flag, "--health-interval=200ms", "--health-timeout=5s", "--health-grace=20s", "--health-failures=2",
+			proc := start(t, c, "run", "--name="+tc.name, "--image="+c.Image, tc.flag, "--health-interval=200ms",
+				"--health-timeout=5s", "--health-grace=20s", "--health-failures=2",
 				"--", "sh", "-c", tc.script)
-			testenv.Until(t, "it is healthy", func() bool { return strings.Contains(b.stderr.String(), ": RUNNING (healthy)") })
+			testenv.Until(t, "the task is healthy", func() bool { return strings.Contains(proc.stderr.String(), ": RUNNING (healthy)") })
 			if r := run(t, c, "ps"); !strings.Contains(r.stdout, "RUNNING (healthy)") {
 				t.Errorf("ps:\n%s", r.stdout)
 			}
 			if r := run(t, c, "exec", tc.name, "--", "touch", "go"); r.code != 0 {
 				t.Errorf("exec: %+v", r)
 			}
-			r := finish(t, b)
+			r := wait(t, proc)
 			if r.code != 137 && r.code != 143 || strings.Count(r.stderr, ": RUNNING (unhealthy)") < 1 || !strings.Contains(r.stderr, "health") {
 				t.Errorf("code %d, stderr:\n%s", r.code, r.stderr)
 			}

@@ -10,8 +10,9 @@ import (
 	"mezzo/test/native"
 )
 
-// testHistory: why a task died is known after its framework is gone, and the last of
-// its output after its files are.
+// testHistory checks the records that agents keep of ended tasks. `mezzo describe` must show why a
+// task failed after its framework is gone, and `mezzo logs` must show its last output after its
+// sandbox is deleted. It is part of TestCommands.
 func testHistory(t *testing.T, c *native.Cluster) {
 	for _, words := range []string{"first", "last"} {
 		r := run(t, c, "run", "--name=doomed", "--image="+c.Image, "--", "sh", "-c", "echo "+words+" words; echo oops >&2; exit 3")
@@ -19,19 +20,21 @@ func testHistory(t *testing.T, c *native.Cluster) {
 			t.Fatalf("run: %+v", r)
 		}
 	}
-	var d result
+	var described result
 	testenv.Until(t, "the agent has written both records", func() bool {
-		d = run(t, c, "describe", "doomed")
-		return strings.Contains(d.stdout, "last words") && strings.Contains(run(t, c, "logs", "--previous", "doomed").stdout, "first words")
+		described = run(t, c, "describe", "doomed")
+		return strings.Contains(described.stdout, "last words") &&
+			strings.Contains(run(t, c, "logs", "--previous", "doomed").stdout, "first words")
 	})
 	for _, want := range []string{"State:      FAILED, exit code 3\n", "Last output on stderr:\n  oops\n", "RUNNING", "mezzo run doomed ("} {
-		if !strings.Contains(d.stdout, want) {
-			t.Errorf("describe lacks %q:\n%s", want, d.stdout)
+		if !strings.Contains(described.stdout, want) {
+			t.Errorf("describe lacks %q:\n%s", want, described.stdout)
 		}
 	}
 	if r := run(t, c, "ps", "--since=1h"); strings.Count(r.stdout, "doomed-") != 2 {
 		t.Errorf("ps: %+v", r)
 	}
+	// Delete both sandboxes, so that only the history records remain.
 	files, err := filepath.Glob(filepath.Join(c.Dir, "*", "slaves", "*", "frameworks", "*", "executors", "doomed-*"))
 	if more, _ := filepath.Glob(filepath.Join(c.Dir, "*", "*", "slaves", "*", "frameworks", "*", "executors", "doomed-*")); err == nil {
 		files = append(files, more...)
@@ -44,7 +47,8 @@ func testHistory(t *testing.T, c *native.Cluster) {
 			t.Fatal(err)
 		}
 	}
-	if r := run(t, c, "logs", "doomed"); r.stdout != "last words\n" || !strings.Contains(r.stderr, "was removed; this is its last output\noops\n") {
+	if r := run(t, c, "logs", "doomed"); r.stdout != "last words\n" ||
+		!strings.Contains(r.stderr, "was removed; this is its last output\noops\n") {
 		t.Errorf("logs without files: %+v", r)
 	}
 }

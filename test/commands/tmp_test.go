@@ -9,25 +9,28 @@ import (
 	"mezzo/test/native"
 )
 
-// testTmp: two tasks on the host's files run at once, each as process 1 of its
-// container, and name a file in /tmp after that number, as Java does. Neither sees the
-// other's; a volume is the way to the host's /tmp.
+// testTmp checks that tasks with --host-files have a private /tmp, and can reach the host's /tmp
+// through a volume. It is part of TestCommands.
+//
+// Two concurrent tasks each name a file in /tmp after their PID, as Java does. Both have PID 1 in
+// their containers, so the files would collide in a shared /tmp. The tasks wait for each other
+// through marker files in sharedDir before they read their file back.
 func testTmp(t *testing.T, c *native.Cluster) {
-	meet, err := os.MkdirTemp("", "mezzo") // which the user nobody gets through to, unlike t.TempDir
+	sharedDir, err := os.MkdirTemp("", "mezzo") // not t.TempDir, which the user "nobody" cannot enter
 	if err == nil {
-		err = os.Chmod(meet, 0o777)
+		err = os.Chmod(sharedDir, 0o777)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer os.RemoveAll(meet)
-	var both []*begun
+	defer os.RemoveAll(sharedDir)
+	var procs []*process
 	for _, names := range [][2]string{{"one", "two"}, {"two", "one"}} {
-		script := fmt.Sprintf("echo %s > /tmp/data-$$ && touch %[3]s/%[1]s || exit; while [ ! -e %[3]s/%[2]s ]; do sleep 0.05; done; cat /tmp/data-$$; ls /tmp", names[0], names[1], meet)
-		both = append(both, begin(t, c, "run", "--host-files", "--user=nobody", "--", "sh", "-c", script))
+		script := fmt.Sprintf("echo %s > /tmp/data-$$ && touch %[3]s/%[1]s || exit; while [ ! -e %[3]s/%[2]s ]; do sleep 0.05; done; cat /tmp/data-$$; ls /tmp", names[0], names[1], sharedDir)
+		procs = append(procs, start(t, c, "run", "--host-files", "--user=nobody", "--", "sh", "-c", script))
 	}
 	for i, want := range []string{"one\ndata-1\n", "two\ndata-1\n"} {
-		if r := finish(t, both[i]); r.code != 0 || r.stdout != want {
+		if r := wait(t, procs[i]); r.code != 0 || r.stdout != want {
 			t.Errorf("got %+v; want %q", r, want)
 		}
 	}
@@ -40,7 +43,7 @@ func testTmp(t *testing.T, c *native.Cluster) {
 	if r := run(t, c, "run", "--host-files", "-v", "/tmp:/tmp", "--", "ls", file.Name()); r.code != 0 {
 		t.Errorf("the host's /tmp as a volume: %+v", r)
 	}
-	if r := run(t, c, "run", "--host-files", "-v", meet+":/tmp/there", "--", "ls", "/tmp/there"); r.stdout != "one\ntwo\n" {
+	if r := run(t, c, "run", "--host-files", "-v", sharedDir+":/tmp/there", "--", "ls", "/tmp/there"); r.stdout != "one\ntwo\n" {
 		t.Errorf("a volume below /tmp: %+v", r)
 	}
 	if _, err := os.Stat(filepath.Join("/tmp", "there")); err == nil {
