@@ -1,6 +1,9 @@
-// Package compat checks docs/compat.md. Every call, event, operation, path and flag of
-// Mesos must have a row in it, and each row must agree with the code and the built
+// Package compat generates and checks the tables of docs/compat.md. Every call, event, operation,
+// path and flag of Mesos must have a row there, and each row must agree with the code and the built
 // binary.
+//
+// This file parses the handwritten notes.txt and renders the tables. TestTable collects the names,
+// verifies the notes, and rewrites the page when run with -update.
 package compat
 
 import (
@@ -22,7 +25,8 @@ type note struct {
 	names               []string
 }
 
-// states are the possible states, in the order of the page.
+// states are the possible support states, in the order of the table rows. "ours" marks an extension
+// that Mesos does not have.
 var states = []string{"done", "differs", "ours", "not yet", "never"}
 
 // readNotes parses the text of notes.txt.
@@ -84,13 +88,14 @@ func matches(pattern, name string) bool {
 	return strings.HasSuffix(rest, parts[len(parts)-1])
 }
 
-// section is one table of the page.
+// section is one table of the page. key is its SECTION in notes.txt, and intro is an optional
+// paragraph above the table.
 type section struct {
-	key, title, before string
-	names              []string // the names that exist, in order
+	key, title, intro string
+	names             []string // the names that exist, in order
 }
 
-// render writes a section. Names with the same state and remark share a row.
+// render returns a section as Markdown. Names with the same state and remark share a row.
 func render(s section, notes []note) string {
 	type row struct {
 		state, why string
@@ -127,8 +132,8 @@ func render(s section, notes []note) string {
 	})
 	var b strings.Builder
 	fmt.Fprintf(&b, "## %s\n\n", s.title)
-	if s.before != "" {
-		fmt.Fprintf(&b, "%s\n\n", s.before)
+	if s.intro != "" {
+		fmt.Fprintf(&b, "%s\n\n", s.intro)
 	}
 	b.WriteString("| | state | |\n|---|---|---|\n")
 	for _, r := range rows {
@@ -138,7 +143,7 @@ func render(s section, notes []note) string {
 	return b.String()
 }
 
-// renderLimits writes the section with the limits.
+// renderLimits returns the section on size limits as Markdown.
 func renderLimits(limits []bounds.Limit) string {
 	var b strings.Builder
 	b.WriteString("## Limits\n\nMesos has no such limits. " +

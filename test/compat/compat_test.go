@@ -1,9 +1,5 @@
 package compat
 
-// Goal: the table says what is so. Method: names come from the descriptors and from
-// the binary's own lists; calls and paths are tried on a master and an agent that run;
-// fields, events and operations are looked for in the code.
-
 import (
 	"bytes"
 	"context"
@@ -32,16 +28,17 @@ import (
 	"mezzo/test/native"
 )
 
-var update = flag.Bool("update", false, "write docs/compat.md anew")
+var update = flag.Bool("update", false, "regenerate the tables of docs/compat.md")
 
+// The generated part of the page is between the two markers.
 const (
-	page  = "../../docs/compat.md"
-	begin = "<!-- from here on made by: go test ./test/compat -update -->\n"
-	end   = "<!-- up to here -->\n"
+	page        = "../../docs/compat.md"
+	beginMarker = "<!-- from here on made by: go test ./test/compat -update -->\n"
+	endMarker   = "<!-- up to here -->\n"
 )
 
-// enum are the names of an enum, but for the first, which stands for none.
-func enum(e protoreflect.Enum) (names []string) {
+// enumNames returns the names of all values of e's enum type, except the zero value (UNKNOWN).
+func enumNames(e protoreflect.Enum) (names []string) {
 	values := e.Descriptor().Values()
 	for i := range values.Len() {
 		if v := values.Get(i); v.Number() != 0 {
@@ -51,6 +48,12 @@ func enum(e protoreflect.Enum) (names []string) {
 	return names
 }
 
+// TestTable checks that notes.txt agrees with mezzo's behavior and that the tables of docs/compat.md
+// are up to date. With -update it rewrites the tables.
+//
+// The names come from the protobuf descriptors and from the binary's /help and --help. Calls and
+// paths are tried on a running master and agent. Fields, events and operations are searched for in
+// the source code.
 func TestTable(t *testing.T) {
 	notes, err := readNotes(notesText)
 	if err != nil {
@@ -59,63 +62,67 @@ func TestTable(t *testing.T) {
 	c := native.Start(t)
 	source := readSource(t)
 	sections := []section{
-		{"scheduler-call", "Scheduler API: calls of POST /api/v1/scheduler", "", enum(scheduler.Call_UNKNOWN)},
-		{"scheduler-event", "Scheduler API: events", "", enum(scheduler.Event_UNKNOWN)},
-		{"operation", "Operations of ACCEPT", "", enum(v1.Offer_Operation_UNKNOWN)},
-		{"executor-call", "Executor API: calls of POST /api/v1/executor", "", enum(executor.Call_UNKNOWN)},
-		{"executor-event", "Executor API: events", "", enum(executor.Event_UNKNOWN)},
-		{"master-call", "Operator API of masters: calls of POST /api/v1", "", enum(master.Call_UNKNOWN)},
-		{"master-event", "Operator API of masters: events of SUBSCRIBE", "", enum(master.Event_UNKNOWN)},
-		{"agent-call", "Operator API of agents: calls of POST /api/v1", "", enum(agent.Call_UNKNOWN)},
-		{"master-path", "Paths of masters", "Each path also works below /master, with .json, and with a slash at the end. For longer paths, the longest match answers. Paths that only read accept any method. With `--allow_jsonp`, JSON answers accept `jsonp=`. Answers are compressed if the request allows gzip.", paths(t, c, c.Master)},
-		{"agent-path", "Paths of agents", "Each path also works below /slave(1). Otherwise as for masters.", paths(t, c, c.Agents[0])},
-		{"master-flag", "Flags of masters", "A flag that is not listed is refused; the error suggests a similar one.", flags(t, "master")},
-		{"agent-flag", "Flags of agents", "", flags(t, "agent")},
+		{"scheduler-call", "Scheduler API: calls of POST /api/v1/scheduler", "", enumNames(scheduler.Call_UNKNOWN)},
+		{"scheduler-event", "Scheduler API: events", "", enumNames(scheduler.Event_UNKNOWN)},
+		{"operation", "Operations of ACCEPT", "", enumNames(v1.Offer_Operation_UNKNOWN)},
+		{"executor-call", "Executor API: calls of POST /api/v1/executor", "", enumNames(executor.Call_UNKNOWN)},
+		{"executor-event", "Executor API: events", "", enumNames(executor.Event_UNKNOWN)},
+		{"master-call", "Operator API of masters: calls of POST /api/v1", "", enumNames(master.Call_UNKNOWN)},
+		{"master-event", "Operator API of masters: events of SUBSCRIBE", "", enumNames(master.Event_UNKNOWN)},
+		{"agent-call", "Operator API of agents: calls of POST /api/v1", "", enumNames(agent.Call_UNKNOWN)},
+		{
+			"master-path", "Paths of masters",
+			"Each path also works below /master, with .json, and with a slash at the end. For longer paths, the longest match answers. Paths that only read accept any method. With `--allow_jsonp`, JSON answers accept `jsonp=`. Answers are compressed if the request allows gzip.",
+			listPaths(t, c, c.Master),
+		},
+		{"agent-path", "Paths of agents", "Each path also works below /slave(1). Otherwise as for masters.", listPaths(t, c, c.Agents[0])},
+		{"master-flag", "Flags of masters", "A flag that is not listed is refused; the error suggests a similar one.", listFlags(t, "master")},
+		{"agent-flag", "Flags of agents", "", listFlags(t, "agent")},
 		{"field", "Fields", "Fields of all messages. All fields that are not listed are done.", nil},
 	}
 	for _, s := range sections {
-		try(t, c, s, notes)
+		checkEndpoints(t, c, s, notes)
 		if s.key != "field" {
 			for _, name := range s.names {
 				if n := find(notes, s.key, name); n != nil && n.state == "not yet" && !strings.HasSuffix(s.key, "flag") {
-					t.Errorf("%s %s is said not to be there yet, and is in the list", s.key, name)
+					t.Errorf("%s %s exists, but notes.txt marks it as not yet implemented", s.key, name)
 				}
 			}
 		}
 	}
-	inCode(t, source, notes, "scheduler-event", `scheduler\.Event_`, enum(scheduler.Event_UNKNOWN))
-	inCode(t, source, notes, "master-event", `master\.Event_`, enum(master.Event_UNKNOWN))
-	inCode(t, source, notes, "executor-event", `(wire|executor)\.Event_`, enum(executor.Event_UNKNOWN))
-	inCode(t, source, notes, "operation", "Offer_Operation_", enum(v1.Offer_Operation_UNKNOWN))
-	tryFields(t, source, notes)
+	checkInSource(t, source, notes, "scheduler-event", `scheduler\.Event_`, enumNames(scheduler.Event_UNKNOWN))
+	checkInSource(t, source, notes, "master-event", `master\.Event_`, enumNames(master.Event_UNKNOWN))
+	checkInSource(t, source, notes, "executor-event", `(wire|executor)\.Event_`, enumNames(executor.Event_UNKNOWN))
+	checkInSource(t, source, notes, "operation", "Offer_Operation_", enumNames(v1.Offer_Operation_UNKNOWN))
+	checkFields(t, source, notes)
 
-	var made strings.Builder
-	made.WriteString(renderLimits(bounds.All()))
+	var generated strings.Builder
+	generated.WriteString(renderLimits(bounds.All()))
 	for _, s := range sections {
-		made.WriteString(render(s, notes))
+		generated.WriteString(render(s, notes))
 	}
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, rest, ok := strings.Cut(string(text), begin)
-	old, after, ok2 := strings.Cut(rest, end)
+	before, rest, ok := strings.Cut(string(text), beginMarker)
+	old, after, ok2 := strings.Cut(rest, endMarker)
 	if !ok || !ok2 {
-		t.Fatalf("%s has no place for what is made", page)
+		t.Fatalf("%s lacks the markers around the generated tables", page)
 	}
 	if *update && !t.Failed() {
-		if err := os.WriteFile(page, []byte(before+begin+"\n"+made.String()+end+after), 0o644); err != nil {
+		if err := os.WriteFile(page, []byte(before+beginMarker+"\n"+generated.String()+endMarker+after), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
-	if old != "\n"+made.String() {
+	if old != "\n"+generated.String() {
 		t.Errorf("%s is out of date: run `go test ./test/compat -update`", page)
 	}
 }
 
-// paths are those that a daemon lists.
-func paths(t *testing.T, c *native.Cluster, addr string) (list []string) {
+// listPaths returns the HTTP paths that the daemon at addr lists in /help.
+func listPaths(t *testing.T, c *native.Cluster, addr string) (list []string) {
 	t.Helper()
 	_, text := request(t, http.MethodGet, "http://"+addr+"/help", "")
 	for line := range strings.Lines(text) {
@@ -129,8 +136,8 @@ func paths(t *testing.T, c *native.Cluster, addr string) (list []string) {
 	return list
 }
 
-// flags are those that --help lists.
-func flags(t *testing.T, daemon string) (list []string) {
+// listFlags returns the sorted flag names of `mezzo DAEMON --help`, except help and version.
+func listFlags(t *testing.T, daemon string) (list []string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), native.Binary(t), daemon, "--help").Output()
 	if err != nil {
@@ -145,8 +152,8 @@ func flags(t *testing.T, daemon string) (list []string) {
 	return list
 }
 
-// request returns the status, and what is there of an answer within a moment: some
-// have no end.
+// request sends an HTTP request and returns the response's status and body. For SUBSCRIBE it returns
+// an empty body, because the response may be an endless stream.
 func request(t *testing.T, method, url, body string) (int, string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -175,43 +182,46 @@ func request(t *testing.T, method, url, body string) (int, string) {
 	return resp.StatusCode, string(text)
 }
 
-// try asks for all that a section names: 501 and 404 are what is not there.
-func try(t *testing.T, c *native.Cluster, s section, notes []note) {
+// checkEndpoints requests every call or path of a section, and ignores other kinds of sections. The
+// response must be 501 for a call, or 404 for a path, exactly if the note's state is "never".
+func checkEndpoints(t *testing.T, c *native.Cluster, s section, notes []note) {
 	t.Helper()
 	for _, name := range s.names {
-		method, url, body, missing := http.MethodPost, "", fmt.Sprintf(`{"type":%q}`, name), http.StatusNotImplemented
+		method, url, body, missingStatus := http.MethodPost, "", fmt.Sprintf(`{"type":%q}`, name), http.StatusNotImplemented
 		switch s.key {
 		case "scheduler-call":
 			url, body = "http://"+c.Master+"/api/v1/scheduler", fmt.Sprintf(`{"type":%q,"framework_id":{"value":"nobody"}}`, name)
 		case "executor-call":
-			url, body = "http://"+c.Agents[0]+"/api/v1/executor", fmt.Sprintf(`{"type":%q,"framework_id":{"value":"f"},"executor_id":{"value":"x"}}`, name)
+			url, body = "http://"+c.Agents[0]+"/api/v1/executor",
+				fmt.Sprintf(`{"type":%q,"framework_id":{"value":"f"},"executor_id":{"value":"x"}}`, name)
 		case "master-call":
 			url = "http://" + c.Master + "/api/v1"
 		case "agent-call":
 			url = "http://" + c.Agents[0] + "/api/v1"
 		case "master-path":
-			method, url, body, missing = http.MethodGet, "http://"+c.Master+"/master"+name+".json", "", http.StatusNotFound
+			method, url, body, missingStatus = http.MethodGet, "http://"+c.Master+"/master"+name+".json", "", http.StatusNotFound
 		case "agent-path":
-			method, url, body, missing = http.MethodGet, "http://"+c.Agents[0]+"/slave(1)"+name+".json", "", http.StatusNotFound
+			method, url, body, missingStatus = http.MethodGet, "http://"+c.Agents[0]+"/slave(1)"+name+".json", "", http.StatusNotFound
 		default:
 			return
 		}
 		code, text := request(t, method, url, body)
 		n := find(notes, s.key, name)
-		if never := n != nil && n.state == "never"; (code == missing) != never || code >= 500 && code != missing {
+		if never := n != nil && n.state == "never"; (code == missingStatus) != never || code >= 500 && code != missingStatus {
 			t.Errorf("%s %s: answered with %d %.200s, and the note is %+v", s.key, name, code, text, n)
 		}
 	}
 }
 
-// readSource is all of the product's own code but for what is generated, and what
-// clients and users have.
+// readSource returns the concatenated Go source of the server-side packages, without tests and
+// generated code.
 func readSource(t *testing.T) string {
 	t.Helper()
 	var all bytes.Buffer
-	for _, room := range []string{"master", "agent", "allocator", "resources", "containerizer", "api/ids", "api/labels"} {
-		err := filepath.WalkDir(filepath.Join("../..", room), func(path string, d fs.DirEntry, err error) error {
-			if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, ".pb.go") {
+	for _, dir := range []string{"master", "agent", "allocator", "resources", "containerizer", "api/ids", "api/labels"} {
+		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {
+			if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") ||
+				strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, ".pb.go") {
 				return err
 			}
 			text, err := os.ReadFile(path)
@@ -225,20 +235,24 @@ func readSource(t *testing.T) string {
 	return all.String()
 }
 
-// inCode: prefix is a regular expression; what is said to be done is in the code, what is never is not.
-func inCode(t *testing.T, source string, notes []note, key, prefix string, names []string) {
+// checkInSource checks that each enum value in names occurs in source, except that those marked
+// "never" must not occur. key is the section, and prefix is a regular expression for the part of the
+// Go constant before the name.
+func checkInSource(t *testing.T, source string, notes []note, key, prefix string, names []string) {
 	t.Helper()
 	for _, name := range names {
 		n := find(notes, key, name)
-		there := regexp.MustCompile(`\b` + prefix + name + `\b`).MatchString(source)
-		if never := n != nil && n.state == "never"; there == never {
-			t.Errorf("%s %s: in the code: %v, and the note is %+v", key, name, there, n)
+		found := regexp.MustCompile(`\b` + prefix + name + `\b`).MatchString(source)
+		if never := n != nil && n.state == "never"; found == never {
+			t.Errorf("%s %s: in the code: %v, and the note is %+v", key, name, found, n)
 		}
 	}
 }
 
-// tryFields: who sends a field that nobody reads can look up why.
-func tryFields(t *testing.T, source string, notes []note) {
+// checkFields checks that every field that a call can contain is either used by mezzo or explained
+// in a note, and that every field note matches an existing field. As a heuristic, a field counts as
+// used if its Go name or getter occurs anywhere in source.
+func checkFields(t *testing.T, source string, notes []note) {
 	t.Helper()
 	words := map[string]bool{}
 	for _, w := range regexp.MustCompile(`[A-Za-z_][A-Za-z0-9_]*`).FindAllString(source, -1) {
@@ -257,7 +271,7 @@ func tryFields(t *testing.T, source string, notes []note) {
 			name := goName(string(f.Name()))
 			all[string(f.FullName())] = true
 			if !words[name] && !words["Get"+name] && find(notes, "field", string(f.FullName())) == nil {
-				t.Errorf("field %s is read by nobody, and has no note", f.FullName())
+				t.Errorf("field %s is not used in the source and has no note", f.FullName())
 			}
 			if f.Message() != nil {
 				walk(f.Message())
@@ -277,12 +291,13 @@ func tryFields(t *testing.T, source string, notes []note) {
 				found = found || matches(pattern, name)
 			}
 			if !found {
-				t.Errorf("there is no field %s", pattern)
+				t.Errorf("the note for %s matches no field", pattern)
 			}
 		}
 	}
 }
 
+// goName converts a protobuf field name to its Go name, such as task_id to TaskId.
 func goName(field string) string {
 	var b strings.Builder
 	for part := range strings.SplitSeq(field, "_") {
@@ -291,10 +306,14 @@ func goName(field string) string {
 	return b.String()
 }
 
+// TestNotes checks that readNotes rejects malformed and duplicate notes, and that matches handles
+// wildcards.
 func TestNotes(t *testing.T) {
-	for _, bad := range []string{"a | b | done", "a | b | soon | x", "a | b | done | ", "a | b b | done | x", "a | b | done | x\na | b | never | y"} {
+	for _, bad := range []string{
+		"a | b | done", "a | b | soon | x", "a | b | done | ", "a | b b | done | x", "a | b | done | x\na | b | never | y",
+	} {
 		if _, err := readNotes(bad); err == nil {
-			t.Errorf("%q was read", bad)
+			t.Errorf("readNotes(%q) succeeded, want an error", bad)
 		}
 	}
 	for pattern, names := range map[string][]string{"a.*": {"a.b", "a."}, "a.*_x_*": {"a.b_x_c"}, "*": {"a"}, "a": {"a"}} {
