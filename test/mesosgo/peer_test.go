@@ -20,12 +20,15 @@ import (
 // gocode is where Debian's golang-*-dev packages put their sources.
 const gocode = "/usr/share/gocode"
 
-// peer is a running testdata/codec; request and answer are its own.
+// peer is a client for a running testdata/codec process, which decodes and re-encodes messages with
+// the mesos-go library.
 type peer struct {
 	enc *json.Encoder
 	dec *json.Decoder
 }
 
+// request and answer must match the types of the same names in testdata/codec, which documents their
+// fields.
 type request struct {
 	Message string
 	Format  string
@@ -39,6 +42,7 @@ type answer struct {
 	Descriptors [][]byte
 }
 
+// startPeer builds and starts testdata/codec. The process exits when the test ends.
 func startPeer(t *testing.T) *peer {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join(gocode, "src/github.com/mesos/mesos-go")); err != nil {
@@ -73,6 +77,7 @@ func startPeer(t *testing.T) *peer {
 	return &peer{json.NewEncoder(in), json.NewDecoder(out)}
 }
 
+// ask sends a request and returns the answer. An error from mesos-go fails the test.
 func (p *peer) ask(t *testing.T, req request) answer {
 	t.Helper()
 	var ans answer
@@ -85,7 +90,7 @@ func (p *peer) ask(t *testing.T, req request) answer {
 	return ans
 }
 
-// descriptors are the library's own .proto files.
+// descriptors returns the descriptors of the .proto files that mesos-go was generated from.
 func (p *peer) descriptors(t *testing.T) []*descriptorpb.FileDescriptorProto {
 	t.Helper()
 	var files []*descriptorpb.FileDescriptorProto

@@ -9,9 +9,9 @@ import (
 	"mezzo/internal/randproto"
 )
 
-// newGenerator makes random messages of what both sides know. Left out are values
-// that the library can't keep apart: NaN and infinities, which its JSON lacks, and
-// empty bytes, which it takes for unset ones.
+// newGenerator returns a generator of random messages for TestWire. It uses only the fields and enum
+// values that both mezzo and mesos-go define. It avoids values that mesos-go cannot round-trip: NaN
+// and infinities, which its JSON cannot represent, and empty bytes, which it treats as unset.
 func newGenerator(seed uint64, s *schema) *randproto.Generator {
 	return &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(seed, 0)),
@@ -23,8 +23,9 @@ func newGenerator(seed uint64, s *schema) *randproto.Generator {
 	}
 }
 
-// setDefaults does to m what writing it as JSON does: unset fields get their
-// default, unless deprecated.
+// setDefaults recursively sets the unset fields of m to their declared defaults, as mezzo's JSON
+// encoding does. It skips deprecated fields and fields that mesos-go lacks. The result is the
+// message to expect after a round trip through JSON.
 func (s *schema) setDefaults(m protoreflect.Message) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {

@@ -12,29 +12,34 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// schema is what mezzo's wire and the library's have in common.
+// schema is the result of comparing mezzo's protobuf definitions ("ours") with those of mesos-go
+// ("theirs"). TestWire round-trips the common part and checks diff against testdata/differences.txt.
+//
+// The comparison deletes entries from theirMessages and theirEnums as it matches them, so the
+// remaining entries exist only in mesos-go.
 type schema struct {
-	messages []protoreflect.MessageType                          // top-level ones, by name
-	fields   map[protoreflect.FullName]bool                      // true: the library always writes it
-	values   map[protoreflect.FullName][]protoreflect.EnumNumber // by enum
-	theirs   map[string]*descriptorpb.DescriptorProto            // by name without package
-	enums    map[string]map[string]protoreflect.EnumNumber       // the same
-	diff     []string                                            // what is not in common
+	messages      []protoreflect.MessageType                          // common top-level messages, sorted by name
+	fields        map[protoreflect.FullName]bool                      // common fields; true if mesos-go always encodes the field
+	values        map[protoreflect.FullName][]protoreflect.EnumNumber // common values of each enum
+	theirMessages map[string]*descriptorpb.DescriptorProto            // by shortName
+	theirEnums    map[string]map[string]protoreflect.EnumNumber       // by shortName, then by value name
+	diff          []string                                            // one line per difference, sorted
 }
 
-// short cuts the package's beginning off: "mesos.v1.scheduler.Call" and the
-// library's "mesos.scheduler.Call" are both "scheduler.Call".
-func short(name string) string {
+// shortName strips the package prefix in which the two sides differ: mezzo's
+// "mesos.v1.scheduler.Call" and mesos-go's "mesos.scheduler.Call" both become "scheduler.Call".
+func shortName(name string) string {
 	name = strings.TrimPrefix(name, ".")
 	return strings.TrimPrefix(strings.TrimPrefix(name, "mesos."), "v1.")
 }
 
+// compare compares mesos-go's descriptors with the mesos.v1 files in the global protobuf registry.
 func compare(theirs []*descriptorpb.FileDescriptorProto) *schema {
 	s := &schema{
-		fields: map[protoreflect.FullName]bool{},
-		values: map[protoreflect.FullName][]protoreflect.EnumNumber{},
-		theirs: map[string]*descriptorpb.DescriptorProto{},
-		enums:  map[string]map[string]protoreflect.EnumNumber{},
+		fields:        map[protoreflect.FullName]bool{},
+		values:        map[protoreflect.FullName][]protoreflect.EnumNumber{},
+		theirMessages: map[string]*descriptorpb.DescriptorProto{},
+		theirEnums:    map[string]map[string]protoreflect.EnumNumber{},
 	}
 	for _, f := range theirs {
 		s.collect(f.GetPackage(), f.GetMessageType(), f.GetEnumType())
@@ -46,10 +51,10 @@ func compare(theirs []*descriptorpb.FileDescriptorProto) *schema {
 		}
 		return true
 	})
-	for name := range s.theirs {
+	for name := range s.theirMessages {
 		s.diff = append(s.diff, "mesos-go alone: message "+name)
 	}
-	for name := range s.enums {
+	for name := range s.theirEnums {
 		s.diff = append(s.diff, "mesos-go alone: enum "+name)
 	}
 	slices.Sort(s.diff)
@@ -59,10 +64,12 @@ func compare(theirs []*descriptorpb.FileDescriptorProto) *schema {
 	return s
 }
 
+// collect adds mesos-go's messages and enums, including nested ones, to theirMessages and
+// theirEnums.
 func (s *schema) collect(parent string, messages []*descriptorpb.DescriptorProto, enums []*descriptorpb.EnumDescriptorProto) {
 	for _, m := range messages {
 		name := parent + "." + m.GetName()
-		s.theirs[short(name)] = m
+		s.theirMessages[shortName(name)] = m
 		s.collect(name, m.GetNestedType(), m.GetEnumType())
 	}
 	for _, e := range enums {
@@ -70,20 +77,20 @@ func (s *schema) collect(parent string, messages []*descriptorpb.DescriptorProto
 		for _, v := range e.GetValue() {
 			values[v.GetName()] = protoreflect.EnumNumber(v.GetNumber())
 		}
-		s.enums[short(parent+"."+e.GetName())] = values
+		s.theirEnums[shortName(parent+"."+e.GetName())] = values
 	}
 }
 
 func (s *schema) compareMessages(ours protoreflect.MessageDescriptors) {
 	for i := range ours.Len() {
 		m := ours.Get(i)
-		name := short(string(m.FullName()))
-		theirs, ok := s.theirs[name]
-		delete(s.theirs, name)
+		name := shortName(string(m.FullName()))
+		theirs, ok := s.theirMessages[name]
+		delete(s.theirMessages, name)
 		switch {
-		case m.IsMapEntry(): // goes with its field
+		case m.IsMapEntry(): // covered by the comparison of the map field
 			continue
-		case !ok: // with all in it
+		case !ok: // one line also stands for the message's fields and nested types
 			s.diff = append(s.diff, "mezzo alone: message "+name)
 			continue
 		}
@@ -110,22 +117,23 @@ func (s *schema) compareFields(ours protoreflect.MessageDescriptor, theirs *desc
 		f, ok := unseen[string(fd.Name())]
 		delete(unseen, string(fd.Name()))
 		if !ok {
-			s.diff = append(s.diff, "mezzo alone: field "+short(string(fd.FullName())))
+			s.diff = append(s.diff, "mezzo alone: field "+shortName(string(fd.FullName())))
 			continue
 		}
 		if a, b := describe(protodesc.ToFieldDescriptorProto(fd)), describe(f); a != b {
-			s.diff = append(s.diff, fmt.Sprintf("differs: field %s: %s, mesos-go %s", short(string(fd.FullName())), a, b))
+			s.diff = append(s.diff, fmt.Sprintf("differs: field %s: %s, mesos-go %s", shortName(string(fd.FullName())), a, b))
 		}
 		s.fields[fd.FullName()] = !nullable(f) || f.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REQUIRED
 	}
 	for _, f := range unseen {
-		s.diff = append(s.diff, "mesos-go alone: field "+short(string(ours.FullName()))+"."+f.GetName())
+		s.diff = append(s.diff, "mesos-go alone: field "+shortName(string(ours.FullName()))+"."+f.GetName())
 	}
 }
 
-// describe says what the wire depends on.
+// describe formats the properties of a field that affect its encoding, such as "optional bool = 1
+// default false".
 func describe(f *descriptorpb.FieldDescriptorProto) string {
-	typ := short(f.GetTypeName())
+	typ := shortName(f.GetTypeName())
 	if typ == "" {
 		typ = strings.ToLower(strings.TrimPrefix(f.GetType().String(), "TYPE_"))
 	}
@@ -136,8 +144,9 @@ func describe(f *descriptorpb.FieldDescriptorProto) string {
 	return d
 }
 
-// nullable is false for a field that the library's Go type can't leave unset:
-// gogoproto's option of that name, extension 65001 of FieldOptions.
+// nullable reports whether mesos-go's Go type can leave the field unset. It reads the option
+// gogoproto.nullable, extension 65001 of FieldOptions. That extension is not registered in this
+// program, so it has to be parsed from the unknown fields.
 func nullable(f *descriptorpb.FieldDescriptorProto) bool {
 	raw := f.GetOptions().ProtoReflect().GetUnknown()
 	for len(raw) > 0 {
@@ -162,9 +171,9 @@ func nullable(f *descriptorpb.FieldDescriptorProto) bool {
 func (s *schema) compareEnums(ours protoreflect.EnumDescriptors) {
 	for i := range ours.Len() {
 		e := ours.Get(i)
-		name := short(string(e.FullName()))
-		theirs, ok := s.enums[name]
-		delete(s.enums, name)
+		name := shortName(string(e.FullName()))
+		theirs, ok := s.theirEnums[name]
+		delete(s.theirEnums, name)
 		if !ok {
 			s.diff = append(s.diff, "mezzo alone: enum "+name)
 			continue

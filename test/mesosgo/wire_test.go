@@ -1,9 +1,5 @@
 package mesosgo
 
-// Goal: what mezzo writes, the mesos-go library reads, and the other way round,
-// in protobuf and in JSON. Method: random messages of every type that both
-// know, from fixed seeds, go through the library and come back the same.
-
 import (
 	"os"
 	"strings"
@@ -16,6 +12,7 @@ import (
 	"mezzo/api/codec"
 	"mezzo/internal/testenv"
 
+	// Register mezzo's descriptors for compare.
 	_ "mezzo/api/mesos/v1"
 	_ "mezzo/api/mesos/v1/agent"
 	_ "mezzo/api/mesos/v1/allocator"
@@ -26,14 +23,17 @@ import (
 	_ "mezzo/api/mesos/v1/scheduler"
 )
 
+// TestWire checks that mezzo and the mesos-go library can decode each other's messages, in protobuf
+// and in JSON. For every message type that both define, it generates random messages from fixed
+// seeds and checks that they survive a round trip through mesos-go.
 func TestWire(t *testing.T) {
 	testenv.NotShort(t, "builds mesos-go, and takes half a minute")
 	p := startPeer(t)
 	s := compare(p.descriptors(t))
 
 	t.Run("differences", func(t *testing.T) {
-		// What the round trips leave out, in full; each line is explained in
-		// the file's head.
+		// The round trips cover only the common schema, so every difference must be listed in this
+		// file. Its header explains the differences.
 		listed, err := os.ReadFile("testdata/differences.txt")
 		if err != nil {
 			t.Fatal(err)
@@ -50,7 +50,7 @@ func TestWire(t *testing.T) {
 	})
 
 	for _, mt := range s.messages {
-		name := short(string(mt.Descriptor().FullName()))
+		name := shortName(string(mt.Descriptor().FullName()))
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(40) {
 				g := newGenerator(seed, s)
@@ -65,6 +65,9 @@ func TestWire(t *testing.T) {
 	}
 }
 
+// roundTrip sends m to mesos-go in each encoding. mesos-go decodes it and returns it in both
+// encodings, and mezzo must decode all four results to the expected message. name is mesos-go's name
+// for the type.
 func (p *peer) roundTrip(t *testing.T, s *schema, name string, m proto.Message) {
 	t.Helper()
 	withDefaults := proto.Clone(m)

@@ -1,7 +1,6 @@
-// Command codec decodes and encodes messages with the types of the mesos-go
-// library, which know nothing of mezzo's. It reads requests from stdin and
-// writes one answer to each to stdout, both as JSON objects. It is built in
-// GOPATH mode against the packaged library, so no code of mezzo is in it.
+// Command codec decodes and re-encodes messages with the mesos-go library, for TestWire. It reads
+// requests from stdin and writes one answer per request to stdout, both as JSON objects. It is built
+// in GOPATH mode against Debian's package of the library and contains no mezzo code.
 package main
 
 import (
@@ -36,8 +35,8 @@ type request struct {
 
 type answer struct {
 	Error       string
-	JSON        []byte   // the message as the library writes it
-	Protobuf    []byte   // the same
+	JSON        []byte   // the message, re-encoded as JSON
+	Protobuf    []byte   // the message, re-encoded as protobuf
 	Descriptors [][]byte // gzipped FileDescriptorProtos
 }
 
