@@ -120,8 +120,8 @@ func coreOf(cfg Config, d Deps, w *wal.WAL, report *wal.Report) (*paxos.Core, er
 		return nil, err
 	}
 	if m := state.Members; len(m.Members) > cfg.Voters {
-		return nil, fmt.Errorf("this master was started for %d masters, of which %d decide, "+
-			"but its log has %d members, of which %d decide; name all of them, or remove some with `mezzo log remove`, "+
+		return nil, fmt.Errorf("this master was started for %d masters (quorum %d), "+
+			"but its log has %d members (quorum %d); name all of them, or remove some with `mezzo log remove`, "+
 			"or, if they are lost for good, use `mezzo log recover`: %w",
 			cfg.Voters, cfg.Voters/2+1, len(m.Members), m.Quorum(), errs.Conflict)
 	}

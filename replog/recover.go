@@ -62,7 +62,7 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 		return Recovered{}, err
 	case !recovery.Complete && !acceptLoss:
 		return Recovered{}, fmt.Errorf("the other members may have acknowledged entries that are not here "+
-			"(%d members, of which %d decide): start one of them if you can; "+
+			"(%d members, quorum %d): start one of them if you can; "+
 			"to go on without these entries, use --accept-loss: %w",
 			len(state.Members.Members), state.Members.Quorum(), errs.Conflict)
 	}

@@ -83,7 +83,7 @@ const kindInitialized = kindState + 1
 func Initialize(dir string) error {
 	if r, err := wal.Verify(wal.OS(dir)); err == nil {
 		if _, exists := r.State[kindState]; exists {
-			return fmt.Errorf("initialize log %q: there is one: %w", dir, errs.Exists)
+			return fmt.Errorf("initialize log %q: the directory already contains a log: %w", dir, errs.Exists)
 		}
 	}
 	errc := make(chan error, 2)

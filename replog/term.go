@@ -39,7 +39,7 @@ func (l *Log) Elect(ctx context.Context) (*Term, error) {
 	case err != nil:
 		return nil, fmt.Errorf("contend for log: %w", err)
 	case busy:
-		return nil, fmt.Errorf("contend for log: this replica does already: %w", errs.Conflict)
+		return nil, fmt.Errorf("contend for log: this replica is already a candidate or the leader: %w", errs.Conflict)
 	}
 	select {
 	case t := <-won:

@@ -103,7 +103,7 @@ func TestLogInitialize(t *testing.T) {
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
-	expectError(t, "log initialize --dir="+dir, "there is one")
+	expectError(t, "log initialize --dir="+dir, "already contains a log")
 }
 
 // waitForLog waits until the daemon's log contains words.

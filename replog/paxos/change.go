@@ -72,7 +72,7 @@ var (
 	ErrNotLeading = errors.New("this replica does not lead")
 	ErrChanging   = errors.New("another change is under way")
 	ErrUnknown    = errors.New("no such replica")
-	ErrLimit      = errors.New("not possible with so many members")
+	ErrLimit      = errors.New("membership change not allowed")
 )
 
 // Add proposes to promote the learner at addr to a voter. The learner must be in the leader's
