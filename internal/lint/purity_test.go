@@ -1,6 +1,8 @@
 package lint
 
 import (
+	"go/ast"
+	"go/parser"
 	"go/token"
 	"maps"
 	"os"
@@ -60,9 +62,8 @@ var globalRandFuncs = []string{
 	"NormFloat64", "Perm", "Shuffle", "Uint", "Uint32", "Uint32N", "Uint64", "Uint64N", "UintN",
 }
 
-// TestPurity checks that pure packages don't use the standard APIs for I/O, locking, clocks or
-// randomness. The same events must always give the same result. It does not detect go statements,
-// which are forbidden too.
+// TestPurity checks that pure packages don't start goroutines, and don't use the standard APIs for
+// I/O, locking, clocks or randomness. The same events must always give the same result.
 func TestPurity(t *testing.T) {
 	banned := maps.Clone(clockFuncs)
 	for _, name := range globalRandFuncs {
@@ -79,11 +80,30 @@ func TestPurity(t *testing.T) {
 					t.Errorf("%s: a pure package can't import %s", f, imp)
 				}
 			}
+			for _, pos := range goStatements(t, f) {
+				t.Errorf("%s: a pure package can't start a goroutine", pos)
+			}
 			findBannedUses(t, f, banned, func(pos token.Position, name, why string) {
 				t.Errorf("%s: %s in a pure package: %s", pos, name, why)
 			})
 		}
 	}
+}
+
+// goStatements returns the positions of the go statements in a file.
+func goStatements(t *testing.T, path string) (found []token.Position) {
+	t.Helper()
+	fset := token.NewFileSet()
+	f, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for n := range ast.Preorder(f) {
+		if _, ok := n.(*ast.GoStmt); ok {
+			found = append(found, fset.Position(n.Pos()))
+		}
+	}
+	return found
 }
 
 // TestNoSleepInTests checks that no test calls time.Sleep. A fixed sleep is flaky on a busy machine

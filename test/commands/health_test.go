@@ -46,7 +46,7 @@ func testHealth(t *testing.T, c *native.Cluster) {
 				t.Errorf("exec: %+v", r)
 			}
 			r := wait(t, proc)
-			if r.code != 137 && r.code != 143 || strings.Count(r.stderr, ": RUNNING (unhealthy)") < 1 || !strings.Contains(r.stderr, "health") {
+			if r.code != 137 && r.code != 143 || strings.Count(r.stderr, ": RUNNING (unhealthy)") < 1 || !strings.Contains(r.stderr, "health check") {
 				t.Errorf("code %d, stderr:\n%s", r.code, r.stderr)
 			}
 		})

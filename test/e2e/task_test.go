@@ -51,13 +51,13 @@ grep -E '^(NoNewPrivs|Seccomp|CapEff):' /proc/self/status
 cat /proc/self/cgroup
 mount -t tmpfs none /mnt 2>/dev/null && echo mounted
 echo 1 2>/dev/null >/sys/fs/cgroup/cgroup.procs && echo wrote-cgroup
-ls -d /proc/[0-9]* | wc -l
+[ $(ls -d /proc/[0-9]* | wc -l) -lt 10 ] && echo own-processes-only
 `
 	r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.2", "--mem=32", "--", "sh", "-c", script)
 	if r.code != 1 && r.code != 0 {
 		t.Fatalf("code %d: %s", r.code, r.stderr)
 	}
-	for _, want := range []string{"NoNewPrivs:\t1", "Seccomp:\t2", "0::/"} {
+	for _, want := range []string{"NoNewPrivs:\t1", "Seccomp:\t2", "0::/", "own-processes-only"} {
 		if !strings.Contains(r.stdout, want) {
 			t.Errorf("output lacks %q", want)
 		}

@@ -202,7 +202,7 @@ func (d slowClients) awaitDisconnected(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		case <-deadline:
-			t.Errorf("%s: the connection is still open", name)
+			t.Fatalf("%s: the connection is still open", name)
 		}
 	}
 }

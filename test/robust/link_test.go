@@ -204,12 +204,12 @@ func TestStolenIdentity(t *testing.T) {
 
 	// The owner's link still works.
 	owner.send(&link.FromAgent{Message: &link.FromAgent_Usage{Usage: &link.Usage{Node: &usage.NodeUsage{Timestamp: proto.Float64(42)}}}})
-	testenv.Until(t, "the owner's usage is shown", func() bool { return strings.Contains(httpGet(t, addr, "/usage"), "42") })
+	testenv.Until(t, "the owner's usage is shown", func() bool { return strings.Contains(httpGet(t, addr, "/usage"), `"timestamp":42`) })
 
 	// The master ignores a second Hello on the same link.
 	owner.sendHello(validHello("somebody else"))
 	owner.send(&link.FromAgent{Message: &link.FromAgent_Usage{Usage: &link.Usage{Node: &usage.NodeUsage{Timestamp: proto.Float64(43)}}}})
-	testenv.Until(t, "the owner's usage is shown again", func() bool { return strings.Contains(httpGet(t, addr, "/usage"), "43") })
+	testenv.Until(t, "the owner's usage is shown again", func() bool { return strings.Contains(httpGet(t, addr, "/usage"), `"timestamp":43`) })
 	if slaves := httpGet(t, addr, "/slaves"); strings.Contains(slaves, "somebody else") {
 		t.Errorf("slaves: %s", slaves)
 	}

@@ -97,7 +97,7 @@ func TestLocalToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(stored); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the token's file: %v, %v", info.Mode(), err)
+		t.Errorf("the token's file: %+v, %v; want mode 0600", info, err)
 	}
 	// otherUID stands in for a proxy: its connections do not identify a trusted user either.
 	local := filepath.Join(dir, ".config", "mezzo", "local")

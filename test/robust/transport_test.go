@@ -48,6 +48,9 @@ func (e exchange) do(t *testing.T, client *http.Client, addr string) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusOK && resp.Header.Get("Mesos-Stream-Id") != "" {
+		if e.status != http.StatusOK {
+			t.Errorf("the request opened a stream, want status %d", e.status)
+		}
 		return // the body is an endless event stream
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
