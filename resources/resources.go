@@ -78,6 +78,15 @@ func (r Resources) Add(o Resources) Resources {
 	return Resources{append(append(out, a...), b...)}
 }
 
+// AddDisjoint is like Add, and also reports whether r and o have no range value or set item in
+// common, such as a port. The sum contains such a value only once, so r and o can't both be
+// subtracted from it again.
+func (r Resources) AddDisjoint(o Resources) (Resources, bool) {
+	sum := r.Add(o)
+	added, ok := sum.Sub(r)
+	return sum, ok && added.Equal(o)
+}
+
 // countMerges returns how many items of b merge into an item of a, so that Add can allocate exactly
 // the capacity it needs.
 func countMerges(a, b []Resource) int {

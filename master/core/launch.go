@@ -31,6 +31,17 @@ type launch struct {
 	need        resources.Resources   // the resources of all tasks, and of the executor if it is new
 }
 
+// claim adds the resources of a task or of the executor to l.need. It returns an error if a task of
+// l has already claimed some of them, such as a port.
+func (l *launch) claim(r resources.Resources) error {
+	sum, disjoint := l.need.AddDisjoint(r)
+	if !disjoint {
+		return invalid("its resources %v overlap those of the tasks launched with it, %v", r, l.need)
+	}
+	l.need = sum
+	return nil
+}
+
 // launchTask launches one task of a LAUNCH operation.
 func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 	validation.InferHealthCheck(info)
@@ -118,6 +129,9 @@ func checkGroup(op *v1.Offer_Operation_LaunchGroup) error {
 func (acc *acceptance) checkLaunch(l *launch) error {
 	for _, info := range l.infos {
 		used, err := acc.checkTask(info, l.inGroup)
+		if err == nil {
+			err = l.claim(used)
+		}
 		if err != nil && l.inGroup {
 			return fmt.Errorf("task %q: %w", info.GetTaskId().GetValue(), err)
 		}
@@ -125,7 +139,6 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 			return err
 		}
 		l.used = append(l.used, used)
-		l.need = l.need.Add(used)
 	}
 	if err := acc.checkSecrets(l); err != nil {
 		return err
@@ -141,7 +154,9 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 		}
 		if l.runsIn == nil {
 			l.runsIn, l.newExecutor, addedExecutor = executor, true, executor
-			l.need = l.need.Add(executor.Resources)
+			if err := l.claim(executor.Resources); err != nil {
+				return fmt.Errorf("executor %q: %w", executor.ID, err)
+			}
 		}
 	}
 	if !acc.remaining.Contains(l.need) {

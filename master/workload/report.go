@@ -143,12 +143,10 @@ func (a *Agent) UsedBy(news News) (map[ids.FrameworkID]resources.Resources, erro
 	var all resources.Resources
 	used := map[ids.FrameworkID]resources.Resources{}
 	// use adds r to the totals, and returns false if r overlaps resources that were added before.
-	// Ranges and sets are added as a union, so after an overlap (all + r) - all is smaller than r.
 	use := func(f ids.FrameworkID, r resources.Resources) bool {
-		sum := all.Add(r)
-		part, ok := sum.Sub(all)
+		sum, disjoint := all.AddDisjoint(r)
 		all, used[f] = sum, used[f].Add(r)
-		return ok && part.Equal(r)
+		return disjoint
 	}
 	for _, t := range append(a.Tasks(), news.Tasks...) {
 		if t.Live() && !use(t.Framework, t.Resources) {
