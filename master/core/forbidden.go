@@ -36,7 +36,7 @@ func (c *Core) refuseForbidden(f *framework.Member, op *v1.Offer_Operation, forb
 			c.refuseTasks(f, []*v1.TaskInfo{t}, taskError(v1.TaskStatus_REASON_TASK_UNAUTHORIZED, why))
 		}
 	}
-	if op.GetType() == v1.Offer_Operation_LAUNCH {
+	if op.GetType() == v1.Offer_Operation_LAUNCH && op.Launch != nil {
 		op.Launch.TaskInfos = allowed
 	}
 	return len(allowed) > 0
