@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -81,6 +82,7 @@ func (c *Core) refuseAgent(conn ConnID, h *link.Hello, err error) {
 
 // shutDownConn tells the agent on conn, whose Hello was rejected, to shut down, and closes conn.
 func (c *Core) shutDownConn(conn ConnID, why string) {
+	why = strings.ToValidUTF8(why, "?") // It can contain a hostname, and the link accepts only UTF-8.
 	c.emit(SendAgent{conn, &link.FromMaster{Message: &link.FromMaster_Shutdown{Shutdown: &link.Shutdown{Message: why}}}})
 	c.emit(CloseAgent{conn, fmt.Errorf("%s: %w", why, errs.Conflict)})
 	c.trace(Warn, "agent shut down", "err", why)

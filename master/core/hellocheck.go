@@ -60,6 +60,9 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 		if err := ids.Validate("agent", id.GetValue()); err != nil {
 			return nil, err
 		}
+		if err := registry.CheckText("agent id", id.GetValue()); err != nil {
+			return nil, err
+		}
 	}
 	if err := registry.CheckSize(h.Agent); err != nil {
 		return nil, fmt.Errorf("agent's description: %w", err)

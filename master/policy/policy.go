@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mezzo/internal/errs"
+	"mezzo/master/registry"
 	"mezzo/resources"
 	"mezzo/resources/quota"
 )
@@ -55,8 +56,8 @@ const (
 	NoQuota                       // SET_QUOTA is for roles that have none.
 )
 
-// CheckQuotas checks that the roles in change are valid, are allowed and meet the precondition. It
-// ignores the new quotas themselves, which the allocator validates.
+// CheckQuotas checks that the roles in change are valid, are allowed and meet the precondition, and
+// that the registry can store the resource names. The allocator validates the amounts.
 //
 // Errors: errs.Invalid.
 func (p *Policy) CheckQuotas(change map[string]quota.Quota, precondition Precondition) error {
@@ -65,6 +66,11 @@ func (p *Policy) CheckQuotas(change map[string]quota.Quota, precondition Precond
 		return err
 	}
 	for _, role := range roles {
+		for _, q := range slices.Concat(change[role].Guarantee, change[role].Limit) {
+			if err := registry.CheckText("resource name", q.Name); err != nil {
+				return fmt.Errorf("set quota of role %q: %w", role, err)
+			}
+		}
 		switch _, has := p.quotas[role]; {
 		case precondition == NoQuota && has:
 			return fmt.Errorf("set quota of role %q: it has quota already, which UPDATE_QUOTA can change: %w", role, errs.Invalid)
@@ -118,6 +124,9 @@ func (p *Policy) checkRoles(action string, roles []string) error {
 	}
 	for _, role := range roles {
 		if err := resources.ValidateRole(role); err != nil {
+			return fmt.Errorf("%s: %w", action, err)
+		}
+		if err := registry.CheckText("role", role); err != nil {
 			return fmt.Errorf("%s: %w", action, err)
 		}
 		if !p.Allows(role) {

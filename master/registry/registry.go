@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"net/url"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
@@ -116,6 +117,19 @@ func CheckSize(m proto.Message) error {
 	return nil
 }
 
+// CheckText returns an error if text is not valid UTF-8. Strings of the v1 API (proto2) may contain
+// any bytes, but those of the registry's own messages (proto3) may not. Callers must therefore check
+// agent IDs, roles, quota resource names and the principals of secrets before they accept them. kind
+// names the text in the error message, such as "role".
+//
+// Errors: errs.Invalid.
+func CheckText(kind, text string) error {
+	if !utf8.ValidString(text) {
+		return fmt.Errorf("%s %.100q is not valid UTF-8: %w", kind, text, errs.Invalid)
+	}
+	return nil
+}
+
 // maxIDBytes limits the length of the escaped ID in a variable's name. A longer ID is replaced by
 // its hash. The full ID is always in the variable's value.
 const maxIDBytes = 300
@@ -134,7 +148,7 @@ func variableName(prefix, id string) string {
 // build of mezzo may produce different bytes, which only causes a harmless extra write.
 func encode(m proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(m)
-	if err != nil { // Only invalid UTF-8 can cause this, so callers must reject such strings first.
+	if err != nil { // Only invalid UTF-8 can cause this, which callers reject with CheckText.
 		panic(fmt.Sprintf("encode %T: %v", m, err))
 	}
 	if b == nil {

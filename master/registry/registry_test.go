@@ -25,12 +25,12 @@ func framework(id string) *registry.Framework {
 // TestAdd checks that records round-trip through State.Add even with long or unusual IDs, and that
 // corrupt records are detected.
 func TestAdd(t *testing.T) {
-	for _, id := range []string{"a", "a/b c", "ä%2F", "\x80\xff", strings.Repeat("x/", 500), "#"} {
+	for _, id := range []string{"a", "a/b c", "ä%2F", strings.Repeat("x/", 500), "#"} {
 		s := NewState()
 		for _, c := range []Change{
-			Agent(ids.AgentID(strings.ToValidUTF8(id, "?")), &registry.Agent{State: registry.Agent_GONE, Since: 3}),
-			Role(strings.ToValidUTF8(id, "?"), &registry.Role{Weight: 2000}),
-			Framework(ids.FrameworkID(strings.ToValidUTF8(id, "?")), framework(strings.ToValidUTF8(id, "?"))),
+			Agent(ids.AgentID(id), &registry.Agent{State: registry.Agent_GONE, Since: 3}),
+			Role(id, &registry.Role{Weight: 2000}),
+			Framework(ids.FrameworkID(id), framework(id)),
 			Maintenance(&registry.Maintenance{}),
 		} {
 			if len(c.Name) > 512 {
@@ -40,7 +40,6 @@ func TestAdd(t *testing.T) {
 				t.Errorf("%q: %v", id, err)
 			}
 		}
-		id = strings.ToValidUTF8(id, "?")
 		if s.Agents[ids.AgentID(id)].GetSince() != 3 || s.Roles[id].GetWeight() != 2000 || s.Frameworks[ids.FrameworkID(id)].GetSince() != 5 {
 			t.Errorf("%q: %v", id, s)
 		}
@@ -56,6 +55,19 @@ func TestAdd(t *testing.T) {
 		if err := NewState().Add(c.change); !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.change.Name) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// TestInvalidUTF8 checks that CheckText rejects invalid UTF-8, and that a framework's ID, which is
+// stored in a proto2 message, round-trips without that check.
+func TestInvalidUTF8(t *testing.T) {
+	const id = "\x80\xff"
+	if err := CheckText("role", id); !errors.Is(err, errs.Invalid) {
+		t.Errorf("CheckText: %v, want errs.Invalid", err)
+	}
+	s := NewState()
+	if err := s.Add(Framework(id, framework(id))); err != nil || s.Frameworks[id] == nil {
+		t.Errorf("Add: %v, frameworks %v", err, s.Frameworks)
 	}
 }
 

@@ -68,9 +68,12 @@ func (v *Vault) drop(id ID) {
 
 // Put stores a secret, replacing any with the same ID. It returns the registry change to save.
 //
-// Errors: errs.Invalid for a bad name, errs.Exhausted if the count or size limit would be exceeded.
+// Errors: errs.Invalid for a bad name or principal, errs.Exhausted if the count or size limit would be exceeded.
 func (v *Vault) Put(s *registry.Secret) (variables.Change, error) {
 	if err := secrets.CheckName(s.GetName()); err != nil {
+		return variables.Change{}, err
+	}
+	if err := variables.CheckText("principal", s.GetPrincipal()); err != nil {
 		return variables.Change{}, err
 	}
 	old := v.secrets[idOf(s)]

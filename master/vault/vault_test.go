@@ -36,6 +36,9 @@ func TestVault(t *testing.T) {
 	if err := put("ann", "a/b", "x"); !errors.Is(err, errs.Invalid) {
 		t.Errorf("Put with an invalid name: %v, want errs.Invalid", err)
 	}
+	if err := put("\xff", "s0", "x"); !errors.Is(err, errs.Invalid) {
+		t.Errorf("Put with a principal that is not UTF-8: %v, want errs.Invalid", err)
+	}
 	c, err := v.Remove(vault.ID{Principal: "web", Name: "s1"})
 	if _, known := saved[c.Name]; err != nil || !known || c.Value != nil {
 		t.Errorf("remove: %v, %v", c, err)
