@@ -29,7 +29,7 @@ func (c Conversion) Apply(r Resources) (Resources, error) {
 // Reserve returns the conversion for RESERVE. The argument to is the result: the resources with their
 // new dynamic reservation as the innermost one. They are made from the same resources without that
 // reservation: "cpus:2" becomes "cpus(eng,alice):2". If source is not empty, they are made from source
-// instead, which moves reserved resources to another role.
+// instead, which moves reserved resources to another role. Static reservations must stay the same.
 //
 // Errors: errs.Invalid, as for all conversions.
 func Reserve(to, source Resources) (Conversion, error) {
@@ -41,10 +41,8 @@ func Reserve(to, source Resources) (Conversion, error) {
 		if !source.WithoutReservations().Equal(to.WithoutReservations()) {
 			return c, fmt.Errorf("source %v and reserved resources %v are not the same apart from reservations: %w", source, to, errs.Invalid)
 		}
-		for r := range source.All() {
-			if r.ReservedTo() != "" && !r.Dynamic() {
-				return c, fmt.Errorf("%v is reserved by the agent's flags: %w", r, errs.Invalid)
-			}
+		if from, want := source.Base(), to.Base(); !from.Equal(want) {
+			return c, fmt.Errorf("%v can't become %v, because only the agent's flags change static reservations: %w", from, want, errs.Invalid)
 		}
 		c.From = source
 	}

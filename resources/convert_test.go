@@ -74,6 +74,15 @@ func TestConversions(t *testing.T) {
 		{"reserve from a static reservation", func() (Conversion, error) {
 			return Reserve(parse("cpus(s,p):1"), parse("cpus(r):1"))
 		}, Resources{}, Resources{}, "agent's flags"},
+		{"drop a static reservation below a dynamic one", func() (Conversion, error) {
+			return Reserve(parse("cpus(s,p):1"), parse("cpus(r)(r/s,p):1"))
+		}, Resources{}, Resources{}, "agent's flags"},
+		{"add a static reservation below a dynamic one", func() (Conversion, error) {
+			return Reserve(parse("cpus(r)(r/s,p):1"), parse("cpus:1"))
+		}, Resources{}, Resources{}, "agent's flags"},
+		{"move a reservation within a static one", func() (Conversion, error) {
+			return Reserve(parse("cpus(r)(r/t,p):1"), parse("cpus(r)(r/s,p):1"))
+		}, parse("cpus(r)(r/s,p):1"), parse("cpus(r)(r/t,p):1"), ""},
 		{"reserve statically", func() (Conversion, error) {
 			return Reserve(parse("cpus(r):1"), Resources{})
 		}, Resources{}, Resources{}, "not dynamically"},
