@@ -15,8 +15,11 @@ import (
 func (r Resources) Find(want Resources, role string) (Resources, bool) {
 	var found []Resource
 	for i := range want.items {
-		needed := want.items[i]
-		for _, have := range r.candidates(&needed, role) {
+		needed, available := want.items[i], r
+		if i > 0 && want.items[i-1].name == needed.name { // Only items of the same name compete, and they are adjacent.
+			available = r.Minus(collect(slices.Clone(found)))
+		}
+		for _, have := range available.candidates(&needed, role) {
 			taken := needed.intersect(&have)
 			if taken.empty() {
 				continue

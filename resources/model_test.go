@@ -363,6 +363,16 @@ func TestFind(t *testing.T) {
 	})
 }
 
+// TestFindSelectsNothingTwice checks that wanted items of the same name get separate resources.
+func TestFindSelectsNothingTwice(t *testing.T) {
+	want := MustParse("cpus:1;cpus(a):1")
+	for pool, expected := range map[string]string{"cpus:1": "", "cpus:3": "cpus:2", "cpus:3;cpus(a):1": "cpus:1;cpus(a):1"} {
+		if found, ok := MustParse(pool).Find(want, "a"); ok != (expected != "") || found.String() != expected {
+			t.Errorf("find %v in %s: got %q, %t, want %q", want, pool, found, ok, expected)
+		}
+	}
+}
+
 // TestQuantities checks that arithmetic on Quantities agrees with arithmetic on Resources, and that
 // ParseQuantities reads the output of String.
 func TestQuantities(t *testing.T) {
