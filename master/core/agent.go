@@ -64,6 +64,10 @@ type agent struct {
 	Agent
 	// work contains the agent's tasks and executors.
 	work workload.Agent
+	// ended lists the frameworks of the last Hello that had already ended (see frameworkEnded).
+	// Another principal may use such an ID now. Its framework must receive messages from this agent
+	// only about the tasks, executors and operations that it started itself.
+	ended map[ids.FrameworkID]bool
 
 	// conn is the connection while Connected is set.
 	conn     ConnID

@@ -174,7 +174,7 @@ func callCommand(w *world, d *datadriven.TestData) {
 // helloCommand opens a new agent connection and sends a Hello. With "id", the agent reregisters. The
 // optional input lines list what the agent reports.
 //
-//	hello a1 [resources=cpus:4;mem:4096] [id=a1] [port=5051] [ip=…] [machine=m1] [requires=feature]
+//	hello a1 [resources=cpus:4;mem:4096] [id=a1] [port=5051] [ip=…] [machine=m1] [requires=feature] [principal=p]
 //	task M-0000 t1 TASK_RUNNING cpus@*:1;mem@*:32
 //	executor M-0000 e cpus@*:1
 //	operation M-0000 id1 OPERATION_FINISHED u1
@@ -226,6 +226,11 @@ func helloCommand(w *world, d *datadriven.TestData) {
 			hello.Frameworks = append(hello.Frameworks, &v1.FrameworkInfo{
 				Name: proto.String("reported"), User: proto.String("nobody"), Id: &v1.FrameworkID{Value: proto.String(l[1])},
 			})
+		}
+	}
+	if principal := a.text("principal", ""); principal != "" {
+		for _, f := range hello.Frameworks {
+			f.Principal = &principal
 		}
 	}
 	w.lastConn++

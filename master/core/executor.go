@@ -40,7 +40,7 @@ func (c *Core) executorExited(a *agent, m *link.ExecutorExited) {
 func (c *Core) executorMessage(a *agent, m *link.ExecutorMessage) {
 	c.counts[MessagesExecutorToFramework]++
 	f := c.frameworks.Get(ids.FrameworkID(m.GetFrameworkId().GetValue()))
-	if f == nil || !f.Connected {
+	if f == nil || !f.Connected || a.ended[f.ID] && a.work.Executor(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue())) == nil {
 		c.counts[InvalidExecutorToFrameworkMessages]++
 		c.counts[DroppedMessages]++
 		return

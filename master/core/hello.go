@@ -169,11 +169,18 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 // The agent is told to shut down any completed frameworks. If the reported resources are
 // inconsistent, attach refuses the agent, changes nothing and returns false.
 func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
-	news := c.workload.News(a.ID, h.report, func(id ids.FrameworkID) bool { return c.frameworkEnded(id, h.frameworks[id]) })
+	ended := map[ids.FrameworkID]bool{}
+	for id, info := range h.frameworks {
+		if c.frameworkEnded(id, info) {
+			ended[id] = true
+		}
+	}
+	news := c.workload.News(a.ID, h.report, func(id ids.FrameworkID) bool { return ended[id] })
 	if err := c.addToAllocator(a, h.Agent, h.total, news); err != nil {
 		c.refuseAgent(conn, h.Hello, err)
 		return false
 	}
+	a.ended = ended
 	isNew := c.agents[a.ID] == nil
 	if isNew {
 		c.agents[a.ID] = a

@@ -140,6 +140,8 @@ func (c *Core) applyOperationUpdate(a *agent, m *link.OperationUpdate) {
 	switch f := c.frameworks.Get(o.Framework); {
 	case !o.AwaitsAcknowledgement():
 		c.removeOperation(o)
+	case a.ended[o.Framework] && o.Info.GetType() == v1.Offer_Operation_UNKNOWN: // The master knows o only from the agent.
+		c.finishOperation(o)
 	case f != nil:
 		status := proto.CloneOf(m.GetStatus())
 		status.AgentId = a.ID.Proto()

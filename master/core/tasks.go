@@ -77,7 +77,8 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	}
 	status, newest = a.withDrainReason(status), a.withDrainReason(newest)
 	id := ids.FrameworkID(u.GetFrameworkId().GetValue())
-	if c.frameworks.IsCompleted(id) {
+	t := a.work.Task(id, ids.TaskID(status.GetTaskId().GetValue()))
+	if c.frameworks.IsCompleted(id) || t == nil && a.ended[id] {
 		c.sendAgent(a, acknowledgeMessage(id, status.GetTaskId(), status.GetUuid()))
 		return
 	}
@@ -86,7 +87,6 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 		c.counts[InvalidStatusUpdates]++
 		return
 	}
-	t := a.work.Task(id, ids.TaskID(status.GetTaskId().GetValue()))
 	if t != nil {
 		c.taskChanged(c.workload.Update(t, status, newest))
 	} else if f.Work.Task(ids.TaskID(status.GetTaskId().GetValue())) != nil {
