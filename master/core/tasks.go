@@ -54,7 +54,9 @@ func reasonText(s *v1.TaskStatus) string {
 func (c *Core) endUnreachable(id ids.AgentID, state v1.TaskState, why string) {
 	for _, ch := range c.workload.EndUnreachable(c.now, id, state, why) {
 		if f := c.frameworks.Get(ch.After.Framework); ch.Send {
-			c.countEnd(f, ch.Status)
+			if !ch.Before.Ended() { // Otherwise its end is already counted.
+				c.countEnd(f, ch.Status)
+			}
 			c.send(f, updateEvent(ch.Status))
 		}
 	}

@@ -96,7 +96,8 @@ func (t *Tracker) Complete(task *Task) {
 	t.memory.addCompleted(t.frameworks[task.Framework], task)
 }
 
-// Lose marks a task as unreachable, because its agent has become unreachable.
+// Lose marks a task as unreachable, because its agent has become unreachable. That includes a task whose end
+// is not acknowledged, because the framework may not have received the terminal update. Such a task keeps its State.
 func (t *Tracker) Lose(now time.Time, task *Task, why string) Change {
 	f := t.frameworks[task.Framework]
 	status := f.statusOf(now, task, Outcome{v1.TaskState_TASK_UNREACHABLE, v1.TaskStatus_REASON_AGENT_REMOVED, why})
@@ -124,7 +125,8 @@ func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.Task
 			after := task.withStatus(status, status.GetState())
 			t.memory.removeUnreachable(f, task.ID)
 			t.memory.addCompleted(f, after)
-			changes = append(changes, Change{task, after, status, !IsTerminal(task.State)})
+			// Look at the status that Lose sent. State stays terminal if the task had ended before.
+			changes = append(changes, Change{task, after, status, !IsTerminal(task.Latest().GetState())})
 		}
 	}
 	return changes
