@@ -2,6 +2,7 @@ package validation
 
 import (
 	"fmt"
+	"unicode/utf8"
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -16,6 +17,9 @@ func Executor(info *v1.ExecutorInfo, role string) (resources.Resources, error) {
 	id := info.GetExecutorId().GetValue()
 	if err := ids.Validate("executor", id); err != nil {
 		return none, err
+	}
+	if role != "" && !utf8.ValidString(id) { // The agent stores the ID in a proto3 string.
+		return none, invalid("executor id %q is not valid UTF-8", id)
 	}
 	if info.GetShutdownGracePeriod().GetNanoseconds() < 0 {
 		return none, invalid("executor %q: shutdown_grace_period is negative", id)

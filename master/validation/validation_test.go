@@ -152,3 +152,12 @@ func TestParts(t *testing.T) {
 		}
 	}
 }
+
+// TestExecutorIDIsUTF8 checks that a framework can't launch an executor whose ID the agent could not store.
+func TestExecutorIDIsUTF8(t *testing.T) {
+	for id, valid := range map[ids.ExecutorID]bool{"grüße": true, "\xff": false} {
+		if _, err := Executor(&v1.ExecutorInfo{ExecutorId: id.Proto()}, "r"); (err == nil) != valid {
+			t.Errorf("executor %q: %v", id, err)
+		}
+	}
+}
