@@ -48,6 +48,11 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	}
 	c.startOperation(f.ID, a, op, conversion)
 	acc.remaining = acc.remaining.MustSub(conversion.From).Add(conversion.To)
+	// Each accepted offer can contain a copy of a shared volume, and DESTROY consumes only one.
+	if destroyed := acc.remaining.Shared().Filter(conversion.From.HasVolume); !destroyed.IsEmpty() {
+		c.release(f.ID, a.ID, destroyed, 0)
+		acc.remaining = acc.remaining.MustSub(destroyed)
+	}
 }
 
 // operateByOperator applies an operator's operation to an agent's unused resources. If the resources
