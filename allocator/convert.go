@@ -15,7 +15,8 @@ import (
 // f is empty, c.From must be free.
 //
 // Errors: errs.Conflict if c.From is missing from the agent's total, from the framework's
-// allocation or, if f is empty, from the free resources.
+// allocation or, if f is empty, from the free resources; or if f is set and c.To overlaps resources
+// that are already allocated.
 func (a *Allocator) Convert(id ids.AgentID, f ids.FrameworkID, c resources.Conversion) error {
 	ag, err := a.agent(id)
 	if err != nil {
@@ -40,6 +41,10 @@ func (a *Allocator) Convert(id ids.AgentID, f ids.FrameworkID, c resources.Conve
 		if item.AllocatedTo() == "" {
 			return fmt.Errorf("convert resources of agent %s: %v is allocated to no role: %w", id, item, errs.Invalid)
 		}
+	}
+	// A task can use resources that are missing from the total, if its agent lost a reservation.
+	if _, disjoint := ag.allocated.Minus(unallocated.From).AddDisjoint(unallocated.To); !disjoint {
+		return fmt.Errorf("convert resources of agent %s: %v is in use or offered: %w", id, unallocated.To, errs.Conflict)
 	}
 	a.deallocate(ag, f, c.From, remaining)
 	if err := a.setInfo(ag, info); err != nil {
