@@ -25,6 +25,24 @@ func BenchmarkTask(b *testing.B) {
 	}
 }
 
+// tickAndPong advances the clock by 50 ms and returns the effects of a Tick. It answers all pings,
+// because the master would otherwise remove the agents during a long run.
+func tickAndPong(w *world) []core.Effect {
+	w.now = w.now.Add(50 * time.Millisecond)
+	effects := w.core.Step(w.now, core.Tick{})
+	for _, e := range effects {
+		switch e := e.(type) {
+		case core.SendAgent:
+			if e.Message.GetPing() != nil {
+				w.core.Step(w.now, core.AgentMessage{Conn: e.Conn, Message: &link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}}})
+			}
+		case core.CloseAgent:
+			w.t.Fatalf("the master disconnected an agent: %v", e.Err)
+		}
+	}
+	return effects
+}
+
 func benchmarkTask(b *testing.B, agents int) {
 	w := newWorld(b, core.Config{})
 	for n := range agents {
@@ -43,8 +61,7 @@ func benchmarkTask(b *testing.B, agents int) {
 	// tick advances the clock until an offer is available.
 	tick := func() {
 		for len(offers) == 0 {
-			w.now = w.now.Add(50 * time.Millisecond)
-			for _, e := range w.core.Step(w.now, core.Tick{}) {
+			for _, e := range tickAndPong(w) {
 				if e, ok := e.(core.SendFramework); ok {
 					offers = append(offers, e.Event.GetOffers().GetOffers()...)
 				}
@@ -228,8 +245,7 @@ func BenchmarkDecline(b *testing.B) {
 		b.ReportAllocs()
 		b.ResetTimer()
 		for offers := 0; offers < b.N; {
-			w.now = w.now.Add(50 * time.Millisecond)
-			for _, e := range w.core.Step(w.now, core.Tick{}) {
+			for _, e := range tickAndPong(w) {
 				e, ok := e.(core.SendFramework)
 				if !ok || e.Event.GetOffers() == nil {
 					continue

@@ -24,13 +24,19 @@ import (
 func TestRandomHistories(t *testing.T) {
 	cfg := core.Config{OfferTimeout: 7 * time.Second, MaxTaskMemory: 5 << 10} // room for four tasks
 	rapid.Check(t, func(t *rapid.T) {
-		sim := &simulation{t: t, world: newWorld(t, cfg), twin: newWorld(t, cfg), streams: map[string]string{}}
+		sim := &simulation{
+			t: t, world: newWorld(t, cfg), twin: newWorld(t, cfg), streams: map[string]string{}, welcomed: map[string]core.ConnID{},
+		}
+		sim.hello(t)
+		sim.subscribe(t)
+		sim.accept(t)
 		t.Repeat(map[string]func(*rapid.T){
 			"subscribe": sim.subscribe, "call": sim.call, "accept": sim.accept, "close": sim.closeStream,
 			"hello": sim.hello, "update": sim.update, "pong": sim.pong, "disconnect": sim.disconnect,
 			"usage": sim.usage, "pass": sim.pass, "policy": sim.policy, "explain": sim.explain, "hold": sim.hold,
 			"maintain": sim.maintain, "answer": sim.answer, "drain": sim.drain, "oversubscribe": sim.oversubscribe,
-			"failover": sim.failover, "watch": sim.watch,
+			"failover": sim.failover, "watch": sim.watch, "exit": sim.exitExecutor,
+			"accept 2": sim.accept, "accept 3": sim.accept, "update 2": sim.update, // These are repeated to make them more frequent.
 			"": sim.check,
 		})
 	})
@@ -53,6 +59,7 @@ type simulation struct {
 	watcher     *watcher // nil while the shell does not watch
 	conn        core.ConnID
 	conns       [numAgents]core.ConnID
+	welcomed    map[string]core.ConnID // the last accepted connection, by agent ID
 }
 
 // step applies ev to both cores and checks the effects.
@@ -78,6 +85,10 @@ func (sim *simulation) checkEffects(effects []core.Effect) {
 		switch e := e.(type) {
 		case core.SendFramework:
 			sim.checkEvent(string(e.Stream), e.Event)
+		case core.SendAgent:
+			if m := e.Message.GetWelcome(); m != nil {
+				sim.welcomed[m.GetAgentId().GetValue()] = e.Conn
+			}
 		case core.CloseFramework:
 			delete(sim.streams, string(e.Stream))
 		}
@@ -86,18 +97,26 @@ func (sim *simulation) checkEffects(effects []core.Effect) {
 	sim.checkWatcher(effects, s)
 	for i := range s.Agents {
 		a := &s.Agents[i]
-		if !a.Total.Contains(a.Offered.Unallocated()) {
+		if !a.Total.Contains(a.Offered.NonShared().Unallocated()) {
 			sim.t.Fatalf("agent %s offers %v of %v", a.ID, a.Offered, a.Total)
+		}
+		for v := range a.Offered.Shared().All() { // A shared volume can be in several offers.
+			if !a.Total.HasVolume(v) {
+				sim.t.Fatalf("agent %s offers %v, but has only %v", a.ID, v, a.Total)
+			}
 		}
 	}
 	allocated := map[string]resources.Resources{}
+	for _, x := range s.Executors {
+		sim.addAllocation(allocated, string(x.Agent), x.Resources)
+	}
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
 		for _, o := range f.Offers {
 			sim.addAllocation(allocated, string(o.Agent), o.Resources)
 		}
 		for _, t := range f.Tasks {
-			if t.State == v1.TaskState_TASK_STAGING || t.State == v1.TaskState_TASK_RUNNING {
+			if t.Live() {
 				sim.addAllocation(allocated, string(t.Agent), t.Resources)
 			}
 		}
@@ -175,7 +194,10 @@ func (sim *simulation) checkEvent(stream string, ev *scheduler.Event) {
 // stream draws an open stream or an unknown one.
 func (sim *simulation) stream(t *rapid.T) string {
 	live := slices.Sorted(maps.Keys(sim.streams))
-	return rapid.SampledFrom(append(live, "unknown")).Draw(t, "stream")
+	if len(live) == 0 || rarely(t, "unknown stream") {
+		return "unknown"
+	}
+	return rapid.SampledFrom(live).Draw(t, "stream")
 }
 
 func (sim *simulation) framework(stream string) *v1.FrameworkID {
@@ -194,7 +216,11 @@ func (sim *simulation) subscribe(t *rapid.T) {
 		info.Capabilities = []*v1.FrameworkInfo_Capability{
 			{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()},
 			{Type: v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES.Enum()},
+			{Type: v1.FrameworkInfo_Capability_SHARED_RESOURCES.Enum()},
 		}
+	}
+	if rapid.Bool().Draw(t, "role") {
+		info.Role = proto.String("r")
 	}
 	if len(sim.streams) >= numFrameworks && info.Id == nil {
 		return
@@ -225,8 +251,8 @@ func (sim *simulation) closeStream(t *rapid.T) {
 // one that matches.
 func (sim *simulation) call(t *rapid.T) {
 	s := sim.stream(t)
-	task := taskID(fmt.Sprintf("t%d", rapid.IntRange(0, numTasks).Draw(t, "task")))
-	agent := nthAgentID(rapid.IntRange(0, numAgents).Draw(t, "agent"))
+	target := sim.anyTask(t)
+	task, agent := target.task, target.agent
 	call := &scheduler.Call{
 		Type: rapid.SampledFrom([]scheduler.Call_Type{
 			scheduler.Call_TEARDOWN, scheduler.Call_DECLINE, scheduler.Call_REVIVE, scheduler.Call_SUPPRESS, scheduler.Call_KILL,
@@ -270,24 +296,6 @@ func (sim *simulation) offers(t *rapid.T) []*v1.OfferID {
 	return ids
 }
 
-func (sim *simulation) accept(t *rapid.T) {
-	s := sim.stream(t)
-	accept := &scheduler.Call_Accept{OfferIds: sim.offers(t)}
-	launch := &v1.Offer_Operation_Launch{}
-	for range rapid.IntRange(0, 3).Draw(t, "tasks") {
-		name := fmt.Sprintf("t%d", rapid.IntRange(0, numTasks).Draw(t, "task"))
-		res := rapid.SampledFrom([]string{
-			"cpus:1", "cpus:0.5;mem:64", "ports:[1-2]", "ports:[2-3];cpus:0.1", "cpus:100", "mem:4096", "cpus{REV}:1", "ports{REV}:[1-2]",
-		}).Draw(t, "resources")
-		launch.TaskInfos = append(launch.TaskInfos, &v1.TaskInfo{
-			Name: proto.String(name), TaskId: taskID(name), AgentId: nthAgentID(rapid.IntRange(0, numAgents).Draw(t, "agent")),
-			Resources: mustResources(sim.world.t, res), Command: &v1.CommandInfo{},
-		})
-	}
-	accept.Operations = []*v1.Offer_Operation{{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: launch}}
-	sim.stepCall(s, &scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: sim.framework(s), Accept: accept})
-}
-
 // hello registers or reregisters an agent, which may have lost some of its tasks.
 func (sim *simulation) hello(t *rapid.T) {
 	n := rapid.IntRange(0, numAgents-1).Draw(t, "agent")
@@ -295,8 +303,8 @@ func (sim *simulation) hello(t *rapid.T) {
 	hello := &link.Hello{
 		Agent: &v1.AgentInfo{
 			Hostname: proto.String(host),
-			Resources: mustResources(sim.world.t, rapid.SampledFrom([]string{
-				"cpus:4;mem:4096;ports:[1-9]", "cpus:2;ports:[1-3]", "",
+			Resources: sim.world.parseResources(rapid.SampledFrom([][]string{
+				{"cpus:4;mem:4096;ports:[1-9];zones:{a,b};disk(r):20", "disk(r):10=one", "disk(r):10=all,shared"}, {"cpus:2;ports:[1-3]"}, nil,
 			}).Draw(t, "resources")),
 		},
 		Address: host + ":5051",
@@ -308,6 +316,11 @@ func (sim *simulation) hello(t *rapid.T) {
 			continue
 		}
 		hello.Agent.Id = a.Info.Id
+		for _, x := range s.Executors {
+			if x.Agent == a.ID && rapid.Bool().Draw(t, "executor runs") {
+				hello.Executors = append(hello.Executors, proto.CloneOf(x.Info))
+			}
+		}
 		for j := range s.Frameworks {
 			f := &s.Frameworks[j]
 			hello.Frameworks = append(hello.Frameworks, f.Info)
@@ -352,30 +365,66 @@ func (sim *simulation) anyConn(t *rapid.T) core.ConnID {
 	return sim.conns[rapid.IntRange(0, numAgents-1).Draw(t, "conn")]
 }
 
-// sendFromAgent delivers an agent's message to both cores. Unlike step, it does not call
-// checkEffects.
+// taskRef contains the IDs with which calls and messages refer to a task.
+type taskRef struct {
+	conn      core.ConnID
+	agent     *v1.AgentID
+	framework *v1.FrameworkID
+	task      *v1.TaskID
+}
+
+// anyTask usually draws a task that exists, if there is one. Otherwise it draws unrelated IDs.
+func (sim *simulation) anyTask(t *rapid.T) taskRef {
+	s := sim.world.core.Snapshot().Sort()
+	var known []taskRef
+	for i := range s.Frameworks {
+		for _, task := range s.Frameworks[i].Tasks {
+			known = append(known, taskRef{sim.welcomed[string(task.Agent)], task.Agent.Proto(), task.Framework.Proto(), task.ID.Proto()})
+		}
+	}
+	if len(known) > 0 && !rarely(t, "unknown task") {
+		return known[rapid.IntRange(0, len(known)-1).Draw(t, "known task")]
+	}
+	return taskRef{
+		conn:      sim.anyConn(t),
+		agent:     nthAgentID(rapid.IntRange(0, numAgents).Draw(t, "agent")),
+		framework: &v1.FrameworkID{Value: proto.String(fmt.Sprintf("M-%04d", rapid.IntRange(0, numFrameworks).Draw(t, "framework")))},
+		task:      taskID(fmt.Sprintf("t%d", rapid.IntRange(0, numTasks).Draw(t, "task"))),
+	}
+}
+
+// sendFromAgent is like step for an agent's message. Each core gets its own copy.
 func (sim *simulation) sendFromAgent(conn core.ConnID, msg *link.FromAgent) {
-	sim.world.step(core.AgentMessage{Conn: conn, Message: proto.CloneOf(msg)})
+	effects := sim.world.step(core.AgentMessage{Conn: conn, Message: proto.CloneOf(msg)})
 	sim.twin.step(core.AgentMessage{Conn: conn, Message: msg})
+	sim.checkEffects(effects)
 }
 
 func (sim *simulation) update(t *rapid.T) {
+	target := sim.anyTask(t)
 	u := &link.StatusUpdate{
-		FrameworkId: &v1.FrameworkID{Value: proto.String(fmt.Sprintf("M-%04d", rapid.IntRange(0, numFrameworks).Draw(t, "framework")))},
+		FrameworkId: target.framework,
 		Status: &v1.TaskStatus{
-			TaskId: taskID(fmt.Sprintf("t%d", rapid.IntRange(0, numTasks).Draw(t, "task"))),
+			TaskId: target.task,
 			State:  rapid.SampledFrom(allStates()).Draw(t, "state").Enum(),
 			Uuid:   uuidOf(fmt.Sprint(rapid.IntRange(0, 3).Draw(t, "uuid"))),
 		},
 	}
-	sim.sendFromAgent(sim.anyConn(t), &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: u}})
+	sim.sendFromAgent(target.conn, &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: u}})
+}
+
+func (sim *simulation) exitExecutor(t *rapid.T) {
+	target := sim.anyTask(t)
+	m := &link.ExecutorExited{FrameworkId: target.framework, ExecutorId: drawExecutorID(t)}
+	sim.sendFromAgent(target.conn, &link.FromAgent{Message: &link.FromAgent_ExecutorExited{ExecutorExited: m}})
 }
 
 func (sim *simulation) usage(t *rapid.T) {
+	target := sim.anyTask(t)
 	u := &link.Usage{All: rapid.Bool().Draw(t, "all"), Node: &usage.NodeUsage{}, Containers: []*usage.ContainerUsage{{
-		FrameworkId: &v1.FrameworkID{Value: proto.String("M-0000")}, TaskId: taskID("t1"),
+		FrameworkId: target.framework, TaskId: target.task,
 	}}}
-	sim.sendFromAgent(sim.anyConn(t), &link.FromAgent{Message: &link.FromAgent_Usage{Usage: u}})
+	sim.sendFromAgent(target.conn, &link.FromAgent{Message: &link.FromAgent_Usage{Usage: u}})
 }
 
 func (sim *simulation) pong(t *rapid.T) {
@@ -386,9 +435,13 @@ func (sim *simulation) disconnect(t *rapid.T) {
 	sim.step(core.AgentDisconnected{Conn: sim.anyConn(t)})
 }
 
-// pass advances the clock by a random duration and delivers the Ticks that fall due.
+// pass advances the clock by a random duration.
 func (sim *simulation) pass(t *rapid.T) {
-	d := time.Duration(rapid.SampledFrom([]int{10, 100, 1000, 5000, 40_000}).Draw(t, "ms")) * time.Millisecond
+	sim.advance(time.Duration(rapid.SampledFrom([]int{10, 100, 1000, 5000, 40_000}).Draw(t, "ms")) * time.Millisecond)
+}
+
+// advance advances the clock by d and delivers the Ticks that fall due.
+func (sim *simulation) advance(d time.Duration) {
 	end := sim.world.now.Add(d)
 	for next := sim.world.core.NextWake(); !next.After(end); next = sim.world.core.NextWake() {
 		if next.After(sim.world.now) {
