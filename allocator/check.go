@@ -1,6 +1,7 @@
 package allocator
 
 import (
+	"errors"
 	"fmt"
 
 	"mezzo/internal/errs"
@@ -39,10 +40,8 @@ func (a *Allocator) Check() error {
 	for _, f := range a.frameworks {
 		for path, c := range f.clients {
 			charged[c.role] = charged[c.role].Add(counts.charged[c])
-			active := c.subscribed && !c.suppressed && f.connected
-			if c.role.path != path || a.clients.At(c.index) != c || c.active != active || a.activeClients.Has(c.index) != active ||
-				!c.subscribed && c.agentCount == 0 || c.agentCount != counts.agents[c] || c.refusalCount != counts.refusals[c] {
-				return fmt.Errorf("framework %s in role %q does not fit what it is, uses or refuses: %w", f.ID, path, errs.Corrupt)
+			if err := a.checkClient(c, path, f.connected, &counts); err != nil {
+				return fmt.Errorf("framework %s in role %q: %w: %w", f.ID, path, err, errs.Corrupt)
 			}
 		}
 	}
@@ -60,6 +59,28 @@ func (a *Allocator) Check() error {
 		}
 	}
 	return a.roleOrder.Check(func(r *role) resources.Quantities { return charged[r] })
+}
+
+// checkClient verifies a framework's client for the role at path. connected is whether the framework
+// is connected. counts must include all agents.
+func (a *Allocator) checkClient(c *client, path string, connected bool, counts *recount) error {
+	switch active := c.subscribed && !c.suppressed && connected; {
+	case c.role.path != path:
+		return fmt.Errorf("its client belongs to role %q", c.role.path)
+	case a.clients.At(c.index) != c:
+		return fmt.Errorf("its client is not at index %d", c.index)
+	case c.active != active:
+		return fmt.Errorf("active is %t, want %t", c.active, active)
+	case a.activeClients.Has(c.index) != active:
+		return fmt.Errorf("active is %t, but the set of active clients disagrees", active)
+	case !c.subscribed && c.agentCount == 0:
+		return errors.New("it has left the role and uses no resources, but its client was not removed")
+	case c.agentCount != counts.agents[c]:
+		return fmt.Errorf("it uses %d agents, but agentCount is %d", counts.agents[c], c.agentCount)
+	case c.refusalCount != counts.refusals[c]:
+		return fmt.Errorf("it has %d refusals, but refusalCount is %d", counts.refusals[c], c.refusalCount)
+	}
+	return nil
 }
 
 // checkAgent verifies one agent and adds it to the recount.
