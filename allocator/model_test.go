@@ -922,13 +922,22 @@ func TestRevivingForeverTakesNoMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := a.AddFramework(Framework{ID: "f", Roles: []string{"*"}}); err != nil {
+	if err := a.AddFramework(Framework{ID: "other", Roles: []string{"*"}}); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.AddAgent(Agent{ID: "n", Total: resources.MustParse("cpus:1")}, nil); err != nil {
 		t.Fatal(err)
 	}
 	now := time.Unix(0, 0)
+	// The other framework's refusal ends first, so it stays at the top of the heap. Otherwise
+	// Allocate would pop each stale entry, and no purge would be needed.
+	first := a.Allocate(now, nil)[0]
+	if err := a.Release(now, Release{first.Framework, first.Agent, first.Resources, time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.AddFramework(Framework{ID: "f", Roles: []string{"*"}}); err != nil {
+		t.Fatal(err)
+	}
 	for range 10_000 {
 		for _, o := range a.Allocate(now, nil) {
 			if err := a.Release(now, Release{o.Framework, o.Agent, o.Resources, MaxRefuse}); err != nil {

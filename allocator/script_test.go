@@ -254,7 +254,7 @@ func (s *script) allocate(t *testing.T, d *datadriven.TestData) string {
 	var b strings.Builder
 	for _, o := range offers {
 		s.offers = append(s.offers, o)
-		fmt.Fprintf(&b, "%d: %s in %s gets of %s %v\n", len(s.offers), o.Framework, o.Role, o.Agent, o.Resources.Unallocated())
+		fmt.Fprintf(&b, "%d: %s in %s gets %v on %s\n", len(s.offers), o.Framework, o.Role, o.Resources.Unallocated(), o.Agent)
 	}
 	return b.String()
 }
