@@ -268,7 +268,7 @@ func TestConstraints(t *testing.T) {
 		Type: masterapi.Call_EXPLAIN.Enum(), Explain: &masterapi.Call_Explain{FrameworkId: s.id},
 	})
 	if r := explained.GetExplain().GetStandings()[0].GetReasons(); len(r) != 1 || r[0].GetWhy() != "offer constraints" ||
-		r[0].GetDetail() != `hostname is another, which "b.*" does not match` {
+		r[0].GetDetail() != `hostname does not match "b.*"` {
 		t.Errorf("reasons are %v", r)
 	}
 	attachAgent(t, m, newHello(t, "b1", "cpus:1;mem:64"))

@@ -102,7 +102,7 @@ func amountFromProto(r *Resource, m *v1.Resource) (err error) {
 		set, err = newUniqueSet(m.GetSet().GetItem())
 		r.setList(nil, set)
 	default:
-		return fmt.Errorf("type %v is not one of a resource: %w", *m.Type, errs.Invalid)
+		return fmt.Errorf("type %v is not a resource type; use SCALAR, RANGES or SET: %w", *m.Type, errs.Invalid)
 	}
 	if !matchesType {
 		return fmt.Errorf("type is %v, the value is of another type or missing: %w", *m.Type, errs.Invalid)

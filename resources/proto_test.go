@@ -32,7 +32,7 @@ func TestFromProtoRefuses(t *testing.T) {
 	for _, c := range []struct{ text, wantErr string }{
 		{`{}`, `resource "": name is empty`},
 		{`{"name":"x"}`, "type is missing"},
-		{`{"name":"x","type":"TEXT"}`, "TEXT is not one of a resource"},
+		{`{"name":"x","type":"TEXT"}`, "TEXT is not a resource type"},
 		{`{"name":"x","type":"SCALAR"}`, "of another type or missing"},
 		{`{"name":"x","type":"SCALAR","scalar":{}}`, "of another type or missing"},
 		{`{"name":"x","type":"SCALAR","scalar":{"value":1},"set":{}}`, "of another type"},

@@ -79,11 +79,11 @@ func TestRejects(t *testing.T) {
 
 		{groupOf("HOSTNAME", exists), ""},
 		{groupOf("HOSTNAME", `"text_equals":{"value":"h1.example.com"}`), ""},
-		{groupOf("HOSTNAME", equals), `hostname is another, not "a"`},
+		{groupOf("HOSTNAME", equals), `hostname is not "a"`},
 		{groupOf("HOSTNAME", matches(`h\d\..*`)), ""},
-		{groupOf("HOSTNAME", matches(`h\d`)), `hostname is another, which "h\\d" does not match`}, // the whole name must match
+		{groupOf("HOSTNAME", matches(`h\d`)), `hostname does not match "h\\d"`}, // the whole name must match
 		{groupOf("HOSTNAME", matches(`h|.*\.com`)), ""},
-		{groupOf("HOSTNAME", notMatches(`.*com`)), `hostname is one, which ".*com" matches`},
+		{groupOf("HOSTNAME", notMatches(`.*com`)), `hostname matches ".*com"`},
 		{groupOf("HOSTNAME", `"text_not_equals":{"value":"h1.example.com"}`), `hostname is "h1.example.com"`},
 		{groupOf("REGION", `"text_equals":{"value":"west"}`), ""},
 		{groupOf("REGION", equals), `region is "west", not "a"`},

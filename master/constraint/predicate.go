@@ -127,25 +127,25 @@ func (p *predicate) isTrue(agent *allocator.Agent) bool {
 // EXPLAIN groups agents whose explanations are identical.
 func (p *predicate) rejection(agent *allocator.Agent) string {
 	text, _, found := p.subject.lookup(agent)
-	actual := fmt.Sprintf("%v is %q", p.subject, text)
-	if p.subject.pseudo == scheduler.AttributeConstraint_Selector_HOSTNAME {
-		actual = "hostname is another"
-	}
+	isHostname := p.subject.pseudo == scheduler.AttributeConstraint_Selector_HOSTNAME
 	switch {
 	case p.kind == notExists:
 		return fmt.Sprintf("%v exists", p.subject)
 	case !found:
 		return fmt.Sprintf("%v does not exist", p.subject)
-	case p.kind == equal:
-		return fmt.Sprintf("%s, not %q", actual, p.value)
-	case p.kind == match:
-		return fmt.Sprintf("%s, which %q does not match", actual, p.value)
 	case p.kind == notEqual:
 		return fmt.Sprintf("%v is %q", p.subject, p.value)
+	case isHostname && p.kind == equal:
+		return fmt.Sprintf("hostname is not %q", p.value)
+	case isHostname && p.kind == match:
+		return fmt.Sprintf("hostname does not match %q", p.value)
+	case isHostname:
+		return fmt.Sprintf("hostname matches %q", p.value)
+	case p.kind == equal:
+		return fmt.Sprintf("%v is %q, not %q", p.subject, text, p.value)
+	case p.kind == match:
+		return fmt.Sprintf("%v is %q, which %q does not match", p.subject, text, p.value)
 	default:
-		if p.subject.pseudo == scheduler.AttributeConstraint_Selector_HOSTNAME {
-			actual = "hostname is one"
-		}
-		return fmt.Sprintf("%s, which %q matches", actual, p.value)
+		return fmt.Sprintf("%v is %q, which %q matches", p.subject, text, p.value)
 	}
 }

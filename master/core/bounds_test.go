@@ -296,7 +296,7 @@ func TestManyRefused(t *testing.T) {
 			lines, last = lines+1, e
 		}
 	}
-	if refused != 5000 || lines != 1001 || last.Message != "more was not logged" {
+	if refused != 5000 || lines != 1001 || last.Message != "further log lines omitted" {
 		t.Errorf("got %d updates and %d log lines ending in %v, want 5000 and 1001 ending in a truncation notice", refused, lines, last)
 	}
 }

@@ -47,7 +47,7 @@ func (o *output) trace(l Level, message string, pairs ...string) {
 func (o *output) flush(changes []registry.Change) []Effect {
 	if n := o.lines - maxLines; n > 0 {
 		o.emit(Trace{trace.Line{
-			Level: Warn, Message: "more was not logged", Attrs: []Attr{{"lines", fmt.Sprint(n)}},
+			Level: Warn, Message: "further log lines omitted", Attrs: []Attr{{"lines", fmt.Sprint(n)}},
 		}})
 	}
 	effects := o.effects

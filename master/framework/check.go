@@ -80,7 +80,7 @@ func CheckInfo(info *v1.FrameworkInfo) error {
 	}
 	// The timeout must fit in a time.Duration. The negated form also rejects NaN.
 	if t := info.GetFailoverTimeout(); !(t >= 0 && t*float64(time.Second) < math.MaxInt64) {
-		return invalid("failover_timeout %v is not a number of seconds from 0 up", t)
+		return invalid("failover_timeout %v must be between 0 seconds and 292 years", t)
 	}
 	if err := registry.CheckSize(info); err != nil {
 		return fmt.Errorf("description: %w", err)

@@ -45,7 +45,7 @@ func CheckLoad(f *Framework, a *Agent, x *Executor, tasks ...*v1.TaskInfo) error
 		err = bounds.InCluster.CheckSum(inCluster.count, inCluster.bytes)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; acknowledge the ends of tasks, or wait for some", err)
+		return fmt.Errorf("%w; acknowledge terminal status updates, or wait for tasks to end", err)
 	}
 	return nil
 }
