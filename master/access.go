@@ -58,7 +58,12 @@ func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Ca
 	if !m.guard.LoggedIn(w, r, area) {
 		return false
 	}
-	needs, known := access.MasterCall(call, clusterLookup{m})
+	lookup := &clusterLookup{loop: m.loop()}
+	needs, known := access.MasterCall(call, lookup)
+	if lookup.err != nil {
+		fail(w, lookup.err)
+		return false
+	}
 	if !known {
 		return true // the handler rejects the call as unsupported
 	}
@@ -71,38 +76,33 @@ func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Ca
 }
 
 // clusterLookup implements access.Cluster. Calls identify frameworks and agents by ID, whereas ACLs
-// match on users, principals and host names, which clusterLookup finds in a snapshot of the state.
-// Its methods return empty strings if the ID is unknown or no snapshot is available.
-type clusterLookup struct{ m *Master }
+// match on users, principals and host names. clusterLookup asks the core for them, because a snapshot
+// may be stale, and a rule that forbids a name does not match an empty one.
+type clusterLookup struct {
+	loop *loop
+	err  error // the first failure of a lookup; if it is set, the call must be rejected
+}
 
 // Framework implements access.Cluster.
-func (c clusterLookup) Framework(id ids.FrameworkID) (user, principal string) {
-	s, err := c.m.loop().read()
-	if err != nil {
-		return "", ""
-	}
-	for _, list := range [][]core.FrameworkView{s.Frameworks, s.Completed} {
-		for i := range list {
-			if list[i].Info.GetId().GetValue() == string(id) {
-				return list[i].Info.GetUser(), list[i].Info.GetPrincipal()
-			}
-		}
-	}
-	return "", ""
+func (c *clusterLookup) Framework(id ids.FrameworkID) (user, principal string) {
+	c.inspect(func(state *core.Core) {
+		info := state.FrameworkInfo(id)
+		user, principal = info.GetUser(), info.GetPrincipal()
+	})
+	return user, principal
 }
 
 // Hostname implements access.Cluster.
-func (c clusterLookup) Hostname(id ids.AgentID) string {
-	s, err := c.m.loop().read()
-	if err != nil {
-		return ""
+func (c *clusterLookup) Hostname(id ids.AgentID) (hostname string) {
+	c.inspect(func(state *core.Core) { hostname = state.AgentHostname(id) })
+	return hostname
+}
+
+// inspect runs read on the loop and waits for it, unless an earlier lookup failed.
+func (c *clusterLookup) inspect(read func(*core.Core)) {
+	if c.err == nil {
+		c.err = c.loop.ask(request{inspect: read})
 	}
-	for i := range s.Agents {
-		if s.Agents[i].Info.GetId().GetValue() == string(id) {
-			return s.Agents[i].Info.GetHostname()
-		}
-	}
-	return ""
 }
 
 // mayRegister returns an error if the ACLs forbid an agent to register. The principal of an agent is

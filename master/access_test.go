@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -19,6 +20,7 @@ import (
 	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
 	"mezzo/master"
 )
 
@@ -270,4 +272,36 @@ func TestReturningTasksOfAnother(t *testing.T) {
 	if a := attachAgent(t, m, hello); a.next().GetWelcome() == nil || a.next().GetShutdownFramework() == nil {
 		t.Errorf("the agent is not asked to end the task: %v", a.err)
 	}
+}
+
+// TestRulesWithStaleView checks that ACLs protect an agent and a framework that are newer than the
+// view that readers get.
+func TestRulesWithStaleView(t *testing.T) {
+	m := startMaster(t, func(c *master.Config) {
+		c.Guard.Rules = `{"drain_agents": [{"principals": {"type": "NONE"}, "agents": {"values": ["a1"]}}],
+			"teardown_frameworks": [{"principals": {"type": "NONE"}, "framework_principals": {"values": ["web"]}}]}`
+	})
+	if err := m.FreezeView(); err != nil {
+		t.Fatal(err)
+	}
+	a := registerAgent(t, m, "a1", "cpus:1;mem:32")
+	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{Principal: new("web")})
+	checkRequests(t, m, []requestCase{
+		{"POST", "/teardown", "frameworkId=" + s.id.GetValue(), 403, "may not teardown_frameworks"},
+		{"POST", "/api/v1", jsonCall("DRAIN_AGENT", fmt.Sprintf(`{"agent_id":{"value":%q}}`, a.id.GetValue())), 403, "may not drain_agents"},
+	})
+}
+
+// TestRulesAboutUnreachableAgent checks that ACLs still protect an agent after it became unreachable.
+func TestRulesAboutUnreachableAgent(t *testing.T) {
+	m := startMaster(t, func(c *master.Config) {
+		c.AgentPingTimeout, c.AgentReregisterTimeout = 50*time.Millisecond, 50*time.Millisecond
+		c.Guard.Rules = `{"mark_agents_gone": [{"principals": {"type": "NONE"}, "agents": {"values": ["a1"]}}]}`
+	})
+	var id string
+	t.Run("the agent registers and disconnects", func(t *testing.T) { id = registerAgent(t, m, "a1", "cpus:1;mem:32").id.GetValue() })
+	testenv.Until(t, "the agent is unreachable", func() bool { return len(getState(t, m).GetGetAgents().GetAgents()) == 0 })
+	checkRequests(t, m, []requestCase{
+		{"POST", "/api/v1", jsonCall("MARK_AGENT_GONE", fmt.Sprintf(`{"agent_id":{"value":%q}}`, id)), 403, "may not mark_agents_gone"},
+	})
 }

@@ -26,8 +26,8 @@ var (
 )
 
 // request is a message to the loop. Depending on which fields are set, it asks the loop to apply an
-// event, return a view of the state, access the vault of secrets, or unsubscribe a watcher (see
-// watch.go).
+// event, return a view of the state, inspect the core, access the vault of secrets, or unsubscribe a
+// watcher (see watch.go).
 type request struct {
 	event     core.Event
 	values    launchValues      // the values of the secrets in the tasks that event launches
@@ -38,6 +38,10 @@ type request struct {
 	view    chan<- *view  // gets the view; capacity 1
 	watcher *watcherQueue // with view: gets the events that follow the view
 	unwatch bool          // unsubscribe watcher
+
+	// inspect runs on the loop and reads the current state, which it must not change. reply is
+	// signaled afterwards.
+	inspect func(*core.Core)
 
 	// vault runs on the loop and reads or changes the secrets. It returns the changes to save; reply
 	// receives its error once they are saved.
@@ -143,6 +147,9 @@ func (l *loop) handle(r request) {
 		l.performOrHold(output{view: l.watch(), viewer: r.view, watcher: r.watcher})
 	case r.view != nil:
 		l.performOrHold(output{view: l.recentView(), viewer: r.view})
+	case r.inspect != nil:
+		r.inspect(l.core)
+		l.performOrHold(output{effect: core.Reply{}, reply: r.reply})
 	case r.vault != nil:
 		changes, err := r.vault(l.vault)
 		if len(changes) > 0 {
