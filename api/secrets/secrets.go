@@ -165,6 +165,11 @@ func collect(found []*v1.Secret, m protoreflect.Message) []*v1.Secret {
 	for _, f := range secretFields[m.Descriptor().FullName()] {
 		switch {
 		case !m.Has(f):
+		case f.IsMap():
+			entries := m.Get(f).Map()
+			for _, key := range sortedKeys(entries) {
+				found = collect(found, entries.Get(key).Message())
+			}
 		case f.IsList():
 			list := m.Get(f).List()
 			for i := range list.Len() {
@@ -177,9 +182,19 @@ func collect(found []*v1.Secret, m protoreflect.Message) []*v1.Secret {
 	return found
 }
 
+// sortedKeys returns the keys of m in a fixed order, so that equal messages get equal placeholders.
+func sortedKeys(m protoreflect.Map) []protoreflect.MapKey {
+	keys := make([]protoreflect.MapKey, 0, m.Len())
+	for key := range m.Range {
+		keys = append(keys, key)
+	}
+	slices.SortFunc(keys, func(a, b protoreflect.MapKey) int { return strings.Compare(a.String(), b.String()) })
+	return keys
+}
+
 // secretFields maps a message type to those of its fields that can contain a secret, directly or
-// nested. collect visits only these fields, because tasks have many others. Map fields are not
-// followed.
+// nested. collect visits only these fields, because tasks have many others. A map counts as a field
+// whose type is its entry message.
 var secretFields = fieldsToSecrets((&v1.TaskInfo{}).ProtoReflect().Descriptor())
 
 // fieldsToSecrets computes secretFields in three passes. It lists the message types reachable from
@@ -188,7 +203,7 @@ func fieldsToSecrets(root protoreflect.MessageDescriptor) map[protoreflect.FullN
 	types := []protoreflect.MessageDescriptor{root}
 	for i := 0; i < len(types); i++ { // the loop appends to types
 		for f := range eachField(types[i].Fields()) {
-			if t := f.Message(); t != nil && !f.IsMap() && !slices.Contains(types, t) {
+			if t := f.Message(); t != nil && !slices.Contains(types, t) {
 				types = append(types, t)
 			}
 		}
@@ -198,7 +213,7 @@ func fieldsToSecrets(root protoreflect.MessageDescriptor) map[protoreflect.FullN
 		before = len(containsSecret)
 		for _, t := range types {
 			for f := range eachField(t.Fields()) {
-				if f.Message() != nil && !f.IsMap() && containsSecret[f.Message().FullName()] {
+				if f.Message() != nil && containsSecret[f.Message().FullName()] {
 					containsSecret[t.FullName()] = true
 				}
 			}
@@ -207,7 +222,7 @@ func fieldsToSecrets(root protoreflect.MessageDescriptor) map[protoreflect.FullN
 	fields := map[protoreflect.FullName][]protoreflect.FieldDescriptor{}
 	for _, t := range types {
 		for f := range eachField(t.Fields()) {
-			if f.Message() != nil && !f.IsMap() && containsSecret[f.Message().FullName()] {
+			if f.Message() != nil && containsSecret[f.Message().FullName()] {
 				fields[t.FullName()] = append(fields[t.FullName()], f)
 			}
 		}

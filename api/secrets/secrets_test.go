@@ -3,6 +3,7 @@ package secrets_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,8 +17,7 @@ import (
 )
 
 // fillSecrets puts a secret into every field of m that can hold one, recursively, and returns how
-// many it added. It skips maps. ancestors lists the enclosing message types, to stop at recursive
-// types.
+// many it added. ancestors lists the enclosing message types, to stop at recursive types.
 func fillSecrets(m protoreflect.Message, ancestors ...protoreflect.FullName) (n int) {
 	name := m.Descriptor().FullName()
 	for _, a := range ancestors {
@@ -28,13 +28,16 @@ func fillSecrets(m protoreflect.Message, ancestors ...protoreflect.FullName) (n 
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		if f.Message() == nil || f.IsMap() {
+		if f.Message() == nil || f.IsMap() && f.MapValue().Message() == nil {
 			continue
 		}
 		var v protoreflect.Value
-		if f.IsList() {
+		switch {
+		case f.IsMap():
+			v = m.Mutable(f).Map().Mutable(protoreflect.ValueOfString("key").MapKey())
+		case f.IsList():
 			v = m.Mutable(f).List().AppendMutable()
-		} else {
+		default:
 			v = m.Mutable(f)
 		}
 		if s, ok := v.Message().Interface().(*v1.Secret); ok {
@@ -141,5 +144,19 @@ func TestPick(t *testing.T) {
 		} else if err != nil || string(got) != row.want {
 			t.Errorf("%q of %s: %q, %v", row.key, row.value, got, err)
 		}
+	}
+}
+
+// TestMapOrder checks that All returns the secrets of a map in key order. Otherwise equal executors
+// would get different placeholders.
+func TestMapOrder(t *testing.T) {
+	volume := &v1.Volume_Source_CSIVolume_StaticProvisioning{NodeStageSecrets: map[string]*v1.Secret{}}
+	var want []*v1.Secret
+	for key := 'a'; key <= 'z'; key++ {
+		s := &v1.Secret{Reference: &v1.Secret_Reference{Name: new(string(key))}}
+		volume.NodeStageSecrets[string(key)], want = s, append(want, s)
+	}
+	if got := secrets.All(volume); !slices.Equal(got, want) {
+		t.Errorf("got %v, want the secrets a to z", got)
 	}
 }
