@@ -11,14 +11,33 @@ import (
 // HideReserved returns a copy of an agent's description without the resources that are reserved for hidden roles.
 // If there is nothing to hide, it returns the original.
 func HideReserved(a *v1.AgentInfo, hidden func(role string) bool) *v1.AgentInfo {
-	isHidden := func(r *v1.Resource) bool {
-		role := roleOf(r)
-		return role != "*" && hidden(role)
-	}
+	isHidden := reservedFor(hidden)
 	if !slices.ContainsFunc(a.GetResources(), isHidden) {
 		return a
 	}
 	out := proto.CloneOf(a)
 	out.Resources = slices.DeleteFunc(out.Resources, isHidden)
 	return out
+}
+
+// RevealsRole reports whether an operator's operation, or one of its statuses, contains resources that are reserved
+// for a hidden role.
+func RevealsRole(op *v1.Offer_Operation, statuses []*v1.OperationStatus, hidden func(role string) bool) bool {
+	all := slices.Concat(
+		op.GetReserve().GetSource(), op.GetReserve().GetResources(), op.GetUnreserve().GetResources(),
+		op.GetCreate().GetVolumes(), op.GetDestroy().GetVolumes(),
+		[]*v1.Resource{op.GetGrowVolume().GetVolume(), op.GetShrinkVolume().GetVolume()},
+	)
+	for _, s := range statuses {
+		all = append(all, s.GetConvertedResources()...)
+	}
+	return slices.ContainsFunc(all, reservedFor(hidden))
+}
+
+// reservedFor returns a function that reports whether a resource is reserved for a role that matches.
+func reservedFor(matches func(role string) bool) func(*v1.Resource) bool {
+	return func(r *v1.Resource) bool {
+		role := roleOf(r)
+		return role != "*" && matches(role)
+	}
 }

@@ -3,7 +3,10 @@ package master_test
 import (
 	"fmt"
 	"net/url"
+	"strings"
 	"testing"
+
+	"mezzo/master"
 )
 
 // TestOperationsHistory checks a sequence in which an operator reserves resources, creates a volume
@@ -48,4 +51,22 @@ func TestOperationsHistory(t *testing.T) {
 		{"POST", "/teardown", "frameworkId=nobody", 400, `framework "nobody"`},
 		{"POST", "/teardown", "", 400, "missing 'frameworkId'"},
 	})
+}
+
+// TestOperationsOfHiddenRoles checks that view_roles hides an operator's operations on a role's
+// reservations.
+func TestOperationsOfHiddenRoles(t *testing.T) {
+	m := startMaster(t, func(c *master.Config) {
+		c.Guard.Rules = `{"view_roles": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}]}`
+	})
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
+	for _, role := range []string{"secret", "public"} {
+		cpus := fmt.Sprintf(`[{"name":"cpus","type":"SCALAR","scalar":{"value":1},"reservations":[{"type":"DYNAMIC","role":%q}]}]`, role)
+		form := url.Values{"slaveId": {a.id.GetValue()}, "resources": {cpus}}.Encode()
+		checkRequests(t, m, []requestCase{{"POST", "/reserve", form, 202, ""}, {"POST", "/unreserve", form, 202, ""}})
+	}
+	_, got := post(t, "http://"+m.Addr()+"/api/v1", map[string]string{"Content-Type": jsonType}, []byte(`{"type":"GET_OPERATIONS"}`))
+	if strings.Contains(got, "secret") || !strings.Contains(got, "public") {
+		t.Errorf("got %s, want only the operations of the role public", got)
+	}
 }

@@ -84,8 +84,8 @@ func (m *Master) visible(ctx context.Context, s *core.Snapshot) *core.Snapshot {
 	return &out
 }
 
-// hideReserved removes the resources that are reserved for hidden roles. Agents without such resources
-// stay as they are, so that their cached encodings remain valid.
+// hideReserved removes the resources that are reserved for hidden roles, and operators' operations on
+// them. Agents without such resources stay as they are, so that their cached encodings remain valid.
 func hideReserved(s *core.Snapshot, hidden func(role string) bool) {
 	decided := map[string]bool{}
 	isHidden := func(role string) bool {
@@ -100,6 +100,9 @@ func hideReserved(s *core.Snapshot, hidden func(role string) bool) {
 	for i := range s.Agents {
 		hideReservedOn(&s.Agents[i], isHidden)
 	}
+	s.Operations = without(s.Operations, func(o *operation.Operation) bool {
+		return o.Framework == "" && access.RevealsRole(o.Info, o.Statuses, isHidden)
+	})
 	s.Recovered = slices.Clone(s.Recovered)
 	for i := range s.Recovered {
 		s.Recovered[i] = access.HideReserved(s.Recovered[i], isHidden)
