@@ -57,7 +57,9 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 	if call.GetType() == master.Call_SET_LOGGING_LEVEL {
 		if err := m.setLoggingLevel(call.GetSetLoggingLevel()); err != nil {
 			fail(w, err)
+			return
 		}
+		m.guard.Changed(r, call.GetType().String())
 		return
 	}
 	inFlight.Done() // release early: only reads remain, and the client may consume the response slowly

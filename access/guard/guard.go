@@ -313,13 +313,15 @@ func (g *Guard) Allow(w http.ResponseWriter, r *http.Request, needs ...access.Ne
 }
 
 // LogLevel returns the handler for /logging/toggle. Any caller that passed Enter may read the log level; changing
-// it requires SetLogLevel.
+// it requires SetLogLevel, and is recorded in the audit log.
 func (g *Guard) LogLevel(l *loglevel.Level) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if loglevel.Changes(r) && (!g.LoggedIn(w, r, access.Write) || !g.Allow(w, r, access.Need{Action: access.SetLogLevel})) {
 			return
 		}
-		loglevel.Serve(w, r, l)
+		if loglevel.Serve(w, r, l) {
+			g.Changed(r, "SET_LOGGING_LEVEL")
+		}
 	}
 }
 

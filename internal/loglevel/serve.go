@@ -33,36 +33,38 @@ func (l *Level) Ask() uint32 {
 }
 
 // Serve serves /logging/toggle. Without a query it answers with the verbosity. With
-// level=3&duration=30secs it sets the verbosity for that duration.
+// level=3&duration=30secs it sets the verbosity for that duration. It reports whether it set the verbosity.
 //
 // Source: 3rdparty/libprocess/src/logging.cpp.
-func Serve(w http.ResponseWriter, r *http.Request, l *Level) {
+func Serve(w http.ResponseWriter, r *http.Request, l *Level) (changed bool) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead && r.Method != http.MethodPost {
 		w.Header().Set("Allow", "GET, HEAD, POST")
 		http.Error(w, "expecting GET or POST, not "+r.Method, http.StatusMethodNotAllowed)
-		return
+		return false
 	}
 	q := r.URL.Query()
 	if !Changes(r) {
 		fmt.Fprintln(w, l.Ask())
-		return
+		return false
 	}
 	verbosity, err := strconv.ParseUint(q.Get("level"), 10, 32)
 	if err != nil {
 		http.Error(w, fmt.Sprintf("level %q is not a number", q.Get("level")), http.StatusBadRequest)
-		return
+		return false
 	}
 	duration, err := flags.ParseDuration(q.Get("duration"))
 	if err != nil {
 		http.Error(w, fmt.Sprintf("duration %q: %v", q.Get("duration"), err), http.StatusBadRequest)
-		return
+		return false
 	}
-	switch err := l.Call(uint32(verbosity), duration); {
+	err = l.Call(uint32(verbosity), duration)
+	switch {
 	case errors.Is(err, errs.Unsupported):
 		http.Error(w, errs.Text(err), http.StatusNotImplemented)
 	case err != nil:
 		http.Error(w, errs.Text(err), http.StatusBadRequest)
 	}
+	return err == nil
 }
 
 // Changes reports whether a request to Serve would change the level rather than read it.
