@@ -3,6 +3,7 @@ package master
 import (
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"mezzo/access"
@@ -45,7 +46,7 @@ func (m *Master) login(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case caller.Principal != "" && (hasPassword || byConnection):
-		m.issueToken(w, r, caller, "", tokenLifetime)
+		m.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
 	default:
 		m.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that the master's credentials list"))
 	}
@@ -67,8 +68,20 @@ func (m *Master) loginAtAgent(w http.ResponseWriter, r *http.Request) {
 	case host == "" || len(host) > maxHostBytes:
 		refuse(w, http.StatusBadRequest, "expecting ?host= with the name or address under which you call the agent")
 	default:
-		m.issueToken(w, r, caller, host, agentTokenLifetime)
+		m.issueToken(w, r, caller, host, agentTokenExpiry(r))
 	}
+}
+
+// agentTokenExpiry returns when the token that r asks for expires. If the caller logged in with a
+// token, the new one does not outlive it. The guard must have authenticated r.
+func agentTokenExpiry(r *http.Request) time.Time {
+	expires := time.Now().Add(agentTokenLifetime)
+	if scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		if presented := token.Expiry(strings.TrimSpace(text)); presented.Before(expires) {
+			return presented
+		}
+	}
+	return expires
 }
 
 // maxLoginBytes bounds the body of a request with an ID token, which may list many groups.
@@ -96,13 +109,13 @@ func (m *Master) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		m.guard.Unauthorized(w, r, err)
 	default:
-		m.issueToken(w, r, caller, "", tokenLifetime)
+		m.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
 	}
 }
 
 // issueToken responds with a new token for caller. If agent is not empty, the token is valid only at
 // the agent with that host name or address.
-func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, lifetime time.Duration) {
+func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, expires time.Time) {
 	if m.deps.Registrar == nil {
 		refuse(w, http.StatusBadRequest, "there are no tokens: this master runs open, without certificates")
 		return
@@ -113,7 +126,6 @@ func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller acces
 		fail(w, err)
 		return
 	}
-	expires := time.Now().Add(lifetime)
 	text, err := token.Sign(key, caller, agent, expires)
 	if err != nil {
 		fail(w, err)

@@ -1,18 +1,21 @@
 package master
 
 import (
+	"encoding/json"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mezzo/access"
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
+	"mezzo/access/token"
 )
 
 // TestLogin checks that /login issues a token for a password, but neither for another token nor for
@@ -47,4 +50,39 @@ func TestLogin(t *testing.T) {
 			t.Errorf("%q: %d %s, want %d", header, w.Code, w.Body, want)
 		}
 	}
+}
+
+// TestAgentTokenExpiry checks that a token for an agent is valid for an hour, but no longer than the
+// token that it was exchanged for.
+func TestAgentTokenExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		now := time.Now()
+		a, err := authority.New(now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, err := a.TokenKey()
+		if err != nil {
+			t.Fatal(err)
+		}
+		registrar, quiet := enroll.NewRegistrar(enroll.RegistrarConfig{Authority: a}), slog.New(slog.DiscardHandler)
+		g, err := guard.New(guard.Config{}, guard.Deps{Log: quiet, Audit: quiet, Token: tokenVerifier(registrar)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := &Master{guard: g, deps: Deps{Registrar: registrar}}
+		for remaining, want := range map[time.Duration]time.Duration{time.Minute: time.Minute, tokenLifetime: time.Hour} {
+			text, err := token.Sign(key, access.Caller{Principal: "ann"}, "", now.Add(remaining))
+			if err != nil {
+				t.Fatal(err)
+			}
+			r, w := httptest.NewRequest(http.MethodPost, "/login/agent?host=a1", nil), httptest.NewRecorder()
+			r.Header.Set("Authorization", "bearer  "+text) // the guard accepts this spelling too
+			m.loginAtAgent(w, g.Enter(w, r, access.MasterPaths["/login/agent"]))
+			var got struct{ Expires int64 }
+			if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || got.Expires != now.Add(want).Unix() {
+				t.Errorf("%v remaining: valid for %d s, %v, want %v", remaining, got.Expires-now.Unix(), err, want)
+			}
+		}
+	})
 }

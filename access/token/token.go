@@ -126,6 +126,16 @@ func Check(keys []ed25519.PublicKey, text string, isOwn func(name string) bool, 
 	return access.Caller{}, err
 }
 
+// Expiry returns when a token expires, or the zero time if it is malformed or has no expiration time. It does not
+// verify the token, so the caller must have done that with Check.
+func Expiry(text string) time.Time {
+	var claims callerClaims
+	if _, _, err := jwt.NewParser().ParseUnverified(text, &claims); err != nil || claims.ExpiresAt == nil {
+		return time.Time{}
+	}
+	return claims.ExpiresAt.Time
+}
+
 var errExpired = fmt.Errorf("the token has expired; log in again: %w", errs.Invalid)
 
 // parse verifies a token's algorithm, signature and validity period, and decodes it into claims. now
