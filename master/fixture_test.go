@@ -32,7 +32,14 @@ const waitTimeout = time.Minute
 // goroutines. configure, which may be nil, and depOptions adjust the defaults.
 func startMaster(t testing.TB, configure func(*master.Config), depOptions ...func(*master.Deps)) *master.Master {
 	t.Helper()
-	before := runtime.NumGoroutine()
+	m := newMaster(t, configure, depOptions...)
+	runMaster(t, m)
+	return m
+}
+
+// newMaster is like startMaster, but does not run the master.
+func newMaster(t testing.TB, configure func(*master.Config), depOptions ...func(*master.Deps)) *master.Master {
+	t.Helper()
 	cfg := master.Config{IP: "127.0.0.1", RootSubmissions: true, AllocationInterval: 50 * time.Millisecond}
 	cfg.SetDefaults()
 	if configure != nil {
@@ -51,6 +58,13 @@ func startMaster(t testing.TB, configure func(*master.Config), depOptions ...fun
 	if err != nil {
 		t.Fatal(err)
 	}
+	return m
+}
+
+// runMaster runs m until the test ends or calls stop, and checks it as startMaster describes.
+func runMaster(t testing.TB, m *master.Master) (stop func()) {
+	t.Helper()
+	before := runtime.NumGoroutine()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
@@ -70,7 +84,7 @@ func startMaster(t testing.TB, configure func(*master.Config), depOptions ...fun
 		}
 		testenv.Until(t, "goroutines to end", func() bool { return runtime.NumGoroutine() <= before })
 	})
-	return m
+	return cancel
 }
 
 // logFile creates a file that stands in for the master's log, and returns its path.

@@ -5,8 +5,11 @@ package master_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -274,5 +277,25 @@ func TestConstraints(t *testing.T) {
 	attachAgent(t, m, newHello(t, "b1", "cpus:1;mem:64"))
 	if host := s.offer().GetHostname(); host != "b1" {
 		t.Errorf("offered %s", host)
+	}
+}
+
+// TestWhitelistChangesBeforeTerm checks that a term uses a whitelist that changed after the registry
+// was loaded, but before the loop could receive events.
+func TestWhitelistChangesBeforeTerm(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "hosts")
+	if err := os.WriteFile(path, []byte("old"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m := newMaster(t, func(c *master.Config) { c.Whitelist = path })
+	if err := errors.Join(os.WriteFile(path, []byte("new"), 0o600), m.ReloadWhitelist()); err != nil {
+		t.Fatal(err)
+	}
+	runMaster(t, m)
+	registerAgent(t, m, "old", "cpus:1;mem:64")
+	registerAgent(t, m, "new", "cpus:1;mem:64")
+	offers := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}).await(scheduler.Event_OFFERS).GetOffers().GetOffers()
+	if len(offers) != 1 || offers[0].GetHostname() != "new" {
+		t.Errorf("got %v, want one offer of the host new", offers)
 	}
 }

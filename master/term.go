@@ -90,9 +90,6 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop, error) {
 	if err != nil {
 		return nil, err
 	}
-	if m.whitelist != nil {
-		c.Step(now, m.whitelist.event())
-	}
 	l := newLoop(c, m.log, m.cfg.MaxOperatorEventStreamSubscribers)
 	l.vault = vault.New(saved.Secrets)
 	l.gate = gate.New[output](t, m.cfg.RegistryStoreTimeout, l.commits.Add)
@@ -104,6 +101,10 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop, error) {
 // should not contend again.
 func (m *Master) runLoop(ctx context.Context, l *loop, t Term) (err error) {
 	m.log.Info("master leads", "id", l.info.GetId(), "advertised", m.advertised)
+	// l is already the current loop, so watchWhitelist sends it every change after this point.
+	if m.whitelist != nil {
+		l.apply(request{event: m.whitelist.event()})
+	}
 	termCtx, cancel := context.WithCancel(ctx)
 	defer context.AfterFunc(t.Context(), cancel)()
 	group, termCtx := errgroup.WithContext(termCtx)

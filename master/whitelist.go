@@ -70,7 +70,7 @@ func (m *Master) watchWhitelist(ctx context.Context, w *whitelist) {
 		unreadable = err != nil
 		if changed {
 			m.log.Info("whitelist changed", "path", w.path, "hosts", len(ev.Hosts))
-			_ = m.loop().send(request{event: ev}) // if no term is running, Master.load applies the list later
+			_ = m.loop().send(request{event: ev}) // if no term is running, Master.runLoop applies the list later
 		}
 	}
 }
