@@ -87,8 +87,8 @@ func (q *historyQueries) deliver(a *link.HistoryAnswer) {
 	}
 }
 
-// getHistory answers the GET_HISTORY call. It queries the agents in parallel and merges their newest
-// records. The caller must filter the result with hideRecords.
+// getHistory answers the GET_HISTORY call. It queries the agents in parallel and merges the newest
+// records that the caller of ctx may see.
 func (m *Master) getHistory(ctx context.Context, call *master.Call_GetHistory) (*master.Response, error) {
 	query := call.GetQuery()
 	if query == nil {
@@ -112,11 +112,12 @@ func (m *Master) getHistory(ctx context.Context, call *master.Call_GetHistory) (
 	}
 	targets, unheard := selectHistoryAgents(s, call.GetAgentIds())
 	out := historyCollector{limit: query.Most()}
+	visible := m.newRecordFilter(ctx, s)
 	var g errgroup.Group
 	g.SetLimit(historyFanOut)
 	for _, a := range targets {
 		g.Go(func() error {
-			answer, err := m.askAgent(ctx, l, ids.AgentID(a.GetAgentId().GetValue()), out.narrow(query))
+			answer, err := m.visibleHistory(ctx, l, ids.AgentID(a.GetAgentId().GetValue()), out.narrow(query), visible)
 			if err != nil {
 				a.Why = proto.String(errs.Text(err))
 				out.addUnheard(a)
@@ -191,6 +192,30 @@ func selectHistoryAgents(s *core.Snapshot, only []*v1.AgentID) (targets, unheard
 		}
 	}
 	return targets, unheard
+}
+
+// visibleHistory returns one agent's answer to query, filtered by visible. The agent applies the limit
+// without knowing the ACLs. If hidden records used up the limit, visibleHistory therefore asks once more
+// with the largest one. The answer may then have more records than query allows.
+func (m *Master) visibleHistory(
+	ctx context.Context, l *loop, agent ids.AgentID, query *history.Query, visible recordFilter,
+) (*link.HistoryAnswer, error) {
+	answer, err := m.askAgent(ctx, l, agent, query)
+	if err != nil {
+		return nil, err
+	}
+	limit := query.Most()
+	limited := answer.GetMore() && len(answer.Records) == limit
+	answer.Records = visible(answer.Records)
+	if limited && len(answer.Records) < limit && limit < history.MaxLimit {
+		query = proto.CloneOf(query)
+		query.Limit = proto.Uint32(history.MaxLimit)
+		// If this fails, the first answer is still valid, and reports that there are more records.
+		if longer, err := m.askAgent(ctx, l, agent, query); err == nil {
+			answer.Records, answer.More = visible(longer.Records), longer.GetMore()
+		}
+	}
+	return answer, nil
 }
 
 // askAgent sends query to one agent, through the loop, and waits for the answer.

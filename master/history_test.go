@@ -17,14 +17,15 @@ import (
 	masterapi "mezzo/api/mesos/v1/master"
 )
 
-// serveHistory answers every history query to the agent with records, and discards other messages.
+// serveHistory answers every history query to the agent with records, up to the query's limit. It
+// discards other messages.
 func serveHistory(a *testAgent, records ...*history.Record) {
 	go func() {
 		for m := range a.received {
 			if q := m.GetHistoryQuery(); q != nil {
-				_ = a.stream.Send(&link.FromAgent{
-					Message: &link.FromAgent_HistoryAnswer{HistoryAnswer: &link.HistoryAnswer{Number: q.GetNumber(), Records: records}},
-				})
+				n := min(len(records), q.GetQuery().Most())
+				answer := &link.HistoryAnswer{Number: q.GetNumber(), Records: records[:n], More: n < len(records)}
+				_ = a.stream.Send(&link.FromAgent{Message: &link.FromAgent_HistoryAnswer{HistoryAnswer: answer}})
 			}
 		}
 	}()
@@ -119,5 +120,25 @@ func TestHistoryOfTenants(t *testing.T) {
 		if [2]bool{strings.Contains(got, "private"), strings.Contains(got, "stdout")} != want {
 			t.Errorf("%s gets %s", login, got)
 		}
+	}
+}
+
+// TestHistoryOfBusyTenant checks that another tenant's newer records, on the same agent or on another
+// one, don't count against the limit of a query.
+func TestHistoryOfBusyTenant(t *testing.T) {
+	m := startMaster(t, withLogins(t, ""))
+	quiet, busy := endedTaskRecord("quiet", 1), endedTaskRecord("busy", 2)
+	quiet.Principal, busy.Principal = new("web"), new("ads")
+	for host, records := range map[string][]*history.Record{"one": {busy, busy, quiet}, "two": {busy}} {
+		hello := newHello(t, host, "cpus:1;mem:64")
+		hello.Features = features.Link.Speaking("test")
+		a := attachAgent(t, m, hello)
+		a.next()
+		serveHistory(a, records...)
+	}
+	_, got := post(t, "http://web:w@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/json"},
+		[]byte(`{"type":"GET_HISTORY","get_history":{"query":{"limit":1}}}`))
+	if !strings.Contains(got, "quiet") || strings.Contains(got, "busy") || !strings.Contains(got, `"more":false`) {
+		t.Errorf("got %s, want only the task quiet", got)
 	}
 }

@@ -129,11 +129,7 @@ func (m *Master) answer(ctx context.Context, call *master.Call) (*master.Respons
 	case master.Call_GET_SECRETS:
 		return m.listSecrets(guard.Caller(ctx))
 	case master.Call_GET_HISTORY:
-		response, err := m.getHistory(ctx, call.GetGetHistory())
-		if err == nil {
-			err = m.hideRecords(ctx, response.GetGetHistory())
-		}
-		return response, err
+		return m.getHistory(ctx, call.GetGetHistory())
 	default:
 		return m.show(ctx, call.GetType())
 	}

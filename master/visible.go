@@ -9,7 +9,6 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
 	"mezzo/master/core"
 	"mezzo/master/documents"
 	"mezzo/master/operation"
@@ -148,35 +147,37 @@ func viewNeed(a access.Action, f *v1.FrameworkInfo, user string) access.Need {
 	return access.Need{Action: a, Object: access.Object{Value: cmp.Or(user, f.GetUser()), Owner: f.GetPrincipal()}}
 }
 
-// hideRecords removes the history records that the caller of ctx may not see, and strips the output
-// from those whose sandbox it may not read. The owner is taken from the record, because another
-// tenant may have taken over the framework ID since. Only if the record has no principal is the
-// framework looked up by ID.
-func (m *Master) hideRecords(ctx context.Context, h *master.Response_GetHistory) error {
-	if p, c := m.guard.Policy(), guard.Caller(ctx); seesAll(p, c) && p.AllowsAll(c, access.AccessSandboxes) {
-		return nil
+// recordFilter removes the history records that a caller may not see, and strips the output from those
+// whose sandbox it may not read. It modifies its argument, and is safe for concurrent use.
+type recordFilter func([]*history.Record) []*history.Record
+
+// newRecordFilter returns the recordFilter for the caller of ctx. The owner is taken from the record,
+// because another tenant may have taken over the framework ID since. Only if the record has no
+// principal is the framework looked up by ID in s.
+func (m *Master) newRecordFilter(ctx context.Context, s *core.Snapshot) recordFilter {
+	policy, caller := m.guard.Policy(), guard.Caller(ctx)
+	if seesAll(policy, caller) && policy.AllowsAll(caller, access.AccessSandboxes) {
+		return func(records []*history.Record) []*history.Record { return records }
 	}
-	s, err := m.read(ctx)
-	if err != nil {
-		return err
-	}
-	shown, f := map[string]*core.FrameworkView{}, newFilter(m.guard.Policy(), guard.Caller(ctx))
+	frameworks := map[string]*core.FrameworkView{}
 	for _, list := range [][]core.FrameworkView{s.Frameworks, s.Completed} {
 		for i := range list {
-			shown[string(list[i].ID)] = &list[i]
+			frameworks[string(list[i].ID)] = &list[i]
 		}
 	}
-	h.Records = slices.DeleteFunc(h.Records, func(r *history.Record) bool {
-		owner := shown[r.GetTask().GetFrameworkId().GetValue()]
-		if r.GetPrincipal() != "" {
-			owner = &core.FrameworkView{Framework: core.Framework{Info: &v1.FrameworkInfo{Principal: r.Principal, User: r.FrameworkUser}}}
-		}
-		if owner != nil && !f.may(access.AccessSandboxes, owner, r.GetTask().GetUser()) {
-			r.Stdout, r.Stderr = nil, nil // they are copies from the sandbox
-		}
-		return owner == nil || !f.may(access.ViewFrameworks, owner, "") || !f.may(access.ViewTasks, owner, r.GetTask().GetUser())
-	})
-	return nil
+	return func(records []*history.Record) []*history.Record {
+		f := newFilter(policy, caller)
+		return slices.DeleteFunc(records, func(r *history.Record) bool {
+			owner := frameworks[r.GetTask().GetFrameworkId().GetValue()]
+			if r.GetPrincipal() != "" {
+				owner = &core.FrameworkView{Framework: core.Framework{Info: &v1.FrameworkInfo{Principal: r.Principal, User: r.FrameworkUser}}}
+			}
+			if owner != nil && !f.may(access.AccessSandboxes, owner, r.GetTask().GetUser()) {
+				r.Stdout, r.Stderr = nil, nil // they are copies from the sandbox
+			}
+			return owner == nil || !f.may(access.ViewFrameworks, owner, "") || !f.may(access.ViewTasks, owner, r.GetTask().GetUser())
+		})
+	}
 }
 
 // hiddenRoleFunc returns a function that reports whether the caller of ctx may not see a role.
