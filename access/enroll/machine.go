@@ -59,7 +59,10 @@ const (
 type Machine struct {
 	cfg     Config
 	current atomic.Pointer[authority.Identity]
-	writeMu sync.Mutex // held while files and current are replaced
+
+	writeMu       sync.Mutex // held while files and current are replaced; guards the following fields
+	trustUnsaved  bool       // the Trust in current may be newer than the one on disk
+	unsavedSealed []byte     // the sealed authority that has yet to be saved; nil if there is none
 }
 
 // Open returns the identity that is stored in cfg.Dir. If there is none, Open joins the cluster
@@ -207,25 +210,46 @@ func (m *Machine) saveIdentity(key []byte, resp certResponse) error {
 }
 
 // updateTrust replaces the machine's Trust with t and saves it, if it has changed. Masters also pass the sealed
-// authority to be saved; agents pass nil.
+// authority to be saved; agents pass nil. If saving fails, the next call of updateTrust or retrySave tries again.
 func (m *Machine) updateTrust(t authority.Trust, sealed []byte) error {
+	if len(t.TokenKeys) == 0 {
+		return fmt.Errorf("the master sent no keys to verify tokens: %w", errs.Invalid)
+	}
 	m.writeMu.Lock()
 	defer m.writeMu.Unlock()
-	identity := m.Identity()
-	var files []file
-	if !t.Equal(identity.Trust()) {
-		var err error
-		if identity, err = identity.Trusting(t); err != nil {
+	if !t.Equal(m.Identity().Trust()) {
+		identity, err := m.Identity().Trusting(t)
+		if err != nil {
 			return err
 		}
 		m.current.Store(identity) // before saving, so that revocations take effect even if the disk is full
-		if files, err = trustFiles(t); err != nil {
+		m.trustUnsaved = true
+	}
+	if sealed != nil {
+		m.unsavedSealed = sealed
+	}
+	return m.saveTrustLocked()
+}
+
+// retrySave saves the changes that updateTrust could not save, if there are any.
+func (m *Machine) retrySave() error {
+	m.writeMu.Lock()
+	defer m.writeMu.Unlock()
+	return m.saveTrustLocked()
+}
+
+// saveTrustLocked writes the Trust and the sealed authority if they are unsaved. The caller holds m.writeMu.
+func (m *Machine) saveTrustLocked() (err error) {
+	var files []file
+	if m.trustUnsaved {
+		if files, err = trustFiles(m.Identity().Trust()); err != nil {
 			return err
 		}
 	}
-	if err := m.writeFiles(append(files, file{sealedFile, sealed})); err != nil {
-		return fmt.Errorf("keep what this machine trusts: %w", err)
+	if err := m.writeFiles(append(files, file{sealedFile, m.unsavedSealed})); err != nil {
+		return fmt.Errorf("save the cluster's certificates and revocations: %w", err)
 	}
+	m.trustUnsaved, m.unsavedSealed = false, nil
 	return nil
 }
 

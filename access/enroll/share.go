@@ -59,6 +59,11 @@ func (g *Registrar) Follow(ctx context.Context, l Log) {
 				renewAt = now.Add(maxBackoff)
 			}
 		}
+		if m := g.cfg.Machine; m != nil {
+			if err := m.retrySave(); err != nil {
+				g.cfg.Log.Debug("the authority still can't be saved; retrying", "err", err)
+			}
+		}
 		leader, isLeader := l.Leader()
 		g.leaderTick(ctx, l, isLeader, now)
 		if !isLeader && leader != "" && now.After(reportAt) {

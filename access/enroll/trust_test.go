@@ -1,0 +1,52 @@
+package enroll
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"mezzo/internal/errs"
+)
+
+// TestTrustIsSavedLater checks that a revocation takes effect even if it can't be saved, and that the
+// next update saves it, together with the sealed authority.
+func TestTrustIsSavedLater(t *testing.T) {
+	cfg := Config{Dir: t.TempDir()}
+	m, err := Found(cfg, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	obstacle := filepath.Join(cfg.Dir, trustFile+".new")
+	if err := os.Mkdir(obstacle, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	trust := m.Identity().Trust()
+	trust.Revoked = []string{"stolen"}
+	if err := m.updateTrust(trust, []byte("sealed")); err == nil || !m.Identity().Trust().Equal(trust) {
+		t.Fatalf("got %v and the revocations %q, want an error and one revocation", err, m.Identity().Trust().Revoked)
+	}
+	if err := errors.Join(os.Remove(obstacle), m.updateTrust(trust, nil)); err != nil {
+		t.Fatal(err)
+	}
+	if restarted, err := Open(t.Context(), cfg); err != nil || !restarted.Identity().Trust().Equal(trust) {
+		t.Errorf("the revocation did not survive a restart: %v", err)
+	}
+	if text, err := os.ReadFile(filepath.Join(cfg.Dir, sealedFile)); string(text) != "sealed" {
+		t.Errorf("the sealed authority was not saved: %v", err)
+	}
+}
+
+// TestTrustWithoutTokenKeys checks that a machine keeps its token keys if a master sends none.
+func TestTrustWithoutTokenKeys(t *testing.T) {
+	m, err := Found(Config{Dir: t.TempDir()}, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	trust := m.Identity().Trust()
+	trust.TokenKeys = nil
+	if err := m.updateTrust(trust, nil); !errors.Is(err, errs.Invalid) || len(m.TokenKeys()) != 1 {
+		t.Errorf("got %v and %d keys, want errs.Invalid and one key", err, len(m.TokenKeys()))
+	}
+}
