@@ -1,0 +1,132 @@
+package enroll
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"mezzo/access/authority"
+	"mezzo/internal/errs"
+)
+
+// ticksPerInterval is how many times per RegistrarConfig.Interval the loop in Follow checks for work.
+const ticksPerInterval = 10
+
+// Follow runs a master's background work until ctx is done. It applies changes of the authority from
+// the replicated log and renews this master's certificate. A follower also reports to the leader,
+// and the leader advances rotations of the root certificate (see authority.Step).
+func (g *Registrar) Follow(ctx context.Context, l Log) {
+	g.mu.Lock()
+	g.log = l
+	g.mu.Unlock()
+	watchDone := make(chan struct{})
+	go func() {
+		defer close(watchDone)
+		g.watch(ctx, l)
+	}()
+	defer func() { <-watchDone }()
+	var reportAt, renewAt time.Time
+	for {
+		now := time.Now()
+		if now.After(renewAt) && g.needsRenewal(now) {
+			if err := g.renewOwn(now); err != nil {
+				g.cfg.Log.Error("this master's certificate can't be renewed", "err", err)
+				renewAt = now.Add(maxBackoff)
+			}
+		}
+		if m := g.cfg.Machine; m != nil {
+			if err := m.retrySave(); err != nil {
+				g.cfg.Log.Debug("the authority still can't be saved; retrying", "err", err)
+			}
+		}
+		leader, isLeader := l.Leader()
+		g.leaderTick(ctx, l, isLeader, now)
+		if !isLeader && leader != "" && now.After(reportAt) {
+			wait, err := g.report(ctx, l.Address(), leader)
+			if err != nil {
+				g.cfg.Log.Debug("this master can't report to the leader", "leader", leader, "err", err)
+			}
+			reportAt = now.Add(wait)
+		}
+		select {
+		case <-time.After(g.cfg.Interval / ticksPerInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// leaderTick performs the leader's duties: it stores the authority if the log lacks it, records the masters' addresses,
+// and advances a rotation. If isLeader is false, it only discards the machines' reports.
+func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now time.Time) {
+	g.mu.Lock()
+	switch {
+	case !isLeader:
+		g.reports = reportTracker{minInterval: g.cfg.Interval}
+	case g.reports.leaderSince.IsZero():
+		g.reports.leaderSince = now
+	}
+	if isLeader && g.cfg.Machine != nil {
+		i := g.cfg.Machine.Identity()
+		r := i.Report()
+		r.Address = l.Address()
+		g.reports.put(machineReport{i.Machine, r, now})
+	}
+	seats, stepDue := g.reports.seats(), g.reports.due(g.Authority(), now)
+	g.mu.Unlock()
+	if !isLeader {
+		return
+	}
+	err := g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) {
+		for _, s := range seats {
+			a = a.Seat(s)
+		}
+		return a, nil
+	})
+	if err != nil && !errors.Is(err, errs.Unavailable) {
+		g.cfg.Log.Warn("the authority can't be stored in the log; retrying", "err", err)
+	}
+	if err != nil || !stepDue {
+		return
+	}
+	members, err := l.Members(ctx)
+	if err != nil {
+		return // this master stopped leading
+	}
+	g.mu.Lock()
+	ready := g.reports.ready(g.Authority(), members, now)
+	g.mu.Unlock()
+	if !ready {
+		return
+	}
+	err = g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Advance(now), nil })
+	if err != nil {
+		g.cfg.Log.Warn("the authority can't be rotated further; retrying", "err", err)
+		return
+	}
+	g.cfg.Log.Info("the rotation of the authority made a step", "now", string(g.Authority().Step()))
+}
+
+// needsRenewal reports whether this master needs a new certificate.
+func (g *Registrar) needsRenewal(now time.Time) bool {
+	if g.cfg.Machine == nil {
+		return false
+	}
+	i := g.cfg.Machine.Identity()
+	return i.Renew(now) || i.Report().Signer != g.Authority().Signer()
+}
+
+// renewOwn renews this master's certificate. Every master has the authority, so it signs the certificate itself.
+func (g *Registrar) renewOwn(now time.Time) error {
+	m := g.cfg.Machine
+	key, csr, err := authority.NewKey()
+	if err != nil {
+		return err
+	}
+	reply, err := g.sign(g.Authority(), m.Identity().Machine, certRequest{Request: string(csr), Names: m.cfg.Names}, &http.Request{}, now)
+	if err != nil {
+		return err
+	}
+	return m.saveIdentity(key, reply)
+}

@@ -1,0 +1,136 @@
+package enroll
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mezzo/access/authority"
+	"mezzo/internal/errs"
+)
+
+// Log is a Registrar's interface to the masters' replicated log, which stores the sealed authority.
+type Log interface {
+	// Authority waits until the sealed authority in this master's replica has a version other than the given one.
+	// It returns the authority and its current version. Version 0 means that none is stored.
+	Authority(ctx context.Context, version uint64) (sealed []byte, current uint64, err error)
+	// StoreAuthority replaces the sealed authority if it still has that version.
+	//
+	// Errors: errs.Conflict if the version differs; errs.Unavailable if this master does not lead.
+	StoreAuthority(ctx context.Context, version uint64, sealed []byte) error
+	// Address returns the "host:port" of this master's replica.
+	Address() string
+	// Leader returns the address of the master that leads, and whether it is this one. It is
+	// empty if none is known.
+	Leader() (addr string, isSelf bool)
+	// Members returns the machines that belong to the cluster.
+	Members(ctx context.Context) ([]Member, error)
+	// Retire removes the replica at addr from the voters, and waits until that change is final. A replica at that
+	// address can become a voter again after readmit is called.
+	Retire(ctx context.Context, addr string) (readmit func(), err error)
+}
+
+// watch applies each version of the authority that appears in the log.
+func (g *Registrar) watch(ctx context.Context, l Log) {
+	for version := uint64(0); ; {
+		sealed, latest, err := l.Authority(ctx, version)
+		if err != nil {
+			if ctx.Err() == nil {
+				g.cfg.Log.Error("changes of the authority can't be read", "err", err)
+			}
+			return
+		}
+		version = latest
+		g.changeMu.Lock()
+		if err := g.applyFromLog(sealed, version); err != nil {
+			g.cfg.Log.Error("the authority in the log is not used; "+
+				"if this master has another key, remove its identity directory and join again", "err", err)
+		}
+		g.changeMu.Unlock()
+	}
+}
+
+// applyFromLog decrypts an authority that was read from the log, and makes it the current one. It ignores one that is
+// older than the current one, because a replica sees old versions while it catches up. The caller holds
+// g.changeMu.
+func (g *Registrar) applyFromLog(sealed []byte, version uint64) error {
+	if version == 0 {
+		return nil
+	}
+	a, err := authority.Open(sealed, g.cfg.Lock)
+	if err != nil {
+		return err
+	}
+	g.mu.Lock()
+	g.logVersion, g.storedVersion = max(g.logVersion, version), max(g.storedVersion, a.Version())
+	g.mu.Unlock()
+	if a.Version() < g.Authority().Version() {
+		return nil
+	}
+	return g.setCurrent(a, sealed)
+}
+
+// setCurrent makes authority a the current one, and saves it to disk if its version has changed.
+func (g *Registrar) setCurrent(a *authority.Authority, sealed []byte) error {
+	before := g.current.Swap(a)
+	if g.cfg.Machine == nil || a.Version() == before.Version() {
+		return nil
+	}
+	trust, err := a.Trust()
+	if err != nil {
+		return err
+	}
+	return g.cfg.Machine.updateTrust(trust, sealed)
+}
+
+// maxConflicts limits how often update retries after a version conflict.
+const maxConflicts = 5
+
+// update replaces the authority with the result of f, first in the log and then on this master. The
+// write is a compare-and-swap. After a conflict, update reloads the authority and calls f again. It
+// writes nothing if the log already contains the resulting version.
+//
+// Errors: errs.Unavailable if this master does not lead; errors of f.
+func (g *Registrar) update(ctx context.Context, f func(*authority.Authority) (*authority.Authority, error)) error {
+	g.changeMu.Lock()
+	defer g.changeMu.Unlock()
+	g.mu.Lock()
+	l := g.log
+	g.mu.Unlock()
+	if l == nil {
+		return fmt.Errorf("this master is starting; try again in a second: %w", errs.Unavailable)
+	}
+	for attempt := 0; ; attempt++ {
+		a, err := f(g.Authority())
+		if err != nil {
+			return err
+		}
+		g.mu.Lock()
+		version, stored := g.logVersion, g.storedVersion >= a.Version()
+		g.mu.Unlock()
+		if stored {
+			return nil
+		}
+		sealed, err := a.Seal(g.cfg.Lock)
+		if err != nil {
+			return err
+		}
+		err = l.StoreAuthority(ctx, version, sealed)
+		if err == nil {
+			g.mu.Lock()
+			g.storedVersion = a.Version()
+			g.mu.Unlock()
+			return g.setCurrent(a, sealed)
+		}
+		if !errors.Is(err, errs.Conflict) || attempt == maxConflicts {
+			return fmt.Errorf("store the authority: %w", err)
+		}
+		sealed, version, err = l.Authority(ctx, version)
+		if err == nil {
+			err = g.applyFromLog(sealed, version)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package enroll
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"mezzo/access/authority"
+	"mezzo/internal/errs"
+)
+
+// report sends this master's authority.Report to the leader, and returns how long to wait before the
+// next one. ownAddr is the address of this master's log replica.
+func (g *Registrar) report(ctx context.Context, ownAddr, leader string) (time.Duration, error) {
+	if g.cfg.Machine == nil {
+		return reportInterval, nil
+	}
+	r := g.cfg.Machine.Identity().Report()
+	r.Address = ownAddr
+	resp, err := g.cfg.Machine.report(ctx, leader, r)
+	if err != nil {
+		return reportInterval, err
+	}
+	return resp.interval(), nil
+}
+
+// trustResponse is the leader's answer to a machine's report.
+type trustResponse struct {
+	authority.Trust
+	Signer         authority.Fingerprint `json:"signer"`          // the current root; certificates from other roots must be renewed
+	IntervalMillis int64                 `json:"interval_millis"` // time until the next report
+}
+
+// maxReportBytes limits the total size of a report's strings, which the leader keeps in memory.
+const maxReportBytes = 1 << 10
+
+// Report serves POST /trust on the leader. It records the calling machine's authority.Report and
+// responds with the current authority.Trust.
+func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
+	var report authority.Report
+	if !decode(w, r, &report) {
+		return
+	}
+	m, err := peerMachine(r)
+	if err != nil {
+		http.Error(w, errs.Text(err), http.StatusForbidden)
+		return
+	}
+	if len(report.Signer)+len(report.Newest)+len(report.Address) > maxReportBytes {
+		http.Error(w, "the report is too long", http.StatusBadRequest)
+		return
+	}
+	a := g.Authority()
+	var resp trustResponse
+	if resp.Trust, err = a.Trust(); err != nil {
+		http.Error(w, errs.Text(err), http.StatusInternalServerError)
+		return
+	}
+	resp.Signer = a.Signer()
+	g.mu.Lock()
+	g.reports.put(machineReport{m, report, time.Now()})
+	resp.IntervalMillis = g.reports.interval().Milliseconds()
+	g.mu.Unlock()
+	respond(w, resp)
+}
