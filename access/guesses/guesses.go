@@ -62,11 +62,13 @@ type Attempt struct {
 // whether the secret was right.
 func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 	address, principal := network(a.From), hash(a.Principal)
-	pair := c.pairs.get(hash(address + a.Principal))
+	// A throttled attempt costs the client nothing, so it must not create entries, which evict others.
+	pairKey := hash(address + a.Principal)
+	pair := c.pairs.find(pairKey)
 	wait := pair.wait(now, 1)
-	if !pair.succeeded {
-		wait = max(wait, c.addresses.get(hash(address)).wait(now, 1))
-		if c.principals.get(principal).wait(now, 1) > 0 {
+	if pair == nil || !pair.succeeded {
+		wait = max(wait, c.addresses.find(hash(address)).wait(now, 1))
+		if c.principals.find(principal).wait(now, 1) > 0 {
 			// The principal is under attack. Require a full bucket, that is, no recent failure from
 			// this address.
 			wait = max(wait, pair.wait(now, pairLimit.burst))
@@ -75,6 +77,7 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 	if wait > 0 {
 		return wait
 	}
+	pair = c.pairs.get(pairKey)
 	if a.Right {
 		pair.succeeded = true
 		return 0
@@ -111,8 +114,11 @@ type entry struct {
 	lastWrong digest        // for a pair: the hash of the last wrong secret
 }
 
-// wait returns the time until n more wrong logins are allowed.
+// wait returns the time until n more wrong logins are allowed. A nil entry has no failures.
 func (e *entry) wait(now time.Time, n int) time.Duration {
+	if e == nil {
+		return 0
+	}
 	missing := float64(n) - e.bucket.TokensAt(now)
 	if missing <= 0 {
 		return 0
@@ -133,18 +139,32 @@ type table struct {
 
 func newTable(l limit) table { return table{limit: l, young: map[digest]*entry{}} }
 
-// get returns the entry for key, creating it if needed.
-func (t *table) get(key digest) *entry {
+// find returns the entry for key, or nil if there is none.
+func (t *table) find(key digest) *entry {
 	if e := t.young[key]; e != nil {
 		return e
 	}
 	e := t.older[key]
+	if e != nil {
+		t.put(key, e)
+	}
+	return e
+}
+
+// get returns the entry for key, creating it if needed.
+func (t *table) get(key digest) *entry {
+	e := t.find(key)
 	if e == nil {
 		e = &entry{bucket: rate.NewLimiter(rate.Every(t.limit.every), t.limit.burst)}
+		t.put(key, e)
 	}
+	return e
+}
+
+// put adds e to the young generation.
+func (t *table) put(key digest, e *entry) {
 	if len(t.young) >= maxEntries {
 		t.young, t.older = make(map[digest]*entry, maxEntries), t.young
 	}
 	t.young[key] = e
-	return e
 }

@@ -145,3 +145,16 @@ func TestForgetting(t *testing.T) {
 		}
 	}
 }
+
+// TestInventedPrincipals checks that a throttled address can't evict other entries by trying many
+// principals.
+func TestInventedPrincipals(t *testing.T) {
+	f := newFixture(t)
+	f.guess("10.0.0.1", "ann")
+	f.wantAllowed("10.0.0.2", "spark")
+	for n := range 30_000 {
+		f.login("10.0.0.2", fmt.Sprint("user ", n), "x")
+	}
+	f.wantThrottled("10.0.0.1", "ann")
+	f.wantAllowed("10.0.0.2", "spark")
+}
