@@ -39,7 +39,7 @@ type Credential struct {
 //
 // Errors: errs.Invalid. The error text never contains a secret.
 func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
-	list, err := readCredentials(strings.TrimSpace(string(text)))
+	list, err := readCredentials(string(text))
 	if err != nil {
 		return nil, err
 	}
@@ -72,22 +72,22 @@ func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
 
 // readCredentials decodes either file format without validating the entries.
 func readCredentials(text string) (list []Credential, err error) {
-	if strings.HasPrefix(text, "{") {
+	if trimmed := strings.TrimSpace(text); strings.HasPrefix(trimmed, "{") {
 		var file struct {
 			Credentials []Credential `json:"credentials"`
 		}
-		if json.Unmarshal([]byte(text), &file) != nil || file.Credentials == nil {
+		if json.Unmarshal([]byte(trimmed), &file) != nil || file.Credentials == nil {
 			return nil, fmt.Errorf(`expecting {"credentials": [{"principal": "a", "secret": "b"}]}: %w`, errs.Invalid)
 		}
 		return file.Credentials, nil
 	}
-	for line := range strings.Lines(text) {
+	for i, line := range strings.Split(text, "\n") {
 		switch fields := strings.Fields(line); len(fields) {
 		case 0:
 		case 2:
 			list = append(list, Credential{Principal: fields[0], Secret: fields[1]})
 		default:
-			return nil, fmt.Errorf("line %d is not a principal and a secret: %w", len(list)+1, errs.Invalid)
+			return nil, fmt.Errorf("line %d is not a principal and a secret: %w", i+1, errs.Invalid)
 		}
 	}
 	return list, nil

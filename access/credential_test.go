@@ -50,7 +50,8 @@ func TestCredentialErrors(t *testing.T) {
 		`{"credentials": [{"secret": "top"}]}`:                                                        "credential 1 has no principal",
 
 		`{"credentials": [{"principal": "a", "secret": "top", "access": "god"}]}`: `access level "god" is not one of viewer, framework, operator, admin`,
-		"a b\nc top d": "line 2 is not a principal and a secret",
+		"\na b\n\nc top d": "line 4 is not a principal and a secret",
+		"a b\nc top d":     "line 2 is not a principal and a secret",
 	} {
 		_, err := access.ParseCredentials([]byte(text), "")
 		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "top") {
