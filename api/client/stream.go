@@ -45,8 +45,8 @@ type Stream struct {
 func (s *Server) Subscribe(ctx context.Context, endpoint string, header http.Header, body []byte) (*Stream, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	watchdog := time.AfterFunc(s.Timeout, func() { cancel(s.timeoutError()) })
+	defer watchdog.Stop() // it also covers the body of an error response
 	resp, err := s.post(ctx, endpoint, header, body)
-	watchdog.Stop()
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = s.refusedError("SUBSCRIBE", resp)
 		_ = resp.Body.Close()
