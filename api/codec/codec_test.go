@@ -215,3 +215,16 @@ func TestUnknownFields(t *testing.T) {
 		t.Errorf("error %v, %d bytes are kept", err, proto.Size(id))
 	}
 }
+
+// TestElementsOfNumberLists checks that Elements counts each number in a list, packed or not, and no
+// other numbers. Field 4 is the list statuses, and field 1 is the port.
+func TestElementsOfNumberLists(t *testing.T) {
+	for name, data := range map[string][]byte{
+		"unpacked": {1 << 3, 80, 4 << 3, 1, 4 << 3, 0xc8, 1, 4 << 3, 3},
+		"packed":   {1 << 3, 80, 4<<3 | 2, 4, 1, 0xc8, 1, 3},
+	} {
+		if n := codec.Elements(data, &v1.HealthCheck_HTTPCheckInfo{}, 100); n != 3 {
+			t.Errorf("%s: %d elements, want 3", name, n)
+		}
+	}
+}

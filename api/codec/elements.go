@@ -6,10 +6,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Elements counts the messages, strings and byte strings in data, which is the protobuf encoding of
-// a message of m's type. It scans the wire format without allocating, so that package intake can
-// estimate the memory a call needs before decoding it. It stops when the count exceeds limit, or at
-// the first malformed byte.
+// Elements counts the messages, strings, byte strings and list items in data, which is the protobuf
+// encoding of a message of m's type. It scans the wire format without allocating, so that package
+// intake can estimate the memory a call needs before decoding it. It stops when the count exceeds
+// limit, or at the first malformed byte.
 func Elements(data []byte, m proto.Message, limit int) int {
 	n, _ := elements(data, m.ProtoReflect().Descriptor(), limit, recursionLimit)
 	return n
@@ -25,14 +25,12 @@ func elements(data []byte, d protoreflect.MessageDescriptor, limit, depthLeft in
 			return n, false
 		}
 		data = data[size:]
-		if kind != protowire.BytesType {
-			if size = protowire.ConsumeFieldValue(number, kind, data); size < 0 {
-				return n, false
-			}
-			data = data[size:]
-			continue
+		var value []byte
+		if kind == protowire.BytesType {
+			value, size = protowire.ConsumeBytes(data)
+		} else {
+			size = protowire.ConsumeFieldValue(number, kind, data)
 		}
-		value, size := protowire.ConsumeBytes(data)
 		if size < 0 {
 			return n, false
 		}
@@ -41,7 +39,12 @@ func elements(data []byte, d protoreflect.MessageDescriptor, limit, depthLeft in
 		if f == nil {
 			continue // unknown fields are dropped
 		}
-		if n++; n > limit {
+		if kind == protowire.BytesType {
+			n += itemCount(f.Kind(), value)
+		} else if f.IsList() {
+			n++
+		}
+		if n > limit {
 			return n, false
 		}
 		if nested := f.Message(); nested != nil && len(value) > 0 {
@@ -52,4 +55,24 @@ func elements(data []byte, d protoreflect.MessageDescriptor, limit, depthLeft in
 		}
 	}
 	return n, true
+}
+
+// itemCount returns the number of items in a length-delimited value, which for numbers is a packed list.
+func itemCount(kind protoreflect.Kind, value []byte) int {
+	switch kind {
+	case protoreflect.MessageKind, protoreflect.StringKind, protoreflect.BytesKind:
+		return 1
+	case protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind, protoreflect.FloatKind:
+		return len(value) / protowire.SizeFixed32()
+	case protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind, protoreflect.DoubleKind:
+		return len(value) / protowire.SizeFixed64()
+	default:
+		n := 0
+		for _, b := range value {
+			if b < 0x80 { // the last byte of a varint
+				n++
+			}
+		}
+		return n
+	}
 }
