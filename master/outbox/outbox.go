@@ -88,11 +88,12 @@ func (q *Queue[M]) Push(m M) bool {
 }
 
 // Offer is a best-effort Push for messages that may be lost. It drops m if the queue holds more than
-// half of MaxQueueBytes or is over its fair share of a full group. This leaves room for the messages
+// half of its limit or is over its fair share of a full group. This leaves room for the messages
 // that must be delivered.
 func (q *Queue[M]) Offer(m M) {
+	scale := q.group.scale()
 	q.mu.Lock()
-	full := q.bytes > MaxQueueBytes/2 || q.group.Bytes() > MaxGroupBytes && q.bytes > FairQueueBytes
+	full := q.bytes > scale*MaxQueueBytes/2 || q.group.Bytes() > int64(scale*MaxGroupBytes) && q.bytes > scale*FairQueueBytes
 	q.mu.Unlock()
 	if !full {
 		q.Push(m)

@@ -89,3 +89,16 @@ func TestOrder(t *testing.T) {
 		t.Errorf("%d bytes are left", g.Bytes())
 	}
 }
+
+// TestOfferScales checks that Group.Scale also multiplies the limit for best-effort messages.
+func TestOfferScales(t *testing.T) {
+	const scale = 16 // half of one such queue exceeds the unscaled MaxGroupBytes
+	g := &Group[int]{Size: func(size int) int { return size }, Scale: scale}
+	q := g.NewQueue()
+	q.Push(scale * MaxQueueBytes / 2)
+	q.Offer(1)
+	q.Offer(1)
+	if n := g.Bytes() - scale*MaxQueueBytes/2; n != 1 {
+		t.Errorf("a half-full queue accepted %d messages, want 1", n)
+	}
+}
