@@ -56,12 +56,9 @@ func parseAccess(r io.Reader) (Access, error) {
 		if len(fields) == 0 {
 			continue
 		}
-		var sum []byte
-		if len(fields) == 2 {
-			sum, _ = hex.DecodeString(fields[1])
-		}
+		sum, err := hex.DecodeString(fields[len(fields)-1])
 		switch {
-		case len(sum) != sha256.Size:
+		case len(fields) != 2 || err != nil || len(sum) != sha256.Size:
 			return nil, fmt.Errorf("line %d is not a prefix and the SHA-256 of a token (printf %%s TOKEN | sha256sum): %w", n, errs.Invalid)
 		case strings.HasPrefix(fields[0], registry.Prefix) || strings.HasPrefix(registry.Prefix, fields[0]):
 			return nil, fmt.Errorf("line %d: prefix %q gives access to the registry, which is the masters' own; choose another one: %w",

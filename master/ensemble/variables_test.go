@@ -154,6 +154,7 @@ func TestVariables(t *testing.T) {
 func TestAccessRefuses(t *testing.T) {
 	for line, want := range map[string]string{
 		"cron/":                                 "line 2",
+		"cron/ " + tokenHash("x") + "z":         "line 2",
 		"cron/ 1234":                            "line 2",
 		"registry/ " + tokenHash("x"):           "the registry",
 		"registry/agent/ " + tokenHash("x"):     "the registry",
