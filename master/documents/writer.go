@@ -214,6 +214,9 @@ func (w *Writer) field(name string) protoreflect.FieldDescriptor {
 
 // message writes a protobuf message; body writes its fields.
 func (w *Writer) message(name string, body func()) {
+	if w.err != nil {
+		return // w.fields is not set if the first call of Fields failed
+	}
 	outer, field := w.fields, w.field(name)
 	headerIndex := len(w.text)
 	w.add(nil) // placeholder for the header, because the message's length is not known yet

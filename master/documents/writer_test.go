@@ -141,3 +141,15 @@ func TestObjects(t *testing.T) {
 		}
 	}
 }
+
+// TestFirstFieldsFail checks that a protobuf document fails without a panic if the call that
+// determines its message type fails.
+func TestFirstFieldsFail(t *testing.T) {
+	_, _, err := newTextCache(apiFormat(codec.Protobuf)).write(0, func(w *Writer) {
+		w.Fields(&v1.Role{}) // lacks required fields
+		w.Objects("frameworks", 1, func(int) {})
+	})
+	if err == nil {
+		t.Error("an invalid message was encoded")
+	}
+}
