@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -137,23 +138,21 @@ func TestCrowd(t *testing.T) {
 	crowd.Wait()
 }
 
-// TestStop checks that a framework gets no ERROR and an agent no Shutdown when a test's master is
-// torn down, because either would keep them from looking for the next leader. The cleanup of
-// startMaster checks that Run returns and leaks no goroutines.
+// TestStop checks that a master that stops ends its streams without sending a framework ERROR or an
+// agent Shutdown, because either would keep them from looking for the next leader. The cleanup of
+// runMaster checks that Run returns and leaks no goroutines.
 func TestStop(t *testing.T) {
-	var s *testScheduler
-	var a *testAgent
-	t.Run("master", func(t *testing.T) {
-		m := startMaster(t, nil)
-		a = registerAgent(t, m, "a1", "cpus:1;mem:32")
-		s = subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
-	})
-	for ev := range s.events {
+	m := newMaster(t, nil)
+	stop := runMaster(t, m)
+	a := registerAgent(t, m, "a1", "cpus:1;mem:32")
+	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
+	stop()
+	for ev := s.next(); ev != nil; ev = s.next() {
 		if ev.GetType() == scheduler.Event_ERROR {
 			t.Errorf("the framework received %v during shutdown", ev)
 		}
 	}
-	for m := range a.received {
+	for m := a.next(); m != nil; m = a.next() {
 		if m.GetShutdown() != nil {
 			t.Errorf("the agent received %v during shutdown", m)
 		}
@@ -188,7 +187,7 @@ func TestConfig(t *testing.T) {
 		"ip", "advertise_ip", "port", "advertise_port", "hostname", "allocation_interval", "offer_timeout", "agent_ping_timeout",
 		"max_agent_ping_timeouts", "roles",
 	} {
-		if err == nil || !strings.Contains(err.Error(), word) {
+		if err == nil || !regexp.MustCompile(`\b`+word+`\b`).MatchString(err.Error()) {
 			t.Errorf("the error does not mention %s: %v", word, err)
 		}
 	}

@@ -146,8 +146,10 @@ func TestManyWatchers(t *testing.T) {
 	if n := watcherCount(t, m); n != numWatchers {
 		t.Errorf("got %d watchers, want %d", n, numWatchers)
 	}
+	sendUpdate(agent, s.id, "after the eviction")
+	last.await(masterapi.Event_TASK_UPDATED)
 	for ev := all[0].next(); ev != nil; ev = all[0].next() { // drain the events sent before the eviction
-		if ev.GetType() == masterapi.Event_FRAMEWORK_REMOVED {
+		if ev.GetTaskUpdated().GetStatus().GetMessage() == "after the eviction" {
 			t.Fatal("the oldest watcher was not evicted")
 		}
 	}

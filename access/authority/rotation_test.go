@@ -50,6 +50,10 @@ func TestRotation(t *testing.T) {
 	}
 	oldAgent := newIdentity(t, stable, authority.Machine{Kind: authority.Agent, ID: "a"}, now)
 	newMaster := newIdentity(t, done, authority.Machine{Kind: authority.Master, ID: "m"}, now)
+	// The agent trusts the new root, so that only the master can refuse the connection.
+	if oldAgent, err = oldAgent.Trusting(newMaster.Trust()); err != nil {
+		t.Fatal(err)
+	}
 	server := authority.Server(func() *authority.Identity { return newMaster })
 	_, _, err = connect(t, server, authority.Client(func() *authority.Identity { return oldAgent }, authority.Master))
 	if err == nil {

@@ -11,12 +11,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"mezzo/access"
 	"mezzo/access/channel"
 	"mezzo/access/guard"
 	"mezzo/internal/errs"
+	"mezzo/internal/testenv"
 )
 
 func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
@@ -221,10 +221,12 @@ func TestConfigErrors(t *testing.T) {
 	}
 }
 
-// TestReread checks that a change of the credentials file takes effect without a restart.
+// TestReread checks that a change of the credentials file takes effect without a restart, and that
+// the last valid content applies while the file is invalid.
 func TestReread(t *testing.T) {
 	path := tempFile(t, "ann one")
-	g, err := guard.New(guard.Config{Credentials: path}, guard.Deps{Log: discardLogger(), Audit: discardLogger()})
+	var log bytes.Buffer
+	g, err := guard.New(guard.Config{Credentials: path}, guard.Deps{Log: slog.New(slog.NewTextHandler(&log, nil)), Audit: discardLogger()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,13 +248,14 @@ func TestReread(t *testing.T) {
 		t.Fatal("want only the initial secret to be accepted")
 	}
 	replace("ann")
-	replace("ann two")
-	for deadline := time.Now().Add(20 * time.Second); !login("two"); {
-		if time.Now().After(deadline) {
-			t.Fatal("the new secret is not accepted")
+	testenv.Until(t, "the invalid file is reported", func() bool {
+		if !login("one") {
+			t.Fatal("the last valid secret is not accepted while the file is invalid")
 		}
-		<-time.After(50 * time.Millisecond)
-	}
+		return strings.Contains(log.String(), "can't use the file")
+	})
+	replace("ann two")
+	testenv.Until(t, "the new secret is accepted", func() bool { return login("two") })
 	if login("one") {
 		t.Error("the old secret is still accepted")
 	}

@@ -128,3 +128,40 @@ func TestClients(t *testing.T) {
 		t.Errorf("a client that has closed its connection is trusted as %q", got)
 	}
 }
+
+// TestVariableOfAnotherUser checks that Variable does not read the environment of a process to which
+// another user has passed its socket.
+func TestVariableOfAnotherUser(t *testing.T) {
+	testenv.NeedRoot(t, "it gives a socket to another user")
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	client, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	file, err := client.(*net.TCPConn).File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const nobody = 65534
+	child := exec.CommandContext(t.Context(), "sh", "-c", "echo; read line")
+	child.Stdin, child.Stdout, child.Env = file, file, []string{"TOKEN=secret"}
+	if err := errors.Join(file.Chown(nobody, nobody), child.Start(), file.Close(), client.Close()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = child.Wait() })
+	if _, err := server.Read(make([]byte, 1)); err != nil { // wait until the child is running
+		t.Fatal(err)
+	}
+	if got := socket.Variable(server, "TOKEN"); got != "" {
+		t.Errorf("the socket's owner got the token %q of another user", got)
+	}
+}

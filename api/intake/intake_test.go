@@ -157,7 +157,7 @@ func TestAccount(t *testing.T) {
 		c, err := i.Read(bytes.NewReader(hostileBody(codec.Protobuf, int(row.size))), a)
 		if err == nil {
 			err = c.Decode(context.Background(), codec.Protobuf, &scheduler.Call{})
-			if err == nil && (a.used < row.used || a.used > row.used+row.used/10) {
+			if !row.refused && (a.used < row.used || a.used > row.used+row.used/10) {
 				t.Errorf("%d bytes: %d are used", row.size, a.used)
 			}
 			c.Done()

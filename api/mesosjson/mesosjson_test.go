@@ -73,12 +73,16 @@ func TestMarshalRequired(t *testing.T) {
 
 // TestFloats checks how doubles are formatted, and that they decode to the same bits.
 func TestFloats(t *testing.T) {
-	for f, want := range map[float64]string{
-		0: "0.0", math.Copysign(0, -1): "-0.0", 1: "1.0", -2.5: "-2.5", 0.1: "0.1", 1.0 / 3: "0.3333333333333333",
-		1e6: "1000000.0", 123456789012: "123456789012.0", 1e20: "100000000000000000000.0", 1e21: "1e+21",
-		1e-6: "0.000001", 1e-7: "1e-07", math.MaxFloat64: "1.7976931348623157e+308", math.SmallestNonzeroFloat64: "5e-324",
-		math.Inf(1): `"Infinity"`, math.Inf(-1): `"-Infinity"`,
+	for _, row := range []struct {
+		f    float64
+		want string
+	}{
+		{0, "0.0"}, {math.Copysign(0, -1), "-0.0"}, {1, "1.0"}, {-2.5, "-2.5"}, {0.1, "0.1"}, {1.0 / 3, "0.3333333333333333"},
+		{1e6, "1000000.0"}, {123456789012, "123456789012.0"}, {1e20, "100000000000000000000.0"}, {1e21, "1e+21"},
+		{1e-6, "0.000001"}, {1e-7, "1e-07"}, {math.MaxFloat64, "1.7976931348623157e+308"}, {math.SmallestNonzeroFloat64, "5e-324"},
+		{math.Inf(1), `"Infinity"`}, {math.Inf(-1), `"-Infinity"`},
 	} {
+		f, want := row.f, row.want
 		text, err := mesosjson.Marshal(scalar(f))
 		if err != nil {
 			t.Fatal(err)

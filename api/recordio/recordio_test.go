@@ -24,7 +24,8 @@ func readAll(r io.Reader, maxBytes int) (recs []string, err error) {
 		rec, err := rd.Next()
 		if err != nil {
 			if _, again := rd.Next(); !errors.Is(again, err) {
-				return recs, errors.Join(errors.New("error is not final"), err, again)
+				// Don't wrap err, or the caller would find the error that it expects.
+				return recs, errors.New("error is not final: " + err.Error())
 			}
 			return recs, err
 		}

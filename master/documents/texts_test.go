@@ -120,15 +120,22 @@ func TestPart(t *testing.T) {
 	}
 }
 
-// TestNotEncoded checks that a document fails if one of its elements cannot be encoded.
+// TestNotEncoded checks that a document fails if one of its elements cannot be encoded. It must fail
+// the second time too, when the element could be in the cache.
 func TestNotEncoded(t *testing.T) {
 	f, _ := countingFormat()
 	f.Marshal = func(any) ([]byte, error) { return nil, errors.New("broken") }
 	cache := newTextCache(f)
-	for range 2 {
-		text, _, err := cache.write(1, func(w *Writer) { w.Tasks("tasks", []*workload.Task{{Info: &v1.Task{}}}) })
-		if err == nil || text != nil {
-			t.Errorf("got %s, %v", text.Bytes(), err)
+	tasks, executors := []*workload.Task{{Info: &v1.Task{}}}, []*workload.Executor{{Info: &v1.ExecutorInfo{}}}
+	for name, body := range map[string]func(*Writer){
+		"task":     func(w *Writer) { w.Tasks("tasks", tasks) },
+		"executor": func(w *Writer) { w.Executors("executors", executors) },
+		"agent":    func(w *Writer) { w.Agents("agents", []core.Agent{{ID: "a"}}) },
+	} {
+		for range 2 {
+			if text, _, err := cache.write(1, body); err == nil || text != nil {
+				t.Errorf("%s: got %s, %v", name, text.Bytes(), err)
+			}
 		}
 	}
 }
