@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxFormBytes bounds the bodies of requests to paths other than /api/v1.
-	maxFormBytes = 4 << 20
+	// maxLegacyBodyBytes bounds the bodies of requests to paths other than /api/v1.
+	maxLegacyBodyBytes = 4 << 20
 	// maxInFlightCallBytes limits the total size of the bodies of all calls in progress. Their
 	// decoded messages may use the same amount of memory again.
 	maxInFlightCallBytes = 512 << 20
@@ -116,10 +116,10 @@ func failRead(w http.ResponseWriter, err error) {
 	}
 }
 
-// readBody reads a request body of at most maxFormBytes. On failure it writes the error response and
+// readBody reads a request body of at most maxLegacyBodyBytes. On failure it writes the error response and
 // returns false.
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, bool) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxFormBytes))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxLegacyBodyBytes))
 	if err != nil {
 		failRead(w, err)
 		return nil, false

@@ -115,43 +115,67 @@ func (m *Master) takeSecrets(
 	caller, policy := guard.Caller(r.Context()), m.guard.Policy()
 	cache := map[vault.ID][]byte{}
 	for _, l := range extractLaunches(accept, values) {
-		err := values[l.key].Check()
-		for _, part := range l.parts {
-			for _, n := range access.Uses(caller.Principal, part) {
-				if d := policy.Decide(caller, n); err == nil && !d.Allowed {
-					err = errors.New(d.String())
-				}
-			}
-		}
-		for _, part := range l.parts {
-			for _, s := range secrets.All(part) {
-				if err != nil || s.GetType() != v1.Secret_REFERENCE {
-					continue
-				}
-				var value []byte
-				if value, err = m.secret(caller, s.GetReference(), cache); err == nil {
-					values[l.key][secrets.Key(s)] = value
-				}
-			}
-		}
-		if err == nil {
-			err = values[l.key].Check()
-		}
+		err := m.resolveSecrets(policy, caller, l, values[l.key], cache)
 		if errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable) { // the framework can retry the call
 			return nil, nil, err
 		}
 		if err != nil {
-			if forbidden == nil {
-				forbidden = map[proto.Message]string{}
-			}
-			for _, t := range l.tasks {
-				if forbidden[t] == "" {
-					forbidden[t] = errs.Text(err)
-				}
-			}
+			forbidden = l.forbid(forbidden, errs.Text(err))
 		}
 	}
 	return values, forbidden, nil
+}
+
+// resolveSecrets adds the secrets that l references to values, which holds its inline values. It reads
+// none of them unless the caller may use them all. cache is passed to secret.
+func (m *Master) resolveSecrets(
+	policy *access.Policy, caller access.Caller, l launch, values secrets.Values, cache map[vault.ID][]byte,
+) error {
+	if err := values.Check(); err != nil {
+		return err
+	}
+	if err := l.authorize(policy, caller); err != nil {
+		return err
+	}
+	for _, part := range l.parts {
+		for _, s := range secrets.All(part) {
+			if s.GetType() != v1.Secret_REFERENCE {
+				continue
+			}
+			value, err := m.secret(caller, s.GetReference(), cache)
+			if err != nil {
+				return err
+			}
+			values[secrets.Key(s)] = value
+		}
+	}
+	return values.Check()
+}
+
+// authorize returns an error if l references a secret that the caller may not use.
+func (l launch) authorize(policy *access.Policy, caller access.Caller) error {
+	for _, part := range l.parts {
+		for _, n := range access.Uses(caller.Principal, part) {
+			if d := policy.Decide(caller, n); !d.Allowed {
+				return errors.New(d.String())
+			}
+		}
+	}
+	return nil
+}
+
+// forbid returns forbidden, which may be nil, extended by the tasks of l. A task that is already
+// forbidden keeps its reason.
+func (l launch) forbid(forbidden map[proto.Message]string, reason string) map[proto.Message]string {
+	if forbidden == nil {
+		forbidden = map[proto.Message]string{}
+	}
+	for _, t := range l.tasks {
+		if forbidden[t] == "" {
+			forbidden[t] = reason
+		}
+	}
+	return forbidden
 }
 
 // secret returns the decrypted value of a referenced secret. It does not check permissions. cache
