@@ -69,9 +69,9 @@ func TestDecisions(t *testing.T) {
 		{strict, web, access.RunTasks, access.Object{Value: "nobody"}, `web may run_tasks for users "nobody": rule 2 of run_tasks decides`},
 		{strict, anonymous, access.RunTasks, access.Object{Value: "nobody"},
 			`anonymous may run_tasks for users "nobody": rule 2 of run_tasks decides`},
-		{strict, ops, access.SetLogLevel, access.Object{}, `ops may set_log_level for any of the level: rule 1 of set_log_level decides`},
+		{strict, ops, access.SetLogLevel, access.Object{}, `ops may set_log_level: rule 1 of set_log_level decides`},
 		{strict, web, access.SetLogLevel, access.Object{},
-			`web may not set_log_level for any of the level: no rule matches, and the rules are not permissive`},
+			`web may not set_log_level: no rule matches, and the rules are not permissive`},
 		{lax, anonymous, access.UpdateQuotas, access.Object{Value: "eng"},
 			`anonymous may update_quotas for roles "eng": no rule matches, and the rules are permissive`},
 
@@ -95,21 +95,21 @@ func TestDecisions(t *testing.T) {
 		{lax, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "ads", Owner: "ads"},
 			`web may not teardown_frameworks for framework_principals "ads": no rule matches, and its access level is framework`},
 		{lax, as("", access.Framework), access.TeardownFrameworks, access.Object{},
-			`anonymous may not teardown_frameworks for any of the framework_principals: no rule matches, and its access level is framework`},
+			`anonymous may not teardown_frameworks: no rule matches, and its access level is framework`},
 
 		// A container's token allows only container actions, and only on that container.
 		{lax, container, access.KillNestedContainers, access.Object{Container: "c1"},
-			`container c1 may kill_nested_containers for any of the users: a container's token opens that container alone`},
+			`container c1 may kill_nested_containers: a container's token opens that container alone`},
 		{lax, container, access.KillNestedContainers, access.Object{Container: "c2"},
-			`container c1 may not kill_nested_containers for any of the users: a container's token opens that container alone`},
+			`container c1 may not kill_nested_containers: a container's token opens that container alone`},
 		{lax, container, access.ViewTasks, access.Object{Container: "c1"},
-			`container c1 may not view_tasks for any of the users: a container's token opens that container alone`},
+			`container c1 may not view_tasks: a container's token opens that container alone`},
 		{lax, access.Caller{Container: &access.Container{}}, access.KillNestedContainers, access.Object{},
-			`container  may not kill_nested_containers for any of the users: a container's token opens that container alone`},
+			`container  may not kill_nested_containers: a container's token opens that container alone`},
 
 		// An unknown action is denied even to an admin.
 		{lax, as("ann", access.Admin), "fly", access.Object{},
-			`ann may not fly for any of the : no rule matches, and its access level is admin`},
+			`ann may not fly: no rule matches, and its access level is admin`},
 	} {
 		if got := row.policy.Decide(row.caller, access.Need{Action: row.action, Object: row.object}).String(); got != row.want {
 			t.Errorf("got  %s\nwant %s", got, row.want)
@@ -331,7 +331,7 @@ func TestSecretDecisions(t *testing.T) {
 	}{
 		{lax, as("web", ""), access.UseSecrets, "web", true, "the rules are permissive"},
 		{lax, as("web", ""), access.UseSecrets, "ann", false, "it belongs to ann"},
-		{lax, as("web", ""), access.RemoveSecrets, "", false, "callers without a login made it"},
+		{lax, as("web", ""), access.RemoveSecrets, "", false, "it was created without a login"},
 		{lax, as("", ""), access.PutSecrets, "", true, "the rules are permissive"},
 		{lax, as("", ""), access.UseSecrets, "web", false, "it belongs to web"},
 		{strict, as("web", ""), access.UseSecrets, "shared", true, "rule 1 of use_secrets decides"},

@@ -103,11 +103,11 @@ func (d Decision) String() string {
 	if d.Allowed {
 		may = "may"
 	}
-	object := "any of the " + kinds[d.need.Action].field
+	object := ""
 	if d.need.Object.Value != "" {
-		object = fmt.Sprintf("%s %q", kinds[d.need.Action].field, d.need.Object.Value)
+		object = fmt.Sprintf(" for %s %q", kinds[d.need.Action].field, d.need.Object.Value)
 	}
-	return fmt.Sprintf("%s %s %s for %s: %s", d.caller, may, d.need.Action, object, d.reason())
+	return fmt.Sprintf("%s %s %s%s: %s", d.caller, may, d.need.Action, object, d.reason())
 }
 
 func (d Decision) reason() string {
@@ -131,7 +131,7 @@ func (d Decision) reason() string {
 
 func belongsTo(owner string) string {
 	if owner == "" {
-		return "callers without a login made it"
+		return "it was created without a login"
 	}
 	return "it belongs to " + owner
 }

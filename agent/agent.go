@@ -138,7 +138,7 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 	if d.Local != nil {
 		if a.local, err = d.Local(listener.Addr()); err != nil {
 			a.local = nil
-			a.log.Warn("administrators of this machine need a login, like everybody else", "err", err)
+			a.log.Warn("can't listen on the local socket, so this machine's administrators have to log in", "err", err)
 		}
 	}
 	return a, nil

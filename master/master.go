@@ -162,7 +162,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 	if d.Local != nil {
 		if m.local, err = d.Local(listener.Addr()); err != nil {
 			m.local = nil
-			m.log.Warn("administrators of this machine need a login, like everybody else", "err", err)
+			m.log.Warn("can't listen on the local socket, so this machine's administrators have to log in", "err", err)
 		}
 	}
 	return m, nil

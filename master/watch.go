@@ -23,7 +23,7 @@ import (
 // an event for each change. Events are filtered by ACL on the watcher's own goroutine, which keeps
 // that work off the loop.
 
-var errTooManyWatchers = fmt.Errorf("newer subscribers took the place; raise --max_operator_event_stream_subscribers: %w", errs.Exhausted)
+var errTooManyWatchers = fmt.Errorf("evicted by a newer subscriber; raise --max_operator_event_stream_subscribers: %w", errs.Exhausted)
 
 // watcherQueue holds the events that have not yet been sent to one watcher.
 type watcherQueue struct {

@@ -119,7 +119,7 @@ func Found(cfg Config, now time.Time) (*Machine, error) {
 		return nil, err
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("found the cluster: %w", err)
+		return nil, fmt.Errorf("create the cluster: %w", err)
 	}
 	m := &Machine{cfg: cfg}
 	return m, m.saveIdentity(key, reply)
@@ -203,7 +203,7 @@ func (m *Machine) saveIdentity(key []byte, resp certResponse) error {
 			[]file{{pairFile, append([]byte(resp.Certificate), key...)}, {keyFile, key}, {certificateFile, []byte(resp.Certificate)}}))
 	}
 	if err != nil {
-		return fmt.Errorf("keep this machine's identity: %w", err)
+		return fmt.Errorf("save this machine's identity: %w", err)
 	}
 	m.current.Store(identity)
 	return nil

@@ -110,7 +110,7 @@ func Check(keys []ed25519.PublicKey, text string, isOwn func(name string) bool, 
 			continue
 		}
 		if claims.Subject == "" || claims.ExpiresAt == nil {
-			return access.Caller{}, fmt.Errorf("the token has no subject or no end: %w", errs.Invalid)
+			return access.Caller{}, fmt.Errorf("the token lacks a subject or an expiration time: %w", errs.Invalid)
 		}
 		if len(claims.Audience) > 0 && (isOwn == nil || !isOwn(claims.Audience[0])) {
 			return access.Caller{}, fmt.Errorf("the token is only valid at the agent %s: %w", claims.Audience[0], errs.Invalid)

@@ -140,7 +140,7 @@ func (c *Call) Decode(ctx context.Context, in codec.Codec, m proto.Message) erro
 			return err
 		}
 		if err := c.intake.decoded.Acquire(ctx, estimate); err != nil {
-			return fmt.Errorf("the call waited for other large ones: %w: %w", err, errs.Unavailable)
+			return fmt.Errorf("the call ended while waiting for other large calls to release memory: %w: %w", err, errs.Unavailable)
 		}
 		c.acquired = estimate
 	}

@@ -180,7 +180,7 @@ func (l *lexer) str() (string, error) {
 			return "", l.errorf("control character in a string")
 		}
 	}
-	return "", l.errorf("string without end")
+	return "", l.errorf("unterminated string")
 }
 
 // strWithEscapes is the slow path of str. start is the offset after the opening quote, and i is the
@@ -208,14 +208,14 @@ func (l *lexer) strWithEscapes(start, i int) (string, error) {
 		}
 	}
 	l.pos = open
-	return "", l.errorf("string without end")
+	return "", l.errorf("unterminated string")
 }
 
 // escape consumes one escape and returns its character. A surrogate pair, which is written as two
 // escapes, counts as one.
 func (l *lexer) escape() (rune, error) {
 	if l.pos+1 == len(l.in) {
-		return 0, l.errorf("escape without end")
+		return 0, l.errorf("unterminated escape sequence")
 	}
 	c := l.in[l.pos+1]
 	switch c {
