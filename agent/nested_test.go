@@ -241,6 +241,18 @@ func TestNestedRefusals(t *testing.T) {
 			LaunchNestedContainer: &agent.Call_LaunchNestedContainer{ContainerId: containerID("alone")},
 		},
 		{
+			Type:                agent.Call_WAIT_NESTED_CONTAINER.Enum(),
+			WaitNestedContainer: &agent.Call_WaitNestedContainer{ContainerId: containerID("alone")},
+		},
+		{
+			Type:                agent.Call_KILL_NESTED_CONTAINER.Enum(),
+			KillNestedContainer: &agent.Call_KillNestedContainer{ContainerId: containerID("alone")},
+		},
+		{
+			Type:                  agent.Call_REMOVE_NESTED_CONTAINER.Enum(),
+			RemoveNestedContainer: &agent.Call_RemoveNestedContainer{ContainerId: containerID("alone")},
+		},
+		{
 			Type:          agent.Call_KILL_CONTAINER.Enum(),
 			KillContainer: &agent.Call_KillContainer{ContainerId: containerID(task), Signal: proto.Int32(-1)},
 		},

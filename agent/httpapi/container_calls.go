@@ -43,15 +43,15 @@ type Core interface {
 // answer handles the calls that launch, wait for, kill or remove a container, and returns false for all other
 // calls. The older *_NESTED_CONTAINER calls share the code of their *_CONTAINER successors.
 func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *agent.Call, out codec.Codec) (handled bool, err error) {
+	if lacksParent(call) {
+		return true, fmt.Errorf("container_id.parent is missing: %w", errs.Invalid)
+	}
 	ctx := r.Context()
 	switch call.GetType() {
 	case agent.Call_LAUNCH_CONTAINER:
 		return true, s.launch(w, ctx, call.GetLaunchContainer())
 	case agent.Call_LAUNCH_NESTED_CONTAINER:
 		c := call.GetLaunchNestedContainer()
-		if c.GetContainerId().GetParent() == nil {
-			return true, fmt.Errorf("container_id.parent is missing: %w", errs.Invalid)
-		}
 		return true, s.launch(w, ctx, &agent.Call_LaunchContainer{
 			ContainerId: c.GetContainerId(), Command: c.GetCommand(), Container: c.GetContainer(),
 		})
@@ -80,6 +80,22 @@ func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *ag
 	return false, nil
 }
 
+// lacksParent reports whether a *_NESTED_CONTAINER call names a container without a parent. As in Mesos,
+// that is invalid. It would bypass the ACLs for standalone containers.
+func lacksParent(call *agent.Call) bool {
+	switch call.GetType() {
+	case agent.Call_LAUNCH_NESTED_CONTAINER:
+		return call.GetLaunchNestedContainer().GetContainerId().GetParent() == nil
+	case agent.Call_WAIT_NESTED_CONTAINER:
+		return call.GetWaitNestedContainer().GetContainerId().GetParent() == nil
+	case agent.Call_KILL_NESTED_CONTAINER:
+		return call.GetKillNestedContainer().GetContainerId().GetParent() == nil
+	case agent.Call_REMOVE_NESTED_CONTAINER:
+		return call.GetRemoveNestedContainer().GetContainerId().GetParent() == nil
+	}
+	return false
+}
+
 // streamHandler returns the handler for a call whose response is a stream, or nil for any other call.
 func (s *containerCalls) streamHandler(call *agent.Call) func(http.ResponseWriter, *http.Request) error {
 	switch call.GetType() {
@@ -98,7 +114,7 @@ func (s *containerCalls) streamHandler(call *agent.Call) func(http.ResponseWrite
 // launch launches a nested or standalone container. The status is 202 instead of 200 if the
 // container already exists.
 func (s *containerCalls) launch(w http.ResponseWriter, ctx context.Context, c *agent.Call_LaunchContainer) error {
-	if _, err := s.sessions.Find(nested.Path(c.GetContainerId())); err == nil {
+	if _, err := s.sessions.Find(sessionKey(c.GetContainerId())); err == nil {
 		return fmt.Errorf("container %q is a session: %w", nested.Path(c.GetContainerId()), errs.Exists)
 	}
 	a, err := s.core.Call(ctx, func(n core.CallID) core.Event { return core.LaunchContainer{Call: n, What: c} })
@@ -140,7 +156,7 @@ func (s *containerCalls) kill(ctx context.Context, id *v1.ContainerID, sig *int3
 	if !errors.Is(err, errs.NotFound) {
 		return err
 	}
-	sess, err := s.sessions.Find(nested.Path(id))
+	sess, err := s.sessions.Find(sessionKey(id))
 	if err != nil {
 		return err
 	}
@@ -148,7 +164,7 @@ func (s *containerCalls) kill(ctx context.Context, id *v1.ContainerID, sig *int3
 }
 
 func (s *containerCalls) remove(ctx context.Context, id *v1.ContainerID) error {
-	if err := s.sessions.Remove(nested.Path(id)); !errors.Is(err, errs.NotFound) {
+	if err := s.sessions.Remove(sessionKey(id)); !errors.Is(err, errs.NotFound) {
 		return err
 	}
 	_, err := s.core.Call(ctx, func(n core.CallID) core.Event { return core.RemoveContainer{Call: n, ID: id} })

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/launch"
-	"mezzo/agent/nested"
 	"mezzo/agent/session"
 	"mezzo/agent/task"
 	"mezzo/api/ids"
@@ -19,6 +19,19 @@ import (
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/internal/errs"
 )
+
+var dotEscaper = strings.NewReplacer(`\`, `\\`, `.`, `\.`)
+
+// sessionKey joins an ID and its parents with dots. Unlike nested.Path, it escapes the dots within each
+// ID. Calls are authorized against the outermost container, so the parentless ID "a.b" must not find
+// session "b" in container "a".
+func sessionKey(id *v1.ContainerID) string {
+	key := dotEscaper.Replace(id.GetValue())
+	if id.GetParent() == nil {
+		return key
+	}
+	return sessionKey(id.GetParent()) + "." + key
+}
 
 // launchSession answers LAUNCH_NESTED_CONTAINER_SESSION. It starts a session, an extra process in an
 // existing container, and streams its output. The process is terminated when the caller disconnects.
@@ -42,7 +55,7 @@ func (s *containerCalls) launchSession(w http.ResponseWriter, r *http.Request, c
 	if err != nil {
 		return err
 	}
-	sess, reader, err := s.sessions.Launch(r.Context(), nested.Path(id), parent.id, spec)
+	sess, reader, err := s.sessions.Launch(r.Context(), sessionKey(id), parent.id, spec)
 	if err != nil {
 		return err
 	}
@@ -63,7 +76,7 @@ func (s *containerCalls) attachOutput(w http.ResponseWriter, r *http.Request, c 
 	if container, err := snap.findProcess(c.GetContainerId()); err == nil {
 		return s.follow(w, r, container, c.GetTailBytes())
 	}
-	sess, err := s.sessions.Find(nested.Path(c.GetContainerId()))
+	sess, err := s.sessions.Find(sessionKey(c.GetContainerId()))
 	if err != nil {
 		return err
 	}
@@ -188,7 +201,7 @@ func forwardInput(ctx context.Context, sink inputSink, call *agent.Call) error {
 
 // waitSession waits until a session ends, and returns its exit status.
 func (s *containerCalls) waitSession(ctx context.Context, id *v1.ContainerID) (*agent.Response_WaitContainer, error) {
-	sess, err := s.sessions.Find(nested.Path(id))
+	sess, err := s.sessions.Find(sessionKey(id))
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"mezzo/agent/nested"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
@@ -26,7 +25,7 @@ type inputSink interface {
 // findInputSink returns the session with this ID, or else opens the terminal of the container with this ID. The
 // terminal is closed when ctx ends.
 func (s *containerCalls) findInputSink(ctx context.Context, id *v1.ContainerID) (inputSink, error) {
-	sess, err := s.sessions.Find(nested.Path(id))
+	sess, err := s.sessions.Find(sessionKey(id))
 	if !errors.Is(err, errs.NotFound) {
 		return sess, err
 	}

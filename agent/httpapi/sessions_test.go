@@ -1,0 +1,52 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"mezzo/agent/session"
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/agent"
+	"mezzo/containerizer"
+	"mezzo/internal/errs"
+)
+
+// exitedProcess is a process that has already exited.
+type exitedProcess struct{ containerizer.Process }
+
+func (exitedProcess) Wait(context.Context) (int, bool, error) { return 0, false, nil }
+func (exitedProcess) Close(context.Context) error             { return nil }
+
+// TestSessionNeedsItsParent checks that the parentless ID "<task>.<session>" does not find a session.
+// A call with that ID is not authorized against the task's owner.
+func TestSessionNeedsItsParent(t *testing.T) {
+	s := newTestServer(t)
+	snap, err := s.Snapshot(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := func(context.Context, ids.ContainerID, containerizer.ExecSpec, containerizer.Streams) (containerizer.Process, error) {
+		return exitedProcess{}, nil
+	}
+	calls := &containerCalls{snapshot: s.Snapshot, sessions: session.New(run), log: s.Log}
+	tasks := snap.Frameworks[0].Tasks
+	parent := tasks[len(tasks)-1].Container
+	id := &v1.ContainerID{Value: new("shell"), Parent: parent.Proto()}
+	r := httptest.NewRequest(http.MethodPost, "/api/v1", nil)
+	launch := &agent.Call_LaunchNestedContainerSession{ContainerId: id, Command: &v1.CommandInfo{Value: new("sh")}}
+	if err := calls.launchSession(httptest.NewRecorder(), r, launch); err != nil {
+		t.Fatal(err)
+	}
+	for id, want := range map[*v1.ContainerID]error{id: nil, (parent + ".shell").Proto(): errs.NotFound} {
+		_, input := calls.findInputSink(t.Context(), id)
+		_, wait := calls.waitSession(t.Context(), id)
+		output := calls.attachOutput(httptest.NewRecorder(), r, &agent.Call_AttachContainerOutput{ContainerId: id})
+		if !errors.Is(input, want) || !errors.Is(wait, want) || !errors.Is(output, want) {
+			t.Errorf("%v: input: %v, wait: %v, output: %v; want %v", id, input, wait, output, want)
+		}
+	}
+}
