@@ -52,7 +52,7 @@ type linker struct {
 }
 
 // linkOwner receives the linker's callbacks. The loop implements it (see uplink.go). An error from
-// any method stops the linker.
+// any method stops the linker, unless it is context.Canceled.
 type linkOwner interface {
 	hello(ctx context.Context) (*link.Hello, error)
 	// attached is called once a master has accepted the agent. Messages for that master go to c.
@@ -99,9 +99,14 @@ type streamResult struct {
 }
 
 // attach opens a stream to the master at addr, and serves it until it ends.
-func (l *linker) attach(ctx context.Context, addr string) streamResult {
+func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	defer func() {
+		if errors.Is(end.fatal, context.Canceled) { // the stream ended during a callback; the owner did not fail
+			end.err, end.fatal = streamError(ctx, end.fatal), nil
+		}
+	}()
 	watchdog := time.AfterFunc(welcomeTimeout, func() { cancel(errMasterTimeout) })
 	defer watchdog.Stop()
 	s, closeStream, err := l.dial(ctx, addr)

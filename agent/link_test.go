@@ -58,7 +58,8 @@ func (s *fakeStream) Trailer() metadata.MD { return s.trailer }
 // fakeOwner implements linkOwner and provides a dialer. It logs the linker's calls in lines.
 type fakeOwner struct {
 	begin  time.Time
-	fatal  error // returned by attached
+	fatal  error  // returned by attached
+	busyIn string // the callback that blocks until its context is canceled
 	onDial func(addr string) (*fakeStream, error)
 
 	mu       sync.Mutex
@@ -81,19 +82,28 @@ func (d *fakeOwner) logf(format string, args ...any) {
 	d.lines = append(d.lines, fmt.Sprintf(format, args...))
 }
 
-func (d *fakeOwner) hello(context.Context) (*link.Hello, error) {
-	return &link.Hello{Agent: &v1.AgentInfo{Hostname: proto.String("h")}}, nil
+// wait blocks like a loop with a full inbox, if callback is d.busyIn.
+func (d *fakeOwner) wait(ctx context.Context, callback string) error {
+	if callback != d.busyIn {
+		return nil
+	}
+	<-ctx.Done()
+	return ctx.Err()
 }
 
-func (d *fakeOwner) attached(_ context.Context, w *link.Welcome, c *outbox) error {
+func (d *fakeOwner) hello(ctx context.Context) (*link.Hello, error) {
+	return &link.Hello{Agent: &v1.AgentInfo{Hostname: proto.String("h")}}, d.wait(ctx, "hello")
+}
+
+func (d *fakeOwner) attached(ctx context.Context, w *link.Welcome, c *outbox) error {
 	d.logf("attached as %s", w.GetAgentId().GetValue())
 	d.withLock(func() { d.outboxes = append(d.outboxes, c) })
-	return d.fatal
+	return errors.Join(d.fatal, d.wait(ctx, "attached"))
 }
 
-func (d *fakeOwner) received(_ context.Context, m *link.FromMaster) error {
+func (d *fakeOwner) received(ctx context.Context, m *link.FromMaster) error {
 	d.logf("received %T", m.GetMessage())
-	return nil
+	return d.wait(ctx, "received")
 }
 
 func (d *fakeOwner) detached(context.Context) error {
@@ -331,6 +341,28 @@ func TestOwnersErrorEndsTheLinker(t *testing.T) {
 			t.Errorf("run = %v", err)
 		}
 	})
+}
+
+// TestStreamCanceledDuringCallback checks that the linker reconnects if the stream times out while the
+// owner is busy.
+func TestStreamCanceledDuringCallback(t *testing.T) {
+	for _, callback := range []string{"hello", "attached", "received"} {
+		t.Run(callback, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := &fakeOwner{busyIn: callback, onDial: func(string) (*fakeStream, error) {
+					s := newStream()
+					s.deliver <- welcome()
+					s.deliver <- ping()
+					return s, nil
+				}}
+				stop := startLinker(t, d)
+				advance(2 * welcomeTimeout)
+				if err := stop(); err != nil || len(d.dialed) < 2 {
+					t.Errorf("run = %v after %d dials, want it to reconnect", err, len(d.dialed))
+				}
+			})
+		})
+	}
 }
 
 func must[T any](v T, err error) T {
