@@ -67,11 +67,12 @@ func (d *diskMeter) measure(v *core.View) {
 			}
 			d.limit(c.paths[0], c.limitBytes) // an executor's limit changes with its tasks
 			n, err := d.size(d.ctx, c)
-			if err != nil {
+			use := httpapi.DiskUse{Used: n, LimitBytes: c.limitBytes}
+			if err != nil && !exceedsDiskLimit(use) { // a partial result is enough to show that the limit is exceeded
 				d.log.Warn("can't measure the disk usage of a container", "container_id", c.container, "err", err)
 				continue
 			}
-			used[c.container] = httpapi.DiskUse{Used: n, LimitBytes: c.limitBytes}
+			used[c.container] = use
 		}
 		d.postResult(func() {
 			d.busy = false
@@ -129,6 +130,7 @@ func (d *diskMeter) limit(path string, limitBytes int64) {
 }
 
 // size returns the disk space that a container uses in its directories and in its changes to images.
+// After an error, sum is what was measured until then.
 func (d *diskMeter) size(ctx context.Context, c diskTarget) (sum sandbox.Use, err error) {
 	for _, path := range c.paths {
 		use, err := sandbox.Size(path)

@@ -1,15 +1,22 @@
 package agent
 
 import (
+	"context"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/core"
 	"mezzo/agent/sandbox"
+	"mezzo/agent/task"
+	"mezzo/agent/workdir"
+	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -111,6 +118,9 @@ func TestDiskQuota(t *testing.T) {
 		t.Errorf("unexpected status %v", end)
 	}
 	a.waitForBody("/containers", `"disk_used_bytes":`)
+	if body, _ := a.get("/metrics/snapshot"); !strings.Contains(body, `"slave/tasks_running":1`) {
+		t.Errorf("the task without a disk resource stopped: %s", body)
+	}
 	b := startAgent(t, m.addr, func(c *Config) {
 		c.ContainerDiskWatchInterval, c.EnforceContainerDiskQuota = 10*time.Millisecond, false
 	})
@@ -125,7 +135,35 @@ func TestDiskQuota(t *testing.T) {
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	b.waitForBody("/containers", `"disk_limit_bytes":1048576`)
-	if body, _ := b.get("/state"); !strings.Contains(body, "TASK_RUNNING") {
+	if body, _ := b.get("/metrics/snapshot"); !strings.Contains(body, `"slave/tasks_running":1`) {
 		t.Errorf("the task stopped although the quota is not enforced: %s", body)
+	}
+}
+
+// unmeasurableLayers is a Containers that fails to measure changes to images.
+type unmeasurableLayers struct{ Containers }
+
+func (unmeasurableLayers) DiskUsage(context.Context, ids.ContainerID) (bytes, files int64, err error) {
+	return 0, 0, syscall.ENAMETOOLONG
+}
+
+// TestPartialDiskUsage checks that a task is evicted if the part of its files that can be measured exceeds its limit.
+func TestPartialDiskUsage(t *testing.T) {
+	evicted := false
+	d := &diskMeter{
+		inbox: newInbox(), log: testLog(t), workDir: t.TempDir(), enforce: true, daemon: unmeasurableLayers{},
+		step: func(ev core.Event) { _, evicted = ev.(core.Evict) },
+	}
+	defer d.close()
+	run := workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "c"}
+	if err := os.WriteFile(filepath.Join(must(sandbox.Make(d.workDir, run, nil, nil)), "data"), make([]byte, 2<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	running := core.Task{Container: "c", Run: run, Exists: true, State: task.Running, DiskBytes: 1 << 20}
+	d.measure(&core.View{Frameworks: []core.Framework{{Tasks: []core.Task{running}}}})
+	d.workers.Wait()
+	d.drain()
+	if !evicted {
+		t.Error("the task was not evicted")
 	}
 }

@@ -3,9 +3,11 @@ package sandbox
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
-	"path/filepath"
-	"syscall"
+	"os"
+
+	"golang.org/x/sys/unix"
 )
 
 // Use is an amount of disk space and inodes, either measured or allowed.
@@ -24,43 +26,149 @@ func Limit(bytes int64) Use { return Use{Bytes: bytes, Files: 10_000 + 64*(bytes
 
 // Size returns the disk space and inodes used by the tree at root, like du. A file with several hard
 // links counts once, and symlinks are not followed. Unreadable directories, and files that disappear
-// during the walk, are skipped.
-func Size(root string) (sum Use, err error) {
-	type inode struct{ dev, ino uint64 }
-	seen := make(map[inode]bool)
-	err = filepath.WalkDir(root, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return ignoreInaccessible(err)
-		}
-		info, err := d.Info()
-		if err != nil {
-			return ignoreInaccessible(err)
-		}
-		st, ok := info.Sys().(*syscall.Stat_t)
-		if !ok {
-			return nil
-		}
-		if st.Nlink > 1 && !d.IsDir() {
-			id := inode{st.Dev, st.Ino}
-			if seen[id] {
-				return nil
-			}
-			seen[id] = true
-		}
-		sum.Files++
-		sum.Bytes += st.Blocks * 512 // by stat(2), blocks are always 512 bytes
-		return nil
-	})
-	if err != nil {
-		return Use{}, fmt.Errorf("measure sandbox: %w", err)
+// or move during the walk, are skipped. The tree may have any depth.
+func Size(root string) (Use, error) {
+	w := walker{seen: make(map[inode]bool)}
+	defer w.close()
+	isDir, err := w.count(unix.AT_FDCWD, root)
+	if isDir {
+		err = w.enter(unix.AT_FDCWD, root)
 	}
-	return sum, nil
+	for err == nil && len(w.stack) > 0 {
+		top := &w.stack[len(w.stack)-1]
+		if len(top.subdirs) == 0 {
+			w.leave()
+			continue
+		}
+		name := top.subdirs[0]
+		top.subdirs = top.subdirs[1:]
+		err = w.enter(int(top.dir.Fd()), name)
+	}
+	if err != nil {
+		return Use{}, fmt.Errorf("measure sandbox %q: %w", root, err)
+	}
+	return w.sum, nil
 }
 
-// ignoreInaccessible returns nil for the errors that a running task can cause by removing files or
+// maxOpenLevels is how many of the outermost directories stay open while a walker is below them.
+const maxOpenLevels = 64
+
+// walker adds up the files in a tree. A task controls the tree's depth, so the walker uses neither full
+// paths, which are limited to PATH_MAX, nor a file descriptor for every level. Below maxOpenLevels it
+// keeps only the current directory open, and returns to its parent through "..".
+type walker struct {
+	sum   Use
+	seen  map[inode]bool // files with several hard links that have been counted
+	stack []level        // the directories from the root to the current one
+}
+
+type inode struct{ dev, ino uint64 }
+
+// level is a directory that a walker has entered.
+type level struct {
+	dir     *os.File // nil while it is closed
+	id      inode
+	subdirs []string // counted, but not yet entered
+}
+
+// count adds the entry name of the directory parent to the sum.
+func (w *walker) count(parent int, name string) (isDir bool, err error) {
+	var st unix.Stat_t
+	if err := unix.Fstatat(parent, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return false, ignoreInaccessible(err)
+	}
+	isDir = st.Mode&unix.S_IFMT == unix.S_IFDIR
+	if st.Nlink > 1 && !isDir {
+		id := inode{st.Dev, st.Ino}
+		if w.seen[id] {
+			return false, nil
+		}
+		w.seen[id] = true
+	}
+	w.sum.Files++
+	w.sum.Bytes += st.Blocks * 512 // by stat(2), blocks are always 512 bytes
+	return isDir, nil
+}
+
+// enter makes the subdirectory name of parent the current directory, and counts its entries.
+func (w *walker) enter(parent int, name string) error {
+	l, err := openLevel(parent, name)
+	if err != nil {
+		return ignoreInaccessible(err)
+	}
+	if n := len(w.stack); n > maxOpenLevels {
+		w.stack[n-1].close()
+	}
+	w.stack = append(w.stack, l)
+	top, fd := &w.stack[len(w.stack)-1], int(l.dir.Fd())
+	for {
+		entries, err := l.dir.Readdirnames(1024)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return ignoreInaccessible(err)
+		}
+		for _, entry := range entries {
+			isDir, err := w.count(fd, entry)
+			if err != nil {
+				return err
+			}
+			if isDir {
+				top.subdirs = append(top.subdirs, entry)
+			}
+		}
+	}
+}
+
+// leave returns to the parent of the current directory. If ".." no longer leads there, it continues in
+// the innermost directory that is still open.
+func (w *walker) leave() {
+	n := len(w.stack) - 1
+	child := w.stack[n]
+	defer child.close()
+	if w.stack = w.stack[:n]; n <= maxOpenLevels {
+		return
+	}
+	parent, err := openLevel(int(child.dir.Fd()), "..")
+	if err != nil || parent.id != w.stack[n-1].id {
+		parent.close()
+		w.stack = w.stack[:maxOpenLevels]
+		return
+	}
+	w.stack[n-1].dir = parent.dir
+}
+
+func (w *walker) close() {
+	for i := range w.stack {
+		w.stack[i].close()
+	}
+}
+
+// openLevel opens the directory name in parent. It fails if name is a symlink.
+func openLevel(parent int, name string) (level, error) {
+	fd, err := unix.Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return level{}, err
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return level{}, errors.Join(err, unix.Close(fd))
+	}
+	return level{dir: os.NewFile(uintptr(fd), name), id: inode{st.Dev, st.Ino}}, nil
+}
+
+func (l *level) close() {
+	if l.dir != nil {
+		_ = l.dir.Close() // it was only read
+		l.dir = nil
+	}
+}
+
+// ignoreInaccessible returns nil for the errors that a running task can cause by removing or replacing files, or by
 // changing their permissions. It returns other errors unchanged.
 func ignoreInaccessible(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
 		return nil
 	}
 	return err

@@ -1,8 +1,10 @@
 package sandbox
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -51,5 +53,24 @@ func TestSize(t *testing.T) {
 	}
 	if got, err := Size(filepath.Join(dir, "none")); got != (Use{}) || err != nil {
 		t.Errorf("Size of a missing directory = %v, %v; want zero", got, err)
+	}
+}
+
+// TestSizeOfDeepTree checks that Size counts all branches of a tree whose paths exceed PATH_MAX.
+func TestSizeOfDeepTree(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	const depth = 100
+	chain := strings.Repeat(strings.Repeat("x", 50)+"/", depth)
+	for _, dir := range []string{chain + "a/" + chain, chain + "b/" + chain} {
+		if err := errors.Join(root.MkdirAll(dir, 0o700), root.WriteFile(dir+"data", make([]byte, 4<<20), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := Size(root.Name()); err != nil || got.Bytes < 8<<20 || got.Files != 3*depth+5 {
+		t.Errorf("Size = %v, %.100v; want at least 8 MiB in %d inodes", got, err, 3*depth+5)
 	}
 }
