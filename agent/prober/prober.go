@@ -106,6 +106,9 @@ func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme 
 	if err != nil {
 		return probe.Outcome{Why: err.Error()}
 	}
+	// The task chooses the port, the path and any redirects. Without a Via header, `mezzo local` would
+	// serve the request as if the machine's root user had sent it. Redirected requests keep the header.
+	req.Header.Set("Via", "1.1 mezzo")
 	transport := &http.Transport{
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, t.PID, addr) },
 		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, // the task's certificate won't name the loopback address

@@ -39,7 +39,11 @@ func portOf(t *testing.T, addr string) *uint32 {
 func TestHTTP(t *testing.T) {
 	stuck := make(chan struct{})
 	mux := http.NewServeMux()
-	mux.HandleFunc("/fine", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("/fine", func(_ http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Via") == "" {
+			t.Error("a check has no Via header, so `mezzo local` would treat it as a request from root")
+		}
+	})
 	mux.HandleFunc("/broken", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(503) })
 	mux.HandleFunc("/moved", func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/fine", http.StatusFound) })
 	mux.HandleFunc("/round", func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/round", http.StatusFound) })
