@@ -42,10 +42,11 @@ func containerKey(path, workDir string) (token.ContainerKey, error) {
 		path = filepath.Join(workDir, "meta", "token.key")
 	}
 	key, err := os.ReadFile(path)
-	if useDefault && errors.Is(err, fs.ErrNotExist) {
+	// Earlier releases left an empty file after a crash or on a full disk.
+	if useDefault && (errors.Is(err, fs.ErrNotExist) || err == nil && len(key) == 0) {
 		key = make([]byte, token.MinKeyBytes)
 		_, _ = rand.Read(key) // never fails (package crypto/rand)
-		err = os.WriteFile(path, key, 0o600)
+		err = writeAtomically(path, key)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("jwt_secret_key: %w", err)

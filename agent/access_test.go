@@ -29,6 +29,12 @@ func TestContainerKey(t *testing.T) {
 	if again, err := containerKey("", dir); err != nil || string(again) != string(first) {
 		t.Errorf("the second call did not return the same key (error: %v)", err)
 	}
+	if err := os.Truncate(filepath.Join(dir, "meta", "token.key"), 0); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := containerKey("", dir); err != nil {
+		t.Errorf("the empty file of an interrupted write is not replaced: %v", err)
+	}
 	short := filepath.Join(dir, "short")
 	if err := os.WriteFile(short, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)

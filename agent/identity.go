@@ -134,15 +134,8 @@ func (h *home) save(i identity) error {
 	if err != nil {
 		return fmt.Errorf("save identity: %w", err)
 	}
-	tmp := h.identityPath() + ".new"
-	if err := writeSynced(tmp, append(data, '\n')); err != nil {
+	if err := writeAtomically(h.identityPath(), append(data, '\n')); err != nil {
 		return fmt.Errorf("save identity: %w", err)
-	}
-	if err := os.Rename(tmp, h.identityPath()); err != nil {
-		return fmt.Errorf("save identity: %w", err)
-	}
-	if err := h.syncMeta(); err != nil {
-		return err
 	}
 	h.saved = i
 	return nil
@@ -156,14 +149,26 @@ func (h *home) forget() error {
 	if err := os.Remove(h.identityPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("forget identity: %w", err)
 	}
-	return h.syncMeta()
+	return syncParent(h.identityPath())
 }
 
-// syncMeta fsyncs the directory of the identity file, to make a rename or removal durable.
-func (h *home) syncMeta() error {
-	d, err := os.Open(filepath.Dir(h.identityPath()))
+// writeAtomically replaces the file at path, so that a crash leaves either the old or the new content.
+func writeAtomically(path string, data []byte) error {
+	tmp := path + ".new"
+	if err := writeSynced(tmp, data); err != nil {
+		return err
+	}
+	if err := os.Rename(tmp, path); err != nil {
+		return err
+	}
+	return syncParent(path)
+}
+
+// syncParent fsyncs the directory that contains path, to make a rename or removal durable.
+func syncParent(path string) error {
+	d, err := os.Open(filepath.Dir(path))
 	if err != nil {
-		return fmt.Errorf("sync identity: %w", err)
+		return fmt.Errorf("sync directory: %w", err)
 	}
 	return errors.Join(d.Sync(), d.Close())
 }
