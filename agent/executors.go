@@ -49,21 +49,27 @@ func (x *executors) find(ctx context.Context, c *executor.Call) (id ids.Containe
 //
 // Errors: errs.Invalid if there is no such executor.
 func (x *executors) Subscribe(ctx context.Context, c *executor.Call) (<-chan *executor.Event, error) {
-	var stream chan *executor.Event
+	stream := make(chan *executor.Event, executorQueue)
 	err, loopErr := ask(ctx, x.inbox, func() error {
 		id, _, err := x.find(ctx, c)
 		if err != nil {
 			return err
 		}
 		x.hangUp(id)
-		stream = make(chan *executor.Event, executorQueue)
 		x.streams[id] = stream
 		x.step(core.ExecutorSubscribed{
 			Container: id, Tasks: c.GetSubscribe().GetUnacknowledgedTasks(), Updates: updatesOf(c.GetSubscribe()),
 		})
 		return nil
 	})
-	return stream, errors.Join(err, loopErr)
+	if loopErr != nil {
+		x.Unsubscribe(stream) // the job may have run, or may still run
+		return nil, loopErr
+	}
+	if err != nil {
+		return nil, err
+	}
+	return stream, nil
 }
 
 // updatesOf returns the status updates that an executor sends with its SUBSCRIBE.
