@@ -55,6 +55,7 @@ type Core struct {
 	master   *v1.MasterInfo // the last master that welcomed the agent; nil before the first
 	attached bool           // there is a stream to the master. While false, nothing is sent.
 	stopping *stopping      // nil until the agent begins to shut down
+	rebooted bool           // true only during a Recover that follows a reboot
 
 	// Every framework is in exactly one of these lists.
 	frameworks []*framework // frameworks with live tasks or executors, in order of arrival

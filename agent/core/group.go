@@ -69,9 +69,13 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 }
 
 // killGroupOnFailure kills the other tasks in the group of e, which has just ended, unless e's state
-// is TASK_FINISHED.
+// is TASK_FINISHED. If the group is invalid or the machine was rebooted, it kills nothing, because
+// each task is about to end for that reason.
 func (c *Core) killGroupOnFailure(e *taskEntry) {
-	if e.groupNumber == 0 || e.statuses[len(e.statuses)-1].GetState() == v1.TaskState_TASK_FINISHED {
+	if e.groupNumber == 0 || c.rebooted {
+		return
+	}
+	if s := e.statuses[len(e.statuses)-1].GetState(); s == v1.TaskState_TASK_FINISHED || s == v1.TaskState_TASK_ERROR {
 		return
 	}
 	for _, other := range slices.Clone(e.executor.tasks) {

@@ -49,7 +49,7 @@ type RecoveredExecutor struct {
 //
 // Errors: errs.Corrupt for each invalid record, which is skipped.
 func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems []error) {
-	c.now, c.effects = now, nil
+	c.now, c.effects, c.rebooted = now, nil, r.Rebooted
 	for _, f := range r.Frameworks {
 		if err := ids.Validate("framework", f.GetInfo().GetId().GetValue()); err != nil {
 			problems = append(problems, fmt.Errorf("recover framework: %w: %w", err, errs.Corrupt))
@@ -124,7 +124,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 		}
 	}
 	out := append(c.saveEffects(), c.effects...)
-	c.effects = nil
+	c.effects, c.rebooted = nil, false
 	return out, problems
 }
 
