@@ -504,7 +504,7 @@ func (x *executor) launchFailed(c *Core, ev LaunchFailed) {
 func (x *executor) exited(c *Core, exit task.Exited) {
 	c.stepExecutor(x, task.ExecutorExited, 0)
 	x.attached = false
-	if x.exitStatus = -1; !exit.Unknown {
+	if x.exitStatus = -1; !exit.Unknown && !exit.Unstarted {
 		x.exitStatus = task.WaitStatus(exit.Code)
 	}
 	end := exit.Verdict()

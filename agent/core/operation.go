@@ -57,11 +57,18 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 	c.emit(Save{Key{OperationRecord, o.Key()}, o.Record()})
 }
 
-// userOf describes a task that uses a volume; "" if there is none.
+// userOf describes a task or an executor that uses a volume; "" if there is none.
 func (c *Core) userOf(volume resources.Resource) string {
 	for _, e := range c.live {
 		if !e.hasTerminalStatus() && resourcesOf(e.info.GetResources()).HasVolume(volume) {
 			return fmt.Sprintf("task %q", e.id())
+		}
+	}
+	for _, f := range c.frameworks {
+		for _, x := range f.executors {
+			if resourcesOf(x.info.GetResources()).HasVolume(volume) {
+				return fmt.Sprintf("executor %q", x.id())
+			}
 		}
 	}
 	return ""

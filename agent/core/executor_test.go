@@ -1,0 +1,66 @@
+package core
+
+import (
+	"testing"
+
+	"mezzo/agent/task"
+	"mezzo/api/ids"
+	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/resources"
+)
+
+// startCustomExecutor returns a core that has launched the custom executor "e" with the given resources,
+// and the executor's container.
+func startCustomExecutor(t *testing.T, own []*v1.Resource) (*Core, ids.ContainerID) {
+	t.Helper()
+	c := newCoreWithTimeouts()
+	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto()}})
+	info := &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: &v1.CommandInfo{Value: new("x")}, Resources: own}
+	c.Step(epoch, runTask(taskWithSecret(t, "t", info)))
+	id, _, err := c.ExecutorContainer("f", "e")
+	if err != nil {
+		t.Fatal(err, c.Hello())
+	}
+	c.Step(epoch, Launched{Container: id})
+	return c, id
+}
+
+// TestUnstartedExecutor checks that an executor whose process never started is not reported as successful.
+func TestUnstartedExecutor(t *testing.T) {
+	c, id := startCustomExecutor(t, nil)
+	c.Step(epoch, Exited{Container: id, Exit: task.Exited{Unstarted: true}})
+	var exited *link.ExecutorExited
+	for _, e := range c.Step(epoch, Destroyed{Container: id}) {
+		if s, ok := e.(Send); ok && s.Message.GetExecutorExited() != nil {
+			exited = s.Message.GetExecutorExited()
+		}
+	}
+	if exited.GetStatus() != -1 {
+		t.Errorf("the master receives %v, want the status -1", exited)
+	}
+}
+
+// TestVolumeOfExecutor checks that a persistent volume can't be destroyed until its executor is gone.
+func TestVolumeOfExecutor(t *testing.T) {
+	disk, volume := resources.MustParse("disk(db):10").Proto(), resources.MustParse("disk(db):10").Proto()
+	volume[0].Disk = &v1.Resource_DiskInfo{
+		Persistence: &v1.Resource_DiskInfo_Persistence{Id: new("v")},
+		Volume:      &v1.Volume{ContainerPath: new("data"), Mode: v1.Volume_RW.Enum()},
+	}
+	c, id := startCustomExecutor(t, volume)
+	c.agent.Resources = volume
+	destroy := func() bool {
+		m := &link.ApplyOperation{From: volume, To: disk}
+		c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_ApplyOperation{ApplyOperation: m}}})
+		return resourcesOf(c.agent.Resources).Volumes().IsEmpty()
+	}
+	if destroy() {
+		t.Fatal("the volume of a running executor was destroyed")
+	}
+	c.Step(epoch, Exited{Container: id})
+	c.Step(epoch, Destroyed{Container: id})
+	if !destroy() {
+		t.Error("the volume can't be destroyed after its executor has ended")
+	}
+}
