@@ -169,7 +169,9 @@ func applyDockerLimits(l *isolator.Limits, o *dockerrun.Options, p Permit) error
 				o.Pids, defaultPids)
 		}
 	}
-	l.PidsLimit = o.Pids
+	if o.Pids != 0 {
+		l.PidsLimit = o.Pids
+	}
 	return applySwap(l, o.MemorySwapBytes, p)
 }
 

@@ -19,6 +19,7 @@ import (
 	"mezzo/api/secrets"
 	"mezzo/containerizer"
 	"mezzo/internal/errs"
+	"mezzo/isolator"
 )
 
 // TestPlans checks that a task or executor is translated into exactly the expected container, or is
@@ -220,5 +221,15 @@ func TestSecrets(t *testing.T) {
 	task.Secrets = values
 	if _, err := New(task); !errors.Is(err, errs.Invalid) || strings.Contains(err.Error(), "hunter") {
 		t.Errorf("a variable with a NUL: got %v, want errs.Invalid without the value", err)
+	}
+}
+
+// TestNestedDockerSharesPids checks that a nested DOCKER container without resources gets no process limit of its own.
+func TestNestedDockerSharesPids(t *testing.T) {
+	p, err := NewNested(Nested{Name: "n", Within: "c", Sandbox: "/sandbox", Container: &v1.ContainerInfo{
+		Type: v1.ContainerInfo_DOCKER.Enum(), Docker: &v1.ContainerInfo_DockerInfo{Image: new("alpine")},
+	}})
+	if err != nil || p.Spec.Limits.PidsLimit != isolator.Unlimited {
+		t.Errorf("PidsLimit = %d, %v; want no limit", p.Spec.Limits.PidsLimit, err)
 	}
 }
