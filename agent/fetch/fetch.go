@@ -116,7 +116,7 @@ func (f *Fetcher) Fetch(ctx context.Context, j Job) (err error) {
 			}
 			return fmt.Errorf("fetch %s: %w", u, err)
 		}
-		f.cfg.Log.Info("file fetched", "uri", u.String(), "to", u.dest, "sandbox", j.Sandbox, "took", time.Since(start))
+		f.cfg.Log.Info("file fetched", "uri", u.String(), "to", u.redactedDest(), "sandbox", j.Sandbox, "took", time.Since(start))
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (f *Fetcher) fetchURI(ctx context.Context, s sandbox, j Job, u uri) error {
 		return nil
 	}
 	m = newMeter()
-	defer m.report(j.Progress, f.progressInterval, "Unpacking "+path.Base(u.dest))()
+	defer m.report(j.Progress, f.progressInterval, "Unpacking "+path.Base(u.redactedDest()))()
 	x := &extraction{ctx: ctx, sandbox: s, dir: path.Dir(u.dest), bytesLeft: f.cfg.MaxExtractBytes, filesLeft: f.cfg.MaxFiles, meter: m}
 	if err := x.run(u, content); err != nil {
 		return fmt.Errorf("unpack: %w", err)

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -57,6 +58,21 @@ func TestHadoop(t *testing.T) {
 	}
 }
 
+// TestHadoopFileName checks that logs and errors omit a file name that contains secret parts of the URI.
+func TestHadoopFileName(t *testing.T) {
+	var log strings.Builder
+	f := newFetcher(t, Config{HadoopClient: fakeHadoop(t, `echo > "$4"`)})
+	f.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+	j := newJob(t, newURI("hdfs://h/x?key=hush"), newURI("hdfs://h/x?key=a/hush"), newURI("s3n://AKIA:hush@b"), newURI("hdfs://h/plain"))
+	if err := f.Fetch(t.Context(), j); err != nil || strings.Contains(log.String(), "hush") || !strings.Contains(log.String(), "to=plain") {
+		t.Errorf("Fetch = %v, with the log:\n%s", err, &log)
+	}
+	j = newJob(t, newURI("hdfs://h/x?key=hush"+strings.Repeat("0", 255)))
+	if err := f.Fetch(t.Context(), j); err == nil || strings.Contains(err.Error(), "hush") {
+		t.Errorf("a file name that is too long: %v", err)
+	}
+}
+
 // TestHadoopFails checks the errors for a client that fails, stalls, produces no regular file, does
 // not exist or is not configured.
 func TestHadoopFails(t *testing.T) {
@@ -66,6 +82,7 @@ func TestHadoopFails(t *testing.T) {
 		wantText string
 	}{
 		{`echo "no key hush for $3" >&2; exit 3`, errs.Unavailable, `exit status 3, "no key … for s3n://b/x"`},
+		{`printf "%s %0492d" "$3" 0; exit 3`, errs.Unavailable, "://b/x 000"}, // the last 500 bytes begin inside the password
 		{`exit 0`, errs.Unavailable, "left no file"},
 		{`ln -s /etc/passwd "$4"`, errs.Unavailable, "left no file"},
 		{`mkdir "$4"`, errs.Invalid, "not a regular file"},

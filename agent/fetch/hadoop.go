@@ -19,6 +19,7 @@ import (
 
 const (
 	maxClientOutput = 500             // bytes of the client's output to include in an error
+	maxKeptOutput   = 64 << 10        // bytes of the client's output to keep until it is scrubbed
 	clientGrace     = 2 * time.Second // how long to wait for the client's pipes to close after it exits or is killed
 	clientFileName  = "content"       // name of the file that the client creates in its temporary directory
 )
@@ -71,7 +72,7 @@ func (s *tempFile) Close() error { return errors.Join(s.File.Close(), s.cleanup(
 // runClient runs the Hadoop client until it exits or ctx is done. It measures progress by polling
 // the size of dir, and resets the watchdog whenever the size changes.
 func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir string, m *meter) error {
-	output := &tailBuffer{max: maxClientOutput}
+	output := &tailBuffer{max: maxKeptOutput}
 	cmd := exec.CommandContext(ctx, f.cfg.HadoopClient, "fs", "-copyToLocal", u.value, filepath.Join(dir, clientFileName))
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, clientEnv(j), output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -92,7 +93,9 @@ func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir
 		select {
 		case err := <-exited:
 			if err != nil {
-				return fmt.Errorf("the Hadoop client failed: %w, %q: %w", err, u.scrub(output.String()), errs.Unavailable)
+				text := u.scrub(output.String()) // first, because scrub can't recognize half a secret
+				text = strings.ToValidUTF8(text[max(0, len(text)-maxClientOutput):], "")
+				return fmt.Errorf("the Hadoop client failed: %w, %q: %w", err, text, errs.Unavailable)
 			}
 			wd.reset()
 			return nil
@@ -168,4 +171,11 @@ func (t *tailBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (t *tailBuffer) String() string { return string(bytes.TrimSpace(bytes.ToValidUTF8(t.buf, nil))) }
+// String returns the text. If the buffer is full, it omits the first line, which may begin in the middle of a secret.
+func (t *tailBuffer) String() string {
+	text := t.buf
+	if len(text) == t.max {
+		_, text, _ = bytes.Cut(text, []byte("\n"))
+	}
+	return string(bytes.TrimSpace(bytes.ToValidUTF8(text, nil)))
+}

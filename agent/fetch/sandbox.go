@@ -55,6 +55,9 @@ func (s sandbox) writeFile(u uri, fill func(io.Writer) error) (_ *os.File, err e
 		return nil, err
 	}
 	if err := s.root.Rename(temp, u.dest); err != nil {
+		if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
+			linkErr.New = u.redactedDest()
+		}
 		return nil, err
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {

@@ -45,6 +45,15 @@ type uri struct {
 // String returns the URI with its secret parts redacted.
 func (u uri) String() string { return redact(u.raw) }
 
+// redactedDest returns dest for errors and logs. The default file name of a Hadoop URI is everything
+// after its last slash, so it is hidden if it includes a secret part, such as the query.
+func (u uri) redactedDest() string {
+	if u.kind == kindHadoop && u.dest == lastElement(u.value) && u.dest != lastElement(u.String()) {
+		return "…"
+	}
+	return u.dest
+}
+
 // Check rejects URIs that no agent could fetch. It does no I/O, so the agent's core can use it to
 // reject a task early. Fetch repeats the same checks.
 func Check(uris []*v1.CommandInfo_URI) error {
