@@ -191,6 +191,13 @@ func addGroup(o *Options, value string) error {
 	return nil
 }
 
+// isIPAddress reports whether s is an IP address that is safe to write to /etc/hosts or resolv.conf.
+// Package netip accepts any text as an IPv6 zone, even line breaks.
+func isIPAddress(s string) bool {
+	addr, err := netip.ParseAddr(s)
+	return err == nil && (addr.Zone() == "" || isDNSName(addr.Zone()))
+}
+
 // addHost parses name:ip or name=ip into a line for /etc/hosts.
 func addHost(o *Options, value string) error {
 	sep := strings.IndexAny(value, "=:")
@@ -201,7 +208,7 @@ func addHost(o *Options, value string) error {
 	if ip == "host-gateway" {
 		ip = "127.0.0.1" // on the host's network this is the host
 	}
-	if _, err := netip.ParseAddr(ip); err != nil {
+	if !isIPAddress(ip) {
 		return invalid("%.60q is not name:ip", value)
 	}
 	o.Hosts = append(o.Hosts, ip+"\t"+value[:sep])
@@ -209,7 +216,7 @@ func addHost(o *Options, value string) error {
 }
 
 func parseDNSServer(o *Options, value string) error {
-	if _, err := netip.ParseAddr(value); err != nil {
+	if !isIPAddress(value) {
 		return invalid("%.40q is not an IP address", value)
 	}
 	o.DNS.Servers = append(o.DNS.Servers, value)
