@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -87,7 +88,7 @@ func (ss *Sessions) Launch(
 	proc, err := ss.run(ctx, parent, spec,
 		containerizer.Streams{Stdin: stdinReader, Stdout: outputWriter{s, Stdout}, Stderr: outputWriter{s, Stderr}})
 	if err != nil {
-		ss.drop(id)
+		ss.drop(s)
 		return nil, nil, err
 	}
 	ss.mu.Lock()
@@ -96,8 +97,8 @@ func (ss *Sessions) Launch(
 	go func() {
 		code, unknown, err := proc.Wait(context.WithoutCancel(ctx))
 		_ = stdinReader.CloseWithError(io.ErrClosedPipe) // never fails (package io)
+		ss.markEnded(id)                                 // first, because end allows Remove
 		s.end(code, unknown || err != nil)
-		ss.markEnded(id)
 	}()
 	return s, s.first, nil
 }
@@ -112,10 +113,14 @@ func (ss *Sessions) add(s *Session) error {
 	return nil
 }
 
-func (ss *Sessions) drop(id string) {
+// drop forgets s, unless a newer session already has its ID.
+func (ss *Sessions) drop(s *Session) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	delete(ss.byID, id)
+	if ss.byID[s.ID] == s {
+		delete(ss.byID, s.ID)
+		ss.ended = slices.DeleteFunc(ss.ended, func(id string) bool { return id == s.ID })
+	}
 }
 
 // markEnded records that a session has ended, and forgets the oldest ended session if there are more
@@ -167,7 +172,7 @@ func (ss *Sessions) Remove(id string) error {
 	}
 	select {
 	case <-s.done:
-		ss.drop(id)
+		ss.drop(s)
 		return nil
 	default:
 		return fmt.Errorf("container %q runs: %w", id, errs.Conflict)

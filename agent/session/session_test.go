@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"mezzo/api/ids"
 	"mezzo/containerizer"
@@ -160,4 +161,35 @@ func TestForgotten(t *testing.T) {
 	if n := len(sessions.byID); n > maxEnded+1 {
 		t.Errorf("%d sessions are remembered", n)
 	}
+}
+
+// TestReusedID checks that a running session is not forgotten in place of a removed one with the same ID.
+func TestReusedID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sessions := New(runFake)
+		launch := func(id string) *Session {
+			s, _, err := sessions.Launch(t.Context(), id, "c1", containerizer.ExecSpec{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return s
+		}
+		finish := func(s *Session) {
+			if err := s.Close(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		finish(launch("reused"))
+		if err := sessions.Remove("reused"); err != nil {
+			t.Fatal(err)
+		}
+		defer finish(launch("reused"))
+		for i := range maxEnded {
+			finish(launch(strings.Repeat("x", i+1)))
+		}
+		if _, err := sessions.Find("reused"); err != nil {
+			t.Error(err)
+		}
+	})
 }
