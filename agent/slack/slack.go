@@ -53,7 +53,7 @@ func (e *Estimator) Milli() int64 { return e.milli }
 // Add adds a sample and returns the new estimate. Tasks missing from the sample are forgotten.
 func (e *Estimator) Add(now time.Time, s Sample) int64 {
 	if e.machine == nil {
-		e.machine = &history{since: now}
+		e.machine = &history{}
 	}
 	bucketWidth := e.cfg.Window / buckets
 	e.machine.add(now, bucketWidth, max(0, s.UsedMilli-s.RevocableUsed))
@@ -63,7 +63,7 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 		seen[t.ID] = true
 		h := e.tasks[t.ID]
 		if h == nil {
-			h = &history{since: now}
+			h = &history{}
 			e.tasks[t.ID] = h
 		}
 		h.add(now, bucketWidth, t.UsedMilli)
@@ -87,7 +87,7 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 
 // history tracks the peak usage of a task or of the machine over a sliding window.
 type history struct {
-	since       time.Time          // time of the first sample
+	since       time.Time          // time of the first sample since the last long gap
 	bucketStart time.Time          // start of the current bucket
 	peaks       [buckets + 1]int64 // newest first: the current, partial bucket and then a full window
 }
@@ -95,8 +95,9 @@ type history struct {
 // add advances the window to now, discarding expired buckets, and records used in the current
 // bucket.
 func (h *history) add(now time.Time, bucketWidth time.Duration, used int64) {
-	if h.bucketStart.IsZero() {
-		h.bucketStart = now
+	// Start over at the first sample, and after a gap in which all buckets have expired.
+	if now.Sub(h.bucketStart) >= time.Duration(len(h.peaks))*bucketWidth {
+		*h = history{since: now, bucketStart: now}
 	}
 	for range len(h.peaks) { // after this many shifts, all buckets are empty
 		if now.Sub(h.bucketStart) < bucketWidth {
@@ -105,9 +106,6 @@ func (h *history) add(now time.Time, bucketWidth time.Duration, used int64) {
 		copy(h.peaks[1:], h.peaks[:])
 		h.peaks[0] = 0
 		h.bucketStart = h.bucketStart.Add(bucketWidth)
-	}
-	if now.Sub(h.bucketStart) >= bucketWidth {
-		h.bucketStart = now // after a gap of more than the window
 	}
 	h.peaks[0] = max(h.peaks[0], used)
 }

@@ -101,3 +101,14 @@ func TestEstimatorIsCareful(t *testing.T) {
 		}
 	})
 }
+
+// TestGap checks that after a whole window without samples, nothing is offered until the window is full again.
+func TestGap(t *testing.T) {
+	e := New(Config{Window: time.Minute})
+	idle := Sample{CPUsMilli: 8000, Tasks: []Task{{"a", 4000, 0}}}
+	for _, r := range []struct{ second, want int64 }{{0, 0}, {30, 0}, {60, 4000}, {135, 0}, {165, 0}, {195, 4000}} {
+		if got := e.Add(start.Add(time.Duration(r.second)*time.Second), idle); got != r.want {
+			t.Errorf("after %d s: %d, want %d", r.second, got, r.want)
+		}
+	}
+}
