@@ -67,7 +67,13 @@ func TestEvicted(t *testing.T) {
 				t.Errorf("unexpected status %v", end)
 			}
 			a.waitForBody("/metrics/snapshot", `"slave/containers_preempted":1`)
-			a.waitForBody("/state", "TASK_RUNNING") // web keeps running
+			metrics, _ := a.get("/metrics/snapshot")
+			ended := map[bool]string{true: `"slave/tasks_gone":1`, false: `"slave/tasks_lost":1`}[aware]
+			for _, want := range []string{ended, `"slave/tasks_running":1`} { // web keeps running
+				if !strings.Contains(metrics, want) {
+					t.Errorf("the metrics lack %s", want)
+				}
+			}
 		})
 	}
 }

@@ -75,10 +75,10 @@ type Task struct {
 
 // Counters count what happened since the agent started.
 type Counters struct {
-	Finished, Failed, Killed, Error int // ended tasks, by terminal state
-	LaunchErrors, DestroyErrors     int // containers that could not be launched, or not be removed
-	Preempted                       int // evictions in favor of other tasks
-	ValidUpdates, InvalidUpdates    int // acknowledgements that were accepted and refused
+	Finished, Failed, Killed, Error, Lost, Gone int // ended tasks, by terminal state
+	LaunchErrors, DestroyErrors                 int // containers that could not be launched, or not be removed
+	Preempted                                   int // evictions in favor of other tasks
+	ValidUpdates, InvalidUpdates                int // acknowledgements that were accepted and refused
 }
 
 func (n *Counters) countEviction(end task.End) {
@@ -97,6 +97,10 @@ func (n *Counters) countUpdate(u task.Update) {
 		n.Killed++
 	case v1.TaskState_TASK_ERROR:
 		n.Error++
+	case v1.TaskState_TASK_LOST:
+		n.Lost++
+	case v1.TaskState_TASK_GONE:
+		n.Gone++
 	default: // other states are not counted
 	}
 }

@@ -48,8 +48,8 @@ var metrics = []metric{
 	{"slave/tasks_failed", "tasks that failed", counter(func(c core.Counters) int { return c.Failed })},
 	{"slave/tasks_killed", "tasks that were killed", counter(func(c core.Counters) int { return c.Killed })},
 	{"slave/tasks_error", "tasks that were invalid", counter(func(c core.Counters) int { return c.Error })},
-	{"slave/tasks_lost", "always 0", alwaysZero},
-	{"slave/tasks_gone", "always 0", alwaysZero},
+	{"slave/tasks_lost", "tasks that ended with TASK_LOST", counter(func(c core.Counters) int { return c.Lost })},
+	{"slave/tasks_gone", "tasks that ended with TASK_GONE", counter(func(c core.Counters) int { return c.Gone })},
 
 	{"slave/executors_registering", "tasks whose container is starting", inState(task.Starting, task.Aborting)},
 	{"slave/executors_running", "running tasks", inState(task.Running)},
