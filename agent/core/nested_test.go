@@ -47,19 +47,20 @@ func TestRecoverNested(t *testing.T) {
 	if len(problems) != 3 || !errors.Is(errors.Join(problems...), errs.Corrupt) {
 		t.Errorf("got problems %v, want 3 that are errs.Corrupt", problems)
 	}
-	var adopted int
+	var adopted, destroyed int
 	for _, e := range effects {
 		switch e := e.(type) {
 		case Adopt:
 			adopted++
 		case Act:
+			destroyed++
 			if e.Do != task.Destroy || e.Container != ids.ContainerID(orphan.Name) {
 				t.Errorf("unexpected action %q on %s; only the orphan should be destroyed", e.Do, e.Container)
 			}
 		}
 	}
-	if adopted != 3 {
-		t.Errorf("%d containers were adopted, want 3", adopted)
+	if adopted != 3 || destroyed != 1 {
+		t.Errorf("%d containers were adopted and %d destroyed, want 3 and 1", adopted, destroyed)
 	}
 	wait := func(name string) *nested.End {
 		for _, e := range c.Step(epoch, WaitContainer{Call: 1, ID: id(name)}) {

@@ -12,7 +12,10 @@ import (
 // TestCollect checks that Collect removes old, unused sandboxes and their empty parents, keeps those
 // that are in use, young or have recent output, and does not follow symlinks.
 func TestCollect(t *testing.T) {
-	work := t.TempDir()
+	work, outside := t.TempDir(), t.TempDir()
+	if err := os.WriteFile(filepath.Join(outside, "kept"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	now := time.Now()
 	makeSandbox := func(r workdir.Run, age time.Duration) string {
 		t.Helper()
@@ -23,7 +26,7 @@ func TestCollect(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(path, "data"), []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Symlink("/etc", filepath.Join(path, "link")); err != nil {
+		if err := os.Symlink(outside, filepath.Join(path, "link")); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Chtimes(r.Path(work), now.Add(-age), now.Add(-age)); err != nil {
@@ -51,7 +54,7 @@ func TestCollect(t *testing.T) {
 	}
 	for path, wantExists := range map[string]bool{
 		used: true, young: true, recentOutput: true, filepath.Join(group.Path(work), "tasks", "t1", "data"): true,
-		old: false, alone: false, filepath.Join(work, "slaves", "before"): false, "/etc/passwd": true,
+		old: false, alone: false, filepath.Join(work, "slaves", "before"): false, filepath.Join(outside, "kept"): true,
 		filepath.Join(work, "slaves", "a", "frameworks", "f", "executors", "e", "runs", "latest"): true,
 	} {
 		if _, err := os.Stat(path); (err == nil) != wantExists {

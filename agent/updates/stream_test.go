@@ -103,18 +103,18 @@ func TestRandomStream(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s Stream
 		var added, acked []UUID
+		ended := false // a terminal update was added
 		now, next := epoch, byte(0)
 		t.Repeat(map[string]func(*rapid.T){
 			"add": func(t *rapid.T) {
 				next++
 				u := Update{UUID: UUID{next}, Terminal: rapid.IntRange(0, 9).Draw(t, "end") == 0}
-				ended := s.ended
 				fresh, err := s.Add(u)
 				if ended != errors.Is(err, errs.Conflict) || fresh == ended {
 					t.Fatalf("Add after end=%v: %v, %v", ended, fresh, err)
 				}
 				if fresh {
-					added = append(added, u.UUID)
+					added, ended = append(added, u.UUID), u.Terminal
 				}
 			},
 			"add again": func(t *rapid.T) {
@@ -138,6 +138,9 @@ func TestRandomStream(t *testing.T) {
 			},
 			"ack": func(t *rapid.T) {
 				uuid := UUID{rapid.Byte().Draw(t, "uuid")}
+				if len(acked) < len(added) && rapid.Bool().Draw(t, "oldest") {
+					uuid = added[len(acked)]
+				}
 				if err := s.Ack(uuid); err == nil {
 					acked = append(acked, uuid)
 				}
@@ -152,8 +155,8 @@ func TestRandomStream(t *testing.T) {
 						t.Fatalf("acknowledged out of order: %v of %v", acked, added)
 					}
 				}
-				if s.Closed() && s.Pending() > 0 {
-					t.Fatal("closed with pending updates")
+				if want := ended && len(acked) == len(added); s.Closed() != want {
+					t.Fatalf("Closed = %v with %d of %d updates acknowledged, want %v", s.Closed(), len(acked), len(added), want)
 				}
 			},
 		})
