@@ -63,37 +63,24 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 	j := &journal{log: log, changes: make(map[string][]byte), inventory: newInventory(release)}
 	records, problems, err := j.open(path)
 	if err == nil {
-		newerErr := j.inventory.load(path, records)
-		if newerErr != nil && cfg.Recover != RecoverCleanup {
-			return nil, recovery{}, errors.Join(newerErr, j.close())
-		}
-		if newerErr != nil {
-			log.Warn("a newer release wrote the files of this agent, which ends all its tasks and then begins as a new one", "err", newerErr)
-			j.newer, cfg.Strict = true, false
+		if err := j.checkRelease(cfg, records); err != nil {
+			return nil, recovery{}, errors.Join(err, j.close())
 		}
 	}
+	strict := cfg.Strict && !j.newer
 	if isNew {
-		if err == nil {
-			err = j.close()
-		}
-		if err = errors.Join(err, forgetJournal(cfg.WorkDir)); err == nil || errors.Is(err, errs.Corrupt) {
-			j.newer, j.inventory = false, newInventory(release)
-			records, problems, err = j.open(path)
-		}
+		records, problems, err = j.startOver(cfg.WorkDir, release, err)
 	}
-	if err != nil && !cfg.Strict && errors.Is(err, errs.Corrupt) {
-		log.Error("renamed the checkpoint; destroying its tasks and reporting them to their frameworks as gone", "err", err)
+	if errors.Is(err, errs.Corrupt) && !strict {
 		problems = append(problems, err)
-		if err = quarantine(path, "corrupt"); err == nil {
-			records, _, err = j.open(path)
-		}
+		records, err = j.replaceCorrupt(path, err)
 	}
 	if err != nil {
 		return nil, recovery{}, fmt.Errorf("%w; %s", err, corruptStateAdvice)
 	}
 	r, undecoded := decodeRecords(records, j.inventory)
 	problems = append(problems, undecoded...)
-	if cfg.Strict && len(problems) > 0 {
+	if strict && len(problems) > 0 {
 		return nil, recovery{}, errors.Join(fmt.Errorf("recover tasks: %w; %s", errors.Join(problems...), corruptStateAdvice), j.close())
 	}
 	for _, p := range problems {
@@ -101,6 +88,41 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 	}
 	r.errors = len(problems)
 	return j, r, nil
+}
+
+// checkRelease loads the inventory, and returns an error if the records require a newer release. With
+// --recover=cleanup, it sets j.newer instead.
+func (j *journal) checkRelease(cfg Config, records map[string][]byte) error {
+	err := j.inventory.load(journalPath(cfg.WorkDir), records)
+	if err == nil || cfg.Recover != RecoverCleanup {
+		return err
+	}
+	j.log.Warn("a newer release wrote the files of this agent, which ends all its tasks and then begins as a new one", "err", err)
+	j.newer = true
+	return nil
+}
+
+// startOver removes the checkpoint, even a corrupt one, and opens an empty one. openErr is the result
+// of opening the old checkpoint.
+func (j *journal) startOver(workDir, release string, openErr error) (records map[string][]byte, problems []error, err error) {
+	if openErr == nil {
+		err = j.close()
+	}
+	if err = errors.Join(openErr, err, forgetJournal(workDir)); err != nil && !errors.Is(err, errs.Corrupt) {
+		return nil, nil, err
+	}
+	j.newer, j.inventory = false, newInventory(release)
+	return j.open(journalPath(workDir))
+}
+
+// replaceCorrupt renames a checkpoint that can't be read, and opens an empty one.
+func (j *journal) replaceCorrupt(path string, cause error) (map[string][]byte, error) {
+	j.log.Error("renamed the checkpoint; destroying its tasks and reporting them to their frameworks as gone", "err", cause)
+	if err := quarantine(path, "corrupt"); err != nil {
+		return nil, err
+	}
+	records, _, err := j.open(path)
+	return records, err
 }
 
 // quarantine renames an unusable file to "<path>.<why>-<unix time>", keeping it for inspection.

@@ -1,0 +1,198 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/agent/task"
+	"mezzo/agent/updates"
+	"mezzo/api/bounds"
+	"mezzo/api/ids"
+	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/executor"
+	"mezzo/internal/errs"
+)
+
+// This file handles the executor API: the subscriptions, status updates and messages of custom executors.
+
+// ExecutorContainer returns the container of a custom executor, and whether it is subscribed.
+//
+// Errors: errs.NotFound.
+func (c *Core) ExecutorContainer(f ids.FrameworkID, id ids.ExecutorID) (container ids.ContainerID, isSubscribed bool, err error) {
+	if fw := c.findFramework(f); fw == nil {
+		return "", false, fmt.Errorf("framework %q: %w", f, errs.NotFound)
+	} else if x := fw.findExecutor(string(id)); x != nil && !x.group && x.life.State != task.ExecutorGone {
+		return x.container.id, x.attached, nil
+	}
+	return "", false, fmt.Errorf("executor %q of framework %q: %w", id, f, errs.NotFound)
+}
+
+// handleExecutorSubscribed replies with SUBSCRIBED and then makes up for any messages that were lost
+// while the executor was disconnected. It applies the executor's unacknowledged updates, resends the
+// tasks that the executor did not receive, repeats pending kills, and sends queued tasks.
+func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
+	x := c.executorIn(ev.Container)
+	if x == nil || x.group || x.life.State == task.ExecutorStarting || x.life.State == task.ExecutorAborting {
+		if x != nil && !x.group { // the subscription arrived before Launched
+			x.earlySubscription = &ev
+		}
+		return
+	}
+	x.attached = true
+	c.emit(ToExecutor{x.container.id, &wire.Event{Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{
+		ExecutorInfo: x.info, FrameworkInfo: x.framework.info, AgentInfo: c.agent, ContainerId: x.container.id.Proto(),
+	}}})
+	c.stepExecutor(x, task.ExecutorSubscribed, 0)
+	for _, s := range ev.Updates {
+		s = bounds.ShortStatus(s) // an older agent version may have allowed a larger status
+		if err := c.CheckUpdate(x.container.id, s); err != nil {
+			c.trace(Warn, "ignored an executor's update", x.attrs(Attr{"task_id", s.GetTaskId().GetValue()}, Attr{"err", err.Error()})...)
+			continue
+		}
+		c.handleExecutorUpdate(x, s)
+	}
+	for _, e := range x.tasks {
+		if e.life.State() != task.Given {
+			continue
+		}
+		received := slices.ContainsFunc(ev.Tasks, func(t *v1.TaskInfo) bool { return t.GetTaskId().GetValue() == e.id() })
+		if !received && len(e.statuses) == 0 { // the LAUNCH event never reached the executor
+			c.sendLaunch(x, e)
+		}
+		if e.killing {
+			c.sendKill(x, e, nil)
+		}
+	}
+	c.sendQueuedTasks(x)
+}
+
+func (c *Core) handleExecutorDetached(ev ExecutorDetached) {
+	if x := c.executorIn(ev.Container); x != nil {
+		x.attached, x.earlySubscription = false, nil
+		c.trace(Info, "executor's stream ended", x.attrs()...)
+	}
+}
+
+// CheckUpdate validates a status update from the executor in the given container. The shell calls it
+// before it passes the update to Step, so that it can return an error to the executor. A terminal
+// update is never rejected for exceeding the limit on unacknowledged updates.
+//
+// Errors: errs.Invalid; errs.Exhausted if the framework has too many unacknowledged updates.
+func (c *Core) CheckUpdate(container ids.ContainerID, s *v1.TaskStatus) error {
+	x := c.executorIn(container)
+	if x == nil {
+		return fmt.Errorf("there is no such executor: %w", errs.Invalid)
+	}
+	if _, err := updates.ParseUUID(s.GetUuid()); err != nil {
+		return err
+	}
+	switch s.GetState() {
+	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_UNREACHABLE, v1.TaskState_TASK_UNKNOWN, v1.TaskState_TASK_GONE_BY_OPERATOR:
+		return fmt.Errorf("an executor does not see a task in state %s: %w", s.GetState(), errs.Invalid)
+	default:
+	}
+	e := x.findSentTask(s.GetTaskId())
+	if e == nil {
+		return fmt.Errorf("executor %q was given no task %q: %w", x.id(), s.GetTaskId().GetValue(), errs.Invalid)
+	}
+	if id, _ := updates.ParseUUID(s.GetUuid()); e.life.State() == task.Done || e.stream.Seen(id) {
+		return nil // handleExecutorUpdate acknowledges and drops it
+	}
+	if err := bounds.CheckStatus(s); err != nil {
+		return err
+	}
+	if err := e.checkPending(s); err != nil && !task.Terminal(s.GetState()) {
+		return fmt.Errorf("task %q: %w; send it again when the framework has acknowledged some", e.id(), err)
+	}
+	return nil
+}
+
+// checkPending refuses an update if it would exceed the limit on updates that the framework has not
+// acknowledged.
+//
+// Errors: errs.Exhausted.
+func (e *taskEntry) checkPending(s *v1.TaskStatus) error {
+	count, bytes := 1, proto.Size(s)
+	for _, o := range e.framework.tasks {
+		count += o.stream.Pending()
+		bytes += o.stream.Bytes()
+	}
+	return bounds.Pending.CheckSum(count, bytes)
+}
+
+// findSentTask returns a task that was sent to the executor, live or completed; nil if there is none.
+func (x *executor) findSentTask(id *v1.TaskID) *taskEntry {
+	if e := x.framework.find(ids.TaskID(id.GetValue())); e != nil && e.executor == x {
+		if e.life.State() == task.Queued {
+			return nil
+		}
+		return e
+	}
+	for _, e := range x.framework.completed {
+		if e.executor == x && e.id() == id.GetValue() {
+			return e
+		}
+	}
+	return nil
+}
+
+// handleExecutorUpdate queues an executor's status update for the framework, and acknowledges it to
+// the executor once it is saved. Duplicates are acknowledged and dropped. As in Mesos, so are
+// updates after the terminal one, because executors may report a terminal state twice.
+func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
+	e := x.findSentTask(s.GetTaskId())
+	id, err := updates.ParseUUID(s.GetUuid())
+	if e == nil || err != nil {
+		return // CheckUpdate has already rejected such updates
+	}
+	if e.life.State() != task.Done && !e.stream.Seen(id) {
+		if e.checkPending(s) != nil { // over the limit; CheckUpdate lets only a terminal update get here
+			s = bounds.CutStatus(s)
+		}
+		full := proto.CloneOf(s)
+		full.AgentId, full.ExecutorId = e.info.GetAgentId(), x.info.GetExecutorId()
+		if full.Timestamp == nil {
+			full.Timestamp = proto.Float64(unixSeconds(c.now))
+		}
+		if full.Source == nil {
+			full.Source = v1.TaskStatus_SOURCE_EXECUTOR.Enum()
+		}
+		if full.ContainerStatus == nil {
+			full.ContainerStatus = c.containerStatus(e)
+		}
+		c.stepTask(e, task.Reported{State: s.GetState()})
+		e.secrets = nil // the executor has received the task, so it won't be resent
+		c.recordStatus(e, full, id, task.Update{State: s.GetState(), Reason: full.Reason, Message: full.GetMessage()})
+		c.detachIfDone(e)
+	}
+	c.emit(ToExecutor{x.container.id, &wire.Event{Type: wire.Event_ACKNOWLEDGED.Enum(), Acknowledged: &wire.Event_Acknowledged{
+		TaskId: e.info.GetTaskId(), Uuid: s.GetUuid(),
+	}}})
+}
+
+// forwardToScheduler forwards an executor's message to its scheduler, through the master.
+func (c *Core) forwardToScheduler(ev ExecutorMessage) {
+	x := c.executorIn(ev.Container)
+	if x == nil || !c.attached {
+		return // best effort
+	}
+	c.emit(Send{&link.FromAgent{Message: &link.FromAgent_ExecutorMessage{ExecutorMessage: &link.ExecutorMessage{
+		FrameworkId: x.framework.info.GetId(), ExecutorId: x.info.GetExecutorId(), Data: ev.Data,
+	}}}})
+}
+
+// forwardToExecutor forwards a scheduler's message to its executor.
+func (c *Core) forwardToExecutor(m *link.ExecutorMessage) {
+	f := c.findFramework(ids.FrameworkID(m.GetFrameworkId().GetValue()))
+	if f == nil {
+		return
+	}
+	if x := f.findExecutor(m.GetExecutorId().GetValue()); x != nil && !x.group {
+		c.emit(ToExecutor{x.container.id, &wire.Event{
+			Type: wire.Event_MESSAGE.Enum(), Message: &wire.Event_Message{Data: m.GetData()},
+		}})
+	}
+}

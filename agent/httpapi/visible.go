@@ -1,0 +1,145 @@
+package httpapi
+
+import (
+	"context"
+	"slices"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/agent/core"
+	"mezzo/agent/workdir"
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+)
+
+// visible returns a snapshot that contains only what the caller in ctx may see. If the caller may see a task or an
+// executor but not its sandbox, the field Run is cleared.
+func (s *Server) visible(ctx context.Context) (*Snapshot, error) {
+	snap, err := s.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v := viewer{policy: s.Guard.Policy(), caller: guard.Caller(ctx)}
+	if v.seesEverything() {
+		return snap, nil
+	}
+	return v.filter(snap), nil
+}
+
+// viewer filters one snapshot for one caller.
+type viewer struct {
+	policy *access.Policy
+	caller access.Caller
+	hidden map[ids.ContainerID]bool // containers that the caller may not see, of tasks and executors that it may see
+}
+
+func (v *viewer) seesEverything() bool {
+	for _, a := range []access.Action{
+		access.ViewFrameworks, access.ViewTasks, access.ViewExecutors, access.ViewContainers, access.ViewStandaloneContainers,
+		access.AccessSandboxes, access.ViewRoles, access.ViewFlags,
+	} {
+		if !v.mayAll(a) {
+			return false
+		}
+	}
+	return true
+}
+
+func (v *viewer) may(a access.Action, o access.Object) bool {
+	return v.policy.Allows(v.caller, access.Need{Action: a, Object: o})
+}
+
+func (v *viewer) mayAll(a access.Action) bool { return v.policy.AllowsAll(v.caller, a) }
+
+// filter returns a copy of snap that contains only what the caller may see.
+func (v *viewer) filter(snap *Snapshot) *Snapshot {
+	v.hidden = map[ids.ContainerID]bool{}
+	filtered, view := *snap, *snap.View
+	filtered.View, filtered.partial, filtered.hidden = &view, true, v.hidden
+	view.Frameworks, view.Completed = v.frameworks(view.Frameworks), v.frameworks(view.Completed)
+	view.Nested = filtered.nestedFor(v.mayAll(access.ViewStandaloneContainers), v.mayAll(access.AccessSandboxes))
+	view.Operations = slices.DeleteFunc(slices.Clone(view.Operations), func(o *v1.Operation) bool {
+		frameworkID := o.GetFrameworkId().GetValue() // empty if an operator requested it
+		return frameworkID != "" && !slices.ContainsFunc(filtered.allFrameworks(),
+			func(f core.Framework) bool { return f.Info.GetId().GetValue() == frameworkID })
+	})
+	filtered.hidesVolumesOf = func(principal string) bool { return !v.may(access.ViewFrameworks, access.Object{Owner: principal}) }
+	filtered.hidesRole = func(role string) bool { return !v.may(access.ViewRoles, access.Object{Value: role}) }
+	filtered.hidesFlags = !v.may(access.ViewFlags, access.Object{})
+	filtered.mayReadLog = v.may(access.AccessMesosLogs, access.Object{})
+	view.Agent = access.HideReserved(view.Agent, filtered.hidesRole)
+	return &filtered
+}
+
+func (v *viewer) frameworks(list []core.Framework) (out []core.Framework) {
+	for _, f := range list {
+		if v.may(access.ViewFrameworks, objectOf(f, nil)) {
+			f.Tasks, f.Completed, f.Executors = v.tasks(f, f.Tasks), v.tasks(f, f.Completed), v.executors(f)
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
+func (v *viewer) tasks(f core.Framework, list []core.Task) (out []core.Task) {
+	for _, t := range list {
+		if o := objectOf(f, t.Info.GetCommand()); v.may(access.ViewTasks, o) {
+			v.restrict(o, t.Container, &t.Run)
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+func (v *viewer) executors(f core.Framework) (out []core.Executor) {
+	for _, x := range f.Executors {
+		if o := objectOf(f, x.Info.GetCommand()); v.may(access.ViewExecutors, o) {
+			v.restrict(o, x.Container, &x.Run)
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// restrict hides the container and clears the sandbox of the task or executor o, unless the caller may see them.
+func (v *viewer) restrict(o access.Object, container ids.ContainerID, sandbox *workdir.Run) {
+	if !v.may(access.AccessSandboxes, o) {
+		*sandbox = workdir.Run{}
+	}
+	if !v.may(access.ViewContainers, o) {
+		v.hidden[container] = true
+	}
+}
+
+// objectOf returns the object that ACLs match for f's task or executor with the command c, or for f itself if c is nil.
+func objectOf(f core.Framework, c *v1.CommandInfo) access.Object {
+	return access.Object{Value: userOf(f, c), Owner: f.Info.GetPrincipal()}
+}
+
+// nestedFor filters s.Nested for a reader, after the tasks and executors of s have been filtered. A nested
+// container is visible if its outermost container is, and the same goes for their sandboxes. The arguments say
+// whether standalone containers, and their sandboxes, are visible.
+func (s *Snapshot) nestedFor(standalone, standaloneSandboxes bool) (out []core.Nested) {
+	sandbox := map[ids.ContainerID]bool{} // for each container in s, whether s shows its sandbox
+	for _, t := range s.tasks() {
+		sandbox[t.Container] = t.Run != workdir.Run{}
+	}
+	for _, f := range s.allFrameworks() {
+		for _, x := range f.Executors {
+			sandbox[x.Container] = x.Run != workdir.Run{}
+		}
+	}
+	for _, n := range s.Nested {
+		sandboxVisible, shown := sandbox[n.Outermost]
+		if n.Framework == "" {
+			sandboxVisible, shown = standaloneSandboxes, standalone
+		}
+		if !sandboxVisible {
+			n.Dir = ""
+		}
+		if shown {
+			out = append(out, n)
+		}
+	}
+	return out
+}
