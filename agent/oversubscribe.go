@@ -163,7 +163,7 @@ func (m *usageMeter) enforceQoS(all []samplePair) {
 		if d.Evict {
 			m.log.Info("revocable task evicted", "container_id", id, "task", c.name(id), "why", d.Why)
 			m.step(core.Evict{Container: id, End: task.End{
-				Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: "Preempted, for it is on revocable resources: " + d.Why,
+				Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: "Preempted because it uses revocable resources: " + d.Why,
 			}})
 			continue
 		}

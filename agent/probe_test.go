@@ -52,7 +52,7 @@ func TestHealth(t *testing.T) {
 	end := s.expect(v1.TaskState_TASK_KILLED)
 	if end.GetHealthy() ||
 		end.GetReason() != v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED ||
-		!strings.Contains(end.GetMessage(), "Killed for its health") {
+		!strings.Contains(end.GetMessage(), "Killed because its health check failed") {
 		t.Errorf("killed: %v", end)
 	}
 }

@@ -231,7 +231,7 @@ func encodeRecord(key string, value []byte) []byte {
 // bbolt's memory is valid only during the transaction.
 func decodeRecord(key string, encoded []byte) ([]byte, error) {
 	if len(encoded) < 4 || binary.BigEndian.Uint32(encoded) != checksum(key, encoded[4:]) {
-		return nil, fmt.Errorf("its checksum does not fit: %w", errs.Corrupt)
+		return nil, fmt.Errorf("checksum mismatch: %w", errs.Corrupt)
 	}
 	return append([]byte{}, encoded[4:]...), nil
 }
@@ -242,7 +242,7 @@ func catchFaults(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("its pages make no sense (%v): %w", p, errs.Corrupt)
+			err = fmt.Errorf("the database pages are damaged (%v): %w", p, errs.Corrupt)
 		}
 	}()
 	return f()

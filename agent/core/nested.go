@@ -32,7 +32,7 @@ func (c *Core) launchNested(ev LaunchContainer) {
 		return
 	}
 	if c.stopping != nil {
-		c.emit(Answer{Call: ev.Call, Err: fmt.Errorf("launch container %q: the agent ends: %w", nested.Path(id), errs.Unavailable)})
+		c.emit(Answer{Call: ev.Call, Err: fmt.Errorf("launch container %q: the agent is shutting down: %w", nested.Path(id), errs.Unavailable)})
 		return
 	}
 	n, effect, err := c.planNested(ev.What)

@@ -234,7 +234,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	case c.containers[ids.ContainerID(id)] != nil:
 		return nil, fmt.Errorf("it is there twice: %w", errs.Corrupt)
 	case saved.Life == nil:
-		return nil, fmt.Errorf("nothing is known of its life: %w", errs.Corrupt)
+		return nil, fmt.Errorf("the record of its state is missing: %w", errs.Corrupt)
 	}
 	if err := ids.Validate("container", id); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)

@@ -207,7 +207,7 @@ func TestFTP(t *testing.T) {
 		{"no size", "ftp://%s/a/x.txt", map[string]string{"SIZE": "500 what"}, nil, ""},
 		{"missing file", "ftp://%s/b/y.txt", nil, errs.NotFound, "550 File unavailable"},
 		{"wrong password", "ftp://hushme:hush@%s/a/x.txt", map[string]string{"PASS": "530 not hush"}, errs.Invalid, "530"},
-		{"wrong user", "ftp://hushme@%s/a/x.txt", map[string]string{"USER": "530 not hushme"}, errs.Unavailable, "does not answer as one of ftp"},
+		{"wrong user", "ftp://hushme@%s/a/x.txt", map[string]string{"USER": "530 not hushme"}, errs.Unavailable, "unexpected FTP reply"},
 		{"truncated", "ftp://%s/a/x.txt", map[string]string{"SIZE": "213 1000"}, errs.Unavailable, "after 4 of 1000 bytes"},
 		{"stall at PASS", "ftp://%s/a/x.txt", map[string]string{"PASS": ""}, errs.Unavailable, "nothing came"},
 		{"stall at TYPE", "ftp://%s/a/x.txt", map[string]string{"TYPE": ""}, errs.Unavailable, "nothing came"},

@@ -74,7 +74,7 @@ type limitedConn struct {
 
 func (c *limitedConn) Read(p []byte) (int, error) {
 	if c.remaining <= 0 {
-		return 0, errors.New("the server talks too much")
+		return 0, errors.New("the server's replies exceed the size limit")
 	}
 	n, err := c.Conn.Read(p[:min(len(p), c.remaining)])
 	c.remaining -= n
@@ -106,7 +106,7 @@ func ftpError(err error) error {
 	case errors.As(err, &netErr) || errors.Is(err, io.EOF):
 		return fmt.Errorf("%w: %w", err, errs.Unavailable)
 	case !errors.As(err, &reply):
-		return fmt.Errorf("the server does not answer as one of ftp: %w", errs.Unavailable)
+		return fmt.Errorf("the server sent an unexpected FTP reply: %w", errs.Unavailable)
 	case reply.Code == ftp.StatusFileUnavailable:
 		class = errs.NotFound
 	case reply.Code < 500:

@@ -114,7 +114,7 @@ func (u *uri) parseSource() (base string, err error) {
 	}
 	known := false
 	if u.kind, known = schemes[strings.ToLower(scheme)]; !known {
-		return "", unsupported("nothing here fetches %q", scheme)
+		return "", unsupported("unknown URI scheme %q", scheme)
 	}
 	switch u.kind {
 	case kindAbsolute:

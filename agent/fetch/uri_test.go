@@ -43,7 +43,7 @@ func TestCheck(t *testing.T) {
 		{newURI("a/../../x"), errs.Invalid, "lead out"},
 		{newURI("http://h/a\nb"), errs.Invalid, "control character"},
 		{newURI("ftp://h/a%0d%0aDELE"), errs.Invalid, "control character"},
-		{newURI("gopher://u:hush@h/x"), errs.Unsupported, `uri "gopher://h/x": nothing here fetches "gopher"`},
+		{newURI("gopher://u:hush@h/x"), errs.Unsupported, `uri "gopher://h/x": unknown URI scheme "gopher"`},
 		{newURI("http://h/x#md5:0123"), errs.Unsupported, "only sha256 and sha512"},
 		{newURI("http://h/x#sha256:0123"), errs.Invalid, "4 digits instead of 64"},
 		{newURI("http://h/x#sha256:"), errs.Invalid, "0 digits"},

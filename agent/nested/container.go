@@ -107,13 +107,12 @@ type End struct {
 
 // endOf describes the exit of a container to callers.
 func endOf(exit task.Exited) End {
-	verdict := exit.Verdict()
-	end := End{Message: verdict.Message}
+	end := End{Message: exit.Describe()}
 	if !exit.Unknown && !exit.Unstarted {
 		end.Status = proto.Int32(task.WaitStatus(exit.Code))
 	}
 	if exit.Limitation != nil || exit.Unstarted {
-		end.Reason = verdict.Reason
+		end.Reason = exit.Verdict().Reason
 	}
 	return end
 }

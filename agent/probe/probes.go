@@ -123,7 +123,7 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *New
 		p.healthy = proto.Bool(v.Healthy)
 		news := &News{v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED, o.Why, v.Kill}
 		if v.Kill {
-			news.Message = fmt.Sprintf("Killed for its health: checked %d times in a row without success; %s", p.health.Failures(), o.Why)
+			news.Message = fmt.Sprintf("Killed because its health check failed %d times in a row: %s", p.health.Failures(), o.Why)
 		}
 		return news
 	case kind == GeneralCheck && p.check != nil && p.check.Result(now, number, o):

@@ -123,7 +123,7 @@ func (t *Task) exitKilled(_ time.Time, ev Event) []Effect {
 	t.deadline = time.Time{}
 	e := ev.(Exited)
 	u := t.killedUpdate()
-	u.Message, u.ExitCode = joinMessages(t.end.Message, describeExit(e)), e.code()
+	u.Message, u.ExitCode = joinMessages(t.end.Message, e.Describe()), e.code()
 	return []Effect{u, Destroy}
 }
 

@@ -13,7 +13,7 @@ import (
 // exitUpdate returns the terminal update of a task whose container exited without a kill request.
 // The task is TASK_FINISHED only if it exited with code 0 and hit no resource limit.
 func (t *Task) exitUpdate(e Exited) Update {
-	u := Update{State: v1.TaskState_TASK_FAILED, Message: describeExit(e), Source: byExecutor, ExitCode: e.code()}
+	u := Update{State: v1.TaskState_TASK_FAILED, Message: e.Describe(), Source: byExecutor, ExitCode: e.code()}
 	switch {
 	case e.Limitation != nil:
 		u.Source = byAgent
@@ -78,7 +78,7 @@ func (e Exited) code() *int {
 // Verdict returns the reason and message to report for the remaining tasks of an executor whose
 // container exited as e describes.
 func (e Exited) Verdict() ExecutorEnd {
-	end := ExecutorEnd{v1.TaskStatus_REASON_EXECUTOR_TERMINATED.Enum(), "Executor ended; " + describeExit(e)}
+	end := ExecutorEnd{v1.TaskStatus_REASON_EXECUTOR_TERMINATED.Enum(), "Executor ended; " + e.Describe()}
 	if e.Limitation != nil {
 		end.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION.Enum()
 		if e.Limitation.Cause == isolator.CauseMemory {
@@ -97,8 +97,8 @@ func WaitStatus(code int) int32 {
 	return int32(code&0xff) << 8
 }
 
-// describeExit describes in a sentence how a container ended.
-func describeExit(e Exited) string {
+// Describe describes in a sentence how a container ended.
+func (e Exited) Describe() string {
 	var status string
 	switch sig, signalled := signalNames[e.Code-128]; {
 	case e.Unstarted:

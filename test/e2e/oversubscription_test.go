@@ -62,7 +62,7 @@ func TestOversubscription(t *testing.T) {
 	// eviction in the log.
 	log := s.log(ctx)
 	for _, line := range []string{"state=TASK_GONE reason=REASON_CONTAINER_PREEMPTED",
-		"Preempted, for it is on revocable resources: task own-", "revocable task throttled"} {
+		"Preempted because it uses revocable resources: task own-", "revocable task throttled"} {
 		if !strings.Contains(log, line) {
 			t.Errorf("the log lacks %q", line)
 		}
