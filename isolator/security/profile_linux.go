@@ -29,7 +29,7 @@ func (p Profiles) Validate() error {
 	if p.Default == "" {
 		return nil
 	}
-	_, err := p.load("", &specs.Spec{Process: &specs.Process{}})
+	_, err := p.load("", &specs.Spec{Process: &specs.Process{Capabilities: &specs.LinuxCapabilities{}}})
 	return err
 }
 

@@ -259,6 +259,9 @@ func TestProfiles(t *testing.T) {
 			t.Errorf("%s as the default: got %v, want %v", name, err, errs.Invalid)
 		}
 	}
+	if err := (security.Profiles{Dir: profiles.Dir, Default: "caps"}).Validate(); err != nil {
+		t.Errorf("a default with rules that depend on capabilities: %v", err)
+	}
 	profiles.Default = "strict"
 	if got, err := allowedSyscalls(profiles, isolatortest.Container("c")); !slices.Equal(got, []string{"read", "write"}) || err != nil {
 		t.Errorf("the default allows %q, %v", got, err)
