@@ -20,6 +20,8 @@ type rotatingFile struct {
 	maxBytes int64    // f is full when a write would exceed this; 0: never
 	keep     int      // how many old files are kept
 	busy     bool     // f has the Busy lock
+
+	exchange func(dir int, a, b string) error // swaps two names; tests replace it
 }
 
 // openRotating opens the existing file name in the sandbox and takes its Present lock. dir and path
@@ -29,7 +31,7 @@ func openRotating(dir int, path, name string, maxBytes int64, keep int) (*rotati
 	if err != nil {
 		return nil, err
 	}
-	r := &rotatingFile{dir: dir, name: name, f: f, maxBytes: maxBytes, keep: keep}
+	r := &rotatingFile{dir: dir, name: name, f: f, maxBytes: maxBytes, keep: keep, exchange: exchange}
 	if info, err := f.Stat(); err == nil {
 		r.size = info.Size()
 	}
@@ -70,8 +72,13 @@ func (r *rotatingFile) rotate() {
 		syscall.Renameat(r.dir, r.numbered(i), r.dir, r.numbered(i+1)) // the file may not exist
 	}
 	// Exchange the names, so that a file of this name exists at every moment.
-	if exchange(r.dir, temp, r.name) != nil {
+	if r.exchange(r.dir, temp, r.name) != nil {
+		// The file system can't exchange names, or the task has removed the file. Rename in two steps.
+		moved := r.keep > 0 && syscall.Renameat(r.dir, r.name, r.dir, r.numbered(1)) == nil
 		if err := syscall.Renameat(r.dir, temp, r.dir, r.name); err != nil {
+			if moved {
+				syscall.Renameat(r.dir, r.numbered(1), r.dir, r.name)
+			}
 			fresh.Close()
 			syscall.Unlinkat(r.dir, temp)
 			return

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -84,5 +85,45 @@ func TestRotation(t *testing.T) {
 	}
 	if b, err := os.ReadFile(outside); err != nil || string(b) != "kept" {
 		t.Errorf("the symlinks' target was modified: %q, %v", b, err)
+	}
+}
+
+// TestRotationWithoutExchange checks that rotation keeps the old files on a file system that lacks
+// RENAME_EXCHANGE, such as NFS.
+func TestRotationWithoutExchange(t *testing.T) {
+	for keep, want := range []string{"stdout=d", "stdout=d stdout.1=c", "stdout=d stdout.1=c stdout.2=b"} {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, Stdout), nil, 0o640); err != nil {
+			t.Fatal(err)
+		}
+		sandbox, err := os.Open(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer sandbox.Close()
+		r, err := openRotating(int(sandbox.Fd()), dir, Stdout, 1, keep)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.exchange = func(int, string, string) error { return syscall.EINVAL }
+		for _, text := range []string{"a", "b", "c", "d"} {
+			io.WriteString(r, text)
+		}
+		r.f.Close()
+		entries, err := os.ReadDir(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var files []string
+		for _, e := range entries {
+			b, err := os.ReadFile(filepath.Join(dir, e.Name()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			files = append(files, e.Name()+"="+string(b))
+		}
+		if got := strings.Join(files, " "); got != want {
+			t.Errorf("keeping %d old files: got %q, want %q", keep, got, want)
+		}
 	}
 }
