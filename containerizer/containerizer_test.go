@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -287,6 +288,38 @@ func TestRecover(t *testing.T) {
 	}
 	if _, err := c.Wait(t.Context(), "nonexistent"); !errors.Is(err, errs.NotFound) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// TestRecoverWithStuckMark checks that Recover fails if it has suspended a waiting process but can't
+// remove its mark, and that a later Recover reports the container as an orphan.
+func TestRecoverWithStuckMark(t *testing.T) {
+	c, e := newFake(t)
+	if _, err := c.Launch(t.Context(), fakeSpec(t, "c1")); err != nil {
+		t.Fatal(err)
+	}
+	e.containers["c1"].state = created
+	if err := c.marks.setRequested("c1", "init"); err != nil {
+		t.Fatal(err)
+	}
+	path, known := c.marks.path("c1"), []ids.ContainerID{"c1"}
+	e.fail = func(call string) error {
+		if call != "halt" {
+			return nil
+		}
+		// Even root can't remove a directory that is not empty.
+		return errors.Join(os.Remove(path), os.MkdirAll(path+"/child", 0o700))
+	}
+	if taken, _, err := c.Recover(t.Context(), known); len(taken) > 0 || !errors.Is(err, syscall.ENOTEMPTY) {
+		t.Errorf("taken %v, %v; want none, and the error from removing the mark", taken, err)
+	}
+
+	e.fail = func(string) error { return nil }
+	if err := errors.Join(os.RemoveAll(path), c.marks.setRequested("c1", "init")); err != nil {
+		t.Fatal(err)
+	}
+	if _, orphans, err := c.Recover(t.Context(), known); !slices.Equal(orphans, known) || err != nil {
+		t.Errorf("second Recover: orphans %v, %v; want %v", orphans, err, known)
 	}
 }
 

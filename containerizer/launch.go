@@ -26,6 +26,10 @@ var errDestroyed = fmt.Errorf("it was destroyed meanwhile: %w", errs.Conflict)
 // may not be running.
 var errStartUncertain = errors.New("whether it started will be known when it is launched again")
 
+// errStuckMark means that a waiting process was suspended, but its mark still says that the command may
+// have begun. The container can be neither taken over nor safely killed until the mark is removed.
+var errStuckMark = errors.New("cannot record that the command never began")
+
 // Launch starts a container and returns once its process runs. If it fails, it removes everything
 // that it created, with one exception: if containerd becomes unreachable during the start, it is not
 // known whether the process runs. The container then stays, and the next Launch or Recover finds
@@ -129,8 +133,11 @@ func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (r
 	if halted {
 		// Remove the mark before the process is killed. Otherwise the process's exit would be
 		// mistaken for the command's.
+		if err := c.marks.remove(rec.id); err != nil {
+			return rec, fmt.Errorf("%w: %w", errStuckMark, err)
+		}
 		rec.state = created
-		return rec, c.marks.remove(rec.id)
+		return rec, nil
 	}
 	return c.engine.find(ctx, rec.id)
 }

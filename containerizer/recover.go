@@ -3,6 +3,7 @@ package containerizer
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -63,6 +64,9 @@ func (c *Containerizer) hasRun(ctx context.Context, rec *record, isKnown bool) (
 	}
 	if isKnown {
 		settled, err := c.resolveStart(ctx, *rec, m)
+		if errors.Is(err, errStuckMark) {
+			return false, err
+		}
 		if err != nil { // take it over: its command must not run twice
 			c.log.Warn("whether a container has started is not known, it is taken over", "container_id", rec.id, "err", err)
 			rec.state = running
