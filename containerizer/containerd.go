@@ -256,7 +256,7 @@ func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) e
 		_, err := e.client.TaskService().Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: string(id)})
 		err = errgrpc.ToNative(err)
 		if errdefs.IsNotFound(err) {
-			killShim(id, e.address)
+			killShim(id, e.cfg.Namespace, e.address)
 			return nil
 		}
 		if err = ignoreNotFound(err); err == nil || n == tries {

@@ -14,11 +14,11 @@ import (
 // killShim kills the container's shim, if there is one. deleteTask calls it for a task that
 // containerd no longer knows: if an agent dies while containerd is deleting a task for it,
 // containerd forgets the task but leaks the shim. address is containerd's socket.
-func killShim(id ids.ContainerID, address string) {
+func killShim(id ids.ContainerID, namespace, address string) {
 	cmdlineFiles, _ := filepath.Glob("/proc/[0-9]*/cmdline") // fails only for an invalid pattern
 	for _, path := range cmdlineFiles {
 		line, err := os.ReadFile(path)
-		if err != nil || !isShim(line, id, address) {
+		if err != nil || !isShim(line, id, namespace, address) {
 			continue // it has exited, or is another program
 		}
 		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path))); err == nil {
@@ -28,8 +28,8 @@ func killShim(id ids.ContainerID, address string) {
 }
 
 // isShim reports whether line, the contents of /proc/<pid>/cmdline, belongs to the shim of container
-// id that was started by the containerd at address.
-func isShim(line []byte, id ids.ContainerID, address string) bool {
+// id in this namespace of the containerd at address.
+func isShim(line []byte, id ids.ContainerID, namespace, address string) bool {
 	args := bytes.Split(bytes.TrimSuffix(line, []byte{0}), []byte{0})
 	if !bytes.HasPrefix([]byte(filepath.Base(string(args[0]))), []byte("containerd-shim")) {
 		return false
@@ -38,5 +38,5 @@ func isShim(line []byte, id ids.ContainerID, address string) bool {
 		i := slices.IndexFunc(args, func(a []byte) bool { return string(a) == name })
 		return i >= 0 && i+1 < len(args) && string(args[i+1]) == value
 	}
-	return hasFlag("-id", string(id)) && hasFlag("-address", address)
+	return hasFlag("-id", string(id)) && hasFlag("-namespace", namespace) && hasFlag("-address", address)
 }

@@ -8,20 +8,21 @@ import (
 	"time"
 )
 
-// TestIsShim checks that isShim matches only a shim binary with exactly the given container ID and
-// containerd address.
+// TestIsShim checks that isShim matches only a shim binary with exactly the given container ID,
+// namespace and containerd address.
 func TestIsShim(t *testing.T) {
 	const shim = "/usr/bin/containerd-shim-runc-v2 -namespace mezzo -id c1 -address /run/mezzo/a/containerd.sock"
 	for line, want := range map[string]bool{
 		shim:                                   true,
 		shim + " -debug":                       true,
+		strings.Replace(shim, "mezzo", "x", 1): false,
 		"sh -c " + shim:                        false,
 		strings.Replace(shim, "c1", "c12", 1):  false,
 		strings.Replace(shim, "/a/", "/b/", 1): false,
 		"/usr/bin/containerd-shim-runc-v2":     false,
 		"":                                     false,
 	} {
-		if got := isShim([]byte(strings.ReplaceAll(line, " ", "\x00")+"\x00"), "c1", "/run/mezzo/a/containerd.sock"); got != want {
+		if got := isShim([]byte(strings.ReplaceAll(line, " ", "\x00")+"\x00"), "c1", "mezzo", "/run/mezzo/a/containerd.sock"); got != want {
 			t.Errorf("isShim(%q) = %v", line, got)
 		}
 	}
@@ -32,7 +33,7 @@ func TestIsShim(t *testing.T) {
 func TestEndShim(t *testing.T) {
 	startFakeShim := func(id, address string) (cmd *exec.Cmd, ended chan error) {
 		cmd = exec.Command("/bin/sh")
-		cmd.Args = []string{"containerd-shim-runc-v2", "-c", "sleep 1000; :", "-id", id, "-address", address}
+		cmd.Args = []string{"containerd-shim-runc-v2", "-c", "sleep 1000; :", "-namespace", "mezzo", "-id", id, "-address", address}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -45,7 +46,7 @@ func TestEndShim(t *testing.T) {
 	address := t.TempDir()
 	_, targetExited := startFakeShim("c1", address)
 	other, otherExited := startFakeShim("c2", address)
-	killShim("c1", address)
+	killShim("c1", "mezzo", address)
 	select {
 	case <-targetExited:
 	case <-time.After(time.Minute):
