@@ -144,7 +144,7 @@ func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec) error {
 	hosts := slices.Clone(s.Hosts)
 	if s.Hostname != "" {
 		short, _, _ := strings.Cut(s.Hostname, ".")
-		hosts = append(hosts, strings.Join(slices.Compact([]string{"127.0.1.1\t" + s.Hostname, short}), " "))
+		hosts = append(hosts, "127.0.1.1\t"+strings.Join(slices.Compact([]string{s.Hostname, short}), " "))
 	}
 	if len(hosts) > 0 {
 		text, err := readIfExists("/etc/hosts")

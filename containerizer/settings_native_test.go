@@ -39,6 +39,7 @@ func TestSettings(t *testing.T) {
 		}, "cat /proc/sys/net/ipv4/ip_default_ttl", "77\n"},
 		{"hosts", containerizer.Settings{Hosts: []string{"10.9.8.7\tdb"}},
 			"grep -c localhost /etc/hosts; tail -n 2 /etc/hosts", "10.9.8.7\tdb\n127.0.1.1\tweb.example web\n"},
+		{"short host name", containerizer.Settings{}, "tail -n 1 /etc/hosts", "127.0.1.1\tbox\n"},
 		{"dns", containerizer.Settings{DNS: containerizer.DNS{
 			Servers: []string{"10.1.1.1"}, Search: []string{"a.b", "c"}, Options: []string{"ndots:3"},
 		}},
@@ -54,8 +55,12 @@ func TestSettings(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s := b.spec(t, row.script)
-			if s.Settings = row.settings; row.name == "hosts" {
+			s.Settings = row.settings
+			switch row.name {
+			case "hosts":
 				s.Hostname = "web.example"
+			case "short host name":
+				s.Hostname = "box"
 			}
 			if s.Privileged || len(s.Devices) > 0 {
 				s.Tenant = "" // the agent runs such containers without a user namespace
