@@ -15,7 +15,8 @@ import (
 
 // Recover rebuilds the Isolator's state after an agent restart. It registers the known containers
 // whose domain (outer cgroup) still exists, and returns the IDs of all other domains as orphans. It
-// does not rewrite the limits of known containers, because only this package changes them.
+// resets memory.high of known containers, but does not rewrite their limits, because only this
+// package changes them.
 func (i *Isolator) Recover(_ context.Context, known []isolator.Container) ([]ids.ContainerID, error) {
 	expected, orphans, err := i.registerAll(known)
 	if err != nil {
@@ -59,6 +60,10 @@ func (i *Isolator) registerAll(known []isolator.Container) (expected map[string]
 				continue
 			}
 			if _, err := i.register(c); err != nil {
+				return nil, nil, err
+			}
+			// If the agent crashed during shrink, the container is still throttled.
+			if err := write(dir, "memory.high", "max"); ignoreGone(err) != nil {
 				return nil, nil, err
 			}
 			switch {
