@@ -106,38 +106,47 @@ func (i *Isolator) register(c isolator.Container) (*domain, error) {
 }
 
 // leave forgets a container whose cgroups were removed. It removes the container's group if this
-// was the last member, and lowers the group's limits otherwise.
+// was the last member, and lowers the group's limits otherwise. If the group can't be removed, the
+// container stays registered, so that the next Cleanup tries again.
 func (i *Isolator) leave(ctx context.Context, id ids.ContainerID) error {
 	i.hierarchy.Lock()
 	defer i.hierarchy.Unlock()
 	i.mu.Lock()
 	d := i.domains[id]
-	delete(i.domains, id)
 	delete(i.orphanDirs, id)
-	var last bool
-	if d != nil && d.group != nil {
-		delete(d.group.members, id)
-		last = len(d.group.members) == 0
-	}
-	i.mu.Unlock()
-	switch {
-	case d == nil:
-		return nil
-	case last:
-		if err := i.tree.remove(ctx, d.group.dir); err != nil {
-			return err
-		}
-		i.mu.Lock()
-		delete(i.groups, ids.ContainerID(filepath.Base(d.group.dir)))
+	if d == nil {
 		i.mu.Unlock()
-		d.group.close()
-	case d.group != nil:
-		if err := i.limitGroup(d.group, true /* shrink */); err != nil {
-			return err
-		}
+		return nil
 	}
+	g := d.group
+	last := g != nil && len(g.members) == 1
+	i.mu.Unlock()
+	if !last {
+		i.unregister(id, g)
+		d.close()
+		return i.limitGroup(g, true /* shrink */)
+	}
+	if err := i.tree.remove(ctx, g.dir); err != nil {
+		return err
+	}
+	i.unregister(id, g)
 	d.close()
+	g.close()
 	return nil
+}
+
+// unregister forgets a container, and also its group g if no other member is left. g may be nil.
+func (i *Isolator) unregister(id ids.ContainerID, g *group) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	delete(i.domains, id)
+	if g == nil {
+		return
+	}
+	delete(g.members, id)
+	if len(g.members) == 0 {
+		delete(i.groups, ids.ContainerID(filepath.Base(g.dir)))
+	}
 }
 
 // limitGroup recomputes a group's limits from its members and writes them. It does nothing if g is
