@@ -2,11 +2,10 @@ package cgroups2
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
@@ -30,9 +29,9 @@ type group struct {
 	members map[ids.ContainerID]*domain // not empty, except while the group is created or removed; guarded by Isolator.mu
 }
 
-// limits returns the sum of the limits of the group itself and of its members. The group is revocable if
-// all counted members are. The caller holds Isolator.mu.
-func (g *group) limits() isolator.Limits {
+// totalLimits returns the sum of the limits of the group itself and of its members. The group is
+// revocable if all counted members are. The caller holds Isolator.mu.
+func (g *group) totalLimits() isolator.Limits {
 	sum, counted, revocable := g.own, false, true
 	for _, m := range g.members {
 		if m.uncounted {
@@ -160,7 +159,7 @@ func (i *Isolator) limitGroup(g *group, shrink bool) error {
 		return nil
 	}
 	i.mu.Lock()
-	limits := g.limits()
+	limits := g.totalLimits()
 	i.mu.Unlock()
 	settings, err := Settings(limits, i.host)
 	if err != nil {
@@ -191,20 +190,24 @@ func (i *Isolator) safeMemoryMax(dir, want string, shrink bool) (string, error) 
 		return "", fmt.Errorf("%s/%s: %w", dir, memoryMaxFile, err)
 	}
 	target, targetLimited, err := kfile.Limit([]byte(want))
-	if err != nil || !targetLimited || limited && oldLimit <= target {
-		return want, err
+	if err != nil {
+		return "", err
 	}
-	// The limit would be lowered. A new group is still unlimited, and gets its first limit
-	// even if shrink is false.
-	usage, err := readUint(dir, "memory.current")
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", classifyMissing(dir, err)
-	}
-	if usage <= target && (shrink || !limited) {
+	lowers := targetLimited && (!limited || target < oldLimit)
+	if !lowers {
 		return want, nil
 	}
-	if !limited {
-		return "max", nil
+	current := strings.TrimSpace(string(data))
+	// A new group is still unlimited, and gets its first limit even if shrink is false.
+	if limited && !shrink {
+		return current, nil
 	}
-	return fmt.Sprint(oldLimit), nil
+	usage, err := readUint(dir, "memory.current")
+	if ignoreMissing(err) != nil {
+		return "", classifyMissing(dir, err)
+	}
+	if usage > target {
+		return current, nil
+	}
+	return want, nil
 }
