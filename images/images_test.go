@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -476,6 +477,34 @@ func TestPrune(t *testing.T) {
 	}
 	if removed, err := defaultGrace.Prune(t.Context(), func(images.Ref) bool { return false }); len(removed) > 0 || err != nil {
 		t.Errorf("Prune within the grace period: removed %v, %v; want none", removed, err)
+	}
+}
+
+// TestPruneEscapedPaths checks that Prune recognizes archives whose paths must be escaped in a
+// reference: it keeps them on request, and removes them otherwise.
+func TestPruneEscapedPaths(t *testing.T) {
+	store := newStore(t, daemontest.Start(t).Client(), images.Config{PruneGrace: time.Nanosecond})
+	dir, img := t.TempDir(), buildImage(t, imagetest.Options{})
+	refs := make(map[images.Ref]bool)
+	for _, file := range []string{"a?b.tar", "100%.tar", "a%20b.tar"} {
+		if err := imagetest.WriteFile(filepath.Join(dir, file), imagetest.Named{Image: img}); err != nil {
+			t.Fatal(err)
+		}
+		name := "file://" + dir + "/" + url.PathEscape(file)
+		ref, err := images.ParseRef(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		refs[ref] = true
+		if _, err := store.Ensure(t.Context(), name, images.IfAbsent, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if removed, err := store.Prune(t.Context(), func(r images.Ref) bool { return refs[r] }); len(removed) > 0 || err != nil {
+		t.Errorf("keeping all: removed %q, %v", removed, err)
+	}
+	if removed, err := store.Prune(t.Context(), func(images.Ref) bool { return false }); len(removed) != len(refs) || err != nil {
+		t.Errorf("keeping none: removed %q, %v; want %d images", removed, err, len(refs))
 	}
 }
 

@@ -28,7 +28,7 @@ func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []strin
 	}
 	var problems []error
 	for _, rec := range list {
-		ref, err := ParseRef(rec.Name)
+		ref, err := parseStoredName(rec.Name)
 		if err != nil || pinned[rec.Target.Digest.String()] || s.recent.has(rec.Name) || keep(ref) {
 			continue
 		}

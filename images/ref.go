@@ -56,3 +56,14 @@ func parseArchive(s string) (Ref, error) {
 	}
 	return r, nil
 }
+
+// parseStoredName parses the name under which containerd keeps an image. Unlike in a reference that
+// a user writes, the path of an archive is not escaped there. The first # is taken to end the path.
+func parseStoredName(name string) (Ref, error) {
+	rest, ok := strings.CutPrefix(name, "file://")
+	if !ok {
+		return ParseRef(name)
+	}
+	archive, member, _ := strings.Cut(rest, "#")
+	return Ref{name: name, archive: archive, member: member}, nil
+}
