@@ -231,7 +231,7 @@ func TestPulledImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = b.spec(t, "true")
-	s.Image = reg.Push(t, "a/slow:1", other)
+	s.Image = reg.Push(t, "a/slow:1", other) // resets BlobRequests
 	reg.Misbehave(imagetest.Fault{Stall: make(chan struct{})})
 	launched := make(chan error)
 	go func() {

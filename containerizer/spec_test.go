@@ -52,8 +52,10 @@ func TestArgv(t *testing.T) {
 			t.Errorf("%s: got %q, %v; want %q", tt.name, got, err, tt.want)
 		}
 	}
-	if got := both.Entrypoint[:cap(both.Entrypoint)]; len(got) != 2 {
-		t.Errorf("argv modified the image's Entrypoint: %q", got)
+	// Containers share an image's configuration, so argv must not append to its slices in place.
+	backing := []string{"entry0", "spare"}
+	if _, err := argv(&Spec{Args: []string{"a"}}, &ocispec.ImageConfig{Entrypoint: backing[:1]}); err != nil || backing[1] != "spare" {
+		t.Errorf("argv wrote to the array behind the image's Entrypoint: %q, %v", backing, err)
 	}
 }
 

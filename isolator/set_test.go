@@ -55,16 +55,27 @@ func TestNewSetRefusesRepeatedNames(t *testing.T) {
 }
 
 // TestSetPrepareUndoesInReverse checks that a failed Prepare cleans up the failing isolator and the
-// earlier ones, and never calls the later ones.
+// earlier ones in reverse order, and never calls the later ones.
 func TestSetPrepareUndoesInReverse(t *testing.T) {
-	a, b, c := isolatortest.NewFake("a"), newFailingFake("b", "Prepare"), isolatortest.NewFake("c")
-	s := newSet(t, a, b, c)
+	var got []string
+	var isolators []isolator.Isolator
+	for _, name := range []string{"a", "b", "c", "d"} {
+		f := isolatortest.NewFake(name)
+		f.Fail = func(call string, id ids.ContainerID) error {
+			got = append(got, name+"."+call+" "+string(id))
+			if name == "c" && call == "Prepare" {
+				return errBroken
+			}
+			return nil
+		}
+		isolators = append(isolators, f)
+	}
+	s := newSet(t, isolators...)
 	spec := isolatortest.Spec()
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), spec); !errors.Is(err, errBroken) {
 		t.Fatalf("Prepare: got %v, want %v", err, errBroken)
 	}
-	want := map[string][]string{"a": {"Prepare x", "Cleanup x"}, "b": {"Prepare x", "Cleanup x"}, "c": nil}
-	got := map[string][]string{"a": a.Calls(), "b": b.Calls(), "c": c.Calls()}
+	want := []string{"a.Prepare x", "b.Prepare x", "c.Prepare x", "c.Cleanup x", "b.Cleanup x", "a.Cleanup x"}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("calls (-want +got):\n%s", d)
 	}
