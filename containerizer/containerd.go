@@ -109,7 +109,7 @@ func (e *containerdEngine) snapshots() snapshots.Snapshotter {
 
 // create stores the container's record in containerd, and then has the shim and runc create its
 // process. runc accepts paths but not file descriptors, so the opened mount sources are bind-mounted
-// below ctr.pins for the duration of that call.
+// below ctr.staging for the duration of that call.
 func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint32, program, error) {
 	ctx = e.context(ctx)
 	spec, err := typeurl.MarshalAny(ctr.spec)
@@ -142,17 +142,17 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 			return 0, "", err
 		}
 	}
-	if err := ctr.pins.bind(ctr.sources); err != nil {
+	if err := ctr.staging.bind(ctr.sources); err != nil {
 		return 0, "", err
 	}
 	if ctr.users != nil {
-		if root, err = ctr.pins.bindRoot(root, ctr.users); err != nil {
-			return 0, "", errors.Join(fmt.Errorf("map the image's users: %w", err), ctr.pins.release())
+		if root, err = ctr.staging.bindRoot(root, ctr.users); err != nil {
+			return 0, "", errors.Join(fmt.Errorf("map the image's users: %w", err), ctr.staging.release())
 		}
 	}
 	req.Rootfs = mount.ToProto(root)
 	resp, err := e.createTask(ctx, req)
-	if releaseErr := ctr.pins.release(); err == nil && releaseErr != nil {
+	if releaseErr := ctr.staging.release(); err == nil && releaseErr != nil {
 		return 0, "", releaseErr
 	}
 	if err != nil {
@@ -245,7 +245,7 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	if err := e.removeInputFIFO(id); err != nil {
 		return err
 	}
-	return errors.Join(e.cfg.pins(id).release(), removeHostRoot(e.hostRoot(id)))
+	return errors.Join(e.cfg.stagingDir(id).release(), removeHostRoot(e.hostRoot(id)))
 }
 
 // deleteTask deletes a container's process in containerd. It retries for a while, because after a

@@ -86,11 +86,11 @@ func (c *Config) Validate() error {
 // marks returns the directory of marker files that record how far each container's start got.
 func (c *Config) marks() marks { return marks(filepath.Join(c.StateDir, "started")) }
 
-// pins returns the staging directory for a container's mount sources. The name includes a hash of
+// stagingDir returns the staging directory for a container's mount sources. The name includes a hash of
 // StateDir, so that agents on the same machine don't collide.
-func (c *Config) pins(id ids.ContainerID) pins {
+func (c *Config) stagingDir(id ids.ContainerID) stagingDir {
 	sum := sha256.Sum256([]byte(c.StateDir))
-	return pins(filepath.Join(daemon.RunDir, "mounts", hex.EncodeToString(sum[:6])+"-"+string(id)))
+	return stagingDir(filepath.Join(daemon.RunDir, "mounts", hex.EncodeToString(sum[:6])+"-"+string(id)))
 }
 
 // Deps holds the dependencies of a Containerizer.

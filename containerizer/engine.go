@@ -76,7 +76,7 @@ type createRequest struct {
 
 	users   *userMapping // the container's user mapping; nil if it has the host's users
 	sources sources      // the opened sources of its mounts
-	pins    pins         // staging directory in which spec expects the sources
+	staging stagingDir   // staging directory in which spec expects the sources
 }
 
 // record is what an engine knows of a container.

@@ -28,12 +28,12 @@ func (i *interceptor) start(_ context.Context, id ids.ContainerID) error {
 	return i.startFunc(i.startPipe(id))
 }
 
-// PinsOf returns the staging directory for a container's mounts (see pins).
-func (c *Containerizer) PinsOf(id ids.ContainerID) string { return string(c.cfg.pins(id)) }
+// StagingDirOf returns the staging directory for a container's mounts (see stagingDir).
+func (c *Containerizer) StagingDirOf(id ids.ContainerID) string { return string(c.cfg.stagingDir(id)) }
 
-// LeavePins bind-mounts dirs in a container's staging directory and leaves them there, like an agent
+// LeaveStagedMounts bind-mounts dirs in a container's staging directory and leaves them there, like an agent
 // that is killed during a launch.
-func (c *Containerizer) LeavePins(id ids.ContainerID, dirs ...string) error {
+func (c *Containerizer) LeaveStagedMounts(id ids.ContainerID, dirs ...string) error {
 	var all sources
 	defer func() { all.close() }()
 	for _, dir := range dirs {
@@ -43,5 +43,5 @@ func (c *Containerizer) LeavePins(id ids.ContainerID, dirs ...string) error {
 		}
 		all = append(all, source{File: f, parent: -1})
 	}
-	return c.cfg.pins(id).bind(all)
+	return c.cfg.stagingDir(id).bind(all)
 }

@@ -179,8 +179,8 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	defer users.close()
-	pinDir := c.cfg.pins(s.ID)
-	spec, err := newSpec(c.context(ctx), resolved, opened, pinDir, config, acct, c.hidden)
+	staging := c.cfg.stagingDir(s.ID)
+	spec, err := newSpec(c.context(ctx), resolved, opened, staging, config, acct, c.hidden)
 	if err != nil {
 		return Launched{}, err
 	}
@@ -189,7 +189,7 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	c.coverSandboxes(s, spec)
-	if err := users.applyTo(spec, s, pinDir); err != nil {
+	if err := users.applyTo(spec, s, staging); err != nil {
 		return Launched{}, err
 	}
 	if err := chownSandbox(s, opened, acct); err != nil {
@@ -212,7 +212,7 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	pid, err := c.createAndStart(ctx, createRequest{
-		id: s.ID, image: img.Ref, spec: spec, users: users, sources: opened, pins: pinDir, labels: labels,
+		id: s.ID, image: img.Ref, spec: spec, users: users, sources: opened, staging: staging, labels: labels,
 		output: logURI(c.cfg.Logger, logger.Argument(c.cfg.Rotation, s.Sandbox)),
 	})
 	if err != nil {

@@ -20,20 +20,20 @@ import (
 // This file builds the root file system of a container that runs in a user namespace (see users.go).
 // containerd describes that file system as an overlay of the image's layers, which all containers
 // share, and a directory for the container's changes. Each layer gets an idmapped bind mount in the
-// staging directory (see pins), and the overlay is rewritten to use those mounts.
+// staging directory (see stagingDir), and the overlay is rewritten to use those mounts.
 
 // sys returns the path at which bindRoot mounts the host's /sys, read-only and without submounts.
-func (p pins) sys() string { return filepath.Join(string(p), "sys") }
+func (d stagingDir) sys() string { return filepath.Join(string(d), "sys") }
 
-// bindRoot bind-mounts /sys and the image's layers in p, the layers with the ID mapping u. It
+// bindRoot bind-mounts /sys and the image's layers in d, the layers with the ID mapping u. It
 // returns the image's mounts, rewritten to use the mapped layers.
-func (p pins) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
-	if err := os.MkdirAll(string(p), 0o700); err != nil {
+func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return nil, err
 	}
 	const readOnlyNoDev = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV
 	sys := unix.MountAttr{Attr_set: readOnlyNoDev | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC}
-	if err := bindDir("/sys", p.sys(), sys, nil); err != nil {
+	if err := bindDir("/sys", d.sys(), sys, nil); err != nil {
 		return nil, err
 	}
 	for _, dir := range writableDirs(image) {
@@ -49,7 +49,7 @@ func (p pins) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 	}
 	n := 0
 	return mapImage(image, func(layer string) (string, error) {
-		target := filepath.Join(string(p), fmt.Sprint("layer", n))
+		target := filepath.Join(string(d), fmt.Sprint("layer", n))
 		n++
 		return target, bindDir(layer, target, unix.MountAttr{Attr_set: readOnlyNoDev}, u)
 	})
@@ -168,9 +168,9 @@ func probeUserNamespaces(stateDir string) (err error) {
 			return err
 		}
 	}
-	pinDir := pins(filepath.Join(dir, "pins"))
-	defer func() { err = errors.Join(err, pinDir.release()) }()
-	image, err := pinDir.bindRoot(snapshot{{Type: "overlay", Source: "overlay", Options: []string{
+	staging := stagingDir(filepath.Join(dir, "pins"))
+	defer func() { err = errors.Join(err, staging.release()) }()
+	image, err := staging.bindRoot(snapshot{{Type: "overlay", Source: "overlay", Options: []string{
 		"lowerdir=" + dir + "/layer", "upperdir=" + dir + "/upper", "workdir=" + dir + "/work",
 	}}}, u)
 	if err == nil {

@@ -17,10 +17,10 @@ import (
 // The isolators add privileges and resource limits later.
 //
 // ctx must carry the containerd namespace, which becomes part of the cgroup path. s and opened come
-// from openSources. pinDir is the staging directory in which the runtime will find the mount
+// from openSources. staging is the staging directory in which the runtime will find the mount
 // sources.
 func newSpec(
-	ctx context.Context, s *Spec, opened sources, pinDir pins, config *ocispec.ImageConfig, acct account, hidden []string,
+	ctx context.Context, s *Spec, opened sources, staging stagingDir, config *ocispec.ImageConfig, acct account, hidden []string,
 ) (*specs.Spec, error) {
 	args, err := argv(s, config)
 	if err != nil {
@@ -45,13 +45,13 @@ func newSpec(
 		return n.Type == specs.NetworkNamespace // share the host's network
 	})
 	o.Linux.MaskedPaths = append(o.Linux.MaskedPaths, maskedPaths(s, hidden)...)
-	o.Mounts, err = mounts(s, opened, pinDir, o.Mounts, hidden)
+	o.Mounts, err = mounts(s, opened, staging, o.Mounts, hidden)
 	return o, err
 }
 
 // mounts returns the container's mounts: the kernel's file systems, the sandbox, the files for
 // name resolution, and those of the Spec.
-func mounts(s *Spec, opened sources, pinDir pins, defaults []specs.Mount, hidden []string) ([]specs.Mount, error) {
+func mounts(s *Spec, opened sources, staging stagingDir, defaults []specs.Mount, hidden []string) ([]specs.Mount, error) {
 	// containerd's default tmpfs on /run would hide the files that the image or the host has there.
 	list := slices.DeleteFunc(defaults, func(m specs.Mount) bool { return m.Destination == "/run" })
 	list = append(list, specs.Mount{
@@ -73,37 +73,37 @@ func mounts(s *Spec, opened sources, pinDir pins, defaults []specs.Mount, hidden
 		}
 	}
 	if s.Image == "" {
-		return append(list, mountsWithoutImage(s, opened, pinDir)...), nil
+		return append(list, mountsWithoutImage(s, opened, staging)...), nil
 	}
 	// In a user namespace the sandbox needs an idmapped mount, so mapUsers has appended it to
 	// opened.
 	if n := len(s.Mounts); n < len(opened) {
-		list = append(list, bindAsIs(pinDir.at(n), SandboxPath))
+		list = append(list, bindAsIs(staging.at(n), SandboxPath))
 	} else {
 		list = append(list, bind(s.Sandbox, SandboxPath, false))
 	}
 	for i, m := range s.Mounts {
-		list = append(list, bindAsIs(pinDir.at(i), m.Target))
+		list = append(list, bindAsIs(staging.at(i), m.Target))
 	}
 	return list, nil
 }
 
 // mountsWithoutImage returns the sandbox mount and the Spec's mounts for a container without an
-// image. It omits nested sources, because pins.bind mounts those inside their parents (see nest).
-func mountsWithoutImage(s *Spec, opened sources, pinDir pins) (list []specs.Mount) {
+// image. It omits nested sources, because stagingDir.bind mounts those inside their parents (see nest).
+func mountsWithoutImage(s *Spec, opened sources, staging stagingDir) (list []specs.Mount) {
 	// Mount the sandbox by its path, unless nest has appended it to opened.
 	if len(opened) == len(s.Mounts) {
 		list = append(list, bind(s.Sandbox, s.Sandbox, false))
 	}
 	for i, m := range opened {
 		if m.parent < 0 {
-			list = append(list, bindAsIs(pinDir.at(i), m.Target))
+			list = append(list, bindAsIs(staging.at(i), m.Target))
 		}
 	}
 	return list
 }
 
-// bindAsIs returns a bind mount of a source in the staging directory (see pins). It does not add
+// bindAsIs returns a bind mount of a source in the staging directory (see stagingDir). It does not add
 // options such as "ro", because the staged mount already has them.
 func bindAsIs(source, target string) specs.Mount {
 	return specs.Mount{Destination: target, Type: "bind", Source: source, Options: []string{"rbind", "rprivate"}}

@@ -37,7 +37,7 @@ func TestSecretFile(t *testing.T) {
 				t.Fatal(err)
 			}
 			testenv.Until(t, "the container is ready", func() bool { _, err := os.Stat(filepath.Join(s.Sandbox, "ready")); return err == nil })
-			if _, err := os.Stat(b.PinsOf(s.ID) + "-secrets"); !errors.Is(err, os.ErrNotExist) {
+			if _, err := os.Stat(b.StagingDirOf(s.ID) + "-secrets"); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("the secrets are still mounted on the host: %v", err)
 			}
 			for _, dir := range []string{b.dir, filepath.Dir(b.daemon.Address())} {

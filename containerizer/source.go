@@ -19,7 +19,7 @@ import (
 // and another task could replace the directory with a symlink in the meantime.
 //
 // So each source is opened once, and its path is not used again. The check, the chown and the bind
-// mount (see pins) all use the file descriptor.
+// mount (see stagingDir) all use the file descriptor.
 
 // source is a mount together with an O_PATH file descriptor of its source.
 type source struct {
@@ -82,7 +82,7 @@ func openSources(s *Spec, hidden []string) (resolved *Spec, opened sources, err 
 //
 // With an image, the runtime creates missing mount points in the container's own file system.
 // Without one, it would create them on the host, and a symlink that a task planted in its sandbox
-// could redirect it anywhere. So nested sources are mounted by pins.bind instead of the runtime.
+// could redirect it anywhere. So nested sources are mounted by stagingDir.bind instead of the runtime.
 func nest(all sources, sandbox string) (sources, error) {
 	f, err := openSource(sandbox, sandbox)
 	if err != nil {

@@ -64,7 +64,7 @@ func TestSwappedSource(t *testing.T) {
 			if _, stdout, stderr := b.run(t, s); stdout != "mine" || !swapped {
 				t.Errorf("the container reads %q, %q", stdout, stderr)
 			}
-			if _, err := os.Stat(b.PinsOf(s.ID)); !errors.Is(err, os.ErrNotExist) {
+			if _, err := os.Stat(b.StagingDirOf(s.ID)); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("volumes are still bound: %v", err)
 			}
 		})
@@ -156,10 +156,10 @@ func TestSourceLeadsOut(t *testing.T) {
 	}
 }
 
-// TestPinsLeftBehind checks that Launch and Destroy clean up the staging mounts (see pins) of an
+// TestStagedMountsLeftBehind checks that Launch and Destroy clean up the staging mounts (see stagingDir) of an
 // agent that was killed during a launch, without deleting the volume's files or unmounting its
 // submounts.
-func TestPinsLeftBehind(t *testing.T) {
+func TestStagedMountsLeftBehind(t *testing.T) {
 	b := newBench(t)
 	defer b.wantNothingLeft(t)
 	volume := t.TempDir()
@@ -171,19 +171,19 @@ func TestPinsLeftBehind(t *testing.T) {
 	writeFile(t, filepath.Join(volume, "sub", "file"), "below")
 	s := b.spec(t, "cat /mnt/sub/file")
 	s.Mounts = []containerizer.Mount{{Source: volume, Target: "/mnt"}}
-	if err := b.LeavePins(s.ID, volume, volume); err != nil {
+	if err := b.LeaveStagedMounts(s.ID, volume, volume); err != nil {
 		t.Fatal(err)
 	}
 	if _, stdout, stderr := b.run(t, s); stdout != "below" {
 		t.Errorf("the container reads %q, %q", stdout, stderr)
 	}
-	if err := b.LeavePins(s.ID, volume); err != nil {
+	if err := b.LeaveStagedMounts(s.ID, volume); err != nil {
 		t.Fatal(err)
 	}
 	if err := b.Destroy(t.Context(), s.ID); err != nil {
 		t.Error(err)
 	}
-	if _, err := os.Stat(b.PinsOf(s.ID)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(b.StagingDirOf(s.ID)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("volumes are still bound: %v", err)
 	}
 	if text, err := os.ReadFile(volume + "/sub/file"); err != nil || string(text) != "below" {

@@ -201,7 +201,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// specOf opens the mount sources of s and returns its OCI spec, with "/pins" as the staging
+// specOf opens the mount sources of s and returns its OCI spec, with "/staging" as the staging
 // directory.
 func specOf(ctx context.Context, s *Spec, c *ocispec.ImageConfig, acct account, hidden []string) (*specs.Spec, error) {
 	real, opened, err := openSources(s, hidden)
@@ -209,7 +209,7 @@ func specOf(ctx context.Context, s *Spec, c *ocispec.ImageConfig, acct account, 
 		return nil, err
 	}
 	defer opened.close()
-	return newSpec(ctx, real, opened, "/pins", c, acct, hidden)
+	return newSpec(ctx, real, opened, "/staging", c, acct, hidden)
 }
 
 // TestNewSpec checks the generated OCI spec without running a container: its network namespace,
@@ -238,7 +238,7 @@ func TestNewSpec(t *testing.T) {
 	}
 	last := got.Mounts[len(got.Mounts)-1]
 	if d := cmp.Diff(specs.Mount{
-		Destination: "/host", Type: "bind", Source: "/pins/0", Options: []string{"rbind", "rprivate"}, // read-only in pins already
+		Destination: "/host", Type: "bind", Source: "/staging/0", Options: []string{"rbind", "rprivate"}, // staged read-only
 	}, last); d != "" {
 		t.Errorf("mount (-want +got):\n%s", d)
 	}

@@ -160,7 +160,7 @@ func raiseRlimits(p *specs.Process, capabilities []string) {
 
 // applyTo edits the OCI spec o so that the container runs in a user namespace. It must be called
 // after all mounts have been added. It does nothing if u is nil.
-func (u *userMapping) applyTo(o *specs.Spec, s *Spec, pinDir pins) error {
+func (u *userMapping) applyTo(o *specs.Spec, s *Spec, staging stagingDir) error {
 	if u == nil {
 		return nil
 	}
@@ -185,8 +185,8 @@ func (u *userMapping) applyTo(o *specs.Spec, s *Spec, pinDir pins) error {
 		case m.Type == "sysfs" && !ownNetwork:
 			// Only the owner of the network namespace may mount sysfs, because it lists the network
 			// devices. Bind the host's /sys instead.
-			o.Mounts[i] = bindAsIs(pinDir.sys(), m.Destination)
-		case m.Type == "bind" && !within(m.Source, string(pinDir)):
+			o.Mounts[i] = bindAsIs(staging.sys(), m.Destination)
+		case m.Type == "bind" && !within(m.Source, string(staging)):
 			locked, err := lockedMountOptions(m.Source)
 			if err != nil {
 				return err

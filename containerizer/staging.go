@@ -11,25 +11,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pins is the path of a container's staging directory for mounts. (It is unrelated to pinning an
-// image.) Mount sources are held as file descriptors so that they can't be swapped (see source.go),
+// stagingDir is the path of a container's staging directory for mounts.
+//
+// Mount sources are held as file descriptors so that they can't be swapped (see source.go),
 // but the runtime accepts only paths. So while the runtime creates the container, the sources are
 // bind-mounted in this directory, which only root can modify, under the names 0, 1, 2, …
 //
 // The directory is under /run to protect the volumes' data. If the agent is killed during a launch
 // and somebody then deletes the agent's directories, the deletion can't descend into these mounts.
-type pins string
+type stagingDir string
 
 // at returns the mount point for source i.
-func (p pins) at(i int) string { return filepath.Join(string(p), fmt.Sprint(i)) }
+func (d stagingDir) at(i int) string { return filepath.Join(string(d), fmt.Sprint(i)) }
 
-// bind mounts each source i at p.at(i) or, if the source is nested, inside its parent. It first
+// bind mounts each source i at d.at(i) or, if the source is nested, inside its parent. It first
 // removes anything left over from an earlier attempt.
-func (p pins) bind(all sources) error {
-	if err := p.release(); err != nil || len(all) == 0 {
+func (d stagingDir) bind(all sources) error {
+	if err := d.release(); err != nil || len(all) == 0 {
 		return err
 	}
-	if err := os.MkdirAll(string(p), 0o700); err != nil {
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return fmt.Errorf("bind the container's volumes: %w", err)
 	}
 	order := make([]int, len(all))
@@ -45,44 +46,44 @@ func (p pins) bind(all sources) error {
 		if err == nil {
 			defer tree.Close()
 			if trees[i] = tree; all[i].parent < 0 {
-				err = p.attach(tree, i)
+				err = d.attach(tree, i)
 			} else {
 				err = all[i].attachInside(tree, all[all[i].parent], trees[all[i].parent])
 			}
 		}
 		if err != nil {
-			return errors.Join(fmt.Errorf("bind %q: %w", all[i].Source, err), p.release())
+			return errors.Join(fmt.Errorf("bind %q: %w", all[i].Source, err), d.release())
 		}
 	}
 	return nil
 }
 
-// attach creates the mount point p.at(i) and attaches the detached mount tree to it.
-func (p pins) attach(tree *os.File, i int) error {
+// attach creates the mount point d.at(i) and attaches the detached mount tree to it.
+func (d stagingDir) attach(tree *os.File, i int) error {
 	st, err := tree.Stat()
 	if err != nil {
 		return err
 	}
 	if st.IsDir() {
-		err = os.Mkdir(p.at(i), 0o700)
+		err = os.Mkdir(d.at(i), 0o700)
 	} else {
-		err = os.WriteFile(p.at(i), nil, 0o600)
+		err = os.WriteFile(d.at(i), nil, 0o600)
 	}
 	if err != nil {
 		return err
 	}
 	return os.NewSyscallError("move_mount",
-		unix.MoveMount(int(tree.Fd()), "", unix.AT_FDCWD, p.at(i), unix.MOVE_MOUNT_F_EMPTY_PATH))
+		unix.MoveMount(int(tree.Fd()), "", unix.AT_FDCWD, d.at(i), unix.MOVE_MOUNT_F_EMPTY_PATH))
 }
 
 // release unmounts the binds and removes the directory. It is idempotent.
-func (p pins) release() error {
-	entries, err := os.ReadDir(string(p))
+func (d stagingDir) release() error {
+	entries, err := os.ReadDir(string(d))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
-		at := filepath.Join(string(p), e.Name())
+		at := filepath.Join(string(d), e.Name())
 		e := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 		if e != nil && !errors.Is(e, unix.EINVAL) { // EINVAL: nothing is mounted there
 			err = errors.Join(err, os.NewSyscallError("umount", e))
@@ -91,7 +92,7 @@ func (p pins) release() error {
 		err = errors.Join(err, os.Remove(at)) // not RemoveAll, which could delete a volume's data
 	}
 	if err == nil {
-		err = os.Remove(string(p))
+		err = os.Remove(string(d))
 	}
 	if err != nil {
 		return fmt.Errorf("unmount the container's volumes: %w", err)
