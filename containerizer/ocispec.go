@@ -77,8 +77,8 @@ func mounts(s *Spec, opened sources, staging stagingDir, defaults []specs.Mount,
 	}
 	// In a user namespace the sandbox needs an idmapped mount, so mapUsers has appended it to
 	// opened.
-	if n := len(s.Mounts); n < len(opened) {
-		list = append(list, bindAsIs(staging.at(n), SandboxPath))
+	if i := opened.sandboxIndex(); i >= 0 {
+		list = append(list, bindAsIs(staging.at(i), SandboxPath))
 	} else {
 		list = append(list, bind(s.Sandbox, SandboxPath, false))
 	}
@@ -92,7 +92,7 @@ func mounts(s *Spec, opened sources, staging stagingDir, defaults []specs.Mount,
 // image. It omits nested sources, because stagingDir.bind mounts those inside their parents (see nest).
 func mountsWithoutImage(s *Spec, opened sources, staging stagingDir) (list []specs.Mount) {
 	// Mount the sandbox by its path, unless nest has appended it to opened.
-	if len(opened) == len(s.Mounts) {
+	if opened.sandboxIndex() < 0 {
 		list = append(list, bind(s.Sandbox, s.Sandbox, false))
 	}
 	for i, m := range opened {

@@ -33,11 +33,22 @@ type source struct {
 	// mayCreateTarget allows creating a missing mount point inside the parent. It is set if the
 	// parent's source is in the sandbox.
 	mayCreateTarget bool
+	isSandbox       bool // this is the sandbox itself, and not one of the Spec's mounts
 }
 
 // sources are the opened sources of a Spec's mounts, in the same order. nest and mapUsers append the
 // sandbox as an extra element if the runtime can't simply mount it by its path.
 type sources []source
+
+// sandboxIndex returns the index of the sandbox, or -1 if the runtime mounts it by its path.
+func (s sources) sandboxIndex() int {
+	return slices.IndexFunc(s, func(f source) bool { return f.isSandbox })
+}
+
+// sandboxSource returns the source that mounts the opened sandbox f at target.
+func sandboxSource(f *os.File, target string) source {
+	return source{File: f, Mount: Mount{Source: f.Name(), Target: target}, parent: -1, isSandbox: true}
+}
 
 // close closes the file descriptors. Bind mounts created from them are not affected.
 func (s sources) close() {
@@ -94,7 +105,7 @@ func nest(all sources, sandbox string) (sources, error) {
 		}
 	}
 	sandboxIndex := len(all)
-	all = append(all, source{File: f, Mount: Mount{Source: sandbox, Target: sandbox}, parent: -1})
+	all = append(all, sandboxSource(f, sandbox))
 	sandboxInvolved := false
 	for i := range all {
 		for j, above := range all {

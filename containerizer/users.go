@@ -98,7 +98,7 @@ func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sour
 		u.close()
 		return nil, opened, err
 	}
-	mapped := append(slices.Clone(opened), source{File: sandbox, Mount: Mount{Source: s.Sandbox, Target: SandboxPath}, parent: -1})
+	mapped := append(slices.Clone(opened), sandboxSource(sandbox, SandboxPath))
 	err = u.mapSources(image, mapped)
 	if err == nil {
 		return u, mapped, nil
