@@ -72,7 +72,7 @@ func explainRuntime(err error, program string) error {
 	case strings.Contains(text, "no such file or directory"):
 		return commandError(127, errs.NotFound, "is not in the container")
 	case strings.Contains(text, "permission denied"), strings.Contains(text, "is a directory"):
-		return commandError(126, errs.Invalid, "is there but cannot be run: permission denied")
+		return commandError(126, errs.Invalid, "exists but cannot be run: permission denied")
 	}
 	return fmt.Errorf("create process: %w", classify(err))
 }

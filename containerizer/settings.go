@@ -67,7 +67,7 @@ type DNS struct{ Servers, Search, Options []string }
 func (s *Settings) validate() error {
 	for _, t := range s.Tmpfs {
 		if !cleanAbs(t.Target) || t.Target == "/" || inKernelDir(t.Target) && t.Target != shmPath {
-			return invalid("tmpfs target %q: want a clean absolute path outside the directories that the kernel fills", t.Target)
+			return invalid("tmpfs target %q: want a clean absolute path outside /proc, /sys and /dev", t.Target)
 		}
 	}
 	for _, l := range s.Rlimits {

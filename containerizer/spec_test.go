@@ -285,8 +285,8 @@ func TestExplainRuntime(t *testing.T) {
 	}{
 		`exec: "foo": executable file not found in $PATH: unknown`:   {errs.NotFound, `command "foo" is not in the container's PATH`},
 		`exec: "foo": stat foo: no such file or directory: unknown`:  {errs.NotFound, `command "foo" is not in the container`},
-		`exec: "foo": permission denied: unknown`:                    {errs.Invalid, `command "foo" is there but cannot be run`},
-		`exec: "foo": is a directory: unknown`:                       {errs.Invalid, `command "foo" is there but cannot be run`},
+		`exec: "foo": permission denied: unknown`:                    {errs.Invalid, `command "foo" exists but cannot be run`},
+		`exec: "foo": is a directory: unknown`:                       {errs.Invalid, `command "foo" exists but cannot be run`},
 		`mkdir /x: no space left on device`:                          {errs.Exhausted, "the disk of containers is full"},
 		`error mounting "/x": no such file or directory`:             {nil, "create process"},
 		`exec: "other": executable file not found in $PATH: unknown`: {nil, "create process"},

@@ -102,7 +102,7 @@ func (m Mount) validate(hidden []string) error {
 		return invalid("mount target %q would cover the whole container", m.Target)
 	}
 	if inKernelDir(m.Target) {
-		return invalid("mount target %q is in a directory that the kernel fills", m.Target)
+		return invalid("mount target %q must be outside /proc, /sys and /dev", m.Target)
 	}
 	if withinAny(m.Source, hidden) && !m.Make && !m.Secret {
 		return invalid("mount source %q belongs to containerd or the agent, which no container may see", m.Source)
@@ -119,7 +119,7 @@ func checkWorkingDir(dir string) error {
 		return invalid("working directory %q is not an absolute path", dir)
 	}
 	if inKernelDir(path.Clean(dir)) {
-		return invalid("working directory %q is in a directory that the kernel fills", dir)
+		return invalid("working directory %q must be outside /proc, /sys and /dev", dir)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func explain(err error) (sentence string, class error) {
 	case errors.Is(err, docker.ErrInvalidAuthorization), errors.Is(err, auth.ErrNoToken):
 		return deniedSentence, errs.Invalid
 	case strings.Contains(text, "no match for platform"):
-		return "it is not made for this kind of machine", errs.Invalid
+		return "the image is not available for this machine's OS and architecture", errs.Invalid
 	case errdefs.IsNotFound(err):
 		return "there is no such image", errs.NotFound
 	case errdefs.IsUnavailable(err):

@@ -148,7 +148,7 @@ func (s *Set) Explain(ctx context.Context, id ids.ContainerID) (*Limitation, err
 // processes itself.
 func (s *Set) Kill(ctx context.Context, id ids.ContainerID) error {
 	if len(s.killers) == 0 {
-		return fmt.Errorf("kill container %s: no isolator can: %w", id, errs.Unsupported)
+		return fmt.Errorf("kill container %s: no isolator supports killing processes: %w", id, errs.Unsupported)
 	}
 	var joinedErr error
 	for _, k := range s.killers {

@@ -196,7 +196,7 @@ func TestPrepareNamesFileAndValue(t *testing.T) {
 		}, nil, []string{"cpu.max", `"50000 100000"`}},
 		{"value not kept", func(dir string) error {
 			return errors.Join(os.Remove(dir+"/pids.max"), os.Symlink("/dev/null", dir+"/pids.max"))
-		}, errs.Conflict, []string{"pids.max", `"4096"`, `keeps ""`}},
+		}, errs.Conflict, []string{"pids.max", `"4096"`, `read back is ""`}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -40,7 +40,7 @@ func writeAndVerify(dir string, s Setting, pageBytes int64) error {
 		return classifyMissing(dir, fmt.Errorf("read back: %w", err))
 	}
 	if !sameValue(s.File, s.Value, string(got), pageBytes) {
-		return fmt.Errorf("set %s to %q: the kernel keeps %q: %w", path, s.Value, bytes.TrimSpace(got), errs.Conflict)
+		return fmt.Errorf("set %s to %q: the value read back is %q: %w", path, s.Value, bytes.TrimSpace(got), errs.Conflict)
 	}
 	return nil
 }
