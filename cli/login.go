@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"strings"
 
@@ -242,7 +243,8 @@ func (l *loginFlow) confirmAuthority(root *x509.Certificate) error {
 // allLoopback reports whether all masters are on this machine.
 func allLoopback(masters []string) bool {
 	for _, m := range masters {
-		if !strings.HasPrefix(m, "127.") && !strings.HasPrefix(m, "localhost:") && !strings.HasPrefix(m, "[::1]:") {
+		host, _, err := net.SplitHostPort(m)
+		if err != nil || host != "localhost" && !net.ParseIP(host).IsLoopback() {
 			return false
 		}
 	}
