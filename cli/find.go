@@ -14,22 +14,30 @@ import (
 // an agent or a framework. It tries an exact ID, then an exact name, then an ID prefix, and returns
 // the matches of the first rule that has any. names returns an element's ID and name.
 func matchRef[T any](ref string, pool []T, names func(T) (id, name string)) []T {
+	return matchPools(ref, names, pool)[0]
+}
+
+// matchPools is like matchRef, but returns the matches in each of several pools. It uses the same rule
+// for all of them, so an exact match in one pool hides ID prefixes in the others.
+func matchPools[T any](ref string, names func(T) (id, name string), pools ...[]T) [][]T {
+	found, matched := make([][]T, len(pools)), false
 	for _, rule := range []func(id, name string) bool{
 		func(id, _ string) bool { return id == ref },
 		func(_, name string) bool { return name == ref },
 		func(id, _ string) bool { return strings.HasPrefix(id, ref) },
 	} {
-		var found []T
-		for _, x := range pool {
-			if ref != "" && rule(names(x)) {
-				found = append(found, x)
+		for i, pool := range pools {
+			for _, x := range pool {
+				if ref != "" && rule(names(x)) {
+					found[i], matched = append(found[i], x), true
+				}
 			}
 		}
-		if len(found) > 0 {
-			return found
+		if matched {
+			break
 		}
 	}
-	return nil
+	return found
 }
 
 // atMostOne returns the only element of found, or the zero T if there is none. If there are

@@ -116,7 +116,7 @@ func findFramework(ctx context.Context, op *operator, ref string) (*master.Respo
 		return nil, err
 	}
 	live, ended := resp.GetGetFrameworks().GetFrameworks(), resp.GetGetFrameworks().GetCompletedFrameworks()
-	if len(matchRef(ref, live, frameworkNames)) == 0 && len(matchRef(ref, ended, frameworkNames)) > 0 {
+	if found := matchPools(ref, frameworkNames, live, ended); len(found[0]) == 0 && len(found[1]) > 0 {
 		return nil, fmt.Errorf("framework %q: has ended", ref)
 	}
 	return resolveRef("framework", ref, "`mezzo frameworks`", live, frameworkNames)

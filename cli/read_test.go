@@ -360,3 +360,25 @@ func TestBadFlags(t *testing.T) {
 		}
 	}
 }
+
+// TestExactMatchWins checks that the exact ID or name of an ended task or framework does not select
+// another one whose ID merely begins with it.
+func TestExactMatchWins(t *testing.T) {
+	c := newCluster(t)
+	task := func(id, name, state string) string {
+		return `{"name":"` + name + `","task_id":{"value":"` + id + `"},"state":"TASK_` + state + `",
+		 "framework_id":{"value":"fw"},"agent_id":{"value":"a1"}}`
+	}
+	c.set(master.Call_GET_STATE, `{"get_state":{"get_frameworks":{"frameworks":[`+waitingFramework+`]},"get_tasks":{
+	 "tasks":[`+task("db-10", "replica", "RUNNING")+`],
+	 "completed_tasks":[`+task("db-1", "db", "FAILED")+`,`+task("web-a", "web", "FAILED")+`]}}}`)
+	c.set(master.Call_GET_FRAMEWORKS, `{"get_frameworks":{"frameworks":[`+strings.ReplaceAll(waitingFramework, "fw-1", "fw-10")+`],
+	 "completed_frameworks":[`+waitingFramework+`]}}`)
+	for _, line := range []string{"kill -d db-1", "kill -d db", "kill -d web-a", "frameworks teardown fw-1"} {
+		if r := c.run(strings.Fields(line)...); r.err == nil || !strings.Contains(r.err.Error(), "has ended") {
+			t.Errorf("%s: error %v, stdout %q; want an error that it has ended", line, r.err, r.stdout)
+		}
+	}
+	wantOutput(t, c.run("kill", "-d", "db-"), "db-10\tRUNNING\n")
+	wantOutput(t, c.run("kill", "-d", "web"), "web-aaaaaa\tKILLED\n") // a waiting task has the name, too
+}

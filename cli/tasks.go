@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -95,36 +96,43 @@ func lastStatus(t *v1.Task) *v1.TaskStatus {
 	return nil
 }
 
-// find returns the task that ref identifies: an ID, a name, or the beginning of an ID. It
-// prefers active tasks to ended ones, and among ended tasks with the same name the newest.
-// Ended tasks are found only if includeEnded is set. For a task that has not been launched yet,
-// find returns a *waitingError.
+// find returns the task that ref identifies: an ID, else a name, else the beginning of an ID. Among
+// tasks that match equally well, it prefers active tasks to ended ones, and among ended tasks with
+// the same name the newest. Ended tasks are found only if includeEnded is set. For a task that has
+// not been launched yet, find returns a *waitingError.
 func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
-	pools, list := [][]*v1.Task{t.active}, "`mezzo ps`"
-	if includeEnded {
-		pools, list = append(pools, t.ended), "`mezzo ps -a`"
-	}
-	for i, pool := range pools {
-		found := matchRef(ref, pool, taskNames)
-		if n := len(found); i > 0 && n > 1 && found[0].GetName() == ref {
-			return found[n-1], nil
+	found := matchPools(ref, taskNames, t.active, t.ended, t.waiting)
+	switch active, ended, waiting := found[0], found[1], found[2]; {
+	case len(active) > 0:
+		return atMostOne("task", ref, active, taskNames)
+	case len(ended) > 0 && includeEnded:
+		if ended[0].GetName() == ref {
+			return ended[len(ended)-1], nil
 		}
-		if x, err := atMostOne("task", ref, found, taskNames); x != nil || err != nil {
-			return x, err
+		return atMostOne("task", ref, ended, taskNames)
+	case len(waiting) > 0:
+		x, err := atMostOne("task", ref, waiting, taskNames)
+		if err != nil {
+			return nil, err
 		}
-	}
-	if x, err := atMostOne("task", ref, matchRef(ref, t.waiting, taskNames), taskNames); x != nil {
 		return nil, &waitingError{x}
-	} else if err != nil {
-		return nil, err
-	}
-	if !includeEnded && len(matchRef(ref, t.ended, taskNames)) > 0 {
+	case len(ended) > 0:
 		return nil, fmt.Errorf("task %q: has ended", ref)
+	case includeEnded:
+		return nil, unknownRefError("task", ref, "`mezzo ps -a`", t.all(), taskNames)
 	}
-	return nil, unknownRefError("task", ref, list, slices.Concat(pools...), taskNames)
+	return nil, unknownRefError("task", ref, "`mezzo ps`", t.active, taskNames)
 }
 
-func taskNames(t *v1.Task) (id, name string) { return t.GetTaskId().GetValue(), t.GetName() }
+// taskNames returns the ID and the name of a task. Only the ID of a waiting task is known, so its name
+// is the ID without the suffix that newTaskID adds.
+func taskNames(t *v1.Task) (id, name string) {
+	id = t.GetTaskId().GetValue()
+	if i := strings.LastIndex(id, "-"); i > 0 && isWaiting(t) {
+		return id, id[:i]
+	}
+	return id, t.GetName()
+}
 
 // hostname returns the name to show for an agent.
 func (t *snapshot) hostname(id *v1.AgentID) string {
