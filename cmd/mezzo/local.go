@@ -139,7 +139,8 @@ func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error
 		return err
 	}
 	if d.Registrar != nil {
-		defer l.maintainLogin(ctx, d.Registrar, m.Addr(), d.Log)()
+		stop := l.maintainLogin(ctx, d.Registrar, m.Addr(), d.Log)
+		defer stop()
 	}
 	if l.agents == 0 {
 		l.printGreeting(m.Addr())

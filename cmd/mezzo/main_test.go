@@ -262,6 +262,20 @@ func TestLocalTwice(t *testing.T) {
 	first.stop(t)
 }
 
+// TestLocalFailsToStart checks that a closed `mezzo local` exits and removes its login if it can't set
+// up its agents.
+func TestLocalFailsToStart(t *testing.T) {
+	home := t.TempDir()
+	r := startDaemon(t, []string{"HOME=" + home}, "mezzo", "local", "--port=0", "--work_dir="+t.TempDir(),
+		"--isolation=none", "--seccomp_profile_name=missing")
+	if code := r.wait(t); code != 1 {
+		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
+	}
+	if left, _ := filepath.Glob(filepath.Join(home, ".config", "mezzo", "local", "*")); len(left) > 0 {
+		t.Errorf("logins were left behind: %v", left)
+	}
+}
+
 // TestLogFormat checks that with --log_format=json the first log line is JSON and contains the
 // flags.
 func TestLogFormat(t *testing.T) {

@@ -26,12 +26,12 @@ import (
 const ownLoginTTL = 12 * time.Hour
 
 // maintainLogin saves an admin login in the config directory of the user who started `mezzo local`.
-// It renews the login in the background and removes it when ctx is canceled. The returned function
-// blocks until then.
+// It renews the login in the background and removes it when ctx is canceled or stop is called.
+// stop waits until the login has been removed.
 //
 // Normally the master asks the kernel which local user is calling. The login is only needed when
 // that is impossible, because the connection passes through a proxy or a VM.
-func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr string, log *slog.Logger) (wait func()) {
+func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr string, log *slog.Logger) (stop func()) {
 	_, port, err := net.SplitHostPort(addr)
 	var store login.Store
 	var u *user.User
@@ -42,6 +42,7 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 		log.Debug("no login is stored for the user who started this", "err", err)
 		return func() {}
 	}
+	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -58,7 +59,10 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 			log.Debug("the login of the user who started this is left", "err", err)
 		}
 	}()
-	return func() { <-done }
+	return func() {
+		cancel()
+		<-done
+	}
 }
 
 // ownStore returns the user who started this process, and that user's file of logins.
