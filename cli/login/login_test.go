@@ -163,3 +163,34 @@ func TestLocal(t *testing.T) {
 		}
 	}
 }
+
+// TestNoHome checks that logins are neither read from nor written to the working directory if the
+// environment names no home directory.
+func TestNoHome(t *testing.T) {
+	t.Chdir(t.TempDir())
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "" {
+			t.Error("a login from the working directory was used")
+		}
+	}))
+	t.Cleanup(server.Close)
+	_, port, _ := net.SplitHostPort(address(server))
+	l := login.Login{Masters: []string{address(server)}, Principal: "ann", Secret: "s", Expires: time.Now().Add(time.Hour)}
+	store := login.Store{Path: login.DefaultPath(func(string) string { return "" })}
+	for _, err := range []error{store.Put(l), store.PutOwn(port, l)} {
+		if err == nil || !strings.Contains(err.Error(), "HOME") {
+			t.Errorf("storing a login: error %v, want one that mentions HOME", err)
+		}
+	}
+	for _, path := range []string{"logins.json", ".config/mezzo/logins.json"} {
+		if err := (login.Store{Path: path}).PutOwn(port, l); err != nil {
+			t.Fatal(err)
+		}
+	}
+	client := &http.Client{Transport: &login.Transport{Base: &http.Transport{}, Store: store, Now: time.Now}}
+	resp, err := client.Get(server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+}

@@ -16,6 +16,9 @@ import (
 // they can't find the server's unix socket, for example because the server is behind a proxy or in a container or
 // VM.
 func (s Store) PutOwn(port string, l Login) error {
+	if s.Path == "" {
+		return errNoPath
+	}
 	text, err := json.Marshal(l)
 	if err != nil {
 		return fmt.Errorf("store the login: %w", err)
@@ -35,6 +38,9 @@ func (s Store) PutOwn(port string, l Login) error {
 
 // RemoveOwn removes what PutOwn stored.
 func (s Store) RemoveOwn(port string) error {
+	if s.Path == "" {
+		return nil
+	}
 	if err := os.Remove(s.ownPath(port)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the login: %w", err)
 	}
@@ -48,6 +54,9 @@ func (s Store) ownPath(port string) string {
 // own returns the login that PutOwn stored for the port of a loopback address. It returns false if there is none
 // or it has expired.
 func (s Store) own(address string, now time.Time) (l Login, ok bool) {
+	if s.Path == "" {
+		return l, false
+	}
 	host, port, err := net.SplitHostPort(address)
 	if ip := net.ParseIP(host); err != nil || host != "localhost" && !ip.IsLoopback() {
 		return l, false

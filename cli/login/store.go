@@ -27,14 +27,22 @@ type Login struct {
 }
 
 // Store is the JSON file in which `mezzo login` saves a user's logins. Only its owner can read it.
+// If Path is empty, the store has no logins and can't save any.
 type Store struct{ Path string }
 
+// errNoPath is the error for saving to a Store without a Path.
+var errNoPath = fmt.Errorf("there is no directory for logins: set HOME or XDG_CONFIG_HOME: %w", errs.Invalid)
+
 // DefaultPath returns the path of the logins file: below $XDG_CONFIG_HOME if that is set, and otherwise below $HOME/.config.
+// It returns "" if neither is set.
 func DefaultPath(env func(string) string) string {
 	if dir := env("XDG_CONFIG_HOME"); dir != "" {
 		return filepath.Join(dir, "mezzo", "logins.json")
 	}
-	return filepath.Join(env("HOME"), ".config", "mezzo", "logins.json")
+	if home := env("HOME"); home != "" {
+		return filepath.Join(home, ".config", "mezzo", "logins.json")
+	}
+	return ""
 }
 
 type file struct {
@@ -77,6 +85,9 @@ func (s Store) Remove(masters []string) (found bool, err error) {
 // update removes the logins for the given masters, passes the remaining ones to edit, and replaces
 // the file with the result by renaming a temporary file.
 func (s Store) update(masters []string, edit func(rest []Login) []Login) error {
+	if s.Path == "" {
+		return errNoPath
+	}
 	all, err := s.All()
 	if err != nil {
 		return err

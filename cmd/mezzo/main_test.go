@@ -25,7 +25,7 @@ import (
 // usage errors.
 func TestExitCodesAndOutput(t *testing.T) {
 	for _, tc := range []struct {
-		line           string
+		line           string // TMP stands for a temporary directory
 		code           int
 		stdout, stderr string // expected substrings; "" means that the stream must be empty
 	}{
@@ -73,7 +73,7 @@ func TestExitCodesAndOutput(t *testing.T) {
 		{"mezzo master start", 1, "", `argument "start"`},
 		{"mezzo master --port=x", 1, "", `flag --port: value "x": want a whole number`},
 		{"mezzo master --logging_level=loud", 1, "", "want debug, info, warning or error"},
-		{"mezzo master --ip=nowhere", 1, "", `ip "nowhere" is not an IP address`},
+		{"mezzo master --ip=nowhere --work_dir=TMP", 1, "", `ip "nowhere" is not an IP address`},
 		{"mezzo agent", 1, "", "--master is missing"},
 		{"mezzo agent --master=zk://user:secret@h", 1, "", `"zk://***@h": the path "/" must be like /mesos`},
 		{"mezzo agent --isolation=cgroups/cpu,cgroups/mem", 1, "", "want cgroups2 or none; cgroups2 includes Mesos's cgroups/cpu"},
@@ -81,7 +81,8 @@ func TestExitCodesAndOutput(t *testing.T) {
 	} {
 		t.Run(tc.line, func(t *testing.T) {
 			var stdout, stderr testenv.Output
-			code := run(process{args: strings.Fields(tc.line), stdout: &stdout, stderr: &stderr})
+			args := strings.Fields(strings.ReplaceAll(tc.line, "TMP", t.TempDir()))
+			code := run(process{args: args, stdout: &stdout, stderr: &stderr})
 			if code != tc.code {
 				t.Errorf("exit code %d, want %d", code, tc.code)
 			}
