@@ -30,23 +30,30 @@ const (
 
 // round records one unsuccessful pass over all masters in search of the leader.
 type round struct {
-	asked   []string
-	up      int   // how many of them answered
-	dialErr error // error of the last one that did not answer
+	readOnly bool // the request changes nothing, so it is safe to send twice
+	asked    []string
+	up       int   // how many of them answered
+	dialErr  error // error of the last one that did not answer
 }
 
 // record records the error from the master at addr and reports whether to try another master. That
 // is the case after a network error, a redirect to a dead leader, or a 503 with Retry-After. Any
-// other error is final.
+// other error is final. So is a broken connection unless the request is read-only, because the master
+// may have made the change already.
 func (r *round) record(addr string, err error) bool {
 	var status *statusError
 	var redirect *redirectError
-	var dial *net.OpError
+	var network *net.OpError
+	unsent := errors.As(err, &network) && network.Op == "dial"
 	switch {
-	case errors.As(err, &redirect), errors.As(err, &status) && status.status == http.StatusServiceUnavailable && status.retry:
+	case errors.As(err, &status) && status.status == http.StatusServiceUnavailable && status.retry:
 		r.up++
-	case errors.As(err, &dial):
-		r.dialErr = dial.Err
+	case !unsent && !r.readOnly:
+		return false
+	case errors.As(err, &redirect):
+		r.up++
+	case network != nil:
+		r.dialErr = network.Err
 	default:
 		return false
 	}
@@ -64,11 +71,12 @@ func (r *round) String() string {
 
 // withLeader calls send with the address of one master after another until the leader responds, and
 // returns the result of that call. While there is no leader, it retries for about o.leaderTimeout.
-func (o *operator) withLeader(ctx context.Context, send func(ctx context.Context, addr string) error) error {
+// readOnly means that send changes nothing on the master.
+func (o *operator) withLeader(ctx context.Context, readOnly bool, send func(ctx context.Context, addr string) error) error {
 	ctx, cancel := context.WithTimeoutCause(login.ToMaster(ctx), answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
 	defer cancel()
 	for i := 0; ; i++ {
-		r := &round{}
+		r := &round{readOnly: readOnly}
 		if err := o.tryEachMaster(ctx, r, send); !errors.Is(err, errNoLeader) {
 			return err
 		}

@@ -80,3 +80,36 @@ func TestNoneLeads(t *testing.T) {
 		}
 	}
 }
+
+// TestConnectionBreaks checks that a change is not sent again if a master may have received it, whereas
+// a query is.
+func TestConnectionBreaks(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		_ = conn.(*net.TCPConn).SetLinger(0) // makes Close reset the connection
+		conn.Close()
+	}))
+	t.Cleanup(s.Close)
+	broken, dead := s.Listener.Addr().String(), closedAddr(t)
+	for _, tc := range []struct {
+		name, first, line string
+		retried           bool
+	}{
+		{"query", broken, "ps", true},
+		{"change", broken, "secret rm x", false},
+		{"redirected change", follower(t, 0, broken), "secret rm x", false},
+		{"change that was not sent", dead, "secret rm x", true},
+		{"redirected change that was not sent", follower(t, 0, dead), "secret rm x", true},
+	} {
+		c := newCluster(t)
+		r := execute(t, nil, append(strings.Fields(tc.line), "--master="+tc.first+","+c.addr())...)
+		if (len(c.got) > 0) != tc.retried || (r.err == nil) != tc.retried {
+			t.Errorf("%s: error %v, the second master got %v; want a retry: %v", tc.name, r.err, c.got, tc.retried)
+		}
+	}
+}

@@ -54,15 +54,17 @@ func newOperator(masters string, d Deps) (*operator, error) {
 
 // call sends a call to the leader and returns its response.
 func (o *operator) call(ctx context.Context, call *master.Call) (resp *master.Response, err error) {
-	return resp, o.withLeader(ctx, func(ctx context.Context, addr string) error {
+	readOnly := strings.HasPrefix(call.GetType().String(), "GET_") || call.GetType() == master.Call_EXPLAIN
+	err = o.withLeader(ctx, readOnly, func(ctx context.Context, addr string) (err error) {
 		resp, err = o.callAt(ctx, addr, call)
 		return err
 	})
+	return resp, err
 }
 
 // read returns the JSON document at a path of the master.
 func (o *operator) read(ctx context.Context, path string) (body []byte, err error) {
-	return body, o.withLeader(ctx, func(ctx context.Context, addr string) error {
+	err = o.withLeader(ctx, true, func(ctx context.Context, addr string) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
 		if err == nil {
 			body, err = fetch(o.http, req)
@@ -72,6 +74,7 @@ func (o *operator) read(ctx context.Context, path string) (body []byte, err erro
 		}
 		return nil
 	})
+	return body, err
 }
 
 // callAt sends a call to the master at addr, without retrying.
