@@ -62,7 +62,7 @@ func (f *runFramework) copyInput(ctx context.Context, m *member) error {
 		return err
 	}
 	client := &agentClient{http: f.d.HTTP, addr: agentAddress(a)}
-	id := newSessionID(m.container)
+	id := newSessionID(m.container.Load())
 	s := &attachment{d: f.d, client: client, id: id, stop: make(chan struct{})}
 	defer s.end()
 	return client.stream(ctx, &agent.Call{

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"sync/atomic"
 
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
@@ -13,12 +14,12 @@ import (
 // other goroutines can read it under that lock.
 type member struct {
 	task      *v1.TaskInfo
-	running   bool            // it has been in the state RUNNING
-	followed  bool            // its output is being copied
-	container *v1.ContainerID // nil until a status update names it
-	final     *v1.TaskStatus  // its terminal status; nil until then
-	ended     chan struct{}   // closed when final is set
-	drained   chan struct{}   // closed when all its output has been copied, if followed
+	running   bool                           // it has been in the state RUNNING
+	followed  bool                           // its output is being copied
+	container atomic.Pointer[v1.ContainerID] // nil until a status update names it
+	final     *v1.TaskStatus                 // its terminal status; nil until then
+	ended     chan struct{}                  // closed when final is set
+	drained   chan struct{}                  // closed when all its output has been copied, if followed
 }
 
 func newMember(t *v1.TaskInfo) *member {

@@ -272,7 +272,7 @@ func (f *runFramework) onUpdate(ctx context.Context, s *v1.TaskStatus) error {
 	}
 	f.printStatus(s)
 	if id := s.GetContainerStatus().GetContainerId(); id != nil {
-		m.container = id
+		m.container.Store(id)
 	}
 	if s.GetState() == v1.TaskState_TASK_RUNNING {
 		m.running = true

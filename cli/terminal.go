@@ -48,16 +48,17 @@ func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
 	if err != nil {
 		return err
 	}
-	if m.container == nil {
+	container := m.container.Load()
+	if container == nil {
 		return errNotAttached
 	}
 	client := &agentClient{http: f.d.HTTP, addr: agentAddress(a)}
-	s := &attachment{d: f.d, client: client, id: m.container, stop: make(chan struct{})}
+	s := &attachment{d: f.d, client: client, id: container, stop: make(chan struct{})}
 	defer s.end()
 	attached := false
 	err = client.stream(ctx, &agent.Call{
 		Type:                  agent.Call_ATTACH_CONTAINER_OUTPUT.Enum(),
-		AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: m.container, TailBytes: proto.Uint64(replayBytes)},
+		AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: container, TailBytes: proto.Uint64(replayBytes)},
 	}, f.d.Stdout, f.d.Stderr, func() {
 		attached = true
 		if f.req.interactive { // otherwise Ctrl-C interrupts this process
