@@ -222,11 +222,16 @@ func (l *logPrinter) read(ctx context.Context, s *sandbox, x *v1.Task, follow bo
 		return err
 	}
 	ended := make(chan struct{})
+	var awaitErr error // set before ended is closed
 	go func() {
 		defer close(ended)
-		_, _ = awaitEnd(ctx, l.op, x) // an error also stops following
+		_, awaitErr = awaitEnd(ctx, l.op, x) // an error also stops following
 	}()
-	return out.follow(ctx, ended)
+	if err := out.follow(ctx, ended); err != nil {
+		return err
+	}
+	<-ended
+	return awaitErr
 }
 
 // limit wraps w in a writer that applies --tail.

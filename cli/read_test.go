@@ -239,6 +239,25 @@ func TestLogs(t *testing.T) {
 	}
 }
 
+// TestLogsLosesMaster checks that `logs -f` fails if it can no longer find out whether the task runs.
+func TestLogsLosesMaster(t *testing.T) {
+	c := newCluster(t)
+	c.set(master.Call_GET_STATE, clusterState)
+	c.state = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}]}`
+	c.write("/box/stdout", "serving\n")
+	c.write("/box/stderr", "")
+	stdout := writerFunc(func(p []byte) (int, error) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.refuse[master.Call_GET_STATE] = "409 out of order"
+		return len(p), nil
+	})
+	r := executeWith(t, cli.Deps{Stdout: stdout}, "logs", "-f", "web-2222", "--master="+c.addr())
+	if r.code != 1 || !strings.Contains(r.err.Error(), "out of order") {
+		t.Errorf("exit code %d, error %v; want the master's error", r.code, r.err)
+	}
+}
+
 // TestLogsNewest checks that logs picks the newest of several ended tasks with the same name, but
 // rejects an ambiguous ID prefix.
 func TestLogsNewest(t *testing.T) {
