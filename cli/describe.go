@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
@@ -148,10 +149,19 @@ func (x *description) print(d Deps) error {
 	return err
 }
 
-// printable replaces the control characters in a line of task output. It temporarily turns spaces
-// into no-break spaces to preserve them, but oneLine currently collapses runs of those too.
+// printable replaces the control characters in a line of task output. Unlike oneLine, it keeps spaces
+// and tabs as they are.
 func printable(line string) string {
-	return strings.ReplaceAll(oneLine(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), " ", "\u00a0")), "\u00a0", " ")
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r == '\t':
+		case unicode.IsSpace(r):
+			return ' '
+		case unicode.IsControl(r):
+			return unicode.ReplacementChar
+		}
+		return r
+	}, strings.TrimRight(line, "\r\n"))
 }
 
 func timestampText(t time.Time) string { return t.UTC().Format(time.RFC3339) }

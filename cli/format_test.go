@@ -117,3 +117,14 @@ func TestUnits(t *testing.T) {
 		}
 	}
 }
+
+// TestPrintable checks that task output keeps its spaces and tabs, but no other control characters.
+func TestPrintable(t *testing.T) {
+	for line, want := range map[string]string{
+		"    a  b\r\n": "    a  b", "\tmain.go:1\n": "\tmain.go:1", "\x1b[2J10%\r20%": "\ufffd[2J10% 20%",
+	} {
+		if got := printable(line); got != want {
+			t.Errorf("printable(%q) = %q, want %q", line, got, want)
+		}
+	}
+}
