@@ -47,6 +47,24 @@ func TestShortage(t *testing.T) {
 	}
 }
 
+// TestUsable checks that a role may use its own reservations and those of its ancestors.
+func TestUsable(t *testing.T) {
+	for role, want := range map[string]int{"eng": 1, "eng/web": 1, "eng/web/a": 0, "eng/db": 0, "en": 0} {
+		rs := []*v1.Resource{{Reservations: []*v1.Resource_ReservationInfo{{Role: &role}}}}
+		if got := len(usable(rs, "eng/web", false)); got != want {
+			t.Errorf("eng/web may use %d resources of role %s, want %d", got, role, want)
+		}
+	}
+}
+
+// TestQuantities checks that only mem and disk are formatted as bytes.
+func TestQuantities(t *testing.T) {
+	got := quantities(map[string]float64{"cpus": 0.5, "disk": 2048, "gpus": 1, "mem": 64})
+	if want := "cpus:0.5 disk:2GiB gpus:1 mem:64MiB"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // TestTaskName checks the default task name that is derived from an image or a command.
 func TestTaskName(t *testing.T) {
 	for _, tc := range []struct{ image, command, want string }{

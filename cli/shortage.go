@@ -8,6 +8,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/resources"
 )
 
 const noAgent = "no agent is registered: `sudo mezzo token agent` on a master prints the command that adds one"
@@ -69,8 +70,8 @@ func scarcest(
 }
 
 // usable returns the resources in rs that a task in role can use. It excludes persistent volumes and
-// other roles' reservations. If revocable is true, only revocable CPUs count. All other resources
-// must be non-revocable.
+// reservations other than those of role and its ancestors. If revocable is true, only revocable CPUs
+// count. All other resources must be non-revocable.
 func usable(rs []*v1.Resource, role string, revocable bool) []*v1.Resource {
 	return slices.DeleteFunc(slices.Clone(rs), func(r *v1.Resource) bool {
 		reserved := r.GetRole()
@@ -78,7 +79,7 @@ func usable(rs []*v1.Resource, role string, revocable bool) []*v1.Resource {
 			reserved = r.GetReservations()[n-1].GetRole()
 		}
 		return (r.Revocable != nil) != (revocable && r.GetName() == "cpus") || r.Disk != nil ||
-			reserved != "*" && reserved != "" && reserved != role
+			reserved != "*" && reserved != "" && !resources.Within(role, reserved)
 	})
 }
 
@@ -93,10 +94,13 @@ func amounts(want map[string]float64, rs []*v1.Resource) map[string]float64 {
 
 // quantity returns one amount of q as text, such as "cpus:0.5" or "mem:64MiB".
 func quantity(name string, q map[string]float64) string {
-	if name == "cpus" {
+	switch {
+	case name == "cpus":
 		return "cpus:" + cpus(q[name])
+	case inMiB(name):
+		return name + ":" + mib(q[name])
 	}
-	return name + ":" + mib(q[name])
+	return name + ":" + amountText(name, q[name])
 }
 
 func quantities(q map[string]float64) string {
