@@ -82,6 +82,7 @@ type loginFlow struct {
 	d         Deps
 	store     login.Store
 	masters   []string
+	current   int // index in masters of the one that answered last
 	principal string
 	insecure  bool // --plaintext
 	stdin     *bufio.Reader
@@ -101,7 +102,7 @@ func (l *loginFlow) run(ctx context.Context, authorityFile string) error {
 	if authority == "" && !l.insecure && !allLoopback(l.masters) {
 		return fmt.Errorf("%s has no certificates, so that others on the network could read your secret: "+
 			"close the cluster as docs/closing.md says, or add --plaintext if you trust the network: %w",
-			l.masters[0], errs.Invalid)
+			l.masters[l.current], errs.Invalid)
 	}
 	stored := login.Login{Masters: l.masters, Principal: l.principal, Authority: authority}
 	switch {
@@ -182,7 +183,7 @@ func readHidden(in io.ByteReader) (string, error) {
 }
 
 // authority returns the cluster's CA certificate in PEM, or "" if the master does not speak TLS. It
-// reads the certificate from path if that is set. Otherwise it takes the root of the first master's
+// reads the certificate from path if that is set. Otherwise it takes the root of a master's
 // certificate chain, which the user must confirm unless the system already trusts it.
 func (l *loginFlow) authority(ctx context.Context, path string) (string, error) {
 	if path != "" {
@@ -192,24 +193,52 @@ func (l *loginFlow) authority(ctx context.Context, path string) (string, error) 
 		}
 		return string(text), nil
 	}
-	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // nothing secret is sent
-	dialCtx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	conn, err := dialer.DialContext(dialCtx, "tcp", l.masters[0])
-	if err != nil {
-		if notTLS := (tls.RecordHeaderError{}); errors.As(err, &notTLS) {
-			return "", nil
-		}
-		return "", fmt.Errorf("connect to master %s: %w", l.masters[0], err)
+	var chain []*x509.Certificate
+	err := l.tryMasters(func(addr string) (err error) {
+		chain, err = certificateChain(ctx, addr)
+		return err
+	})
+	if err != nil || chain == nil {
+		return "", err
 	}
-	defer conn.Close()
-	chain := conn.(*tls.Conn).ConnectionState().PeerCertificates
 	root := systemRoot(chain)
 	if root == nil {
 		root = chain[len(chain)-1]
 		err = l.confirmAuthority(root)
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})), err
+}
+
+// tryMasters calls try for one master after another until it succeeds, beginning with the master that
+// answered last. If it fails for all of them, tryMasters returns all errors.
+func (l *loginFlow) tryMasters(try func(addr string) error) error {
+	var problems []error
+	for range l.masters {
+		err := try(l.masters[l.current])
+		if err == nil {
+			return nil
+		}
+		problems = append(problems, err)
+		l.current = (l.current + 1) % len(l.masters)
+	}
+	return errors.Join(problems...)
+}
+
+// certificateChain returns the unverified certificates of the master at addr, or nil if it does not
+// speak TLS.
+func certificateChain(ctx context.Context, addr string) ([]*x509.Certificate, error) {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // nothing secret is sent
+	conn, err := dialer.DialContext(ctx, "tcp", addr)
+	if err != nil {
+		if notTLS := (tls.RecordHeaderError{}); errors.As(err, &notTLS) {
+			return nil, nil
+		}
+		return nil, fmt.Errorf("connect to master %s: %w", addr, err)
+	}
+	defer conn.Close()
+	return conn.(*tls.Conn).ConnectionState().PeerCertificates, nil
 }
 
 // systemRoot verifies chain against the system's trust store and returns its root, or nil if
@@ -230,7 +259,7 @@ func systemRoot(chain []*x509.Certificate) *x509.Certificate {
 // fails if there is no terminal.
 func (l *loginFlow) confirmAuthority(root *x509.Certificate) error {
 	fingerprint := strings.ToUpper(fmt.Sprintf("% x", sha256.Sum256(root.Raw)))
-	fmt.Fprintf(l.d.Stderr, "The authority of %s has the fingerprint\n  %s\n", l.masters[0], strings.ReplaceAll(fingerprint, " ", ":"))
+	fmt.Fprintf(l.d.Stderr, "The authority of %s has the fingerprint\n  %s\n", l.masters[l.current], strings.ReplaceAll(fingerprint, " ", ":"))
 	if l.d.Keyboard == nil {
 		return fmt.Errorf("nobody is there to confirm it: give the authority's certificate with --ca_cert: %w", errs.Invalid)
 	}

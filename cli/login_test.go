@@ -1,8 +1,16 @@
 package cli
 
 import (
+	"encoding/pem"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"mezzo/cli/login"
 )
 
 // TestAllLoopback checks which masters may receive a secret without encryption.
@@ -16,6 +24,32 @@ func TestAllLoopback(t *testing.T) {
 	} {
 		if got := allLoopback(strings.Split(masters, ",")); got != want {
 			t.Errorf("allLoopback(%s) = %v, want %v", masters, got, want)
+		}
+	}
+}
+
+// TestLoginTriesEachMaster checks that a user can log in while the first master of the list is down.
+func TestLoginTriesEachMaster(t *testing.T) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		principal, _, _ := r.BasicAuth()
+		_, _ = io.WriteString(w, `{"principal": "`+principal+`", "token": "t"}`)
+	})
+	plain, secure := httptest.NewServer(handler), httptest.NewTLSServer(handler)
+	t.Cleanup(plain.Close)
+	t.Cleanup(secure.Close)
+	root := filepath.Join(t.TempDir(), "authority.crt")
+	if err := os.WriteFile(root, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for server, authority := range map[*httptest.Server]string{plain: "", secure: root} {
+		store := login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}
+		cmd := loginCommand(Deps{Stdin: strings.NewReader("s\n"), Stdout: io.Discard, Env: func(string) string { return "" }}, store)
+		cmd.SetArgs([]string{"ann", "--ca_cert=" + authority, "--master=127.0.0.1:1," + server.Listener.Addr().String()})
+		if err := cmd.ExecuteContext(t.Context()); err != nil {
+			t.Errorf("%s: %v", server.URL, err)
+		}
+		if all, err := store.All(); err != nil || len(all) != 1 || all[0].Principal != "ann" || len(all[0].Masters) != 2 {
+			t.Errorf("%s: stored %+v, %v; want a login as ann for both masters", server.URL, all, err)
 		}
 	}
 }

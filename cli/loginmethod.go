@@ -95,19 +95,23 @@ func (l *loginFlow) getToken(ctx context.Context, stored *login.Login, path stri
 	return status, nil
 }
 
-// request posts form to the first master, or sends a GET if form is nil. It decodes the JSON
-// response into the value that into points to.
+// request posts form to the first master that answers, or sends a GET if form is nil. It decodes the
+// JSON response into the value that into points to.
 func (l *loginFlow) request(ctx context.Context, t http.RoundTripper, path string, form url.Values, into any) (status int, err error) {
 	method := http.MethodPost
 	if form == nil {
 		method = http.MethodGet
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+l.masters[0]+path, strings.NewReader(form.Encode()))
-	if err != nil {
-		return 0, err
-	}
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	resp, err := (&http.Client{Transport: t, Timeout: answerTimeout}).Do(req)
+	var resp *http.Response
+	err = l.tryMasters(func(addr string) error {
+		req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, strings.NewReader(form.Encode()))
+		if err != nil {
+			return err
+		}
+		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		resp, err = (&http.Client{Transport: t, Timeout: answerTimeout}).Do(req)
+		return err
+	})
 	if err != nil {
 		return 0, fmt.Errorf("log in: %w", err)
 	}
