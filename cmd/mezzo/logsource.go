@@ -175,11 +175,15 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, members []stri
 	return s, members
 }
 
-// read streams the entries from the first replica that is available.
+// read streams the entries from the first replica that is available. If that replica fails, the next
+// one continues after the last entry that was visited.
 func (l onlineLog) read(ctx context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
 	var problems []error
 	for _, addr := range l.addrs {
-		err := readReplica(ctx, addr, from, to, visit)
+		err := readReplica(ctx, addr, from, to, func(e paxos.Entry, chosen bool) error {
+			from = e.Position + 1
+			return visit(e, chosen)
+		})
 		if !errors.Is(err, errs.Unavailable) {
 			return err
 		}
