@@ -150,17 +150,21 @@ func (r *replicaConfig) open(ctx context.Context, c *master.Config, log *slog.Lo
 }
 
 // parseMasters parses --masters and returns all addresses, along with the one that belongs to this
-// master. Exactly one address must have this master's port and satisfy isOwnHost.
+// master. Exactly one address must satisfy isOwnHost and have the port of --advertise_port or, if there
+// is no such address, the port of --port.
 func parseMasters(list string, c *master.Config) (all []string, own string, err error) {
 	if all, err = election.ParseList(list); err != nil {
 		return nil, "", fmt.Errorf("--masters=%s: %w", list, err)
 	}
-	var matches []string
-	for _, addr := range all {
-		host, port, _ := net.SplitHostPort(addr)
-		if port == strconv.Itoa(c.Port) && isOwnHost(host, c) {
-			matches = append(matches, addr)
-		}
+	ownWithPort := func(want int) []string {
+		return slices.DeleteFunc(slices.Clone(all), func(addr string) bool {
+			host, port, _ := net.SplitHostPort(addr)
+			return port != strconv.Itoa(want) || !isOwnHost(host, c)
+		})
+	}
+	matches := ownWithPort(c.AdvertisePort)
+	if len(matches) == 0 {
+		matches = ownWithPort(c.Port)
 	}
 	switch len(matches) {
 	case 1:
