@@ -7,6 +7,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -32,6 +33,7 @@ type program struct {
 	perRank   resources.Resources // resources of one rank
 	collected []*v1.Offer         // offers collected until all ranks fit
 	exitCode  chan int            // receives the exit code of mpiexec
+	stop      context.CancelFunc  // ends the subscription
 }
 
 func main() {
@@ -50,11 +52,11 @@ func main() {
 }
 
 // run subscribes to the master, runs argv with the given number of ranks (MPI processes), and
-// returns the exit code of mpiexec.
-func run(ctx context.Context, master string, ranks int, argv []string) (code int, err error) {
-	ctx, done := context.WithCancel(ctx)
-	defer done()
-	p := &program{argv: argv, ranks: ranks, perRank: resources.MustParse("cpus:1;mem:128"), exitCode: make(chan int, 1)}
+// returns the exit code of mpiexec, or 130 if ctx is canceled.
+func run(ctx context.Context, master string, ranks int, argv []string) (int, error) {
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	p := &program{argv: argv, ranks: ranks, perRank: resources.MustParse("cpus:1;mem:128"), exitCode: make(chan int, 1), stop: stop}
 	detector, err := election.Parse(master)
 	if err != nil {
 		return 0, err
@@ -65,15 +67,21 @@ func run(ctx context.Context, master string, ranks int, argv []string) (code int
 	if err != nil {
 		return 0, err
 	}
-	go func() {
-		code = <-p.exitCode
-		done()
-	}()
 	dropOffers := func(context.Context, error) error { p.collected = nil; return nil } // offers are only valid within one subscription
-	if err = p.client.Run(ctx, scheduler.Handler{Disconnected: dropOffers, Offers: p.offers, Update: p.update}); ctx.Err() != nil {
-		err = nil // this program canceled ctx itself
+	err = p.client.Run(running, scheduler.Handler{Disconnected: dropOffers, Offers: p.offers, Rescind: p.rescind, Update: p.update})
+	switch {
+	case ctx.Err() != nil:
+		return 130, nil // 128 + SIGINT, as a shell reports it
+	case errors.Is(err, context.Canceled) && running.Err() != nil: // mpiexec has exited
+		return <-p.exitCode, nil
 	}
-	return code, err
+	return 0, err
+}
+
+// rescind drops an offer that is no longer valid.
+func (p *program) rescind(_ context.Context, id *v1.OfferID) error {
+	p.collected = slices.DeleteFunc(p.collected, func(o *v1.Offer) bool { return o.GetId().GetValue() == id.GetValue() })
+	return nil
 }
 
 // offers collects offers until all ranks fit, and then launches the ranks.
@@ -124,6 +132,7 @@ func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, 
 			code = 1
 		}
 		p.exitCode <- code
+		p.stop()
 	}()
 	next := 0
 	for i, o := range offers {
