@@ -1,6 +1,6 @@
 // Command report reads the output of `go test -json` and prints a summary: one line for
-// each package, the whole output of failed tests, skipped tests with their reasons, and
-// a count. It fails if a test failed, if no test ran, or if a test was skipped that is
+// each package, the whole output of failed and unfinished tests, skipped tests with their reasons,
+// and a count. It fails if a test failed, if no test ran, or if a test was skipped that is
 // not listed in the -skips file.
 package main
 
@@ -10,7 +10,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -57,15 +59,21 @@ func readSkips(path string) (map[string]bool, error) {
 // tally accumulates the results of a test run.
 type tally struct {
 	passed, failed int
-	skipped        []string                    // "package.Test: reason"
-	unexpected     int                         // skipped tests that are not in the -skips file
-	broken         []string                    // packages that failed before any test had, e.g. with a build error
-	output         map[string]*strings.Builder // buffered output of unfinished tests, by "package.Test"
+	skipped        []string               // "package.Test: reason"
+	unexpected     int                    // skipped tests that are not in the -skips file
+	broken         []string               // packages that failed although none of their tests did, e.g. with a build error
+	running        map[string]*packageRun // packages that have not finished, by import path
+}
+
+// packageRun is the state of a package whose tests are running.
+type packageRun struct {
+	failed bool              // one of its tests has failed
+	output map[string][]byte // output of unfinished tests, by name; "" is the package itself
 }
 
 // report summarizes the events from in to out. It returns an error if the run counts as failed.
 func report(in io.Reader, out io.Writer, allowedSkips map[string]bool) error {
-	t := tally{output: map[string]*strings.Builder{}}
+	t := tally{running: map[string]*packageRun{}}
 	r := bufio.NewReader(in)
 	for {
 		line, err := r.ReadBytes('\n')
@@ -80,6 +88,9 @@ func report(in io.Reader, out io.Writer, allowedSkips map[string]bool) error {
 		if err != nil {
 			break
 		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.running)) { // go test was killed before these finished
+		t.add(out, event{Action: "fail", Package: name}, allowedSkips)
 	}
 	for _, s := range t.skipped {
 		fmt.Fprintln(out, "SKIP", s)
@@ -101,26 +112,24 @@ func report(in io.Reader, out io.Writer, allowedSkips map[string]bool) error {
 func (t *tally) add(out io.Writer, e event, allowedSkips map[string]bool) {
 	key := e.Package + "." + e.Test
 	switch e.Action {
-	case "output":
-		b := t.output[key]
-		if b == nil {
-			b = &strings.Builder{}
-			t.output[key] = b
-		}
-		b.WriteString(e.Output)
-		return
 	case "build-output":
 		fmt.Fprint(out, e.Output)
 		return
-	case "pass", "fail", "skip":
+	case "output", "pass", "fail", "skip":
 	default:
 		return
 	}
-	text := ""
-	if b := t.output[key]; b != nil {
-		text = b.String()
-		delete(t.output, key)
+	p := t.running[e.Package]
+	if p == nil {
+		p = &packageRun{output: map[string][]byte{}}
+		t.running[e.Package] = p
 	}
+	if e.Action == "output" {
+		p.output[e.Test] = append(p.output[e.Test], e.Output...)
+		return
+	}
+	text := string(p.output[e.Test])
+	delete(p.output, e.Test)
 	if e.Test == "" {
 		t.addPackage(out, e, text)
 		return
@@ -130,6 +139,7 @@ func (t *tally) add(out io.Writer, e event, allowedSkips map[string]bool) {
 		t.passed++
 	case "fail":
 		t.failed++
+		p.failed = true
 		fmt.Fprintf(out, "FAIL %s\n%s", key, text)
 	case "skip":
 		note := ""
@@ -141,13 +151,20 @@ func (t *tally) add(out io.Writer, e event, allowedSkips map[string]bool) {
 	}
 }
 
+// addPackage processes the result of a package. If it failed, addPackage also prints the output of its
+// unfinished tests, which is where go test reports a timeout or a crash.
 func (t *tally) addPackage(out io.Writer, e event, text string) {
+	p := t.running[e.Package]
+	delete(t.running, e.Package)
 	d := time.Duration(e.Elapsed * float64(time.Second)).Round(time.Millisecond)
 	switch e.Action {
 	case "pass":
 		fmt.Fprintf(out, "ok   %-44s %s\n", e.Package, d)
 	case "fail":
-		if t.failed == 0 {
+		for _, test := range slices.Sorted(maps.Keys(p.output)) {
+			fmt.Fprintf(out, "UNFINISHED %s.%s\n%s", e.Package, test, p.output[test])
+		}
+		if !p.failed {
 			t.broken = append(t.broken, e.Package)
 		}
 		fmt.Fprintf(out, "FAIL %-44s %s\n%s", e.Package, d, text)

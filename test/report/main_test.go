@@ -14,18 +14,25 @@ func TestReport(t *testing.T) {
 {"Action":"fail","Package":"p","Test":"TestC"}` + "\n"
 	broken := `{"Action":"output","Package":"q","Output":"panic: boom\n"}
 {"Action":"fail","Package":"q"}` + "\n"
+	passPackage := `{"Action":"pass","Package":"p"}` + "\n"
+	failPackage := `{"Action":"fail","Package":"p"}` + "\n"
+	unfinished := `{"Action":"output","Package":"p","Test":"TestD","Output":"panic: test timed out\n"}` + "\n"
 	for _, tc := range []struct {
 		name, in     string
 		allowedSkips []string
 		want         []string // parts of the output
 		err          string
 	}{
-		{"passes", pass, nil, []string{"1 passed, 0 failed, 0 skipped"}, ""},
+		{"passes", pass + passPackage, nil, []string{"1 passed, 0 failed, 0 skipped"}, ""},
 		{"nothing ran", "", nil, nil, "no test ran"},
-		{"expected skip", pass + skip, []string{"p.TestB"}, []string{"SKIP p.TestB: b_test.go:3: no kernel for it"}, ""},
-		{"unexpected skip", pass + skip, nil, []string{"not expected"}, "1 tests were skipped"},
+		{"expected skip", pass + skip + passPackage, []string{"p.TestB"}, []string{"SKIP p.TestB: b_test.go:3: no kernel for it"}, ""},
+		{"unexpected skip", pass + skip + passPackage, nil, []string{"not expected"}, "1 tests were skipped"},
 		{"failure shows its output", pass + fail, nil, []string{"FAIL p.TestC", "got 1, want 2", "1 passed, 1 failed"}, "1 failed"},
-		{"package fails outside a test", pass + broken, nil, []string{"panic: boom"}, "1 failed"},
+		{"package fails outside a test", pass + passPackage + broken, nil, []string{"panic: boom"}, "1 failed"},
+		{"a failed test counts once", fail + failPackage, nil, nil, "1 failed"},
+		{"package fails after another's test", fail + failPackage + broken, nil, nil, "2 failed"},
+		{"test never finishes", pass + unfinished + failPackage, nil, []string{"p.TestD", "test timed out"}, "1 failed"},
+		{"input ends during a test", pass + unfinished, nil, []string{"p.TestD", "test timed out"}, "1 failed"},
 		{"non-JSON output is passed through", "go: no such module\n", nil, []string{"go: no such module"}, "no test ran"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
