@@ -189,11 +189,15 @@ func (s *subscription) offer(id string, cpus, mem float64) {
 	}}}})
 }
 
-// expect waits for a call of the given type and returns it, or nil if the client disconnects. Any
-// other call except SUPPRESS fails the test.
+// expect waits for a call of the given type and returns it. Any other call except SUPPRESS fails the
+// test. So does a client that disconnects first, in which case expect returns nil.
 func (s *subscription) expect(want wire.Call_Type) *wire.Call {
 	for call := s.nextCall(); ; call = s.nextCall() {
-		if call.GetType() == want || call == nil {
+		if call == nil {
+			s.c.t.Errorf("the client disconnected, want a call of type %v", want)
+			return nil
+		}
+		if call.GetType() == want {
 			return call
 		}
 		if call.GetType() != wire.Call_SUPPRESS {

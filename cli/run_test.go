@@ -250,6 +250,8 @@ func TestRunInterrupted(t *testing.T) {
 		c := newCluster(t)
 		interrupts := make(chan os.Signal, 1)
 		c.script = func(s *subscription) {
+			s.offer("small", 0.001, 1)
+			s.expect(wire.Call_DECLINE) // the client can tear down only once it has handled SUBSCRIBED
 			interrupts <- interrupt
 			s.expect(wire.Call_TEARDOWN)
 		}

@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -41,6 +42,27 @@ func echo() http.Handler {
 func address(s *httptest.Server) string {
 	_, host, _ := strings.Cut(s.URL, "://")
 	return host
+}
+
+var errNotMaster = errors.New("not a master")
+
+// rejectMaster is a Transport.Master that accepts no server.
+func rejectMaster(tls.ConnectionState) error { return errNotMaster }
+
+// wantRejected checks that rejectMaster stops a request to target, a URL without its scheme.
+func wantRejected(ctx context.Context, t *testing.T, client *http.Client, target string) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+target, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := client.Do(req)
+	if err == nil {
+		resp.Body.Close()
+	}
+	if !errors.Is(err, errNotMaster) {
+		t.Errorf("%s: error %v, want %v", target, err, errNotMaster)
+	}
 }
 
 // TestTransport checks which credentials each kind of server receives, that the logins file is
@@ -78,8 +100,9 @@ func TestTransport(t *testing.T) {
 		"no fallback to plain HTTP":        {now, []string{address(secure), address(other)}, "http: server gave HTTP response to HTTPS client"},
 		"an expired token is an error":     {now.Add(2 * time.Hour), []string{address(secure)}, "run mezzo login again"},
 	} {
-		base := &http.Transport{TLSClientConfig: &tls.Config{}}
-		client := &http.Client{Transport: &login.Transport{Base: base, Store: store, Now: func() time.Time { return row.at }}}
+		client := &http.Client{Transport: &login.Transport{
+			Base: &http.Transport{}, Store: store, Now: func() time.Time { return row.at }, Master: func(tls.ConnectionState) error { return nil },
+		}}
 		got := ""
 		for _, host := range row.to {
 			resp, err := client.Get("http://" + host)
@@ -98,6 +121,10 @@ func TestTransport(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, got, row.want)
 		}
 	}
+	client := &http.Client{Transport: &login.Transport{
+		Base: &http.Transport{}, Store: store, Now: func() time.Time { return now }, Master: rejectMaster,
+	}}
+	wantRejected(t.Context(), t, client, address(secure))
 	if found, err := store.Remove([]string{address(plain)}); !found || err != nil {
 		t.Errorf("Remove() = %v, %v; want true, nil", found, err)
 	}
@@ -135,6 +162,7 @@ func TestLocal(t *testing.T) {
 	t.Cleanup(func() { master.Close(); <-done })
 	client := &http.Client{Transport: &login.Transport{
 		Base: &http.Transport{}, Store: login.Store{Path: filepath.Join(t.TempDir(), "none")}, Now: func() time.Time { return now },
+		Master: rejectMaster, // the only server with TLS is an agent
 		Local: func(_ context.Context, address string) string {
 			if address == "127.0.0.1:5050" {
 				return path
@@ -162,6 +190,9 @@ func TestLocal(t *testing.T) {
 			t.Errorf("%s after %v: %q, %v, want %q", row.host, row.after, body, err, row.want)
 		}
 	}
+	// An agent that poses as a master does not get the user's token.
+	wantRejected(login.ToMaster(t.Context()), t, client, address(other))
+	wantRejected(t.Context(), t, client, address(other)+"/api/v1/scheduler")
 }
 
 // TestNoHome checks that logins are neither read from nor written to the working directory if the

@@ -212,7 +212,7 @@ func TestMasterAsInTheDeck(t *testing.T) {
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d after SIGTERM; stderr:\n%s", code, r.stderr.String())
 	}
-	if log := r.stderr.String(); !strings.Contains(log, "MESOS_SANDBOX") || strings.Contains(log, "MEZZO_MASTER]") {
+	if log := r.stderr.String(); !strings.Contains(log, "MESOS_SANDBOX") || strings.Contains(log, "MEZZO_MASTER") {
 		t.Errorf("want a warning about MESOS_SANDBOX but not about MEZZO_MASTER, got:\n%s", log)
 	}
 }
