@@ -67,7 +67,7 @@ func (s *session) requestToken(ctx context.Context, master, host string) (text s
 		return "", expires, err
 	}
 	r.Header.Set("Authorization", "Bearer "+s.Token)
-	resp, err := s.toMaster(r)
+	resp, err := s.sendToMaster(r)
 	if err != nil {
 		return "", expires, err
 	}

@@ -72,29 +72,39 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if s == nil {
 		return t.Base.RoundTrip(r)
 	}
-	listed := slices.Contains(s.Masters, r.URL.Host)
-	// r.Response is set after a redirect. Only masters redirect, and only to the leader
-	// (sendToAgent drops redirects from agents).
-	master := listed || r.Response != nil || r.Context().Value(toMaster{}) != nil || r.URL.Path == "/api/v1/scheduler"
 	r = r.Clone(r.Context())
-	if s.secure != nil && !master {
+	if s.secure != nil && !s.isForMaster(r) {
 		return s.sendToAgent(r, t.Now())
 	}
-	switch {
-	case r.Header.Get("Authorization") != "":
-	case s.Token != "" && s.secure != nil:
-		r.Header.Set("Authorization", "Bearer "+s.Token)
-	case s.Secret != "" && listed:
-		r.SetBasicAuth(s.Principal, s.Secret)
-	}
+	s.addCredentials(r)
 	if s.secure == nil && !s.hasSocket(r) {
 		return t.Base.RoundTrip(r)
 	}
-	resp, err := s.toMaster(r)
+	resp, err := s.sendToMaster(r)
 	if err == nil {
 		s.lastMaster.Store(&r.URL.Host)
 	}
 	return resp, err
+}
+
+// isForMaster reports whether r is meant for a master rather than an agent.
+func (s *session) isForMaster(r *http.Request) bool {
+	// Only masters redirect, and only to the leader (sendToAgent drops redirects from agents).
+	redirected := r.Response != nil
+	marked := r.Context().Value(toMaster{}) != nil
+	return slices.Contains(s.Masters, r.URL.Host) || redirected || marked || r.URL.Path == "/api/v1/scheduler"
+}
+
+// addCredentials adds the user's own credentials to r, unless r has some. A token is used only in a
+// cluster with TLS, and a secret only for the masters that the login lists.
+func (s *session) addCredentials(r *http.Request) {
+	switch {
+	case r.Header.Get("Authorization") != "":
+	case s.Token != "" && s.secure != nil:
+		r.Header.Set("Authorization", "Bearer "+s.Token)
+	case s.Secret != "" && slices.Contains(s.Masters, r.URL.Host):
+		r.SetBasicAuth(s.Principal, s.Secret)
+	}
 }
 
 // hasSocket reports whether the server of r runs on this machine, and trusts this user.
@@ -102,8 +112,8 @@ func (s *session) hasSocket(r *http.Request) bool {
 	return s.local != nil && s.local.path(r.Context(), r.URL.Host) != ""
 }
 
-// toMaster sends a request through a socket, or by TLS to a server that proves to be a master.
-func (s *session) toMaster(r *http.Request) (*http.Response, error) {
+// sendToMaster sends a request through a socket, or by TLS to a server that proves to be a master.
+func (s *session) sendToMaster(r *http.Request) (*http.Response, error) {
 	if s.hasSocket(r) {
 		return s.local.transport.RoundTrip(r)
 	}
@@ -111,8 +121,7 @@ func (s *session) toMaster(r *http.Request) (*http.Response, error) {
 	return s.secure.masters.RoundTrip(r)
 }
 
-// session returns the session to use for host, or nil if there is no login for it. It prefers a
-// stored login, then a local socket, then the login that `mezzo local` created.
+// session returns the session to use for host, or nil if there is no login for it.
 //
 // A process talks to only one cluster, so the first session is reused for all later hosts. With TLS,
 // those hosts must have a certificate from the cluster's CA. Without TLS, only the masters that the
@@ -120,6 +129,47 @@ func (s *session) toMaster(r *http.Request) (*http.Response, error) {
 func (t *Transport) session(ctx context.Context, host string) (*session, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	var err error
+	switch {
+	case t.cluster == nil:
+		t.cluster, err = t.findSession(ctx, host)
+	case t.cluster.needsRenewal(t.Now()):
+		if next := t.localSession(ctx, t.cluster.Masters[0]); next != nil {
+			t.cluster = next
+		}
+	}
+	return t.cluster, err
+}
+
+// needsRenewal reports whether s has a token from a local socket that expires soon.
+func (s *session) needsRenewal(now time.Time) bool {
+	return s.local != nil && s.Token != "" && now.After(s.Expires.Add(-renewBefore))
+}
+
+// findSession returns a new session for host, or nil if there is no login for it. It prefers a stored
+// login, then a local socket, then the login that `mezzo local` created. The caller must hold t.mu.
+func (t *Transport) findSession(ctx context.Context, host string) (*session, error) {
+	stored, err := t.storedLogin(host)
+	if err != nil {
+		return nil, err
+	}
+	if stored != nil && (stored.Token == "" || !t.Now().After(stored.Expires)) {
+		return t.newSession(*stored)
+	}
+	if s := t.localSession(ctx, host); s != nil {
+		return s, nil
+	}
+	if stored != nil {
+		return nil, fmt.Errorf("your login as %s has expired: run mezzo login again: %w", stored.Principal, errs.Invalid)
+	}
+	if own, ok := t.Store.own(host, t.Now()); ok {
+		return t.newSession(own)
+	}
+	return nil, nil
+}
+
+// storedLogin returns the login that lists host as a master, or nil. The caller must hold t.mu.
+func (t *Transport) storedLogin(host string) (*Login, error) {
 	if !t.loaded {
 		var err error
 		if t.logins, err = t.Store.All(); err != nil {
@@ -127,39 +177,21 @@ func (t *Transport) session(ctx context.Context, host string) (*session, error) 
 		}
 		t.loaded = true
 	}
-	if s := t.cluster; s != nil {
-		if s.local != nil && s.Token != "" && t.Now().After(s.Expires.Add(-renewBefore)) {
-			if next := t.localSession(ctx, s.Masters[0]); next != nil {
-				t.cluster = next
-			}
-		}
-		return t.cluster, nil
+	if i := slices.IndexFunc(t.logins, func(l Login) bool { return slices.Contains(l.Masters, host) }); i >= 0 {
+		return &t.logins[i], nil
 	}
-	i := slices.IndexFunc(t.logins, func(l Login) bool { return slices.Contains(l.Masters, host) })
-	expired := i >= 0 && t.logins[i].Token != "" && t.Now().After(t.logins[i].Expires)
-	if i < 0 || expired {
-		if t.cluster = t.localSession(ctx, host); t.cluster != nil {
-			return t.cluster, nil
-		}
-	}
-	if expired {
-		return nil, fmt.Errorf("your login as %s has expired: run mezzo login again: %w", t.logins[i].Principal, errs.Invalid)
-	}
-	if i < 0 {
-		own, ok := t.Store.own(host, t.Now())
-		if !ok {
-			return nil, nil
-		}
-		i, t.logins = len(t.logins), append(t.logins, own)
-	}
-	s := &session{Login: t.logins[i]}
+	return nil, nil
+}
+
+// newSession returns a session for l, with TLS if l has an authority.
+func (t *Transport) newSession(l Login) (*session, error) {
+	s := &session{Login: l}
 	if s.Authority != "" {
 		var ok bool
 		if s.secure, ok = t.newTLSTransports(s.Authority); !ok {
 			return nil, fmt.Errorf("%s has a damaged certificate; log in again: %w", t.Store.Path, errs.Corrupt)
 		}
 	}
-	t.cluster = s
 	return s, nil
 }
 
