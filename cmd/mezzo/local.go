@@ -107,12 +107,12 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 		Log: log, LogLevel: l.logLevel, LogFile: l.logFile, Flags: l.set.Values(),
 		Version: versionInfo(), Local: adminListener(l.owner),
 	}
-	dial, err := l.secure.setUpMaster(ctx, &l.master, "", &deps)
+	identity, err := l.secure.setUpMaster(ctx, &l.master, "", nil, &deps)
 	if err != nil {
 		return err
 	}
 	deps.Channel.User = socket.Clients(l.owner)
-	e, replica, err := (&replicaConfig{initialize: true, dial: dial}).open(ctx, &l.master, log)
+	e, replica, err := (&replicaConfig{initialize: true}).open(ctx, &l.master, identity.dial, log)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 
@@ -13,88 +14,124 @@ import (
 	"mezzo/master/ensemble"
 )
 
+// masterDaemon is `mezzo master`. Its flags set its fields, and resolveSecurity completes them.
+type masterDaemon struct {
+	service   *service
+	cfg       master.Config
+	replica   replicaConfig
+	secure    secureConfig
+	open      openConfig
+	sso       openid.Config
+	auditPath string // --audit_log
+}
+
 // newMaster returns the master daemon with its flags registered. name is how it was invoked, such as
-// "mezzo master" or "mesos-master". When the daemon runs, it decides whether to require logins and
-// TLS (see openConfig), obtains its certificate, opens its replica of the replicated log, and then
-// runs the master.
+// "mezzo master" or "mesos-master".
 func newMaster(p process, name string) *service {
 	s := newService(p, name, "Run a master. It offers the resources of the agents to frameworks.")
-	cfg := master.Default()
-	cfg.WorkDir = "/var/lib/mezzo/master"
-	replica, auditPath := &replicaConfig{}, ""
-	var secure secureConfig
-	secure.add(s.flags)
-	secure.addSite(s.flags)
-	var open openConfig
-	open.add(s.flags, name)
-	masterFlags(s.flags, &cfg)
-	replicaFlags(s.flags, replica)
-	sso := openid.Default()
-	openIDFlags(s.flags, &sso)
-	s.flags.Path(&auditPath, "audit_log",
+	d := &masterDaemon{service: s, cfg: master.Default(), sso: openid.Default()}
+	d.cfg.WorkDir = "/var/lib/mezzo/master"
+	d.secure.add(s.flags)
+	d.secure.addSite(s.flags)
+	d.open.add(s.flags, name)
+	masterFlags(s.flags, &d.cfg)
+	replicaFlags(s.flags, &d.replica)
+	openIDFlags(s.flags, &d.sso)
+	s.flags.Path(&d.auditPath, "audit_log",
 		"File for the audit log: one line of JSON for each change that a caller makes and for each refused "+
 			"request. Without it, these lines are in the master's log.")
-	s.run = func(ctx context.Context, log *slog.Logger) error {
-		if err := secure.readSite(log); err != nil {
-			return err
-		}
-		open.resolve(s.flags, authority.Master, cfg.WorkDir, &secure, &cfg.Guard)
-		if cfg.Warning = open.warning(cfg.Guard); cfg.Warning != "" {
-			log.Warn(cfg.Warning)
-		}
-		if !open.insecure && cfg.Guard.Credentials == "" {
-			var err error
-			if cfg.Guard.Credentials, err = ensureCredentialsFile(cfg.WorkDir); err != nil {
-				return err
-			}
-		}
-		access := ensemble.Access{}
-		if replica.access != "" {
-			var err error
-			if access, err = ensemble.ReadAccess(replica.access); err != nil {
-				return err
-			}
-		}
-		auditLog, err := openAudit(auditPath)
-		if err != nil {
-			return err
-		}
-		deps := master.Deps{
-			Log: log, Audit: auditLog, LogLevel: s.logLevel, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(),
-			Local: adminListener(-1), AnyMachine: open.insecure,
-		}
-		if deps.OpenID, err = openid.New(sso); err != nil {
-			return err
-		}
-		// A master that must join but has no join token can use a certificate from the site's own
-		// authority instead.
-		if err := secure.checkMayCreateAuthority(ctx, &cfg, replica, open.insecure); errors.Is(err, errMustJoin) &&
-			secure.site.Joins(authority.Master) {
-			secure.joining = secure.site.Joining()
-		} else if err != nil {
-			return err
-		}
-		if replica.dial, err = secure.setUpMaster(ctx, &cfg, replica.masters, &deps); err != nil {
-			return err
-		}
-		ens, replicatedLog, err := replica.open(ctx, &cfg, log)
-		if err != nil {
-			return err
-		}
-		deps.Contender, deps.Replica, deps.State = ens, replicatedLog.Server(), ens.Variables(access)
-		if deps.Registrar != nil {
-			go deps.Registrar.Follow(ctx, ens.Machines())
-		}
-		m, err := master.New(cfg, deps)
-		if err == nil && secure.founded && !open.insecure {
-			err = printWelcome(p.stdout, &cfg, m.Advertised(), replica.masters, lookupEnv(p.environ, "JOURNAL_STREAM") != "")
-		}
-		if err == nil {
-			err = m.Run(ctx)
-		}
-		return errors.Join(err, ens.Close())
-	}
+	s.run = d.run
 	return s
+}
+
+// run obtains the master's certificate, opens its replica of the replicated log, and runs the master
+// until ctx is canceled.
+func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
+	if err := d.resolveSecurity(log); err != nil {
+		return err
+	}
+	access := ensemble.Access{}
+	if d.replica.access != "" {
+		if access, err = ensemble.ReadAccess(d.replica.access); err != nil {
+			return err
+		}
+	}
+	deps, err := d.newDeps(log)
+	if err != nil {
+		return err
+	}
+	identity, err := d.setUpIdentity(ctx, &deps)
+	if err != nil {
+		return err
+	}
+	ens, replicatedLog, err := d.replica.open(ctx, &d.cfg, identity.dial, log)
+	if err != nil {
+		return err
+	}
+	deps.Contender, deps.Replica, deps.State = ens, replicatedLog.Server(), ens.Variables(access)
+	if deps.Registrar != nil {
+		go deps.Registrar.Follow(ctx, ens.Machines())
+	}
+	return errors.Join(d.serve(ctx, deps, identity.founded), ens.Close())
+}
+
+// resolveSecurity decides whether to require logins and TLS (see openConfig). It logs a warning if the
+// master is open, and makes sure that a closed master has a credentials file.
+func (d *masterDaemon) resolveSecurity(log *slog.Logger) (err error) {
+	if err := d.secure.readSite(log); err != nil {
+		return err
+	}
+	d.open.resolve(d.service.flags, authority.Master, d.cfg.WorkDir, &d.secure, &d.cfg.Guard)
+	if d.cfg.Warning = d.open.warning(d.cfg.Guard); d.cfg.Warning != "" {
+		log.Warn(d.cfg.Warning)
+	}
+	if !d.open.insecure && d.cfg.Guard.Credentials == "" {
+		d.cfg.Guard.Credentials, err = ensureCredentialsFile(d.cfg.WorkDir)
+	}
+	return err
+}
+
+// newDeps returns the master's dependencies, except those that need its certificate or its replica.
+func (d *masterDaemon) newDeps(log *slog.Logger) (master.Deps, error) {
+	auditLog, err := openAudit(d.auditPath)
+	if err != nil {
+		return master.Deps{}, err
+	}
+	s := d.service
+	deps := master.Deps{
+		Log: log, Audit: auditLog, LogLevel: s.logLevel, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(),
+		Local: adminListener(-1), AnyMachine: d.open.insecure,
+	}
+	deps.OpenID, err = openid.New(d.sso)
+	return deps, err
+}
+
+// setUpIdentity calls setUpMaster, unless that would create a second authority. A master that must join
+// but has no join token can use a certificate from the site's own authority instead.
+func (d *masterDaemon) setUpIdentity(ctx context.Context, deps *master.Deps) (masterIdentity, error) {
+	var joining *tls.Config
+	switch err := d.secure.checkMayCreateAuthority(ctx, &d.cfg, &d.replica, d.open.insecure); {
+	case errors.Is(err, errMustJoin) && d.secure.site.Joins(authority.Master):
+		joining = d.secure.site.Joining()
+	case err != nil:
+		return masterIdentity{}, err
+	}
+	return d.secure.setUpMaster(ctx, &d.cfg, d.replica.masters, joining, deps)
+}
+
+// serve runs the master. If the master has just founded a closed cluster, serve first prints how to join it.
+func (d *masterDaemon) serve(ctx context.Context, deps master.Deps, founded bool) error {
+	m, err := master.New(d.cfg, deps)
+	if err != nil {
+		return err
+	}
+	if founded && !d.open.insecure {
+		p := d.service.p
+		if err := printWelcome(p.stdout, &d.cfg, m.Advertised(), d.replica.masters, lookupEnv(p.environ, "JOURNAL_STREAM") != ""); err != nil {
+			return err
+		}
+	}
+	return m.Run(ctx)
 }
 
 // masterFlags adds the flags that `mezzo local` does not have.

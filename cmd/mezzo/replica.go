@@ -25,13 +25,12 @@ import (
 
 // replicaConfig contains the flags for the replicated log: how this master's replica finds the others.
 type replicaConfig struct {
-	masters        string            // --masters
-	zk             string            // --zk
-	quorum         int               // --quorum; 0 if not set
-	sessionTimeout time.Duration     // --zk_session_timeout
-	initialize     bool              // --log_auto_initialize
-	access         string            // path of the --state_access file
-	dial           []grpc.DialOption // options to reach the other masters; nil: without TLS
+	masters        string        // --masters
+	zk             string        // --zk
+	quorum         int           // --quorum; 0 if not set
+	sessionTimeout time.Duration // --zk_session_timeout
+	initialize     bool          // --log_auto_initialize
+	access         string        // path of the --state_access file
 }
 
 // replicaFlags adds the flags for clusters with several masters.
@@ -97,8 +96,10 @@ func registryFlags(s *flags.Set, c *master.Config) {
 }
 
 // open starts this master's replica of the log, and returns it with the ensemble through
-// which the master contends for leadership.
-func (r *replicaConfig) open(ctx context.Context, c *master.Config, log *slog.Logger) (*ensemble.Ensemble, *replog.Log, error) {
+// which the master contends for leadership. dial has the options to reach the other masters.
+func (r *replicaConfig) open(
+	ctx context.Context, c *master.Config, dial []grpc.DialOption, log *slog.Logger,
+) (*ensemble.Ensemble, *replog.Log, error) {
 	if err := c.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("configure master: %w", err)
 	}
@@ -130,7 +131,7 @@ func (r *replicaConfig) open(ctx context.Context, c *master.Config, log *slog.Lo
 		cfg.Quorum, cfg.Voters = r.quorum, 2*r.quorum-1
 	}
 	gitTag := versionInfo().GetGitTag()
-	l, err := replog.Open(cfg, replog.Deps{Log: log.With("component", "log"), Dial: r.dial, Release: gitTag, Fatal: func(err error) {
+	l, err := replog.Open(cfg, replog.Deps{Log: log.With("component", "log"), Dial: dial, Release: gitTag, Fatal: func(err error) {
 		log.Error("the log's disk failed; the process ends so that nothing is promised that was not kept", "err", err)
 		os.Exit(1)
 	}})

@@ -38,14 +38,12 @@ import (
 // certificate by presenting a join token, or a certificate from the authority of the site (the
 // organization that runs the cluster). See docs/security.md.
 type secureConfig struct {
-	founded   bool             // this master created the cluster's authority during this start
 	enabled   bool             // TLS is in use: set by --tls, readSite or openConfig.resolve
 	joinToken string           // --join
 	plain     channel.Networks // clients that may connect without TLS
 
-	files   site.Files         // --ca_cert, --cert and --key
-	site    *site.Certificates // certificates that readSite loaded from files; nil if there are none
-	joining *tls.Config        // for joining with a site certificate instead of a token; may be nil
+	files site.Files         // --ca_cert, --cert and --key
+	site  *site.Certificates // certificates that readSite loaded from files; nil if there are none
 }
 
 func (s *secureConfig) add(f *flags.Set) {
@@ -99,7 +97,7 @@ func (s *secureConfig) open(ctx context.Context, c enroll.Config) (*enroll.Machi
 	if !s.enabled && s.joinToken == "" {
 		return nil, nil
 	}
-	c.Token, c.Joining = s.joinToken, s.joining
+	c.Token = s.joinToken
 	return enroll.Open(ctx, c)
 }
 
@@ -129,7 +127,7 @@ func (s *secureConfig) setUpAgent(
 		}
 	}
 	if s.site.Joins(authority.Agent) {
-		s.joining = s.site.Joining()
+		cfg.Joining = s.site.Joining()
 	}
 	m, err := s.open(ctx, cfg)
 	if m != nil && err == nil {
@@ -138,29 +136,38 @@ func (s *secureConfig) setUpAgent(
 	return m, err
 }
 
+// masterIdentity is the result of setUpMaster.
+type masterIdentity struct {
+	dial    []grpc.DialOption // options to reach the other masters; nil without TLS
+	founded bool              // this master has just created the cluster's authority
+}
+
 // setUpMaster loads a master's identity, joining the cluster first if necessary. If the master has
 // neither an identity nor a way to join, it creates a new authority; in a cluster with several
 // masters, call checkMayCreateAuthority first.
 //
-// It sets Channel, Lock and Registrar in d, and returns the options for dialing the other masters.
-// Without TLS, it does nothing and returns nil.
-func (s *secureConfig) setUpMaster(ctx context.Context, c *master.Config, masters string, d *master.Deps) ([]grpc.DialOption, error) {
+// If joining is not nil, the master joins with that site certificate instead of a token. setUpMaster
+// sets Channel, Lock and Registrar in d. Without TLS, it does nothing.
+func (s *secureConfig) setUpMaster(
+	ctx context.Context, c *master.Config, masters string, joining *tls.Config, d *master.Deps,
+) (masterIdentity, error) {
 	if !s.enabled && s.joinToken == "" {
-		return nil, nil
+		return masterIdentity{}, nil
 	}
 	if err := c.Validate(); err != nil {
-		return nil, fmt.Errorf("configure master: %w", err)
+		return masterIdentity{}, fmt.Errorf("configure master: %w", err)
 	}
 	own := c.Advertised()
 	host, _, _ := net.SplitHostPort(own)
 	cfg := enroll.Config{
 		Dir: identityDir(c.WorkDir, authority.Master), Names: []string{c.Hostname, host, "localhost", "127.0.0.1"}, Log: d.Log,
+		Joining: joining,
 		Masters: func() []string {
 			return slices.DeleteFunc(strings.Split(masters, ","), func(m string) bool { return m == "" || m == own })
 		},
 	}
 	if _, err := os.Stat(cfg.Dir); s.joinToken != "" && err != nil && len(cfg.Masters()) == 0 {
-		return nil, fmt.Errorf("--join needs the addresses of the masters to join: add --masters: %w", errs.Invalid)
+		return masterIdentity{}, fmt.Errorf("--join needs the addresses of the masters to join: add --masters: %w", errs.Invalid)
 	}
 	m, err := s.open(ctx, cfg)
 	founded := errors.Is(err, errs.NotFound)
@@ -168,12 +175,11 @@ func (s *secureConfig) setUpMaster(ctx context.Context, c *master.Config, master
 		m, err = enroll.Found(cfg, time.Now())
 	}
 	if err != nil {
-		return nil, err
+		return masterIdentity{}, err
 	}
-	s.founded = founded
 	a, lock, err := m.Authority()
 	if err != nil {
-		return nil, err
+		return masterIdentity{}, err
 	}
 	// Reserve the masters' names, so that an agent elsewhere can't get a certificate for them.
 	reserved := []string{c.Hostname, host}
@@ -188,7 +194,8 @@ func (s *secureConfig) setUpMaster(ctx context.Context, c *master.Config, master
 		Authority: a, Lock: lock, Machine: m, SiteJoins: s.site.Joins(authority.Master),
 		Reserved: func() []string { return reserved }, Own: cfg.Names, Log: d.Log,
 	})
-	return []grpc.DialOption{grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master))}, nil
+	dial := []grpc.DialOption{grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master))}
+	return masterIdentity{dial: dial, founded: founded}, nil
 }
 
 // replicaCredentials returns the credentials with which commands reach the masters' log. Masters with
