@@ -151,7 +151,7 @@ master, use ` + "`mezzo authority rotate --notice=0s`" + `.
 MACHINE is the host name of an agent, the address of a master, or the ID that
 ` + "`mezzo authority`" + ` shows, or its beginning.`,
 		Example:           authorityRevokeExample,
-		Args:              argCount("MACHINE is given: `mezzo authority` lists them", 1, 1),
+		Args:              argCount("MACHINE: `mezzo authority` lists them", 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, certifiedMachines),
 	}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {

@@ -70,7 +70,7 @@ func TestAuthorityChanges(t *testing.T) {
 	if got := c.run("authority", "rotate", "--notice=-1s"); got.err == nil || !strings.Contains(got.err.Error(), "can't be negative") {
 		t.Errorf("a negative notice: %+v", got)
 	}
-	if got := c.run("authority", "revoke"); got.err == nil || !strings.Contains(got.err.Error(), "no MACHINE is given") {
+	if got := c.run("authority", "revoke"); got.err == nil || !strings.Contains(got.err.Error(), "missing MACHINE") {
 		t.Errorf("revoke without an argument: %+v", got)
 	}
 	c.wantCalls()

@@ -107,24 +107,23 @@ func (o *options) addFlags(cmd *cobra.Command, d Deps) {
 	_ = cmd.RegisterFlagCompletionFunc("master", cobra.NoFileCompletions)
 }
 
-// Messages for missing arguments. argCount prefixes them with "no ", which gives "no TASK is given:
-// …".
+// Messages for missing arguments. argCount prefixes them with "missing ", which gives "missing TASK: …".
 const (
-	missingTask      = "TASK is given: `mezzo ps` lists them"
-	missingAgent     = "AGENT is given: `mezzo agents` lists them"
-	missingFramework = "FRAMEWORK is given: `mezzo frameworks` lists them"
-	missingRole      = "ROLE is given: `mezzo roles` lists them"
-	missingMachine   = "MACHINE is given: `mezzo maintenance status` lists them"
-	missingWeight    = "ROLE=WEIGHT is given: `mezzo weights ls` lists them"
+	missingTask      = "TASK: `mezzo ps` lists them"
+	missingAgent     = "AGENT: `mezzo agents` lists them"
+	missingFramework = "FRAMEWORK: `mezzo frameworks` lists them"
+	missingRole      = "ROLE: `mezzo roles` lists them"
+	missingMachine   = "MACHINE: `mezzo maintenance status` lists them"
+	missingWeight    = "ROLE=WEIGHT: `mezzo weights ls` lists them"
 )
 
 // argCount returns a validator that accepts between minArgs and maxArgs arguments. If there are too
-// few, its error begins with "no " followed by missing.
+// few, its error begins with "missing " followed by the text in missing.
 func argCount(missing string, minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		switch {
 		case len(args) < minArgs:
-			return fmt.Errorf("no %s; usage: %s", missing, c.UseLine())
+			return fmt.Errorf("missing %s; usage: %s", missing, c.UseLine())
 		case len(args) > maxArgs:
 			return fmt.Errorf("unexpected argument %q; usage: %s", args[maxArgs], c.UseLine())
 		}

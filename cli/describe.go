@@ -47,7 +47,7 @@ func describeCommand(d Deps) *cobra.Command {
 			if len(args) == 2 && !slices.Contains(describeKinds, args[0]) {
 				return fmt.Errorf("%q: want one of %s; usage: %s", args[0], strings.Join(describeKinds, ", "), c.UseLine())
 			}
-			return argCount("NAME is given: `mezzo ps`, `mezzo agents` and `mezzo frameworks` list them", 1, 2)(c, args)
+			return argCount("NAME: `mezzo ps`, `mezzo agents` and `mezzo frameworks` list them", 1, 2)(c, args)
 		},
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(true)),
 	}

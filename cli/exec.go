@@ -67,7 +67,7 @@ func execCommand(d Deps) *cobra.Command {
 			args = append(args[:1:1], args[2:]...)
 		}
 		if len(args) < 2 {
-			return &ExitError{codeNotRun, fmt.Errorf("no COMMAND is given; usage: %s", cmd.UseLine())}
+			return &ExitError{codeNotRun, fmt.Errorf("missing COMMAND; usage: %s", cmd.UseLine())}
 		}
 		if tty {
 			env = append([]string{terminalType(d)}, env...)

@@ -121,7 +121,7 @@ TIME                  AGO  EVENT    MESSAGE
 	c.wantErrors([][2]string{
 		{"describe|nothing", `"nothing": no task, agent or framework of that name`},
 		{"describe|role|x", `"role": want one of task, agent, framework`},
-		{"describe", "no NAME is given"},
+		{"describe", "missing NAME"},
 	})
 }
 

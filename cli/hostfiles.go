@@ -27,9 +27,9 @@ func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
 	}
 	onHost := commandLine(flags, "--host-files", s.command)
 	if !imageLike.MatchString(s.command[0]) {
-		return fmt.Errorf("no image is given: add --image=IMAGE, or run %s on the agent's own files: `%s`", s.command[0], onHost)
+		return fmt.Errorf("missing image: add --image=IMAGE, or run %s on the agent's own files: `%s`", s.command[0], onHost)
 	}
-	return fmt.Errorf("no image is given. To run in the image %s: `%s`. To run the program %s on the agent's own files: `%s`",
+	return fmt.Errorf("missing image. To run in the image %s: `%s`. To run the program %s on the agent's own files: `%s`",
 		s.command[0], commandLine(flags, "--image="+quoteWord(s.command[0]), s.command[1:]), s.command[0], onHost)
 }
 

@@ -17,17 +17,17 @@ func TestRunWithoutImage(t *testing.T) {
 		want []string
 	}{
 		{[]string{"busybox", "touch", "/root/oops"}, []string{
-			"no image is given. To run in the image busybox: `mezzo run --image=busybox -- touch /root/oops`.",
+			"missing image. To run in the image busybox: `mezzo run --image=busybox -- touch /root/oops`.",
 			"on the agent's own files: `mezzo run --host-files -- busybox touch /root/oops`",
 		}},
 		{[]string{"-d", "--cpus=2", "-e", "A=b c", "-e", "D=", "registry:5000/team/app:1"}, []string{
 			"`mezzo run --cpus=2 -d --env='A=b c' --env=D= --image=registry:5000/team/app:1`",
 		}},
 		{[]string{"--", "/bin/ls", "it's"}, []string{
-			"no image is given: add --image=IMAGE, or run /bin/ls on the agent's own files: `mezzo run --host-files -- /bin/ls 'it'\\''s'`",
+			"missing image: add --image=IMAGE, or run /bin/ls on the agent's own files: `mezzo run --host-files -- /bin/ls 'it'\\''s'`",
 		}},
 		{[]string{"--image=busybox", "--host-files", "--", "ls"}, []string{"--host-files can't be combined with --image"}},
-		{[]string{"--volume=/a:/b", "--", "ls"}, []string{"no image is given"}},
+		{[]string{"--volume=/a:/b", "--", "ls"}, []string{"missing image"}},
 		{[]string{"--host-files"}, []string{"nothing to run"}},
 		{[]string{"--group=" + writeGroup(t, pod)}, []string{
 			`task 1 (web) names no image: add "container": {"type": "MESOS", "mesos": {"image"`, "--host-files",

@@ -38,7 +38,7 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 			"fingerprint that is shown with `openssl x509 -fingerprint -sha256 -in authority.crt` on a master.",
 		Example: "  mezzo login --master=master:5050 ann\n  mezzo login --master=master:5050 --ca_cert=authority.crt ci < secret\n" +
 			"  mezzo login --master=master:5050 --sso\n  mezzo login --master=master:5050 --cert=ann.crt --key=ann.key",
-		Args: argCount("PRINCIPAL is given", 0, 1),
+		Args: argCount("PRINCIPAL", 0, 1),
 		RunE: func(c *cobra.Command, args []string) error {
 			l.masters, l.stdin = strings.Split(masters, ","), bufio.NewReader(d.Stdin)
 			if len(args) > 0 {
@@ -261,7 +261,7 @@ func (l *loginFlow) confirmAuthority(root *x509.Certificate) error {
 	fingerprint := strings.ToUpper(fmt.Sprintf("% x", sha256.Sum256(root.Raw)))
 	fmt.Fprintf(l.d.Stderr, "The authority of %s has the fingerprint\n  %s\n", l.masters[l.current], strings.ReplaceAll(fingerprint, " ", ":"))
 	if l.d.Keyboard == nil {
-		return fmt.Errorf("nobody is there to confirm it: give the authority's certificate with --ca_cert: %w", errs.Invalid)
+		return fmt.Errorf("can't confirm the fingerprint without a terminal: pass the authority's certificate with --ca_cert: %w", errs.Invalid)
 	}
 	if answer, err := l.prompt("Is that right? (yes/no) ", false); err != nil || !strings.EqualFold(answer, "yes") {
 		return fmt.Errorf("not logged in: %w", errors.Join(err, errs.Invalid))

@@ -117,7 +117,7 @@ func TestSchedule(t *testing.T) {
 	wantSchedule(`machine_ids { hostname: "down1" ip: "10.0.0.7" } unavailability { start { nanoseconds: 1799999940000000000 } }`)
 
 	c.wantErrors([][2]string{
-		{"maintenance|schedule|--start=2h", "no MACHINE is given: `mezzo agents` lists where agents run"},
+		{"maintenance|schedule|--start=2h", "missing MACHINE: `mezzo agents` lists where agents run"},
 		{"maintenance|schedule|host1|--start=soon", `--start "soon": want a time, as in '2026-01-31 22:00'`},
 		{"maintenance|schedule|host1|--start=2300-01-01", `--start "2300-01-01": year 2300: want one from 1970 to 2261`},
 		{"maintenance|schedule|host1|--start=1900-01-01", "want one from 1970 to 2261"},
@@ -132,7 +132,7 @@ func TestSchedule(t *testing.T) {
 		{"maintenance|schedule|/|--force", `"" is not an address`},
 		{"maintenance|schedule|a/b|--force", `machine "a/b": "b" is not an address`},
 		{"maintenance|schedule|m-", `machine "m-": matches several: `},
-		{"maintenance|clear", "no MACHINE is given: `mezzo maintenance status` lists them; --all removes all"},
+		{"maintenance|clear", "missing MACHINE: `mezzo maintenance status` lists them; --all removes all"},
 		{"maintenance|clear|host1|--all", "use MACHINE or --all, not both"},
 		{"maintenance|clear|down1", "machine down1/10.0.0.7: is down; `mezzo maintenance stop` ends maintenance"},
 		{"maintenance|clear|host2", "machine host2/10.0.0.2: is not scheduled; schedule it with `mezzo maintenance schedule host2`"},
@@ -162,7 +162,7 @@ func TestStartStop(t *testing.T) {
 	}
 	c.got = nil
 	c.wantErrors([][2]string{
-		{"maintenance|start", "no MACHINE is given: `mezzo maintenance status` lists them"},
+		{"maintenance|start", "missing MACHINE: `mezzo maintenance status` lists them"},
 		{"maintenance|start|host1|host2", "machine host2/10.0.0.2: is not scheduled; schedule it with `mezzo maintenance schedule host2`"},
 		{"maintenance|start|down1", "machine down1/10.0.0.7: is already down; `mezzo maintenance stop` ends maintenance"},
 		{"maintenance|stop|host1", "machine host1: is not down; `mezzo maintenance clear` removes it from the schedule"},
@@ -199,7 +199,7 @@ func TestDrain(t *testing.T) {
 	c.wantErrors([][2]string{{"drain|host1", "agent m-S0: was reactivated, which ended the drain"}})
 	c.got = nil
 	c.wantErrors([][2]string{
-		{"drain", "no AGENT is given: `mezzo agents` lists them"},
+		{"drain", "missing AGENT: `mezzo agents` lists them"},
 		{"drain|host1|hots2", `agent "hots2": no such agent; did you mean host2?`},
 		{"drain|twin", `agent "twin": matches several: n-S2, n-S3`},
 		{"drain|host1|--grace=-1s", "--grace -1s: can't be negative"},
@@ -271,7 +271,7 @@ func TestTeardown(t *testing.T) {
 	wantOutput(t, c.run("frameworks", "teardown", "spark"), "m-0001\tENDED\n")
 	c.wantCalls(`type: TEARDOWN teardown { framework_id { value: "m-0001" } }`)
 	c.wantErrors([][2]string{
-		{"frameworks|teardown", "no FRAMEWORK is given"},
+		{"frameworks|teardown", "missing FRAMEWORK"},
 		{"frameworks|teardown|sparc", `framework "sparc": no such framework; did you mean spark?`},
 	})
 }

@@ -93,7 +93,7 @@ func (s *mpiSpec) rankResources() (resources.Resources, error) {
 	mem, memErr := parseMiB("--mem", s.mem)
 	problems := []error{cpusErr, memErr}
 	if len(s.program) == 0 {
-		problems = append(problems, errors.New("no PROGRAM is given"))
+		problems = append(problems, errors.New("missing PROGRAM"))
 	}
 	if s.ranks < 1 || s.ranks > 1<<20 {
 		problems = append(problems, fmt.Errorf("-n %d: want at least 1 rank", s.ranks))

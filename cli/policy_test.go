@@ -149,7 +149,7 @@ new   -          -      -
 
 	c.wantErrors([][2]string{
 		{"quota|set|eng", "set --guarantee, --limit or both; see `mezzo quota set --help`"},
-		{"quota|set|--limit=cpus:1", "no ROLE is given: `mezzo roles` lists them"},
+		{"quota|set|--limit=cpus:1", "missing ROLE: `mezzo roles` lists them"},
 		{"quota|set|eng|ops|--limit=cpus:1", `unexpected argument "ops"`},
 		{"quota|set|eng|--limit=20", `--limit: "20": want NAME:AMOUNT, as in 'cpus:10;mem:1GiB'`},
 		{"quota|set|eng|--limit=cpus:many", `--limit: cpus: "many" is not an amount`},
@@ -160,7 +160,7 @@ new   -          -      -
 		{"quota|get|egn", `role "egn": has no quota; did you mean eng? ` + "`mezzo quota ls` lists all"},
 		{"quota|get|*", "`mezzo quota ls` lists all roles with a quota"},
 		{"quota|rm|eng|web", `role "web": has no quota`},
-		{"quota|rm", "no ROLE is given"},
+		{"quota|rm", "missing ROLE"},
 		{"quota|sett", "no command `mezzo quota sett`; did you mean `mezzo quota set`?"},
 		{"quota|x", "no command `mezzo quota x`; it has get, ls, rm, set: see `mezzo quota --help`"},
 	})
@@ -195,7 +195,7 @@ eng   2.5
 	}
 	c.refuse[master.Call_UPDATE_WEIGHTS] = "it is 0"
 	c.wantErrors([][2]string{
-		{"weights|set", "no ROLE=WEIGHT is given: `mezzo weights ls` lists them"},
+		{"weights|set", "missing ROLE=WEIGHT: `mezzo weights ls` lists them"},
 		{"weights|set|eng", `set weight: "eng": want ROLE=WEIGHT, as in eng=2.5`},
 		{"weights|set|eng=much", `set weight: "eng=much": want ROLE=WEIGHT`},
 		{"weights|set|eng=0|ops=1", "set weight of eng, ops: call UPDATE_WEIGHTS at " + c.addr() + ": 404 Not Found: it is 0"},
@@ -216,7 +216,7 @@ func TestHoldAgents(t *testing.T) {
 	}
 	c.wantCalls(`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } }`)
 	c.wantErrors([][2]string{
-		{"agents|deactivate", "no AGENT is given: `mezzo agents` lists them"},
+		{"agents|deactivate", "missing AGENT: `mezzo agents` lists them"},
 		{"agents|deactivate|host1|host4", `agent "host4": no such agent; did you mean host1? ` + "`mezzo agents` lists all"},
 		{"agents|deactivate|twin", `agent "twin": matches several: n-S2, n-S3`},
 		{"agents|deactivate|m-", `agent "m-": matches several: m-S0, m-S1`},
@@ -301,7 +301,7 @@ What to do:
 	c.wantCalls(`type: EXPLAIN explain { framework_id { value: "m-0001" } role: "ops" agent_id { value: "m-S1" } }`)
 
 	c.wantErrors([][2]string{
-		{"explain", "no FRAMEWORK is given: `mezzo frameworks` lists them"},
+		{"explain", "missing FRAMEWORK: `mezzo frameworks` lists them"},
 		{"explain|sprak", `framework "sprak": no such framework; did you mean spark? ` + "`mezzo frameworks` lists all"},
 		{"explain|web", `framework "web": no such framework; did you mean "mezzo run web"?`},
 		{"explain|nobody", `framework "nobody": no such framework; ` + "`mezzo frameworks` lists them"},

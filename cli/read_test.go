@@ -368,9 +368,9 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"ps", "-o", "yaml"}, "want table or json"},
 		{[]string{"ps", "x"}, `unexpected argument "x"; usage: mezzo ps`},
 		{[]string{"top", "--interval=1ms"}, "at least 100ms"},
-		{[]string{"logs"}, "no TASK is given: `mezzo ps` lists them"},
+		{[]string{"logs"}, "missing TASK: `mezzo ps` lists them"},
 		{[]string{"logs", "a", "b"}, `unexpected argument "b"`},
-		{[]string{"kill"}, "no TASK is given"},
+		{[]string{"kill"}, "missing TASK"},
 		{[]string{"run"}, "nothing to run"},
 		{[]string{"run", "-o", "x", "--image=i"}, "want table or json"},
 	} {

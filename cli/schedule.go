@@ -51,7 +51,7 @@ If two operators change the schedule at the same moment, one of the changes can 
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		if len(args) == 0 {
 			if cmd.Flags().Changed("start") || cmd.Flags().Changed("duration") || force {
-				return fmt.Errorf("no MACHINE is given: `mezzo agents` lists where agents run; usage: %s", cmd.UseLine())
+				return fmt.Errorf("missing MACHINE: `mezzo agents` lists where agents run; usage: %s", cmd.UseLine())
 			}
 			return printSchedule(ctx, d, op, o)
 		}
@@ -215,7 +215,7 @@ removes none. For machines that are DOWN, use ` + "`mezzo maintenance stop`" + `
 		case all && len(args) > 0:
 			return fmt.Errorf("clear: use MACHINE or --all, not both; see `%s --help`", cmd.CommandPath())
 		case !all && len(args) == 0:
-			return fmt.Errorf("no %s; --all removes all; usage: %s", missingMachine, cmd.UseLine())
+			return fmt.Errorf("missing %s; --all removes all; usage: %s", missingMachine, cmd.UseLine())
 		}
 		m, err := loadMachines(ctx, op)
 		if err != nil {

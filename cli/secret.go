@@ -18,7 +18,7 @@ import (
 	"mezzo/api/secrets"
 )
 
-const missingSecret = "NAME is given: `mezzo secret ls` lists them"
+const missingSecret = "NAME: `mezzo secret ls` lists them"
 
 // secretCommand returns `mezzo secret`, whose subcommands manage the secrets that the masters store
 // for tasks.
@@ -62,7 +62,7 @@ The value is typed at the terminal, or read from stdin or a file with every byte
 the end. It can't be an argument, because all users of a machine can see those. It has at most
 64 KiB.`,
 		Example: secretExample,
-		Args:    argCount("NAME is given", 1, 1),
+		Args:    argCount("NAME", 1, 1),
 	}
 	owner := ownerFlag(cmd)
 	file := cmd.Flags().StringP("file", "f", "", "read the value from this `file`")

@@ -65,7 +65,7 @@ func removeVolumeCommand(d Deps) *cobra.Command {
 		Short:   "Remove an unused volume and its data",
 		Long:    "Remove a volume and its data. No task may use it.\n\nAGENT is an ID, the beginning of an ID, or a host name.",
 		Example: "  mezzo volumes rm host1 mysql --role=web --principal=me",
-		Args:    argCount("AGENT and VOLUME are given: `mezzo volumes` lists them", 2, 2),
+		Args:    argCount("AGENT or VOLUME: `mezzo volumes` lists them", 2, 2),
 	}
 	cmd.Flags().StringVar(&role, "role", role, "`role` that the volume belongs to")
 	cmd.Flags().StringVar(&principal, "principal", principal, "`principal` that the volume belongs to")

@@ -57,8 +57,8 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 		case usesTLS:
 			return fmt.Errorf("the cluster has an authority already: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
 		case reachable && !open:
-			return fmt.Errorf("%s is open, so this master could not talk to it if it were closed: "+
-				"start it with --insecure, too, or close all masters as docs/closing.md says: %w", other, errs.Invalid)
+			return fmt.Errorf("master %s runs without TLS, which this master requires: "+
+				"start this master with --insecure, too, or close all masters as docs/closing.md says: %w", other, errs.Invalid)
 		}
 	}
 	if own != all[0] {

@@ -132,7 +132,7 @@ func (r *replicaConfig) open(
 	}
 	gitTag := versionInfo().GetGitTag()
 	l, err := replog.Open(cfg, replog.Deps{Log: log.With("component", "log"), Dial: dial, Release: gitTag, Fatal: func(err error) {
-		log.Error("the log's disk failed; the process ends so that nothing is promised that was not kept", "err", err)
+		log.Error("the replicated log's disk failed; exiting to avoid acknowledging writes that were not saved", "err", err)
 		os.Exit(1)
 	}})
 	if err != nil {
