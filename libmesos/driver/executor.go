@@ -56,6 +56,7 @@ type ExecutorDriver struct {
 	executor Executor
 	client   *executor.Client // set by connect, the first function in lifecycle.calls; nil if connect failed
 	runDone  chan struct{}    // closed when client.Run has returned, or connect has failed
+	stopping chan struct{}    // closed after Stop, once the client has all the queued updates
 
 	mu         sync.Mutex
 	registered bool // Registered was called
@@ -72,7 +73,7 @@ func NewExecutorDriver(cfg ExecutorConfig, e Executor) *ExecutorDriver {
 	if cfg.Kill == nil {
 		cfg.Kill = killGroup
 	}
-	return &ExecutorDriver{lifecycle: newLifecycle(), cfg: cfg, executor: e, runDone: make(chan struct{})}
+	return &ExecutorDriver{lifecycle: newLifecycle(), cfg: cfg, executor: e, runDone: make(chan struct{}), stopping: make(chan struct{})}
 }
 
 // killGroup kills all processes of the executor, except in tests that set MESOS_LOCAL, as in Mesos.
@@ -162,6 +163,7 @@ func (d *ExecutorDriver) handler(grace time.Duration) executor.Handler {
 			if queued {
 				select {
 				case <-done:
+				case <-d.stopping: // no more updates can follow, and the callback may be waiting in Join
 				case <-ctx.Done():
 				}
 			}
@@ -202,6 +204,7 @@ func (d *ExecutorDriver) Stop() Status {
 		if d.client == nil {
 			return
 		}
+		close(d.stopping)
 		d.client.Stop()
 		select {
 		case <-d.runDone:

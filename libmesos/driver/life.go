@@ -118,9 +118,10 @@ func (l *lifecycle) end(to Status, finalCall func(context.Context)) Status {
 // Abort prevents further callbacks. The framework's tasks keep running, as if its process had died.
 func (l *lifecycle) Abort() Status { return l.end(Aborted, nil) }
 
-// Join waits until a running driver is stopped or aborted.
+// Join waits until a started driver is stopped or aborted and has sent its last call, so that the
+// process may exit. A callback may call it after Stop or Abort.
 func (l *lifecycle) Join() Status {
-	if s := l.Status(); s != Running {
+	if s := l.Status(); s == NotStarted {
 		return s
 	}
 	<-l.ended

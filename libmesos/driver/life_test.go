@@ -52,7 +52,8 @@ func TestCallbackThatFails(t *testing.T) {
 	}
 }
 
-// TestLastCalls checks that calls queued before the driver stops are sent, and later ones are not.
+// TestLastCalls checks that calls queued before the driver stops are sent before Join returns, and
+// that later ones are not sent.
 func TestLastCalls(t *testing.T) {
 	l := newLifecycle()
 	l.begin(nil, func() {})
@@ -68,7 +69,6 @@ func TestLastCalls(t *testing.T) {
 	l.end(Stopped, send("teardown"))
 	l.call(send("late"))
 	l.Join()
-	<-l.ended
 	if len(sent) != 2 || sent[1] != "teardown" {
 		t.Errorf("sent %q", sent)
 	}

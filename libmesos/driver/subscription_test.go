@@ -94,7 +94,7 @@ func TestStopWithoutSubscription(t *testing.T) {
 			}
 			d.Stop(false)
 			close(stopped)
-			<-d.ended
+			d.Join()
 			close(calls)
 			var got []string
 			for c := range calls {

@@ -1,0 +1,66 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/client/clienttest"
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/executor"
+	"mezzo/executor"
+)
+
+// shutdownExecutor is an Executor that expects only Registered and Shutdown.
+type shutdownExecutor struct {
+	Executor
+	shutdown func()
+}
+
+func (shutdownExecutor) Registered(*v1.ExecutorInfo, *v1.FrameworkInfo, *v1.AgentInfo) error {
+	return nil
+}
+
+func (e shutdownExecutor) Shutdown() error { e.shutdown(); return nil }
+
+// TestJoinInShutdown checks that the Shutdown callback can stop and join its driver. The client must
+// end by itself, instead of waiting for the callback until stopTimeout cancels it.
+func TestJoinInShutdown(t *testing.T) {
+	agent := clienttest.New(t, "/api/v1/executor", func() *wire.Call { return &wire.Call{} },
+		func(s *clienttest.Stream[*wire.Call, wire.Call_Type]) {
+			s.Send(&wire.Event{Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{
+				ExecutorInfo:  &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e1").Proto()},
+				FrameworkInfo: &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("f"), Id: ids.FrameworkID("f1").Proto()},
+				AgentInfo:     &v1.AgentInfo{Hostname: proto.String("h")},
+			}}, &wire.Event{Type: wire.Event_SHUTDOWN.Enum()})
+			s.Hold()
+		})
+	joined := make(chan error)
+	var d *ExecutorDriver
+	d = NewExecutorDriver(ExecutorConfig{
+		FromEnv: func() (executor.Config, error) {
+			return executor.Config{Agent: agent.Addr(), Framework: "f1", Executor: "e1", ShutdownGracePeriod: time.Hour}, nil
+		},
+		Log: slog.New(slog.DiscardHandler), Kill: func() {},
+	}, shutdownExecutor{shutdown: func() {
+		d.Stop()
+		d.Join()
+		select {
+		case <-d.runDone:
+			joined <- nil
+		default:
+			joined <- errors.New("the client still runs after Join")
+		}
+	}})
+	defer d.cancel()
+	d.cancel = func() {} // the driver can't cancel the client
+	d.Start()
+	if err := clienttest.Start(t, func(context.Context) error { return <-joined })(); err != nil {
+		t.Error(err)
+	}
+}
