@@ -143,10 +143,16 @@ func startStateOp(jni *C.JNIEnv, self C.jobject, prepare func(env) func(context.
 	})
 }
 
-// variable returns the Go value behind a Java Variable, or nil if its handle is unknown.
+// variable returns the Go value behind a Java Variable. It throws IllegalStateException if the
+// handle is unknown.
 func (e env) variable(v C.jobject) *state.Variable {
 	e.notNull(v, "Variable")
-	return valueOf[*state.Variable](e.getLong(v, variableHandle))
+	value := valueOf[*state.Variable](e.getLong(v, variableHandle))
+	if value == nil {
+		e.throw("java/lang/IllegalStateException", "this Variable was not fetched from a State")
+		panic(thrown{})
+	}
+	return value
 }
 
 //export Java_org_apache_mesos_state_AbstractState__1_1fetch

@@ -106,6 +106,10 @@ func (m *Mesos) subscribe(c *wire.Call) {
 		return
 	}
 	info := proto.CloneOf(c.GetSubscribe().GetFrameworkInfo())
+	if info == nil {
+		m.receive(errorEvent("SUBSCRIBE has no subscribe.framework_info"))
+		return
+	}
 	if info.GetId() == nil {
 		info.Id = c.GetFrameworkId()
 	}

@@ -42,6 +42,12 @@ public class States {
         }
         System.out.println("names " + names);
         System.out.println("expunged " + state.expunge(other).get() + " " + state.expunge(other).get());
+        try {
+            state.store(new Variable() {}).get();
+            throw new Error("stored a Variable that was never fetched");
+        } catch (IllegalStateException expected) {
+            // The library rejects the Variable instead of crashing the JVM.
+        }
     }
 
     /** Appends two entries to a log with a single replica, and reads them back. */
