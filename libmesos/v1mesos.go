@@ -31,9 +31,16 @@ type mesosPeer struct {
 func openMesos(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
 		java := &javaV1Scheduler{newPeer(e, self, "scheduler", v1Package+"scheduler.Scheduler", "mesos-scheduler")}
+		// Callbacks wait for the handle, because sendMesos would drop their calls without it.
+		stored := make(chan struct{})
+		defer close(stored)
+		enter := func() (leave func()) {
+			<-stored
+			return java.enter()
+		}
 		cfg := driver.MesosConfig{
 			Master: e.goString(e.getObject(self, "master", javaString)), Credential: e.credential(self, javaCredential),
-			Log: log, Enter: java.enter,
+			Log: log, Enter: enter,
 		}
 		e.setLong(self, mesosHandle, newHandle(&mesosPeer{driver.Connect(cfg, java), java}))
 		return
