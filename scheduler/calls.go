@@ -57,17 +57,6 @@ func (c *Client) DeclineInverseOffers(ctx context.Context, filters *v1.Filters, 
 	})
 }
 
-// Suppress stops offers for roles, or for all roles of the framework if none is given.
-func (c *Client) Suppress(ctx context.Context, roles ...string) error {
-	return c.Call(ctx, &wire.Call{Type: wire.Call_SUPPRESS.Enum(), Suppress: &wire.Call_Suppress{Roles: roles}})
-}
-
-// Revive asks for offers again and removes all filters, for roles or, if none is given,
-// for all roles of the framework.
-func (c *Client) Revive(ctx context.Context, roles ...string) error {
-	return c.Call(ctx, &wire.Call{Type: wire.Call_REVIVE.Enum(), Revive: &wire.Call_Revive{Roles: roles}})
-}
-
 // Kill asks the master to kill a task. agent and policy may be nil. A status update reports when the
 // task has terminated.
 func (c *Client) Kill(ctx context.Context, task *v1.TaskID, agent *v1.AgentID, policy *v1.KillPolicy) error {

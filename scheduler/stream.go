@@ -32,7 +32,8 @@ type stream struct {
 //
 // Errors: ErrDisconnected if another attempt may succeed.
 func (c *Client) runSession(ctx context.Context, addr string, h *Handler) (subscribed bool, err error) {
-	body, err := c.cfg.Codec.Marshal(c.subscribeCall())
+	call := c.subscribeCall()
+	body, err := c.cfg.Codec.Marshal(call)
 	if err != nil {
 		return false, err
 	}
@@ -52,6 +53,7 @@ func (c *Client) runSession(ctx context.Context, addr string, h *Handler) (subsc
 			subscribed = true
 			events.ExpectHeartbeats(heartbeatInterval(ev.GetSubscribed()))
 			c.setSubscribed(s, ev.GetSubscribed())
+			c.reviveMissed(ctx, call.GetSubscribe())
 		}
 		if err = invoke(ctx, h.Event, ev); err == nil {
 			err = c.dispatch(ctx, h, ev)

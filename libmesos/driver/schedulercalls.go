@@ -92,12 +92,20 @@ func (d *SchedulerDriver) Kill(task *v1.TaskID) Status {
 
 // Revive asks for offers again, for the given roles or, if roles is empty, for all roles.
 func (d *SchedulerDriver) Revive(roles []string) Status {
-	return d.send(&wire.Call{Type: wire.Call_REVIVE.Enum(), Revive: &wire.Call_Revive{Roles: roles}})
+	return d.call(func(ctx context.Context) {
+		if d.client != nil { // even without a subscription, because the client remembers the roles for the next one
+			d.logCallError("REVIVE", d.client.Revive(ctx, roles...))
+		}
+	})
 }
 
 // Suppress stops offers for the given roles or, if roles is empty, for all roles.
 func (d *SchedulerDriver) Suppress(roles []string) Status {
-	return d.send(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), Suppress: &wire.Call_Suppress{Roles: roles}})
+	return d.call(func(ctx context.Context) {
+		if d.client != nil { // even without a subscription, because the client remembers the roles for the next one
+			d.logCallError("SUPPRESS", d.client.Suppress(ctx, roles...))
+		}
+	})
 }
 
 // Request tells the master which resources the framework waits for.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/election"
 	"mezzo/internal/pause"
 	"mezzo/scheduler"
@@ -37,7 +38,8 @@ func (o *observer) run(ctx context.Context, lead *master, number int) error {
 		Offers: func(ctx context.Context, offers []*v1.Offer) error {
 			o.firstOfferAt.CompareAndSwap(0, time.Now().UnixNano())
 			go func() { // if the master fails meanwhile, the next one offers again
-				_ = client.Suppress(ctx)
+				// client.Suppress would also suppress the offers of the next master.
+				_ = client.Call(ctx, &wire.Call{Type: wire.Call_SUPPRESS.Enum()})
 				_ = client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(3600)}, offers...)
 			}()
 			return nil

@@ -1,0 +1,64 @@
+package scheduler_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
+	"mezzo/scheduler"
+)
+
+// suppressTwoOfThree gives a framework the roles a, b and c, of which a and b are suppressed.
+func suppressTwoOfThree(cfg *scheduler.Config) {
+	cfg.Framework.Roles, cfg.SuppressedRoles = []string{"a", "b", "c"}, []string{"a", "b"}
+}
+
+// TestSuppressedRolesLast checks that Suppress and Revive also apply to the next subscription.
+func TestSuppressedRolesLast(t *testing.T) {
+	for _, tt := range []struct {
+		name        string
+		call        func(*scheduler.Client, context.Context, ...string) error
+		roles, want string
+	}{
+		{"revive one", (*scheduler.Client).Revive, "a", "b"},
+		{"revive all", (*scheduler.Client).Revive, "", ""},
+		{"suppress some", (*scheduler.Client).Suppress, "b c", "a b c"},
+		{"suppress all", (*scheduler.Client).Suppress, "", "a b c"},
+		{"suppress an unknown role", (*scheduler.Client).Suppress, "c x", "a b"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			m := newFakeMaster(t, subscribeOnce, (*subscription).Hold)
+			c := newClient(t, m.Addr(), suppressTwoOfThree)
+			start(t, c, scheduler.Handler{Subscribed: func(ctx context.Context, _ *wire.Event_Subscribed) error {
+				return tt.call(c, ctx, strings.Fields(tt.roles)...)
+			}})
+			testenv.Until(t, "the client subscribes again", func() bool { return len(m.Subscribed()) > 1 })
+			if got := strings.Join(m.Subscribed()[1].GetSubscribe().GetSuppressedRoles(), " "); got != tt.want {
+				t.Errorf("suppressed roles are %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+// TestReviveWhileSubscribing checks that a Revive between SUBSCRIBE and SUBSCRIBED is not lost.
+func TestReviveWhileSubscribing(t *testing.T) {
+	revived := make(chan struct{})
+	m := newFakeMaster(t, func(s *subscription) {
+		<-revived
+		subscribeAndHold(s)
+	})
+	c := newClient(t, m.Addr(), suppressTwoOfThree)
+	start(t, c, scheduler.Handler{})
+	testenv.Until(t, "the client sends SUBSCRIBE", func() bool { return len(m.Subscribed()) > 0 })
+	if err := c.Revive(t.Context(), "a"); !errors.Is(err, scheduler.ErrDisconnected) {
+		t.Errorf("Revive = %v", err)
+	}
+	close(revived)
+	if got := m.Next(wire.Call_REVIVE).GetRevive().GetRoles(); !slices.Equal(got, []string{"a"}) {
+		t.Errorf("revived %q, want a", got)
+	}
+}
