@@ -13,7 +13,8 @@
 //  1. After Abort, and after a callback that failed, no callback is made.
 //  2. A task that was launched while there was no master is reported TASK_LOST, or
 //     TASK_DROPPED to frameworks with PARTITION_AWARE. If it is unknown whether
-//     the master received the launch, the driver reconciles the task after resubscribing.
+//     the master received the launch, the driver reconciles the task after the next
+//     heartbeat or subscription.
 //  3. An update is acknowledged after StatusUpdate returned, unless the framework
 //     acknowledges updates explicitly.
 //  4. Stop without failover also tears the framework down at the master. If there is no

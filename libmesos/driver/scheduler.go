@@ -60,9 +60,12 @@ type SchedulerDriver struct {
 	client    *scheduler.Client // set by connect on the call goroutine; nil until then
 	sub       *subscription
 
-	mu          sync.Mutex
-	registered  bool           // Registered was called
-	unconfirmed []*v1.TaskInfo // launches with an unknown outcome; reconciled after the next SUBSCRIBED
+	// unconfirmed contains the launches with an unknown outcome, which are reconciled after the next
+	// HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
+	unconfirmed []*v1.TaskInfo
+
+	mu         sync.Mutex
+	registered bool // Registered was called
 }
 
 // NewSchedulerDriver returns a driver that is not started.
@@ -213,6 +216,12 @@ func (d *SchedulerDriver) handler() scheduler.Handler {
 	return scheduler.Handler{
 		Subscribed:   d.onSubscribed,
 		Disconnected: d.onDisconnected,
+		Event: func(_ context.Context, ev *wire.Event) error {
+			if ev.GetType() == wire.Event_HEARTBEAT {
+				d.call(d.reconcileUnconfirmed)
+			}
+			return nil
+		},
 		Offers: func(_ context.Context, offers []*v1.Offer) error {
 			d.callback(func() error { return d.framework.ResourceOffers(offers) })
 			return nil
@@ -246,8 +255,6 @@ func (d *SchedulerDriver) onSubscribed(ctx context.Context, s *wire.Event_Subscr
 	d.mu.Lock()
 	reregistered := d.registered
 	d.registered = true
-	unconfirmed := d.unconfirmed
-	d.unconfirmed = nil
 	d.mu.Unlock()
 	d.callback(func() error {
 		if reregistered {
@@ -255,9 +262,7 @@ func (d *SchedulerDriver) onSubscribed(ctx context.Context, s *wire.Event_Subscr
 		}
 		return d.framework.Registered(s.GetFrameworkId(), s.GetMasterInfo())
 	})
-	if len(unconfirmed) > 0 {
-		d.reconcile(unconfirmed)
-	}
+	d.call(d.reconcileUnconfirmed)
 	return nil
 }
 

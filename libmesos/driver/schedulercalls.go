@@ -34,7 +34,7 @@ func (d *SchedulerDriver) Launch(offers []*v1.OfferID, tasks []*v1.TaskInfo, fil
 
 // Accept performs operations on offers of one agent. If the call fails, its tasks are reported as
 // lost (no subscription), reported as TASK_ERROR (rejected), or reconciled after the next
-// subscription (outcome unknown).
+// heartbeat or subscription (outcome unknown).
 func (d *SchedulerDriver) Accept(offers []*v1.OfferID, ops []*v1.Offer_Operation, filters *v1.Filters) Status {
 	return d.call(func(ctx context.Context) {
 		client, err := d.subscribedClient(), scheduler.ErrDisconnected
@@ -54,9 +54,7 @@ func (d *SchedulerDriver) Accept(offers []*v1.OfferID, ops []*v1.Offer_Operation
 		case errors.As(err, &refused) && !errors.Is(err, errs.Unavailable):
 			d.reportNotLaunched(tasks, v1.TaskState_TASK_ERROR, v1.TaskStatus_REASON_TASK_INVALID, refused.Message)
 		default:
-			d.mu.Lock()
 			d.unconfirmed = append(d.unconfirmed, tasks...)
-			d.mu.Unlock()
 		}
 		d.logCallError("ACCEPT", err)
 	})
@@ -71,13 +69,21 @@ func tasksOf(ops []*v1.Offer_Operation) (tasks []*v1.TaskInfo) {
 	return tasks
 }
 
-// reconcile asks the master for the states of tasks.
-func (d *SchedulerDriver) reconcile(tasks []*v1.TaskInfo) {
-	var statuses []*v1.TaskStatus
-	for _, t := range tasks {
-		statuses = append(statuses, &v1.TaskStatus{TaskId: t.GetTaskId(), AgentId: t.GetAgentId()})
+// reconcileUnconfirmed asks the master for the states of the tasks in d.unconfirmed, and keeps them
+// for another attempt if the master is unavailable. It must be called on the call goroutine.
+func (d *SchedulerDriver) reconcileUnconfirmed(ctx context.Context) {
+	if len(d.unconfirmed) == 0 {
+		return
 	}
-	d.Reconcile(statuses)
+	var tasks []*wire.Call_Reconcile_Task
+	for _, t := range d.unconfirmed {
+		tasks = append(tasks, &wire.Call_Reconcile_Task{TaskId: t.GetTaskId(), AgentId: t.GetAgentId()})
+	}
+	err := d.client.Reconcile(ctx, tasks...)
+	if !errors.Is(err, errs.Unavailable) {
+		d.unconfirmed = nil
+	}
+	d.logCallError("RECONCILE", err)
 }
 
 // Decline declines offers.

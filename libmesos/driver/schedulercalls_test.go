@@ -1,0 +1,82 @@
+package driver
+
+import (
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/client/clienttest"
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
+)
+
+// idleScheduler is a Scheduler that expects only the callbacks about its subscription.
+type idleScheduler struct{ noCallbacks }
+
+func (idleScheduler) Registered(*v1.FrameworkID, *v1.MasterInfo) error { return nil }
+func (idleScheduler) Reregistered(*v1.MasterInfo) error                { return nil }
+func (idleScheduler) Disconnected() error                              { return nil }
+
+// startSubscribed returns a subscribed driver with the role "a", and its fake master. The master sends
+// the events from the channel, and ends the current stream at a nil event.
+func startSubscribed(t *testing.T) (*SchedulerDriver, *clienttest.Server[*wire.Call, wire.Call_Type], chan<- *wire.Event) {
+	events := make(chan *wire.Event)
+	master := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} },
+		func(s *clienttest.Stream[*wire.Call, wire.Call_Type]) {
+			s.Send(&wire.Event{Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{
+				FrameworkId: ids.FrameworkID("f1").Proto(), HeartbeatIntervalSeconds: proto.Float64(3600),
+			}})
+			for ev := <-events; ev != nil; ev = <-events {
+				s.Send(ev)
+			}
+		})
+	d := NewSchedulerDriver(SchedulerConfig{
+		Master: master.Addr(), Framework: &v1.FrameworkInfo{Name: proto.String("f"), Roles: []string{"a"}}, Log: slog.New(slog.DiscardHandler),
+	}, idleScheduler{noCallbacks{t: t}})
+	d.Start()
+	t.Cleanup(func() {
+		d.Abort()
+		d.Join()
+		close(events)
+	})
+	testenv.Until(t, "the driver is subscribed", func() bool { p, _ := d.sub.current(); return p == subscribed })
+	return d, master, events
+}
+
+// TestUnansweredAccept checks that the driver reconciles the tasks of an unanswered ACCEPT although
+// its subscription lasts, and tries again if the RECONCILE is not answered either.
+func TestUnansweredAccept(t *testing.T) {
+	d, master, events := startSubscribed(t)
+	var calls atomic.Int32
+	master.Refuse(func(*wire.Call) (int, string) {
+		if calls.Add(1) <= 2 {
+			panic(http.ErrAbortHandler)
+		}
+		return 0, ""
+	})
+	d.Launch(nil, []*v1.TaskInfo{{Name: proto.String("n"), TaskId: ids.TaskID("t1").Proto(), AgentId: ids.AgentID("a1").Proto()}}, nil)
+	for range 3 {
+		events <- &wire.Event{Type: wire.Event_HEARTBEAT.Enum()}
+	}
+	if got := master.Next(wire.Call_RECONCILE).GetReconcile().GetTasks(); len(got) != 1 || got[0].GetTaskId().GetValue() != "t1" {
+		t.Errorf("reconciled %v, want t1", got)
+	}
+}
+
+// TestSuppressLasts checks that a suppressed role is still suppressed in the next subscription.
+func TestSuppressLasts(t *testing.T) {
+	d, master, events := startSubscribed(t)
+	d.Suppress(nil)
+	master.Next(wire.Call_SUPPRESS)
+	events <- nil
+	testenv.Until(t, "the driver subscribes again", func() bool { return len(master.Subscribed()) > 1 })
+	if got := master.Subscribed()[1].GetSubscribe().GetSuppressedRoles(); !slices.Equal(got, []string{"a"}) {
+		t.Errorf("suppressed roles are %q, want a", got)
+	}
+}
