@@ -30,9 +30,19 @@ type ZooKeeperConfig struct {
 // zooKeeper is a Store with one znode per variable. A write first compares the entry's UUID, and is
 // then conditional on the znode's version, which detects a concurrent writer.
 type zooKeeper struct {
-	conn *zk.Conn
+	conn zkConn
 	root string
 	acl  []zk.ACL
+}
+
+// zkConn is the part of *zk.Conn that zooKeeper uses. Tests replace it.
+type zkConn interface {
+	Get(path string) ([]byte, *zk.Stat, error)
+	Children(path string) ([]string, *zk.Stat, error)
+	Create(path string, data []byte, flags int32, acl []zk.ACL) (string, error)
+	Set(path string, data []byte, version int32) (*zk.Stat, error)
+	Delete(path string, version int32) error
+	Close()
 }
 
 // NewZooKeeper returns a Store in ZooKeeper. It connects in the background, and again
@@ -161,14 +171,17 @@ func (z *zooKeeper) create(znode string, b []byte) error {
 }
 
 func (z *zooKeeper) Expunge(ctx context.Context, v *Variable) (expunged bool, err error) {
+	tried := false
 	err = retry(ctx, func() error {
 		current, version, err := z.read(v.Name)
 		if errors.Is(err, zk.ErrNoNode) || err == nil && !current.hasVersionOf(v) {
+			expunged = tried && errors.Is(err, zk.ErrNoNode) // expunged by an earlier try, whose answer was lost
 			return nil
 		}
 		if err != nil {
 			return err
 		}
+		tried = true
 		err = z.conn.Delete(z.znode(v.Name), version)
 		if errors.Is(err, zk.ErrBadVersion) || errors.Is(err, zk.ErrNoNode) {
 			return nil

@@ -1,0 +1,36 @@
+package state
+
+import (
+	"testing"
+
+	"github.com/go-zookeeper/zk"
+)
+
+// lossyConn is a ZooKeeper with one znode. It performs a Delete, but loses the answer.
+type lossyConn struct {
+	zkConn
+	data []byte // nil after Delete
+}
+
+func (c *lossyConn) Get(string) ([]byte, *zk.Stat, error) {
+	if c.data == nil {
+		return nil, nil, zk.ErrNoNode
+	}
+	return c.data, &zk.Stat{}, nil
+}
+
+func (c *lossyConn) Delete(string, int32) error {
+	c.data = nil
+	return zk.ErrConnectionClosed
+}
+
+// TestExpungeWithLostAnswer checks that Expunge recognizes its own deletion when it retries.
+func TestExpungeWithLostAnswer(t *testing.T) {
+	e := newEntry(&Variable{Name: "n", Value: []byte("v")})
+	z := &zooKeeper{conn: &lossyConn{data: e.marshal()}}
+	for _, want := range []bool{true, false} {
+		if got, err := z.Expunge(testContext(t), e.variable()); got != want || err != nil {
+			t.Errorf("Expunge = %t, %v, want %t", got, err, want)
+		}
+	}
+}
