@@ -74,7 +74,12 @@ func OpenReplica(cfg ReplicaConfig) (*Replica, error) {
 	if err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
-	go func() { _ = zk.Join(ctx, addr, func(members []string) { _ = log.SetPeers(ctx, members) }) }()
+	go func() {
+		err := zk.Join(ctx, addr, func(members []string) { _ = log.SetPeers(ctx, members) })
+		if ctx.Err() == nil {
+			cfg.Log.Error("can't register the log's replica in ZooKeeper; check the credentials and the znode's ACL", "err", err)
+		}
+	}()
 	return r, nil
 }
 
