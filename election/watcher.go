@@ -125,7 +125,8 @@ func (w *watcher) set(ctx context.Context, leader string, known bool, lookupErr 
 // follow keeps w.leader up to date until ctx is done.
 func (w *watcher) follow(ctx context.Context) {
 	s := w.connect(w.ensemble, w.cfg)
-	defer context.AfterFunc(ctx, s.close)()
+	defer s.close()
+	defer context.AfterFunc(ctx, s.close)() // interrupts a request
 	for ctx.Err() == nil {
 		leader, changed, err := w.findLeader(s)
 		known := err == nil || !errors.Is(err, errs.Unavailable)
