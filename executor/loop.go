@@ -160,7 +160,7 @@ func (l *loop) onCallbackDone(err error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, ErrDisconnected):
-		l.c.log.Warn("handler found no agent", "err", err)
+		l.c.log.Warn("a callback failed because the executor is not connected to its agent", "err", err)
 	case l.ending:
 		l.err = errors.Join(l.err, err)
 	default:

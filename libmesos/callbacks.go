@@ -34,7 +34,7 @@ func (p *peer) enter() (leave func()) {
 	name := C.CString(p.thread)
 	defer C.free(unsafe.Pointer(name))
 	if C.AttachCurrentThreadAsDaemon(jvm, &p.env.jni, name) != C.JNI_OK {
-		log.Error("the JVM takes no more threads")
+		log.Error("can't attach the callback thread to the JVM; the driver aborts at its first callback")
 		return func() {}
 	}
 	_ = p.try(func(e env) {
