@@ -453,8 +453,21 @@ func TestAuth(t *testing.T) {
 	if got := <-detectAsync(t, newTestDetector(t, anonymous)); got != addrOf(1) {
 		t.Errorf("a detector without password found %q", got)
 	}
-	// The authenticated session keeps working after a reconnection.
+	// A session is still logged in after a reconnection. Only a write shows that, because renewing
+	// the lease needs no more than the read permission that everyone has.
+	writer := z.connect(z.ensemble, z.cfg)
+	defer writer.close()
+	if _, err := writer.create("/mesos/before", nil, true); err != nil {
+		t.Fatal(err)
+	}
 	p.cut()
+	testenv.Until(t, "the session has reconnected", func() bool {
+		_, err = writer.create("/mesos/after", nil, true)
+		return !errors.Is(err, errs.Unavailable)
+	})
+	if err != nil {
+		t.Errorf("write after a reconnection: %v", err)
+	}
 	until := term.Until()
 	testenv.Until(t, "the lease is renewed", func() bool { return term.Until().After(until) })
 	for _, credentials := range []string{"user:wrong-1", "other:wrong-2"} {

@@ -6,6 +6,7 @@ package scheduler_test
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/election"
 	"mezzo/internal/errs"
 	"mezzo/scheduler"
 )
@@ -398,11 +400,21 @@ func TestTeardownIsNoDisconnection(t *testing.T) {
 	}
 }
 
-// TestNewRefuses checks that New rejects a Config without a Master.
+// TestNewRefuses checks that New rejects an incomplete or contradictory Config, and names the field.
 func TestNewRefuses(t *testing.T) {
-	for _, cfg := range []scheduler.Config{{}, {Framework: &v1.FrameworkInfo{}}} {
-		if _, err := scheduler.New(cfg); !errors.Is(err, errs.Invalid) {
-			t.Errorf("New(%v) = %v", cfg, err)
+	master, err := election.Parse("h:5050")
+	if err != nil {
+		t.Fatal(err)
+	}
+	framework := &v1.FrameworkInfo{}
+	for field, cfg := range map[string]scheduler.Config{
+		"Master":     {Framework: framework},
+		"Framework":  {Master: master},
+		"Credential": {Master: master, Framework: framework, HTTP: &http.Client{}, Credential: &v1.Credential{}},
+		"TLS":        {Master: master, Framework: framework, HTTP: &http.Client{}, TLS: &tls.Config{}},
+	} {
+		if _, err := scheduler.New(cfg); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), field) {
+			t.Errorf("New = %v, want an error about %s", err, field)
 		}
 	}
 }

@@ -1,0 +1,44 @@
+package executor_test
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/executor"
+)
+
+// TestTLS checks that an executor subscribes and sends updates over TLS, but only to an agent whose
+// certificate it trusts. A proxy that accepts only TLS stands in front of the fake agent.
+func TestTLS(t *testing.T) {
+	a := newFakeAgent(t, func(s *subscription) {
+		s.Send(subscribedEvent(), launchEvent("t1"))
+		ack(s)
+		s.Send(shutdownEvent())
+		s.Hold()
+	})
+	proxy := httptest.NewTLSServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: a.Addr()}))
+	t.Cleanup(proxy.Close)
+	run := func(roots *x509.CertPool) error {
+		c := newClient(t, proxy.Listener.Addr().String(), func(cfg *executor.Config) {
+			cfg.TLS, cfg.Checkpoint = &tls.Config{RootCAs: roots}, false
+		})
+		return start(t, c, executor.Handler{Launch: func(ctx context.Context, _ *v1.TaskInfo) error {
+			return c.Update(ctx, status("t1", v1.TaskState_TASK_FINISHED))
+		}})()
+	}
+	if err := run(x509.NewCertPool()); err == nil || !strings.Contains(err.Error(), "certificate") || len(a.Subscribed()) > 0 {
+		t.Errorf("with an untrusted certificate: Run = %v after %d subscriptions", err, len(a.Subscribed()))
+	}
+	roots := x509.NewCertPool()
+	roots.AddCert(proxy.Certificate())
+	if err := run(roots); err != nil {
+		t.Errorf("with a trusted certificate: Run = %v", err)
+	}
+}
