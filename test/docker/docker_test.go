@@ -14,6 +14,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/election"
+	"mezzo/internal/testenv"
 	"mezzo/scheduler"
 	"mezzo/test/native"
 )
@@ -178,11 +179,7 @@ func TestContainers(t *testing.T) {
 	t.Run("stop signal", func(t *testing.T) {
 		status, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "stop-signal" value: "SIGUSR1" } }`,
 			"trap 'echo asked; exit 0' USR1; trap '' TERM; echo up; while :; do sleep 0.1; done", func(s *v1.TaskStatus) {
-				for f.output(s.GetTaskId().GetValue()) == "" {
-					if t.Context().Err() != nil {
-						return
-					}
-				}
+				testenv.Until(t, "the task has set its traps", func() bool { return f.output(s.GetTaskId().GetValue()) != "" })
 				if err := f.client.Kill(t.Context(), s.GetTaskId(), s.GetAgentId(), nil); err != nil {
 					t.Error(err)
 				}
@@ -225,6 +222,10 @@ func TestContainers(t *testing.T) {
 		}
 	})
 	t.Run("another principal's volume", func(t *testing.T) {
+		if status, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
+			"touch /data/private; ls -A /data", nil); out != "private\n" {
+			t.Fatalf("%v, output %q", status, out)
+		}
 		f.stop()
 		other := subscribe(t, c, "somebody else")
 		status, out := other.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
