@@ -35,7 +35,8 @@ packages() {
 
 missing=""
 for group; do
-	for p in $(packages "$group"); do
+	needed=$(packages "$group") # set -e sees a failure in an assignment, but not in the list of a loop
+	for p in $needed; do
 		dpkg-query -W -f='${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing="$missing $p"
 	done
 done
