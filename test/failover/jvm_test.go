@@ -91,17 +91,17 @@ func (p *javaProcess) output() string {
 	return p.out.String()
 }
 
-// awaitLine waits until line appears anywhere in the output. It fails the test if the JVM has
-// exited.
+// awaitLine waits until line appears anywhere in the output. It fails the test if the JVM exits
+// without printing it.
 func (p *javaProcess) awaitLine(line string) {
 	p.t.Helper()
 	testenv.Until(p.t, "Java prints "+line, func() bool {
-		select {
-		case err := <-p.done:
-			p.t.Fatalf("the JVM exited while the test waited for %q: %v", line, err)
-		default:
+		exited := len(p.done) > 0 // read first, because the output is complete only after the exit
+		printed := strings.Contains(p.output(), line+"\n")
+		if exited && !printed {
+			p.t.Fatalf("the JVM exited while the test waited for %q: %v", line, <-p.done)
 		}
-		return strings.Contains(p.output(), line+"\n")
+		return printed
 	})
 }
 

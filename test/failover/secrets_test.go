@@ -127,12 +127,12 @@ func TestSecrets(t *testing.T) {
 	if !strings.Contains(outputs["/state"], `"site`) {
 		t.Errorf("/state has no task: %s", outputs["/state"])
 	}
-	for _, p := range append(m.procs, agent) {
+	for i, p := range append(m.procs, agent) {
 		text, err := os.ReadFile(p.log)
 		if err != nil {
 			t.Error(err)
 		}
-		outputs["log of "+p.args[0]] = string(text)
+		outputs[fmt.Sprintf("log of process %d (%s)", i, p.args[0])] = string(text)
 	}
 	for what, text := range outputs {
 		if found := findSecret([]byte(text), fileSecret, envSecret); found != "" {
