@@ -2,16 +2,11 @@ package failover
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -98,13 +93,6 @@ func killAtRandom(t *testing.T, killTasks bool) {
 	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(work)) == 0 && len(findProcesses("of "+runsDir)) == 0 })
 }
 
-// killSome kills one or two randomly chosen processes from pids.
-func killSome(rng *rand.Rand, pids []int) {
-	for range min(len(pids), 1+rng.IntN(2)) {
-		_ = syscall.Kill(pids[rng.IntN(len(pids))], syscall.SIGKILL) // it may have ended
-	}
-}
-
 // checkRuns checks that no short task ran more than once, and that each finished one did run. Every
 // run appends a line to the task's file in runsDir.
 func checkRuns(t *testing.T, f *framework, runsDir string) {
@@ -121,59 +109,5 @@ func checkRuns(t *testing.T, f *framework, runsDir string) {
 		if n > 1 || finished && n == 0 {
 			t.Errorf("task %s ran %d times (%v) and ended as %v", id, n, err, x.status)
 		}
-	}
-}
-
-// findProcesses returns the IDs of the processes whose command line contains all of words.
-func findProcesses(words ...string) (pids []int) {
-	dirs, _ := filepath.Glob("/proc/[0-9]*")
-	for _, d := range dirs {
-		line, err := os.ReadFile(d + "/cmdline")
-		if err != nil || len(line) == 0 {
-			continue // the process has exited or is a kernel thread
-		}
-		matches := true
-		for _, w := range words {
-			matches = matches && strings.Contains(string(line), w)
-		}
-		if pid, err := strconv.Atoi(filepath.Base(d)); err == nil && matches {
-			pids = append(pids, pid)
-		}
-	}
-	return pids
-}
-
-// containerdPIDs finds the private containerd of the agent whose work_dir is work, by the path of
-// its configuration file.
-func containerdPIDs(work string) []int {
-	return findProcesses("containerd", work+"/containerd/config.toml")
-}
-
-// shimPIDs finds the containerd shims, one per container, of the agent whose work_dir is work.
-// Their command line contains containerd's socket path, which is derived from a hash of its
-// directory.
-func shimPIDs(work string) []int {
-	sum := sha256.Sum256([]byte(work + "/containerd"))
-	return findProcesses("containerd-shim", "/run/mezzo/"+hex.EncodeToString(sum[:6]))
-}
-
-func killContainerd(t *testing.T, work string) {
-	t.Helper()
-	pids := containerdPIDs(work)
-	if len(pids) == 0 {
-		t.Log("containerd is not running at the moment")
-	}
-	for _, pid := range pids {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
-	}
-}
-
-// stopAgentAndContainerd stops the agent, and kills containerd and the shims, which can outlive it.
-func stopAgentAndContainerd(t *testing.T, agent *process, work string) {
-	agent.signal(syscall.SIGTERM)
-	<-agent.done
-	killContainerd(t, work)
-	for _, pid := range shimPIDs(work) {
-		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
 }

@@ -4,20 +4,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"mezzo/internal/testenv"
 )
-
-// restart stops the process with SIGTERM and starts it again with new arguments.
-func (p *process) restart(args ...string) {
-	p.t.Helper()
-	p.signal(syscall.SIGTERM)
-	<-p.done
-	p.args = args
-	p.start()
-}
 
 // TestClosing checks that a running open (--insecure) cluster can be converted to a closed one,
 // which requires certificates and logins. It follows docs/closing.md with three masters and an

@@ -2,6 +2,6 @@
 // suspend masters, agents, executors or containerd while a framework runs tasks. Others cover
 // upgrades, security and JVM frameworks.
 //
-// The main helpers are process and masters (cluster_test.go), testCluster (executors_test.go),
-// framework (failover_test.go) and user (closed_test.go).
+// Each shared fixture is in a file of its name: process, masters, testCluster, framework, user and
+// javaProcess. zookeeper_test.go starts a ZooKeeper.
 package failover

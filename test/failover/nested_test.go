@@ -1,10 +1,6 @@
 package failover
 
 import (
-	"bytes"
-	"encoding/json"
-	"io"
-	"net/http"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -12,34 +8,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/testenv"
 )
-
-// object is a JSON object.
-type object = map[string]any
-
-// agentCall sends a call to the agent's operator API and returns the HTTP status and the decoded
-// response. The status is 0 if the agent cannot be reached.
-func (s *testCluster) agentCall(call object) (int, object) {
-	s.t.Helper()
-	body, err := json.Marshal(call)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	resp, err := http.Post("http://"+s.agentAddr+"/api/v1", "application/json", bytes.NewReader(body))
-	if err != nil {
-		s.t.Logf("%v: %v", call["type"], err) // the agent may still be starting
-		return 0, nil
-	}
-	defer resp.Body.Close()
-	out, err := io.ReadAll(resp.Body)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	answer := object{}
-	if json.Unmarshal(out, &answer) != nil && resp.StatusCode >= 300 {
-		s.t.Logf("%v: %d %s", call["type"], resp.StatusCode, out)
-	}
-	return resp.StatusCode, answer
-}
 
 // TestNested checks that nested and standalone containers, launched through the agent's operator
 // API, run with their own images, survive a SIGKILL of the agent and report their exit status.

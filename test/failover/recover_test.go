@@ -3,24 +3,13 @@ package failover
 import (
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"mezzo/internal/testenv"
-	"mezzo/test/native"
 )
-
-// runMezzo runs `mezzo args…` to completion and returns its combined output.
-func runMezzo(t *testing.T, args ...string) (string, error) {
-	t.Helper()
-	cmd := exec.Command(native.Binary(t), args...)
-	cmd.Env = append(os.Environ(), "MEZZO_MASTER=")
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
 
 // documentedCommands returns the arguments of the example mezzo commands in docs/page that contain
 // words. It replaces the work directory used in the examples with dir.

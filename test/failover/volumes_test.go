@@ -1,11 +1,7 @@
 package failover
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesosjson"
 	"mezzo/internal/testenv"
 )
 
@@ -152,38 +147,4 @@ func TestVolumes(t *testing.T) {
 	if code := operator("UNRESERVE_RESOURCES", "unreserve_resources", "resources", reserved("cpus", 1)); code != 409 {
 		t.Errorf("unreserving the resources a second time: status %d, want 409", code)
 	}
-}
-
-// masterCall sends {"type": kind, part: args} to the master's operator API and returns the HTTP
-// status. It replaces resource lists in args with their Mesos JSON encoding.
-func masterCall(t *testing.T, master, kind, part string, args object) int {
-	t.Helper()
-	for field, v := range args {
-		list, ok := v.([]*v1.Resource)
-		if !ok {
-			continue
-		}
-		var all []json.RawMessage
-		for _, r := range list {
-			b, err := mesosjson.Marshal(r)
-			if err != nil {
-				t.Fatal(err)
-			}
-			all = append(all, b)
-		}
-		args[field] = all
-	}
-	body, err := json.Marshal(object{"type": kind, part: args})
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp, err := http.Post("http://"+master+"/api/v1", "application/json", bytes.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if text, err := io.ReadAll(resp.Body); resp.StatusCode >= 400 {
-		t.Logf("%s: %d %s %v", kind, resp.StatusCode, text, err)
-	}
-	return resp.StatusCode
 }

@@ -1,101 +1,18 @@
 package failover
 
 import (
+	"bytes"
 	"encoding/json"
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesosjson"
 	"mezzo/internal/testenv"
-	"mezzo/test/native"
 )
-
-// waitTimeout bounds the wait for a process to exit or for a framework's teardown.
-const waitTimeout = 2 * time.Minute
-
-// process is a `mezzo args…` process that a test can kill and restart. All its runs append to the
-// same log file.
-type process struct {
-	t    testing.TB
-	bin  string // binary for the next start; empty means the mezzo under test
-	args []string
-	log  string // path of the log file
-	cmd  *exec.Cmd
-	done chan struct{} // closed when the current run exits
-}
-
-// launch starts `mezzo args…`. When the test ends, the process is stopped and its log is checked
-// for crashes.
-func launch(t testing.TB, args ...string) *process {
-	t.Helper()
-	return launchAs(t, "", args...)
-}
-
-// launchAs is like launch, but runs the binary bin.
-func launchAs(t testing.TB, bin string, args ...string) *process {
-	t.Helper()
-	p := &process{t: t, bin: bin, args: args, log: filepath.Join(t.TempDir(), "log")}
-	p.start()
-	t.Cleanup(func() {
-		p.signal(syscall.SIGCONT) // in case the test left it suspended
-		p.signal(syscall.SIGTERM)
-		select {
-		case <-p.done:
-		case <-time.After(waitTimeout):
-			t.Errorf("mezzo %s did not exit after SIGTERM", args[0])
-			p.kill()
-		}
-		log, err := os.ReadFile(p.log)
-		if crash := native.Wreckage(log); err != nil || crash != "" {
-			t.Errorf("log of mezzo %s: %v %s", args[0], err, crash)
-		}
-		if t.Failed() {
-			t.Logf("log of mezzo %s:\n%s", strings.Join(args, " "), log[max(0, len(log)-6000):])
-		}
-	})
-	return p
-}
-
-func (p *process) start() {
-	p.t.Helper()
-	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	defer log.Close()
-	bin := p.bin
-	if bin == "" {
-		bin = native.Binary(p.t)
-	}
-	p.cmd = exec.Command(bin, p.args...)
-	p.cmd.Stdout, p.cmd.Stderr = log, log
-	p.cmd.Env = append(os.Environ(), "MEZZO_MASTER=")
-	if _, isSet := os.LookupEnv("MEZZO_INSECURE"); !isSet {
-		// Most tests are not about authentication, so it is off by default. Flags override this
-		// variable, and older releases ignore it.
-		p.cmd.Env = append(p.cmd.Env, "MEZZO_INSECURE=true")
-	}
-	if err := p.cmd.Start(); err != nil {
-		p.t.Fatal(err)
-	}
-	cmd, done := p.cmd, make(chan struct{})
-	p.done = done
-	go func() { _ = cmd.Wait(); close(done) }()
-}
-
-func (p *process) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) } // it may have ended
-
-func (p *process) kill() {
-	p.signal(syscall.SIGKILL)
-	<-p.done
-}
 
 // masters is a group of master processes. procs[i] listens on addrs[i]; tests that start the
 // masters themselves may leave procs empty.
@@ -173,4 +90,38 @@ func (m *masters) awaitLeader(except ...int) (leader int) {
 		return false
 	})
 	return leader
+}
+
+// masterCall sends {"type": kind, part: args} to the master's operator API and returns the HTTP
+// status. It replaces resource lists in args with their Mesos JSON encoding.
+func masterCall(t *testing.T, master, kind, part string, args object) int {
+	t.Helper()
+	for field, v := range args {
+		list, ok := v.([]*v1.Resource)
+		if !ok {
+			continue
+		}
+		var all []json.RawMessage
+		for _, r := range list {
+			b, err := mesosjson.Marshal(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, b)
+		}
+		args[field] = all
+	}
+	body, err := json.Marshal(object{"type": kind, part: args})
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.Post("http://"+master+"/api/v1", "application/json", bytes.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if text, err := io.ReadAll(resp.Body); resp.StatusCode >= 400 {
+		t.Logf("%s: %d %s %v", kind, resp.StatusCode, text, err)
+	}
+	return resp.StatusCode
 }
