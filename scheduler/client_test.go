@@ -88,7 +88,7 @@ func TestReconnects(t *testing.T) {
 		{"garbage for a length", func(s *subscription) { s.Raw("<html>\n"); s.Hold() }, "not a digit"},
 		{"garbage for a record", func(s *subscription) { s.Raw("3\n\xff\xff\xff"); s.Hold() }, "not a valid event"},
 		{"oversized record", func(s *subscription) { s.Raw("99999999999\n"); s.Hold() }, "more than"},
-		{"silence", func(s *subscription) { s.Send(subscribedEvent(0.01)); s.Hold() }, "silent"},
+		{"silence", func(s *subscription) { s.Send(subscribedEvent(0.01)); s.Hold() }, "did not respond in time"},
 		{"503", func(s *subscription) { http.Error(s.W, "no leader yet", http.StatusServiceUnavailable) },
 			"503 Service Unavailable: no leader yet"},
 	} {
