@@ -190,16 +190,16 @@ func (fakeState) Hostname(id ids.AgentID) string {
 	return ""
 }
 
-func (fakeState) Container(id *v1.ContainerID) access.Around {
+func (fakeState) Container(id *v1.ContainerID) access.ParentContainer {
 	switch id.GetValue() {
 	case "c":
-		return access.Around{User: "joe", Principal: "web", FrameworkUser: "root"}
+		return access.ParentContainer{User: "joe", Principal: "web", FrameworkUser: "root"}
 	case "image":
-		return access.Around{User: "joe", Principal: "web", FrameworkUser: "joe", Image: true}
+		return access.ParentContainer{User: "joe", Principal: "web", FrameworkUser: "joe", Image: true}
 	case "privileged":
-		return access.Around{User: "root", Principal: "web", FrameworkUser: "root"}
+		return access.ParentContainer{User: "root", Principal: "web", FrameworkUser: "root"}
 	}
-	return access.Around{}
+	return access.ParentContainer{}
 }
 
 // TestLaunchInside checks that a container can use its token to launch nested containers and
@@ -364,7 +364,7 @@ func TestUses(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := map[string]string{}
-	for _, n := range access.Uses("web", task) {
+	for _, n := range access.SecretNeeds("web", task) {
 		seen[n.Object.Value] = n.Object.Owner
 	}
 	if len(seen) != 3 || seen["web/db"] != "web" || seen["web/registry"] != "web" || seen["ann/key"] != "ann" {

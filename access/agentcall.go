@@ -11,11 +11,11 @@ import (
 type Node interface {
 	// Container describes the container of a task or executor. It returns the zero Around if
 	// there is none with this ID.
-	Container(*v1.ContainerID) Around
+	Container(*v1.ContainerID) ParentContainer
 }
 
-// Around describes the container of a task or an executor, in which API calls can launch nested containers.
-type Around struct {
+// ParentContainer describes the container of a task or an executor, in which API calls can launch nested containers.
+type ParentContainer struct {
 	User          string // the user that it runs as
 	Principal     string // its framework's principal
 	FrameworkUser string // the default user of containers nested in it
@@ -24,7 +24,7 @@ type Around struct {
 
 // hasHostAccess reports whether the container already has the access to the host that n asks for. A container nested in it
 // then needs no permission for that access.
-func (a Around) hasHostAccess(n Need) bool {
+func (a ParentContainer) hasHostAccess(n Need) bool {
 	return a.User != "" && !a.Image && (n.Object.Value == HostFiles || n.Object.Value == HostRoot && isRoot(a.User))
 }
 

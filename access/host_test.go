@@ -129,7 +129,7 @@ func TestDockerOptions(t *testing.T) {
 	// These need the permission only for values that go beyond the task's limits.
 	limits := map[string]bool{"memory-swap": true, "pids-limit": true, "ulimit": true}
 	for _, o := range dockerrun.Table() {
-		if !o.Taken() || !strings.Contains(o.Text, "--allow_privileged") || limits[o.Names[0]] {
+		if !o.Supported() || !strings.Contains(o.Text, "--allow_privileged") || limits[o.Names[0]] {
 			continue
 		}
 		value := "ALL"

@@ -12,10 +12,10 @@ func Secret(principal, name string) Object {
 	return Object{Value: principal + "/" + name, Owner: principal}
 }
 
-// Uses returns a Need of UseSecrets for each stored secret that m refers to. m describes a task, an executor or a
+// SecretNeeds returns a Need of UseSecrets for each stored secret that m refers to. m describes a task, an executor or a
 // task group, and caller is the principal that the framework logged in with. Secrets whose value is included in m
 // need no permission.
-func Uses(caller string, m proto.Message) (needs []Need) {
+func SecretNeeds(caller string, m proto.Message) (needs []Need) {
 	for _, s := range secrets.All(m) {
 		if s.GetType() == v1.Secret_REFERENCE {
 			needs = append(needs, Need{UseSecrets, Secret(secrets.Split(s.GetReference().GetName(), caller))})

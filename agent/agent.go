@@ -85,9 +85,9 @@ type Deps struct {
 	// TokenKeys returns the public keys that verify tokens issued by the masters. If it is nil, the
 	// agent rejects such tokens.
 	TokenKeys func() []ed25519.PublicKey
-	// Local opens the unix socket on which this machine's administrators use the API without a
+	// ListenLocal opens the unix socket on which this machine's administrators use the API without a
 	// login. Its argument is the address of the agent's TCP listener. It may be nil.
-	Local func(net.Addr) (net.Listener, error)
+	ListenLocal func(net.Addr) (net.Listener, error)
 }
 
 // Projects limits the disk usage of directories with file system project quotas. *projquota.Projects
@@ -135,8 +135,8 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 	if err := a.assemble(d); err != nil {
 		return nil, errors.Join(err, listener.Close(), a.close())
 	}
-	if d.Local != nil {
-		if a.local, err = d.Local(listener.Addr()); err != nil {
+	if d.ListenLocal != nil {
+		if a.local, err = d.ListenLocal(listener.Addr()); err != nil {
 			a.local = nil
 			a.log.Warn("can't listen on the local socket, so this machine's administrators have to log in", "err", err)
 		}

@@ -111,7 +111,7 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 			return containerizer.Launched{}, err
 		}
 	}
-	for _, name := range p.Named {
+	for _, name := range p.NamedVolumes {
 		if err := sandbox.EnsureNamed(s.workDir, p.NamedDir, name, s.minFree); err != nil {
 			return containerizer.Launched{}, err
 		}
@@ -140,7 +140,7 @@ func (s *containers) launchWithRetry(ctx context.Context, spec containerizer.Spe
 		if errors.Is(err, containerizer.ErrEnded) { // an earlier attempt started it
 			return launched, nil
 		}
-		if err == nil || !containerizer.DaemonAway(err) || ctx.Err() != nil || time.Now().After(deadline) {
+		if err == nil || !containerizer.IsDaemonUnavailable(err) || ctx.Err() != nil || time.Now().After(deadline) {
 			return launched, err
 		}
 		s.log.Warn("can't launch a container; retrying", "container_id", spec.ID, "err", err)

@@ -74,7 +74,7 @@ func (l *linker) run(ctx context.Context) error {
 			var err error
 			if next, err = l.detector.Detect(ctx, addr); err != nil {
 				l.log.Warn("no master found; retrying", "err", err)
-				wait, next = r.Next(addr, route.Ending{}, l.random())
+				wait, next = r.Next(addr, route.Outcome{}, l.random())
 				continue
 			}
 		}
@@ -86,14 +86,14 @@ func (l *linker) run(ctx context.Context) error {
 		case end.fatal != nil:
 			return end.fatal
 		}
-		wait, next = r.Next(addr, end.Ending, l.random())
+		wait, next = r.Next(addr, end.Outcome, l.random())
 		l.log.Warn("connection to the master ended", "master", addr, "leader", end.Leader, "retry_in", wait, "err", end.err)
 	}
 }
 
 // streamResult describes how a stream ended.
 type streamResult struct {
-	route.Ending
+	route.Outcome
 	err   error
 	fatal error // an error from the owner, which also ends the linker
 }
@@ -127,7 +127,7 @@ func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 	first, err := s.Recv()
 	if err != nil {
 		leader, comeBack := link.Refusal(s.Trailer())
-		return streamResult{Ending: route.Ending{Leader: leader, ComeBack: comeBack}, err: streamError(ctx, err)}
+		return streamResult{Outcome: route.Outcome{Leader: leader, RetryAfter: comeBack}, err: streamError(ctx, err)}
 	}
 	w := first.GetWelcome()
 	if w == nil {

@@ -118,7 +118,7 @@ func (m *usageMeter) estimate(all []samplePair, nodeBefore isolator.Usage, s sam
 			sample.RevocableUsed += used
 			continue
 		}
-		sample.Tasks = append(sample.Tasks, slack.Task{ID: string(o.id), GivenMilli: o.c.Limits.CPURequestMilli, UsedMilli: used})
+		sample.Tasks = append(sample.Tasks, slack.Task{ID: string(o.id), AllocatedMilli: o.c.Limits.CPURequestMilli, UsedMilli: used})
 	}
 	over := &m.oversub
 	milli := over.estimator.Add(now, sample)
@@ -150,7 +150,7 @@ func (m *usageMeter) enforceQoS(all []samplePair) {
 		}
 		tasks = append(tasks, qos.Task{
 			ID: string(o.id), Name: o.c.name(o.id), Revocable: o.c.Limits.Revocable,
-			GivenMilli: o.c.Limits.CPURequestMilli, UsedMilli: usedMilli(o.before, o.after),
+			AllocatedMilli: o.c.Limits.CPURequestMilli, UsedMilli: usedMilli(o.before, o.after),
 			CPUWaits: o.cpuWaits(), MemStalls: o.memStalls(), MemBytes: o.after.MemCurrentBytes,
 		})
 	}

@@ -23,7 +23,7 @@ var rlimitNumbers = map[string]int{
 func permitOf(c Config) launch.Permit {
 	p := launch.Permit{Privileged: c.AllowPrivileged, Rlimits: make(map[string]uint64)}
 	if own, err := cap.Current(); err == nil {
-		p.Fixed = !slices.Contains(own, "CAP_SYS_RESOURCE")
+		p.CannotRaiseRlimits = !slices.Contains(own, "CAP_SYS_RESOURCE")
 	}
 	for name, number := range rlimitNumbers {
 		var own unix.Rlimit

@@ -31,7 +31,7 @@ func (l *loop) recover(ctx context.Context) error {
 	defer func() { l.recovery.took = time.Since(start) }()
 	r := l.recovery.Recovered
 	l.recovery.Recovered = core.Recovered{}
-	if err := l.core.Reserve(l.recovery.converted); err != nil {
+	if err := l.core.RestoreReservations(l.recovery.converted); err != nil {
 		return err
 	}
 	r.Rebooted = l.home.saved.BootID != "" && l.home.saved.BootID != l.home.bootID

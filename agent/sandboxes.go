@@ -128,12 +128,12 @@ func (g *collector) remove(e core.RemoveSandbox) {
 // ones. Destroyed data is moved out of the way at once, and then deleted by a worker.
 func (g *collector) updateVolumes(e core.Volumes) {
 	now := time.Now()
-	for v := range e.Made.All() {
+	for v := range e.Created.All() {
 		if err := sandbox.MakeVolume(workdir.Volume(g.workDir, v), wholeDisk(v), now); err != nil {
 			g.log.Error("can't create a persistent volume", "volume", v.PersistenceID(), "role", v.ReservedTo(), "err", err)
 		}
 	}
-	for v := range e.Gone.All() {
+	for v := range e.Destroyed.All() {
 		deleteFiles, err := sandbox.RemoveVolume(workdir.Volume(g.workDir, v), wholeDisk(v), now)
 		if err != nil {
 			g.log.Error("can't remove a persistent volume", "volume", v.PersistenceID(), "role", v.ReservedTo(), "err", err)

@@ -29,7 +29,7 @@ func (u *uplink) send(m *link.FromAgent) {
 func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 	h, err := ask(ctx, l.inbox, l.core.Hello)
 	if err == nil {
-		h.Features = features.Link.Speaking(l.home.release)
+		h.Features = features.Link.Handshake(l.home.release)
 	}
 	return h, err
 }

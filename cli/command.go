@@ -26,14 +26,14 @@ type Deps struct {
 	Env            func(string) string // returns the value of an environment variable
 	Now            func() time.Time    // returns the current time
 	HTTP           *http.Client        // client for all requests; it has no overall timeout
-	// Master checks that the server of a TLS connection is a master; see login.Transport.
-	Master     func(tls.ConnectionState) error
-	Interrupts <-chan os.Signal // SIGINT and SIGTERM
+	// VerifyMaster checks that the server of a TLS connection is a master; see login.Transport.
+	VerifyMaster func(tls.ConnectionState) error
+	Interrupts   <-chan os.Signal // SIGINT and SIGTERM
 	// Background re-executes this program with args and stdin, in a new session. It returns nil
 	// once the child has printed StartedLine, or an error that contains what the child printed
 	// instead. If Background is nil, tasks can't wait in the background.
-	Background func(args []string, stdin []byte) error
-	Patience   time.Duration // how long to wait for masters to elect a leader; 0 is DefaultPatience
+	Background    func(args []string, stdin []byte) error
+	LeaderTimeout time.Duration // how long to wait for masters to elect a leader; 0 is DefaultPatience
 }
 
 // Terminal is a screen for a command that refreshes its output.

@@ -24,8 +24,8 @@ const (
 	electionPause = 200 * time.Millisecond
 	// quietRounds is how many rounds pass before a command prints what it waits for.
 	quietRounds = 5
-	// DefaultPatience is how long a command waits for a leader.
-	DefaultPatience = 10 * time.Second
+	// DefaultLeaderTimeout is how long a command waits for a leader.
+	DefaultLeaderTimeout = 10 * time.Second
 )
 
 // round records one unsuccessful pass over all masters in search of the leader.

@@ -74,7 +74,7 @@ func TestNoneLeads(t *testing.T) {
 		{dead + "," + closedAddr(t) + "," + follower(t, 1<<30, ""), "1 of 3 masters up, but none leads: more than half of the masters must run"},
 		{follower(t, 0, dead), " up, but none leads"}, // redirected to the leader that died
 	} {
-		r := executeWith(t, cli.Deps{Patience: time.Millisecond}, "ps", "--master="+tc.masters)
+		r := executeWith(t, cli.Deps{LeaderTimeout: time.Millisecond}, "ps", "--master="+tc.masters)
 		if r.err == nil || !strings.Contains(r.err.Error(), tc.want) {
 			t.Errorf("error %v, want an error containing %q", r.err, tc.want)
 		}

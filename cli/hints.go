@@ -81,7 +81,7 @@ func Root(c *cobra.Command, typed []string) {
 				known = append(append(known, x.Name()), x.Aliases...)
 			}
 		}
-		if guess := spell.Slip(args[0], known); guess != "" {
+		if guess := spell.OneTypo(args[0], known); guess != "" {
 			return fmt.Errorf("there is no command %q; did you mean `%s %s`?", args[0], c.CommandPath(), guess)
 		}
 		return fmt.Errorf("there is no command %q; `%s --help` lists them", args[0], c.CommandPath())

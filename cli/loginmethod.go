@@ -62,7 +62,7 @@ func (l *loginFlow) getIDToken(ctx context.Context, stored *login.Login) (string
 		return strings.TrimSpace(string(text)), err
 	}
 	var provider login.Provider
-	if _, err := l.request(ctx, login.Once(*stored, l.d.Master), "/login/oidc", nil, &provider); err != nil {
+	if _, err := l.request(ctx, login.NewLoginTransport(*stored, l.d.VerifyMaster), "/login/oidc", nil, &provider); err != nil {
 		return "", err
 	}
 	id, err := provider.SignIn(ctx, func(page, code string) {
@@ -84,7 +84,7 @@ func (l *loginFlow) getToken(ctx context.Context, stored *login.Login, path stri
 		Expires   int64  `json:"expires"`
 		Authority string `json:"authority"` // the cluster's CA certificates; there are two during a rotation
 	}
-	status, err := l.request(ctx, login.Once(*stored, l.d.Master, cert...), path, form, &answer)
+	status, err := l.request(ctx, login.NewLoginTransport(*stored, l.d.VerifyMaster, cert...), path, form, &answer)
 	if err != nil {
 		return status, err
 	}

@@ -46,7 +46,7 @@ func newOperator(masters string, d Deps) (*operator, error) {
 		return nil, fmt.Errorf("--master: %w", err)
 	}
 	return &operator{
-		masters: detector, zooKeeper: strings.HasPrefix(masters, "zk://"), leaderTimeout: cmp.Or(d.Patience, DefaultPatience),
+		masters: detector, zooKeeper: strings.HasPrefix(masters, "zk://"), leaderTimeout: cmp.Or(d.LeaderTimeout, DefaultLeaderTimeout),
 		http: d.HTTP, out: d.Stdout,
 		progress: func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },
 	}, nil

@@ -45,7 +45,7 @@ func (e *containerdEngine) context(ctx context.Context) context.Context {
 }
 
 func (e *containerdEngine) image(
-	ctx context.Context, ref string, p images.Policy, login images.Login, report func(images.Progress),
+	ctx context.Context, ref string, p images.Policy, login images.Credentials, report func(images.Progress),
 ) (images.Image, error) {
 	return e.images.Ensure(ctx, ref, p, login, report)
 }

@@ -22,9 +22,9 @@ func bundleTaken(err error) bool {
 	return strings.Contains(text, "failed to start shim") && (exists || strings.Contains(text, "no such file or directory"))
 }
 
-// DaemonAway reports whether a call failed because containerd could not be reached. The caller
+// IsDaemonUnavailable reports whether a call failed because containerd could not be reached. The caller
 // may try again later.
-func DaemonAway(err error) bool { return errdefs.IsUnavailable(err) }
+func IsDaemonUnavailable(err error) bool { return errdefs.IsUnavailable(err) }
 
 // classify wraps an error from containerd's client with the matching class from package errs.
 func classify(err error) error {

@@ -132,7 +132,7 @@ func openHostIDs(cfg Config, v daemon.Version, log *slog.Logger) (*hostids.Table
 	if cfg.UserNamespaces == UsersOff {
 		return nil, nil
 	}
-	unsupported := v.CheckUsers()
+	unsupported := v.CheckUserNamespaces()
 	if unsupported == nil {
 		unsupported = probeUserNamespaces(cfg.StateDir)
 	}

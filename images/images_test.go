@@ -515,13 +515,13 @@ func TestLogin(t *testing.T) {
 	reg := imagetest.NewRegistry(t)
 	ref := reg.Push(t, "a/private:1", buildImage(t, imagetest.Options{}))
 	reg.Misbehave(imagetest.Fault{User: "web", Password: "hunter2"})
-	login := func(password string) images.Login { // credsStore names a helper that must not be run
+	login := func(password string) images.Credentials { // credsStore names a helper that must not be run
 		return fmt.Appendf(nil, `{"credsStore": "missing", "auths": {%q: {"username": "web", "password": %q}}}`, reg.Host, password)
 	}
 	for _, step := range []struct {
-		login images.Login
+		login images.Credentials
 		ok    bool
-	}{{login("hunter2"), true}, {nil, false}, {login("hunter3"), false}, {images.Login("hunter2"), false}, {login("hunter2"), true}} {
+	}{{login("hunter2"), true}, {nil, false}, {login("hunter3"), false}, {images.Credentials("hunter2"), false}, {login("hunter2"), true}} {
 		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, step.login, nil)
 		if (err == nil) != step.ok || strings.Contains(fmt.Sprint(err), "hunter") {
 			t.Errorf("with %q: %v", step.login, err)

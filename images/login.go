@@ -11,18 +11,18 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Login holds the registry credentials that a task supplies for its image, in the format of Docker's
+// Credentials holds the registry credentials that a task supplies for its image, in the format of Docker's
 // config.json. If it is empty, the agent's own credentials apply.
 //
 // Other tenants must not gain access to an image just because it is already on this machine. An
 // image pulled with a Login is therefore labelled with labelPrivate, and every later Ensure contacts
 // the registry again, which checks that caller's credentials.
-type Login []byte
+type Credentials []byte
 
 const labelPrivate = "mezzo/private"
 
 // labels returns the labels of an image that is pulled with l.
-func (l Login) labels() map[string]string {
+func (l Credentials) labels() map[string]string {
 	if len(l) == 0 {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (l Login) labels() map[string]string {
 // helpers, because they would let a task choose a program for the agent to run as root.
 //
 // Errors: errs.Invalid. The message never quotes l, which is secret.
-func (l Login) lookup() (func(host string) (types.AuthConfig, error), error) {
+func (l Credentials) lookup() (func(host string) (types.AuthConfig, error), error) {
 	cf, err := dockerconfig.LoadFromReader(bytes.NewReader(l))
 	if err != nil || len(cf.AuthConfigs) == 0 {
 		const example = `{"auths": {"REGISTRY": {"username": "…", "password": "…"}}}`

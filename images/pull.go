@@ -17,7 +17,7 @@ const maxConcurrentLayers = 3
 
 // pull fetches an image from its registry and unpacks it. If the received data does not match its
 // digest, pull discards the data and retries once.
-func (s *Store) pull(ctx context.Context, ref Ref, login Login, report func(Progress)) (Image, error) {
+func (s *Store) pull(ctx context.Context, ref Ref, login Credentials, report func(Progress)) (Image, error) {
 	s.log.Info("image pull started", "image", ref.name)
 	img, downloads, err := s.pullOnce(ctx, ref, login, report)
 	if errors.Is(err, errs.Corrupt) {
@@ -38,7 +38,7 @@ func (s *Store) pull(ctx context.Context, ref Ref, login Login, report func(Prog
 
 // pullOnce makes one attempt to pull an image. It returns the tracker even on error, so that the
 // caller can discard corrupt downloads.
-func (s *Store) pullOnce(ctx context.Context, ref Ref, login Login, report func(Progress)) (img Image, t *tracker, err error) {
+func (s *Store) pullOnce(ctx context.Context, ref Ref, login Credentials, report func(Progress)) (img Image, t *tracker, err error) {
 	t = &tracker{store: s.client.ContentStore(), parts: make(map[string]*part)}
 	hosts, err := s.registryHosts(ctx, login)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 // registryHosts returns the function from which containerd's resolver gets a registry's endpoints
 // and credentials. The configuration files are reread for each pull, so changing them needs no
 // restart.
-func (s *Store) registryHosts(ctx context.Context, login Login) (docker.RegistryHosts, error) {
+func (s *Store) registryHosts(ctx context.Context, login Credentials) (docker.RegistryHosts, error) {
 	creds, err := s.credentials(login)
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func (s *Store) registryHosts(ctx context.Context, login Login) (docker.Registry
 // credentials returns a function that looks up the credentials for a registry host. They come from
 // login or, if login is empty, from the agent's Docker configuration. Only the agent's configuration
 // may use credential helpers. The function is nil if there is neither.
-func (s *Store) credentials(login Login) (func(host string) (user, secret string, err error), error) {
+func (s *Store) credentials(login Credentials) (func(host string) (user, secret string, err error), error) {
 	source := s.dockerConfig
 	if len(login) > 0 {
 		source = login.lookup

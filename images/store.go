@@ -118,7 +118,7 @@ const (
 // Errors: they name the reference. Their classes are errs.Invalid (reference or credentials),
 // errs.NotFound, errs.Corrupt, errs.Exhausted (disk full) and errs.Unavailable (registry or
 // containerd).
-func (s *Store) Ensure(ctx context.Context, name string, p Policy, login Login, report func(Progress)) (Image, error) {
+func (s *Store) Ensure(ctx context.Context, name string, p Policy, login Credentials, report func(Progress)) (Image, error) {
 	ref, err := ParseRef(name)
 	if err != nil {
 		return Image{}, err
@@ -134,7 +134,7 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, login Login, 
 }
 
 // ensure does the work of Ensure for a parsed reference.
-func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, login Login, report func(Progress)) (Image, error) {
+func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, login Credentials, report func(Progress)) (Image, error) {
 	if ref.archive == "" && p == IfAbsent {
 		img, err := s.findLocal(ctx, ref)
 		if !errors.Is(err, errs.NotFound) {

@@ -68,7 +68,7 @@ func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Ca
 		return true // the handler rejects the call as unsupported
 	}
 	if err := access.CheckClaims(guard.Caller(r.Context()).Principal, access.OperationOf(call)); err != nil {
-		m.guard.Refused(r, errs.Text(err))
+		m.guard.AuditRefusal(r, errs.Text(err))
 		fail(w, err)
 		return false
 	}

@@ -55,13 +55,13 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	}
 	conn := core.ConnID(s.lastConnID.Add(1))
 	out := s.m.toAgents.NewQueue()
-	defer out.Cut(nil)
+	defer out.Abort(nil)
 	read, written := make(chan error, 1), make(chan error, 1)
 	s.m.streams.Go(func() { read <- s.read(l, stream, conn, out) })
 	s.m.streams.Go(func() { written <- writeToAgent(stream, out, release) })
 	select {
 	case err = <-read:
-		out.Cut(nil) // ends the writer
+		out.Abort(nil) // ends the writer
 	case err = <-written:
 	case <-out.Ended():
 		select {
@@ -105,10 +105,10 @@ const maxPartialHelloBytes = 2 * link.MaxHelloBytes
 // has then already closed the queue with an error.
 func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *agentQueue) (*link.Hello, error) {
 	timer := time.AfterFunc(helloTimeout, func() {
-		out.Cut(status.Error(codes.DeadlineExceeded, "the agent did not send its Hello within "+helloTimeout.String()))
+		out.Abort(status.Error(codes.DeadlineExceeded, "the agent did not send its Hello within "+helloTimeout.String()))
 	})
 	defer timer.Stop()
-	var joined link.Joined
+	var joined link.HelloAssembler
 	var receivedBytes int64 // this stream's part of s.joining
 	defer func() { s.partialHelloBytes.Add(-receivedBytes) }()
 	for {
@@ -167,7 +167,7 @@ func refuseStream(stream grpc.ServerStream, err error) error {
 		stream.SetTrailer(metadata.Pairs(link.LeaderTrailer, r.leader))
 	}
 	if r.retryAfter > 0 {
-		stream.SetTrailer(link.ComeBack(r.retryAfter))
+		stream.SetTrailer(link.RetryAfter(r.retryAfter))
 	}
 	return rpcError(err)
 }

@@ -53,9 +53,9 @@ func (m *Master) auditText(call *scheduler.Call) string {
 // with the reasons for all forbidden operations and tasks, if there are any.
 func (m *Master) audit(r *http.Request, text string, forbidden map[proto.Message]string) {
 	if text != "" {
-		m.guard.Changed(r, text)
+		m.guard.AuditChange(r, text)
 	}
 	if len(forbidden) > 0 {
-		m.guard.Refused(r, strings.Join(slices.Compact(slices.Sorted(maps.Values(forbidden))), "; "))
+		m.guard.AuditRefusal(r, strings.Join(slices.Compact(slices.Sorted(maps.Values(forbidden))), "; "))
 	}
 }

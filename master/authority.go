@@ -39,7 +39,7 @@ func (m *Master) changeMachines(
 		fail(w, err)
 		return
 	}
-	m.guard.Changed(r, call.GetType().String()+" "+auditText)
+	m.guard.AuditChange(r, call.GetType().String()+" "+auditText)
 	if response == nil {
 		w.WriteHeader(http.StatusOK)
 		return

@@ -61,7 +61,7 @@ func (m *Master) change(w http.ResponseWriter, r *http.Request, call *master.Cal
 	case err != nil:
 		fail(w, err)
 	default:
-		m.guard.Changed(r, call.GetType().String())
+		m.guard.AuditChange(r, call.GetType().String())
 		m.loop().cached.Store(nil) // so that the caller's next read sees the change
 		w.WriteHeader(c.successStatus)
 	}

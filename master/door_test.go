@@ -18,7 +18,7 @@ func selfIsLeader(context.Context) (string, error) { return "", nil }
 // time out during the test.
 func TestFollowerKeepsNoAgentWaiting(t *testing.T) {
 	d := newDoor(func(context.Context) (string, error) { return "leader:5050", nil })
-	d.timeout, d.line = time.Hour, admission.New(admission.Config{Most: 1})
+	d.timeout, d.line = time.Hour, admission.New(admission.Config{MaxConcurrent: 1})
 	var agents sync.WaitGroup
 	for range 1000 {
 		agents.Go(func() {

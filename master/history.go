@@ -111,7 +111,7 @@ func (m *Master) getHistory(ctx context.Context, call *master.Call_GetHistory) (
 		return nil, err
 	}
 	targets, unheard := selectHistoryAgents(s, call.GetAgentIds())
-	out := historyCollector{limit: query.Most()}
+	out := historyCollector{limit: query.EffectiveLimit()}
 	visible := m.newRecordFilter(ctx, s)
 	var g errgroup.Group
 	g.SetLimit(historyFanOut)
@@ -204,7 +204,7 @@ func (m *Master) visibleHistory(
 	if err != nil {
 		return nil, err
 	}
-	limit := query.Most()
+	limit := query.EffectiveLimit()
 	limited := answer.GetMore() && len(answer.Records) == limit
 	answer.Records = visible(answer.Records)
 	if limited && len(answer.Records) < limit && limit < history.MaxLimit {

@@ -23,7 +23,7 @@ func serveHistory(a *testAgent, records ...*history.Record) {
 	go func() {
 		for m := range a.received {
 			if q := m.GetHistoryQuery(); q != nil {
-				n := min(len(records), q.GetQuery().Most())
+				n := min(len(records), q.GetQuery().EffectiveLimit())
 				answer := &link.HistoryAnswer{Number: q.GetNumber(), Records: records[:n], More: n < len(records)}
 				_ = a.stream.Send(&link.FromAgent{Message: &link.FromAgent_HistoryAnswer{HistoryAnswer: answer}})
 			}
@@ -49,7 +49,7 @@ func TestHistory(t *testing.T) {
 	m := startMaster(t, nil)
 	registerWithHistory := func(host string) *testAgent {
 		hello := newHello(t, host, "cpus:1;mem:64")
-		hello.Features = features.Link.Speaking("test")
+		hello.Features = features.Link.Handshake("test")
 		a := attachAgent(t, m, hello)
 		a.id = a.next().GetWelcome().GetAgentId()
 		return a
@@ -106,7 +106,7 @@ func TestHistory(t *testing.T) {
 func TestHistoryOfTenants(t *testing.T) {
 	m := startMaster(t, withLogins(t, ""))
 	hello := newHello(t, "one", "cpus:1;mem:64")
-	hello.Features = features.Link.Speaking("test")
+	hello.Features = features.Link.Handshake("test")
 	a := attachAgent(t, m, hello)
 	a.next()
 	record := endedTaskRecord("private", 1)
@@ -131,7 +131,7 @@ func TestHistoryOfBusyTenant(t *testing.T) {
 	quiet.Principal, busy.Principal = new("web"), new("ads")
 	for host, records := range map[string][]*history.Record{"one": {busy, busy, quiet}, "two": {busy}} {
 		hello := newHello(t, host, "cpus:1;mem:64")
-		hello.Features = features.Link.Speaking("test")
+		hello.Features = features.Link.Handshake("test")
 		a := attachAgent(t, m, hello)
 		a.next()
 		serveHistory(a, records...)

@@ -132,7 +132,7 @@ func (l *loop) run(ctx context.Context) error {
 			return l.fatal
 		}
 		wait := time.Until(l.core.NextWake())
-		if l.gate.Holds() {
+		if l.gate.HasPending() {
 			wait = min(wait, gate.RetryAfter)
 		}
 		timer.Reset(wait)
@@ -206,7 +206,7 @@ func (l *loop) performOrHold(o output) {
 
 // performReleased performs the outputs that the gate no longer has to hold back.
 func (l *loop) performReleased() {
-	outputs, err := l.gate.Free()
+	outputs, err := l.gate.Release()
 	for _, o := range outputs {
 		l.perform(o)
 	}

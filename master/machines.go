@@ -43,7 +43,9 @@ type StateServer interface {
 	Authenticate(ctx context.Context) error
 }
 
-func newRPCGuard(d Deps) rpcGuard { return rpcGuard{d.Channel.TLS != nil && !d.AnyMachine, d.State} }
+func newRPCGuard(d Deps) rpcGuard {
+	return rpcGuard{d.Channel.TLS != nil && !d.AllowUncertifiedMachines, d.State}
+}
 
 // tap is the grpc.InTapHandle hook. It checks calls on connections that gRPC serves directly.
 func (m rpcGuard) tap(ctx context.Context, info *tap.Info) (context.Context, error) {

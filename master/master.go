@@ -45,16 +45,16 @@ type Deps struct {
 	Channel   channel.Config        // which connections the port accepts; zero: all, without TLS
 	Registrar *enroll.Registrar     // lets machines join the cluster; nil: they need no certificate
 	OpenID    *openid.Provider      // checks the ID tokens of single sign-on; nil: there is none
-	// AnyMachine admits agents and masters without a certificate, even if Channel enables TLS.
-	AnyMachine bool
-	// Lock is the key that encrypts task secrets in the replicated log. All masters must use the
+	// AllowUncertifiedMachines admits agents and masters without a certificate, even if Channel enables TLS.
+	AllowUncertifiedMachines bool
+	// SealKey is the key that encrypts task secrets in the replicated log. All masters must use the
 	// same key. If it is nil, secrets cannot be stored.
-	Lock *authority.LockKey
-	// Local opens the unix socket for administrators of this machine. It receives the address of the
+	SealKey *authority.SealKey
+	// ListenLocal opens the unix socket for administrators of this machine. It receives the address of the
 	// master's TCP listener. If it is nil, there is no such socket.
-	Local   func(net.Addr) (net.Listener, error)
-	Flags   map[string]string // the values that /flags shows
-	Version *v1.VersionInfo   // describes the program; clients parse its version as "x.y.z"
+	ListenLocal func(net.Addr) (net.Listener, error)
+	Flags       map[string]string // the values that /flags shows
+	Version     *v1.VersionInfo   // describes the program; clients parse its version as "x.y.z"
 }
 
 // Master is a master server. It serves the HTTP API and gRPC on one port, takes part in leader
@@ -159,8 +159,8 @@ func New(cfg Config, d Deps) (*Master, error) {
 	m.grpc, m.replicas = newServers(&agentLink{m: m}, d)
 	m.handlers = m.withGuard(m.routes())
 	m.api = deadline.Handler(http.HandlerFunc(m.serveAPI), slowClientTimeout)
-	if d.Local != nil {
-		if m.local, err = d.Local(listener.Addr()); err != nil {
+	if d.ListenLocal != nil {
+		if m.local, err = d.ListenLocal(listener.Addr()); err != nil {
 			m.local = nil
 			m.log.Warn("can't listen on the local socket, so this machine's administrators have to log in", "err", err)
 		}

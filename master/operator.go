@@ -59,7 +59,7 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 			fail(w, err)
 			return
 		}
-		m.guard.Changed(r, call.GetType().String())
+		m.guard.AuditChange(r, call.GetType().String())
 		return
 	}
 	inFlight.Done() // release early: only reads remain, and the client may consume the response slowly
@@ -89,7 +89,7 @@ func (m *Master) setLoggingLevel(c *master.Call_SetLoggingLevel) error {
 	if c == nil {
 		return fmt.Errorf("set_logging_level is missing: %w", errs.Invalid)
 	}
-	return m.deps.LogLevel.Call(c.GetLevel(), time.Duration(c.GetDuration().GetNanoseconds()))
+	return m.deps.LogLevel.SetFor(c.GetLevel(), time.Duration(c.GetDuration().GetNanoseconds()))
 }
 
 // answer returns the response to a call that only reads.
@@ -116,7 +116,7 @@ func (m *Master) answer(ctx context.Context, call *master.Call) (*master.Respons
 	case master.Call_GET_LOGGING_LEVEL:
 		return &master.Response{
 			Type:            master.Response_GET_LOGGING_LEVEL.Enum(),
-			GetLoggingLevel: &master.Response_GetLoggingLevel{Level: proto.Uint32(m.deps.LogLevel.Ask())},
+			GetLoggingLevel: &master.Response_GetLoggingLevel{Level: proto.Uint32(m.deps.LogLevel.Get())},
 		}, nil
 	case master.Call_LIST_FILES:
 		return m.listFiles(call.GetListFiles())

@@ -57,7 +57,7 @@ func TestReplicasPassTheCrowd(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := newDoor(selfIsLeader)
-	d.timeout, d.line = time.Hour, admission.New(admission.Config{Most: 5})
+	d.timeout, d.line = time.Hour, admission.New(admission.Config{MaxConcurrent: 5})
 	p := newPort(listener, slog.New(slog.DiscardHandler), d)
 	unblock := make(chan struct{})
 	agents, replicas := newServers(fakeAgentLink{door: d, unblock: unblock}, Deps{Replica: fakeReplica{}})

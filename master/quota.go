@@ -90,7 +90,7 @@ func quotaRequest(q *quota.QuotaRequest) (core.Event, error) {
 	return core.SetQuotas{
 		Quotas: map[string]allocator.Quota{q.GetRole(): {Guarantee: amounts, Limit: amounts}},
 		Force:  q.GetForce(),
-		Before: policy.NoQuota,
+		Before: policy.MustNotHaveQuota,
 	}, nil
 }
 
@@ -99,7 +99,7 @@ func removeQuota(call *master.Call) (core.Event, error) {
 	if call.RemoveQuota == nil {
 		return nil, fmt.Errorf("remove_quota is missing: %w", errs.Invalid)
 	}
-	return core.SetQuotas{Quotas: map[string]allocator.Quota{call.GetRemoveQuota().GetRole(): {}}, Before: policy.WithQuota}, nil
+	return core.SetQuotas{Quotas: map[string]allocator.Quota{call.GetRemoveQuota().GetRole(): {}}, Before: policy.MustHaveQuota}, nil
 }
 
 // showQuota returns the quotas of all roles, both in Configs and, for roles with a guarantee, in the
@@ -159,6 +159,6 @@ func (m *Master) postQuota(w http.ResponseWriter, r *http.Request) {
 
 // deleteQuota serves DELETE /quota/ROLE.
 func (m *Master) deleteQuota(w http.ResponseWriter, r *http.Request) {
-	_, role, _ := strings.Cut(routes.Trim(r.URL.Path, "/master"), "/quota/")
+	_, role, _ := strings.Cut(routes.Normalize(r.URL.Path, "/master"), "/quota/")
 	m.change(w, r, &master.Call{Type: master.Call_REMOVE_QUOTA.Enum(), RemoveQuota: &master.Call_RemoveQuota{Role: &role}}, nil)
 }

@@ -83,7 +83,7 @@ func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // serveAPI routes a request to its handler. A follower redirects most requests to the leader
 // instead.
 func (m *Master) serveAPI(w http.ResponseWriter, r *http.Request) {
-	path := routes.Trim(r.URL.Path, "/master")
+	path := routes.Normalize(r.URL.Path, "/master")
 	handler, exact, found := routes.Find(m.handlers, path)
 	if path == "" && routes.FromBrowser(r.Method, r.Header.Get("Accept")) {
 		handler, exact, found = m.handlers[""], true, true

@@ -97,7 +97,7 @@ func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *schedul
 	defer release()
 	id := core.StreamID(uuid.NewString())
 	events := m.toFrameworks.NewQueue()
-	defer events.Cut(nil)
+	defer events.Abort(nil)
 	reply, err := m.loop().query(request{event: core.SchedulerCall{Stream: id, Call: call}, framework: events})
 	if err != nil {
 		fail(w, err)

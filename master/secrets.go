@@ -155,7 +155,7 @@ func (m *Master) resolveSecrets(
 // authorize returns an error if l references a secret that the caller may not use.
 func (l launch) authorize(policy *access.Policy, caller access.Caller) error {
 	for _, part := range l.parts {
-		for _, n := range access.Uses(caller.Principal, part) {
+		for _, n := range access.SecretNeeds(caller.Principal, part) {
 			if d := policy.Decide(caller, n); !d.Allowed {
 				return errors.New(d.String())
 			}
@@ -229,12 +229,12 @@ func sealedName(id vault.ID) string { return "secret " + id.String() }
 // lockKey returns the key that encrypts the secrets in the log.
 //
 // Errors: errs.Unsupported without --tls.
-func (m *Master) lockKey() (authority.LockKey, error) {
-	if m.deps.Lock == nil {
-		return authority.LockKey{}, fmt.Errorf("this cluster has no key that encrypts secrets; restart its masters with --tls: %w",
+func (m *Master) lockKey() (authority.SealKey, error) {
+	if m.deps.SealKey == nil {
+		return authority.SealKey{}, fmt.Errorf("this cluster has no key that encrypts secrets; restart its masters with --tls: %w",
 			errs.Unsupported)
 	}
-	return *m.deps.Lock, nil
+	return *m.deps.SealKey, nil
 }
 
 // setDefaultSecretOwner sets the principal of a PUT_SECRET or REMOVE_SECRET call if the call
@@ -276,7 +276,7 @@ func (m *Master) changeSecret(w http.ResponseWriter, r *http.Request, call *mast
 		fail(w, err)
 		return
 	}
-	m.guard.Changed(r, fmt.Sprintf("%s %s", call.GetType(), id))
+	m.guard.AuditChange(r, fmt.Sprintf("%s %s", call.GetType(), id))
 	w.WriteHeader(http.StatusOK)
 }
 

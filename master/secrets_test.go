@@ -47,13 +47,13 @@ func (l *syncBuffer) String() string {
 // the debug log to log.
 func withLockKey(t *testing.T, log *syncBuffer) func(*master.Deps) {
 	t.Helper()
-	key, err := authority.NewLockKey()
+	key, err := authority.NewSealKey()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return func(d *master.Deps) {
 		d.Log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		d.Lock = &key
+		d.SealKey = &key
 	}
 }
 
@@ -176,7 +176,7 @@ func (s *testScheduler) awaitTaskError(task, want string) {
 func registerCurrentAgent(t *testing.T, m *master.Master, host, resources string) *testAgent {
 	t.Helper()
 	hello := newHello(t, host, resources)
-	hello.Features = features.Link.Speaking("test")
+	hello.Features = features.Link.Handshake("test")
 	a := attachAgent(t, m, hello)
 	a.id = a.next().GetWelcome().GetAgentId()
 	return a

@@ -75,7 +75,7 @@ func (s *streams) perform(e core.Effect) (lost core.Event, ok bool) {
 	switch e := e.(type) {
 	case core.SendFramework:
 		if q := s.frameworks[e.Stream]; q != nil && !q.Push(e.Event) {
-			q.Cut(errSlow)
+			q.Abort(errSlow)
 			delete(s.frameworks, e.Stream)
 			return core.StreamClosed{Stream: e.Stream}, true
 		}
@@ -87,9 +87,9 @@ func (s *streams) perform(e core.Effect) (lost core.Event, ok bool) {
 	case core.SendAgent:
 		q := s.agents[e.Conn]
 		if q != nil && e.Message.GetExecutorMessage() != nil {
-			q.Offer(e.Message) // best effort: the API allows these messages to be dropped
+			q.PushOrDrop(e.Message) // best effort: the API allows these messages to be dropped
 		} else if q != nil && !q.Push(e.Message) {
-			q.Cut(errSlow)
+			q.Abort(errSlow)
 			delete(s.agents, e.Conn)
 			return core.AgentDisconnected{Conn: e.Conn}, true
 		}

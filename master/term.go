@@ -154,7 +154,7 @@ var followerPaths = map[string]bool{
 // follower. It redirects to the leader with 307, or responds with 503 if no leader is known. It
 // reports whether it wrote a response.
 func (m *Master) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool {
-	if m.loop().leads() || followerPaths[routes.Trim(r.URL.Path, "/master")] {
+	if m.loop().leads() || followerPaths[routes.Normalize(r.URL.Path, "/master")] {
 		return false
 	}
 	leader := m.contender.Leader()

@@ -75,7 +75,7 @@ func (w *watchers) add(q *watcherQueue) {
 		}
 		// MaxFunc returns the first of several maximal elements, which is the oldest.
 		oldest := slices.MaxFunc(w.queues, func(a, b *watcherQueue) int { return count[a.principal] - count[b.principal] })
-		oldest.Cut(errTooManyWatchers)
+		oldest.Abort(errTooManyWatchers)
 		w.remove(oldest)
 	}
 	w.count.Store(int64(len(w.queues)))
@@ -105,7 +105,7 @@ func (w *watchers) send(e core.Effect) {
 		if q.Push(ev) {
 			kept = append(kept, q)
 		} else {
-			q.Cut(errSlow)
+			q.Abort(errSlow)
 		}
 	}
 	clear(w.queues[len(kept):])
@@ -159,7 +159,7 @@ func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) 
 	defer release()
 	l := m.loop()
 	events := &watcherQueue{m.toWatchers.NewQueue(), caller.Principal}
-	defer events.Cut(nil)
+	defer events.Abort(nil)
 	v, err := l.subscribeWatcher(events)
 	if err != nil {
 		fail(w, err)

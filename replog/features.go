@@ -29,7 +29,7 @@ func declareFeatures(dir, release string, w *wal.WAL, report *wal.Report) (versi
 		return 0, err
 	}
 	set := features.Log.Merge(features.Log.Using(release), before)
-	if version = stateVersion; len(features.Log.Barred(set)) > 0 {
+	if version = stateVersion; len(features.Log.NeedBarrier(set)) > 0 {
 		version = barredVersion
 	}
 	if len(set.GetRequired())+len(set.GetOptional())+len(stored) == 0 {

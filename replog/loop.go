@@ -237,7 +237,7 @@ func (lp *loop) serve(m paxos.Message) {
 	l := lp.log
 	begin, end := l.Begin(), l.End()
 	low := max(m.Low, begin)
-	reply := lp.core.Sign(m.Addr, paxos.Message{Type: paxos.Chosen, Low: low, Begin: begin, Members: lp.core.State().Members})
+	reply := lp.core.WithHeader(m.Addr, paxos.Message{Type: paxos.Chosen, Low: low, Begin: begin, Members: lp.core.State().Members})
 	reply.Chosen = end
 	go func() {
 		bytes := 0

@@ -111,7 +111,7 @@ func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release str
 	// receiver had restarted in the meantime.
 	recvErr := make(chan error, 1)
 	go func() { recvErr <- stream.RecvMsg(&api.Delivered{}) }()
-	introduction := features.Replicas.Speaking(release) // sent with the first message only
+	introduction := features.Replicas.Handshake(release) // sent with the first message only
 	for {
 		select {
 		case m, ok := <-p.queue:

@@ -13,9 +13,9 @@ import (
 
 // Recovered is the result of Recover.
 type Recovered struct {
-	Before, Now paxos.Membership // the voters before and after
-	Ensemble    paxos.ID         // the ID of the new ensemble
-	End         uint64           // position after the last entry
+	Before, After paxos.Membership // the voters before and after
+	Ensemble      paxos.ID         // the ID of the new ensemble
+	End           uint64           // position after the last entry
 }
 
 // leaseWait is how long Recover waits for leases to expire that the replica granted before it was

@@ -28,7 +28,7 @@ func TestRecover(t *testing.T) {
 		t.Errorf("Recover without acceptLoss: got %v, want a conflict that mentions --accept-loss", err)
 	}
 	r, err := Recover(e.nodes[i].dir, "r", true)
-	if err != nil || len(r.Before.Members) != 3 || len(r.Now.Members) != 1 || r.Now.Members[0].Addr != e.addrs[i] {
+	if err != nil || len(r.Before.Members) != 3 || len(r.After.Members) != 1 || r.After.Members[0].Addr != e.addrs[i] {
 		t.Fatalf("recovered %+v, %v", r, err)
 	}
 	e.start(i)

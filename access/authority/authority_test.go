@@ -115,7 +115,7 @@ func TestMachinesKnowEachOther(t *testing.T) {
 			t.Errorf("%s: known %v, error %v, want %q", name, identified, err, row.want)
 		}
 	}
-	if master().Renew(now) || !master().Renew(now.Add(61*24*time.Hour)) {
+	if master().NeedsRenewal(now) || !master().NeedsRenewal(now.Add(61*24*time.Hour)) {
 		t.Error("certificates are renewed at the wrong time")
 	}
 }
@@ -167,7 +167,7 @@ func TestSeal(t *testing.T) {
 	if a, err = a.Rotate(time.Now(), time.Hour, true); err != nil {
 		t.Fatal(err)
 	}
-	key, err := authority.NewLockKey()
+	key, err := authority.NewSealKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,13 +184,13 @@ func TestSeal(t *testing.T) {
 	if n := newIdentity(t, reopened, authority.Machine{Kind: authority.Agent, ID: "a"}, time.Now()); n.Machine.ID != "a" {
 		t.Errorf("the reopened authority signed for %v, want agent a", n.Machine)
 	}
-	other, err := authority.NewLockKey()
+	other, err := authority.NewSealKey()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, row := range map[string]struct {
 		text string
-		key  authority.LockKey
+		key  authority.SealKey
 	}{
 		"another key":         {string(text), other},
 		"modified generation": {strings.Replace(string(text), `"agent":1`, `"agent":0`, 1), key},
@@ -205,10 +205,10 @@ func TestSeal(t *testing.T) {
 
 // TestLockKey checks that sealed data can be opened only unmodified, and with the same key and name.
 func TestLockKey(t *testing.T) {
-	var keys [2]authority.LockKey
+	var keys [2]authority.SealKey
 	for i := range keys {
 		var err error
-		if keys[i], err = authority.NewLockKey(); err != nil {
+		if keys[i], err = authority.NewSealKey(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -241,7 +241,7 @@ func TestLockKey(t *testing.T) {
 // wrote, derives the same join token from it, and detects tampering.
 func TestFirstFormat(t *testing.T) {
 	const text = `{"root":"MIIBdjCCARugAwIBAgIQAoix7G2jfv8BZWvg7bje3zAKBggqhkjOPQQDAjAZMRcwFQYDVQQDEw5tZXp6byA1ZWY2cGpnZTAeFw0yNjEyMTcyMzAwMDBaFw00NjEyMTMwMDAwMDBaMBkxFzAVBgNVBAMTDm1lenpvIDVlZjZwamdlMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEUbG3/rwLtgzWIBgBjEGPxIdVx2QkF0csEwqV+taQapY8SIa6xFV2IczLmFwVGXEs8tlYBFQWjI59UT9TIetEHaNFMEMwDgYDVR0PAQH/BAQDAgEGMBIGA1UdEwEB/wQIMAYBAf8CAQAwHQYDVR0OBBYEFA3mm7ubbc6ke/9N9MXA89hjZxsMMAoGCCqGSM49BAMCA0kAMEYCIQDc3oyxH+35PzDJBRQe6bxpmvDItSHHZNJb73OOfoyePQIhAPET3eMJ1pIZGloPMEMJA37KdyN6gmz3RhbTh6dXwFua","generation":1,"nonce":"JjeUEfa7iFDiDRdj","secrets":"PVfmgkYTWIEbqmEXoAIqKZkj5OJfB0rSkxg6CmSoLo2zl4D6+LpLI/K6ceq5STtllr9JG1ywHCv01Bryakpcs5UZrlxB8nPOeD8hQe5o/j5fDsH3a3G2gnTtfH/OJ7R5wDDX8+cFrtUqLLz9WFO/Nw+ShaotCehKiI00aejl6cmhO3d0MGNtSRe2J2DJFDi71hAj5J2O2fEyU29ne2s2kcFXdTR+2AD4yQ=="}`
-	a, err := authority.Open([]byte(text), authority.LockKey([]byte("0123456789abcdef0123456789abcdef")))
+	a, err := authority.Open([]byte(text), authority.SealKey([]byte("0123456789abcdef0123456789abcdef")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +252,7 @@ func TestFirstFormat(t *testing.T) {
 		strings.Replace(text, `"generation":1`, `"generation":0`, 1),
 		strings.Replace(text, `"nonce":"`, `"nonce":"AAAA`, 1),
 	} {
-		if _, err := authority.Open([]byte(bad), authority.LockKey([]byte("0123456789abcdef0123456789abcdef"))); !errors.Is(err, errs.Corrupt) {
+		if _, err := authority.Open([]byte(bad), authority.SealKey([]byte("0123456789abcdef0123456789abcdef"))); !errors.Is(err, errs.Corrupt) {
 			t.Errorf("Open of modified data: got %v, want errs.Corrupt", err)
 		}
 	}

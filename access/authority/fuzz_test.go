@@ -65,14 +65,14 @@ func FuzzOpen(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	text, err := a.Seal(authority.LockKey{})
+	text, err := a.Seal(authority.SealKey{})
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(string(text))
 	f.Add(`{"root":"","nonce":"AAAAAAAAAAAAAAAA","secrets":""}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		if _, err := authority.Open([]byte(text), authority.LockKey{}); err != nil && !errors.Is(err, errs.Corrupt) {
+		if _, err := authority.Open([]byte(text), authority.SealKey{}); err != nil && !errors.Is(err, errs.Corrupt) {
 			t.Errorf("got %v, want errs.Corrupt", err)
 		}
 	})

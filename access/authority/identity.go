@@ -54,13 +54,13 @@ func NewIdentity(certificate, key []byte, t Trust) (*Identity, error) {
 	}
 	i := &Identity{pair: pair}
 	i.Machine, _ = MachineOf(pair.Leaf)
-	return i.Trusting(t)
+	return i.WithTrust(t)
 }
 
-// Trusting returns a copy of the identity with its Trust replaced by t.
+// WithTrust returns a copy of the identity with its Trust replaced by t.
 //
 // Errors: errs.Invalid if t is malformed.
-func (i *Identity) Trusting(t Trust) (*Identity, error) {
+func (i *Identity) WithTrust(t Trust) (*Identity, error) {
 	roots, err := t.parse()
 	if err != nil {
 		return nil, err
@@ -92,9 +92,9 @@ func (i *Identity) Revoked(m Machine) bool {
 	return ok
 }
 
-// Renew reports whether the certificate is due for renewal, which it is after two thirds of its
+// NeedsRenewal reports whether the certificate is due for renewal, which it is after two thirds of its
 // lifetime.
-func (i *Identity) Renew(now time.Time) bool {
+func (i *Identity) NeedsRenewal(now time.Time) bool {
 	leaf := i.pair.Leaf
 	return now.After(leaf.NotBefore.Add(leaf.NotAfter.Sub(leaf.NotBefore) * 2 / 3))
 }

@@ -9,12 +9,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// LockKey encrypts the confidential data in the replicated log: the authority, and the secrets of tasks. Each
+// SealKey encrypts the confidential data in the replicated log: the authority, and the secrets of tasks. Each
 // master stores the key in a file outside the log, so that a copy of the log reveals no secrets.
-type LockKey [32]byte
+type SealKey [32]byte
 
-// NewLockKey returns a random key.
-func NewLockKey() (k LockKey, err error) {
+// NewSealKey returns a random key.
+func NewSealKey() (k SealKey, err error) {
 	if _, err = rand.Read(k[:]); err != nil {
 		err = fmt.Errorf("draw a key: %w", err)
 	}
@@ -23,7 +23,7 @@ func NewLockKey() (k LockKey, err error) {
 
 // Seal encrypts text with AES-256-GCM, and returns a random nonce followed by the ciphertext. name identifies the
 // text. Open requires the same name, so that an attacker can't swap one sealed text for another.
-func (k LockKey) Seal(name string, text []byte) ([]byte, error) {
+func (k SealKey) Seal(name string, text []byte) ([]byte, error) {
 	aead, err := k.cipher()
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (k LockKey) Seal(name string, text []byte) ([]byte, error) {
 // Open returns the text that Seal encrypted.
 //
 // Errors: errs.Corrupt if the key or the name is wrong, or the text was changed.
-func (k LockKey) Open(name string, sealed []byte) ([]byte, error) {
+func (k SealKey) Open(name string, sealed []byte) ([]byte, error) {
 	aead, err := k.cipher()
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func (k LockKey) Open(name string, sealed []byte) ([]byte, error) {
 	return nil, fmt.Errorf("open %s: this master has another key, or the record was changed: %w", name, errs.Corrupt)
 }
 
-func (k LockKey) cipher() (cipher.AEAD, error) {
+func (k SealKey) cipher() (cipher.AEAD, error) {
 	block, err := aes.NewCipher(k[:])
 	if err != nil {
 		return nil, fmt.Errorf("use the key: %w", err)

@@ -51,7 +51,7 @@ func TestRotation(t *testing.T) {
 	oldAgent := newIdentity(t, stable, authority.Machine{Kind: authority.Agent, ID: "a"}, now)
 	newMaster := newIdentity(t, done, authority.Machine{Kind: authority.Master, ID: "m"}, now)
 	// The agent trusts the new root, so that only the master can refuse the connection.
-	if oldAgent, err = oldAgent.Trusting(newMaster.Trust()); err != nil {
+	if oldAgent, err = oldAgent.WithTrust(newMaster.Trust()); err != nil {
 		t.Fatal(err)
 	}
 	server := authority.Server(func() *authority.Identity { return newMaster })
@@ -87,7 +87,7 @@ func TestRevoked(t *testing.T) {
 		if id != "stolen" {
 			trust, err := after.Trust()
 			if err == nil {
-				i, err = i.Trusting(trust)
+				i, err = i.WithTrust(trust)
 			}
 			if err != nil {
 				t.Fatal(err)

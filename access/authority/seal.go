@@ -46,7 +46,7 @@ type rootSecrets struct {
 }
 
 // Seal encodes the authority for storage, and encrypts its secrets with k.
-func (a *Authority) Seal(k LockKey) ([]byte, error) {
+func (a *Authority) Seal(k SealKey) ([]byte, error) {
 	state := publicState{
 		Version: a.version, Signer: a.signer, Stepped: a.stepped, Notice: a.notice, Skipping: a.skipping,
 		Generations: a.generations, Masters: a.masters, Revoked: a.revoked,
@@ -82,7 +82,7 @@ func sealName(public []byte) string { return "the authority " + string(public) }
 // Open decrypts and decodes an authority that Seal encoded.
 //
 // Errors: errs.Corrupt if the key is wrong or the text was changed.
-func Open(text []byte, k LockKey) (*Authority, error) {
+func Open(text []byte, k SealKey) (*Authority, error) {
 	var s sealed
 	if err := json.Unmarshal(text, &s); err != nil {
 		return nil, corruptError(err)
@@ -146,7 +146,7 @@ func parseRoot(certificate, secret, key []byte) (r root, err error) {
 }
 
 // openLegacy opens an authority in the format that was used until December 2026.
-func (s *sealed) openLegacy(k LockKey) (*Authority, error) {
+func (s *sealed) openLegacy(k SealKey) (*Authority, error) {
 	aead, err := k.cipher()
 	if err != nil {
 		return nil, err

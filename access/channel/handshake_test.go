@@ -17,7 +17,7 @@ import (
 // TestHandshakesTakeTurns checks that a master can complete its handshake while agents are queued
 // for a slot, and that a client that stalls in mid-handshake does not hold a slot.
 func TestHandshakesTakeTurns(t *testing.T) {
-	m, err := enroll.Found(enroll.Config{Dir: t.TempDir()}, time.Now())
+	m, err := enroll.Bootstrap(enroll.Config{Dir: t.TempDir()}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

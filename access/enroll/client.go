@@ -57,7 +57,7 @@ func (m *Machine) refresh(ctx context.Context) (wait time.Duration, err error) {
 		}
 	}
 	// Renew if the certificate is old, or if a rotation has switched to another root.
-	if m.Identity().Renew(time.Now()) || err == nil && resp.Signer != m.Identity().Report().Signer {
+	if m.Identity().NeedsRenewal(time.Now()) || err == nil && resp.Signer != m.Identity().Report().Signer {
 		if renewErr := m.obtainCertificate(ctx, "/renew", "", authority.Client(m.Identity, authority.Master)); renewErr != nil {
 			return maxBackoff, fmt.Errorf("renew this machine's certificate: %w", renewErr)
 		}

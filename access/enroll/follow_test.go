@@ -111,7 +111,7 @@ func startMaster(t *testing.T, m *enroll.Machine, log *fakeLog) *server {
 		t.Fatal(err)
 	}
 	g := enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, Lock: lock, Machine: m, Reserved: func() []string { return nil },
+		Authority: a, SealKey: lock, Machine: m, Reserved: func() []string { return nil },
 		Interval: 100 * time.Millisecond, Log: discardLogger(),
 	})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -163,7 +163,7 @@ func joinCluster(t *testing.T, token authority.Token, masters ...string) *enroll
 // that continues after a failover.
 func TestShared(t *testing.T) {
 	dir := t.TempDir()
-	founder, err := enroll.Found(enroll.Config{Dir: dir, Log: discardLogger()}, time.Now())
+	founder, err := enroll.Bootstrap(enroll.Config{Dir: dir, Log: discardLogger()}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

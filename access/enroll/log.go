@@ -57,7 +57,7 @@ func (g *Registrar) applyFromLog(sealed []byte, version uint64) error {
 	if version == 0 {
 		return nil
 	}
-	a, err := authority.Open(sealed, g.cfg.Lock)
+	a, err := authority.Open(sealed, g.cfg.SealKey)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (g *Registrar) update(ctx context.Context, f func(*authority.Authority) (*a
 		if stored {
 			return nil
 		}
-		sealed, err := a.Seal(g.cfg.Lock)
+		sealed, err := a.Seal(g.cfg.SealKey)
 		if err != nil {
 			return err
 		}

@@ -98,17 +98,17 @@ func (m *Machine) join(ctx context.Context) error {
 	return m.obtainCertificate(ctx, "/join", m.cfg.Token, tlsConfig)
 }
 
-// Found starts a new cluster: it creates the cluster's authority, and the identity of this first master.
-func Found(cfg Config, now time.Time) (*Machine, error) {
+// Bootstrap starts a new cluster: it creates the cluster's authority, and the identity of this first master.
+func Bootstrap(cfg Config, now time.Time) (*Machine, error) {
 	a, err := authority.New(now)
 	if err != nil {
 		return nil, err
 	}
-	lock, err := authority.NewLockKey()
+	lock, err := authority.NewSealKey()
 	if err != nil {
 		return nil, err
 	}
-	registrar := NewRegistrar(RegistrarConfig{Authority: a, Lock: lock})
+	registrar := NewRegistrar(RegistrarConfig{Authority: a, SealKey: lock})
 	key, csr, err := authority.NewKey()
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (m *Machine) Identity() *authority.Identity { return m.current.Load() }
 func (m *Machine) TokenKeys() []ed25519.PublicKey { return m.Identity().Trust().TokenKeys }
 
 // Authority returns the authority that this master stores on its disk, and the key that encrypts it.
-func (m *Machine) Authority() (a *authority.Authority, lock authority.LockKey, err error) {
+func (m *Machine) Authority() (a *authority.Authority, lock authority.SealKey, err error) {
 	sealed, err := os.ReadFile(filepath.Join(m.cfg.Dir, sealedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		sealed, err = os.ReadFile(filepath.Join(m.cfg.Dir, legacySealedFile))
@@ -218,7 +218,7 @@ func (m *Machine) updateTrust(t authority.Trust, sealed []byte) error {
 	m.writeMu.Lock()
 	defer m.writeMu.Unlock()
 	if !t.Equal(m.Identity().Trust()) {
-		identity, err := m.Identity().Trusting(t)
+		identity, err := m.Identity().WithTrust(t)
 		if err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@ func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 // startCluster starts the first master of a cluster and returns its address and its authority.
 func startCluster(t *testing.T) (addr string, a *authority.Authority) {
 	t.Helper()
-	first, err := enroll.Found(enroll.Config{Dir: t.TempDir(), Names: []string{"master1"}, Log: discardLogger()}, time.Now())
+	first, err := enroll.Bootstrap(enroll.Config{Dir: t.TempDir(), Names: []string{"master1"}, Log: discardLogger()}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func startCluster(t *testing.T) (addr string, a *authority.Authority) {
 		t.Fatal(err)
 	}
 	registrar := enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, Lock: lock, Reserved: func() []string { return []string{"master1"} }, Log: discardLogger(),
+		Authority: a, SealKey: lock, Reserved: func() []string { return []string{"master1"} }, Log: discardLogger(),
 	})
 	mux := http.NewServeMux()
 	mux.HandleFunc("/join", registrar.Join)
@@ -106,7 +106,7 @@ func TestRenew(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); m.Run(ctx) }()
-	for deadline := time.Now().Add(20 * time.Second); m.Identity().Renew(time.Now()); {
+	for deadline := time.Now().Add(20 * time.Second); m.Identity().NeedsRenewal(time.Now()); {
 		if time.Now().After(deadline) {
 			t.Fatal("the certificate is not renewed")
 		}
@@ -253,7 +253,7 @@ func TestCrashInRenewal(t *testing.T) {
 		t.Fatal(err)
 	}
 	go m.Run(t.Context())
-	testenv.Until(t, "the certificate is renewed", func() bool { return !m.Identity().Renew(time.Now()) })
+	testenv.Until(t, "the certificate is renewed", func() bool { return !m.Identity().NeedsRenewal(time.Now()) })
 	if err := os.WriteFile(path, old, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -273,7 +273,7 @@ func TestNamesInRenewal(t *testing.T) {
 		t.Fatal(err)
 	}
 	go m.Run(t.Context())
-	testenv.Until(t, "the certificate is renewed", func() bool { return !m.Identity().Renew(time.Now()) })
+	testenv.Until(t, "the certificate is renewed", func() bool { return !m.Identity().NeedsRenewal(time.Now()) })
 	if own, other := m.Identity().HasName("host1"), m.Identity().HasName("host2"); !own || other {
 		t.Errorf("HasName(host1) = %t, HasName(host2) = %t, want true, false", own, other)
 	}

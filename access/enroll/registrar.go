@@ -50,7 +50,7 @@ const maxRequestBytes = 64 << 10
 type RegistrarConfig struct {
 	// Authority is the initial authority. Follow replaces it with newer versions from the log.
 	Authority *authority.Authority
-	Lock      authority.LockKey // encrypts the authority for the log, and for masters that join
+	SealKey   authority.SealKey // encrypts the authority for the log, and for masters that join
 	Machine   *Machine          // this master's own identity, which the Registrar renews; nil in some tests
 	// Reserved returns the names of masters. An agent gets a certificate for such a name only
 	// if it runs on that master's machine. Otherwise it could pretend to be a master to people
@@ -251,10 +251,10 @@ func (g *Registrar) sign(
 	}
 	reply.TokenKey = reply.TokenKeys[len(reply.TokenKeys)-1]
 	if m.Kind == authority.Master {
-		if reply.Sealed, err = a.Seal(g.cfg.Lock); err != nil {
+		if reply.Sealed, err = a.Seal(g.cfg.SealKey); err != nil {
 			return certResponse{}, err
 		}
-		reply.Lock = g.cfg.Lock[:]
+		reply.Lock = g.cfg.SealKey[:]
 	}
 	return reply, nil
 }

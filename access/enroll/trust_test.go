@@ -14,7 +14,7 @@ import (
 // next update saves it, together with the sealed authority.
 func TestTrustIsSavedLater(t *testing.T) {
 	cfg := Config{Dir: t.TempDir()}
-	m, err := Found(cfg, time.Now())
+	m, err := Bootstrap(cfg, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestTrustIsSavedLater(t *testing.T) {
 
 // TestTrustWithoutTokenKeys checks that a machine keeps its token keys if a master sends none.
 func TestTrustWithoutTokenKeys(t *testing.T) {
-	m, err := Found(Config{Dir: t.TempDir()}, time.Now())
+	m, err := Bootstrap(Config{Dir: t.TempDir()}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

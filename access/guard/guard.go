@@ -272,7 +272,7 @@ func (g *Guard) loginByPassword(r *http.Request, principal, secret string) (acce
 	c, correct := g.credentials.get().Login(principal, secret)
 	from, _ := netip.ParseAddr(remoteHost(r)) // clients without an IP address share one counter
 	g.mu.Lock()
-	wait := g.guesses.Try(time.Now(), guesses.Attempt{From: from, Principal: principal, Secret: secret, Right: correct})
+	wait := g.guesses.Try(time.Now(), guesses.Attempt{From: from, Principal: principal, Secret: secret, Correct: correct})
 	g.mu.Unlock()
 	switch {
 	case wait > 0:
@@ -320,13 +320,13 @@ func (g *Guard) LogLevel(l *loglevel.Level) http.HandlerFunc {
 			return
 		}
 		if loglevel.Serve(w, r, l) {
-			g.Changed(r, "SET_LOGGING_LEVEL")
+			g.AuditChange(r, "SET_LOGGING_LEVEL")
 		}
 	}
 }
 
-// Changed writes the audit line of a change that the caller of r made.
-func (g *Guard) Changed(r *http.Request, what string) {
+// AuditChange writes the audit line of a change that the caller of r made.
+func (g *Guard) AuditChange(r *http.Request, what string) {
 	g.deps.Audit.Info("changed", "caller", Caller(r.Context()).String(), "from", remoteHost(r), "what", what)
 }
 
@@ -346,8 +346,8 @@ func (g *Guard) Forbid(w http.ResponseWriter, r *http.Request, format string, ar
 	g.refuse(w, r, Caller(r.Context()), http.StatusForbidden, fmt.Sprintf(format, args...))
 }
 
-// Refused writes the audit line of a refusal that the handler reports to the caller itself.
-func (g *Guard) Refused(r *http.Request, why string) {
+// AuditRefusal writes the audit line of a refusal that the handler reports to the caller itself.
+func (g *Guard) AuditRefusal(r *http.Request, why string) {
 	g.auditRefusal(r, Caller(r.Context()), http.StatusForbidden, why)
 }
 

@@ -54,7 +54,7 @@ func New() *Counter {
 type Attempt struct {
 	From              netip.Addr
 	Principal, Secret string
-	Right             bool
+	Correct           bool
 }
 
 // Try records an attempt, and returns how long the client has to wait before it may try again. If that is 0, the
@@ -78,7 +78,7 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 		return wait
 	}
 	pair = c.pairs.get(pairKey)
-	if a.Right {
+	if a.Correct {
 		pair.succeeded = true
 		return 0
 	}

@@ -23,7 +23,7 @@ func newFixture(t *testing.T) *fixture {
 // login records an attempt and returns how long the client must wait. The correct secret is "right".
 func (f *fixture) login(from, principal, secret string) time.Duration {
 	return f.counter.Try(f.now,
-		guesses.Attempt{From: netip.MustParseAddr(from), Principal: principal, Secret: secret, Right: secret == "right"})
+		guesses.Attempt{From: netip.MustParseAddr(from), Principal: principal, Secret: secret, Correct: secret == "right"})
 }
 
 // guess tries different secrets until the caller has to wait, and returns how many it tried.

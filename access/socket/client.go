@@ -45,11 +45,11 @@ func Clients(owner int) func(net.Conn) string {
 // maxEnvironBytes limits how much of a process's environment is read.
 const maxEnvironBytes = 4 << 20
 
-// Variable returns the value of an environment variable of the process at the other end of a TCP
+// PeerEnv returns the value of an environment variable of the process at the other end of a TCP
 // connection, as the process was started with it. It returns "" if the process is on another machine.
 //
 // An agent uses it to find the token of an executor that does not send its token.
-func Variable(c net.Conn, name string) string {
+func PeerEnv(c net.Conn, name string) string {
 	uid, inode, ok := peerSocket(c)
 	if !ok {
 		return ""

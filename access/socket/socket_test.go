@@ -116,10 +116,10 @@ func TestClients(t *testing.T) {
 	if got := socket.Clients(-1)(server); got != currentUser.Username {
 		t.Errorf("the client is %q, want %q", got, currentUser.Username)
 	}
-	if got := socket.Variable(server, "PATH"); got != os.Getenv("PATH") {
+	if got := socket.PeerEnv(server, "PATH"); got != os.Getenv("PATH") {
 		t.Errorf("the client's PATH is %q", got)
 	}
-	if got := socket.Variable(server, "PAT"); got != "" {
+	if got := socket.PeerEnv(server, "PAT"); got != "" {
 		t.Errorf("unset variable PAT = %q, want empty", got)
 	}
 	_ = child.Process.Kill()
@@ -161,7 +161,7 @@ func TestVariableOfAnotherUser(t *testing.T) {
 	if _, err := server.Read(make([]byte, 1)); err != nil { // wait until the child is running
 		t.Fatal(err)
 	}
-	if got := socket.Variable(server, "TOKEN"); got != "" {
+	if got := socket.PeerEnv(server, "TOKEN"); got != "" {
 		t.Errorf("the socket's owner got the token %q of another user", got)
 	}
 }

@@ -64,7 +64,7 @@ func TestExecutorUpdates(t *testing.T) {
 		}
 	}
 	if err := send(v1.TaskState_TASK_RUNNING, updateBytes, ""); !errors.Is(err, errs.Exhausted) ||
-		!strings.Contains(err.Error(), bounds.Pending.What) {
+		!strings.Contains(err.Error(), bounds.Pending.Name) {
 		t.Errorf("update over the limit: got %v, want errs.Exhausted", err)
 	}
 	if err := send(v1.TaskState_TASK_FINISHED, updateBytes, "done"); err != nil {

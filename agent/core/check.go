@@ -49,7 +49,7 @@ func (c *Core) Check() error {
 			actual += e.bytes
 		}
 		accounted := f.memory.Bytes()
-		assert(accounted == actual && f.memory.Of == f, "framework %s keeps %d bytes, but %d are noted", f.id(), actual, accounted)
+		assert(accounted == actual && f.memory.Key == f, "framework %s keeps %d bytes, but %d are noted", f.id(), actual, accounted)
 	}
 	assert(len(c.completed) <= c.cfg.MaxCompletedFrameworks, "%d past frameworks", len(c.completed))
 	for _, f := range c.completed {

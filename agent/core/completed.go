@@ -19,7 +19,7 @@ const (
 )
 
 // memoryShare tracks how much of Core.memory one framework's completed tasks use.
-type memoryShare = recent.Owner[*framework]
+type memoryShare = recent.Account[*framework]
 
 // addCompleted adds a task to its framework's completed tasks, and evicts old ones if a limit is
 // exceeded.
@@ -36,8 +36,8 @@ func (c *Core) addCompleted(e *taskEntry) {
 	if len(f.completed) > c.cfg.MaxCompletedTasksPerFramework {
 		c.forgetOldest(f)
 	}
-	for o := c.memory.Over(); o != nil; o = c.memory.Over() {
-		c.forgetOldest(o.Of)
+	for o := c.memory.NextToEvict(); o != nil; o = c.memory.NextToEvict() {
+		c.forgetOldest(o.Key)
 	}
 }
 

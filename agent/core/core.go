@@ -65,7 +65,7 @@ type Core struct {
 	containers map[ids.ContainerID]parentOwner // all live tasks, executors and task groups, by their container
 	nested     *nested.Tree                    // containers that callers launched in these, and standalone ones
 	operations operation.Tracker               // statuses that the master has not acknowledged
-	memory     *recent.Memory[*framework]      // bytes that completed tasks take, by framework
+	memory     *recent.Budget[*framework]      // bytes that completed tasks take, by framework
 	counters   Counters                        // totals for the metrics, since this process started
 
 	lastArrived int64   // the newest number given to a task or an executor; see taskEntry.arrived

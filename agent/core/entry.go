@@ -154,7 +154,7 @@ func (c *Core) launchTask(e *taskEntry) {
 		}
 		p = &replanned
 	}
-	if p.Forgotten {
+	if p.SecretsLost {
 		c.dropForLostSecrets(e)
 		return
 	}
@@ -226,7 +226,7 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	}
 	e.probes.Describe(s)
 	// Clients look for a task's container in any of its statuses.
-	if u.State == v1.TaskState_TASK_STARTING || len(e.statuses) > 0 || e.life.State() == task.Given {
+	if u.State == v1.TaskState_TASK_STARTING || len(e.statuses) > 0 || e.life.State() == task.Delivered {
 		s.ContainerStatus = c.containerStatus(e)
 	}
 	return s

@@ -141,7 +141,7 @@ func (c *Core) launchExecutor(x *executor) {
 		}
 		p = &replanned
 	}
-	if p.Forgotten {
+	if p.SecretsLost {
 		x.launchFailed(c, LaunchFailed{Container: x.container.id, Err: fmt.Errorf("%s: %w", secretsLostMessage, errs.Unavailable)})
 		return
 	}

@@ -55,7 +55,7 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 		c.handleExecutorUpdate(x, s)
 	}
 	for _, e := range x.tasks {
-		if e.life.State() != task.Given {
+		if e.life.State() != task.Delivered {
 			continue
 		}
 		received := slices.ContainsFunc(ev.Tasks, func(t *v1.TaskInfo) bool { return t.GetTaskId().GetValue() == e.id() })
@@ -120,7 +120,7 @@ func (e *taskEntry) checkPending(s *v1.TaskStatus) error {
 		count += o.stream.Pending()
 		bytes += o.stream.Bytes()
 	}
-	return bounds.Pending.CheckSum(count, bytes)
+	return bounds.Pending.CheckTotal(count, bytes)
 }
 
 // findSentTask returns a task that was sent to the executor, live or completed; nil if there is none.

@@ -49,7 +49,7 @@ func (c *Core) sendQueuedTasks(x *executor) {
 	}
 	for _, e := range x.tasks {
 		if e.life.State() == task.Queued {
-			c.stepTask(e, task.Give{})
+			c.stepTask(e, task.Deliver{})
 			c.sendLaunch(x, e)
 		}
 	}

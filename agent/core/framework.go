@@ -25,7 +25,7 @@ type framework struct {
 
 func newFramework() *framework {
 	f := &framework{memory: &memoryShare{}}
-	f.memory.Of = f
+	f.memory.Key = f
 	return f
 }
 
@@ -91,7 +91,7 @@ func (c *Core) ensureFramework(info *v1.FrameworkInfo) *framework {
 				c.forgetOldest(previous)
 			}
 			f.completed, f.memory = previous.completed, previous.memory
-			f.memory.Of = f
+			f.memory.Key = f
 			for _, e := range f.completed {
 				e.framework = f
 			}

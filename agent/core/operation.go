@@ -16,7 +16,7 @@ import (
 
 // Volumes is the effect that creates the directories of new persistent volumes (Made), and deletes
 // destroyed volumes with their data (Gone).
-type Volumes struct{ Made, Gone resources.Resources }
+type Volumes struct{ Created, Destroyed resources.Resources }
 
 func (Volumes) isEffect() {}
 
@@ -38,8 +38,8 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 	} else {
 		c.agent = withResources(c.agent, change.Total)
 		c.emit(Save{Key{ConvertedRecord, "all"}, &checkpoint.Converted{Resources: change.Total.Converted().Proto()}})
-		if !change.Gone.IsEmpty() || !change.Made.IsEmpty() {
-			c.emit(Volumes{Made: change.Made, Gone: change.Gone})
+		if !change.Destroyed.IsEmpty() || !change.Created.IsEmpty() {
+			c.emit(Volumes{Created: change.Created, Destroyed: change.Destroyed})
 		}
 		status.ConvertedResources = m.GetTo()
 		c.trace(Info, "operation applied", attrs...)
@@ -89,11 +89,11 @@ func withResources(a *v1.AgentInfo, total resources.Resources) *v1.AgentInfo {
 	return a
 }
 
-// Reserve restores the reservations and volumes that operations made in an earlier process. Call it before
+// RestoreReservations restores the reservations and volumes that operations made in an earlier process. Call it before
 // Recover.
 //
 // Errors: errs.Conflict if the agent no longer has enough resources for them.
-func (c *Core) Reserve(list []*v1.Resource) error {
+func (c *Core) RestoreReservations(list []*v1.Resource) error {
 	total, err := operation.Reconvert(c.agent.GetResources(), list)
 	if err != nil {
 		return err

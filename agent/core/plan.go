@@ -57,8 +57,8 @@ func (c *Core) planTask(e *taskEntry, values secrets.Values) (launch.Plan, error
 	t := launch.Task{
 		Container: e.container.id, Agent: e.container.agent, Endpoint: c.cfg.Address, Framework: e.framework.info, Info: e.info,
 		Sandbox: e.sandbox().Path(c.cfg.WorkDir), Volumes: c.volumesIn(e.info.GetResources()),
-		Named:  workdir.Named(c.cfg.WorkDir, workdir.OwnerOf(e.framework.info, e.info.GetResources())),
-		Permit: c.cfg.Permit, Environment: c.cfg.Environment, Library: c.cfg.Library, Secrets: values,
+		NamedVolumesDir: workdir.Named(c.cfg.WorkDir, workdir.OwnerOf(e.framework.info, e.info.GetResources())),
+		Permit:          c.cfg.Permit, Environment: c.cfg.Environment, Library: c.cfg.Library, Secrets: values,
 	}
 	outermost := e.container.id
 	if x := e.executor; x != nil {
@@ -85,7 +85,7 @@ func (c *Core) planExecutor(x *executor, values secrets.Values) (launch.Plan, er
 	p, err := launch.NewExecutor(launch.Executor{
 		Container: x.container.id, Agent: x.container.agent, Endpoint: c.cfg.Address, Framework: x.framework.info, Info: x.info,
 		Sandbox: x.sandbox().Path(c.cfg.WorkDir), Volumes: c.volumesIn(x.info.GetResources()),
-		Named: workdir.Named(c.cfg.WorkDir, workdir.OwnerOf(x.framework.info, x.info.GetResources())),
+		NamedVolumesDir: workdir.Named(c.cfg.WorkDir, workdir.OwnerOf(x.framework.info, x.info.GetResources())),
 		Times: launch.Times{
 			Recovery: recoveryTimeout, SubscriptionBackoffMax: subscriptionBackoffMax, ShutdownGrace: c.cfg.ShutdownGrace,
 		},

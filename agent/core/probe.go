@@ -31,6 +31,6 @@ func (c *Core) handleProbeResult(ev Probed) {
 		c.stepTask(e, task.Kill{End: task.End{Reason: news.Reason.Enum(), Message: news.Message}})
 	default:
 		e.stream.Supersede(v1.TaskState_TASK_RUNNING) // the framework needs only the newest result
-		c.stepTask(e, task.News{Reason: news.Reason, Message: news.Message})
+		c.stepTask(e, task.StatusChanged{Reason: news.Reason, Message: news.Message})
 	}
 }

@@ -109,7 +109,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 		}
 	}
 	for _, e := range c.live {
-		if e.life.State() == task.Queued || e.life.State() == task.Given {
+		if e.life.State() == task.Queued || e.life.State() == task.Delivered {
 			continue // its executor handles it
 		}
 		if r.Rebooted {
@@ -346,7 +346,7 @@ func (c *Core) resumeTask(e *taskEntry, found bool) {
 		}
 	case task.Staging:
 		c.stepTask(e, task.Start{})
-	case task.Queued, task.Given: // its executor decides
+	case task.Queued, task.Delivered: // its executor decides
 	}
 	if e.life.State() == task.Running {
 		e.probes.Resume(c.now)

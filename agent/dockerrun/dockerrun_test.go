@@ -168,7 +168,7 @@ func TestPage(t *testing.T) {
 		fmt.Fprintf(&generated, "\n%s\n\n| option | |\n|---|---|\n",
 			map[bool]string{true: "### Supported options", false: "### Unsupported options, and what to use instead"}[supported])
 		for _, o := range Table() {
-			if o.Taken() == supported {
+			if o.Supported() == supported {
 				fmt.Fprintf(&generated, "| `%s` | %s |\n", strings.Join(o.Names, "`, `"), o.Text)
 			}
 		}

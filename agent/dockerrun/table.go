@@ -12,8 +12,8 @@ type Option struct {
 	parse func(o *Options, value string) error // nil if the option is unsupported
 }
 
-// Taken reports whether mezzo supports the option. Some of its values may still be rejected.
-func (o Option) Taken() bool { return o.parse != nil }
+// Supported reports whether mezzo supports the option. Some of its values may still be rejected.
+func (o Option) Supported() bool { return o.parse != nil }
 
 // Table returns every option of docker run, sorted by name.
 func Table() []Option { return slices.Clone(table) }

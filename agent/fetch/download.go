@@ -23,7 +23,7 @@ type stream struct {
 // Config.Stall. If limit is positive and the source announces a larger size, it returns errFull
 // without copying anything.
 func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, limit int64, w io.Writer) error {
-	wd, ctx := startWatchdog(ctx, f.cfg.Stall)
+	wd, ctx := startWatchdog(ctx, f.cfg.StallTimeout)
 	defer wd.stop()
 	err := f.transfer(ctx, wd, j, u, m, limit, w)
 	if err != nil && ctx.Err() != nil {

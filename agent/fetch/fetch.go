@@ -20,7 +20,7 @@ import (
 type Config struct {
 	CacheDir        string        // used by this Fetcher only; "" for no cache
 	CacheBytes      int64         // capacity of the cache; 0 means 2 GiB
-	Stall           time.Duration // a download without progress for this time fails; 0 means a minute
+	StallTimeout    time.Duration // a download without progress for this time fails; 0 means a minute
 	MaxExtractBytes int64         // maximum unpacked size of one archive; 0 means 16 GiB
 	MaxFiles        int           // maximum number of files and directories in one archive; 0 means a million
 	HadoopClient    string        // program that fetches from hdfs and s3; "" to refuse these URIs
@@ -47,8 +47,8 @@ func New(c Config) (*Fetcher, error) {
 	if c.CacheBytes == 0 {
 		c.CacheBytes = 2 << 30
 	}
-	if c.Stall == 0 {
-		c.Stall = time.Minute
+	if c.StallTimeout == 0 {
+		c.StallTimeout = time.Minute
 	}
 	if c.MaxExtractBytes == 0 {
 		c.MaxExtractBytes = 16 << 30
@@ -56,7 +56,7 @@ func New(c Config) (*Fetcher, error) {
 	if c.MaxFiles == 0 {
 		c.MaxFiles = 1_000_000
 	}
-	if c.CacheBytes < 0 || c.Stall < 0 || c.MaxExtractBytes < 0 || c.MaxFiles < 0 {
+	if c.CacheBytes < 0 || c.StallTimeout < 0 || c.MaxExtractBytes < 0 || c.MaxFiles < 0 {
 		return nil, invalid("fetcher: a limit is negative")
 	}
 	if c.Log == nil {

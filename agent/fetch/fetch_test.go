@@ -190,7 +190,7 @@ func newTestServer(t *testing.T) *httptest.Server {
 // passwords and redirects.
 func TestWeb(t *testing.T) {
 	s := newTestServer(t)
-	f := newFetcher(t, Config{Stall: time.Minute})
+	f := newFetcher(t, Config{StallTimeout: time.Minute})
 	sum256 := fmt.Sprintf("#sha256:%x", sha256.Sum256([]byte("good")))
 	sum512 := fmt.Sprintf("#SHA512:%X", sha512.Sum512([]byte("good")))
 	withUser := strings.Replace(s.URL, "://", "://hushme:hush@", 1)
@@ -226,8 +226,8 @@ func TestWebFailures(t *testing.T) {
 	s := newTestServer(t)
 	closed := httptest.NewServer(nil)
 	closed.Close()
-	impatient := newFetcher(t, Config{Stall: 100 * time.Millisecond, CacheDir: t.TempDir() + "/cache"})
-	f := newFetcher(t, Config{Stall: time.Minute, CacheDir: t.TempDir() + "/cache"})
+	impatient := newFetcher(t, Config{StallTimeout: 100 * time.Millisecond, CacheDir: t.TempDir() + "/cache"})
+	f := newFetcher(t, Config{StallTimeout: time.Minute, CacheDir: t.TempDir() + "/cache"})
 	withUser := strings.Replace(s.URL, "://", "://hushme:hush1@", 1)
 	for _, tc := range []struct {
 		f        *Fetcher
@@ -556,7 +556,7 @@ func TestPlanted(t *testing.T) {
 // TestNew checks that New rejects a negative limit and a world-writable cache directory, and that
 // Fetch fails if the sandbox does not exist.
 func TestNew(t *testing.T) {
-	if _, err := New(Config{Stall: -1}); !errors.Is(err, errs.Invalid) {
+	if _, err := New(Config{StallTimeout: -1}); !errors.Is(err, errs.Invalid) {
 		t.Errorf("negative timeout: got %v, want errs.Invalid", err)
 	}
 	worldWritable := t.TempDir()

@@ -89,7 +89,7 @@ func TestHadoopFails(t *testing.T) {
 		{`mkfifo "$4"`, errs.Invalid, "not a regular file"},
 		{`echo some > "$4"; sleep 1000 & wait`, errs.Unavailable, "nothing came for 300ms"},
 	} {
-		f := newFetcher(t, Config{Stall: 300 * time.Millisecond, CacheDir: t.TempDir() + "/cache", HadoopClient: fakeHadoop(t, tc.script)})
+		f := newFetcher(t, Config{StallTimeout: 300 * time.Millisecond, CacheDir: t.TempDir() + "/cache", HadoopClient: fakeHadoop(t, tc.script)})
 		j := newJob(t, newURI("s3n://AKIA:hush@b/x"))
 		err := f.Fetch(t.Context(), j)
 		if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) ||
@@ -214,7 +214,7 @@ func TestFTP(t *testing.T) {
 		{"huge reply", "ftp://%s/a/x.txt", map[string]string{"USER": "331-" + strings.Repeat("x", maxReplyBytes)}, errs.Unavailable, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			f := newFetcher(t, Config{Stall: 300 * time.Millisecond})
+			f := newFetcher(t, Config{StallTimeout: 300 * time.Millisecond})
 			j := newJob(t, newURI(fmt.Sprintf(tc.uri, startFTPServer(t, tc.replies, "data"))))
 			err := f.Fetch(t.Context(), j)
 			if tc.class == nil {

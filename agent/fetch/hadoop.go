@@ -87,7 +87,7 @@ func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
-	t := time.NewTicker(min(f.progressInterval, f.cfg.Stall/4+1)) // +1 keeps the interval positive
+	t := time.NewTicker(min(f.progressInterval, f.cfg.StallTimeout/4+1)) // +1 keeps the interval positive
 	defer t.Stop()
 	for {
 		select {

@@ -35,7 +35,7 @@ func (x *Index) Select(q *pb.Query) (containers []string, more bool) {
 		}
 	}
 	slices.SortFunc(found, func(a, b *Entry) int { return compareEnded(b, a) })
-	if limit := q.Most(); len(found) > limit {
+	if limit := q.EffectiveLimit(); len(found) > limit {
 		found, more = found[:limit], true
 	}
 	for _, e := range found {

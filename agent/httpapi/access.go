@@ -63,7 +63,7 @@ func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *age
 		if len(needs) > 0 && needs[0].Object.Container != "" {
 			what += fmt.Sprintf(" in container %.300s", needs[0].Object.Container)
 		}
-		s.Guard.Changed(r, what)
+		s.Guard.AuditChange(r, what)
 	}
 	return true
 }
@@ -76,18 +76,18 @@ type ownerLookup struct {
 
 // Container returns the user and principal of the task or executor that runs in container id, or the
 // zero value if there is none.
-func (o ownerLookup) Container(id *v1.ContainerID) access.Around {
+func (o ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 	snap, err := o.s.Snapshot(o.ctx)
 	if err != nil {
-		return access.Around{}
+		return access.ParentContainer{}
 	}
 	// Callers choose the IDs of nested containers, and may choose that of a task. So the parents must match too.
 	self, parent := ids.ContainerID(id.GetValue()), ids.ContainerID(id.GetParent().GetValue())
 	if id.GetParent().GetParent() != nil {
-		return access.Around{}
+		return access.ParentContainer{}
 	}
-	around := func(f core.Framework, c *v1.CommandInfo, image bool) access.Around {
-		return access.Around{User: userOf(f, c), Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image}
+	around := func(f core.Framework, c *v1.CommandInfo, image bool) access.ParentContainer {
+		return access.ParentContainer{User: userOf(f, c), Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image}
 	}
 	for _, f := range snap.allFrameworks() {
 		for _, t := range f.Tasks {
@@ -101,7 +101,7 @@ func (o ownerLookup) Container(id *v1.ContainerID) access.Around {
 			}
 		}
 	}
-	return access.Around{}
+	return access.ParentContainer{}
 }
 
 // userOf returns the user that a command runs as, which defaults to the framework's user.

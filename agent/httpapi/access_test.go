@@ -192,11 +192,11 @@ func TestNamesake(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := snap.Frameworks[0].Tasks[0].Container.Proto()
-	if node.Container(id) == (access.Around{}) {
+	if node.Container(id) == (access.ParentContainer{}) {
 		t.Fatal("the task itself is not found")
 	}
 	id.Parent = &v1.ContainerID{Value: new("mine")}
-	if got := node.Container(id); got != (access.Around{}) {
+	if got := node.Container(id); got != (access.ParentContainer{}) {
 		t.Errorf("a nested container with the task's container ID resolves to %+v, want no owner", got)
 	}
 }

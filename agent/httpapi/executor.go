@@ -64,7 +64,7 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 	}
 	body, err := s.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), nil)
 	if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
-		http.Error(w, fmt.Sprintf("%s: more than the %d bytes allowed", bounds.Call.What, tooBig.Limit), http.StatusRequestEntityTooLarge)
+		http.Error(w, fmt.Sprintf("%s: more than the %d bytes allowed", bounds.Call.Name, tooBig.Limit), http.StatusRequestEntityTooLarge)
 		return
 	} else if err != nil {
 		s.fail(w, r, err)

@@ -42,7 +42,7 @@ var metrics = []metric{
 
 	{"slave/tasks_staging", "tasks in TASK_STAGING", inState(task.Staging, task.Queued)},
 	{"slave/tasks_starting", "tasks whose container is starting", inState(task.Starting, task.Aborting)},
-	{"slave/tasks_running", "running tasks", inState(task.Running, task.Given)},
+	{"slave/tasks_running", "running tasks", inState(task.Running, task.Delivered)},
 	{"slave/tasks_killing", "tasks that are being killed", inState(task.Killing)},
 	{"slave/tasks_finished", "tasks that finished successfully", counter(func(c core.Counters) int { return c.Finished })},
 	{"slave/tasks_failed", "tasks that failed", counter(func(c core.Counters) int { return c.Failed })},

@@ -155,7 +155,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call
 		return err
 	}
 	if c := call.GetSetLoggingLevel(); call.GetType() == agent.Call_SET_LOGGING_LEVEL {
-		return s.LogLevel.Call(c.GetLevel(), time.Duration(c.GetDuration().GetNanoseconds()))
+		return s.LogLevel.SetFor(c.GetLevel(), time.Duration(c.GetDuration().GetNanoseconds()))
 	}
 	if call.GetType() == agent.Call_REMOVE_VOLUME {
 		return s.removeVolume(r.Context(), call.GetRemoveVolume())
@@ -200,7 +200,7 @@ var readHandlers = map[agent.Call_Type]readHandler{
 	},
 	agent.Call_GET_LOGGING_LEVEL: func(s *Server, _ *Snapshot, _ *agent.Call) (*agent.Response, error) {
 		return &agent.Response{Type: agent.Response_GET_LOGGING_LEVEL.Enum(),
-			GetLoggingLevel: &agent.Response_GetLoggingLevel{Level: proto.Uint32(s.LogLevel.Ask())}}, nil
+			GetLoggingLevel: &agent.Response_GetLoggingLevel{Level: proto.Uint32(s.LogLevel.Get())}}, nil
 	},
 	agent.Call_GET_METRICS: func(s *Server, snap *Snapshot, _ *agent.Call) (*agent.Response, error) {
 		g := &agent.Response_GetMetrics{}

@@ -121,7 +121,7 @@ func (s *Server) handler(f func(http.ResponseWriter, *http.Request) error) http.
 // ServeHTTP serves the endpoint of the request's path.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.once.Do(func() { s.handlers = s.withGuard(s.routes()) })
-	path := routes.Trim(r.URL.Path, "/slave(1)")
+	path := routes.Normalize(r.URL.Path, "/slave(1)")
 	h, _, found := routes.Find(s.handlers, path)
 	if path == "" && routes.FromBrowser(r.Method, r.Header.Get("Accept")) {
 		h, found = s.handlers[""], true

@@ -80,8 +80,8 @@ func (s *containerCalls) attachOutput(w http.ResponseWriter, r *http.Request, c 
 	if err != nil {
 		return err
 	}
-	reader := sess.Read()
-	defer reader.Leave()
+	reader := sess.Subscribe()
+	defer reader.Close()
 	return s.sendOutput(w, r, reader)
 }
 
@@ -92,7 +92,7 @@ var outputTypes = map[session.Stream]agent.ProcessIO_Data_Type{
 // sendOutput streams a session's output until the session or the connection ends. Errors after the
 // headers are sent can't be reported, so it returns nil for those.
 func (s *containerCalls) sendOutput(w http.ResponseWriter, r *http.Request, reader *session.Reader) error {
-	defer reader.Leave()
+	defer reader.Close()
 	// Clear the read deadline: net/http keeps reading in order to detect a closed connection.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // if this is unsupported, no deadline was set
 	out, err := openOutput(w, r)

@@ -245,8 +245,8 @@ func namedVolumeMount(p *Plan, m containerizer.Mount, v *v1.Volume_Source_Docker
 	if p.NamedDir == "" {
 		return m, unsupported("source.docker_volume: only tasks and executors can have named volumes")
 	}
-	if !slices.Contains(p.Named, v.GetName()) {
-		p.Named = append(p.Named, v.GetName())
+	if !slices.Contains(p.NamedVolumes, v.GetName()) {
+		p.NamedVolumes = append(p.NamedVolumes, v.GetName())
 	}
 	m.Source = NamedPath(p.NamedDir, v.GetName())
 	return m, nil

@@ -18,9 +18,9 @@ type Permit struct {
 	// Rlimits contains the agent's own hard limits by name, such as RLIMIT_NOFILE. Tasks may raise theirs
 	// up to these. A limit that is missing here has no bound.
 	Rlimits map[string]uint64
-	// Fixed is true if the agent can't grant an rlimit above its own because it lacks
+	// CannotRaiseRlimits is true if the agent can't grant an rlimit above its own because it lacks
 	// CAP_SYS_RESOURCE, as is usual when the agent itself runs in a container.
-	Fixed bool
+	CannotRaiseRlimits bool
 }
 
 // needsPrivileged is the explanation in errors about settings that need Permit.Privileged.
@@ -51,7 +51,7 @@ func (p Permit) checkRlimit(field string, l containerizer.Rlimit) error {
 	switch {
 	case !known || l.Hard <= agentLimit:
 		return nil
-	case p.Fixed:
+	case p.CannotRaiseRlimits:
 		return invalid("%s: %s may be %d at most: the agent has this limit itself, and lacks the capability SYS_RESOURCE to raise it",
 			field, strings.ToLower(name), agentLimit)
 	case p.Privileged || slices.Contains(harmlessRlimits, l.Type):

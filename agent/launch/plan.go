@@ -28,14 +28,14 @@ type Task struct {
 	Environment map[string]string // set by the agent's operator; all other variables take precedence
 	Library     string            // path of libmesos.so on the host; empty if there is none
 
-	Role     string          // role of the parent container; if empty, the role of Info's resources
-	Executor ids.ExecutorID  // executor of the task's group; empty if it is in none
-	Parent   string          // sandbox of the group
-	Group    *isolator.Group // the group whose limits the task shares
-	Volumes  []Volume        // the task's persistent volumes
-	Named    string          // directory of its owner's named volumes
-	Permit   Permit          // what it may ask for beyond the defaults
-	Secrets  secrets.Values  // values of the secrets in Info; nil after an agent restart
+	Role            string          // role of the parent container; if empty, the role of Info's resources
+	Executor        ids.ExecutorID  // executor of the task's group; empty if it is in none
+	Parent          string          // sandbox of the group
+	Group           *isolator.Group // the group whose limits the task shares
+	Volumes         []Volume        // the task's persistent volumes
+	NamedVolumesDir string          // directory of its owner's named volumes
+	Permit          Permit          // what it may ask for beyond the defaults
+	Secrets         secrets.Values  // values of the secrets in Info; nil after an agent restart
 }
 
 // Volume describes how a persistent volume is mounted into a container.
@@ -48,20 +48,20 @@ type Volume struct {
 
 // Executor is the input of NewExecutor. It describes a framework's custom executor.
 type Executor struct {
-	Container   ids.ContainerID   // the ID of the new container
-	Agent       ids.AgentID       // the ID of this agent
-	Endpoint    string            // address of the agent's HTTP API, "ip:port"
-	Token       string            // see Task.Token
-	Framework   *v1.FrameworkInfo // the framework that the executor belongs to
-	Info        *v1.ExecutorInfo  // the executor as its framework described it
-	Sandbox     string            // path of the sandbox on the host
-	Times       Times             // timeouts, passed to the executor in its environment
-	Volumes     []Volume          // the executor's persistent volumes
-	Named       string            // see Task.Named
-	Permit      Permit            // what it may ask for beyond the defaults
-	Environment map[string]string // see Task.Environment
-	Library     string            // see Task.Library
-	Secrets     secrets.Values    // see Task.Secrets
+	Container       ids.ContainerID   // the ID of the new container
+	Agent           ids.AgentID       // the ID of this agent
+	Endpoint        string            // address of the agent's HTTP API, "ip:port"
+	Token           string            // see Task.Token
+	Framework       *v1.FrameworkInfo // the framework that the executor belongs to
+	Info            *v1.ExecutorInfo  // the executor as its framework described it
+	Sandbox         string            // path of the sandbox on the host
+	Times           Times             // timeouts, passed to the executor in its environment
+	Volumes         []Volume          // the executor's persistent volumes
+	NamedVolumesDir string            // see Task.Named
+	Permit          Permit            // what it may ask for beyond the defaults
+	Environment     map[string]string // see Task.Environment
+	Library         string            // see Task.Library
+	Secrets         secrets.Values    // see Task.Secrets
 }
 
 // Times are the agent's timeouts that an executor must know.
@@ -75,16 +75,16 @@ type Plan struct {
 	Dirs []string              // directories to create in the sandbox, relative to it
 	URIs []*v1.CommandInfo_URI // files to fetch into the sandbox. The caller checks them.
 
-	ParentDirs []string // directories to create in the sandbox of the task's group
-	Volumes    []Volume // persistent volumes whose directories must exist
-	Named      []string // named volumes that must exist before the launch
-	NamedDir   string   // directory of the owner's named volumes; empty if the container can have none
+	ParentDirs   []string // directories to create in the sandbox of the task's group
+	Volumes      []Volume // persistent volumes whose directories must exist
+	NamedVolumes []string // named volumes that must exist before the launch
+	NamedDir     string   // directory of the owner's named volumes; empty if the container can have none
 
 	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string
-	// Forgotten is true if the container needs secrets whose values were lost in an agent restart.
+	// SecretsLost is true if the container needs secrets whose values were lost in an agent restart.
 	// Such a plan must not be launched.
-	Forgotten bool
+	SecretsLost bool
 
 	StopTimeout *time.Duration // grace period from docker's options
 
@@ -127,9 +127,9 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 		Sandbox: t.Sandbox,
 		Limits:  limits,
 		Group:   t.Group,
-	}, NamedDir: t.Named, parent: t.Parent, permit: t.Permit, secrets: t.Secrets}
+	}, NamedDir: t.NamedVolumesDir, parent: t.Parent, permit: t.Permit, secrets: t.Secrets}
 	p.Principal = t.Framework.GetPrincipal()
-	p.Forgotten = t.Secrets == nil && len(secrets.All(t.Info)) > 0
+	p.SecretsLost = t.Secrets == nil && len(secrets.All(t.Info)) > 0
 	if err := applyContainer(&p, t.Info.GetContainer()); err != nil {
 		return Plan{}, err
 	}
@@ -162,7 +162,7 @@ func NewExecutor(x Executor) (Plan, error) {
 	// An executor is planned like a task.
 	p, err := New(Task{
 		Container: x.Container, Agent: x.Agent, Endpoint: x.Endpoint, Token: x.Token, Framework: x.Framework,
-		Sandbox: x.Sandbox, Volumes: x.Volumes, Named: x.Named, Permit: x.Permit,
+		Sandbox: x.Sandbox, Volumes: x.Volumes, NamedVolumesDir: x.NamedVolumesDir, Permit: x.Permit,
 		Environment: x.Environment, Library: x.Library, Secrets: x.Secrets,
 		Info: &v1.TaskInfo{
 			TaskId: &v1.TaskID{Value: x.Info.GetExecutorId().Value}, Command: x.Info.GetCommand(),

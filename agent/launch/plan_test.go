@@ -66,7 +66,7 @@ func TestPlans(t *testing.T) {
 				p, err := New(Task{
 					Container: "c1", Agent: "a1", Endpoint: "10.0.0.1:5051",
 					Framework: framework, Info: info, Sandbox: "/work/c1",
-					Named: "/volumes/me", Library: stringArg(t, d, "library"),
+					NamedVolumesDir: "/volumes/me", Library: stringArg(t, d, "library"),
 					Permit: Permit{Privileged: d.HasArg("privileged"), Rlimits: map[string]uint64{"RLIMIT_NOFILE": 4096, "RLIMIT_MEMLOCK": 8192}},
 				})
 				if err != nil {
@@ -207,15 +207,15 @@ func TestSecrets(t *testing.T) {
 	}
 	values[secrets.Key(info.Command.Environment.Variables[1].Secret)] = []byte("two")
 	p, err := New(task)
-	if err != nil || !slices.Contains(p.Spec.Env, "OWN=one") || !slices.Contains(p.Spec.Env, "DB=two") || p.Forgotten {
+	if err != nil || !slices.Contains(p.Spec.Env, "OWN=one") || !slices.Contains(p.Spec.Env, "DB=two") || p.SecretsLost {
 		t.Fatalf("got environment %v, error %v; want OWN=one and DB=two", p.Spec.Env, err)
 	}
 	if m := p.Spec.Mounts[1]; m.Target != "/work/c1/keys/db" || string(m.Content) != "two" || !m.Secret || !m.ReadOnly {
 		t.Errorf("wrong mount for the secret volume: %+v", m)
 	}
 	task.Secrets = nil
-	if p, err := New(task); err != nil || !p.Forgotten {
-		t.Errorf("without values: got error %v, Forgotten %v; want nil, true", err, p.Forgotten)
+	if p, err := New(task); err != nil || !p.SecretsLost {
+		t.Errorf("without values: got error %v, Forgotten %v; want nil, true", err, p.SecretsLost)
 	}
 	values[secrets.Key(info.Command.Environment.Variables[1].Secret)] = []byte("hunter\x00")
 	task.Secrets = values

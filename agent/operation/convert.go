@@ -13,8 +13,8 @@ import (
 // Change is what an operation does to the resources of an agent.
 type Change struct {
 	resources.Conversion
-	Total      resources.Resources // all resources of the agent afterwards
-	Made, Gone resources.Resources // persistent volumes that the operation creates, and that it destroys
+	Total              resources.Resources // all resources of the agent afterwards
+	Created, Destroyed resources.Resources // persistent volumes that the operation creates, and that it destroys
 }
 
 // Convert computes how an operation changes total, the agent's resources. userOf names the user of a
@@ -36,8 +36,8 @@ func Convert(total []*v1.Resource, m *link.ApplyOperation, userOf func(volume re
 	if err != nil {
 		return c, err
 	}
-	c.Made, c.Gone = volumesOnlyIn(c.To, c.From), volumesOnlyIn(c.From, c.To)
-	for v := range c.Gone.All() {
+	c.Created, c.Destroyed = volumesOnlyIn(c.To, c.From), volumesOnlyIn(c.From, c.To)
+	for v := range c.Destroyed.All() {
 		if user := userOf(v); user != "" {
 			return c, fmt.Errorf("volume %q is in use by %s: %w", v.PersistenceID(), user, errs.Conflict)
 		}

@@ -40,7 +40,7 @@ func TestConvert(t *testing.T) {
 	unused := func(resources.Resource) string { return "" }
 	create := &link.ApplyOperation{From: reservedDisk(10, ""), To: reservedDisk(10, "v")}
 	created, err := Convert(reservedDisk(100, ""), create, unused)
-	if err != nil || created.Made.IsEmpty() || !created.Gone.IsEmpty() || !created.Total.Contains(created.To) {
+	if err != nil || created.Created.IsEmpty() || !created.Destroyed.IsEmpty() || !created.Total.Contains(created.To) {
 		t.Fatalf("CREATE: %+v, %v", created, err)
 	}
 	if _, err := Convert(reservedDisk(5, ""), create, unused); !errors.Is(err, errs.Conflict) {
@@ -52,12 +52,12 @@ func TestConvert(t *testing.T) {
 		t.Errorf("DESTROY of a volume in use: %v", err)
 	}
 	destroyed, err := Convert(created.Total.Proto(), destroy, unused)
-	if err != nil || destroyed.Gone.IsEmpty() || !destroyed.Made.IsEmpty() {
+	if err != nil || destroyed.Destroyed.IsEmpty() || !destroyed.Created.IsEmpty() {
 		t.Errorf("DESTROY: %+v, %v", destroyed, err)
 	}
 	grown, err := Convert(created.Total.Proto(),
 		&link.ApplyOperation{From: append(reservedDisk(10, "v"), reservedDisk(5, "")...), To: reservedDisk(15, "v")}, unused)
-	if err != nil || !grown.Gone.IsEmpty() || !grown.Made.IsEmpty() {
+	if err != nil || !grown.Destroyed.IsEmpty() || !grown.Created.IsEmpty() {
 		t.Errorf("GROW_VOLUME destroys or creates a volume: %+v, %v", grown, err)
 	}
 }
@@ -90,11 +90,11 @@ func TestRepeatUntilAcknowledged(t *testing.T) {
 	}
 	wantDue(epoch, 2)
 	wantDue(epoch, 0)
-	if at, ok := tr.NextWake(); !ok || !at.Equal(epoch.Add(updates.FirstRetry)) {
+	if at, ok := tr.NextWake(); !ok || !at.Equal(epoch.Add(updates.MinRetryInterval)) {
 		t.Errorf("NextWake = %v, want FirstRetry after the start", at)
 	}
-	wantDue(epoch.Add(updates.FirstRetry), 2)
-	wantDue(epoch.Add(2*updates.FirstRetry), 0) // the time between two attempts doubles
+	wantDue(epoch.Add(updates.MinRetryInterval), 2)
+	wantDue(epoch.Add(2*updates.MinRetryInterval), 0) // the time between two attempts doubles
 	tr.RewindFramework("f")
 	wantDue(epoch, 1)
 	tr.Rewind()

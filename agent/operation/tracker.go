@@ -88,7 +88,7 @@ func (t *Tracker) Due(now time.Time) (due []*Operation) {
 		if now.Before(o.due) {
 			continue
 		}
-		o.backoff = min(max(2*o.backoff, updates.FirstRetry), updates.LastRetry)
+		o.backoff = min(max(2*o.backoff, updates.MinRetryInterval), updates.MaxRetryInterval)
 		o.due = now.Add(o.backoff)
 		due = append(due, o)
 	}

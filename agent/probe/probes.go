@@ -104,8 +104,8 @@ func (p *Probes) NextWake() (next time.Time, ok bool) {
 	return next, ok
 }
 
-// News describes the status update that a check result requires.
-type News struct {
+// Update describes the status update that a check result requires.
+type Update struct {
 	Reason  v1.TaskStatus_Reason
 	Message string
 	Kill    bool // the task must be killed because its health check failed too often
@@ -113,7 +113,7 @@ type News struct {
 
 // Result records the outcome of an attempt. It returns the update to send to the framework, or nil
 // if there is nothing to report.
-func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *News {
+func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Update {
 	switch {
 	case kind == HealthCheck && p.health != nil:
 		v := p.health.Result(now, number, o.OK)
@@ -121,14 +121,14 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *New
 			return nil
 		}
 		p.healthy = proto.Bool(v.Healthy)
-		news := &News{v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED, o.Why, v.Kill}
+		news := &Update{v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED, o.Why, v.Kill}
 		if v.Kill {
 			news.Message = fmt.Sprintf("Killed because its health check failed %d times in a row: %s", p.health.Failures(), o.Why)
 		}
 		return news
 	case kind == GeneralCheck && p.check != nil && p.check.Result(now, number, o):
 		p.status = p.check.Status()
-		return &News{Reason: v1.TaskStatus_REASON_TASK_CHECK_STATUS_UPDATED, Message: o.Why}
+		return &Update{Reason: v1.TaskStatus_REASON_TASK_CHECK_STATUS_UPDATED, Message: o.Why}
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func TestProbes(t *testing.T) {
 	}
 	p := ForTask(info)
 	p.Start(epoch)
-	now, news := epoch, []*News{}
+	now, news := epoch, []*Update{}
 	for range 4 { // the checks alternate: the general check succeeds, then the health check fails
 		at, ok := p.NextWake()
 		if !ok || !at.After(now) && now != epoch {

@@ -28,14 +28,14 @@ const starvedFraction = 0.9
 
 // Task is a usage sample of one task. Fields ending in Milli are in thousandths of a CPU.
 type Task struct {
-	ID         string
-	Name       string // the task's name in messages
-	Revocable  bool
-	GivenMilli int64 // allocated CPUs
-	UsedMilli  int64
-	CPUWaits   float64 // fraction of time spent waiting for a CPU, excluding throttling by its own limit
-	MemStalls  float64 // fraction of time stalled on memory
-	MemBytes   uint64
+	ID             string
+	Name           string // the task's name in messages
+	Revocable      bool
+	AllocatedMilli int64 // allocated CPUs
+	UsedMilli      int64
+	CPUWaits       float64 // fraction of time spent waiting for a CPU, excluding throttling by its own limit
+	MemStalls      float64 // fraction of time stalled on memory
+	MemBytes       uint64
 }
 
 // Decision asks the agent to evict a revocable task or to change its CPU limit.
@@ -117,9 +117,9 @@ func (c *Controller) findSuffering(tasks []Task) (why string, forMemory bool) {
 		case t.Revocable:
 		case t.MemStalls > c.cfg.MemStalls:
 			return fmt.Sprintf("task %s stalls for memory %.0f%% of the time", t.Name, 100*t.MemStalls), true
-		case t.CPUWaits > c.cfg.CPUWaits && float64(t.UsedMilli) < starvedFraction*float64(t.GivenMilli) && why == "":
+		case t.CPUWaits > c.cfg.CPUWaits && float64(t.UsedMilli) < starvedFraction*float64(t.AllocatedMilli) && why == "":
 			why = fmt.Sprintf("task %s has %.2f of its %.2f CPUs and waits %.0f%% of the time",
-				t.Name, float64(t.UsedMilli)/1000, float64(t.GivenMilli)/1000, 100*t.CPUWaits)
+				t.Name, float64(t.UsedMilli)/1000, float64(t.AllocatedMilli)/1000, 100*t.CPUWaits)
 		}
 	}
 	return why, false
@@ -132,7 +132,7 @@ func (c *Controller) throttle(revocable []Task, why string) (decisions []Decisio
 	for _, t := range revocable {
 		current := c.limits[t.ID]
 		if current == 0 {
-			current = min(t.UsedMilli, t.GivenMilli)
+			current = min(t.UsedMilli, t.AllocatedMilli)
 		} else if current <= c.cfg.MinMilli {
 			continue
 		}
@@ -154,7 +154,7 @@ func (c *Controller) relax(now time.Time, revocable []Task) (decisions []Decisio
 		if limit == 0 {
 			continue
 		}
-		if limit *= 2; limit >= t.GivenMilli {
+		if limit *= 2; limit >= t.AllocatedMilli {
 			limit = 0
 			delete(c.limits, t.ID)
 		} else {

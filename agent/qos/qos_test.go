@@ -14,12 +14,12 @@ var start = time.Unix(1000, 0)
 // repeating its sample once a second. The column want lists the decisions made during the row:
 // "r1=100" is a new CPU limit, and "evict r1" an eviction.
 func TestController(t *testing.T) {
-	healthy := Task{ID: "web", GivenMilli: 2000, UsedMilli: 500, CPUWaits: 0.1}
-	starved := Task{ID: "web", GivenMilli: 2000, UsedMilli: 500, CPUWaits: 0.6}
-	stalled := Task{ID: "web", GivenMilli: 2000, UsedMilli: 500, MemStalls: 0.5}
-	busy := Task{ID: "web", GivenMilli: 2000, UsedMilli: 2000, CPUWaits: 0.9} // waits, but gets its full allocation
-	small := Task{ID: "r1", Revocable: true, GivenMilli: 1000, UsedMilli: 200, MemBytes: 500}
-	large := Task{ID: "r2", Revocable: true, GivenMilli: 4000, UsedMilli: 2000, MemBytes: 100}
+	healthy := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, CPUWaits: 0.1}
+	starved := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, CPUWaits: 0.6}
+	stalled := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, MemStalls: 0.5}
+	busy := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 2000, CPUWaits: 0.9} // waits, but gets its full allocation
+	small := Task{ID: "r1", Revocable: true, AllocatedMilli: 1000, UsedMilli: 200, MemBytes: 500}
+	large := Task{ID: "r2", Revocable: true, AllocatedMilli: 4000, UsedMilli: 2000, MemBytes: 100}
 	c := New(Default())
 	now := start
 	for _, r := range []struct {
@@ -44,7 +44,7 @@ func TestController(t *testing.T) {
 		{"limits are lifted", 15, []Task{healthy, large}, "r2=0 "},
 		{"limits stay lifted", 100, []Task{healthy, large}, ""},
 		{"a memory stall evicts without throttling", 4, []Task{stalled, small, large}, "evict r1 "},
-		{"revocable tasks may suffer", 60, []Task{{ID: "r1", Revocable: true, GivenMilli: 1000, CPUWaits: 1, MemStalls: 1}}, ""},
+		{"revocable tasks may suffer", 60, []Task{{ID: "r1", Revocable: true, AllocatedMilli: 1000, CPUWaits: 1, MemStalls: 1}}, ""},
 	} {
 		got := ""
 		for range r.seconds {
@@ -87,7 +87,7 @@ func TestControllerIsFair(t *testing.T) {
 				}
 				task := Task{
 					ID: fmt.Sprint("t", i), Revocable: i%2 == 1,
-					GivenMilli: rapid.Int64Range(0, 4000).Draw(t, "given"), UsedMilli: rapid.Int64Range(0, 4000).Draw(t, "used"),
+					AllocatedMilli: rapid.Int64Range(0, 4000).Draw(t, "given"), UsedMilli: rapid.Int64Range(0, 4000).Draw(t, "used"),
 					CPUWaits: rapid.Float64Range(0, 1).Draw(t, "waits"), MemStalls: rapid.Float64Range(0, 0.3).Draw(t, "stalls"),
 				}
 				tasks = append(tasks, task)
@@ -95,7 +95,7 @@ func TestControllerIsFair(t *testing.T) {
 					revocable[task.ID] = task
 				} else if task.MemStalls > 0.2 {
 					suffers, stalls = true, true
-				} else if task.CPUWaits > 0.25 && task.UsedMilli < task.GivenMilli {
+				} else if task.CPUWaits > 0.25 && task.UsedMilli < task.AllocatedMilli {
 					suffers = true
 				}
 			}

@@ -25,11 +25,11 @@ type Route struct {
 // backoff, and the longest wait after an established connection breaks.
 func New(factor time.Duration) Route { return Route{factor: factor} }
 
-// Ending describes how a connection attempt ended. The zero value means that no master answered.
-type Ending struct {
-	Welcomed bool          // the master had accepted the agent before the connection broke
-	Leader   string        // address of the leader, if the master redirected the agent
-	ComeBack time.Duration // how long the master asked the agent to wait; 0 if it did not ask
+// Outcome describes how a connection attempt ended. The zero value means that no master answered.
+type Outcome struct {
+	Welcomed   bool          // the master had accepted the agent before the connection broke
+	Leader     string        // address of the leader, if the master redirected the agent
+	RetryAfter time.Duration // how long the master asked the agent to wait; 0 if it did not ask
 }
 
 // First returns the wait before the first attempt. random is in [0, 1).
@@ -41,7 +41,7 @@ func (r *Route) First(random float64) time.Duration { return Backoff(r.factor, 0
 //
 // All waits have jitter, so that the agents don't all connect to a new leader at once. The backoff
 // grows only after failures. A busy master instead tells the agent when to retry.
-func (r *Route) Next(addr string, e Ending, random float64) (time.Duration, string) {
+func (r *Route) Next(addr string, e Outcome, random float64) (time.Duration, string) {
 	switch {
 	case e.Welcomed:
 		*r = Route{factor: r.factor, lastFailed: addr}
@@ -51,9 +51,9 @@ func (r *Route) Next(addr string, e Ending, random float64) (time.Duration, stri
 		// stale.
 		r.redirects++
 		return Backoff(r.factor/4, 0, random), e.Leader
-	case e.ComeBack > 0:
+	case e.RetryAfter > 0:
 		*r = Route{factor: r.factor}
-		return min(e.ComeBack, MaxWait) + Backoff(r.factor/8, 0, random), addr
+		return min(e.RetryAfter, MaxWait) + Backoff(r.factor/8, 0, random), addr
 	}
 	r.failures++
 	r.redirects, r.lastFailed = 0, addr

@@ -37,25 +37,25 @@ func TestNext(t *testing.T) {
 	const detect = "" // the agent must ask its leader detector
 	type attempt struct {
 		addr     string
-		end      route.Ending
+		end      route.Outcome
 		wantWait time.Duration // before the next attempt
 		wantNext string
 	}
 	// rejected is the result when a master names a leader ("" for none) and asks for a retry in ms.
-	rejected := func(leader string, ms int) route.Ending {
-		return route.Ending{Leader: leader, ComeBack: time.Duration(ms) * time.Millisecond}
+	rejected := func(leader string, ms int) route.Outcome {
+		return route.Outcome{Leader: leader, RetryAfter: time.Duration(ms) * time.Millisecond}
 	}
 	for name, history := range map[string][]attempt{
 		"the next leader is elected while a master still names the dead one": {
-			{"a", route.Ending{Welcomed: true}, 0, detect},
+			{"a", route.Outcome{Welcomed: true}, 0, detect},
 			{"b", rejected("a", 700), 700 * time.Millisecond, "b"},
 			{"b", rejected("c", 300), 0, "c"},
-			{"c", route.Ending{Welcomed: true}, 0, detect},
+			{"c", route.Outcome{Welcomed: true}, 0, detect},
 		},
 		"the leader is busy": {
 			{"a", rejected("", 4000), 4 * time.Second, "a"},
 			{"a", rejected("", 9000), 9 * time.Second, "a"},
-			{"a", route.Ending{Welcomed: true}, 0, detect},
+			{"a", route.Outcome{Welcomed: true}, 0, detect},
 		},
 		"a master asks for a wait longer than MaxWait": {{"a", rejected("", 1e9), time.Minute, "a"}},
 		"two masters redirect to each other": {
@@ -64,14 +64,14 @@ func TestNext(t *testing.T) {
 			{"a", rejected("b", 300), 300 * time.Millisecond, "a"},
 		},
 		"no master answers": {
-			{"a", route.Ending{}, 500 * time.Millisecond, detect},
-			{"b", route.Ending{}, time.Second, detect},
-			{"a", route.Ending{}, 2 * time.Second, detect},
+			{"a", route.Outcome{}, 500 * time.Millisecond, detect},
+			{"b", route.Outcome{}, time.Second, detect},
+			{"a", route.Outcome{}, 2 * time.Second, detect},
 			{"b", rejected("", 300), 300 * time.Millisecond, "b"},
-			{"b", route.Ending{}, 500 * time.Millisecond, detect},
+			{"b", route.Outcome{}, 500 * time.Millisecond, detect},
 		},
 		"a leader that was restarted leads again": {
-			{"a", route.Ending{Welcomed: true}, 0, detect},
+			{"a", route.Outcome{Welcomed: true}, 0, detect},
 			{"b", rejected("a", 700), 700 * time.Millisecond, "b"},
 			{"b", rejected("a", 300), 0, "a"},
 		},

@@ -81,7 +81,7 @@ func (ss *Sessions) Launch(
 ) (*Session, *Reader, error) {
 	stdinReader, stdin := io.Pipe()
 	s := &Session{ID: id, Parent: parent, stdin: stdin, done: make(chan struct{}), readers: make(map[*Reader]struct{})}
-	s.first = s.Read()
+	s.first = s.Subscribe()
 	if err := ss.add(s); err != nil {
 		return nil, nil, err
 	}
@@ -203,9 +203,9 @@ func (w outputWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Read returns a reader that receives all future output. The caller must call Leave when it stops
+// Subscribe returns a reader that receives all future output. The caller must call Leave when it stops
 // reading, or the process's output blocks.
-func (s *Session) Read() *Reader {
+func (s *Session) Subscribe() *Reader {
 	r := &Reader{s: s, chunks: make(chan Chunk), left: make(chan struct{})}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -220,8 +220,8 @@ func (s *Session) Read() *Reader {
 // Next returns the channel of chunks, which is closed after the last one.
 func (r *Reader) Next() <-chan Chunk { return r.chunks }
 
-// Leave unsubscribes the reader, without closing its channel. It is idempotent.
-func (r *Reader) Leave() {
+// Close unsubscribes the reader, without closing its channel. It is idempotent.
+func (r *Reader) Close() {
 	r.once.Do(func() {
 		close(r.left)
 		r.s.mu.Lock()
@@ -284,7 +284,7 @@ func (s *Session) Wait(ctx context.Context) (code int, unknown bool, err error) 
 
 // Close kills the process if it is still running, and frees its resources.
 func (s *Session) Close(ctx context.Context) error {
-	s.first.Leave()
+	s.first.Close()
 	_ = s.stdin.Close() // never fails (package io)
 	return s.proc.Close(ctx)
 }

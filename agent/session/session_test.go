@@ -82,10 +82,10 @@ func TestSession(t *testing.T) {
 	if _, _, err := sessions.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{}); !errors.Is(err, errs.Exists) {
 		t.Errorf("Launch with a duplicate ID: got %v, want errs.Exists", err)
 	}
-	second := s.Read()
-	leaver := s.Read()
-	leaver.Leave()
-	leaver.Leave()
+	second := s.Subscribe()
+	leaver := s.Subscribe()
+	leaver.Close()
+	leaver.Close()
 	found, err := sessions.Find("s1")
 	if err != nil || found != s {
 		t.Fatal(found, err)
@@ -109,7 +109,7 @@ func TestSession(t *testing.T) {
 	if code, unknown, err := s.Wait(t.Context()); code != 7 || unknown || err != nil {
 		t.Errorf("Wait = %d, %v, %v; want 7, false, nil", code, unknown, err)
 	}
-	if late, _ := readAll(s.Read()); late != "" {
+	if late, _ := readAll(s.Subscribe()); late != "" {
 		t.Errorf("a reader created after the exit got %q, want nothing", late)
 	}
 	if err := s.Input([]byte("x")); !errors.Is(err, errs.Conflict) {
@@ -148,7 +148,7 @@ func TestForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-s.Done()
-		r.Leave()
+		r.Close()
 	}
 	s, _, err := sessions.Launch(t.Context(), "last", "c1", containerizer.ExecSpec{})
 	if err != nil {

@@ -18,9 +18,9 @@ type Config struct {
 
 // Task is the CPU usage of one task on guaranteed resources, in thousandths of a CPU.
 type Task struct {
-	ID         string
-	GivenMilli int64 // allocated CPUs
-	UsedMilli  int64
+	ID             string
+	AllocatedMilli int64 // allocated CPUs
+	UsedMilli      int64
 }
 
 // Sample is the CPU usage of the machine and its tasks at one time, in thousandths of a CPU.
@@ -68,7 +68,7 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 		}
 		h.add(now, bucketWidth, t.UsedMilli)
 		if now.Sub(h.since) >= e.cfg.Window {
-			slack += max(0, t.GivenMilli-h.peak())
+			slack += max(0, t.AllocatedMilli-h.peak())
 		}
 	}
 	for id := range e.tasks {

@@ -84,7 +84,7 @@ func TestEstimatorIsCareful(t *testing.T) {
 						}
 					}
 				}
-				unused += max(0, task.GivenMilli-peak)
+				unused += max(0, task.AllocatedMilli-peak)
 			}
 			peak := int64(0)
 			for _, past := range all {

@@ -23,9 +23,9 @@ const (
 	KindExpired
 	KindGraceOver
 	KindLost
-	KindNews
+	KindStatusChanged
 	KindQueue
-	KindGive
+	KindDeliver
 	KindReported
 	numKinds
 )
@@ -91,8 +91,8 @@ type (
 	// GraceOver reports that the grace period of a killed task is over. The method Due produces this event.
 	GraceOver struct{}
 
-	// News reports a change of a running task, such as its health.
-	News struct {
+	// StatusChanged reports a change of a running task, such as its health.
+	StatusChanged struct {
 		Reason  v1.TaskStatus_Reason
 		Message string
 	}
@@ -100,8 +100,8 @@ type (
 	// Queue reports that the task waits for its executor.
 	Queue struct{}
 
-	// Give reports that the task is sent to its executor.
-	Give struct{}
+	// Deliver reports that the task is sent to its executor.
+	Deliver struct{}
 
 	// Reported carries a state that the task's executor has reported. It produces no Update, because
 	// the agent's core forwards the executor's own update.
@@ -114,20 +114,20 @@ type (
 )
 
 // Kind returns the event's column in the table.
-func (Start) Kind() Kind        { return KindStart }
-func (Refuse) Kind() Kind       { return KindRefuse }
-func (Progress) Kind() Kind     { return KindProgress }
-func (Launched) Kind() Kind     { return KindLaunched }
-func (LaunchFailed) Kind() Kind { return KindLaunchFailed }
-func (Kill) Kind() Kind         { return KindKill }
-func (Exited) Kind() Kind       { return KindExited }
-func (Expired) Kind() Kind      { return KindExpired }
-func (GraceOver) Kind() Kind    { return KindGraceOver }
-func (Lost) Kind() Kind         { return KindLost }
-func (News) Kind() Kind         { return KindNews }
-func (Queue) Kind() Kind        { return KindQueue }
-func (Give) Kind() Kind         { return KindGive }
-func (Reported) Kind() Kind     { return KindReported }
+func (Start) Kind() Kind         { return KindStart }
+func (Refuse) Kind() Kind        { return KindRefuse }
+func (Progress) Kind() Kind      { return KindProgress }
+func (Launched) Kind() Kind      { return KindLaunched }
+func (LaunchFailed) Kind() Kind  { return KindLaunchFailed }
+func (Kill) Kind() Kind          { return KindKill }
+func (Exited) Kind() Kind        { return KindExited }
+func (Expired) Kind() Kind       { return KindExpired }
+func (GraceOver) Kind() Kind     { return KindGraceOver }
+func (Lost) Kind() Kind          { return KindLost }
+func (StatusChanged) Kind() Kind { return KindStatusChanged }
+func (Queue) Kind() Kind         { return KindQueue }
+func (Deliver) Kind() Kind       { return KindDeliver }
+func (Reported) Kind() Kind      { return KindReported }
 
 // End is the terminal state that a task gets, with its reason and message.
 type End struct {

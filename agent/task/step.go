@@ -53,7 +53,7 @@ func (t *Task) reportRunning(now time.Time, _ Event) []Effect {
 }
 
 func (t *Task) reportNews(_ time.Time, ev Event) []Effect {
-	news := ev.(News)
+	news := ev.(StatusChanged)
 	return []Effect{Update{State: v1.TaskState_TASK_RUNNING, Source: byExecutor, Reason: news.Reason.Enum(), Message: news.Message}}
 }
 

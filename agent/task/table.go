@@ -18,7 +18,7 @@ type transition struct {
 // transition looks up the transition for ev in the task's current state. It returns false if the
 // event is not allowed in that state.
 func (t *Task) transition(ev Event) (transition, bool) {
-	if r, ok := ev.(Reported); ok && t.state == Given && Terminal(r.State) {
+	if r, ok := ev.(Reported); ok && t.state == Delivered && Terminal(r.State) {
 		return transition{Done, (*Task).noop}, true
 	}
 	next, ok := transitions[transitionKey{t.state, ev.Kind()}]
@@ -42,10 +42,10 @@ var transitions = map[transitionKey]transition{
 	{Aborting, KindLaunchFailed}: {Done, (*Task).reportAborted},
 	{Aborting, KindKill}:         {Aborting, (*Task).shortenGrace},
 
-	{Running, KindKill}:    {Killing, (*Task).kill},
-	{Running, KindExpired}: {Killing, (*Task).expire},
-	{Running, KindExited}:  {Done, (*Task).exit},
-	{Running, KindNews}:    {Running, (*Task).reportNews},
+	{Running, KindKill}:          {Killing, (*Task).kill},
+	{Running, KindExpired}:       {Killing, (*Task).expire},
+	{Running, KindExited}:        {Done, (*Task).exit},
+	{Running, KindStatusChanged}: {Running, (*Task).reportNews},
 
 	{Killing, KindKill}:      {Killing, (*Task).shortenGrace},
 	{Killing, KindGraceOver}: {Killing, (*Task).forceKill},
@@ -56,13 +56,13 @@ var transitions = map[transitionKey]transition{
 	{Running, KindLost}:  {Done, (*Task).lose},
 	{Killing, KindLost}:  {Done, (*Task).loseKilled},
 
-	{Staging, KindQueue}:  {Queued, (*Task).noop},
-	{Queued, KindGive}:    {Given, (*Task).noop},
-	{Queued, KindKill}:    {Done, (*Task).killUnstarted},
-	{Queued, KindLost}:    {Done, (*Task).loseExecutorTask},
-	{Given, KindReported}: {Given, (*Task).noop},
-	{Given, KindKill}:     {Given, (*Task).passKill},
-	{Given, KindLost}:     {Done, (*Task).loseExecutorTask},
+	{Staging, KindQueue}:      {Queued, (*Task).noop},
+	{Queued, KindDeliver}:     {Delivered, (*Task).noop},
+	{Queued, KindKill}:        {Done, (*Task).killUnstarted},
+	{Queued, KindLost}:        {Done, (*Task).loseExecutorTask},
+	{Delivered, KindReported}: {Delivered, (*Task).noop},
+	{Delivered, KindKill}:     {Delivered, (*Task).passKill},
+	{Delivered, KindLost}:     {Done, (*Task).loseExecutorTask},
 
 	// A kill can race with the end of the task, so it is ignored rather than refused.
 	{Done, KindKill}: {Done, (*Task).noop},

@@ -17,22 +17,22 @@ var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 // pathTo lists, for each state, the events that bring a new task into it.
 var pathTo = [numStates][]Event{
-	Staging:  {},
-	Starting: {Start{}},
-	Aborting: {Start{}, Kill{}},
-	Running:  {Start{}, Launched{}},
-	Killing:  {Start{}, Launched{}, Kill{}},
-	Queued:   {Queue{}},
-	Given:    {Queue{}, Give{}},
-	Done:     {Start{}, Launched{}, Exited{}},
+	Staging:   {},
+	Starting:  {Start{}},
+	Aborting:  {Start{}, Kill{}},
+	Running:   {Start{}, Launched{}},
+	Killing:   {Start{}, Launched{}, Kill{}},
+	Queued:    {Queue{}},
+	Delivered: {Queue{}, Deliver{}},
+	Done:      {Start{}, Launched{}, Exited{}},
 }
 
 // sampleEvents contains one event of each kind.
 var sampleEvents = [numKinds]Event{
 	KindStart: Start{}, KindRefuse: Refuse{Why: "why"}, KindProgress: Progress{What: "what"}, KindLaunched: Launched{},
 	KindLaunchFailed: LaunchFailed{Why: "why"}, KindKill: Kill{}, KindExited: Exited{Code: 1},
-	KindExpired: Expired{}, KindGraceOver: GraceOver{}, KindLost: Lost{End{State: v1.TaskState_TASK_GONE}}, KindNews: News{Message: "what"},
-	KindQueue: Queue{}, KindGive: Give{}, KindReported: Reported{State: v1.TaskState_TASK_RUNNING},
+	KindExpired: Expired{}, KindGraceOver: GraceOver{}, KindLost: Lost{End{State: v1.TaskState_TASK_GONE}}, KindStatusChanged: StatusChanged{Message: "what"},
+	KindQueue: Queue{}, KindDeliver: Deliver{}, KindReported: Reported{State: v1.TaskState_TASK_RUNNING},
 }
 
 // wantTransitions maps "state, event" to "next state: effects". It is deliberately written
@@ -201,11 +201,11 @@ func TestStringsOfStrangers(t *testing.T) {
 // in Given otherwise.
 func TestReported(t *testing.T) {
 	for state, want := range map[v1.TaskState]State{
-		v1.TaskState_TASK_STARTING: Given, v1.TaskState_TASK_RUNNING: Given, v1.TaskState_TASK_KILLING: Given,
+		v1.TaskState_TASK_STARTING: Delivered, v1.TaskState_TASK_RUNNING: Delivered, v1.TaskState_TASK_KILLING: Delivered,
 		v1.TaskState_TASK_FINISHED: Done, v1.TaskState_TASK_FAILED: Done, v1.TaskState_TASK_LOST: Done,
 	} {
 		task := New(Config{})
-		for _, ev := range []Event{Queue{}, Give{}, Reported{State: state}} {
+		for _, ev := range []Event{Queue{}, Deliver{}, Reported{State: state}} {
 			if _, err := task.Step(epoch, ev); err != nil {
 				t.Fatal(err)
 			}

@@ -13,14 +13,14 @@ type State int
 // States of a task. Queued and Given apply only to tasks that a custom executor runs. The numbers
 // are saved in checkpoints and must not change.
 const (
-	Staging  State = iota // just arrived
-	Starting              // its container is being launched
-	Aborting              // killed while its container was being launched
-	Running               // its container is running
-	Killing               // signalled, but it has not exited yet
-	Queued                // waiting for its executor to subscribe
-	Given                 // sent to its executor
-	Done                  // in a terminal state
+	Staging   State = iota // just arrived
+	Starting               // its container is being launched
+	Aborting               // killed while its container was being launched
+	Running                // its container is running
+	Killing                // signalled, but it has not exited yet
+	Queued                 // waiting for its executor to subscribe
+	Delivered              // sent to its executor
+	Done                   // in a terminal state
 	numStates
 )
 

@@ -13,8 +13,8 @@ import (
 // An update that is not acknowledged is sent again after FirstRetry, and then after twice as long
 // each time, up to LastRetry (mesos slave/constants.hpp).
 const (
-	FirstRetry = 10 * time.Second
-	LastRetry  = 10 * time.Minute
+	MinRetryInterval = 10 * time.Second
+	MaxRetryInterval = 10 * time.Minute
 )
 
 // UUID identifies an update.
@@ -159,7 +159,7 @@ func (s *Stream) Due(now time.Time) (Update, bool) {
 	if len(s.queue) == 0 || now.Before(s.due) {
 		return Update{}, false
 	}
-	s.backoff = min(max(2*s.backoff, FirstRetry), LastRetry)
+	s.backoff = min(max(2*s.backoff, MinRetryInterval), MaxRetryInterval)
 	s.due = now.Add(s.backoff)
 	s.reportedState = s.newest()
 	return s.queue[0], true

@@ -127,12 +127,12 @@ func TestRandomStream(t *testing.T) {
 				}
 			},
 			"due": func(t *rapid.T) {
-				now = now.Add(time.Duration(rapid.Int64Range(0, int64(LastRetry)).Draw(t, "later")))
+				now = now.Add(time.Duration(rapid.Int64Range(0, int64(MaxRetryInterval)).Draw(t, "later")))
 				u, ok := s.Due(now)
 				if ok && u.UUID != added[len(acked)] {
 					t.Fatalf("sent update %d, want %d", u.UUID[0], added[len(acked)][0])
 				}
-				if at, pending := s.NextWake(); ok && (!pending || !at.After(now) || at.Sub(now) > LastRetry) {
+				if at, pending := s.NextWake(); ok && (!pending || !at.After(now) || at.Sub(now) > MaxRetryInterval) {
 					t.Fatalf("next retry at %v, want it within LastRetry after %v", at, now)
 				}
 			},

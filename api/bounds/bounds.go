@@ -24,11 +24,11 @@ const (
 
 // Limit is the limit for one kind of message.
 type Limit struct {
-	What     string // names the kind of message, for errors and docs/compat.md
-	Bytes    int    // maximum size of the protobuf encoding
-	Elements int    // maximum number of nested messages, strings and byte strings; 0 means not counted
-	Room     string // why the limit suffices for real programs, for docs/compat.md
-	Answer   string // the response to a sender that exceeds the limit, for docs/compat.md
+	Name      string // names the kind of message, for errors and docs/compat.md
+	Bytes     int    // maximum size of the protobuf encoding
+	Elements  int    // maximum number of nested messages, strings and byte strings; 0 means not counted
+	Rationale string // why the limit suffices for real programs, for docs/compat.md
+	Response  string // the response to a sender that exceeds the limit, for docs/compat.md
 }
 
 // The limits. OnAgent, InCluster and Pending apply to many messages together (see CheckSum).
@@ -106,16 +106,16 @@ func (l Limit) Check(m proto.Message) error { return l.check(proto.Size(m), m) }
 // CheckData is Check for a byte string.
 func (l Limit) CheckData(data []byte) error { return l.CheckSize(len(data)) }
 
-// CheckSum returns an error if a collection, such as all tasks of a framework, exceeds the limit.
+// CheckTotal returns an error if a collection, such as all tasks of a framework, exceeds the limit.
 // count is the number of items and is compared with l.Elements. size is their total size in bytes.
 //
 // Errors: errs.Exhausted.
-func (l Limit) CheckSum(count, size int) error {
+func (l Limit) CheckTotal(count, size int) error {
 	switch {
 	case count > l.Elements:
-		return fmt.Errorf("%s: %d are more than the %d allowed: %w", l.What, count, l.Elements, errs.Exhausted)
+		return fmt.Errorf("%s: %d are more than the %d allowed: %w", l.Name, count, l.Elements, errs.Exhausted)
 	case size > l.Bytes:
-		return fmt.Errorf("%s: %d bytes are more than the %d allowed: %w", l.What, size, l.Bytes, errs.Exhausted)
+		return fmt.Errorf("%s: %d bytes are more than the %d allowed: %w", l.Name, size, l.Bytes, errs.Exhausted)
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (l Limit) CheckSum(count, size int) error {
 // CheckSize returns an error if size exceeds l.Bytes.
 func (l Limit) CheckSize(size int) error {
 	if size > l.Bytes {
-		return fmt.Errorf("%s: %d bytes are more than the %d allowed: %w", l.What, size, l.Bytes, errs.Invalid)
+		return fmt.Errorf("%s: %d bytes are more than the %d allowed: %w", l.Name, size, l.Bytes, errs.Invalid)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (l Limit) check(size int, m proto.Message) error {
 	}
 	// Each element takes at least two bytes, so counting is unnecessary for a small message.
 	if l.Elements > 0 && size > 2*l.Elements && Elements(m, l.Elements) > l.Elements {
-		return fmt.Errorf("%s: more than the %d messages and strings allowed in it: %w", l.What, l.Elements, errs.Invalid)
+		return fmt.Errorf("%s: more than the %d messages and strings allowed in it: %w", l.Name, l.Elements, errs.Invalid)
 	}
 	return nil
 }

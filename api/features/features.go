@@ -109,9 +109,9 @@ func (f *Format) Using(release string, names ...string) *Set {
 	return s
 }
 
-// Speaking returns the Set to send when opening a connection that uses the named features. Unlike
+// Handshake returns the Set to send when opening a connection that uses the named features. Unlike
 // Using, it also lists all features that this release understands.
-func (f *Format) Speaking(release string, names ...string) *Set {
+func (f *Format) Handshake(release string, names ...string) *Set {
 	s := f.Using(release, names...)
 	if s != nil {
 		for _, known := range f.known {
@@ -170,10 +170,10 @@ func (f *Format) Merge(s, previous *Set) *Set {
 	return s
 }
 
-// Barred returns the required features of s that were introduced after feature Sets. A release that
+// NeedBarrier returns the required features of s that were introduced after feature Sets. A release that
 // predates Sets would ignore these features and do harm. If the result is not empty, the caller must
 // therefore lock such releases out by other means, such as a new format version.
-func (f *Format) Barred(s *Set) (barred []string) {
+func (f *Format) NeedBarrier(s *Set) (barred []string) {
 	for _, name := range s.GetRequired() {
 		if !slices.ContainsFunc(f.known, func(k Feature) bool { return k.Name == name && k.First }) {
 			barred = append(barred, name)

@@ -47,13 +47,13 @@ func TestSets(t *testing.T) {
 		s.GetUnderstood() != nil {
 		t.Errorf("got %s", got)
 	}
-	if barred := format.Barred(s); barred != nil {
+	if barred := format.NeedBarrier(s); barred != nil {
 		t.Errorf("Barred = %v, want none", barred)
 	}
-	if barred := format.Barred(format.Using("r", "a", "c")); len(barred) != 1 || barred[0] != "c" {
+	if barred := format.NeedBarrier(format.Using("r", "a", "c")); len(barred) != 1 || barred[0] != "c" {
 		t.Errorf("Barred = %v, want [c]", barred)
 	}
-	if s := format.Speaking("r", "b"); len(s.GetUnderstood()) != 3 || len(s.GetRequired()) != 0 {
+	if s := format.Handshake("r", "b"); len(s.GetUnderstood()) != 3 || len(s.GetRequired()) != 0 {
 		t.Errorf("Speaking = %v, want 3 understood features and no required one", s)
 	}
 }

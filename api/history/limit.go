@@ -7,8 +7,8 @@ const (
 	MaxLimit     = 10_000
 )
 
-// Most returns the maximum number of records to return for q.
-func (q *Query) Most() int {
+// EffectiveLimit returns the maximum number of records to return for q.
+func (q *Query) EffectiveLimit() int {
 	if q.Limit == nil {
 		return DefaultLimit
 	}

@@ -130,7 +130,7 @@ func (c *Call) Decode(ctx context.Context, in codec.Codec, m proto.Message) erro
 		elements = min(maxElements, bytes.Count(c.Body, []byte("{"))+bytes.Count(c.Body, []byte(",")))
 	default:
 		if elements = codec.Elements(c.Body, m, maxElements); elements > maxElements {
-			return fmt.Errorf("%s: more than the %d messages and strings allowed in it: %w", bounds.Call.What, maxElements, errs.Invalid)
+			return fmt.Errorf("%s: more than the %d messages and strings allowed in it: %w", bounds.Call.Name, maxElements, errs.Invalid)
 		}
 	}
 	// Cap the estimate at the budget, or Acquire could never succeed.

@@ -57,8 +57,8 @@ func (h *Hello) parts(maxBytes int) []*FromAgent {
 	return out
 }
 
-// Joined assembles a Hello from its parts. The zero value is ready to use.
-type Joined struct {
+// HelloAssembler assembles a Hello from its parts. The zero value is ready to use.
+type HelloAssembler struct {
 	Hello Hello // complete once Add has returned true
 	bytes int   // size of all parts that were added
 }
@@ -66,7 +66,7 @@ type Joined struct {
 // Add adds the next part, and reports whether the Hello is complete.
 //
 // Errors: errs.Exhausted if the parts together exceed MaxHelloBytes.
-func (j *Joined) Add(p *HelloPart) (complete bool, err error) {
+func (j *HelloAssembler) Add(p *HelloPart) (complete bool, err error) {
 	if j.bytes += proto.Size(p); j.bytes > MaxHelloBytes {
 		return false, fmt.Errorf("the Hello is larger than %d bytes: %w", MaxHelloBytes, errs.Exhausted)
 	}

@@ -25,7 +25,7 @@ func TestHelloInParts(t *testing.T) {
 			h.Frameworks = append(h.Frameworks, &v1.FrameworkInfo{Name: proto.String(text.Draw(t, "framework"))})
 		}
 		before, maxBytes := proto.CloneOf(h), rapid.IntRange(1, 500).Draw(t, "most")
-		var joined Joined
+		var joined HelloAssembler
 		parts := h.parts(maxBytes)
 		for i, m := range parts {
 			if n := proto.Size(m); n > max(maxBytes, 60)+60 {
@@ -61,7 +61,7 @@ func TestSmallHelloIsOneMessage(t *testing.T) {
 // TestHelloIsBounded checks that Joined rejects the part that takes the total over MaxHelloBytes.
 func TestHelloIsBounded(t *testing.T) {
 	part := &HelloPart{Hello: &Hello{Version: strings.Repeat("x", 32<<20)}}
-	var joined Joined
+	var joined HelloAssembler
 	for range MaxHelloBytes/(32<<20) - 1 {
 		if _, err := joined.Add(part); err != nil {
 			t.Fatal(err)

@@ -16,8 +16,8 @@ const (
 	retryAfterTrailer = "mezzo-come-back-ms"
 )
 
-// ComeBack returns the trailer that asks an agent to retry after the given delay.
-func ComeBack(after time.Duration) metadata.MD {
+// RetryAfter returns the trailer that asks an agent to retry after the given delay.
+func RetryAfter(after time.Duration) metadata.MD {
 	return metadata.Pairs(retryAfterTrailer, strconv.FormatInt(after.Milliseconds(), 10))
 }
 

@@ -101,7 +101,7 @@ func TestTransport(t *testing.T) {
 		"an expired token is an error":     {now.Add(2 * time.Hour), []string{address(secure)}, "run mezzo login again"},
 	} {
 		client := &http.Client{Transport: &login.Transport{
-			Base: &http.Transport{}, Store: store, Now: func() time.Time { return row.at }, Master: func(tls.ConnectionState) error { return nil },
+			Base: &http.Transport{}, Store: store, Now: func() time.Time { return row.at }, VerifyMaster: func(tls.ConnectionState) error { return nil },
 		}}
 		got := ""
 		for _, host := range row.to {
@@ -122,7 +122,7 @@ func TestTransport(t *testing.T) {
 		}
 	}
 	client := &http.Client{Transport: &login.Transport{
-		Base: &http.Transport{}, Store: store, Now: func() time.Time { return now }, Master: rejectMaster,
+		Base: &http.Transport{}, Store: store, Now: func() time.Time { return now }, VerifyMaster: rejectMaster,
 	}}
 	wantRejected(t.Context(), t, client, address(secure))
 	if found, err := store.Remove([]string{address(plain)}); !found || err != nil {
@@ -162,7 +162,7 @@ func TestLocal(t *testing.T) {
 	t.Cleanup(func() { master.Close(); <-done })
 	client := &http.Client{Transport: &login.Transport{
 		Base: &http.Transport{}, Store: login.Store{Path: filepath.Join(t.TempDir(), "none")}, Now: func() time.Time { return now },
-		Master: rejectMaster, // the only server with TLS is an agent
+		VerifyMaster: rejectMaster, // the only server with TLS is an agent
 		Local: func(_ context.Context, address string) string {
 			if address == "127.0.0.1:5050" {
 				return path
@@ -208,13 +208,13 @@ func TestNoHome(t *testing.T) {
 	_, port, _ := net.SplitHostPort(address(server))
 	l := login.Login{Masters: []string{address(server)}, Principal: "ann", Secret: "s", Expires: time.Now().Add(time.Hour)}
 	store := login.Store{Path: login.DefaultPath(func(string) string { return "" })}
-	for _, err := range []error{store.Put(l), store.PutOwn(port, l)} {
+	for _, err := range []error{store.Put(l), store.PutLocal(port, l)} {
 		if err == nil || !strings.Contains(err.Error(), "HOME") {
 			t.Errorf("storing a login: error %v, want one that mentions HOME", err)
 		}
 	}
 	for _, path := range []string{"logins.json", ".config/mezzo/logins.json"} {
-		if err := (login.Store{Path: path}).PutOwn(port, l); err != nil {
+		if err := (login.Store{Path: path}).PutLocal(port, l); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// PutOwn stores the login that `mezzo local` creates for the user who started it. Each port gets a separate file,
+// PutLocal stores the login that `mezzo local` creates for the user who started it. Each port gets a separate file,
 // so that clusters that start at the same time don't overwrite each other's logins. Commands use this login if
 // they can't find the server's unix socket, for example because the server is behind a proxy or in a container or
 // VM.
-func (s Store) PutOwn(port string, l Login) error {
+func (s Store) PutLocal(port string, l Login) error {
 	if s.Path == "" {
 		return errNoPath
 	}
@@ -36,8 +36,8 @@ func (s Store) PutOwn(port string, l Login) error {
 	return nil
 }
 
-// RemoveOwn removes what PutOwn stored.
-func (s Store) RemoveOwn(port string) error {
+// RemoveLocal removes what PutOwn stored.
+func (s Store) RemoveLocal(port string) error {
 	if s.Path == "" {
 		return nil
 	}

@@ -25,10 +25,10 @@ type Transport struct {
 	// Local returns the socket of the server at an address, "host:port", if that server runs on this
 	// machine and trusts this user; otherwise "". If Local is nil, there are no such sockets.
 	Local func(ctx context.Context, address string) string
-	// Master verifies that the server of a TLS connection is a master. Agents have certificates
+	// VerifyMaster verifies that the server of a TLS connection is a master. Agents have certificates
 	// from the same authority, so without this check a compromised agent could pose as a master and
 	// obtain the user's token. If Master is nil, the check is skipped.
-	Master func(tls.ConnectionState) error
+	VerifyMaster func(tls.ConnectionState) error
 
 	// loggingIn is true for a transport created by Once. Such a transport accepts the master's
 	// default certificate, which may come from the organization's own CA. Other transports use ALPN
@@ -208,15 +208,15 @@ func (t *Transport) newTLSTransports(authority string) (*tlsTransports, bool) {
 		s.agents.TLSClientConfig.NextProtos = preface.ClusterProtocols()
 	}
 	s.masters.TLSClientConfig = s.agents.TLSClientConfig.Clone()
-	s.masters.TLSClientConfig.VerifyConnection = t.Master
+	s.masters.TLSClientConfig.VerifyConnection = t.VerifyMaster
 	return s, true
 }
 
-// Once returns a transport for the requests that log a user in. It authenticates with l or with the client
+// NewLoginTransport returns a transport for the requests that log a user in. It authenticates with l or with the client
 // certificates, and ignores stored logins. For master, see Transport.Master.
-func Once(l Login, master func(tls.ConnectionState) error, certificates ...tls.Certificate) http.RoundTripper {
+func NewLoginTransport(l Login, master func(tls.ConnectionState) error, certificates ...tls.Certificate) http.RoundTripper {
 	return &Transport{
-		Base: http.DefaultTransport.(*http.Transport).Clone(), Now: time.Now, Master: master,
+		Base: http.DefaultTransport.(*http.Transport).Clone(), Now: time.Now, VerifyMaster: master,
 		loggingIn: true, certificates: certificates, logins: []Login{l}, loaded: true,
 	}
 }

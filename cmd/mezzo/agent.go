@@ -224,12 +224,12 @@ func newDetector(masters string, log *slog.Logger) (election.Detector, error) {
 
 // fetcherFlags adds the flags of the fetcher, which downloads a task's URIs into its sandbox.
 func fetcherFlags(s *flags.Set, c *fetch.Config) {
-	c.CacheBytes, c.Stall = 2<<30, time.Minute
+	c.CacheBytes, c.StallTimeout = 2<<30, time.Minute
 	s.Bytes(&c.CacheBytes, "fetcher_cache_size", "Largest size of the cache of fetched files.")
 	s.Path(&c.CacheDir, "fetcher_cache_dir",
 		"Directory of this cache. The agent empties it at each start. No other agent may use it, and the "+
 			"users that tasks run as must be able to reach it. Without it, the cache is in --work_dir.")
-	s.Duration(&c.Stall, "fetcher_stall_timeout", "Fail a fetch when no data has arrived for this long.")
+	s.Duration(&c.StallTimeout, "fetcher_stall_timeout", "Fail a fetch when no data has arrived for this long.")
 	s.String(&c.FrameworksHome, "frameworks_home",
 		"Directory that relative paths in URIs start from. Without it, the agent refuses relative paths.")
 	s.Path(&c.HadoopClient, "hadoop_client",
@@ -269,12 +269,12 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	}
 	deps := agent.Deps{
 		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images,
-		Detector: d.detector, Flags: d.flags, Version: versionInfo(), Local: adminListener(d.owner),
+		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.owner),
 	}
 	if d.joined != nil {
 		deps.Identity, deps.Plain, deps.User, deps.TokenKeys = d.joined.Identity, d.plain, d.user, d.joined.TokenKeys
 		deps.Site = d.site
-		deps.Token = func(c net.Conn) string { return socket.Variable(c, "MESOS_EXECUTOR_AUTHENTICATION_TOKEN") }
+		deps.Token = func(c net.Conn) string { return socket.PeerEnv(c, "MESOS_EXECUTOR_AUTHENTICATION_TOKEN") }
 	}
 	if cfg.EnforceContainerDiskQuota {
 		if err := os.MkdirAll(cfg.WorkDir, 0o711); err != nil {

@@ -105,7 +105,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	}
 	deps := master.Deps{
 		Log: log, LogLevel: l.logLevel, LogFile: l.logFile, Flags: l.set.Values(),
-		Version: versionInfo(), Local: adminListener(l.owner),
+		Version: versionInfo(), ListenLocal: adminListener(l.owner),
 	}
 	identity, err := l.secure.setUpMaster(ctx, &l.master, "", nil, &deps)
 	if err != nil {

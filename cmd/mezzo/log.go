@@ -130,7 +130,7 @@ func rejectLogArgs(c *cobra.Command, args []string) error {
 	for _, v := range c.Commands() {
 		verbs = append(verbs, v.Name())
 	}
-	if guess := spell.Slip(args[0], verbs); guess != "" {
+	if guess := spell.OneTypo(args[0], verbs); guess != "" {
 		return fmt.Errorf("no command `mezzo log %s`; did you mean `mezzo log %s`?", args[0], guess)
 	}
 	return fmt.Errorf("`mezzo log` is about the masters' log; `mezzo logs %s` prints the output of a task", args[0])
@@ -354,12 +354,12 @@ docs/replog.md shows all steps.`,
 			}
 			var removed []string
 			for _, m := range r.Before.Members {
-				if _, stays := r.Now.Find(m.ID); !stays {
+				if _, stays := r.After.Find(m.ID); !stays {
 					removed = append(removed, m.Addr)
 				}
 			}
 			fmt.Fprintf(p.stdout, "%s is now the only member of the log. It has all positions below %d. Start its master.\n",
-				r.Now.Members[0].Addr, r.End)
+				r.After.Members[0].Addr, r.End)
 			if len(removed) > 0 {
 				fmt.Fprintf(p.stdout, "These lost their vote: %s. Before you start one of them again, remove the directory log in its work_dir.\n",
 					strings.Join(removed, ", "))

@@ -136,11 +136,11 @@ Then run a task from another terminal:
 	logins := login.Store{Path: login.DefaultPath(env)}
 	deps := cli.Deps{
 		Stdout: p.stdout, Stderr: p.stderr, Stdin: p.stdin, Terminal: p.terminal, Keyboard: p.keyboard,
-		Env:    env,
-		Now:    time.Now,
-		Master: authority.CheckMaster,
+		Env:          env,
+		Now:          time.Now,
+		VerifyMaster: authority.CheckMaster,
 		HTTP: &http.Client{Transport: &login.Transport{
-			Store: logins, Master: authority.CheckMaster, Now: time.Now, Local: socket.Find,
+			Store: logins, VerifyMaster: authority.CheckMaster, Now: time.Now, Local: socket.Find,
 			Base: &http.Transport{
 				DialContext:     (&net.Dialer{Timeout: 5 * time.Second}).DialContext, // short, because another master may answer
 				IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 4,

@@ -100,7 +100,7 @@ func (d *masterDaemon) newDeps(log *slog.Logger) (master.Deps, error) {
 	s := d.service
 	deps := master.Deps{
 		Log: log, Audit: auditLog, LogLevel: s.logLevel, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(),
-		Local: adminListener(-1), AnyMachine: d.open.insecure,
+		ListenLocal: adminListener(-1), AllowUncertifiedMachines: d.open.insecure,
 	}
 	deps.OpenID, err = openid.New(d.sso)
 	return deps, err

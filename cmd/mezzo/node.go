@@ -124,10 +124,10 @@ func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*ma
 		log.Warn("isolation is none: tasks run WITHOUT limits", "component", "isolator")
 	} else if _, err = cgroups2.Probe(); err != nil {
 		return nil, err
-	} else if m.cgroups, err = cgroups2.Place(ctx); err != nil {
+	} else if m.cgroups, err = cgroups2.SetUpRoot(ctx); err != nil {
 		return nil, err
 	}
-	containerd := daemon.Config{Address: c.containerd, Dir: filepath.Join(dir, "containerd"), Keep: true}
+	containerd := daemon.Config{Address: c.containerd, Dir: filepath.Join(dir, "containerd"), AutoRestart: true}
 	if m.daemon, err = daemon.Connect(ctx, containerd, log); err != nil {
 		return nil, err
 	}
@@ -174,5 +174,5 @@ func (m *machine) stop(ctx context.Context) error {
 func (m *machine) leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
-	return m.daemon.Leave(ctx)
+	return m.daemon.CloseAndStopIfUnused(ctx)
 }

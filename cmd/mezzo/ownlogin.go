@@ -55,7 +55,7 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 			case <-ctx.Done():
 			}
 		}
-		if err := asUser(u, func() error { return store.RemoveOwn(port) }); err != nil {
+		if err := asUser(u, func() error { return store.RemoveLocal(port) }); err != nil {
 			log.Debug("the login of the user who started this is left", "err", err)
 		}
 	}()
@@ -95,7 +95,7 @@ func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 	if err != nil {
 		return err
 	}
-	return s.PutOwn(port, login.Login{Principal: name, Authority: trust.Roots, Token: text, Expires: expires})
+	return s.PutLocal(port, login.Login{Principal: name, Authority: trust.Roots, Token: text, Expires: expires})
 }
 
 // asUser calls f with the file permissions of u, so that the files that f creates belong to u. It

@@ -172,7 +172,7 @@ func (s *secureConfig) setUpMaster(
 	m, err := s.open(ctx, cfg)
 	founded := errors.Is(err, errs.NotFound)
 	if founded {
-		m, err = enroll.Found(cfg, time.Now())
+		m, err = enroll.Bootstrap(cfg, time.Now())
 	}
 	if err != nil {
 		return masterIdentity{}, err
@@ -189,9 +189,9 @@ func (s *secureConfig) setUpMaster(
 		}
 	}
 	d.Channel = channel.Secure(m.Identity, s.site, s.plain)
-	d.Lock = &lock
+	d.SealKey = &lock
 	d.Registrar = enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, Lock: lock, Machine: m, SiteJoins: s.site.Joins(authority.Master),
+		Authority: a, SealKey: lock, Machine: m, SiteJoins: s.site.Joins(authority.Master),
 		Reserved: func() []string { return reserved }, Own: cfg.Names, Log: d.Log,
 	})
 	dial := []grpc.DialOption{grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master))}

@@ -37,8 +37,8 @@ type Config struct {
 	Namespace string
 	// Binary is the program of a private containerd. Empty: "containerd" in PATH.
 	Binary string
-	// Keep restarts a private containerd whenever it exits, until Stop or Close is called.
-	Keep bool
+	// AutoRestart restarts a private containerd whenever it exits, until Stop or Close is called.
+	AutoRestart bool
 }
 
 // DefaultNamespace is the containerd namespace of everything that mezzo creates.
@@ -88,7 +88,7 @@ func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 		return nil, err
 	}
 	ctx, d.cancelSupervisor = context.WithCancel(context.WithoutCancel(ctx))
-	if d.private && cfg.Keep {
+	if d.private && cfg.AutoRestart {
 		d.supervisor.Go(func() { d.supervise(ctx, log) })
 	}
 	return d, nil

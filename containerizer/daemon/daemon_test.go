@@ -137,7 +137,7 @@ func TestKeep(t *testing.T) {
 	defer cancel()
 	dir := t.TempDir()
 	t.Cleanup(func() { os.RemoveAll(newPaths(dir).run) })
-	d, err := Connect(ctx, Config{Address: Private, Dir: dir, Keep: true}, discardLogger())
+	d, err := Connect(ctx, Config{Address: Private, Dir: dir, AutoRestart: true}, discardLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func TestLeave(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(newPaths(dir).run) })
 	connect := func() *Daemon {
 		t.Helper()
-		d, err := Connect(ctx, Config{Address: Private, Dir: dir, Keep: true}, discardLogger())
+		d, err := Connect(ctx, Config{Address: Private, Dir: dir, AutoRestart: true}, discardLogger())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -182,7 +182,7 @@ func TestLeave(t *testing.T) {
 	}
 	leave := func(d *Daemon, why string, wantRunning bool) {
 		t.Helper()
-		if err := d.Leave(ctx); err != nil {
+		if err := d.CloseAndStopIfUnused(ctx); err != nil {
 			t.Errorf("%s: %v", why, err)
 		}
 		if err := probe(newPaths(dir).socket); (err == nil) != wantRunning {

@@ -56,9 +56,9 @@ func (p paths) lockShared(ctx context.Context) (*os.File, error) {
 	}
 }
 
-// Leave closes the connection like Close. It also stops a private containerd that has no container
+// CloseAndStopIfUnused closes the connection like Close. It also stops a private containerd that has no container
 // and no other user.
-func (d *Daemon) Leave(ctx context.Context) error {
+func (d *Daemon) CloseAndStopIfUnused(ctx context.Context) error {
 	err := d.stopIfUnused(ctx)
 	return errors.Join(err, d.Close())
 }

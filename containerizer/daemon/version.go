@@ -33,10 +33,10 @@ func (d *Daemon) preflight(ctx context.Context, log *slog.Logger) error {
 	return nil
 }
 
-// CheckUsers returns an error if this runc can't mount volumes in a user namespace.
+// CheckUserNamespaces returns an error if this runc can't mount volumes in a user namespace.
 //
 // Source: runc's changelog, 1.1.0.
-func (v Version) CheckUsers() error {
+func (v Version) CheckUserNamespaces() error {
 	if n, ok := parseVersion(v.Runc); ok && n[0] == 1 && n[1] < 1 {
 		return fmt.Errorf("user namespaces need runc 1.1 or later, and this is %s: %w", v.Runc, errs.Unsupported)
 	}

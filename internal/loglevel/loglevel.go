@@ -14,8 +14,8 @@ import (
 // MaxVerbosity is Mesos's highest verbosity. mezzo treats every verbosity above 0 as debug.
 const MaxVerbosity = 3
 
-// MaxFor is the longest duration that Set accepts.
-const MaxFor = 24 * time.Hour
+// MaxDuration is the longest duration that Set accepts.
+const MaxDuration = 24 * time.Hour
 
 // Level is a slog.Leveler that can be switched to debug for a limited time.
 //
@@ -56,8 +56,8 @@ func (l *Level) Set(verbosity uint32, duration time.Duration) error {
 	if verbosity > MaxVerbosity {
 		return fmt.Errorf("logging level %d is above %d: %w", verbosity, MaxVerbosity, errs.Invalid)
 	}
-	if duration < 0 || duration > MaxFor {
-		return fmt.Errorf("logging level for %v: want 0 to %v: %w", duration, MaxFor, errs.Invalid)
+	if duration < 0 || duration > MaxDuration {
+		return fmt.Errorf("logging level for %v: want 0 to %v: %w", duration, MaxDuration, errs.Invalid)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

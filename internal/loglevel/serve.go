@@ -14,18 +14,18 @@ import (
 // ErrFixed is returned by Call if the process has no adjustable Level.
 var ErrFixed = fmt.Errorf("the logging level of this process cannot be changed: %w", errs.Unsupported)
 
-// Call implements the operator call SET_LOGGING_LEVEL. It is like Set, but returns ErrFixed if l is
+// SetFor implements the operator call SET_LOGGING_LEVEL. It is like Set, but returns ErrFixed if l is
 // nil.
-func (l *Level) Call(verbosity uint32, duration time.Duration) error {
+func (l *Level) SetFor(verbosity uint32, duration time.Duration) error {
 	if l == nil {
 		return ErrFixed
 	}
 	return l.Set(verbosity, duration)
 }
 
-// Ask implements the operator call GET_LOGGING_LEVEL. It is like Verbosity, but returns 0 if l is
+// Get implements the operator call GET_LOGGING_LEVEL. It is like Verbosity, but returns 0 if l is
 // nil.
-func (l *Level) Ask() uint32 {
+func (l *Level) Get() uint32 {
 	if l == nil {
 		return 0
 	}
@@ -44,7 +44,7 @@ func Serve(w http.ResponseWriter, r *http.Request, l *Level) (changed bool) {
 	}
 	q := r.URL.Query()
 	if !Changes(r) {
-		fmt.Fprintln(w, l.Ask())
+		fmt.Fprintln(w, l.Get())
 		return false
 	}
 	verbosity, err := strconv.ParseUint(q.Get("level"), 10, 32)
@@ -57,7 +57,7 @@ func Serve(w http.ResponseWriter, r *http.Request, l *Level) (changed bool) {
 		http.Error(w, fmt.Sprintf("duration %q: %v", q.Get("duration"), err), http.StatusBadRequest)
 		return false
 	}
-	err = l.Call(uint32(verbosity), duration)
+	err = l.SetFor(uint32(verbosity), duration)
 	switch {
 	case errors.Is(err, errs.Unsupported):
 		http.Error(w, errs.Text(err), http.StatusNotImplemented)

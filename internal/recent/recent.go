@@ -4,35 +4,35 @@ package recent
 
 import "container/heap"
 
-// Memory is a byte budget shared by several owners, such as frameworks. It only does the accounting;
+// Budget is a byte budget shared by several owners, such as frameworks. It only does the accounting;
 // the owners store the records. When the budget is exceeded, the largest owner must evict its oldest
 // records, so an owner that floods the budget loses its own history and not that of others.
 //
 // Invariant: bytes is the sum over all owners, and bySize is a max-heap of the owners whose size is
 // not zero.
-type Memory[T any] struct {
+type Budget[T any] struct {
 	limit  int
 	bytes  int
 	bySize ownerHeap[T]
 }
 
-// Owner is one owner's account in a Memory. Create it with only Of set, which identifies the owner
+// Account is one owner's account in a Memory. Create it with only Of set, which identifies the owner
 // to the caller.
-type Owner[T any] struct {
-	Of    T
+type Account[T any] struct {
+	Key   T
 	bytes int
 	index int // index in Memory.bySize, if bytes is not 0
 }
 
 // Bytes returns the total size of o's records.
-func (o *Owner[T]) Bytes() int { return o.bytes }
+func (o *Account[T]) Bytes() int { return o.bytes }
 
 // New returns a Memory with a budget of limit bytes.
-func New[T any](limit int) *Memory[T] { return &Memory[T]{limit: limit} }
+func New[T any](limit int) *Budget[T] { return &Budget[T]{limit: limit} }
 
 // Add charges bytes to o. A negative number accounts for removed records. Afterwards, as long as
 // Over returns an owner, the caller must evict that owner's oldest record and report that with Add.
-func (m *Memory[T]) Add(o *Owner[T], bytes int) {
+func (m *Budget[T]) Add(o *Account[T], bytes int) {
 	before := o.bytes
 	o.bytes += bytes
 	m.bytes += bytes
@@ -46,8 +46,8 @@ func (m *Memory[T]) Add(o *Owner[T], bytes int) {
 	}
 }
 
-// Over returns the largest owner if the budget is exceeded, and nil otherwise.
-func (m *Memory[T]) Over() *Owner[T] {
+// NextToEvict returns the largest owner if the budget is exceeded, and nil otherwise.
+func (m *Budget[T]) NextToEvict() *Account[T] {
 	if m.bytes <= m.limit {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (m *Memory[T]) Over() *Owner[T] {
 }
 
 // ownerHeap implements heap.Interface, with the largest owner first.
-type ownerHeap[T any] []*Owner[T]
+type ownerHeap[T any] []*Account[T]
 
 func (h ownerHeap[T]) Len() int           { return len(h) }
 func (h ownerHeap[T]) Less(i, j int) bool { return h[i].bytes > h[j].bytes }
@@ -65,8 +65,8 @@ func (h ownerHeap[T]) Swap(i, j int) {
 }
 
 func (h *ownerHeap[T]) Push(o any) {
-	o.(*Owner[T]).index = len(*h)
-	*h = append(*h, o.(*Owner[T]))
+	o.(*Account[T]).index = len(*h)
+	*h = append(*h, o.(*Account[T]))
 }
 
 func (h *ownerHeap[T]) Pop() any {

@@ -13,9 +13,9 @@ func TestMemory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const limit = 100
 		m := New[int](limit)
-		owners, lists := make([]*Owner[int], 5), make([][]int, 5)
+		owners, lists := make([]*Account[int], 5), make([][]int, 5)
 		for i := range owners {
-			owners[i] = &Owner[int]{Of: i}
+			owners[i] = &Account[int]{Key: i}
 		}
 		sum := func(list []int) (n int) {
 			for _, size := range list {
@@ -36,13 +36,13 @@ func TestMemory(t *testing.T) {
 			size := rapid.IntRange(1, 60).Draw(t, "size")
 			lists[i] = append(lists[i], size)
 			m.Add(owners[i], size)
-			for o := m.Over(); o != nil; o = m.Over() {
+			for o := m.NextToEvict(); o != nil; o = m.NextToEvict() {
 				for _, list := range lists {
-					if sum(list) > sum(lists[o.Of]) {
-						t.Fatalf("Over picked %v, which is not the largest of %v", lists[o.Of], lists)
+					if sum(list) > sum(lists[o.Key]) {
+						t.Fatalf("Over picked %v, which is not the largest of %v", lists[o.Key], lists)
 					}
 				}
-				evictOldest(o.Of)
+				evictOldest(o.Key)
 			}
 			total := 0
 			for i, list := range lists {

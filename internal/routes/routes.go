@@ -5,9 +5,9 @@ package routes
 
 import "strings"
 
-// Trim normalizes the spellings of a path that old and new clients use. It removes prefix, which is
+// Normalize normalizes the spellings of a path that old and new clients use. It removes prefix, which is
 // the libprocess process name (such as "/master"), and a trailing slash or ".json".
-func Trim(path, prefix string) string {
+func Normalize(path, prefix string) string {
 	path = strings.TrimRight(path, "/")
 	if rest, ok := strings.CutPrefix(path, prefix); ok && strings.HasPrefix(rest, "/") {
 		path = rest

@@ -29,7 +29,7 @@ func TestFind(t *testing.T) {
 		{"", "", false},
 		{"//state", "", false},
 	} {
-		h, exact, found := Find(table, Trim(tt.path, "/slave(1)"))
+		h, exact, found := Find(table, Normalize(tt.path, "/slave(1)"))
 		if h != tt.want || exact != tt.exact || found != (tt.want != "") {
 			t.Errorf("%q: %q, %v, %v", tt.path, h, exact, found)
 		}

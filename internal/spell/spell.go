@@ -6,9 +6,9 @@ package spell
 // similar words it returns the first.
 func Closest(typed string, known []string) string { return closest(typed, known, (len(typed)+2)/3) }
 
-// Slip is like Closest, but allows only one typo: an extra, missing or wrong letter, or two adjacent
+// OneTypo is like Closest, but allows only one typo: an extra, missing or wrong letter, or two adjacent
 // letters swapped. It suits short words that resemble each other, such as command names.
-func Slip(typed string, known []string) string { return closest(typed, known, 1) }
+func OneTypo(typed string, known []string) string { return closest(typed, known, 1) }
 
 func closest(typed string, known []string, maxDistance int) string {
 	best := ""

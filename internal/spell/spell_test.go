@@ -32,7 +32,7 @@ func TestSlip(t *testing.T) {
 	for typed, want := range map[string]string{
 		"psa": "ps", "rnu": "run", "agnets": "agents", "kil": "kill", "pull": "", "agetns": "agents", "up": "",
 	} {
-		if got := spell.Slip(typed, known); got != want {
+		if got := spell.OneTypo(typed, known); got != want {
 			t.Errorf("Slip(%q) = %q, want %q", typed, got, want)
 		}
 	}

@@ -171,8 +171,8 @@ func (i *Isolator) useLeaf(s *specs.Spec, leaf string) {
 	if original != nil {
 		l.Resources.Devices = original.Devices
 	}
-	edit.Namespace(s, specs.CgroupNamespace)
-	edit.Mount(s, specs.Mount{
+	edit.EnsureNamespace(s, specs.CgroupNamespace)
+	edit.SetMount(s, specs.Mount{
 		Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup",
 		Options: []string{"ro", "nosuid", "noexec", "nodev", "relatime"},
 	})

@@ -16,10 +16,10 @@ import (
 // cgroupRoot is where systemd, and every other init, mounts the unified hierarchy.
 const cgroupRoot = "/sys/fs/cgroup"
 
-// Place returns the Config for the containers' cgroups on this machine. Under systemd they are
+// SetUpRoot returns the Config for the containers' cgroups on this machine. Under systemd they are
 // below a unit of their own, which Place starts if needed. Without systemd they are below the
 // root, since nobody else manages the tree.
-func Place(ctx context.Context) (Config, error) {
+func SetUpRoot(ctx context.Context) (Config, error) {
 	if _, err := os.Stat("/run/systemd/system"); errors.Is(err, fs.ErrNotExist) {
 		return Config{Root: cgroupRoot + "/mezzo/tasks", Top: cgroupRoot + "/mezzo"}, nil
 	}

@@ -80,7 +80,7 @@ func (i Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec
 	for _, kind := range []specs.LinuxNamespaceType{
 		specs.PIDNamespace, specs.IPCNamespace, specs.UTSNamespace, specs.MountNamespace, specs.CgroupNamespace,
 	} {
-		edit.Namespace(s, kind)
+		edit.EnsureNamespace(s, kind)
 	}
 	if l.Seccomp == nil && !c.Unconfined {
 		l.Seccomp, err = i.profiles.load(c.Seccomp, s)

@@ -18,9 +18,9 @@ import "time"
 
 // Config sets the limits of a Line.
 type Config struct {
-	Most     int           // maximum number of concurrent registrations. Default 128
-	Patience time.Duration // longest estimated wait for which an agent is queued. Default 12 s
-	Pace     time.Duration // initial estimate of the time between completed registrations. Default 1 ms
+	MaxConcurrent int           // maximum number of concurrent registrations. Default 128
+	MaxWait       time.Duration // longest estimated wait for which an agent is queued. Default 12 s
+	Pace          time.Duration // initial estimate of the time between completed registrations. Default 1 ms
 }
 
 const (
@@ -49,11 +49,11 @@ type Line struct {
 
 // New returns an empty line.
 func New(cfg Config) *Line {
-	if cfg.Most == 0 {
-		cfg.Most = 128
+	if cfg.MaxConcurrent == 0 {
+		cfg.MaxConcurrent = 128
 	}
-	if cfg.Patience == 0 {
-		cfg.Patience = 12 * time.Second
+	if cfg.MaxWait == 0 {
+		cfg.MaxWait = 12 * time.Second
 	}
 	if cfg.Pace == 0 {
 		cfg.Pace = time.Millisecond
@@ -66,10 +66,10 @@ func New(cfg Config) *Line {
 func (l *Line) Arrive(now time.Time, id ID) (enter bool, retryAfter time.Duration) {
 	length := len(l.waiting) - len(l.abandoned)
 	switch {
-	case len(l.admitted) < l.cfg.Most && length == 0:
+	case len(l.admitted) < l.cfg.MaxConcurrent && length == 0:
 		l.admitted[id] = true
 		return true, 0
-	case time.Duration(length+1)*l.pace <= l.cfg.Patience:
+	case time.Duration(length+1)*l.pace <= l.cfg.MaxWait:
 		l.waiting = append(l.waiting, id)
 		return false, 0
 	}
@@ -81,7 +81,7 @@ func (l *Line) Arrive(now time.Time, id ID) (enter bool, retryAfter time.Duratio
 func (l *Line) SendAway(now time.Time) time.Duration {
 	earliest := now.Add(minRetryDelay)
 	if len(l.waiting) > 0 {
-		earliest = now.Add(max(minRetryDelay, l.cfg.Patience/2))
+		earliest = now.Add(max(minRetryDelay, l.cfg.MaxWait/2))
 	}
 	if l.lastRetryAt = l.lastRetryAt.Add(retrySpacing); l.lastRetryAt.Before(earliest) {
 		l.lastRetryAt = earliest
@@ -98,7 +98,7 @@ func (l *Line) Done(now time.Time, id ID) (next ID, ok bool) {
 	delete(l.admitted, id)
 	if !l.lastDoneAt.IsZero() {
 		// Exponential moving average, in which the newest sample has a weight of 1/64.
-		l.pace += (min(now.Sub(l.lastDoneAt), l.cfg.Patience) - l.pace) / 64
+		l.pace += (min(now.Sub(l.lastDoneAt), l.cfg.MaxWait) - l.pace) / 64
 	}
 	l.lastDoneAt = time.Time{}
 	for len(l.waiting) > 0 {

@@ -11,7 +11,7 @@ import (
 
 // TestExample checks the example in the package comment.
 func TestExample(t *testing.T) {
-	line := admission.New(admission.Config{Most: 2, Patience: 2 * time.Second, Pace: 500 * time.Millisecond})
+	line := admission.New(admission.Config{MaxConcurrent: 2, MaxWait: 2 * time.Second, Pace: 500 * time.Millisecond})
 	now := time.Unix(0, 0)
 	for i, want := range []struct {
 		enter      bool
@@ -43,7 +43,7 @@ const (
 func TestEverybodyGetsIn(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		cfg := admission.Config{Most: 1 + rng.IntN(200), Patience: 5 * time.Second}
+		cfg := admission.Config{MaxConcurrent: 1 + rng.IntN(200), MaxWait: 5 * time.Second}
 		serviceTime := time.Duration(1+rng.IntN(20)) * time.Millisecond / 4 // per registration
 		agents := 1 + rng.IntN(20000)
 		line := admission.New(cfg)
@@ -58,12 +58,12 @@ func TestEverybodyGetsIn(t *testing.T) {
 		admitted, registered, retries, busyUntil := map[admission.ID]bool{}, 0, 0, time.Duration(0)
 		waitingSince := map[admission.ID]time.Duration{}
 		enter := func(now time.Duration, id admission.ID) {
-			if since, waited := waitingSince[id]; waited && now-since > 4*cfg.Patience {
+			if since, waited := waitingSince[id]; waited && now-since > 4*cfg.MaxWait {
 				t.Errorf("seed %d: an agent waited %v", seed, now-since)
 			}
 			delete(waitingSince, id)
-			if admitted[id] = true; len(admitted) > cfg.Most {
-				t.Fatalf("seed %d: %d agents register at once, want at most %d", seed, len(admitted), cfg.Most)
+			if admitted[id] = true; len(admitted) > cfg.MaxConcurrent {
+				t.Fatalf("seed %d: %d agents register at once, want at most %d", seed, len(admitted), cfg.MaxConcurrent)
 			}
 			busyUntil = max(busyUntil, now) + serviceTime
 			schedule(event{at: busyUntil, id: id, kind: done})

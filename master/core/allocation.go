@@ -20,7 +20,7 @@ func must(err error) { assert.That(err == nil, "allocator: %v", err) }
 //
 // Errors: errs.Invalid if tasks or executors use overlapping resources, such as the same port; the
 // errors of Allocator.AddAgent.
-func (c *Core) addToAllocator(a *agent, info *v1.AgentInfo, total resources.Resources, news workload.News) error {
+func (c *Core) addToAllocator(a *agent, info *v1.AgentInfo, total resources.Resources, news workload.ReportDiff) error {
 	used, err := a.work.UsedBy(news)
 	if err != nil {
 		return err

@@ -117,7 +117,7 @@ func TestLoad(t *testing.T) {
 			t.Fatalf("task %d: %.500s", n, got)
 		}
 	}
-	if got := launch(limit); !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, bounds.OnAgent.What) {
+	if got := launch(limit); !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, bounds.OnAgent.Name) {
 		t.Errorf("task over the limit, want TASK_ERROR: %.500s", got)
 	}
 	b.finish("t0")
@@ -140,7 +140,7 @@ func TestLargeReservation(t *testing.T) {
 			Reserve: &v1.Offer_Operation_Reserve{Resources: r},
 		})
 	}
-	if got := reserve(60_000); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Operation.What) {
+	if got := reserve(60_000); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Operation.Name) {
 		t.Errorf("reservation with a 120 kB label, want OPERATION_ERROR: %.500s", got)
 	}
 	limit := bounds.Reserved.Bytes / 60_100
@@ -149,7 +149,7 @@ func TestLargeReservation(t *testing.T) {
 			t.Fatalf("reservation %d: %.500s", n, got)
 		}
 	}
-	if got := reserve(limit); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Reserved.What) {
+	if got := reserve(limit); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Reserved.Name) {
 		t.Errorf("reservation over the limit, want OPERATION_ERROR: %.500s", got)
 	}
 }

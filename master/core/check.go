@@ -84,7 +84,7 @@ func (c *Core) checkAgent(a *agent) error {
 // checkMaintenance verifies that a, its offers and its inverse offers agree with the maintenance
 // schedule.
 func (c *Core) checkMaintenance(a *agent) error {
-	m := c.schedule.Of(a.host())
+	m := c.schedule.Lookup(a.host())
 	switch {
 	case m != nil && m.Down:
 		return fmt.Errorf("agent %s is registered, but its machine is down", a.ID)

@@ -68,8 +68,8 @@ type Core struct {
 	output           // the effects of the current Step so far
 }
 
-// DefaultFrameworks is the default of Config.MaxFrameworks.
-const DefaultFrameworks = 10_000
+// DefaultMaxFrameworks is the default of Config.MaxFrameworks.
+const DefaultMaxFrameworks = 10_000
 
 // New returns a core that takes over from earlier masters. before is the registry as they left it.
 func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
@@ -101,7 +101,7 @@ func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
 		now:         now,
 	}
 	c.frameworks = framework.NewTracker(framework.Config{
-		MaxRegistered:   cmp.Or(cfg.MaxFrameworks, DefaultFrameworks),
+		MaxRegistered:   cmp.Or(cfg.MaxFrameworks, DefaultMaxFrameworks),
 		MaxPerPrincipal: cfg.MaxFrameworksPerPrincipal,
 		MaxCompleted:    cfg.MaxCompletedFrameworks,
 		AllowsRole:      c.policy.Allows,

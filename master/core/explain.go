@@ -105,7 +105,7 @@ func (c *Core) holders(only ids.AgentID) []Holder {
 		for o := range a.offers.All() {
 			h := holder(o.Framework)
 			h.OffersHeld++
-			h.OldestOffer = earlier(h.OldestOffer, o.Made)
+			h.OldestOffer = earlier(h.OldestOffer, o.CreatedAt)
 		}
 		for f, n := range a.work.CountLive() {
 			holder(f).Tasks += n

@@ -64,7 +64,7 @@ func (c *Core) agentHello(ev AgentHello) {
 	}
 	c.counts[AgentReregistrations]++
 	if before.State == roster.Unreachable {
-		c.endUnreachable(id, v1.TaskState_TASK_GONE, workload.ReturnedWithout)
+		c.endUnreachable(id, v1.TaskState_TASK_GONE, workload.MissingTaskMessage)
 	}
 	c.killTasksForDrain(c.agents[id], false)
 }
@@ -147,7 +147,7 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 	// restore the previous entry.
 	must(c.alloc.RemoveAgent(a.ID))
 	if !c.attach(a, conn, h) {
-		must(c.addToAllocator(a, a.Info, a.Total, workload.News{}))
+		must(c.addToAllocator(a, a.Info, a.Total, workload.ReportDiff{}))
 		must(c.alloc.SetHold(a.ID, allocator.HoldDisconnected, true))
 		return false
 	}
@@ -175,7 +175,7 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 			ended[id] = true
 		}
 	}
-	news := c.workload.News(a.ID, h.report, func(id ids.FrameworkID) bool { return ended[id] })
+	news := c.workload.DiffReport(a.ID, h.report, func(id ids.FrameworkID) bool { return ended[id] })
 	if err := c.addToAllocator(a, h.Agent, h.total, news); err != nil {
 		c.refuseAgent(conn, h.Hello, err)
 		return false
@@ -209,7 +209,7 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	for _, id := range news.Completed {
 		c.sendAgent(a, shutdownFrameworkMessage(id))
 	}
-	c.sendOperationStatuses(c.operations.Missed(a.ID, h.GetOperations()))
+	c.sendOperationStatuses(c.operations.RemoveUnreported(a.ID, h.GetOperations()))
 	for _, m := range h.GetOperations() {
 		c.applyOperationUpdate(a, m)
 	}
@@ -252,7 +252,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 		PingIntervalMillis:  c.cfg.AgentPingTimeout.Milliseconds(),
 		MaxMissedPings:      int32(c.cfg.MaxAgentPingTimeouts),
 		UsageIntervalMillis: c.cfg.usageInterval(c.workload.Len()).Milliseconds(),
-		Features:            features.Link.Speaking(c.cfg.Release),
+		Features:            features.Link.Handshake(c.cfg.Release),
 	}}})
 }
 

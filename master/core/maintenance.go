@@ -70,7 +70,7 @@ func (c *Core) startMaintenance(machines []*v1.MachineID) error {
 		c.trace(Info, "maintenance started", "machine", h.String())
 	}
 	for _, id := range sorted.Keys(c.agents) {
-		if m := c.schedule.Of(c.agents[id].host()); m != nil && m.Down {
+		if m := c.schedule.Lookup(c.agents[id].host()); m != nil && m.Down {
 			c.shutDown(c.agents[id], "was shut down: maintenance of its machine started")
 		}
 	}
@@ -97,7 +97,7 @@ func (c *Core) whyBanned(h *hello, before roster.Agent) string {
 		return fmt.Sprintf("agent %s was marked gone", h.agentID())
 	}
 	host := maintenance.NewHost(h.Agent.GetHostname(), h.ip)
-	if m := c.schedule.Of(host); m != nil && m.Down {
+	if m := c.schedule.Lookup(host); m != nil && m.Down {
 		return fmt.Sprintf("machine %v is down for maintenance", maintenance.HostOf(m.ID))
 	}
 	return ""

@@ -43,7 +43,7 @@ func (c *Core) setWeights(weights map[string]policy.Weight) error {
 // setQuotas changes the quota of several roles atomically, and rescinds offers that the new
 // quota does not allow.
 func (c *Core) setQuotas(ev SetQuotas) error {
-	if err := c.policy.CheckQuotas(ev.Quotas, ev.Before); err != nil {
+	if err := c.policy.CheckQuotaRoles(ev.Quotas, ev.Before); err != nil {
 		return err
 	}
 	if err := c.alloc.SetQuotas(maps.Clone(ev.Quotas), ev.Force); err != nil {
@@ -56,7 +56,7 @@ func (c *Core) setQuotas(ev SetQuotas) error {
 	}
 	for _, o := range slices.Backward(c.offers.All()) { // Rescind the newest first, and only as many as needed.
 		amounts := o.Resources.Unreserved().NonRevocable().NonShared().Quantities()
-		if c.policy.Outdated(o.Role, amounts, c.alloc.Quotas(), c.alloc.FreeUnreserved()) {
+		if c.policy.ShouldRescind(o.Role, amounts, c.alloc.Quotas(), c.alloc.FreeUnreserved()) {
 			c.rescind(o)
 		}
 	}

@@ -47,9 +47,9 @@ func quotaCommand(w *world, d *datadriven.TestData) {
 	ev := core.SetQuotas{Quotas: map[string]allocator.Quota{}, Force: a.has("force")}
 	switch a.text("only", "") {
 	case "with":
-		ev.Before = policy.WithQuota
+		ev.Before = policy.MustHaveQuota
 	case "without":
-		ev.Before = policy.NoQuota
+		ev.Before = policy.MustNotHaveQuota
 	}
 	for _, l := range inputLines(d) {
 		var q allocator.Quota

@@ -88,7 +88,7 @@ func (c *Core) shutDown(a *agent, why string) {
 func (c *Core) removeAgent(a *agent, why string, state v1.TaskState) {
 	c.counts[AgentRemovals]++
 	if state == v1.TaskState_TASK_UNREACHABLE {
-		c.roster.Lose(c.now, a.ID)
+		c.roster.MarkUnreachable(c.now, a.ID)
 	} else {
 		c.roster.Forget(a.ID)
 	}
@@ -99,7 +99,7 @@ func (c *Core) removeAgent(a *agent, why string, state v1.TaskState) {
 	why = "agent " + a.Info.GetHostname() + " " + why
 	for _, t := range a.work.Tasks() {
 		if state == v1.TaskState_TASK_UNREACHABLE {
-			c.taskChanged(c.workload.Lose(c.now, t, why))
+			c.taskChanged(c.workload.MarkUnreachable(c.now, t, why))
 		} else {
 			reason := c.frameworks.Get(t.Framework).Work.ReasonFor(state, v1.TaskStatus_REASON_AGENT_REMOVED)
 			c.taskChanged(c.workload.End(c.now, t, workload.Outcome{State: state, Reason: reason, Message: why}))
@@ -155,7 +155,7 @@ func (c *Core) loseRecovered(id ids.AgentID, why string) {
 	}
 	c.counts[AgentsUnreachable]++
 	c.counts[RecoveryAgentRemovals]++
-	c.roster.Lose(c.now, id)
+	c.roster.MarkUnreachable(c.now, id)
 	c.sendFailure(id)
 	c.trace(Warn, "agent removed", "agent_id", string(id), "hostname", a.Info.GetHostname(), "reason", why)
 }

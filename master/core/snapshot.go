@@ -199,7 +199,7 @@ func (f *FrameworkView) Offered() resources.Resources {
 func (f *FrameworkView) OldestOffer() time.Time {
 	var t time.Time
 	for _, o := range f.Offers {
-		t = earlier(t, o.Made)
+		t = earlier(t, o.CreatedAt)
 	}
 	return t
 }

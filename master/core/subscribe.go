@@ -48,7 +48,7 @@ func (c *Core) subscribe(s StreamID, call *scheduler.Call_Subscribe) {
 	} else {
 		c.counts[MessagesReregisterFramework]++
 	}
-	f, err := c.frameworks.Subscriber(d)
+	f, err := c.frameworks.CheckSubscribe(d)
 	isNew := f == nil
 	if err == nil && isNew {
 		f, err = c.registerFramework(d)

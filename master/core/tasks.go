@@ -23,7 +23,7 @@ import (
 // ended, and sends the status to the framework if the master generated it.
 func (c *Core) taskChanged(ch workload.Change) {
 	f, a := c.frameworks.Get(ch.After.Framework), c.agents[ch.After.Agent]
-	if ch.IsNews() {
+	if ch.ShouldNotify() {
 		c.notify(TaskUpdated{ch.After, f.Info})
 	}
 	if ch.Frees() {

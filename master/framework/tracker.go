@@ -75,11 +75,11 @@ func (t *Tracker) IsCompleted(id ids.FrameworkID) bool { return t.completed.Has(
 // Completed returns the frameworks that are remembered as completed, the oldest first.
 func (t *Tracker) Completed() iter.Seq2[ids.FrameworkID, *Member] { return t.completed.All() }
 
-// Subscriber checks the description in a SUBSCRIBE call. It returns the registered framework with the same id, or
+// CheckSubscribe checks the description in a SUBSCRIBE call. It returns the registered framework with the same id, or
 // nil if the framework is new.
 //
 // Errors: errs.Invalid if the framework may not subscribe.
-func (t *Tracker) Subscriber(d Description) (*Member, error) {
+func (t *Tracker) CheckSubscribe(d Description) (*Member, error) {
 	if err := d.check(t.cfg.AllowsRole, t.cfg.AllowsRoot); err != nil {
 		return nil, err
 	}

@@ -65,7 +65,7 @@ func TestSubscriber(t *testing.T) {
 		if row.change != nil {
 			row.change(&d)
 		}
-		f, err := tracker.Subscriber(d)
+		f, err := tracker.CheckSubscribe(d)
 		got := "new"
 		if f != nil {
 			got = string(f.ID)

@@ -88,13 +88,13 @@ func (g *Gate[T]) Store(changes []registry.Change) {
 // leaseValid reports whether this master is guaranteed to be the leader at this moment.
 func (g *Gate[T]) leaseValid() bool { return time.Now().Before(g.term.Until()) }
 
-// Holds reports whether any items or stores are queued.
-func (g *Gate[T]) Holds() bool { return len(g.pending) > 0 }
+// HasPending reports whether any items or stores are queued.
+func (g *Gate[T]) HasPending() bool { return len(g.pending) > 0 }
 
-// Free removes and returns, in order, the items that may be released now.
+// Release removes and returns, in order, the items that may be released now.
 //
 // Errors: a commit failed or timed out. The caller must then end the term.
-func (g *Gate[T]) Free() (items []T, err error) {
+func (g *Gate[T]) Release() (items []T, err error) {
 	durable, err := g.commits.take()
 	if err != nil {
 		return nil, fmt.Errorf("store registry: %w", err)

@@ -82,7 +82,7 @@ func store(g *Gate[string], name string) {
 // mustFree returns the result of Free, and fails the test on an error.
 func mustFree(t *testing.T, g *Gate[string]) []string {
 	t.Helper()
-	items, err := g.Free()
+	items, err := g.Release()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,13 +148,13 @@ func TestGateFails(t *testing.T) {
 	g.Pass("a")
 	term.finishCommit(t, errs.Unavailable)
 	<-g.Signal()
-	if list, err := g.Free(); len(list) > 0 || !errors.Is(err, errs.Unavailable) {
+	if list, err := g.Release(); len(list) > 0 || !errors.Is(err, errs.Unavailable) {
 		t.Errorf("Free after a failed commit = %v, %v; want only errs.Unavailable", list, err)
 	}
 	g, _ = newGate(t, time.Nanosecond)
 	store(g, "x")
 	g.Pass("a")
-	if list, err := g.Free(); len(list) > 0 || !errors.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "registry_store_timeout") {
+	if list, err := g.Release(); len(list) > 0 || !errors.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "registry_store_timeout") {
 		t.Errorf("Free after the timeout = %v, %v; want only a timeout error", list, err)
 	}
 }

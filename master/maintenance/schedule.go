@@ -66,9 +66,9 @@ func hostsOf(windows *api.Schedule) (all []Host) {
 	return all
 }
 
-// Of returns the schedule entry for h, or nil if there is none. If several entries match, it prefers
+// Lookup returns the schedule entry for h, or nil if there is none. If several entries match, it prefers
 // one that is down, then the full name, the hostname and the IP address, in that order.
-func (s *Schedule) Of(h Host) *Machine {
+func (s *Schedule) Lookup(h Host) *Machine {
 	var found *Machine
 	for _, name := range h.names() {
 		if m := s.machines[name]; m != nil && (found == nil || m.Down && !found.Down) {
@@ -80,7 +80,7 @@ func (s *Schedule) Of(h Host) *Machine {
 
 // Unavailability returns when machine h will be down; nil if it is not in the schedule.
 func (s *Schedule) Unavailability(h Host) *v1.Unavailability {
-	if m := s.Of(h); m != nil {
+	if m := s.Lookup(h); m != nil {
 		return m.Unavailability
 	}
 	return nil

@@ -97,7 +97,7 @@ func TestOf(t *testing.T) {
 		{"other", "10.0.0.3", "/10.0.0.3"},
 		{"a4", "10.0.0.4", "/10.0.0.4"}, // two entries match, and the one that is down wins
 	} {
-		m := s.Of(maintenance.NewHost(row.hostname, row.ip))
+		m := s.Lookup(maintenance.NewHost(row.hostname, row.ip))
 		if (m == nil) != (row.want == "") || m != nil && !proto.Equal(m.ID, machine(row.want)) {
 			t.Errorf("%s %s is %v in the schedule, want %q", row.hostname, row.ip, m, row.want)
 		}
@@ -171,7 +171,7 @@ func TestRandomSchedules(t *testing.T) {
 			}
 			for name, isDown := range down {
 				id := machine(name)
-				if m := s.Of(maintenance.NewHost(id.GetHostname(), id.GetIp())); m == nil || m.Down != isDown {
+				if m := s.Lookup(maintenance.NewHost(id.GetHostname(), id.GetIp())); m == nil || m.Down != isDown {
 					t.Fatalf("machine %s is %v, want down=%t", name, m, isDown)
 				}
 			}

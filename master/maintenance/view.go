@@ -17,7 +17,7 @@ type MachineView struct {
 func (s *Schedule) Views(inverse *InverseOffers, hostOf func(ids.AgentID) Host) []MachineView {
 	answers := map[*Machine][]*Answer{}
 	for _, id := range inverse.Agents() {
-		m := s.Of(hostOf(id))
+		m := s.Lookup(hostOf(id))
 		answers[m] = slices.Concat(answers[m], inverse.Answers(id))
 	}
 	machines := s.Machines()

@@ -42,8 +42,8 @@ func (l *List) Sorted() []*Offer {
 func (l *List) Oldest() time.Time {
 	var oldest time.Time
 	for o := range l.All() {
-		if oldest.IsZero() || o.Made.Before(oldest) {
-			oldest = o.Made
+		if oldest.IsZero() || o.CreatedAt.Before(oldest) {
+			oldest = o.CreatedAt
 		}
 	}
 	return oldest

@@ -19,7 +19,7 @@ type Offer struct {
 	Agent     ids.AgentID         // the agent that has the resources
 	Role      string              // the role in which the framework may use them
 	Resources resources.Resources // allocated to Role
-	Made      time.Time           // when the offer was made
+	CreatedAt time.Time           // when the offer was made
 	Executors []*v1.ExecutorID    // the executors of the framework on the agent, when the offer was made
 
 	// These describe the agent, as of the time of the offer.

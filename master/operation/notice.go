@@ -16,9 +16,9 @@ type Notice struct {
 	Status    *v1.OperationStatus
 }
 
-// Missed removes the operations that a reregistering agent does not list in reported. Either their last status was
+// RemoveUnreported removes the operations that a reregistering agent does not list in reported. Either their last status was
 // acknowledged, or they never reached the agent. For the latter it returns notices with OPERATION_DROPPED.
-func (t *Tracker) Missed(agent ids.AgentID, reported []*link.OperationUpdate) []Notice {
+func (t *Tracker) RemoveUnreported(agent ids.AgentID, reported []*link.OperationUpdate) []Notice {
 	known := make(map[string]bool)
 	for _, m := range reported {
 		known[string(m.GetUuid())] = true

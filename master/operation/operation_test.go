@@ -161,7 +161,7 @@ func TestNotices(t *testing.T) {
 	tracker.Start("f", "S1", &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum()})
 	tracker.Start("g", "S1", withID("other"))
 	reported := []*link.OperationUpdate{{Uuid: []byte(known.UUID)}}
-	if got := format(tracker.Missed("S1", reported)); got != "f lost DROPPED, g other DROPPED" {
+	if got := format(tracker.RemoveUnreported("S1", reported)); got != "f lost DROPPED, g other DROPPED" {
 		t.Errorf("after the agent came back: %s", got)
 	}
 	find := func(id ids.AgentID) roster.Agent {

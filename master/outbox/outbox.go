@@ -87,10 +87,10 @@ func (q *Queue[M]) Push(m M) bool {
 	return true
 }
 
-// Offer is a best-effort Push for messages that may be lost. It drops m if the queue holds more than
+// PushOrDrop is a best-effort Push for messages that may be lost. It drops m if the queue holds more than
 // half of its limit or is over its fair share of a full group. This leaves room for the messages
 // that must be delivered.
-func (q *Queue[M]) Offer(m M) {
+func (q *Queue[M]) PushOrDrop(m M) {
 	scale := q.group.scale()
 	q.mu.Lock()
 	full := q.bytes > scale*MaxQueueBytes/2 || q.group.Bytes() > int64(scale*MaxGroupBytes) && q.bytes > scale*FairQueueBytes
@@ -114,8 +114,8 @@ func (q *Queue[M]) Close(reason error) {
 	q.closeLocked(reason)
 }
 
-// Cut closes the queue and discards the queued messages.
-func (q *Queue[M]) Cut(reason error) {
+// Abort closes the queue and discards the queued messages.
+func (q *Queue[M]) Abort(reason error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = nil

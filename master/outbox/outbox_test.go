@@ -40,14 +40,14 @@ func TestBounds(t *testing.T) {
 		}
 	}
 	before := g.Bytes()
-	if first.Offer("an optional message"); g.Bytes() != before {
+	if first.PushOrDrop("an optional message"); g.Bytes() != before {
 		t.Error("a full queue accepted a best-effort message")
 	}
-	if small.Offer("an optional message"); g.Bytes() == before {
+	if small.PushOrDrop("an optional message"); g.Bytes() == before {
 		t.Error("a queue with room lost a message")
 	}
 	for _, q := range append(others, first, small) {
-		q.Cut(nil)
+		q.Abort(nil)
 	}
 	if g.Bytes() != 0 {
 		t.Errorf("%d bytes are left in queues that were cut", g.Bytes())
@@ -96,8 +96,8 @@ func TestOfferScales(t *testing.T) {
 	g := &Group[int]{Size: func(size int) int { return size }, Scale: scale}
 	q := g.NewQueue()
 	q.Push(scale * MaxQueueBytes / 2)
-	q.Offer(1)
-	q.Offer(1)
+	q.PushOrDrop(1)
+	q.PushOrDrop(1)
 	if n := g.Bytes() - scale*MaxQueueBytes/2; n != 1 {
 		t.Errorf("a half-full queue accepted %d messages, want 1", n)
 	}

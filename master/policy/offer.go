@@ -8,14 +8,14 @@ import (
 	"mezzo/resources/quota"
 )
 
-// Outdated reports whether an outstanding offer of amounts to role conflicts with quota and should
+// ShouldRescind reports whether an outstanding offer of amounts to role conflicts with quota and should
 // be rescinded. That is the case if the offer contributes to exceeding a limit, or holds resources
 // needed for the guarantees of other roles.
 //
 // ledger holds each role's current consumption, including the offer. free is the cluster's
 // unreserved, unused resources. The caller excludes reserved resources from amounts, because they
 // count against quota even when they are unused.
-func (p *Policy) Outdated(role string, amounts resources.Quantities, ledger *quota.Ledger, free resources.Quantities) bool {
+func (p *Policy) ShouldRescind(role string, amounts resources.Quantities, ledger *quota.Ledger, free resources.Quantities) bool {
 	return p.exceedsLimit(role, amounts, ledger) || p.usesHeadroom(role, amounts, ledger, free)
 }
 

@@ -51,16 +51,16 @@ type Precondition int
 
 // Preconditions of CheckQuotas.
 const (
-	Anything  Precondition = iota // UPDATE_QUOTA has no precondition.
-	WithQuota                     // REMOVE_QUOTA is for roles that have quota.
-	NoQuota                       // SET_QUOTA is for roles that have none.
+	NoPrecondition   Precondition = iota // UPDATE_QUOTA has no precondition.
+	MustHaveQuota                        // REMOVE_QUOTA is for roles that have quota.
+	MustNotHaveQuota                     // SET_QUOTA is for roles that have none.
 )
 
-// CheckQuotas checks that the roles in change are valid, are allowed and meet the precondition, and
+// CheckQuotaRoles checks that the roles in change are valid, are allowed and meet the precondition, and
 // that the registry can store the resource names. The allocator validates the amounts.
 //
 // Errors: errs.Invalid.
-func (p *Policy) CheckQuotas(change map[string]quota.Quota, precondition Precondition) error {
+func (p *Policy) CheckQuotaRoles(change map[string]quota.Quota, precondition Precondition) error {
 	roles := slices.Sorted(maps.Keys(change))
 	if err := p.checkRoles("set quota", roles); err != nil {
 		return err
@@ -72,9 +72,9 @@ func (p *Policy) CheckQuotas(change map[string]quota.Quota, precondition Precond
 			}
 		}
 		switch _, has := p.quotas[role]; {
-		case precondition == NoQuota && has:
+		case precondition == MustNotHaveQuota && has:
 			return fmt.Errorf("set quota of role %q: it has quota already, which UPDATE_QUOTA can change: %w", role, errs.Invalid)
-		case precondition == WithQuota && !has:
+		case precondition == MustHaveQuota && !has:
 			return fmt.Errorf("remove quota of role %q: it has none: %w", role, errs.Invalid)
 		}
 	}

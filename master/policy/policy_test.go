@@ -29,11 +29,11 @@ func TestChangesThatAreRefused(t *testing.T) {
 	p.SetQuotas(map[string]quota.Quota{"eng": {Guarantee: amounts("cpus:1")}})
 	some := quota.Quota{Limit: amounts("cpus:2")}
 	for name, err := range map[string]error{
-		"no role":                 p.CheckQuotas(nil, policy.Anything),
-		"invalid role name":       p.CheckQuotas(map[string]quota.Quota{"a//b": some}, policy.Anything),
-		"role that is not listed": p.CheckQuotas(map[string]quota.Quota{"eng": some, "web": some}, policy.Anything),
-		"second SET_QUOTA":        p.CheckQuotas(map[string]quota.Quota{"eng": some}, policy.NoQuota),
-		"nothing to remove":       p.CheckQuotas(map[string]quota.Quota{"ops": {}}, policy.WithQuota),
+		"no role":                 p.CheckQuotaRoles(nil, policy.NoPrecondition),
+		"invalid role name":       p.CheckQuotaRoles(map[string]quota.Quota{"a//b": some}, policy.NoPrecondition),
+		"role that is not listed": p.CheckQuotaRoles(map[string]quota.Quota{"eng": some, "web": some}, policy.NoPrecondition),
+		"second SET_QUOTA":        p.CheckQuotaRoles(map[string]quota.Quota{"eng": some}, policy.MustNotHaveQuota),
+		"nothing to remove":       p.CheckQuotaRoles(map[string]quota.Quota{"ops": {}}, policy.MustHaveQuota),
 		"weight 0":                p.SetWeights(map[string]policy.Weight{"eng": 2000, "ops": 0}),
 		"weight of unlisted role": p.SetWeights(map[string]policy.Weight{"eng": 2000, "web": 2000}),
 	} {
@@ -44,7 +44,7 @@ func TestChangesThatAreRefused(t *testing.T) {
 	if w := p.Weights(); len(w) > 0 {
 		t.Errorf("weights after refused changes: %v", w)
 	}
-	if err := p.CheckQuotas(map[string]quota.Quota{"eng": {}}, policy.WithQuota); err != nil {
+	if err := p.CheckQuotaRoles(map[string]quota.Quota{"eng": {}}, policy.MustHaveQuota); err != nil {
 		t.Errorf("remove quota: %v", err)
 	}
 }
@@ -114,7 +114,7 @@ func TestOutdated(t *testing.T) {
 		for role, used := range map[string]resources.Scalar{"eng/web": 3000, "db": 1000, "ops": 1000} {
 			ledger.Consume(role, cpus, used)
 		}
-		if got := p.Outdated(row.role, amounts(row.offer), ledger, amounts(row.free)); got != row.want {
+		if got := p.ShouldRescind(row.role, amounts(row.offer), ledger, amounts(row.free)); got != row.want {
 			t.Errorf("offer of %s to %s is %s: outdated=%t, want %t", row.offer, row.role, row.name, got, row.want)
 		}
 	}

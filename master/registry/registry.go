@@ -91,7 +91,7 @@ func Maintenance(m *registry.Maintenance) Change { return Change{maintenanceName
 // the registry requires a feature that those masters lack. Otherwise the change deletes the
 // variable.
 func Features(s *features.Set) Change {
-	if len(features.Registry.Barred(s)) == 0 {
+	if len(features.Registry.NeedBarrier(s)) == 0 {
 		return Change{Name: featuresName}
 	}
 	return Change{featuresName, encode(s)}

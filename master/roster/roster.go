@@ -101,8 +101,8 @@ func (r *Roster) Bind(id ids.AgentID, machine string) {
 	}
 }
 
-// Lose marks a registered or recovered agent as unreachable.
-func (r *Roster) Lose(now time.Time, id ids.AgentID) {
+// MarkUnreachable marks a registered or recovered agent as unreachable.
+func (r *Roster) MarkUnreachable(now time.Time, id ids.AgentID) {
 	a := r.change(id)
 	a.Since, a.Info = now, minimalInfo(id, a.Info)
 	r.move(id, a, Unreachable)

@@ -79,7 +79,7 @@ func TestRoster(t *testing.T) {
 			case event == "lose" && admitted:
 				a := m.set(limit, id, roster.Unreachable)
 				a.Since = now
-				r.Lose(now, id)
+				r.MarkUnreachable(now, id)
 			case event == "gone" && state != roster.Unknown:
 				*m.set(limit, id, roster.Gone) = roster.Agent{State: roster.Gone, Since: now}
 				r.MarkGone(now, id)

@@ -26,9 +26,9 @@ type Change struct {
 // Frees reports whether the task stopped using its resources.
 func (c Change) Frees() bool { return c.Before.Live() && !c.After.Live() }
 
-// IsNews reports whether the change should be sent to watchers. It is false if the agent only repeated its last
+// ShouldNotify reports whether the change should be sent to watchers. It is false if the agent only repeated its last
 // update, or if a status without a UUID concerns a task that had already ended.
-func (c Change) IsNews() bool {
+func (c Change) ShouldNotify() bool {
 	if c.Before.State != c.After.State {
 		return true
 	}
@@ -83,11 +83,11 @@ func (t *Tracker) EndMissing(now time.Time, task *Task) Change {
 	if task.State == v1.TaskState_TASK_STAGING {
 		state = v1.TaskState_TASK_DROPPED
 	}
-	return t.End(now, task, Outcome{state, v1.TaskStatus_REASON_AGENT_REREGISTERED, ReturnedWithout})
+	return t.End(now, task, Outcome{state, v1.TaskStatus_REASON_AGENT_REREGISTERED, MissingTaskMessage})
 }
 
-// ReturnedWithout is the message for tasks that an agent no longer has when it reregisters.
-const ReturnedWithout = "the agent came back and does not know the task"
+// MissingTaskMessage is the message for tasks that an agent no longer has when it reregisters.
+const MissingTaskMessage = "the agent came back and does not know the task"
 
 // Complete moves an ended task to its framework's completed tasks. Call it when the terminal update is
 // acknowledged, or needs no acknowledgement.
@@ -96,9 +96,9 @@ func (t *Tracker) Complete(task *Task) {
 	t.memory.addCompleted(t.frameworks[task.Framework], task)
 }
 
-// Lose marks a task as unreachable, because its agent has become unreachable. That includes a task whose end
+// MarkUnreachable marks a task as unreachable, because its agent has become unreachable. That includes a task whose end
 // is not acknowledged, because the framework may not have received the terminal update. Such a task keeps its State.
-func (t *Tracker) Lose(now time.Time, task *Task, why string) Change {
+func (t *Tracker) MarkUnreachable(now time.Time, task *Task, why string) Change {
 	f := t.frameworks[task.Framework]
 	status := f.statusOf(now, task, Outcome{v1.TaskState_TASK_UNREACHABLE, v1.TaskStatus_REASON_AGENT_REMOVED, why})
 	status.UnreachableTime = &v1.TimeInfo{Nanoseconds: proto.Int64(now.UnixNano())}

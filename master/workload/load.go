@@ -40,9 +40,9 @@ func CheckLoad(f *Framework, a *Agent, x *Executor, tasks ...*v1.TaskInfo) error
 		delta = delta.add(load{1, x.Bytes})
 	}
 	onAgent, inCluster := a.loads[f.id].add(delta), f.load.add(delta)
-	err := bounds.OnAgent.CheckSum(onAgent.count, onAgent.bytes)
+	err := bounds.OnAgent.CheckTotal(onAgent.count, onAgent.bytes)
 	if err == nil {
-		err = bounds.InCluster.CheckSum(inCluster.count, inCluster.bytes)
+		err = bounds.InCluster.CheckTotal(inCluster.count, inCluster.bytes)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; acknowledge terminal status updates, or wait for tasks to end", err)

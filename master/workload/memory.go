@@ -17,7 +17,7 @@ import (
 // exceeded, the framework that uses the most bytes loses its oldest task.
 type memory struct {
 	maxCompleted int // Config.MaxCompleted
-	bytes        *recent.Memory[*Framework]
+	bytes        *recent.Budget[*Framework]
 }
 
 func newMemory(cfg Config) memory {
@@ -115,8 +115,8 @@ func (m *memory) forget(f *Framework) { m.bytes.Add(f.remembered, -f.remembered.
 // evict removes remembered tasks until the rest fit the memory limit. It takes them from the framework that uses the
 // most memory, completed tasks before unreachable ones.
 func (m *memory) evict() {
-	for largest := m.bytes.Over(); largest != nil; largest = m.bytes.Over() {
-		if f := largest.Of; len(f.completed) > 0 {
+	for largest := m.bytes.NextToEvict(); largest != nil; largest = m.bytes.NextToEvict() {
+		if f := largest.Key; len(f.completed) > 0 {
 			m.removeOldestCompleted(f)
 		} else {
 			m.removeUnreachable(f, f.unreachable.Oldest())

@@ -96,8 +96,8 @@ func (r *Report) HasTask(t *Task) bool { return r.reported[t.key()] }
 // HasExecutor reports whether the agent reported x.
 func (r *Report) HasExecutor(x *Executor) bool { return r.executors[x.key()] != nil }
 
-// News is the part of an agent's Report that the master did not know.
-type News struct {
+// ReportDiff is the part of an agent's Report that the master did not know.
+type ReportDiff struct {
 	Tasks     []*Task
 	Executors []*Executor
 	// Elsewhere are reported tasks that, according to the master, run on another agent.
@@ -106,10 +106,10 @@ type News struct {
 	Completed []ids.FrameworkID
 }
 
-// News returns the tasks and executors in r that the Tracker does not know on the agent with this id. It may be
+// DiffReport returns the tasks and executors in r that the Tracker does not know on the agent with this id. It may be
 // called before AddAgent.
-func (t *Tracker) News(id ids.AgentID, r *Report, isCompleted func(ids.FrameworkID) bool) News {
-	var news News
+func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.FrameworkID) bool) ReportDiff {
+	var news ReportDiff
 	a, completed := t.agents[id], map[ids.FrameworkID]bool{}
 	for _, x := range slices.SortedFunc(maps.Values(r.executors), CompareExecutors) {
 		switch {
@@ -139,7 +139,7 @@ func (t *Tracker) News(id ids.AgentID, r *Report, isCompleted func(ids.Framework
 // UsedBy returns the resources that each framework will use on the agent once the tasks and executors in news are added.
 //
 // Errors: errs.Invalid if two tasks or executors use a resource that can't be shared, such as the same port.
-func (a *Agent) UsedBy(news News) (map[ids.FrameworkID]resources.Resources, error) {
+func (a *Agent) UsedBy(news ReportDiff) (map[ids.FrameworkID]resources.Resources, error) {
 	var all resources.Resources
 	used := map[ids.FrameworkID]resources.Resources{}
 	// use adds r to the totals, and returns false if r overlaps resources that were added before.

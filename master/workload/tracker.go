@@ -71,7 +71,7 @@ type Framework struct {
 	// unreachable tasks may return with their agent.
 	unreachable *recent.Map[ids.TaskID, *Task]
 	// remembered is the sum of Task.Bytes over the completed and unreachable tasks.
-	remembered *recent.Owner[*Framework]
+	remembered *recent.Account[*Framework]
 }
 
 // AddFramework adds a framework, which has no tasks.
@@ -81,7 +81,7 @@ func (t *Tracker) AddFramework(info *v1.FrameworkInfo) *Framework {
 		agents:      map[ids.AgentID]bool{},
 		unreachable: recent.NewMap[ids.TaskID, *Task](t.cfg.MaxUnreachable),
 	}
-	f.remembered = &recent.Owner[*Framework]{Of: f}
+	f.remembered = &recent.Account[*Framework]{Key: f}
 	f.Describe(info)
 	t.frameworks[f.id] = f
 	return f

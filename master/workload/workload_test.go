@@ -55,8 +55,8 @@ func TestUpdates(t *testing.T) {
 	running.TaskId, finished.TaskId = ids.TaskID("t").Proto(), ids.TaskID("t").Proto()
 
 	// The agent reports RUNNING, and that the task has finished since.
-	if c := tracker.Update(f.Task("t"), running, finished); !c.Frees() || !c.IsNews() || !a.Used.IsEmpty() {
-		t.Fatalf("after the end: frees=%t, news=%t, %v is used", c.Frees(), c.IsNews(), a.Used)
+	if c := tracker.Update(f.Task("t"), running, finished); !c.Frees() || !c.ShouldNotify() || !a.Used.IsEmpty() {
+		t.Fatalf("after the end: frees=%t, news=%t, %v is used", c.Frees(), c.ShouldNotify(), a.Used)
 	}
 	if tracker.Acknowledge(a, "f", "t", running.Uuid) {
 		t.Error("Acknowledge accepted an update that was never forwarded")
@@ -89,7 +89,7 @@ func TestUnreachable(t *testing.T) {
 	tracker.Add(task("old", "a", "t"))
 	var got []string
 	for _, task := range a.Tasks() {
-		c := tracker.Lose(now, task, "silent")
+		c := tracker.MarkUnreachable(now, task, "silent")
 		got = append(got, fmt.Sprint(c.After.Framework, c.Status.GetState(), c.Send))
 	}
 	tracker.RemoveAgent(a)
@@ -194,7 +194,7 @@ func TestRandomHistories(t *testing.T) {
 			"lose": func(t *rapid.T) {
 				_, a, drawn := pick(t)
 				for _, task := range a.Tasks() {
-					tracker.Lose(now, task, "silent")
+					tracker.MarkUnreachable(now, task, "silent")
 				}
 				for _, x := range a.Executors() {
 					tracker.RemoveExecutor(x)

@@ -371,21 +371,21 @@ func (c *Core) Progress() map[string]uint64 {
 // send sends a message at once. It must not tell others anything that relies on this replica's
 // disk.
 func (c *Core) send(to string, m Message) {
-	c.out.Send = append(c.out.Send, c.Sign(to, m))
+	c.out.Send = append(c.out.Send, c.WithHeader(to, m))
 }
 
 // sendAfterSave queues a message to be sent once everything that this replica has promised and
 // accepted is on disk.
 func (c *Core) sendAfterSave(to string, m Message) {
-	c.out.SendAfter = append(c.out.SendAfter, c.Sign(to, m))
+	c.out.SendAfter = append(c.out.SendAfter, c.WithHeader(to, m))
 }
 
 // Post queues a message that the shell has built and passed through Sign: the answer to a Fetch.
 func (c *Core) Post(m Message) { c.out.Send = append(c.out.Send, m) }
 
-// Sign returns m with the header fields filled in: sender, receiver, ensemble and Chosen. It has
+// WithHeader returns m with the header fields filled in: sender, receiver, ensemble and Chosen. It has
 // nothing to do with cryptography.
-func (c *Core) Sign(to string, m Message) Message {
+func (c *Core) WithHeader(to string, m Message) Message {
 	m.From, m.Addr, m.To, m.Ensemble, m.Chosen = c.cfg.ID, c.cfg.Addr, to, c.state.Ensemble, c.state.Chosen
 	return m
 }

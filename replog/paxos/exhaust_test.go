@@ -223,7 +223,7 @@ func (w *world) handle(i int) {
 // serve returns replica i's answer to the Fetch f.
 func (w *world) serve(i int, f Message) Message {
 	m := &w.machines[i]
-	reply := m.core.Sign(f.Addr, Message{Type: Chosen, Low: f.Low, Begin: 1, Members: m.core.State().Members})
+	reply := m.core.WithHeader(f.Addr, Message{Type: Chosen, Low: f.Low, Begin: 1, Members: m.core.State().Members})
 	reply.Chosen = f.Low
 	for p := f.Low; p < m.core.State().Chosen; p++ {
 		reply.Entries = append(reply.Entries, m.entries[p])

@@ -30,7 +30,7 @@ func compareSecurity(ctx context.Context, bin, dir, socket, image string, rounds
 		clusterDir, err := os.MkdirTemp(dir, "")
 		var secrets *closed.Cluster
 		if err == nil && row.closed {
-			secrets, err = closed.Found(filepath.Join(clusterDir, "master"))
+			secrets, err = closed.Bootstrap(filepath.Join(clusterDir, "master"))
 		}
 		if err != nil {
 			return err

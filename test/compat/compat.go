@@ -159,7 +159,7 @@ func renderLimits(limits []bounds.Limit) string {
 		if l.Elements > 0 {
 			elements = fmt.Sprint(l.Elements)
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", l.What, size, elements, l.Answer, l.Room)
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", l.Name, size, elements, l.Response, l.Rationale)
 	}
 	b.WriteString("\n")
 	return b.String()

@@ -20,7 +20,7 @@ func TestClockJumps(t *testing.T) {
 	const day = 24 * 3600
 	offset := 0 // sum of the jumps so far, in seconds
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.Slow(time.Minute))
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.ScaleTimeout(time.Minute))
 		defer cancel()
 		if _, err := s.node.Output(ctx, "sh", "-c", fmt.Sprintf("date -s @$(($(date +%%s)%+d))", -offset)); err != nil {
 			t.Errorf("restoring the clock: %v", err)

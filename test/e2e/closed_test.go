@@ -88,7 +88,7 @@ func (c *closedCluster) do(commands string) string {
 // awaitOutput repeats commands until their output contains want.
 func (c *closedCluster) awaitOutput(want, commands string) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), c.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(c.t.Context(), c.ScaleTimeout(time.Minute))
 	defer cancel()
 	var got string
 	if pause.Until(ctx, time.Second, func() bool {
@@ -151,7 +151,7 @@ func (c *closedCluster) callAsThief() error {
 
 // remove stops the cluster, deletes its directory and restores the clock.
 func (c *closedCluster) remove() {
-	ctx, cancel := context.WithTimeout(context.Background(), c.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(context.Background(), c.ScaleTimeout(time.Minute))
 	defer cancel()
 	if _, err := c.node.Output(ctx, "sh", "-c", fmt.Sprintf("systemctl stop mezzo-closed-agent mezzo-closed-master; "+
 		"for p in %s; do kill $p; done; rm -rf %s; date -s '%+d days'", c.containerdPIDExpr(), c.work, -c.daysAhead)); err != nil {

@@ -23,7 +23,7 @@ func TestContainerd2(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	from, to := filepath.Dir(string(build)), installDir+"/containerd2"
 	for _, name := range []string{"containerd", "containerd-shim-runc-v2"} {
@@ -58,7 +58,7 @@ func TestUnit(t *testing.T) {
 	s := setup(t).secondCluster(t, "unit")
 	systemdRun := "systemd-run --quiet --collect -p Delegate=yes -p StandardError=append:" + s.work + ".log --unit="
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.Slow(time.Minute))
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.ScaleTimeout(time.Minute))
 		defer cancel()
 		if r, err := s.node.Run(ctx, "sh", "-c",
 			"systemctl stop mezzo-e2e-agent mezzo-e2e-master; for p in "+s.containerdPIDExpr()+"; do kill $p; done"); err != nil || r.Code != 0 {
@@ -69,7 +69,7 @@ func TestUnit(t *testing.T) {
 		" --port=5060 --work_dir="+s.work+"/master")
 	s.sh(t, systemdRun+"mezzo-e2e-agent "+installDir+"/mezzo agent --insecure --master="+s.master+" --ip="+s.node.Address+
 		" --port=5061 --containerd=private --work_dir="+s.work+"/agent")
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	if err := s.awaitAgent(ctx); err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func TestJavaExecutor(t *testing.T) {
 		javaDir + "/jre/bin/java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '" + javaDir + "/classes:" + javaDir + "/jars/*' "
 	run := func(memory, command string) string {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
+		ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 		defer cancel()
 		cmd := s.Command(ctx, "java", "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classes+":"+classpath,
 			"Squares", "scheduler", s.master, memory, command)
@@ -79,7 +79,7 @@ func (s *suite) installJava(t *testing.T, classpath []string) {
 	tool("cp", native.Libmesos(t), tmp+"/libmesos.so")
 	archive := filepath.Join(t.TempDir(), "java.tar")
 	tool("tar", "-cf", archive, "-C", tmp, ".")
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	if err := s.node.Push(ctx, archive, javaDir+"/java.tar"); err != nil {
 		t.Fatal(err)

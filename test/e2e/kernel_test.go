@@ -29,7 +29,7 @@ func testKernel(t *testing.T, pkg string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), c.Slow(2*time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), c.ScaleTimeout(2*time.Minute))
 	defer cancel()
 	bin := filepath.Join(t.TempDir(), pkg+".test")
 	build := exec.CommandContext(ctx, "go", "test", "-c", "-tags", "root", "-o", bin, "./isolator/"+pkg)

@@ -166,7 +166,7 @@ func TestForkBomb(t *testing.T) {
 // awaitNoContainers waits until all tasks are terminal and no container's cgroup is left.
 func (s *suite) awaitNoContainers(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(30*time.Second))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(30*time.Second))
 	defer cancel()
 	var left string
 	err := s.until(ctx, "the cgroup tree is empty", func(c *usage.Cluster) bool {

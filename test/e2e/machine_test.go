@@ -64,7 +64,7 @@ func eachNode(t *testing.T, test func(context.Context, *testing.T, *cluster.Node
 	c := cluster.Require(t)
 	for _, n := range c.Nodes {
 		t.Run(n.Name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), c.Slow(20*time.Second))
+			ctx, cancel := context.WithTimeout(t.Context(), c.ScaleTimeout(20*time.Second))
 			defer cancel()
 			test(ctx, t, n)
 		})

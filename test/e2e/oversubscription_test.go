@@ -14,7 +14,7 @@ import (
 // When load from outside the agent then slows "own" down, the agent evicts "spare".
 func TestOversubscription(t *testing.T) {
 	s := setup(t).secondCluster(t, "slack")
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	err := s.start(ctx, installDir, "--containerd=private", "--resource_estimator=slack", "--slack_window=10secs", "--slack_margin=0.01",
 		"--oversubscribed_resources_interval=1secs", "--qos_controller=pressure")

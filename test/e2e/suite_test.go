@@ -107,7 +107,7 @@ func newSuite() (*suite, error) {
 	}
 	node := c.Nodes[0]
 	s := &suite{Cluster: c, node: node, bin: bin, master: net.JoinHostPort(node.Address, "5050"), work: work, http: node.HTTPClient()}
-	ctx, cancel := context.WithTimeout(context.Background(), c.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(context.Background(), c.ScaleTimeout(time.Minute))
 	defer cancel()
 	if err := s.install(ctx); err != nil {
 		return nil, err
@@ -180,7 +180,7 @@ func (s *suite) killHard(t *testing.T) {
 func (s *suite) restartHard(t *testing.T) {
 	t.Helper()
 	s.killHard(t)
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	if err := s.start(ctx, installDir); err != nil {
 		t.Fatal(err)
@@ -194,7 +194,7 @@ func (s *suite) stop(ctx context.Context) error {
 	if s.local == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(time.Minute))
 	defer cancel()
 	if err := s.local.Signal(ctx, "TERM"); err != nil {
 		return err
@@ -219,7 +219,7 @@ func (s *suite) log(ctx context.Context) string {
 // sh runs a script on the node and returns its output.
 func (s *suite) sh(t *testing.T, script string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	out, err := s.node.Output(ctx, "sh", "-c", script)
 	if err != nil {
@@ -237,7 +237,7 @@ type result struct {
 // mezzo runs `mezzo args…` on this machine against the master on the node.
 func (s *suite) mezzo(t *testing.T, args ...string) result {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	cmd := s.Command(ctx, s.bin, args...)
 	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+s.master)
@@ -275,7 +275,7 @@ func (s *suite) startTask(t *testing.T, name string, flags []string, argv ...str
 // kill kills a task if it is still running, and waits until it is terminal.
 func (s *suite) kill(t *testing.T, task *usage.TaskUsage) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	cmd := s.Command(ctx, s.bin, "kill", "--master="+s.master, task.GetTaskId().GetValue())
 	out, _ := cmd.CombinedOutput()
@@ -311,7 +311,7 @@ func byName(c *usage.Cluster, name string) *usage.TaskUsage {
 // test with a message that includes what.
 func (s *suite) await(t *testing.T, what string, pick func(*usage.Cluster) *usage.TaskUsage) *usage.TaskUsage {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(2*time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(2*time.Minute))
 	defer cancel()
 	var found *usage.TaskUsage
 	if err := s.until(ctx, what, func(c *usage.Cluster) bool { found = pick(c); return found != nil }); err != nil {

@@ -151,7 +151,7 @@ func TestKillGrace(t *testing.T) {
 	sandbox := s.sh(t, "find "+s.work+" -type d -name '"+task.GetUsed().GetContainerId().GetValue()+"' | head -n 1")
 	term := parseFloat(t, s.sh(t, "cat "+sandbox+"/term"))
 	alive := parseFloat(t, s.sh(t, "tail -n 1 "+sandbox+"/alive"))
-	if lived := alive - term; lived < grace-s.Slow(500*time.Millisecond).Seconds() || lived > grace+s.Slow(time.Second).Seconds() {
+	if lived := alive - term; lived < grace-s.ScaleTimeout(500*time.Millisecond).Seconds() || lived > grace+s.ScaleTimeout(time.Second).Seconds() {
 		t.Errorf("lived %.1f s after TERM, grace was %d s", lived, grace)
 	}
 }
@@ -169,7 +169,7 @@ func TestOutputSurvives(t *testing.T) {
 	size := parseFloat(t, s.sh(t, "stat -c %s "+sandbox+"/stdout"))
 	s.sh(t, `n=0; until [ $(stat -c %s `+sandbox+`/stdout) -gt `+fmt.Sprint(int64(size)+100000)+
 		` ]; do n=$((n+1)); [ $n -lt 300 ] || exit 1; sleep 0.2; done`)
-	ctx, cancel := context.WithTimeout(t.Context(), s.Slow(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	if err := s.start(ctx, installDir); err != nil {
 		t.Fatal(err)

@@ -52,7 +52,7 @@ func launchAs(t testing.TB, bin string, args ...string) *process {
 			p.kill()
 		}
 		log, err := os.ReadFile(p.log)
-		if crash := native.Wreckage(log); err != nil || crash != "" {
+		if crash := native.FindCrash(log); err != nil || crash != "" {
 			t.Errorf("log of mezzo %s: %v %s", args[0], err, crash)
 		}
 		if t.Failed() {

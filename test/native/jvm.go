@@ -30,7 +30,7 @@ func Libmesos(tb testing.TB) string {
 func Jars(tb testing.TB, artifacts ...string) string {
 	tb.Helper()
 	testenv.NotShort(tb, "runs Maven")
-	MavenCentral(tb)
+	NeedMavenCentral(tb)
 	dir := tb.TempDir()
 	var deps strings.Builder
 	for _, a := range artifacts {

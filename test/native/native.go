@@ -122,9 +122,9 @@ func (c *Cluster) JoinToken(tb testing.TB) string {
 // PID returns the ID of the process that runs the master and the agents.
 func (c *Cluster) PID() int { return c.cmd.Process.Pid }
 
-// Wreckage searches a log for signs of a crash, such as a panic or a data race report. It returns
+// FindCrash searches a log for signs of a crash, such as a panic or a data race report. It returns
 // an excerpt around the match, or "" if there is none.
-func Wreckage(log []byte) string {
+func FindCrash(log []byte) string {
 	for _, sign := range []string{"panic", "fatal error:", "DATA RACE", "\ngoroutine "} {
 		if i := bytes.Index(log, []byte(sign)); i >= 0 {
 			return string(log[max(0, i-200):min(len(log), i+400)])
@@ -151,7 +151,7 @@ func (c *Cluster) stop(tb testing.TB, exited chan error) {
 	if err != nil {
 		tb.Error(err)
 	}
-	if crash := Wreckage(log); crash != "" {
+	if crash := FindCrash(log); crash != "" {
 		tb.Errorf("log of mezzo local shows a crash: %s", crash)
 	}
 	if tb.Failed() {

@@ -20,7 +20,7 @@ func PythonPackages(tb testing.TB, packages ...string) string {
 	if _, err := os.Stat(dir); err == nil {
 		return dir
 	}
-	PyPI(tb)
+	NeedPyPI(tb)
 	tmp, err := os.MkdirTemp(filepath.Dir(dir), "packages") // renamed when complete, so dir is never partial
 	if err != nil {
 		tb.Fatal(err)

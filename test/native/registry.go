@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// PyPI skips the test if this machine can't reach the package registry of Python.
+// NeedPyPI skips the test if this machine can't reach the package registry of Python.
 // test/skips.txt allows that skip.
-func PyPI(tb testing.TB) {
+func NeedPyPI(tb testing.TB) {
 	tb.Helper()
 	skipIfUnreachable(tb, "PyPI", "https://pypi.org/simple/pymesos/")
 }
 
-// MavenCentral skips the test if this machine can't reach the package registry of Java.
-func MavenCentral(tb testing.TB) {
+// NeedMavenCentral skips the test if this machine can't reach the package registry of Java.
+func NeedMavenCentral(tb testing.TB) {
 	tb.Helper()
 	skipIfUnreachable(tb, "Maven Central", "https://repo.maven.apache.org/maven2/org/apache/mesos/mesos/1.11.0/mesos-1.11.0.pom")
 }

@@ -103,7 +103,7 @@ func (d *daemon) stop() {
 			d.t.Errorf("mezzo %s: exit code %d after SIGTERM", strings.Join(d.cmd.Args[1:], " "), code)
 		}
 	}
-	if crash := native.Wreckage([]byte(d.output())); crash != "" {
+	if crash := native.FindCrash([]byte(d.output())); crash != "" {
 		d.t.Errorf("log of mezzo %s has %q", strings.Join(d.cmd.Args[1:], " "), crash)
 	}
 	if d.t.Failed() {

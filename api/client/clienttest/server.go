@@ -106,7 +106,7 @@ func (s *Server[C, T]) Next(want T) C {
 			s.t.Errorf("call %v, want %v", c, want)
 		}
 		return c
-	case <-time.After(testenv.Patience):
+	case <-time.After(testenv.Timeout):
 		s.t.Errorf("timed out waiting for a %v call", want)
 		return s.newCall()
 	}
@@ -210,7 +210,7 @@ func Start(t testing.TB, run func(context.Context) error) (wait func() error) {
 		select {
 		case err := <-done:
 			return err
-		case <-time.After(testenv.Patience):
+		case <-time.After(testenv.Timeout):
 			t.Fatal("timed out waiting for Run to return")
 			return nil
 		}

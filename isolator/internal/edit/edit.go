@@ -15,9 +15,9 @@ func Linux(s *specs.Spec) *specs.Linux {
 	return s.Linux
 }
 
-// Namespace gives the container a new namespace of this kind, unless the spec has one already,
+// EnsureNamespace gives the container a new namespace of this kind, unless the spec has one already,
 // new or shared.
-func Namespace(s *specs.Spec, kind specs.LinuxNamespaceType) {
+func EnsureNamespace(s *specs.Spec, kind specs.LinuxNamespaceType) {
 	l := Linux(s)
 	has := func(n specs.LinuxNamespace) bool { return n.Type == kind }
 	if !slices.ContainsFunc(l.Namespaces, has) {
@@ -25,8 +25,8 @@ func Namespace(s *specs.Spec, kind specs.LinuxNamespaceType) {
 	}
 }
 
-// Mount adds m to the spec. It replaces a mount with the same destination.
-func Mount(s *specs.Spec, m specs.Mount) {
+// SetMount adds m to the spec. It replaces a mount with the same destination.
+func SetMount(s *specs.Spec, m specs.Mount) {
 	same := func(o specs.Mount) bool { return o.Destination == m.Destination }
 	if i := slices.IndexFunc(s.Mounts, same); i >= 0 {
 		s.Mounts[i] = m

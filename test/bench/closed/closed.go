@@ -35,10 +35,10 @@ const Principal = "bench"
 
 const secret = "only-on-loopback"
 
-// Found sets up a new closed cluster on 127.0.0.1. It creates the certificate authority and the
+// Bootstrap sets up a new closed cluster on 127.0.0.1. It creates the certificate authority and the
 // credentials file in workDir, which must be the work_dir of the first master.
-func Found(workDir string) (*Cluster, error) {
-	first, err := enroll.Found(enroll.Config{Dir: filepath.Join(workDir, "identity"), Names: []string{"127.0.0.1"}}, time.Now())
+func Bootstrap(workDir string) (*Cluster, error) {
+	first, err := enroll.Bootstrap(enroll.Config{Dir: filepath.Join(workDir, "identity"), Names: []string{"127.0.0.1"}}, time.Now())
 	if err != nil {
 		return nil, err
 	}

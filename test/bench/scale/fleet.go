@@ -76,7 +76,7 @@ func (f *fleet) run(ctx context.Context, a *agent, next string, onRegistered fun
 		_ = pause.For(ctx, wait)
 		if next == "" {
 			if next, err = detector.Detect(ctx, addr); err != nil {
-				wait, next = r.Next(addr, route.Ending{}, random.Float64())
+				wait, next = r.Next(addr, route.Outcome{}, random.Float64())
 				continue
 			}
 		}
@@ -89,7 +89,7 @@ func (f *fleet) run(ctx context.Context, a *agent, next string, onRegistered fun
 
 // serve registers an agent with the master at addr and handles messages until the stream ends. The
 // result determines where and when run reconnects.
-func (f *fleet) serve(ctx context.Context, a *agent, addr string, onRegistered func()) (end route.Ending) {
+func (f *fleet) serve(ctx context.Context, a *agent, addr string, onRegistered func()) (end route.Outcome) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timeout := time.AfterFunc(answerTimeout, cancel)
@@ -100,7 +100,7 @@ func (f *fleet) serve(ctx context.Context, a *agent, addr string, onRegistered f
 	}
 	first, err := s.recv()
 	if err != nil || first.GetWelcome() == nil {
-		end.Leader, end.ComeBack = link.Refusal(s.trailer)
+		end.Leader, end.RetryAfter = link.Refusal(s.trailer)
 		return end
 	}
 	timeout.Stop()

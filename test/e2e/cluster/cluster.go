@@ -158,8 +158,8 @@ func (c *Cluster) Node(name string) *Node {
 	return nil
 }
 
-// Slow scales d, a timeout for real hardware, to the speed of the nodes.
-func (c *Cluster) Slow(d time.Duration) time.Duration {
+// ScaleTimeout scales d, a timeout for real hardware, to the speed of the nodes.
+func (c *Cluster) ScaleTimeout(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * c.Factor)
 }
 

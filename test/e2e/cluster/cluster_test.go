@@ -28,7 +28,7 @@ func TestParse(t *testing.T) {
 	if c.Node("n2") != c.Nodes[1] || c.Node("n3") != nil {
 		t.Error("Node does not find nodes by name")
 	}
-	if got, want := c.Slow(2*time.Second), 10*time.Second; got != want {
+	if got, want := c.ScaleTimeout(2*time.Second), 10*time.Second; got != want {
 		t.Errorf("Slow(2s) = %v, want %v", got, want)
 	}
 }

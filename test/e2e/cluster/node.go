@@ -111,7 +111,7 @@ func (n *Node) connect(ctx context.Context) (*ssh.Client, error) {
 		Auth: []ssh.AuthMethod{ssh.PublicKeys(key)},
 		// The host keys are unknown because these are throwaway machines on a private network.
 		HostKeyCallback: ssh.InsecureIgnoreHostKey(),
-		Timeout:         n.cluster.Slow(20 * time.Second),
+		Timeout:         n.cluster.ScaleTimeout(20 * time.Second),
 	})
 	if err != nil {
 		conn.Close()

@@ -20,7 +20,7 @@ import (
 func testNode(t *testing.T) (context.Context, *Cluster, *Node) {
 	t.Helper()
 	c := Require(t)
-	ctx, cancel := context.WithTimeout(t.Context(), c.Slow(20*time.Second))
+	ctx, cancel := context.WithTimeout(t.Context(), c.ScaleTimeout(20*time.Second))
 	t.Cleanup(cancel)
 	return ctx, c, c.Nodes[0]
 }

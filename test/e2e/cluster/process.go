@@ -84,7 +84,7 @@ func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 // when the context of a Start call is done. SSH calls take no context, so closing the connection is
 // the only way to unblock them if the node is frozen.
 func (n *Node) closeIfStuck(client *ssh.Client, started <-chan struct{}) {
-	grace := time.NewTimer(n.cluster.Slow(10 * time.Second))
+	grace := time.NewTimer(n.cluster.ScaleTimeout(10 * time.Second))
 	defer grace.Stop()
 	select {
 	case <-started:
@@ -151,7 +151,7 @@ func (p *Process) killOnCancel(ctx context.Context, session *ssh.Session) {
 		return
 	case <-ctx.Done():
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.node.cluster.Slow(10*time.Second))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.node.cluster.ScaleTimeout(10*time.Second))
 	defer cancel()
 	if p.Kill(ctx) != nil {
 		session.Close()
