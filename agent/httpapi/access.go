@@ -51,7 +51,12 @@ func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *age
 	if !s.Guard.LoggedIn(w, r, area) {
 		return false
 	}
-	needs, known := access.AgentCall(call, ownerLookup{s, r.Context()})
+	lookup := &ownerLookup{s: s, ctx: r.Context()}
+	needs, known := access.AgentCall(call, lookup)
+	if lookup.err != nil {
+		s.fail(w, r, lookup.err)
+		return false
+	}
 	if !known {
 		return true // unknown call type, which Server.answer rejects as unsupported
 	}
@@ -72,13 +77,15 @@ func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *age
 type ownerLookup struct {
 	s   *Server
 	ctx context.Context
+	err error // set if a lookup failed; the call must then be rejected
 }
 
 // Container returns the user and principal of the task or executor that runs in container id, or the
 // zero value if there is none.
-func (o ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
+func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 	snap, err := o.s.Snapshot(o.ctx)
 	if err != nil {
+		o.err = err
 		return access.ParentContainer{}
 	}
 	// Callers choose the IDs of nested containers, and may choose that of a task. So the parents must match too.

@@ -4,8 +4,10 @@ package httpapi
 // container token allows. They use newTestServer, whose single framework has a running task.
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,6 +21,8 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/workdir"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/agent"
+	"mezzo/internal/errs"
 )
 
 // TestEveryPathIsKnown checks that the server's routes and the rules in access.AgentPaths list the
@@ -186,7 +190,7 @@ func TestAccess(t *testing.T) {
 // TestNamesake checks that a nested container which reuses a task's container ID is not mistaken for
 // that task during authorization. It would otherwise gain the task's access to the host.
 func TestNamesake(t *testing.T) {
-	node := ownerLookup{newTestServer(t), t.Context()}
+	node := ownerLookup{s: newTestServer(t), ctx: t.Context()}
 	snap, err := node.s.Snapshot(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -198,5 +202,17 @@ func TestNamesake(t *testing.T) {
 	id.Parent = &v1.ContainerID{Value: new("mine")}
 	if got := node.Container(id); got != (access.ParentContainer{}) {
 		t.Errorf("a nested container with the task's container ID resolves to %+v, want no owner", got)
+	}
+}
+
+// TestOwnerLookupFails checks that a call is rejected if its container's owner can't be looked up.
+// A rule that forbids the owner's user would not match otherwise.
+func TestOwnerLookupFails(t *testing.T) {
+	s := newTestServer(t)
+	s.Snapshot = func(context.Context) (*Snapshot, error) { return nil, errs.Unavailable }
+	call := parseText(t, `type: KILL_CONTAINER kill_container { container_id { value: "a" parent { value: "b" } } }`, &agent.Call{})
+	w := httptest.NewRecorder()
+	if s.authorizeCall(w, httptest.NewRequest(http.MethodPost, "/api/v1", nil), call) || w.Code != http.StatusServiceUnavailable {
+		t.Errorf("got status %d, want the call to be rejected with 503", w.Code)
 	}
 }
