@@ -108,7 +108,8 @@ func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 	if bytes.Equal(v.next, v.stored) {
 		return nil
 	}
-	return []checkpoint.Change{{Key: featuresKey, Value: v.next}, checkpoint.Barrier(tooOldMessage, len(features.AgentFiles.NeedBarrier(set)) > 0)}
+	needed := len(features.AgentFiles.NeedBarrier(set)) > 0
+	return []checkpoint.Change{{Key: featuresKey, Value: v.next}, checkpoint.Barrier(tooOldMessage, needed)}
 }
 
 // committed notes that the last result of changes is stored.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -110,7 +111,7 @@ func (x *executor) records(now time.Time) []Save {
 		Info: x.info, Arrived: x.arrived, Group: x.group, Pid: x.container.pid, Held: x.container.exists, Given: x.taskSent,
 	}
 	if !x.group {
-		r.State, r.Deadline, r.EndMessage = uint32(x.life.State), toNanos(x.life.Deadline), x.life.End.Message
+		r.State, r.Deadline, r.EndMessage = uint32(x.life.State), toNanos(x.life.Deadline), validUTF8(x.life.End.Message)
 		r.Left = timeLeft(now, x.life.Deadline)
 		if reason := x.life.End.Reason; reason != nil {
 			r.EndReason = proto.Int32(int32(*reason))
@@ -130,6 +131,10 @@ func (e *taskEntry) records(now time.Time) (out []Save) {
 	}
 	return append(out, Save{life, e.lifeRecord(now)})
 }
+
+// validUTF8 replaces the invalid bytes in message. A message may quote a task's command or output, and
+// a record with invalid UTF-8 can't be encoded.
+func validUTF8(message string) string { return strings.ToValidUTF8(message, "?") }
 
 // timeLeft returns the time that remains until a deadline; nil if there is none. The shell saves the time
 // since boot with it, because the wall clock may be changed before the record is read.
@@ -154,7 +159,7 @@ func (e *taskEntry) infoRecord() *checkpoint.Task {
 func (e *taskEntry) lifeRecord(now time.Time) *checkpoint.Life {
 	life, stream := e.life.Save(), e.stream.Save()
 	r := &checkpoint.Life{
-		State: uint32(life.State), EndState: int32(life.End.State), EndMessage: life.End.Message,
+		State: uint32(life.State), EndState: int32(life.End.State), EndMessage: validUTF8(life.End.Message),
 		Grace: int64(life.Grace), Deadline: toNanos(life.Deadline), Left: timeLeft(now, life.Deadline),
 		Statuses: e.statuses, Ended: stream.Ended, Pid: e.container.pid, Held: e.container.exists,
 		Completed: toNanos(e.completedAt), Killing: e.killing,

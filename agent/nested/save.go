@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -39,7 +40,8 @@ func (n *Container) Record() proto.Message {
 	}
 	r := &checkpoint.Nested{
 		ContainerId: n.ID, Name: string(n.Name), Resources: n.Resources, Limits: n.Ceilings,
-		Pid: n.PID, Ended: n.state == ended, ExitStatus: n.end.Status, Message: n.end.Message,
+		Pid: n.PID, Ended: n.state == ended, ExitStatus: n.end.Status,
+		Message: strings.ToValidUTF8(n.end.Message, "?"), // it may quote the caller's bytes, and a record accepts only UTF-8
 	}
 	if n.Within != "" {
 		r.Within, r.InGroup = string(n.Within), n.InGroup
