@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,14 +18,19 @@ func matchRef[T any](ref string, pool []T, names func(T) (id, name string)) []T 
 	return matchPools(ref, names, pool)[0]
 }
 
+// completeAgentID matches the end of an agent's ID. Such an ID never counts as a prefix: if the agent
+// …-S1 is unreachable, a command for it must not act on …-S10.
+var completeAgentID = regexp.MustCompile(`-S\d+$`)
+
 // matchPools is like matchRef, but returns the matches in each of several pools. It uses the same rule
 // for all of them, so an exact match in one pool hides ID prefixes in the others.
 func matchPools[T any](ref string, names func(T) (id, name string), pools ...[]T) [][]T {
 	found, matched := make([][]T, len(pools)), false
+	mayBePrefix := !completeAgentID.MatchString(ref)
 	for _, rule := range []func(id, name string) bool{
 		func(id, _ string) bool { return id == ref },
 		func(_, name string) bool { return name == ref },
-		func(id, _ string) bool { return strings.HasPrefix(id, ref) },
+		func(id, _ string) bool { return mayBePrefix && strings.HasPrefix(id, ref) },
 	} {
 		for i, pool := range pools {
 			for _, x := range pool {
