@@ -62,7 +62,11 @@ const (
 // Errors: errs.Invalid.
 func (p *Policy) CheckQuotaRoles(change map[string]quota.Quota, precondition Precondition) error {
 	roles := slices.Sorted(maps.Keys(change))
-	if err := p.checkRoles("set quota", roles); err != nil {
+	isRemoval := func(role string) bool {
+		q := change[role]
+		return q.IsZero()
+	}
+	if err := p.checkRoles("set quota", roles, isRemoval); err != nil {
 		return err
 	}
 	for _, role := range roles {
@@ -99,7 +103,7 @@ func (p *Policy) SetQuotas(change map[string]quota.Quota) {
 // Errors: errs.Invalid.
 func (p *Policy) SetWeights(change map[string]Weight) error {
 	roles := slices.Sorted(maps.Keys(change))
-	if err := p.checkRoles("set weight", roles); err != nil {
+	if err := p.checkRoles("set weight", roles, func(role string) bool { return change[role] == DefaultWeight }); err != nil {
 		return err
 	}
 	for _, role := range roles {
@@ -118,7 +122,9 @@ func (p *Policy) SetWeights(change map[string]Weight) error {
 	return nil
 }
 
-func (p *Policy) checkRoles(action string, roles []string) error {
+// checkRoles returns an error unless all roles are valid and allowed. isReset reports whether the action only
+// restores a role's default. That is always allowed, so that a role can be cleaned up after it was dropped from --roles.
+func (p *Policy) checkRoles(action string, roles []string, isReset func(role string) bool) error {
 	if len(roles) == 0 {
 		return fmt.Errorf("%s: no role is named: %w", action, errs.Invalid)
 	}
@@ -129,7 +135,7 @@ func (p *Policy) checkRoles(action string, roles []string) error {
 		if err := registry.CheckText("role", role); err != nil {
 			return fmt.Errorf("%s: %w", action, err)
 		}
-		if !p.Allows(role) {
+		if !p.Allows(role) && !isReset(role) {
 			return fmt.Errorf("%s: role %q is not one of the master's --roles: %w", action, role, errs.Invalid)
 		}
 	}

@@ -119,3 +119,20 @@ func TestOutdated(t *testing.T) {
 		}
 	}
 }
+
+// TestRoleNoLongerAllowed checks that a role that was dropped from --roles can still have its quota
+// and weight removed, but not changed.
+func TestRoleNoLongerAllowed(t *testing.T) {
+	limited := map[string]quota.Quota{"old": {Limit: amounts("cpus:1")}}
+	p := policy.New([]string{"new"})
+	p.SetQuotas(limited) // as if restored from the registry
+	if err := p.CheckQuotaRoles(limited, policy.NoPrecondition); !errors.Is(err, errs.Invalid) {
+		t.Errorf("set quota: got %v, want errs.Invalid", err)
+	}
+	if err := p.CheckQuotaRoles(map[string]quota.Quota{"old": {}}, policy.MustHaveQuota); err != nil {
+		t.Errorf("remove quota: %v", err)
+	}
+	if err := p.SetWeights(map[string]policy.Weight{"old": policy.DefaultWeight}); err != nil {
+		t.Errorf("reset weight: %v", err)
+	}
+}
