@@ -16,7 +16,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// exampleRules is a non-permissive ACL file that several tests share.
+// exampleRules is a non-permissive ACL file that several tests share. For each action, the first
+// rule that matches both the principal and the object applies. ANY matches everything and allows it;
+// NONE matches everything and denies it. "eng/%" matches everything below eng, but not eng itself.
 const exampleRules = `{
   "register_frameworks": [
     {"principals": {"values": ["web"]}, "roles": {"values": ["www", "eng/%"]}},
@@ -45,7 +47,7 @@ func parsePolicy(t *testing.T, text string) *access.Policy {
 // TestDecisions checks the outcome and the explanation of Policy.Decide. Rules must behave as in
 // Mesos, and access levels as docs/security.md describes.
 func TestDecisions(t *testing.T) {
-	strict, lax := parsePolicy(t, exampleRules), access.NewPolicy(nil)
+	strict, noRules := parsePolicy(t, exampleRules), access.NewPolicy(nil)
 	web, ops, anonymous := access.Caller{Principal: "web"}, access.Caller{Principal: "ops"}, access.Caller{}
 	as := func(name string, l access.Level) access.Caller { return access.Caller{Principal: name, Level: l} }
 	container := access.Caller{Container: &access.Container{ID: "c1"}}
@@ -56,59 +58,59 @@ func TestDecisions(t *testing.T) {
 		object access.Object
 		want   string // the expected Decision.String
 	}{
-		// The first matching rule decides.
+		// The first matching rule decides. Having no rules at all counts as permissive.
 		{strict, web, access.RegisterFrameworks, access.Object{Value: "www"},
-			`web may register_frameworks for roles "www": rule 1 of register_frameworks decides`},
+			`web may register_frameworks for roles "www": allowed by rule 1 of register_frameworks`},
 		{strict, web, access.RegisterFrameworks, access.Object{Value: "eng/ads"},
-			`web may register_frameworks for roles "eng/ads": rule 1 of register_frameworks decides`},
+			`web may register_frameworks for roles "eng/ads": allowed by rule 1 of register_frameworks`},
 		{strict, web, access.RegisterFrameworks, access.Object{Value: "eng"},
-			`web may not register_frameworks for roles "eng": rule 2 of register_frameworks decides`},
+			`web may not register_frameworks for roles "eng": denied by rule 2 of register_frameworks`},
 		{strict, ops, access.RegisterFrameworks, access.Object{Value: "www"},
 			`ops may not register_frameworks for roles "www": no rule matches, and the rules are not permissive`},
-		{strict, web, access.RunTasks, access.Object{Value: "root"}, `web may not run_tasks for users "root": rule 1 of run_tasks decides`},
-		{strict, web, access.RunTasks, access.Object{Value: "nobody"}, `web may run_tasks for users "nobody": rule 2 of run_tasks decides`},
+		{strict, web, access.RunTasks, access.Object{Value: "root"}, `web may not run_tasks for users "root": denied by rule 1 of run_tasks`},
+		{strict, web, access.RunTasks, access.Object{Value: "nobody"}, `web may run_tasks for users "nobody": allowed by rule 2 of run_tasks`},
 		{strict, anonymous, access.RunTasks, access.Object{Value: "nobody"},
-			`anonymous may run_tasks for users "nobody": rule 2 of run_tasks decides`},
-		{strict, ops, access.SetLogLevel, access.Object{}, `ops may set_log_level: rule 1 of set_log_level decides`},
+			`anonymous may run_tasks for users "nobody": allowed by rule 2 of run_tasks`},
+		{strict, ops, access.SetLogLevel, access.Object{}, `ops may set_log_level: allowed by rule 1 of set_log_level`},
 		{strict, web, access.SetLogLevel, access.Object{},
 			`web may not set_log_level: no rule matches, and the rules are not permissive`},
-		{lax, anonymous, access.UpdateQuotas, access.Object{Value: "eng"},
+		{noRules, anonymous, access.UpdateQuotas, access.Object{Value: "eng"},
 			`anonymous may update_quotas for roles "eng": no rule matches, and the rules are permissive`},
 
-		// A rule wins over a level, a level over permissive.
+		// A matching rule overrides the access level, which overrides the "permissive" setting.
 		{strict, as("web", access.Viewer), access.UseHost, access.Object{Value: access.HostPaths},
-			`web may use_host for features "paths": rule 1 of use_host decides`},
+			`web may use_host for features "paths": allowed by rule 1 of use_host`},
 		{strict, as("web", access.Viewer), access.UseHost, access.Object{Value: access.HostRoot},
 			`web may not use_host for features "root": no rule matches, and its access level is viewer`},
 		{strict, as("ann", access.Admin), access.UseHost, access.Object{Value: access.HostRoot},
 			`ann may use_host for features "root": no rule matches, and its access level is admin`},
-		{lax, as("ann", access.Operator), access.UseHost, access.Object{Value: access.HostRoot},
+		{noRules, as("ann", access.Operator), access.UseHost, access.Object{Value: access.HostRoot},
 			`ann may not use_host for features "root": no rule matches, and its access level is operator`},
-		{lax, as("ann", access.Operator), access.UpdateQuotas, access.Object{Value: "eng"},
+		{noRules, as("ann", access.Operator), access.UpdateQuotas, access.Object{Value: "eng"},
 			`ann may update_quotas for roles "eng": no rule matches, and its access level is operator`},
-		{lax, as("ann", access.Viewer), access.ViewTasks, access.Object{Value: "root"},
+		{noRules, as("ann", access.Viewer), access.ViewTasks, access.Object{Value: "root"},
 			`ann may view_tasks for users "root": no rule matches, and its access level is viewer`},
-		{lax, as("ann", access.Viewer), access.AccessSandboxes, access.Object{Value: "root", Owner: "ann"},
+		{noRules, as("ann", access.Viewer), access.AccessSandboxes, access.Object{Value: "root", Owner: "ann"},
 			`ann may not access_sandboxes for users "root": no rule matches, and its access level is viewer`},
-		{lax, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "web", Owner: "web"},
+		{noRules, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "web", Owner: "web"},
 			`web may teardown_frameworks for framework_principals "web": no rule matches, and its access level is framework`},
-		{lax, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "ads", Owner: "ads"},
+		{noRules, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "ads", Owner: "ads"},
 			`web may not teardown_frameworks for framework_principals "ads": no rule matches, and its access level is framework`},
-		{lax, as("", access.Framework), access.TeardownFrameworks, access.Object{},
+		{noRules, as("", access.Framework), access.TeardownFrameworks, access.Object{},
 			`anonymous may not teardown_frameworks: no rule matches, and its access level is framework`},
 
 		// A container's token allows only container actions, and only on that container.
-		{lax, container, access.KillNestedContainers, access.Object{Container: "c1"},
-			`container c1 may kill_nested_containers: a container's token opens that container alone`},
-		{lax, container, access.KillNestedContainers, access.Object{Container: "c2"},
-			`container c1 may not kill_nested_containers: a container's token opens that container alone`},
-		{lax, container, access.ViewTasks, access.Object{Container: "c1"},
-			`container c1 may not view_tasks: a container's token opens that container alone`},
-		{lax, access.Caller{Container: &access.Container{}}, access.KillNestedContainers, access.Object{},
-			`container  may not kill_nested_containers: a container's token opens that container alone`},
+		{noRules, container, access.KillNestedContainers, access.Object{Container: "c1"},
+			`container c1 may kill_nested_containers: a container's token is limited to its own container`},
+		{noRules, container, access.KillNestedContainers, access.Object{Container: "c2"},
+			`container c1 may not kill_nested_containers: a container's token is limited to its own container`},
+		{noRules, container, access.ViewTasks, access.Object{Container: "c1"},
+			`container c1 may not view_tasks: a container's token is limited to its own container`},
+		{noRules, access.Caller{Container: &access.Container{}}, access.KillNestedContainers, access.Object{},
+			`container  may not kill_nested_containers: a container's token is limited to its own container`},
 
 		// An unknown action is denied even to an admin.
-		{lax, as("ann", access.Admin), "fly", access.Object{},
+		{noRules, as("ann", access.Admin), "fly", access.Object{},
 			`ann may not fly: no rule matches, and its access level is admin`},
 	} {
 		if got := row.policy.Decide(row.caller, access.Need{Action: row.action, Object: row.object}).String(); got != row.want {
@@ -131,6 +133,7 @@ func TestAllowsAll(t *testing.T) {
 		"framework":      {`{}`, access.Caller{Principal: "a", Level: access.Framework}, false},
 		"any user": {`{"permissive": false, "view_tasks": [{"principals": {"values": ["a"]}, "users": {"type": "ANY"}}]}`,
 			access.Caller{Principal: "a"}, true},
+		// Everything is allowed here, but AllowsAll conservatively stops at the first rule for a.
 		"first rule names one user": {`{"view_tasks": [{"principals": {"values": ["a"]}, "users": {"values": ["u"]}}, {"principals": {"type": "ANY"}, "users": {"type": "ANY"}}]}`,
 			access.Caller{Principal: "a"}, false},
 		"somebody else's rule": {`{"view_tasks": [{"principals": {"values": ["b"]}, "users": {"type": "NONE"}}]}`,
@@ -150,17 +153,17 @@ func TestRuleErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		`[]`:                   "the rules are not a JSON object",
 		`{} x`:                 "the rules are not a JSON object",
-		`{"permissive": "no"}`: "permissive is neither true nor false",
+		`{"permissive": "no"}`: "permissive must be true or false",
 		`{"run_task": []}`:     `"run_task" is not an action, did you mean "run_tasks"`,
 		`{"run_tasks": {}}`:    "run_tasks: expecting a list of rules",
 
 		`{"run_tasks": [{"principals": {"type": "ANY"}}]}`: "run_tasks: rule 1, expecting principals and users: one of them is missing",
 
-		`{"run_tasks": [{"principals": {"type": "ANY"}, "roles": {"type": "ANY"}}]}`: `run_tasks: rule 1 has "roles", expecting principals and users`,
+		`{"run_tasks": [{"principals": {"type": "ANY"}, "roles": {"type": "ANY"}}]}`: `run_tasks: rule 1 has unknown field "roles", expecting principals and users`,
 
 		`{"run_tasks": [{"principals": {"type": "ALL"}, "users": {"type": "ANY"}}]}`: `run_tasks: rule 1, expecting principals and users: type "ALL" is not SOME, ANY or NONE`,
 
-		`{"run_tasks": [{"principals": "a", "users": {"type": "ANY"}}]}`: `run_tasks: rule 1, expecting principals and users: each is {"values": ["a", "b"]}, {"type": "ANY"} or {"type": "NONE"}`,
+		`{"run_tasks": [{"principals": "a", "users": {"type": "ANY"}}]}`: `run_tasks: rule 1, expecting principals and users: each must be {"values": ["a", "b"]}, {"type": "ANY"} or {"type": "NONE"}`,
 
 		`{"run_tasks": [{"principals": {"type": "ANY"}, "users": {"type": "ANY"}}, {"principals": null}]}`: "run_tasks: rule 2, expecting",
 	} {
@@ -173,7 +176,8 @@ func TestRuleErrors(t *testing.T) {
 
 // fakeState implements access.Cluster and access.Node. It contains framework "f", agent "a" and
 // three containers: "c" runs as joe on the host's file system, "image" runs in an image, and
-// "privileged" runs as root on the host's file system.
+// "privileged" runs as root on the host's file system. A nested container that names no user runs as
+// its parent's FrameworkUser.
 type fakeState struct{}
 
 func (fakeState) Framework(id ids.FrameworkID) (user, principal string) {
@@ -202,10 +206,10 @@ func (fakeState) Container(id *v1.ContainerID) access.ParentContainer {
 	return access.ParentContainer{}
 }
 
-// TestLaunchInside checks that a container can use its token to launch nested containers and
-// sessions only if they gain no host access that the container lacks. The parent "nested" is unknown
-// to fakeState.
-func TestLaunchInside(t *testing.T) {
+// TestNestedLaunch checks that a container can use its token to launch nested containers and
+// sessions only if they gain no host access that the container lacks. The parents are those of
+// fakeState, except for "unknown", which is assumed to have no host access.
+func TestNestedLaunch(t *testing.T) {
 	for _, row := range []struct {
 		parent, call, command string
 		want                  bool
@@ -214,17 +218,17 @@ func TestLaunchInside(t *testing.T) {
 		{"c", "session", `value: "id" user: "joe"`, true},
 		{"c", "session", `value: "id" user: "ann"`, true},
 		{"c", "session", `value: "id" user: "root"`, false},
-		{"c", "session", `value: "id" user: "00"`, false},
-		{"c", "session", `value: "id" user: "joe:disk"`, false},
-		{"image", "session", `value: "id" user: "root"`, true},
+		{"c", "session", `value: "id" user: "00"`, false},       // UID 0
+		{"c", "session", `value: "id" user: "joe:disk"`, false}, // naming a group counts as root access
+		{"image", "session", `value: "id" user: "root"`, true},  // a session stays inside the image
 		{"privileged", "session", `value: "id" user: "root"`, true},
 		{"c", "container", `value: "id" user: "joe"`, true},
-		{"c", "container", `value: "id"`, false}, // it would run as the framework's user
-		{"image", "container", `value: "id"`, false},
+		{"c", "container", `value: "id"`, false},     // it would run as the framework's user, root
+		{"image", "container", `value: "id"`, false}, // it has no image, so it would see the host's files
 		{"privileged", "container", `value: "id"`, true},
-		{"nested", "session", `value: "id" user: "root"`, false},
-		{"nested", "session", `value: "id" user: "joe"`, true},
-		{"nested", "container", `value: "id"`, false},
+		{"unknown", "session", `value: "id" user: "root"`, false},
+		{"unknown", "session", `value: "id" user: "joe"`, true},
+		{"unknown", "container", `value: "id"`, false},
 	} {
 		name := map[string]string{"session": "launch_nested_container_session", "container": "launch_nested_container"}[row.call]
 		call := &agent.Call{}
@@ -250,9 +254,12 @@ func TestMoveReservation(t *testing.T) {
 	const old, inner = `reservations { type: DYNAMIC role: "a" principal: "web" }`,
 		`reservations { type: DYNAMIC role: "a/b" principal: "ads" }`
 	for _, row := range []struct{ source, to, want string }{
+		// The source is not reserved.
 		{``, inner, "reserve_resources a/b"},
 		{`source { name: "cpus" type: SCALAR }`, inner, "reserve_resources a/b"},
+		// Refinement: web's reservation stays, and the new one is stacked on it.
 		{`source { name: "cpus" type: SCALAR ` + old + `}`, old + inner, "reserve_resources a/b"},
+		// Move: web's reservation, in the current or the legacy format, is replaced.
 		{`source { name: "cpus" type: SCALAR ` + old + `}`, inner, "reserve_resources a/b, unreserve_resources web"},
 		{`source { name: "cpus" type: SCALAR role: "a" reservation { principal: "web" } }`,
 			inner, "reserve_resources a/b, unreserve_resources web"},
@@ -288,6 +295,7 @@ func TestDisks(t *testing.T) {
 		if err := prototext.Unmarshal([]byte(text), op); err != nil {
 			t.Fatal(err)
 		}
+		// The disks are unreserved, so the object is the default role "*".
 		if needs := access.Operation(op, "web"); len(needs) != 1 ||
 			needs[0] != (access.Need{Action: want, Object: access.Object{Value: "*", Owner: "web"}}) {
 			t.Errorf("%s: %v, want %s", text, needs, want)
@@ -298,10 +306,11 @@ func TestDisks(t *testing.T) {
 // TestRegistration checks that a registering agent needs ReserveResources once for each role with a
 // static reservation, and not for dynamic reservations.
 func TestRegistration(t *testing.T) {
+	// A bare "role" field is a static reservation in the legacy format.
 	a := &v1.AgentInfo{}
 	if err := prototext.Unmarshal([]byte(`hostname: "n1"
 		resources { name: "cpus" type: SCALAR }
-		resources { name: "cpus" type: SCALAR role: "old" }
+		resources { name: "cpus" type: SCALAR role: "legacy" }
 		resources { name: "cpus" type: SCALAR reservations { type: STATIC role: "eng" } }
 		resources { name: "mem" type: SCALAR reservations { type: STATIC role: "eng" } }
 		resources { name: "cpus" type: SCALAR reservations { type: DYNAMIC role: "web" } }`), a); err != nil {
@@ -311,15 +320,16 @@ func TestRegistration(t *testing.T) {
 	for _, n := range access.Registration(a) {
 		got = append(got, string(n.Action)+" "+n.Object.Value)
 	}
-	if text := strings.Join(got, ", "); text != "register_agents n1, reserve_resources old, reserve_resources eng" {
-		t.Error(text)
+	const want = "register_agents n1, reserve_resources legacy, reserve_resources eng"
+	if text := strings.Join(got, ", "); text != want {
+		t.Errorf("got needs %q, want %q", text, want)
 	}
 }
 
 // TestSecretDecisions checks that secrets are private: unless a rule allows it, only an admin may
 // use another principal's secrets.
 func TestSecretDecisions(t *testing.T) {
-	strict, lax := parsePolicy(t, exampleRules), access.NewPolicy(nil)
+	strict, noRules := parsePolicy(t, exampleRules), access.NewPolicy(nil)
 	as := func(name string, l access.Level) access.Caller { return access.Caller{Principal: name, Level: l} }
 	for _, row := range []struct {
 		policy  *access.Policy
@@ -329,19 +339,20 @@ func TestSecretDecisions(t *testing.T) {
 		allowed bool
 		reason  string
 	}{
-		{lax, as("web", ""), access.UseSecrets, "web", true, "the rules are permissive"},
-		{lax, as("web", ""), access.UseSecrets, "ann", false, "it belongs to ann"},
-		{lax, as("web", ""), access.RemoveSecrets, "", false, "it was created without a login"},
-		{lax, as("", ""), access.PutSecrets, "", true, "the rules are permissive"},
-		{lax, as("", ""), access.UseSecrets, "web", false, "it belongs to web"},
-		{strict, as("web", ""), access.UseSecrets, "shared", true, "rule 1 of use_secrets decides"},
+		// An empty name or owner is anonymous, and an empty level means that the caller has none.
+		{noRules, as("web", ""), access.UseSecrets, "web", true, "the rules are permissive"},
+		{noRules, as("web", ""), access.UseSecrets, "ann", false, "it belongs to ann"},
+		{noRules, as("web", ""), access.RemoveSecrets, "", false, "it was created without a login"},
+		{noRules, as("", ""), access.PutSecrets, "", true, "the rules are permissive"},
+		{noRules, as("", ""), access.UseSecrets, "web", false, "it belongs to web"},
+		{strict, as("web", ""), access.UseSecrets, "shared", true, "allowed by rule 1 of use_secrets"},
 		{strict, as("ops", ""), access.UseSecrets, "ops", false, "the rules are not permissive"},
-		{lax, as("web", access.Framework), access.UseSecrets, "web", true, "its access level is framework"},
-		{lax, as("web", access.Framework), access.ViewSecrets, "ann", false, "its access level is framework"},
-		{lax, as("ann", access.Viewer), access.ViewSecrets, "ann", false, "its access level is viewer"},
-		{lax, as("ops", access.Operator), access.RemoveSecrets, "ann", true, "its access level is operator"},
-		{lax, as("ops", access.Operator), access.UseSecrets, "ann", false, "its access level is operator"},
-		{lax, as("root", access.Admin), access.UseSecrets, "ann", true, "its access level is admin"},
+		{noRules, as("web", access.Framework), access.UseSecrets, "web", true, "its access level is framework"},
+		{noRules, as("web", access.Framework), access.ViewSecrets, "ann", false, "its access level is framework"},
+		{noRules, as("ann", access.Viewer), access.ViewSecrets, "ann", false, "its access level is viewer"},
+		{noRules, as("ops", access.Operator), access.RemoveSecrets, "ann", true, "its access level is operator"},
+		{noRules, as("ops", access.Operator), access.UseSecrets, "ann", false, "its access level is operator"},
+		{noRules, as("root", access.Admin), access.UseSecrets, "ann", true, "its access level is admin"},
 	} {
 		d := row.policy.Decide(row.caller, access.Need{Action: row.action, Object: access.Secret(row.owner, "db")})
 		if d.Allowed != row.allowed || !strings.HasSuffix(d.String(), row.reason) {
@@ -350,9 +361,9 @@ func TestSecretDecisions(t *testing.T) {
 	}
 }
 
-// TestUses checks that a task needs a permission for each stored secret that it references in any
+// TestSecretNeeds checks that a task needs a permission for each stored secret that it references in any
 // field, and none for secrets whose value is inline.
-func TestUses(t *testing.T) {
+func TestSecretNeeds(t *testing.T) {
 	task := &v1.TaskInfo{}
 	err := (prototext.UnmarshalOptions{AllowPartial: true}).Unmarshal([]byte(`
 		command { environment {
@@ -363,7 +374,8 @@ func TestUses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seen := map[string]string{}
+	// A name without a slash refers to a secret of the caller, web.
+	seen := map[string]string{} // secret → owner
 	for _, n := range access.SecretNeeds("web", task) {
 		seen[n.Object.Value] = n.Object.Owner
 	}
@@ -379,8 +391,8 @@ func TestEveryCallIsKnown(t *testing.T) {
 	checkEnum := func(e protoreflect.EnumDescriptor, known func(protoreflect.EnumNumber) bool) {
 		for i := range e.Values().Len() {
 			v := e.Values().Get(i)
-			if known(v.Number()) == (v.Number() == 0) {
-				t.Errorf("%s: listed = %v, want all calls but UNKNOWN listed", v.FullName(), v.Number() == 0)
+			if got, want := known(v.Number()), v.Number() != 0; got != want {
+				t.Errorf("%s: known = %v, want %v", v.FullName(), got, want)
 			}
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // Node is the agent's state as AgentCall needs it. Calls name containers only by ID, but rules apply
 // to a container's user and owner.
 type Node interface {
-	// Container describes the container of a task or executor. It returns the zero Around if
+	// Container describes the container of a task or executor. It returns the zero ParentContainer if
 	// there is none with this ID.
 	Container(*v1.ContainerID) ParentContainer
 }
@@ -24,8 +24,9 @@ type ParentContainer struct {
 
 // hasHostAccess reports whether the container already has the access to the host that n asks for. A container nested in it
 // then needs no permission for that access.
-func (a ParentContainer) hasHostAccess(n Need) bool {
-	return a.User != "" && !a.Image && (n.Object.Value == HostFiles || n.Object.Value == HostRoot && isRoot(a.User))
+func (parent ParentContainer) hasHostAccess(n Need) bool {
+	onHostFiles := parent.User != "" && !parent.Image // User is empty if the container is unknown
+	return onHostFiles && (n.Object.Value == HostFiles || n.Object.Value == HostRoot && isRoot(parent.User))
 }
 
 // agentCall computes the permissions that one type of call to an agent needs.
@@ -36,7 +37,7 @@ func agentNeedsNothing(*agent.Call, Node) []Need { return nil }
 
 // agentNeeds returns an agentCall that always requires action a on the object named value.
 func agentNeeds(a Action, value string) agentCall {
-	return func(*agent.Call, Node) []Need { return []Need{{a, Object{Value: value}}} }
+	return func(*agent.Call, Node) []Need { return []Need{{Action: a, Object: Object{Value: value}}} }
 }
 
 // onContainer returns the agentCall for a call about an existing container. The call needs the action standalone if
@@ -47,7 +48,7 @@ func onContainer(nested, standalone Action, id func(*agent.Call) *v1.ContainerID
 		if standalone != "" && id(c).GetParent() == nil {
 			a = standalone
 		}
-		return []Need{{a, outermostObject(id(c), node)}}
+		return []Need{{Action: a, Object: outermostObject(id(c), node)}}
 	}
 }
 
@@ -57,8 +58,8 @@ func outermostObject(id *v1.ContainerID, node Node) Object {
 	for id.GetParent() != nil {
 		id = id.GetParent()
 	}
-	around := node.Container(id)
-	return Object{Value: around.User, Owner: around.Principal, Container: ids.ContainerID(id.GetValue())}
+	outermost := node.Container(id)
+	return Object{Value: outermost.User, Owner: outermost.Principal, Container: ids.ContainerID(id.GetValue())}
 }
 
 // onLaunch returns the agentCall for a call that starts a container or a session. id and spec
@@ -74,25 +75,28 @@ func onLaunch(
 		command, info := spec(c)
 		user := command.GetUser()
 		if id(c).GetParent() == nil {
-			return append(HostUse("", command, info), Need{LaunchStandaloneContainers, Object{Value: user}})
+			// A standalone container has no default user, which HostUse treats as root.
+			return append(HostUse("", command, info), Need{Action: LaunchStandaloneContainers, Object: Object{Value: user}})
 		}
 		outermost, parent := outermostObject(id(c), node), node.Container(id(c).GetParent())
-		needs := []Need{{underParent, outermost}}
+		needs := []Need{{Action: underParent, Object: outermost}}
+		isSession := underParent == LaunchNestedSessionsUnderParent
 		var hostNeeds []Need
 		switch {
-		case underParent != LaunchNestedSessionsUnderParent:
+		case !isSession:
 			hostNeeds = HostUse(parent.FrameworkUser, command, info)
 		case !parent.Image && user != "" && user != parent.User && controlsHost(user):
 			// A session shares its container's file system, so it can only gain access by changing the user.
-			hostNeeds = []Need{{UseHost, Object{Value: HostRoot}}}
+			hostNeeds = []Need{{Action: UseHost, Object: Object{Value: HostRoot}}}
 		}
 		for _, n := range hostNeeds {
 			if !parent.hasHostAccess(n) {
 				needs = append(needs, n)
 			}
 		}
-		if user != "" && user != outermost.Value {
-			needs = append(needs, Need{asUser, Object{Value: canonicalUser(user), Owner: outermost.Owner, Container: outermost.Container}})
+		if user != "" && user != outermost.Value { // Value is that container's user
+			object := Object{Value: canonicalUser(user), Owner: outermost.Owner, Container: outermost.Container}
+			needs = append(needs, Need{Action: asUser, Object: object})
 		}
 		return needs
 	}
@@ -128,7 +132,7 @@ var agentCalls = map[agent.Call_Type]agentCall{
 	agent.Call_REMOVE_RESOURCE_PROVIDER_CONFIG: agentNeeds(ModifyResourceProviderConfigs, ""),
 	agent.Call_MARK_RESOURCE_PROVIDER_GONE:     agentNeeds(MarkResourceProvidersGone, ""),
 	agent.Call_REMOVE_VOLUME: func(c *agent.Call, _ Node) []Need {
-		return []Need{{DestroyVolumes, createdBy(c.GetRemoveVolume().GetPrincipal())}}
+		return []Need{{Action: DestroyVolumes, Object: createdBy(c.GetRemoveVolume().GetPrincipal())}}
 	},
 
 	agent.Call_LAUNCH_NESTED_CONTAINER: onLaunch(LaunchNestedContainersUnderParent, LaunchNestedContainersAsUser,

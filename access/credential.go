@@ -49,11 +49,12 @@ func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
 		case entry.Principal == "":
 			return nil, fmt.Errorf("credential %d has no principal: %w", i+1, errs.Invalid)
 		case strings.Contains(entry.Principal, ":"):
-			return nil, fmt.Errorf("credential %d: principal %q has a colon, so nobody could log in with it: %w", i+1, entry.Principal, errs.Invalid)
+			// HTTP Basic authentication separates the principal from the secret with a colon.
+			return nil, fmt.Errorf("credential %d: principal %q must not contain a colon: %w", i+1, entry.Principal, errs.Invalid)
 		case entry.Secret == "" && !entry.Certificate:
 			return nil, fmt.Errorf("principal %q has no secret: %w", entry.Principal, errs.Invalid)
 		case duplicate:
-			return nil, fmt.Errorf("principal %q is there twice: %w", entry.Principal, errs.Invalid)
+			return nil, fmt.Errorf("duplicate principal %q: %w", entry.Principal, errs.Invalid)
 		}
 		level := defaultLevel
 		if entry.Access != "" {
@@ -83,11 +84,11 @@ func readCredentials(text string) (list []Credential, err error) {
 	}
 	for i, line := range strings.Split(text, "\n") {
 		switch fields := strings.Fields(line); len(fields) {
-		case 0:
+		case 0: // blank line
 		case 2:
 			list = append(list, Credential{Principal: fields[0], Secret: fields[1]})
 		default:
-			return nil, fmt.Errorf("line %d is not a principal and a secret: %w", i+1, errs.Invalid)
+			return nil, fmt.Errorf("line %d must consist of a principal and a secret: %w", i+1, errs.Invalid)
 		}
 	}
 	return list, nil

@@ -21,15 +21,17 @@ func TestCredentials(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if caller, ok := c.Login("web", "s3cret"); !ok || caller != (access.Caller{Principal: "web", Level: access.Framework}) {
-			t.Errorf("%s: web is %+v, %v", name, caller, ok)
+			t.Errorf("%s: Login(web) = %+v, %v, want web at the default level, framework", name, caller, ok)
 		}
+		// Each pair is a principal and a secret.
 		for _, wrong := range [][2]string{{"web", ""}, {"web", "x"}, {"nobody", ""}, {"", ""}} {
 			if caller, ok := c.Login(wrong[0], wrong[1]); ok {
 				t.Errorf("%s: %q logs in as %+v", name, wrong, caller)
 			}
 		}
+		// Only the JSON format can specify an access level.
 		if caller, _ := c.Login("ann", "x"); name == "JSON" && caller.Level != access.Admin {
-			t.Errorf("%s: ann is %+v", name, caller)
+			t.Errorf("%s: Login(ann) = %+v, want the level admin", name, caller)
 		}
 	}
 	var none *access.Credentials
@@ -44,14 +46,14 @@ func TestCredentialErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"credentials": "x"}`: "expecting",
 		`{"principal": "a"}`:   "expecting",
-		`{"credentials": [{"principal": "a", "secret": "top"}, {"principal": "a", "secret": "top"}]}`: `principal "a" is there twice`,
+		`{"credentials": [{"principal": "a", "secret": "top"}, {"principal": "a", "secret": "top"}]}`: `duplicate principal "a"`,
 		`{"credentials": [{"principal": "a:b", "secret": "top"}]}`:                                    "colon",
 		`{"credentials": [{"principal": "a"}]}`:                                                       "no secret",
 		`{"credentials": [{"secret": "top"}]}`:                                                        "credential 1 has no principal",
 
 		`{"credentials": [{"principal": "a", "secret": "top", "access": "god"}]}`: `access level "god" is not one of viewer, framework, operator, admin`,
-		"\na b\n\nc top d": "line 4 is not a principal and a secret",
-		"a b\nc top d":     "line 2 is not a principal and a secret",
+		"\na b\n\nc top d": "line 4 must consist of a principal and a secret",
+		"a b\nc top d":     "line 2 must consist of a principal and a secret",
 	} {
 		_, err := access.ParseCredentials([]byte(text), "")
 		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "top") {
@@ -65,12 +67,12 @@ func TestCredential(t *testing.T) {
 	want := access.Credential{Principal: "a", Secret: "b"}
 	for _, text := range []string{`{"principal": "a", "secret": "b"}`, `{"credentials": [{"principal": "a", "secret": "b"}]}`, "a b\n"} {
 		if got, err := access.ParseCredential([]byte(text)); err != nil || got != want {
-			t.Errorf("%s: %+v, %v", text, got, err)
+			t.Errorf("ParseCredential(%q) = %+v, %v, want %+v", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "a", "a b\nc d", `{"principal": "a"}`, `{}`} {
 		if got, err := access.ParseCredential([]byte(text)); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%s: %+v, %v", text, got, err)
+			t.Errorf("ParseCredential(%q) = %+v, %v, want errs.Invalid", text, got, err)
 		}
 	}
 }

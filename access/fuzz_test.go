@@ -9,7 +9,7 @@ import (
 // FuzzRules checks that no ACL file causes a panic, and that AllowsAll implies Allows for any
 // object.
 func FuzzRules(f *testing.F) {
-	f.Add(exampleRules, "web", "eng/ads")
+	f.Add(exampleRules, "web", "eng/ads") // a valid ACL file from access_test.go
 	f.Add(`{"view_roles": [{"principals": {"type": "ANY"}, "roles": {"values": ["%", "/%", ""]}}]}`, "", "")
 	f.Fuzz(func(t *testing.T, text, principal, object string) {
 		r, err := access.ParseRules([]byte(text))
@@ -36,8 +36,15 @@ func FuzzCredentials(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if c, ok := logins.Login(principal, secret); ok && (principal == "" || secret == "" || c.Principal != principal || c.Level == "") {
-			t.Errorf("%q logs in with %q as %+v", principal, secret, c)
+		c, ok := logins.Login(principal, secret)
+		if !ok {
+			return
+		}
+		if principal == "" || secret == "" {
+			t.Errorf("Login(%q, %q) succeeded despite an empty argument", principal, secret)
+		}
+		if c.Principal != principal || c.Level == "" { // entries without a level default to Framework
+			t.Errorf("Login(%q, %q) = %+v, want that principal with an access level", principal, secret, c)
 		}
 	})
 }

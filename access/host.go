@@ -65,7 +65,7 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 	var needs []Need
 	for _, f := range []string{HostRoot, HostFiles, HostPaths, HostURIs, HostArchives, HostCapabilities, HostPrivileged} {
 		if features[f] {
-			needs = append(needs, Need{UseHost, Object{Value: f}})
+			needs = append(needs, Need{Action: UseHost, Object: Object{Value: f}})
 		}
 	}
 	return needs
@@ -112,12 +112,12 @@ func hasImage(c *v1.ContainerInfo) bool {
 func dockerOptionFeature(name, value string) string {
 	switch name {
 	case "volume", "v":
-		if path.IsAbs(value) && strings.Contains(value, ":") {
+		if path.IsAbs(value) && strings.Contains(value, ":") { // HOST_PATH:CONTAINER_PATH
 			return HostPaths
 		}
 	case "mount":
 		fields, err := csv.NewReader(strings.NewReader(value)).Read()
-		if err != nil || slices.ContainsFunc(fields, isHostSource) {
+		if err != nil || slices.ContainsFunc(fields, isHostSource) { // assume the worst if it is malformed
 			return HostPaths
 		}
 	case "cap-add":

@@ -15,8 +15,12 @@ import (
 // a CommandInfo and a ContainerInfo in protobuf text format, and the expected Host constants.
 func TestHostUse(t *testing.T) {
 	for _, row := range []struct{ user, command, container, want string }{
+		// A task with an image has no host access by default, even as root.
 		{"joe", ``, `type: DOCKER docker { image: "x" }`, ""},
 		{"root", ``, `type: MESOS mesos { image { type: DOCKER docker { name: "x" } } }`, ""},
+
+		// A task without an image sees the host's files. It also counts as root if its user is
+		// empty, is any spelling of UID 0, or names a group.
 		{"joe", ``, ``, "files"},
 		{"root", ``, ``, "root files"},
 		{"joe", `user: "root"`, ``, "root files"},
@@ -25,6 +29,8 @@ func TestHostUse(t *testing.T) {
 		{"joe", `user: "+0"`, ``, "root files"},
 		{"joe", `user: "joe:disk"`, ``, "root files"},
 		{"root", `user: "joe"`, ``, "files"},
+
+		// A volume is a host directory if its path or its Docker volume name is absolute.
 		{"joe", ``, `type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" host_path: "/etc" }`, "paths"},
 		{"joe", ``, `type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" host_path: "mine" }`, ""},
 		{"joe", ``,
@@ -36,15 +42,21 @@ func TestHostUse(t *testing.T) {
 		{"joe", ``,
 			`type: DOCKER docker { image: "x" } volumes { mode: RW container_path: "a" source { type: DOCKER_VOLUME docker_volume { name: "data" } } }`,
 			""},
+
+		// URIs and images that are read on the host. The Hadoop client for hdfs:// runs on the host,
+		// which adds no access for a task without an image.
 		{"joe", `uris { value: "http://a/b" }`, `type: DOCKER docker { image: "x" }`, ""},
 		{"joe", `uris { value: "hdfs://a/b" }`, `type: DOCKER docker { image: "x" }`, "uris"},
 		{"joe", `uris { value: "hdfs://a/b" }`, ``, "files"},
-		{"root", ``, `type: MESOS docker { image: "x" }`, "root files"},
+		{"root", ``, `type: MESOS docker { image: "x" }`, "root files"}, // MESOS ignores docker.image
 		{"joe", `uris { value: "/sandbox/x://../../etc/shadow" }`, `type: DOCKER docker { image: "x" }`, "uris"},
 		{"joe", ``, `type: DOCKER docker { image: "file:///root/a.tar" }`, "archives"},
 		{"joe", ``, `type: MESOS mesos { image { type: DOCKER docker { name: "file:/root/a.tar" } } }`, "archives"},
 		{"joe", `uris { value: "/etc/shadow" }`, `type: DOCKER docker { image: "x" }`, "uris"},
 		{"joe", `uris { value: " FILE:///etc/shadow" }`, `type: DOCKER docker { image: "x" }`, "uris"},
+
+		// Capabilities and privileges. CHOWN affects only the container, and a seccomp profile that
+		// is merely named "unconfined" does not disable seccomp.
 		{"joe", ``,
 			`type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { effective_capabilities { capabilities: SYS_ADMIN } }`,
 			"capabilities"},
@@ -56,6 +68,8 @@ func TestHostUse(t *testing.T) {
 			"privileged"},
 		{"joe", ``,
 			`type: MESOS mesos { image { type: DOCKER docker { name: "x" } } } linux_info { seccomp { profile_name: "unconfined" } }`, ""},
+
+		// Options of docker run.
 		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "seccomp:unconfined" } }`, "privileged"},
 		{"joe", ``,
 			`type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "seccomp=strict" } parameters { key: "security-opt" value: "no-new-privileges" } }`,
@@ -76,6 +90,7 @@ func TestHostUse(t *testing.T) {
 		if err := prototext.Unmarshal([]byte(row.command), command); err != nil {
 			t.Fatal(err)
 		}
+		// An empty text fails only because it lacks the required field "type".
 		if err := prototext.Unmarshal([]byte(row.container), container); row.container != "" && err != nil {
 			t.Fatal(err)
 		}
@@ -129,9 +144,11 @@ func TestDockerOptions(t *testing.T) {
 	// These need the permission only for values that go beyond the task's limits.
 	limits := map[string]bool{"memory-swap": true, "pids-limit": true, "ulimit": true}
 	for _, o := range dockerrun.Table() {
+		// An option's description, Text, mentions the flag if the option requires it.
 		if !o.Supported() || !strings.Contains(o.Text, "--allow_privileged") || limits[o.Names[0]] {
 			continue
 		}
+		// Pick a value that grants access. It matters for --cap-add and --security-opt.
 		value := "ALL"
 		if o.Names[0] == "security-opt" {
 			value = "seccomp=unconfined"

@@ -25,7 +25,7 @@ func needsNothing(*master.Call, Cluster) []Need { return nil }
 
 // masterNeeds returns a masterCall that always requires action a on the object named value.
 func masterNeeds(a Action, value string) masterCall {
-	return func(*master.Call, Cluster) []Need { return []Need{{a, Object{Value: value}}} }
+	return func(*master.Call, Cluster) []Need { return []Need{{Action: a, Object: Object{Value: value}}} }
 }
 
 // onSecret returns the masterCall for an action on one secret. If the call names no principal, the server must have
@@ -35,17 +35,18 @@ func onSecret[C interface {
 	GetName() string
 }](a Action, payload func(*master.Call) C) masterCall {
 	return func(c *master.Call, _ Cluster) []Need {
-		return []Need{{a, Secret(payload(c).GetPrincipal(), payload(c).GetName())}}
+		return []Need{{Action: a, Object: Secret(payload(c).GetPrincipal(), payload(c).GetName())}}
 	}
 }
 
-// operationNeeds is the masterCall for calls that correspond to an offer operation.
+// operationNeeds is the masterCall for calls that correspond to an offer operation. An operator acts
+// without an offer, so it passes no principal as the recipient of the resources.
 func operationNeeds(c *master.Call, _ Cluster) []Need { return Operation(OperationOf(c), "") }
 
 // onAgent returns a masterCall that requires action a on the host name of the call's agent.
 func onAgent(a Action, id func(*master.Call) *v1.AgentID) masterCall {
 	return func(c *master.Call, state Cluster) []Need {
-		return []Need{{a, Object{Value: state.Hostname(ids.AgentID(id(c).GetValue()))}}}
+		return []Need{{Action: a, Object: Object{Value: state.Hostname(ids.AgentID(id(c).GetValue()))}}}
 	}
 }
 
@@ -59,7 +60,7 @@ func onMachines(a Action, list func(*master.Call) []*v1.MachineID) masterCall {
 			if name == "" {
 				name = m.GetIp()
 			}
-			result = append(result, Need{a, Object{Value: name}})
+			result = append(result, Need{Action: a, Object: Object{Value: name}})
 		}
 		return result
 	}
@@ -74,7 +75,7 @@ func onFramework(a Action, id func(*master.Call) *v1.FrameworkID) masterCall {
 		if a == TeardownFrameworks {
 			value = principal
 		}
-		return []Need{{a, Object{Value: value, Owner: principal}}}
+		return []Need{{Action: a, Object: Object{Value: value, Owner: principal}}}
 	}
 }
 
@@ -83,7 +84,7 @@ func onRoles(a Action, list func(*master.Call) []string) masterCall {
 	return func(c *master.Call, _ Cluster) []Need {
 		result := []Need{}
 		for _, r := range list(c) {
-			result = append(result, Need{a, Object{Value: r}})
+			result = append(result, Need{Action: a, Object: Object{Value: r}})
 		}
 		return result
 	}

@@ -15,7 +15,8 @@ import (
 // requests it. For launches of tasks, see Launch.
 //
 // offeredTo is the principal of the framework that was offered the resources; empty for an
-// operator's call.
+// operator's call. It becomes the Owner of role objects, so that the Framework access level, which
+// covers only a caller's own objects, allows operations on offered resources.
 func Operation(op *v1.Offer_Operation, offeredTo string) []Need {
 	role := func(r *v1.Resource) Object { return Object{Value: roleOf(r), Owner: offeredTo} }
 	switch op.GetType() {
@@ -59,7 +60,7 @@ var (
 // such an operation is invalid anyway.
 func diskNeeds(actions map[v1.Resource_DiskInfo_Source_Type]Action, t v1.Resource_DiskInfo_Source_Type, o Object) []Need {
 	if a, ok := actions[t]; ok {
-		return []Need{{a, o}}
+		return []Need{{Action: a, Object: o}}
 	}
 	return nil
 }
@@ -76,7 +77,8 @@ func unreservedSources(r *v1.Offer_Operation_Reserve) []*v1.Resource {
 			return len(before) > len(after) ||
 				!slices.EqualFunc(before, after[:len(before)], func(a, b *v1.Resource_ReservationInfo) bool { return proto.Equal(a, b) })
 		}
-		if source.Reservation != nil || slices.ContainsFunc(r.GetResources(), unreserves) { // Reservation is the legacy format
+		// A reservation in the legacy format (the Reservation field) always counts as lost.
+		if source.Reservation != nil || slices.ContainsFunc(r.GetResources(), unreserves) {
 			out = append(out, source)
 		}
 	}
@@ -90,7 +92,7 @@ func resourceNeeds(a Action, list []*v1.Resource, object func(*v1.Resource) Obje
 	for _, r := range list {
 		if o := object(r); !seen[o] {
 			seen[o] = true
-			needs = append(needs, Need{a, o})
+			needs = append(needs, Need{Action: a, Object: o})
 		}
 	}
 	return needs
@@ -161,7 +163,7 @@ func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) []Need {
 	var needs []Need
 	for _, c := range commands {
 		user := cmp.Or(c.GetUser(), f.GetUser())
-		needs = append(needs, Need{RunTasks, Object{Value: canonicalUser(user), Owner: f.GetPrincipal()}})
+		needs = append(needs, Need{Action: RunTasks, Object: Object{Value: canonicalUser(user), Owner: f.GetPrincipal()}})
 		needs = append(needs, HostUse(user, c, container)...)
 	}
 	return needs
@@ -170,20 +172,22 @@ func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) []Need {
 // Registration returns the permissions that an agent needs to register. As in Mesos, an agent with
 // static reservations also needs ReserveResources for their roles.
 func Registration(a *v1.AgentInfo) []Need {
-	static := slices.DeleteFunc(slices.Clone(a.GetResources()), func(r *v1.Resource) bool {
+	notStatic := func(r *v1.Resource) bool {
 		if stack := r.GetReservations(); len(stack) > 0 {
 			return stack[0].GetType() == v1.Resource_ReservationInfo_DYNAMIC
 		}
+		// In the legacy format, "*" means unreserved, and only dynamic reservations set Reservation.
 		return roleOf(r) == "*" || r.GetReservation() != nil
-	})
+	}
+	static := slices.DeleteFunc(slices.Clone(a.GetResources()), notStatic)
 	reserved := resourceNeeds(ReserveResources, static, func(r *v1.Resource) Object { return Object{Value: roleOf(r)} })
-	return append([]Need{{RegisterAgents, Object{Value: a.GetHostname()}}}, reserved...)
+	return append([]Need{{Action: RegisterAgents, Object: Object{Value: a.GetHostname()}}}, reserved...)
 }
 
 // Subscription returns the permissions that a framework needs to subscribe: RegisterFrameworks for each of its roles.
 func Subscription(f *v1.FrameworkInfo) []Need {
 	roles := f.GetRoles()
-	if len(roles) == 0 {
+	if len(roles) == 0 { // fall back to the legacy single role, or else the default role
 		roles = []string{"*"}
 		if f.GetRole() != "" {
 			roles[0] = f.GetRole()
@@ -191,7 +195,7 @@ func Subscription(f *v1.FrameworkInfo) []Need {
 	}
 	needs := make([]Need, len(roles))
 	for i, r := range roles {
-		needs[i] = Need{RegisterFrameworks, Object{Value: r}}
+		needs[i] = Need{Action: RegisterFrameworks, Object: Object{Value: r}}
 	}
 	return needs
 }

@@ -23,10 +23,12 @@ type Path struct {
 }
 
 // endpoint returns a read-only Path that the get_endpoints rules protect.
-func endpoint(path string) Path { return Path{Read, Need{GetEndpoints, Object{Value: path}}} }
+func endpoint(path string) Path {
+	return Path{Area: Read, Need: Need{Action: GetEndpoints, Object: Object{Value: path}}}
+}
 
 // readPath returns a read-only Path that requires action a.
-func readPath(a Action) Path { return Path{Read, Need{Action: a}} }
+func readPath(a Action) Path { return Path{Area: Read, Need: Need{Action: a}} }
 
 // MasterPaths lists the access requirements of every path of the master's HTTP API.
 var MasterPaths = map[string]Path{

@@ -42,12 +42,13 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 		d.Allowed = slices.Contains(containerActions, n.Action) && c.Container.ID != "" && n.Object.Container == c.Container.ID
 		return d
 	}
+	// If no rule matches, this sets d.Allowed to Rules.Permissive.
 	d.rule, d.Allowed = p.rules.decide(c.Principal, n.Action, n.Object.Value)
 	switch {
 	case d.rule > 0: // a matching rule is final
 	case c.Level != "":
 		d.Allowed = c.Level.allows(c.Principal, n.Action, n.Object)
-	case kinds[n.Action].private:
+	case kinds[n.Action].private: // the actions on secrets
 		d.Allowed = d.Allowed && n.Object.Owner == c.Principal
 	}
 	return d
@@ -64,14 +65,16 @@ func (p *Policy) AllowsEverything(c Caller) bool {
 // AllowsAll reports whether c may perform action a on every possible object, so that an answer need not be
 // filtered. It errs on the safe side: it can return false even though no object is forbidden.
 func (p *Policy) AllowsAll(c Caller, a Action) bool {
-	if c.Container != nil || kinds[a] == (kind{}) {
+	if _, known := kinds[a]; !known || c.Container != nil {
 		return false
 	}
+	// Only the first rule that matches the principal is considered.
+	const hierarchical = false // principals are compared literally
 	for _, r := range p.rules.lists[a] {
-		if !r.principals.matches(c.Principal, false) {
+		if !r.principals.matches(c.Principal, hierarchical) {
 			continue
 		}
-		if !r.principals.allows(c.Principal, false) || r.objects.typ != entityAny {
+		if !r.principals.allows(c.Principal, hierarchical) || r.objects.typ != entityAny {
 			return false // some object is forbidden, or the result depends on the object
 		}
 		return true
@@ -113,11 +116,14 @@ func (d Decision) String() string {
 func (d Decision) reason() string {
 	switch {
 	case d.caller.Container != nil:
-		return "a container's token opens that container alone"
+		return "a container's token is limited to its own container"
+	case d.rule > 0 && d.Allowed:
+		return fmt.Sprintf("allowed by rule %d of %s", d.rule, d.need.Action)
 	case d.rule > 0:
-		return fmt.Sprintf("rule %d of %s decides", d.rule, d.need.Action)
+		return fmt.Sprintf("denied by rule %d of %s", d.rule, d.need.Action)
 	case d.caller.Level == Framework && d.need.Action == RegisterFrameworks:
-		return fmt.Sprintf("no rule matches, and its access level is framework, which has the roles *, %s and %[1]s/…", d.caller.Principal)
+		return fmt.Sprintf("no rule matches, and its access level is framework, which has the roles *, %s and %s/…",
+			d.caller.Principal, d.caller.Principal)
 	case d.caller.Level != "":
 		return fmt.Sprintf("no rule matches, and its access level is %s", d.caller.Level)
 	case kinds[d.need.Action].private && d.need.Object.Owner != d.caller.Principal:

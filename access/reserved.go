@@ -8,8 +8,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// HideReserved returns a copy of an agent's description without the resources that are reserved for hidden roles.
-// If there is nothing to hide, it returns the original.
+// HideReserved returns a copy of an agent's description without the resources that are reserved for
+// hidden roles, that is, roles that the recipient of a response may not view. If there is nothing to
+// hide, it returns the original.
 func HideReserved(a *v1.AgentInfo, hidden func(role string) bool) *v1.AgentInfo {
 	isHidden := reservedFor(hidden)
 	if !slices.ContainsFunc(a.GetResources(), isHidden) {

@@ -22,7 +22,13 @@ type Rules struct {
 	lists      map[Action][]rule
 }
 
-// rule allows or forbids an action to some principals on some objects.
+// rule allows or forbids an action to some principals on some objects. For example, these two rules
+// let web register in the role www and in no other:
+//
+//	"register_frameworks": [
+//	  {"principals": {"values": ["web"]}, "roles": {"values": ["www"]}},
+//	  {"principals": {"values": ["web"]}, "roles": {"type": "NONE"}}
+//	]
 type rule struct {
 	principals, objects entity
 }
@@ -60,7 +66,7 @@ func ParseRules(text []byte) (*Rules, error) {
 	for _, name := range slices.Sorted(maps.Keys(lists)) {
 		if name == "permissive" {
 			if err := unmarshal(lists[name], &r.Permissive); err != nil {
-				return nil, fmt.Errorf("permissive is neither true nor false: %w", errs.Invalid)
+				return nil, fmt.Errorf("permissive must be true or false: %w", errs.Invalid)
 			}
 			continue
 		}
@@ -100,7 +106,7 @@ func parseList(text json.RawMessage, k kind) ([]rule, error) {
 	for i, fields := range list {
 		for name := range fields {
 			if name != "principals" && name != k.field {
-				return nil, fmt.Errorf("rule %d has %q, expecting principals and %s: %w", i+1, name, k.field, errs.Invalid)
+				return nil, fmt.Errorf("rule %d has unknown field %q, expecting principals and %s: %w", i+1, name, k.field, errs.Invalid)
 			}
 		}
 		var err error
@@ -123,7 +129,7 @@ func parseEntity(text json.RawMessage) (entity, error) {
 		return entity{}, fmt.Errorf("one of them is missing: %w", errs.Invalid)
 	}
 	if err := unmarshal(text, &e); err != nil {
-		return entity{}, fmt.Errorf(`each is {"values": ["a", "b"]}, {"type": "ANY"} or {"type": "NONE"}: %w`, errs.Invalid)
+		return entity{}, fmt.Errorf(`each must be {"values": ["a", "b"]}, {"type": "ANY"} or {"type": "NONE"}: %w`, errs.Invalid)
 	}
 	typ := entitySome
 	if e.Type != nil {
@@ -143,7 +149,7 @@ func unmarshal(text []byte, into any) error {
 		return err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("something follows the value")
+		return errors.New("unexpected data after the JSON value")
 	}
 	return nil
 }

@@ -18,7 +18,8 @@ func Secret(principal, name string) Object {
 func SecretNeeds(caller string, m proto.Message) (needs []Need) {
 	for _, s := range secrets.All(m) {
 		if s.GetType() == v1.Secret_REFERENCE {
-			needs = append(needs, Need{UseSecrets, Secret(secrets.Split(s.GetReference().GetName(), caller))})
+			owner, name := secrets.Split(s.GetReference().GetName(), caller) // the owner defaults to caller
+			needs = append(needs, Need{Action: UseSecrets, Object: Secret(owner, name)})
 		}
 	}
 	return needs

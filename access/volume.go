@@ -13,15 +13,16 @@ import (
 // The creators named in the operations only determine which principals are checked. A framework can
 // lie about them, so the master's core compares the result with the creators that it has stored.
 func (p *Policy) VolumeCreators(c Caller, operations []*v1.Offer_Operation) map[string]bool {
-	// The last condition keeps ACL files written for Mesos working, as Mesos has no UseVolumes
-	// action.
-	if len(operations) == 0 || p.AllowsAll(c, UseVolumes) || c.Level == "" && len(p.rules.lists[UseVolumes]) == 0 {
+	// Mesos has no UseVolumes action. To keep its ACL files working, even non-permissive ones, the
+	// action is enforced only if the caller has an access level or there are rules for it.
+	enforced := c.Level != "" || len(p.rules.lists[UseVolumes]) > 0
+	if !enforced || len(operations) == 0 || p.AllowsAll(c, UseVolumes) {
 		return nil
 	}
 	allowed := map[string]bool{"": true, c.Principal: true}
 	consider := func(list ...*v1.Resource) {
 		for _, r := range list {
-			if o := creator(r); !allowed[o.Value] && p.Allows(c, Need{UseVolumes, o}) {
+			if o := creator(r); !allowed[o.Value] && p.Allows(c, Need{Action: UseVolumes, Object: o}) {
 				allowed[o.Value] = true
 			}
 		}

@@ -90,10 +90,10 @@ func New(now time.Time) (*Authority, error) {
 
 func newRoot(now time.Time) (r root, err error) {
 	if _, err := rand.Read(r.secret[:]); err != nil {
-		return r, fmt.Errorf("make an authority: %w", err)
+		return r, fmt.Errorf("create an authority: %w", err)
 	}
 	if r.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
-		return r, fmt.Errorf("make an authority: %w", err)
+		return r, fmt.Errorf("create an authority: %w", err)
 	}
 	serial, err := newSerial()
 	if err != nil {
@@ -112,7 +112,7 @@ func newRoot(now time.Time) (r root, err error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &r.key.PublicKey, r.key)
 	if err != nil {
-		return r, fmt.Errorf("make an authority: %w", err)
+		return r, fmt.Errorf("create an authority: %w", err)
 	}
 	r.certificate, err = x509.ParseCertificate(der)
 	return r, err
@@ -134,7 +134,7 @@ func (a *Authority) nextVersion() *Authority {
 func newSerial() (*big.Int, error) {
 	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
-		return nil, fmt.Errorf("draw a serial number: %w", err)
+		return nil, fmt.Errorf("generate a serial number: %w", err)
 	}
 	return n.Add(n, new(big.Int).Lsh(big.NewInt(1), 121)), nil // the high bit gives all serials the same length
 }
@@ -231,7 +231,7 @@ func (a *Authority) Token(k Kind) Token {
 func (a *Authority) Admit(t Token) (Kind, error) {
 	want := a.Token(t.Kind)
 	if t.fingerprint != want.fingerprint {
-		return "", fmt.Errorf("the join token is of another cluster, or from before its authority was rotated; "+
+		return "", fmt.Errorf("the join token belongs to another cluster, or was issued before the authority was rotated; "+
 			"get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
 	}
 	if subtle.ConstantTimeCompare(t.secret[:], want.secret[:]) != 1 {
@@ -240,11 +240,12 @@ func (a *Authority) Admit(t Token) (Kind, error) {
 	return t.Kind, nil
 }
 
-// TokenKey returns the key that signs the tokens of people and programs that logged in. All
+// TokenKey returns the key that signs login tokens (see package token), not join tokens. All
 // masters of a cluster derive the same key.
 func (a *Authority) TokenKey() (ed25519.PrivateKey, error) { return a.roots[a.signer].tokenKey() }
 
 func (r root) tokenKey() (ed25519.PrivateKey, error) {
+	// Changing the label would change the key and invalidate all login tokens.
 	seed, err := hkdf.Key(sha256.New, r.secret[:], nil, "tokens of callers", ed25519.SeedSize)
 	if err != nil {
 		return nil, fmt.Errorf("derive the tokens' key: %w", err)
@@ -267,7 +268,7 @@ func (t Token) String() string {
 		encoding.EncodeToString(t.secret[:]))
 }
 
-// ParseToken parses the format that Token.String returns.
+// ParseToken parses the format that Token.String returns: mezzo-KIND-FINGERPRINT-SECRET.
 //
 // Errors: errs.Invalid. The error text never contains the token.
 func ParseToken(text string) (Token, error) {
@@ -277,12 +278,14 @@ func ParseToken(text string) (Token, error) {
 		t.Kind = Kind(strings.ToLower(parts[1]))
 		hash, err1 := encoding.DecodeString(parts[2])
 		secret, err2 := encoding.DecodeString(parts[3])
-		if err1 == nil && err2 == nil && copy(t.fingerprint[:], hash) == len(hash) && copy(t.secret[:], secret) == len(secret) &&
-			len(hash) == 16 && len(secret) == 16 && (t.Kind == Master || t.Kind == Agent) {
+		wellFormed := err1 == nil && err2 == nil && len(hash) == len(t.fingerprint) && len(secret) == len(t.secret)
+		if wellFormed && (t.Kind == Master || t.Kind == Agent) {
+			copy(t.fingerprint[:], hash)
+			copy(t.secret[:], secret)
 			return t, nil
 		}
 	}
-	return Token{}, fmt.Errorf("this is not a join token; a master prints them, and `mezzo token agent` does: %w", errs.Invalid)
+	return Token{}, fmt.Errorf("this is not a join token; get one with `mezzo token agent`: %w", errs.Invalid)
 }
 
 // fingerprint returns the truncated SHA-256 hash that identifies a root certificate in a join token.

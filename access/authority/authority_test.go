@@ -79,11 +79,12 @@ func connect(t *testing.T, server, client *tls.Config) (peer authority.Machine, 
 	return peer, identified, err
 }
 
-// TestMachinesKnowEachOther checks over real TLS connections that machines of one cluster
+// TestMutualTLS checks over real TLS connections that machines of one cluster
 // authenticate each other and reject certificates that are foreign, expired or of the wrong kind.
 // Clients without a certificate connect anonymously.
-func TestMachinesKnowEachOther(t *testing.T) {
+func TestMutualTLS(t *testing.T) {
 	ours, others := newAuthority(t), newAuthority(t)
+	// Server and Client take a function that returns the current identity.
 	fixed := func(i *authority.Identity) func() *authority.Identity {
 		return func() *authority.Identity { return i }
 	}
@@ -91,30 +92,36 @@ func TestMachinesKnowEachOther(t *testing.T) {
 	master := fixed(newIdentity(t, ours, authority.Machine{Kind: authority.Master, ID: "m1"}, now))
 	agent := fixed(newIdentity(t, ours, authority.Machine{Kind: authority.Agent, ID: "a1"}, now))
 	expired := fixed(newIdentity(t, ours, authority.Machine{Kind: authority.Agent, ID: "a2"}, now.Add(-365*24*time.Hour)))
-	stranger := fixed(newIdentity(t, others, authority.Machine{Kind: authority.Master, ID: "m1"}, now))
+	foreignMaster := fixed(newIdentity(t, others, authority.Machine{Kind: authority.Master, ID: "m1"}, now))
 
 	peer, identified, err := connect(t, authority.Server(master), authority.Client(agent, authority.Master))
 	if err != nil || !identified || peer != (authority.Machine{Kind: authority.Agent, ID: "a1"}) {
-		t.Errorf("the master sees %v, %v, %v", peer, identified, err)
+		t.Errorf("the master sees peer %v (identified %v, error %v), want agent a1", peer, identified, err)
 	}
 	for name, row := range map[string]struct {
 		server, client *tls.Config
-		want           string // substring of the expected error, or "" for success
+		want           string // substring of the expected error, or "" if the client connects anonymously
 	}{
-		"a new machine joins":          {authority.Server(master), authority.Joining(ours.Token(authority.Agent)), ""},
-		"joining a foreign master":     {authority.Server(stranger), authority.Joining(ours.Token(authority.Agent)), "not of the cluster"},
+		"a new machine joins": {authority.Server(master), authority.Joining(ours.Token(authority.Agent)), ""},
+		"joining a foreign master": {authority.Server(foreignMaster), authority.Joining(ours.Token(authority.Agent)),
+			"not part of the cluster"},
 		"joining through an agent":     {authority.Server(agent), authority.Joining(ours.Token(authority.Agent)), "not a master"},
-		"agent calls a foreign master": {authority.Server(stranger), authority.Client(agent, authority.Master), "not of this cluster"},
+		"agent calls a foreign master": {authority.Server(foreignMaster), authority.Client(agent, authority.Master), "not part of this cluster"},
 		"agent poses as a master":      {authority.Server(agent), authority.Client(agent, authority.Master), "not a master"},
-		"foreign client certificate":   {authority.Server(master), foreignClient(stranger, master), "certificate"},
+		"foreign client certificate":   {authority.Server(master), foreignClient(foreignMaster, master), "certificate"},
 		"a certificate has expired":    {authority.Server(master), authority.Client(expired, authority.Master), "certificate"},
 		"no client certificate":        {authority.Server(master), &tls.Config{InsecureSkipVerify: true}, ""},
 	} {
 		_, identified, err := connect(t, row.server, row.client)
-		if row.want == "" && (err != nil || identified) || row.want != "" && (err == nil || !strings.Contains(err.Error(), row.want)) {
-			t.Errorf("%s: known %v, error %v, want %q", name, identified, err, row.want)
+		switch {
+		case row.want == "" && (err != nil || identified):
+			t.Errorf("%s: identified %v, error %v, want an anonymous connection", name, identified, err)
+		case row.want != "" && (err == nil || !strings.Contains(err.Error(), row.want)):
+			t.Errorf("%s: got %v, want an error containing %q", name, err, row.want)
 		}
 	}
+
+	// Certificates are valid for 90 days and due for renewal after 60.
 	if master().NeedsRenewal(now) || !master().NeedsRenewal(now.Add(61*24*time.Hour)) {
 		t.Error("certificates are renewed at the wrong time")
 	}
@@ -132,6 +139,7 @@ func TestTokens(t *testing.T) {
 	if kind, err := a.Admit(got); err != nil || kind != authority.Agent {
 		t.Errorf("Admit(agent token) = %v, %v, want agent", kind, err)
 	}
+	// The text has the form mezzo-KIND-FINGERPRINT-SECRET.
 	asMaster, err := authority.ParseToken(strings.Replace(text, "agent", "master", 1))
 	if err != nil {
 		t.Fatal(err)
@@ -140,7 +148,7 @@ func TestTokens(t *testing.T) {
 		t.Errorf("agent token relabeled as master: got %q, %v, want errs.Invalid", kind, err)
 	}
 	if _, err := other.Admit(got); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "another cluster") {
-		t.Errorf("another cluster: %v", err)
+		t.Errorf("Admit by another cluster: got %v, want errs.Invalid", err)
 	}
 	master := a.Token(authority.Master)
 	a = a.RotateToken(authority.Agent)
@@ -148,11 +156,11 @@ func TestTokens(t *testing.T) {
 		t.Errorf("master token rejected after rotating the agent token: %v", err)
 	}
 	if _, err := a.Admit(got); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "mezzo token agent") {
-		t.Errorf("after a rotation: %v", err)
+		t.Errorf("Admit of the replaced token: got %v, want errs.Invalid and a hint", err)
 	}
 	for _, bad := range []string{"", "mezzo", "mezzo-agent-a-b", text + "a", strings.Replace(text, "agent", "god", 1)} {
 		if _, err := authority.ParseToken(bad); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%q: %v", bad, err)
+			t.Errorf("ParseToken(%q): got %v, want errs.Invalid", bad, err)
 		}
 	}
 }
@@ -164,7 +172,7 @@ func TestSeal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a, err = a.Rotate(time.Now(), time.Hour, true); err != nil {
+	if a, err = a.Rotate(time.Now(), time.Hour, true /* skip */); err != nil {
 		t.Fatal(err)
 	}
 	key, err := authority.NewSealKey()
@@ -176,14 +184,32 @@ func TestSeal(t *testing.T) {
 		t.Fatal(err)
 	}
 	reopened, err := authority.Open(text, key)
-	if err != nil || reopened.Token(authority.Master) != a.Token(authority.Master) ||
-		reopened.Advance(time.Now()).Token(authority.Agent) != a.Advance(time.Now()).Token(authority.Agent) ||
-		!reopened.Revoked("stolen") || reopened.Step() != authority.Introducing || !reopened.Skipping() || reopened.Version() != a.Version() {
-		t.Fatalf("Open failed or returned a different authority: err = %v", err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Join tokens are derived from the signing root's secret, so equal tokens show that the secret
+	// survived. Advance makes the new root the signer.
+	if reopened.Token(authority.Master) != a.Token(authority.Master) {
+		t.Error("the join token of the old root changed")
+	}
+	if reopened.Advance(time.Now()).Token(authority.Agent) != a.Advance(time.Now()).Token(authority.Agent) {
+		t.Error("the join token of the new root changed")
+	}
+	if !reopened.Revoked("stolen") {
+		t.Error("the revocation was lost")
+	}
+	if reopened.Step() != authority.Introducing || !reopened.Skipping() {
+		t.Errorf("step = %s, skipping = %v, want introducing, true", reopened.Step(), reopened.Skipping())
+	}
+	if reopened.Version() != a.Version() {
+		t.Errorf("version = %d, want %d", reopened.Version(), a.Version())
 	}
 	if n := newIdentity(t, reopened, authority.Machine{Kind: authority.Agent, ID: "a"}, time.Now()); n.Machine.ID != "a" {
 		t.Errorf("the reopened authority signed for %v, want agent a", n.Machine)
 	}
+
+	// Open must detect tampering even in the unencrypted part, which contains "agent":1, the
+	// generation of the agent token that was rotated above.
 	other, err := authority.NewSealKey()
 	if err != nil {
 		t.Fatal(err)
@@ -198,13 +224,13 @@ func TestSeal(t *testing.T) {
 		"empty object":        {"{}", key},
 	} {
 		if _, err := authority.Open([]byte(row.text), row.key); !errors.Is(err, errs.Corrupt) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want errs.Corrupt", name, err)
 		}
 	}
 }
 
-// TestLockKey checks that sealed data can be opened only unmodified, and with the same key and name.
-func TestLockKey(t *testing.T) {
+// TestSealKey checks that sealed data can be opened only unmodified, and with the same key and name.
+func TestSealKey(t *testing.T) {
 	var keys [2]authority.SealKey
 	for i := range keys {
 		var err error
@@ -231,17 +257,20 @@ func TestLockKey(t *testing.T) {
 			"empty":             func() ([]byte, error) { return keys[0].Open("a", nil) },
 		} {
 			if got, err := open(); !errors.Is(err, errs.Corrupt) {
-				t.Errorf("%s: %q, %v", name, got, err)
+				t.Errorf("%s: Open = %q, %v, want errs.Corrupt", name, got, err)
 			}
 		}
 	}
 }
 
-// TestFirstFormat checks that Open still reads the legacy format, which the first release with --tls
+// TestLegacyFormat checks that Open still reads the legacy format, which the first release with --tls
 // wrote, derives the same join token from it, and detects tampering.
-func TestFirstFormat(t *testing.T) {
+func TestLegacyFormat(t *testing.T) {
+	// text is a recorded authority, sealed with the key below. Do not regenerate it or the expected
+	// token: they stand for data that existing clusters have stored.
 	const text = `{"root":"MIIBdjCCARugAwIBAgIQAoix7G2jfv8BZWvg7bje3zAKBggqhkjOPQQDAjAZMRcwFQYDVQQDEw5tZXp6byA1ZWY2cGpnZTAeFw0yNjEyMTcyMzAwMDBaFw00NjEyMTMwMDAwMDBaMBkxFzAVBgNVBAMTDm1lenpvIDVlZjZwamdlMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEUbG3/rwLtgzWIBgBjEGPxIdVx2QkF0csEwqV+taQapY8SIa6xFV2IczLmFwVGXEs8tlYBFQWjI59UT9TIetEHaNFMEMwDgYDVR0PAQH/BAQDAgEGMBIGA1UdEwEB/wQIMAYBAf8CAQAwHQYDVR0OBBYEFA3mm7ubbc6ke/9N9MXA89hjZxsMMAoGCCqGSM49BAMCA0kAMEYCIQDc3oyxH+35PzDJBRQe6bxpmvDItSHHZNJb73OOfoyePQIhAPET3eMJ1pIZGloPMEMJA37KdyN6gmz3RhbTh6dXwFua","generation":1,"nonce":"JjeUEfa7iFDiDRdj","secrets":"PVfmgkYTWIEbqmEXoAIqKZkj5OJfB0rSkxg6CmSoLo2zl4D6+LpLI/K6ceq5STtllr9JG1ywHCv01Bryakpcs5UZrlxB8nPOeD8hQe5o/j5fDsH3a3G2gnTtfH/OJ7R5wDDX8+cFrtUqLLz9WFO/Nw+ShaotCehKiI00aejl6cmhO3d0MGNtSRe2J2DJFDi71hAj5J2O2fEyU29ne2s2kcFXdTR+2AD4yQ=="}`
-	a, err := authority.Open([]byte(text), authority.SealKey([]byte("0123456789abcdef0123456789abcdef")))
+	key := authority.SealKey([]byte("0123456789abcdef0123456789abcdef"))
+	a, err := authority.Open([]byte(text), key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +281,7 @@ func TestFirstFormat(t *testing.T) {
 		strings.Replace(text, `"generation":1`, `"generation":0`, 1),
 		strings.Replace(text, `"nonce":"`, `"nonce":"AAAA`, 1),
 	} {
-		if _, err := authority.Open([]byte(bad), authority.SealKey([]byte("0123456789abcdef0123456789abcdef"))); !errors.Is(err, errs.Corrupt) {
+		if _, err := authority.Open([]byte(bad), key); !errors.Is(err, errs.Corrupt) {
 			t.Errorf("Open of modified data: got %v, want errs.Corrupt", err)
 		}
 	}
@@ -273,11 +302,11 @@ func TestBadRequests(t *testing.T) {
 		"no PEM":         {agent, authority.Request{PublicKey: []byte("x")}},
 		"another kind":   {authority.Machine{Kind: "god", ID: "a"}, authority.Request{PublicKey: request}},
 		"no ID":          {authority.Machine{Kind: authority.Agent}, authority.Request{PublicKey: request}},
-		"too many names": {agent, authority.Request{PublicKey: request, Names: make([]string, 21)}},
+		"too many names": {agent, authority.Request{PublicKey: request, Names: make([]string, authority.MaxNames+1)}},
 		"a certificate":  {agent, authority.Request{PublicKey: a.Root()}},
 	} {
 		if _, err := a.Sign(row.machine, row.request, time.Now()); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want errs.Invalid", name, err)
 		}
 	}
 }

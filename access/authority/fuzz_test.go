@@ -25,6 +25,7 @@ func FuzzParseToken(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		token, err := authority.ParseToken(text)
 		if err != nil {
+			// A short input, such as "token", can occur in the error text by coincidence.
 			if !errors.Is(err, errs.Invalid) || len(text) > 20 && strings.Contains(err.Error(), text) {
 				t.Errorf("got %v, want errs.Invalid without the input", err)
 			}
@@ -43,17 +44,19 @@ func FuzzMachineOf(f *testing.F) {
 	f.Add("mezzo", "agent", "7f3a", "")
 	f.Add("mezzo", "master", "a/../b", "master")
 	f.Add("other", "master", "m1", "")
-	f.Fuzz(func(t *testing.T, organization, unit, name, second string) {
+	f.Fuzz(func(t *testing.T, organization, unit, name, secondUnit string) {
 		s := pkix.Name{Organization: []string{organization}, OrganizationalUnit: []string{unit}, CommonName: name}
-		if second != "" {
-			s.OrganizationalUnit = append(s.OrganizationalUnit, second)
+		if secondUnit != "" {
+			s.OrganizationalUnit = append(s.OrganizationalUnit, secondUnit)
 		}
 		m, ok := authority.MachineOf(&x509.Certificate{Subject: s})
 		if !ok {
 			return
 		}
-		if organization != "mezzo" || second != "" || string(m.Kind) != unit || unit != "agent" && unit != "master" ||
-			m.ID != name || name == "" || strings.ContainsAny(name, "/\x00") {
+		// The only organizational unit is the machine's kind, and the common name is its ID.
+		validKind := secondUnit == "" && string(m.Kind) == unit && (unit == "agent" || unit == "master")
+		validID := m.ID == name && name != "" && !strings.ContainsAny(name, "/\x00")
+		if organization != "mezzo" || !validKind || !validID {
 			t.Errorf("subject %v was accepted as %v", s, m)
 		}
 	})
@@ -70,7 +73,7 @@ func FuzzOpen(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(string(text))
-	f.Add(`{"root":"","nonce":"AAAAAAAAAAAAAAAA","secrets":""}`)
+	f.Add(`{"root":"","nonce":"AAAAAAAAAAAAAAAA","secrets":""}`) // legacy format, 12-byte nonce
 	f.Fuzz(func(t *testing.T, text string) {
 		if _, err := authority.Open([]byte(text), authority.SealKey{}); err != nil && !errors.Is(err, errs.Corrupt) {
 			t.Errorf("got %v, want errs.Corrupt", err)

@@ -31,15 +31,15 @@ type Identity struct {
 func NewKey() (key, request []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a key: %w", err)
+		return nil, nil, fmt.Errorf("generate a key: %w", err)
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(private)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a key: %w", err)
+		return nil, nil, fmt.Errorf("generate a key: %w", err)
 	}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, private)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a certificate request: %w", err)
+		return nil, nil, fmt.Errorf("create a certificate request: %w", err)
 	}
 	return encodePEM("PRIVATE KEY", der), encodePEM("CERTIFICATE REQUEST", csr), nil
 }
@@ -71,7 +71,7 @@ func (i *Identity) WithTrust(t Trust) (*Identity, error) {
 		if updated.pair.Leaf.CheckSignatureFrom(r) == nil {
 			updated.report.Signer = FingerprintOf(r)
 		}
-		updated.report.Newest = FingerprintOf(r)
+		updated.report.Newest = FingerprintOf(r) // roots are ordered oldest first
 	}
 	for _, id := range t.Revoked {
 		updated.revoked[id] = struct{}{}
@@ -130,6 +130,8 @@ func Server(identity func() *Identity) *tls.Config {
 // Client returns the TLS configuration with which this machine calls a machine of kind peer. It verifies the kind
 // in the server's certificate instead of the host name, because machines can change their addresses.
 func Client(identity func() *Identity, peer Kind) *tls.Config {
+	// The ALPN protocols ask for the server's cluster-issued certificate, and mark agents, whose
+	// handshakes the server queues separately.
 	protocols := preface.ClusterProtocols()
 	if identity().Machine.Kind == Agent {
 		protocols = preface.AgentProtocols()
@@ -170,7 +172,7 @@ func Joining(t Token) *tls.Config {
 					return err
 				}
 			}
-			return errors.New("the master at this address is not of the cluster that the join token names")
+			return errors.New("the master at this address is not part of the cluster that the join token names")
 		},
 	}
 }
@@ -203,7 +205,7 @@ func CheckMaster(s tls.ConnectionState) error {
 // It returns that machine.
 func verifyServer(s tls.ConnectionState, pool *x509.CertPool, peer Kind) (Machine, error) {
 	if len(s.PeerCertificates) == 0 {
-		return Machine{}, errors.New("the server showed no certificate")
+		return Machine{}, errors.New("the server presented no certificate")
 	}
 	leaf := s.PeerCertificates[0]
 	options := x509.VerifyOptions{Roots: pool, Intermediates: x509.NewCertPool()}
@@ -213,7 +215,7 @@ func verifyServer(s tls.ConnectionState, pool *x509.CertPool, peer Kind) (Machin
 		}
 	}
 	if _, err := leaf.Verify(options); err != nil {
-		return Machine{}, fmt.Errorf("the server is not of this cluster: %w", err)
+		return Machine{}, fmt.Errorf("the server is not part of this cluster: %w", err)
 	}
 	m, ok := MachineOf(leaf)
 	if !ok || m.Kind != peer {

@@ -21,7 +21,7 @@ func (m Machine) String() string { return string(m.Kind) + " " + m.ID }
 
 func (m Machine) validate() error {
 	if m.Kind != Master && m.Kind != Agent {
-		return fmt.Errorf("a machine is a master or an agent, not %q: %w", m.Kind, errs.Invalid)
+		return fmt.Errorf("machine kind must be master or agent, not %q: %w", m.Kind, errs.Invalid)
 	}
 	return ids.Validate("machine", m.ID)
 }
@@ -40,7 +40,7 @@ func MachineOf(c *x509.Certificate) (Machine, bool) {
 	if len(s.Organization) != 1 || s.Organization[0] != organization || len(s.OrganizationalUnit) != 1 {
 		return Machine{}, false
 	}
-	m := Machine{Kind(s.OrganizationalUnit[0]), s.CommonName}
+	m := Machine{Kind: Kind(s.OrganizationalUnit[0]), ID: s.CommonName}
 	return m, m.validate() == nil
 }
 

@@ -36,7 +36,7 @@ func (a *Authority) Step() Step {
 	switch {
 	case len(a.roots) == 1:
 		return Stable
-	case a.signer == 0:
+	case a.signer == 0: // roots[0] is the old root, and roots[1] the new one
 		return Introducing
 	default:
 		return Renewing
@@ -93,9 +93,10 @@ func (a *Authority) Advance(now time.Time) *Authority {
 	case Stable:
 		return a
 	case Introducing:
-		next.signer = 1
+		next.signer = 1 // the new root
 	case Renewing:
-		next.roots, next.signer, next.notice, next.skipping = next.roots[1:], 0, 0, false
+		next.roots, next.signer = next.roots[1:], 0 // drop the old root
+		next.notice, next.skipping = 0, false
 	}
 	return next
 }
@@ -140,12 +141,16 @@ type Root struct {
 func (a *Authority) Roots() []Root {
 	all := make([]Root, len(a.roots))
 	for i, r := range a.roots {
-		all[i] = Root{r.certificate.Subject.CommonName, FingerprintOf(r.certificate), r.certificate.NotAfter, i == a.signer}
+		all[i] = Root{
+			Name: r.certificate.Subject.CommonName, Fingerprint: FingerprintOf(r.certificate),
+			Expires: r.certificate.NotAfter, Signs: i == a.signer,
+		}
 	}
 	return all
 }
 
-// Seat records which machine runs the master at one address of the replicated log.
+// Seat records which machine runs the master at one address of the replicated log. It lets
+// operators revoke a master by its address even while that master is down.
 type Seat struct {
 	Address string `json:"address"` // "host:port" of the replica
 	ID      string `json:"id"`      // the machine's ID
@@ -161,7 +166,7 @@ func (a *Authority) Seat(s Seat) *Authority {
 	}
 	b := a.nextVersion()
 	b.masters = slices.DeleteFunc(b.masters, func(old Seat) bool { return old.Address == s.Address })
-	b.masters = append(b.masters[max(0, len(b.masters)-maxSeats+1):], s)
+	b.masters = append(b.masters[max(0, len(b.masters)-maxSeats+1):], s) // evicts the oldest seat if the list is full
 	return b
 }
 
@@ -188,17 +193,17 @@ const maxRevoked = 10_000
 // Errors: errs.Conflict if the machine is already revoked; errs.Exhausted if the list is full.
 func (a *Authority) Revoke(id string, now time.Time) (*Authority, error) {
 	if a.Revoked(id) {
-		return nil, fmt.Errorf("machine %s is revoked already: %w", id, errs.Conflict)
+		return nil, fmt.Errorf("machine %s is already revoked: %w", id, errs.Conflict)
 	}
 	next := a.nextVersion()
 	if len(next.revoked) >= maxRevoked {
 		if now.Sub(next.revoked[0].At) <= machineLife {
-			return nil, fmt.Errorf("%d machines are revoked, and no more can be; "+
+			return nil, fmt.Errorf("too many revoked machines (%d); "+
 				"rotate the join tokens and the authority instead: %w", len(next.revoked), errs.Exhausted)
 		}
 		next.revoked = next.revoked[1:]
 	}
-	next.revoked = append(next.revoked, Revocation{id, now})
+	next.revoked = append(next.revoked, Revocation{ID: id, At: now})
 	return next, nil
 }
 

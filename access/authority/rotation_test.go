@@ -13,10 +13,11 @@ import (
 
 // TestRotation checks that masters and agents can connect during every step of a root rotation, even
 // if either lags one step behind, and that old identities and join tokens stop working afterwards.
+// The steps are described in rotation.go. connect, in authority_test.go, does a real TLS handshake.
 func TestRotation(t *testing.T) {
 	now := time.Now()
 	stable := newAuthority(t)
-	introducing, err := stable.Rotate(now, 0, false)
+	introducing, err := stable.Rotate(now, 0 /* notice */, false /* skip */)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +26,7 @@ func TestRotation(t *testing.T) {
 	steps := []*authority.Authority{stable, introducing, renewing, done}
 	for i, want := range []authority.Step{authority.Stable, authority.Introducing, authority.Renewing, authority.Stable} {
 		if steps[i].Step() != want || i > 0 && steps[i].Version() <= steps[i-1].Version() {
-			t.Errorf("step %d is %s, version %d", i, steps[i].Step(), steps[i].Version())
+			t.Errorf("step %d is %s at version %d, want %s and an increasing version", i, steps[i].Step(), steps[i].Version(), want)
 		}
 	}
 	// During step i, a machine is either still at step i-1 (index 0) or caught up (index 1).
@@ -39,15 +40,18 @@ func TestRotation(t *testing.T) {
 			for a, agent := range agents {
 				server := authority.Server(func() *authority.Identity { return master })
 				client := authority.Client(func() *authority.Identity { return agent }, authority.Master)
-				if _, known, err := connect(t, server, client); !known || err != nil {
-					t.Errorf("step %d, a master of %d and an agent of %d: %v, %v", i, i-1+m, i-1+a, known, err)
+				if _, identified, err := connect(t, server, client); !identified || err != nil {
+					t.Errorf("step %d, master at step %d, agent at step %d: identified %v, error %v", i, i-1+m, i-1+a, identified, err)
 				}
 			}
-			if caughtUp := m == 1; steps[i].Step() != authority.Stable && steps[i].Behind(master.Report()) == caughtUp {
-				t.Errorf("step %d: Behind(machine at step %d) = %v, want the opposite", i, i-1+m, caughtUp)
+			rotating, wantBehind := steps[i].Step() != authority.Stable, m == 0
+			if got := steps[i].Behind(master.Report()); rotating && got != wantBehind {
+				t.Errorf("step %d: Behind(machine at step %d) = %v, want %v", i, i-1+m, got, wantBehind)
 			}
 		}
 	}
+
+	// After the rotation, certificates and join tokens of the old root are rejected.
 	oldAgent := newIdentity(t, stable, authority.Machine{Kind: authority.Agent, ID: "a"}, now)
 	newMaster := newIdentity(t, done, authority.Machine{Kind: authority.Master, ID: "m"}, now)
 	// The agent trusts the new root, so that only the master can refuse the connection.
@@ -63,8 +67,11 @@ func TestRotation(t *testing.T) {
 		!strings.Contains(err.Error(), "mezzo token agent") {
 		t.Errorf("join token from before the rotation: got %v, want errs.Invalid", err)
 	}
+
+	// During a rotation, Rotate succeeds only if it speeds that rotation up, here by skipping
+	// machines that have stopped reporting.
 	if _, err := introducing.Rotate(now, 0, false); !errors.Is(err, errs.Conflict) {
-		t.Errorf("two rotations at once: %v", err)
+		t.Errorf("two rotations at once: got %v, want errs.Conflict", err)
 	}
 	if skipping, err := introducing.Rotate(now, 0, true); err != nil || !skipping.Skipping() || skipping.Step() != authority.Introducing {
 		t.Errorf("Rotate did not enable skipping for the rotation in progress: %v", err)
@@ -97,9 +104,9 @@ func TestRevoked(t *testing.T) {
 	}
 	for _, row := range []struct{ master, agent string }{{"m", "stolen"}, {"stolen", "a"}} {
 		server := authority.Server(machine(authority.Master, row.master))
-		_, known, err := connect(t, server, authority.Client(machine(authority.Agent, row.agent), authority.Master))
+		_, identified, err := connect(t, server, authority.Client(machine(authority.Agent, row.agent), authority.Master))
 		if err == nil {
-			t.Errorf("master %s and agent %s: connected, known %v", row.master, row.agent, known)
+			t.Errorf("master %s and agent %s: connected (identified %v), want an error", row.master, row.agent, identified)
 		}
 	}
 	_, request, err := authority.NewKey()
@@ -111,11 +118,11 @@ func TestRevoked(t *testing.T) {
 		t.Errorf("Sign for a revoked machine: got %v, want errs.Invalid", err)
 	}
 	if _, err := after.Revoke("stolen", now); !errors.Is(err, errs.Conflict) {
-		t.Errorf("revoked twice: %v", err)
+		t.Errorf("revoked twice: got %v, want errs.Conflict", err)
 	}
 	// A full list drops its oldest entry only after that machine's certificate has expired (90 days).
 	a := before
-	for i := range 10_000 {
+	for i := range 10_000 { // maxRevoked
 		if a, err = a.Revoke(fmt.Sprint("x", i), now); err != nil {
 			t.Fatal(err)
 		}

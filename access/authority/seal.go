@@ -57,7 +57,8 @@ func (a *Authority) Seal(k SealKey) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("seal the authority: %w", err)
 		}
-		state.Roots, secrets = append(state.Roots, r.certificate.Raw), append(secrets, rootSecrets{r.secret[:], key})
+		state.Roots = append(state.Roots, r.certificate.Raw)
+		secrets = append(secrets, rootSecrets{Secret: r.secret[:], Key: key})
 	}
 	public, err := json.Marshal(state)
 	if err != nil {
@@ -74,7 +75,7 @@ func (a *Authority) Seal(k SealKey) ([]byte, error) {
 	return json.Marshal(s)
 }
 
-// sealName returns the name to pass to LockKey.Seal. The name is authenticated, so including the
+// sealName returns the name to pass to SealKey.Seal. The name is authenticated, so including the
 // public state in it protects that state from tampering. Changing the prefix would make stored
 // authorities unreadable.
 func sealName(public []byte) string { return "the authority " + string(public) }
@@ -123,7 +124,7 @@ func Open(text []byte, k SealKey) (*Authority, error) {
 }
 
 var (
-	errWrongKey   = errors.New("this master has another key, or the record was changed")
+	errWrongKey   = errors.New("this master has a different key, or the record was changed")
 	errIncomplete = errors.New("a part is missing")
 )
 

@@ -62,7 +62,7 @@ func (t Trust) parse() (roots []*x509.Certificate, err error) {
 		return nil, fmt.Errorf("the authority's certificate is not PEM: %w", errs.Invalid)
 	}
 	if slices.ContainsFunc(t.TokenKeys, func(k ed25519.PublicKey) bool { return len(k) != ed25519.PublicKeySize }) {
-		return nil, fmt.Errorf("a key for tokens has a wrong size: %w", errs.Invalid)
+		return nil, fmt.Errorf("a token key has the wrong size: %w", errs.Invalid)
 	}
 	return roots, nil
 }

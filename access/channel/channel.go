@@ -4,7 +4,7 @@
 // Frameworks, browsers, agents and masters share the port of a master. Some old frameworks
 // can't speak TLS. So the first byte of a connection decides: a TLS handshake begins with 22,
 // which no HTTP request does. Plain connections are accepted only from networks that the
-// operator lists.
+// operator lists, and from the server's own machine.
 package channel
 
 import (
@@ -62,15 +62,16 @@ type Config struct {
 	Token func(net.Conn) string
 }
 
-// Secure returns the Config for a server that has a certificate of the cluster. own has the certificates from the
-// site's authority, and may be nil.
-func Secure(identity func() *authority.Identity, own *site.Certificates, plain Networks) Config {
+// Secure returns the Config for a server that has a certificate of the cluster. siteCerts holds the
+// certificates from the site's authority, and may be nil. Each of the two handshake queues (see
+// acquireSlot) gets one slot for every two CPUs.
+func Secure(identity func() *authority.Identity, siteCerts *site.Certificates, plain Networks) Config {
 	cfg := Config{
 		TLS: authority.Server(identity), Plain: plain, Handshakes: lanes.New(max(1, runtime.GOMAXPROCS(0)/2)),
 		Revoked: func(m authority.Machine) bool { return identity().Revoked(m) },
 	}
-	if own != nil {
-		cfg.Site = func() *tls.Config { return own.Server(authority.Server(identity).Certificates) }
+	if siteCerts != nil {
+		cfg.Site = func() *tls.Config { return siteCerts.Server(authority.Server(identity).Certificates) }
 	}
 	return cfg
 }
@@ -179,7 +180,7 @@ const plainRefused = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charse
 // connection if it returns an error, such as for a plain connection that cfg does not allow.
 func Accept(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
 	if cfg.TLS == nil {
-		return &Conn{c, cfg.address(c)}, nil
+		return &Conn{Conn: c, addr: cfg.address(c)}, nil
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) }) // a past deadline interrupts blocked reads
 	defer stop()
@@ -208,7 +209,7 @@ func negotiate(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
 		refusePlain(c)
 		return nil, errPlain
 	}
-	return &Conn{peeked, cfg.address(c)}, nil
+	return &Conn{Conn: peeked, addr: cfg.address(c)}, nil
 }
 
 // address returns the Addr of c's client. Its user and token are looked up on first use and cached.

@@ -27,6 +27,7 @@ func serve(t *testing.T, cfg channel.Config) string {
 	}
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
+	// The channel.Listener terminates TLS, so http.Server sees only unencrypted HTTP/2.
 	protocols.SetUnencryptedHTTP2(true)
 	s := &http.Server{
 		Protocols:   protocols,
@@ -42,9 +43,9 @@ func serve(t *testing.T, cfg channel.Config) string {
 	return l.Addr().String()
 }
 
-// TestPort checks that one port serves both TLS and plaintext, identifies machines by their
+// TestTLSAndPlaintext checks that one port serves both TLS and plaintext, identifies machines by their
 // certificates, and accepts plaintext only from this machine or an allowed network.
-func TestPort(t *testing.T) {
+func TestTLSAndPlaintext(t *testing.T) {
 	ca, err := authority.New(time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +90,9 @@ func TestPort(t *testing.T) {
 		{"plaintext from an allowed network", "http://" + mixed, nil, false, `HTTP/1.1 encrypted=false machine=""`},
 		{"server without TLS", "http://" + plainOnly, nil, false, `encrypted=false machine=""`},
 	} {
-		dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}} // as if from another machine
+		// A client counts as local only if it has the server's own IP address, 127.0.0.1. So all
+		// rows except the one for this machine dial from 127.0.0.2 to appear remote.
+		dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 		if strings.Contains(row.name, "this machine") {
 			dialer.LocalAddr = nil
 		}
@@ -119,10 +122,10 @@ func TestNetworks(t *testing.T) {
 		"127.0.0.1": true, "127.0.0.2": false, "10.200.0.1": true, "11.0.0.1": false, "::ffff:10.0.0.1": true, "fd12::1": true, "::1": false,
 	} {
 		if got := n.Has(netip.MustParseAddr(text)); got != want {
-			t.Errorf("Has(%s) = %v, want the opposite", text, got)
+			t.Errorf("Has(%s) = %v, want %v", text, got, want)
 		}
 	}
 	if _, err := channel.ParseNetworks("10.0.0.0/40"); !errors.Is(err, errs.Invalid) {
-		t.Errorf("a bad network: %v", err)
+		t.Errorf("ParseNetworks with an oversized prefix: got %v, want errs.Invalid", err)
 	}
 }

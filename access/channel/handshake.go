@@ -40,15 +40,16 @@ func handshake(ctx context.Context, c *peekedConn, cfg Config) (*Conn, error) {
 	if err := tlsConn.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("TLS handshake with %s: %w", c.RemoteAddr(), err)
 	}
-	accepted := &Conn{tlsConn, cfg.address(c.Conn)}
+	accepted := &Conn{Conn: tlsConn, addr: cfg.address(c.Conn)}
 	accepted.addr.Encrypted = true
+	// If the client presented a certificate, it is the first one in the verified chain.
 	state := tlsConn.ConnectionState()
 	if useSite && len(state.VerifiedChains) > 0 {
 		accepted.addr.SiteCertificate = state.VerifiedChains[0][0]
 	} else if machine, ok := authority.Peer(state); ok {
 		accepted.addr.Machine, accepted.addr.Certificate = machine, state.VerifiedChains[0][0]
 		if cfg.Revoked != nil {
-			accepted.Conn = &revocableConn{tlsConn, machine, cfg.Revoked}
+			accepted.Conn = &revocableConn{Conn: tlsConn, machine: machine, revoked: cfg.Revoked}
 		}
 	}
 	return accepted, nil

@@ -14,16 +14,22 @@ import (
 	"mezzo/internal/preface"
 )
 
-// TestHandshakesTakeTurns checks that a master can complete its handshake while agents are queued
+// TestHandshakeSlots checks that a master can complete its handshake while agents are queued
 // for a slot, and that a client that stalls in mid-handshake does not hold a slot.
-func TestHandshakesTakeTurns(t *testing.T) {
+//
+// A server limits concurrent handshakes in two lanes: "agents", for clients that identify themselves
+// as agents through ALPN, and one for everybody else. Here each lane has a single slot.
+func TestHandshakeSlots(t *testing.T) {
+	// Bootstrap is only a convenient way to get a server certificate.
 	m, err := enroll.Bootstrap(enroll.Config{Dir: t.TempDir()}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		cfg := channel.Config{TLS: authority.Server(m.Identity), Handshakes: lanes.New(1)}
-		accepted := make(chan struct{}, 3)
+		accepted := make(chan struct{}, 3) // receives a value for each completed handshake
+		// connect starts a handshake and returns once it has completed or is blocked. The client
+		// calls verify, if set, when it has received the server's certificate.
 		connect := func(protocols []string, verify func(tls.ConnectionState) error) {
 			client, server := net.Pipe()
 			go func() {
@@ -44,11 +50,14 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		if len(accepted) != 0 {
 			t.Fatal("an agent did not wait for its turn")
 		}
-		if connect(preface.ClusterProtocols(), nil); len(accepted) != 1 {
+		// A master shares its lane with the stalled client.
+		connect(preface.ClusterProtocols(), nil)
+		if len(accepted) != 1 {
 			t.Fatal("the master's handshake was blocked")
 		}
 		release()
-		if synctest.Wait(); len(accepted) != 2 {
+		synctest.Wait()
+		if len(accepted) != 2 {
 			t.Fatal("the agent did not get its turn")
 		}
 	})

@@ -73,6 +73,7 @@ func (c *clientCredentials) ClientHandshake(ctx context.Context, name string, ra
 }
 
 // machineOf returns the machine at the other end of a connection that authority.Client verified.
+// authority.Peer would not work here, because Client's custom verification leaves VerifiedChains empty.
 func machineOf(s tls.ConnectionState) authority.Machine {
 	if len(s.PeerCertificates) == 0 {
 		return authority.Machine{}

@@ -11,7 +11,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// RotateToken replaces the join token for machines of kind k, and returns the new token.
+// RotateToken replaces the join token for machines of kind k, and returns the new token. Like the
+// other methods in this file, it serves an operator's call and works only on the leader.
 func (g *Registrar) RotateToken(ctx context.Context, k authority.Kind) (authority.Token, error) {
 	err := g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.RotateToken(k), nil })
 	return g.Authority().Token(k), err
@@ -29,7 +30,7 @@ func (g *Registrar) Machines(ctx context.Context) ([]MachineState, error) {
 	g.mu.Lock()
 	l := g.log
 	g.mu.Unlock()
-	if l == nil {
+	if l == nil { // Follow has not started yet
 		return nil, fmt.Errorf("this master is starting; try again in a second: %w", errs.Unavailable)
 	}
 	members, err := l.Members(ctx)
@@ -63,7 +64,7 @@ func (g *Registrar) Revoke(ctx context.Context, name string) (MachineState, erro
 		if err != nil {
 			return m, err
 		}
-		defer readmit()
+		defer readmit() // afterwards, a replacement master at this address may become a voter
 	}
 	return m, g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Revoke(m.ID, time.Now()) })
 }
@@ -75,10 +76,13 @@ const minPrefix = 4
 func findMachine(all []MachineState, name string) (MachineState, error) {
 	var found []MachineState
 	for _, s := range all {
-		if s.ID != "" && !s.Revoked && s.ID == name { // an exact ID wins, because agents choose their own names
+		if s.ID == "" || s.Revoked { // the ID is unknown for a master that has never reported
+			continue
+		}
+		if s.ID == name { // an exact ID wins, because agents choose their own names
 			return s, nil
 		}
-		if s.ID != "" && !s.Revoked && (s.Name == name || len(name) >= minPrefix && strings.HasPrefix(s.ID, name)) {
+		if s.Name == name || len(name) >= minPrefix && strings.HasPrefix(s.ID, name) {
 			found = append(found, s)
 		}
 	}
@@ -89,7 +93,7 @@ func findMachine(all []MachineState, name string) (MachineState, error) {
 		return MachineState{}, fmt.Errorf("%d machines match %q; name one by its ID, which `mezzo authority` shows: %w",
 			len(found), name, errs.Conflict)
 	case slices.ContainsFunc(all, func(s MachineState) bool { return s.Revoked && (s.ID == name || s.Name == name) }):
-		return MachineState{}, fmt.Errorf("%s is revoked already: %w", name, errs.Conflict)
+		return MachineState{}, fmt.Errorf("%s is already revoked: %w", name, errs.Conflict)
 	}
 	return MachineState{}, fmt.Errorf("no machine %q has a certificate; `mezzo authority` lists them: %w", name, errs.NotFound)
 }

@@ -27,7 +27,7 @@ const (
 func (m *Machine) Run(ctx context.Context) {
 	for lastErr := ""; ctx.Err() == nil; {
 		wait, err := m.refresh(ctx)
-		if err != nil && err.Error() != lastErr && ctx.Err() == nil {
+		if err != nil && err.Error() != lastErr && ctx.Err() == nil { // log a recurring error only once
 			m.cfg.Log.Warn("this machine can't report to the leading master; retrying", "err", err)
 		}
 		lastErr = fmt.Sprint(err)
@@ -49,10 +49,10 @@ func (m *Machine) refresh(ctx context.Context) (wait time.Duration, err error) {
 	}
 	sent := m.Identity().Report()
 	var resp trustResponse
-	err = fmt.Errorf("there is no master to ask: %w", errs.Unavailable)
+	err = fmt.Errorf("there is no master to ask: %w", errs.Unavailable) // in case the list is empty
 	for _, master := range m.cfg.Masters() {
 		if resp, err = m.report(ctx, master, sent); err == nil {
-			err = m.updateTrust(resp.Trust, nil)
+			err = m.updateTrust(resp.Trust, nil) // agents have no sealed authority to save
 			break
 		}
 	}
@@ -105,6 +105,7 @@ func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tls
 		return err
 	}
 	req := certRequest{Token: token, Request: string(csr), Names: m.cfg.Names}
+	// A machine that rejoins signs the request with its old key, in order to keep its ID.
 	if previous := m.Identity(); previous != nil && token != "" {
 		if req.Before, err = previous.Vouch(csr); err != nil {
 			return err
@@ -117,10 +118,10 @@ func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tls
 	client := m.client(tlsConfig)
 	for wait := minBackoff; ; wait = min(2*wait, maxBackoff) {
 		for _, master := range m.cfg.Masters() {
-			var a certResponse
-			err := postJSON(ctx, client, "https://"+master+path, body, &a)
+			var resp certResponse
+			err := postJSON(ctx, client, "https://"+master+path, body, &resp)
 			if err == nil {
-				return m.saveIdentity(key, a)
+				return m.saveIdentity(key, resp)
 			}
 			if errors.Is(err, errs.Invalid) {
 				return err
@@ -144,18 +145,18 @@ const maxResponseBytes = 4 << 20
 func postJSON(ctx context.Context, c *http.Client, url string, body []byte, into any) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("ask a master: %w", err)
+		return fmt.Errorf("send a request to a master: %w", err)
 	}
 	r.Header.Set("Content-Type", "application/json")
 	resp, err := c.Do(r)
 	if err != nil {
-		return fmt.Errorf("ask a master: %w", err)
+		return fmt.Errorf("send a request to a master: %w", err)
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	switch {
 	case err != nil:
-		return fmt.Errorf("ask a master: %w", err)
+		return fmt.Errorf("send a request to a master: %w", err)
 	case resp.StatusCode == http.StatusForbidden || resp.StatusCode == http.StatusBadRequest:
 		return fmt.Errorf("the master refuses: %s: %w", strings.TrimSpace(string(text)), errs.Invalid)
 	case resp.StatusCode != http.StatusOK:

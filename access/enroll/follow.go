@@ -26,7 +26,7 @@ func (g *Registrar) Follow(ctx context.Context, l Log) {
 		g.watch(ctx, l)
 	}()
 	defer func() { <-watchDone }()
-	var reportAt, renewAt time.Time
+	var reportAt, renewAt time.Time // earliest times of the next attempts; zero means at once
 	for {
 		now := time.Now()
 		if now.After(renewAt) && g.needsRenewal(now) {
@@ -67,17 +67,20 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now ti
 	case g.reports.leaderSince.IsZero():
 		g.reports.leaderSince = now
 	}
+	// The leader records its own report directly.
 	if isLeader && g.cfg.Machine != nil {
 		i := g.cfg.Machine.Identity()
 		r := i.Report()
 		r.Address = l.Address()
-		g.reports.put(machineReport{i.Machine, r, now})
+		g.reports.put(machineReport{Machine: i.Machine, Report: r, at: now})
 	}
 	seats, stepDue := g.reports.seats(), g.reports.due(g.Authority(), now)
 	g.mu.Unlock()
 	if !isLeader {
 		return
 	}
+	// Record which master is at which address (its seat). Even if no seat has changed, update stores
+	// the authority if the log lacks it.
 	err := g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) {
 		for _, s := range seats {
 			a = a.Seat(s)
@@ -105,7 +108,7 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now ti
 		g.cfg.Log.Warn("the authority can't be rotated further; retrying", "err", err)
 		return
 	}
-	g.cfg.Log.Info("the rotation of the authority made a step", "now", string(g.Authority().Step()))
+	g.cfg.Log.Info("the rotation of the authority advanced to the next step", "now", string(g.Authority().Step()))
 }
 
 // needsRenewal reports whether this master needs a new certificate.
@@ -124,6 +127,7 @@ func (g *Registrar) renewOwn(now time.Time) error {
 	if err != nil {
 		return err
 	}
+	// There is no client, so the HTTP request is empty and adds no address to the certificate.
 	reply, err := g.sign(g.Authority(), m.Identity().Machine, certRequest{Request: string(csr), Names: m.cfg.Names}, &http.Request{}, now)
 	if err != nil {
 		return err

@@ -22,10 +22,10 @@ import (
 // fakeLog is an in-memory replicated log whose changes all replicas see immediately.
 type fakeLog struct {
 	mu      sync.Mutex
-	sealed  []byte
+	sealed  []byte // the encrypted authority
 	version uint64
 	changed chan struct{} // closed at the next change
-	leader  string
+	leader  string        // the leader's address; empty until elect is called
 	members []enroll.Member
 	retired []string // addresses of the replicas that lost their vote
 }
@@ -106,24 +106,24 @@ type server struct {
 // startMaster serves the enrollment endpoints with identity m, and runs Registrar.Follow on log.
 func startMaster(t *testing.T, m *enroll.Machine, log *fakeLog) *server {
 	t.Helper()
-	a, lock, err := m.Authority()
+	a, sealKey, err := m.Authority()
 	if err != nil {
 		t.Fatal(err)
 	}
 	g := enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, SealKey: lock, Machine: m, Reserved: func() []string { return nil },
+		Authority: a, SealKey: sealKey, Machine: m, Reserved: func() []string { return nil },
 		Interval: 100 * time.Millisecond, Log: discardLogger(),
 	})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &server{g, m, l.Addr().String(), nil}
+	s := &server{Registrar: g, machine: m, addr: l.Addr().String()}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/join", g.Join)
 	mux.HandleFunc("/renew", g.Renew)
 	mux.HandleFunc("/trust", func(w http.ResponseWriter, r *http.Request) {
-		if leader, own := (replica{log, s.addr}).Leader(); !own {
+		if leader, isLeader := (replica{log, s.addr}).Leader(); !isLeader {
 			http.Redirect(w, r, "//"+leader+"/trust", http.StatusTemporaryRedirect)
 			return
 		}
@@ -158,10 +158,10 @@ func joinCluster(t *testing.T, token authority.Token, masters ...string) *enroll
 	return m
 }
 
-// TestShared checks that two masters share one authority through the log. It covers an upgrade from
+// TestSharedAuthority checks that two masters share one authority through the log. It covers an upgrade from
 // an authority stored only in files, rotating a join token, revoking machines, and a root rotation
 // that continues after a failover.
-func TestShared(t *testing.T) {
+func TestSharedAuthority(t *testing.T) {
 	dir := t.TempDir()
 	founder, err := enroll.Bootstrap(enroll.Config{Dir: dir, Log: discardLogger()}, time.Now())
 	if err != nil {
@@ -178,6 +178,8 @@ func TestShared(t *testing.T) {
 	if _, err := first.RotateToken(t.Context(), authority.Agent); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("RotateToken without a leader: got %v, want errs.Unavailable", err)
 	}
+
+	// Elect a leader and add two agents. The one called stolen is revoked later.
 	log.elect(first.addr)
 	agent, stolen := joinCluster(t, oldToken, first.addr, second.addr), joinCluster(t, oldToken, second.addr, first.addr)
 	log.mu.Lock()
@@ -188,12 +190,13 @@ func TestShared(t *testing.T) {
 	}
 	log.mu.Unlock()
 
-	// Each change reaches the other master, and its files.
+	// A new join token reaches the follower, which also saves it to disk.
 	newToken, err := first.RotateToken(t.Context(), authority.Agent)
 	if err != nil || newToken == oldToken {
 		t.Fatalf("RotateToken = %v, %v, want a new token", newToken, err)
 	}
-	joinCluster(t, newToken, second.addr) // must succeed even if the follower lacks the new token
+	// A third agent can join at once: a follower that lacks the new token redirects to the leader.
+	joinCluster(t, newToken, second.addr)
 	testenv.Until(t, "the second master refuses the old join token", func() bool {
 		_, err := second.Authority().Admit(oldToken)
 		return err != nil
@@ -221,7 +224,7 @@ func TestShared(t *testing.T) {
 		}
 		return err == nil && known == 5 // two masters, three agents
 	})
-	if err := first.Rotate(t.Context(), 0, false); err != nil {
+	if err := first.Rotate(t.Context(), 0 /* notice */, false /* skip */); err != nil {
 		t.Fatal(err)
 	}
 	first.stop()
@@ -231,18 +234,20 @@ func TestShared(t *testing.T) {
 	if m, err := second.Revoke(t.Context(), first.addr); err != nil || m.Machine != founder.Identity().Machine {
 		t.Errorf("Revoke = %v, %v, want the first master", m, err)
 	}
-	if _, err := second.Revoke(t.Context(), "host2"); err != nil {
+	if _, err := second.Revoke(t.Context(), "host2"); err != nil { // the stolen agent
 		t.Errorf("revoke an agent: %v", err)
 	}
 	log.mu.Lock()
 	if len(log.retired) != 1 || log.retired[0] != first.addr {
 		t.Errorf("retired replicas = %q, want only the first master", log.retired)
 	}
-	log.members = append(log.members[1:2:2], log.members[2:]...) // drop the first master
+	log.members = log.members[1:] // drop the first master
 	log.mu.Unlock()
 	if _, err := second.Revoke(t.Context(), second.addr); !errors.Is(err, errs.Conflict) {
 		t.Errorf("revoking the leader itself: got %v, want errs.Conflict", err)
 	}
+
+	// The rotation now completes without the two revoked machines.
 	testenv.Until(t, "the new authority is the only one, and the agent and the master have its certificates", func() bool {
 		a := second.Authority()
 		return a.Step() == authority.Stable && a.Signer() != oldRoot &&

@@ -9,7 +9,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Log is a Registrar's interface to the masters' replicated log, which stores the sealed authority.
+// Log is a Registrar's interface to the masters' replicated log, which stores the sealed (encrypted)
+// authority in one variable.
+//
+// Two kinds of version appear in this file. Those in Log's methods, and Registrar.logVersion, belong
+// to the variable and serve for compare-and-swap. Authority.Version and Registrar.storedVersion count
+// changes of the authority itself.
 type Log interface {
 	// Authority waits until the sealed authority in this master's replica has a version other than the given one.
 	// It returns the authority and its current version. Version 0 means that none is stored.
@@ -43,8 +48,8 @@ func (g *Registrar) watch(ctx context.Context, l Log) {
 		version = latest
 		g.changeMu.Lock()
 		if err := g.applyFromLog(sealed, version); err != nil {
-			g.cfg.Log.Error("the authority in the log is not used; "+
-				"if this master has another key, remove its identity directory and join again", "err", err)
+			g.cfg.Log.Error("can't apply the authority from the log; "+
+				"if this master has a different key, remove its identity directory and join again", "err", err)
 		}
 		g.changeMu.Unlock()
 	}
@@ -97,7 +102,7 @@ func (g *Registrar) update(ctx context.Context, f func(*authority.Authority) (*a
 	g.mu.Lock()
 	l := g.log
 	g.mu.Unlock()
-	if l == nil {
+	if l == nil { // Follow has not started yet
 		return fmt.Errorf("this master is starting; try again in a second: %w", errs.Unavailable)
 	}
 	for attempt := 0; ; attempt++ {

@@ -48,7 +48,7 @@ const (
 	authorityFile = "authority.crt"    // Trust.Roots, for curl and the like
 	tokenFile     = "token.pub"        // the newest of Trust.TokenKeys; read if there is no trustFile, as before December 2026
 	sealedFile    = "authority.sealed" // masters only: the authority, see authority.Seal
-	lockFile      = "authority.lock"   // masters only: the key that decrypts sealedFile
+	sealKeyFile   = "authority.lock"   // masters only: the key that decrypts sealedFile
 	// legacySealedFile was used instead of sealedFile until December 2026. It is read if sealedFile
 	// does not exist, and is never modified, so that masters can be downgraded.
 	legacySealedFile = "authority.json"
@@ -104,11 +104,13 @@ func Bootstrap(cfg Config, now time.Time) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	lock, err := authority.NewSealKey()
+	sealKey, err := authority.NewSealKey()
 	if err != nil {
 		return nil, err
 	}
-	registrar := NewRegistrar(RegistrarConfig{Authority: a, SealKey: lock})
+	// A temporary Registrar signs the first certificate. There is no client, so the HTTP request
+	// below is empty.
+	registrar := NewRegistrar(RegistrarConfig{Authority: a, SealKey: sealKey})
 	key, csr, err := authority.NewKey()
 	if err != nil {
 		return nil, err
@@ -132,23 +134,24 @@ func (m *Machine) Identity() *authority.Identity { return m.current.Load() }
 func (m *Machine) TokenKeys() []ed25519.PublicKey { return m.Identity().Trust().TokenKeys }
 
 // Authority returns the authority that this master stores on its disk, and the key that encrypts it.
-func (m *Machine) Authority() (a *authority.Authority, lock authority.SealKey, err error) {
+func (m *Machine) Authority() (a *authority.Authority, sealKey authority.SealKey, err error) {
 	sealed, err := os.ReadFile(filepath.Join(m.cfg.Dir, sealedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		sealed, err = os.ReadFile(filepath.Join(m.cfg.Dir, legacySealedFile))
 	}
 	if err != nil {
-		return nil, lock, fmt.Errorf("read the authority: %w", err)
+		return nil, sealKey, fmt.Errorf("read the authority: %w", err)
 	}
-	key, err := os.ReadFile(filepath.Join(m.cfg.Dir, lockFile))
+	key, err := os.ReadFile(filepath.Join(m.cfg.Dir, sealKeyFile))
 	if err != nil {
-		return nil, lock, fmt.Errorf("read the authority's key: %w", err)
+		return nil, sealKey, fmt.Errorf("read the authority's key: %w", err)
 	}
-	if copy(lock[:], key) != len(lock) || len(key) != len(lock) {
-		return nil, lock, fmt.Errorf("%s is damaged; copy it from another master: %w", filepath.Join(m.cfg.Dir, lockFile), errs.Corrupt)
+	if len(key) != len(sealKey) {
+		return nil, sealKey, fmt.Errorf("%s is damaged; copy it from another master: %w", filepath.Join(m.cfg.Dir, sealKeyFile), errs.Corrupt)
 	}
-	a, err = authority.Open(sealed, lock)
-	return a, lock, err
+	copy(sealKey[:], key)
+	a, err = authority.Open(sealed, sealKey)
+	return a, sealKey, err
 }
 
 // load reads the identity from disk and makes it the current one. The error wraps fs.ErrNotExist if
@@ -166,7 +169,7 @@ func (m *Machine) load() error {
 	switch {
 	case err == nil:
 		err = json.Unmarshal(text, &t)
-	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist): // older releases stored the Trust in two other files
 		t, err = authority.Trust{Roots: string(read(authorityFile)), TokenKeys: []ed25519.PublicKey{read(tokenFile)}}, nil
 	}
 	if err = errors.Join(readErr, err); err != nil {
@@ -199,7 +202,7 @@ func (m *Machine) saveIdentity(key []byte, resp certResponse) error {
 	}
 	files, err := trustFiles(resp.Trust)
 	if err == nil {
-		err = m.writeFiles(slices.Concat([]file{{sealedFile, resp.Sealed}, {lockFile, resp.Lock}}, files,
+		err = m.writeFiles(slices.Concat([]file{{sealedFile, resp.Sealed}, {sealKeyFile, resp.SealKey}}, files,
 			[]file{{pairFile, append([]byte(resp.Certificate), key...)}, {keyFile, key}, {certificateFile, []byte(resp.Certificate)}}))
 	}
 	if err != nil {

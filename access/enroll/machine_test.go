@@ -31,12 +31,12 @@ func startCluster(t *testing.T) (addr string, a *authority.Authority) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, lock, err := first.Authority()
+	a, sealKey, err := first.Authority()
 	if err != nil {
 		t.Fatal(err)
 	}
 	registrar := enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, SealKey: lock, Reserved: func() []string { return []string{"master1"} }, Log: discardLogger(),
+		Authority: a, SealKey: sealKey, Reserved: func() []string { return []string{"master1"} }, Log: discardLogger(),
 	})
 	mux := http.NewServeMux()
 	mux.HandleFunc("/join", registrar.Join)
@@ -55,7 +55,7 @@ func startCluster(t *testing.T) (addr string, a *authority.Authority) {
 }
 
 // TestJoin checks that an agent joins with a token and keeps its identity across a restart, and that
-// only a joining master receives the authority. The master also has to skip an unreachable address.
+// only a joining master receives the authority.
 func TestJoin(t *testing.T) {
 	addr, a := startCluster(t)
 	cfg := enroll.Config{
@@ -73,6 +73,8 @@ func TestJoin(t *testing.T) {
 	if _, _, err := joined.Authority(); err == nil {
 		t.Error("an agent got the authority")
 	}
+
+	// After a restart, the agent needs neither a token nor a master.
 	cfg.Token, cfg.Masters = "", nil
 	restarted, err := enroll.Open(t.Context(), cfg)
 	if err != nil || restarted.Identity().Machine != machine {
@@ -82,6 +84,7 @@ func TestJoin(t *testing.T) {
 		t.Errorf("key file mode = %v, %v, want 0600", info.Mode(), err)
 	}
 
+	// A second master joins. It has to skip the first address, where nothing listens.
 	second, err := enroll.Open(t.Context(), enroll.Config{
 		Dir: t.TempDir(), Masters: func() []string { return []string{"127.0.0.1:1", addr} },
 		Token: a.Token(authority.Master).String(), Log: discardLogger(),
@@ -119,39 +122,39 @@ func TestRenew(t *testing.T) {
 	}
 }
 
-// TestRefused checks that Open fails with a helpful error if the join token is missing or wrong.
-func TestRefused(t *testing.T) {
+// TestJoinErrors checks that Open fails with a helpful error if the join token is missing or wrong.
+func TestJoinErrors(t *testing.T) {
 	addr, a := startCluster(t)
 	_, other := startCluster(t)
 	agent := a.Token(authority.Agent).String()
 	for name, row := range map[string]struct {
 		token string
-		names []string
 		want  string
 	}{
-		"no token":       {"", nil, "--join=TOKEN"},
-		"not a token":    {"x", nil, "not a join token"},
-		"a wrong secret": {agent[:len(agent)-4] + "aaaa", nil, "not valid any more"},
+		"no token":       {"", "--join=TOKEN"},
+		"not a token":    {"x", "not a join token"},
+		"a wrong secret": {agent[:len(agent)-4] + "aaaa", "not valid any more"}, // a token ends with its secret
 		// The machine does not trust the master, so it retries until the deadline.
-		"of another cluster": {other.Token(authority.Agent).String(), nil, "deadline"},
+		"token of another cluster": {other.Token(authority.Agent).String(), "deadline"},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		_, err := enroll.Open(ctx, enroll.Config{
-			Dir: t.TempDir(), Names: row.names, Masters: func() []string { return []string{addr} }, Token: row.token, Log: discardLogger(),
+			Dir: t.TempDir(), Masters: func() []string { return []string{addr} }, Token: row.token, Log: discardLogger(),
 		})
 		cancel()
 		if err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%s: %v, want %s", name, err, row.want)
 		}
-		if refused := errors.Is(err, errs.Invalid) || errors.Is(err, errs.NotFound); refused == strings.Contains(name, "another") {
-			t.Errorf("%s: error %v wraps the wrong errs sentinel", name, err)
+		refused := errors.Is(err, errs.Invalid) || errors.Is(err, errs.NotFound)
+		if wantRefused := row.want != "deadline"; refused != wantRefused {
+			t.Errorf("%s: error %v: refused = %v, want %v", name, err, refused, wantRefused)
 		}
 	}
 }
 
-// TestMastersNames checks that an agent gets a certificate for a master's name, however it is
+// TestReservedNames checks that an agent gets a certificate for a master's name, however it is
 // spelled, only if it runs on that master's machine.
-func TestMastersNames(t *testing.T) {
+func TestReservedNames(t *testing.T) {
 	a, err := authority.New(time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +167,9 @@ func TestMastersNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	localIP := "127.0.0.1" // or another address of this machine
+	// The registrar's machine is the one that runs the test, and 192.0.2.1 is a remote client. For
+	// localIP, prefer the last interface address, which is usually not loopback.
+	localIP := "127.0.0.1"
 	if own, err := net.InterfaceAddrs(); err == nil && len(own) > 0 {
 		localIP, _, _ = strings.Cut(own[len(own)-1].String(), "/")
 	}
@@ -188,7 +193,7 @@ func TestMastersNames(t *testing.T) {
 		r.RemoteAddr = row.from
 		w := httptest.NewRecorder()
 		if registrar.Join(w, r); w.Code != row.want {
-			t.Errorf("%s from %s: %d %s", row.name, row.from, w.Code, w.Body)
+			t.Errorf("%s from %s: got %d %s, want %d", row.name, row.from, w.Code, w.Body, row.want)
 		}
 	}
 }
@@ -208,6 +213,7 @@ func agedIdentityDir(t *testing.T, a *authority.Authority, days time.Duration) s
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Without trust.json, Open reads authority.crt and token.pub. The latter is a dummy Ed25519 key.
 	for name, text := range map[string][]byte{"node.key": key, "node.crt": old, "authority.crt": a.Root(), "token.pub": make([]byte, 32)} {
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
 			t.Fatal(err)
@@ -216,9 +222,9 @@ func agedIdentityDir(t *testing.T, a *authority.Authority, days time.Duration) s
 	return dir
 }
 
-// TestExpired checks that a machine whose certificate has expired rejoins with its join token, and
+// TestRejoinAfterExpiry checks that a machine whose certificate has expired rejoins with its join token, and
 // keeps its ID only if this cluster signed the old certificate.
-func TestExpired(t *testing.T) {
+func TestRejoinAfterExpiry(t *testing.T) {
 	addr, ours := startCluster(t)
 	_, other := startCluster(t)
 	for signer, keepsID := range map[*authority.Authority]bool{ours: true, other: false} {
@@ -229,6 +235,7 @@ func TestExpired(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// A rejoining machine proves its ID with a voucher: its old key's signature of the request.
 		voucher, _ := m.Identity().Vouch([]byte("one request"))
 		if _, ok := signer.Recognize(voucher, []byte("another request")); ok {
 			t.Error("a voucher was accepted for a request that the machine did not make")
@@ -257,12 +264,14 @@ func TestCrashInRenewal(t *testing.T) {
 	if err := os.WriteFile(path, old, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// node.crt no longer matches node.key, so Open must fall back to node.pem, which contains both.
 	if _, err := enroll.Open(t.Context(), cfg); err != nil {
 		t.Error(err)
 	}
 }
 
 // TestNamesInRenewal checks that a renewing agent keeps its names but cannot add another machine's.
+// Its old certificate contains only host1.
 func TestNamesInRenewal(t *testing.T) {
 	addr, a := startCluster(t)
 	m, err := enroll.Open(t.Context(), enroll.Config{

@@ -37,10 +37,10 @@ type certResponse struct {
 	authority.Trust
 	// TokenKey is the newest of TokenKeys, for agents of releases that know only one.
 	TokenKey ed25519.PublicKey `json:"token_key"`
-	// Sealed is the authority with its secrets encrypted, and Lock decrypts them. Only masters
+	// Sealed is the authority with its secrets encrypted, and SealKey decrypts them. Only masters
 	// receive them, because each master must be able to sign certificates.
-	Sealed []byte `json:"sealed,omitempty"`
-	Lock   []byte `json:"lock,omitempty"`
+	Sealed  []byte `json:"sealed,omitempty"`
+	SealKey []byte `json:"lock,omitempty"`
 }
 
 // maxRequestBytes is the maximum size of a request body.
@@ -216,26 +216,28 @@ func (g *Registrar) sign(
 	a *authority.Authority, m authority.Machine, req certRequest, r *http.Request, now time.Time,
 ) (certResponse, error) {
 	names := req.Names
-	from, _, err := net.SplitHostPort(r.RemoteAddr)
+	clientIP, _, err := net.SplitHostPort(r.RemoteAddr)
+	hasClient := err == nil // false if a master signs its own certificate
 	if previous := channel.From(r.Context()).Certificate; previous != nil &&
 		m.Kind == authority.Agent && len(names) <= authority.MaxNames {
 		// On renewal, keep only names that the agent already had or that belong to its address, so
-		// that a compromised agent can't obtain the names of other machines.
+		// that a compromised agent can't obtain the names of other machines. An oversized list
+		// skips these DNS lookups, and a.Sign rejects it below.
 		names = slices.DeleteFunc(names, func(name string) bool {
-			return previous.VerifyHostname(name) != nil && !g.runsOn(r.Context(), from, name)
+			return previous.VerifyHostname(name) != nil && !g.runsOn(r.Context(), clientIP, name)
 		})
 	}
-	if err == nil && !slices.Contains(names, from) {
-		names = append(names, from)
+	if hasClient && !slices.Contains(names, clientIP) {
+		names = append(names, clientIP)
 	}
 	if m.Kind == authority.Agent {
 		reserved := g.cfg.Reserved()
 		for _, name := range names {
 			if strings.Contains(name, "*") {
-				return certResponse{}, fmt.Errorf("an agent can't have the name %q, which may stand for a master: %w", name, errs.Invalid)
+				return certResponse{}, fmt.Errorf("an agent can't have the name %q, because a wildcard could match a master: %w", name, errs.Invalid)
 			}
-			if slices.ContainsFunc(reserved, func(m string) bool { return normalizeHost(m) == normalizeHost(name) }) &&
-				!g.runsOn(r.Context(), from, name) {
+			isMasterName := slices.ContainsFunc(reserved, func(host string) bool { return normalizeHost(host) == normalizeHost(name) })
+			if isMasterName && !g.runsOn(r.Context(), clientIP, name) {
 				return certResponse{}, fmt.Errorf("an agent can't have the name %q, which is a master's: give it another --hostname: %w",
 					name, errs.Invalid)
 			}
@@ -254,7 +256,7 @@ func (g *Registrar) sign(
 		if reply.Sealed, err = a.Seal(g.cfg.SealKey); err != nil {
 			return certResponse{}, err
 		}
-		reply.Lock = g.cfg.SealKey[:]
+		reply.SealKey = g.cfg.SealKey[:]
 	}
 	return reply, nil
 }

@@ -10,9 +10,10 @@ import (
 )
 
 // report sends this master's authority.Report to the leader, and returns how long to wait before the
-// next one. ownAddr is the address of this master's log replica.
+// next one. ownAddr is the address of this master's log replica. Only the interval in the
+// response is used, because masters get their Trust from the replicated log.
 func (g *Registrar) report(ctx context.Context, ownAddr, leader string) (time.Duration, error) {
-	if g.cfg.Machine == nil {
+	if g.cfg.Machine == nil { // only in tests
 		return reportInterval, nil
 	}
 	r := g.cfg.Machine.Identity().Report()
@@ -58,7 +59,7 @@ func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
 	}
 	resp.Signer = a.Signer()
 	g.mu.Lock()
-	g.reports.put(machineReport{m, report, time.Now()})
+	g.reports.put(machineReport{Machine: m, Report: report, at: time.Now()})
 	resp.IntervalMillis = g.reports.interval().Milliseconds()
 	g.mu.Unlock()
 	respond(w, resp)

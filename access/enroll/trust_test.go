@@ -18,6 +18,7 @@ func TestTrustIsSavedLater(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Files are written to NAME.new and then renamed, so a directory of that name makes saving fail.
 	obstacle := filepath.Join(cfg.Dir, trustFile+".new")
 	if err := os.Mkdir(obstacle, 0o700); err != nil {
 		t.Fatal(err)
@@ -27,6 +28,7 @@ func TestTrustIsSavedLater(t *testing.T) {
 	if err := m.updateTrust(trust, []byte("sealed")); err == nil || !m.Identity().Trust().Equal(trust) {
 		t.Fatalf("got %v and the revocations %q, want an error and one revocation", err, m.Identity().Trust().Revoked)
 	}
+	// This update passes no sealed authority (nil), so the machine must have kept the earlier one.
 	if err := errors.Join(os.Remove(obstacle), m.updateTrust(trust, nil)); err != nil {
 		t.Fatal(err)
 	}
@@ -39,6 +41,7 @@ func TestTrustIsSavedLater(t *testing.T) {
 }
 
 // TestTrustWithoutTokenKeys checks that a machine keeps its token keys if a master sends none.
+// These keys verify login tokens, and a new cluster has exactly one.
 func TestTrustWithoutTokenKeys(t *testing.T) {
 	m, err := Bootstrap(Config{Dir: t.TempDir()}, time.Now())
 	if err != nil {

@@ -24,7 +24,8 @@ func (b *browserCheck) check(r *http.Request) error {
 	if !fromBrowser(r) || b.isOwnHost(r.Host) {
 		return nil
 	}
-	return fmt.Errorf("%q is not a name of this server: use its address, or start it with --allowed_hosts=%[1]s", hostOf(r.Host))
+	host := hostOf(r.Host)
+	return fmt.Errorf("%q is not a name of this server: use its address, or start it with --allowed_hosts=%s", host, host)
 }
 
 // fromBrowser reports whether r has a header that browsers set and scripts can't remove.

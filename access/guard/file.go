@@ -66,7 +66,7 @@ func (f *watchedFile[T]) refresh() {
 	switch {
 	case err == nil:
 		f.lastErr = ""
-		f.log.Info("file read again", "path", f.path)
+		f.log.Info("file reloaded", "path", f.path)
 	case err.Error() != f.lastErr:
 		f.lastErr = err.Error()
 		f.log.Error("can't use the file; its previous content still applies", "path", f.path, "err", err)

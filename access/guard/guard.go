@@ -175,7 +175,7 @@ var (
 	errNoLogin = errors.New("you have to log in: send the header Authorization with a principal and its secret (curl -u), " +
 		"or run mezzo login")
 	errBadLogin      = errors.New("wrong principal or secret")
-	errNoTokens      = errors.New("this server takes no tokens")
+	errNoTokens      = errors.New("this server does not accept tokens")
 	errUnknownScheme = errors.New("expecting Basic or Bearer in the header Authorization")
 )
 
@@ -191,7 +191,7 @@ func (g *Guard) login(r *http.Request) (access.Caller, error) {
 	header := r.Header.Get("Authorization")
 	authDisabled := g.credentials == nil && g.cfg.Login == (Logins{})
 	if header == "" {
-		if authDisabled && g.rules == nil && g.cfg.Rules == "" {
+		if authDisabled && g.rules == nil && g.cfg.Rules == "" { // nothing is restricted, so the identity is irrelevant
 			return access.Caller{}, nil
 		}
 		if c, ok := g.loginByCertificate(r); ok {

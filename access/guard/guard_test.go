@@ -51,15 +51,18 @@ func TestEnter(t *testing.T) {
 			}
 			return access.Caller{}, errors.New("the token is not valid here")
 		}}
+	// closed requires a login for writes, and lets only ann view the flags. A credentials file has
+	// one "principal secret" pair per line.
 	closed, err := guard.New(guard.Config{
 		Login:       guard.Logins{Write: true},
-		Credentials: tempFile(t, "ann hidden\nbob word"),
+		Credentials: tempFile(t, "ann s3cret\nbob password"),
 		Rules:       `{"view_flags": [{"principals": {"values": ["ann"]}, "flags": {"type": "ANY"}}, {"principals": {"type": "NONE"}, "flags": {"type": "ANY"}}]}`,
 		Hosts:       []string{"Master.Example.com"},
 	}, deps)
 	if err != nil {
 		t.Fatal(err)
 	}
+	// open and openAgent require no login. openAgent can verify container tokens.
 	open, err := guard.New(guard.Config{JSONP: true}, guard.Deps{Log: discardLogger(), Audit: discardLogger()})
 	if err != nil {
 		t.Fatal(err)
@@ -88,18 +91,20 @@ func TestEnter(t *testing.T) {
 	}{
 		{"anonymous read", closed, "GET", "http://10.0.0.1:5050/state", nil, read, 200, "anonymous"},
 		{"anonymous write", closed, "POST", "http://10.0.0.1:5050/teardown", nil, write, 401, "mezzo login"},
-		{"ann writes", closed, "POST", "http://10.0.0.1:5050/teardown", header{"Authorization": basic("ann", "hidden")}, write, 200, "ann"},
+		{"ann writes", closed, "POST", "http://10.0.0.1:5050/teardown", header{"Authorization": basic("ann", "s3cret")}, write, 200, "ann"},
 		{"wrong secret where login is optional", closed, "GET", "http://10.0.0.1:5050/state",
 			header{"Authorization": basic("ann", "x")}, read, 401, "wrong principal or secret"},
 		{"digest", closed, "GET", "http://10.0.0.1:5050/state",
 			header{"Authorization": "Digest x"}, read, 401, "expecting Basic or Bearer"},
 		{"token", closed, "POST", "http://10.0.0.1:5050/", header{"Authorization": "bearer good"}, write, 200, "container c"},
 		{"bad token", closed, "POST", "http://10.0.0.1:5050/", header{"Authorization": "Bearer bad"}, write, 401, "not valid here"},
-		{"ann sees flags", closed, "GET", "http://10.0.0.1:5050/flags", header{"Authorization": basic("ann", "hidden")}, flags, 200, "ann"},
+		{"ann sees flags", closed, "GET", "http://10.0.0.1:5050/flags", header{"Authorization": basic("ann", "s3cret")}, flags, 200, "ann"},
 		{"bob may not see flags", closed, "GET", "http://10.0.0.1:5050/flags",
-			header{"Authorization": basic("bob", "word")}, flags, 403, "bob may not view_flags"},
+			header{"Authorization": basic("bob", "password")}, flags, 403, "bob may not view_flags"},
 		{"public", closed, "GET", "http://10.0.0.1:5050/health", nil, public, 200, "anonymous"},
 
+		// Cross-site requests and DNS rebinding. The headers mark a request as coming from a
+		// browser.
 		{"another site posts", open, "POST", "http://10.0.0.1:5050/teardown",
 			header{"Sec-Fetch-Site": "cross-site"}, write, 403, "another web site"},
 		{"an old browser posts for another site", open, "POST", "http://10.0.0.1:5050/teardown",
@@ -114,6 +119,8 @@ func TestEnter(t *testing.T) {
 		{"IPv6", closed, "GET", "http://[::1]:5050/state", header{"User-Agent": "Mozilla/5.0"}, read, 200, "anonymous"},
 		{"JSONP", closed, "GET", "http://10.0.0.1:5050/state?jsonp=f", nil, read, 403, "--allow_jsonp"},
 		{"JSONP, allowed", open, "GET", "http://10.0.0.1:5050/state?jsonp=f", nil, read, 200, "anonymous"},
+
+		// An open server treats unknown logins and container tokens as anonymous.
 		{"a token that an open server does not know", open, "GET", "http://10.0.0.1:5050/state",
 			header{"Authorization": "token=x"}, read, 200, "anonymous"},
 		{"logins that an open server does not know", open, "GET", "http://10.0.0.1:5050/state",
@@ -134,7 +141,7 @@ func TestEnter(t *testing.T) {
 		}
 	}
 	// Only the six rejections by the guard "closed" count; the guard "open" discards its audit log.
-	if lines := strings.Count(audit.String(), `"msg":"refused"`); lines != 6 || strings.Contains(audit.String(), "hidden") {
+	if lines := strings.Count(audit.String(), `"msg":"refused"`); lines != 6 || strings.Contains(audit.String(), "s3cret") {
 		t.Errorf("audit log has %d refusals, want 6 and no secret:\n%s", lines, audit.String())
 	}
 }
@@ -146,11 +153,11 @@ func (rootConn) RemoteAddr() net.Addr {
 	return channel.LocalAddr(&net.UnixAddr{Name: "local"}, func() string { return "root" })
 }
 
-// TestLocal checks that the local root user is an admin without logging in, unless the request was
+// TestLocalRoot checks that the local root user is an admin without logging in, unless the request was
 // proxied or carries a login of its own, whether correct or wrong.
-func TestLocal(t *testing.T) {
+func TestLocalRoot(t *testing.T) {
 	deps := guard.Deps{Log: discardLogger(), Audit: discardLogger()}
-	closed, err := guard.New(guard.Config{Login: guard.Logins{Read: true}, Credentials: tempFile(t, "ann word")}, deps)
+	closed, err := guard.New(guard.Config{Login: guard.Logins{Read: true}, Credentials: tempFile(t, "ann password")}, deps)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,9 +184,9 @@ func TestLocal(t *testing.T) {
 		want   access.Caller
 	}{
 		{closed, "", access.Caller{User: "root", Level: access.Admin}},
-		{closed, "word", access.Caller{Principal: "ann"}},
-		{closed, "guess", access.Caller{}},
-		{open, "", access.Caller{}}, // on an open server, every caller is anonymous
+		{closed, "password", access.Caller{Principal: "ann"}},
+		{closed, "guess", access.Caller{}}, // rejected, without falling back to root
+		{open, "", access.Caller{}},        // on an open server, every caller is anonymous
 	} {
 		if _, _, got := enter(row.guard, request(row.secret), access.Path{Area: access.Read}); got != row.want {
 			t.Errorf("secret %q: %+v, want %+v", row.secret, got, row.want)
@@ -197,6 +204,7 @@ func TestLongRequests(t *testing.T) {
 	}
 	long := strings.Repeat("x", 100_000)
 	r := httptest.NewRequest(long, "http://"+long+"/"+long, nil)
+	// A browser's request for an unknown host name is refused, which writes an audit line.
 	r.Header.Set("User-Agent", "Mozilla/5.0")
 	if status, _, _ := enter(g, r, access.Path{}); status != http.StatusForbidden || audit.Len() > 2000 {
 		t.Errorf("got status %d and an audit line of %d bytes, want 403 and at most 2000", status, audit.Len())
@@ -211,7 +219,7 @@ func TestConfigErrors(t *testing.T) {
 		want string
 	}{
 		"no logins":       {guard.Config{Login: guard.Logins{Read: true}}, "set credentials"},
-		"bad credentials": {guard.Config{Credentials: tempFile(t, "a")}, "line 1 is not a principal and a secret"},
+		"bad credentials": {guard.Config{Credentials: tempFile(t, "a")}, "line 1 must consist of a principal and a secret"},
 		"bad rules":       {guard.Config{Rules: `{"x": []}`}, `"x" is not an action`},
 		"bad rules file":  {guard.Config{Rules: "file://" + tempFile(t, "[]")}, "not a JSON object"},
 	} {
@@ -221,9 +229,9 @@ func TestConfigErrors(t *testing.T) {
 	}
 }
 
-// TestReread checks that a change of the credentials file takes effect without a restart, and that
+// TestCredentialsReload checks that a change of the credentials file takes effect without a restart, and that
 // the last valid content applies while the file is invalid.
-func TestReread(t *testing.T) {
+func TestCredentialsReload(t *testing.T) {
 	path := tempFile(t, "ann one")
 	var log bytes.Buffer
 	g, err := guard.New(guard.Config{Credentials: path}, guard.Deps{Log: slog.New(slog.NewTextHandler(&log, nil)), Audit: discardLogger()})
@@ -247,7 +255,8 @@ func TestReread(t *testing.T) {
 	if !login("one") || login("two") {
 		t.Fatal("want only the initial secret to be accepted")
 	}
-	replace("ann")
+	replace("ann") // invalid: the secret is missing
+	// The guard checks the file only when it handles a login, so keep logging in.
 	testenv.Until(t, "the invalid file is reported", func() bool {
 		if !login("one") {
 			t.Fatal("the last valid secret is not accepted while the file is invalid")
@@ -264,7 +273,7 @@ func TestReread(t *testing.T) {
 // TestGuessing checks that after five failed logins an address gets status 429 even for the correct
 // secret, and that other addresses are not affected.
 func TestGuessing(t *testing.T) {
-	g, err := guard.New(guard.Config{Credentials: tempFile(t, "ann hidden")}, guard.Deps{Log: discardLogger(), Audit: discardLogger()})
+	g, err := guard.New(guard.Config{Credentials: tempFile(t, "ann s3cret")}, guard.Deps{Log: discardLogger(), Audit: discardLogger()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -275,17 +284,18 @@ func TestGuessing(t *testing.T) {
 		g.Enter(w, r, access.Path{Area: access.Read})
 		return w
 	}
+	// The secrets must differ, because a repeated wrong secret counts only once.
 	for n := range 5 {
 		if w := login("10.0.0.9:1234", strings.Repeat("x", n)); w.Code != http.StatusUnauthorized {
 			t.Errorf("wrong login %d: %d %s", n+1, w.Code, w.Body)
 		}
 	}
-	w := login("10.0.0.9:5678", "hidden")
+	w := login("10.0.0.9:5678", "s3cret")
 	if wait := w.Header().Get("Retry-After"); w.Code != http.StatusTooManyRequests || wait == "" ||
 		!strings.Contains(w.Body.String(), "try again in "+wait+" s") {
 		t.Errorf("correct secret after five failures: %d, Retry-After %q, %s", w.Code, wait, w.Body)
 	}
-	if w := login("10.0.0.8:1234", "hidden"); w.Code != http.StatusOK {
+	if w := login("10.0.0.8:1234", "s3cret"); w.Code != http.StatusOK {
 		t.Errorf("login from another address: %d %s", w.Code, w.Body)
 	}
 }

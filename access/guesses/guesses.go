@@ -32,9 +32,9 @@ type limit struct {
 }
 
 var (
-	pairLimit      = limit{5, 30 * time.Second}
-	addressLimit   = limit{50, 3 * time.Second}
-	principalLimit = limit{100, 3 * time.Second}
+	pairLimit      = limit{burst: 5, every: 30 * time.Second}
+	addressLimit   = limit{burst: 50, every: 3 * time.Second}
+	principalLimit = limit{burst: 100, every: 3 * time.Second}
 )
 
 // Counter counts wrong logins. To bound its memory, it forgets the least recently used entries. It is not safe for
@@ -50,7 +50,7 @@ func New() *Counter {
 	}
 }
 
-// Attempt is a login whose secret the server has already checked. Right is the result.
+// Attempt is a login whose secret the server has already checked. Correct is the result.
 type Attempt struct {
 	From              netip.Addr
 	Principal, Secret string
@@ -58,15 +58,16 @@ type Attempt struct {
 }
 
 // Try records an attempt, and returns how long the client has to wait before it may try again. If that is 0, the
-// server accepts or refuses the login according to a.Right. Otherwise it must refuse the login without revealing
+// server accepts or refuses the login according to a.Correct. Otherwise it must refuse the login without revealing
 // whether the secret was right.
 func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 	address, principal := network(a.From), hash(a.Principal)
 	// A throttled attempt costs the client nothing, so it must not create entries, which evict others.
+	// Hence find, which may return nil, is used until the attempt is admitted, and get afterwards.
 	pairKey := hash(address + a.Principal)
 	pair := c.pairs.find(pairKey)
 	wait := pair.wait(now, 1)
-	if pair == nil || !pair.succeeded {
+	if pair == nil || !pair.succeeded { // an earlier login exempts the pair from the other two limits
 		wait = max(wait, c.addresses.find(hash(address)).wait(now, 1))
 		if c.principals.find(principal).wait(now, 1) > 0 {
 			// The principal is under attack. Require a full bucket, that is, no recent failure from

@@ -17,7 +17,7 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) *fixture {
-	return &fixture{t, guesses.New(), time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)}
+	return &fixture{t: t, counter: guesses.New(), now: time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)}
 }
 
 // login records an attempt and returns how long the client must wait. The correct secret is "right".
@@ -29,6 +29,7 @@ func (f *fixture) login(from, principal, secret string) time.Duration {
 // guess tries different secrets until the caller has to wait, and returns how many it tried.
 func (f *fixture) guess(from, principal string) int {
 	for n := range 1000 {
+		// Including the time keeps secrets distinct across calls. A repeated secret would not count.
 		if f.login(from, principal, fmt.Sprint("guess ", n, f.now)) > 0 {
 			return n
 		}
@@ -67,6 +68,9 @@ func TestGuessing(t *testing.T) {
 	}
 	f.now = f.now.Add(30 * time.Second)
 	f.wantAllowed("10.0.0.1", "ann")
+
+	// Start afresh and guess for a whole day. One guess per 30 seconds makes 2880, plus the first
+	// five.
 	f.now = f.now.Add(24 * time.Hour)
 	tried := 0
 	for range 24 * 60 {
@@ -133,28 +137,30 @@ func TestNetworks(t *testing.T) {
 	f.wantThrottled("10.0.0.1", "ann")
 }
 
-// TestForgetting checks that a recently used entry survives while 100,000 other addresses overflow
+// TestEvictionKeepsRecent checks that a recently used entry survives while 100,000 other addresses overflow
 // the Counter's tables.
-func TestForgetting(t *testing.T) {
+func TestEvictionKeepsRecent(t *testing.T) {
 	f := newFixture(t)
 	f.guess("10.0.0.1", "ann")
 	for n := range 100_000 {
+		// Spread n over the last three bytes, starting at 10.1.0.0.
 		f.login(fmt.Sprintf("10.%d.%d.%d", 1+n>>16, n>>8&255, n&255), "bob", "x")
+		// A table keeps at least the 10,000 most recently used entries, and this check is a use.
 		if n%5000 == 0 {
 			f.wantThrottled("10.0.0.1", "ann")
 		}
 	}
 }
 
-// TestInventedPrincipals checks that a throttled address can't evict other entries by trying many
+// TestThrottledClientCannotEvict checks that a throttled address can't evict other entries by trying many
 // principals.
-func TestInventedPrincipals(t *testing.T) {
+func TestThrottledClientCannotEvict(t *testing.T) {
 	f := newFixture(t)
 	f.guess("10.0.0.1", "ann")
 	f.wantAllowed("10.0.0.2", "spark")
-	for n := range 30_000 {
+	for n := range 30_000 { // more than the 20,000 entries that a table can hold
 		f.login("10.0.0.2", fmt.Sprint("user ", n), "x")
 	}
-	f.wantThrottled("10.0.0.1", "ann")
-	f.wantAllowed("10.0.0.2", "spark")
+	f.wantThrottled("10.0.0.1", "ann") // the failures are still on record
+	f.wantAllowed("10.0.0.2", "spark") // so is the earlier login, which exempts spark
 }

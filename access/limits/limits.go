@@ -46,7 +46,7 @@ func CheckRates(rates *v1.RateLimits) error {
 			return fmt.Errorf("a limit has no principal: %w", errs.Invalid)
 		case seen[principal]:
 			return fmt.Errorf("there are two limits for the principal %q: %w", principal, errs.Invalid)
-		case l.Qps != nil && !(l.GetQps() > 0):
+		case l.Qps != nil && !(l.GetQps() > 0): // unlike <= 0, this also rejects NaN
 			return fmt.Errorf("qps of the principal %q is %g, want a number above 0, or none for no limit: %w",
 				principal, l.GetQps(), errs.Invalid)
 		}
@@ -87,6 +87,8 @@ type queue struct {
 	waiting  uint64 // current number of waiting calls
 }
 
+// newQueue returns the queue for a rate limit, or nil (unlimited) if qps is nil. It allows no
+// bursts.
 func newQueue(qps *float64, capacity *uint64) *queue {
 	if qps == nil {
 		return nil
@@ -144,8 +146,8 @@ func (t *Tracker) Arrive(now time.Time, principal string) (time.Duration, error)
 		if wait := reservation.DelayFrom(now); wait > 0 {
 			if q.waiting >= q.capacity {
 				reservation.CancelAt(now)
-				return 0, fmt.Errorf("%s may send %g calls per second, and %d calls wait already: "+
-					"send less, or ask the operator to raise --rate_limits: %w",
+				return 0, fmt.Errorf("%s may send %g calls per second, and %d calls are already waiting: "+
+					"reduce the rate, or ask the operator to raise --rate_limits: %w",
 					t.senders(principal), float64(q.limiter.Limit()), q.waiting, errs.Exhausted)
 			}
 			q.waiting++
@@ -206,7 +208,7 @@ func (t *Tracker) Open(principal string) error {
 	}
 	u := t.usageOf(principal)
 	if t.cfg.Streams > 0 && u.streams >= t.cfg.Streams {
-		return fmt.Errorf("%s has %d open streams, and may have no more: close some, or raise --max_streams_per_principal: %w",
+		return fmt.Errorf("%s has %d open streams, which is the limit: close some, or raise --max_streams_per_principal: %w",
 			principal, u.streams, errs.Exhausted)
 	}
 	u.streams++
@@ -231,7 +233,7 @@ func (t *Tracker) Counts() map[string]Count {
 	out := make(map[string]Count, len(t.principals))
 	for name, u := range t.principals {
 		if name != "" && u.received > 0 {
-			out[name] = Count{u.received, u.processed}
+			out[name] = Count{Received: u.received, Processed: u.processed}
 		}
 	}
 	return out

@@ -13,6 +13,14 @@ import (
 	"mezzo/internal/errs"
 )
 
+// matchesError reports whether err is an errs.Exhausted that contains want, or is nil if want is empty.
+func matchesError(err error, want string) bool {
+	if want == "" {
+		return err == nil
+	}
+	return errors.Is(err, errs.Exhausted) && strings.Contains(err.Error(), want)
+}
+
 // TestRates checks that calls beyond a principal's rate are delayed, and rejected once the queue is
 // full. "free" is listed without a rate and so is unlimited; unlisted principals share the default
 // queue. All calls in the table arrive at the same instant.
@@ -33,24 +41,26 @@ func TestRates(t *testing.T) {
 		{"spark", 0, ""},
 		{"spark", 100 * time.Millisecond, ""},
 		{"spark", 200 * time.Millisecond, ""},
-		{"spark", 0, "spark may send 10 calls per second, and 2 calls wait already"},
+		{"spark", 0, "spark may send 10 calls per second, and 2 calls are already waiting"},
 		{"free", 0, ""},
 		{"free", 0, ""},
-		{"one", 0, ""},
+		{"unlisted1", 0, ""},
 		{"", time.Second, ""}, // frameworks without a principal count too
-		{"two", 0, "all frameworks without a limit of their own"},
+		{"unlisted2", 0, "all frameworks without a limit of their own"},
 	} {
 		wait, err := tracker.Arrive(now, row.principal)
-		if row.err == "" && err != nil ||
-			row.err != "" && (!errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), row.err)) || wait != row.wait {
+		if !matchesError(err, row.err) || wait != row.wait {
 			t.Errorf("call %d, of %q: waits for %v, %v; want %v, %s", n+1, row.principal, wait, err, row.wait, row.err)
 		}
 	}
+
+	// spark's two waiting calls leave the queue.
 	tracker.Leave("spark")
 	tracker.Leave("spark")
 	if wait, err := tracker.Arrive(now.Add(time.Second), "spark"); wait != 0 || err != nil {
-		t.Errorf("a second later: %v, %v", wait, err)
+		t.Errorf("Arrive a second later = %v, %v, want no delay", wait, err)
 	}
+	// spark sent five calls, but the rejected one is not counted.
 	if got, want := tracker.Counts()["spark"], (limits.Count{Received: 4, Processed: 4}); got != want {
 		t.Errorf("counts are %+v, want %+v", got, want)
 	}
@@ -86,19 +96,19 @@ func TestBytes(t *testing.T) {
 	take := func(principal string, own, n int64, want string) {
 		t.Helper()
 		err := tracker.Take(principal, own<<20, n<<20)
-		if want == "" && err != nil || want != "" && (!errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), want)) {
+		if !matchesError(err, want) {
 			t.Errorf("%d MB more for %s: %v, want %q", n, principal, err, want)
 		}
 	}
 	take("ann", 0, 60, "")
-	take("ann", 60, 90, "") // the same call
+	take("ann", 60, 90, "") // the same call grows beyond the limit
 	take("ann", 0, 1, "use 150 MB of the 100 MB")
 	take("bob", 0, 1, "")
 	take("", 0, 1000, "")
 	tracker.Return("ann", 150<<20)
 	take("ann", 0, 50, "")
 	take("ann", 0, 50, "")
-	take("ann", 50, 1, "use 50 MB")
+	take("ann", 50, 1, "use 50 MB") // the error reports what the other call uses
 }
 
 // TestStreams checks that the stream limit applies per principal, that anonymous callers are exempt,

@@ -152,6 +152,7 @@ func (p *Provider) level(claims map[string]any) access.Level {
 	if !isList {
 		groups = []any{claims[p.cfg.GroupsClaim]}
 	}
+	// access.Levels is in ascending order. A group without a level has index -1, so it never wins.
 	best := p.levels["*"]
 	for _, g := range groups {
 		if name, ok := g.(string); ok && slices.Index(access.Levels, p.levels[name]) > slices.Index(access.Levels, best) {

@@ -13,10 +13,14 @@ import (
 // TestLogin checks that only ID tokens that the provider issued for this cluster are accepted, and
 // that the caller gets the highest level of their groups. A second provider forges a token. The last
 // rows check invalid configurations.
+//
+// Token issues a token for ann@example.org in the group dev, with the given claims overridden. By
+// default, the group dev gets the access level framework, and ops gets operator.
 func TestLogin(t *testing.T) {
 	type claims = map[string]any
 	ours, forger := openidtest.Start(t), openidtest.Start(t)
-	unsigned := "eyJhbGciOiJub25lIn0." + strings.Split(ours.Token(nil), ".")[1] + "." // {"alg":"none"}
+	// unsigned has the header {"alg":"none"} in base64, a valid payload, and no signature.
+	unsigned := "eyJhbGciOiJub25lIn0." + strings.Split(ours.Token(nil), ".")[1] + "."
 	for _, row := range []struct {
 		token, want string
 		change      func(*openid.Config)
@@ -27,19 +31,21 @@ func TestLogin(t *testing.T) {
 		{token: ours.Token(claims{"groups": nil}), want: "is in no group"},
 		{token: ours.Token(claims{"email_verified": false}), want: "has not verified"},
 		{token: ours.Token(claims{"email_verified": nil}), want: "has not verified"},
-		{token: ours.Token(claims{"email": "root"}), want: "has not verified"},
+		{token: ours.Token(claims{"email": "root"}), want: "has not verified"}, // not an address
 		{token: ours.Token(claims{"email": nil}), want: `no usable claim "email"`},
 		{token: ours.Token(claims{"aud": "wiki"}), want: "expected audience"},
 		{token: ours.Token(claims{"exp": 1}), want: "expired"},
 		{token: forger.Token(claims{"iss": ours.URL}), want: "signature"},
-		{token: ours.Token(claims{"email": "web/x@example.org"}), want: "no usable claim"},
+		{token: ours.Token(claims{"email": "web/x@example.org"}), want: "no usable claim"}, // slashes are forbidden
 		{token: unsigned, want: "not valid here"},
-		{ours.Token(claims{"sub": "root"}), "root@127.0.0.1 is framework", func(c *openid.Config) { c.PrincipalClaim = "sub" }},
-		{ours.Token(nil), "is viewer", func(c *openid.Config) { c.Access = []string{"*=viewer"} }},
-		{ours.Token(nil), "can't use the provider", func(c *openid.Config) { c.Issuer = "http://127.0.0.1:1" }},
-		{"", "begins with https", func(c *openid.Config) { c.Issuer = "http://sso.example.org" }},
-		{"", "needs --oidc_client_id", func(c *openid.Config) { c.ID = "" }},
-		{"", "want GROUP=LEVEL", func(c *openid.Config) { c.Access = []string{"admin"} }},
+		// A claim other than email gets the provider's host appended.
+		{token: ours.Token(claims{"sub": "root"}), want: "root@127.0.0.1 is framework",
+			change: func(c *openid.Config) { c.PrincipalClaim = "sub" }},
+		{token: ours.Token(nil), want: "is viewer", change: func(c *openid.Config) { c.Access = []string{"*=viewer"} }},
+		{token: ours.Token(nil), want: "can't use the provider", change: func(c *openid.Config) { c.Issuer = "http://127.0.0.1:1" }},
+		{want: "begins with https", change: func(c *openid.Config) { c.Issuer = "http://sso.example.org" }},
+		{want: "needs --oidc_client_id", change: func(c *openid.Config) { c.ID = "" }},
+		{want: "want GROUP=LEVEL", change: func(c *openid.Config) { c.Access = []string{"admin"} }},
 	} {
 		cfg := openid.Default()
 		cfg.Issuer, cfg.ID, cfg.Access = ours.URL, openidtest.ClientID, []string{"dev=framework", "ops=operator"}

@@ -19,6 +19,8 @@ import (
 func TestRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := sitetest.New(t)
+		// Issue writes a key and a certificate with the given common name to temporary files. Its
+		// first argument, the kind of machine, is not needed here.
 		files, renewed := a.Issue("", "old"), a.Issue("", "new")
 		c, err := site.Open(files, slog.New(slog.DiscardHandler))
 		if err != nil {
@@ -31,7 +33,7 @@ func TestRenewal(t *testing.T) {
 			if err := os.Rename(step.from, step.to); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(time.Minute) // simulated by synctest
+			<-time.After(time.Minute) // simulated; the files are reread at most once per second
 			if got := c.Server(nil).Certificates[0].Leaf.Subject.CommonName; got != step.want {
 				t.Errorf("the server presents %q, want %q", got, step.want)
 			}

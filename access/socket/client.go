@@ -30,7 +30,8 @@ func Clients(owner int) func(net.Conn) string {
 		if !ok || !slices.Contains(trusted, uid) {
 			return ""
 		}
-		// Never trust this process itself, because the agents in it fetch any URL that a task names.
+		// Never trust this process itself, because `mezzo local` runs its agents in it, and they
+		// fetch any URL that a task names.
 		if hasSocketOpen(os.Getpid(), inode) {
 			return ""
 		}
@@ -90,7 +91,7 @@ func peerSocket(c net.Conn) (uid int, inode uint32, ok bool) {
 	if err1 != nil || err2 != nil {
 		return 0, 0, false
 	}
-	return lookupSocket(client, server)
+	return lookupSocket(client, server) // the client's address is local to the client's socket
 }
 
 // Sizes and offsets in sock_diag(7) messages. Each starts with a struct nlmsghdr, which is followed by
@@ -119,31 +120,33 @@ func lookupSocket(local, remote netip.AddrPort) (uid int, inode uint32, ok bool)
 	}
 	defer unix.Close(fd)
 	request := make([]byte, requestBytes)
-	binary.NativeEndian.PutUint32(request, requestBytes)
-	binary.NativeEndian.PutUint16(request[4:], unix.SOCK_DIAG_BY_FAMILY)
-	binary.NativeEndian.PutUint16(request[6:], unix.NLM_F_REQUEST)
-	request[headerBytes], request[headerBytes+1] = unix.AF_INET6, unix.IPPROTO_TCP
+	binary.NativeEndian.PutUint32(request, requestBytes)                           // nlmsg_len
+	binary.NativeEndian.PutUint16(request[4:], unix.SOCK_DIAG_BY_FAMILY)           // nlmsg_type
+	binary.NativeEndian.PutUint16(request[6:], unix.NLM_F_REQUEST)                 // nlmsg_flags
+	request[headerBytes], request[headerBytes+1] = unix.AF_INET6, unix.IPPROTO_TCP // sdiag_family, sdiag_protocol
 	from, to := local.Addr().Unmap(), remote.Addr().Unmap()
 	if from.Is4() {
 		request[headerBytes] = unix.AF_INET
 	}
 	binary.NativeEndian.PutUint32(request[headerBytes+4:], ^uint32(0)) // any state
-	binary.BigEndian.PutUint16(request[idOffset:], local.Port())
-	binary.BigEndian.PutUint16(request[idOffset+2:], remote.Port())
-	copy(request[idOffset+4:idOffset+20], from.AsSlice())
-	copy(request[idOffset+20:idOffset+36], to.AsSlice())
-	binary.NativeEndian.PutUint64(request[idOffset+40:], ^uint64(0)) // no cookie
+	binary.BigEndian.PutUint16(request[idOffset:], local.Port())       // idiag_sport
+	binary.BigEndian.PutUint16(request[idOffset+2:], remote.Port())    // idiag_dport
+	copy(request[idOffset+4:idOffset+20], from.AsSlice())              // idiag_src
+	copy(request[idOffset+20:idOffset+36], to.AsSlice())               // idiag_dst
+	binary.NativeEndian.PutUint64(request[idOffset+40:], ^uint64(0))   // no cookie
 	if err := unix.Sendto(fd, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return 0, 0, false
 	}
 	response := make([]byte, 4096)
 	n, _, err := unix.Recvfrom(fd, response, 0) // does not block: the kernel replied during Sendto
+	// If there is no such connection, the kernel returns either an error, which has another
+	// nlmsg_type, or a socket that listens on the local address.
 	if err != nil || n < responseBytes || binary.NativeEndian.Uint16(response[4:]) != unix.SOCK_DIAG_BY_FAMILY ||
 		response[stateOffset] == stateListen {
 		return 0, 0, false
 	}
 	inode = binary.NativeEndian.Uint32(response[inodeOffset:])
-	return int(binary.NativeEndian.Uint32(response[uidOffset:])), inode, inode != 0
+	return int(binary.NativeEndian.Uint32(response[uidOffset:])), inode, inode != 0 // a closed socket has no inode
 }
 
 // scanMu serializes scans of /proc, so that clients can't keep more than one CPU busy.

@@ -12,7 +12,7 @@
 //
 // `mezzo local` goes further: it also looks at the user behind each TCP connection (Clients), so that
 // browsers and frameworks of the user who started it need no login either. Agents identify executors that
-// don't send their token by the environment of their process (Variable).
+// don't send their token by the environment of their process (PeerEnv).
 //
 // Commands use Find to get the socket of a server on this machine.
 package socket

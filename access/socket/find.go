@@ -31,6 +31,7 @@ func Find(ctx context.Context, address string) string {
 	if len(dirs) == 0 {
 		return ""
 	}
+	// Listen names each socket after the TCP address that its server is bound to.
 	for _, ip := range candidateIPs(ctx, host) {
 		for _, dir := range dirs {
 			if path := filepath.Join(dir, net.JoinHostPort(ip, port)); isUsableSocket(path) {

@@ -53,12 +53,12 @@ func Listen(addr net.Addr, owner int) (*Listener, error) {
 	trusted := []int{0, os.Geteuid()}
 	if owner >= 0 && err == nil {
 		trusted = append(trusted, owner)
-		err = os.Chown(path, owner, -1)
+		err = os.Chown(path, owner, -1) // -1 keeps the group
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open the socket for callers of this machine: %w", err), l.Close())
 	}
-	return &Listener{l, trusted}, nil
+	return &Listener{UnixListener: l, trusted: trusted}, nil
 }
 
 // makeSocketDir creates and returns the directory for the sockets of this process's user.

@@ -17,6 +17,9 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// noOwner makes Listen and Clients trust only root and the user of this process.
+const noOwner = -1
+
 // TestSocket checks that Find locates a local server's unix socket, that the server identifies the
 // calling user, that a second server can't take over the socket, and that closing it removes the
 // file.
@@ -27,7 +30,7 @@ func TestSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tcp.Close()
-	l, err := socket.Listen(tcp.Addr(), -1)
+	l, err := socket.Listen(tcp.Addr(), noOwner)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,6 +39,8 @@ func TestSocket(t *testing.T) {
 	})}
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(l) }()
+
+	// The socket is named after the TCP address. Find returns "" if no local server matches.
 	_, portNumber, _ := net.SplitHostPort(tcp.Addr().String())
 	path := filepath.Join(socket.Dir, tcp.Addr().String())
 	for address, want := range map[string]string{
@@ -50,9 +55,11 @@ func TestSocket(t *testing.T) {
 			t.Errorf("the socket of %s is %q, want %q", address, got, want)
 		}
 	}
-	if _, err := socket.Listen(tcp.Addr(), -1); err == nil {
+	if _, err := socket.Listen(tcp.Addr(), noOwner); err == nil {
 		t.Error("a second server took over the socket of a running server")
 	}
+
+	// Call the server through the socket. The URL's host is ignored.
 	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", path)
 	}}}
@@ -66,7 +73,7 @@ func TestSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	if body, err := io.ReadAll(resp.Body); err != nil || string(body) != currentUser.Username {
-		t.Errorf("the server sees %q, %v", body, err)
+		t.Errorf("the server sees the user %q, %v, want %q", body, err, currentUser.Username)
 	}
 	client.CloseIdleConnections()
 	_ = srv.Close()
@@ -76,7 +83,7 @@ func TestSocket(t *testing.T) {
 	}
 }
 
-// TestClients checks that Clients and Variable find the user and the environment of the process
+// TestClients checks that Clients and PeerEnv find the user and the environment of the process
 // behind a local TCP connection, and that the server's own process is never trusted.
 func TestClients(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -97,10 +104,11 @@ func TestClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := socket.Clients(-1)(server); got != "" {
+	if got := socket.Clients(noOwner)(server); got != "" {
 		t.Errorf("the server's own process is trusted as %q", got)
 	}
-	// Pass the client's socket to a child process, and close it in this one.
+	// Pass the client's socket to a child process, and close it in this one. The child writes a
+	// newline to the socket and then blocks reading from it.
 	file, err := client.(*net.TCPConn).File()
 	if err != nil {
 		t.Fatal(err)
@@ -113,25 +121,25 @@ func TestClients(t *testing.T) {
 	if _, err := server.Read(make([]byte, 1)); err != nil { // wait until the child is running
 		t.Fatal(err)
 	}
-	if got := socket.Clients(-1)(server); got != currentUser.Username {
+	if got := socket.Clients(noOwner)(server); got != currentUser.Username {
 		t.Errorf("the client is %q, want %q", got, currentUser.Username)
 	}
 	if got := socket.PeerEnv(server, "PATH"); got != os.Getenv("PATH") {
 		t.Errorf("the client's PATH is %q", got)
 	}
-	if got := socket.PeerEnv(server, "PAT"); got != "" {
+	if got := socket.PeerEnv(server, "PAT"); got != "" { // a prefix of a name must not match
 		t.Errorf("unset variable PAT = %q, want empty", got)
 	}
 	_ = child.Process.Kill()
 	_ = child.Wait()
-	if got := socket.Clients(-1)(server); got != "" {
+	if got := socket.Clients(noOwner)(server); got != "" {
 		t.Errorf("a client that has closed its connection is trusted as %q", got)
 	}
 }
 
-// TestVariableOfAnotherUser checks that Variable does not read the environment of a process to which
+// TestPeerEnvOfAnotherUser checks that PeerEnv does not read the environment of a process to which
 // another user has passed its socket.
-func TestVariableOfAnotherUser(t *testing.T) {
+func TestPeerEnvOfAnotherUser(t *testing.T) {
 	testenv.NeedRoot(t, "it gives a socket to another user")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -151,6 +159,8 @@ func TestVariableOfAnotherUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Chown makes the socket look as if the user nobody had created it, while the child that holds
+	// it runs as root.
 	const nobody = 65534
 	child := exec.CommandContext(t.Context(), "sh", "-c", "echo; read line")
 	child.Stdin, child.Stdout, child.Env = file, file, []string{"TOKEN=secret"}

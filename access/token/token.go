@@ -101,7 +101,7 @@ func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Ti
 //
 // Errors: errs.Invalid.
 func Check(keys []ed25519.PublicKey, text string, isOwn func(name string) bool, now time.Time) (access.Caller, error) {
-	err := fmt.Errorf("the token is not one of this cluster: %w", errs.Invalid)
+	err := fmt.Errorf("the token was not issued by this cluster: %w", errs.Invalid) // in case keys is empty
 	for _, key := range keys {
 		var claims callerClaims
 		if err = parse(text, &claims, jwt.SigningMethodEdDSA, key, now); errors.Is(err, errExpired) {

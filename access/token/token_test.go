@@ -38,7 +38,7 @@ func TestContainer(t *testing.T) {
 	}
 	for _, bad := range []string{"", "a.b.c", text[:len(text)-2], unsigned, strings.Repeat("a", token.MaxBytes+1)} {
 		if got, err := key.Check(bad); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%.40s: %+v, %v", bad, got, err)
+			t.Errorf("Check(%.40q) = %+v, %v, want errs.Invalid", bad, got, err)
 		}
 	}
 }
@@ -55,14 +55,15 @@ func TestCaller(t *testing.T) {
 	ann := access.Caller{Principal: "ann", Level: access.Operator}
 	for name, row := range map[string]struct {
 		key  ed25519.PrivateKey
-		at   time.Time
-		want string // substring of the expected error, or "" for success
+		at   time.Time // when the token, which is valid for an hour, is checked
+		want string    // substring of the expected error, or "" for success
 	}{
 		"newest key":   {key, now, ""},
 		"previous key": {previous, now, ""},
 		"expired":      {key, now.Add(2 * time.Hour), "expired"},
 		"unknown key":  {unknown, now, "not valid"},
 	} {
+		// The token is not restricted to one agent (""), so Check needs no agent names (nil).
 		text, err := token.Sign(row.key, ann, "", now.Add(time.Hour))
 		if err != nil {
 			t.Fatal(err)
@@ -70,7 +71,7 @@ func TestCaller(t *testing.T) {
 		got, err := token.Check(keys, text, nil, row.at)
 		switch {
 		case row.want == "" && (err != nil || got != ann):
-			t.Errorf("%s: %+v, %v", name, got, err)
+			t.Errorf("%s: Check = %+v, %v, want %+v", name, got, err, ann)
 		case row.want != "" && (!errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), row.want)):
 			t.Errorf("%s: %+v, %v, want %s", name, got, err, row.want)
 		}
@@ -95,7 +96,7 @@ func FuzzCheck(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(good)
-	f.Add("eyJhbGciOiJub25lIn0.e30.")
+	f.Add("eyJhbGciOiJub25lIn0.e30.") // header {"alg":"none"}, payload {}, no signature
 	f.Fuzz(func(t *testing.T, text string) {
 		if c, err := key.Check(text); err == nil && c.ID != "c" {
 			t.Errorf("%q was accepted for %+v", text, c)
@@ -112,10 +113,12 @@ func TestForOneAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// An agent passes Check a function that recognizes its own names. A master passes nil.
 	agentNamed := func(own string) func(string) bool { return func(name string) bool { return name == own } }
 	for at, isOwn := range map[string]func(string) bool{"h1": agentNamed("h1"), "h2": agentNamed("h2"), "a master": nil} {
-		if _, err := token.Check([]ed25519.PublicKey{public}, text, isOwn, now); (err == nil) != (at == "h1") {
-			t.Errorf("at %s: %v", at, err)
+		_, err := token.Check([]ed25519.PublicKey{public}, text, isOwn, now)
+		if accepted, want := err == nil, at == "h1"; accepted != want {
+			t.Errorf("at %s: accepted = %v (%v), want %v", at, accepted, err, want)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestACL(t *testing.T) {
 		code int
 		want string
 	}{
-		{"test --acls=" + rules + " ann run_tasks root", 1, `ann may not run_tasks for users "root": rule 1 of run_tasks decides`},
+		{"test --acls=" + rules + " ann run_tasks root", 1, `ann may not run_tasks for users "root": denied by rule 1 of run_tasks`},
 		{"test --acls=" + rules + " ann run_tasks joe", 0, "no rule matches, and the rules are permissive"},
 		{"test --credentials=" + credentials + " web teardown_frameworks ads --owner=ads", 1, "its access level is framework"},
 		{"test --credentials=" + credentials + " nobody run_tasks joe", 1, `no principal "nobody"`},

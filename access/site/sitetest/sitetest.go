@@ -40,7 +40,7 @@ func New(tb testing.TB) *Authority {
 		a.signer = a.sign(&x509.Certificate{
 			Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 		})
-		if a.File == "" {
+		if name == "root" {
 			a.File = a.writePEM("CERTIFICATE", a.signer.certificate.Raw)
 		}
 	}

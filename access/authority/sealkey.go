@@ -16,7 +16,7 @@ type SealKey [32]byte
 // NewSealKey returns a random key.
 func NewSealKey() (k SealKey, err error) {
 	if _, err = rand.Read(k[:]); err != nil {
-		err = fmt.Errorf("draw a key: %w", err)
+		err = fmt.Errorf("generate a key: %w", err)
 	}
 	return k, err
 }
@@ -49,7 +49,7 @@ func (k SealKey) Open(name string, sealed []byte) ([]byte, error) {
 			return text, nil
 		}
 	}
-	return nil, fmt.Errorf("open %s: this master has another key, or the record was changed: %w", name, errs.Corrupt)
+	return nil, fmt.Errorf("open %s: this master has a different key, or the record was changed: %w", name, errs.Corrupt)
 }
 
 func (k SealKey) cipher() (cipher.AEAD, error) {

@@ -2,6 +2,7 @@ package enroll
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -36,29 +37,30 @@ func upToDateReport(t *testing.T, a *authority.Authority) authority.Report {
 }
 
 // TestReady checks when the leader may advance a rotation of the root certificate. The cluster
-// consists of an up-to-date master and one agent, whose behavior varies by case.
+// consists of an up-to-date master and one agent, whose behavior varies by case. After a step or a
+// failover, the leader always waits 1.5 report intervals for reports to arrive.
 func TestReady(t *testing.T) {
 	const interval = 10 * time.Second
 	master, agent := authority.Machine{Kind: authority.Master, ID: "m"}, authority.Machine{Kind: authority.Agent, ID: "a"}
 	members := []Member{{Kind: authority.Master, Name: "h1:5050"}, {Kind: authority.Agent, ID: "a", Name: "h2"}}
 	for name, row := range map[string]struct {
-		notice    time.Duration
-		skip      bool
+		notice    time.Duration // minimum duration of a rotation step
+		skip      bool          // don't wait for machines that have stopped reporting
 		leaderFor time.Duration // how long this master has been the leader
-		agent     string        // the agent's behavior; empty if it never reported
+		agent     string        // the agent's behavior; see the switch below
 		at        time.Duration // time since the rotation began
 		want      bool
 	}{
-		"all up to date":               {0, false, time.Hour, "follows", time.Minute, true},
-		"a moment after the last step": {0, false, time.Hour, "follows", time.Second, false},
-		"a moment after a failover":    {0, false, time.Second, "follows", time.Minute, false},
-		"during the notice period":     {time.Hour, false, time.Hour, "follows", time.Minute, false},
-		"after the notice period":      {time.Hour, false, time.Hour, "follows", time.Hour, true},
-		"lagging agent is not skipped": {0, true, time.Hour, "lags", time.Minute, false},
-		"agent stopped reporting":      {0, false, time.Hour, "is silent", time.Hour, false},
-		"agent never reported":         {0, false, time.Hour, "", time.Hour, false},
-		"stale agent is skipped":       {0, true, time.Hour, "is silent", time.Hour, true},
-		"unseen agent is skipped":      {0, true, time.Hour, "", time.Hour, true},
+		"all up to date":               {leaderFor: time.Hour, agent: "current", at: time.Minute, want: true},
+		"a moment after the last step": {leaderFor: time.Hour, agent: "current", at: time.Second, want: false},
+		"a moment after a failover":    {leaderFor: time.Second, agent: "current", at: time.Minute, want: false},
+		"during the notice period":     {notice: time.Hour, leaderFor: time.Hour, agent: "current", at: time.Minute, want: false},
+		"after the notice period":      {notice: time.Hour, leaderFor: time.Hour, agent: "current", at: time.Hour, want: true},
+		"lagging agent is not skipped": {skip: true, leaderFor: time.Hour, agent: "lagging", at: time.Minute, want: false},
+		"agent stopped reporting":      {leaderFor: time.Hour, agent: "stale", at: time.Hour, want: false},
+		"agent never reported":         {leaderFor: time.Hour, agent: "unseen", at: time.Hour, want: false},
+		"stale agent is skipped":       {skip: true, leaderFor: time.Hour, agent: "stale", at: time.Hour, want: true},
+		"unseen agent is skipped":      {skip: true, leaderFor: time.Hour, agent: "unseen", at: time.Hour, want: true},
 	} {
 		a := rotatingAuthority(t, row.notice, row.skip)
 		now := epoch.Add(row.at)
@@ -67,21 +69,22 @@ func TestReady(t *testing.T) {
 		masterReport.Address = "h1:5050"
 		tracker.put(machineReport{master, masterReport, now})
 		switch row.agent {
-		case "follows":
+		case "unseen": // it never reported
+		case "current":
 			tracker.put(machineReport{agent, upToDateReport(t, a), now.Add(-interval)})
-		case "lags":
+		case "lagging": // it reports, but trusts only the old root
 			tracker.put(machineReport{agent, authority.Report{Signer: a.Signer(), Newest: a.Signer()}, now})
-		case "is silent":
+		case "stale": // it lags, and its last report is more than three intervals old
 			tracker.put(machineReport{agent, authority.Report{Signer: a.Signer(), Newest: a.Signer()}, now.Add(-5 * interval)})
 		}
 		if got := tracker.ready(a, members, now); got != row.want {
-			t.Errorf("%s: ready = %v, want the opposite", name, got)
+			t.Errorf("%s: ready = %v, want %v", name, got, row.want)
 		}
 	}
 }
 
-// TestRevokedIsNoObstacle checks that a rotation does not wait for a revoked machine.
-func TestRevokedIsNoObstacle(t *testing.T) {
+// TestRotationIgnoresRevoked checks that a rotation does not wait for a revoked machine.
+func TestRotationIgnoresRevoked(t *testing.T) {
 	a, err := rotatingAuthority(t, 0, false).Revoke("a", epoch)
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +103,9 @@ func TestStates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a = a.Seat(authority.Seat{Address: "h1:5050", ID: "off"}).Seat(authority.Seat{Address: "h2:5050", ID: "old"})
+	// The authority records the master "down" at h1, which never reports, and the master "old" at
+	// h2, which a later report from "new" replaces.
+	a = a.Seat(authority.Seat{Address: "h1:5050", ID: "down"}).Seat(authority.Seat{Address: "h2:5050", ID: "old"})
 	if a, err = a.Revoke("stolen", epoch); err != nil {
 		t.Fatal(err)
 	}
@@ -108,25 +113,31 @@ func TestStates(t *testing.T) {
 	tracker.put(machineReport{authority.Machine{Kind: authority.Master, ID: "old"},
 		authority.Report{Address: "h2:5050"}, epoch.Add(-time.Second)})
 	tracker.put(machineReport{authority.Machine{Kind: authority.Master, ID: "new"}, authority.Report{Address: "h2:5050"}, epoch})
+	// Neither of these agents is a member. The report of "left" is old enough to be dropped.
 	tracker.put(machineReport{authority.Machine{Kind: authority.Agent, ID: "joining"}, authority.Report{}, epoch})
 	tracker.put(machineReport{authority.Machine{Kind: authority.Agent, ID: "left"}, authority.Report{}, epoch.Add(-time.Hour)})
 	all := tracker.states(a, []Member{
 		{Kind: authority.Master, Name: "h1:5050"}, {Kind: authority.Master, Name: "h2:5050"},
+		// Two agents on one machine are listed once.
 		{Kind: authority.Agent, ID: "a", Name: "h3"}, {Kind: authority.Agent, ID: "a", Name: "h3"},
 	}, epoch)
 	var got []string
 	for _, s := range all {
 		got = append(got, s.ID+"@"+s.Name)
 	}
-	want := []string{"old@", "off@h1:5050", "new@h2:5050", "joining@", "a@h3", "stolen@"}
+	// Entries are ID@name, with masters first. Only members have a name.
+	want := []string{"old@", "down@h1:5050", "new@h2:5050", "joining@", "a@h3", "stolen@"}
 	if !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("states = %q, want %q", got, want)
 	}
+
+	// An empty ID means that the lookup must fail: "joi" is shorter than minPrefix, and revoked
+	// machines are not found.
 	for name, want := range map[string]string{
-		"h1:5050": "off", "h2:5050": "new", "h3": "a", "joi": "", "join": "joining", "stolen": "", "": "",
+		"h1:5050": "down", "h2:5050": "new", "h3": "a", "joi": "", "join": "joining", "stolen": "", "": "",
 	} {
 		if s, err := findMachine(all, name); s.ID != want || (err == nil) != (want != "") {
-			t.Errorf("unexpected result: findMachine(%q) = %q, %v", name, s.ID, err)
+			t.Errorf("findMachine(%q) = %q, %v, want %q", name, s.ID, err, want)
 		}
 	}
 }
@@ -137,7 +148,7 @@ func TestInterval(t *testing.T) {
 	tracker := reportTracker{minInterval: 10 * time.Second}
 	for _, n := range []int{0, 999, 5000} {
 		for i := len(tracker.latest); i < n; i++ {
-			tracker.put(machineReport{authority.Machine{Kind: authority.Agent, ID: time.Duration(i).String()}, authority.Report{}, epoch})
+			tracker.put(machineReport{authority.Machine{Kind: authority.Agent, ID: strconv.Itoa(i)}, authority.Report{}, epoch})
 		}
 		if got, want := tracker.interval(), max(10*time.Second, time.Duration(n)*time.Second/100); got != want {
 			t.Errorf("%d machines report every %v, want %v", n, got, want)
@@ -150,6 +161,6 @@ func TestInterval(t *testing.T) {
 func TestFindByID(t *testing.T) {
 	all := []MachineState{{Machine: authority.Machine{ID: "one"}, Name: "two"}, {Machine: authority.Machine{ID: "two"}, Name: "one"}}
 	if got, err := findMachine(all, "two"); err != nil || got.ID != "two" {
-		t.Errorf("found %+v, %v", got, err)
+		t.Errorf("findMachine = %+v, %v, want the machine with the ID two", got, err)
 	}
 }

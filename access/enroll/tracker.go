@@ -100,6 +100,7 @@ func (t *reportTracker) states(a *authority.Authority, members []Member, now tim
 		s.Name, s.member = m.Name, true
 		all = append(all, *s)
 	}
+	// Add the non-members that reported, and then the revoked machines that are still missing.
 	for _, s := range byID {
 		if !s.member {
 			all = append(all, *s)
