@@ -25,14 +25,15 @@ import (
 type acceptance struct {
 	framework *framework.Member
 	agent     *agent
-	role      string
-	creators  operation.Creators  // see SchedulerCall
+	role      string              // the role that the offers were made for
+	creators  operation.Creators  // the principals whose persistent volumes the call may use
 	remaining resources.Resources // offered resources that no operation has consumed yet; allocated to role
 }
 
 // accept performs ACCEPT.
 func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	call := ev.Call.GetAccept()
+	// For the metrics, a LAUNCH without tasks counts as a decline.
 	for _, op := range call.GetOperations() {
 		if op.GetType() != v1.Offer_Operation_LAUNCH {
 			continue
@@ -48,6 +49,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		c.refuseAccept(f, call, errs.Text(err))
 		return
 	}
+	// Find guarantees at least one offer, and that all have the same agent and role.
 	acc := &acceptance{framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators}
 	for _, o := range offers {
 		f.Counts.OffersAccepted++
@@ -56,16 +58,17 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	}
 	offered := acc.remaining
 	for _, op := range call.GetOperations() {
-		if c.refuseForbidden(f, op, ev.Forbidden) {
+		if allowed := c.refuseForbidden(f, op, ev.Forbidden); allowed {
 			c.operate(acc, op)
 		}
 	}
+	// The unused resources count as declined, and are withheld from f for the duration refuse.
 	refuse := offer.RefusalTime(call.GetFilters())
 	if !acc.remaining.IsEmpty() {
 		c.release(f.ID, acc.agent.ID, acc.remaining, refuse)
 	}
-	// A call that uses nothing and refuses nothing must not trigger an allocator run, for the reason
-	// given at returnOffer.
+	// A call that uses nothing and refuses nothing must not trigger an allocator run. The framework
+	// could otherwise be offered the same resources in a busy loop.
 	if refuse != 0 || !acc.remaining.Equal(offered) {
 		c.cycle.Request(c.now, acc.agent.ID)
 	}
@@ -114,7 +117,8 @@ func (c *Core) operate(acc *acceptance, op *v1.Offer_Operation) {
 		c.convert(acc, op)
 	case op.Id != nil:
 		c.refuseTasks(acc.framework, tasksOf(op),
-			taskError(v1.TaskStatus_REASON_TASK_INVALID, "operation "+op.GetType().String()+" can't have an id: its tasks have statuses"))
+			taskError(v1.TaskStatus_REASON_TASK_INVALID,
+				"operation "+op.GetType().String()+" can't have an id: its result is reported in task status updates"))
 	case op.GetType() == v1.Offer_Operation_LAUNCH_GROUP:
 		c.launchGroup(acc, op.GetLaunchGroup())
 	default:

@@ -64,10 +64,11 @@ type agent struct {
 	Agent
 	// work contains the agent's tasks and executors.
 	work workload.Agent
-	// ended lists the frameworks of the last Hello that had already ended (see frameworkEnded).
-	// Another principal may use such an ID now. Its framework must receive messages from this agent
-	// only about the tasks, executors and operations that it started itself.
-	ended map[ids.FrameworkID]bool
+	// endedFrameworks lists the frameworks in the agent's last Hello that had already been removed
+	// (see frameworkEnded). A framework of another principal may reuse such an ID. It must receive
+	// messages from this agent only about the tasks, executors and operations that it started
+	// itself.
+	endedFrameworks map[ids.FrameworkID]bool
 
 	// conn is the connection while Connected is set.
 	conn     ConnID
@@ -86,7 +87,7 @@ type agent struct {
 // agentURL returns the URL of an agent's HTTP API.
 func agentURL(a *Agent) *v1.URL {
 	host, portText := splitAddress(a.Address)
-	port, _ := strconv.ParseInt(portText, 10, 32)
+	port, _ := strconv.ParseInt(portText, 10, 32) // checkAddress has validated it.
 	return &v1.URL{
 		Scheme: proto.String("http"),
 		Address: &v1.Address{
@@ -94,7 +95,7 @@ func agentURL(a *Agent) *v1.URL {
 			Ip:       proto.String(strings.Trim(host, "[]")),
 			Port:     proto.Int32(int32(port)),
 		},
-		Path: proto.String("/slave(1)"),
+		Path: proto.String("/slave(1)"), // Mesos's prefix for the endpoints of an agent
 	}
 }
 
@@ -111,7 +112,7 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	if !ok {
 		return // the master closed the connection while the message was on its way
 	}
-	a.missedPings = 0
+	a.missedPings = 0 // Any message proves that the agent is alive, so a Pong needs no further handling.
 	switch m := ev.Message.GetMessage().(type) {
 	case *link.FromAgent_Pong:
 	case *link.FromAgent_StatusUpdate:
@@ -167,6 +168,8 @@ func (c *Core) agentDisconnected(conn ConnID) {
 	c.disconnectAgent(a)
 	c.trace(Warn, "agent disconnected", "agent_id", string(a.ID), "hostname", a.Info.GetHostname())
 	a.timer = c.timers.After(c.now, c.cfg.agentTimeout(), func() {
+		// After the timeout, also wait for the rate limit on removals. Reconnecting stops either
+		// timer.
 		a.timer = c.timers.After(c.now, c.removals.delay(c.now), func() {
 			c.markUnreachable(a, "did not come back within "+c.cfg.agentTimeout().String()+" after it disconnected")
 		})

@@ -16,12 +16,12 @@ import (
 func must(err error) { assert.That(err == nil, "allocator: %v", err) }
 
 // addToAllocator adds agent a to the allocator, with the resources of its tasks and executors. These
-// include the ones in news, which the agent has just reported.
+// include the ones in diff, which the agent has just reported.
 //
 // Errors: errs.Invalid if tasks or executors use overlapping resources, such as the same port; the
 // errors of Allocator.AddAgent.
-func (c *Core) addToAllocator(a *agent, info *v1.AgentInfo, total resources.Resources, news workload.ReportDiff) error {
-	used, err := a.work.UsedBy(news)
+func (c *Core) addToAllocator(a *agent, info *v1.AgentInfo, total resources.Resources, diff workload.ReportDiff) error {
+	used, err := a.work.UsedBy(diff)
 	if err != nil {
 		return err
 	}

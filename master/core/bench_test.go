@@ -17,6 +17,10 @@ import (
 	"mezzo/master/registry"
 )
 
+// The benchmarks use a world (see script_test.go) for its core and its fake clock. The measured code
+// calls w.core.Step directly, because w.step checks all invariants after each event. Agent n has the
+// hostname "h<n>" and the connection n+1.
+
 // BenchmarkTask measures the core's cost for one task in clusters of several sizes. That covers the
 // offer, the launch, two status updates and their acknowledgements.
 func BenchmarkTask(b *testing.B) {
@@ -58,8 +62,8 @@ func benchmarkTask(b *testing.B, agents int) {
 		},
 	}})
 	var offers []*v1.Offer
-	// tick advances the clock until an offer is available.
-	tick := func() {
+	// awaitOffer advances the clock until an offer is available.
+	awaitOffer := func() {
 		for len(offers) == 0 {
 			for _, e := range tickAndPong(w) {
 				if e, ok := e.(core.SendFramework); ok {
@@ -72,7 +76,7 @@ func benchmarkTask(b *testing.B, agents int) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for n := range b.N {
-		tick()
+		awaitOffer()
 		o := offers[0]
 		offers = offers[1:]
 		task := taskID(fmt.Sprintf("t%d", n))
@@ -84,6 +88,7 @@ func benchmarkTask(b *testing.B, agents int) {
 				}}},
 			},
 		}})
+		// Derive the agent's connection from its hostname, then report and acknowledge two updates.
 		host, err := strconv.Atoi(o.GetHostname()[1:])
 		if err != nil {
 			b.Fatal(err)
@@ -132,7 +137,8 @@ func BenchmarkSnapshot(b *testing.B) {
 	}
 }
 
-// addAgentsWithTasks registers the given number of agents, each with ten running tasks.
+// addAgentsWithTasks registers the given number of agents, each with ten running tasks of framework
+// "f". In the tasks' resources, "@*" means allocated to the role "*".
 func addAgentsWithTasks(b *testing.B, w *world, agents int) {
 	for n := range agents {
 		name := fmt.Sprintf("h%d", n)
@@ -186,6 +192,7 @@ func BenchmarkRecover(b *testing.B) {
 	for _, agents := range []int{1000, 50_000} {
 		w := newWorld(b, core.Config{})
 		w.cfg.RegistryMaxAgentCount = 100_000
+		// Register the agents, and collect the registry records that this writes.
 		var stored []registry.Change
 		bytes := 0
 		for n := range agents {
@@ -255,6 +262,7 @@ func BenchmarkDecline(b *testing.B) {
 					decline.OfferIds = append(decline.OfferIds, o.Id)
 				}
 				offers += len(decline.OfferIds)
+				// Each stream is named after its framework.
 				id := &v1.FrameworkID{Value: proto.String(string(e.Stream))}
 				w.core.Step(w.now, core.SchedulerCall{Stream: e.Stream, Call: &scheduler.Call{
 					Type: scheduler.Call_DECLINE.Enum(), FrameworkId: id, Decline: decline,

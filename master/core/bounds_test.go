@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -29,7 +30,7 @@ func newLimitsFixture(t *testing.T) *limitsFixture { return newLimitsFixtureWith
 
 func newLimitsFixtureWith(t *testing.T, cfg core.Config) *limitsFixture {
 	w := newWorld(t, cfg)
-	w.names[1] = "a1"
+	w.names[1] = "a1" // the agent on connection 1
 	w.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
 		FrameworkInfo: &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n"), Principal: proto.String("p"), Role: proto.String("r")},
 	}}})
@@ -37,44 +38,44 @@ func newLimitsFixtureWith(t *testing.T, cfg core.Config) *limitsFixture {
 		Agent:   &v1.AgentInfo{Hostname: proto.String("h"), Resources: mustResources(t, "cpus:1000;mem:1000000")},
 		Address: "h:5051",
 	}})
-	w.pass(0)
-	return &limitsFixture{w, t}
+	w.pass(0) // Run the allocator, which makes the first offer.
+	return &limitsFixture{world: w, t: t}
 }
 
 // accept waits 2 s for offers, accepts all of them with op, and returns the printed effects.
-func (b *limitsFixture) accept(op *v1.Offer_Operation) string {
-	b.t.Helper()
-	b.pass(2e9)
+func (f *limitsFixture) accept(op *v1.Offer_Operation) string {
+	f.t.Helper()
+	f.pass(2 * time.Second)
 	accept := &scheduler.Call_Accept{Operations: []*v1.Offer_Operation{op}, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}}
-	for _, o := range b.core.Snapshot().Sort().Frameworks[0].Offers {
+	for _, o := range f.core.Snapshot().Sort().Frameworks[0].Offers {
 		accept.OfferIds = append(accept.OfferIds, o.ID.Proto())
 	}
-	b.out.Reset()
-	b.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
-		Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: b.framework("s1"), Accept: accept,
+	f.out.Reset()
+	f.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
+		Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: f.framework("s1"), Accept: accept,
 	}})
-	return b.out.String()
+	return f.out.String()
 }
 
 // launch fills in the tasks' name, agent and resources, launches them, and returns the printed
 // effects.
-func (b *limitsFixture) launch(tasks ...*v1.TaskInfo) string {
-	b.t.Helper()
+func (f *limitsFixture) launch(tasks ...*v1.TaskInfo) string {
+	f.t.Helper()
 	for _, t := range tasks {
-		t.Name, t.AgentId, t.Resources = t.TaskId.Value, b.agentID("a1"), mustResources(b.t, "cpus:0.1")
+		t.Name, t.AgentId, t.Resources = t.TaskId.Value, f.agentID("a1"), mustResources(f.t, "cpus:0.1")
 	}
-	return b.accept(&v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}})
+	return f.accept(&v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}})
 }
 
 // finish reports TASK_FINISHED for a task and acknowledges the update.
-func (b *limitsFixture) finish(task string) {
-	b.t.Helper()
-	b.step(core.AgentMessage{Conn: 1, Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
-		FrameworkId: b.framework("s1"), Status: &v1.TaskStatus{TaskId: taskID(task), State: v1.TaskState_TASK_FINISHED.Enum(), Uuid: uuidOf("u")},
+func (f *limitsFixture) finish(task string) {
+	f.t.Helper()
+	f.step(core.AgentMessage{Conn: 1, Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
+		FrameworkId: f.framework("s1"), Status: &v1.TaskStatus{TaskId: taskID(task), State: v1.TaskState_TASK_FINISHED.Enum(), Uuid: uuidOf("u")},
 	}}}})
-	b.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
-		Type: scheduler.Call_ACKNOWLEDGE.Enum(), FrameworkId: b.framework("s1"), Acknowledge: &scheduler.Call_Acknowledge{
-			AgentId: b.agentID("a1"), TaskId: taskID(task), Uuid: uuidOf("u"),
+	f.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
+		Type: scheduler.Call_ACKNOWLEDGE.Enum(), FrameworkId: f.framework("s1"), Acknowledge: &scheduler.Call_Acknowledge{
+			AgentId: f.agentID("a1"), TaskId: taskID(task), Uuid: uuidOf("u"),
 		},
 	}})
 }
@@ -84,33 +85,35 @@ func labelOfSize(n int) *v1.Labels {
 	return &v1.Labels{Labels: []*v1.Label{{Key: proto.String("k"), Value: proto.String(strings.Repeat("x", n))}}}
 }
 
-// TestLargeTask checks that an oversized task description is rejected, but a large data field, which
-// has its own limit, is accepted.
+// TestLargeTask checks that a task description above 1 MiB (1048576 bytes) is rejected, but a large
+// data field, which has its own limit of 16 MiB, is accepted.
 func TestLargeTask(t *testing.T) {
-	b := newLimitsFixture(t)
+	f := newLimitsFixture(t)
 	command := &v1.CommandInfo{Value: proto.String("true")}
-	if got := b.launch(&v1.TaskInfo{
+	if got := f.launch(&v1.TaskInfo{
 		TaskId: taskID("t1"), Command: command, Labels: labelOfSize(9_000_000),
 	}); !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, "1048576 allowed") {
 		t.Errorf("task with a 9 MB label, want TASK_ERROR: %.500s", got)
 	}
-	if got := b.launch(&v1.TaskInfo{
+	if got := f.launch(&v1.TaskInfo{
 		TaskId: taskID("t2"), Command: command, Data: make([]byte, 10<<20),
 	}); !strings.Contains(got, "RunTask t2") {
 		t.Errorf("task with 10 MiB of data, want RunTask: %.500s", got)
 	}
 }
 
-// TestLoad checks that the total size of a framework's tasks on one agent is limited, and that a
+// TestTotalTaskSizePerAgent checks that the total size of a framework's tasks on one agent is limited, and that a
 // completed task makes room for another.
-func TestLoad(t *testing.T) {
-	b := newLimitsFixture(t)
+func TestTotalTaskSizePerAgent(t *testing.T) {
+	f := newLimitsFixture(t)
 	launch := func(n int) string {
-		return b.launch(&v1.TaskInfo{
+		return f.launch(&v1.TaskInfo{
 			TaskId: taskID(fmt.Sprint("t", n)), Command: &v1.CommandInfo{Value: proto.String("true")},
 			Data: make([]byte, bounds.TaskData.Bytes),
 		})
 	}
+	// limit is the number of such tasks that fit. Subtract one, because a task is a little larger
+	// than its data.
 	limit := bounds.OnAgent.Bytes/bounds.TaskData.Bytes - 1
 	for n := range limit {
 		if got := launch(n); !strings.Contains(got, "RunTask") {
@@ -120,7 +123,7 @@ func TestLoad(t *testing.T) {
 	if got := launch(limit); !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, bounds.OnAgent.Name) {
 		t.Errorf("task over the limit, want TASK_ERROR: %.500s", got)
 	}
-	b.finish("t0")
+	f.finish("t0")
 	if got := launch(limit); !strings.Contains(got, "RunTask") {
 		t.Errorf("launch after a task completed, want RunTask: %.500s", got)
 	}
@@ -129,13 +132,15 @@ func TestLoad(t *testing.T) {
 // TestLargeReservation checks the size limits on a single RESERVE operation and on all reservations
 // of an agent.
 func TestLargeReservation(t *testing.T) {
-	b := newLimitsFixture(t)
+	f := newLimitsFixture(t)
+	// reserve reserves CPU with a label of 60,000+n bytes. Different labels keep the reservations
+	// from being merged, so each one adds to the size of the agent's resources.
 	reserve := func(n int) string {
 		r := mustResources(t, "cpus:0.1")
 		r[0].Reservations = []*v1.Resource_ReservationInfo{{
 			Type: v1.Resource_ReservationInfo_DYNAMIC.Enum(), Role: proto.String("r"), Principal: proto.String("p"), Labels: labelOfSize(60_000 + n),
 		}}
-		return b.accept(&v1.Offer_Operation{
+		return f.accept(&v1.Offer_Operation{
 			Type: v1.Offer_Operation_RESERVE.Enum(), Id: &v1.OperationID{Value: proto.String("o")},
 			Reserve: &v1.Offer_Operation_Reserve{Resources: r},
 		})
@@ -143,7 +148,7 @@ func TestLargeReservation(t *testing.T) {
 	if got := reserve(60_000); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Operation.Name) {
 		t.Errorf("reservation with a 120 kB label, want OPERATION_ERROR: %.500s", got)
 	}
-	limit := bounds.Reserved.Bytes / 60_100
+	limit := bounds.Reserved.Bytes / 60_100 // Each reservation takes its label and about 100 bytes more.
 	for n := range limit {
 		if got := reserve(n); !strings.Contains(got, "ApplyOperation") {
 			t.Fatalf("reservation %d: %.500s", n, got)
@@ -158,21 +163,23 @@ func TestLargeReservation(t *testing.T) {
 // exceeds MaxTaskMemory. TestRandomHistories exercises eviction with several frameworks.
 func TestTaskMemory(t *testing.T) {
 	const limit = 150 * bounds.KiB
-	b := newLimitsFixtureWith(t, core.Config{MaxTaskMemory: limit})
+	f := newLimitsFixtureWith(t, core.Config{MaxTaskMemory: limit})
+	// A completed task is truncated to 64 KiB, which only the first of these exceeds.
 	for n, size := range []int{bounds.MiB - 1000, 60_000, 60_000} {
 		id := fmt.Sprint("t", n)
-		b.launch(&v1.TaskInfo{TaskId: taskID(id), Command: &v1.CommandInfo{Value: proto.String("true")}, Labels: labelOfSize(size)})
-		b.finish(id)
-		finished := b.core.Snapshot().Sort().Frameworks[0].Completed
+		f.launch(&v1.TaskInfo{TaskId: taskID(id), Command: &v1.CommandInfo{Value: proto.String("true")}, Labels: labelOfSize(size)})
+		f.finish(id)
+		finished := f.core.Snapshot().Sort().Frameworks[0].Completed
 		if last := finished[len(finished)-1]; string(last.ID) != id || proto.Size(last.Proto()) > 65<<10 {
 			t.Errorf("want task %s with at most 65 KiB, got %d bytes and ID %s", id, proto.Size(last.Proto()), last.ID)
 		}
 	}
+	// A third task of 60 kB takes the total over the limit, so the oldest tasks are evicted.
 	id := "t3"
-	b.launch(&v1.TaskInfo{TaskId: taskID(id), Command: &v1.CommandInfo{Value: proto.String("true")}, Labels: labelOfSize(60_000)})
-	b.finish(id)
+	f.launch(&v1.TaskInfo{TaskId: taskID(id), Command: &v1.CommandInfo{Value: proto.String("true")}, Labels: labelOfSize(60_000)})
+	f.finish(id)
 	sum := 0
-	for _, task := range b.core.Snapshot().Sort().Frameworks[0].Completed {
+	for _, task := range f.core.Snapshot().Sort().Frameworks[0].Completed {
 		sum += proto.Size(task.Proto())
 	}
 	if sum > limit || sum < limit/2 {
@@ -180,28 +187,31 @@ func TestTaskMemory(t *testing.T) {
 	}
 }
 
-// TestFrameworks checks that once MaxFrameworks is reached, a new framework can subscribe only by
+// TestMaxFrameworks checks that once MaxFrameworks is reached, a new framework can subscribe only by
 // displacing a disconnected framework that has no tasks.
-func TestFrameworks(t *testing.T) {
-	b := newLimitsFixtureWith(t, core.Config{MaxFrameworks: 2})
+func TestMaxFrameworks(t *testing.T) {
+	f := newLimitsFixtureWith(t, core.Config{MaxFrameworks: 2})
 	subscribe := func(stream string) string {
-		b.out.Reset()
-		b.step(core.SchedulerCall{Stream: core.StreamID(stream), Call: &scheduler.Call{
+		f.out.Reset()
+		f.step(core.SchedulerCall{Stream: core.StreamID(stream), Call: &scheduler.Call{
 			Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
 				FrameworkInfo: &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n"), FailoverTimeout: proto.Float64(1e6)},
 			},
 		}})
-		return b.out.String()
+		return f.out.String()
 	}
+	// The fixture's framework is the first of the two.
 	if got := subscribe("s2"); !strings.Contains(got, "SUBSCRIBED") {
 		t.Errorf("the second framework was rejected: %s", got)
 	}
 	if got := subscribe("s3"); !strings.Contains(got, "the master has 2 frameworks") {
 		t.Errorf("the third framework was not rejected: %s", got)
 	}
-	b.launch(&v1.TaskInfo{TaskId: taskID("t"), Command: &v1.CommandInfo{Value: proto.String("true")}})
-	b.step(core.StreamClosed{Stream: "s1"}) // it has a task
-	b.step(core.StreamClosed{Stream: "s2"})
+	// Both frameworks disconnect, but only s1's has a task. The clock does not advance after that,
+	// so neither is removed by its failover timeout.
+	f.launch(&v1.TaskInfo{TaskId: taskID("t"), Command: &v1.CommandInfo{Value: proto.String("true")}})
+	f.step(core.StreamClosed{Stream: "s1"})
+	f.step(core.StreamClosed{Stream: "s2"})
 	if got := subscribe("s4"); !strings.Contains(got, "SUBSCRIBED") {
 		t.Errorf("a new framework did not displace an idle one: %s", got)
 	}
@@ -220,7 +230,7 @@ func TestFrameworksOfOnePrincipal(t *testing.T) {
 		{"s3", "bob", "SUBSCRIBED"},
 		{"s4", "", "SUBSCRIBED"},
 		{"s5", "", "SUBSCRIBED"},
-		{"", "ann", ""}, // its first framework disconnects
+		{"", "ann", ""}, // An empty stream closes s1, so ann's next framework can displace that one.
 		{"s6", "ann", "SUBSCRIBED"},
 	} {
 		w.out.Reset()
@@ -236,7 +246,7 @@ func TestFrameworksOfOnePrincipal(t *testing.T) {
 			},
 		}})
 		if got := w.out.String(); !strings.Contains(got, row.want) {
-			t.Errorf("%s of %q: %s, want %s", row.stream, row.principal, got, row.want)
+			t.Errorf("SUBSCRIBE on %s as %q: got %s, want %s", row.stream, row.principal, got, row.want)
 		}
 	}
 }
@@ -249,6 +259,7 @@ func TestManyRoles(t *testing.T) {
 	for i := range roles {
 		roles[i] = fmt.Sprintf("role-%04d", i)
 	}
+	// Repeat the last role, which is the worst case for a linear search.
 	many := slices.Repeat(roles[len(roles)-1:], 1_000_000)
 	w.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
 		FrameworkInfo: &v1.FrameworkInfo{
@@ -260,7 +271,7 @@ func TestManyRoles(t *testing.T) {
 	checkSuppressed := func(when string, want int) {
 		t.Helper()
 		if got := w.core.Snapshot().Sort().Frameworks[0].Suppressed; len(got) != want {
-			t.Errorf("%s: %d roles are suppressed, not %d", when, len(got), want)
+			t.Errorf("%s: %d roles are suppressed, want %d", when, len(got), want)
 		}
 	}
 	checkSuppressed("SUBSCRIBE", 1)
@@ -274,10 +285,10 @@ func TestManyRoles(t *testing.T) {
 	checkSuppressed("SUPPRESS", 1)
 }
 
-// TestManyRefused checks that every rejected task gets a status update, but that only 1000 of them
+// TestRejectedTasksLogLimit checks that every rejected task gets a status update, but that only 1000 of them
 // are logged. Otherwise a 4 MB call with 200,000 tasks and an invalid offer would log 440 MB.
-func TestManyRefused(t *testing.T) {
-	b := newLimitsFixture(t)
+func TestRejectedTasksLogLimit(t *testing.T) {
+	f := newLimitsFixture(t)
 	accept := &scheduler.Call_Accept{
 		OfferIds: []*v1.OfferID{{Value: proto.String(strings.Repeat("o", 3000))}},
 		Operations: []*v1.Offer_Operation{{
@@ -286,8 +297,8 @@ func TestManyRefused(t *testing.T) {
 	}
 	refused, lines := 0, 0
 	var last core.Trace
-	for _, e := range b.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
-		Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: b.framework("s1"), Accept: accept,
+	for _, e := range f.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
+		Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: f.framework("s1"), Accept: accept,
 	}}) {
 		switch e := e.(type) {
 		case core.SendFramework:

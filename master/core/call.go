@@ -33,7 +33,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		return invalid("header Mesos-Stream-Id is missing")
 	case ev.Stream != f.Stream:
 		return invalid("header Mesos-Stream-Id is %q, but framework %s has subscribed with another stream", ev.Stream, id)
-	case ev.Unchecked:
+	case ev.Unchecked: // The shell saw the stream close, and so could not authorize the call.
 		return fmt.Errorf("framework %s has closed its stream: %w", id, errs.Conflict)
 	}
 	if counter, ok := callCounters[call.GetType()]; ok {
@@ -113,7 +113,7 @@ func (c *Core) setSuppressed(f *framework.Member, roles []string, on bool) {
 	}
 	f.Suppress(roles, on)
 	if !on {
-		c.inverse.AskAgain(f.ID)
+		c.inverse.AskAgain(f.ID) // REVIVE also clears the refusals of inverse offers.
 		c.cycle.RequestAll(c.now)
 	}
 }

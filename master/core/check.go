@@ -20,8 +20,10 @@ func (c *Core) Check() error {
 	}
 	for _, o := range c.offers.All() {
 		f, a := c.frameworks.Get(o.Framework), c.agents[o.Agent]
-		if f == nil || f.Offers.Get(o.ID) != o || !f.Connected || a == nil || a.offers.Get(o.ID) != o || !a.Connected {
-			problems = append(problems, fmt.Errorf("offer %s lacks a connected framework or agent that has it", o.ID))
+		frameworkOK := f != nil && f.Connected && f.Offers.Get(o.ID) == o
+		agentOK := a != nil && a.Connected && a.offers.Get(o.ID) == o
+		if !frameworkOK || !agentOK {
+			problems = append(problems, fmt.Errorf("offer %s must belong to a connected framework and a connected agent", o.ID))
 		}
 	}
 	for _, o := range c.inverse.All() {
@@ -65,12 +67,12 @@ func (c *Core) checkConnections() error {
 func (c *Core) checkAgent(a *agent) error {
 	entry := c.roster.Get(a.ID)
 	switch {
-	case a.offers.NewestWith(c.alloc.Overallocated(a.ID)) != nil:
+	case a.offers.NewestWith(c.alloc.Overallocated(a.ID)) != nil: // An offer contains resources that exceed the agent's total.
 		return fmt.Errorf("agent %s has %v, but %v is used and %v offered", a.ID, a.Total, a.work.Used, a.offers.Resources)
 	case entry.State != roster.Registered || !a.Registered.Equal(entry.Since):
 		return fmt.Errorf("agent %s is registered since %v, but the roster has %v", a.ID, a.Registered, entry)
 	case a.Deactivated != entry.Deactivated || a.Drain != entry.Drain || !a.DrainStarted.Equal(entry.DrainStarted):
-		return fmt.Errorf("agent %s differs from what operators decided about it", a.ID)
+		return fmt.Errorf("agent %s and its roster entry differ in deactivation or drain state", a.ID)
 	case a.Deactivated && a.offers.Len() > 0:
 		return fmt.Errorf("agent %s is deactivated, but has offers", a.ID)
 	case a.Drain.GetState() == v1.DrainState_DRAINED && a.work.HasTasks():
@@ -84,14 +86,14 @@ func (c *Core) checkAgent(a *agent) error {
 // checkMaintenance verifies that a, its offers and its inverse offers agree with the maintenance
 // schedule.
 func (c *Core) checkMaintenance(a *agent) error {
-	m := c.schedule.Lookup(a.host())
+	m := c.schedule.Lookup(a.host()) // nil if a's machine is not scheduled
 	switch {
 	case m != nil && m.Down:
 		return fmt.Errorf("agent %s is registered, but its machine is down", a.ID)
 	case (m != nil) != (a.Unavailability != nil) || m != nil && !proto.Equal(m.Unavailability, a.Unavailability):
 		return fmt.Errorf("agent %s and its machine differ in unavailability", a.ID)
 	case c.inverse.IsScheduled(a.ID) != (m != nil):
-		return fmt.Errorf("frameworks are asked to leave agent %s=%t, but its machine is scheduled=%t",
+		return fmt.Errorf("agent %s: scheduled for inverse offers is %t, but scheduled for maintenance is %t",
 			a.ID, c.inverse.IsScheduled(a.ID), m != nil)
 	}
 	for o := range a.offers.All() {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/features"
+	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -23,7 +24,12 @@ import (
 
 // commands maps the commands of the scripts in testdata to their implementations (see TestScripts).
 // Other test files add more. Scripts refer to a framework by its stream (s1), to an agent by its
-// hostname (a1), and to a status update by a short name that is padded to a UUID (u1).
+// hostname (a1), and to a status update by a short name that is padded to a UUID (u1). M-0000
+// is the ID that the master "M" assigns to its first framework.
+//
+// Each command sends events to the core of a world (see script_test.go), which prints the effects.
+// The comment of each implementation shows the syntax: the command line first, then any input lines.
+// In d.CmdArgs, a positional argument is a Key without Vals.
 var commands = map[string]func(*world, *datadriven.TestData){
 	"config":     configCommand,
 	"restart":    func(w *world, _ *datadriven.TestData) { clear(w.stored); w.start() }, // with an empty registry
@@ -216,6 +222,8 @@ func helloCommand(w *world, d *datadriven.TestData) {
 			hello.Operations = append(hello.Operations, w.operationUpdate(l[1], l[2], l[3], l[4]))
 			continue
 		}
+		// The line is "task FRAMEWORK ID STATE RESOURCES". A Hello must also describe the framework
+		// of each task.
 		hello.Tasks = append(hello.Tasks, &v1.Task{
 			Name: proto.String(l[2]), TaskId: taskID(l[2]), AgentId: w.agentID(name),
 			FrameworkId: &v1.FrameworkID{Value: proto.String(l[1])},
@@ -256,6 +264,8 @@ func passCommand(w *world, d *datadriven.TestData) {
 		w.pass(end.Sub(w.now))
 		return
 	}
+	// Advance one second at a time into a scratch buffer. Answer the pings that appear in it, and
+	// copy all other lines to the real output.
 	filtered := w.out
 	for w.now.Before(end) {
 		w.out = &strings.Builder{}
@@ -318,7 +328,7 @@ func executorCommand(w *world, d *datadriven.TestData) {
 	case "exited":
 		w.step(core.AgentMessage{Conn: w.conns[sender], Message: &link.FromAgent{
 			Message: &link.FromAgent_ExecutorExited{ExecutorExited: &link.ExecutorExited{
-				FrameworkId: w.framework(target), ExecutorId: id, Status: 256,
+				FrameworkId: w.framework(target), ExecutorId: id, Status: 256, // the wait status for exit code 1
 			}},
 		}})
 	case "says":
@@ -342,8 +352,7 @@ func executorCommand(w *world, d *datadriven.TestData) {
 //
 //	operator M-0000 t1
 func operatorCommand(w *world, d *datadriven.TestData) {
-	f, t := key(firstArg(d), d.CmdArgs[1].Key)
-	w.step(core.KillTask{Framework: f, Task: t})
+	w.step(core.KillTask{Framework: ids.FrameworkID(firstArg(d)), Task: ids.TaskID(d.CmdArgs[1].Key)})
 }
 
 // updateCommand sends a status update from an agent. "known" marks an update that the agent has
@@ -360,6 +369,7 @@ func updateCommand(w *world, d *datadriven.TestData) {
 			Source: v1.TaskStatus_SOURCE_EXECUTOR.Enum(), Data: []byte("data"),
 		},
 	}
+	// The UUID is the optional fifth positional argument.
 	if len(d.CmdArgs) > 4 && len(d.CmdArgs[4].Vals) == 0 {
 		u.Status.Uuid = uuidOf(d.CmdArgs[4].Key)
 	}

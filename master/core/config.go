@@ -33,7 +33,7 @@ type Config struct {
 	RegistryGCInterval        time.Duration // time between two searches for agents past RegistryMaxAgentAge
 	RegistryMaxAgentAge       time.Duration // how long an unreachable or gone agent is remembered
 
-	MaxFrameworks                   int // how many frameworks may be registered; 0: DefaultFrameworks
+	MaxFrameworks                   int // how many frameworks may be registered; 0: DefaultMaxFrameworks
 	MaxFrameworksPerPrincipal       int // the same for each principal; 0: no limit. Frameworks without a principal don't count
 	MaxCompletedFrameworks          int // how many completed frameworks are remembered
 	MaxCompletedTasksPerFramework   int // how many completed tasks are remembered for each framework

@@ -75,7 +75,7 @@ const DefaultMaxFrameworks = 10_000
 func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
 	alloc, err := allocator.New(cfg.Allocator)
 	if err != nil {
-		return nil, fmt.Errorf("make core: %w", err)
+		return nil, fmt.Errorf("create core: %w", err)
 	}
 	c := &Core{
 		cfg:        cfg,
@@ -114,9 +114,10 @@ func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
 	if err := c.restore(before); err != nil {
 		return nil, fmt.Errorf("recover from the registry: %w", err)
 	}
+	// Weights in the registry take precedence over those in the configuration.
 	if len(cfg.Weights) > 0 && len(c.policy.Weights()) == 0 {
 		if err := c.setWeights(cfg.Weights); err != nil {
-			return nil, fmt.Errorf("make core: %w", err)
+			return nil, fmt.Errorf("create core: %w", err)
 		}
 	}
 	return c, nil
@@ -128,13 +129,16 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	c.now = now
 	ev.apply(c)
 	c.finishDrains()
-	return c.flush(c.saved.Update(c.changes()))
+	unsaved := c.saved.Update(c.changes()) // the records that differ from those in the registry
+	return c.flush(unsaved)
 }
 
 // NextWake returns when the shell must deliver the next Tick. There is always such a time, because
 // some timers are periodic.
 func (c *Core) NextWake() time.Time {
 	next := c.timers.Next()
+	// A requested allocator run has no timer, and may be due first. After a failover, it may have to
+	// wait for agents to reregister.
 	if c.cycle.IsRequested() && !c.waitsForAgents() {
 		if at := c.cycle.Earliest(len(c.agents)); at.Before(next) {
 			return at

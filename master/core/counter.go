@@ -45,9 +45,9 @@ const (
 	AgentRegistrations
 	AgentReregistrations
 	AgentRemovals
-	AgentRemovalsRegistered
-	AgentRemovalsUnhealthy
-	RecoveryAgentRemovals
+	AgentRemovalsRegistered // replaced by a new agent at the same address
+	AgentRemovalsUnhealthy  // missed pings, or stayed disconnected
+	RecoveryAgentRemovals   // did not reregister after a master failover
 	AgentRemovalsByOperator
 	AgentsUnreachable
 	TasksFinished

@@ -35,6 +35,7 @@ func (c *Core) acknowledgeAllFor(f *framework.Member) {
 		return
 	}
 	for _, t := range f.Work.Tasks() {
+		// UpdateUUID identifies the last update that was forwarded to the framework, if any.
 		if a := c.agents[t.Agent]; a.Connected && t.UpdateUUID != nil {
 			c.acknowledgeFor(f, a, &v1.TaskStatus{TaskId: t.ID.Proto(), State: t.UpdateState.Enum(), Uuid: t.UpdateUUID})
 		}
@@ -56,9 +57,9 @@ func (c *Core) scheduleExpiry(f *framework.Member) {
 	if f.Work.HasCompleted() {
 		delay = min(delay, detachedDelay)
 	}
-	c.timers.Stop(f.Failover)
+	c.timers.Stop(f.Failover) // The expiry replaces the failover timeout.
 	f.Failover = c.timers.After(c.now, delay, func() {
-		if !c.isAbandoned(f) { // an agent came back with a task
+		if !c.isAbandoned(f) { // An agent reregistered with a task, so restore the failover timeout.
 			c.awaitFramework(f, c.cfg.agentTimeout())
 			return
 		}

@@ -68,7 +68,7 @@ func (c *Core) reactivate(id ids.AgentID) error {
 
 // setWhitelist changes the hosts whose agents are offered. As in Mesos, it rescinds no offers.
 func (c *Core) setWhitelist(ev SetWhitelist) {
-	c.whitelist = nil
+	c.whitelist = nil // nil allows all hosts.
 	if !ev.All {
 		c.whitelist = setOf(ev.Hosts)
 	}
@@ -90,7 +90,7 @@ func (c *Core) drainAgent(ev DrainAgent) error {
 	c.withdrawOffers(ev.Agent)
 	c.trace(Info, "agent draining", "agent_id", string(ev.Agent))
 	if a := c.agents[ev.Agent]; a != nil {
-		c.killTasksForDrain(a, true)
+		c.killTasksForDrain(a, true) // Repeat earlier kills too, because the grace period may now be shorter.
 	}
 	return nil
 }
@@ -111,8 +111,8 @@ func (c *Core) killTasksForDrain(a *agent, all bool) {
 		c.setDrainState(a, v1.DrainState_DRAINING)
 	}
 	for _, t := range a.work.Tasks() {
-		if before, alreadyKilled := a.work.Killed(t); t.Live() && (all || !alreadyKilled) {
-			c.killTask(t, roster.DrainPolicy(a.Drain.GetConfig(), t.Info.GetKillPolicy(), before))
+		if earlierPolicy, alreadyKilled := a.work.Killed(t); t.Live() && (all || !alreadyKilled) {
+			c.killTask(t, roster.DrainPolicy(a.Drain.GetConfig(), t.Info.GetKillPolicy(), earlierPolicy))
 		}
 	}
 	c.queueIfDrained(a)
@@ -164,7 +164,7 @@ func (c *Core) markGone(id ids.AgentID) error {
 		c.shutDown(c.agents[id], why)
 	case roster.Unreachable:
 		c.endUnreachable(id, v1.TaskState_TASK_GONE_BY_OPERATOR, "agent "+why)
-	case roster.Recovered: // its tasks are not known yet
+	case roster.Recovered: // It has not reregistered since the failover, so there are no tasks to end.
 	}
 	c.roster.MarkGone(c.now, id)
 	c.trace(Info, "agent gone", "agent_id", string(id))
@@ -185,12 +185,13 @@ func (c *Core) whyDraining(a *agent) string {
 	if live > 0 {
 		return fmt.Sprintf("its tasks are ending, %d of them are left", live)
 	}
+	// No task is live, so any remaining task has a terminal update that is not acknowledged.
 	if ended := a.work.Tasks(); len(ended) > 0 {
 		t := ended[0]
 		return fmt.Sprintf("no tasks left; waiting for framework %s to acknowledge the end of task %s: "+remedy, t.Framework, t.ID, t.Framework)
 	}
 	for _, o := range c.operations.On(a.ID) {
-		if o.Framework != "" {
+		if o.Framework != "" { // An operator's operation has no framework.
 			return fmt.Sprintf("no tasks left; waiting for framework %s to acknowledge an operation: "+remedy, o.Framework, o.Framework)
 		}
 	}

@@ -87,8 +87,8 @@ type (
 	// quota. The Reply is errs.Conflict if the change would only succeed with Force.
 	SetQuotas struct {
 		Quotas map[string]allocator.Quota
-		Force  bool
-		Before policy.Precondition
+		Force  bool                // allows guarantees above the cluster's capacity, and limits below current consumption
+		Before policy.Precondition // whether the roles must, or must not, already have a quota
 	}
 
 	// SetWeights changes the weights of several roles atomically.

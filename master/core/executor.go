@@ -40,7 +40,9 @@ func (c *Core) executorExited(a *agent, m *link.ExecutorExited) {
 func (c *Core) executorMessage(a *agent, m *link.ExecutorMessage) {
 	c.counts[MessagesExecutorToFramework]++
 	f := c.frameworks.Get(ids.FrameworkID(m.GetFrameworkId().GetValue()))
-	if f == nil || !f.Connected || a.ended[f.ID] && a.work.Executor(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue())) == nil {
+	// If f reuses the ID of a removed framework on this agent, an unknown executor belongs to that
+	// framework, and f must not see its messages.
+	if f == nil || !f.Connected || a.endedFrameworks[f.ID] && a.work.Executor(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue())) == nil {
 		c.counts[InvalidExecutorToFrameworkMessages]++
 		c.counts[DroppedMessages]++
 		return

@@ -80,16 +80,17 @@ func (c *Core) explain(ev Explain) (*Explanation, error) {
 	return out, nil
 }
 
-// holders returns the top maxHolders frameworks with tasks or offers on full agents. A non-empty
-// only restricts the search to that agent.
-func (c *Core) holders(only ids.AgentID) []Holder {
+// holders returns the top maxHolders frameworks with tasks or offers on full agents. If onlyAgent is
+// not empty, it considers just that agent.
+func (c *Core) holders(onlyAgent ids.AgentID) []Holder {
 	found := map[ids.FrameworkID]*Holder{}
 	for _, id := range sorted.Keys(c.agents) {
 		a := c.agents[id]
-		if only != "" && id != only || !a.isFull() {
+		if (onlyAgent != "" && id != onlyAgent) || !a.isFull() {
 			continue
 		}
 		counted := map[ids.FrameworkID]bool{}
+		// holder returns f's entry in found, and counts this agent once per framework.
 		holder := func(f ids.FrameworkID) *Holder {
 			h := found[f]
 			if h == nil {
@@ -123,7 +124,9 @@ func (c *Core) holders(only ids.AgentID) []Holder {
 
 // isFull reports whether all resources of a are used or offered.
 func (a *agent) isFull() bool {
-	return a.Total.NonShared().Minus(a.work.Used.Add(a.offers.Resources).NonShared().Unallocated()).IsEmpty()
+	// Unallocated strips the allocation roles, which the resources in Total do not carry.
+	allocated := a.work.Used.Add(a.offers.Resources).NonShared().Unallocated()
+	return a.Total.NonShared().Minus(allocated).IsEmpty()
 }
 
 // earlier returns the earlier of a and b, or b if a is zero.

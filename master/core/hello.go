@@ -30,7 +30,7 @@ func (c *Core) agentHello(ev AgentHello) {
 		return
 	}
 	id := h.agentID()
-	before := c.roster.Get(id)
+	before := c.roster.Get(id) // what the master knew about the agent before this Hello
 	if h.isFromOtherMachine(before) {
 		c.refuseAgent(ev.Conn, ev.Hello, fmt.Errorf("agent %s is on another machine; "+
 			"to begin as a new agent here, remove meta/identity.json from the work_dir: %w", id, errs.Conflict))
@@ -51,7 +51,7 @@ func (c *Core) agentHello(ev AgentHello) {
 	switch hostname := h.Agent.GetHostname(); {
 	case before.State == roster.Recovered && before.Info.GetHostname() != hostname:
 		c.shutDownConn(ev.Conn, fmt.Sprintf("agent %s is known at %s, not %s", id, before.Info.GetHostname(), hostname))
-	case a == nil:
+	case a == nil: // The agent is recovered from the registry, unreachable or unknown.
 		accepted = c.addAgent(ev.Conn, h, id)
 	case a.Info.GetHostname() != hostname || hostOf(a.Address) != hostOf(h.address):
 		c.shutDownConn(ev.Conn, fmt.Sprintf("agent %s is known at %s (%s), not %s (%s)",
@@ -64,9 +64,10 @@ func (c *Core) agentHello(ev AgentHello) {
 	}
 	c.counts[AgentReregistrations]++
 	if before.State == roster.Unreachable {
+		// The reported tasks have been added back. Those that are still unreachable no longer exist.
 		c.endUnreachable(id, v1.TaskState_TASK_GONE, workload.MissingTaskMessage)
 	}
-	c.killTasksForDrain(c.agents[id], false)
+	c.killTasksForDrain(c.agents[id], false) // reregister has already repeated any earlier kills.
 }
 
 // isFromOtherMachine reports whether certificates prove that h does not come from agent a's machine.
@@ -108,11 +109,13 @@ func (c *Core) register(conn ConnID, h *hello) {
 		c.counts[AgentRemovalsRegistered]++
 		c.removeAgent(old, "was replaced: a new agent registered at its address", v1.TaskState_TASK_GONE)
 	}
+	// The old agent may also be known only from the registry, if it has not reregistered since a
+	// master failover.
 	if old := c.roster.RecoveredAt(h.Agent); old != "" && !h.isFromOtherMachine(c.roster.Get(old)) {
-		c.loseRecovered(old, "was replaced: a new agent registered where it was")
+		c.markRecoveredUnreachable(old, "was replaced: a new agent registered where it was")
 	}
 	id := c.newID.agent()
-	for c.roster.Get(id).State != roster.Unknown {
+	for c.roster.Get(id).State != roster.Unknown { // Skip IDs that agents chose themselves.
 		id = c.newID.agent()
 	}
 	if c.addAgent(conn, h, id) {
@@ -140,6 +143,7 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 	}
 	for _, x := range a.work.Executors() {
 		if !h.report.HasExecutor(x) { // it ended, or never started
+			// No need to release its resources, because the allocator's entry is rebuilt below.
 			c.workload.RemoveExecutor(x)
 		}
 	}
@@ -175,12 +179,12 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 			ended[id] = true
 		}
 	}
-	news := c.workload.DiffReport(a.ID, h.report, func(id ids.FrameworkID) bool { return ended[id] })
-	if err := c.addToAllocator(a, h.Agent, h.total, news); err != nil {
+	diff := c.workload.DiffReport(a.ID, h.report, func(id ids.FrameworkID) bool { return ended[id] })
+	if err := c.addToAllocator(a, h.Agent, h.total, diff); err != nil {
 		c.refuseAgent(conn, h.Hello, err)
 		return false
 	}
-	a.ended = ended
+	a.endedFrameworks = ended
 	isNew := c.agents[a.ID] == nil
 	if isNew {
 		c.agents[a.ID] = a
@@ -191,22 +195,22 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	if isNew {
 		c.notify(AgentAdded{a.view()})
 	}
-	for _, x := range news.Executors {
+	for _, x := range diff.Executors {
 		c.findOrRecover(h.frameworks[x.Framework])
 		c.workload.AddExecutor(x)
 	}
-	for _, t := range news.Tasks {
+	for _, t := range diff.Tasks {
 		f := c.findOrRecover(h.frameworks[t.Framework])
 		c.workload.Add(t)
 		c.notify(TaskAdded{t, f.Info})
-		if t.Live() { // otherwise the agent sends the update
+		if t.Live() { // For an ended task, the agent itself sends the terminal update.
 			c.send(f, updateEvent(f.Work.StateOf(c.now, t, v1.TaskStatus_REASON_AGENT_REREGISTERED, "the agent came back with the task")))
 		}
 	}
-	for _, t := range news.Elsewhere {
+	for _, t := range diff.Elsewhere {
 		c.trace(Warn, "task reported by two agents", "task_id", string(t.ID), "agent_id", string(a.ID), "other_agent_id", string(t.Agent))
 	}
-	for _, id := range news.Completed {
+	for _, id := range diff.Completed { // removed frameworks that still run on the agent
 		c.sendAgent(a, shutdownFrameworkMessage(id))
 	}
 	c.sendOperationStatuses(c.operations.RemoveUnreported(a.ID, h.GetOperations()))
@@ -242,7 +246,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 		a.Reregistered = c.now
 	}
 	a.Registered = c.roster.Register(c.now, a.ID, info)
-	c.roster.Bind(a.ID, h.machine)
+	c.roster.Bind(a.ID, h.machine) // See isFromOtherMachine.
 	c.connections[conn] = a
 	c.timers.Stop(a.timer)
 	a.timer = c.timers.After(c.now, c.cfg.AgentPingTimeout, func() { c.ping(a) })
@@ -258,10 +262,12 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 
 // setAddress updates a.Address and the index c.addresses. An empty address removes a from the index.
 func (c *Core) setAddress(a *agent, address string) {
-	if delete(c.addresses[a.Address], a.ID); len(c.addresses[a.Address]) == 0 {
+	delete(c.addresses[a.Address], a.ID)
+	if len(c.addresses[a.Address]) == 0 {
 		delete(c.addresses, a.Address)
 	}
-	if a.Address = address; address == "" {
+	a.Address = address
+	if address == "" {
 		return
 	}
 	if c.addresses[address] == nil {

@@ -25,7 +25,7 @@ type hello struct {
 	*link.Hello
 	address    string // address of the agent's HTTP API, as "host:port"
 	ip         string // IP address of the machine; empty if unknown
-	machine    string // copied from AgentHello.Machine
+	machine    string // the machine named in the agent's certificate; empty if it has none
 	total      resources.Resources
 	frameworks map[ids.FrameworkID]*v1.FrameworkInfo // the frameworks with tasks or executors on the agent
 	report     *workload.Report                      // the tasks and executors there
@@ -44,12 +44,13 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 		frameworks: map[ids.FrameworkID]*v1.FrameworkInfo{},
 	}
 	if _, duplicate := c.connections[ev.Conn]; duplicate {
-		return nil, fmt.Errorf("hello came twice on one stream: %w", errs.Conflict)
+		return nil, fmt.Errorf("received hello twice on one stream: %w", errs.Conflict)
 	}
 	if h.Hello.GetAgent().GetHostname() == "" {
 		return nil, invalid("agent has no hostname")
 	}
 	name := fmt.Sprintf("the agent on %.100q", h.Agent.GetHostname())
+	// Reject an agent of a newer release that requires a protocol feature unknown to this master.
 	if err := features.Link.Check(h.GetFeatures(), name, "upgrade the masters first; the agent's tasks run on meanwhile"); err != nil {
 		return nil, err
 	}
@@ -96,6 +97,7 @@ func (h *hello) parseAddress(peerIP string) error {
 	if err := checkAddress(h.address); err != nil {
 		return err
 	}
+	// Prefer the advertised IP address. If the agent advertises a hostname, fall back to peerIP.
 	var ok bool
 	if h.ip, ok = maintenance.CanonicalIP(hostOf(h.address)); !ok {
 		h.ip, _ = maintenance.CanonicalIP(peerIP)

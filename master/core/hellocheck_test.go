@@ -37,6 +37,8 @@ func TestCheckHello(t *testing.T) {
 				Quantities: []*v1.OfferFilters_ResourceQuantities{{Quantities: map[string]*v1.Value_Scalar{"x": {Value: proto.Float64(-1)}}}},
 			}}}
 		},
+		// The next two cases exceed the size limit for the registry, 1 MiB (1048576 bytes). "1048"
+		// is the start of the actual size in the error.
 		"agent's description: 1048": func(h *link.Hello) {
 			h.Agent.Attributes = []*v1.Attribute{{Name: proto.String(strings.Repeat("x", 1<<20)), Type: v1.Value_TEXT.Enum()}}
 		},
@@ -71,11 +73,11 @@ func TestAddresses(t *testing.T) {
 		"a\nb:1": false, "a/b:1": false, "user@host:1": false, "[::1:1": false, strings.Repeat("a", 256) + ":1": false,
 	} {
 		if err := checkAddress(address); (err == nil) != valid {
-			t.Errorf("address %q: %v", address, err)
+			t.Errorf("checkAddress(%q) = %v, want valid=%t", address, err, valid)
 		}
 	}
 	url := agentURL(&Agent{Address: "[::1]:5051", Info: &v1.AgentInfo{}})
 	if url.GetAddress().GetIp() != "::1" || url.GetAddress().GetPort() != 5051 {
-		t.Errorf("url of [::1]:5051 is %v", url)
+		t.Errorf("url of [::1]:5051 is %v, want IP ::1 and port 5051", url)
 	}
 }

@@ -19,21 +19,21 @@ type idGenerator struct {
 	frameworks, agents, offers uint64
 }
 
-func (m *idGenerator) framework() ids.FrameworkID {
-	m.frameworks++
-	return ids.FrameworkID(fmt.Sprintf("%s-%04d", m.master, m.frameworks-1))
+func (g *idGenerator) framework() ids.FrameworkID {
+	g.frameworks++
+	return ids.FrameworkID(fmt.Sprintf("%s-%04d", g.master, g.frameworks-1))
 }
 
-func (m *idGenerator) agent() ids.AgentID {
-	m.agents++
-	return ids.AgentID(fmt.Sprintf("%s-S%d", m.master, m.agents-1))
+func (g *idGenerator) agent() ids.AgentID {
+	g.agents++
+	return ids.AgentID(fmt.Sprintf("%s-S%d", g.master, g.agents-1))
 }
 
 // offer returns the id of an offer or an inverse offer.
-func (m *idGenerator) offer() ids.OfferID {
-	m.offers++
-	return ids.OfferID(m.master + "-O" + strconv.FormatUint(m.offers-1, 10))
+func (g *idGenerator) offer() ids.OfferID {
+	g.offers++
+	return ids.OfferID(g.master + "-O" + strconv.FormatUint(g.offers-1, 10))
 }
 
 // isOwn reports whether id has the prefix of the IDs that this master generates.
-func (m *idGenerator) isOwn(id string) bool { return strings.HasPrefix(id, m.master+"-") }
+func (g *idGenerator) isOwn(id string) bool { return strings.HasPrefix(id, g.master+"-") }

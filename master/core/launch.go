@@ -17,7 +17,8 @@ import (
 )
 
 // launch describes a single task or a task group of an ACCEPT call, and its executor. checkLaunch
-// validates it, and Core.launch then carries it out.
+// validates it, and Core.launch then carries it out. Both work on an acceptance (accept.go), which
+// holds the offered resources that the call has not used yet.
 type launch struct {
 	infos    []*v1.TaskInfo
 	executor *v1.ExecutorInfo // nil for a command task
@@ -44,14 +45,14 @@ func (l *launch) claim(r resources.Resources) error {
 
 // launchTask launches one task of a LAUNCH operation.
 func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
-	validation.InferHealthCheck(info)
+	validation.InferHealthCheck(info) // Old frameworks omit the health check's type.
 	l := &launch{infos: []*v1.TaskInfo{info}, executor: info.Executor}
 	if err := acc.checkLaunch(l); err != nil {
 		c.refuseTasks(acc.framework, l.infos, taskError(v1.TaskStatus_REASON_TASK_INVALID, errs.Text(err)))
 		return
 	}
 	if l.runsIn != nil {
-		info.Executor = l.runsIn.Info
+		info.Executor = l.runsIn.Info // normalized: it has the framework ID and the parsed resources
 	}
 	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
 		Framework: acc.framework.Info, Task: info,
@@ -94,7 +95,9 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	}
 	c.sendAgent(a, message)
 	acc.remaining = acc.remaining.MustSub(l.need)
-	if shared := l.need.Shared(); !shared.IsEmpty() { // Shared volumes stay available to later tasks of the call.
+	// Shared volumes stay available to later tasks of the call. The allocator counts one copy of a
+	// volume per user, so allocate new copies to replace those that l took.
+	if shared := l.need.Shared(); !shared.IsEmpty() {
 		must(c.alloc.AllocateShared(a.ID, f.ID, shared))
 		acc.remaining = acc.remaining.Add(shared)
 	}
@@ -152,7 +155,7 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 		if l.runsIn, err = acc.agent.work.SameExecutor(executor); err != nil {
 			return err
 		}
-		if l.runsIn == nil {
+		if l.runsIn == nil { // The executor is not running yet, so the offers must cover it too.
 			l.runsIn, l.newExecutor, addedExecutor = executor, true, executor
 			if err := l.claim(executor.Resources); err != nil {
 				return fmt.Errorf("executor %q: %w", executor.ID, err)
@@ -162,9 +165,11 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 	if !acc.remaining.Contains(l.need) {
 		return invalid("tasks and executor use %v, but only %v is left of the offers", l.need, acc.remaining)
 	}
+	// The framework may mount only the persistent volumes of principals that it is authorized for.
 	if err := acc.creators.Check(l.need, acc.agent.Total); err != nil {
 		return err
 	}
+	// Enforce the limits on the number and total size of the framework's tasks.
 	return workload.CheckLoad(acc.framework.Work, &acc.agent.work, addedExecutor, l.infos...)
 }
 
@@ -199,9 +204,9 @@ func (acc *acceptance) checkTask(info *v1.TaskInfo, inGroup bool) (resources.Res
 	case acc.framework.Work.Task(id) != nil:
 		return none, invalid("task id %q is in use", id)
 	case acc.framework.Work.IsUnreachable(id):
-		return none, invalid("task id %q is that of a task on an unreachable agent", id)
+		return none, invalid("task id %q is in use by a task on an unreachable agent", id)
 	case agentID != string(acc.agent.ID):
-		return none, invalid("task is for agent %q, but the offers are of agent %q", agentID, acc.agent.ID)
+		return none, invalid("task is for agent %q, but the offers are for agent %q", agentID, acc.agent.ID)
 	}
 	used, err := validation.Task(info, acc.role, inGroup)
 	if err == nil && !acc.remaining.Contains(used) {

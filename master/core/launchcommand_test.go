@@ -15,6 +15,7 @@ import (
 
 // offerIDs expands a script's offer names, such as O1, to IDs of the first master, such as M-O1.
 func offerIDs(names []string) (out []*v1.OfferID) {
+	// The argument offers=() must give an empty list, so skip empty names.
 	for _, n := range slices.DeleteFunc(names, func(n string) bool { return n == "" }) {
 		out = append(out, &v1.OfferID{Value: proto.String("M-" + n)})
 	}
@@ -43,6 +44,7 @@ func filters(a args) *v1.Filters {
 func acceptCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	accept := &scheduler.Call_Accept{OfferIds: offerIDs(a.list("offers")), Filters: filters(a)}
+	// launch is the LAUNCH operation that collects "task" lines.
 	launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{}}
 	accept.Operations = append(accept.Operations, launch)
 	for _, l := range inputLines(d) {
@@ -61,7 +63,7 @@ func acceptCommand(w *world, d *datadriven.TestData) {
 					TaskGroup: &v1.TaskGroupInfo{Tasks: []*v1.TaskInfo{w.taskInfo(l[1:])}},
 				},
 			})
-		case "pod":
+		case "pod": // pod EXECUTOR RESOURCES AGENT, then pairs of TASK RESOURCES
 			group := &v1.Offer_Operation_LaunchGroup{
 				Executor: &v1.ExecutorInfo{
 					Type: v1.ExecutorInfo_DEFAULT.Enum(), ExecutorId: executorID(l[1]), Resources: mustResources(w.t, l[2]),
@@ -72,13 +74,13 @@ func acceptCommand(w *world, d *datadriven.TestData) {
 				group.TaskGroup.Tasks = append(group.TaskGroup.Tasks, w.taskInfo([]string{l[i], l[3], l[i+1]}))
 			}
 			accept.Operations = append(accept.Operations, &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH_GROUP.Enum(), LaunchGroup: group})
-		case "op":
+		case "op": // op TYPE [ID [OPERAND…]], where the ID "-" means none
 			op := w.operation(l[1], l[min(len(l), 3):])
 			if len(l) > 2 && l[2] != "-" {
 				op.Id = &v1.OperationID{Value: proto.String(l[2])}
 			}
 			accept.Operations = append(accept.Operations, op)
-			launch = nil
+			launch = nil // Later tasks go into a new LAUNCH, after op.
 		}
 	}
 	w.call(d, &scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: w.framework(firstArg(d)), Accept: accept})
@@ -104,6 +106,7 @@ func (w *world) taskInfo(l []string) *v1.TaskInfo {
 // taskOptions maps each option of a "task" line to a function that applies its value to the
 // TaskInfo.
 var taskOptions = map[string]func(tester, *v1.TaskInfo, string){
+	// limit=cpus:2 sets a resource limit.
 	"limit": func(t tester, info *v1.TaskInfo, v string) {
 		name, amount, _ := strings.Cut(v, ":")
 		f, err := strconv.ParseFloat(amount, 64)
@@ -115,10 +118,13 @@ var taskOptions = map[string]func(tester, *v1.TaskInfo, string){
 		}
 		info.Limits[name] = &v1.Value_Scalar{Value: proto.Float64(f)}
 	},
+	// without=command removes the command.
 	"without": func(_ tester, info *v1.TaskInfo, _ string) { info.Command = nil },
+	// with=executor adds an executor that is invalid because it has no command.
 	"with": func(_ tester, info *v1.TaskInfo, _ string) {
 		info.Executor = &v1.ExecutorInfo{ExecutorId: &v1.ExecutorID{Value: proto.String("e")}}
 	},
+	// executor=ID:RESOURCES replaces the command with a valid custom executor.
 	"executor": func(t tester, info *v1.TaskInfo, v string) {
 		id, res, _ := strings.Cut(v, ":")
 		info.Command = nil
@@ -126,14 +132,17 @@ var taskOptions = map[string]func(tester, *v1.TaskInfo, string){
 			ExecutorId: executorID(id), Command: &v1.CommandInfo{Value: proto.String("x")}, Resources: mustResources(t, res),
 		}
 	},
+	// grace=-1 sets an invalid grace period. The value is ignored.
 	"grace": func(_ tester, info *v1.TaskInfo, _ string) {
 		info.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(-1)}}
 	},
+	// role=r marks the resources as allocated to r.
 	"role": func(_ tester, info *v1.TaskInfo, v string) {
 		for _, r := range info.Resources {
 			r.AllocationInfo = &v1.Resource_AllocationInfo{Role: proto.String(v)}
 		}
 	},
+	// amount=NaN overwrites the first resource's amount, bypassing the parser's validation.
 	"amount": func(t tester, info *v1.TaskInfo, v string) {
 		f, err := strconv.ParseFloat(v, 64)
 		if err != nil {
@@ -141,6 +150,7 @@ var taskOptions = map[string]func(tester, *v1.TaskInfo, string){
 		}
 		info.Resources[0].Scalar.Value = proto.Float64(f)
 	},
+	// cgroups sets share_cgroups to false, which is valid only in a task group.
 	"cgroups": func(_ tester, info *v1.TaskInfo, _ string) {
 		info.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), LinuxInfo: &v1.LinuxInfo{ShareCgroups: proto.Bool(false)}}
 	},

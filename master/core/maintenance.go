@@ -17,6 +17,10 @@ import (
 	"mezzo/master/roster"
 )
 
+// This file implements planned maintenance. An operator schedules machines, and the master sends
+// inverse offers, which ask frameworks to leave the agents on them. When the operator starts the
+// maintenance, these agents are shut down.
+
 // setSchedule performs UPDATE_MAINTENANCE_SCHEDULE.
 func (c *Core) setSchedule(windows *api.Schedule) error {
 	agents := make([]maintenance.Agent, 0, len(c.agents))
@@ -112,7 +116,7 @@ func (c *Core) forgetBanned(id ids.AgentID, before roster.Agent) {
 	case roster.Unreachable:
 		c.roster.Forget(id)
 		c.endUnreachable(id, v1.TaskState_TASK_GONE_BY_OPERATOR, "the agent came back to a machine that is down for maintenance")
-	case roster.Unknown, roster.Registered, roster.Gone: // nothing is kept for its return
+	case roster.Unknown, roster.Registered, roster.Gone: // nothing to clean up
 	}
 }
 
@@ -174,6 +178,7 @@ func (c *Core) rescindInverse(o *maintenance.InverseOffer) {
 func (c *Core) answerInverseOffers(
 	f *framework.Member, answer allocator.InverseOfferStatus_Status, list []*v1.OfferID, filters *v1.Filters,
 ) {
+	// The framework is asked again after its refusal, but at most once per allocation interval.
 	refuse := max(offer.RefusalTime(filters), c.cfg.AllocationInterval)
 	for _, id := range list {
 		o := c.inverse.Answer(c.now, f.ID, ids.OfferID(id.GetValue()), answer, refuse)

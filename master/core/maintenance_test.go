@@ -1,7 +1,9 @@
 package core_test
 
 // This file contains the script commands (see TestScripts) and the random actions (see
-// TestRandomHistories) for maintenance, inverse offers, draining and revocable resources.
+// TestRandomHistories) for maintenance, inverse offers, draining and revocable resources. The
+// commands act on a world (script_test.go), and the actions are methods of simulation
+// (property_test.go).
 
 import (
 	"fmt"
@@ -94,6 +96,7 @@ func parseUnavailability(start, length string) *v1.Unavailability {
 	return u
 }
 
+// unavailabilityText formats u as a suffix for a line of output, or returns "" if u is nil.
 func unavailabilityText(u *v1.Unavailability) string {
 	if u == nil {
 		return ""
@@ -136,6 +139,7 @@ func maintenanceCommand(w *world, _ *datadriven.TestData) {
 func answerCommand(w *world, d *datadriven.TestData, kind scheduler.Call_Type) {
 	a := argsOf(w, d)
 	w.call(d, &scheduler.Call{
+		// Both payloads are set, and the core reads the one that matches Type.
 		Type: kind.Enum(), FrameworkId: w.framework(firstArg(d)),
 		AcceptInverseOffers:  &scheduler.Call_AcceptInverseOffers{InverseOfferIds: offerIDs(a.list("offers")), Filters: filters(a)},
 		DeclineInverseOffers: &scheduler.Call_DeclineInverseOffers{InverseOfferIds: offerIDs(a.list("offers")), Filters: filters(a)},
@@ -169,6 +173,7 @@ func oversubscribeCommand(w *world, d *datadriven.TestData) {
 
 // oversubscribe makes a random agent report random revocable resources, which may be invalid.
 func (sim *simulation) oversubscribe(t *rapid.T) {
+	// {REV} marks a resource as revocable. The last choice is invalid because it is not.
 	res := rapid.SampledFrom([]string{
 		"", "cpus{REV}:4;mem{REV}:64", "cpus{REV}:2", "cpus{REV}:1;ports{REV}:[1-4]", "cpus:1",
 	}).Draw(t, "resources")
@@ -191,6 +196,8 @@ func agentsCommand(w *world, _ *datadriven.TestData) {
 
 // maintain sets a random schedule, or starts or stops maintenance. The call may be invalid.
 func (sim *simulation) maintain(t *rapid.T) {
+	// The simulated agents are h0, h1 and h2, all at 10.0.0.1. The list also has a hostname in upper
+	// case, an IP address of no agent and an invalid one.
 	names := []string{"h0", "H1", "h2", "h0/10.0.0.1", "/10.0.0.1", "/10.0.0.9", "h1/10.0.0.9", "/x"}
 	nameLists := rapid.SliceOfN(rapid.SampledFrom(names), 0, 2)
 	switch rapid.IntRange(0, 4).Draw(t, "step") {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 	"google.golang.org/protobuf/proto"
@@ -31,23 +32,20 @@ func allStates() []v1.TaskState {
 // With the argument "aware", the framework is PARTITION_AWARE.
 func matrixCommand(w *world, d *datadriven.TestData) {
 	partitionAware := argsOf(w, d).has("aware")
-	out := w.out
 	for _, from := range allStates() {
-		if !slices.Contains([]v1.TaskState{v1.TaskState_TASK_UNREACHABLE, v1.TaskState_TASK_UNKNOWN}, from) {
-			fmt.Fprintf(out, "%s\n", stateName(from))
-		} else {
-			continue
+		if from == v1.TaskState_TASK_UNREACHABLE || from == v1.TaskState_TASK_UNKNOWN {
+			continue // No update from an agent can bring a task into these states.
 		}
+		fmt.Fprintf(w.out, "%s\n", stateName(from))
 		for _, to := range allStates() {
 			task, sent := transition(w, from, to, partitionAware)
 			resources := "free"
 			if task.usesResources {
 				resources = "used"
 			}
-			fmt.Fprintf(out, "  + %-16s = %-16s %s, sent %s\n", stateName(to), stateName(task.state), resources, sent)
+			fmt.Fprintf(w.out, "  + %-16s = %-16s %s, sent %s\n", stateName(to), stateName(task.state), resources, sent)
 		}
 	}
-	w.out = out
 }
 
 func stateName(s v1.TaskState) string { return strings.TrimPrefix(s.String(), "TASK_") }
@@ -62,6 +60,7 @@ type result struct {
 // "nothing".
 func transition(w *world, from, to v1.TaskState, partitionAware bool) (result, string) {
 	fresh := newWorld(w.t, core.Config{})
+	// Register agent a1 on connection 1, subscribe on stream s1, and launch task t.
 	fresh.lastConn, fresh.conns["a1"], fresh.names[1] = 1, 1, "a1"
 	fresh.step(core.AgentHello{Conn: 1, IP: "10.0.0.1", Hello: &link.Hello{
 		Agent: &v1.AgentInfo{Hostname: proto.String("a1"), Resources: mustResources(w.t, "cpus:1;mem:32")},
@@ -73,7 +72,7 @@ func transition(w *world, from, to v1.TaskState, partitionAware bool) (result, s
 	fresh.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
 		Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{FrameworkInfo: info},
 	}})
-	fresh.pass(100e6) // 100 ms, enough for the first offer
+	fresh.pass(100 * time.Millisecond) // enough for the first offer, O0
 	launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{
 		TaskInfos: []*v1.TaskInfo{fresh.taskInfo([]string{"t", "a1", "cpus:1"})},
 	}}
@@ -93,10 +92,10 @@ func transition(w *world, from, to v1.TaskState, partitionAware bool) (result, s
 		}
 		return "nothing"
 	}
-	if from != v1.TaskState_TASK_STAGING {
+	if from != v1.TaskState_TASK_STAGING { // A new task is already STAGING.
 		update(from, "u1")
 	}
 	sent := update(to, "u2")
 	s := fresh.core.Snapshot().Sort()
-	return result{s.Frameworks[0].Tasks[0].State, !s.Agents[0].Used.IsEmpty()}, sent
+	return result{state: s.Frameworks[0].Tasks[0].State, usesResources: !s.Agents[0].Used.IsEmpty()}, sent
 }

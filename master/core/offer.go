@@ -20,15 +20,15 @@ import (
 // up resources whose refusal (the filter that a framework sets when it declines) has expired.
 func (c *Core) offerPeriodically() {
 	c.cycle.RequestAll(c.now)
-	c.cycle.SkipPause()
+	c.cycle.SkipPause() // A periodic run does not wait for the usual pause between two runs.
 	c.timers.After(c.now, c.cfg.AllocationInterval, c.offerPeriodically)
 }
 
 // makeOffers runs the allocator and sends the offers, one event for each framework.
 func (c *Core) makeOffers() {
-	agents := c.cycle.Start(c.now)
+	agents := c.cycle.Start(c.now) // nil means all agents
 	c.counts[AllocationRuns]++
-	var order []*framework.Member
+	var order []*framework.Member // the keys of events, in a deterministic order
 	events := map[*framework.Member]*scheduler.Event_Offers{}
 	for _, allocated := range c.alloc.Allocate(c.now, agents) {
 		f, a := c.frameworks.Get(allocated.Framework), c.agents[allocated.Agent]

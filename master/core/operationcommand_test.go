@@ -14,7 +14,9 @@ import (
 	"mezzo/master/core"
 )
 
-// This file contains the script commands (see TestScripts) for operations such as RESERVE.
+// This file contains the script commands (see TestScripts) for operations such as RESERVE. In their
+// syntax, a1 is an agent, s1 a framework's stream, M-0000 a framework ID and u1 the UUID of a status.
+// "cpus(r,p):1" is one CPU that principal p reserved for role r.
 
 // parseResources parses resources, with an extra notation for volumes: "disk(r,p):10=id" is a
 // persistent volume, and "disk(r,p):10=id,shared" is a shared one.
@@ -26,6 +28,7 @@ func (w *world) parseResources(texts []string) (all []*v1.Resource) {
 			id, shared := strings.CutSuffix(volume, ",shared")
 			r := list[0]
 			persistence := &v1.Resource_DiskInfo_Persistence{Id: &id}
+			// The volume belongs to the principal that made the innermost reservation.
 			if rs := r.GetReservations(); len(rs) > 0 && rs[len(rs)-1].Principal != nil {
 				persistence.Principal = rs[len(rs)-1].Principal
 			}
@@ -79,14 +82,15 @@ func operateCommand(w *world, d *datadriven.TestData) {
 // operationUpdate builds an agent's status update for the most recent operation with the given ID.
 // Pass "-" as id or framework for an operation that has none.
 func (w *world) operationUpdate(framework, id, state, uuid string) *link.OperationUpdate {
-	applied := w.applied[id]
-	if applied == nil { // Pretend that an earlier master started the operation.
+	applied := w.applied[id] // the operation's UUID, recorded when the master sent it to the agent
+	if applied == nil {      // Pretend that an earlier master started the operation.
 		applied = uuidOf(id)
 	}
 	u := &link.OperationUpdate{Uuid: applied, Status: &v1.OperationStatus{State: v1.OperationState(v1.OperationState_value[state]).Enum()}}
 	if framework != "-" {
 		u.FrameworkId = &v1.FrameworkID{Value: &framework}
 	}
+	// Only the statuses of operations with an ID are acknowledged, and therefore have a UUID.
 	if id != "-" {
 		u.Status.OperationId, u.Status.Uuid = &v1.OperationID{Value: &id}, &v1.UUID{Value: uuidOf(uuid)}
 	}

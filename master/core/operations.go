@@ -29,6 +29,7 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	if err == nil {
 		err = operation.CheckVolumes(op, a.Total, conversion, a.work.UserOf)
 	}
+	// The framework may change only the volumes of principals that it is authorized for.
 	if err == nil && op.GetType() != v1.Offer_Operation_DESTROY { // DESTROY has its own authorization rules.
 		err = acc.creators.Check(conversion.From, a.Total)
 	}
@@ -79,7 +80,7 @@ func (c *Core) operateByOperator(ev Operate) error {
 		return fmt.Errorf("agent %s: %w", a.ID, err)
 	}
 	c.rescindDestroyed(a, ev.Operation, conversion)
-	err = c.alloc.Convert(a.ID, "", conversion)
+	err = c.alloc.Convert(a.ID, "", conversion) // Without a framework, it converts free resources.
 	for o := a.offers.NewestWith(conversion.From); err != nil && o != nil; o = a.offers.NewestWith(conversion.From) {
 		c.rescind(o)
 		err = c.alloc.Convert(a.ID, "", conversion)
@@ -145,7 +146,9 @@ func (c *Core) applyOperationUpdate(a *agent, m *link.OperationUpdate) {
 	switch f := c.frameworks.Get(o.Framework); {
 	case !o.AwaitsAcknowledgement():
 		c.removeOperation(o)
-	case a.ended[o.Framework] && o.Info.GetType() == v1.Offer_Operation_UNKNOWN: // The master knows o only from the agent.
+	case a.endedFrameworks[o.Framework] && o.Info.GetType() == v1.Offer_Operation_UNKNOWN:
+		// The type is UNKNOWN if this master knows o only from the agent. o then belongs to a removed
+		// framework, and must not reach another framework that reuses the ID.
 		c.finishOperation(o)
 	case f != nil:
 		status := proto.CloneOf(m.GetStatus())

@@ -28,6 +28,7 @@ func (c *Core) updateRevocable(a *agent, m *link.Oversubscribed) {
 		return
 	}
 	a.Total = total
+	// Overallocated is the part of the used and offered resources that exceeds the new total.
 	for o := a.offers.NewestWith(c.alloc.Overallocated(a.ID)); o != nil; o = a.offers.NewestWith(c.alloc.Overallocated(a.ID)) {
 		c.rescind(o)
 	}

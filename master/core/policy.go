@@ -22,7 +22,7 @@ func (c *Core) quotaViews() []QuotaView {
 	quotas := c.policy.Quotas()
 	out := make([]QuotaView, len(quotas))
 	for i, q := range quotas {
-		out[i] = QuotaView{q, c.alloc.Quotas().Consumed(q.Role)}
+		out[i] = QuotaView{RoleQuota: q, Consumed: c.alloc.Quotas().Consumed(q.Role)}
 	}
 	return out
 }
@@ -55,6 +55,8 @@ func (c *Core) setQuotas(ev SetQuotas) error {
 		c.trace(Info, "quota set", "role", role, "guarantee", q.Guarantee.String(), "limit", q.Limit.String())
 	}
 	for _, o := range slices.Backward(c.offers.All()) { // Rescind the newest first, and only as many as needed.
+		// Only these resources matter. Reserved ones count against quota even when they are not
+		// offered, so rescinding them would not help.
 		amounts := o.Resources.Unreserved().NonRevocable().NonShared().Quantities()
 		if c.policy.ShouldRescind(o.Role, amounts, c.alloc.Quotas(), c.alloc.FreeUnreserved()) {
 			c.rescind(o)

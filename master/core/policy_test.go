@@ -2,6 +2,8 @@ package core_test
 
 // This file contains the script commands (see TestScripts) and the random actions (see
 // TestRandomHistories) for quota, weights, requests, explanations, the whitelist and deactivation.
+// The commands act on a world (script_test.go), and the actions are methods of simulation
+// (property_test.go).
 
 import (
 	"fmt"
@@ -155,7 +157,7 @@ func requestCommand(w *world, d *datadriven.TestData) {
 func explainCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	id := firstArg(d)
-	if f, ok := w.frameworkIDs[id]; ok {
+	if f, ok := w.frameworkIDs[id]; ok { // Anything but a stream's name is a literal framework ID.
 		id = f
 	}
 	ev := core.Explain{Framework: ids.FrameworkID(id), Role: a.text("role", "")}
@@ -199,7 +201,7 @@ func sinceText(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf(" since %v s", t.Sub(time.Unix(1000, 0)).Seconds())
+	return fmt.Sprintf(" since %v s", t.Sub(testStart).Seconds())
 }
 
 // whitelistCommand removes or replaces the whitelist.
@@ -260,6 +262,7 @@ func (sim *simulation) policy(t *rapid.T) {
 
 // explain requests an explanation for a random framework, which may not exist.
 func (sim *simulation) explain(t *rapid.T) {
+	// The first master, "M", assigns the framework IDs M-0000, … and the agent IDs M-S0, ….
 	id := ids.FrameworkID(fmt.Sprintf("M-%04d", rapid.IntRange(0, numFrameworks).Draw(t, "framework")))
 	sim.step(core.Explain{Framework: id, Agent: ids.AgentID(rapid.SampledFrom([]string{"", "M-S0", "M-S1"}).Draw(t, "agent"))})
 }
@@ -270,5 +273,6 @@ func (sim *simulation) hold(t *rapid.T) {
 		Agent: ids.AgentID(nthAgentID(rapid.IntRange(0, numAgents).Draw(t, "agent")).GetValue()),
 		On:    rapid.Bool().Draw(t, "on"),
 	})
+	// The whitelist omits h2, the third simulated agent.
 	sim.step(core.SetWhitelist{Hosts: []string{"h0", "h1"}, All: rapid.IntRange(0, 2).Draw(t, "all") > 0})
 }

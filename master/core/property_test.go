@@ -21,12 +21,17 @@ import (
 // TestRandomHistories feeds random events, both valid and invalid, to two identical cores. It checks
 // that all invariants hold after each event, that no resource is offered or used twice, that a
 // watcher sees every change, and that both cores produce the same effects.
+//
+// Each core runs in a world (script_test.go), whose step method checks the invariants. Further
+// actions are in propertyaccept_test.go, policy_test.go and maintenance_test.go.
 func TestRandomHistories(t *testing.T) {
-	cfg := core.Config{OfferTimeout: 7 * time.Second, MaxTaskMemory: 5 << 10} // room for four tasks
+	cfg := core.Config{OfferTimeout: 7 * time.Second, MaxTaskMemory: 5 << 10} // room for four completed tasks of just over 1 KiB
 	rapid.Check(t, func(t *rapid.T) {
 		sim := &simulation{
 			t: t, world: newWorld(t, cfg), twin: newWorld(t, cfg), streams: map[string]string{}, welcomed: map[string]core.ConnID{},
 		}
+		// Start with an agent, a framework and an ACCEPT, so that the actions have something to act
+		// on.
 		sim.hello(t)
 		sim.subscribe(t)
 		sim.accept(t)
@@ -42,7 +47,8 @@ func TestRandomHistories(t *testing.T) {
 	})
 }
 
-// IDs are drawn from small ranges, so that random events often refer to the same objects.
+// IDs are drawn from small ranges, so that random events often refer to the same objects. The
+// first master, "M", assigns the IDs M-0000, … to frameworks, M-S0, … to agents and M-O0, … to offers.
 const (
 	numAgents     = 3
 	numFrameworks = 3
@@ -55,10 +61,10 @@ type simulation struct {
 	t           *rapid.T
 	world, twin *world            // twin receives the same events, to check determinism
 	streams     map[string]string // framework id by live stream
-	lastStream  int
-	watcher     *watcher // nil while the shell does not watch
-	conn        core.ConnID
-	conns       [numAgents]core.ConnID
+	lastStream  int               // number of the last stream opened
+	watcher     *watcher          // nil while change effects are off (see core.Watch)
+	lastConn    core.ConnID
+	conns       [numAgents]core.ConnID // the last connection from each host, accepted or not
 	welcomed    map[string]core.ConnID // the last accepted connection, by agent ID
 }
 
@@ -98,7 +104,7 @@ func (sim *simulation) checkEffects(effects []core.Effect) {
 	for i := range s.Agents {
 		a := &s.Agents[i]
 		if !a.Total.Contains(a.Offered.NonShared().Unallocated()) {
-			sim.t.Fatalf("agent %s offers %v of %v", a.ID, a.Offered, a.Total)
+			sim.t.Fatalf("agent %s offers %v, but has only %v", a.ID, a.Offered, a.Total)
 		}
 		for v := range a.Offered.Shared().All() { // A shared volume can be in several offers.
 			if !a.Total.HasVolume(v) {
@@ -106,6 +112,7 @@ func (sim *simulation) checkEffects(effects []core.Effect) {
 			}
 		}
 	}
+	// Executors, offers and live tasks must not overlap on any agent.
 	allocated := map[string]resources.Resources{}
 	for _, x := range s.Executors {
 		sim.addAllocation(allocated, string(x.Agent), x.Resources)
@@ -173,7 +180,7 @@ func (sim *simulation) addAllocation(allocated map[string]resources.Resources, a
 	r = r.Unallocated()
 	sum := allocated[agent].Add(r)
 	if part, ok := sum.Sub(allocated[agent]); !ok || !part.Equal(r) {
-		sim.t.Fatalf("agent %s has %v allocated, of which %v was allocated before", agent, r, allocated[agent])
+		sim.t.Fatalf("agent %s: allocation %v overlaps the other allocations %v", agent, r, allocated[agent])
 	}
 	allocated[agent] = sum
 }
@@ -204,6 +211,7 @@ func (sim *simulation) framework(stream string) *v1.FrameworkID {
 	return &v1.FrameworkID{Value: proto.String(sim.streams[stream])}
 }
 
+// subscribe opens a new stream for a new framework, or for an ID that may already be in use.
 func (sim *simulation) subscribe(t *rapid.T) {
 	info := &v1.FrameworkInfo{
 		User: proto.String("u"), Name: proto.String("n"),
@@ -223,7 +231,7 @@ func (sim *simulation) subscribe(t *rapid.T) {
 		info.Role = proto.String("r")
 	}
 	if len(sim.streams) >= numFrameworks && info.Id == nil {
-		return
+		return // Keep the number of frameworks small.
 	}
 	sim.lastStream++
 	call := &scheduler.Call{
@@ -303,6 +311,7 @@ func (sim *simulation) hello(t *rapid.T) {
 	hello := &link.Hello{
 		Agent: &v1.AgentInfo{
 			Hostname: proto.String(host),
+			// "one" is a persistent volume of role r, and "all" is a shared one.
 			Resources: sim.world.parseResources(rapid.SampledFrom([][]string{
 				{"cpus:4;mem:4096;ports:[1-9];zones:{a,b};disk(r):20", "disk(r):10=one", "disk(r):10=all,shared"}, {"cpus:2;ports:[1-3]"}, nil,
 			}).Draw(t, "resources")),
@@ -310,9 +319,11 @@ func (sim *simulation) hello(t *rapid.T) {
 		Address: host + ":5051",
 	}
 	s := sim.world.core.Snapshot().Sort()
+	// If an agent is registered at this address, maybe reregister as that agent, with a random
+	// subset of its executors and tasks.
 	for i := range s.Agents {
 		a := &s.Agents[i]
-		if a.Address != hello.Address || !rapid.Bool().Draw(t, "back") {
+		if a.Address != hello.Address || !rapid.Bool().Draw(t, "reregister") {
 			continue
 		}
 		hello.Agent.Id = a.Info.Id
@@ -325,20 +336,21 @@ func (sim *simulation) hello(t *rapid.T) {
 			f := &s.Frameworks[j]
 			hello.Frameworks = append(hello.Frameworks, f.Info)
 			for _, task := range f.Tasks {
-				if task.Agent == a.ID && rapid.IntRange(0, 3).Draw(t, "forgotten") > 0 {
+				if task.Agent == a.ID && rapid.IntRange(0, 3).Draw(t, "task reported") > 0 {
 					hello.Tasks = append(hello.Tasks, task.Proto())
 				}
 			}
 		}
 	}
+	// Otherwise, occasionally return as an unreachable agent.
 	if lost := rapid.IntRange(0, 5).Draw(t, "lost"); hello.Agent.Id == nil && len(s.Unreachable) > 0 && lost == 0 {
 		sim.reviveUnreachable(hello, s)
 	}
-	sim.conn++
-	sim.conns[n] = sim.conn
-	sim.world.names[sim.conn], sim.twin.names[sim.conn] = host, host
-	effects := sim.world.step(core.AgentHello{Conn: sim.conn, IP: "10.0.0.1", Hello: proto.CloneOf(hello)})
-	sim.twin.step(core.AgentHello{Conn: sim.conn, IP: "10.0.0.1", Hello: hello})
+	sim.lastConn++
+	sim.conns[n] = sim.lastConn
+	sim.world.names[sim.lastConn], sim.twin.names[sim.lastConn] = host, host
+	effects := sim.world.step(core.AgentHello{Conn: sim.lastConn, IP: "10.0.0.1", Hello: proto.CloneOf(hello)})
+	sim.twin.step(core.AgentHello{Conn: sim.lastConn, IP: "10.0.0.1", Hello: hello})
 	sim.checkEffects(effects)
 }
 
@@ -349,7 +361,7 @@ func (sim *simulation) reviveUnreachable(hello *link.Hello, s *core.Snapshot) {
 		f := &s.Frameworks[i]
 		hello.Frameworks = append(hello.Frameworks, f.Info)
 		for _, task := range f.Unreachable {
-			if hello.Agent.Id == nil {
+			if hello.Agent.Id == nil { // The first unreachable task decides which agent returns.
 				hello.Agent.Id = task.Info.AgentId
 			}
 			if task.Info.AgentId.GetValue() == hello.Agent.Id.GetValue() {

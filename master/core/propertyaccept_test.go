@@ -14,7 +14,8 @@ import (
 )
 
 // This file generates the ACCEPT calls of TestRandomHistories. Most parts of a call are valid,
-// because a call that fails the first check never reaches the later ones.
+// because a call that fails the first check never reaches the later ones. simulation is defined in
+// property_test.go. It sends every event to two cores, world and twin, which must behave alike.
 
 // rarely returns true in about one draw of ten. It compares with a value in the middle of the range,
 // because rapid prefers the ends.
@@ -32,6 +33,8 @@ func (sim *simulation) accept(t *rapid.T) {
 	for range rapid.IntRange(1, 4).Draw(t, "operations") {
 		accept.Operations = append(accept.Operations, sim.operation(t, agent))
 	}
+	// Choose the parts that fail authorization. Store them by index, because Forbidden is keyed by
+	// pointers, which differ between the copies of the call.
 	var forbidden []int
 	for i := range partsOf(accept) {
 		if rarely(t, "forbidden") {
@@ -65,7 +68,7 @@ func partsOf(accept *scheduler.Call_Accept) (parts []proto.Message) {
 	return parts
 }
 
-// usableOffers draws an agent, and returns all offers that the framework on stream has of it.
+// usableOffers draws an agent, and returns all offers that the framework on stream holds for it.
 func (sim *simulation) usableOffers(t *rapid.T, stream string) (agent string, offers []*v1.OfferID) {
 	s := sim.world.core.Snapshot().Sort()
 	for i := range s.Frameworks {
@@ -83,7 +86,9 @@ func (sim *simulation) usableOffers(t *rapid.T, stream string) (agent string, of
 	return agent, offers
 }
 
-// conversions are the operations other than launches, in the notation of the scripts.
+// conversions are the operations other than launches, in the notation of world.operation. "(r)" is a
+// static reservation for role r, and "(r,)" a dynamic one without a principal. "=one" names a
+// persistent volume and "=all,shared" a shared one. Some simulated agents start with both.
 var conversions = []string{
 	"DESTROY disk(r):10=all,shared", "CREATE disk(r):10=all,shared", "DESTROY disk(r):10=one", "CREATE disk(r):10=one",
 	"RESERVE ports(r,):[1-2]", "UNRESERVE ports(r,):[1-2]", "RESERVE cpus(r,):1", "UNRESERVE cpus(r,):1",

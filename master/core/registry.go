@@ -28,7 +28,7 @@ type termStart struct {
 // tasks, is rebuilt as agents reregister and frameworks subscribe.
 func (c *Core) restore(s *registry.State) error {
 	c.roster.Restore(s.Agents)
-	c.start = termStart{c.now, len(s.Agents)+len(s.Frameworks) == 0, c.roster.CountRecovered()}
+	c.start = termStart{at: c.now, emptyRegistry: len(s.Agents)+len(s.Frameworks) == 0, recovered: c.roster.CountRecovered()}
 	if c.start.recovered > 0 {
 		c.timers.After(c.now, c.cfg.AgentReregisterTimeout, c.removeMissing)
 		c.trace(Info, "agents recovered", "count", fmt.Sprint(c.start.recovered))
@@ -40,7 +40,7 @@ func (c *Core) restore(s *registry.State) error {
 	for _, f := range frameworks {
 		c.recoverFramework(f)
 	}
-	for _, f := range forgotten {
+	for _, f := range forgotten { // completed frameworks beyond Config.MaxCompletedFrameworks
 		c.workload.Forget(f.Work)
 	}
 	c.policy.Restore(s.Roles)
@@ -60,6 +60,7 @@ func (c *Core) restore(s *registry.State) error {
 // Source: Mesos, allocator, recover: until 80 % of the agents are back, for 10 minutes at most.
 func (c *Core) waitsForAgents() bool {
 	const maxWait, minFraction = 10 * time.Minute, 0.8
+	returned := c.start.recovered - c.roster.CountRecovered() // CountRecovered counts the agents still awaited.
 	return c.policy.HasQuotas() && c.now.Before(c.start.at.Add(maxWait)) &&
-		float64(c.start.recovered-c.roster.CountRecovered()) < minFraction*float64(c.start.recovered)
+		float64(returned) < minFraction*float64(c.start.recovered)
 }

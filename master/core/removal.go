@@ -18,7 +18,7 @@ import (
 // agents still need time to end them.
 func (c *Core) removeFramework(f *framework.Member) {
 	c.timers.Stop(f.Failover)
-	c.disconnect(f, "")
+	c.disconnect(f, "") // The caller has closed the stream, if there was one.
 	agents := c.agentsOf(f)
 	for _, a := range agents {
 		c.sendAgent(a, shutdownFrameworkMessage(f.ID))
@@ -35,6 +35,7 @@ func (c *Core) removeFramework(f *framework.Member) {
 		c.taskChanged(ch)
 	}
 	c.inverse.Forget(f.ID)
+	// The list of completed frameworks is bounded, so adding f may evict the oldest one.
 	if forgotten := c.frameworks.Complete(c.now, f); forgotten != nil {
 		c.workload.Forget(forgotten.Work)
 	}
@@ -84,7 +85,8 @@ func (c *Core) shutDown(a *agent, why string) {
 }
 
 // removeAgent removes an agent. state is the new state of its tasks; if it is
-// TASK_UNREACHABLE, the agent may come back with them.
+// TASK_UNREACHABLE, the agent may come back with them. why completes the sentence
+// "agent HOSTNAME …" in their status messages.
 func (c *Core) removeAgent(a *agent, why string, state v1.TaskState) {
 	c.counts[AgentRemovals]++
 	if state == v1.TaskState_TASK_UNREACHABLE {
@@ -111,7 +113,7 @@ func (c *Core) removeAgent(a *agent, why string, state v1.TaskState) {
 	c.sendOperationStatuses(c.operations.RemoveAgent(a.ID, state, why))
 	delete(c.agents, a.ID)
 	c.workload.RemoveAgent(&a.work)
-	c.setAddress(a, "")
+	c.setAddress(a, "") // Remove a from the index by address.
 	c.inverse.Unschedule(a.ID)
 	must(c.alloc.RemoveAgent(a.ID))
 	c.notify(AgentRemoved{a.view()})
@@ -143,12 +145,17 @@ func (c *Core) removeMissing() {
 		return
 	}
 	for _, id := range missing {
-		c.timers.After(c.now, c.removals.delay(c.now), func() { c.loseRecovered(id, "did not come back after the master failed over") })
+		// c.removals rate-limits the removals. An agent may still reregister while it waits its
+		// turn.
+		c.timers.After(c.now, c.removals.delay(c.now), func() {
+			c.markRecoveredUnreachable(id, "did not come back after the master failed over")
+		})
 	}
 }
 
-// loseRecovered makes an agent unreachable if it has not reregistered since the failover.
-func (c *Core) loseRecovered(id ids.AgentID, why string) {
+// markRecoveredUnreachable marks an agent unreachable if it is still recovered, that is, if it has
+// not reregistered since the failover.
+func (c *Core) markRecoveredUnreachable(id ids.AgentID, why string) {
 	a := c.roster.Get(id)
 	if a.State != roster.Recovered {
 		return

@@ -29,9 +29,9 @@ func (c *Core) request(f *framework.Member, list []*v1.Request) error {
 	if err != nil {
 		c.counts[RequestsRefused]++
 		switch { // Report these errors as errs.Invalid too, because retrying the call would not help.
-		case errors.Is(err, errs.Exhausted):
+		case errors.Is(err, errs.Exhausted): // No agent is large enough. errs.Text omits the old error class.
 			return fmt.Errorf("%s: %w", errs.Text(err), errs.Invalid)
-		case errors.Is(err, errs.NotFound):
+		case errors.Is(err, errs.NotFound): // The agent is unknown. Keep "not found" in the text.
 			return fmt.Errorf("%s: %w", err.Error(), errs.Invalid)
 		default:
 			return err
@@ -44,7 +44,7 @@ func (c *Core) request(f *framework.Member, list []*v1.Request) error {
 // parseRequests validates and converts requests. Each must be a non-empty list of scalar resources.
 func parseRequests(list []*v1.Request) ([]allocator.Request, error) {
 	if len(list) > maxRequests {
-		return nil, invalid("%d requests are more than %d", len(list), maxRequests)
+		return nil, invalid("too many requests: %d, the limit is %d", len(list), maxRequests)
 	}
 	var out []allocator.Request
 	for i, p := range list {
@@ -58,7 +58,7 @@ func parseRequests(list []*v1.Request) ([]allocator.Request, error) {
 			}
 		}
 		if r.IsEmpty() {
-			return nil, invalid("request %d: it asks for nothing", i)
+			return nil, invalid("request %d: missing resources", i)
 		}
 		out = append(out, allocator.Request{Agent: ids.AgentID(p.GetAgentId().GetValue()), Amount: r.Quantities()})
 	}

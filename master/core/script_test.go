@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
-	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -33,6 +32,10 @@ import (
 // "s1 <- X" means that X is sent to s1. The core's invariants and the registry are checked after
 // every Step. The flag -rewrite replaces the expected output with the actual output; commit only
 // differences that you can explain.
+//
+// The master's ID is M. It assigns the IDs M-0000, … to frameworks, M-S0, … to agents and M-O0, … to
+// offers. Time advances only with "pass SECONDS", which is also when offers are made. In resources,
+// "(r,p)" means reserved for role r by principal p, "@r" allocated to role r, and "{REV}" revocable.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		w := newWorld(t, core.Config{})
@@ -61,13 +64,13 @@ type world struct {
 	now          time.Time
 	conns        map[string]core.ConnID // by agent name
 	names        map[core.ConnID]string // agent names by connection
-	agents       map[string]string      // ids by name
+	agents       map[string]string      // agent IDs by name
 	frameworkIDs map[string]string      // framework ids by name of stream
 	lastConn     core.ConnID
 	traces       bool              // whether to print log lines
 	out          *strings.Builder  // the printed effects
 	stored       map[string][]byte // the registry, written by Store effects
-	applied      map[string][]byte // UUIDs of operations by their ids
+	applied      map[string][]byte // UUIDs of operations by their IDs; "-" stands for no ID
 }
 
 // tester is what *testing.T and *rapid.T have in common.
@@ -76,6 +79,9 @@ type tester interface {
 	Fatal(args ...any)
 	Fatalf(format string, args ...any)
 }
+
+// testStart is the time at which the clock of every world starts.
+var testStart = time.Unix(1000, 0)
 
 // newWorld returns a world whose master has the ID "M" and whose clock starts at 1000 s. It
 // overwrites most of cfg with fixed settings, including an agent timeout of 75 s.
@@ -87,10 +93,11 @@ func newWorld(t tester, cfg core.Config) *world {
 	cfg.AgentReregisterTimeout, cfg.RecoveryAgentRemovalLimit = 10*time.Minute, 1
 	cfg.RegistryGCInterval, cfg.RegistryMaxAgentAge = 15*time.Minute, 14*24*time.Hour
 	cfg.MaxCompletedFrameworks, cfg.MaxCompletedTasksPerFramework, cfg.MaxUnreachableTasksPerFramework, cfg.RegistryMaxAgentCount = 3, 3, 3, 3
+	// WholeAgents keeps the allocator from splitting an agent's resources among frameworks.
 	cfg.Allocator = allocator.Config{Seed: 1, WholeAgents: true}
 	cfg.Allocator.SetDefaults()
 	w := &world{
-		t: t, cfg: cfg, now: time.Unix(1000, 0), out: &strings.Builder{},
+		t: t, cfg: cfg, now: testStart, out: &strings.Builder{},
 		conns: map[string]core.ConnID{}, names: map[core.ConnID]string{}, agents: map[string]string{}, frameworkIDs: map[string]string{},
 		stored: map[string][]byte{}, applied: map[string][]byte{},
 	}
@@ -141,7 +148,7 @@ func (w *world) step(ev core.Event) []core.Effect {
 func (w *world) store(s core.Store, index int) {
 	w.t.Helper()
 	if index != 0 {
-		w.t.Fatalf("a Store is effect %d of its Step", index)
+		w.t.Fatalf("Store is effect %d of its Step, want it first", index)
 	}
 	for _, c := range s.Changes {
 		if c.Value == nil {
@@ -163,6 +170,7 @@ func (w *world) checkStored() {
 	}
 	for name := range w.stored {
 		same := func(c registry.Change) bool { return c.Name == name }
+		// A cleared maintenance schedule may stay stored as an empty record, which Records omits.
 		if !slices.ContainsFunc(want, same) && name != "registry/maintenance" {
 			w.t.Fatalf("%s is stored, but should be removed", name)
 		}
@@ -414,6 +422,7 @@ func (a args) number(key string, fallback float64) float64 {
 
 func (a args) has(flag string) bool { return a.d.HasArg(flag) }
 
+// framework returns the ID of the framework that subscribed on stream.
 func (w *world) framework(stream string) *v1.FrameworkID {
 	return &v1.FrameworkID{Value: proto.String(w.frameworkIDs[stream])}
 }
@@ -427,7 +436,3 @@ func (w *world) agentID(name string) *v1.AgentID {
 }
 
 func taskID(name string) *v1.TaskID { return &v1.TaskID{Value: proto.String(name)} }
-
-func key(framework, task string) (ids.FrameworkID, ids.TaskID) {
-	return ids.FrameworkID(framework), ids.TaskID(task)
-}

@@ -28,7 +28,7 @@ type Snapshot struct {
 	Frameworks  []FrameworkView                 // the registered frameworks
 	Completed   []FrameworkView                 // the frameworks that were removed last, the oldest first
 	Agents      []Agent                         // the registered ones
-	Unreachable []roster.Agent                  // in the order in which they were lost
+	Unreachable []roster.Agent                  // in the order in which they became unreachable
 	Recovered   []*v1.AgentInfo                 // agents of an earlier master that have not reregistered
 	Executors   []*workload.Executor            // the executors on all registered agents
 	Operations  []*operation.Operation          // the operations that are pending or not acknowledged
@@ -88,7 +88,7 @@ func (c *Core) Snapshot() *Unsorted {
 		v.Requests = c.alloc.Requests(f.ID)
 		indexOf[f.ID] = len(s.Frameworks)
 		s.Frameworks = append(s.Frameworks, v)
-		u.tasks = append(u.tasks, f.Work.Copy())
+		u.tasks = append(u.tasks, f.Work.Copy()) // copy-on-write, so it takes constant time
 	}
 	for _, o := range c.inverse.All() {
 		f := &s.Frameworks[indexOf[o.Framework]]

@@ -26,9 +26,11 @@ func TestUsedByExecutors(t *testing.T) {
 		task("a1", "", v1.TaskState_TASK_RUNNING), task("a1", "y", v1.TaskState_TASK_RUNNING),
 	}}
 	used := f.UsedByExecutors()
+	// x has 1 CPU of its own, and 0.5 for each of its RUNNING and STAGING tasks.
 	if got := used[x].String(); got != "cpus:2" {
 		t.Errorf("the executor on a1 uses %s, want cpus:2", got)
 	}
+	// The executor on a2 has 2 CPUs of its own and no tasks.
 	if got := used[elsewhere].String(); got != "cpus:2" {
 		t.Errorf("the executor on a2 uses %s, want cpus:2", got)
 	}

@@ -48,7 +48,7 @@ func (c *Core) subscribe(s StreamID, call *scheduler.Call_Subscribe) {
 	} else {
 		c.counts[MessagesReregisterFramework]++
 	}
-	f, err := c.frameworks.CheckSubscribe(d)
+	f, err := c.frameworks.CheckSubscribe(d) // f is the registered framework with the same ID, if any.
 	isNew := f == nil
 	if err == nil && isNew {
 		f, err = c.registerFramework(d)
@@ -93,7 +93,7 @@ func (c *Core) registerFramework(d framework.Description) (*framework.Member, er
 	}
 	if d.Info.GetId().GetValue() == "" {
 		id := c.newID.framework()
-		for c.frameworks.Get(id) != nil || c.frameworks.IsCompleted(id) {
+		for c.frameworks.Get(id) != nil || c.frameworks.IsCompleted(id) { // Skip IDs that frameworks chose themselves.
 			id = c.newID.framework()
 		}
 		d.Info.Id = id.Proto()
@@ -170,7 +170,7 @@ func (c *Core) streamClosed(s StreamID) {
 	}
 	c.disconnect(f, "")
 	wait := c.awaitFramework(f, 0)
-	c.acknowledgeAllFor(f)
+	c.acknowledgeAllFor(f) // only if f is detached; see detached.go
 	c.notifyFramework(f, false)
 	c.trace(Info, "framework disconnected", "framework_id", string(f.ID), "dur", wait.String())
 }

@@ -35,7 +35,7 @@ func (c *Core) taskChanged(ch workload.Change) {
 		c.trace(Info, "task state changed", "task_id", string(ch.After.ID), "framework_id", string(f.ID), "agent_id", string(a.ID),
 			"from", ch.Before.State.String(), "to", ch.After.State.String(), "reason", reasonText(ch.Status))
 	}
-	if a != nil {
+	if a != nil { // An unreachable task has no registered agent, but it is not live either.
 		c.queueIfDrained(a)
 	}
 	if ch.Send {
@@ -67,6 +67,8 @@ func (c *Core) endUnreachable(id ids.AgentID, state v1.TaskState, why string) {
 // forwarded now is dropped.
 func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	c.counts[MessagesStatusUpdate]++
+	// status is the oldest update that is not acknowledged. newest is the task's current status,
+	// which can be ahead of it.
 	status, newest := u.GetStatus(), u.GetLatest()
 	if newest == nil {
 		newest = status
@@ -80,7 +82,9 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	status, newest = a.withDrainReason(status), a.withDrainReason(newest)
 	id := ids.FrameworkID(u.GetFrameworkId().GetValue())
 	t := a.work.Task(id, ids.TaskID(status.GetTaskId().GetValue()))
-	if c.frameworks.IsCompleted(id) || t == nil && a.ended[id] {
+	// The master acknowledges the updates of a removed framework itself. That holds even if another
+	// framework reuses the ID, as long as the task is not that framework's own.
+	if c.frameworks.IsCompleted(id) || t == nil && a.endedFrameworks[id] {
 		c.sendAgent(a, acknowledgeMessage(id, status.GetTaskId(), status.GetUuid()))
 		return
 	}
@@ -95,9 +99,9 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 		c.counts[InvalidStatusUpdates]++ // The task runs on another agent. This update could make the framework start it twice.
 		return
 	}
-	alreadySent := u.GetKnown()
+	alreadySent := u.GetKnown() // The agent repeats status only to deliver newest.
 	switch {
-	case alreadySent:
+	case alreadySent: // It was counted the first time.
 	case !f.Connected || t == nil:
 		c.counts[InvalidStatusUpdates]++
 	default:
@@ -106,7 +110,7 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	switch {
 	case f.Connected && !alreadySent:
 		c.send(f, updateEvent(c.workload.Forward(c.now, f.Work, &a.work, status)))
-	case f.IsUnattended():
+	case f.IsUnattended(): // f is detached and disconnected, so it will not acknowledge.
 		c.acknowledgeFor(f, a, status)
 	}
 }
@@ -151,9 +155,11 @@ func (c *Core) reconcile(f *framework.Member, tasks []*scheduler.Call_Reconcile_
 // empty at the start of this term may have been lost. In that case any task may still be reported
 // until the agent timeout has passed, unless this master generated its framework ID or agent ID.
 func (c *Core) agentFinder(f *framework.Member) workload.FindAgent {
-	return func(agentID ids.AgentID) (roster.Agent, bool) {
-		a := c.roster.Get(agentID)
+	return func(agentID ids.AgentID) (a roster.Agent, mayReport bool) {
+		a = c.roster.Get(agentID)
 		if !c.start.emptyRegistry {
+			// An empty agentID means that the framework named no agent, so any agent could have the
+			// task.
 			return a, a.State == roster.Recovered || agentID == "" && c.roster.CountRecovered() > 0
 		}
 		return a, c.now.Before(c.start.at.Add(c.cfg.agentTimeout())) && !c.newID.isOwn(string(f.ID)) && !c.newID.isOwn(string(agentID))

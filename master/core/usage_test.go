@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -41,6 +40,7 @@ func TestUsageInterval(t *testing.T) {
 		}
 		return millis
 	}
+	// An agent's Welcome is sent before its tasks are added, so check the Welcome of a second agent.
 	w.core.Step(w.now, core.AgentHello{Conn: 1, IP: name, Hello: hello})
 	other := "other"
 	effects := w.core.Step(w.now, core.AgentHello{Conn: 2, IP: other, Hello: &link.Hello{
@@ -49,7 +49,7 @@ func TestUsageInterval(t *testing.T) {
 	if got := intervals(effects); !slices.Equal(got, []int64{2500}) {
 		t.Errorf("usage interval in Welcome: %v, want 2500 ms for 10 tasks", got)
 	}
-	w.now = w.now.Add(15 * time.Second)
+	w.now = w.now.Add(w.cfg.AgentPingTimeout) // The first pings are now due.
 	if got := intervals(w.core.Step(w.now, core.Tick{})); !slices.Equal(got, []int64{2500, 2500}) {
 		t.Errorf("usage intervals in Pings: %v, want 2500 ms for both agents", got)
 	}

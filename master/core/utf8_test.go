@@ -16,8 +16,9 @@ import (
 	"mezzo/resources/quota"
 )
 
-// TestInvalidUTF8 checks that invalid UTF-8, which the v1 API allows in strings, never reaches a
-// proto3 string of the registry or the link, where it could not be encoded.
+// TestInvalidUTF8 checks that invalid UTF-8, which the v1 API (proto2) allows in strings, never
+// reaches a proto3 string of the registry or of a message to an agent, where it could not be
+// encoded. Each case starts with agent "a" registered on host h1.
 func TestInvalidUTF8(t *testing.T) {
 	const bad, rejected = "\xff", "is not valid UTF-8"
 	hello := func(conn core.ConnID, id ids.AgentID, hostname string) core.Event {
@@ -32,14 +33,16 @@ func TestInvalidUTF8(t *testing.T) {
 	}}
 	for name, c := range map[string]struct {
 		event core.Event
-		want  string
+		want  string // a substring of the printed effects
 	}{
 		"weight":    {core.SetWeights{Weights: map[string]policy.Weight{bad: 2000}}, rejected},
 		"quota":     {setQuota(bad, quota.Quota{Limit: amount("cpus")}), rejected},
 		"limit":     {setQuota("r", quota.Quota{Limit: amount(bad)}), rejected},
 		"guarantee": {setQuota("r", quota.Quota{Guarantee: amount(bad)}), rejected},
 		"agent":     {hello(2, bad, "h2"), rejected},
-		"hostname":  {hello(2, "a", bad), "Shutdown"},
+		// Another host claims a's ID. The Shutdown message quotes its hostname.
+		"hostname": {hello(2, "a", bad), "Shutdown"},
+		// A FrameworkInfo is stored as a v1 message, so it may contain invalid UTF-8.
 		"framework": {core.SchedulerCall{Stream: "s", Call: subscribe}, "SUBSCRIBED"},
 	} {
 		t.Run(name, func(t *testing.T) {

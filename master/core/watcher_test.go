@@ -26,7 +26,7 @@ type watchedTask struct {
 
 // newWatcher returns a watcher that is initialized from s.
 func newWatcher(s *core.Snapshot) *watcher {
-	w := &watcher{map[ids.AgentID]bool{}, map[ids.FrameworkID]string{}, map[watchedTask]v1.TaskState{}}
+	w := &watcher{agents: map[ids.AgentID]bool{}, frameworks: map[ids.FrameworkID]string{}, tasks: map[watchedTask]v1.TaskState{}}
 	for i := range s.Agents {
 		w.agents[s.Agents[i].ID] = true
 	}
@@ -34,7 +34,7 @@ func newWatcher(s *core.Snapshot) *watcher {
 		f := &s.Frameworks[i]
 		w.frameworks[f.ID] = summary(f)
 		for _, t := range f.Tasks {
-			w.task(t)
+			w.updateTask(t)
 		}
 	}
 	return w
@@ -45,8 +45,8 @@ func summary(f *core.FrameworkView) string {
 	return fmt.Sprint(f.Connected, f.Recovered, f.Info.GetFailoverTimeout(), len(f.Info.GetCapabilities()))
 }
 
-// task records the state of t if it is live, and forgets t otherwise.
-func (w *watcher) task(t *workload.Task) {
+// updateTask records the state of t if it is live, and forgets t otherwise.
+func (w *watcher) updateTask(t *workload.Task) {
 	switch key := (watchedTask{t.Framework, t.ID}); t.State {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING:
 		w.tasks[key] = t.State
@@ -59,9 +59,9 @@ func (w *watcher) task(t *workload.Task) {
 func (w *watcher) apply(e core.Effect) {
 	switch e := e.(type) {
 	case core.TaskAdded:
-		w.task(e.Task)
+		w.updateTask(e.Task)
 	case core.TaskUpdated:
-		w.task(e.Task)
+		w.updateTask(e.Task)
 	case core.AgentAdded:
 		w.agents[e.Agent.ID] = true
 	case core.AgentRemoved:

@@ -57,6 +57,8 @@ func (l *List) NewestWith(r resources.Resources) *Offer {
 		return nil
 	}
 	for _, o := range slices.Backward(l.Sorted()) {
+		// Unallocated strips the allocation role, which r does not carry. The offer overlaps r if
+		// subtracting r changes it.
 		if part := o.Resources.NonShared().Unallocated(); !part.Minus(r).Equal(part) {
 			return o
 		}
@@ -70,7 +72,7 @@ func (l *List) NewestWith(r resources.Resources) *Offer {
 // Errors: errs.Invalid.
 func (l *List) Find(offerIDs []*v1.OfferID) ([]*Offer, error) {
 	if len(offerIDs) == 0 {
-		return nil, invalid("no offers are named")
+		return nil, invalid("no offers specified")
 	}
 	var found []*Offer
 	seen := map[ids.OfferID]bool{}
@@ -83,7 +85,7 @@ func (l *List) Find(offerIDs []*v1.OfferID) ([]*Offer, error) {
 		case seen[id]:
 			return nil, invalid("offer %s is named twice", id)
 		case len(found) > 0 && o.Agent != found[0].Agent:
-			return nil, invalid("offers %s and %s are of different agents", found[0].ID, id)
+			return nil, invalid("offers %s and %s are for different agents", found[0].ID, id)
 		case len(found) > 0 && o.Role != found[0].Role:
 			return nil, invalid("offers %s and %s are for different roles", found[0].ID, id)
 		}

@@ -76,7 +76,7 @@ func (o *Offer) ProtoFor(multiRole bool, format resources.Format) *v1.Offer {
 		}
 		list, err := res.ProtoAs(format)
 		assert.That(err == nil, "offer %s has resources that its framework does not understand: %v", o.ID, err)
-		*cache = encodedResources{o.Resources, multiRole, format, list}
+		*cache = encodedResources{resources: o.Resources, multiRole: multiRole, format: format, list: list}
 	}
 	p := o.protoWith(cache.list)
 	if !multiRole {

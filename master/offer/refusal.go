@@ -16,7 +16,7 @@ const defaultRefusal = 5 * time.Second
 // that framework. The result is defaultRefusal if f is nil or refuse_seconds is negative or NaN, and
 // is capped at allocator.MaxRefuse.
 func RefusalTime(f *v1.Filters) time.Duration {
-	switch s := f.GetRefuseSeconds(); {
+	switch s := f.GetRefuseSeconds(); { // If f is nil, the getter returns the protobuf default of 5.
 	case math.IsNaN(s) || s < 0:
 		return defaultRefusal
 	case s >= allocator.MaxRefuse.Seconds():

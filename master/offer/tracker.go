@@ -32,7 +32,7 @@ type Agent struct {
 	List
 	// Resources is the sum of the offers' resources.
 	Resources resources.Resources
-	encoded   encodedResources
+	encoded   encodedResources // cache for Offer.ProtoFor
 }
 
 // Add records o as outstanding from now on, and adds it to the offers of its framework (f) and of its agent (a).

@@ -32,6 +32,7 @@ func TestTracker(t *testing.T) {
 			tracker.Remove(o)
 			want = slices.DeleteFunc(want, func(other *offer.Offer) bool { return other == o })
 		}
+		// Each step takes one second, so an offer expires after five steps.
 		tracker = offer.NewTracker(&queue, 5*time.Second, remove)
 		for n := range rapid.IntRange(1, 30).Draw(t, "steps") {
 			now = now.Add(time.Second)
@@ -78,26 +79,34 @@ func TestTracker(t *testing.T) {
 func TestFind(t *testing.T) {
 	var queue timers.Queue
 	var list offer.List
-	var agents [2]offer.Agent
-	tracker := offer.NewTracker(&queue, 0, nil)
+	agents := map[ids.AgentID]*offer.Agent{"a": {}, "b": {}}
+	tracker := offer.NewTracker(&queue, 0, nil) // Offers never expire.
 	for i, o := range []*offer.Offer{
 		{ID: "1", Agent: "a", Role: "r"},
 		{ID: "2", Agent: "a", Role: "r"},
 		{ID: "3", Agent: "a", Role: "s"},
 		{ID: "4", Agent: "b", Role: "r"},
 	} {
-		tracker.Add(time.Unix(int64(i), 0), o, &list, &agents[i/3])
+		tracker.Add(time.Unix(int64(i), 0), o, &list, agents[o.Agent])
 	}
 	for _, row := range []struct {
 		ids string // each character is one offer ID
 		ok  bool
-	}{{"", false}, {"1", true}, {"12", true}, {"11", false}, {"13", false}, {"14", false}, {"15", false}} {
+	}{
+		{"", false},
+		{"1", true},
+		{"12", true},
+		{"11", false}, // duplicate
+		{"13", false}, // different roles
+		{"14", false}, // different agents
+		{"15", false}, // unknown offer
+	} {
 		var named []*v1.OfferID
 		for _, id := range row.ids {
 			named = append(named, ids.OfferID(id).Proto())
 		}
 		if found, err := list.Find(named); (err == nil) != row.ok || row.ok && len(found) != len(row.ids) {
-			t.Errorf("offers %q: found %d: %v", row.ids, len(found), err)
+			t.Errorf("Find(%q) = %d offers, %v; want ok=%t", row.ids, len(found), err, row.ok)
 		}
 	}
 	if oldest := list.Oldest(); oldest != time.Unix(0, 0) {
@@ -105,8 +114,8 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// TestCycle checks that requests are batched into one run, that the pause between runs grows with
-// the number of agents, and that requests for many agents turn into a run over all of them.
+// TestCycle checks that requests for an allocator run are batched, that the pause between runs grows
+// with the number of agents, and that requests for many agents turn into a run over all of them.
 func TestCycle(t *testing.T) {
 	c, now := offer.NewCycle(time.Second), time.Unix(0, 0)
 	c.Request(now, "b")
@@ -115,20 +124,22 @@ func TestCycle(t *testing.T) {
 		c.IsRequested() || c.Delay() != 5*time.Millisecond {
 		t.Errorf("the first run covers %v after %v, want [a b] after 5ms and no pending request", agents, c.Delay())
 	}
+	// The pause is 10 µs per agent, at least 1 ms, and at most the second given to NewCycle.
 	for agents, want := range map[int]time.Duration{1: time.Millisecond, 10_000: 100 * time.Millisecond, 1_000_000: time.Second} {
 		if pause := c.Earliest(agents).Sub(now.Add(5 * time.Millisecond)); pause != want {
 			t.Errorf("with %d agents the next run waits for %v, want %v", agents, pause, want)
 		}
 	}
+	// Start returns nil for a run over all agents.
 	c.Request(now, "a")
 	c.RequestAll(now)
 	if agents := c.Start(now); agents != nil {
-		t.Errorf("a run over all agents looks at %v", agents)
+		t.Errorf("Start after RequestAll = %v, want nil", agents)
 	}
-	for n := range 1000 {
+	for n := range 1000 { // more than maxCycleAgents
 		c.Request(now, ids.AgentID(fmt.Sprint(n)))
 	}
 	if agents := c.Start(now); agents != nil {
-		t.Errorf("after many requests, a run looks at %d agents only", len(agents))
+		t.Errorf("Start after 1000 requests returned %d agents, want nil", len(agents))
 	}
 }

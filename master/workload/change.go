@@ -33,7 +33,7 @@ func (c Change) ShouldNotify() bool {
 		return true
 	}
 	oldUUID, newUUID := c.Before.Latest().GetUuid(), c.After.Latest().GetUuid()
-	if newUUID == nil {
+	if newUUID == nil { // The master generated the status.
 		return !IsTerminal(c.Before.State)
 	}
 	return !bytes.Equal(oldUUID, newUUID)
@@ -80,7 +80,7 @@ func (t *Tracker) EndMissing(now time.Time, task *Task) Change {
 		return Change{Before: task, After: task}
 	}
 	state := v1.TaskState_TASK_GONE
-	if task.State == v1.TaskState_TASK_STAGING {
+	if task.State == v1.TaskState_TASK_STAGING { // As far as the master knows, the task never started.
 		state = v1.TaskState_TASK_DROPPED
 	}
 	return t.End(now, task, Outcome{state, v1.TaskStatus_REASON_AGENT_REREGISTERED, MissingTaskMessage})
@@ -100,6 +100,7 @@ func (t *Tracker) Complete(task *Task) {
 // is not acknowledged, because the framework may not have received the terminal update. Such a task keeps its State.
 func (t *Tracker) MarkUnreachable(now time.Time, task *Task, why string) Change {
 	f := t.frameworks[task.Framework]
+	// statusOf substitutes TASK_LOST if the framework is not PARTITION_AWARE.
 	status := f.statusOf(now, task, Outcome{v1.TaskState_TASK_UNREACHABLE, v1.TaskStatus_REASON_AGENT_REMOVED, why})
 	status.UnreachableTime = &v1.TimeInfo{Nanoseconds: proto.Int64(now.UnixNano())}
 	c := t.Update(task, status, status)
@@ -114,7 +115,7 @@ func (t *Tracker) MarkUnreachable(now time.Time, task *Task, why string) Change 
 func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.TaskState, why string) (changes []Change) {
 	for _, id := range sorted.Keys(t.frameworks) {
 		f := t.frameworks[id]
-		if !f.agents[agent] {
+		if !f.agents[agent] { // f never had a task there.
 			continue
 		}
 		for _, task := range f.Unreachable() {
@@ -125,8 +126,10 @@ func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.Task
 			after := task.withStatus(status, status.GetState())
 			t.memory.removeUnreachable(f, task.ID)
 			t.memory.addCompleted(f, after)
-			// Look at the status that Lose sent. State stays terminal if the task had ended before.
-			changes = append(changes, Change{task, after, status, !IsTerminal(task.Latest().GetState())})
+			// Check the status that MarkUnreachable sent, not task.State. State is also terminal for
+			// a task that had ended before, although its framework was last sent TASK_UNREACHABLE.
+			sentLost := IsTerminal(task.Latest().GetState())
+			changes = append(changes, Change{Before: task, After: after, Status: status, Send: !sentLost})
 		}
 	}
 	return changes

@@ -21,7 +21,7 @@ func (t *Tracker) Check() error {
 		f := t.frameworks[id]
 		problems = append(problems, t.checkFramework(f))
 		if f.load != loads[id] {
-			problems = append(problems, fmt.Errorf("framework %s has the load %v, but %v is counted", id, loads[id], f.load))
+			problems = append(problems, fmt.Errorf("framework %s: actual load is %v, but its counter is %v", id, loads[id], f.load))
 		}
 		tasks += f.tasks.Len()
 	}
@@ -32,8 +32,8 @@ func (t *Tracker) Check() error {
 }
 
 // checkAgent verifies that the tasks and executors of a belong to known frameworks and add up to
-// a.Used and a.loads. It adds them to loads, which accumulates each framework's load over all
-// agents.
+// a.Used and a.loads. It adds them to loads, which accumulates each framework's load (the number and
+// size of its tasks and executors) over all agents.
 func (t *Tracker) checkAgent(a *Agent, loads map[ids.FrameworkID]load) error {
 	var used resources.Resources
 	agentLoads := map[ids.FrameworkID]load{}
@@ -44,14 +44,14 @@ func (t *Tracker) checkAgent(a *Agent, loads map[ids.FrameworkID]load) error {
 		if task.Live() {
 			used = used.Add(task.Resources)
 		}
-		agentLoads[key.framework] = agentLoads[key.framework].add(load{1, task.Bytes})
+		agentLoads[key.framework] = agentLoads[key.framework].add(load{count: 1, bytes: task.Bytes})
 	}
 	for key, x := range a.executors {
 		if t.frameworks[key.framework] == nil || x.Agent != a.id {
 			return fmt.Errorf("executor %s of agent %s has no framework", key.executor, a.id)
 		}
 		used = used.Add(x.Resources)
-		agentLoads[key.framework] = agentLoads[key.framework].add(load{1, x.Bytes})
+		agentLoads[key.framework] = agentLoads[key.framework].add(load{count: 1, bytes: x.Bytes})
 	}
 	if !used.Equal(a.Used) {
 		return fmt.Errorf("agent %s counts %v as used, but its tasks and executors use %v", a.id, a.Used, used)
@@ -61,7 +61,7 @@ func (t *Tracker) checkAgent(a *Agent, loads map[ids.FrameworkID]load) error {
 	}
 	for f, l := range agentLoads {
 		if a.loads[f] != l {
-			return fmt.Errorf("framework %s has the load %v on agent %s, but %v is counted", f, l, a.id, a.loads[f])
+			return fmt.Errorf("framework %s: actual load is %v on agent %s, but its counter is %v", f, l, a.id, a.loads[f])
 		}
 		loads[f] = loads[f].add(l)
 	}

@@ -6,7 +6,7 @@
 //
 //	Add ─▶ STAGING ─▶ STARTING ─▶ RUNNING ─▶ KILLING ─▶ terminal ─Complete─▶ completed
 //	          └───────────┴──────────┴──────────┴────────▲
-//	                  Lose: unreachable, until Add, EndUnreachable or RemoveFramework
+//	       MarkUnreachable: unreachable, until Add, EndUnreachable or RemoveFramework
 //
 // The agent reports the states. The newest state (Task.State) decides whether the task is live, that
 // is, whether it still uses its resources. The framework can lag behind, because it receives each

@@ -43,7 +43,7 @@ func (x *Executor) key() executorKey { return executorKey{x.Framework, x.ID} }
 func NewExecutor(f ids.FrameworkID, agentID ids.AgentID, role string, info *v1.ExecutorInfo) (*Executor, error) {
 	id := ids.ExecutorID(info.GetExecutorId().GetValue())
 	if info.FrameworkId != nil && info.GetFrameworkId().GetValue() != string(f) {
-		return nil, invalid("executor %q is of framework %q, not %q", id, info.GetFrameworkId().GetValue(), f)
+		return nil, invalid("executor %q belongs to framework %q, not %q", id, info.GetFrameworkId().GetValue(), f)
 	}
 	res, err := validation.Executor(info, role)
 	if err != nil {
@@ -68,7 +68,7 @@ func (a *Agent) Executor(f ids.FrameworkID, id ids.ExecutorID) *Executor {
 func (a *Agent) SameExecutor(x *Executor) (*Executor, error) {
 	running := a.executors[x.key()]
 	if running != nil && !proto.Equal(running.Info, x.Info) {
-		return nil, invalid("executor %q runs on the agent already, with another description", x.ID)
+		return nil, invalid("executor %q is already running on the agent with a different ExecutorInfo", x.ID)
 	}
 	return running, nil
 }
@@ -96,7 +96,7 @@ func (t *Tracker) AddExecutor(x *Executor) {
 	f, a := t.frameworks[x.Framework], t.agents[x.Agent]
 	f.agents[a.id] = true
 	a.executors[x.key()] = x
-	t.addLoad(a, f, load{1, x.Bytes})
+	t.addLoad(a, f, load{count: 1, bytes: x.Bytes})
 	a.Used = a.Used.Add(x.Resources)
 }
 
@@ -104,6 +104,6 @@ func (t *Tracker) AddExecutor(x *Executor) {
 func (t *Tracker) RemoveExecutor(x *Executor) {
 	f, a := t.frameworks[x.Framework], t.agents[x.Agent]
 	delete(a.executors, x.key())
-	t.addLoad(a, f, load{-1, -x.Bytes})
+	t.addLoad(a, f, load{count: -1, bytes: -x.Bytes})
 	a.Used = a.Used.MustSub(x.Resources)
 }

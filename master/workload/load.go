@@ -37,7 +37,7 @@ func CheckLoad(f *Framework, a *Agent, x *Executor, tasks ...*v1.TaskInfo) error
 		delta.bytes += proto.Size(t)
 	}
 	if x != nil {
-		delta = delta.add(load{1, x.Bytes})
+		delta = delta.add(load{count: 1, bytes: x.Bytes})
 	}
 	onAgent, inCluster := a.loads[f.id].add(delta), f.load.add(delta)
 	err := bounds.OnAgent.CheckTotal(onAgent.count, onAgent.bytes)

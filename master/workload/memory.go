@@ -16,12 +16,12 @@ import (
 // each task (maxRememberedBytes), and the total size over all frameworks. When the total is
 // exceeded, the framework that uses the most bytes loses its oldest task.
 type memory struct {
-	maxCompleted int // Config.MaxCompleted
-	bytes        *recent.Budget[*Framework]
+	maxCompleted int                        // Config.MaxCompleted
+	bytes        *recent.Budget[*Framework] // the total size; Framework.remembered is each framework's part of it
 }
 
 func newMemory(cfg Config) memory {
-	return memory{cfg.MaxCompleted, recent.New[*Framework](cmp.Or(cfg.MaxMemory, DefaultMaxMemory))}
+	return memory{maxCompleted: cfg.MaxCompleted, bytes: recent.New[*Framework](cmp.Or(cfg.MaxMemory, DefaultMaxMemory))}
 }
 
 const (
@@ -38,6 +38,8 @@ const (
 func (t *Task) shorten() *Task {
 	u := *t
 	whole := t.Proto()
+	// ShortTask returns its argument if that already fits. A Task stores its state and statuses
+	// outside Info, so move them out of the truncated message.
 	if short := bounds.ShortTask(whole, maxRememberedBytes); short != whole {
 		u.Statuses = short.Statuses
 		short.State, short.Statuses = nil, nil
@@ -56,8 +58,8 @@ func (f *Framework) Completed() []*Task { return slices.Clone(f.completed) }
 // HasCompleted reports whether completed tasks are remembered.
 func (f *Framework) HasCompleted() bool { return len(f.completed) > 0 }
 
-// Unreachable returns the tasks that may return with their agent, in the order in which they were
-// lost.
+// Unreachable returns the tasks that may return with their agent, in the order in which they
+// became unreachable.
 func (f *Framework) Unreachable() []*Task {
 	if f.unreachable.Len() == 0 {
 		return nil
@@ -88,7 +90,7 @@ func (m *memory) addUnreachable(f *Framework, t *Task) {
 	m.removeUnreachable(f, t.ID)
 	t = t.shorten()
 	m.bytes.Add(f.remembered, t.Bytes)
-	if evicted := f.unreachable.Put(t.ID, t); evicted != nil {
+	if evicted := f.unreachable.Put(t.ID, t); evicted != nil { // The map holds at most Config.MaxUnreachable tasks.
 		m.bytes.Add(f.remembered, -evicted.Value.Bytes)
 	}
 	m.evict()
@@ -105,7 +107,7 @@ func (m *memory) removeUnreachable(f *Framework, id ids.TaskID) {
 // removeOldestCompleted removes the oldest completed task of f. There must be one.
 func (m *memory) removeOldestCompleted(f *Framework) {
 	m.bytes.Add(f.remembered, -f.completed[0].Bytes)
-	f.completed[0] = nil
+	f.completed[0] = nil // Let the task be garbage collected.
 	f.completed = f.completed[1:]
 }
 

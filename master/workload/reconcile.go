@@ -41,7 +41,8 @@ func (f *Framework) reconcileKnown(now time.Time, t *Task) *v1.TaskStatus {
 	return f.StateOf(now, t, v1.TaskStatus_REASON_RECONCILIATION, "reconciliation: latest task state")
 }
 
-// StateOf returns a status from the master with the newest state of t that the framework may know; see sentState.
+// StateOf returns a status from the master with the last state of t that was forwarded to the
+// framework, or t.State if none was. Reporting a newer state would overtake pending status updates.
 func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason, message string) *v1.TaskStatus {
 	s := f.statusOf(now, t, Outcome{t.sentState(), reason, message})
 	if last := t.Latest(); last != nil {
@@ -66,6 +67,8 @@ func (f *Framework) reconcileOne(
 		s.Uuid = nil // the master acknowledged it
 		return s
 	}
+	// The answer now depends on the state of the agent. If the framework named none, use the one on
+	// which the task was last seen.
 	if t, ok := f.unreachable.Get(id); ok && agentID == "" {
 		agentID = t.Agent
 	}
@@ -92,7 +95,8 @@ func (f *Framework) reconcileOne(
 
 // completedIfDetached returns the completed tasks of a detached framework, or nil if the framework is not detached.
 // The master may have acknowledged their terminal updates itself, so a scheduler that reconnects needs
-// reconciliation to learn how they ended.
+// reconciliation to learn how they ended. (A detached framework, such as `mezzo run --detach`, disconnects and
+// leaves its tasks running.)
 func (f *Framework) completedIfDetached() map[ids.TaskID]*Task {
 	if !f.detached {
 		return nil

@@ -23,7 +23,7 @@ type Report struct {
 }
 
 // ParseReport returns the tasks and executors in an agent's Hello. Each must belong to a framework for which
-// isDescribed returns true.
+// isDescribed returns true, meaning that the Hello contains its FrameworkInfo.
 //
 // Errors: errs.Invalid.
 func ParseReport(h *link.Hello, isDescribed func(ids.FrameworkID) bool) (*Report, error) {
@@ -44,7 +44,7 @@ func ParseReport(h *link.Hello, isDescribed func(ids.FrameworkID) bool) (*Report
 	}
 	for _, info := range h.GetExecutors() {
 		f := ids.FrameworkID(info.GetFrameworkId().GetValue())
-		x, err := NewExecutor(f, "", "", info)
+		x, err := NewExecutor(f, "", "", info) // DiffReport sets the agent; the resources already carry their role.
 		if err == nil && !isDescribed(f) {
 			err = invalid("framework %q is not described", f)
 		}
@@ -59,8 +59,8 @@ func ParseReport(h *link.Hello, isDescribed func(ids.FrameworkID) bool) (*Report
 	return r, nil
 }
 
-// parseTask validates and converts a task that an agent reports. Tracker.News sets its Agent field
-// later.
+// parseTask validates and converts a task that an agent reports. Tracker.DiffReport sets its Agent
+// field later, because a new agent has no ID yet.
 func parseTask(info *v1.Task) (*Task, error) {
 	if err := ids.Validate("task", info.GetTaskId().GetValue()); err != nil {
 		return nil, err
@@ -107,9 +107,9 @@ type ReportDiff struct {
 }
 
 // DiffReport returns the tasks and executors in r that the Tracker does not know on the agent with this id. It may be
-// called before AddAgent.
+// called before AddAgent. isCompleted reports whether a framework was removed.
 func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.FrameworkID) bool) ReportDiff {
-	var news ReportDiff
+	var diff ReportDiff
 	a, completed := t.agents[id], map[ids.FrameworkID]bool{}
 	for _, x := range slices.SortedFunc(maps.Values(r.executors), CompareExecutors) {
 		switch {
@@ -117,7 +117,7 @@ func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.Fra
 			completed[x.Framework] = true
 		case a == nil || a.executors[x.key()] == nil:
 			x.Agent = id
-			news.Executors = append(news.Executors, x)
+			diff.Executors = append(diff.Executors, x)
 		}
 	}
 	for _, task := range r.tasks {
@@ -126,20 +126,20 @@ func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.Fra
 		case isCompleted(task.Framework):
 			completed[task.Framework] = true
 		case f != nil && f.Task(task.ID) != nil:
-			news.Elsewhere = append(news.Elsewhere, f.Task(task.ID))
+			diff.Elsewhere = append(diff.Elsewhere, f.Task(task.ID))
 		default:
 			task.Agent, task.Info.AgentId = id, id.Proto()
-			news.Tasks = append(news.Tasks, task)
+			diff.Tasks = append(diff.Tasks, task)
 		}
 	}
-	news.Completed = sorted.Keys(completed)
-	return news
+	diff.Completed = sorted.Keys(completed)
+	return diff
 }
 
-// UsedBy returns the resources that each framework will use on the agent once the tasks and executors in news are added.
+// UsedBy returns the resources that each framework will use on the agent once the tasks and executors in diff are added.
 //
 // Errors: errs.Invalid if two tasks or executors use a resource that can't be shared, such as the same port.
-func (a *Agent) UsedBy(news ReportDiff) (map[ids.FrameworkID]resources.Resources, error) {
+func (a *Agent) UsedBy(diff ReportDiff) (map[ids.FrameworkID]resources.Resources, error) {
 	var all resources.Resources
 	used := map[ids.FrameworkID]resources.Resources{}
 	// use adds r to the totals, and returns false if r overlaps resources that were added before.
@@ -148,14 +148,14 @@ func (a *Agent) UsedBy(news ReportDiff) (map[ids.FrameworkID]resources.Resources
 		all, used[f] = sum, used[f].Add(r)
 		return disjoint
 	}
-	for _, t := range append(a.Tasks(), news.Tasks...) {
+	for _, t := range append(a.Tasks(), diff.Tasks...) {
 		if t.Live() && !use(t.Framework, t.Resources) {
-			return nil, fmt.Errorf("task %q uses %v, part of which others use too: %w", t.ID, t.Resources, errs.Invalid)
+			return nil, fmt.Errorf("task %q uses %v, which overlaps another task or executor: %w", t.ID, t.Resources, errs.Invalid)
 		}
 	}
-	for _, x := range append(a.Executors(), news.Executors...) {
+	for _, x := range append(a.Executors(), diff.Executors...) {
 		if !use(x.Framework, x.Resources) {
-			return nil, fmt.Errorf("executor %q uses %v, part of which others use too: %w", x.ID, x.Resources, errs.Invalid)
+			return nil, fmt.Errorf("executor %q uses %v, which overlaps another task or executor: %w", x.ID, x.Resources, errs.Invalid)
 		}
 	}
 	return used, nil

@@ -98,7 +98,8 @@ func (t *Tracker) Acknowledge(a *Agent, f ids.FrameworkID, id ids.TaskID, uuid [
 	return true
 }
 
-// IsReportable reports whether an agent can report a task in state s.
+// IsReportable reports whether an agent can report a task in state s. That is true for all states
+// except TASK_UNREACHABLE and TASK_UNKNOWN, which only the master generates.
 func IsReportable(s v1.TaskState) bool {
 	return IsTerminal(s) || isLive(s) && s != v1.TaskState_TASK_UNKNOWN
 }

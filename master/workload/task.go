@@ -99,7 +99,7 @@ func (t *Task) Proto() *v1.Task {
 	return p
 }
 
-// Role returns the role that uses the task's resources.
+// Role returns the role to which the task's resources are allocated, taken from the first of them.
 func (t *Task) Role() string {
 	for r := range t.Resources.All() {
 		return r.AllocatedTo()
@@ -153,9 +153,10 @@ func (t *Task) withStatus(status *v1.TaskStatus, newest v1.TaskState) *Task {
 		u.State = newest
 	}
 	before := t.Statuses
+	// A status replaces the previous one if it has the same state.
 	if n := len(before); n > 0 && before[n-1].GetState() == status.GetState() {
 		before = before[:n-1]
 	}
-	u.Statuses = bounds.KeepStatus(before, status)
+	u.Statuses = bounds.KeepStatus(before, status) // appends to a copy, and limits its size
 	return &u
 }

@@ -225,7 +225,7 @@ func (t *Tracker) Add(task *Task) {
 	f.agents[a.id] = true
 	t.replace(a, task)
 	t.tasks++
-	t.addLoad(a, f, load{1, task.Bytes})
+	t.addLoad(a, f, load{count: 1, bytes: task.Bytes})
 	if task.Live() {
 		a.Used = a.Used.Add(task.Resources)
 	}
@@ -244,7 +244,7 @@ func (t *Tracker) drop(task *Task) {
 	delete(a.kills, task.key())
 	f.tasks.Delete(task.ID)
 	t.tasks--
-	t.addLoad(a, f, load{-1, -task.Bytes})
+	t.addLoad(a, f, load{count: -1, bytes: -task.Bytes})
 }
 
 // CompareTasks orders tasks by framework and id.

@@ -19,7 +19,9 @@ func (t *Tracker) Sample(a *Agent, u *link.Usage) {
 		a.Sampled = u.GetContainers()
 		return
 	}
-	for _, s := range u.GetContainers() { // its task or executor may have ended since
+	// Tasks and executors are immutable, so replace them with copies. Samples of those that have
+	// been removed in the meantime are dropped.
+	for _, s := range u.GetContainers() {
 		key := taskOf(s)
 		if x := a.executors[executorKey{key.framework, ids.ExecutorID(s.GetExecutorId().GetValue())}]; x != nil && s.ExecutorId != nil {
 			sampled := *x

@@ -49,22 +49,24 @@ func TestUpdates(t *testing.T) {
 	tracker.AddAgent("a", a)
 	tracker.Add(task("f", "a", "t"))
 	if got := a.Used.String(); got != "cpus:1" {
-		t.Fatalf("a new task uses %s", got)
+		t.Fatalf("a new task uses %s, want cpus:1", got)
 	}
 	running, finished := status(v1.TaskState_TASK_RUNNING, "1"), status(v1.TaskState_TASK_FINISHED, "2")
 	running.TaskId, finished.TaskId = ids.TaskID("t").Proto(), ids.TaskID("t").Proto()
 
 	// The agent reports RUNNING, and that the task has finished since.
 	if c := tracker.Update(f.Task("t"), running, finished); !c.Frees() || !c.ShouldNotify() || !a.Used.IsEmpty() {
-		t.Fatalf("after the end: frees=%t, news=%t, %v is used", c.Frees(), c.ShouldNotify(), a.Used)
+		t.Fatalf("task ended: Frees=%t, ShouldNotify=%t, Used=%v, want true, true and empty", c.Frees(), c.ShouldNotify(), a.Used)
 	}
 	if tracker.Acknowledge(a, "f", "t", running.Uuid) {
 		t.Error("Acknowledge accepted an update that was never forwarded")
 	}
+	// Forward records that the update was sent to the framework, which may then acknowledge it.
 	tracker.Forward(now, f, a, running)
 	if !tracker.Acknowledge(a, "f", "t", running.Uuid) || f.Task("t") == nil {
-		t.Error("the acknowledgement of RUNNING completed the task")
+		t.Error("the acknowledgement of RUNNING was rejected, or completed the task")
 	}
+	// Only now does the agent send the terminal update itself.
 	if c := tracker.Update(f.Task("t"), finished, finished); c.Frees() {
 		t.Error("the resources were freed twice")
 	}
@@ -87,18 +89,17 @@ func TestUnreachable(t *testing.T) {
 	tracker.AddFramework(framework("old"))
 	tracker.Add(task("aware", "a", "t"))
 	tracker.Add(task("old", "a", "t"))
-	var got []string
+	var got []string // for each change: the framework, the state, and whether the status is sent
 	for _, task := range a.Tasks() {
-		c := tracker.MarkUnreachable(now, task, "silent")
-		got = append(got, fmt.Sprint(c.After.Framework, c.Status.GetState(), c.Send))
+		c := tracker.MarkUnreachable(now, task, "agent timed out")
+		got = append(got, fmt.Sprintf("%s %v %t", c.After.Framework, c.Status.GetState(), c.Send))
 	}
 	tracker.RemoveAgent(a)
-	for _, c := range tracker.EndUnreachable(now, "a", v1.TaskState_TASK_GONE_BY_OPERATOR, "gone") {
-		got = append(got, fmt.Sprint(c.After.Framework, c.Status.GetState(), c.Send))
+	for _, c := range tracker.EndUnreachable(now, "a", v1.TaskState_TASK_GONE_BY_OPERATOR, "agent is gone") {
+		got = append(got, fmt.Sprintf("%s %v %t", c.After.Framework, c.Status.GetState(), c.Send))
 	}
 	want := "aware TASK_UNREACHABLE true, old TASK_LOST true, aware TASK_GONE_BY_OPERATOR true, old TASK_LOST false"
-	// fmt.Sprint puts no space after a string operand, so remove those spaces from want.
-	if text := strings.Join(got, ", "); text != strings.NewReplacer("aware ", "aware", "old ", "old").Replace(want) {
+	if text := strings.Join(got, ", "); text != want {
 		t.Errorf("got  %s\nwant %s", text, want)
 	}
 	if err := tracker.Check(); err != nil {
@@ -113,13 +114,13 @@ func TestReconcile(t *testing.T) {
 	f := tracker.AddFramework(framework("f", v1.FrameworkInfo_Capability_PARTITION_AWARE))
 	for _, c := range []struct {
 		agent     roster.State
-		mayReport bool
+		mayReport bool // The agent may still reregister with the task.
 		want      string
 	}{
 		{roster.Registered, false, "TASK_GONE"},
 		{roster.Unreachable, false, "TASK_UNREACHABLE"},
 		{roster.Gone, false, "TASK_GONE_BY_OPERATOR"},
-		{roster.Recovered, true, ""},
+		{roster.Recovered, true, ""}, // no status yet
 		{roster.Unknown, false, "TASK_UNKNOWN"},
 	} {
 		find := func(ids.AgentID) (roster.Agent, bool) { return roster.Agent{State: c.agent}, c.mayReport }
@@ -138,7 +139,7 @@ func TestReconcile(t *testing.T) {
 func TestRandomHistories(t *testing.T) {
 	states := []v1.TaskState{v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FAILED}
 	rapid.Check(t, func(t *rapid.T) {
-		tracker := workload.New(workload.Config{MaxCompleted: 2, MaxUnreachable: 2, MaxMemory: 5 << 10}) // room for four tasks
+		tracker := workload.New(workload.Config{MaxCompleted: 2, MaxUnreachable: 2, MaxMemory: 5 << 10}) // room for four tasks of just over 1 KiB
 		frameworks, agents := map[ids.FrameworkID]*workload.Framework{}, map[ids.AgentID]*workload.Agent{}
 		// pick draws a framework and an agent, and adds them to the tracker if necessary. It also
 		// returns a new task for them, which it does not add.
@@ -168,7 +169,7 @@ func TestRandomHistories(t *testing.T) {
 					tracker.Add(task)
 				}
 			},
-			"executor": func(t *rapid.T) {
+			"toggle executor": func(t *rapid.T) {
 				f, a, drawn := pick(t)
 				if x := a.Executor(drawn.Framework, "x"); x != nil {
 					tracker.RemoveExecutor(x)
@@ -190,11 +191,11 @@ func TestRandomHistories(t *testing.T) {
 					tracker.Complete(task)
 				}
 			}),
-			"missing": withKnownTask(func(t *rapid.T, task *workload.Task) { tracker.EndMissing(now, task) }),
-			"lose": func(t *rapid.T) {
+			"task not reported": withKnownTask(func(t *rapid.T, task *workload.Task) { tracker.EndMissing(now, task) }),
+			"agent unreachable": func(t *rapid.T) {
 				_, a, drawn := pick(t)
 				for _, task := range a.Tasks() {
-					tracker.MarkUnreachable(now, task, "silent")
+					tracker.MarkUnreachable(now, task, "agent timed out")
 				}
 				for _, x := range a.Executors() {
 					tracker.RemoveExecutor(x)
@@ -205,12 +206,12 @@ func TestRandomHistories(t *testing.T) {
 					t.Fatalf("an agent without tasks uses %v", a.Used)
 				}
 			},
-			"gone": func(t *rapid.T) {
+			"end unreachable tasks": func(t *rapid.T) {
 				if _, _, drawn := pick(t); !agents[drawn.Agent].HasTasks() {
-					tracker.EndUnreachable(now, drawn.Agent, v1.TaskState_TASK_GONE, "gone")
+					tracker.EndUnreachable(now, drawn.Agent, v1.TaskState_TASK_GONE, "agent is gone")
 				}
 			},
-			"remove": func(t *rapid.T) {
+			"remove framework": func(t *rapid.T) {
 				f, _, drawn := pick(t)
 				for _, a := range agents {
 					for _, x := range a.ExecutorsOf(drawn.Framework) {

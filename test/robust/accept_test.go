@@ -183,7 +183,7 @@ func testOffers(t *testing.T, c *cluster, bad *framework) {
 		offers      func() []*v1.Offer
 		wantMessage string
 	}{
-		{"none", func() []*v1.Offer { return nil }, "no offers are named"},
+		{"none", func() []*v1.Offer { return nil }, "no offers specified"},
 		{"unknown", func() []*v1.Offer { return []*v1.Offer{unknown} }, "no-such-offer"},
 		{"one unknown", func() []*v1.Offer { return []*v1.Offer{bad.awaitFullOffer(hosts[0]), unknown} }, "no-such-offer"},
 		{
