@@ -63,8 +63,10 @@ func agentsTable(d Deps, all *master.Response_GetAgents) *table {
 		cells    []string
 	}
 	var rows []row
+	// add appends a row. cells are the columns between HOST and AGENT: ADDRESS, STATE, CPUS, MEM,
+	// DISK and AGE.
 	add := func(host, id string, cells ...string) {
-		rows = append(rows, row{host, id, append(append([]string{host}, cells...), id)})
+		rows = append(rows, row{host: host, id: id, cells: append(append([]string{host}, cells...), id)})
 	}
 	registered := make(map[string]bool) // the host:port of each registered agent
 	for _, a := range all.GetAgents() {
@@ -96,7 +98,7 @@ func agentsTable(d Deps, all *master.Response_GetAgents) *table {
 
 // explainDrains prints to stderr, for each draining agent, which frameworks its drain waits for.
 func explainDrains(ctx context.Context, d Deps, op *operator, agents []*master.Response_GetAgents_Agent) error {
-	var t *snapshot
+	var t *snapshot // loaded only if an agent is draining
 	for _, a := range agents {
 		if a.GetDrainInfo().GetState() != v1.DrainState_DRAINING {
 			continue
@@ -143,6 +145,7 @@ func activationCommand(d Deps, verb, short string, call func(*v1.AgentID) *maste
 				return fmt.Errorf("%s agent %s: %w", verb, id.GetValue(), err)
 			}
 		}
+		// Reload the agents to print their new states.
 		if agents, err = loadAgents(ctx, op); err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ func parseAmounts(flag, text string) (map[string]*v1.Value_Scalar, error) {
 			return nil, fmt.Errorf("--%s: %q: want NAME:AMOUNT, as in 'cpus:10;mem:1GiB'", flag, part)
 		}
 		if out[name] != nil {
-			return nil, fmt.Errorf("--%s: %s is there twice", flag, name)
+			return nil, fmt.Errorf("--%s: %s is specified more than once", flag, name)
 		}
 		v, err := parseAmount(name, number)
 		if err != nil {
@@ -40,6 +40,7 @@ func parseAmounts(flag, text string) (map[string]*v1.Value_Scalar, error) {
 func parseAmount(name, text string) (float64, error) {
 	unit := 1.0
 	if inMiB(name) {
+		// Split off a suffix such as "GiB". units maps it to its size in MiB.
 		digits := strings.TrimRight(text, "bBiIkKmMgGtT")
 		if u, ok := units[strings.ToUpper(text[len(digits):])]; ok {
 			text, unit = digits, u
@@ -49,6 +50,7 @@ func parseAmount(name, text string) (float64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%q is not an amount", text)
 	}
+	// ScalarOf rounds to the API's thousandths, and rejects negative and non-finite values.
 	exact, err := resources.ScalarOf(v * unit)
 	return exact.Float(), err
 }

@@ -96,7 +96,7 @@ const maxBehind = 5
 
 const authorityRotateLong = `Replace the authority that signs the certificates of the cluster's machines. Nothing stops
 meanwhile: machines trust the old and the new authority until each of them has a new
-certificate. Then the old one, and join tokens from before, are worthless.
+certificate. Then the old authority and all earlier join tokens become invalid.
 
 The rotation has two steps. Each takes at least the time of --notice, so that logins from
 before stay valid until they expire, and you can give identity/authority.crt, which has both
@@ -115,7 +115,7 @@ func authorityRotateCommand(d Deps) *cobra.Command {
 		Use: "rotate", Short: "Replace the authority while the cluster runs",
 		Long: authorityRotateLong, Example: authorityRotateExample, Args: noArgs,
 	}
-	cmd.Flags().DurationVar(&notice, "notice", 24*time.Hour, "least `time` that each of the two steps takes")
+	cmd.Flags().DurationVar(&notice, "notice", 24*time.Hour, "minimum `time` for each of the two steps")
 	cmd.Flags().BoolVar(&skip, "skip-silent", false, "don't wait for machines that don't answer; they have to join again")
 	_ = cmd.RegisterFlagCompletionFunc("notice", cobra.NoFileCompletions)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
@@ -129,7 +129,7 @@ func authorityRotateCommand(d Deps) *cobra.Command {
 		if err != nil || o.json() {
 			return err
 		}
-		fmt.Fprintln(d.Stdout, "the rotation has begun; `mezzo authority` shows how far it is")
+		fmt.Fprintln(d.Stdout, "the rotation has begun; `mezzo authority` shows its progress")
 		return nil
 	})
 }
@@ -139,7 +139,7 @@ const authorityRevokeExample = `  mezzo authority revoke host7`
 func authorityRevokeCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revoke MACHINE",
-		Short: "Refuse a machine from now on, as after a theft",
+		Short: "Revoke a machine's access, for example after it was stolen",
 		Long: `Refuse a machine from now on: masters and agents end its connections and accept none of its
 certificates. Its agent becomes UNREACHABLE, and frameworks start its tasks elsewhere. A master
 loses its vote in the replicated log first.
@@ -193,7 +193,7 @@ func certifiedMachines(ctx context.Context, op *operator) ([]cobra.Completion, e
 func TokenRotateCommand(d Deps, joinCommand func(kind, token string) string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate [agent|master]",
-		Short: "Replace the join token, so that the old one is worthless",
+		Short: "Replace the join token and invalidate the old one",
 		Long: "Replace the join token for agents, or for masters, and print the line with which a machine joins\n" +
 			"from now on. Nobody can join with the old token any more. Machines that joined are not affected.",
 		Example: "  mezzo token rotate\n  mezzo token rotate master",

@@ -9,6 +9,8 @@ import (
 
 // rotatingAuthority describes a cluster in the first step of a CA rotation. The notice period has
 // passed, host4 has not caught up yet, and host5 is revoked.
+// The fake cluster (fake_test.go) runs commands at Unix time 1800000000, so next_step was 1000s ago
+// and the master was last seen 2s ago.
 const rotatingAuthority = `{"type":"GET_AUTHORITY","get_authority":{"step":"introducing",
  "next_step":{"nanoseconds":1799999000000000000},"authorities":[
  {"name":"mezzo a","fingerprint":"3f0c","expires":{"nanoseconds":2400000000000000000},"signs":true},
@@ -37,10 +39,14 @@ The next step waits for host4. If they never come back, leave them behind: mezzo
 	if got.stdout != want {
 		t.Errorf("%s\nwant\n%s", got.stdout, want)
 	}
+
+	// Move next_step one hour into the future. The rotation now waits for that time, not for host4.
 	c.set(master.Call_GET_AUTHORITY, strings.Replace(rotatingAuthority, "1799999000000000000", "1800003600000000000", 1))
 	if got := c.run("authority"); !strings.Contains(got.stdout, "so that clients have time") || strings.Contains(got.stdout, "waits for") {
 		t.Errorf("before the notice ends:\n%s", got.stdout)
 	}
+
+	// Without a rotation, no machine counts as behind.
 	c.set(master.Call_GET_AUTHORITY, strings.Replace(rotatingAuthority, "introducing", "stable", 1))
 	if got := c.run("authority"); strings.Contains(got.stdout, "BEHIND") || strings.Contains(got.stdout, "rotated") {
 		t.Errorf("without a rotation:\n%s", got.stdout)
@@ -57,16 +63,22 @@ func TestAuthorityChanges(t *testing.T) {
 		t.Errorf("revoke: %+v", got)
 	}
 	c.wantCalls(`type: REVOKE_MACHINE revoke_machine { machine: "h1:5050" }`)
+
+	// The notice period defaults to one day.
 	if got := c.run("authority", "rotate"); !strings.Contains(got.stdout, "the rotation has begun") {
 		t.Errorf("rotate: %+v", got)
 	}
 	c.wantCalls(`type: ROTATE_AUTHORITY rotate_authority { skip_silent: false notice { seconds: 86400 } }`)
+
+	// The master rejects a second rotation with 409 Conflict.
 	c.refuse[master.Call_ROTATE_AUTHORITY] = "409 the authority is being rotated already"
 	if got := c.run("authority", "rotate", "--notice=0s", "--skip-silent"); got.err == nil ||
 		!strings.Contains(got.err.Error(), "rotated already") {
 		t.Errorf("rotate twice: %+v", got)
 	}
 	c.wantCalls(`type: ROTATE_AUTHORITY rotate_authority { skip_silent: true notice {} }`)
+
+	// Invalid command lines fail before any call is sent.
 	if got := c.run("authority", "rotate", "--notice=-1s"); got.err == nil || !strings.Contains(got.err.Error(), "can't be negative") {
 		t.Errorf("a negative notice: %+v", got)
 	}

@@ -33,7 +33,7 @@ var errHandedOver = errors.New("continues in the background")
 // handover describes the run that the background process takes over. It is passed as JSON on stdin,
 // because command-line arguments are visible to every user of the machine.
 type handover struct {
-	Framework string
+	Framework string // framework ID
 	Name      string
 	Role      string
 	Revocable bool
@@ -43,8 +43,8 @@ type handover struct {
 
 // handoverTask is the serialized form of a taskRequest.
 type handoverTask struct {
-	Info []byte // a mesos.v1.TaskInfo
-	Want map[string]float64
+	Info []byte             // a mesos.v1.TaskInfo
+	Want map[string]float64 // amounts by resource name
 }
 
 // maxHandoverBytes bounds the input. The largest part is the file of a task group.
@@ -57,12 +57,16 @@ const StartedLine = "started"
 // after --wait. It decides under f.mu, where launch checks f.handedOver, so that the two processes
 // never both launch the tasks.
 func (f *runFramework) handOverAfterWait(ctx context.Context) {
-	if !f.detach || f.inBackground || f.d.Background == nil || pause.For(ctx, f.wait) != nil {
+	if !f.detach || f.inBackground || f.d.Background == nil {
 		return
+	}
+	if pause.For(ctx, f.wait) != nil {
+		return // the run ended first
 	}
 	for ctx.Err() == nil {
 		f.mu.Lock()
-		f.handedOver = f.client.FrameworkID() != nil && len(f.members) == 0 && f.interrupted == 0
+		subscribed, launched := f.client.FrameworkID() != nil, len(f.members) > 0
+		f.handedOver = subscribed && !launched && f.interrupted == 0
 		handed := f.handedOver
 		f.mu.Unlock()
 		if handed {
@@ -83,7 +87,7 @@ func (f *runFramework) encodeHandover() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		h.Tasks = append(h.Tasks, handoverTask{info, p.want})
+		h.Tasks = append(h.Tasks, handoverTask{Info: info, Want: p.want})
 	}
 	return json.Marshal(h)
 }
@@ -98,7 +102,8 @@ func (f *runFramework) handOver() error {
 		err = f.d.Background([]string{"run", "--continue", "--master=" + f.masters}, text)
 	}
 	if err != nil {
-		// If this fails, the master removes the framework later.
+		// No process will launch the tasks, so tear the framework down. If that fails too, the
+		// master removes it later.
 		teardown := &master.Call_Teardown{FrameworkId: f.client.FrameworkID()}
 		_, _ = f.op.call(ctx, &master.Call{Type: master.Call_TEARDOWN.Enum(), Teardown: teardown})
 		return fmt.Errorf("start a background process that waits for resources: %w", err)

@@ -22,8 +22,11 @@ import (
 // launches the original task. The fake master sends an offer only on the second subscription.
 func TestRunInBackground(t *testing.T) {
 	c := newCluster(t)
+	// The only agent, host1, has 2 CPUs, and the task asks for 3.
 	c.set(master.Call_GET_AGENTS, oneAgent)
 	ended := make(chan result, 1)
+	// background stands in for starting a child process. Like the real function, it returns once the
+	// child has printed its first line.
 	background := func(args []string, stdin []byte) error {
 		read, write := io.Pipe()
 		go func() {
@@ -32,7 +35,7 @@ func TestRunInBackground(t *testing.T) {
 		}()
 		line, err := bufio.NewReader(read).ReadString('\n')
 		if line != cli.StartedLine+"\n" {
-			t.Errorf("the first line is %q, %v", line, err)
+			t.Errorf("first line of the background process = %q, %v; want %q", line, err, cli.StartedLine)
 		}
 		return read.Close()
 	}
@@ -42,43 +45,49 @@ func TestRunInBackground(t *testing.T) {
 		if subscriptions++; subscriptions == 1 {
 			return // the foreground process gets no offer
 		}
+		// The fake master (fake_test.go) assigned the ID "fw" on the first subscription.
 		if id := s.framework.GetId().GetValue(); id != "fw" {
 			t.Errorf("subscribed as framework %q, want fw", id)
 		}
+		// launch offers 4 CPUs, regardless of what GET_AGENTS reports.
 		task := s.launch()
 		launched <- task
 		s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
 		s.expect(wire.Call_ACKNOWLEDGE)
 	}
+
+	// The foreground process prints the task ID and the reason for waiting, and exits.
 	r := executeWith(t, cli.Deps{Background: background}, "run", "-d", "--wait=1ms", "--cpus=3",
 		"--name=web", "--image=x", "--env=SECRET=s", "--master="+c.addr(), "--", "serve")
 	if r.code != 0 || !strings.HasPrefix(r.stdout, "web-") ||
 		r.stderr != "mezzo: waiting in the background: no agent fits cpus:3: the largest is host1 with cpus:2\n" {
 		t.Errorf("code %d, %v, stdout %q, stderr %q", r.code, r.err, r.stdout, r.stderr)
 	}
+
+	// The background process launches a task with the same ID, command and environment.
 	if r := <-ended; r.code != 0 {
 		t.Errorf("in the background: %v\n%s", r.err, r.stderr)
 	}
 	task := <-launched
 	if task.GetTaskId().GetValue()+"\n" != r.stdout || task.GetCommand().GetValue() != "serve" ||
 		task.GetCommand().GetEnvironment().GetVariables()[0].GetValue() != "s" {
-		t.Errorf("launched %v", task)
+		t.Errorf("launched %v, want ID %q, command serve and SECRET=s", task, r.stdout)
 	}
 }
 
-// TestRunNoBackground checks that the run fails and tears down its framework if the background
+// TestRunBackgroundStartFails checks that the run fails and tears down its framework if the background
 // process can't be started.
-func TestRunNoBackground(t *testing.T) {
+func TestRunBackgroundStartFails(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AGENTS, oneAgent)
-	c.script = func(*subscription) {}
+	c.script = func(*subscription) {} // never sends an offer
 	cannotStart := func([]string, []byte) error { return errors.New("no more processes") }
 	r := executeWith(t, cli.Deps{Background: cannotStart}, "run", "-d", "--wait=0s", "--image=x", "--master="+c.addr())
-	if r.code != 125 || r.stdout != "" ||
+	if r.code != codeNotRun || r.stdout != "" ||
 		!strings.Contains(r.err.Error(), "start a background process that waits for resources: no more processes") {
 		t.Errorf("code %d, %v, stdout %q", r.code, r.err, r.stdout)
 	}
-	if last := c.got[len(c.got)-1]; last.GetTeardown().GetFrameworkId().GetValue() != "fw" {
+	if last := c.operatorCalls[len(c.operatorCalls)-1]; last.GetTeardown().GetFrameworkId().GetValue() != "fw" {
 		t.Errorf("last call %v, want TEARDOWN of framework fw", last)
 	}
 }

@@ -33,7 +33,7 @@ type Deps struct {
 	// once the child has printed StartedLine, or an error that contains what the child printed
 	// instead. If Background is nil, tasks can't wait in the background.
 	Background    func(args []string, stdin []byte) error
-	LeaderTimeout time.Duration // how long to wait for masters to elect a leader; 0 is DefaultPatience
+	LeaderTimeout time.Duration // how long to wait for masters to elect a leader; 0 means DefaultLeaderTimeout
 }
 
 // Terminal is a screen for a command that refreshes its output.
@@ -147,7 +147,8 @@ func noArgs(c *cobra.Command, args []string) error {
 	if guess := spell.Closest(args[0], verbs); guess != "" {
 		return fmt.Errorf("no command `%s %s`; did you mean `%s %s`?", c.CommandPath(), args[0], c.CommandPath(), guess)
 	}
-	return fmt.Errorf("no command `%s %s`; it has %s: see `%s --help`", c.CommandPath(), args[0], strings.Join(verbs, ", "), c.CommandPath())
+	return fmt.Errorf("no command `%s %s`; available commands are %s: see `%s --help`",
+		c.CommandPath(), args[0], strings.Join(verbs, ", "), c.CommandPath())
 }
 
 // commandGroup adds subcommands to c, and makes c print its help when it is run on its own.

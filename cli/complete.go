@@ -22,7 +22,7 @@ func completeArguments(d Deps, maxArgs int, list completer) cobra.CompletionFunc
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		found := slices.DeleteFunc(fetchCompletions(cmd, d, list), func(c cobra.Completion) bool {
-			word, _, _ := strings.Cut(c, "\t")
+			word, _, _ := strings.Cut(c, "\t") // a completion is "value\tdescription"
 			return slices.Contains(args, word)
 		})
 		return found, cobra.ShellCompDirectiveNoFileComp

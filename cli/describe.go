@@ -49,7 +49,7 @@ func describeCommand(d Deps) *cobra.Command {
 			}
 			return argCount("NAME: `mezzo ps`, `mezzo agents` and `mezzo frameworks` list them", 1, 2)(c, args)
 		},
-		ValidArgsFunction: completeArguments(d, 1, taskIDs(true)),
+		ValidArgsFunction: completeArguments(d, 1, taskIDs(true /* includeEnded */)),
 	}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		x := describer{d: d, op: op, json: o.json()}
@@ -96,7 +96,7 @@ type describer struct {
 // description is the output of `mezzo describe`: a list of "Name: value" facts, then blocks of text,
 // then a timeline of events. Empty facts and events without a time are omitted.
 type description struct {
-	facts  [][2]string
+	facts  [][2]string // name and value
 	texts  [][2]string // heading and text
 	events []event
 }
@@ -169,7 +169,7 @@ func timestampText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 // task describes the task that ref identifies. For an ended task it prefers the agent's history
 // record, which includes the last output. Otherwise it builds a record from the master's state.
 func (x *describer) task(ctx context.Context, ref string) error {
-	known, err := x.tasks.find(ref, true)
+	known, err := x.tasks.find(ref, true /* includeEnded */)
 	if err != nil && !errors.Is(err, errUnknown) {
 		return err
 	}
@@ -183,7 +183,7 @@ func (x *describer) task(ctx context.Context, ref string) error {
 			warnMissingHistory(x.d, h)
 		}
 		if r = found; r == nil && known == nil {
-			return err
+			return err // errUnknown: neither the master nor the history has the task
 		}
 	}
 	if r == nil {
@@ -223,6 +223,8 @@ func describeTask(r *history.Record) *description {
 	}
 	x.addFact("State", state)
 	if isTerminal(t.GetState()) {
+		// COMMAND_EXECUTOR_FAILED is the zero value, which GetReason also returns if end is nil or
+		// has no reason.
 		if end.GetReason() != v1.TaskStatus_REASON_COMMAND_EXECUTOR_FAILED && end.Reason != nil {
 			x.addFact("Reason", strings.TrimPrefix(end.GetReason().String(), "REASON_"))
 		}

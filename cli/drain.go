@@ -81,6 +81,7 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 		}
 		wg.Wait()
 		for i, a := range results {
+			// A nil agent without an error means that --mark-gone has removed the agent.
 			state := "GONE"
 			if a != nil {
 				state = agentState(a)
@@ -105,15 +106,16 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 func awaitDrained(
 	ctx context.Context, d Deps, op *operator, id *v1.AgentID, markGone, detach bool,
 ) (*master.Response_GetAgents_Agent, error) {
-	previous, printed := "", ""
+	previous, printed := "", "" // the blockers at the previous poll, and those last printed
 	for wait := followInterval; ; wait = min(2*wait, awaitInterval) {
-		t, _, err := loadTasks(ctx, op)
+		state, _, err := loadTasks(ctx, op)
 		if err != nil {
 			return nil, err
 		}
-		a := t.agents[id.GetValue()]
-		hasTasks := slices.ContainsFunc(t.active, func(x *v1.Task) bool { return x.GetAgentId().GetValue() == id.GetValue() })
+		a := state.agents[id.GetValue()]
+		hasTasks := slices.ContainsFunc(state.active, func(x *v1.Task) bool { return x.GetAgentId().GetValue() == id.GetValue() })
 		switch {
+		// An unreachable agent is also missing from state.agents, but its tasks still count as active.
 		case a == nil && markGone && !hasTasks:
 			return nil, nil
 		case a == nil:
@@ -125,7 +127,7 @@ func awaitDrained(
 		}
 		// A connected framework acknowledges at once, so print a reason only if it is found
 		// twice in a row.
-		why := t.drainBlockers(id)
+		why := state.drainBlockers(id)
 		if why != "" && why == previous && why != printed {
 			fmt.Fprintf(d.Stderr, "mezzo: %s: %s\n", a.GetAgentInfo().GetHostname(), why)
 			printed = why

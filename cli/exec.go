@@ -45,7 +45,7 @@ func execCommand(d Deps) *cobra.Command {
 		Long:              execLong,
 		Example:           execExample,
 		Args:              argCount(missingTask, 1, math.MaxInt),
-		ValidArgsFunction: completeArguments(d, 1, taskIDs(false)),
+		ValidArgsFunction: completeArguments(d, 1, taskIDs(false /* includeEnded */)),
 	}
 	f := cmd.Flags()
 	f.SetInterspersed(false) // flags after the command belong to the command
@@ -61,20 +61,22 @@ func execCommand(d Deps) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		op, err := newOperator(o.master, d)
 		if err != nil {
-			return &ExitError{codeNotRun, err}
+			return &ExitError{Code: codeNotRun, Err: err}
 		}
+		// Flag parsing stops at TASK, so a "--" after it is still in args.
 		if len(args) > 1 && args[1] == "--" {
 			args = append(args[:1:1], args[2:]...)
 		}
 		if len(args) < 2 {
-			return &ExitError{codeNotRun, fmt.Errorf("missing COMMAND; usage: %s", cmd.UseLine())}
+			return &ExitError{Code: codeNotRun, Err: fmt.Errorf("missing COMMAND; usage: %s", cmd.UseLine())}
 		}
 		if tty {
+			// TERM goes first, so that --env can override it.
 			env = append([]string{terminalType(d)}, env...)
 		}
 		variables, err := (&taskSpec{env: env}).environment(d.Env)
 		if err != nil {
-			return &ExitError{codeNotRun, err}
+			return &ExitError{Code: codeNotRun, Err: err}
 		}
 		c := &v1.CommandInfo{Shell: proto.Bool(false), Value: &args[1], Arguments: args[1:], Environment: variables}
 		if user != "" {
@@ -86,7 +88,7 @@ func execCommand(d Deps) *cobra.Command {
 		case errors.As(err, &exit):
 			return err
 		case err != nil:
-			return &ExitError{codeNotRun, err}
+			return &ExitError{Code: codeNotRun, Err: err}
 		}
 		if code != 0 {
 			return &ExitError{Code: code}
@@ -105,7 +107,7 @@ func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*a
 	if err != nil {
 		return nil, nil, err
 	}
-	x, err := t.find(ref, false)
+	x, err := t.find(ref, false /* includeEnded */)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -127,6 +129,8 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 	if err != nil {
 		return 0, err
 	}
+	// The command runs as a session: a container nested in the task's that lives as long as this
+	// request.
 	id := newSessionID(parent)
 	launch := &agent.Call_LaunchNestedContainerSession{ContainerId: id, Command: c}
 	var keyboard Keyboard
@@ -144,11 +148,11 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 	err = client.stream(ctx, &agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: launch},
 		d.Stdout, d.Stderr, func() { s.begin(ctx, interactive, keyboard) })
 	switch code := launchFailureCode(err); code {
-	case 0:
+	case 0: // success, or another error, which is handled below
 	case codeNotFound:
-		return 0, &ExitError{code, fmt.Errorf("%s: not found in task %s", c.GetValue(), ref)}
+		return 0, &ExitError{Code: code, Err: fmt.Errorf("%s: not found in task %s", c.GetValue(), ref)}
 	default:
-		return 0, &ExitError{code, fmt.Errorf("%s: can't be executed in task %s: "+
+		return 0, &ExitError{Code: code, Err: fmt.Errorf("%s: can't be executed in task %s: "+
 			"it is not a program, or the user may not execute it", c.GetValue(), ref)}
 	}
 	if err != nil {
@@ -157,6 +161,7 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 	return client.wait(ctx, id)
 }
 
+// Exit codes for a command that could not be started, as in a shell.
 const (
 	codeNotFound      = 127
 	codeNotExecutable = 126
@@ -278,7 +283,7 @@ func attachCommand(d Deps) *cobra.Command {
 		Long: "Print the new output of a task until it ends. For earlier output, use mezzo logs.\n\n" +
 			"TASK is an ID, the beginning of an ID, or a name.",
 		Args:              argCount(missingTask, 1, 1),
-		ValidArgsFunction: completeArguments(d, 1, taskIDs(false)),
+		ValidArgsFunction: completeArguments(d, 1, taskIDs(false /* includeEnded */)),
 	}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
 		client, id, err := runningContainer(ctx, d, op, args[0])

@@ -79,6 +79,7 @@ func explainCommand(d Deps) *cobra.Command {
 			return op.print(resp.GetExplain())
 		}
 		x := explanation{now: d.Now(), framework: f, answer: resp.GetExplain(), hosts: make(map[string]string, len(agents))}
+		// For `mezzo run`, also explain why the tasks that it has yet to launch are waiting.
 		if w := demandOf(f, waiting); w.tasks > 0 {
 			x.waitReason = fmt.Sprintf("It waits for %s: %s.", amountsText(w.want), w.whyUnmet(ctx, op, agents))
 		}
@@ -97,9 +98,10 @@ func checkSubscribed(f *master.Response_GetFrameworks_Framework, ref, role strin
 		return nil
 	}
 	if guess := spell.Closest(role, roles); guess != "" {
-		return fmt.Errorf("framework %q: is not subscribed in role %q; did you mean %s? it is in %s", ref, role, guess, strings.Join(roles, ", "))
+		return fmt.Errorf("framework %q: is not subscribed in role %q; did you mean %s? its roles are %s",
+			ref, role, guess, strings.Join(roles, ", "))
 	}
-	return fmt.Errorf("framework %q: is not subscribed in role %q; it is in %s", ref, role, strings.Join(roles, ", "))
+	return fmt.Errorf("framework %q: is not subscribed in role %q; its roles are %s", ref, role, strings.Join(roles, ", "))
 }
 
 // explanation formats an EXPLAIN response for the user.
@@ -114,10 +116,11 @@ type explanation struct {
 func (x *explanation) print(w io.Writer) error {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "%s (%s) is %s and %s.\n", oneLine(x.answer.GetName()), x.answer.GetFrameworkId().GetValue(),
-		frameworkState(x.framework, false), x.offersText())
+		frameworkState(x.framework, false /* ended */), x.offersText())
 	if x.waitReason != "" {
 		fmt.Fprintln(&b, x.waitReason)
 	}
+	// A standing describes the framework's situation in one of its roles.
 	for _, s := range x.answer.GetStandings() {
 		b.WriteByte('\n')
 		if err := x.printRole(&b, s); err != nil {
@@ -190,6 +193,7 @@ func (x *explanation) printRole(b *bytes.Buffer, s *master.Response_Explain_Stan
 		}
 		fmt.Fprintf(b, "It asks for %s %s.\n", amountsText(sumScalars(r.GetResources())), where)
 	}
+	// The master gives a reason for every agent, so no reasons means no agents.
 	if len(s.GetReasons()) == 0 {
 		fmt.Fprintf(b, "It gets nothing: %s\n", noAgent)
 		return nil
@@ -210,7 +214,7 @@ func (x *explanation) printRole(b *bytes.Buffer, s *master.Response_Explain_Stan
 // and differ only in their details.
 type reasonGroup struct {
 	why      string
-	agents   int
+	agents   int                               // number of agents with this kind of reason
 	shown    []*master.Response_Explain_Reason // the first few
 	more     int                               // number of agents with the reasons that are not shown
 	examples []string                          // some of those agents
@@ -243,7 +247,7 @@ func (x *explanation) byKind(reasons []*master.Response_Explain_Reason) []*reaso
 }
 
 // advice maps each kind of reason to what an operator can do about it. The keys must match the Why
-// strings that the master sends.
+// constants in allocator/explain.go.
 var advice = map[string]string{
 	"framework disconnected": "start it, or look at its log",
 	"suppressed":             "the framework asked for no offers; it gets some again after it sends REVIVE",

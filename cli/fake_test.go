@@ -15,8 +15,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/testing/protocmp"
 
 	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
@@ -28,7 +31,13 @@ import (
 )
 
 // now is the time at which commands run in tests, in seconds since the epoch.
-const now = 1_800_000_000
+const now = 1_800_000_000 // 2027-01-15T08:00:00Z
+
+// Exit codes of `mezzo run`.
+const (
+	codeNotRun      = 125 // the task could not run
+	codeInterrupted = 130 // 128 + SIGINT
+)
 
 // cluster is a single HTTP server that acts as both master and agent for the tests of this package.
 // A test installs canned responses with set and executes a command with run. Tests of `mezzo run`
@@ -37,14 +46,14 @@ type cluster struct {
 	t      *testing.T
 	server *httptest.Server
 
-	mu        sync.Mutex
-	answers   map[master.Call_Type]string // canned JSON responses to operator calls
-	refuse    map[master.Call_Type]string // error messages of calls that fail with 404, or with 409 if prefixed by "409 "
-	wrongType master.Response_Type        // if set, overrides the type of every response
-	got       []*master.Call              // operator calls received so far
-	roles     string                      // the master's /roles
-	state     string                      // the agent's /state
-	files     map[string]string           // the agent's files, by path
+	mu            sync.Mutex
+	answers       map[master.Call_Type]string // canned JSON responses to operator calls
+	refuse        map[master.Call_Type]string // error messages of calls that fail with 404, or with 409 if prefixed by "409 "
+	wrongType     master.Response_Type        // if set, overrides the type of every response
+	operatorCalls []*master.Call              // operator calls received so far
+	roles         string                      // the master's /roles
+	agentState    string                      // the agent's /state
+	files         map[string]string           // the agent's files, by path
 
 	// script runs in the HTTP handler of each SUBSCRIBE call, after SUBSCRIBED has been sent.
 	script         func(*subscription)
@@ -62,6 +71,8 @@ type subscription struct {
 	framework *v1.FrameworkInfo // from the SUBSCRIBE call
 }
 
+// newCluster starts a fake cluster without any agents, frameworks or tasks. Every framework that
+// subscribes gets the ID "fw".
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{
 		t: t, answers: make(map[master.Call_Type]string), refuse: make(map[master.Call_Type]string),
@@ -71,7 +82,7 @@ func newCluster(t *testing.T) *cluster {
 	mux.HandleFunc("POST /api/v1", c.operator)
 	mux.HandleFunc("POST /api/v1/scheduler", c.scheduler)
 	mux.HandleFunc("GET /roles", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.roles) })
-	mux.HandleFunc("GET /state", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.state) })
+	mux.HandleFunc("GET /state", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.agentState) })
 	mux.HandleFunc("GET /files/download", c.download)
 	c.server = httptest.NewServer(mux)
 	t.Cleanup(func() {
@@ -101,7 +112,7 @@ func (c *cluster) operator(w http.ResponseWriter, r *http.Request) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.got = append(c.got, call)
+	c.operatorCalls = append(c.operatorCalls, call)
 	if text, ok := c.refuse[call.GetType()]; ok {
 		status := http.StatusNotFound
 		if rest, ok := strings.CutPrefix(text, "409 "); ok {
@@ -118,6 +129,7 @@ func (c *cluster) operator(w http.ResponseWriter, r *http.Request) {
 	if err := mesosjson.Unmarshal([]byte(text), resp); err != nil {
 		c.t.Errorf("canned answer: %v", err)
 	}
+	// A response type has the same name as its call type, but not the same number.
 	resp.Type = master.Response_Type(master.Response_Type_value[call.GetType().String()]).Enum()
 	if c.wrongType != master.Response_UNKNOWN {
 		resp.Type = c.wrongType.Enum()
@@ -126,6 +138,7 @@ func (c *cluster) operator(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(b)
 }
 
+// download serves c.files as an agent does, including range requests.
 func (c *cluster) download(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	text, ok := c.files[r.URL.Query().Get("path")]
@@ -165,6 +178,7 @@ func (c *cluster) scheduler(w http.ResponseWriter, r *http.Request) {
 		Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{FrameworkId: &v1.FrameworkID{Value: proto.String("fw")}},
 	})
 	c.script(s)
+	// Keep the event stream open until the client disconnects.
 	<-s.ctx.Done()
 }
 
@@ -213,6 +227,7 @@ func (s *subscription) nextCall() *wire.Call {
 		return call
 	case <-s.ctx.Done():
 	}
+	// The client has disconnected, but its last calls may still be queued.
 	select {
 	case call := <-s.c.schedulerCalls:
 		return call
@@ -235,13 +250,14 @@ func (s *subscription) launch() *v1.TaskInfo {
 	s.offer("o1", 4, 1024)
 	ops := s.expect(wire.Call_ACCEPT).GetAccept().GetOperations()
 	if len(ops) == 0 {
-		return &v1.TaskInfo{}
+		return &v1.TaskInfo{} // the client disconnected, so expect has failed the test
 	}
 	task := ops[0].GetLaunch().GetTaskInfos()[0]
+	// Commands look up the sandbox in the agent's /state, under an executor with the task's ID.
 	state, _ := json.Marshal(map[string]any{"frameworks": []any{map[string]any{"id": "fw", "executors": []any{
 		map[string]any{"id": task.GetTaskId().GetValue(), "directory": "/sandbox"},
 	}}}})
-	s.c.state = string(state)
+	s.c.agentState = string(state)
 	s.c.write("/sandbox/stdout", "")
 	s.c.write("/sandbox/stderr", "")
 	return task
@@ -268,6 +284,8 @@ func execute(t *testing.T, interrupts <-chan os.Signal, args ...string) result {
 // executeWith is execute with some dependencies replaced by those in d.
 func executeWith(t *testing.T, d cli.Deps, args ...string) result {
 	t.Helper()
+	// Callers append --master last. Move it in front of "--", or it would become an argument of the
+	// task.
 	for i, a := range args {
 		if last := len(args) - 1; a == "--" && strings.HasPrefix(args[last], "--master=") {
 			args = append(append(append([]string{}, args[:i]...), args[last]), args[i:last]...)
@@ -306,6 +324,54 @@ func executeWith(t *testing.T, d cli.Deps, args ...string) result {
 	return r
 }
 
+// wantCalls checks that the operator calls received since the last check, ignoring GET_… calls, are
+// exactly want, given in protobuf text format. Without arguments, it checks that there were none.
+func (c *cluster) wantCalls(want ...string) {
+	c.t.Helper()
+	var got []*master.Call
+	for _, call := range c.operatorCalls {
+		if !strings.HasPrefix(call.GetType().String(), "GET_") {
+			got = append(got, call)
+		}
+	}
+	c.operatorCalls = nil
+	var expected []*master.Call
+	for _, text := range want {
+		call := &master.Call{}
+		if err := prototext.Unmarshal([]byte(text), call); err != nil {
+			c.t.Fatal(err)
+		}
+		expected = append(expected, call)
+	}
+	if d := cmp.Diff(expected, got, protocmp.Transform()); d != "" {
+		c.t.Errorf("calls (-want +got):\n%s", d)
+	}
+}
+
+// wantErrors runs commands that must exit with code 1. Each row holds the arguments, separated by
+// "|", and a substring of the expected error.
+func (c *cluster) wantErrors(rows [][2]string) {
+	c.t.Helper()
+	for _, row := range rows {
+		if r := c.run(strings.Split(row[0], "|")...); r.code != 1 || !strings.Contains(r.err.Error(), row[1]) {
+			c.t.Errorf("%s: code %d, %v, want an error containing %q", row[0], r.code, r.err, row[1])
+		}
+	}
+}
+
+// wantOutput checks that a command succeeded and wrote exactly want to stdout. A leading newline in
+// want is ignored.
+func wantOutput(t *testing.T, r result, want string) {
+	t.Helper()
+	if r.err != nil {
+		t.Fatalf("error: %v", r.err)
+	}
+	if d := cmp.Diff(strings.TrimPrefix(want, "\n"), r.stdout); d != "" {
+		t.Errorf("output (-want +got):\n%s", d)
+	}
+}
+
+// interrupt is what a test sends on Deps.Interrupts to simulate Ctrl-C.
 var interrupt os.Signal = syscall.SIGINT
 
 // failingWriter fails all writes.
@@ -313,6 +379,12 @@ type failingWriter struct{ err error }
 
 func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 
+// writerFunc adapts a function to io.Writer.
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// lockedBuffer is a bytes.Buffer that is safe for concurrent use.
 type lockedBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer

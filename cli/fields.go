@@ -49,7 +49,7 @@ func checkFields(path string, value json.RawMessage, message protoreflect.Messag
 		switch {
 		case f == nil:
 			return unknownField(path, name, message)
-		case f.IsMap() || f.Message() == nil:
+		case f.IsMap() || f.Message() == nil: // map keys are arbitrary, and scalars have no fields
 		default:
 			if err := checkFields(strings.TrimPrefix(path+"."+name, "."), fields[name], f.Message()); err != nil {
 				return err
@@ -74,5 +74,5 @@ func unknownField(path, name string, message protoreflect.MessageDescriptor) err
 	if guess := spell.Closest(name, known); guess != "" {
 		return fmt.Errorf("%s has no field %q; did you mean %q?", where, name, guess)
 	}
-	return fmt.Errorf("%s has no field %q; it has %s", where, name, strings.Join(known, ", "))
+	return fmt.Errorf("%s has no field %q; valid fields are %s", where, name, strings.Join(known, ", "))
 }

@@ -18,15 +18,15 @@ func matchRef[T any](ref string, pool []T, names func(T) (id, name string)) []T 
 	return matchPools(ref, names, pool)[0]
 }
 
-// completeAgentID matches the end of an agent's ID. Such an ID never counts as a prefix: if the agent
+// fullAgentID matches the end of an agent's ID. Such an ID never counts as a prefix: if the agent
 // …-S1 is unreachable, a command for it must not act on …-S10.
-var completeAgentID = regexp.MustCompile(`-S\d+$`)
+var fullAgentID = regexp.MustCompile(`-S\d+$`)
 
 // matchPools is like matchRef, but returns the matches in each of several pools. It uses the same rule
 // for all of them, so an exact match in one pool hides ID prefixes in the others.
 func matchPools[T any](ref string, names func(T) (id, name string), pools ...[]T) [][]T {
 	found, matched := make([][]T, len(pools)), false
-	mayBePrefix := !completeAgentID.MatchString(ref)
+	mayBePrefix := !fullAgentID.MatchString(ref)
 	for _, rule := range []func(id, name string) bool{
 		func(id, _ string) bool { return id == ref },
 		func(_, name string) bool { return name == ref },
@@ -77,6 +77,7 @@ func unknownRefError[T any](kind, ref, listCmd string, pool []T, names func(T) (
 		known = append(known, name, id)
 	}
 	guess := spell.Closest(ref, known)
+	// If ref does not look like a typo, suggest the first name or ID that contains it.
 	if i := slices.IndexFunc(known, func(word string) bool { return strings.Contains(word, ref) }); guess == "" && ref != "" && i >= 0 {
 		guess = known[i]
 	}

@@ -16,6 +16,8 @@ func TestShortage(t *testing.T) {
 	scalarOf := func(name string, v float64, role string) *v1.Resource {
 		return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &v}, Role: &role}
 	}
+	// agent returns an active agent, which also has 32 CPUs reserved for another role. Memory is in
+	// MiB.
 	agent := func(host string, cpus, mem, usedCPUs, usedMem float64) *master.Response_GetAgents_Agent {
 		active := true
 		return &master.Response_GetAgents_Agent{
@@ -26,8 +28,8 @@ func TestShortage(t *testing.T) {
 		}
 	}
 	small, large := agent("small", 2, 1024, 0, 0), agent("large", 8, 16384, 7.5, 1024)
-	inactive := agent("away", 64, 65536, 0, 0)
-	inactive.Active = new(bool)
+	inactive := agent("inactive", 64, 65536, 0, 0)
+	inactive.Active = new(bool) // false
 	for _, tc := range []struct {
 		cpus, mem float64
 		agents    []*master.Response_GetAgents_Agent
@@ -41,7 +43,7 @@ func TestShortage(t *testing.T) {
 		{2, 2048, []*master.Response_GetAgents_Agent{small, large},
 			"no agent has cpus:2 mem:2GiB free at the same time, or other frameworks are served first"},
 	} {
-		if got, _ := shortage(map[string]float64{"cpus": tc.cpus, "mem": tc.mem}, "*", false, tc.agents); got != tc.want {
+		if got, _ := shortage(map[string]float64{"cpus": tc.cpus, "mem": tc.mem}, "*", false /* revocable */, tc.agents); got != tc.want {
 			t.Errorf("cpus %v, mem %v:\n got %s\nwant %s", tc.cpus, tc.mem, got, tc.want)
 		}
 	}
@@ -49,9 +51,10 @@ func TestShortage(t *testing.T) {
 
 // TestUsable checks that a role may use its own reservations and those of its ancestors.
 func TestUsable(t *testing.T) {
+	// The key is the role of a reservation, and the value is 1 if eng/web may use it.
 	for role, want := range map[string]int{"eng": 1, "eng/web": 1, "eng/web/a": 0, "eng/db": 0, "en": 0} {
 		rs := []*v1.Resource{{Reservations: []*v1.Resource_ReservationInfo{{Role: &role}}}}
-		if got := len(usable(rs, "eng/web", false)); got != want {
+		if got := len(usable(rs, "eng/web", false /* revocable */)); got != want {
 			t.Errorf("eng/web may use %d resources of role %s, want %d", got, role, want)
 		}
 	}
@@ -94,6 +97,7 @@ func TestTable(t *testing.T) {
 	if err := w.flush(); err != nil {
 		t.Fatal(err)
 	}
+	// 名 and 前 take two columns each, the combining accent U+0301 takes none, and ESC becomes U+FFFD.
 	want := "TASK          STATE         AGE\nünïcødé-名前  RUNNING       1s\ne\u0301             \ufffd[2Jbad line  -\n"
 	if got := b.String(); got != want {
 		t.Errorf("table\n%q, want\n%q", got, want)
@@ -105,9 +109,9 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// TestLines checks that jsonLines handles lines that span writes, empty lines, invalid UTF-8,
+// TestJSONLines checks that jsonLines handles lines that span writes, empty lines, invalid UTF-8,
 // overlong lines and a missing final newline.
-func TestLines(t *testing.T) {
+func TestJSONLines(t *testing.T) {
 	var b strings.Builder
 	l := jsonLines("stdout", &b)
 	for _, s := range []string{"one\ntw", "o<\n\n", "\xff" + strings.Repeat("x", maxLineBytes), "end"} {
@@ -125,13 +129,13 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// TestUnits checks that parseMiB converts unit suffixes to MiB.
-func TestUnits(t *testing.T) {
+// TestParseMiB checks that parseMiB converts unit suffixes to MiB.
+func TestParseMiB(t *testing.T) {
 	for text, want := range map[string]float64{
 		"64": 64, "64MiB": 64, "64m": 64, "1.5GiB": 1536, "1g": 1024, "512K": 0.5, "1T": 1 << 20, "1048576B": 1,
 	} {
 		if got, err := parseMiB("--mem", text); err != nil || got != want {
-			t.Errorf("parseMiB(%q) = %v, %v", text, got, err)
+			t.Errorf("parseMiB(%q) = %v, %v; want %v", text, got, err, want)
 		}
 	}
 }

@@ -116,7 +116,8 @@ func findFramework(ctx context.Context, op *operator, ref string) (*master.Respo
 		return nil, err
 	}
 	live, ended := resp.GetGetFrameworks().GetFrameworks(), resp.GetGetFrameworks().GetCompletedFrameworks()
-	if found := matchPools(ref, frameworkNames, live, ended); len(found[0]) == 0 && len(found[1]) > 0 {
+	found := matchPools(ref, frameworkNames, live, ended)
+	if liveMatches, endedMatches := found[0], found[1]; len(liveMatches) == 0 && len(endedMatches) > 0 {
 		return nil, fmt.Errorf("framework %q: has ended", ref)
 	}
 	return resolveRef("framework", ref, "`mezzo frameworks`", live, frameworkNames)

@@ -14,6 +14,7 @@ import (
 )
 
 const (
+	// maxGroupBytes limits the size of a group file.
 	maxGroupBytes = 4 << 20
 	// Default resources of a task in a group.
 	groupCPUs, groupMiB = 0.1, 32
@@ -45,6 +46,8 @@ func readGroup(file string) (*request, error) {
 	return r, nil
 }
 
+// parseGroup parses the content of a group file. Tasks without an ID get one later, from
+// assignTaskIDs.
 func parseGroup(data []byte) (*request, error) {
 	var group struct {
 		Tasks []map[string]json.RawMessage `json:"tasks"`
@@ -111,6 +114,7 @@ func parseMember(i int, raw map[string]json.RawMessage) (taskRequest, error) {
 			return taskRequest{}, fmt.Errorf("resource %s: a task group can only ask for scalars like cpus and mem", r.GetName())
 		}
 		v := r.GetScalar().GetValue()
+		// The negated form also rejects NaN.
 		if !(v >= minAmount && v <= maxMiB) {
 			return taskRequest{}, fmt.Errorf("resource %s: %v is not positive", r.GetName(), v)
 		}

@@ -54,7 +54,7 @@ func (s *subscription) launchGroup() *v1.Offer_Operation_LaunchGroup {
 	state, _ := json.Marshal(map[string]any{"frameworks": []any{map[string]any{"id": "fw", "executors": []any{
 		map[string]any{"id": g.GetExecutor().GetExecutorId().GetValue(), "type": "DEFAULT", "directory": "/pod", "tasks": tasks},
 	}}}})
-	s.c.state = string(state)
+	s.c.agentState = string(state)
 	return g
 }
 
@@ -63,9 +63,9 @@ func (s *subscription) launchGroup() *v1.Offer_Operation_LaunchGroup {
 func TestRunGroup(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		states [2]v1.TaskState
-		codes  [2]int
-		want   int
+		states [2]v1.TaskState // terminal states of the two tasks
+		codes  [2]int          // exit codes; 143 is 128+SIGTERM and 137 is 128+SIGKILL
+		want   int             // exit code of `mezzo run`
 	}{
 		{"all finish", [2]v1.TaskState{v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FINISHED}, [2]int{0, 0}, 0},
 		{"one fails and the other is killed", [2]v1.TaskState{v1.TaskState_TASK_KILLED, v1.TaskState_TASK_FAILED}, [2]int{143, 5}, 5},
@@ -75,20 +75,26 @@ func TestRunGroup(t *testing.T) {
 			c := newCluster(t)
 			c.set(master.Call_GET_AGENTS, oneAgent)
 			c.script = func(s *subscription) {
+				// 1 CPU is too little: web asks for 1, and log-1 gets the default of 0.1.
 				s.offer("small", 1, 1024)
 				s.expect(wire.Call_DECLINE)
 				g := s.launchGroup()
 				if g == nil {
 					return
 				}
+				// The executor is named after the file, pod.json.
 				if x := g.GetExecutor(); x.GetType() != v1.ExecutorInfo_DEFAULT || !strings.HasPrefix(x.GetExecutorId().GetValue(), "pod-") {
 					t.Errorf("got executor %v, want type DEFAULT and ID pod-*", x)
 				}
+
+				// Missing resources default to 0.1 CPUs and 32 MiB, and a missing name to the ID.
 				tasks := g.GetTaskGroup().GetTasks()
 				for i, want := range []string{
 					`{"name":"web","agent_id":{"value":"a1"},"command":{"value":"serve"},"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":1}},{"name":"mem","type":"SCALAR","scalar":{"value":32}}]}`,
 					`{"name":"log-1","agent_id":{"value":"a1"},"command":{"value":"log"},"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.1}},{"name":"mem","type":"SCALAR","scalar":{"value":32}}]}`,
 				} {
+					// Generated task IDs are random, so they are checked separately below. The
+					// decoder requires the field, hence the placeholder.
 					w := &v1.TaskInfo{}
 					if err := mesosjson.Unmarshal([]byte(strings.Replace(want, `{`, `{"task_id":{"value":""},`, 1)), w); err != nil {
 						t.Fatal(err)
@@ -101,6 +107,9 @@ func TestRunGroup(t *testing.T) {
 				if !strings.HasPrefix(tasks[0].GetTaskId().GetValue(), "web-") || tasks[1].GetTaskId().GetValue() != "log-1" {
 					t.Errorf("got task IDs %v and %v, want web-* and log-1", tasks[0].TaskId, tasks[1].TaskId)
 				}
+
+				// Both tasks start and write two lines, the last without a newline. Then they
+				// terminate.
 				for i, task := range tasks {
 					s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
 					s.expect(wire.Call_ACKNOWLEDGE)
@@ -135,6 +144,7 @@ func TestRunGroupDetached(t *testing.T) {
 			return
 		}
 		tasks := g.GetTaskGroup().GetTasks()
+		// Start the tasks in reverse order.
 		s.update(tasks[1].GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
 		s.expect(wire.Call_ACKNOWLEDGE)
 		s.update(tasks[0].GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
@@ -166,7 +176,7 @@ func TestRunGroupRefused(t *testing.T) {
 		`{"tasks":[{"resources":[{"name":"ports","type":"RANGES","ranges":{"range":[{"begin":1,"end":2}]}}]}]}`: "resource ports: a task group can only ask for scalars",
 		`{"tasks":[{"resources":[{"name":"mem","type":"SCALAR","scalar":{"value":-1}}]}]}`:                      "resource mem: -1 is not",
 	} {
-		if r := c.run("run", "--host-files", "--group="+writeGroup(t, text)); r.code != 125 || r.err == nil ||
+		if r := c.run("run", "--host-files", "--group="+writeGroup(t, text)); r.code != codeNotRun || r.err == nil ||
 			!strings.Contains(r.err.Error(), wantErr) {
 			t.Errorf("%s: code %d, %v, want an error containing %q", text, r.code, r.err, wantErr)
 		}
@@ -179,7 +189,7 @@ func TestRunGroupRefused(t *testing.T) {
 		{[]string{"--group=" + writeGroup(t, pod), "--cpus=1"}, "--cpus can't be combined with --group: "},
 		{[]string{"--group=" + writeGroup(t, pod), "--", "true"}, `unexpected argument "true": the commands of a group are in`},
 	} {
-		if r := c.run(append([]string{"run"}, tc.args...)...); r.code != 125 || r.err == nil || !strings.Contains(r.err.Error(), tc.wantErr) {
+		if r := c.run(append([]string{"run"}, tc.args...)...); r.code != codeNotRun || r.err == nil || !strings.Contains(r.err.Error(), tc.wantErr) {
 			t.Errorf("%v: code %d, %v", tc.args, r.code, r.err)
 		}
 	}

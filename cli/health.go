@@ -36,7 +36,7 @@ func (h *healthSpec) addFlags(f *pflag.FlagSet) {
 // asked for none.
 func (h *healthSpec) healthCheck() (*v1.HealthCheck, error) {
 	if h.delay < 0 || h.interval < 0 || h.timeout < 0 || h.grace < 0 {
-		return nil, errors.New("--health-delay, --health-interval, --health-timeout and --health-grace can't be negative times")
+		return nil, errors.New("--health-delay, --health-interval, --health-timeout and --health-grace can't be negative")
 	}
 	c := &v1.HealthCheck{
 		DelaySeconds:       proto.Float64(h.delay.Seconds()),

@@ -61,7 +61,7 @@ var commandHints = map[string]string{
 	"port": hostNet, "port-forward": hostNet, "expose": hostNet, "network": hostNet, "proxy": hostNet,
 	"cp": copyHint, "config": clusterHint, "context": clusterHint,
 	"sh": "`mezzo exec -it TASK sh` opens a shell in a task", "ssh": "`mezzo exec -it TASK sh` opens a shell in a task",
-	"volume":    "`mezzo volumes` lists docker's volumes; `mezzo run --volume=HOST:CONTAINER` shows a task a directory of its agent",
+	"volume":    "`mezzo volumes` lists docker's volumes; `mezzo run --volume=HOST:CONTAINER` mounts a directory of the agent",
 	"namespace": "`mezzo roles` lists the roles that share the cluster", "namespaces": "`mezzo roles` lists the roles that share the cluster",
 }
 
@@ -95,19 +95,19 @@ func Root(c *cobra.Command, typed []string) {
 // flagHints has the advice for flags of `docker run` and `kubectl run` that `mezzo
 // run` lacks.
 var flagHints = map[string]string{
-	"rm": "leave it out: agents remove the files of ended tasks by themselves", "memory": "it is --mem", "m": "it is --mem",
-	"cpu": "it is --cpus", "cpu-shares": "it is --cpus", "command": "the command follows the flags, after --",
+	"rm": "leave it out: agents remove the files of ended tasks by themselves", "memory": "use --mem", "m": "use --mem",
+	"cpu": "use --cpus", "cpu-shares": "use --cpus", "command": "the command follows the flags, after --",
 	"entrypoint": "the command after -- replaces the image's entry point and command",
 	"publish":    hostNet, "p": hostNet, "publish-all": hostNet, "P": hostNet,
 	"network": hostNet, "net": hostNet, "port": hostNet, "expose": hostNet,
 	"restart": noServices, "replicas": noServices, "count": noServices,
-	"mount":        "it is --volume=HOST:CONTAINER",
+	"mount":        "use --volume=HOST:CONTAINER",
 	"workdir":      "change the directory in the command: sh -c 'cd DIR && exec …'",
 	"w":            "change the directory in the command: sh -c 'cd DIR && exec …'",
-	"stop-timeout": "it is --kill-grace",
+	"stop-timeout": "use --kill-grace",
 	"label":        "`mezzo run` sets no labels yet; a task of --group can have them",
 	"l":            "`mezzo run` sets no labels yet; a task of --group can have them",
-	"env-file":     "it is --env, once for each variable", "privileged": "tasks of `mezzo run` are never privileged",
+	"env-file":     "use --env, once for each variable", "privileged": "tasks of `mezzo run` are never privileged",
 }
 
 // FlagError returns the error for a flag that was not understood, with advice.

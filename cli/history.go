@@ -34,6 +34,7 @@ func (o *operator) history(ctx context.Context, q *history.Query, agents ...*v1.
 // missingHistory returns a warning that names the agents that did not send their records, or "" if
 // all did.
 func missingHistory(h *master.Response_GetHistory) string {
+	// "Unheard" agents are those that sent no records. The count may exceed the length of the list.
 	if h.GetUnheardCount() == 0 {
 		return ""
 	}
@@ -87,6 +88,7 @@ func findEnded(
 	if len(found) == 0 {
 		return nil, h, nil
 	}
+	// Records are sorted newest first. If the name differs from ref, they matched by ID.
 	if found[0].GetTask().GetName() != ref {
 		// An ambiguous ID prefix is an error.
 		r, err := atMostOne("task", ref, found, recordNames)
@@ -111,6 +113,8 @@ func (t *snapshot) mergeHistory(h *master.Response_GetHistory) (added []*v1.Task
 		}
 		known[keyOf(x)] = true
 		added = append(added, x)
+		// The master may have forgotten the task's framework and agent too, so take their names from
+		// the record.
 		if id := x.GetFrameworkId().GetValue(); t.frameworks[id] == nil {
 			t.frameworks[id] = &master.Response_GetFrameworks_Framework{
 				FrameworkInfo: &v1.FrameworkInfo{Name: r.FrameworkName, Id: x.GetFrameworkId()},

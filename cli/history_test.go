@@ -1,7 +1,7 @@
 package cli_test
 
 // These tests cover the commands that use the task history, the agents' records of ended tasks. The
-// fake master returns canned responses.
+// fake master returns canned responses (see fake_test.go). In the tables, "|" separates arguments.
 
 import (
 	"strings"
@@ -10,11 +10,14 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// historyResponse contains three ended tasks, of which only greedy-4444 is also in clusterState. It
-// reports that two agents did not respond.
+// historyResponse contains three ended tasks, and reports that two agents did not respond. Commands
+// run at Unix time 1800000000 (2027-01-15T08:00:00Z), and the "tail" fields are base64:
+//   - web-0002 failed 10 minutes ago, with stdout "one\ntwo\n" and stderr "\x1b[31moops\n".
+//   - web-0001 finished 2 hours ago, with stdout "first\n".
+//   - greedy-4444 failed 3 days ago. It is the only one that the master still remembers.
 const historyResponse = `{"type":"GET_HISTORY","get_history":{"records":[
  {"container_id":"c2","framework_name":"mezzo run web","role":"*","hostname":"host1","what":"command \"httpd\" in image \"web:1\"",
-  "sandbox":"/gone","ended":{"nanoseconds":1799999400000000000},
+  "sandbox":"/old-sandbox","ended":{"nanoseconds":1799999400000000000},
   "task":{"name":"web","task_id":{"value":"web-0002"},"framework_id":{"value":"f2"},"agent_id":{"value":"a1"},"state":"TASK_FAILED",
    "resources":[{"name":"mem","type":"SCALAR","scalar":{"value":32}}],
    "statuses":[{"task_id":{"value":"web-0002"},"state":"TASK_RUNNING","timestamp":1799999300},
@@ -34,13 +37,15 @@ const historyResponse = `{"type":"GET_HISTORY","get_history":{"records":[
 
 const incompleteWarning = "mezzo: this list may be incomplete; some agents did not send their records of ended tasks: host9 (it is unreachable), 1 more\n"
 
-// historyCluster returns a fake cluster that serves clusterState and historyResponse.
+// historyCluster returns a fake cluster that serves historyResponse and clusterState (read_test.go).
+// The latter contains the active tasks web-1111 and web-2222, and the ended tasks done-3333 and
+// greedy-4444.
 func historyCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
 	c.set(master.Call_GET_HISTORY, historyResponse)
-	c.state = `{}` // the agent knows no sandbox
+	c.agentState = `{}` // the agent knows no sandbox
 	return c
 }
 
@@ -51,14 +56,14 @@ func TestPsSince(t *testing.T) {
 	r := c.run("ps", "--since=24h")
 	wantOutput(t, r, `
 TASK       STATE     AGE   CPUS  MEM     AGENT  FRAMEWORK      MESSAGE
-web-1111   STAGING   -     0.3   1.5GiB  gone   mezzo run web  -
+web-1111   STAGING   -     0.3   1.5GiB  a404   mezzo run web  -
 web-2222   RUNNING   99s   0.5   64MiB   host1  mezzo run web  -
 done-3333  FINISHED  2h0m  0     0B      host1  mezzo run web  -
 web-0001   FINISHED  2h0m  0     0B      host7  mezzo run web  -
 web-0002   FAILED    11m   0     32MiB   host1  mezzo run web  Memory limit exceeded
 `)
 	if r.stderr != incompleteWarning {
-		t.Errorf("stderr: %q", r.stderr)
+		t.Errorf("stderr = %q, want %q", r.stderr, incompleteWarning)
 	}
 	if r := c.run("ps", "--since=24h", "-o", "json"); strings.Count(r.stdout, `"web-0002"`) == 0 || strings.Contains(r.stdout, "greedy-4444") {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
@@ -72,6 +77,8 @@ web-0002   FAILED    11m   0     32MiB   host1  mezzo run web  Memory limit exce
 // agents, and of a completed framework.
 func TestDescribe(t *testing.T) {
 	c := historyCluster(t)
+
+	// An ended task is described from its record. The ESC in its stderr must not reach the terminal.
 	wantOutput(t, c.run("describe", "web-0002"), `
 Task:       web-0002
 Name:       web
@@ -99,6 +106,8 @@ TIME                  AGO  EVENT    MESSAGE
 	if r := c.run("describe", "task", "web-2"); r.err != nil || !strings.Contains(r.stdout, "State:      RUNNING\n") {
 		t.Errorf("a task that runs: %v\n%s", r.err, r.stdout)
 	}
+
+	// An agent's timeline includes its ended tasks, even if the agent is unreachable (host7).
 	c.set(master.Call_GET_AGENTS, `{"type":"GET_AGENTS","get_agents":{"agents":[
 	 {"agent_info":{"hostname":"host1","id":{"value":"a1"}},"active":true,"version":"0.1.0","pid":"slave(1)@10.0.0.1:5051","registered_time":{"nanoseconds":1799999000000000000}}],
 	 "unreachable_agents":[{"agent_id":{"value":"a7"},"hostname":"host7","unreachable_time":{"nanoseconds":1799999400000000000}}]}}`)
@@ -112,6 +121,8 @@ TIME                  AGO  EVENT    MESSAGE
 			t.Errorf("%s: %v, want %q in\n%s", row.args, r.err, row.want, r.stdout)
 		}
 	}
+
+	// So does the timeline of a completed framework.
 	c.set(master.Call_GET_FRAMEWORKS, `{"type":"GET_FRAMEWORKS","get_frameworks":{
 	 "completed_frameworks":[{"framework_info":{"user":"","name":"batch","id":{"value":"old"}},"active":false,"connected":false,"recovered":false,"unregistered_time":{"nanoseconds":1799999000000000000}}]}}`)
 	if r := c.run("describe", "framework", "batch"); r.err != nil || !strings.Contains(r.stdout, "ENDED") ||
@@ -125,22 +136,25 @@ TIME                  AGO  EVENT    MESSAGE
 	})
 }
 
-// TestLogsOfThePast checks `mezzo logs` for a task that exists only in the history. It must print
+// TestLogsFromHistory checks `mezzo logs` for a task that exists only in the history. It must print
 // the sandbox files if they still exist, and the last output from the record otherwise.
-func TestLogsOfThePast(t *testing.T) {
+func TestLogsFromHistory(t *testing.T) {
 	c := historyCluster(t)
-	const gone = "mezzo: the sandbox of task web-0002 was removed; this is its last output\n"
+
+	// The agent has no files yet, so the output comes from the records.
+	const removedWarning = "mezzo: the sandbox of task web-0002 was removed; this is its last output\n"
 	r := c.run("logs", "web-0002")
 	wantOutput(t, r, "one\ntwo\n")
-	if r.stderr != gone+"\x1b[31moops\n" {
-		t.Errorf("stderr: %q", r.stderr)
+	if r.stderr != removedWarning+"\x1b[31moops\n" {
+		t.Errorf("stderr = %q, want a warning followed by the recorded stderr", r.stderr)
 	}
 	wantOutput(t, c.run("logs", "--tail=1", "web-0002"), "two\n")
 	wantOutput(t, c.run("logs", "--tail=0", "web-0002"), "")
 	wantOutput(t, c.run("logs", "--previous", "web-0002"), "first\n")
-	// The files are still there, although the agent has forgotten the task.
-	c.write("/gone/stdout", "zero\none\ntwo\n")
-	c.write("/gone/stderr", "")
+
+	// Now the sandbox named in the record exists, although the agent's /state does not list it.
+	c.write("/old-sandbox/stdout", "zero\none\ntwo\n")
+	c.write("/old-sandbox/stderr", "")
 	wantOutput(t, c.run("logs", "web-0002"), "zero\none\ntwo\n")
 	wantOutput(t, c.run("logs", "-n2", "web-0002"), "one\ntwo\n")
 	c.wantErrors([][2]string{

@@ -82,7 +82,7 @@ const imageField = `"container": {"type": "MESOS", "mesos": {"image": {"type": "
 func checkGroupImages(file string, parts []taskRequest) error {
 	for i, p := range parts {
 		if !hasImage(p.task.GetContainer()) {
-			return fmt.Errorf("--group %s: task %d (%s) names no image: add %s to it, or give --host-files to run it on the agent's own files",
+			return fmt.Errorf("--group %s: task %d (%s) has no image: add %s to it, or give --host-files to run it on the agent's own files",
 				file, i+1, p.task.GetName(), imageField)
 		}
 	}

@@ -27,7 +27,7 @@ func killCommand(d Deps) *cobra.Command {
 			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
 			"TASK is an ID, the beginning of an ID, or a name.",
 		Args:              argCount(missingTask, 1, math.MaxInt),
-		ValidArgsFunction: completeArguments(d, math.MaxInt, taskIDs(false)),
+		ValidArgsFunction: completeArguments(d, math.MaxInt, taskIDs(false /* includeEnded */)),
 	}
 	cmd.Flags().DurationVar(&grace, "grace", 0, "time between SIGTERM and SIGKILL (default: the task's own grace period, or 3s)")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return at once instead of waiting until the tasks have ended")
@@ -70,7 +70,7 @@ func killCommand(d Deps) *cobra.Command {
 // state. With detach, it returns the task's previous state without waiting. A task that `mezzo run`
 // has not launched yet is cancelled instead.
 func endTask(ctx context.Context, op *operator, t *snapshot, ref string, policy *v1.KillPolicy, detach bool) (*v1.Task, error) {
-	x, err := t.find(ref, false)
+	x, err := t.find(ref, false /* includeEnded */)
 	var waiting *waitingError
 	switch {
 	case errors.As(err, &waiting):

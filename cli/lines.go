@@ -91,6 +91,7 @@ func (l *lastLines) Write(p []byte) (int, error) {
 
 // trim removes all but the last lines from the buffer.
 func (l *lastLines) trim() {
+	// Move at back to the newline before the first line to keep, or to -1 to keep everything.
 	at := len(l.buffer)
 	if at > 0 && l.buffer[at-1] == '\n' {
 		at-- // a trailing newline does not start another line
@@ -101,7 +102,7 @@ func (l *lastLines) trim() {
 		}
 	}
 	if l.maxLines == 0 {
-		at = len(l.buffer) - 1
+		at = len(l.buffer) - 1 // keep nothing, not even an unterminated line
 	}
 	l.buffer = append([]byte{}, l.buffer[at+1:]...)
 	l.trimmedLen = len(l.buffer)

@@ -32,7 +32,7 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "login [PRINCIPAL]",
 		Short: "Log in to a cluster",
-		Long: "Log in to a cluster that asks for it. Later commands use the login until it expires, after 12 hours.\n\n" +
+		Long: "Log in to a cluster that requires it. Later commands use the login until it expires, after 12 hours.\n\n" +
 			"The secret is read from the terminal, or from the first line of standard input. A cluster with\n" +
 			"certificates is known by its authority: give its certificate with --ca_cert, or compare the\n" +
 			"fingerprint that is shown with `openssl x509 -fingerprint -sha256 -in authority.crt` on a master.",
@@ -50,7 +50,7 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 	c.Flags().StringVar(&masters, "master", cmp.Or(d.Env("MEZZO_MASTER"), DefaultMaster),
 		"the masters' `host:port`, separated by commas (env MEZZO_MASTER)")
 	c.Flags().StringVar(&authority, "ca_cert", "", "`file` with the certificate of the cluster's authority")
-	c.Flags().BoolVar(&l.insecure, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
+	c.Flags().BoolVar(&l.plaintext, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
 	c.Flags().BoolVar(&l.sso, "sso", false, "sign in with your organization's account, in a browser on any machine")
 	c.Flags().StringVar(&l.idToken, "id_token", "", "`file` with an ID token of the cluster's OpenID Connect provider, for scripts")
 	c.Flags().StringVar(&l.cert, "cert", "", "`file` with your certificate, instead of a secret")
@@ -84,7 +84,7 @@ type loginFlow struct {
 	masters   []string
 	current   int // index in masters of the one that answered last
 	principal string
-	insecure  bool // --plaintext
+	plaintext bool // --plaintext
 	stdin     *bufio.Reader
 
 	// Flags that select an alternative to logging in with a principal and a secret.
@@ -99,7 +99,7 @@ func (l *loginFlow) run(ctx context.Context, authorityFile string) error {
 	if err != nil {
 		return err
 	}
-	if authority == "" && !l.insecure && !allLoopback(l.masters) {
+	if authority == "" && !l.plaintext && !allLoopback(l.masters) {
 		return fmt.Errorf("%s has no certificates, so that others on the network could read your secret: "+
 			"close the cluster as docs/closing.md says, or add --plaintext if you trust the network: %w",
 			l.masters[l.current], errs.Invalid)
@@ -171,7 +171,7 @@ func readHidden(in io.ByteReader) (string, error) {
 		case err != nil:
 			return "", fmt.Errorf("read the secret: %w", err)
 		case key == keyInterrupt || key == keyEOF:
-			return "", &ExitError{Code: 130}
+			return "", &ExitError{Code: codeInterrupted}
 		case key == '\r' || key == '\n':
 			return string(line), nil
 		case key == keyBackspace || key == keyDelete:

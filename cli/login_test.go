@@ -41,6 +41,8 @@ func TestLoginTriesEachMaster(t *testing.T) {
 	if err := os.WriteFile(root, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// Log in once without TLS and once with it. The secret "s" comes from stdin, and nothing listens
+	// at the first address, 127.0.0.1:1.
 	for server, authority := range map[*httptest.Server]string{plain: "", secure: root} {
 		store := login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}
 		cmd := loginCommand(Deps{Stdin: strings.NewReader("s\n"), Stdout: io.Discard, Env: func(string) string { return "" }}, store)

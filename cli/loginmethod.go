@@ -26,9 +26,10 @@ func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err er
 			return err
 		}
 	}
-	if stored.Secret, err = l.prompt("Secret: ", true); err != nil {
+	if stored.Secret, err = l.prompt("Secret: ", true /* secret */); err != nil {
 		return err
 	}
+	// The form is empty because the transport sends the secret, with basic authentication.
 	status, err := l.getToken(ctx, stored, "/login", url.Values{})
 	if status == http.StatusBadRequest { // the secret is valid, but the cluster issues no tokens, so keep the secret
 		return nil
@@ -89,6 +90,8 @@ func (l *loginFlow) getToken(ctx context.Context, stored *login.Login, path stri
 		return status, err
 	}
 	stored.Principal, stored.Secret, stored.Token, stored.Expires = answer.Principal, "", answer.Token, time.Unix(answer.Expires, 0)
+	// With TLS, also trust the cluster's own CA. The certificate trusted so far may be from the
+	// organization's CA, but later commands ask servers for their cluster certificate.
 	if stored.Authority != "" {
 		stored.Authority += "\n" + answer.Authority
 	}

@@ -40,7 +40,7 @@ func logsCommand(d Deps) *cobra.Command {
 		Long:              logsLong,
 		Example:           logsExample,
 		Args:              argCount(missingTask, 1, 1),
-		ValidArgsFunction: completeArguments(d, 1, taskIDs(true)),
+		ValidArgsFunction: completeArguments(d, 1, taskIDs(true /* includeEnded */)),
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "print new output until the task ends")
 	cmd.Flags().IntVarP(&l.tail, "tail", "n", -1, "print only the last `lines` of each stream (default: all)")
@@ -61,7 +61,7 @@ func logsCommand(d Deps) *cobra.Command {
 			}
 		}
 		l.op = op
-		if l.t, _, err = loadTasks(ctx, op); err != nil {
+		if l.snapshot, _, err = loadTasks(ctx, op); err != nil {
 			return err
 		}
 		x, err := l.find(ctx, args[0])
@@ -104,18 +104,18 @@ func logsCommand(d Deps) *cobra.Command {
 type logPrinter struct {
 	d              Deps
 	op             *operator
-	t              *snapshot
+	snapshot       *snapshot
 	tail           int // number of lines of each stream to print; negative: all
 	stdout, stderr io.Writer
 }
 
 // find returns the task that ref identifies, even if the master has forgotten it.
 func (l *logPrinter) find(ctx context.Context, ref string) (*v1.Task, error) {
-	x, err := l.t.find(ref, true)
+	x, err := l.snapshot.find(ref, true /* includeEnded */)
 	if !errors.Is(err, errUnknown) {
 		return x, err
 	}
-	r, h, historyErr := findEnded(ctx, l.op, l.t, ref, nil)
+	r, h, historyErr := findEnded(ctx, l.op, l.snapshot, ref, nil)
 	if historyErr != nil {
 		return nil, historyErr
 	}
@@ -123,7 +123,7 @@ func (l *logPrinter) find(ctx context.Context, ref string) (*v1.Task, error) {
 		warnMissingHistory(l.d, h)
 		return nil, err
 	}
-	l.t.mergeHistory(&master.Response_GetHistory{Records: []*history.Record{r}})
+	l.snapshot.mergeHistory(&master.Response_GetHistory{Records: []*history.Record{r}})
 	return r.GetTask(), nil
 }
 
@@ -134,8 +134,8 @@ func (l *logPrinter) endedWithName(ctx context.Context, name string, begin time.
 		return nil, err
 	}
 	warnMissingHistory(l.d, h)
-	l.t.mergeHistory(h)
-	return slices.DeleteFunc(slices.Clone(l.t.ended), func(x *v1.Task) bool {
+	l.snapshot.mergeHistory(h)
+	return slices.DeleteFunc(slices.Clone(l.snapshot.ended), func(x *v1.Task) bool {
 		return x.GetName() != name || timeFromSeconds(lastStatus(x).GetTimestamp()).Before(begin)
 	}), nil
 }
@@ -146,6 +146,7 @@ func (l *logPrinter) before(ctx context.Context, x *v1.Task) (*v1.Task, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Drop x itself and, if x has ended, the tasks that started after it.
 	all = slices.DeleteFunc(all, func(y *v1.Task) bool {
 		return y.GetTaskId().GetValue() == x.GetTaskId().GetValue() || isTerminal(x.GetState()) && startTime(y) > startTime(x)
 	})
@@ -161,7 +162,7 @@ func (l *logPrinter) since(ctx context.Context, name string, begin time.Time) ([
 	if err != nil {
 		return nil, err
 	}
-	for _, x := range l.t.active {
+	for _, x := range l.snapshot.active {
 		if x.GetName() == name {
 			all = append(all, x)
 		}
@@ -176,7 +177,8 @@ func (l *logPrinter) since(ctx context.Context, name string, begin time.Time) ([
 // agent's /state, the sandbox named in the task's history record, or the last output saved in that
 // record.
 func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
-	a, registered := l.t.agents[x.GetAgentId().GetValue()]
+	a, registered := l.snapshot.agents[x.GetAgentId().GetValue()]
+	// err records why the sandbox could not be read. It is returned if there is no record either.
 	err := fmt.Errorf("task %s: its agent %s is not registered", x.GetTaskId().GetValue(), x.GetAgentId().GetValue())
 	if registered {
 		var s *sandbox
@@ -186,16 +188,17 @@ func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
 			}
 		}
 	}
+	// Only ended tasks have a history record.
 	if !isTerminal(x.GetState()) || ctx.Err() != nil {
 		return err
 	}
-	r, h, historyErr := findEnded(ctx, l.op, l.t, "", x)
+	r, h, historyErr := findEnded(ctx, l.op, l.snapshot, "", x)
 	if historyErr != nil || r == nil {
 		warnMissingHistory(l.d, h)
 		return errors.Join(err, historyErr)
 	}
 	if registered && r.GetSandbox() != "" {
-		if err := l.read(ctx, &sandbox{http: l.d.HTTP, agent: agentAddress(a), dir: r.GetSandbox()}, x, false); !isNotFound(err) {
+		if err := l.read(ctx, &sandbox{http: l.d.HTTP, agent: agentAddress(a), dir: r.GetSandbox()}, x, false /* follow */); !isNotFound(err) {
 			return err
 		}
 	}
@@ -214,6 +217,8 @@ func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
 // read prints the files of a sandbox. With --follow it continues until the task ends.
 func (l *logPrinter) read(ctx context.Context, s *sandbox, x *v1.Task, follow bool) error {
 	stdout, stderr := l.limit(l.stdout), l.limit(l.stderr)
+	// Read the existing output. With --tail, the writers buffer it until release prints the last
+	// lines.
 	out := s.output(stdout, stderr)
 	if err := out.drain(ctx); err != nil {
 		return err

@@ -87,11 +87,14 @@ func machineOf(a *master.Response_GetAgents_Agent) *v1.MachineID {
 // address in common, and must not differ in the other one: host1 and host1/10.0.0.1 can be the
 // same, host1/10.0.0.1 and host1/10.0.0.2 can't.
 func sameMachine(a, b *v1.MachineID) bool {
-	hosts := a.GetHostname() != "" && b.GetHostname() != ""
-	ips := a.GetIp() != "" && b.GetIp() != ""
-	return (hosts || ips) && (!hosts || strings.EqualFold(a.GetHostname(), b.GetHostname())) && (!ips || sameIP(a.GetIp(), b.GetIp()))
+	bothHosts := a.GetHostname() != "" && b.GetHostname() != ""
+	bothIPs := a.GetIp() != "" && b.GetIp() != ""
+	return (bothHosts || bothIPs) &&
+		(!bothHosts || strings.EqualFold(a.GetHostname(), b.GetHostname())) &&
+		(!bothIPs || sameIP(a.GetIp(), b.GetIp()))
 }
 
+// sameIP reports whether a and b are the same address. 10.0.0.1 equals ::ffff:10.0.0.1.
 func sameIP(a, b string) bool {
 	x, err1 := netip.ParseAddr(a)
 	y, err2 := netip.ParseAddr(b)
@@ -246,6 +249,8 @@ func scheduledMachines(down bool) completer {
 	}
 }
 
+// machineState returns the Mesos maintenance mode of x. DRAINING only means that the machine is
+// scheduled, and is unrelated to `mezzo drain`.
 func machineState(x machine) string {
 	if x.down {
 		return "DOWN"

@@ -72,8 +72,8 @@ if it has not answered.`,
 					running++
 				}
 			}
-			w.row(machineName(x.id), machineState(x), startText(x.unavailability), relativeStartText(d.Now(),
-				x.unavailability), durationText(x.unavailability),
+			w.row(machineName(x.id), machineState(x),
+				startText(x.unavailability), relativeStartText(d.Now(), x.unavailability), durationText(x.unavailability),
 				fmt.Sprint(len(agents)), fmt.Sprint(running), answersText(t, x.answers))
 		}
 		return w.flush()

@@ -1,7 +1,9 @@
 package cli_test
 
 // These tests run the maintenance, drain and teardown commands against a fake master, and check
-// their output and the calls that they send. In the tables, "|" separates arguments.
+// their output and the calls that they send. In the tables, "|" separates arguments. The fake
+// (fake_test.go) applies no changes, so every command sees the canned schedule below.
+// The clock is fixed at Unix time 1800000000 (2027-01-15T08:00:00Z).
 
 import (
 	"strings"
@@ -12,9 +14,10 @@ import (
 )
 
 const (
-	// host1 is scheduled by host name only, and has an agent and a task. down1 is down. The
-	// third machine is scheduled by address, and has no agent. window1 and window2 repeat the
-	// contents of windows in protobuf text format, for use in expected calls.
+	// windows is the canned schedule. Its first window starts in 2 hours, lasts 90 minutes, and
+	// lists host1 by name only. The second started 60s ago, and lists down1, which is down, and
+	// 10.0.0.9, which has no agent. window1 and window2 repeat the two in protobuf text format, for
+	// use in expected calls.
 	window1 = `machine_ids { hostname: "host1" } unavailability { start { nanoseconds: 1800007200000000000 } duration { nanoseconds: 5400000000000 } }`
 	window2 = `machine_ids { hostname: "down1" ip: "10.0.0.7" } machine_ids { ip: "10.0.0.9" } unavailability { start { nanoseconds: 1799999940000000000 } }`
 	windows = `{"type":"GET_MAINTENANCE_SCHEDULE","get_maintenance_schedule":{"schedule":{"windows":[
@@ -28,7 +31,9 @@ const (
  "down_machines":[{"hostname":"down1","ip":"10.0.0.7"}]}}}`
 )
 
-// maintenanceCluster returns a policyCluster with the maintenance schedule above.
+// maintenanceCluster returns a policyCluster with the maintenance schedule above. Its agents are
+// m-S0 on host1 (10.0.0.1), which runs one task, m-S1 on host2 (10.0.0.2), and n-S2 and n-S3, which
+// share the host "twin" and have no address.
 func maintenanceCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := policyCluster(t)
@@ -50,9 +55,9 @@ func drainState(drain string) string {
  "get_tasks":{"tasks":[{"name":"web","task_id":{"value":"web-1"},"framework_id":{"value":"m-0001"},"agent_id":{"value":"m-S0"},"state":"TASK_RUNNING"}]}}}`
 }
 
-// TestMaintenanceShown checks how the maintenance schedule and status are printed, and that printing
+// TestMaintenanceOutput checks how the maintenance schedule and status are printed, and that printing
 // them changes nothing.
-func TestMaintenanceShown(t *testing.T) {
+func TestMaintenanceOutput(t *testing.T) {
 	c := maintenanceCluster(t)
 	const schedule = `
 START                 BEGINS   LASTS    MACHINES
@@ -94,14 +99,17 @@ func TestSchedule(t *testing.T) {
 		typed string
 		want  []string
 	}{
-		// The schedule of other machines stays, and a machine keeps its name in the schedule.
+		// A new machine gets a new window, 5400s from now. The existing windows are unchanged.
 		{"host2|--start=90m|--duration=30m", []string{window1, window2,
 			`machine_ids { hostname: "host2" ip: "10.0.0.2" } unavailability { start { nanoseconds: 1800005400000000000 } duration { nanoseconds: 1800000000000 } }`}},
+		// All three arguments mean host1, which moves to a new window under its existing name.
 		{"m-S0|HOST1|10.0.0.1", []string{window2,
 			`machine_ids { hostname: "host1" } unavailability { start { nanoseconds: 1800000000000000000 } }`}},
+		// 10.0.0.9 leaves window2, and the two agents on twin count as one machine.
 		{"twin|10.0.0.9|--start=2027-01-15T08:00:01Z", []string{window1,
 			`machine_ids { hostname: "down1" ip: "10.0.0.7" } unavailability { start { nanoseconds: 1799999940000000000 } }`,
 			`machine_ids { hostname: "twin" } machine_ids { ip: "10.0.0.9" } unavailability { start { nanoseconds: 1800000001000000000 } }`}},
+		// --force accepts unknown machines.
 		{"new1|10.0.0.8|new2/::1|--force", []string{window1, window2,
 			`machine_ids { hostname: "new1" } machine_ids { ip: "10.0.0.8" } machine_ids { hostname: "new2" ip: "::1" } unavailability { start { nanoseconds: 1800000000000000000 } }`}},
 	} {
@@ -111,6 +119,8 @@ func TestSchedule(t *testing.T) {
 		}
 		wantSchedule(row.want...)
 	}
+
+	// clear drops windows that become empty. --all skips machines that are down.
 	wantOutput(t, c.run("maintenance", "clear", "host1"), "host1\tCLEARED\n")
 	wantSchedule(window2)
 	wantOutput(t, c.run("maintenance", "clear", "--all"), "host1\tCLEARED\n10.0.0.9\tCLEARED\n")
@@ -119,12 +129,12 @@ func TestSchedule(t *testing.T) {
 	c.wantErrors([][2]string{
 		{"maintenance|schedule|--start=2h", "missing MACHINE: `mezzo agents` lists where agents run"},
 		{"maintenance|schedule|host1|--start=soon", `--start "soon": want a time, as in '2026-01-31 22:00'`},
-		{"maintenance|schedule|host1|--start=2300-01-01", `--start "2300-01-01": year 2300: want one from 1970 to 2261`},
-		{"maintenance|schedule|host1|--start=1900-01-01", "want one from 1970 to 2261"},
-		{"maintenance|schedule|host1|--start=2500000h", "want one from 1970 to 2261"},
-		{"maintenance|schedule|host1|--start=-2500000h", "want one from 1970 to 2261"},
-		{"maintenance|schedule|host1|--duration=0s", "--duration 0s: want a positive time"},
-		{"maintenance|schedule|host1|--duration=-1h", "--duration -1h0m0s: want a positive time"},
+		{"maintenance|schedule|host1|--start=2300-01-01", `--start "2300-01-01": year 2300: must be between 1970 and 2261`},
+		{"maintenance|schedule|host1|--start=1900-01-01", "must be between 1970 and 2261"},
+		{"maintenance|schedule|host1|--start=2500000h", "must be between 1970 and 2261"},
+		{"maintenance|schedule|host1|--start=-2500000h", "must be between 1970 and 2261"},
+		{"maintenance|schedule|host1|--duration=0s", "--duration 0s: must be positive"},
+		{"maintenance|schedule|host1|--duration=-1h", "--duration -1h0m0s: must be positive"},
 		{"maintenance|schedule|host1|hots2",
 			`machine "hots2": no agent runs on it, and it is not scheduled; did you mean host2? to schedule it anyway, add --force`},
 		{"maintenance|schedule|", `machine "": no agent runs on it`},
@@ -136,13 +146,15 @@ func TestSchedule(t *testing.T) {
 		{"maintenance|clear|host1|--all", "use MACHINE or --all, not both"},
 		{"maintenance|clear|down1", "machine down1/10.0.0.7: is down; `mezzo maintenance stop` ends maintenance"},
 		{"maintenance|clear|host2", "machine host2/10.0.0.2: is not scheduled; schedule it with `mezzo maintenance schedule host2`"},
-		{"maintenance|x", "no command `mezzo maintenance x`; it has clear, schedule, start, status, stop"},
+		{"maintenance|x", "no command `mezzo maintenance x`; available commands are clear, schedule, start, status, stop"},
 	})
 	c.wantCalls()
-	c.refuse[master.Call_UPDATE_MAINTENANCE_SCHEDULE] = "no"
+
+	// The master's errors are passed on.
+	c.refuse[master.Call_UPDATE_MAINTENANCE_SCHEDULE] = "rejected"
 	c.wantErrors([][2]string{
 		{"maintenance|schedule|host2",
-			"schedule maintenance of host2/10.0.0.2: call UPDATE_MAINTENANCE_SCHEDULE at " + c.addr() + ": 404 Not Found: no"},
+			"schedule maintenance of host2/10.0.0.2: call UPDATE_MAINTENANCE_SCHEDULE at " + c.addr() + ": 404 Not Found: rejected"},
 		{"maintenance|clear|host1", "clear maintenance of host1: call UPDATE_MAINTENANCE_SCHEDULE"},
 	})
 }
@@ -160,7 +172,7 @@ func TestStartStop(t *testing.T) {
 	if r := c.run("maintenance", "stop", "down1", "-o", "json"); !strings.Contains(r.stdout, `"down_machines": [`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	c.got = nil
+	c.operatorCalls = nil // forget the calls so far
 	c.wantErrors([][2]string{
 		{"maintenance|start", "missing MACHINE: `mezzo maintenance status` lists them"},
 		{"maintenance|start|host1|host2", "machine host2/10.0.0.2: is not scheduled; schedule it with `mezzo maintenance schedule host2`"},
@@ -170,9 +182,9 @@ func TestStartStop(t *testing.T) {
 		{"maintenance|stop|zebra", "`mezzo agents` and `mezzo maintenance status` list machines"},
 	})
 	c.wantCalls()
-	c.refuse[master.Call_START_MAINTENANCE] = "no"
+	c.refuse[master.Call_START_MAINTENANCE] = "rejected"
 	c.wantErrors([][2]string{
-		{"maintenance|start|host1", "start maintenance of host1: call START_MAINTENANCE at " + c.addr() + ": 404 Not Found: no"},
+		{"maintenance|start|host1", "start maintenance of host1: call START_MAINTENANCE at " + c.addr() + ": 404 Not Found: rejected"},
 	})
 }
 
@@ -180,24 +192,32 @@ func TestStartStop(t *testing.T) {
 // drained, still draining, gone, unreachable or reactivated.
 func TestDrain(t *testing.T) {
 	c := maintenanceCluster(t)
+
+	// The agent is drained at the first poll. Naming it twice sends only one call.
 	wantOutput(t, c.run("drain", "host1", "m-S0"), "m-S0\tDRAINED\n")
 	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } mark_gone: false }`)
 	if r := c.run("drain", "host1", "-o", "json"); !strings.Contains(r.stdout, `"state": "DRAINED"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	c.got = nil
+	c.operatorCalls = nil // forget the calls so far
+
+	// --detach returns while the agent is still draining.
 	c.set(master.Call_GET_STATE, drainState("DRAINING"))
 	wantOutput(t, c.run("drain", "host1", "--detach", "--grace=1500ms", "--mark-gone"), "m-S0\tDRAINING\n")
 	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 } mark_gone: true }`)
+
+	// The agent disappears from the state. That is success with --mark-gone, and an error without.
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE"}`)
 	wantOutput(t, c.run("drain", "host1", "--mark-gone"), "m-S0\tGONE\n")
 	if r := c.run("drain", "host1", "--mark-gone", "-o", "json"); !strings.Contains(r.stdout, `"value": "m-S0"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.wantErrors([][2]string{{"drain|host1", "agent m-S0: became unreachable; the drain continues when it returns"}})
+
+	// The agent is still registered, but no longer draining.
 	c.set(master.Call_GET_STATE, drainState(""))
 	c.wantErrors([][2]string{{"drain|host1", "agent m-S0: was reactivated, which ended the drain"}})
-	c.got = nil
+	c.operatorCalls = nil // forget the calls so far
 	c.wantErrors([][2]string{
 		{"drain", "missing AGENT: `mezzo agents` lists them"},
 		{"drain|host1|hots2", `agent "hots2": no such agent; did you mean host2?`},
@@ -206,25 +226,25 @@ func TestDrain(t *testing.T) {
 		{"drain|host1|--grace=1", `invalid argument "1" for "--grace"`},
 	})
 	c.wantCalls()
-	c.refuse[master.Call_DRAIN_AGENT] = "no"
-	c.wantErrors([][2]string{{"drain|host1", "drain agent m-S0: call DRAIN_AGENT at " + c.addr() + ": 404 Not Found: no"}})
+	c.refuse[master.Call_DRAIN_AGENT] = "rejected"
+	c.wantErrors([][2]string{{"drain|host1", "drain agent m-S0: call DRAIN_AGENT at " + c.addr() + ": 404 Not Found: rejected"}})
 }
 
-// TestMachineCompletion checks shell completion for maintenance and drain. HERE stands for the
+// TestMachineCompletion checks shell completion for maintenance and drain. MASTER_FLAG stands for the
 // --master flag, and ":4" is cobra's directive not to complete file names.
 func TestMachineCompletion(t *testing.T) {
 	c := maintenanceCluster(t)
 	for typed, want := range map[string]string{
-		"maintenance|schedule|HERE|":           "host2/10.0.0.2\tagent m-S1\ntwin\tagent n-S2\nhost1\tDRAINING\ndown1/10.0.0.7\tDOWN\n10.0.0.9\tDRAINING\n:4\n",
-		"maintenance|start|HERE|host1|":        "10.0.0.9\tDRAINING\n:4\n",
-		"maintenance|stop|HERE|":               "down1/10.0.0.7\tDOWN\n:4\n",
-		"maintenance|clear|HERE|":              "host1\tDRAINING\n10.0.0.9\tDRAINING\n:4\n",
-		"maintenance|schedule|HERE|a|--start|": ":4\n",
-		"maintenance|st":                       "start\tStart maintenance: shut down the agents on machines, with all their tasks\nstatus\tShow scheduled machines, the tasks on them, and what frameworks answered\nstop\tEnd maintenance: let the agents on machines register again\n:4\n",
-		"drain|HERE|m-S1|":                     "m-S0\thost1 ACTIVE\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n",
-		"drain|HERE|m-S1|--grace|":             ":4\n",
+		"maintenance|schedule|MASTER_FLAG|":           "host2/10.0.0.2\tagent m-S1\ntwin\tagent n-S2\nhost1\tDRAINING\ndown1/10.0.0.7\tDOWN\n10.0.0.9\tDRAINING\n:4\n",
+		"maintenance|start|MASTER_FLAG|host1|":        "10.0.0.9\tDRAINING\n:4\n",
+		"maintenance|stop|MASTER_FLAG|":               "down1/10.0.0.7\tDOWN\n:4\n",
+		"maintenance|clear|MASTER_FLAG|":              "host1\tDRAINING\n10.0.0.9\tDRAINING\n:4\n",
+		"maintenance|schedule|MASTER_FLAG|a|--start|": ":4\n",
+		"maintenance|st":                              "start\tStart maintenance: shut down the agents on machines, with all their tasks\nstatus\tShow scheduled machines, the tasks on them, and what frameworks answered\nstop\tEnd maintenance: let the agents on machines register again\n:4\n",
+		"drain|MASTER_FLAG|m-S1|":                     "m-S0\thost1 ACTIVE\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n",
+		"drain|MASTER_FLAG|m-S1|--grace|":             ":4\n",
 	} {
-		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(typed, "HERE", "--master="+c.addr()), "|")...)
+		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(typed, "MASTER_FLAG", "--master="+c.addr()), "|")...)
 		if r := execute(t, nil, args...); r.stdout != want {
 			t.Errorf("completions for %s:\n%swant\n%s", typed, r.stdout, want)
 		}
@@ -235,6 +255,7 @@ func TestMachineCompletion(t *testing.T) {
 // acknowledgement blocks a drain, and suggest what to do.
 func TestDrainWaits(t *testing.T) {
 	c := maintenanceCluster(t)
+	// The master keeps a terminal task in "tasks" until its framework acknowledges the update.
 	unacked := strings.Replace(drainState("DRAINING"), "TASK_RUNNING", "TASK_KILLED", 1)
 	c.set(master.Call_GET_STATE, unacked)
 	c.set(master.Call_GET_AGENTS, `{"type":"GET_AGENTS","get_agents":{"agents":[
@@ -243,10 +264,12 @@ func TestDrainWaits(t *testing.T) {
 	if r := c.run("agents"); r.err != nil || r.stderr != want {
 		t.Errorf("agents: %v, stderr:\n%s", r.err, r.stderr)
 	}
+
+	// `mezzo drain` keeps polling. Let the drain complete once the command has printed the message.
 	printed := make(chan struct{})
 	stderr := writerFunc(func(p []byte) (int, error) {
 		if string(p) != want {
-			t.Errorf("stderr: %q", p)
+			t.Errorf("stderr = %q, want %q", p, want)
 		}
 		close(printed) // panics if the line is printed twice
 		return len(p), nil
@@ -257,10 +280,6 @@ func TestDrainWaits(t *testing.T) {
 	}()
 	wantOutput(t, executeWith(t, cli.Deps{Stderr: stderr}, "drain", "host1", "--master="+c.addr()), "m-S0\tDRAINED\n")
 }
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // TestTeardown checks that `frameworks teardown` resolves a name to an ID, and rejects a missing or
 // unknown name.

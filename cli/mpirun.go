@@ -62,7 +62,7 @@ func mpirunCommand(d Deps) *cobra.Command {
 	f := cmd.Flags()
 	f.SetInterspersed(false) // flags after the program belong to the program
 	f.IntVarP(&s.ranks, "ranks", "n", 1, "`number` of ranks")
-	f.IntVar(&s.perAgent, "ppn", 0, "most ranks on one agent, a `number` (default: as many as fit)")
+	f.IntVar(&s.perAgent, "ppn", 0, "maximum `number` of ranks per agent (default: as many as fit)")
 	f.StringVar(&s.cpus, "cpus", s.cpus, "`number` of CPUs for each rank")
 	f.StringVar(&s.mem, "mem", s.mem, "`amount` of memory for each rank, in MiB or with a unit (64, 64MiB, 1GiB)")
 	f.StringVar(&s.role, "role", s.role, "`role` whose resources the ranks use")
@@ -131,6 +131,7 @@ type mpiJob struct {
 	exited   bool              // the program has ended
 }
 
+// errProgramEnded is the cause with which the job is stopped after mpiexec has exited.
 var errProgramEnded = errors.New("the program has ended")
 
 func mpirun(ctx context.Context, d Deps, o *options, s *mpiSpec) (int, error) {
@@ -194,7 +195,7 @@ func (j *mpiJob) run(ctx context.Context) (int, error) {
 		Subscribed: j.onSubscribed, Disconnected: j.onDisconnected, Offers: j.onOffers, Rescind: j.onRescind, Update: j.onUpdate,
 	})
 	cause := context.Cause(ctx)
-	j.outage.end(func() {})
+	j.outage.end(func() {}) // cancel a pending outage message
 	stop(err)
 	helpers.Wait()
 	// The teardown ends all remaining tasks. If it fails, the master ends them because the
@@ -215,17 +216,19 @@ func (j *mpiJob) run(ctx context.Context) (int, error) {
 	return 0, err
 }
 
+// onDisconnected fails if the job has never subscribed and no leader responds. Otherwise it returns
+// nil, and the client reconnects.
 func (j *mpiJob) onDisconnected(ctx context.Context, err error) error {
 	if _, healthErr := j.op.get(ctx, master.Call_GET_HEALTH); healthErr != nil && j.client.FrameworkID() == nil {
 		return healthErr // no master answers; the error says what to do
 	}
 	j.offers = nil // the master has rescinded them
-	j.outage.begin(func() { j.progress("no master leads for now, trying again: %s", errs.Text(err)) })
+	j.outage.begin(func() { j.progress("no leading master; retrying: %s", errs.Text(err)) })
 	return nil
 }
 
 func (j *mpiJob) onSubscribed(context.Context, *wire.Event_Subscribed) error {
-	j.outage.end(func() { j.progress("found the master again") })
+	j.outage.end(func() { j.progress("connected to a master again") })
 	return nil
 }
 
@@ -302,7 +305,7 @@ func (j *mpiJob) placeRanks() (list []placement, fitting int, err error) {
 			if !ok || j.spec.perAgent > 0 && perAgent[agent] == j.spec.perAgent {
 				break
 			}
-			free, _ = free.Sub(part)
+			free, _ = free.Sub(part) // cannot fail, because part was found in free
 			s.ranks, s.res = s.ranks+1, s.res.Add(part)
 			perAgent[agent]++
 		}
@@ -325,6 +328,8 @@ func (j *mpiJob) launch(ctx context.Context) error {
 	if fitting < j.spec.ranks {
 		return nil
 	}
+
+	// Start mpiexec first, because it supplies the command line of each agent's proxy.
 	ranks := make([]int, len(list))
 	used := map[*v1.Offer]bool{}
 	for i, s := range list {
@@ -337,6 +342,8 @@ func (j *mpiJob) launch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// Launch one task per placement, and then decline the unused offers.
 	tasks := make([]*v1.TaskInfo, len(list))
 	j.mu.Lock()
 	j.launched = true
@@ -363,6 +370,7 @@ func (j *mpiJob) launch(ctx context.Context) error {
 	return j.client.Suppress(ctx)
 }
 
+// task returns the task that runs command, an MPICH proxy, for the ranks of s.
 func (j *mpiJob) task(s placement, command string) *v1.TaskInfo {
 	id := newTaskID("mpi")
 	t := &v1.TaskInfo{
@@ -414,7 +422,8 @@ func (j *mpiJob) onUpdate(_ context.Context, s *v1.TaskStatus) error {
 	if !ok {
 		return nil
 	}
-	if delete(j.running, s.GetTaskId().GetValue()); len(j.running) == 0 {
+	delete(j.running, s.GetTaskId().GetValue())
+	if len(j.running) == 0 {
 		close(j.ended)
 	}
 	if s.GetState() != v1.TaskState_TASK_FINISHED && !j.exited {

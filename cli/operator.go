@@ -64,7 +64,7 @@ func (o *operator) call(ctx context.Context, call *master.Call) (resp *master.Re
 
 // read returns the JSON document at a path of the master.
 func (o *operator) read(ctx context.Context, path string) (body []byte, err error) {
-	err = o.withLeader(ctx, true, func(ctx context.Context, addr string) error {
+	err = o.withLeader(ctx, true /* readOnly */, func(ctx context.Context, addr string) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
 		if err == nil {
 			body, err = fetch(o.http, req)
@@ -170,10 +170,12 @@ func fetchWithHeader(hc *http.Client, req *http.Request) ([]byte, http.Header, e
 		var u *url.Error
 		if errors.As(err, &u) {
 			err = u.Err
+			// If the URL that failed has another host, the client was following a redirect.
 			if to, parseErr := url.Parse(u.URL); parseErr == nil && to.Host != req.URL.Host {
-				err = &redirectError{to.Host, err}
+				err = &redirectError{to: to.Host, err: err}
 			}
 		}
+		// Prefer the cause, such as "no answer within 30s", to a generic context error.
 		if cause := context.Cause(req.Context()); cause != nil {
 			err = cause
 		}

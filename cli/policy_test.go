@@ -1,16 +1,13 @@
 package cli_test
 
 // These tests run the roles, quota, weights, agents and explain commands against a fake master, and
-// check their output and the calls that they send.
+// check their output and the calls that they send. The fake and its helpers are in fake_test.go. In
+// the tables, "|" separates arguments. Ages are relative to Unix time 1800000000.
 
 import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
-	"google.golang.org/protobuf/encoding/prototext"
-	"google.golang.org/protobuf/testing/protocmp"
 
 	"mezzo/api/mesos/v1/master"
 )
@@ -44,41 +41,6 @@ func policyCluster(t *testing.T) *cluster {
 	c.set(master.Call_GET_AGENTS, agentList)
 	c.set(master.Call_GET_FRAMEWORKS, frameworkList)
 	return c
-}
-
-// wantCalls checks that the operator calls received since the last check, ignoring GET_… calls, are
-// exactly want, given in protobuf text format. Without arguments, it checks that there were none.
-func (c *cluster) wantCalls(want ...string) {
-	c.t.Helper()
-	var got []*master.Call
-	for _, call := range c.got {
-		if !strings.HasPrefix(call.GetType().String(), "GET_") {
-			got = append(got, call)
-		}
-	}
-	c.got = nil
-	var expected []*master.Call
-	for _, text := range want {
-		call := &master.Call{}
-		if err := prototext.Unmarshal([]byte(text), call); err != nil {
-			c.t.Fatal(err)
-		}
-		expected = append(expected, call)
-	}
-	if d := cmp.Diff(expected, got, protocmp.Transform()); d != "" {
-		c.t.Errorf("calls (-want +got):\n%s", d)
-	}
-}
-
-// wantErrors runs commands that must exit with code 1. Each row holds the arguments, separated by
-// "|", and a substring of the expected error.
-func (c *cluster) wantErrors(rows [][2]string) {
-	c.t.Helper()
-	for _, row := range rows {
-		if r := c.run(strings.Split(row[0], "|")...); r.code != 1 || !strings.Contains(r.err.Error(), row[1]) {
-			c.t.Errorf("%s: code %d, %v, want an error containing %q", row[0], r.code, r.err, row[1])
-		}
-	}
 }
 
 // TestRoles checks the table and JSON output of `mezzo roles`, and the error for a response that is
@@ -140,6 +102,8 @@ ROLE  GUARANTEE  LIMIT  CONSUMED
 new   -          -      -
 `)
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "new" guarantees { key: "cpus" value { value: 1 } } } }`)
+
+	// rm sends a config without guarantees or limits.
 	wantOutput(t, c.run("quota", "rm", "eng", "ops"), "eng\tREMOVED\nops\tREMOVED\n")
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng" } quota_configs { role: "ops" } }`)
 	if r := c.run("quota", "rm", "eng", "-o", "json"); !strings.Contains(r.stdout, `"limit": {}`) {
@@ -156,15 +120,17 @@ new   -          -      -
 		{"quota|set|eng|--limit=cpus:1GiB", `--limit: cpus: "1GiB" is not an amount`},
 		{"quota|set|eng|--limit=cpus:-1", "--limit: cpus: value -1 is negative"},
 		{"quota|set|eng|--guarantee=mem:NaN", "--guarantee: mem: value NaN is not a finite number"},
-		{"quota|set|eng|--guarantee=cpus:1;cpus:2", "--guarantee: cpus is there twice"},
+		{"quota|set|eng|--guarantee=cpus:1;cpus:2", "--guarantee: cpus is specified more than once"},
 		{"quota|get|egn", `role "egn": has no quota; did you mean eng? ` + "`mezzo quota ls` lists all"},
 		{"quota|get|*", "`mezzo quota ls` lists all roles with a quota"},
 		{"quota|rm|eng|web", `role "web": has no quota`},
 		{"quota|rm", "missing ROLE"},
 		{"quota|sett", "no command `mezzo quota sett`; did you mean `mezzo quota set`?"},
-		{"quota|x", "no command `mezzo quota x`; it has get, ls, rm, set: see `mezzo quota --help`"},
+		{"quota|x", "no command `mezzo quota x`; available commands are get, ls, rm, set: see `mezzo quota --help`"},
 	})
 	c.wantCalls()
+
+	// The error suggests --force after 409 Conflict, but not after other failures.
 	c.refuse[master.Call_UPDATE_QUOTA] = "409 9 cpus would be guaranteed in all, the agents have 4"
 	c.wantErrors([][2]string{
 		{"quota|set|eng|--guarantee=cpus:9", "409 Conflict: 9 cpus would be guaranteed in all, the agents have 4; to set it anyway, add --force"},
@@ -193,18 +159,18 @@ eng   2.5
 	if r := c.run("weights", "ls", "-o", "json"); !strings.Contains(r.stdout, `"weight": 2.5`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	c.refuse[master.Call_UPDATE_WEIGHTS] = "it is 0"
+	c.refuse[master.Call_UPDATE_WEIGHTS] = "weight is zero"
 	c.wantErrors([][2]string{
 		{"weights|set", "missing ROLE=WEIGHT: `mezzo weights ls` lists them"},
 		{"weights|set|eng", `set weight: "eng": want ROLE=WEIGHT, as in eng=2.5`},
 		{"weights|set|eng=much", `set weight: "eng=much": want ROLE=WEIGHT`},
-		{"weights|set|eng=0|ops=1", "set weight of eng, ops: call UPDATE_WEIGHTS at " + c.addr() + ": 404 Not Found: it is 0"},
+		{"weights|set|eng=0|ops=1", "set weight of eng, ops: call UPDATE_WEIGHTS at " + c.addr() + ": 404 Not Found: weight is zero"},
 	})
 }
 
-// TestHoldAgents checks the calls and errors of `agents deactivate` and `reactivate`. The fake
+// TestDeactivateAndReactivateAgents checks the calls and errors of `agents deactivate` and `reactivate`. The fake
 // master does not apply them, so the printed states are those in agentList.
-func TestHoldAgents(t *testing.T) {
+func TestDeactivateAndReactivateAgents(t *testing.T) {
 	c := policyCluster(t)
 	wantOutput(t, c.run("agents", "deactivate", "host2", "m-S0"), "m-S1\tDEACTIVATED\nm-S0\tACTIVE\n")
 	c.wantCalls(`type: DEACTIVATE_AGENT deactivate_agent { agent_id { value: "m-S1" } }`,
@@ -221,18 +187,18 @@ func TestHoldAgents(t *testing.T) {
 		{"agents|deactivate|twin", `agent "twin": matches several: n-S2, n-S3`},
 		{"agents|deactivate|m-", `agent "m-": matches several: m-S0, m-S1`},
 		{"agents|deactivate|", `agent "": no such agent`},
-		{"agents|drop", "no command `mezzo agents drop`; it has deactivate, reactivate"},
+		{"agents|drop", "no command `mezzo agents drop`; available commands are deactivate, reactivate"},
 	})
 	c.wantCalls() // a wrong name prevents all changes
-	c.refuse[master.Call_DEACTIVATE_AGENT] = "gone"
+	c.refuse[master.Call_DEACTIVATE_AGENT] = "rejected"
 	c.wantErrors([][2]string{
-		{"agents|deactivate|host1", "deactivate agent m-S0: call DEACTIVATE_AGENT at " + c.addr() + ": 404 Not Found: gone"},
+		{"agents|deactivate|host1", "deactivate agent m-S0: call DEACTIVATE_AGENT at " + c.addr() + ": 404 Not Found: rejected"},
 	})
 }
 
-// TestHoarding checks that `mezzo frameworks` shows each framework's outstanding offers and their
+// TestFrameworksShowsOffers checks that `mezzo frameworks` shows each framework's outstanding offers and their
 // age.
-func TestHoarding(t *testing.T) {
+func TestFrameworksShowsOffers(t *testing.T) {
 	wantOutput(t, policyCluster(t).run("frameworks"), `
 NAME           STATE   ROLES    CPUS  MEM  OFFERS  OFFERED             OLDEST  AGE  FRAMEWORK
 spark          ACTIVE  eng,ops  0     0B   1       cpus:2 mem:1536MiB  60s     -    m-0001
@@ -244,6 +210,7 @@ mezzo run web  ACTIVE  *        0     0B   0       -                   -       -
 // unknown kind of reason, and how it resolves its arguments.
 func TestExplain(t *testing.T) {
 	c := policyCluster(t)
+	// reason returns one reason as JSON. example is an agent ID, and more holds extra fields.
 	reason := func(why, detail string, agents int, example, more string) string {
 		return fmt.Sprintf(`{"why":%q,"detail":%q,"agents":%d,"example":{"value":%q}%s}`, why, detail, agents, example, more)
 	}
@@ -261,9 +228,12 @@ func TestExplain(t *testing.T) {
 		reason("offer constraints", "rack is d", 1, "m-S0", ""),
 		reason("offer constraints", "rack is e", 1, "m-S9", ""),
 	}, ",")+`]},
-	  {"role":"ops","used":0,"total":0,"reasons":[`+reason("nothing left", "all is used or offered", 1, "m-S0", "")+`,`+reason("new kind", "who knows", 1, "m-S1", "")+`]}],
+	  {"role":"ops","used":0,"total":0,"reasons":[`+reason("nothing left", "all is used or offered", 1, "m-S0", "")+`,`+reason("new kind", "some text", 1, "m-S1", "")+`]}],
 	 "holders":[{"framework_id":{"value":"m-0007"},"name":"hog","agents":3,"offers_held":3,"tasks":0,"oldest_offer":{"nanoseconds":1799999000000000000}},
 	  {"framework_id":{"value":"m-0001"},"name":"spark","agents":1,"offers_held":0,"tasks":2}]}}`)
+
+	// "offer constraints" comes first because it affects the most agents (8). Only its first three
+	// details get their own rows. m-S9 is not in agentList, so it is shown by ID.
 	wantOutput(t, c.run("explain", "spark"), `
 spark (m-0001) is ACTIVE and holds 1 offer, the oldest for 60s: cpus:2 mem:1536MiB.
 
@@ -281,7 +251,7 @@ AGENTS  REASON             DETAIL                                               
 Role ops has nothing; no role is served before it.
 AGENTS  REASON        DETAIL                  FOR EXAMPLE
 1       nothing left  all is used or offered  host1
-1       new kind      who knows               host2
+1       new kind      some text               host2
 
 These frameworks use the agents that have nothing left:
 NAME            AGENTS  OFFERS  OLDEST  TASKS  FRAMEWORK
@@ -307,13 +277,13 @@ What to do:
 		{"explain|nobody", `framework "nobody": no such framework; ` + "`mezzo frameworks` lists them"},
 		{"explain|m-", `framework "m-": matches several: m-0001, m-0002`},
 		{"explain|batch", `framework "batch": has ended`},
-		{"explain|spark|--role=egn", `framework "spark": is not subscribed in role "egn"; did you mean eng? it is in eng, ops`},
-		{"explain|spark|--role=web", `framework "spark": is not subscribed in role "web"; it is in eng, ops`},
+		{"explain|spark|--role=egn", `framework "spark": is not subscribed in role "egn"; did you mean eng? its roles are eng, ops`},
+		{"explain|spark|--role=web", `framework "spark": is not subscribed in role "web"; its roles are eng, ops`},
 		{"explain|spark|--agent=host3", `agent "host3": no such agent; did you mean host1?`},
 	})
 	c.wantCalls()
-	c.refuse[master.Call_EXPLAIN] = "gone"
-	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: call EXPLAIN at " + c.addr() + ": 404 Not Found: gone"}})
+	c.refuse[master.Call_EXPLAIN] = "rejected"
+	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: call EXPLAIN at " + c.addr() + ": 404 Not Found: rejected"}})
 }
 
 // TestExplainEmpty checks that, in a cluster without agents, `mezzo explain` shows how to add one.
@@ -329,27 +299,27 @@ It gets nothing: no agent is registered: `+"`sudo mezzo token agent`"+` on a mas
 `)
 }
 
-// TestCompletionOfNames checks shell completion of frameworks, agents and roles. HERE stands for the
+// TestCompletionOfNames checks shell completion of frameworks, agents and roles. MASTER_FLAG stands for the
 // --master flag. The last line is cobra's directive: ":4" disables file completion, and ":6" also
 // suppresses the trailing space.
 func TestCompletionOfNames(t *testing.T) {
 	c := policyCluster(t)
 	for _, tc := range []struct{ typed, want string }{
-		{"explain|HERE|", "m-0001\tspark\nm-0002\tmezzo run web\n:4\n"},
-		{"explain|HERE|m-0001|", ":4\n"},
-		{"explain|HERE|eng|--role|", "*\neng\nops\n:4\n"},
-		{"explain|HERE|spark|--agent|", "m-S0\thost1 ACTIVE\nm-S1\thost2 DEACTIVATED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n"},
-		{"agents|deactivate|HERE|m-S0|", "m-S1\thost2 DEACTIVATED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n"},
+		{"explain|MASTER_FLAG|", "m-0001\tspark\nm-0002\tmezzo run web\n:4\n"},
+		{"explain|MASTER_FLAG|m-0001|", ":4\n"},
+		{"explain|MASTER_FLAG|eng|--role|", "*\neng\nops\n:4\n"},
+		{"explain|MASTER_FLAG|spark|--agent|", "m-S0\thost1 ACTIVE\nm-S1\thost2 DEACTIVATED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n"},
+		{"agents|deactivate|MASTER_FLAG|m-S0|", "m-S1\thost2 DEACTIVATED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n"},
 		{"agents|de", "deactivate\tStop offering the resources of agents; running tasks continue\n:4\n"},
-		{"quota|set|HERE|", "*\neng\nops\n:4\n"},
+		{"quota|set|MASTER_FLAG|", "*\neng\nops\n:4\n"},
 		{"quota|set|eng|--limit|", ":4\n"},
-		{"quota|get|HERE|", "eng\nops\n:4\n"},
-		{"quota|rm|HERE|eng|", "ops\n:4\n"},
-		{"weights|set|HERE|", "*=\neng=\nops=\n:6\n"},
-		{"weights|set|HERE|eng=2|", "*=\nops=\n:6\n"},
-		{"run|HERE|--role|", "*\neng\nops\n:4\n"},
+		{"quota|get|MASTER_FLAG|", "eng\nops\n:4\n"},
+		{"quota|rm|MASTER_FLAG|eng|", "ops\n:4\n"},
+		{"weights|set|MASTER_FLAG|", "*=\neng=\nops=\n:6\n"},
+		{"weights|set|MASTER_FLAG|eng=2|", "*=\nops=\n:6\n"},
+		{"run|MASTER_FLAG|--role|", "*\neng\nops\n:4\n"},
 	} {
-		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(tc.typed, "HERE", "--master="+c.addr()), "|")...)
+		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(tc.typed, "MASTER_FLAG", "--master="+c.addr()), "|")...)
 		if r := execute(t, nil, args...); r.stdout != tc.want {
 			t.Errorf("completions for %s:\n%swant\n%s", tc.typed, r.stdout, tc.want)
 		}

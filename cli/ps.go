@@ -42,7 +42,7 @@ remembers them. mezzo describe shows how a task ended.`,
 			}
 			all = true
 		}
-		t, raw, err := loadTasks(ctx, op)
+		snap, raw, err := loadTasks(ctx, op)
 		if err != nil {
 			return err
 		}
@@ -53,38 +53,41 @@ remembers them. mezzo describe shows how a task ended.`,
 			}
 			// The warnings are deferred so that they appear below the table.
 			defer warnMissingHistory(d, h)
-			raw.CompletedTasks = append(raw.CompletedTasks, t.mergeHistory(h)...)
+			raw.CompletedTasks = append(raw.CompletedTasks, snap.mergeHistory(h)...)
+			// More means that the response was truncated and lacks older records.
 			if h.GetMore() {
 				defer fmt.Fprintln(d.Stderr, "mezzo: this list is not complete; use a later --since to see all tasks since then")
 			}
 		}
 		if from != "" {
+			// --since also hides older tasks that the master still remembers, whereas --all shows
+			// them.
 			before := func(x *v1.Task) bool {
 				return isTerminal(x.GetState()) && timeFromSeconds(lastStatus(x).GetTimestamp()).Before(begin)
 			}
-			t.ended, raw.CompletedTasks = slices.DeleteFunc(t.ended, before), slices.DeleteFunc(raw.CompletedTasks, before)
+			snap.ended, raw.CompletedTasks = slices.DeleteFunc(snap.ended, before), slices.DeleteFunc(raw.CompletedTasks, before)
 		}
 		if o.json() {
 			return op.print(raw)
 		}
-		shown := slices.Concat(t.waiting, t.active)
+		shown := slices.Concat(snap.waiting, snap.active)
 		if all {
-			shown = append(shown, t.ended...)
+			shown = append(shown, snap.ended...)
 		}
-		return psTable(d, t, shown, t.whyWaiting(ctx, op), all)
+		return psTable(d, snap, shown, snap.whyWaiting(ctx, op), all)
 	})
 }
 
 // psTable prints the tasks in shown. why maps a framework ID to the reason why its tasks are
 // waiting. If all is true, the table includes each task's latest status message.
-func psTable(d Deps, t *snapshot, shown []*v1.Task, why map[string]string, all bool) error {
+func psTable(d Deps, snap *snapshot, shown []*v1.Task, why map[string]string, all bool) error {
 	columns := []string{"TASK", "STATE", "AGE", "CPUS", "MEM", "AGENT", "FRAMEWORK"}
-	if all || len(t.waiting) > 0 {
+	if all || len(snap.waiting) > 0 {
 		columns = append(columns, "MESSAGE")
 	}
 	w := newTable(d.Stdout, columns...)
 	for _, x := range shown {
-		f := t.frameworks[x.GetFrameworkId().GetValue()]
+		f := snap.frameworks[x.GetFrameworkId().GetValue()]
 		state, since, message := stateName(x.GetState())+healthSuffix(lastStatus(x)), timeFromSeconds(startTime(x)), ""
 		switch {
 		case isWaiting(x):
@@ -96,11 +99,11 @@ func psTable(d Deps, t *snapshot, shown []*v1.Task, why map[string]string, all b
 			x.GetTaskId().GetValue(), state, age(d.Now(), since),
 			cpus(sumScalar(x.GetResources(), "cpus")),
 			mib(sumScalar(x.GetResources(), "mem")),
-			t.hostname(x.GetAgentId()),
+			snap.hostname(x.GetAgentId()),
 			f.GetFrameworkInfo().GetName(),
 			oneLine(message),
 		}
-		w.row(cells[:len(columns)]...)
+		w.row(cells[:len(columns)]...) // omits the message if there is no MESSAGE column
 	}
 	return w.flush()
 }

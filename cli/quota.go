@@ -57,7 +57,7 @@ func quotaSetCommand(d Deps) *cobra.Command {
 		ValidArgsFunction: completeArguments(d, 1, roleNames),
 	}
 	cmd.Flags().StringVar(&guarantee, "guarantee", "", "`amounts` to keep free for the role; '' removes the guarantee")
-	cmd.Flags().StringVar(&limit, "limit", "", "most `amounts` that the role may use; '' removes the limit")
+	cmd.Flags().StringVar(&limit, "limit", "", "maximum `amounts` that the role may use; '' removes the limit")
 	cmd.Flags().BoolVar(&force, "force", false, "set it even if the cluster can't satisfy it now")
 	for _, flag := range []string{"guarantee", "limit"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.NoFileCompletions)
@@ -110,6 +110,7 @@ func updateQuota(ctx context.Context, op *operator, force bool, configs ...*quot
 	return err
 }
 
+// wireAmounts converts amounts to their protobuf form.
 func wireAmounts(q map[string]float64) map[string]*v1.Value_Scalar {
 	out := make(map[string]*v1.Value_Scalar, len(q))
 	for name, v := range q {
@@ -168,7 +169,7 @@ func quotaRemoveCommand(d Deps) *cobra.Command {
 			}
 			configs = append(configs, &quota.QuotaConfig{Role: &name})
 		}
-		if err := updateQuota(ctx, op, false, configs...); err != nil {
+		if err := updateQuota(ctx, op, false /* force */, configs...); err != nil {
 			return fmt.Errorf("remove quota: %w", err)
 		}
 		for _, name := range args {
@@ -216,7 +217,7 @@ func quotaTable(d Deps, list ...*roleQuota) error {
 // loadQuotas returns the quota of all roles that have one.
 func loadQuotas(ctx context.Context, op *operator) ([]*roleQuota, error) {
 	list, _, err := loadRoles(ctx, op)
-	known := []*roleQuota{}
+	known := []*roleQuota{} // not nil, so that -o json prints [] rather than null
 	for i := range list {
 		// For a role without a quota, current masters send an empty quota and older masters omit
 		// it.
@@ -234,8 +235,9 @@ func quotaOf(known []*roleQuota, name string) *roleQuota {
 	return nil
 }
 
+// emptyQuota returns what is printed for a role whose quota has been removed.
 func emptyQuota(name string) *roleQuota {
-	return &roleQuota{name, map[string]float64{}, map[string]float64{}, map[string]float64{}}
+	return &roleQuota{Role: name, Guarantee: map[string]float64{}, Limit: map[string]float64{}, Consumed: map[string]float64{}}
 }
 
 // noQuotaError is the error for a role without quota.
@@ -250,6 +252,7 @@ func noQuotaError(name string, known []*roleQuota) error {
 	return fmt.Errorf("role %q: has no quota; `mezzo quota ls` lists all roles with a quota", name)
 }
 
+// quotaRoles is a completer for the roles that have a quota.
 func quotaRoles(ctx context.Context, op *operator) ([]cobra.Completion, error) {
 	known, err := loadQuotas(ctx, op)
 	var out []cobra.Completion

@@ -1,7 +1,8 @@
 package cli_test
 
 // These tests run commands, mostly read-only ones, against a fake master with canned responses (see
-// fake_test.go) and compare their output.
+// fake_test.go) and compare their output. Commands run at Unix time 1800000000, so a timestamp of
+// 1799999000 is 1000s old and appears as "16m".
 
 import (
 	"net"
@@ -9,14 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"mezzo/api/mesos/v1/master"
 	"mezzo/cli"
 )
 
 // clusterState is a GET_STATE response with two active tasks named "web", one of them on an
-// unregistered agent, and two ended tasks.
+// unregistered agent (a404), and two ended tasks. cluster.set replaces AGENT with the fake agent's
+// address.
 const clusterState = `{"type":"GET_STATE","get_state":{
  "get_frameworks":{"frameworks":[{"framework_info":{"user":"","name":"mezzo run web","id":{"value":"fw"}},"active":true,"connected":true,"recovered":false}],
    "completed_frameworks":[{"framework_info":{"user":"","name":"batch","id":{"value":"old"}},"active":false,"connected":false,"recovered":false}]},
@@ -26,7 +26,7 @@ const clusterState = `{"type":"GET_STATE","get_state":{
    {"name":"web","task_id":{"value":"web-2222"},"framework_id":{"value":"fw"},"agent_id":{"value":"a1"},"state":"TASK_RUNNING",
     "resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.5}},{"name":"mem","type":"SCALAR","scalar":{"value":64}}],
     "statuses":[{"task_id":{"value":"web-2222"},"state":"TASK_STARTING","timestamp":1799999900.5},{"task_id":{"value":"web-2222"},"state":"TASK_RUNNING","timestamp":1799999901}]},
-   {"name":"web","task_id":{"value":"web-1111"},"framework_id":{"value":"fw"},"agent_id":{"value":"gone"},"state":"TASK_STAGING",
+   {"name":"web","task_id":{"value":"web-1111"},"framework_id":{"value":"fw"},"agent_id":{"value":"a404"},"state":"TASK_STAGING",
     "resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.1}},{"name":"cpus","type":"SCALAR","scalar":{"value":0.2}},{"name":"mem","type":"SCALAR","scalar":{"value":1536}}]},
    {"name":"done","task_id":{"value":"done-3333"},"framework_id":{"value":"fw"},"agent_id":{"value":"a1"},"state":"TASK_FINISHED",
     "statuses":[{"task_id":{"value":"done-3333"},"state":"TASK_FINISHED","timestamp":1799992800}]}],
@@ -34,30 +34,18 @@ const clusterState = `{"type":"GET_STATE","get_state":{
    {"name":"greedy","task_id":{"value":"greedy-4444"},"framework_id":{"value":"old"},"agent_id":{"value":"a1"},"state":"TASK_FAILED",
     "statuses":[{"task_id":{"value":"greedy-4444"},"state":"TASK_FAILED","timestamp":1799740800,"message":"Memory limit exceeded:\n limit 32 MiB"}]}]}}}`
 
-// wantOutput checks that a command succeeded and wrote exactly want to stdout. A leading newline in
-// want is ignored.
-func wantOutput(t *testing.T, r result, want string) {
-	t.Helper()
-	if r.err != nil {
-		t.Fatalf("error: %v", r.err)
-	}
-	if d := cmp.Diff(strings.TrimPrefix(want, "\n"), r.stdout); d != "" {
-		t.Errorf("output (-want +got):\n%s", d)
-	}
-}
-
 // TestPs checks the output of `mezzo ps` by default, with -a and with -o json.
 func TestPs(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
 	wantOutput(t, c.run("ps"), `
 TASK      STATE    AGE  CPUS  MEM     AGENT  FRAMEWORK
-web-1111  STAGING  -    0.3   1.5GiB  gone   mezzo run web
+web-1111  STAGING  -    0.3   1.5GiB  a404   mezzo run web
 web-2222  RUNNING  99s  0.5   64MiB   host1  mezzo run web
 `)
 	wantOutput(t, c.run("ps", "-a"), `
 TASK         STATE     AGE   CPUS  MEM     AGENT  FRAMEWORK      MESSAGE
-web-1111     STAGING   -     0.3   1.5GiB  gone   mezzo run web  -
+web-1111     STAGING   -     0.3   1.5GiB  a404   mezzo run web  -
 web-2222     RUNNING   99s   0.5   64MiB   host1  mezzo run web  -
 greedy-4444  FAILED    3d    0     0B      host1  batch          Memory limit exceeded: limit 32 MiB
 done-3333    FINISHED  2h0m  0     0B      host1  mezzo run web  -
@@ -115,6 +103,8 @@ old   ENDED         *      0     0B     0       -        -       -    m-0002
 	}
 }
 
+// clusterUsage is a GET_USAGE response. host1 has a throttled task and one that ran out of memory.
+// host2 and its task have no measurements yet. Allocated memory is in MiB, and used memory in bytes.
 const clusterUsage = `{"type":"GET_USAGE","get_usage":{
  "agents":[{"agent_id":{"value":"a1"},"hostname":"host1",
   "total":[{"name":"cpus","type":"SCALAR","scalar":{"value":2}},{"name":"mem","type":"SCALAR","scalar":{"value":2048}}],
@@ -145,6 +135,8 @@ new-1     STAGING  1     -      -     -          0B     -      -       -      - 
 spin-1    RUNNING  0.5   0.5    0.5   98.7%      64MiB  none   1.2MiB  2MiB   0    host1
 greedy-1  FAILED   0.2   0.2    -     -          32MiB  32MiB  -       32MiB  1    host1
 `)
+
+	// Executors get a third table.
 	withExecutor := strings.Replace(clusterUsage, `"get_usage":{`,
 		`"get_usage":{"executors":[{"executor_id":{"value":"own"},"agent_id":{"value":"a1"},
   "allocated":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.7}},{"name":"mem","type":"SCALAR","scalar":{"value":96}}],
@@ -156,6 +148,9 @@ own                       0.7   0.7    0.4   96MiB  96MiB  1.2MiB  2MiB  0    ho
 `) {
 		t.Errorf("with an executor: %s", r.stdout)
 	}
+
+	// Agents on the same host get an ID suffix. Each appears twice: in its own row and in its
+	// task's.
 	sameHost := strings.NewReplacer(`"host2"`, `"host1"`, `"a1"`, `"x-S1"`, `"a2"`, `"x-S2"`).Replace(clusterUsage)
 	c.set(master.Call_GET_USAGE, sameHost)
 	if r := c.run("top", "--once"); strings.Count(r.stdout, "host1 (S1)") != 2 || strings.Count(r.stdout, "host1 (S2)") != 2 {
@@ -186,20 +181,22 @@ func TestTopInTerminal(t *testing.T) {
 	s.keys <- 0
 	s.keys <- 'q'
 	r := executeWith(t, cli.Deps{Terminal: s}, "top", "--all", "--interval=1h", "--master="+c.addr())
-	const once = "\x1b[H" +
+	// ESC[H moves to the top left, ESC[K clears the rest of the line, and ESC[J the rest of the
+	// screen.
+	const frame = "\x1b[H" +
 		"AGENT  CPUS  ALLOCATED  USED  \x1b[K\n" +
 		"host1  2     0.5        0.73  \x1b[K\n" +
 		"host2  0     0          -     \x1b[K\n" +
 		"\x1b[K\n" +
 		"and 4 more; mezzo top --once s\x1b[K\n\x1b[J"
-	wantOutput(t, r, once+once)
+	wantOutput(t, r, frame+frame) // drawn at the start and after the resize
 	if _, open := <-s.keys; open {
 		t.Error("top did not stop watching the terminal")
 	}
 }
 
-// TestNoMaster checks the error for a server that responds but is not a master.
-func TestNoMaster(t *testing.T) {
+// TestServerIsNotMaster checks the error for a server that responds but is not a master.
+func TestServerIsNotMaster(t *testing.T) {
 	c := newCluster(t)
 	c.wrongType = master.Response_GET_HEALTH
 	if r := c.run("agents"); r.err == nil || !strings.Contains(r.err.Error(), "is not a master") {
@@ -212,7 +209,8 @@ func TestNoMaster(t *testing.T) {
 func TestLogs(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
-	c.state = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}],
+	// The agent's /state lists each sandbox under an executor with the ID of the task.
+	c.agentState = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}],
 	 "completed_frameworks":[{"id":"old","completed_executors":[{"id":"greedy-4444","directory":"/oldbox"}]}]}`
 	c.write("/box/stdout", "bytes \xff\x00 as they are\n")
 	c.write("/box/stderr", "careful\n")
@@ -230,7 +228,7 @@ func TestLogs(t *testing.T) {
 		"nobody":   `task "nobody": no such task; ` + "`mezzo ps -a` lists them",
 		"greeedy":  "did you mean greedy?",
 		"":         `task "": no such task`,
-		"web-1111": "task web-1111: its agent gone is not registered",
+		"web-1111": "task web-1111: its agent a404 is not registered",
 		"done":     "agent host1 has no sandbox of task done-3333",
 	} {
 		if r := c.run("logs", ref); r.err == nil || !strings.Contains(r.err.Error(), wantErr) {
@@ -243,9 +241,10 @@ func TestLogs(t *testing.T) {
 func TestLogsLosesMaster(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
-	c.state = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}]}`
+	c.agentState = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}]}`
 	c.write("/box/stdout", "serving\n")
 	c.write("/box/stderr", "")
+	// As soon as the command prints output, the master starts to fail GET_STATE.
 	stdout := writerFunc(func(p []byte) (int, error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -268,7 +267,7 @@ func TestLogsNewest(t *testing.T) {
 	}
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_agents":{"agents":[{"agent_info":{"hostname":"host1","id":{"value":"a1"}},"active":true,"version":"1","pid":"slave(1)@AGENT"}]},
 	 "get_tasks":{"completed_tasks":[`+ended("job-1", "1799999001")+`,`+ended("job-3", "1799999003")+`,`+ended("job-2", "1799999002")+`]}}}`)
-	c.state = `{"frameworks":[{"id":"fw","completed_executors":[{"id":"job-3","directory":"/box"}]}]}`
+	c.agentState = `{"frameworks":[{"id":"fw","completed_executors":[{"id":"job-3","directory":"/box"}]}]}`
 	c.write("/box/stdout", "the third\n")
 	c.write("/box/stderr", "")
 	wantOutput(t, c.run("logs", "job"), "the third\n")
@@ -282,14 +281,16 @@ func TestLogsNewest(t *testing.T) {
 func TestKill(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
+	// With -d, kill does not wait, so it prints the states from before the kill.
 	r := c.run("kill", "-d", "--grace=1.5s", "web-2", "web-1111")
 	wantOutput(t, r, "web-2222\tRUNNING\nweb-1111\tSTAGING\n")
 	var kills []*master.Call_KillTask
-	for _, call := range c.got {
+	for _, call := range c.operatorCalls {
 		if call.GetType() == master.Call_KILL_TASK {
 			kills = append(kills, call.GetKillTask())
 		}
 	}
+	// The calls are sent concurrently. Sort them by descending ID, which puts web-2222 first.
 	slices.SortFunc(kills, func(a, b *master.Call_KillTask) int {
 		return -strings.Compare(a.GetTaskId().GetValue(), b.GetTaskId().GetValue())
 	})
@@ -334,9 +335,9 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// TestNobodyThere checks the commands' error message and exit code when nothing listens at the
+// TestConnectionRefused checks the commands' error message and exit code when nothing listens at the
 // master's address.
-func TestNobodyThere(t *testing.T) {
+func TestConnectionRefused(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -351,7 +352,11 @@ func TestNobodyThere(t *testing.T) {
 		if r.err == nil || !strings.Contains(r.err.Error(), "no master answers at "+addr+" (connect: connection refused): start one with `mezzo local` or pass --master") {
 			t.Errorf("%v: %v", args, r.err)
 		}
-		if want := map[bool]int{false: 1, true: 125}[args[0] == "run"]; r.code != want {
+		want := 1
+		if args[0] == "run" {
+			want = codeNotRun
+		}
+		if r.code != want {
 			t.Errorf("%v: exit code %d, want %d", args, r.code, want)
 		}
 	}
@@ -388,6 +393,9 @@ func TestExactMatchWins(t *testing.T) {
 		return `{"name":"` + name + `","task_id":{"value":"` + id + `"},"state":"TASK_` + state + `",
 		 "framework_id":{"value":"fw"},"agent_id":{"value":"a1"}}`
 	}
+	// waitingFramework (waiting_test.go) has the ID fw-1 and a task, web-aaaaaa, that waits for an
+	// offer. Each ended ID is a prefix of a live one: db-1 of db-10, web-a of web-aaaaaa, and fw-1
+	// of fw-10.
 	c.set(master.Call_GET_STATE, `{"get_state":{"get_frameworks":{"frameworks":[`+waitingFramework+`]},"get_tasks":{
 	 "tasks":[`+task("db-10", "replica", "RUNNING")+`],
 	 "completed_tasks":[`+task("db-1", "db", "FAILED")+`,`+task("web-a", "web", "FAILED")+`]}}}`)

@@ -84,7 +84,7 @@ var singleTaskFlags = []string{"stdin", "tty", "image", "name", "cpus", "mem", "
 // check rejects flags that contradict each other, and a command without an image.
 func (s *runSpec) check(flags *pflag.FlagSet) error {
 	if flags.Changed("wait") && (!s.detach || s.wait < 0) {
-		return errors.New("--wait needs --detach and a time that is not negative; without --detach, mezzo run waits until you interrupt it")
+		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
 	}
 	if s.group == "" {
 		return s.checkImageGiven(flags)
@@ -105,8 +105,10 @@ func (r *request) hasTerminal() bool {
 	return !r.group() && r.parts[0].task.GetContainer().GetTtyInfo() != nil
 }
 
+// group reports whether r is a task group.
 func (r *request) group() bool { return r.executor != nil }
 
+// wants returns the resources that each task needs, in the order of r.parts.
 func (r *request) wants() []map[string]float64 {
 	all := make([]map[string]float64, len(r.parts))
 	for i, p := range r.parts {

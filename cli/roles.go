@@ -43,7 +43,7 @@ func loadRoles(ctx context.Context, op *operator) (list []role, raw []byte, err 
 	}
 	var answer struct{ Roles []role }
 	if err := json.Unmarshal(raw, &answer); err != nil {
-		return nil, nil, fmt.Errorf("read /roles: the program there is not a master: %w", err)
+		return nil, nil, fmt.Errorf("read /roles: the server is not a master: %w", err)
 	}
 	return answer.Roles, raw, nil
 }

@@ -85,8 +85,8 @@ func runCommand(d Deps) *cobra.Command {
 	f.StringVar(&s.mem, "mem", s.mem,
 		"`amount` of memory reserved, in MiB or with a unit (64, 64MiB, 1GiB); also the limit unless --mem-limit is set")
 	f.StringVar(&s.disk, "disk", "", "`amount` of disk reserved, written like --mem")
-	f.StringVar(&s.cpuLimit, "cpu-limit", "", "most CPUs that the task may use: a `number`, or none for no limit")
-	f.StringVar(&s.memLimit, "mem-limit", "", "most memory that the task may use: an `amount` like --mem, or none for no limit")
+	f.StringVar(&s.cpuLimit, "cpu-limit", "", "maximum CPUs that the task may use: a `number`, or none for no limit")
+	f.StringVar(&s.memLimit, "mem-limit", "", "maximum memory that the task may use: an `amount` like --mem, or none for no limit")
 	f.StringArrayVarP(&s.env, "env", "e", nil, "set an environment variable, `KEY=VALUE`; KEY alone copies yours; can be repeated")
 	f.StringArrayVarP(&s.volumes, "volume", "v", nil, "mount a path of the agent into the container, `HOST:CONTAINER[:ro]`; can be repeated")
 	f.StringVar(&s.pullSecret, "pull-secret", "", "`NAME` of a secret with the login for the image's registry, as in docker's config.json")
@@ -151,6 +151,7 @@ func taskName(s *taskSpec) string {
 	if name == "" {
 		name = s.command[0]
 	}
+	// Strip the digest, the directories, the tag and an archive's extensions, in that order.
 	name, _, _ = strings.Cut(name, "@")
 	name = name[strings.LastIndex(name, "/")+1:]
 	name, _, _ = strings.Cut(name, ":")

@@ -2,6 +2,8 @@ package cli_test
 
 // These tests run `mezzo run` against the fake cluster in fake_test.go. In each test, c.script
 // plays the master: it sends offers and status updates, and checks the framework's calls.
+// s.offer takes an offer ID, CPUs and MiB. s.launch sends a large offer, returns the task that the
+// command launches on it, and creates the task's sandbox at /sandbox.
 
 import (
 	"errors"
@@ -22,6 +24,8 @@ import (
 	"mezzo/cli"
 )
 
+// oneAgent is a GET_AGENTS response with one agent, host1, that has 2 CPUs and 1 GiB. `mezzo run`
+// needs it to find the address from which to read a task's output.
 const oneAgent = `{"type":"GET_AGENTS","get_agents":{"agents":[{"agent_info":{"hostname":"host1","id":{"value":"a1"}},"active":true,"version":"1","pid":"slave(1)@AGENT",
  "total_resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":2}},{"name":"mem","type":"SCALAR","scalar":{"value":1024}}]}]}}`
 
@@ -85,9 +89,10 @@ func TestRunTaskInfo(t *testing.T) {
 	}
 	task := <-launched
 	if !strings.HasPrefix(task.GetTaskId().GetValue(), "web-") {
-		t.Errorf("task id %q", task.GetTaskId().GetValue())
+		t.Errorf("task ID = %q, want web-*", task.GetTaskId().GetValue())
 	}
-	task.TaskId.Value = proto.String("id")
+	task.TaskId.Value = proto.String("id") // the real ID has a random suffix
+	// The last -e A wins, and the timings of the health check are the defaults.
 	want := &v1.TaskInfo{}
 	err := mesosjson.Unmarshal([]byte(`{"name":"web","task_id":{"value":"id"},"agent_id":{"value":"a1"},
 	 "resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.5}},{"name":"mem","type":"SCALAR","scalar":{"value":64}}],
@@ -107,6 +112,8 @@ func TestRunTaskInfo(t *testing.T) {
 }
 
 // TestRunExitCodes checks the exit code of `mezzo run` for each kind of terminal status.
+// Codes above 128 stand for signals (137 SIGKILL, 139 SIGSEGV, 143 SIGTERM), and 125 means that the
+// task could not run.
 func TestRunExitCodes(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
@@ -174,12 +181,13 @@ func TestRunQuiet(t *testing.T) {
 	}
 }
 
-// TestRunTriesAgain checks that run revives offers and launches again if the master rescinded the
+// TestRunRetriesRescindedOffer checks that run revives offers and launches again if the master rescinded the
 // offer before it received the ACCEPT.
-func TestRunTriesAgain(t *testing.T) {
+func TestRunRetriesRescindedOffer(t *testing.T) {
 	c := newCluster(t)
 	c.script = func(s *subscription) {
 		s.update(s.launch().GetTaskId(), v1.TaskState_TASK_DROPPED, func(u *v1.TaskStatus) {
+			// An update that the master generates has no UUID and is not acknowledged.
 			u.Reason, u.Uuid = v1.TaskStatus_REASON_INVALID_OFFERS.Enum(), nil
 		})
 		s.expect(wire.Call_REVIVE)
@@ -190,9 +198,9 @@ func TestRunTriesAgain(t *testing.T) {
 	}
 }
 
-// TestRunUnread checks that run kills the task and returns the write error if stdout can't be
+// TestRunStdoutWriteError checks that run kills the task and returns the write error if stdout can't be
 // written.
-func TestRunUnread(t *testing.T) {
+func TestRunStdoutWriteError(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AGENTS, oneAgent)
 	c.script = func(s *subscription) {
@@ -210,7 +218,7 @@ func TestRunUnread(t *testing.T) {
 	}
 	stdout := failingWriter{err: syscall.ENOSPC}
 	r := executeWith(t, cli.Deps{Stdout: stdout}, "run", "--host-files", "--", "yes", "--master="+c.addr())
-	if r.code != 125 || !errors.Is(r.err, syscall.ENOSPC) || !strings.Contains(r.stderr, ": write output: no space left on device\n") {
+	if r.code != codeNotRun || !errors.Is(r.err, syscall.ENOSPC) || !strings.Contains(r.stderr, ": write output: no space left on device\n") {
 		t.Errorf("code %d, %v, stderr:\n%s", r.code, r.err, r.stderr)
 	}
 }
@@ -233,6 +241,7 @@ func TestRunDetached(t *testing.T) {
 		}
 	}
 
+	// Repeat with -o json, on a new cluster.
 	play := c.script
 	c = newCluster(t)
 	c.script = play
@@ -255,7 +264,7 @@ func TestRunInterrupted(t *testing.T) {
 			interrupts <- interrupt
 			s.expect(wire.Call_TEARDOWN)
 		}
-		if r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr()); r.code != 130 {
+		if r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr()); r.code != codeInterrupted {
 			t.Errorf("exit code %d: %v\n%s", r.code, r.err, r.stderr)
 		}
 	})
@@ -275,7 +284,7 @@ func TestRunInterrupted(t *testing.T) {
 			s.update(task.GetTaskId(), v1.TaskState_TASK_KILLED, exited(143))
 		}
 		r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr())
-		if r.code != 130 || r.stdout != "bye\n" {
+		if r.code != codeInterrupted || r.stdout != "bye\n" {
 			t.Errorf("exit code %d, stdout %q: %v\n%s", r.code, r.stdout, r.err, r.stderr)
 		}
 	})
@@ -289,7 +298,7 @@ func TestRunInterrupted(t *testing.T) {
 			interrupts <- interrupt
 			s.expect(wire.Call_TEARDOWN)
 		}
-		if r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr()); r.code != 130 {
+		if r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr()); r.code != codeInterrupted {
 			t.Errorf("exit code %d: %v\n%s", r.code, r.err, r.stderr)
 		}
 	})
@@ -302,7 +311,7 @@ func TestRunRefused(t *testing.T) {
 		s.send(&wire.Event{Type: wire.Event_ERROR.Enum(), Error: &wire.Event_Error{Message: proto.String("role \"x y\" has a blank")}})
 	}
 	r := c.run("run", "--role=x y", "--host-files", "--", "true")
-	if r.code != 125 || !strings.Contains(r.err.Error(), `role "x y" has a blank`) {
+	if r.code != codeNotRun || !strings.Contains(r.err.Error(), `role "x y" has a blank`) {
 		t.Errorf("code %d, %v", r.code, r.err)
 	}
 }
@@ -324,21 +333,22 @@ func TestRunBadFlags(t *testing.T) {
 		{"--mem=64XB", "want a positive amount"},
 		{"--disk=x", `--disk "x"`},
 		{"--cpu-limit=x", `--cpu-limit "x": want a number of CPUs, at least 0.001; or none`},
-		{"--cpu-limit=0.01", "--cpu-limit 0.01 is less than what is reserved, cpus:0.1"},
-		{"--mem-limit=1", "is less than what is reserved"},
+		{"--cpu-limit=0.01", "--cpu-limit 0.01 is less than the reserved amount, cpus:0.1"},
+		{"--mem-limit=1", "is less than the reserved amount"},
 		{"--env==x", `--env "=x": want KEY=VALUE`},
 		{"--volume=/a", `--volume "/a": want /host/path:/container/path`},
 		{"--volume=a:/b", "want /host/path"},
 		{"--name=a/b", `--name "a/b"`},
-		{"--kill-grace=-1s", "can't be negative times"},
-		{"--health-delay=-1s", "can't be negative times"},
+		{"--kill-grace=-1s", "can't be negative"},
+		{"--health-delay=-1s", "can't be negative"},
 		{"--health-tcp=0", `--health-tcp "0": want a port`},
 		{"-di", "--stdin can't be combined with --detach"},
 		{"-t", "--tty: this is not a terminal"},
 		{"--health-http=x/y", `--health-http "x": want a port`},
 	} {
-		r := execute(t, nil, "run", "--host-files="+strconv.FormatBool(!strings.HasPrefix(tc.flag, "--image")), tc.flag, "--", "true")
-		if r.code != 125 || !strings.Contains(r.err.Error(), tc.want) {
+		hostFiles := !strings.HasPrefix(tc.flag, "--image") // exactly one of the two flags is required
+		r := execute(t, nil, "run", "--host-files="+strconv.FormatBool(hostFiles), tc.flag, "--", "true")
+		if r.code != codeNotRun || !strings.Contains(r.err.Error(), tc.want) {
 			t.Errorf("%s: code %d, %v; want an error containing %q", tc.flag, r.code, r.err, tc.want)
 		}
 	}

@@ -152,7 +152,7 @@ func (f *runFramework) run(ctx context.Context) (int, error) {
 	})
 	f.stop(nil)
 	helpers.Wait()
-	f.outage.end(func() {})
+	f.outage.end(func() {}) // cancel a pending outage message
 	if errors.Is(err, errHandedOver) {
 		return 0, f.handOver()
 	}
@@ -188,13 +188,15 @@ func (f *runFramework) onSubscribed(ctx context.Context, _ *wire.Event_Subscribe
 	return f.client.Reconcile(ctx, tasks...)
 }
 
+// onDisconnected fails if the run has never subscribed and no leader responds. Otherwise it returns
+// nil, and the client reconnects.
 func (f *runFramework) onDisconnected(ctx context.Context, err error) error {
 	if !f.subscribed {
 		if _, err := f.op.get(ctx, master.Call_GET_HEALTH); err != nil {
 			return err // no master answers; the error says what to do
 		}
 	}
-	f.outage.begin(func() { f.warn("no master leads; retrying: %s", errs.Text(err)) })
+	f.outage.begin(func() { f.warn("no leading master; retrying: %s", errs.Text(err)) })
 	return nil
 }
 
@@ -240,6 +242,7 @@ func (f *runFramework) launch(ctx context.Context, o *v1.Offer, res [][]*v1.Reso
 	return f.client.Suppress(ctx)
 }
 
+// launched returns the launched tasks, or nil while the run is waiting for an offer.
 func (f *runFramework) launched() []*member {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -284,6 +287,7 @@ func (f *runFramework) onUpdate(ctx context.Context, s *v1.TaskStatus) error {
 		}
 	}
 	if isTerminal(s.GetState()) {
+		// The task may have produced output that nothing has copied yet.
 		if !m.followed && commandRan(s) {
 			f.follow(ctx, m)
 		}
@@ -298,6 +302,7 @@ func (f *runFramework) onUpdate(ctx context.Context, s *v1.TaskStatus) error {
 	return nil
 }
 
+// allStarted reports whether every task has been running or has already ended.
 func (f *runFramework) allStarted() bool {
 	for _, m := range f.launched() {
 		if !m.running && m.final == nil {
@@ -309,6 +314,8 @@ func (f *runFramework) allStarted() bool {
 
 // detachFrom prints the tasks' IDs and leaves the tasks running. s is the last status update.
 func (f *runFramework) detachFrom(ctx context.Context, s *v1.TaskStatus) error {
+	// The client acknowledges automatically only if the handler returns nil, which this one does
+	// not.
 	if err := f.client.Acknowledge(ctx, s); err != nil {
 		return err
 	}
@@ -412,6 +419,8 @@ func (f *runFramework) kill(ctx context.Context, why string) error {
 	return nil
 }
 
+// copyOutput copies stdout and stderr from m's sandbox until m has ended. In a task group, it
+// prefixes each line with the task's name.
 func (f *runFramework) copyOutput(ctx context.Context, m *member) error {
 	ctx, cancel := m.drainContext(ctx)
 	defer cancel()

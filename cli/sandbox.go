@@ -72,7 +72,7 @@ type agentExecutor struct {
 
 // UnmarshalJSON decodes e as usual, and additionally decodes "completed_tasks" into Completed.
 func (e *agentExecutor) UnmarshalJSON(b []byte) error {
-	type plain agentExecutor
+	type plain agentExecutor // has no methods, which avoids infinite recursion
 	var more struct {
 		Completed []struct {
 			ID string `json:"id"`
@@ -100,6 +100,7 @@ func (e *agentExecutor) hasTask(task string) bool {
 // in it.
 func (s agentReport) directory(framework, task string) string {
 	dir := ""
+	// Completed entries come first, so that a running executor overrides them.
 	for _, f := range slices.Concat(s.CompletedFrameworks, s.Frameworks) {
 		if f.ID != framework {
 			continue

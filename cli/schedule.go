@@ -62,7 +62,7 @@ If two operators change the schedule at the same moment, one of the changes can 
 		w := &maintenance.Window{Unavailability: &v1.Unavailability{Start: &v1.TimeInfo{Nanoseconds: proto.Int64(from.UnixNano())}}}
 		if cmd.Flags().Changed("duration") {
 			if duration <= 0 {
-				return fmt.Errorf("--duration %v: want a positive time", duration)
+				return fmt.Errorf("--duration %v: must be positive", duration)
 			}
 			w.Unavailability.Duration = &v1.DurationInfo{Nanoseconds: proto.Int64(duration.Nanoseconds())}
 		}
@@ -104,6 +104,7 @@ func (m *machines) toSchedule(refs []string, force bool) ([]*v1.MachineID, error
 
 // parseTime parses a time, or a duration from now.
 func parseTime(text string, now time.Time) (time.Time, error) {
+	// Try a duration first, and then each layout until one succeeds.
 	d, err := time.ParseDuration(text)
 	t := now.Add(d)
 	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
@@ -115,7 +116,7 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	case err != nil:
 		return t, errors.New("want a time, as in '2026-01-31 22:00' or 2026-01-31T22:00:00Z, or a duration from now, as in 2h")
 	case t.Before(time.Unix(0, 0)) || t.Year() > 2261: // the API counts nanoseconds in 64 bits
-		return t, fmt.Errorf("year %d: want one from 1970 to 2261", t.Year())
+		return t, fmt.Errorf("year %d: must be between 1970 and 2261", t.Year())
 	}
 	return t, nil
 }
@@ -185,6 +186,7 @@ func relativeStartText(now time.Time, u *v1.Unavailability) string {
 	if start.After(now) {
 		return "in " + age(start, now)
 	}
+	// age returns "now" for less than a second.
 	return strings.Replace(age(now, start)+" ago", "now ago", "now", 1)
 }
 
@@ -207,7 +209,7 @@ removes none. For machines that are DOWN, use ` + "`mezzo maintenance stop`" + `
 		Example: `  mezzo maintenance clear host1
   mezzo maintenance clear --all`,
 		Args:              argCount(missingMachine, 0, math.MaxInt),
-		ValidArgsFunction: completeArguments(d, math.MaxInt, scheduledMachines(false)),
+		ValidArgsFunction: completeArguments(d, math.MaxInt, scheduledMachines(false /* down */)),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "remove all machines that are not down")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {

@@ -58,8 +58,8 @@ func secretPutCommand(d Deps) *cobra.Command {
 		Short: "Store a secret, or replace its value",
 		Long: `Store a secret, or replace its value. Tasks that run keep the old value.
 
-The value is typed at the terminal, or read from stdin or a file with every byte, also a newline at
-the end. It can't be an argument, because all users of a machine can see those. It has at most
+The value is typed at the terminal, or read verbatim from stdin or a file, including any trailing
+newline. It can't be an argument, because all users of a machine can see those. The maximum size is
 64 KiB.`,
 		Example: secretExample,
 		Args:    argCount("NAME", 1, 1),
@@ -83,7 +83,8 @@ the end. It can't be an argument, because all users of a machine can see those. 
 // readSecret returns a value from a file, the terminal or stdin.
 func readSecret(d Deps, file string) ([]byte, error) {
 	if file == "" && d.Keyboard != nil {
-		typed, err := (&loginFlow{d: d, stdin: bufio.NewReader(d.Stdin)}).prompt("Value: ", true)
+		// Reuse the prompt of `mezzo login`, which turns off echo.
+		typed, err := (&loginFlow{d: d, stdin: bufio.NewReader(d.Stdin)}).prompt("Value: ", true /* secret */)
 		return []byte(typed), err
 	}
 	in := d.Stdin
@@ -150,6 +151,8 @@ func (s *taskSpec) parseSecrets() (variables []*v1.Environment_Variable, volumes
 		if !isVariable {
 			name, mountPath, _ = strings.Cut(flag, ":")
 		}
+		// NAME may have the form PRINCIPAL/NAME. Only the last part is validated and used as the
+		// file name.
 		base := name[strings.LastIndexByte(name, '/')+1:]
 		if secrets.CheckName(base) != nil || isVariable && variable == "" || mountPath != "" && !path.IsAbs(mountPath) {
 			return nil, nil, fmt.Errorf("--secret %q: want NAME, NAME:/path/in/container or NAME=VARIABLE", flag)

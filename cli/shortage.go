@@ -74,12 +74,14 @@ func scarcest(
 // count. All other resources must be non-revocable.
 func usable(rs []*v1.Resource, role string, revocable bool) []*v1.Resource {
 	return slices.DeleteFunc(slices.Clone(rs), func(r *v1.Resource) bool {
+		// The last entry of the reservation stack applies. Role is the legacy format.
 		reserved := r.GetRole()
 		if n := len(r.GetReservations()); n > 0 {
 			reserved = r.GetReservations()[n-1].GetRole()
 		}
-		return (r.Revocable != nil) != (revocable && r.GetName() == "cpus") || r.Disk != nil ||
-			reserved != "*" && reserved != "" && !resources.Within(role, reserved)
+		wantRevocable := revocable && r.GetName() == "cpus"
+		reservedForOthers := reserved != "*" && reserved != "" && !resources.Within(role, reserved)
+		return (r.Revocable != nil) != wantRevocable || r.Disk != nil || reservedForOthers
 	})
 }
 

@@ -62,13 +62,14 @@ func (s *taskSpec) parseTask(lookup func(string) string) (taskRequest, error) {
 	collect(err)
 	variables, files, err := s.parseSecrets()
 	collect(err)
-	if volumes = append(volumes, files...); len(variables) > 0 {
+	volumes = append(volumes, files...)
+	if len(variables) > 0 {
 		env = &v1.Environment{Variables: append(env.GetVariables(), variables...)}
 	}
 	check, err := s.health.healthCheck()
 	collect(err)
 	if s.grace < 0 || s.timeout < 0 {
-		collect(errors.New("--kill-grace and --timeout can't be negative times"))
+		collect(errors.New("--kill-grace and --timeout can't be negative"))
 	}
 	if len(problems) > 0 {
 		return taskRequest{}, errors.Join(problems...)
@@ -116,7 +117,7 @@ func (s *taskSpec) limits(want map[string]float64) (map[string]*v1.Value_Scalar,
 				return fmt.Errorf("%w; or none", err)
 			}
 			if v < want[name] {
-				return fmt.Errorf("%s %s is less than what is reserved, %s", flag, text, quantity(name, want))
+				return fmt.Errorf("%s %s is less than the reserved amount, %s", flag, text, quantity(name, want))
 			}
 		}
 		limits[name] = &v1.Value_Scalar{Value: &v}
@@ -134,6 +135,7 @@ const minAmount, maxCPUs, maxMiB = 0.001, 1e6, 1e12
 
 func parseCPUs(flag, text string) (float64, error) {
 	v, err := strconv.ParseFloat(text, 64)
+	// The negated range check also rejects NaN.
 	if err != nil || !(v >= minAmount && v <= maxCPUs) {
 		return 0, fmt.Errorf("%s %q: want a number of CPUs, at least 0.001", flag, text)
 	}
@@ -160,6 +162,8 @@ func parseMiB(flag, text string) (float64, error) {
 	return v * unit, nil
 }
 
+// environment parses --env. The last value of a key wins, and a bare KEY takes its value from
+// lookup. It returns nil if there are no variables.
 func (s *taskSpec) environment(lookup func(string) string) (*v1.Environment, error) {
 	vars := make(map[string]string)
 	for _, e := range s.env {
@@ -186,6 +190,7 @@ func (s *taskSpec) environment(lookup func(string) string) (*v1.Environment, err
 	return env, nil
 }
 
+// mounts parses the --volume flags, each of the form HOST:CONTAINER[:ro|:rw].
 func (s *taskSpec) mounts() ([]*v1.Volume, error) {
 	var volumes []*v1.Volume
 	for _, v := range s.volumes {
@@ -217,6 +222,8 @@ func (s *taskSpec) commandInfo(env *v1.Environment) *v1.CommandInfo {
 	}
 	if command := s.command; len(command) > 0 {
 		if s.interactive && !s.tty {
+			// A task without a terminal has no stdin, so it reads from a named pipe (see
+			// stdinpipe.go).
 			command = fromPipe(command)
 		}
 		c.Value, c.Arguments = &command[0], command
@@ -224,6 +231,7 @@ func (s *taskSpec) commandInfo(env *v1.Environment) *v1.CommandInfo {
 	return c
 }
 
+// container returns the task's ContainerInfo, or nil if it has no image, volume or terminal.
 func (s *taskSpec) container(volumes []*v1.Volume) *v1.ContainerInfo {
 	if s.image == "" && len(volumes) == 0 && s.window == nil {
 		return nil

@@ -36,6 +36,7 @@ func (t *table) row(cells ...string) {
 func (t *table) flush() error {
 	var widths []int
 	for _, cells := range t.rows {
+		// Grow widths to one entry per cell.
 		widths = slices.Concat(widths, make([]int, max(0, len(cells)-len(widths))))
 		for i, c := range cells {
 			widths[i] = max(widths[i], columns(c))
@@ -65,6 +66,7 @@ func columns(s string) int {
 }
 
 func runeColumns(r rune) int {
+	// Combining marks and format characters take no space.
 	if unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf) {
 		return 0
 	}

@@ -40,7 +40,8 @@ func (e *writeError) Unwrap() error { return e.err }
 
 // drain copies everything up to the end of the newest file.
 func (t *tail) drain(ctx context.Context) error {
-	i, err := 0, error(nil) // usually the newest file is being copied
+	// i is the presumed number of the current file. Usually that is the newest one.
+	i, err := 0, error(nil)
 	if !t.started {
 		i, err = t.locate(ctx, i)
 	}
@@ -51,7 +52,7 @@ func (t *tail) drain(ctx context.Context) error {
 		switch {
 		case isNotFound(err) && i > 0, err == nil && file != t.file: // the files were rotated
 			i, err = t.locate(ctx, i)
-		case err != nil:
+		case err != nil: // ends the loop
 		case len(b) > 0:
 			t.offset += int64(len(b))
 			if _, err := t.w.Write(b); err != nil {
@@ -74,9 +75,9 @@ func (t *tail) locate(ctx context.Context, from int) (int, error) {
 	for i := from; i < maxRotated; i++ {
 		file, err := t.identity(ctx, i)
 		switch {
-		case isNotFound(err) && i > 0 && i == from:
+		case isNotFound(err) && i > 0 && i == from: // the search began past the oldest file, so start over
 			return t.locate(ctx, 0)
-		case isNotFound(err) && i > 0:
+		case isNotFound(err) && i > 0: // past the oldest file, unless this is only a gap
 			if _, err := t.identity(ctx, i+1); err == nil {
 				continue // the agent is renaming this file
 			}
@@ -107,6 +108,8 @@ func (t *tail) next(ctx context.Context, i int) (int, error) {
 	return i - 1, nil
 }
 
+// identity returns the identity of file number i. It reads one byte, just to get the response
+// header.
 func (t *tail) identity(ctx context.Context, i int) (string, error) {
 	_, file, err := t.s.read(ctx, t.fileName(i), 0, 1)
 	return file, err
@@ -145,6 +148,7 @@ func (o output) drain(ctx context.Context) error {
 // retries after errors, because the agent may be restarting.
 func (o output) follow(ctx context.Context, ended <-chan struct{}) error {
 	for {
+		// Check for the end before draining, so that the last drain sees all output.
 		last := false
 		select {
 		case <-ended:

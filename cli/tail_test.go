@@ -56,6 +56,8 @@ func TestTail(t *testing.T) {
 		var all bytes.Buffer
 		files := &rotatingLog{}
 		files.rotate()
+		// write repeatedly rotates or appends a unique line, continuing with probability p each
+		// time. all collects every line.
 		write := func(p float64) {
 			for rng.Float64() < p {
 				if rng.IntN(2) == 0 {
@@ -67,7 +69,7 @@ func TestTail(t *testing.T) {
 				files.files[0].text = append(files.files[0].text, line...)
 			}
 		}
-		write(0.9)
+		write(0.9) // output from before the tail starts
 		paused := false
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 			if !paused {
@@ -77,8 +79,9 @@ func TestTail(t *testing.T) {
 		}))
 		var got bytes.Buffer
 		x := &tail{s: &sandbox{http: server.Client(), agent: strings.TrimPrefix(server.URL, "http://"), dir: "/box"}, name: "stdout", w: &got}
-		for i := range 8 {
-			paused = i == 7
+		const drains = 8
+		for i := range drains {
+			paused = i == drains-1
 			if err := x.drain(context.Background()); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
@@ -90,14 +93,17 @@ func TestTail(t *testing.T) {
 	}
 }
 
-// TestTailLoses checks that a tail continues with the oldest remaining file if its current file has
+// TestTailFileRemoved checks that a tail continues with the oldest remaining file if its current file has
 // been removed.
-func TestTailLoses(t *testing.T) {
+func TestTailFileRemoved(t *testing.T) {
 	files := &rotatingLog{}
 	server := httptest.NewServer(files)
 	defer server.Close()
 	var got strings.Builder
 	x := &tail{s: &sandbox{http: server.Client(), agent: strings.TrimPrefix(server.URL, "http://"), dir: "/box"}, name: "stdout", w: &got}
+
+	// Only two files are kept. Skipping the drain at i == 1 lets the file that the tail was reading
+	// disappear, while both unread files still exist.
 	for i := range 4 {
 		files.rotate()
 		files.files[0].text = fmt.Appendf(nil, "%d\n", i)
@@ -110,14 +116,16 @@ func TestTailLoses(t *testing.T) {
 		}
 	}
 	if got.String() != "0\n1\n2\n3\n" {
-		t.Errorf("got %q", got.String())
+		t.Errorf("got %q, want lines 0 to 3", got.String())
 	}
+
+	// Replace all files with three new ones. The tail must copy all three.
 	files.files = nil
 	for range 3 {
 		files.rotate()
 		files.files[0].text = []byte("x\n")
 	}
 	if err := x.drain(t.Context()); err != nil || got.String() != "0\n1\n2\n3\nx\nx\nx\n" {
-		t.Errorf("got %q, %v", got.String(), err)
+		t.Errorf("got %q, %v; want lines 0 to 3 and three lines x", got.String(), err)
 	}
 }

@@ -106,6 +106,7 @@ func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
 	case len(active) > 0:
 		return atMostOne("task", ref, active, taskNames)
 	case len(ended) > 0 && includeEnded:
+		// All matches come from the same rule, so the first one shows whether ref is a name.
 		if ended[0].GetName() == ref {
 			return ended[len(ended)-1], nil
 		}

@@ -22,7 +22,7 @@ func (s *runSpec) checkTerminal(d Deps) error {
 		return errors.New("--stdin can't be combined with --detach: nothing would read your stdin")
 	case !s.tty && s.interactive && len(s.command) == 0:
 		return errors.New("--stdin needs a command after --: it does not work with the image's own command")
-	case !s.tty:
+	case !s.tty: // no terminal to set up
 	case s.detach:
 		s.window = ttyInfo(80, 24)
 	case d.Keyboard == nil:
@@ -31,6 +31,7 @@ func (s *runSpec) checkTerminal(d Deps) error {
 		s.window = ttyInfo(d.Keyboard.Size())
 	}
 	if s.tty {
+		// TERM goes first, so that --env can override it.
 		s.env = append([]string{terminalType(d)}, s.env...)
 	}
 	return nil
@@ -63,7 +64,7 @@ func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
 		attached = true
 		if f.req.interactive { // otherwise Ctrl-C interrupts this process
 			f.attached.Store(true)
-			s.connect(ctx, true, f.d.Keyboard)
+			s.connect(ctx, true /* interactive */, f.d.Keyboard)
 		}
 	})
 	if !attached {

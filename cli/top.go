@@ -90,15 +90,15 @@ func topTables(w io.Writer, c *usage.Cluster, all bool) error {
 			continue
 		}
 		tasks.row(t.GetTaskId().GetValue(), stateName(t.GetState()),
-			cpus(sumScalar(t.GetAllocated(), "cpus")),
-			orEmpty(cpu != nil, orNone(cpu != nil && cpu.LimitCpus != nil, cpus(cpu.GetLimitCpus()))),
-			orEmpty(running && cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())),
-			orEmpty(running && cpu != nil && cpu.ThrottledShare != nil, percent(cpu.GetThrottledShare())),
-			mib(sumScalar(t.GetAllocated(), "mem")),
-			orEmpty(mem != nil, orNone(mem != nil && mem.LimitBytes != nil, size(float64(mem.GetLimitBytes())))),
-			orEmpty(running && mem != nil, size(float64(mem.GetWorkingSetBytes()))),
-			orEmpty(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),
-			orEmpty(mem != nil, fmt.Sprint(mem.GetOomKills())),
+			cpus(sumScalar(t.GetAllocated(), "cpus")),                                                            // CPUS
+			orEmpty(cpu != nil, orNone(cpu != nil && cpu.LimitCpus != nil, cpus(cpu.GetLimitCpus()))),            // LIMIT
+			orEmpty(running && cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())),                       // USED
+			orEmpty(running && cpu != nil && cpu.ThrottledShare != nil, percent(cpu.GetThrottledShare())),        // THROTTLED
+			mib(sumScalar(t.GetAllocated(), "mem")),                                                              // MEM
+			orEmpty(mem != nil, orNone(mem != nil && mem.LimitBytes != nil, size(float64(mem.GetLimitBytes())))), // LIMIT
+			orEmpty(running && mem != nil, size(float64(mem.GetWorkingSetBytes()))),                              // USED
+			orEmpty(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),                                   // PEAK
+			orEmpty(mem != nil, fmt.Sprint(mem.GetOomKills())),                                                   // OOM
 			cmp.Or(hosts[t.GetAgentId().GetValue()], t.GetAgentId().GetValue()))
 	}
 	if err := tasks.flush(); err != nil || len(c.GetExecutors()) == 0 {
@@ -109,14 +109,14 @@ func topTables(w io.Writer, c *usage.Cluster, all bool) error {
 	for _, x := range c.GetExecutors() {
 		cpu, mem := x.GetUsed().GetCpu(), x.GetUsed().GetMemory()
 		executors.row(x.GetExecutorId().GetValue(),
-			cpus(sumScalar(x.GetAllocated(), "cpus")),
-			orNone(cpu.GetLimitCpus() > 0, cpus(cpu.GetLimitCpus())),
-			orEmpty(cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())),
-			mib(sumScalar(x.GetAllocated(), "mem")),
-			orNone(mem.GetLimitBytes() > 0, size(float64(mem.GetLimitBytes()))),
-			size(float64(mem.GetWorkingSetBytes())),
-			orEmpty(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),
-			fmt.Sprint(mem.GetOomKills()),
+			cpus(sumScalar(x.GetAllocated(), "cpus")),                           // CPUS
+			orNone(cpu.GetLimitCpus() > 0, cpus(cpu.GetLimitCpus())),            // LIMIT
+			orEmpty(cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())), // USED
+			mib(sumScalar(x.GetAllocated(), "mem")),                             // MEM
+			orNone(mem.GetLimitBytes() > 0, size(float64(mem.GetLimitBytes()))), // LIMIT
+			size(float64(mem.GetWorkingSetBytes())),                             // USED
+			orEmpty(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),  // PEAK
+			fmt.Sprint(mem.GetOomKills()),                                       // OOM
 			cmp.Or(hosts[x.GetAgentId().GetValue()], x.GetAgentId().GetValue()))
 	}
 	return executors.flush()

@@ -148,6 +148,7 @@ func (w *demand) whyUnmet(ctx context.Context, op *operator, agents []*master.Re
 		}
 	}
 	why, known := shortage(w.want, w.role, w.revocable, agents)
+	// EXPLAIN needs a framework ID, which a run lacks until it has subscribed.
 	if known || w.framework == nil {
 		return why
 	}
@@ -157,6 +158,8 @@ func (w *demand) whyUnmet(ctx context.Context, op *operator, agents []*master.Re
 	}
 	for _, s := range resp.GetExplain().GetStandings() {
 		for _, r := range s.GetReasons() {
+			// Skip reasons that add nothing to why. "refused", for example, only means that `mezzo
+			// run` itself declined an offer that was too small.
 			if !slices.Contains([]string{"refused", "eligible", "below minimum"}, r.GetWhy()) && r.GetDetail() != "" {
 				return r.GetWhy() + ": " + r.GetDetail()
 			}
@@ -172,6 +175,7 @@ func (w *demand) overQuota(roles []role) string {
 	if w.tasks > 1 {
 		subject = "these tasks want"
 	}
+	// Walk up the role tree: "eng/web", then "eng".
 	for name := w.role; name != ""; name = name[:max(strings.LastIndexByte(name, '/'), 0)] {
 		i := slices.IndexFunc(roles, func(r role) bool { return r.Name == name })
 		if i < 0 || roles[i].Quota == nil {
@@ -182,10 +186,12 @@ func (w *demand) overQuota(roles []role) string {
 			limit, limited := q.Limit[res]
 			// Offers count as consumed, but w may get what is offered now.
 			used := max(q.Consumed[res]-roles[i].Offered[res], 0)
-			// minAmount/2 is a tolerance for floating-point error.
-			if !limited || w.revocable && res == "cpus" || w.want[res] <= limit-used+minAmount/2 {
+			exempt := w.revocable && res == "cpus"        // quota does not apply to revocable resources
+			fits := w.want[res] <= limit-used+minAmount/2 // tolerates floating-point error
+			if !limited || exempt || fits {
 				continue
 			}
+			// Mention the current usage only if the tasks would otherwise fit within the limit.
 			uses := ""
 			if w.want[res] <= limit {
 				uses = " and uses " + amountText(res, used)

@@ -13,8 +13,12 @@ import (
 )
 
 const (
+	// waitingFramework subscribed 10s before the tests' fixed time. Its label announces the task
+	// web-aaaaaa, which it has not launched yet.
 	waitingFramework = `{"framework_info":{"user":"","name":"mezzo run web","id":{"value":"fw-1"},"roles":["eng/web"],"labels":{"labels":[
 	  {"key":"mezzo.waiting.web-aaaaaa","value":"cpus:1 mem:32MiB"}]}},"active":true,"connected":true,"recovered":false,"registered_time":{"nanoseconds":1799999990000000000}}`
+
+	// Responses of the master's /roles endpoint. A limit on eng also applies to eng/web.
 	noQuota    = `{"roles":[]}`
 	smallQuota = `{"roles":[{"name":"eng","weight":1,"offered":{"cpus":0.5},"quota":{"role":"eng","limit":{"cpus":0.5},"consumed":{"cpus":0.5}}}]}`
 	fullQuota  = `{"roles":[{"name":"eng","weight":1,"quota":{"role":"eng","limit":{"cpus":4,"mem":1024},"consumed":{"cpus":3.5,"mem":64}}}]}`
@@ -25,10 +29,14 @@ const (
 // and 32 MiB.
 func waitingCluster(t *testing.T) *cluster {
 	c := newCluster(t)
+	// The state embeds the body of oneAgent (run_test.go), an idle agent that is large enough for
+	// the task.
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_frameworks":{"frameworks":[`+waitingFramework+`]},
 	 "get_agents":`+strings.TrimSuffix(strings.TrimPrefix(oneAgent, `{"type":"GET_AGENTS","get_agents":`), "}")+`}}`)
 	c.set(master.Call_GET_FRAMEWORKS, `{"type":"GET_FRAMEWORKS","get_frameworks":{"frameworks":[`+waitingFramework+`]}}`)
 	c.set(master.Call_GET_AGENTS, oneAgent)
+	// If neither quota nor capacity explains the wait, commands use these reasons and skip
+	// "refused".
 	c.set(master.Call_EXPLAIN, `{"type":"EXPLAIN","explain":{"framework_id":{"value":"fw-1"},"name":"mezzo run web","offers_held":0,"standings":[{"role":"eng/web","reasons":[
 	 {"why":"refused","agents":1,"detail":"the framework refused it"},{"why":"headroom for guarantees","agents":1,"detail":"2 CPUs are kept for ops"}]}]}}`)
 	return c
@@ -58,7 +66,7 @@ web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+tc.want+"\n")
 		}
 	}
 	wantOutput(t, c.run("kill", "web"), "web-aaaaaa\tKILLED\n")
-	if last := c.got[len(c.got)-1]; last.GetTeardown().GetFrameworkId().GetValue() != "fw-1" {
+	if last := c.operatorCalls[len(c.operatorCalls)-1]; last.GetTeardown().GetFrameworkId().GetValue() != "fw-1" {
 		t.Errorf("last call %v, want TEARDOWN of framework fw-1", last)
 	}
 }
@@ -78,6 +86,8 @@ func TestRunWaits(t *testing.T) {
 		if len(labels) != 1 || !strings.HasPrefix(labels[0].GetKey(), "mezzo.waiting.web-") || labels[0].GetValue() != "cpus:1 mem:32MiB" {
 			t.Errorf("got labels %v, want one waiting label for task web", labels)
 		}
+		// Withhold the offer until the command has printed why it waits, which takes 3s
+		// (noOfferAfter).
 		if got := <-printed; got != "mezzo: waiting: role eng may use 0.5 CPUs; this task wants 1\n" {
 			t.Errorf("got stderr %q, want the quota message", got)
 		}

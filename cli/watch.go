@@ -42,7 +42,7 @@ func watch(ctx context.Context, t Terminal, w io.Writer, interval time.Duration,
 func frame(text string, width, height int) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	if maxLines := max(height-1, 1); len(lines) > maxLines {
-		more := len(lines) - maxLines + 1
+		more := len(lines) - maxLines + 1 // the "and N more" line displaces one more line
 		lines = append(lines[:maxLines-1:maxLines-1], fmt.Sprintf("and %d more; mezzo top --once shows all", more))
 	}
 	var b strings.Builder

@@ -97,7 +97,7 @@ func printWeights(ctx context.Context, d Deps, op *operator, o *options, named [
 	}
 	weights := map[string]float64{}
 	for _, name := range named {
-		weights[name] = 1
+		weights[name] = 1 // the default, which the master does not list
 	}
 	for _, info := range resp.GetGetWeights().GetWeightInfos() {
 		weights[info.GetRole()] = info.GetWeight()

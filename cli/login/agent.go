@@ -46,19 +46,21 @@ func (s *session) tokenFor(ctx context.Context, host string, now time.Time) (tex
 		return cached.(agentToken).text, nil
 	}
 	masters := s.Masters
+	// Start with the master that responded most recently.
 	if last := s.lastMaster.Load(); last != nil {
 		masters = append([]string{*last}, masters...)
 	}
 	for _, master := range masters {
 		var expires time.Time
 		if text, expires, err = s.requestToken(ctx, master, host); err == nil {
-			s.agentTokens.Store(host, agentToken{text, now.Add(expires.Sub(now) / 2)})
+			s.agentTokens.Store(host, agentToken{text: text, renewAt: now.Add(expires.Sub(now) / 2)})
 			break
 		}
 	}
 	return text, err
 }
 
+// requestToken exchanges the user's token, at the given master, for one that is valid only on host.
 func (s *session) requestToken(ctx context.Context, master, host string) (text string, expires time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
@@ -77,7 +79,7 @@ func (s *session) requestToken(ctx context.Context, master, host string) (text s
 	}
 	var answer struct {
 		Token   string
-		Expires int64
+		Expires int64 // Unix time in seconds
 	}
 	err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&answer)
 	return answer.Token, time.Unix(answer.Expires, 0), err

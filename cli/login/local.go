@@ -20,7 +20,7 @@ const (
 // sockets connects to masters and agents on this machine through their unix sockets, where a trusted
 // user such as root needs no login (see package access/socket).
 type sockets struct {
-	find      func(ctx context.Context, address string) string
+	find      func(ctx context.Context, address string) string // Transport.Local
 	transport *http.Transport
 
 	mu    sync.Mutex

@@ -46,7 +46,7 @@ func address(s *httptest.Server) string {
 
 var errNotMaster = errors.New("not a master")
 
-// rejectMaster is a Transport.Master that accepts no server.
+// rejectMaster is a Transport.VerifyMaster that accepts no server.
 func rejectMaster(tls.ConnectionState) error { return errNotMaster }
 
 // wantRejected checks that rejectMaster stops a request to target, a URL without its scheme.
@@ -68,6 +68,8 @@ func wantRejected(ctx context.Context, t *testing.T, client *http.Client, target
 // TestTransport checks which credentials each kind of server receives, that the logins file is
 // private, and that logins can be replaced and removed.
 func TestTransport(t *testing.T) {
+	// plain and secure are the masters of two clusters, without and with TLS. No login lists agent
+	// or other.
 	plain, agent, other, secure := httptest.NewServer(echo()), httptest.NewServer(echo()),
 		httptest.NewServer(echo()), httptest.NewTLSServer(echo())
 	for _, s := range []*httptest.Server{plain, agent, other, secure} {
@@ -77,7 +79,7 @@ func TestTransport(t *testing.T) {
 	store := login.Store{Path: filepath.Join(t.TempDir(), "a", "logins.json")}
 	now := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 	for _, l := range []login.Login{
-		{Masters: []string{address(plain)}, Principal: "ann", Secret: "old"},
+		{Masters: []string{address(plain)}, Principal: "ann", Secret: "old"}, // replaced by the next login
 		{Masters: []string{address(plain)}, Principal: "ann", Secret: "s"},
 		{Masters: []string{address(secure)}, Principal: "ann", Token: "t", Expires: now.Add(time.Hour), Authority: root},
 	} {
@@ -88,12 +90,15 @@ func TestTransport(t *testing.T) {
 	if info, err := os.Stat(store.Path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("logins file: mode %v, error %v; want mode 0600", info.Mode(), err)
 	}
+
+	// Each case gets a new Transport, because a Transport keeps the first login that it uses and
+	// assumes that all later hosts belong to that cluster.
 	for name, row := range map[string]struct {
 		at   time.Time
 		to   []string // hosts to send requests to, in order
-		want string   // substring of the last response or error
+		want string   // substring of the last response or error; "" requires an empty response
 	}{
-		"a master gets the secret":         {now, []string{address(plain)}, "Basic YW5uOnM="},
+		"a master gets the secret":         {now, []string{address(plain)}, "Basic YW5uOnM="}, // base64 of "ann:s"
 		"an agent gets no secret":          {now, []string{address(plain), address(agent)}, ""},
 		"another cluster gets nothing":     {now, []string{address(other)}, ""},
 		"a master with TLS gets the token": {now, []string{address(secure)}, "Bearer t"},
@@ -121,10 +126,14 @@ func TestTransport(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, got, row.want)
 		}
 	}
+
+	// A listed master with a valid certificate must still pass VerifyMaster.
 	client := &http.Client{Transport: &login.Transport{
 		Base: &http.Transport{}, Store: store, Now: func() time.Time { return now }, VerifyMaster: rejectMaster,
 	}}
 	wantRejected(t.Context(), t, client, address(secure))
+
+	// Removing one login leaves the other.
 	if found, err := store.Remove([]string{address(plain)}); !found || err != nil {
 		t.Errorf("Remove() = %v, %v; want true, nil", found, err)
 	}
@@ -142,10 +151,12 @@ func TestLocal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := httptest.NewTLSServer(echo())
-	t.Cleanup(other.Close)
-	root := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: other.Certificate().Raw})
+	agent := httptest.NewTLSServer(echo())
+	t.Cleanup(agent.Close)
+	root := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: agent.Certificate().Raw})
 	now := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
+
+	// The master issues the tokens t1, t2, … on its socket. Each is valid for 12 hours.
 	issued := 0
 	master := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/login" {
@@ -171,13 +182,14 @@ func TestLocal(t *testing.T) {
 		},
 	}}
 	for _, row := range []struct {
-		after      time.Duration
-		host, want string
+		after time.Duration // how far to advance the clock first
+		host  string
+		want  string // the Authorization header that the server echoes
 	}{
 		{0, "127.0.0.1:5050", "Bearer t1"},
-		{0, address(other), "Bearer t1 for 127.0.0.1"},
-		{0, address(other) + "/redirect", ""},                                   // an agent can't send the user to a master
-		{11*time.Hour + time.Minute, address(other), "Bearer t2 for 127.0.0.1"}, // t1 is about to expire
+		{0, address(agent), "Bearer t1 for 127.0.0.1"},
+		{0, address(agent) + "/redirect", ""},                                   // an agent can't send the user to a master
+		{11*time.Hour + time.Minute, address(agent), "Bearer t2 for 127.0.0.1"}, // t1 expires in less than an hour
 	} {
 		now = now.Add(row.after)
 		resp, err := client.Get("http://" + row.host)
@@ -191,8 +203,8 @@ func TestLocal(t *testing.T) {
 		}
 	}
 	// An agent that poses as a master does not get the user's token.
-	wantRejected(login.ToMaster(t.Context()), t, client, address(other))
-	wantRejected(t.Context(), t, client, address(other)+"/api/v1/scheduler")
+	wantRejected(login.ToMaster(t.Context()), t, client, address(agent))
+	wantRejected(t.Context(), t, client, address(agent)+"/api/v1/scheduler")
 }
 
 // TestNoHome checks that logins are neither read from nor written to the working directory if the
@@ -213,6 +225,9 @@ func TestNoHome(t *testing.T) {
 			t.Errorf("storing a login: error %v, want one that mentions HOME", err)
 		}
 	}
+
+	// Plant logins where a Store would look if it fell back to a relative path. The server fails the
+	// test if it receives one of them.
 	for _, path := range []string{"logins.json", ".config/mezzo/logins.json"} {
 		if err := (login.Store{Path: path}).PutLocal(port, l); err != nil {
 			t.Fatal(err)

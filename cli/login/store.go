@@ -45,6 +45,7 @@ func DefaultPath(env func(string) string) string {
 	return ""
 }
 
+// file is the JSON format of a Store.
 type file struct {
 	Logins []Login `json:"logins"`
 }

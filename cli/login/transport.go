@@ -27,12 +27,12 @@ type Transport struct {
 	Local func(ctx context.Context, address string) string
 	// VerifyMaster verifies that the server of a TLS connection is a master. Agents have certificates
 	// from the same authority, so without this check a compromised agent could pose as a master and
-	// obtain the user's token. If Master is nil, the check is skipped.
+	// obtain the user's token. If VerifyMaster is nil, the check is skipped.
 	VerifyMaster func(tls.ConnectionState) error
 
-	// loggingIn is true for a transport created by Once. Such a transport accepts the master's
-	// default certificate, which may come from the organization's own CA. Other transports use ALPN
-	// to request the certificate from the cluster's CA.
+	// loggingIn is true for a transport created by NewLoginTransport. Such a transport accepts the
+	// master's default certificate, which may come from the organization's own CA. Other transports
+	// use ALPN to request the certificate from the cluster's CA.
 	loggingIn    bool
 	certificates []tls.Certificate // client certificates for the login, if loggingIn is true
 
@@ -60,7 +60,7 @@ type tlsTransports struct{ agents, masters *http.Transport }
 type toMaster struct{}
 
 // ToMaster returns a context that marks requests as meant for a master. Over TLS, Transport then verifies the
-// server with Transport.Master.
+// server with Transport.VerifyMaster.
 func ToMaster(ctx context.Context) context.Context { return context.WithValue(ctx, toMaster{}, true) }
 
 // RoundTrip implements http.RoundTripper.
@@ -72,7 +72,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if s == nil {
 		return t.Base.RoundTrip(r)
 	}
-	r = r.Clone(r.Context())
+	r = r.Clone(r.Context()) // a RoundTripper must not modify the caller's request
 	if s.secure != nil && !s.isForMaster(r) {
 		return s.sendToAgent(r, t.Now())
 	}
@@ -134,6 +134,7 @@ func (t *Transport) session(ctx context.Context, host string) (*session, error) 
 	case t.cluster == nil:
 		t.cluster, err = t.findSession(ctx, host)
 	case t.cluster.needsRenewal(t.Now()):
+		// A local session's only master is the address of the server behind the socket.
 		if next := t.localSession(ctx, t.cluster.Masters[0]); next != nil {
 			t.cluster = next
 		}
@@ -153,6 +154,7 @@ func (t *Transport) findSession(ctx context.Context, host string) (*session, err
 	if err != nil {
 		return nil, err
 	}
+	// Only tokens expire. A login with a secret stays valid.
 	if stored != nil && (stored.Token == "" || !t.Now().After(stored.Expires)) {
 		return t.newSession(*stored)
 	}
@@ -162,8 +164,8 @@ func (t *Transport) findSession(ctx context.Context, host string) (*session, err
 	if stored != nil {
 		return nil, fmt.Errorf("your login as %s has expired: run mezzo login again: %w", stored.Principal, errs.Invalid)
 	}
-	if own, ok := t.Store.own(host, t.Now()); ok {
-		return t.newSession(own)
+	if l, ok := t.Store.localLogin(host, t.Now()); ok {
+		return t.newSession(l)
 	}
 	return nil, nil
 }
@@ -202,7 +204,7 @@ func (t *Transport) newTLSTransports(authority string) (*tlsTransports, bool) {
 	if !pool.AppendCertsFromPEM([]byte(authority)) {
 		return nil, false
 	}
-	s := &tlsTransports{t.Base.Clone(), t.Base.Clone()}
+	s := &tlsTransports{agents: t.Base.Clone(), masters: t.Base.Clone()}
 	s.agents.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12, Certificates: t.certificates}
 	if !t.loggingIn {
 		s.agents.TLSClientConfig.NextProtos = preface.ClusterProtocols()
@@ -213,10 +215,10 @@ func (t *Transport) newTLSTransports(authority string) (*tlsTransports, bool) {
 }
 
 // NewLoginTransport returns a transport for the requests that log a user in. It authenticates with l or with the client
-// certificates, and ignores stored logins. For master, see Transport.Master.
-func NewLoginTransport(l Login, master func(tls.ConnectionState) error, certificates ...tls.Certificate) http.RoundTripper {
+// certificates, and ignores stored logins. For verifyMaster, see Transport.VerifyMaster.
+func NewLoginTransport(l Login, verifyMaster func(tls.ConnectionState) error, certificates ...tls.Certificate) http.RoundTripper {
 	return &Transport{
-		Base: http.DefaultTransport.(*http.Transport).Clone(), Now: time.Now, VerifyMaster: master,
+		Base: http.DefaultTransport.(*http.Transport).Clone(), Now: time.Now, VerifyMaster: verifyMaster,
 		loggingIn: true, certificates: certificates, logins: []Login{l}, loaded: true,
 	}
 }

@@ -71,7 +71,7 @@ func (f *runFramework) copyInput(ctx context.Context, m *member) error {
 			ContainerId: id,
 			Command:     &v1.CommandInfo{Shell: proto.Bool(false), Value: proto.String("sh"), Arguments: []string{"sh", "-c", fillPipe}},
 		},
-	}, io.Discard, io.Discard, func() { s.connect(ctx, true, nil) })
+	}, io.Discard, io.Discard, func() { s.connect(ctx, true /* interactive */, nil) })
 }
 
 // newSessionID returns an ID for a container nested in parent.

@@ -30,10 +30,10 @@ const (
 
 // round records one unsuccessful pass over all masters in search of the leader.
 type round struct {
-	readOnly bool // the request changes nothing, so it is safe to send twice
-	asked    []string
-	up       int   // how many of them answered
-	dialErr  error // error of the last one that did not answer
+	readOnly bool     // the request changes nothing, so it is safe to send twice
+	asked    []string // addresses of the masters tried so far
+	up       int      // how many of them answered
+	dialErr  error    // error of the last one that did not answer
 }
 
 // record records the error from the master at addr and reports whether to try another master. That
@@ -44,13 +44,13 @@ func (r *round) record(addr string, err error) bool {
 	var status *statusError
 	var redirect *redirectError
 	var network *net.OpError
-	unsent := errors.As(err, &network) && network.Op == "dial"
+	unsent := errors.As(err, &network) && network.Op == "dial" // no connection, so the leader never saw the request
 	switch {
 	case errors.As(err, &status) && status.status == http.StatusServiceUnavailable && status.retry:
 		r.up++
 	case !unsent && !r.readOnly:
 		return false
-	case errors.As(err, &redirect):
+	case errors.As(err, &redirect): // addr is up, but the leader that it named is not
 		r.up++
 	case network != nil:
 		r.dialErr = network.Err
@@ -85,7 +85,7 @@ func (o *operator) withLeader(ctx context.Context, readOnly bool, send func(ctx 
 		case r.up == 0 && (timedOut || !o.zooKeeper):
 			return fmt.Errorf("no master answers at %s (%w): start one with `mezzo local` or pass --master", strings.Join(r.asked, ", "), r.dialErr)
 		case timedOut:
-			return fmt.Errorf("%v, but none leads: more than half of the masters must run; `mezzo log status` shows their states", r)
+			return fmt.Errorf("%v, but no leader: a majority of the masters must be running; `mezzo log status` shows their states", r)
 		case i == quietRounds && r.up > 0:
 			o.progress("%v, electing a leader; retrying", r)
 		case i == quietRounds:
@@ -103,6 +103,7 @@ var errNoLeader = errors.New("no master leads")
 // errNoLeader once the detector comes back to a master that was already tried.
 func (o *operator) tryEachMaster(ctx context.Context, r *round, send func(ctx context.Context, addr string) error) error {
 	for addr := ""; ; {
+		// Detect takes the address that just failed, "" at first, and returns the next one to try.
 		next, err := o.masters.Detect(ctx, addr)
 		if err != nil {
 			return err
@@ -132,6 +133,7 @@ func (e *redirectError) Unwrap() error { return e.err }
 // use.
 type outage struct{ timer *time.Timer } // nil: there is a leader
 
+// electionTime is how long an outage may last before the user is notified.
 const electionTime = 3 * time.Second
 
 // begin calls report in the background unless end is called within electionTime.
@@ -143,6 +145,7 @@ func (o *outage) begin(report func()) {
 
 // end ends the outage. It calls report only if the start of the outage was reported.
 func (o *outage) end(report func()) {
+	// Stop returns false if the timer has already fired.
 	if o.timer != nil && !o.timer.Stop() {
 		report()
 	}

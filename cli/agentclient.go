@@ -128,12 +128,13 @@ func (a *agentClient) attachInput(ctx context.Context, id *v1.ContainerID, done 
 		return nil, err
 	}
 	req.Header.Set("Message-Content-Type", codec.Protobuf.ContentType())
-	in := &stdinStream{recordio.NewWriter(w), w}
+	in := &stdinStream{w: recordio.NewWriter(w), c: w}
 	go func() {
 		_, err := fetch(a.http, req)
 		_ = r.CloseWithError(io.ErrClosedPipe) // never fails (package io)
 		done(err)
 	}()
+	// The first record of the stream must identify the container.
 	return in, in.send(&agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID.Enum(), ContainerId: id})
 }
 

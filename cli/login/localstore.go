@@ -23,7 +23,7 @@ func (s Store) PutLocal(port string, l Login) error {
 	if err != nil {
 		return fmt.Errorf("store the login: %w", err)
 	}
-	path := s.ownPath(port)
+	path := s.localPath(port)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return fmt.Errorf("store the login: %w", err)
 	}
@@ -36,24 +36,24 @@ func (s Store) PutLocal(port string, l Login) error {
 	return nil
 }
 
-// RemoveLocal removes what PutOwn stored.
+// RemoveLocal removes what PutLocal stored.
 func (s Store) RemoveLocal(port string) error {
 	if s.Path == "" {
 		return nil
 	}
-	if err := os.Remove(s.ownPath(port)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(s.localPath(port)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the login: %w", err)
 	}
 	return nil
 }
 
-func (s Store) ownPath(port string) string {
+func (s Store) localPath(port string) string {
 	return filepath.Join(filepath.Dir(s.Path), "local", filepath.Base(port)+".json")
 }
 
-// own returns the login that PutOwn stored for the port of a loopback address. It returns false if there is none
+// localLogin returns the login that PutLocal stored for the port of a loopback address. It returns false if there is none
 // or it has expired.
-func (s Store) own(address string, now time.Time) (l Login, ok bool) {
+func (s Store) localLogin(address string, now time.Time) (l Login, ok bool) {
 	if s.Path == "" {
 		return l, false
 	}
@@ -61,7 +61,7 @@ func (s Store) own(address string, now time.Time) (l Login, ok bool) {
 	if ip := net.ParseIP(host); err != nil || host != "localhost" && !ip.IsLoopback() {
 		return l, false
 	}
-	text, err := os.ReadFile(s.ownPath(port))
+	text, err := os.ReadFile(s.localPath(port))
 	if err != nil || json.Unmarshal(text, &l) != nil || now.After(l.Expires) {
 		return Login{}, false
 	}

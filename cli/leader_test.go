@@ -47,12 +47,15 @@ func follower(t *testing.T, leaderless int, leader string) string {
 	return s.Listener.Addr().String()
 }
 
-// TestWhileElecting checks that a command waits out an election, silently if the election is short
+// TestWaitsForElection checks that a command waits out an election, silently if the election is short
 // and with one progress message if it is long.
-func TestWhileElecting(t *testing.T) {
+func TestWaitsForElection(t *testing.T) {
 	c := newCluster(t)
-	c.set(master.Call_GET_STATE, clusterState)
+	c.set(master.Call_GET_STATE, clusterState) // includes the running task web-2222
 	dead := closedAddr(t)
+
+	// The command asks each master once per round, and prints progress only after more than 5 failed
+	// rounds (quietRounds). The first election takes 2 rounds, and the second 7.
 	masters := strings.Join([]string{dead, follower(t, 2, c.addr()), follower(t, 2, c.addr())}, ",")
 	r := execute(t, nil, "ps", "--master="+masters)
 	if r.err != nil || r.stderr != "" || !strings.Contains(r.stdout, "web-2222") {
@@ -66,13 +69,15 @@ func TestWhileElecting(t *testing.T) {
 	}
 }
 
-// TestNoneLeads checks that a command gives up after Deps.Patience if masters are up but no leader
+// TestNoLeaderElected checks that a command gives up after Deps.LeaderTimeout if masters are up but no leader
 // is elected.
-func TestNoneLeads(t *testing.T) {
+func TestNoLeaderElected(t *testing.T) {
+	const forever = 1 << 30 // more requests than any command sends
 	dead := closedAddr(t)
 	for _, tc := range []struct{ masters, want string }{
-		{dead + "," + closedAddr(t) + "," + follower(t, 1<<30, ""), "1 of 3 masters up, but none leads: more than half of the masters must run"},
-		{follower(t, 0, dead), " up, but none leads"}, // redirected to the leader that died
+		{dead + "," + closedAddr(t) + "," + follower(t, forever, ""),
+			"1 of 3 masters up, but no leader: a majority of the masters must be running"},
+		{follower(t, 0, dead), " up, but no leader"}, // redirected to the leader that died
 	} {
 		r := executeWith(t, cli.Deps{LeaderTimeout: time.Millisecond}, "ps", "--master="+tc.masters)
 		if r.err == nil || !strings.Contains(r.err.Error(), tc.want) {
@@ -84,6 +89,7 @@ func TestNoneLeads(t *testing.T) {
 // TestConnectionBreaks checks that a change is not sent again if a master may have received it, whereas
 // a query is.
 func TestConnectionBreaks(t *testing.T) {
+	// This master reads each request and then resets the connection without responding.
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		conn, _, err := http.NewResponseController(w).Hijack()
@@ -97,8 +103,10 @@ func TestConnectionBreaks(t *testing.T) {
 	t.Cleanup(s.Close)
 	broken, dead := s.Listener.Addr().String(), closedAddr(t)
 	for _, tc := range []struct {
-		name, first, line string
-		retried           bool
+		name    string
+		first   string // the master that is tried first; the second one works
+		line    string // the command line
+		retried bool   // whether the second master must receive the request
 	}{
 		{"query", broken, "ps", true},
 		{"change", broken, "secret rm x", false},
@@ -108,8 +116,8 @@ func TestConnectionBreaks(t *testing.T) {
 	} {
 		c := newCluster(t)
 		r := execute(t, nil, append(strings.Fields(tc.line), "--master="+tc.first+","+c.addr())...)
-		if (len(c.got) > 0) != tc.retried || (r.err == nil) != tc.retried {
-			t.Errorf("%s: error %v, the second master got %v; want a retry: %v", tc.name, r.err, c.got, tc.retried)
+		if (len(c.operatorCalls) > 0) != tc.retried || (r.err == nil) != tc.retried {
+			t.Errorf("%s: error %v, the second master got %v; want a retry: %v", tc.name, r.err, c.operatorCalls, tc.retried)
 		}
 	}
 }
