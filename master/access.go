@@ -37,7 +37,7 @@ func (m *Master) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		rule, known := access.MasterPaths[path]
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
-				refuse(w, http.StatusForbidden, "nobody may use %s: package access does not know it", path)
+				refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", path)
 			} else if r = m.guard.Enter(w, r, rule); r != nil {
 				next(w, r)
 			}
@@ -49,10 +49,11 @@ func (m *Master) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 // mayCall reports whether the caller of r is authorized to make a call of the operator API. If not,
 // it writes the error response.
 func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Call) bool {
+	// Logins can be required separately for reads and for writes.
 	area := access.Read
 	_, changesState := stateChanges[call.GetType()]
-	_, changesMachines := machineChanges[call.GetType()]
-	if changesState || changesMachines || isSecretChange(call) || call.GetType() == master.Call_SET_LOGGING_LEVEL {
+	_, changesAuthority := authorityChanges[call.GetType()]
+	if changesState || changesAuthority || isSecretChange(call) || call.GetType() == master.Call_SET_LOGGING_LEVEL {
 		area = access.Write
 	}
 	if !m.guard.LoggedIn(w, r, area) {
@@ -67,6 +68,7 @@ func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Ca
 	if !known {
 		return true // the handler rejects the call as unsupported
 	}
+	// Reject reservations and volumes that name another principal as their creator.
 	if err := access.CheckClaims(guard.Caller(r.Context()).Principal, access.OperationOf(call)); err != nil {
 		m.guard.AuditRefusal(r, errs.Text(err))
 		fail(w, err)
@@ -77,7 +79,8 @@ func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Ca
 
 // clusterLookup implements access.Cluster. Calls identify frameworks and agents by ID, whereas ACLs
 // match on users, principals and host names. clusterLookup asks the core for them, because a snapshot
-// may be stale, and a rule that forbids a name does not match an empty one.
+// may be stale. An ID missing from it would yield an empty name, and so bypass a rule that forbids
+// the real name.
 type clusterLookup struct {
 	loop *loop
 	err  error // the first failure of a lookup; if it is set, the call must be rejected
@@ -139,8 +142,10 @@ func (m *Master) maySubscribe(w http.ResponseWriter, r *http.Request, info *v1.F
 		}
 		info.Principal = &caller.Principal
 	}
+	// caller.User is a trusted user of this machine who did not log in, and may act for any
+	// principal. Give the framework an owner anyway, or any login could take it over.
 	if caller.User != "" && info.GetPrincipal() == "" {
-		info.Principal = &caller.User // otherwise the next login could take the framework over
+		info.Principal = &caller.User
 	}
 	return m.guard.Allow(w, r, access.Subscription(info)...)
 }
@@ -164,11 +169,13 @@ func (m *Master) maySendCall(
 			info.Principal = &caller.Principal // as in maySubscribe
 		}
 		if info != nil && info.GetPrincipal() == "" && caller.User != "" {
-			info.Principal = &framework.principal
+			info.Principal = &framework.principal // a trusted local user keeps the current owner
 		}
 		return nil, m.guard.Allow(w, r, access.Subscription(info)...)
 	}
 	policy := m.guard.Policy()
+	// Only ACCEPT needs further checks. A caller with a principal is checked even if no ACL
+	// restricts it, because CheckClaims still applies.
 	if call.GetType() != scheduler.Call_ACCEPT || caller.Principal == "" && policy.AllowsEverything(caller) {
 		return nil, true
 	}

@@ -26,7 +26,7 @@ import (
 
 // withLogins returns an option for startMaster that requires a login and applies rules, which are
 // ACLs in JSON. The logins, as principal:secret, are web:w and ads:a with framework access, and
-// ann:x with viewer access.
+// ann:x with viewer access. As in Mesos, a rule whose principals or objects are NONE denies access.
 func withLogins(t *testing.T, rules string) func(*master.Config) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "credentials")
@@ -50,6 +50,7 @@ func TestLogins(t *testing.T) {
 	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	web := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}, "web", "w")
 	framework := fmt.Sprintf(`"framework_id":{"value":%q}`, web.id.GetValue())
+	// subscription returns a SUBSCRIBE call with more JSON fields appended to its FrameworkInfo.
 	subscription := func(more string) string {
 		return `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n"` + more + `}}}`
 	}
@@ -91,6 +92,7 @@ func TestLogins(t *testing.T) {
 			403, `web may not reserve_resources for roles "ads"`},
 		{"a framework drains an agent", "web:w", operatorPath, `{"type":"DRAIN_AGENT","drain_agent":{"agent_id":{"value":"x"}}}`,
 			403, "web may not drain_agents"},
+		// The only role in use is *, which the view_roles rule hides from everyone.
 		{"role hidden in /roles", "ann:x", "/roles", "", 200, `"roles":[]`},
 		{"role hidden in GET_ROLES", "ann:x", operatorPath, `{"type":"GET_ROLES"}`, 200, `"get_roles":{}`},
 		{"a viewer sees flags", "ann:x", "/state", "", 200, `"flags":{`},
@@ -112,9 +114,9 @@ func TestLogins(t *testing.T) {
 	}
 }
 
-// TestRulesAboutAgents checks that ACLs decide which agents may register, and which callers see
+// TestAgentACLs checks that ACLs decide which agents may register, and which callers see
 // their reservations.
-func TestRulesAboutAgents(t *testing.T) {
+func TestAgentACLs(t *testing.T) {
 	m := startMaster(t, withLogins(t, `{"register_agents": [{"principals": {"type": "NONE"}, "agents": {"values": ["bad"]}}],
 		"view_roles": [{"principals": {"values": ["ads"]}, "roles": {"type": "NONE"}}]}`))
 	registerAgent(t, m, "good", "cpus:4;mem(secret):4096")
@@ -126,9 +128,11 @@ func TestRulesAboutAgents(t *testing.T) {
 		_, state := do(t, "GET", "http://"+login+"@"+m.Addr()+"/state", nil, nil)
 		_, agents := do(t, "POST", "http://"+login+"@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/json"},
 			[]byte(`{"type":"GET_AGENTS"}`))
+		// The rule hides the role "secret" from ads. The flags are hidden from it by its access
+		// level.
 		sees := login == "ann:x"
 		if !strings.Contains(state, "good") || strings.Contains(state, `"secret"`) != sees || strings.Contains(agents, `"secret"`) != sees {
-			t.Errorf("%s sees %s and %s", login, state, agents)
+			t.Errorf("%s: want the agent, and its reservation visible = %t; got %s and %s", login, sees, state, agents)
 		}
 		if strings.Contains(state, `"flags"`) != sees {
 			t.Errorf("%s sees the flags: %v", login, !sees)
@@ -139,6 +143,7 @@ func TestRulesAboutAgents(t *testing.T) {
 // TestForbiddenTasks checks that an unauthorized task fails with TASK_ERROR and the reason, while
 // the other task of the same ACCEPT is launched.
 func TestForbiddenTasks(t *testing.T) {
+	// use_host is needed because a task without an image runs on the host's file system.
 	m := startMaster(t, withLogins(t, `{"run_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}],
 		"use_host": [{"principals": {"type": "ANY"}, "features": {"values": ["files"]}}]}`))
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
@@ -153,10 +158,10 @@ func TestForbiddenTasks(t *testing.T) {
 	s.acceptTasks(offer, nil, task("bad", "root"), task("good", "joe"))
 	if got := s.awaitState("bad", v1.TaskState_TASK_ERROR); got.GetReason() != v1.TaskStatus_REASON_TASK_UNAUTHORIZED ||
 		!strings.Contains(got.GetMessage(), `web may not run_tasks for users "root"`) {
-		t.Errorf("status is %v", got)
+		t.Errorf("status is %v, want REASON_TASK_UNAUTHORIZED", got)
 	}
 	if run := a.next().GetRunTask(); run.GetTask().GetTaskId().GetValue() != "good" || run.GetFramework().GetPrincipal() != "web" {
-		t.Errorf("the agent gets %v", run)
+		t.Errorf("the agent received %v, want the task good of the principal web", run)
 	}
 }
 
@@ -179,7 +184,7 @@ func TestFrameworkKeepsUser(t *testing.T) {
 		Command:   &v1.CommandInfo{Value: proto.String("true")},
 	})
 	if got := s.awaitState("t", v1.TaskState_TASK_ERROR); got.GetReason() != v1.TaskStatus_REASON_TASK_UNAUTHORIZED {
-		t.Errorf("status is %v", got)
+		t.Errorf("status is %v, want REASON_TASK_UNAUTHORIZED", got)
 	}
 }
 
@@ -197,10 +202,10 @@ func TestEveryPathIsKnown(t *testing.T) {
 	}
 }
 
-// TestCallOvertakesClose checks the race between an ACCEPT and the closing of the framework's
+// TestCallRacesWithStreamClose checks the race between an ACCEPT and the closing of the framework's
 // stream. The handler has already forgotten the stream and cannot authorize the call, while the core
 // still considers the stream open. The call must be rejected.
-func TestCallOvertakesClose(t *testing.T) {
+func TestCallRacesWithStreamClose(t *testing.T) {
 	m := startMaster(t, withLogins(t, ""))
 	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
@@ -230,6 +235,7 @@ func TestAuditOfFrameworks(t *testing.T) {
 	m := startMaster(t, withLogins(t, ""), func(d *master.Deps) { d.Audit = slog.New(slog.NewJSONHandler(file, nil)) })
 	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
+	// The task has no image, so it needs use_host, which no rule grants.
 	s.launch(s.offer(), "t1", "cpus:1")
 	text, _ := os.ReadFile(file.Name())
 	for _, want := range []string{`"caller":"web"`, "SUBSCRIBE of", s.id.GetValue() + ": LAUNCH t1", "web may not use_host"} {
@@ -239,25 +245,25 @@ func TestAuditOfFrameworks(t *testing.T) {
 	}
 }
 
-// TestUpdateOfAnotherAgent checks that the master drops an agent's update for a task that runs on
+// TestUpdateFromWrongAgent checks that the master drops an agent's update for a task that runs on
 // another agent. A second update serves as a marker: it must be the first to reach the framework.
-func TestUpdateOfAnotherAgent(t *testing.T) {
+func TestUpdateFromWrongAgent(t *testing.T) {
 	m := startMaster(t, nil)
 	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t1", "cpus:1")
 	otherAgent := registerAgent(t, m, "a2", "cpus:4;mem:4096")
 	otherAgent.update(s.id, "t1", v1.TaskState_TASK_FAILED)
-	otherAgent.update(s.id, "marker", v1.TaskState_TASK_FAILED)
+	otherAgent.update(s.id, "marker", v1.TaskState_TASK_FAILED) // an update for an unknown task is forwarded
 	if got := s.await(scheduler.Event_UPDATE).GetUpdate().GetStatus(); got.GetTaskId().GetValue() != "marker" {
-		t.Errorf("the framework gets %v", got)
+		t.Errorf("the first update is %v, want the marker", got)
 	}
 }
 
-// TestReturningTasksOfAnother checks that a tenant cannot adopt another tenant's tasks by reusing a
-// framework ID. An agent reregisters with a task of web under an ID that now belongs to ads, and
-// must be told to shut the framework down.
-func TestReturningTasksOfAnother(t *testing.T) {
+// TestReusedFrameworkIDAdoptsNoTasks checks that a tenant cannot adopt another tenant's tasks by
+// reusing a framework ID. An agent reregisters with a task of web under an ID that now belongs to
+// ads, and must be told to shut the framework down.
+func TestReusedFrameworkIDAdoptsNoTasks(t *testing.T) {
 	m := startMaster(t, withLogins(t, ""))
 	ads := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "ads", "a")
 	hello := newHello(t, "a1", "cpus:4;mem:4096")
@@ -270,7 +276,7 @@ func TestReturningTasksOfAnother(t *testing.T) {
 		State: v1.TaskState_TASK_RUNNING.Enum(), Resources: used,
 	}}
 	if a := attachAgent(t, m, hello); a.next().GetWelcome() == nil || a.next().GetShutdownFramework() == nil {
-		t.Errorf("the agent is not asked to end the task: %v", a.err)
+		t.Errorf("the agent did not receive Welcome and then ShutdownFramework: %v", a.err)
 	}
 }
 
@@ -292,12 +298,14 @@ func TestRulesWithStaleView(t *testing.T) {
 	})
 }
 
-// TestRulesAboutUnreachableAgent checks that ACLs still protect an agent after it became unreachable.
-func TestRulesAboutUnreachableAgent(t *testing.T) {
+// TestUnreachableAgentACLs checks that ACLs still protect an agent after it became unreachable.
+func TestUnreachableAgentACLs(t *testing.T) {
 	m := startMaster(t, func(c *master.Config) {
 		c.AgentPingTimeout, c.AgentReregisterTimeout = 50*time.Millisecond, 50*time.Millisecond
 		c.Guard.Rules = `{"mark_agents_gone": [{"principals": {"type": "NONE"}, "agents": {"values": ["a1"]}}]}`
 	})
+	// The subtest's cleanup closes the agent's connection. GET_STATE then lists the agent among the
+	// registered ones until it times out.
 	var id string
 	t.Run("the agent registers and disconnects", func(t *testing.T) { id = registerAgent(t, m, "a1", "cpus:1;mem:32").id.GetValue() })
 	testenv.Until(t, "the agent is unreachable", func() bool { return len(getState(t, m).GetGetAgents().GetAgents()) == 0 })

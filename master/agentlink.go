@@ -40,11 +40,11 @@ type agentLink struct {
 	partialHelloBytes atomic.Int64
 }
 
-// Attach serves one agent's stream until it ends. The agent must first be admitted (see door).
+// Attach serves one agent's stream until it ends. The agent must first be admitted (see admitter).
 // Reading and writing both block, so each runs in its own goroutine; these exit soon after Attach
 // returns.
 func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]) error {
-	release, err := s.m.door.admit(stream.Context())
+	release, err := s.m.admitter.admit(stream.Context())
 	defer release()
 	l := s.m.loop()
 	if err == nil && !l.leads() {
@@ -56,16 +56,16 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	conn := core.ConnID(s.lastConnID.Add(1))
 	out := s.m.toAgents.NewQueue()
 	defer out.Abort(nil)
-	read, written := make(chan error, 1), make(chan error, 1)
-	s.m.streams.Go(func() { read <- s.read(l, stream, conn, out) })
-	s.m.streams.Go(func() { written <- writeToAgent(stream, out, release) })
+	readDone, writeDone := make(chan error, 1), make(chan error, 1)
+	s.m.streams.Go(func() { readDone <- s.read(l, stream, conn, out) })
+	s.m.streams.Go(func() { writeDone <- writeToAgent(stream, out, release) })
 	select {
-	case err = <-read:
+	case err = <-readDone:
 		out.Abort(nil) // ends the writer
-	case err = <-written:
-	case <-out.Ended():
+	case err = <-writeDone:
+	case <-out.Ended(): // the queue was closed; let the writer send what remains
 		select {
-		case err = <-written:
+		case err = <-writeDone:
 		case <-time.After(closeTimeout):
 			err = errSlow
 		}
@@ -108,8 +108,8 @@ func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent,
 		out.Abort(status.Error(codes.DeadlineExceeded, "the agent did not send its Hello within "+helloTimeout.String()))
 	})
 	defer timer.Stop()
-	var joined link.HelloAssembler
-	var receivedBytes int64 // this stream's part of s.joining
+	var assembler link.HelloAssembler
+	var receivedBytes int64 // this stream's part of s.partialHelloBytes
 	defer func() { s.partialHelloBytes.Add(-receivedBytes) }()
 	for {
 		m, err := stream.Recv()
@@ -119,7 +119,7 @@ func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent,
 		if !timer.Stop() {
 			return nil, nil
 		}
-		if m.GetHello() != nil && receivedBytes == 0 {
+		if m.GetHello() != nil && receivedBytes == 0 { // a whole Hello is not valid after a part
 			return m.GetHello(), nil
 		}
 		if m.GetHelloPart() == nil {
@@ -130,11 +130,11 @@ func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent,
 		if s.partialHelloBytes.Add(size) > maxPartialHelloBytes {
 			return nil, fmt.Errorf("other agents are sending large Hellos, try again: %w", errs.Exhausted)
 		}
-		switch complete, err := joined.Add(m.GetHelloPart()); {
+		switch complete, err := assembler.Add(m.GetHelloPart()); {
 		case err != nil:
 			return nil, err
 		case complete:
-			return &joined.Hello, nil
+			return &assembler.Hello, nil
 		}
 		timer.Reset(helloTimeout)
 	}
@@ -198,6 +198,7 @@ func rpcError(err error) error {
 	return status.Error(code, errs.Text(err))
 }
 
+// peerIP returns the IP address of the gRPC client of ctx, or "" if it is unknown.
 func peerIP(ctx context.Context) string {
 	p, ok := peer.FromContext(ctx)
 	if !ok {

@@ -109,7 +109,8 @@ func modelUnreachable(all []roster.Agent, id string) []unreachableModel {
 	for _, a := range all {
 		if id == "" || id == a.Info.GetId().GetValue() {
 			out = append(out, unreachableModel{
-				a.Info.GetId().GetValue(), a.Info.GetHostname(), a.Info.GetPort(), core.Seconds(a.Since), a.Deactivated,
+				ID: a.Info.GetId().GetValue(), Hostname: a.Info.GetHostname(), Port: a.Info.GetPort(),
+				Since: core.Seconds(a.Since), Deactivated: a.Deactivated,
 			})
 		}
 	}

@@ -16,6 +16,7 @@ func modelAmounts(r resources.Resources) map[string]any {
 		suffix string
 		of     resources.Resources
 	}{{"", r.NonRevocable()}, {"_revocable", r.Revocable()}} {
+		// A name can occur in several items, for example once per reservation, so merge them.
 		ranges, sets := map[string]resources.Ranges{}, map[string]resources.Set{}
 		for item := range part.of.All() {
 			name := item.Name() + part.suffix
@@ -37,7 +38,7 @@ func modelAmounts(r resources.Resources) map[string]any {
 // reservedByRole groups the reserved resources in r by role, and formats each group with show.
 func reservedByRole[T any](r resources.Resources, show func(resources.Resources) T) map[string]T {
 	out := map[string]T{}
-	for item := range r.Reserved("").All() {
+	for item := range r.Reserved("").All() { // "" selects the reservations of all roles
 		if role := item.ReservedTo(); role != "" {
 			if _, done := out[role]; !done {
 				out[role] = show(r.Reserved(role))

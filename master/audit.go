@@ -31,14 +31,14 @@ func (m *Master) auditText(call *scheduler.Call) string {
 				details = append(details, t.GetTaskId().GetValue())
 			}
 		}
-		if len(details) == 0 {
+		if len(details) == 0 { // an ACCEPT without operations only declines its offers
 			return ""
 		}
 	case scheduler.Call_KILL:
 		details = []string{call.GetKill().GetTaskId().GetValue()}
 	case scheduler.Call_SHUTDOWN:
 		details = []string{call.GetShutdown().GetExecutorId().GetValue()}
-	case scheduler.Call_TEARDOWN, scheduler.Call_UPDATE_FRAMEWORK:
+	case scheduler.Call_TEARDOWN, scheduler.Call_UPDATE_FRAMEWORK: // logged without details
 	default:
 		return ""
 	}

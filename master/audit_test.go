@@ -22,6 +22,8 @@ func TestAuditOfLoggingLevel(t *testing.T) {
 	m := startMaster(t, nil, func(d *master.Deps) {
 		d.Audit, d.LogLevel = slog.New(slog.NewJSONHandler(file, nil)), loglevel.New(slog.LevelInfo)
 	})
+	// Each row is: method, path, body, expected status, expected part of the response. Only the
+	// first and third rows change the level. Both are logged as SET_LOGGING_LEVEL.
 	checkRequests(t, m, []requestCase{
 		{"POST", "/api/v1", jsonCall("SET_LOGGING_LEVEL", `{"level":1,"duration":{"nanoseconds":1000}}`), 200, ""},
 		{"POST", "/api/v1", `{"type":"SET_LOGGING_LEVEL"}`, 400, "missing"},

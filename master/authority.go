@@ -15,23 +15,23 @@ import (
 	"mezzo/master/core"
 )
 
-// machineChanges maps the operator calls that manage the cluster's certificate authority to their
+// authorityChanges maps the operator calls that manage the cluster's certificate authority to their
 // implementations. These calls go to the enroll.Registrar and bypass the core. Each function returns
 // the response (nil for an empty body) and details for the audit log.
-var machineChanges = map[master.Call_Type]func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, string, error){
+var authorityChanges = map[master.Call_Type]func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, string, error){
 	master.Call_ROTATE_AUTHORITY:  rotateAuthority,
 	master.Call_REVOKE_MACHINE:    revokeMachine,
 	master.Call_ROTATE_JOIN_TOKEN: rotateJoinToken,
 }
 
-// changeMachines runs one of machineChanges and writes its response. The call must already be
+// changeAuthority runs one of authorityChanges and writes its response. The call must already be
 // authorized.
-func (m *Master) changeMachines(
+func (m *Master) changeAuthority(
 	w http.ResponseWriter, r *http.Request, call *master.Call, out codec.Codec,
 	change func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, string, error),
 ) {
 	if m.deps.Registrar == nil {
-		fail(w, errNoMachines)
+		fail(w, errNoAuthority)
 		return
 	}
 	response, auditText, err := change(r.Context(), m.deps.Registrar, call)
@@ -52,7 +52,7 @@ func (m *Master) changeMachines(
 	respond(w, r, out.ContentType(), body)
 }
 
-var errNoMachines = fmt.Errorf("machines have no certificates here: this master runs open, without certificates: %w", errs.Invalid)
+var errNoAuthority = fmt.Errorf("there is no certificate authority: this master runs without certificates: %w", errs.Invalid)
 
 func rotateAuthority(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
 	return nil, "", registrar.Rotate(ctx, call.GetRotateAuthority().GetNotice().AsDuration(), call.GetRotateAuthority().GetSkipSilent())
@@ -87,7 +87,7 @@ func rotateJoinToken(ctx context.Context, registrar *enroll.Registrar, call *mas
 // getAuthority answers the GET_AUTHORITY call.
 func (m *Master) getAuthority(ctx context.Context) (*master.Response, error) {
 	if m.deps.Registrar == nil {
-		return nil, errNoMachines
+		return nil, errNoAuthority
 	}
 	machines, err := m.deps.Registrar.Machines(ctx)
 	if err != nil {
@@ -95,7 +95,7 @@ func (m *Master) getAuthority(ctx context.Context) (*master.Response, error) {
 	}
 	a := m.deps.Registrar.Authority()
 	answer := &master.Response_GetAuthority{Step: proto.String(string(a.Step()))}
-	if a.Step() != authority.Stable {
+	if a.Step() != authority.Stable { // a rotation of the authority is in progress
 		answer.NextStep = core.TimeInfo(a.NextStep())
 	}
 	for _, root := range a.Roots() {
@@ -112,10 +112,14 @@ func (m *Master) getAuthority(ctx context.Context) (*master.Response, error) {
 // showMachine converts a machine's state to its API message. Empty strings are left unset.
 func showMachine(s enroll.MachineState) *master.Response_GetAuthority_Machine {
 	out := &master.Response_GetAuthority_Machine{Behind: &s.Behind, Revoked: &s.Revoked}
-	for field, value := range map[**string]string{&out.Id: s.ID, &out.Kind: string(s.Kind), &out.Name: s.Name} {
-		if value != "" {
-			*field = &value
-		}
+	if s.ID != "" {
+		out.Id = &s.ID
+	}
+	if s.Kind != "" {
+		out.Kind = proto.String(string(s.Kind))
+	}
+	if s.Name != "" {
+		out.Name = &s.Name
 	}
 	if !s.Seen.IsZero() {
 		out.LastSeen = core.TimeInfo(s.Seen)

@@ -31,8 +31,9 @@ func TestBatchKeepsChunks(t *testing.T) {
 	const events, size = 5000, 100
 	client, server := net.Pipe()
 	var writes atomic.Int64
+	// Serve a single connection, wrapped in a batchConn as port.dispatch would wrap it.
 	l := &subListener{conns: make(chan net.Conn, 1), closed: make(chan struct{})}
-	l.deliver(&batchConn{peekedConn: &peekedConn{countingConn{server, &writes}, nil}})
+	l.deliver(&batchConn{peekedConn: &peekedConn{Conn: countingConn{server, &writes}}})
 	srv := &http.Server{ConnContext: withBatchConn, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s := openStream(w, codec.JSON)
 		if err := writeBatch(r, func() error {
@@ -52,6 +53,9 @@ func TestBatchKeepsChunks(t *testing.T) {
 	if _, err := client.Write([]byte("GET / HTTP/1.1\r\nHost: master\r\n\r\n")); err != nil {
 		t.Fatal(err)
 	}
+
+	// Each chunk must contain exactly one RecordIO record: its decimal length, a newline, and the
+	// event. Chunk sizes are hexadecimal.
 	in := bufio.NewReader(client)
 	line := func() string {
 		s, err := in.ReadString('\n')
@@ -70,7 +74,8 @@ func TestBatchKeepsChunks(t *testing.T) {
 			t.Fatalf("event %d arrives as chunk %q, want %q", i, got, want)
 		}
 	}
+	// Without batching, every event would take at least one write.
 	if n := writes.Load(); n > events/50 {
-		t.Errorf("%d events took %d writes", events, n)
+		t.Errorf("%d events took %d writes, want at most %d", events, n, events/50)
 	}
 }

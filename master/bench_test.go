@@ -26,10 +26,10 @@ func BenchmarkTask(b *testing.B) {
 			for n := range b.N {
 				task := fmt.Sprintf("t%d", n)
 				s.launch(s.offer(), task, "cpus:1;mem:32")
-				a.next()
+				a.next() // RunTask
 				a.update(s.id, task, v1.TaskState_TASK_FINISHED)
 				s.acknowledge(s.awaitState(task, v1.TaskState_TASK_FINISHED))
-				a.next()
+				a.next() // Acknowledge
 			}
 		})
 	}
@@ -69,7 +69,7 @@ func fetchOK(b *testing.B, m *master.Master, path string) {
 // attachWithTasks reregisters an agent that reports ten running tasks of framework.
 func attachWithTasks(b testing.TB, m *master.Master, host string, framework *v1.FrameworkID) {
 	hello := newHello(b, host, "cpus:16;mem:16384")
-	hello.Agent.Id = &v1.AgentID{Value: proto.String("old-" + host)}
+	hello.Agent.Id = &v1.AgentID{Value: proto.String("old-" + host)} // a Hello with an ID is a reregistration
 	hello.Frameworks = []*v1.FrameworkInfo{{Id: framework, User: proto.String("u"), Name: proto.String("bench")}}
 	for n := range 10 {
 		res := parseResources(b, "cpus:1;mem:32")

@@ -37,6 +37,9 @@ func TestSlowReader(t *testing.T) {
 	m := startMaster(t, nil)
 	slow := rawSubscribe(t, m)
 	fast := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
+
+	// The master answers each unknown task with an update that repeats its 200-byte ID, so one call
+	// queues more than 4 MB of events.
 	var list []*scheduler.Call_Reconcile_Task
 	for n := range 20_000 {
 		list = append(list, &scheduler.Call_Reconcile_Task{TaskId: &v1.TaskID{Value: proto.String(fmt.Sprintf("%0200d", n))}})
@@ -48,6 +51,9 @@ func TestSlowReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	header := map[string]string{"Content-Type": protobufType, "Mesos-Stream-Id": slow.stream}
+
+	// Repeat the call until it is rejected, which shows that the master closed the stream. After
+	// each call, check that the other framework still gets an answer.
 	code := http.StatusAccepted
 	for range 100 {
 		if code != http.StatusAccepted {
@@ -65,7 +71,7 @@ func TestSlowReader(t *testing.T) {
 	}
 	rest, _ := io.ReadAll(slow.body)
 	if !bytes.Contains(rest, []byte("not read fast enough")) {
-		t.Errorf("the slow reader is not told why; its stream ends with %q", rest[max(0, len(rest)-200):])
+		t.Errorf("the slow reader received no reason; its stream ends with %q", rest[max(0, len(rest)-200):])
 	}
 }
 
@@ -101,19 +107,21 @@ func rawSubscribe(t *testing.T, m *master.Master) *rawSubscriber {
 	return &rawSubscriber{body: resp.Body, id: ev.GetSubscribed().GetFrameworkId(), stream: resp.Header.Get("Mesos-Stream-Id")}
 }
 
-// TestCrowd checks that a task runs to completion while other clients flood both APIs with invalid
-// calls.
-func TestCrowd(t *testing.T) {
+// TestInvalidCallFlood checks that a task runs to completion while other clients flood both APIs
+// with invalid calls.
+func TestInvalidCallFlood(t *testing.T) {
 	m := startMaster(t, nil)
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
-	var crowd sync.WaitGroup
+	var flooders sync.WaitGroup
 	stop := make(chan struct{})
+	// Every body is invalid: the first and third are malformed, and the second and fourth are JSON
+	// that is sent with the protobuf content type.
 	for n, body := range []string{
 		"{", `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n","roles":["x"]}}}`, "\x00\xff",
 		`{"type":"GET_STATE"}`,
 	} {
 		for _, path := range []string{"/api/v1/scheduler", "/api/v1"} {
-			crowd.Go(func() {
+			flooders.Go(func() {
 				kind := []string{jsonType, protobufType}[n%2]
 				for {
 					select {
@@ -129,13 +137,15 @@ func TestCrowd(t *testing.T) {
 			})
 		}
 	}
+
+	// Run a task during the flood.
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t1", "cpus:1")
-	a.next()
+	a.next() // RunTask
 	a.update(s.id, "t1", v1.TaskState_TASK_FINISHED)
 	s.acknowledge(s.awaitState("t1", v1.TaskState_TASK_FINISHED))
 	close(stop)
-	crowd.Wait()
+	flooders.Wait()
 }
 
 // TestStop checks that a master that stops ends its streams without sending a framework ERROR or an
@@ -170,7 +180,7 @@ func TestBusyPort(t *testing.T) {
 	cfg.SetDefaults()
 	_, err = master.New(cfg, master.Deps{Log: slog.New(slog.DiscardHandler)})
 	if err == nil || !strings.Contains(err.Error(), "in use") || !strings.Contains(err.Error(), l.Addr().String()) {
-		t.Errorf("busy port: %v", err)
+		t.Errorf("got %v, want an error that names the address in use", err)
 	}
 }
 
@@ -181,6 +191,7 @@ func TestConfig(t *testing.T) {
 	if err := valid.Validate(); err != nil || valid.Port != master.DefaultPort {
 		t.Errorf("defaults: %v", err)
 	}
+	// SetDefaults is not called, so the empty host name and the zero intervals are invalid too.
 	invalid := master.Config{IP: "x", AdvertiseIP: "y", Port: 70000, AdvertisePort: -1, OfferTimeout: -1, Roles: []string{""}}
 	err := invalid.Validate()
 	for _, word := range []string{
@@ -205,10 +216,12 @@ func TestHelloInParts(t *testing.T) {
 	hello.Frameworks = []*v1.FrameworkInfo{
 		{User: proto.String("u"), Name: proto.String("n"), Id: &v1.FrameworkID{Value: proto.String("f")}},
 	}
-	a := attachAgent(t, m, nil)
+	a := attachAgent(t, m, nil) // connects without sending a Hello
 	part := func(h *link.Hello, last bool) {
 		a.send(&link.FromAgent{Message: &link.FromAgent_HelloPart{HelloPart: &link.HelloPart{Hello: h, Last: last}}})
 	}
+
+	// The first part describes the agent and its framework. Three more parts carry one task each.
 	part(hello, false)
 	for n := range 3 {
 		task := &v1.Task{
@@ -225,6 +238,8 @@ func TestHelloInParts(t *testing.T) {
 	if tasks := getState(t, m).GetGetTasks().GetTasks(); len(tasks) != 3 {
 		t.Errorf("got tasks %v, want 3", tasks)
 	}
+
+	// A second agent sends a Pong before its last part.
 	a = attachAgent(t, m, nil)
 	part(&link.Hello{}, false)
 	a.send(&link.FromAgent{Message: &link.FromAgent_Pong{}})
@@ -238,7 +253,9 @@ func TestHelloInParts(t *testing.T) {
 func TestLargeFramework(t *testing.T) {
 	m := startMaster(t, nil)
 	s := openScheduler(t, m, codec.JSON, &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String(strings.Repeat("x", 300_000))})
+	// The limit is 256 KiB (bounds.Framework). The error states the actual size, which begins with
+	// 300.
 	if ev := s.next(); !strings.Contains(ev.GetError().GetMessage(), "FrameworkInfo: 300") {
-		t.Errorf("answered with %v", ev)
+		t.Errorf("got %v, want an ERROR about the size", ev)
 	}
 }

@@ -46,7 +46,7 @@ var statuses = []struct {
 
 // fail writes an error response for err, with the HTTP status of err's class.
 func fail(w http.ResponseWriter, err error) {
-	if errors.As(err, &limitError{}) {
+	if errors.As(err, &limitError{}) { // the principal exceeded its own limits
 		w.Header().Set("Retry-After", "1")
 		refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
 		return
@@ -85,6 +85,7 @@ func (m *Master) decode(
 		refuse(w, http.StatusUnsupportedMediaType, "expecting Content-Type %s or %s", codec.JSON.ContentType(), codec.Protobuf.ContentType())
 		return nil
 	}
+	// Charge the body's memory to the principal as well as to the master's total.
 	principal, _ := m.accountedPrincipal(r)
 	c, err := m.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), m.limiter.account(principal))
 	if err != nil {

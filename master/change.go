@@ -62,7 +62,7 @@ func (m *Master) change(w http.ResponseWriter, r *http.Request, call *master.Cal
 		fail(w, err)
 	default:
 		m.guard.AuditChange(r, call.GetType().String())
-		m.loop().cached.Store(nil) // so that the caller's next read sees the change
+		m.loop().cached.Store(nil) // drop the cached snapshot, so that the caller's next read sees the change
 		w.WriteHeader(c.successStatus)
 	}
 }
@@ -93,5 +93,5 @@ func reactivateAgent(call *master.Call) (core.Event, error) {
 	if call.ReactivateAgent == nil {
 		return nil, fmt.Errorf("reactivate_agent is missing: %w", errs.Invalid)
 	}
-	return core.SetDeactivated{Agent: ids.AgentID(call.GetReactivateAgent().GetAgentId().GetValue())}, nil
+	return core.SetDeactivated{Agent: ids.AgentID(call.GetReactivateAgent().GetAgentId().GetValue()), On: false}, nil
 }

@@ -41,7 +41,7 @@ type Config struct {
 	Whitelist string                   // file with the hosts whose agents are offered; empty: all are
 	Weights   map[string]policy.Weight // the roles' weights, used only if the registry has none
 
-	WholeAgents                      bool                   // --offer_sizing=whole, as in Mesos; else shared
+	WholeAgents                      bool                   // never split an agent between offers (--offer_sizing=whole)
 	MinOfferShare                    resources.Quantities   // smallest part that an agent is split into; nil: the allocator's default
 	MinAllocatableResources          resources.Alternatives // each offer has at least one of these; nil: the allocator's default
 	FilterGPUResources               bool                   // offer agents with GPUs only to frameworks with the capability GPU_RESOURCES
@@ -143,7 +143,7 @@ func (c *Config) Validate() error {
 	check(c.AgentPingTimeout > 0, "agent_ping_timeout %v is not positive", c.AgentPingTimeout)
 	check(c.AgentReregisterTimeout > 0, "agent_reregister_timeout %v is not positive", c.AgentReregisterTimeout)
 	check(c.RecoveryAgentRemovalLimit > 0 && c.RecoveryAgentRemovalLimit <= 1,
-		"recovery_agent_removal_limit %g%% is not above 0%% and at most 100%%", 100*c.RecoveryAgentRemovalLimit)
+		"recovery_agent_removal_limit must be greater than 0%% and at most 100%%, got %g%%", 100*c.RecoveryAgentRemovalLimit)
 	check(c.AgentRemovalGap >= 0, "agent_removal_rate_limit is negative")
 	check(c.RegistryStoreTimeout > 0, "registry_store_timeout %v is not positive", c.RegistryStoreTimeout)
 	check(c.RegistryGCInterval > 0, "registry_gc_interval %v is not positive", c.RegistryGCInterval)

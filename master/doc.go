@@ -24,7 +24,7 @@
 //
 //  1. Only the loop calls core.Step, core.Snapshot and core.NextWake.
 //  2. Only the loop adds to a queue. The stream's goroutine drains the queue, and discards it
-//     (Queue.Cut) when the stream ends.
+//     (Queue.Abort) when the stream ends.
 //  3. Every goroutine started by Run has ended when Run returns.
 //  4. Each RecordIO record is sent with one Write and one Flush, and is therefore one HTTP chunk.
 //     Several chunks may reach the client together (batchConn).

@@ -12,7 +12,8 @@ import (
 	"mezzo/master/core"
 )
 
-// drainAgent returns the event for the DRAIN_AGENT call.
+// drainAgent converts the operator call DRAIN_AGENT to an event for the core, which then kills the
+// agent's tasks. Master.change calls it through stateChanges.
 func drainAgent(call *master.Call) (core.Event, error) {
 	if call.DrainAgent == nil {
 		return nil, fmt.Errorf("drain_agent is missing: %w", errs.Invalid)

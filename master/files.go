@@ -45,6 +45,7 @@ func (m *Master) fileHandler(answer func(http.ResponseWriter, *http.Request, fil
 	}
 }
 
+// browseFile serves /files/browse, through fileHandler.
 func browseFile(w http.ResponseWriter, r *http.Request, p files.Place) error {
 	list, err := files.Browse(p)
 	if err == nil {
@@ -53,6 +54,7 @@ func browseFile(w http.ResponseWriter, r *http.Request, p files.Place) error {
 	return err
 }
 
+// readFile serves /files/read, through fileHandler.
 func readFile(w http.ResponseWriter, r *http.Request, p files.Place) error {
 	part, err := files.ReadPart(p, r.URL.Query())
 	if err == nil {

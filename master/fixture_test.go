@@ -6,12 +6,14 @@ package master_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,7 +78,7 @@ func runMaster(t testing.TB, m *master.Master) (stop func()) {
 				t.Errorf("run: %v", err)
 			}
 		case <-time.After(waitTimeout):
-			t.Fatal("master does not stop")
+			t.Fatal("timed out waiting for the master to stop")
 		}
 		http.DefaultClient.CloseIdleConnections()
 		if _, fuzzing := t.(*testing.F); fuzzing {
@@ -164,7 +166,7 @@ func getState(t testing.TB, m *master.Master) *masterapi.Response_GetState {
 	t.Helper()
 	out, status := callOperator(t, m, &masterapi.Call{Type: masterapi.Call_GET_STATE.Enum()})
 	if status != http.StatusOK {
-		t.Fatalf("state: %d", status)
+		t.Fatalf("GET_STATE: status %d, want 200", status)
 	}
 	return out.GetGetState()
 }
@@ -174,4 +176,30 @@ func fetch(t testing.TB, m *master.Master, path string) (int, string) {
 	t.Helper()
 	resp, body := do(t, http.MethodGet, "http://"+m.Addr()+path, nil, nil)
 	return resp.StatusCode, body
+}
+
+// requestCase is an HTTP request with its expected response. The response body must contain
+// wantBody, or be empty if wantBody is empty.
+type requestCase struct {
+	method, path, body string
+	status             int
+	wantBody           string
+}
+
+// checkRequests sends the requests in order and checks each response. Later rows may depend on the
+// changes made by earlier ones.
+func checkRequests(t *testing.T, m *master.Master, rows []requestCase) {
+	t.Helper()
+	for i, r := range rows {
+		resp, body := do(t, r.method, "http://"+m.Addr()+r.path, map[string]string{"Content-Type": jsonType}, []byte(r.body))
+		if resp.StatusCode != r.status || !strings.Contains(body, r.wantBody) || r.wantBody == "" && body != "" {
+			t.Errorf("row %d, %s %s %s: %d %q, want %d with %q", i, r.method, r.path, r.body, resp.StatusCode, body, r.status, r.wantBody)
+		}
+	}
+}
+
+// jsonCall returns an operator call of type kind in JSON, with payload in the field of the same
+// name.
+func jsonCall(kind, payload string) string {
+	return fmt.Sprintf(`{"type":%q,%q:%s}`, kind, strings.ToLower(kind), payload)
 }

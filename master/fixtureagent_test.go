@@ -47,6 +47,7 @@ func attachAgent(t testing.TB, m *master.Master, hello *link.Hello) *testAgent {
 	return a
 }
 
+// read answers pings and forwards all other messages to a.received until the stream ends.
 func (a *testAgent) read() {
 	defer close(a.received)
 	for {
@@ -103,7 +104,7 @@ func (a *testAgent) send(m *link.FromAgent) {
 	}
 }
 
-// update sends a status update for a task.
+// update sends a status update for a task. As for a command task, the executor ID is the task ID.
 func (a *testAgent) update(framework *v1.FrameworkID, task string, state v1.TaskState) {
 	a.t.Helper()
 	id := uuid.New()

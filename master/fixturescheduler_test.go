@@ -23,7 +23,7 @@ type testScheduler struct {
 	codec  codec.Codec
 	stream string // value of the Mesos-Stream-Id header
 	id     *v1.FrameworkID
-	resp   *http.Response
+	resp   *http.Response        // the response to SUBSCRIBE; closing its body disconnects the scheduler
 	events chan *scheduler.Event // closed at the end of the stream
 }
 
@@ -81,6 +81,7 @@ func openScheduler(t testing.TB, m *master.Master, c codec.Codec, info *v1.Frame
 	return s
 }
 
+// read decodes events into s.events until the stream ends.
 func (s *testScheduler) read() {
 	defer close(s.events)
 	for r := recordio.NewReader(s.resp.Body, 1<<20); ; {
@@ -144,7 +145,8 @@ func (s *testScheduler) offer() *v1.Offer {
 	return s.await(scheduler.Event_OFFERS).GetOffers().GetOffers()[0]
 }
 
-// call sends a call and returns the status of the answer.
+// call sends a call with the scheduler's framework and stream IDs, and returns the HTTP status. It
+// also checks that a 202 response has neither a body nor a Content-Type.
 func (s *testScheduler) call(call *scheduler.Call) int {
 	s.t.Helper()
 	call.FrameworkId = s.id
@@ -159,6 +161,7 @@ func (s *testScheduler) call(call *scheduler.Call) int {
 	return resp.StatusCode
 }
 
+// mustCall is like call, but fails the test unless the status is 202.
 func (s *testScheduler) mustCall(call *scheduler.Call) {
 	s.t.Helper()
 	if status := s.call(call); status != http.StatusAccepted {

@@ -133,7 +133,10 @@ func modelFrameworkRest(f *core.FrameworkView) *frameworkRestModel {
 func modelOffers(list []*offer.Offer) []offerModel {
 	out := make([]offerModel, len(list))
 	for i, o := range list {
-		out[i] = offerModel{string(o.ID), string(o.Framework), allocationModel{o.Role}, string(o.Agent), modelAmounts(o.Resources)}
+		out[i] = offerModel{
+			ID: string(o.ID), FrameworkID: string(o.Framework), AllocationInfo: allocationModel{Role: o.Role},
+			AgentID: string(o.Agent), Resources: modelAmounts(o.Resources),
+		}
 	}
 	return out
 }

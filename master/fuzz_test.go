@@ -16,6 +16,7 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 )
 
+// allowedStatuses are the statuses that a request may get. 500 and 503 are absent on purpose.
 var allowedStatuses = map[int]bool{
 	200: true, 202: true, 307: true, 400: true, 403: true, 404: true, 405: true, 406: true, 413: true, 415: true, 501: true,
 }
@@ -23,6 +24,8 @@ var allowedStatuses = map[int]bool{
 // FuzzCalls checks that any body sent to the scheduler or operator API gets one of allowedStatuses,
 // and that the master keeps serving.
 func FuzzCalls(f *testing.F) {
+	// An input consists of a body, whether it is JSON, and whether it goes to the operator API. The
+	// scheduler calls use the ID "fuzz" of the framework that subscribes below.
 	seeds := []*scheduler.Call{
 		{Type: scheduler.Call_REVIVE.Enum()},
 		{Type: scheduler.Call_DECLINE.Enum(), Decline: &scheduler.Call_Decline{Filters: &v1.Filters{RefuseSeconds: proto.Float64(-1)}}},
@@ -66,7 +69,7 @@ func FuzzCalls(f *testing.F) {
 	registerAgent(f, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(f, m, codec.Protobuf, &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: proto.String("fuzz")}})
 	go func() {
-		for range s.events { // until the stream ends
+		for range s.events { // discard events, so that the framework is not dropped as a slow reader
 		}
 	}()
 	f.Fuzz(func(t *testing.T, body []byte, json, operatorCall bool) {
@@ -116,6 +119,7 @@ func FuzzPaths(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// Opaque makes the client send the path verbatim, without escaping it.
 		req.URL.Opaque = "//" + m.Addr() + "/" + strings.TrimPrefix(path, "/")
 		if strings.ContainsFunc(path, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
 			return // not valid in a request line

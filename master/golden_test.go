@@ -17,6 +17,8 @@ var updateGolden = flag.Bool("update", false, "rewrite testdata/*.json")
 // TestGolden checks the JSON of the legacy endpoints against testdata/*.json; run it with -update to
 // rewrite the files. External tools parse this JSON, so explain any change in docs/compat.md.
 func TestGolden(t *testing.T) {
+	// The cluster has one agent, a completed framework, and the framework s with an offer and two
+	// tasks.
 	m, s := startPopulated(t)
 	for _, path := range []string{
 		"/state", "/state-summary", "/slaves", "/frameworks", "/tasks", "/roles", "/maintenance/status", "/weights", "/quota",
@@ -62,11 +64,14 @@ var (
 // normalize replaces the values in body that differ from run to run with fixed placeholders.
 // framework is the ID of the active framework; the completed framework's ID becomes GONE.
 func normalize(body, framework, addr string) string {
+	// The master's ID is a UUID, and is the prefix of all IDs that it assigns. It must be replaced
+	// first, because offerIDRE and frameworkIDRE match its placeholder.
 	body = uuidRE.ReplaceAllString(body, "MASTER")
 	body = strings.ReplaceAll(body, uuidRE.ReplaceAllString(framework, "MASTER"), "FRAMEWORK")
 	body = frameworkIDRE.ReplaceAllString(body, "GONE")
 	body = strings.ReplaceAll(body, addr, "127.0.0.1:PORT")
 	for re, replacement := range map[*regexp.Regexp]string{
+		// "${1}1" keeps the key and sets the time to 1.
 		timeRE: "${1}1", updateUUIDRE: `"uuid":"UUID"`, offerIDRE: "OFFER", portRE: `"port":5050`, buildAndHostRE: `"$1":""`,
 	} {
 		body = re.ReplaceAllString(body, replacement)

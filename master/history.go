@@ -40,8 +40,8 @@ const (
 	// maxUnheard limits how many unheard agents a response lists. An agent is unheard if it could
 	// not be queried or did not answer.
 	maxUnheard = 100
-	// maxHistoryAgents limits the number of agent IDs in a call. A call without any queries all
-	// agents.
+	// maxHistoryAgents limits the number of agent IDs in a call. A call that has no IDs is sent
+	// to all agents.
 	maxHistoryAgents = 1000
 	// maxIDBytes bounds an id or a name in a query.
 	maxIDBytes = 255
@@ -163,7 +163,7 @@ func selectHistoryAgents(s *core.Snapshot, only []*v1.AgentID) (targets, unheard
 	wanted := func(id *v1.AgentID) bool { return len(only) == 0 || named[id.GetValue()] }
 	hostPortOf := func(host string, port int32) string { return fmt.Sprint(host, ":", port) }
 	registeredAddrs := map[string]bool{}
-	known := map[string]bool{}
+	known := map[string]bool{} // IDs for which entry was called
 	entry := func(id *v1.AgentID, host *string, why string) *master.Response_GetHistory_Unheard {
 		known[id.GetValue()] = true
 		return &master.Response_GetHistory_Unheard{AgentId: id, Hostname: host, Why: &why}
@@ -182,6 +182,7 @@ func selectHistoryAgents(s *core.Snapshot, only []*v1.AgentID) (targets, unheard
 	}
 	for _, a := range s.Unreachable {
 		// A new agent at the same address has the old agent's records, so nothing is missing.
+		// The old agent is then listed only if the call asked for it by ID.
 		if wanted(a.Info.GetId()) && (len(only) > 0 || !registeredAddrs[hostPortOf(a.Info.GetHostname(), a.Info.GetPort())]) {
 			unheard = append(unheard, entry(a.Info.GetId(), a.Info.Hostname, "it is unreachable"))
 		}
@@ -196,7 +197,7 @@ func selectHistoryAgents(s *core.Snapshot, only []*v1.AgentID) (targets, unheard
 
 // visibleHistory returns one agent's answer to query, filtered by visible. The agent applies the limit
 // without knowing the ACLs. If hidden records used up the limit, visibleHistory therefore asks once more
-// with the largest one. The answer may then have more records than query allows.
+// with history.MaxLimit. The answer may then have more records than query allows.
 func (m *Master) visibleHistory(
 	ctx context.Context, l *loop, agent ids.AgentID, query *history.Query, visible recordFilter,
 ) (*link.HistoryAnswer, error) {
@@ -247,7 +248,7 @@ type historyCollector struct {
 	records     []*history.Record
 	totalBytes  int   // total size of records, in bytes
 	cutoffNanos int64 // records that ended earlier cannot be in the result; 0 until trim drops some
-	more        bool
+	more        bool  // an agent or trim left out records that match the query
 	unheard     []*master.Response_GetHistory_Unheard
 }
 
@@ -257,6 +258,7 @@ func (g *historyCollector) addUnheard(a *master.Response_GetHistory_Unheard) {
 	g.unheard = append(g.unheard, a)
 }
 
+// add merges one agent's answer, ignoring records without a task.
 func (g *historyCollector) add(a *link.HistoryAnswer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -295,7 +297,9 @@ func (g *historyCollector) trim() {
 	})
 	g.totalBytes = 0
 	for i, r := range g.records {
-		if g.totalBytes += proto.Size(r); i == g.limit || i > 0 && g.totalBytes > maxHistoryBytes {
+		g.totalBytes += proto.Size(r)
+		tooLarge := i > 0 && g.totalBytes > maxHistoryBytes
+		if i == g.limit || tooLarge {
 			g.totalBytes -= proto.Size(r)
 			clear(g.records[i:])
 			g.records, g.more = g.records[:i], true

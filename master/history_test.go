@@ -47,14 +47,9 @@ func endedTaskRecord(task string, second int64) *history.Record {
 // the agent IDs, lists the agents that it could not query, and rejects oversized queries.
 func TestHistory(t *testing.T) {
 	m := startMaster(t, nil)
-	registerWithHistory := func(host string) *testAgent {
-		hello := newHello(t, host, "cpus:1;mem:64")
-		hello.Features = features.Link.Handshake("test")
-		a := attachAgent(t, m, hello)
-		a.id = a.next().GetWelcome().GetAgentId()
-		return a
-	}
-	one, two := registerWithHistory("one"), registerWithHistory("two")
+	// The agents one and two support history queries. The agent old announces no features, so the
+	// master must list it as "unheard". The empty record has no task and must be dropped.
+	one, two := registerCurrentAgent(t, m, "one", "cpus:1;mem:64"), registerCurrentAgent(t, m, "two", "cpus:1;mem:64")
 	serveHistory(one, endedTaskRecord("oldest", 1), endedTaskRecord("newest", 9), &history.Record{})
 	serveHistory(two, endedTaskRecord("middle", 5))
 	registerAgent(t, m, "old", "cpus:1;mem:64")
@@ -70,26 +65,30 @@ func TestHistory(t *testing.T) {
 		}
 		return tasks, out.GetGetHistory()
 	}
+
+	// Query all agents, first without a limit and then with one.
 	tasks, h := ask(nil)
 	if len(tasks) != 3 || tasks[0] != "newest" || tasks[1] != "middle" || tasks[2] != "oldest" || h.GetMore() {
-		t.Errorf("tasks %v, more %v", tasks, h.GetMore())
+		t.Errorf("got tasks %v, more %v; want newest, middle, oldest and no more", tasks, h.GetMore())
 	}
 	if u := h.GetUnheard(); len(u) != 1 || h.GetUnheardCount() != 1 || u[0].GetHostname() != "old" ||
 		u[0].GetWhy() != "its release keeps no history of ended tasks" {
-		t.Errorf("unheard %v", u)
+		t.Errorf("got unheard agents %v, want only the agent old", u)
 	}
 	if tasks, h = ask(&masterapi.Call_GetHistory{Query: &history.Query{Limit: proto.Uint32(2)}}); len(tasks) != 2 ||
 		tasks[1] != "middle" || !h.GetMore() {
 		t.Errorf("two newest: %v, more %v", tasks, h.GetMore())
 	}
-	stranger := &v1.AgentID{Value: proto.String("stranger")}
-	tasks, h = ask(&masterapi.Call_GetHistory{AgentIds: []*v1.AgentID{two.id, stranger}})
-	if len(tasks) != 1 || len(h.GetUnheard()) != 1 || h.GetUnheard()[0].GetAgentId().GetValue() != "stranger" {
+
+	// Query only the agent two and an agent that does not exist.
+	unknown := &v1.AgentID{Value: proto.String("unknown")}
+	tasks, h = ask(&masterapi.Call_GetHistory{AgentIds: []*v1.AgentID{two.id, unknown}})
+	if len(tasks) != 1 || len(h.GetUnheard()) != 1 || h.GetUnheard()[0].GetAgentId().GetValue() != "unknown" {
 		t.Errorf("filtered by agent: %v, unheard %v", tasks, h.GetUnheard())
 	}
 	for _, q := range []*history.Query{
 		{Limit: proto.Uint32(1 << 30)},
-		{Task: proto.String(strings.Repeat("x", 256))}, // it would go to every agent
+		{Task: proto.String(strings.Repeat("x", 256))}, // IDs are limited to 255 bytes
 		{FrameworkId: &v1.FrameworkID{Value: proto.String(strings.Repeat("x", 256))}},
 	} {
 		if _, status := callOperator(t, m, &masterapi.Call{
@@ -104,15 +103,16 @@ func TestHistory(t *testing.T) {
 // their framework. Another tenant does not see them, even if it reuses the framework's ID. A viewer
 // sees them without their output.
 func TestHistoryOfTenants(t *testing.T) {
+	// withLogins defines the tenants web:w and ads:a and the viewer ann:x (principal:secret).
 	m := startMaster(t, withLogins(t, ""))
 	hello := newHello(t, "one", "cpus:1;mem:64")
-	hello.Features = features.Link.Handshake("test")
+	hello.Features = features.Link.Handshake("test") // announces support for history queries
 	a := attachAgent(t, m, hello)
-	a.next()
+	a.next() // Welcome
 	record := endedTaskRecord("private", 1)
 	record.Principal, record.Stdout = new("web"), &history.Output{}
 	serveHistory(a, record)
-	subscribe(t, m, codec.JSON, &v1.FrameworkInfo{Id: record.Task.FrameworkId}, "ads", "a")
+	subscribe(t, m, codec.JSON, &v1.FrameworkInfo{Id: record.Task.FrameworkId}, "ads", "a") // ads takes over the ID
 	// want is {sees the task, sees its output}.
 	for login, want := range map[string][2]bool{"web:w": {true, true}, "ann:x": {true, false}, "ads:a": {}} {
 		_, got := post(t, "http://"+login+"@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/json"},
@@ -131,9 +131,9 @@ func TestHistoryOfBusyTenant(t *testing.T) {
 	quiet.Principal, busy.Principal = new("web"), new("ads")
 	for host, records := range map[string][]*history.Record{"one": {busy, busy, quiet}, "two": {busy}} {
 		hello := newHello(t, host, "cpus:1;mem:64")
-		hello.Features = features.Link.Handshake("test")
+		hello.Features = features.Link.Handshake("test") // announces support for history queries
 		a := attachAgent(t, m, hello)
-		a.next()
+		a.next() // Welcome
 		serveHistory(a, records...)
 	}
 	_, got := post(t, "http://web:w@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/json"},

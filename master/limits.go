@@ -29,12 +29,14 @@ type account struct {
 	principal string
 }
 
+// Take charges n more bytes to the principal. own is the amount already charged for the same call.
 func (a account) Take(own, n int64) error {
 	a.limiter.mu.Lock()
 	defer a.limiter.mu.Unlock()
 	return asLimitError(a.limiter.tracker.Take(a.principal, own, n))
 }
 
+// Return refunds n bytes.
 func (a account) Return(n int64) {
 	a.limiter.mu.Lock()
 	defer a.limiter.mu.Unlock()
@@ -57,6 +59,7 @@ func (l *limiter) open(principal string) (done func(), err error) {
 	}, nil
 }
 
+// counts returns the call counters of each principal, for metrics.
 func (l *limiter) counts() map[string]limits.Count {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,7 +103,8 @@ func (m *Master) throttle(w http.ResponseWriter, r *http.Request) bool {
 		defer l.mu.Unlock()
 		l.tracker.Leave(principal)
 	}()
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // the whole request has arrived
+	// The request has been read in full. Clear its read deadline, which the wait may outlast.
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	select {

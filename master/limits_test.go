@@ -21,14 +21,16 @@ func revive() *scheduler.Call { return &scheduler.Call{Type: scheduler.Call_REVI
 // TestRateLimits checks that a principal over its rate limit gets 429 with Retry-After, that another
 // principal is unaffected, and that the metrics count the calls.
 func TestRateLimits(t *testing.T) {
+	// withLogins defines the tenants web:w and ads:a and the viewer ann:x (principal:secret).
 	login := withLogins(t, "")
 	m := startMaster(t, func(c *master.Config) {
 		login(c)
+		// A capacity of 0 lets no call wait, so a call above the rate is rejected at once.
 		c.Limits.Rates = &v1.RateLimits{Limits: []*v1.RateLimit{{
 			Principal: proto.String("web"), Qps: proto.Float64(0.001), Capacity: proto.Uint64(0),
 		}}}
 	})
-	web := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}, "web", "w") // its only call for 1000 s
+	web := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}, "web", "w") // uses up the rate for the next 1000 s
 	ads := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}, "ads", "a")
 	for range 3 {
 		ads.mustCall(revive())
@@ -38,8 +40,10 @@ func TestRateLimits(t *testing.T) {
 	}
 	resp, text := post(t, web.url, map[string]string{"Content-Type": "application/json"}, nil)
 	if resp.Header.Get("Retry-After") == "" || !strings.Contains(text, "web may send 0.001 calls per second") {
-		t.Errorf("the answer is %v %s", resp.Header, text)
+		t.Errorf("got %v %s, want Retry-After and the rate limit", resp.Header, text)
 	}
+
+	// ads sent SUBSCRIBE and three REVIVEs. Of web's calls, only SUBSCRIBE was processed.
 	_, values := do(t, http.MethodGet, "http://ann:x@"+m.Addr()+"/metrics/snapshot", nil, nil)
 	if !strings.Contains(values, `"frameworks/ads/messages_received":4`) ||
 		!strings.Contains(values, `"frameworks/web/messages_processed":1`) {
@@ -47,9 +51,9 @@ func TestRateLimits(t *testing.T) {
 	}
 }
 
-// TestWaitingForATurn checks that calls above the rate are accepted, not rejected, if no capacity is
-// configured.
-func TestWaitingForATurn(t *testing.T) {
+// TestRateLimitQueuesCalls checks that calls above the rate are accepted, not rejected, if no
+// capacity is configured.
+func TestRateLimitQueuesCalls(t *testing.T) {
 	m := startMaster(t, func(c *master.Config) {
 		c.Limits.Rates = &v1.RateLimits{AggregateDefaultQps: proto.Float64(20)}
 	})
@@ -59,9 +63,9 @@ func TestWaitingForATurn(t *testing.T) {
 	}
 }
 
-// TestStreamsOfOnePrincipal checks that the stream limit applies per principal, and that closing a
+// TestStreamLimitPerPrincipal checks that the stream limit applies per principal, and that closing a
 // stream frees its slot.
-func TestStreamsOfOnePrincipal(t *testing.T) {
+func TestStreamLimitPerPrincipal(t *testing.T) {
 	login := withLogins(t, "")
 	m := startMaster(t, func(c *master.Config) {
 		login(c)

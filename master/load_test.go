@@ -25,6 +25,7 @@ func TestManyTasks(t *testing.T) {
 	const agents, tasksPerAgent, readers, offers = 1000, 10, 4, 40
 	m := startMaster(t, func(c *master.Config) { c.AllocationInterval = 100 * time.Millisecond }) // each offer waits for a cycle
 	id := &v1.FrameworkID{Value: proto.String("many")}
+	// Each agent reregisters with ten running tasks (fixed in attachWithTasks) and spare resources.
 	var group sync.WaitGroup
 	for n := range agents {
 		group.Go(func() { attachWithTasks(t, m, fmt.Sprintf("h%04d", n), id) })
@@ -32,7 +33,7 @@ func TestManyTasks(t *testing.T) {
 	group.Wait()
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	done := make(chan struct{})
-	var read [readers]int
+	var read [readers]int // complete responses per reader
 	for n := range readers {
 		group.Go(func() {
 			path := [...]string{"/state", "/tasks?limit=10000", "/state", "/master/state.json"}[n%readers]
@@ -51,6 +52,8 @@ func TestManyTasks(t *testing.T) {
 			}
 		})
 	}
+
+	// Offers must keep arriving meanwhile: await fails the test if it times out.
 	for range offers {
 		list := s.await(scheduler.Event_OFFERS).GetOffers().GetOffers()
 		decline := &scheduler.Call{

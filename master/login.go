@@ -27,7 +27,7 @@ func tokenVerifier(r *enroll.Registrar) func(string) (access.Caller, error) {
 		if err != nil {
 			return access.Caller{}, err
 		}
-		return token.Check(trust.TokenKeys, text, nil, time.Now())
+		return token.Check(trust.TokenKeys, text, nil, time.Now()) // nil rejects tokens issued for a single agent
 	}
 }
 
@@ -37,11 +37,12 @@ func tokenVerifier(r *enroll.Registrar) func(string) (access.Caller, error) {
 func (m *Master) login(w http.ResponseWriter, r *http.Request) {
 	caller := guard.Caller(r.Context())
 	_, _, hasPassword := r.BasicAuth()
-	// The connection itself can authenticate the caller. This requires POST, because an attacker
-	// could trick a program into sending a GET.
+	// The connection itself can authenticate the caller, by a client certificate or as a local user.
+	// This requires POST, because an attacker could trick a program into sending a GET.
 	byConnection := r.Header.Get("Authorization") == "" && r.Method == http.MethodPost
 	if byConnection && caller.Principal == "" {
-		// With the token, root of a master's machine can use all masters and agents.
+		// guard.User names a trusted user of this machine, such as root, who gets an admin token
+		// for all masters and agents. For anyone else it is empty, and the login fails below.
 		caller = access.Caller{Principal: guard.User(r), Level: access.Admin}
 	}
 	switch {
@@ -117,7 +118,7 @@ func (m *Master) loginOpenID(w http.ResponseWriter, r *http.Request) {
 // the agent with that host name or address.
 func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, expires time.Time) {
 	if m.deps.Registrar == nil {
-		refuse(w, http.StatusBadRequest, "there are no tokens: this master runs open, without certificates")
+		refuse(w, http.StatusBadRequest, "there are no tokens: this master runs without certificates")
 		return
 	}
 	a := m.deps.Registrar.Authority()

@@ -31,6 +31,8 @@ func TestLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	quiet := slog.New(slog.DiscardHandler)
+	// The guard accepts every token as ann's. It lets all three requests through, so any 401 comes
+	// from the login handler.
 	g, err := guard.New(guard.Config{Credentials: credentials}, guard.Deps{
 		Log: quiet, Audit: quiet, Token: func(string) (access.Caller, error) { return access.Caller{Principal: "ann"}, nil },
 	})
@@ -46,7 +48,9 @@ func TestLogin(t *testing.T) {
 		if r = g.Enter(w, r, access.MasterPaths["/login"]); r == nil {
 			t.Fatalf("%q: %d %s", header, w.Code, w.Body)
 		}
-		if (&Master{guard: g, deps: Deps{Registrar: registrar}}).login(w, r); w.Code != want {
+		m := &Master{guard: g, deps: Deps{Registrar: registrar}}
+		m.login(w, r)
+		if w.Code != want {
 			t.Errorf("%q: %d %s, want %d", header, w.Code, w.Body, want)
 		}
 	}
@@ -71,13 +75,15 @@ func TestAgentTokenExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 		m := &Master{guard: g, deps: Deps{Registrar: registrar}}
+		// The keys are the remaining lifetimes of the presented token (tokenLifetime is 12 hours).
+		// The clock stands still under synctest, so the expiry can be compared exactly.
 		for remaining, want := range map[time.Duration]time.Duration{time.Minute: time.Minute, tokenLifetime: time.Hour} {
 			text, err := token.Sign(key, access.Caller{Principal: "ann"}, "", now.Add(remaining))
 			if err != nil {
 				t.Fatal(err)
 			}
 			r, w := httptest.NewRequest(http.MethodPost, "/login/agent?host=a1", nil), httptest.NewRecorder()
-			r.Header.Set("Authorization", "bearer  "+text) // the guard accepts this spelling too
+			r.Header.Set("Authorization", "bearer  "+text) // lower case and two spaces, which the guard also accepts
 			m.loginAtAgent(w, g.Enter(w, r, access.MasterPaths["/login/agent"]))
 			var got struct{ Expires int64 }
 			if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || got.Expires != now.Add(want).Unix() {

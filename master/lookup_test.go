@@ -11,7 +11,8 @@ import (
 )
 
 // TestLookupFails checks that a call is rejected if the master is too busy to look up the agent or
-// framework that it names. The loop never runs, so its inbox stays full.
+// framework that it names. mayCall needs the lookup because ACLs match host names and principals,
+// not IDs. Lookups are requests to the event loop, which never runs here, so its inbox stays full.
 func TestLookupFails(t *testing.T) {
 	cfg := Config{IP: "127.0.0.1"}
 	cfg.SetDefaults()

@@ -49,7 +49,8 @@ type request struct {
 }
 
 // output is an externally visible action of the loop: performing an effect or returning a view.
-// Every output goes through the gate, so that nobody observes state that a failover could lose.
+// Every output goes through the gate (package gate), which delays it until all earlier changes are
+// saved, so that nobody observes state that a failover could lose.
 type output struct {
 	effect core.Effect
 	reply  chan<- core.Reply // gets the reply to the event that led to effect
@@ -124,15 +125,16 @@ func (l *loop) run(ctx context.Context) error {
 			l.handle(r)
 		case r := <-l.agentInbox:
 			l.handle(r)
-		case <-l.gate.Signal():
+		case <-l.gate.Signal(): // a commit finished; performReleased handles the result
 		case <-timer.C:
 			l.apply(request{event: core.Tick{}})
 		}
-		if l.performReleased(); l.fatal != nil {
+		l.performReleased()
+		if l.fatal != nil {
 			return l.fatal
 		}
 		wait := time.Until(l.core.NextWake())
-		if l.gate.HasPending() {
+		if l.gate.HasPending() { // poll, because nothing signals a renewal of the leader's lease
 			wait = min(wait, gate.RetryAfter)
 		}
 		timer.Reset(wait)
@@ -182,7 +184,7 @@ func (l *loop) step(r request) {
 	start := time.Now()
 	before, _ := l.core.LastCycle()
 	effects := l.core.Step(start, r.event)
-	if number, delay := l.core.LastCycle(); number != before {
+	if number, delay := l.core.LastCycle(); number != before { // the step ran an allocation cycle
 		l.cycles.Add(time.Since(start))
 		l.delays.Add(delay)
 	}
@@ -191,6 +193,7 @@ func (l *loop) step(r request) {
 		if s, ok := e.(core.Store); ok {
 			l.gate.Store(s.Changes)
 		} else {
+			// addTo attaches secret values to launches, and leaves other effects unchanged.
 			l.performOrHold(output{effect: r.values.addTo(e), reply: r.reply})
 		}
 	}
@@ -227,7 +230,7 @@ func (l *loop) perform(o output) {
 		return
 	}
 	if lost, ok := l.streams.perform(o.effect); ok {
-		if lost != nil {
+		if lost != nil { // the peer's queue overflowed, and the core must learn of the disconnect
 			l.followUps = append(l.followUps, lost)
 		}
 		return

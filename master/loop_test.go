@@ -14,6 +14,8 @@ import (
 // runs, so the inboxes fill up.
 func TestInboxes(t *testing.T) {
 	l := newLoop(nil, slog.New(slog.DiscardHandler), 0)
+
+	// Fill the agent inbox, which send uses.
 	message := request{event: core.AgentMessage{}}
 	for range inboxSize {
 		if err := l.send(message); err != nil {
@@ -23,13 +25,14 @@ func TestInboxes(t *testing.T) {
 	ended := make(chan error, 2+inboxSize)
 	go func() { ended <- l.send(message) }() // blocks, because the agent inbox is full
 	go func() {
+		// One read and inboxSize-1 calls fill the other inbox, and wait for their replies.
 		_, err := l.readView()
 		ended <- err
 	}()
 	for range inboxSize - 1 {
 		go func() { ended <- l.ask(request{event: core.SetWeights{}}) }()
 	}
-	for len(l.inbox) < inboxSize {
+	for len(l.inbox) < inboxSize { // spin until all of them are queued
 		select {
 		case err := <-ended:
 			t.Fatalf("a request returned before the inbox was full: %v", err)
@@ -39,6 +42,8 @@ func TestInboxes(t *testing.T) {
 	if err := l.ask(request{event: core.SetWeights{}}); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("full inbox: got %v, want errs.Exhausted", err)
 	}
+
+	// Simulate the exit of the loop. The blocked send and the inboxSize queued requests must fail.
 	close(l.done)
 	for range inboxSize + 1 {
 		if err := <-ended; !errors.Is(err, errStopped) {

@@ -1,6 +1,6 @@
 package master_test
 
-// These tests cover machine maintenance and agent draining. The …History tests send a sequence of
+// These tests cover machine maintenance and agent draining. The …API tests send a sequence of
 // operator requests and check each response. The …Reaches… tests check the effects on a framework
 // and an agent.
 
@@ -24,38 +24,13 @@ import (
 	"mezzo/master"
 )
 
-// requestCase is an HTTP request with its expected response. The response body must contain
-// wantBody, or be empty if wantBody is empty.
-type requestCase struct {
-	method, path, body string
-	status             int
-	wantBody           string
-}
-
-// checkRequests sends the requests in order and checks each response. Later rows may depend on the
-// changes made by earlier ones.
-func checkRequests(t *testing.T, m *master.Master, rows []requestCase) {
-	t.Helper()
-	for i, r := range rows {
-		resp, body := do(t, r.method, "http://"+m.Addr()+r.path, map[string]string{"Content-Type": jsonType}, []byte(r.body))
-		if resp.StatusCode != r.status || !strings.Contains(body, r.wantBody) || r.wantBody == "" && body != "" {
-			t.Errorf("row %d, %s %s %s: %d %q, want %d with %q", i, r.method, r.path, r.body, resp.StatusCode, body, r.status, r.wantBody)
-		}
-	}
-}
-
-// jsonCall returns an operator call of type kind in JSON, with payload in the field of the same
-// name.
-func jsonCall(kind, payload string) string {
-	return fmt.Sprintf(`{"type":%q,%q:%s}`, kind, strings.ToLower(kind), payload)
-}
-
-// TestMaintenanceHistory checks the maintenance calls and endpoints, with valid and invalid input,
+// TestMaintenanceAPI checks the maintenance calls and endpoints, with valid and invalid input,
 // while it schedules machines, takes them down and brings them up again. It also covers the logging
 // level, /help and /system/stats.
-func TestMaintenanceHistory(t *testing.T) {
-	m, _ := startWithAgent(t)
+func TestMaintenanceAPI(t *testing.T) {
+	m, _ := startWithAgent(t) // the agent has the host name a1, and connects from 127.0.0.1
 	const (
+		// window lasts one hour, from an arbitrary time in 2030. The machine b1 has no agent.
 		window = `{"machine_ids":[%s],"unavailability":{"start":{"nanoseconds":1900000000000000000},"duration":{"nanoseconds":3600000000000}}}`
 		a1     = `{"hostname":"a1"}`
 		b1     = `{"hostname":"B1","ip":"10.0.0.2"}`
@@ -66,12 +41,14 @@ func TestMaintenanceHistory(t *testing.T) {
 	list := func(kind string, machines ...string) string {
 		return jsonCall(kind, `{"machines":[`+strings.Join(machines, ",")+`]}`)
 	}
+	// Each row is: method, path, body, expected status, expected part of the response.
 	checkRequests(t, m, []requestCase{
 		{"GET", "/maintenance/schedule", "", 200, `{}`},
 		{"GET", "/maintenance/status", "", 200, `{}`},
 		{"POST", "/api/v1", `{"type":"GET_MAINTENANCE_SCHEDULE"}`, 200, `"get_maintenance_schedule":{"schedule":{}}`},
 		{"POST", "/api/v1", `{"type":"GET_MAINTENANCE_STATUS"}`, 200, `"get_maintenance_status":{"status":{}}`},
 
+		// Invalid schedules change nothing. Host names are compared without regard to case.
 		{"POST", "/api/v1", `{"type":"UPDATE_MAINTENANCE_SCHEDULE"}`, 400, "update_maintenance_schedule is missing"},
 		{"POST", "/api/v1", jsonCall("UPDATE_MAINTENANCE_SCHEDULE", `{}`), 400, "schedule"},
 		{"POST", "/api/v1", update(`[]`), 400, "schedule"},
@@ -82,6 +59,7 @@ func TestMaintenanceHistory(t *testing.T) {
 		{"POST", "/api/v1", update(schedule(windowOf(`{"hostname":"c","ip":"10.0.0"}`))), 400, `"10.0.0" is not an address`},
 		{"POST", "/api/v1", update(schedule(windowOf(a1), windowOf(`{"hostname":"A1"}`))), 400, "machine a1 is in the schedule twice"},
 		{"POST", "/api/v1", update(schedule(windowOf(a1, `{"ip":"127.0.0.1"}`))), 400, "are the same, where agent "},
+		// These two replacements make the duration negative, and the start overflow an int64.
 		{"POST", "/api/v1", update(strings.Replace(schedule(windowOf(a1)), "36", "-36", 1)), 400, "negative duration"},
 		{"POST", "/api/v1", update(strings.Replace(schedule(windowOf(a1)), "19000", "99999", 1)), 400, "nanoseconds"},
 		{"POST", "/maintenance/schedule", `{`, 400, "Schedule"},
@@ -92,6 +70,7 @@ func TestMaintenanceHistory(t *testing.T) {
 		{"POST", "/maintenance/status", ``, 405, "GET"},
 		{"GET", "/maintenance/status", "", 200, `{}`},
 
+		// Schedule both machines, which makes them draining.
 		{"POST", "/maintenance/schedule", schedule(windowOf(a1, b1)), 200, ""},
 		{"GET", "/maintenance/schedule", "", 200, schedule(windowOf(a1, b1))},
 		{"GET", "/master/maintenance/status", "",
@@ -102,6 +81,7 @@ func TestMaintenanceHistory(t *testing.T) {
 		{"POST", "/api/v1", update(schedule(windowOf(b1), windowOf(a1))), 200, ""},
 		{"POST", "/api/v1", `{"type":"GET_MAINTENANCE_SCHEDULE"}`, 200, schedule(windowOf(b1), windowOf(a1))},
 
+		// Invalid requests to start or stop maintenance leave both machines draining.
 		{"POST", "/machine/down", `{}`, 400, "read machines"},
 		{"POST", "/machine/down", ``, 400, "read machines"},
 		{"POST", "/machine/down", `[]`, 400, "no machine is named"},
@@ -118,10 +98,13 @@ func TestMaintenanceHistory(t *testing.T) {
 		{"POST", "/api/v1", list("STOP_MAINTENANCE", a1), 400, "draining, not down"},
 		{"GET", "/metrics/snapshot", "", 200, `"master/machines_draining":2`},
 
+		// Taking a1 down removes its agent.
 		{"POST", "/machine/down", `[` + a1 + `]`, 200, ""},
 		{"GET", "/slaves", "", 200, `"slaves":[]`},
 		{"GET", "/maintenance/status", "", 200, `"down_machines":[{"hostname":"a1"}]`},
 		{"GET", "/metrics/snapshot", "", 200, `"master/machines_down":1`},
+
+		// Other endpoints. The logging level is fixed, because this master has no Deps.LogLevel.
 		{"GET", "/logging/toggle", "", 200, "0\n"},
 		{"POST", "/logging/toggle?level=1&duration=1mins", "", 501, "cannot be changed"},
 		{"POST", "/logging/toggle?level=x&duration=1mins", "", 400, "not a number"},
@@ -132,11 +115,16 @@ func TestMaintenanceHistory(t *testing.T) {
 		{"POST", "/api/v1", jsonCall("SET_LOGGING_LEVEL", `{"level":1,"duration":{"nanoseconds":1000}}`), 501, "cannot be changed"},
 		{"GET", "/system/stats.json", "", 200, `"avg_load_15min":`},
 		{"GET", "/help", "", 200, "\n/state-summary\n"},
+
+		// a1 is still down.
 		{"GET", "/master/state-summary.json", "", 200, `"slaves":[]`},
 		{"GET", "/metrics", "", 200, "\n# TYPE mezzo_master_machines_down gauge"},
 		{"GET", "/metrics/snapshot", "", 200, `"master/slave_removals/reason_operator":1`},
 		{"POST", "/machine/down", `[` + a1 + `]`, 400, "down already"},
 		{"POST", "/maintenance/schedule", schedule(windowOf(b1)), 400, "machine a1 is down; stop its maintenance"},
+
+		// Take b1 down, using another spelling of its name and address. Then bring both machines up,
+		// which removes them from the schedule.
 		{"POST", "/api/v1", list("START_MAINTENANCE", `{"hostname":"b1","ip":"::ffff:10.0.0.2"}`), 200, ""},
 		{"POST", "/api/v1", list("STOP_MAINTENANCE", a1, b1, `{"hostname":"x"}`), 400, "x is not in the schedule"},
 		{"POST", "/api/v1", list("STOP_MAINTENANCE", b1), 200, ""},
@@ -147,9 +135,9 @@ func TestMaintenanceHistory(t *testing.T) {
 	})
 }
 
-// TestDrainHistory checks the responses to DRAIN_AGENT, REACTIVATE_AGENT and MARK_AGENT_GONE, and
+// TestDrainAPI checks the responses to DRAIN_AGENT, REACTIVATE_AGENT and MARK_AGENT_GONE, and
 // how the agent appears in the state after each.
-func TestDrainHistory(t *testing.T) {
+func TestDrainAPI(t *testing.T) {
 	m, agent := startWithAgent(t)
 	knownAgent := fmt.Sprintf(`"agent_id":{"value":%q}`, agent.GetValue())
 	const unknownAgent = `"agent_id":{"value":"nobody"}`
@@ -163,6 +151,8 @@ func TestDrainHistory(t *testing.T) {
 		{"POST", "/api/v1", jsonCall("DRAIN_AGENT", `{`+knownAgent+`,"max_grace_period":{"seconds":9999999999999}}`),
 			400, "max_grace_period"},
 		{"GET", "/slaves", "", 200, `"active":true,"deactivated":false`},
+
+		// The agent has no tasks, so it is DRAINED immediately.
 		{"POST", "/api/v1", jsonCall("DRAIN_AGENT", `{`+knownAgent+`,"max_grace_period":{"seconds":60}}`), 200, ""},
 		{"GET", "/slaves", "", 200, `"active":false,"deactivated":true`},
 		{"GET", "/slaves", "", 200, `"drain_info":{"state":"DRAINED","config":{"max_grace_period":{"nanoseconds":60000000000},"mark_gone":false}},"estimated_drain_start_time_seconds":`},
@@ -173,6 +163,7 @@ func TestDrainHistory(t *testing.T) {
 		{"POST", "/api/v1", jsonCall("REACTIVATE_AGENT", `{`+knownAgent+`}`), 200, ""},
 		{"GET", "/slaves", "", 200, `"active":true,"deactivated":false`},
 
+		// Marking an agent gone is idempotent and permanent.
 		{"POST", "/api/v1", `{"type":"MARK_AGENT_GONE"}`, 400, "mark_agent_gone is missing"},
 		{"POST", "/api/v1", jsonCall("MARK_AGENT_GONE", `{`+unknownAgent+`}`), 404, `agent "nobody"`},
 		{"POST", "/api/v1", jsonCall("MARK_AGENT_GONE", `{`+knownAgent+`}`), 200, ""},
@@ -191,13 +182,16 @@ func partitionAware() *v1.FrameworkInfo {
 	}}
 }
 
+// maintenanceStartNanos is an arbitrary time in 2030.
+const maintenanceStartNanos = 1900000000000000000
+
 // a1Schedule returns a call that schedules maintenance for machine a1.
 func a1Schedule() *masterapi.Call {
 	return &masterapi.Call{Type: masterapi.Call_UPDATE_MAINTENANCE_SCHEDULE.Enum(),
 		UpdateMaintenanceSchedule: &masterapi.Call_UpdateMaintenanceSchedule{
 			Schedule: &maintenance.Schedule{Windows: []*maintenance.Window{{
 				MachineIds:     []*v1.MachineID{{Hostname: proto.String("a1")}},
-				Unavailability: &v1.Unavailability{Start: &v1.TimeInfo{Nanoseconds: proto.Int64(1900000000000000000)}},
+				Unavailability: &v1.Unavailability{Start: &v1.TimeInfo{Nanoseconds: proto.Int64(maintenanceStartNanos)}},
 			}}},
 		}}
 }
@@ -224,7 +218,7 @@ func TestMaintenanceReachesFrameworks(t *testing.T) {
 			a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 			s := subscribe(t, m, c, partitionAware())
 			s.launch(s.offer(), "t1", "cpus:1;mem:64")
-			a.next() // the task
+			a.next() // RunTask
 			a.update(s.id, "t1", v1.TaskState_TASK_RUNNING)
 			var offer *v1.Offer
 			var inverse *v1.InverseOffer
@@ -244,17 +238,21 @@ func TestMaintenanceReachesFrameworks(t *testing.T) {
 					}
 				}
 			}
+			// Wait for TASK_RUNNING and for the offer of the remaining resources.
 			running := false
 			readUntil(func(ev *scheduler.Event) bool {
 				running = running || ev.GetUpdate() != nil
 				return running && offer != nil
 			})
+
+			// Scheduling maintenance rescinds that offer. Its replacement and an inverse offer both
+			// announce the unavailability.
 			mustChange(t, m, a1Schedule())
 			readUntil(func(ev *scheduler.Event) bool { return ev.GetRescind() != nil })
 			readUntil(func(*scheduler.Event) bool { return inverse != nil && offer.GetUnavailability() != nil })
 			for _, start := range []*v1.TimeInfo{inverse.GetUnavailability().GetStart(), offer.GetUnavailability().GetStart()} {
-				if start.GetNanoseconds() != 1900000000000000000 {
-					t.Errorf("start is %v", start)
+				if start.GetNanoseconds() != maintenanceStartNanos {
+					t.Errorf("the unavailability starts at %v, want the scheduled time", start)
 				}
 			}
 			if inverse.GetAgentId().GetValue() != a.id.GetValue() || inverse.GetFrameworkId().GetValue() != s.id.GetValue() ||
@@ -263,16 +261,19 @@ func TestMaintenanceReachesFrameworks(t *testing.T) {
 			}
 			if st := inverseOfferStatus(t, m); st.GetStatus() != allocator.InverseOfferStatus_UNKNOWN ||
 				st.GetFrameworkId().GetValue() != s.id.GetValue() {
-				t.Errorf("status is %v", st)
+				t.Errorf("status is %v, want UNKNOWN for the framework", st)
 			}
 			if f := getState(t, m).GetGetFrameworks().GetFrameworks()[0]; len(f.GetInverseOffers()) != 1 {
-				t.Errorf("framework is %v", f)
+				t.Errorf("framework is %v, want one inverse offer", f)
 			}
+
+			// Decline with a zero filter, so that a second inverse offer arrives, and accept that
+			// one.
 			s.mustCall(&scheduler.Call{Type: scheduler.Call_DECLINE_INVERSE_OFFERS.Enum(),
 				DeclineInverseOffers: &scheduler.Call_DeclineInverseOffers{
 					InverseOfferIds: []*v1.OfferID{inverse.GetId()}, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)},
 				}})
-			testenv.Until(t, "the answer to be shown", func() bool {
+			testenv.Until(t, "the status to be DECLINE", func() bool {
 				st := inverseOfferStatus(t, m)
 				return st.GetStatus() == allocator.InverseOfferStatus_DECLINE && st.GetTimestamp() != nil
 			})
@@ -281,7 +282,7 @@ func TestMaintenanceReachesFrameworks(t *testing.T) {
 				AcceptInverseOffers: &scheduler.Call_AcceptInverseOffers{
 					InverseOfferIds: []*v1.OfferID{inverse.GetId()},
 				}})
-			testenv.Until(t, "the new answer",
+			testenv.Until(t, "the status to be ACCEPT",
 				func() bool { return inverseOfferStatus(t, m).GetStatus() == allocator.InverseOfferStatus_ACCEPT })
 			if _, body := fetch(t, m, "/maintenance/status"); !strings.Contains(body,
 				`"statuses":[{"status":"ACCEPT","framework_id":{"value":"`+s.id.GetValue()) {
@@ -292,29 +293,32 @@ func TestMaintenanceReachesFrameworks(t *testing.T) {
 				"master/inverse_offers_rescinded": 0, "master/outstanding_inverse_offers": 0,
 			})
 
+			// Starting maintenance ends the task, shuts the agent down and keeps new agents out.
 			machines := []*v1.MachineID{{Hostname: proto.String("a1")}}
 			mustChange(t, m, &masterapi.Call{
 				Type: masterapi.Call_START_MAINTENANCE.Enum(), StartMaintenance: &masterapi.Call_StartMaintenance{Machines: machines},
 			})
 			ended := s.awaitState("t1", v1.TaskState_TASK_GONE_BY_OPERATOR)
 			if ended.GetReason() != v1.TaskStatus_REASON_AGENT_REMOVED_BY_OPERATOR {
-				t.Errorf("ended by %v", ended)
+				t.Errorf("got %v, want REASON_AGENT_REMOVED_BY_OPERATOR", ended)
 			}
 			if s.await(scheduler.Event_FAILURE).GetFailure().GetAgentId().GetValue() != a.id.GetValue() {
 				t.Error("FAILURE names the wrong agent")
 			}
 			for a.next().GetShutdown() == nil { // skip earlier messages
 			}
-			if again := attachAgent(t, m, newHello(t, "a1",
-				"cpus:4;mem:4096")).next(); !strings.Contains(again.GetShutdown().GetMessage(), "down for maintenance") {
+			again := attachAgent(t, m, newHello(t, "a1", "cpus:4;mem:4096")).next()
+			if !strings.Contains(again.GetShutdown().GetMessage(), "down for maintenance") {
 				t.Errorf("an agent on a machine that is down received %v", again)
 			}
+
+			// After maintenance, an agent can register on the machine again.
 			mustChange(t, m, &masterapi.Call{
 				Type: masterapi.Call_STOP_MAINTENANCE.Enum(), StopMaintenance: &masterapi.Call_StopMaintenance{Machines: machines},
 			})
 			registerAgent(t, m, "a1", "cpus:4;mem:4096")
 			if o := s.offer(); o.GetUnavailability() != nil {
-				t.Errorf("offer is %v", o)
+				t.Errorf("offer is %v, want no unavailability", o)
 			}
 		})
 	}
@@ -328,18 +332,20 @@ func TestDrainReachesTasks(t *testing.T) {
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, partitionAware())
 	s.launch(s.offer(), "t1", "cpus:1;mem:64")
-	a.next()
+	a.next() // RunTask
 	a.update(s.id, "t1", v1.TaskState_TASK_RUNNING)
 	s.acknowledge(s.awaitState("t1", v1.TaskState_TASK_RUNNING))
-	drain := func(gone bool) {
+	drain := func(markGone bool) {
 		mustChange(t, m, &masterapi.Call{Type: masterapi.Call_DRAIN_AGENT.Enum(), DrainAgent: &masterapi.Call_DrainAgent{
-			AgentId: a.id, MaxGracePeriod: durationpb.New(1e9), MarkGone: &gone,
+			AgentId: a.id, MaxGracePeriod: durationpb.New(1e9), MarkGone: &markGone,
 		}})
 	}
 	drainInfo := func() *v1.DrainInfo { return getState(t, m).GetGetAgents().GetAgents()[0].GetDrainInfo() }
+
+	// Drain without mark_gone. The agent cannot be reactivated while its task runs.
 	drain(false)
 	if d := drainInfo(); d.GetState() != v1.DrainState_DRAINING {
-		t.Errorf("drain info is %v", d)
+		t.Errorf("drain info is %v, want DRAINING", d)
 	}
 	requireMetrics(t, m, map[string]float64{"master/slaves_draining": 1, "master/slaves_drained": 0})
 	reactivate := &masterapi.Call{
@@ -348,6 +354,8 @@ func TestDrainReachesTasks(t *testing.T) {
 	if _, status := callOperator(t, m, reactivate); status != http.StatusBadRequest {
 		t.Errorf("reactivated while it drains: status %d", status)
 	}
+
+	// The master kills the task with the grace period of 1 s. Skip earlier messages.
 	kill := a.next().GetKillTask()
 	for kill == nil {
 		kill = a.next().GetKillTask()
@@ -365,8 +373,10 @@ func TestDrainReachesTasks(t *testing.T) {
 	requireMetrics(t, m, map[string]float64{"master/slaves_draining": 0, "master/slaves_drained": 1})
 	mustChange(t, m, reactivate)
 	s.offer()
+
+	// Drain with mark_gone. No task is left, so the agent is removed and cannot reregister.
 	drain(true)
-	for a.next().GetShutdown() == nil {
+	for a.next().GetShutdown() == nil { // skip earlier messages
 	}
 	s.await(scheduler.Event_FAILURE)
 	hello := newHello(t, "a1", "cpus:4;mem:4096")

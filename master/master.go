@@ -66,7 +66,7 @@ type Master struct {
 	log            *slog.Logger   // the master's log
 	contender      Contender      // nil: this master always leads
 	listener       net.Listener   // the master's port
-	local          net.Listener   // see Deps.Local; nil: none
+	local          net.Listener   // see Deps.ListenLocal; nil: none
 	advertisedAddr netip.AddrPort // the address by which others reach this master
 	advertised     string         // advertisedAddr, as "ip:port"
 	started        time.Time      // when this master was created
@@ -88,7 +88,7 @@ type Master struct {
 	separateAudit bool // the audit log is not part of log
 
 	// Streams.
-	door         *door                           // lets agents register, a few at a time
+	admitter     *admitter                       // lets agents register, a few at a time
 	grpc         *grpc.Server                    // the server for agents, and for other programs that call a gRPC service
 	replicas     *grpc.Server                    // the server for the connections between replicas of the log
 	subscribers  sync.Map                        // core.StreamID → subscriber, while the stream is open
@@ -137,7 +137,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 		limiter:        newLimiter(cfg.Limits),
 	}
 	m.advertised = m.advertisedAddr.String()
-	m.door = newDoor(m.otherLeader)
+	m.admitter = newAdmitter(m.otherLeader)
 	if cfg.Whitelist != "" {
 		m.whitelist = &whitelist{path: cfg.Whitelist}
 		if _, _, err = m.whitelist.reload(); err != nil {
@@ -220,7 +220,8 @@ func (m *Master) Run(ctx context.Context) error {
 	if m.whitelist != nil {
 		group.Go(func() error { m.watchWhitelist(ctx, m.whitelist); return nil })
 	}
-	port := newPort(m.listener, m.log, m.door)
+	// port distributes the listener's connections among the HTTP server and the two gRPC servers.
+	port := newPort(m.listener, m.log, m.admitter)
 	port.channel, port.requireCert = m.deps.Channel, newRPCGuard(m.deps).secure
 	group.Go(func() error {
 		m.awaitFirstTerm(ctx)
@@ -231,7 +232,7 @@ func (m *Master) Run(ctx context.Context) error {
 		group.Go(func() error {
 			m.awaitFirstTerm(ctx)
 			if err := srv.Serve(m.local); !errors.Is(err, http.ErrServerClosed) {
-				return fmt.Errorf("serve callers of this machine: %w", err)
+				return fmt.Errorf("serve the local socket: %w", err)
 			}
 			return nil
 		})
@@ -249,8 +250,8 @@ func (m *Master) Run(ctx context.Context) error {
 		<-ctx.Done()
 		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
-		defer context.AfterFunc(stopping, m.grpc.Stop)()
-		m.grpc.GracefulStop() // lets agents receive the reason why their streams end
+		defer context.AfterFunc(stopping, m.grpc.Stop)() // cuts GracefulStop short after stopTimeout
+		m.grpc.GracefulStop()                            // lets agents receive the reason why their streams end
 		if err := srv.Shutdown(stopping); err != nil {
 			return srv.Close()
 		}

@@ -46,8 +46,8 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 	if !m.mayCall(w, r, call) {
 		return
 	}
-	if change, ok := machineChanges[call.GetType()]; ok {
-		m.changeMachines(w, r, call, out, change)
+	if change, ok := authorityChanges[call.GetType()]; ok {
+		m.changeAuthority(w, r, call, out, change)
 		return
 	}
 	if isSecretChange(call) {
@@ -277,7 +277,7 @@ func clusterUsage(s *core.Snapshot) *usage.Cluster {
 			Used:      a.Usage,
 		})
 	}
-	for _, t := range selectTasks(s, "", "") {
+	for _, t := range selectTasks(s, "", "") { // all tasks of all frameworks
 		out.Tasks = append(out.Tasks, &usage.TaskUsage{
 			FrameworkId: t.Info.FrameworkId,
 			TaskId:      t.Info.TaskId,
@@ -290,7 +290,7 @@ func clusterUsage(s *core.Snapshot) *usage.Cluster {
 	}
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
-		var allocated map[*workload.Executor]resources.Resources
+		var allocated map[*workload.Executor]resources.Resources // computed on first use
 		for _, x := range f.Executors {
 			sample := used.OfExecutor(x)
 			if sample == nil {

@@ -22,7 +22,7 @@ func TestOversubscribed(t *testing.T) {
 		User: proto.String("u"), Name: proto.String("n"),
 		Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES.Enum()}},
 	})
-	s.offer()
+	s.offer() // stays outstanding, so the next offer contains only the revocable resources
 	reportRevocable := func(res string) {
 		msg := &link.Oversubscribed{}
 		if res != "" {
@@ -30,13 +30,13 @@ func TestOversubscribed(t *testing.T) {
 		}
 		a.send(&link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: msg}})
 	}
-	reportRevocable("cpus{REV}:2")
+	reportRevocable("cpus{REV}:2") // {REV} marks a resource as revocable
 	o := s.offer()
 	if r := o.GetResources(); len(r) != 1 || r[0].Revocable == nil {
-		t.Errorf("offered %v", r)
+		t.Errorf("offered %v, want one revocable resource", r)
 	}
 	checkMetrics(t, m, map[string]float64{"master/cpus_revocable_total": 2, "master/messages_update_slave": 1})
-	reportRevocable("")
+	reportRevocable("") // each report replaces the previous one
 	if id := s.await(scheduler.Event_RESCIND).GetRescind().GetOfferId().GetValue(); id != o.GetId().GetValue() {
 		t.Errorf("offer %s is rescinded, not %s", id, o.GetId().GetValue())
 	}

@@ -19,6 +19,7 @@ func TestPage(t *testing.T) {
 	registerAgent(t, m, "host1", "cpus:4;mem:1024")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
 		User: proto.String("u"), Name: proto.String("<b>run</b>"),
+		// This label announces a task that has not been launched yet. The page lists it as WAITING.
 		Labels: labels.WithWaiting(nil, []labels.Waiting{{TaskID: "web-1", Resources: "cpus:1"}}),
 	})
 	s.offer()
@@ -40,9 +41,9 @@ func TestPage(t *testing.T) {
 		t.Errorf("without a browser: %d %q", status, body)
 	}
 	if resp, _ := do(t, http.MethodPost, "http://"+m.Addr()+"/", browser, nil); resp.StatusCode != http.StatusNotFound {
-		t.Errorf("POST: %d", resp.StatusCode)
+		t.Errorf("POST: status %d, want 404", resp.StatusCode)
 	}
 	if resp, _ := do(t, http.MethodGet, "http://"+m.Addr()+"/nowhere", browser, nil); resp.StatusCode != http.StatusNotFound {
-		t.Errorf("another path: %d", resp.StatusCode)
+		t.Errorf("unknown path: status %d, want 404", resp.StatusCode)
 	}
 }

@@ -33,16 +33,13 @@ func startWithAgent(t *testing.T) (*master.Master, *v1.AgentID) {
 	return m, a.next().GetWelcome().GetAgentId()
 }
 
-// TestPolicyHistory checks the responses to valid and invalid requests about quota, weights, EXPLAIN
+// TestPolicyAPI checks the responses to valid and invalid requests about quota, weights, EXPLAIN
 // and agent deactivation. The rows run in order, and depend on earlier ones.
-func TestPolicyHistory(t *testing.T) {
+func TestPolicyAPI(t *testing.T) {
 	m, agent := startWithAgent(t)
-	call := func(kind, payload string) string {
-		return fmt.Sprintf(`{"type":%q,%q:%s}`, kind, strings.ToLower(kind), payload)
-	}
-	engQuota := func(force, guarantees, limits string) string {
-		return call("UPDATE_QUOTA", fmt.Sprintf(`{"force":%s,"quota_configs":[{"role":"eng","guarantees":{%s},"limits":{%s}}]}`,
-			force, guarantees, limits))
+	engQuota := func(guarantees, limits string) string {
+		return jsonCall("UPDATE_QUOTA", fmt.Sprintf(`{"force":false,"quota_configs":[{"role":"eng","guarantees":{%s},"limits":{%s}}]}`,
+			guarantees, limits))
 	}
 	const legacyQuota = `{"role":"ops","guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":1}}]}`
 	for i, row := range []struct {
@@ -50,26 +47,28 @@ func TestPolicyHistory(t *testing.T) {
 		status             int
 		wantBody           string
 	}{
+		// UPDATE_QUOTA. The cluster has 4 CPUs.
 		{"POST", "/api/v1", `{"type":"UPDATE_QUOTA"}`, 400, "update_quota is missing"},
-		{"POST", "/api/v1", call("UPDATE_QUOTA", `{}`), 400, "no role is named"},
-		{"POST", "/api/v1", engQuota("false", `"cpus":{"value":9}`, ``), 409, "the agents have 4"},
-		{"POST", "/api/v1", engQuota("false", `"cpus":{"value":2}`, `"cpus":{"value":1}`), 400, "above its limit of 1"},
-		{"POST", "/api/v1", engQuota("false", `"cpus":{"value":-2}`, ``), 400, "negative"},
-		{"POST", "/api/v1", engQuota("false", ``, `"cpus":{"value":"NaN"}`), 400, "not a finite number"},
-		{"POST", "/api/v1", call("UPDATE_QUOTA", `{"quota_configs":[{"role":"a"},{"role":"a"}]}`), 400, "named twice"},
-		{"POST", "/api/v1", call("UPDATE_QUOTA", `{"quota_configs":[{"role":"/a","limits":{"cpus":{"value":1}}}]}`), 400, "slash"},
+		{"POST", "/api/v1", jsonCall("UPDATE_QUOTA", `{}`), 400, "no role is named"},
+		{"POST", "/api/v1", engQuota(`"cpus":{"value":9}`, ``), 409, "the agents have 4"},
+		{"POST", "/api/v1", engQuota(`"cpus":{"value":2}`, `"cpus":{"value":1}`), 400, "above its limit of 1"},
+		{"POST", "/api/v1", engQuota(`"cpus":{"value":-2}`, ``), 400, "negative"},
+		{"POST", "/api/v1", engQuota(``, `"cpus":{"value":"NaN"}`), 400, "not a finite number"},
+		{"POST", "/api/v1", jsonCall("UPDATE_QUOTA", `{"quota_configs":[{"role":"a"},{"role":"a"}]}`), 400, "named twice"},
+		{"POST", "/api/v1", jsonCall("UPDATE_QUOTA", `{"quota_configs":[{"role":"/a","limits":{"cpus":{"value":1}}}]}`), 400, "slash"},
 		{"POST", "/api/v1", `{"type":"GET_QUOTA"}`, 200, `"status":{}`},
-		{"POST", "/api/v1", engQuota("false", `"cpus":{"value":1}`, `"cpus":{"value":2},"mem":{"value":0}`), 200, ""},
+		{"POST", "/api/v1", engQuota(`"cpus":{"value":1}`, `"cpus":{"value":2},"mem":{"value":0}`), 200, ""},
 		{"POST", "/api/v1", `{"type":"GET_QUOTA"}`,
 			200, `"configs":[{"role":"eng","guarantees":{"cpus":{"value":1.0}},"limits":{"cpus":{"value":2.0},"mem":{"value":0.0}}}]`},
 		{"GET", "/quota", "", 200, `"infos":[{"role":"eng","guarantee":[{"name":"cpus"`},
 
+		// The legacy quota API sets the limit to the guarantee, and cannot change an existing quota.
 		{"POST", "/quota", legacyQuota, 200, ""},
 		{"POST", "/quota", legacyQuota, 400, "UPDATE_QUOTA"},
 		{"POST", "/quota", `{`, 400, "QuotaRequest"},
-		{"POST", "/quota", `{"role":"x","guarantee":[]}`, 400, "not plain amounts"},
+		{"POST", "/quota", `{"role":"x","guarantee":[]}`, 400, "plain scalar amounts"},
 		{"POST", "/quota", `{"role":"x","guarantee":[{"name":"ports","type":"RANGES","ranges":{"range":[{"begin":1,"end":2}]}}]}`,
-			400, "not plain amounts"},
+			400, "plain scalar amounts"},
 		{"POST", "/quota", `{"role":"x","guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":1}},{"name":"cpus","type":"SCALAR","scalar":{"value":1}}]}`, 400, "twice"},
 		{"POST", "/quota", `{"role":"x","guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":10}}]}`,
 			409, "all guarantees together"},
@@ -80,19 +79,20 @@ func TestPolicyHistory(t *testing.T) {
 		{"DELETE", "/quota/ops", "", 400, "it has none"},
 		{"DELETE", "/quota", "", 400, "role"},
 		{"PUT", "/quota", legacyQuota, 405, "DELETE or GET or POST"},
-		{"POST", "/api/v1", call("SET_QUOTA",
+		{"POST", "/api/v1", jsonCall("SET_QUOTA",
 			`{"quota_request":{"role":"a/b","guarantee":[{"name":"mem","type":"SCALAR","scalar":{"value":64}}]}}`), 200, ""},
-		{"POST", "/api/v1", call("REMOVE_QUOTA", `{"role":"a"}`), 400, "it has none"},
+		{"POST", "/api/v1", jsonCall("REMOVE_QUOTA", `{"role":"a"}`), 400, "it has none"},
 		{"DELETE", "/quota/a/b", "", 200, ""},
-		{"POST", "/api/v1", call("REMOVE_QUOTA", `{"role":"eng"}`), 200, ""},
+		{"POST", "/api/v1", jsonCall("REMOVE_QUOTA", `{"role":"eng"}`), 200, ""},
 		{"GET", "/quota", "", 200, `{}`},
 
+		// Weights. A role with the default weight of 1 is not listed.
 		{"POST", "/api/v1", `{"type":"UPDATE_WEIGHTS"}`, 400, "update_weights is missing"},
-		{"POST", "/api/v1", call("UPDATE_WEIGHTS", `{"weight_infos":[{"role":"a","weight":2},{"role":"b","weight":0}]}`), 400, `"b"`},
-		{"POST", "/api/v1", call("UPDATE_WEIGHTS", `{"weight_infos":[{"role":"a","weight":"Infinity"}]}`), 400, "from 0.001"},
-		{"POST", "/api/v1", call("UPDATE_WEIGHTS", `{"weight_infos":[{"role":"a b","weight":2}]}`), 400, "a b"},
+		{"POST", "/api/v1", jsonCall("UPDATE_WEIGHTS", `{"weight_infos":[{"role":"a","weight":2},{"role":"b","weight":0}]}`), 400, `"b"`},
+		{"POST", "/api/v1", jsonCall("UPDATE_WEIGHTS", `{"weight_infos":[{"role":"a","weight":"Infinity"}]}`), 400, "from 0.001"},
+		{"POST", "/api/v1", jsonCall("UPDATE_WEIGHTS", `{"weight_infos":[{"role":"a b","weight":2}]}`), 400, "a b"},
 		{"GET", "/weights", "", 200, `[]`},
-		{"POST", "/api/v1", call("UPDATE_WEIGHTS", `{"weight_infos":[{"role":"a","weight":2.5}]}`), 200, ""},
+		{"POST", "/api/v1", jsonCall("UPDATE_WEIGHTS", `{"weight_infos":[{"role":"a","weight":2.5}]}`), 200, ""},
 		{"POST", "/api/v1", `{"type":"GET_WEIGHTS"}`, 200, `{"weight":2.5,"role":"a"}`},
 		{"PUT", "/weights", `[{"role":"b","weight":0.5},{"role":"a","weight":1}]`, 200, ""},
 		{"PUT", "/weights", `{"role":"b"}`, 400, "read weights"},
@@ -101,13 +101,14 @@ func TestPolicyHistory(t *testing.T) {
 		{"POST", "/api/v1", `{"type":"GET_ROLES"}`, 200, `{"name":"b","weight":0.5}`},
 		{"GET", "/roles", "", 200, `"reserved":{"disk":100}`},
 
+		// EXPLAIN and agent deactivation.
 		{"POST", "/api/v1", `{"type":"EXPLAIN"}`, 400, "explain is missing"},
-		{"POST", "/api/v1", call("EXPLAIN", `{"framework_id":{"value":"nobody"}}`), 404, "nobody"},
+		{"POST", "/api/v1", jsonCall("EXPLAIN", `{"framework_id":{"value":"nobody"}}`), 404, "nobody"},
 		{"POST", "/api/v1", `{"type":"DEACTIVATE_AGENT"}`, 400, "deactivate_agent is missing"},
-		{"POST", "/api/v1", call("DEACTIVATE_AGENT", `{"agent_id":{"value":"nobody"}}`), 400, "nobody"},
-		{"POST", "/api/v1", call("DEACTIVATE_AGENT", fmt.Sprintf(`{"agent_id":{"value":%q}}`, agent.GetValue())), 200, ""},
+		{"POST", "/api/v1", jsonCall("DEACTIVATE_AGENT", `{"agent_id":{"value":"nobody"}}`), 400, "nobody"},
+		{"POST", "/api/v1", jsonCall("DEACTIVATE_AGENT", fmt.Sprintf(`{"agent_id":{"value":%q}}`, agent.GetValue())), 200, ""},
 		{"GET", "/slaves", "", 200, `"active":false,"deactivated":true`},
-		{"POST", "/api/v1", call("REACTIVATE_AGENT", fmt.Sprintf(`{"agent_id":{"value":%q}}`, agent.GetValue())), 200, ""},
+		{"POST", "/api/v1", jsonCall("REACTIVATE_AGENT", fmt.Sprintf(`{"agent_id":{"value":%q}}`, agent.GetValue())), 200, ""},
 		{"GET", "/slaves", "", 200, `"active":true,"deactivated":false`},
 	} {
 		resp, body := do(t, row.method, "http://"+m.Addr()+row.path, map[string]string{"Content-Type": jsonType}, []byte(row.body))
@@ -149,8 +150,11 @@ func TestQuotaReachesOffers(t *testing.T) {
 	}
 	second := s.offer()
 	if cpus := second.GetResources(); cpus[0].GetName() != "cpus" || cpus[0].GetScalar().GetValue() != 1 {
-		t.Errorf("offered %v", second.GetResources())
+		t.Errorf("offered %v, want 1 CPU", second.GetResources())
 	}
+
+	// EXPLAIN returns one "standing" per role of the framework, with the reasons why it gets no
+	// further offers. Here the outstanding offer uses up the limit of 1 CPU.
 	explained, status := callOperator(t, m, &masterapi.Call{
 		Type: masterapi.Call_EXPLAIN.Enum(), Explain: &masterapi.Call_Explain{FrameworkId: s.id, AgentId: agent},
 	})
@@ -161,8 +165,9 @@ func TestQuotaReachesOffers(t *testing.T) {
 	standing := e.GetStandings()[0]
 	if r := standing.GetReasons(); standing.GetRole() != "eng" || len(r) != 1 || r[0].GetWhy() != "quota limit" ||
 		!strings.Contains(r[0].GetDetail(), "1 of 1") || r[0].GetAgents() != 1 || r[0].GetExample().GetValue() != agent.GetValue() {
-		t.Errorf("standing is %v", standing)
+		t.Errorf("standing is %v, want the quota limit as the only reason", standing)
 	}
+	// The offer includes all 100 MiB of disk, so disk is the dominant resource, with a share of 1.
 	if standing.GetDominant() != "disk" || standing.GetUsed() != 100 || standing.GetTotal() != 100 {
 		t.Errorf("dominant resource is %s, %v of %v", standing.GetDominant(), standing.GetUsed(), standing.GetTotal())
 	}
@@ -170,7 +175,7 @@ func TestQuotaReachesOffers(t *testing.T) {
 		t.Errorf("roles are %s", body)
 	}
 	if roles, _ := callOperator(t, m, &masterapi.Call{Type: masterapi.Call_GET_ROLES.Enum()}); len(roles.GetGetRoles().GetRoles()) != 2 {
-		t.Errorf("roles are %v", roles.GetGetRoles())
+		t.Errorf("roles are %v, want * and eng", roles.GetGetRoles())
 	}
 	_, body := fetch(t, m, "/metrics/snapshot")
 	var have map[string]float64
@@ -186,6 +191,7 @@ func TestQuotaReachesOffers(t *testing.T) {
 			t.Errorf("%s is %v, want %v", name, have[name], want)
 		}
 	}
+	// Each of the two offers took an allocation cycle.
 	if have["allocator/mesos/allocation_run_ms/count"] < 2 || have["allocator/mesos/allocation_run_ms/max"] <= 0 ||
 		have["master/oldest_offer_secs"] <= 0 {
 		t.Errorf("metrics are %s", body)
@@ -197,6 +203,7 @@ func TestQuotaReachesOffers(t *testing.T) {
 func TestRequest(t *testing.T) {
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
 		m, agent := startWithAgent(t)
+		// Deactivate the agent, so that no offer satisfies the request yet.
 		mustChange(t, m, &masterapi.Call{
 			Type: masterapi.Call_DEACTIVATE_AGENT.Enum(), DeactivateAgent: &masterapi.Call_DeactivateAgent{AgentId: agent},
 		})
@@ -206,6 +213,7 @@ func TestRequest(t *testing.T) {
 				Requests: []*v1.Request{{AgentId: agentID, Resources: parseResources(t, res)}},
 			}})
 		}
+		// The agent has only 4 CPUs, and no ports.
 		for res, want := range map[string]int{"cpus:5": 400, "ports:[1-2]": 400, "cpus:2;mem:1024": 202} {
 			if status := request(res, nil); status != want {
 				t.Errorf("request %s: status %d, want %d", res, status, want)
@@ -236,6 +244,7 @@ func TestRequest(t *testing.T) {
 // and that a valid one restricts offers to matching agents and is reported by EXPLAIN.
 func TestConstraints(t *testing.T) {
 	m, _ := startWithAgent(t)
+	// constraints limits offers for the role * to agents whose host name matches pattern.
 	constraints := func(pattern string) *scheduler.OfferConstraints {
 		return &scheduler.OfferConstraints{RoleConstraints: map[string]*scheduler.OfferConstraints_RoleConstraints{"*": {
 			Groups: []*scheduler.OfferConstraints_RoleConstraints_Group{{AttributeConstraints: []*scheduler.AttributeConstraint{{
@@ -264,6 +273,9 @@ func TestConstraints(t *testing.T) {
 	if status := update("b.*"); status != http.StatusOK {
 		t.Errorf("valid pattern: status %d, want 200", status)
 	}
+
+	// Return the offer of the host a1 with a zero filter, so that only the constraint prevents a new
+	// one.
 	s.mustCall(&scheduler.Call{Type: scheduler.Call_DECLINE.Enum(), Decline: &scheduler.Call_Decline{
 		OfferIds: []*v1.OfferID{offer.GetId()}, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)},
 	}})
@@ -276,7 +288,7 @@ func TestConstraints(t *testing.T) {
 	}
 	attachAgent(t, m, newHello(t, "b1", "cpus:1;mem:64"))
 	if host := s.offer().GetHostname(); host != "b1" {
-		t.Errorf("offered %s", host)
+		t.Errorf("offered host %s, want b1", host)
 	}
 }
 
@@ -287,6 +299,7 @@ func TestWhitelistChangesBeforeTerm(t *testing.T) {
 	if err := os.WriteFile(path, []byte("old"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// newMaster creates the term's loop, but only runMaster starts it. The file changes in between.
 	m := newMaster(t, func(c *master.Config) { c.Whitelist = path })
 	if err := errors.Join(os.WriteFile(path, []byte("new"), 0o600), m.ReloadWhitelist()); err != nil {
 		t.Fatal(err)

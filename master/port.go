@@ -16,14 +16,14 @@ import (
 // identify themselves in the first bytes that they send (package preface), and each kind has its own
 // gRPC server. net/http serves all other connections.
 //
-// Agents must pass admission control (see door) before gRPC sees their connection. Otherwise, when
+// Agents must pass admission control (see admitter) before gRPC sees their connection. Otherwise, when
 // all agents reconnect at once, thousands of goroutines become runnable. Go runs them in order, so
 // the goroutine that renews the leader's lease waits for more than a second, and the master loses
 // leadership. Replicas never wait.
 type port struct {
 	listener     net.Listener
 	log          *slog.Logger
-	door         *door
+	admitter     *admitter
 	subListeners [preface.Replica + 1]*subListener // by preface.Kind
 	channel      channel.Config                    // which connections are accepted; set before run
 	requireCert  bool                              // agents need a certificate; set before run
@@ -37,8 +37,8 @@ const (
 	acceptRetryDelay = 50 * time.Millisecond
 )
 
-func newPort(l net.Listener, log *slog.Logger, d *door) *port {
-	p := &port{listener: l, log: log, door: d}
+func newPort(l net.Listener, log *slog.Logger, a *admitter) *port {
+	p := &port{listener: l, log: log, admitter: a}
 	for i := range p.subListeners {
 		p.subListeners[i] = &subListener{addr: l.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})}
 	}
@@ -83,7 +83,7 @@ func (p *port) dispatch(ctx context.Context, raw net.Conn) {
 	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
 	_ = c.SetReadDeadline(time.Now().Add(prefaceTimeout))
 	kind, head, err := preface.Read(c)
-	if !stop() || err != nil {
+	if !stop() || err != nil { // stop returns false if ctx has ended
 		_ = c.Close()
 		return
 	}
@@ -94,13 +94,15 @@ func (p *port) dispatch(ctx context.Context, raw net.Conn) {
 		kind = preface.Other
 	}
 	peeked := &peekedConn{c, head}
-	switch c = peeked; kind {
+	c = peeked
+	switch kind {
 	case preface.Agent:
-		release, refusal := p.door.enter(ctx)
-		c = &ticketConn{c, &ticket{c.RemoteAddr(), release, refusal}}
+		// A refused agent is handed to gRPC too, so that the handler can send it the reason.
+		release, refusal := p.admitter.enter(ctx)
+		c = &ticketConn{Conn: c, ticket: &ticket{Addr: c.RemoteAddr(), release: release, refusal: refusal}}
 	case preface.Other:
 		c = &batchConn{peekedConn: peeked}
-	case preface.Replica:
+	case preface.Replica: // needs no wrapper
 	}
 	p.subListeners[kind].deliver(c)
 }

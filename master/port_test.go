@@ -22,8 +22,8 @@ import (
 // keep their registration slots.
 type fakeAgentLink struct {
 	link.UnimplementedAgentLinkServer
-	door    *door
-	unblock chan struct{}
+	admitter *admitter
+	unblock  chan struct{}
 }
 
 func (w fakeAgentLink) Attach(s grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]) error {
@@ -31,7 +31,7 @@ func (w fakeAgentLink) Attach(s grpc.BidiStreamingServer[link.FromAgent, link.Fr
 		return err
 	}
 	<-w.unblock
-	release, err := w.door.admit(s.Context())
+	release, err := w.admitter.admit(s.Context())
 	if err != nil {
 		return err
 	}
@@ -48,19 +48,20 @@ func (fakeReplica) Status(context.Context, *replica.StatusRequest) (*replica.Sta
 	return &replica.StatusReply{}, nil
 }
 
-// TestReplicasPassTheCrowd checks that a master flooded by agents still answers the replicas of the
+// TestReplicasBypassAgentQueue checks that a master flooded by agents still answers the replicas of the
 // log, on which its lease depends. Agents occupy all registration slots and queue behind them while
 // a replica makes calls. Afterwards all agents must be admitted.
-func TestReplicasPassTheCrowd(t *testing.T) {
+func TestReplicasBypassAgentQueue(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := newDoor(selfIsLeader)
-	d.timeout, d.line = time.Hour, admission.New(admission.Config{MaxConcurrent: 5})
-	p := newPort(listener, slog.New(slog.DiscardHandler), d)
+	const slots = 5 // agents that may register at once; a slot does not time out during the test
+	a := newAdmitter(selfIsLeader)
+	a.timeout, a.line = time.Hour, admission.New(admission.Config{MaxConcurrent: slots})
+	p := newPort(listener, slog.New(slog.DiscardHandler), a)
 	unblock := make(chan struct{})
-	agents, replicas := newServers(fakeAgentLink{door: d, unblock: unblock}, Deps{Replica: fakeReplica{}})
+	agents, replicas := newServers(fakeAgentLink{admitter: a, unblock: unblock}, Deps{Replica: fakeReplica{}})
 	ctx, cancel := context.WithCancel(t.Context())
 	var serving, attaching sync.WaitGroup
 	serving.Go(func() { p.run(ctx) })
@@ -77,6 +78,8 @@ func TestReplicasPassTheCrowd(t *testing.T) {
 		t.Cleanup(func() { _ = conn.Close() })
 		return conn
 	}
+
+	// The first agents take the slots and block in Attach. The others queue.
 	const numAgents = 50
 	welcomed := make(chan struct{}, numAgents)
 	for range numAgents {
@@ -93,15 +96,17 @@ func TestReplicasPassTheCrowd(t *testing.T) {
 			welcomed <- struct{}{}
 		})
 	}
+
+	// preface.Mark identifies the connection as a replica's, so that it bypasses the queue.
 	replicaClient := replica.NewReplicaClient(dial(preface.Mark(preface.Replica)))
 	testenv.Until(t, "the remaining agents to queue", func() bool {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		return len(d.turns) == numAgents-5
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return len(a.turns) == numAgents-slots
 	})
 	for range 10 {
 		if _, err := replicaClient.Status(ctx, &replica.StatusRequest{}); err != nil {
-			t.Fatalf("a replica gets no answer: %v", err)
+			t.Fatalf("a replica's call failed: %v", err)
 		}
 	}
 	if n := len(welcomed); n > 0 {

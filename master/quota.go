@@ -84,8 +84,10 @@ func quotaRequest(q *quota.QuotaRequest) (core.Event, error) {
 		return nil, fmt.Errorf("guarantee of role %q: %w", q.GetRole(), err)
 	}
 	amounts := r.Quantities()
+	// Quantities keeps only names and scalar amounts. The round trip therefore changes r if it has
+	// anything else, such as ranges or reservations.
 	if len(amounts) == 0 || !r.Equal(amounts.Resources()) {
-		return nil, fmt.Errorf("guarantee of role %q is %q, not plain amounts: %w", q.GetRole(), r, errs.Invalid)
+		return nil, fmt.Errorf("guarantee of role %q must consist of one or more plain scalar amounts, got %q: %w", q.GetRole(), r, errs.Invalid)
 	}
 	return core.SetQuotas{
 		Quotas: map[string]allocator.Quota{q.GetRole(): {Guarantee: amounts, Limit: amounts}},
@@ -99,6 +101,7 @@ func removeQuota(call *master.Call) (core.Event, error) {
 	if call.RemoveQuota == nil {
 		return nil, fmt.Errorf("remove_quota is missing: %w", errs.Invalid)
 	}
+	// Setting an empty quota removes it. Before is the precondition that the core checks.
 	return core.SetQuotas{Quotas: map[string]allocator.Quota{call.GetRemoveQuota().GetRole(): {}}, Before: policy.MustHaveQuota}, nil
 }
 

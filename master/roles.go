@@ -51,12 +51,12 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 		tally(s.Quotas[i].Role).quota = s.Quotas[i].Quota
 	}
 	for i := range s.Agents {
-		for item := range s.Agents[i].Total.Reserved("").All() {
+		for item := range s.Agents[i].Total.Reserved("").All() { // "" selects the reservations of all roles
 			if name := item.ReservedTo(); item.Kind() == resources.KindScalar {
 				t := tally(name)
 				t.reserved = t.reserved.Add(resources.Quantities{{Name: item.Name(), Amount: item.Scalar()}})
 			} else {
-				tally(name)
+				tally(name) // ranges and sets are not summed, but the role is still listed
 			}
 		}
 	}
@@ -131,12 +131,15 @@ func modelRole(t *roleTally) roleModel {
 	m := roleModel{
 		Name:       t.name,
 		Weight:     t.weight.Float(),
-		Frameworks: append([]string{}, t.frameworks...),
+		Frameworks: append([]string{}, t.frameworks...), // never nil, so that it encodes as []
 		Resources:  modelQuantities(t.allocated.Add(t.offered)),
 		Allocated:  modelQuantities(t.allocated),
 		Offered:    modelQuantities(t.offered),
 		Reserved:   modelQuantities(t.reserved),
-		Quota:      quotaModel{t.name, modelQuantities(t.quota.Guarantee), modelQuantities(t.quota.Limit), modelQuantities(t.consumed)},
+		Quota: quotaModel{
+			Role: t.name, Guarantee: modelQuantities(t.quota.Guarantee), Limit: modelQuantities(t.quota.Limit),
+			Consumed: modelQuantities(t.consumed),
+		},
 	}
 	if s := t.share; s != nil && s.Total > 0 {
 		m.Share = &shareModel{s.Resource, s.Used.Float(), s.Total.Float()}

@@ -13,7 +13,7 @@ import (
 )
 
 // routes returns the handlers of the API, by path. All paths are also served below /master, and
-// with .json at their end, because older tools use these.
+// with a .json suffix, because older tools use these.
 //
 // Endpoints that only read accept every method, as in Mesos: some clients POST to them.
 // Endpoints that change something list their methods, and must never change state on GET.
@@ -88,6 +88,7 @@ func (m *Master) serveAPI(w http.ResponseWriter, r *http.Request) {
 	if path == "" && routes.FromBrowser(r.Method, r.Header.Get("Accept")) {
 		handler, exact, found = m.handlers[""], true, true
 	}
+	// A handler also serves the subpaths of its path (exact is then false), except for /redirect.
 	if !found || !exact && strings.HasPrefix(path, "/redirect") {
 		refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
 		return
@@ -115,7 +116,8 @@ func methods(byMethod map[string]http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// redirect serves /redirect: it redirects to the leader, with the caller's scheme.
+// redirect serves /redirect: it redirects to the leader. The URL has no scheme, so the client
+// keeps the one that it used.
 func (m *Master) redirect(w http.ResponseWriter, _ *http.Request) {
 	leader := m.advertised
 	if !m.loop().leads() {
@@ -134,7 +136,7 @@ func (m *Master) redirect(w http.ResponseWriter, _ *http.Request) {
 func (m *Master) registrarHandler(answer func(*enroll.Registrar, http.ResponseWriter, *http.Request)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if m.deps.Registrar == nil {
-			refuse(w, http.StatusBadRequest, "machines need no certificate here: this master runs open, without certificates")
+			refuse(w, http.StatusBadRequest, "machines need no certificate here: this master runs without certificates")
 			return
 		}
 		answer(m.deps.Registrar, w, r)

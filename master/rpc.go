@@ -20,6 +20,7 @@ const (
 // newServers returns the master's two gRPC servers. all offers every service, to agents and other
 // clients. replicas serves only the connections between replicas of the log.
 func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server) {
+	// The guard authenticates each call before its message is read.
 	guard := grpc.InTapHandle(newRPCGuard(d).tap)
 	all = grpc.NewServer(guard,
 		grpc.MaxRecvMsgSize(link.MaxMessageBytes), grpc.MaxSendMsgSize(link.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes),

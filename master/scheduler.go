@@ -37,6 +37,7 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 		m.subscribe(w, r, call, inFlight)
 		return
 	}
+	// This call must have a valid Accept header, although its response has no body.
 	if call.GetType() == scheduler.Call_RECONCILE_OPERATIONS {
 		if _, ok := negotiate(w, r); !ok {
 			return
@@ -50,6 +51,8 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 		fail(w, m.loop().ask(request{event: core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}}))
 		return
 	}
+	// forbidden holds the denied tasks and operations of an ACCEPT; the core applies the others.
+	// takeSecrets moves secret values out of the call, because the core must not see them.
 	forbidden, ok := m.maySendCall(w, r, framework.(subscriber), call)
 	if !ok {
 		return
@@ -57,6 +60,7 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 	values, forbidden, err := m.takeSecrets(r, call.GetAccept(), forbidden)
 	auditText := m.auditText(call) // before the core changes the call
 	if err == nil {
+		// creators are the principals whose persistent volumes the caller may use.
 		creators := m.guard.Policy().VolumeCreators(guard.Caller(r.Context()), call.GetAccept().GetOperations())
 		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators}
 		err = m.loop().ask(request{event: event, values: values})
@@ -103,6 +107,8 @@ func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *schedul
 		fail(w, err)
 		return
 	}
+	// Take the user from the core's reply, not from info: a framework that resubscribes keeps its
+	// original user, and its tasks must be authorized as that user.
 	m.subscribers.Store(id, subscriber{principal: info.GetPrincipal(), user: reply.User})
 	defer m.subscribers.Delete(id)
 	m.audit(r, fmt.Sprintf("SUBSCRIBE of framework %.100q", info.GetName()), nil)

@@ -127,7 +127,7 @@ func (m *Master) takeSecrets(
 }
 
 // resolveSecrets adds the secrets that l references to values, which holds its inline values. It reads
-// none of them unless the caller may use them all. cache is passed to secret.
+// none of them unless the caller may use them all. cache holds the secrets already read for this call.
 func (m *Master) resolveSecrets(
 	policy *access.Policy, caller access.Caller, l launch, values secrets.Values, cache map[vault.ID][]byte,
 ) error {
@@ -149,7 +149,7 @@ func (m *Master) resolveSecrets(
 			values[secrets.Key(s)] = value
 		}
 	}
-	return values.Check()
+	return values.Check() // check the size limits again, now with the referenced values
 }
 
 // authorize returns an error if l references a secret that the caller may not use.
@@ -185,10 +185,10 @@ func (l launch) forbid(forbidden map[proto.Message]string, reason string) map[pr
 // stops leading.
 func (m *Master) secret(caller access.Caller, ref *v1.Secret_Reference, cache map[vault.ID][]byte) ([]byte, error) {
 	var id vault.ID
-	id.Principal, id.Name = secrets.Split(ref.GetName(), caller.Principal)
+	id.Principal, id.Name = secrets.Split(ref.GetName(), caller.Principal) // "PRINCIPAL/NAME", or the caller's own "NAME"
 	value, ok := cache[id]
 	if !ok {
-		key, err := m.lockKey()
+		key, err := m.sealKey()
 		if err != nil {
 			return nil, err
 		}
@@ -226,10 +226,10 @@ func ownerText(id vault.ID) string {
 // from swapping two encrypted secrets in the log.
 func sealedName(id vault.ID) string { return "secret " + id.String() }
 
-// lockKey returns the key that encrypts the secrets in the log.
+// sealKey returns the key that encrypts the secrets in the log.
 //
 // Errors: errs.Unsupported without --tls.
-func (m *Master) lockKey() (authority.SealKey, error) {
+func (m *Master) sealKey() (authority.SealKey, error) {
 	if m.deps.SealKey == nil {
 		return authority.SealKey{}, fmt.Errorf("this cluster has no key that encrypts secrets; restart its masters with --tls: %w",
 			errs.Unsupported)
@@ -254,9 +254,10 @@ func isSecretChange(c *master.Call) bool {
 
 // changeSecret answers PUT_SECRET and REMOVE_SECRET. The call must already be authorized.
 func (m *Master) changeSecret(w http.ResponseWriter, r *http.Request, call *master.Call) {
+	// Prepare a removal. For PUT_SECRET, id, change and err are all replaced below.
 	id := vault.ID{Principal: call.GetRemoveSecret().GetPrincipal(), Name: call.GetRemoveSecret().GetName()}
 	change := func(v *vault.Vault) (registry.Change, error) { return v.Remove(id) }
-	_, err := m.lockKey()
+	_, err := m.sealKey() // without a key, removal is unsupported too
 	if put := call.GetPutSecret(); call.GetType() == master.Call_PUT_SECRET {
 		id = vault.ID{Principal: put.GetPrincipal(), Name: put.GetName()}
 		var s *stored.Secret
@@ -282,7 +283,7 @@ func (m *Master) changeSecret(w http.ResponseWriter, r *http.Request, call *mast
 
 // seal validates and encrypts a secret, and returns the record to store in the registry.
 func (m *Master) seal(id vault.ID, value []byte) (*stored.Secret, error) {
-	key, err := m.lockKey()
+	key, err := m.sealKey()
 	if err == nil {
 		err = errors.Join(secrets.CheckName(id.Name), secrets.CheckValue(value))
 	}

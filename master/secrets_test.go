@@ -43,9 +43,9 @@ func (l *syncBuffer) String() string {
 	return l.text.String()
 }
 
-// withLockKey returns an option for startMaster that provides a key for encrypting secrets and sends
+// withSealKey returns an option for startMaster that provides a key for encrypting secrets and sends
 // the debug log to log.
-func withLockKey(t *testing.T, log *syncBuffer) func(*master.Deps) {
+func withSealKey(t *testing.T, log *syncBuffer) func(*master.Deps) {
 	t.Helper()
 	key, err := authority.NewSealKey()
 	if err != nil {
@@ -82,7 +82,8 @@ var asJSON = map[string]string{"Content-Type": "application/json"}
 // values with the task. It then searches the master's log and API responses for leaked values.
 func TestSecrets(t *testing.T) {
 	log := &syncBuffer{}
-	m := startMaster(t, withLogins(t, `{"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`), withLockKey(t, log))
+	// withLogins defines the tenants web:w and ads:a and the viewer ann:x (principal:secret).
+	m := startMaster(t, withLogins(t, `{"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`), withSealKey(t, log))
 	a := registerCurrentAgent(t, m, "a1", "cpus:8;mem:4096")
 	call := func(login, body string, status int, wantBody string) {
 		t.Helper()
@@ -95,6 +96,8 @@ func TestSecrets(t *testing.T) {
 		return fmt.Sprintf(`{"type":"PUT_SECRET","put_secret":{"name":%q,"value":%q}}`, name,
 			base64.StdEncoding.EncodeToString([]byte(value)))
 	}
+
+	// Each principal has its own namespace of secrets. The second call overwrites the first value.
 	call("web:w", put("db", "stored-old"), 200, "")
 	call("web:w", put("db", "stored-value"), 200, "")
 	call("web:w", put("a/b", "x"), 400, "can't be the name of a secret")
@@ -112,9 +115,10 @@ func TestSecrets(t *testing.T) {
 	}
 	web := subscribe(t, m, codec.Protobuf, info("web"), "web", "w")
 	offer := web.offer()
-	good, bad := secretTask(t, "good", offer, "db"), secretTask(t, "bad", offer, "none")
+	good, bad := secretTask(t, "good", offer, "db"), secretTask(t, "bad", offer, "missing")
+	// The long filter leaves the remaining resources to ads, which subscribes below.
 	web.acceptTasks(offer, &v1.Filters{RefuseSeconds: proto.Float64(1000)}, good, bad)
-	web.awaitTaskError("bad", `there is no secret "none" of web; store it with`)
+	web.awaitTaskError("bad", `there is no secret "missing" of web; store it with`)
 	run := a.next().GetRunTask()
 	values := valuesOf(run.GetSecrets())
 	for _, s := range secrets.All(run.GetTask()) {
@@ -127,7 +131,7 @@ func TestSecrets(t *testing.T) {
 		sent[string(v)] = true
 	}
 	if len(sent) != 4 || !sent["stored-value"] || !sent["inline-own"] || !sent["inline-file"] || !sent["inline-config"] {
-		t.Errorf("the agent gets %v", values)
+		t.Errorf("the agent received %v, want the stored value and the three inline ones", values)
 	}
 
 	// Another principal cannot use it.
@@ -148,6 +152,7 @@ func TestSecrets(t *testing.T) {
 			shown += text
 		}
 	}
+	// Make sure that the search below does not pass merely because nothing was collected.
 	if !strings.Contains(shown, `"good"`) || !strings.Contains(shown, "PUT_SECRET web/db") {
 		t.Error("the task or the audit line is missing")
 	}
@@ -186,15 +191,16 @@ func registerCurrentAgent(t *testing.T, m *master.Master, host, resources string
 // support them.
 func TestSecretsOfOldAgents(t *testing.T) {
 	m := startMaster(t, nil)
-	registerAgent(t, m, "old", "cpus:8;mem:4096")
+	registerAgent(t, m, "old", "cpus:8;mem:4096") // announces no features, like an old release
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("web")})
 	offer := s.offer()
 	task := secretTask(t, "t", offer, "x")
-	task.Command.Environment.Variables = task.Command.Environment.Variables[:1]
+	task.Command.Environment.Variables = task.Command.Environment.Variables[:1] // drop the reference to a stored secret
 	s.acceptTasks(offer, nil, task)
 	s.awaitTaskError("t", "agent old of an older release can't give to tasks: upgrade the agent")
 }
 
+// valuesOf indexes the secret values that an agent received by their keys.
 func valuesOf(list []*link.Secret) secrets.Values {
 	values := secrets.Values{}
 	for _, s := range list {
@@ -212,7 +218,7 @@ func TestSecretsOfGroups(t *testing.T) {
 	offer := s.offer()
 	first, second := secretTask(t, "t1", offer, "x"), secretTask(t, "t2", offer, "x")
 	for _, task := range []*v1.TaskInfo{first, second} {
-		task.Command.Environment.Variables = task.Command.Environment.Variables[:1]
+		task.Command.Environment.Variables = task.Command.Environment.Variables[:1] // drop the reference to a stored secret
 	}
 	second.Command.Environment.Variables[0].Secret.Value.Data = []byte("inline-other")
 	s.mustCall(&scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), Accept: &scheduler.Call_Accept{
@@ -231,7 +237,7 @@ func TestSecretsOfGroups(t *testing.T) {
 	}
 
 	// This master has no key.
-	put := `{"type":"PUT_SECRET","put_secret":{"name":"a","value":"eA=="}}`
+	put := `{"type":"PUT_SECRET","put_secret":{"name":"a","value":"eA=="}}` // "x" in base64
 	resp, text := do(t, "POST", "http://"+m.Addr()+"/api/v1", asJSON, []byte(put))
 	if resp.StatusCode != 501 || !strings.Contains(text, "restart its masters with --tls") {
 		t.Errorf("without TLS: %d %s", resp.StatusCode, text)

@@ -51,6 +51,7 @@ type stateModel struct {
 
 // state serves GET /state: the whole state in one document.
 func (m *Master) state(w http.ResponseWriter, r *http.Request) {
+	// The cache cannot leak the flags: it serves only callers that may see everything (see seesAll).
 	withFlags := m.guard.Policy().Allows(guard.Caller(r.Context()), access.Need{Action: access.ViewFlags})
 	m.respondLegacy(w, r, "/state", func(w *documents.Writer, s *core.Snapshot) {
 		w.Fields(m.modelState(s, withFlags))

@@ -29,6 +29,8 @@ import (
 func startPopulated(t *testing.T) (*master.Master, *testScheduler) {
 	t.Helper()
 	m := startMaster(t, func(c *master.Config) { c.Cluster = "test" })
+	// Some values are deliberately awkward to encode: an infinite attribute, a user that is not
+	// valid UTF-8, and a framework name with a slash.
 	hello := newHello(t, "a1", "cpus:4;mem:4096;ports:[31000-31009];cpus(eng):1;tags:{x,y}")
 	hello.Agent.Attributes = []*v1.Attribute{
 		{Name: proto.String("rack"), Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: proto.String("r1")}},
@@ -37,15 +39,15 @@ func startPopulated(t *testing.T) (*master.Master, *testScheduler) {
 	hello.Capabilities = []*v1.AgentInfo_Capability{{Type: v1.AgentInfo_Capability_MULTI_ROLE.Enum()}}
 	a := attachAgent(t, m, hello)
 	a.id = a.next().GetWelcome().GetAgentId()
-	gone := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
-	disconnectAndForget(t, m, gone)
+	completed := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
+	disconnectAndForget(t, m, completed)
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{
 		User: proto.String("u\xff"), Name: proto.String("web/1"), Principal: proto.String("p"), WebuiUrl: proto.String("http://x"),
 		Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()}},
 		Labels:       &v1.Labels{Labels: []*v1.Label{{Key: proto.String("k"), Value: proto.String("v")}}},
 	})
 	s.accept(s.offer(), nil, "cpus:1;mem:64", "done", "running")
-	a.next()
+	a.next() // one RunTask for each task
 	a.next()
 	a.update(s.id, "done", v1.TaskState_TASK_FINISHED)
 	s.acknowledge(s.awaitState("done", v1.TaskState_TASK_FINISHED))
@@ -90,6 +92,7 @@ func TestStateKeys(t *testing.T) {
 		t.Errorf("slave is %v", agent)
 	}
 	res := agent["resources"].(map[string]any)
+	// The 5 CPUs are 4 unreserved ones and 1 reserved for eng.
 	if res["cpus"] != 5.0 || res["ports"] != "[31000-31009]" || res["tags"] != "{x, y}" || res["gpus"] != 0.0 {
 		t.Errorf("resources are %v", res)
 	}
@@ -124,17 +127,19 @@ func wantKeys(t *testing.T, what string, have map[string]any, want string) {
 // filter /frameworks and /slaves.
 func TestQueries(t *testing.T) {
 	m, s := startPopulated(t)
+	// The values are the expected numbers of tasks. There are two tasks: "done" and "running".
 	for path, want := range map[string]int{
 		"/tasks": 2, "/tasks?limit=1": 1, "/tasks?limit=0": 0, "/tasks?offset=1": 1, "/tasks?offset=9": 0,
 		// As in Mesos, negative or malformed numbers are not errors.
 		"/tasks?order=asc&limit=-1": 2, "/tasks?limit=-1&offset=1": 1, "/tasks?limit=x&offset=&order=up": 2, "/tasks?offset=-1": 0,
 		"/tasks?limit=9999999999999999999": 2,
-		"/tasks/?task_id=done":             1, "/tasks/below": 2,
+		// A trailing slash or a subpath is ignored.
+		"/tasks/?task_id=done": 1, "/tasks/below": 2,
 		"/tasks?task_id=done": 1, "/tasks?framework_id=nobody": 0,
 		"/tasks?framework_id=" + s.id.GetValue(): 2,
 	} {
 		if got := fetchList(t, m, path, "tasks"); len(got) != want {
-			t.Errorf("%s returned an unexpected number of tasks: %d", path, len(got))
+			t.Errorf("%s returned %d tasks, want %d", path, len(got), want)
 		}
 	}
 	newest, oldest := fetchList(t, m, "/tasks", "tasks")[0], fetchList(t, m, "/tasks?order=asc", "tasks")[0]
@@ -244,6 +249,8 @@ func TestMetrics(t *testing.T) {
 			}
 		}
 	}
+
+	// These values follow from startPopulated. web%2F1 is the escaped framework name "web/1".
 	base := "master/frameworks/web%2F1/" + s.id.GetValue() + "/"
 	for name, want := range map[string]float64{
 		"master/elected": 1, "master/cpus_total": 5, "master/cpus_used": 1, "master/cpus_percent": 0.2, "master/slaves_active": 1,
@@ -264,6 +271,7 @@ func TestMetricsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Collect the table rows above the agent's section, by metric name.
 	listed := make(map[string]string)
 	masters, _, _ := strings.Cut(string(doc), "\n## Agent\n")
 	for line := range strings.Lines(masters) {
@@ -277,6 +285,7 @@ func TestMetricsDocumented(t *testing.T) {
 		}
 		delete(listed, m.Name)
 	}
+	// Declared omits the system/ metrics, and those whose names contain a <placeholder>.
 	for name := range listed {
 		if !strings.Contains(name, "<") && !strings.HasPrefix(name, "system/") {
 			t.Errorf("%s is in docs/monitoring.md, but not served", name)

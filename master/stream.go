@@ -27,7 +27,8 @@ func openStream(w http.ResponseWriter, out codec.Codec) *stream {
 	w.Header().Set("Content-Type", out.ContentType())
 	w.WriteHeader(http.StatusOK)
 	s := &stream{http: http.NewResponseController(w), records: recordio.NewWriter(w), codec: out}
-	_ = s.http.SetReadDeadline(time.Time{}) // the whole request has arrived
+	// The request has been read in full. Clear its read deadline, which the stream may outlast.
+	_ = s.http.SetReadDeadline(time.Time{})
 	return s
 }
 
@@ -80,7 +81,7 @@ func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M]) er
 			err := writeBatch(r, func() error {
 				for _, ev := range batch {
 					if reason := events.Reason(); reason != nil {
-						return end(reason) // the queue was cut; ev could mislead without the dropped events
+						return end(reason) // the queue was aborted; ev could mislead without the dropped events
 					}
 					if err := s.event(ev); err != nil {
 						return err

@@ -68,9 +68,9 @@ func (s *streams) update(r request) {
 	}
 }
 
-// perform carries out an effect that sends to a stream or closes it; ok is false for other
-// effects. If the peer reads too slowly, its stream ends, and perform returns the event that
-// tells the core so.
+// perform carries out an effect that sends to a stream or closes it; ok is false for other effects.
+// If the peer's queue overflows, perform aborts the stream and returns, in lost, the disconnect
+// event that the caller must apply to the core.
 func (s *streams) perform(e core.Effect) (lost core.Event, ok bool) {
 	switch e := e.(type) {
 	case core.SendFramework:

@@ -121,7 +121,7 @@ func summarize(s *core.Snapshot, hostname, cluster string) summaryModel {
 			}
 		}
 		if sum.AgentIDs = slices.Sorted(maps.Keys(agentIDs)); sum.AgentIDs == nil {
-			sum.AgentIDs = []string{}
+			sum.AgentIDs = []string{} // encodes as [] instead of null
 		}
 		out.Frameworks[i] = sum
 	}

@@ -17,15 +17,15 @@ import (
 // agent that is not registered and a framework without tasks.
 func TestSummary(t *testing.T) {
 	task := func(agent string, state v1.TaskState) *workload.Task {
-		return &workload.Task{Agent: ids.AgentID("a" + agent), State: state, Info: &v1.Task{}}
+		return &workload.Task{Agent: ids.AgentID(agent), State: state, Info: &v1.Task{}}
 	}
 	s := &core.Snapshot{
 		Agents: []core.Agent{{ID: "a1", Info: &v1.AgentInfo{Hostname: proto.String("h1")}}, {ID: "a2", Info: &v1.AgentInfo{}}},
 		Frameworks: []core.FrameworkView{{
 			Framework:   core.Framework{ID: "f1", Info: &v1.FrameworkInfo{Name: proto.String("n")}, Connected: true},
-			Tasks:       []*workload.Task{task("1", v1.TaskState_TASK_RUNNING), task("2", v1.TaskState_TASK_RUNNING)},
-			Unreachable: []*workload.Task{task("9", v1.TaskState_TASK_UNREACHABLE)},
-			Completed:   []*workload.Task{task("1", v1.TaskState_TASK_FAILED)},
+			Tasks:       []*workload.Task{task("a1", v1.TaskState_TASK_RUNNING), task("a2", v1.TaskState_TASK_RUNNING)},
+			Unreachable: []*workload.Task{task("a9", v1.TaskState_TASK_UNREACHABLE)},
+			Completed:   []*workload.Task{task("a1", v1.TaskState_TASK_FAILED)},
 		}, {Framework: core.Framework{ID: "f2", Info: &v1.FrameworkInfo{}}}},
 	}
 	b, err := json.Marshal(summarize(s, "host", "c"))
@@ -39,6 +39,7 @@ func TestSummary(t *testing.T) {
 	if err := json.Unmarshal(b, &got); err != nil {
 		t.Fatal(err)
 	}
+	// pick reduces each JSON object to the given keys.
 	pick := func(all []map[string]any, keys ...string) (out []map[string]any) {
 		for _, o := range all {
 			some := map[string]any{}

@@ -35,6 +35,8 @@ func runTask(t *testing.T, c codec.Codec) {
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096;ports:[31000-31009]")
 	s := subscribe(t, m, c, &v1.FrameworkInfo{})
 	offer := s.offer()
+	// A framework without capabilities gets cpus, mem and ports in the legacy format, with a role
+	// field and no allocation info. The agent always receives the allocation info.
 	if offer.AllocationInfo != nil || len(offer.GetResources()) != 3 || offer.GetResources()[0].GetRole() != "*" ||
 		offer.GetUrl().GetPath() != "/slave(1)" {
 		t.Errorf("unexpected offer to a framework without MULTI_ROLE: %v", offer)
@@ -61,13 +63,13 @@ func runTask(t *testing.T, c codec.Codec) {
 	}
 	tasks := getState(t, m).GetGetTasks()
 	if len(tasks.GetTasks()) != 0 || len(tasks.GetCompletedTasks()) != 1 || len(tasks.GetCompletedTasks()[0].GetStatuses()) != 3 {
-		t.Errorf("tasks in the end: %v", tasks)
+		t.Errorf("got %v, want only one completed task with three statuses", tasks)
 	}
 }
 
-// TestRefusedTask checks that a task larger than its offer fails with TASK_ERROR, and that the
+// TestTaskLargerThanOffer checks that a task larger than its offer fails with TASK_ERROR, and that the
 // resources are offered again.
-func TestRefusedTask(t *testing.T) {
+func TestTaskLargerThanOffer(t *testing.T) {
 	m := startMaster(t, nil)
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
@@ -82,26 +84,30 @@ func TestRefusedTask(t *testing.T) {
 	}
 }
 
-// TestFailover checks that a second scheduler with the same framework ID replaces the first, and
-// that the ID cannot subscribe again after TEARDOWN.
-func TestFailover(t *testing.T) {
+// TestSchedulerFailover checks that a second scheduler with the same framework ID replaces the
+// first, and that the ID cannot subscribe again after TEARDOWN.
+func TestSchedulerFailover(t *testing.T) {
 	m := startMaster(t, nil)
 	registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	s.offer()
-	next := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{Id: s.id})
+
+	// The second scheduler takes over. The first gets an ERROR, and its stream ID becomes invalid.
+	second := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{Id: s.id})
 	if text := s.await(scheduler.Event_ERROR).GetError().GetMessage(); text != "Framework failed over" {
 		t.Errorf("the old stream received %q", text)
 	}
 	if ev := s.next(); ev != nil {
-		t.Errorf("old stream goes on with %v", ev)
+		t.Errorf("the old stream received %v after the ERROR", ev)
 	}
 	if got := s.call(&scheduler.Call{Type: scheduler.Call_REVIVE.Enum()}); got != http.StatusBadRequest {
-		t.Errorf("old stream's call: %d", got)
+		t.Errorf("call with the old stream ID: status %d, want 400", got)
 	}
-	next.offer()
-	next.mustCall(&scheduler.Call{Type: scheduler.Call_TEARDOWN.Enum()})
-	if ev := next.next(); ev != nil {
+
+	// The resources are offered to the second scheduler, which then tears the framework down.
+	second.offer()
+	second.mustCall(&scheduler.Call{Type: scheduler.Call_TEARDOWN.Enum()})
+	if ev := second.next(); ev != nil {
 		t.Errorf("received %v after TEARDOWN", ev)
 	}
 	again := openScheduler(t, m, codec.JSON, &v1.FrameworkInfo{Id: s.id})
@@ -110,17 +116,19 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestAgentComesBack checks that a disconnected agent's offer is rescinded, and that the agent can
+// TestAgentReregisters checks that a disconnected agent's offer is rescinded, and that the agent can
 // reregister with its ID and its task.
-func TestAgentComesBack(t *testing.T) {
+func TestAgentReregisters(t *testing.T) {
 	m := startMaster(t, nil)
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t1", "cpus:1")
 	run := a.next().GetRunTask()
 	s.offer()
-	_ = a.stream.CloseSend()
+	_ = a.stream.CloseSend() // disconnects the agent
 	s.await(scheduler.Event_RESCIND)
+
+	// Reregister on a new connection, and check that the task's updates still reach the framework.
 	hello := newHello(t, "a1", "cpus:4;mem:4096")
 	hello.Agent.Id = a.id
 	hello.Frameworks = []*v1.FrameworkInfo{run.GetFramework()}
@@ -130,15 +138,15 @@ func TestAgentComesBack(t *testing.T) {
 	}}
 	b := attachAgent(t, m, hello)
 	if got := b.next().GetWelcome().GetAgentId(); !proto.Equal(got, a.id) {
-		t.Errorf("welcomed as %v, was %v", got, a.id)
+		t.Errorf("reregistered with ID %v, want %v", got, a.id)
 	}
 	b.update(s.id, "t1", v1.TaskState_TASK_RUNNING)
 	s.awaitState("t1", v1.TaskState_TASK_RUNNING)
 }
 
-// TestBadAgents checks that an invalid or missing Hello is rejected with the right gRPC code, and
-// that meaningless messages do not disconnect a registered agent.
-func TestBadAgents(t *testing.T) {
+// TestInvalidAgentMessages checks that an invalid or missing Hello is rejected with the right gRPC
+// code, and that meaningless messages do not disconnect a registered agent.
+func TestInvalidAgentMessages(t *testing.T) {
 	m := startMaster(t, nil)
 	good := registerAgent(t, m, "good", "cpus:4;mem:4096")
 	for name, row := range map[string]struct {
@@ -151,7 +159,7 @@ func TestBadAgents(t *testing.T) {
 		"another agent's ID": {&link.Hello{Agent: &v1.AgentInfo{Hostname: proto.String("x"), Id: good.id}}, codes.FailedPrecondition},
 	} {
 		a := attachAgent(t, m, row.hello)
-		for a.next() != nil {
+		for a.next() != nil { // wait for the stream to end, which sets a.err
 		}
 		if status.Code(a.err) != row.code {
 			t.Errorf("%s: %v, want %v", name, a.err, row.code)
@@ -162,10 +170,12 @@ func TestBadAgents(t *testing.T) {
 	if noHello.next() != nil || status.Code(noHello.err) != codes.InvalidArgument {
 		t.Errorf("an agent without a Hello received %v", noHello.err)
 	}
+
+	// Send an update for an unknown framework, and an empty message.
 	good.update(&v1.FrameworkID{Value: proto.String("nobody")}, "t", v1.TaskState_TASK_RUNNING)
 	good.send(&link.FromAgent{})
 	if agents := getState(t, m).GetGetAgents().GetAgents(); len(agents) != 1 || !agents[0].GetActive() {
-		t.Errorf("agents are %v", agents)
+		t.Errorf("agents are %v, want one active agent", agents)
 	}
 }
 
@@ -184,14 +194,16 @@ func TestUsageAndKill(t *testing.T) {
 	testenv.Until(t, "the usage to arrive", func() bool { return clusterUsage(t, m).GetTasks()[0].GetUsed() != nil })
 	u := clusterUsage(t, m)
 	if got := u.GetAgents()[0].GetUsed().GetCpu().GetRateCpus(); got != 0.5 {
-		t.Errorf("node uses %v", got)
+		t.Errorf("the agent uses %v CPUs, want 0.5", got)
 	}
-	if got := u.GetTasks()[0]; got.GetUsed().GetCpu().GetRateCpus() != 0.25 || len(got.GetAllocated()) != 2 {
-		t.Errorf("task uses %v", got)
+	if got := u.GetTasks()[0]; got.GetUsed().GetCpu().GetRateCpus() != 0.25 || len(got.GetAllocated()) != 2 { // cpus and mem
+		t.Errorf("task usage is %v, want 0.25 CPUs", got)
 	}
 	if code, body := fetch(t, m, "/usage"); code != http.StatusOK || !strings.Contains(body, `"rate_cpus":0.25`) {
 		t.Errorf("/usage: %d %s", code, body)
 	}
+
+	// Kill the task as an operator.
 	_, code := callOperator(t, m, &masterapi.Call{
 		Type: masterapi.Call_KILL_TASK.Enum(), KillTask: &masterapi.Call_KillTask{FrameworkId: s.id, TaskId: task},
 	})
@@ -214,9 +226,9 @@ func clusterUsage(t *testing.T, m *master.Master) *usage.Cluster {
 	return out.GetGetUsage()
 }
 
-// TestRoles checks that offers to a framework with MULTI_ROLE and RESERVATION_REFINEMENT carry
-// allocation info and omit the legacy reservation fields.
-func TestRoles(t *testing.T) {
+// TestMultiRoleOffers checks that offers to a framework with MULTI_ROLE and RESERVATION_REFINEMENT
+// carry allocation info and omit the legacy reservation fields.
+func TestMultiRoleOffers(t *testing.T) {
 	m := startMaster(t, nil)
 	registerAgent(t, m, "a1", "cpus:4;mem:4096;cpus(eng):2")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
@@ -231,7 +243,7 @@ func TestRoles(t *testing.T) {
 	}
 	for _, r := range o.GetResources() {
 		if r.Role != nil || r.Reservation != nil {
-			t.Errorf("%v is in the older format", r)
+			t.Errorf("%v is in the legacy format", r)
 		}
 	}
 }

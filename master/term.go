@@ -86,7 +86,8 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := core.New(now, m.coreConfig(info, binary.BigEndian.Uint64(id[:8])), saved)
+	seed := binary.BigEndian.Uint64(id[:8]) // for the allocator; the master ID is a random UUID
+	c, err := core.New(now, m.coreConfig(info, seed), saved)
 	if err != nil {
 		return nil, err
 	}
@@ -105,6 +106,7 @@ func (m *Master) runLoop(ctx context.Context, l *loop, t Term) (err error) {
 	if m.whitelist != nil {
 		l.apply(request{event: m.whitelist.event()})
 	}
+	// termCtx ends when ctx or the term ends, or when the loop exits.
 	termCtx, cancel := context.WithCancel(ctx)
 	defer context.AfterFunc(t.Context(), cancel)()
 	group, termCtx := errgroup.WithContext(termCtx)
@@ -158,6 +160,8 @@ func (m *Master) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool
 		return false
 	}
 	leader := m.contender.Leader()
+	// This master may be named as the leader while it is not serving a term, for example while it
+	// loads the registry. Don't redirect the client back here.
 	if leader == "" || leader == m.advertised {
 		w.Header().Set("Retry-After", "1")
 		refuse(w, http.StatusServiceUnavailable, "no master leads at this moment; try again in a second")

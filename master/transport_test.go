@@ -32,6 +32,7 @@ func TestStatusCodes(t *testing.T) {
 	m := startMaster(t, func(c *master.Config) { c.Guard.JSONP = true })
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	id := s.id.GetValue()
+	// The failover timeout keeps this framework registered after it disconnects.
 	disconnected := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{
 		User: proto.String("u"), Name: proto.String("away"), FailoverTimeout: proto.Float64(1000),
 	})
@@ -65,6 +66,7 @@ func TestStatusCodes(t *testing.T) {
 		{"no framework id", "POST", schedulerPath, header{"Content-Type": jsonType}, `{"type":"REVIVE"}`, 400, "framework_id is missing"},
 		{"required field missing", "POST", schedulerPath, header{"Content-Type": jsonType},
 			`{"type":"KILL","framework_id":{"value":"x"},"kill":{}}`, 400, "task_id"},
+		// YWJj is 3 bytes in base64; a UUID has 16.
 		{"short uuid", "POST", schedulerPath, header{"Content-Type": jsonType},
 			`{"type":"ACKNOWLEDGE","framework_id":{"value":"x"},"acknowledge":{"agent_id":{"value":"a"},"task_id":{"value":"t"},"uuid":"YWJj"}}`,
 			400, "uuid"},
@@ -162,10 +164,10 @@ func disconnect(t *testing.T, m *master.Master, s *testScheduler) {
 	})
 }
 
-// TestTooLong checks that an oversized call gets 413. The body is only slightly too long, so that
+// TestOversizedCall checks that an oversized call gets 413. The body is only slightly too long, so that
 // the server still drains it; otherwise the client might see a broken connection instead of the
 // response.
-func TestTooLong(t *testing.T) {
+func TestOversizedCall(t *testing.T) {
 	m := startMaster(t, nil)
 	resp, body := post(t, "http://"+m.Addr()+"/api/v1", map[string]string{"Content-Type": jsonType}, bytes.Repeat([]byte(" "), 64<<20+1000))
 	if resp.StatusCode != http.StatusRequestEntityTooLarge {
@@ -217,10 +219,14 @@ func TestRawStream(t *testing.T) {
 		name, value, _ := strings.Cut(line, ": ")
 		headers[name] = value
 	}
+	// The status line has no colon, so it became a key. The stream ID is a UUID of 36 characters.
 	if _, ok := headers["HTTP/1.1 200 OK"]; !ok || headers["Content-Type"] != jsonType ||
 		headers["Transfer-Encoding"] != "chunked" || headers["Content-Length"] != "" || len(headers["Mesos-Stream-Id"]) != 36 {
 		t.Errorf("headers are %v", headers)
 	}
+
+	// A chunk starts with its size in hexadecimal. It must contain exactly the record's decimal
+	// length, a newline, and the record.
 	var chunk, record int
 	if _, err := fmt.Fscanf(r, "%x\r\n", &chunk); err != nil {
 		t.Fatal(err)

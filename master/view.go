@@ -29,6 +29,8 @@ func (l *loop) recentView() *view {
 
 func (l *loop) newView() *view {
 	start := time.Now()
+	// The snapshot is taken here, on the loop. Sort is passed as a method value, so that the first
+	// reader runs it on its own goroutine.
 	v := &view{View: documents.NewView(l.core.Snapshot().Sort), step: l.steps.Load()}
 	v.reuseUntil = start.Add(viewReuseFactor * time.Since(start))
 	return v

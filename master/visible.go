@@ -137,7 +137,7 @@ func seesChange(p *access.Policy, c access.Caller, change core.Effect) bool {
 	case core.AgentAdded, core.AgentRemoved, nil:
 		return true
 	}
-	return seesAll(p, c)
+	return seesAll(p, c) // other kinds of change go only to unrestricted callers
 }
 
 // viewNeed returns the permission required for action a on framework f or one of its tasks or
@@ -175,6 +175,7 @@ func (m *Master) newRecordFilter(ctx context.Context, s *core.Snapshot) recordFi
 			if owner != nil && !f.may(access.AccessSandboxes, owner, r.GetTask().GetUser()) {
 				r.Stdout, r.Stderr = nil, nil // they are copies from the sandbox
 			}
+			// A record whose owner is unknown cannot be authorized, so it is hidden.
 			return owner == nil || !f.may(access.ViewFrameworks, owner, "") || !f.may(access.ViewTasks, owner, r.GetTask().GetUser())
 		})
 	}
@@ -213,7 +214,7 @@ type filter struct {
 }
 
 func newFilter(p *access.Policy, c access.Caller) *filter {
-	return &filter{p, c, map[access.Need]bool{}, map[*workload.Executor]bool{}}
+	return &filter{policy: p, caller: c, decided: map[access.Need]bool{}, hidden: map[*workload.Executor]bool{}}
 }
 
 // may reports whether the caller has the permission viewNeed(a, f.Info, user). It caches the

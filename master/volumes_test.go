@@ -38,6 +38,8 @@ func (s *testScheduler) operate(op *v1.Offer_Operation) {
 // startWithVolume starts a cluster in which web has created a volume, and returns a scheduler of
 // ads. rules holds additional ACLs as JSON fields, with a leading comma.
 func startWithVolume(t *testing.T, rules string) (*master.Master, *testAgent, *testScheduler) {
+	// The logins are web:w and ads:a (principal:secret). use_host is needed because a task without
+	// an image runs on the host's file system.
 	m := startMaster(t, withLogins(t, `{"register_frameworks": [{"principals": {"type": "ANY"}, "roles": {"values": ["db"]}}],
 		"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]`+rules+`}`))
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096;disk(db):10")
@@ -45,7 +47,7 @@ func startWithVolume(t *testing.T, rules string) (*master.Master, *testAgent, *t
 	web.operate(&v1.Offer_Operation{
 		Type: v1.Offer_Operation_CREATE.Enum(), Create: &v1.Offer_Operation_Create{Volumes: []*v1.Resource{volumeOf(t, "web")}},
 	})
-	web.mustCall(&scheduler.Call{Type: scheduler.Call_TEARDOWN.Enum()})
+	web.mustCall(&scheduler.Call{Type: scheduler.Call_TEARDOWN.Enum()}) // the volume outlives the framework
 	return m, a, subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{Role: new("db")}, "ads", "a")
 }
 
@@ -57,9 +59,9 @@ func launchWithVolume(t *testing.T, a *testAgent, creator string) *v1.Offer_Oper
 	}}}}
 }
 
-// TestVolumeOfAnother checks that ads cannot mount, shrink or destroy web's volume, whichever
+// TestOtherTenantsVolume checks that ads cannot mount, shrink or destroy web's volume, whichever
 // creator it claims, and that web can destroy it.
-func TestVolumeOfAnother(t *testing.T) {
+func TestOtherTenantsVolume(t *testing.T) {
 	m, a, ads := startWithVolume(t, "")
 	for _, creator := range []string{"web", "ads", ""} {
 		ads.operate(launchWithVolume(t, a, creator))
@@ -75,10 +77,17 @@ func TestVolumeOfAnother(t *testing.T) {
 			t.Errorf("shrunk as a volume of %q: %v", creator, status)
 		}
 	}
+
+	// Try to destroy the volume through the operator API.
 	for _, row := range []struct {
 		login, creator string
 		status         int
-	}{{"ads:a", "web", 403}, {"ads:a", "", 403}, {"ads:a", "ads", 400}, {"web:w", "web", 202}} {
+	}{
+		{"ads:a", "web", 403},
+		{"ads:a", "", 403},
+		{"ads:a", "ads", 400}, // the ACLs allow this, but the claimed creator is not the stored one
+		{"web:w", "web", 202},
+	} {
 		body, _ := proto.Marshal(&masterapi.Call{
 			Type:           masterapi.Call_DESTROY_VOLUMES.Enum(),
 			DestroyVolumes: &masterapi.Call_DestroyVolumes{AgentId: a.id, Volumes: []*v1.Resource{volumeOf(t, row.creator)}},
@@ -96,5 +105,5 @@ func TestVolumeSharedByRule(t *testing.T) {
 	events := subscribeOperatorAt(t, "ads:a@"+m.Addr(), codec.JSON)
 	events.await(masterapi.Event_SUBSCRIBED)
 	ads.operate(launchWithVolume(t, a, "web"))
-	events.await(masterapi.Event_TASK_ADDED)
+	events.await(masterapi.Event_TASK_ADDED) // a rejected task would not be added
 }

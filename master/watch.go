@@ -158,7 +158,7 @@ func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) 
 	}
 	defer release()
 	l := m.loop()
-	events := &watcherQueue{m.toWatchers.NewQueue(), caller.Principal}
+	events := &watcherQueue{Queue: m.toWatchers.NewQueue(), principal: caller.Principal}
 	defer events.Abort(nil)
 	v, err := l.subscribeWatcher(events)
 	if err != nil {
@@ -200,7 +200,7 @@ func (s *watcherStream) event(ev *watcherEvent) error {
 		return nil
 	}
 	if added, ok := ev.change.(core.AgentAdded); ok && !policy.AllowsAll(s.caller, access.ViewRoles) {
-		hideReservedOn(&added.Agent, hiddenRoles(policy, s.caller))
+		hideReservedOn(&added.Agent, hiddenRoles(policy, s.caller)) // added is a copy, so other watchers are unaffected
 		return s.write(eventOf(added))
 	}
 	data, err := ev.encoded(s.codec)
@@ -214,7 +214,7 @@ var heartbeatEvent = newWatcherEvent(nil, &master.Event{Type: master.Event_HEART
 
 func (s *watcherStream) heartbeat() error { return s.event(heartbeatEvent) }
 
-// writeEndReason writes nothing: the API has no event with a reason for the end.
+// writeEndReason writes nothing: the operator API has no error event.
 func (s *watcherStream) writeEndReason(string) {}
 
 // subscribeWatcher returns the current state and subscribes q to all later changes. If it succeeds,
@@ -250,6 +250,6 @@ func (l *loop) watch() *view {
 func (l *loop) unwatch(q *watcherQueue) {
 	l.watchers.remove(q)
 	if l.watchers.subscriptions--; l.watchers.subscriptions == 0 {
-		l.apply(request{event: core.Watch{}})
+		l.apply(request{event: core.Watch{On: false}})
 	}
 }

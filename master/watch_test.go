@@ -48,6 +48,8 @@ func testWatch(t *testing.T, c codec.Codec) {
 		!f.GetConnected() {
 		t.Errorf("FRAMEWORK_ADDED: %v", f)
 	}
+
+	// The first offer may be for either agent. Continue with the one that runs the task.
 	o := s.offer()
 	if proto.Equal(o.GetAgentId(), firstAgent.id) {
 		agent = firstAgent
@@ -64,6 +66,8 @@ func testWatch(t *testing.T, c codec.Codec) {
 			t.Errorf("TASK_UPDATED: %v, want %v", u, st)
 		}
 	}
+
+	// Because of its failover timeout, the disconnected framework remains until it is torn down.
 	disconnect(t, m, s)
 	if f := w.await(masterapi.Event_FRAMEWORK_UPDATED).GetFrameworkUpdated().GetFramework(); f.GetConnected() {
 		t.Errorf("FRAMEWORK_UPDATED: %v", f)
@@ -110,7 +114,7 @@ func TestManyWatchers(t *testing.T) {
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t", "cpus:1;mem:32")
-	agent.next()
+	agent.next() // RunTask
 	var all []*testWatcher
 	for i := range numWatchers {
 		c := codec.Protobuf
@@ -122,11 +126,14 @@ func TestManyWatchers(t *testing.T) {
 	if n := watcherCount(t, m); n != numWatchers {
 		t.Errorf("got %d watchers, want %d", n, numWatchers)
 	}
+
+	// The watchers all[:idle] don't read. The others must see the updates, which are numbered by
+	// their messages.
 	var wg sync.WaitGroup
 	for _, w := range all[idle:] {
 		wg.Go(func() {
 			if w.next().GetType() != masterapi.Event_SUBSCRIBED {
-				t.Error("not subscribed")
+				t.Error("the first event is not SUBSCRIBED")
 				return
 			}
 			for i := range updates {
@@ -141,6 +148,8 @@ func TestManyWatchers(t *testing.T) {
 		sendUpdate(agent, s.id, fmt.Sprint(i))
 	}
 	wg.Wait()
+
+	// One more watcher exceeds the limit and evicts all[0].
 	last := subscribeOperator(t, m, codec.JSON)
 	last.await(masterapi.Event_SUBSCRIBED)
 	if n := watcherCount(t, m); n != numWatchers {
@@ -156,7 +165,7 @@ func TestManyWatchers(t *testing.T) {
 	for _, w := range all {
 		w.disconnect()
 	}
-	testenv.Until(t, "all but one to be gone", func() bool { return watcherCount(t, m) == 1 })
+	testenv.Until(t, "all watchers but the last to be removed", func() bool { return watcherCount(t, m) == 1 })
 }
 
 // sendUpdate sends a TASK_RUNNING update with the given message for the task "t".
@@ -178,7 +187,7 @@ func TestSlowWatcher(t *testing.T) {
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t", "cpus:1;mem:32")
-	agent.next()
+	agent.next() // RunTask
 	slow, quick := subscribeOperator(t, m, codec.Protobuf), subscribeOperator(t, m, codec.Protobuf)
 	quick.await(masterapi.Event_SUBSCRIBED)
 	big := strings.Repeat("x", 60<<10)
@@ -207,6 +216,7 @@ func TestSlowWatcher(t *testing.T) {
 // TestTenantsWatch checks that a tenant receives only the events of its own frameworks, and that
 // agent events omit reservations for roles that it may not see.
 func TestTenantsWatch(t *testing.T) {
+	// withLogins defines the tenants web:w and ads:a and the viewer ann:x (principal:secret).
 	m := startMaster(t, withLogins(t, `{"view_roles": [{"principals": {"values": ["ads"]}, "roles": {"type": "NONE"}}],
 		"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`))
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
@@ -243,7 +253,7 @@ func TestTenantDisplacesOwnWatchers(t *testing.T) {
 		all = append(all, w)
 	}
 	registerAgent(t, m, "a1", "cpus:4")
-	all[0].await(masterapi.Event_AGENT_ADDED)
+	all[0].await(masterapi.Event_AGENT_ADDED) // ann's watcher survives, although it is the oldest
 	if ev := all[1].next(); ev != nil {
 		t.Errorf("the tenant's older watcher still gets %v", ev)
 	}

@@ -26,10 +26,11 @@ func updateWeights(call *master.Call) (core.Event, error) {
 	if call.UpdateWeights == nil {
 		return nil, fmt.Errorf("update_weights is missing: %w", errs.Invalid)
 	}
-	return parseWeights(call.GetUpdateWeights().GetWeightInfos())
+	return weightsEvent(call.GetUpdateWeights().GetWeightInfos())
 }
 
-func parseWeights(list []*v1.WeightInfo) (core.Event, error) {
+// weightsEvent validates list and returns the event that sets these weights.
+func weightsEvent(list []*v1.WeightInfo) (core.Event, error) {
 	weights := map[string]policy.Weight{}
 	for _, info := range list {
 		role := info.GetRole()
@@ -48,9 +49,9 @@ func parseWeights(list []*v1.WeightInfo) (core.Event, error) {
 // parseWeight converts v to a fixed-point weight with three decimals. It rejects NaN and values out
 // of range.
 func parseWeight(v float64) (policy.Weight, error) {
-	w := math.Round(v * float64(policy.DefaultWeight))
-	if !(w >= 1 && w <= math.MaxUint32) {
-		return 0, fmt.Errorf("%v is not from 0.001 to %v: %w", v, math.MaxUint32/uint32(policy.DefaultWeight), errs.Invalid)
+	w := math.Round(v * float64(policy.DefaultWeight)) // DefaultWeight is 1000, the fixed-point form of 1
+	if !(w >= 1 && w <= math.MaxUint32) {              // negated, so that NaN fails too
+		return 0, fmt.Errorf("%v is out of range: must be from 0.001 to %v: %w", v, math.MaxUint32/uint32(policy.DefaultWeight), errs.Invalid)
 	}
 	return policy.Weight(w), nil
 }

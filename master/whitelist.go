@@ -64,7 +64,7 @@ func (m *Master) watchWhitelist(ctx context.Context, w *whitelist) {
 		case <-tick.C:
 		}
 		ev, changed, err := w.reload()
-		if err != nil && !unreadable {
+		if err != nil && !unreadable { // log only the first of consecutive failures
 			m.log.Warn("can't read the whitelist; the previous one still applies", "path", w.path, "err", err)
 		}
 		unreadable = err != nil

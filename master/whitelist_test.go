@@ -16,16 +16,16 @@ import (
 func TestWhitelist(t *testing.T) {
 	w := &whitelist{path: filepath.Join(t.TempDir(), "hosts")}
 	if _, changed, err := w.reload(); changed || !errors.Is(err, errs.Invalid) {
-		t.Errorf("no file: %t %v", changed, err)
+		t.Errorf("missing file: changed = %t, err = %v; want false and errs.Invalid", changed, err)
 	}
 	for _, step := range []struct {
 		content string
 		changed bool
-		hosts   []string
+		hosts   []string // in the returned event, which is empty if nothing changed
 	}{
 		{"b\n\n a \n", true, []string{"a", "b"}},
 		{"a\nb", false, nil},
-		{"", true, nil},
+		{"", true, nil}, // an empty file allows no host; it does not set ev.All
 		{"", false, nil},
 		{"a\n", true, []string{"a"}},
 	} {
@@ -34,31 +34,32 @@ func TestWhitelist(t *testing.T) {
 		}
 		ev, changed, err := w.reload()
 		if err != nil || changed != step.changed || ev.All || !slices.Equal(ev.Hosts, step.hosts) {
-			t.Errorf("%q: %v %t %v", step.content, ev, changed, err)
+			t.Errorf("%q: got %v, %t, %v; want hosts %v, changed = %t", step.content, ev, changed, err, step.hosts, step.changed)
 		}
 	}
 	if err := os.Remove(w.path); err != nil {
 		t.Fatal(err)
 	}
 	if _, changed, err := w.reload(); changed || err == nil || len(w.hosts) != 1 {
-		t.Errorf("the file is gone: %t %v, %v", changed, err, w.hosts)
+		t.Errorf("removed file: changed = %t, err = %v, hosts = %v; want false, an error and [a]", changed, err, w.hosts)
 	}
 }
 
 // TestParseWeights checks that valid values of --weights survive a round trip through ParseWeights
 // and FormatWeights, and that invalid ones are rejected.
 func TestParseWeights(t *testing.T) {
+	// FormatWeights sorts by role and omits spaces.
 	for text, want := range map[string]string{
 		"": "", "a=2": "a=2", " b=0.5,a/b=2.001": "a/b=2.001,b=0.5", "a=1": "a=1",
 	} {
 		got, err := ParseWeights(text)
 		if err != nil || FormatWeights(got) != want {
-			t.Errorf("%q: %v %v", text, got, err)
+			t.Errorf("ParseWeights(%q) = %v, %v; want %q", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"a", "a=", "a=x", "a=0", "a=-1", "a=NaN", "a=1e12", "a=1,a=2", "/a=1", "=1", ","} {
 		if got, err := ParseWeights(text); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%q: %v %v", text, got, err)
+			t.Errorf("ParseWeights(%q) = %v, %v; want errs.Invalid", text, got, err)
 		}
 	}
 	if policy.DefaultWeight.Float() != 1 {

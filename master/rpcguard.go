@@ -25,14 +25,14 @@ import (
 var allowedCallers = map[string]authority.Kind{
 	link.AgentLink_ServiceDesc.ServiceName:  authority.Agent,
 	replica.Replica_ServiceDesc.ServiceName: authority.Master,
-	replica.State_ServiceDesc.ServiceName:   "", // tokens: --state_access
+	replica.State_ServiceDesc.ServiceName:   "", // callers present a token from --state_access
 }
 
 // rpcGuard authenticates gRPC calls in a closed cluster, one in which machines need certificates. It
 // runs before the request message is read, because that message may be many megabytes long.
 type rpcGuard struct {
 	secure bool        // the cluster is closed
-	state  StateServer // nil: there is none
+	state  StateServer // authenticates callers of the State service; nil if it is not served
 }
 
 // StateServer serves variables in the log to other programs.
@@ -44,18 +44,18 @@ type StateServer interface {
 }
 
 func newRPCGuard(d Deps) rpcGuard {
-	return rpcGuard{d.Channel.TLS != nil && !d.AllowUncertifiedMachines, d.State}
+	return rpcGuard{secure: d.Channel.TLS != nil && !d.AllowUncertifiedMachines, state: d.State}
 }
 
 // tap is the grpc.InTapHandle hook. It checks calls on connections that gRPC serves directly.
-func (m rpcGuard) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
-	return ctx, m.check(metadata.NewIncomingContext(ctx, info.Header), info.FullMethodName)
+func (g rpcGuard) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
+	return ctx, g.check(metadata.NewIncomingContext(ctx, info.Header), info.FullMethodName)
 }
 
 // admit checks a gRPC call on a connection that net/http serves, where tap does not run. If it
 // returns false, it has set the gRPC error in the response headers.
-func (m rpcGuard) admit(w http.ResponseWriter, r *http.Request) bool {
-	err := m.check(metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")}), r.URL.Path)
+func (g rpcGuard) admit(w http.ResponseWriter, r *http.Request) bool {
+	err := g.check(metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")}), r.URL.Path)
 	if err != nil {
 		w.Header().Set("Content-Type", "application/grpc")
 		w.Header().Set("Grpc-Status", strconv.Itoa(int(status.Code(err))))
@@ -65,17 +65,17 @@ func (m rpcGuard) admit(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // check returns an error unless the caller may use a method, "/service/name".
-func (m rpcGuard) check(ctx context.Context, method string) error {
-	if !m.secure {
+func (g rpcGuard) check(ctx context.Context, method string) error {
+	if !g.secure {
 		return nil
 	}
 	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	kind, known := allowedCallers[service]
 	if !known {
-		return status.Errorf(codes.PermissionDenied, "nobody may call %s: package master lists no callers for it", service)
+		return status.Errorf(codes.PermissionDenied, "access to %s is denied: unknown service", service)
 	}
-	if kind == "" && m.state != nil {
-		return m.state.Authenticate(ctx)
+	if kind == "" && g.state != nil {
+		return g.state.Authenticate(ctx)
 	}
 	if machine := machineOf(ctx); kind != "" && machine.Kind != kind {
 		return status.Errorf(codes.PermissionDenied, "only a machine that joined this cluster as %s may do this: "+
@@ -91,6 +91,8 @@ func machineOf(ctx context.Context) authority.Machine {
 	if !ok {
 		return channel.From(ctx).Machine // the call has not reached gRPC yet
 	}
+	// Package channel stores the certificate's identity in the connection's remote address. For
+	// agents, admission control wraps that address in a ticket.
 	addr := p.Addr
 	if t, ok := addr.(*ticket); ok {
 		addr = t.Addr

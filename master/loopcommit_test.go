@@ -13,18 +13,20 @@ import (
 	"mezzo/master/registry"
 )
 
-// slowTerm is a Term whose commits the test completes by hand, by calling the callback that it
+// manualTerm is a Term whose commits the test completes by hand, by calling the callback that it
 // receives from commits.
-type slowTerm struct {
+type manualTerm struct {
 	endlessTerm
 	commits chan func(error)
 }
 
-func (t slowTerm) Commit(_ context.Context, _ []registry.Change, done func(error)) { t.commits <- done }
+func (t manualTerm) Commit(_ context.Context, _ []registry.Change, done func(error)) {
+	t.commits <- done
+}
 
-// TestLoopHolds checks that the loop answers neither a call nor a read until the preceding changes
-// are durable, and that it exits if a commit fails.
-func TestLoopHolds(t *testing.T) {
+// TestLoopWaitsForCommit checks that the loop answers neither a call nor a read until the preceding
+// changes are durable, and that it exits if a commit fails.
+func TestLoopWaitsForCommit(t *testing.T) {
 	cfg := Config{IP: "127.0.0.1"}
 	cfg.SetDefaults()
 	m, err := New(cfg, Deps{Log: slog.New(slog.DiscardHandler)})
@@ -32,7 +34,7 @@ func TestLoopHolds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer m.listener.Close()
-	term := slowTerm{endlessTerm{t.Context()}, make(chan func(error))}
+	term := manualTerm{endlessTerm{t.Context()}, make(chan func(error))}
 	l, err := m.load(m.newIdentity(), term)
 	if err != nil {
 		t.Fatal(err)
@@ -41,12 +43,14 @@ func TestLoopHolds(t *testing.T) {
 	go func() { ended <- l.run(t.Context()) }()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	go l.gate.Run(ctx)
+	go l.gate.Run(ctx) // passes the loop's changes to term.Commit
+
+	// Set a weight (in thousandths), and start a read while the commit is pending. Both must block.
 	answered, seen := make(chan error, 1), make(chan *core.Snapshot, 1)
 	go func() {
 		answered <- l.ask(request{event: core.SetWeights{Weights: map[string]policy.Weight{"web": 2000}}})
 	}()
-	commit := <-term.commits
+	finishCommit := <-term.commits
 	go func() {
 		s, _ := l.read()
 		seen <- s
@@ -58,19 +62,24 @@ func TestLoopHolds(t *testing.T) {
 		t.Fatal("a read returned before the change was durable")
 	case <-time.After(50 * time.Millisecond): // only a timeout can show that nothing happens
 	}
-	commit(nil)
+
+	// Complete the commit. Both return, and the read sees the change.
+	finishCommit(nil)
 	if err := <-answered; err != nil {
 		t.Error(err)
 	}
 	if s := <-seen; s.Weights["web"] != 2000 {
-		t.Errorf("weights %v", s.Weights)
+		t.Errorf("got weights %v, want 2000 for web", s.Weights)
 	}
+
+	// Fail the commit of a second change.
 	go func() {
 		answered <- l.ask(request{event: core.SetWeights{Weights: map[string]policy.Weight{"web": 3000}}})
 	}()
-	(<-term.commits)(errs.Unavailable)
+	finishCommit = <-term.commits
+	finishCommit(errs.Unavailable)
 	if err := <-ended; !errors.Is(err, errs.Unavailable) {
-		t.Errorf("loop ended with %v", err)
+		t.Errorf("the loop exited with %v, want errs.Unavailable", err)
 	}
 	if err := <-answered; !errors.Is(err, errs.Unavailable) {
 		t.Errorf("the call returned %v, want errs.Unavailable", err)

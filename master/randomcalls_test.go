@@ -20,25 +20,27 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestSurface checks that random scheduler and operator calls, valid or not, never crash the master,
-// produce an unexpected status, or leak memory. The calls are generated from the protobuf
+// TestRandomCalls checks that random scheduler and operator calls, valid or not, never crash the
+// master, produce an unexpected status, or leak memory. The calls are generated from the protobuf
 // descriptors, and some use the ID and stream of a subscribed framework.
-func TestSurface(t *testing.T) {
+func TestRandomCalls(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	m := startMaster(t, nil)
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096;disk:100;ports:[1-10]")
 	go func() {
-		for range agent.received { // until its stream ends
+		for range agent.received { // discard messages, so that the master's queue does not grow
 		}
 	}()
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{
 		Id: &v1.FrameworkID{Value: proto.String("known")}, FailoverTimeout: proto.Float64(1),
 	})
 	go func() {
-		for range s.events {
+		for range s.events { // discard events, for the same reason
 		}
 	}()
+	// About half of the generated strings come from Words, so that some calls refer to things that
+	// exist.
 	g := &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(seed, 3)), Wild: true,
 		Words: []string{agent.id.GetValue(), "cpus", "mem", "disk", "ports", "*", "eng", "eng/a", "t1", "sh", "/master/log", "a1"},
@@ -58,10 +60,12 @@ func TestSurface(t *testing.T) {
 	}
 	t.Logf("%d KiB of heap after %d calls, %d KiB after %d", heapBytes[0]>>10, calls, heapBytes[1]>>10, 2*calls)
 	t.Logf("answers by status: %v", answers)
+	// Each outcome must make up at least 1% of all calls, or the test would exercise too little.
 	if answers[200] < calls/50 || answers[202] < calls/50 || answers[400] < calls/50 {
 		t.Error("the generated calls are unbalanced: too few got status 200, 202 or 400")
 	}
-	if heapBytes[1] > heapBytes[0]+32<<20 {
+	const maxHeapGrowth = 32 << 20
+	if heapBytes[1] > heapBytes[0]+maxHeapGrowth {
 		t.Errorf("%d MiB of heap after %d calls, %d MiB after %d", heapBytes[0]>>20, calls, heapBytes[1]>>20, 2*calls)
 	}
 	if code, _ := fetch(t, m, "/state"); code != http.StatusOK {
@@ -79,7 +83,8 @@ func sendRandomCall(t *testing.T, addr, stream string, g *randproto.Generator) i
 		call, path = &masterapi.Call{}, "/api/v1"
 	}
 	name := g.FillCall(call.ProtoReflect())
-	// Never tear down or take over the subscribed framework, because later calls need it.
+	// Send half of the scheduler calls as the subscribed framework, but never one that could tear it
+	// down or take it over, because later calls need it. An empty name means that the type is random.
 	if c, ok := call.(*scheduler.Call); ok && name != "" && name != "TEARDOWN" && name != "SUBSCRIBE" && g.IntN(2) == 0 {
 		c.FrameworkId = &v1.FrameworkID{Value: proto.String("known")}
 	}
@@ -89,7 +94,7 @@ func sendRandomCall(t *testing.T, addr, stream string, g *randproto.Generator) i
 	}
 	body, err := c.Marshal(call)
 	if err != nil {
-		body = []byte("no call at all")
+		body = []byte("not a call")
 	}
 	if g.IntN(8) == 0 && len(body) > 0 {
 		body[g.IntN(len(body))] = byte(g.Uint32())
@@ -117,8 +122,8 @@ func sendRandomCall(t *testing.T, addr, stream string, g *randproto.Generator) i
 	default:
 		t.Errorf("%.2000v: %s", call, resp.Status)
 	}
-	if _, hasLength := resp.Header["Content-Length"]; hasLength ||
-		resp.StatusCode != http.StatusOK { // otherwise it may be an endless stream
+	// Drain the body, except for a 200 without a length, which may be an endless stream.
+	if _, hasLength := resp.Header["Content-Length"]; hasLength || resp.StatusCode != http.StatusOK {
 		_, _ = io.Copy(io.Discard, resp.Body)
 	}
 	return resp.StatusCode

@@ -10,19 +10,19 @@ import (
 	"mezzo/master/admission"
 )
 
-// selfIsLeader is a door.otherLeader function for a master that is itself the leader.
+// selfIsLeader is a admitter.otherLeader function for a master that is itself the leader.
 func selfIsLeader(context.Context) (string, error) { return "", nil }
 
-// TestFollowerKeepsNoAgentWaiting checks that a follower redirects a thousand concurrent agents to
-// the leader without putting them in line. The door has a single registration slot, which does not
+// TestFollowerRedirectsAgents checks that a follower redirects a thousand concurrent agents to
+// the leader without queuing them. The admitter has a single registration slot, which does not
 // time out during the test.
-func TestFollowerKeepsNoAgentWaiting(t *testing.T) {
-	d := newDoor(func(context.Context) (string, error) { return "leader:5050", nil })
-	d.timeout, d.line = time.Hour, admission.New(admission.Config{MaxConcurrent: 1})
+func TestFollowerRedirectsAgents(t *testing.T) {
+	a := newAdmitter(func(context.Context) (string, error) { return "leader:5050", nil })
+	a.timeout, a.line = time.Hour, admission.New(admission.Config{MaxConcurrent: 1})
 	var agents sync.WaitGroup
 	for range 1000 {
 		agents.Go(func() {
-			release, err := d.enter(t.Context())
+			release, err := a.enter(t.Context())
 			defer release()
 			if r := (refusal{}); !errors.As(err, &r) || r.leader != "leader:5050" || r.retryAfter != 0 {
 				t.Errorf("enter returned %v, want a redirect to the leader", err)
@@ -30,17 +30,19 @@ func TestFollowerKeepsNoAgentWaiting(t *testing.T) {
 		})
 	}
 	agents.Wait()
-	if len(d.turns) != 0 || len(d.refusals) != 0 {
-		t.Errorf("%d agents wait, %d are being refused", len(d.turns), len(d.refusals))
+	if len(a.turns) != 0 || len(a.refusals) != 0 {
+		t.Errorf("%d agents are still queued and %d still being refused, want none", len(a.turns), len(a.refusals))
 	}
 }
 
 // TestAgentsWaitForTheElection checks that agents that connect during an election wait, and are
 // admitted without reconnecting once this master is elected.
 func TestAgentsWaitForTheElection(t *testing.T) {
+	// The leader lookup closes asked when it is first called, and blocks until elected is closed.
+	// Its empty result means that this master is the leader.
 	asked, elected := make(chan struct{}), make(chan struct{})
 	ask := sync.OnceFunc(func() { close(asked) })
-	d := newDoor(func(context.Context) (string, error) {
+	a := newAdmitter(func(context.Context) (string, error) {
 		ask()
 		<-elected
 		return "", nil
@@ -49,17 +51,18 @@ func TestAgentsWaitForTheElection(t *testing.T) {
 	answers := make(chan error, numAgents)
 	var agents sync.WaitGroup
 	enter := func() {
-		release, err := d.enter(t.Context())
+		release, err := a.enter(t.Context())
 		defer release()
 		answers <- err
 	}
+	// The first agent starts the lookup. The others arrive while it is blocked.
 	agents.Go(enter)
 	<-asked
 	for range numAgents - 1 {
 		agents.Go(enter)
 	}
 	if len(answers) > 0 {
-		t.Errorf("an agent passed before there was a leader: %v", <-answers)
+		t.Errorf("enter returned before there was a leader: %v", <-answers)
 	}
 
 	close(elected)

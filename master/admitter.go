@@ -17,7 +17,7 @@ import (
 	"mezzo/master/admission"
 )
 
-// door is the admission control for agents. It limits how many register at the same time, so that
+// admitter is the admission control for agents. It limits how many register at the same time, so that
 // a new leader is not overloaded when all agents reconnect. It is safe for concurrent use.
 //
 // port.dispatch calls enter before it hands a connection to gRPC, so a waiting agent costs only a
@@ -26,7 +26,7 @@ import (
 //	no master leads yet        → it waits until one does
 //	this master leads          → it waits in line for a registration slot (package admission)
 //	another master leads       → it is refused at once, with the address of the leader
-type door struct {
+type admitter struct {
 	// otherLeader returns the address of the master that leads, or "" if it is this one.
 	// It blocks until that is certain.
 	otherLeader func(context.Context) (addr string, err error)
@@ -35,7 +35,7 @@ type door struct {
 	timeout     time.Duration      // registerTimeout, except in tests
 
 	mu     sync.Mutex
-	line   *admission.Line
+	line   *admission.Line                // the registration slots, and the queue for them
 	lastID admission.ID                   // the newest ID
 	turns  map[admission.ID]chan struct{} // one for each agent in line; closed when it may register
 }
@@ -56,8 +56,8 @@ const (
 
 const reasonOverloaded = "too many agents are registering"
 
-func newDoor(otherLeader func(context.Context) (string, error)) *door {
-	return &door{
+func newAdmitter(otherLeader func(context.Context) (string, error)) *admitter {
+	return &admitter{
 		otherLeader: otherLeader, refusals: make(chan struct{}, maxRefusals), timeout: registerTimeout,
 		line: admission.New(admission.Config{}), turns: map[admission.ID]chan struct{}{},
 	}
@@ -68,32 +68,34 @@ func newDoor(otherLeader func(context.Context) (string, error)) *door {
 // is idempotent.
 //
 // Errors: a refusal; the cause of ctx.
-func (d *door) enter(ctx context.Context) (release func(), err error) {
+func (a *admitter) enter(ctx context.Context) (release func(), err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, maxAdmissionWait, refusal{reason: reasonOverloaded})
 	defer cancel()
-	leader, err := d.findLeader(ctx)
+	leader, err := a.findLeader(ctx)
 	if err == nil && leader != "" {
 		err = refusal{reason: "this master does not lead", leader: leader}
 	}
 	if err == nil {
-		if release, err = d.waitInLine(ctx); err == nil {
+		if release, err = a.waitInLine(ctx); err == nil {
 			return release, nil
 		}
 	}
+	// Sending a refusal also takes a gRPC handshake, so limit how many are sent at once.
 	select {
-	case d.refusals <- struct{}{}:
-		return sync.OnceFunc(func() { <-d.refusals }), err
+	case a.refusals <- struct{}{}:
+		return sync.OnceFunc(func() { <-a.refusals }), err
 	case <-ctx.Done():
 		return func() {}, err
 	}
 }
 
 // findLeader calls otherLeader, or waits for the call that another agent made.
-func (d *door) findLeader(ctx context.Context) (addr string, err error) {
-	lookup := d.lookups.DoChan("", func() (any, error) {
+func (a *admitter) findLeader(ctx context.Context) (addr string, err error) {
+	lookup := a.lookups.DoChan("", func() (any, error) {
+		// Other agents share this lookup, so it must outlive the agent that started it.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout)
 		defer cancel()
-		return d.otherLeader(ctx)
+		return a.otherLeader(ctx)
 	})
 	select {
 	case found := <-lookup:
@@ -108,17 +110,17 @@ func (d *door) findLeader(ctx context.Context) (addr string, err error) {
 
 // waitInLine blocks until the agent gets a registration slot, which release frees. It returns an
 // error if the line is full or ctx ends first.
-func (d *door) waitInLine(ctx context.Context) (release func(), err error) {
-	d.mu.Lock()
-	d.lastID++
-	id := d.lastID
-	admitted, retryAfter := d.line.Arrive(time.Now(), id)
+func (a *admitter) waitInLine(ctx context.Context) (release func(), err error) {
+	a.mu.Lock()
+	a.lastID++
+	id := a.lastID
+	admitted, retryAfter := a.line.Arrive(time.Now(), id)
 	var turn chan struct{}
-	if !admitted && retryAfter == 0 {
+	if !admitted && retryAfter == 0 { // neither admitted nor rejected: the agent was queued
 		turn = make(chan struct{})
-		d.turns[id] = turn
+		a.turns[id] = turn
 	}
-	d.mu.Unlock()
+	a.mu.Unlock()
 	if retryAfter > 0 {
 		return nil, refusal{reason: reasonOverloaded, retryAfter: retryAfter}
 	}
@@ -126,49 +128,49 @@ func (d *door) waitInLine(ctx context.Context) (release func(), err error) {
 		select {
 		case <-turn:
 		case <-ctx.Done():
-			d.giveUp(id)
-			return nil, d.withRetryDelay(context.Cause(ctx))
+			a.giveUp(id)
+			return nil, a.withRetryDelay(context.Cause(ctx))
 		}
 	}
-	done := sync.OnceFunc(func() { d.done(id) })
-	timeout := time.AfterFunc(d.timeout, done)
+	done := sync.OnceFunc(func() { a.done(id) })
+	timeout := time.AfterFunc(a.timeout, done)
 	return sync.OnceFunc(func() { timeout.Stop(); done() }), nil
 }
 
 // withRetryDelay adds a retry delay to the refusal of an agent that timed out in line. It returns
 // other errors unchanged.
-func (d *door) withRetryDelay(err error) error {
+func (a *admitter) withRetryDelay(err error) error {
 	if r := (refusal{}); errors.As(err, &r) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		r.retryAfter = d.line.SendAway(time.Now())
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		r.retryAfter = a.line.SendAway(time.Now())
 		return r
 	}
 	return err
 }
 
 // done frees the slot of agent id and passes it to the next agent in line.
-func (d *door) done(id admission.ID) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if next, ok := d.line.Done(time.Now(), id); ok {
-		close(d.turns[next])
-		delete(d.turns, next)
+func (a *admitter) done(id admission.ID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if next, ok := a.line.Done(time.Now(), id); ok {
+		close(a.turns[next])
+		delete(a.turns, next)
 	}
 }
 
 // giveUp removes an agent from the line. If the agent was granted a slot concurrently, giveUp frees
 // the slot.
-func (d *door) giveUp(id admission.ID) {
-	d.mu.Lock()
-	_, waiting := d.turns[id]
+func (a *admitter) giveUp(id admission.ID) {
+	a.mu.Lock()
+	_, waiting := a.turns[id]
 	if waiting {
-		delete(d.turns, id)
-		d.line.Leave(id)
+		delete(a.turns, id)
+		a.line.Leave(id)
 	}
-	d.mu.Unlock()
+	a.mu.Unlock()
 	if !waiting {
-		d.done(id)
+		a.done(id)
 	}
 }
 
@@ -193,7 +195,7 @@ func (r refusal) Error() string {
 // GRPCStatus lets package status convert a refusal to the code Unavailable.
 func (r refusal) GRPCStatus() *status.Status { return status.New(codes.Unavailable, r.reason) }
 
-// ticket carries the result of door.enter from the connection to the gRPC handler. It poses as the
+// ticket carries the result of admitter.enter from the connection to the gRPC handler. It poses as the
 // connection's remote address, because gRPC gives handlers the address but not the connection.
 type ticket struct {
 	net.Addr
@@ -218,11 +220,11 @@ func (c *ticketConn) Close() error {
 
 // admit returns the admission result for the gRPC stream of ctx. Most connections have a ticket
 // already; for the others, such as those that net/http serves, admit calls enter.
-func (d *door) admit(ctx context.Context) (release func(), err error) {
+func (a *admitter) admit(ctx context.Context) (release func(), err error) {
 	if from, ok := peer.FromContext(ctx); ok {
 		if p, ok := from.Addr.(*ticket); ok {
 			return p.release, p.refusal
 		}
 	}
-	return d.enter(ctx)
+	return a.enter(ctx)
 }

@@ -21,9 +21,9 @@ import (
 	"mezzo/internal/preface"
 )
 
-// TestMachines checks that allowedCallers lists every registered gRPC service, and that rpcGuard
+// TestRPCGuard checks that allowedCallers lists every registered gRPC service, and that rpcGuard
 // admits only the right kind of machine to each. It rejects unlisted services.
-func TestMachines(t *testing.T) {
+func TestRPCGuard(t *testing.T) {
 	all, _ := newServers(fakeAgentLink{}, Deps{Replica: fakeReplica{}, State: denyingStateServer{}})
 	for service := range all.GetServiceInfo() {
 		if _, ok := allowedCallers[service]; !ok {
@@ -32,23 +32,25 @@ func TestMachines(t *testing.T) {
 	}
 	for _, row := range []struct {
 		method  string
-		kind    authority.Kind
-		open    bool // the master requires no certificates
+		kind    authority.Kind // of the caller's certificate; empty if it has none
+		open    bool           // the master requires no certificates
 		allowed bool
 	}{
-		{"/mezzo.link.v1.AgentLink/Attach", authority.Agent, false, true},
-		{"/mezzo.link.v1.AgentLink/Attach", authority.Master, false, false},
-		{"/mezzo.link.v1.AgentLink/Attach", "", false, false},
-		{"/mezzo.link.v1.AgentLink/Attach", "", true, true},
-		{"/" + replica.Replica_ServiceDesc.ServiceName + "/Exchange", authority.Agent, false, false},
-		{"/" + replica.Replica_ServiceDesc.ServiceName + "/Exchange", authority.Master, false, true},
-		{"/" + replica.State_ServiceDesc.ServiceName + "/Get", "", false, true},
-		{"/new.Service/Call", authority.Master, false, false},
+		{method: "/mezzo.link.v1.AgentLink/Attach", kind: authority.Agent, allowed: true},
+		{method: "/mezzo.link.v1.AgentLink/Attach", kind: authority.Master, allowed: false},
+		{method: "/mezzo.link.v1.AgentLink/Attach", allowed: false},
+		{method: "/mezzo.link.v1.AgentLink/Attach", open: true, allowed: true},
+		{method: "/" + replica.Replica_ServiceDesc.ServiceName + "/Exchange", kind: authority.Agent, allowed: false},
+		{method: "/" + replica.Replica_ServiceDesc.ServiceName + "/Exchange", kind: authority.Master, allowed: true},
+		{method: "/" + replica.State_ServiceDesc.ServiceName + "/Get", allowed: true}, // uses tokens instead
+		{method: "/new.Service/Call", kind: authority.Master, allowed: false},
 	} {
+		// The guard reads the caller's identity from the peer address, which port.dispatch wraps in
+		// a ticket for agents.
 		addr := channel.Addr{Machine: authority.Machine{Kind: row.kind, ID: "x"}}
 		ctx := peer.NewContext(context.Background(), &peer.Peer{Addr: &ticket{Addr: addr}})
 		if err := (rpcGuard{secure: !row.open}).check(ctx, row.method); (err == nil) != row.allowed {
-			t.Errorf("%q calls %s: %v", row.kind, strings.TrimPrefix(row.method, "/"), err)
+			t.Errorf("%q calls %s: got %v, want allowed = %t", row.kind, strings.TrimPrefix(row.method, "/"), err, row.allowed)
 		}
 	}
 }
@@ -62,14 +64,14 @@ func (denyingStateServer) Authenticate(context.Context) error {
 	return status.Error(codes.PermissionDenied, "no token")
 }
 
-// TestStrangersCostNothing checks that a caller without a certificate is rejected before it sends a
-// message, and never enters the agents' admission line (see door).
-func TestStrangersCostNothing(t *testing.T) {
+// TestUncertifiedCallersRejectedEarly checks that a caller without a certificate is rejected before
+// it sends a message, and never enters the agents' admission line (see admitter).
+func TestUncertifiedCallersRejectedEarly(t *testing.T) {
 	cfg := Config{IP: "127.0.0.1"}
 	cfg.SetDefaults()
 	m, err := New(cfg, Deps{
 		Log: slog.New(slog.DiscardHandler), Replica: fakeReplica{}, State: denyingStateServer{},
-		Channel: channel.Config{TLS: &tls.Config{}},
+		Channel: channel.Config{TLS: &tls.Config{}}, // enabling TLS makes the master require certificates
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -78,6 +80,8 @@ func TestStrangersCostNothing(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- m.Run(ctx) }()
 	defer func() { cancel(); <-ended }()
+	// Claim to be each kind of client in turn (preface.Mark). Open a stream but send no message: a
+	// server that waited for one would not respond.
 	for kind, method := range map[preface.Kind]string{
 		preface.Agent: link.AgentLink_Attach_FullMethodName, preface.Replica: replica.Replica_Status_FullMethodName,
 		preface.Other: "/" + replica.State_ServiceDesc.ServiceName + "/" + replica.State_ServiceDesc.Methods[0].MethodName,
@@ -91,12 +95,12 @@ func TestStrangersCostNothing(t *testing.T) {
 			err = s.RecvMsg(&replica.StatusReply{})
 		}
 		if _ = conn.Close(); status.Code(err) != codes.PermissionDenied {
-			t.Errorf("%s: %v", method, err)
+			t.Errorf("%s: got %v, want PermissionDenied", method, err)
 		}
 	}
-	m.door.mu.Lock()
-	defer m.door.mu.Unlock()
-	if m.door.lastID != 0 {
+	m.admitter.mu.Lock()
+	defer m.admitter.mu.Unlock()
+	if m.admitter.lastID != 0 { // incremented for every agent that asks for a registration slot
 		t.Error("a caller without a certificate entered the admission line")
 	}
 }

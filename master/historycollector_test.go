@@ -13,15 +13,19 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestGathered checks that historyCollector returns the newest records of all agents, even though it
-// narrows the query for later agents, and that narrowing saves most of the traffic. The expected
-// result comes from sorting all records.
-func TestGathered(t *testing.T) {
+// TestHistoryCollector checks that historyCollector returns the newest records of all agents, even
+// though it narrows the query for later agents, and that narrowing saves most of the traffic. The
+// expected result comes from sorting all records.
+func TestHistoryCollector(t *testing.T) {
 	const limit = 20
 	rng := rand.New(rand.NewPCG(1, 2))
-	g, sent, all := historyCollector{limit: limit}, 0, []int64(nil)
+	collector := historyCollector{limit: limit}
+	sent := 0       // records that the agents returned
+	var all []int64 // end times of all records, returned or not
+	// Each simulated agent has limit records with random end times, and returns only those that
+	// match the Since of the narrowed query.
 	for agent := range 100 {
-		q := g.narrow(&history.Query{Limit: proto.Uint32(limit)})
+		q := collector.narrow(&history.Query{Limit: proto.Uint32(limit)})
 		answer := &link.HistoryAnswer{}
 		for n := range limit {
 			ended := 1 + rng.Int64N(1_000_000)
@@ -33,11 +37,11 @@ func TestGathered(t *testing.T) {
 			}
 		}
 		sent += len(answer.GetRecords())
-		g.add(answer)
+		collector.add(answer)
 	}
 	slices.Sort(all)
 	slices.Reverse(all)
-	out := g.answer()
+	out := collector.answer()
 	var got []int64
 	for _, r := range out.GetRecords() {
 		got = append(got, r.GetEnded().GetNanoseconds())
@@ -46,6 +50,6 @@ func TestGathered(t *testing.T) {
 		t.Errorf("got %v, want %v", got, all[:limit])
 	}
 	if sent > len(all)/4 {
-		t.Errorf("%d of %d records were sent", sent, len(all))
+		t.Errorf("%d of %d records were sent, want at most a quarter", sent, len(all))
 	}
 }
