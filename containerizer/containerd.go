@@ -29,6 +29,8 @@ import (
 // containerdEngine is the engine that uses containerd. It calls containerd's services with the container's ID
 // and keeps no state, so a restart of either side changes nothing. The interface engine describes the methods
 // that have no comment here.
+//
+// In this file, "task" is containerd's term for a container's process, and not a Mesos task.
 type containerdEngine struct {
 	cfg      Config
 	client   *containerd.Client
@@ -45,9 +47,9 @@ func (e *containerdEngine) context(ctx context.Context) context.Context {
 }
 
 func (e *containerdEngine) image(
-	ctx context.Context, ref string, p images.Policy, login images.Credentials, report func(images.Progress),
+	ctx context.Context, ref string, p images.Policy, creds images.Credentials, report func(images.Progress),
 ) (images.Image, error) {
-	return e.images.Ensure(ctx, ref, p, login, report)
+	return e.images.Ensure(ctx, ref, p, creds, report)
 }
 
 func (e *containerdEngine) prepare(ctx context.Context, id ids.ContainerID, img images.Image) (rootfs, error) {
@@ -58,6 +60,8 @@ func (e *containerdEngine) prepare(ctx context.Context, id ids.ContainerID, img 
 	if err := e.images.Pin(ctx, string(id), map[string]string{labelOwner: e.cfg.StateDir}, img); err != nil {
 		return nil, err
 	}
+	// Pin has created a lease named after the container. It also protects the new snapshot from
+	// containerd's garbage collector.
 	ctx = leases.WithLease(ctx, string(id))
 	m, err := e.snapshots().Prepare(ctx, string(id), img.ChainID)
 	if errdefs.IsAlreadyExists(err) { // left over from an interrupted launch
@@ -116,7 +120,8 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	if err != nil {
 		return 0, "", fmt.Errorf("encode spec: %w", err)
 	}
-	// The pipes of extra processes belong to the container's root, so that they can be opened by name.
+	// IoUid and IoGid make the container's root the owner of the pipes of exec'ed processes, so that
+	// those can open /dev/stdout. hostID works on a nil mapping too.
 	runcOptions, err := typeurl.MarshalAny(&options.Options{Root: e.runcRoot, IoUid: ctr.users.hostID(0), IoGid: ctr.users.hostID(0)})
 	if err != nil {
 		return 0, "", fmt.Errorf("encode runtime options: %w", err)
@@ -137,7 +142,7 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	}
 	req := &tasks.CreateTaskRequest{ContainerID: string(ctr.id), Stdout: ctr.output, Stderr: ctr.output}
 	if ctr.spec.Process.Terminal {
-		req.Terminal, req.Stderr = true, ""
+		req.Terminal, req.Stderr = true, "" // a terminal has only one output stream
 		if req.Stdin, err = e.createInputFIFO(ctr.id); err != nil {
 			return 0, "", err
 		}
@@ -160,7 +165,7 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	}
 	if size := ctr.spec.Process.ConsoleSize; size != nil {
 		// The runtime ignores the size in the spec.
-		if err := e.resizeTerminal(ctx, ctr.id, "", Window{uint16(size.Height), uint16(size.Width)}); err != nil {
+		if err := e.resizeTerminal(ctx, ctr.id, "", Window{Rows: uint16(size.Height), Columns: uint16(size.Width)}); err != nil {
 			return 0, "", err
 		}
 	}
@@ -169,6 +174,7 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 			return 0, "", err
 		}
 	}
+	// Fingerprint the waiting process, so that a later call can tell whether the command has begun.
 	waiting, err := programOf(resp.Pid)
 	return resp.Pid, waiting, err
 }
@@ -256,6 +262,8 @@ func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) e
 		_, err := e.client.TaskService().Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: string(id)})
 		err = errgrpc.ToNative(err)
 		if errdefs.IsNotFound(err) {
+			// containerd does not know the task, but an interrupted deletion may have leaked its
+			// shim.
 			killShim(id, e.cfg.Namespace, e.address)
 			return nil
 		}
@@ -281,7 +289,7 @@ func ignoreNotFound(err error) error {
 func (e *containerdEngine) usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error) {
 	r, err := e.client.TaskService().Metrics(e.context(ctx), &tasks.MetricsRequest{Filters: []string{"id==" + string(id)}})
 	if err != nil {
-		return isolator.Usage{}, fmt.Errorf("ask for metrics: %w", classify(errgrpc.ToNative(err)))
+		return isolator.Usage{}, fmt.Errorf("get metrics: %w", classify(errgrpc.ToNative(err)))
 	}
 	if len(r.Metrics) == 0 || r.Metrics[0].Data == nil {
 		return isolator.Usage{}, fmt.Errorf("metrics of container %s: %w", id, errs.NotFound)

@@ -78,8 +78,8 @@ func (e *containerdEngine) exec(
 	}
 	close(p.started)
 	if procSpec.ConsoleSize != nil {
-		// The runtime ignores the size in the spec.
-		w := Window{uint16(procSpec.ConsoleSize.Height), uint16(procSpec.ConsoleSize.Width)}
+		// The runtime ignores the size in the spec. NotFound means that the process is already gone.
+		w := Window{Rows: uint16(procSpec.ConsoleSize.Height), Columns: uint16(procSpec.ConsoleSize.Width)}
 		if err := p.resize(ctx, w); err != nil && !errors.Is(err, errs.NotFound) {
 			return nil, errors.Join(err, p.remove(ctx))
 		}
@@ -99,7 +99,7 @@ func (e *containerdEngine) loadSpec(ctx context.Context, id ids.ContainerID) (*s
 	}
 	spec, ok := v.(*specs.Spec)
 	if !ok || spec.Process == nil {
-		return nil, fmt.Errorf("its spec is a %T without a process: %w", v, errs.Corrupt)
+		return nil, fmt.Errorf("stored OCI spec (%T) has no process: %w", v, errs.Corrupt)
 	}
 	return spec, nil
 }

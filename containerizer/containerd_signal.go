@@ -31,6 +31,7 @@ func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, sig int
 	if err != nil || rec.state == stopped || rec.state == absent {
 		return err
 	}
+	// If the Spec or the image chose a stop signal, send that instead of SIGTERM.
 	if n, err := strconv.Atoi(rec.labels[labelStop]); err == nil && sig == int(syscall.SIGTERM) {
 		sig = n
 	}
@@ -90,7 +91,7 @@ func handledOrIgnoredSignals(r io.Reader) (set uint64, err error) {
 		}
 		bits, err := strconv.ParseUint(strings.TrimSpace(value), 16, 64)
 		if err != nil {
-			return 0, fmt.Errorf("signals of a process: %q: %w", lines.Text(), errs.Corrupt)
+			return 0, fmt.Errorf("malformed signal mask %q: %w", lines.Text(), errs.Corrupt)
 		}
 		set |= bits
 	}
@@ -132,7 +133,7 @@ func signalSibling(initPID, pid int, sig syscall.Signal) (sent bool, err error) 
 	initNS, err1 := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", initPID))
 	targetNS, err2 := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid))
 	if err1 != nil || err2 != nil || initNS != targetNS {
-		return false, nil // one of them has exited
+		return false, nil // one of them has exited, or pid is in another namespace
 	}
 	err = unix.PidfdSendSignal(fd, sig, nil, 0)
 	if errors.Is(err, unix.ESRCH) {

@@ -33,7 +33,7 @@ func (e *containerdEngine) createInputFIFO(id ids.ContainerID) (path string, err
 		return "", err
 	}
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
-		return "", fmt.Errorf("make pipe %s: %w", path, err)
+		return "", fmt.Errorf("create FIFO %s: %w", path, err)
 	}
 	return path, nil
 }
@@ -51,7 +51,7 @@ func (e *containerdEngine) terminal(_ context.Context, id ids.ContainerID) (Term
 	// O_NONBLOCK: without a reader, the call fails instead of waiting for one.
 	f, err := os.OpenFile(e.inputFIFOPath(id), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, syscall.ENXIO) || errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("it has ended: %w", errs.Conflict)
+		return nil, fmt.Errorf("the container has exited: %w", errs.Conflict)
 	}
 	if err != nil {
 		return nil, err

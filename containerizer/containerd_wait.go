@@ -55,7 +55,7 @@ func (e *containerdEngine) pollExit(ctx context.Context, id ids.ContainerID) (ex
 	switch {
 	case err != nil:
 		return exit{}, false, err
-	case rec.state == absent:
+	case rec.state == absent: // the record exists but the process does not, so the status is lost
 		return exit{unknown: true, at: time.Now()}, true, nil
 	case rec.state == stopped:
 		return exit{code: int(p.ExitStatus), at: p.ExitedAt.AsTime()}, true, nil
@@ -81,7 +81,8 @@ func (e *containerdEngine) inspect(ctx context.Context, id ids.ContainerID) (rec
 	} else if err != nil {
 		return record{}, nil, fmt.Errorf("process of container %s: %w", id, err)
 	}
-	if rec.pid, rec.state = r.Process.Pid, stateOf(r.Process.Status); rec.state == created {
+	rec.pid, rec.state = r.Process.Pid, stateOf(r.Process.Status)
+	if rec.state == created {
 		rec.state, err = e.actualState(rec)
 	}
 	return rec, r.Process, err
@@ -98,6 +99,8 @@ func (e *containerdEngine) actualState(rec record) (state, error) {
 	if m.started {
 		return running, nil
 	}
+	// The start was requested but not confirmed. The command has begun unless the process still runs
+	// the program that it ran while waiting.
 	if current, err := programOf(rec.pid); err != nil || current.is(m.waiting) {
 		return created, err
 	}
@@ -125,11 +128,12 @@ func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, er
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", classify(err))
 	}
+	// prepare pins the image with a lease named after the container, before the record exists.
 	pinned, err := e.client.LeasesService().List(ctx, filter)
 	if err != nil {
 		return nil, fmt.Errorf("list leases: %w", classify(err))
 	}
-	roots, err := os.ReadDir(filepath.Dir(e.hostRoot("any")))
+	roots, err := os.ReadDir(filepath.Dir(e.hostRoot("any"))) // all IDs have the same parent directory
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}

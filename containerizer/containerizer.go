@@ -34,8 +34,8 @@ type Config struct {
 	// Logger is the program that the shim runs to receive a container's output; it must have package
 	// containerizer/logger linked in. Default: this program.
 	Logger string
-	// Hidden are further directories that containers neither see nor can mount. Mounts with Make are excepted:
-	// the agent itself chose their sources.
+	// Hidden lists directories that containers neither see nor can mount, besides StateDir and
+	// containerd's. Mounts with Mount.Make are exempt, because the agent itself chose their sources.
 	Hidden []string
 	// Sandboxes are the directories that hold all sandboxes. Only root can enter them. Containers that see the
 	// host's files see them empty, except for their own sandbox.
@@ -117,7 +117,7 @@ type Containerizer struct {
 	hostIDs   *hostids.Table // IDs of containers' users on the host; nil: no user namespaces
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
-	turns     turns                                  // per-container locks
+	locks     lockTable                              // per-container locks
 	execs     execs                                  // how many extra processes each container has
 }
 
@@ -172,4 +172,4 @@ func (c *Containerizer) context(ctx context.Context) context.Context {
 
 // ErrEnded is returned, wrapped, when Launch is retried with the same Spec and the container has
 // already run and exited. Call Wait to get its exit status.
-var ErrEnded = fmt.Errorf("it has been started before and has ended: %w", errs.Exists)
+var ErrEnded = fmt.Errorf("the container has already run and exited: %w", errs.Exists)

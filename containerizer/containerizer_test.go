@@ -21,8 +21,13 @@ import (
 	"mezzo/isolator/isolatortest"
 )
 
-// The tests in this file use an in-memory engine and isolator. They cover the order of calls, error
-// handling and concurrency.
+// The tests in this file use an in-memory engine (fakeEngine, in fake_test.go) and isolator. They
+// cover the order of calls, error handling and concurrency. The engine's methods call e.fail with
+// their own name, so a test can make them fail or block.
+//
+// Several tests edit a container's mark, the file that records how far its start got (see marks.go).
+// No mark means "never requested", setRequested means "requested but not confirmed", and a
+// successful Launch leaves "started".
 
 // newFake returns a Containerizer with the given isolators, and the fake engine behind it.
 func newFake(t *testing.T, isolators ...isolator.Isolator) (*Containerizer, *fakeEngine) {
@@ -44,10 +49,10 @@ func fakeSpec(t *testing.T, id ids.ContainerID) Spec {
 	return Spec{ID: id, Image: "busybox", Value: "true", User: "app", Sandbox: t.TempDir(), Limits: isolator.Limits{PidsLimit: 9}}
 }
 
-// TestLaunchUndo checks that a failed Launch leaves nothing behind, by injecting an error into each
-// step in turn. "prepare" is the engine's step, "Prepare" is the isolator's, and "" injects no
-// error.
-func TestLaunchUndo(t *testing.T) {
+// TestFailedLaunchRollsBack checks that a failed Launch leaves nothing behind, by injecting an error
+// into each step in turn. "prepare" is the engine's step, "Prepare" is the isolator's, and ""
+// injects no error.
+func TestFailedLaunchRollsBack(t *testing.T) {
 	broken := errors.New("broken")
 	for _, step := range []string{"", "image", "prepare", "accounts", "Prepare", "create", "start"} {
 		iso := isolatortest.NewFake("fake")
@@ -69,20 +74,20 @@ func TestLaunchUndo(t *testing.T) {
 			continue
 		}
 		if !errors.Is(err, broken) || !strings.Contains(err.Error(), "launch container c1") {
-			t.Errorf("%s: got %v", step, err)
+			t.Errorf("fault in %s: got %v; want the injected error, with the container's ID", step, err)
 		}
 		if len(e.containers)+len(e.prepared)+len(iso.Containers()) > 0 {
-			t.Errorf("%s: left %v, %v, %v", step, e.containers, e.prepared, iso.Containers())
+			t.Errorf("fault in %s: leaked containers %v, root file systems %v, isolator state %v", step, e.containers, e.prepared, iso.Containers())
 		}
-		if len(c.turns.byID) > 0 {
+		if len(c.locks.byID) > 0 {
 			t.Errorf("%s: the container's lock entry leaked", step)
 		}
 	}
 }
 
-// TestEnd checks that pending Wait calls return the exit code, limitation and usage even if a
-// concurrent Destroy removes the container.
-func TestEnd(t *testing.T) {
+// TestWaitDuringDestroy checks that pending Wait calls return the exit code, limitation and usage
+// even if a concurrent Destroy removes the container.
+func TestWaitDuringDestroy(t *testing.T) {
 	s := fakeSpec(t, "c1")
 	synctest.Test(t, func(t *testing.T) {
 		iso := isolatortest.NewFake("fake")
@@ -110,13 +115,15 @@ func TestEnd(t *testing.T) {
 		}
 		for range 2 {
 			end := <-ends
-			if end.Code != 137 || end.Limitation != limitation || end.Usage.Pids != 3 {
-				t.Errorf("got %+v", end)
+			if end.Code != 128+int(syscall.SIGKILL) || end.Limitation != limitation || end.Usage.Pids != 3 {
+				t.Errorf("Wait = %+v; want death by SIGKILL, with the isolator's limitation and usage", end)
 			}
 		}
-		if len(e.containers)+len(e.prepared)+len(iso.Containers())+len(c.turns.byID) > 0 {
+		if len(e.containers)+len(e.prepared)+len(iso.Containers())+len(c.locks.byID) > 0 {
 			t.Error("container state remains after Destroy")
 		}
+		// Explain reports the limitation, so it must run before Cleanup discards the isolator's
+		// state.
 		calls := iso.Calls()
 		if i, j := slices.Index(calls, "Explain c1"), slices.Index(calls, "Cleanup c1"); i < 0 || j < i {
 			t.Errorf("calls %q: want Explain before Cleanup", calls)
@@ -147,7 +154,7 @@ func TestKillWithoutEngine(t *testing.T) {
 			t.Errorf("%s: SIGTERM: got %v; want class %v", name, err, errs.Unavailable)
 		}
 		if err := c.Signal(t.Context(), "c1", syscall.SIGKILL); (err == nil) != (isolators != nil) {
-			t.Errorf("%s: SIGKILL: got %v", name, err)
+			t.Errorf("%s: SIGKILL: got %v; want success only with an isolator", name, err)
 		}
 		if err := c.Signal(t.Context(), "none", syscall.SIGKILL); !errors.Is(err, errs.NotFound) {
 			t.Errorf("%s: unknown container: got %v; want class %v", name, err, errs.NotFound)
@@ -155,8 +162,8 @@ func TestKillWithoutEngine(t *testing.T) {
 	}
 }
 
-// TestUnknownEnd checks that Wait reports a lost exit code as Unknown, and still returns the usage.
-func TestUnknownEnd(t *testing.T) {
+// TestLostExitCode checks that Wait reports a lost exit code as Unknown, and still returns the usage.
+func TestLostExitCode(t *testing.T) {
 	c, e := newFake(t)
 	s := fakeSpec(t, "c1")
 	if _, err := c.Launch(t.Context(), s); err != nil {
@@ -164,14 +171,14 @@ func TestUnknownEnd(t *testing.T) {
 	}
 	e.end("c1", exit{unknown: true})
 	end, err := c.Wait(t.Context(), "c1")
-	if err != nil || !end.Unknown || end.Usage.Pids != 7 {
-		t.Errorf("got %+v, %v", end, err)
+	if err != nil || !end.Unknown || end.Usage.Pids != fakeProcessCount {
+		t.Errorf("Wait = %+v, %v; want Unknown, with the engine's usage", end, err)
 	}
 }
 
-// TestOvertaken checks that while a Launch is pulling its image, a second Launch is rejected and
-// Destroy cancels the first.
-func TestOvertaken(t *testing.T) {
+// TestDestroyCancelsLaunch checks that while a Launch is pulling its image, a second Launch is
+// rejected and Destroy cancels the first.
+func TestDestroyCancelsLaunch(t *testing.T) {
 	s := fakeSpec(t, "c1")
 	synctest.Test(t, func(t *testing.T) {
 		c, e := newFake(t)
@@ -203,14 +210,14 @@ func TestOvertaken(t *testing.T) {
 		if err := <-destroyed; err != nil {
 			t.Error(err)
 		}
-		if len(e.containers)+len(e.prepared)+len(c.turns.byID) > 0 {
+		if len(e.containers)+len(e.prepared)+len(c.locks.byID) > 0 {
 			t.Error("container state remains after Destroy")
 		}
 	})
 }
 
-// TestDestroyLater checks that a failed Destroy can be retried, even with a canceled context.
-func TestDestroyLater(t *testing.T) {
+// TestDestroyRetry checks that a failed Destroy can be retried, even with a canceled context.
+func TestDestroyRetry(t *testing.T) {
 	iso := isolatortest.NewFake("fake")
 	c, e := newFake(t, iso)
 	if _, err := c.Launch(t.Context(), fakeSpec(t, "c1")); err != nil {
@@ -223,7 +230,7 @@ func TestDestroyLater(t *testing.T) {
 		return nil
 	}
 	if err := c.Destroy(t.Context(), "c1"); !errors.Is(err, errs.Unavailable) {
-		t.Errorf("got %v", err)
+		t.Errorf("first Destroy: got %v; want errs.Unavailable", err)
 	}
 	e.fail = func(string) error { return nil }
 	canceled, cancel := context.WithCancel(t.Context())
@@ -247,10 +254,22 @@ func TestRecover(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// The setup below produces these states:
+	//
+	//	ID              mark       process
+	//	known           started    running
+	//	orphan          started    running, but not passed to Recover as known
+	//	unstarted       none       waiting for its start
+	//	waiting         requested  waiting for its start
+	//	begun           requested  running
+	//	lost            started    none
+	//	aborted         started    none, and no container record
+	//	died-unstarted  none       exited
+	//	stray           none       none; only the isolator knows the container
 	e.containers["unstarted"].state = created
 	e.containers["waiting"].state = created // its start was requested but never happened
 	for _, id := range []ids.ContainerID{"waiting", "begun"} {
-		if err := c.marks.setRequested(id, "init"); err != nil {
+		if err := c.marks.setRequested(id, fakeWaitingProgram); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -266,7 +285,7 @@ func TestRecover(t *testing.T) {
 	if err := iso.Prepare(t.Context(), stray, isolatortest.Spec()); err != nil {
 		t.Fatal(err)
 	}
-	taken, got, err := c.Recover(t.Context(), []ids.ContainerID{
+	taken, orphans, err := c.Recover(t.Context(), []ids.ContainerID{
 		"known", "unstarted", "waiting", "begun", "lost", "aborted", "died-unstarted", "nonexistent",
 	})
 	if err != nil {
@@ -275,10 +294,12 @@ func TestRecover(t *testing.T) {
 	if d := cmp.Diff([]ids.ContainerID{"begun", "known", "lost"}, slices.Sorted(slices.Values(taken))); d != "" {
 		t.Errorf("taken (-want +got):\n%s", d)
 	}
-	if d := cmp.Diff([]ids.ContainerID{"aborted", "died-unstarted", "orphan", "stray", "unstarted", "waiting"}, got); d != "" {
+	if d := cmp.Diff([]ids.ContainerID{"aborted", "died-unstarted", "orphan", "stray", "unstarted", "waiting"}, orphans); d != "" {
 		t.Errorf("orphans (-want +got):\n%s", d)
 	}
-	for _, id := range got {
+
+	// Destroying the orphans must leave exactly the containers that were taken over.
+	for _, id := range orphans {
 		if err := c.Destroy(t.Context(), id); err != nil {
 			t.Error(err)
 		}
@@ -287,7 +308,7 @@ func TestRecover(t *testing.T) {
 		t.Errorf("left (-want +got):\n%s", d)
 	}
 	if _, err := c.Wait(t.Context(), "nonexistent"); !errors.Is(err, errs.NotFound) {
-		t.Errorf("got %v", err)
+		t.Errorf("Wait for a nonexistent container: got %v; want errs.NotFound", err)
 	}
 }
 
@@ -299,7 +320,7 @@ func TestRecoverWithStuckMark(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.containers["c1"].state = created
-	if err := c.marks.setRequested("c1", "init"); err != nil {
+	if err := c.marks.setRequested("c1", fakeWaitingProgram); err != nil {
 		t.Fatal(err)
 	}
 	path, known := c.marks.path("c1"), []ids.ContainerID{"c1"}
@@ -307,7 +328,8 @@ func TestRecoverWithStuckMark(t *testing.T) {
 		if call != "halt" {
 			return nil
 		}
-		// Even root can't remove a directory that is not empty.
+		// Recover has read the mark by now. Replace it with a non-empty directory, which even root
+		// can't remove.
 		return errors.Join(os.Remove(path), os.MkdirAll(path+"/child", 0o700))
 	}
 	if taken, _, err := c.Recover(t.Context(), known); len(taken) > 0 || !errors.Is(err, syscall.ENOTEMPTY) {
@@ -315,7 +337,8 @@ func TestRecoverWithStuckMark(t *testing.T) {
 	}
 
 	e.fail = func(string) error { return nil }
-	if err := errors.Join(os.RemoveAll(path), c.marks.setRequested("c1", "init")); err != nil {
+	// Restore the mark, so that the second Recover can remove it.
+	if err := errors.Join(os.RemoveAll(path), c.marks.setRequested("c1", fakeWaitingProgram)); err != nil {
 		t.Fatal(err)
 	}
 	if _, orphans, err := c.Recover(t.Context(), known); !slices.Equal(orphans, known) || err != nil {
@@ -323,8 +346,8 @@ func TestRecoverWithStuckMark(t *testing.T) {
 	}
 }
 
-// TestWaitGivesUp checks that Wait returns when its context expires.
-func TestWaitGivesUp(t *testing.T) {
+// TestWaitTimeout checks that Wait returns when its context expires.
+func TestWaitTimeout(t *testing.T) {
 	c, _ := newFake(t)
 	if _, err := c.Launch(t.Context(), fakeSpec(t, "c1")); err != nil {
 		t.Fatal(err)
@@ -332,33 +355,34 @@ func TestWaitGivesUp(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	if _, err := c.Wait(ctx, "c1"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v; want context.DeadlineExceeded", err)
 	}
 }
 
-// TestStartCut checks that Termination.Unstarted is set only if three conditions hold: the start was
-// never confirmed, runc's start FIFO still exists, and the exit code is one that runc itself uses.
-func TestStartCut(t *testing.T) {
+// TestUnstartedTermination checks that Termination.Unstarted is set only if three conditions hold:
+// the start was never confirmed, runc's start FIFO still exists, and the exit code is one that runc
+// itself uses.
+func TestUnstartedTermination(t *testing.T) {
 	c, e := newFake(t)
 	for _, row := range []struct {
 		id                  ids.ContainerID
 		confirmed, fifoLeft bool
-		code                int
-		unstarted           bool
+		code                int // runc itself exits with 1 or, since version 1.2, with 255
+		wantUnstarted       bool
 	}{
-		{"ran", true, false, 1, false},
-		{"ran-fifo-left", true, true, 1, false},
-		{"unconfirmed", false, false, 1, false},
-		{"interrupted", false, true, 1, true},
-		{"interrupted-newer-runc", false, true, 255, true},
-		{"finished-fifo-left", false, true, 0, false},
-		{"failed-fifo-left", false, true, 7, false},
+		{id: "ran", confirmed: true, code: 1},
+		{id: "ran-fifo-left", confirmed: true, fifoLeft: true, code: 1},
+		{id: "unconfirmed", code: 1},
+		{id: "interrupted", fifoLeft: true, code: 1, wantUnstarted: true},
+		{id: "interrupted-newer-runc", fifoLeft: true, code: 255, wantUnstarted: true},
+		{id: "finished-fifo-left", fifoLeft: true, code: 0},
+		{id: "failed-fifo-left", fifoLeft: true, code: 7},
 	} {
 		if _, err := c.Launch(t.Context(), fakeSpec(t, row.id)); err != nil {
 			t.Fatal(err)
 		}
 		if !row.confirmed {
-			if err := c.marks.setRequested(row.id, "init"); err != nil {
+			if err := c.marks.setRequested(row.id, fakeWaitingProgram); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -369,8 +393,8 @@ func TestStartCut(t *testing.T) {
 		e.interrupted[row.id] = row.fifoLeft
 		e.mu.Unlock()
 		e.end(row.id, exit{code: row.code, at: time.Now()})
-		if end, err := c.Wait(t.Context(), row.id); err != nil || end.Unstarted != row.unstarted || end.Code != row.code {
-			t.Errorf("%s: %+v, %v", row.id, end, err)
+		if end, err := c.Wait(t.Context(), row.id); err != nil || end.Unstarted != row.wantUnstarted || end.Code != row.code {
+			t.Errorf("%s: Wait = %+v, %v; want code %d and Unstarted %t", row.id, end, err, row.code, row.wantUnstarted)
 		}
 	}
 }

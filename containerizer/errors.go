@@ -42,14 +42,14 @@ func classify(err error) error {
 	case errdefs.IsUnavailable(err):
 		return fmt.Errorf("%w: %w", err, errs.Unavailable)
 	case strings.Contains(err.Error(), "no space left on device"):
-		return fmt.Errorf("the disk of containers is full, free some space on it: %w: %w", err, errs.Exhausted)
+		return fmt.Errorf("container storage is full, free some disk space: %w: %w", err, errs.Exhausted)
 	}
 	return err
 }
 
 // CommandError is the error of a launch that failed because the command can't be run.
 type CommandError struct {
-	Code  int    // the exit code that a shell would report: 126 or 127
+	Code  int    // the exit code that a shell would report: 126 (not executable) or 127 (not found)
 	text  string // the message, without the class
 	class error  // a class of package errs
 }
@@ -60,6 +60,8 @@ func (e *CommandError) Unwrap() error { return e.class }
 
 // explainRuntime turns runc's error into a CommandError if program can't be run. runc reports
 // that as text only: "exec: "<program>": <cause>".
+//
+// launchFailureCode in package cli matches the messages below, so change both together.
 func explainRuntime(err error, program string) error {
 	text := err.Error()
 	commandError := func(code int, class error, why string) error {
@@ -67,6 +69,7 @@ func explainRuntime(err error, program string) error {
 	}
 	switch {
 	case !strings.Contains(text, fmt.Sprintf("exec: %q: ", program)):
+		// The error is not about the command.
 	case strings.Contains(text, "executable file not found in $PATH"):
 		return commandError(127, errs.NotFound, "is not in the container's PATH")
 	case strings.Contains(text, "no such file or directory"):

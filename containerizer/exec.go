@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -97,7 +98,7 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 		return nil, err
 	}
 	if rec.state != running {
-		return nil, fmt.Errorf("the container does not run: %w", errs.Conflict)
+		return nil, fmt.Errorf("the container is not running: %w", errs.Conflict)
 	}
 	release, err := c.execs.enter(id)
 	if err != nil {
@@ -132,7 +133,7 @@ func (x *countedProcess) Close(ctx context.Context) error {
 // validate rejects a terminal without rows or columns.
 func (w Window) validate() error {
 	if w.Rows == 0 || w.Columns == 0 {
-		return invalid("a terminal of %d rows and %d columns, want at least 1 of each", w.Rows, w.Columns)
+		return invalid("terminal must have at least 1 row and 1 column, got %d rows and %d columns", w.Rows, w.Columns)
 	}
 	return nil
 }
@@ -140,7 +141,7 @@ func (w Window) validate() error {
 // validate checks s by the same rules as the command of a Spec.
 func (s *ExecSpec) validate() error {
 	if s.Value == "" {
-		return invalid("there is no command")
+		return invalid("missing command")
 	}
 	if s.TTY != nil {
 		if err := s.TTY.validate(); err != nil {
@@ -164,7 +165,7 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 	case s.Shell:
 		p.Args = []string{"/bin/sh", "-c", s.Value}
 	case len(s.Args) > 0:
-		p.Args = append(p.Args, s.Args[1:]...)
+		p.Args = append(p.Args, s.Args[1:]...) // Args[0] is the program's name, which Value replaces
 	}
 	p.Env = mergeEnv(first.Env, s.Env)
 	if s.WorkingDir != "" {
@@ -194,7 +195,7 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 func mergeEnv(env, overrides []string) []string {
 	indexByKey := make(map[string]int)
 	var out []string
-	for _, kv := range append(env[:len(env):len(env)], overrides...) {
+	for _, kv := range slices.Concat(env, overrides) {
 		key, _, _ := strings.Cut(kv, "=")
 		if i, ok := indexByKey[key]; ok {
 			out[i] = kv

@@ -19,24 +19,29 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
+// a Spec that runs a shell command in a busybox image, with the sandbox as its working directory.
+// The image has a user "app" with UID 1000.
+
 // TestExec checks the streams, exit codes, terminals and signals of processes that Exec starts, and
 // that no pipes are left behind. All subtests share one real container.
 func TestExec(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	s := b.spec(t, "sleep 1000")
-	s.Env = []string{"COLOR=blue"}
+	s.Env = []string{"COLOR=blue"} // inherited in the "environment" case of testCommands
 	if _, err := b.Launch(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	e := execBench{bench: b, ctx: ctx, id: s.ID}
+	e := execTestbed{testbed: b, ctx: ctx, id: s.ID}
 	e.testCommands(t)
 	t.Run("no such command", e.testNoSuchCommand)
 	t.Run("terminal", e.testTerminal)
 	t.Run("signal and close", e.testSignalAndClose)
 	t.Run("many", e.testMany)
 	t.Run("the container ends", e.testContainerEnds) // last, because it kills the container
+	// Exec creates its named pipes in <StateDir>/exec.
 	if left, err := os.ReadDir(filepath.Join(b.dir, "state", "exec")); err != nil || len(left) > 0 {
 		t.Errorf("leftover pipes: %v, %v", left, err)
 	}
@@ -45,9 +50,9 @@ func TestExec(t *testing.T) {
 	}
 }
 
-// execBench is the running container that the parts of TestExec share.
-type execBench struct {
-	*bench
+// execTestbed is the running container that the parts of TestExec share.
+type execTestbed struct {
+	*testbed
 	ctx context.Context // bounds the whole test
 	id  ids.ContainerID
 }
@@ -57,7 +62,7 @@ func shellExec(script string) containerizer.ExecSpec {
 }
 
 // run runs a process to completion with the input in, and returns its exit code and output.
-func (b execBench) run(t *testing.T, spec containerizer.ExecSpec, in io.Reader) (code int, stdout, stderr string) {
+func (b execTestbed) run(t *testing.T, spec containerizer.ExecSpec, in io.Reader) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errOut testenv.Output
 	x, err := b.Exec(b.ctx, b.id, spec, containerizer.Streams{Stdin: in, Stdout: &out, Stderr: &errOut})
@@ -74,8 +79,8 @@ func (b execBench) run(t *testing.T, spec containerizer.ExecSpec, in io.Reader) 
 	return code, out.String(), errOut.String()
 }
 
-func (b execBench) testCommands(t *testing.T) {
-	big := strings.Repeat("0123456789abcde\n", 40_000)
+func (b execTestbed) testCommands(t *testing.T) {
+	big := strings.Repeat("0123456789abcde\n", 40_000) // 640 kB, far more than a pipe holds
 	for _, row := range []struct {
 		name           string
 		spec           containerizer.ExecSpec
@@ -91,7 +96,7 @@ func (b execBench) testCommands(t *testing.T) {
 			Shell: true, Value: "echo $COLOR $MORE; pwd; id -u", Env: []string{"MORE=x"}, WorkingDir: "/bin",
 			User: "app",
 		}, nil, 0, "blue x\n/bin\n1000\n", ""},
-		{"killed", shellExec("kill -9 $$"), nil, 137, "", ""},
+		{"killed", shellExec("kill -9 $$"), nil, 128 + int(syscall.SIGKILL), "", ""},
 		{"background child keeps stdout open", shellExec("sleep 1000 & echo done"), nil, 0, "done\n", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -103,14 +108,14 @@ func (b execBench) testCommands(t *testing.T) {
 	}
 }
 
-func (b execBench) testNoSuchCommand(t *testing.T) {
+func (b execTestbed) testNoSuchCommand(t *testing.T) {
 	_, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{Value: "nonesuch"}, containerizer.Streams{})
 	if command := (*containerizer.CommandError)(nil); !errors.As(err, &command) || command.Code != 127 {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v; want a CommandError with code 127 (command not found)", err)
 	}
 }
 
-func (b execBench) testTerminal(t *testing.T) {
+func (b execTestbed) testTerminal(t *testing.T) {
 	var out testenv.Output
 	in, keys := io.Pipe()
 	x, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{
@@ -126,7 +131,7 @@ func (b execBench) testTerminal(t *testing.T) {
 	}
 	fmt.Fprint(keys, "stty size; exit 4\n")
 	if code, _, err := x.Wait(b.ctx); code != 4 || err != nil || !strings.Contains(out.String(), "44 122") {
-		t.Errorf("code %d, %v, %q", code, err, out.String())
+		t.Errorf("code %d, %v, output %q; want code 4 and the new size", code, err, out.String())
 	}
 	keys.Close()
 	if err := x.Close(b.ctx); err != nil {
@@ -136,7 +141,7 @@ func (b execBench) testTerminal(t *testing.T) {
 
 // testSignalAndClose checks that Signal reaches the process, and that Close works on a running
 // process and is idempotent.
-func (b execBench) testSignalAndClose(t *testing.T) {
+func (b execTestbed) testSignalAndClose(t *testing.T) {
 	var out testenv.Output
 	x, err := b.Exec(b.ctx, b.id, shellExec("trap 'echo got it' USR1; echo up; while :; do sleep 0.1; done"),
 		containerizer.Streams{Stdout: &out})
@@ -156,7 +161,7 @@ func (b execBench) testSignalAndClose(t *testing.T) {
 }
 
 // testMany checks that concurrent processes each get their own output.
-func (b execBench) testMany(t *testing.T) {
+func (b execTestbed) testMany(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 8 {
 		wg.Go(func() {
@@ -179,7 +184,7 @@ func (b execBench) testMany(t *testing.T) {
 
 // testContainerEnds checks that an extra process dies with its container, and that Exec fails
 // afterwards.
-func (b execBench) testContainerEnds(t *testing.T) {
+func (b execTestbed) testContainerEnds(t *testing.T) {
 	x, err := b.Exec(b.ctx, b.id, shellExec("sleep 1000"), containerizer.Streams{})
 	if err != nil {
 		t.Fatal(err)
@@ -187,8 +192,8 @@ func (b execBench) testContainerEnds(t *testing.T) {
 	if err := b.Signal(b.ctx, b.id, syscall.SIGKILL); err != nil {
 		t.Error(err)
 	}
-	if code, unknown, err := x.Wait(b.ctx); err != nil || !unknown && code != 137 {
-		t.Errorf("code %d, %v, %v", code, unknown, err)
+	if code, unknown, err := x.Wait(b.ctx); err != nil || !unknown && code != 128+int(syscall.SIGKILL) {
+		t.Errorf("Wait = %d, unknown %t, %v; want death by SIGKILL or an unknown code", code, unknown, err)
 	}
 	if err := x.Close(b.ctx); err != nil {
 		t.Error(err)
@@ -197,6 +202,6 @@ func (b execBench) testContainerEnds(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := b.Exec(b.ctx, b.id, shellExec("true"), containerizer.Streams{}); !errors.Is(err, errs.Conflict) {
-		t.Errorf("in an ended container: %v", err)
+		t.Errorf("Exec in a container that has exited: got %v; want errs.Conflict", err)
 	}
 }

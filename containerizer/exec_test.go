@@ -29,7 +29,7 @@ func TestExecOnFake(t *testing.T) {
 		{spec: ExecSpec{}, err: errs.Invalid},
 		{spec: ExecSpec{Value: "a\x00"}, err: errs.Invalid},
 		{spec: ExecSpec{Value: "a", Env: []string{"x"}}, err: errs.Invalid},
-		{spec: ExecSpec{Value: "a", WorkingDir: "/proc/self/fd/8"}, err: errs.Invalid},
+		{spec: ExecSpec{Value: "a", WorkingDir: "/proc/self/fd/8"}, err: errs.Invalid}, // could escape from the container
 		{spec: ExecSpec{Value: "a", TTY: &Window{Rows: 24}}, err: errs.Invalid},
 		{spec: ExecSpec{Value: "a", TTY: &Window{Columns: 80}}, err: errs.Invalid},
 		{spec: ExecSpec{Value: strings.Repeat("x", maxArgBytes+1)}, err: errs.Invalid},
@@ -37,7 +37,7 @@ func TestExecOnFake(t *testing.T) {
 		var out bytes.Buffer
 		x, err := c.Exec(t.Context(), "c1", row.spec, Streams{Stdout: &out})
 		if !errors.Is(err, row.err) || !strings.Contains(out.String(), row.want) {
-			t.Errorf("%+v: %v, %q", row.spec, err, &out)
+			t.Errorf("Exec(%+v): error %v, output %q; want %v, %q", row.spec, err, &out, row.err, row.want)
 		}
 		if err != nil {
 			continue
@@ -52,6 +52,8 @@ func TestExecOnFake(t *testing.T) {
 	if _, err := c.Exec(t.Context(), "none", ExecSpec{Value: "a"}, Streams{}); !errors.Is(err, errs.NotFound) {
 		t.Errorf("no container: %v", err)
 	}
+
+	// A process counts against maxExecs until it is closed, even if it has exited.
 	var all []Process
 	for range maxExecs {
 		x, err := c.Exec(t.Context(), "c1", ExecSpec{Value: "a"}, Streams{})

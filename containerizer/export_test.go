@@ -37,7 +37,7 @@ func (c *Containerizer) LeaveStagedMounts(id ids.ContainerID, dirs ...string) er
 	var all sources
 	defer func() { all.close() }()
 	for _, dir := range dirs {
-		f, err := openSource(dir, "/none")
+		f, err := openSource(dir, "/none") // a sandbox path that contains none of dirs
 		if err != nil {
 			return err
 		}

@@ -19,13 +19,21 @@ import (
 	"mezzo/isolator"
 )
 
-// fakeEngine is an in-memory engine. Its containers run until they are killed or the test calls end.
+// Arbitrary values that fakeEngine reports for every container.
+const (
+	fakePID                    = 42     // PID of the first process
+	fakeProcessCount           = 7      // number of processes, in the usage
+	fakeWaitingProgram program = "init" // what the first process runs until it is started
+)
+
+// fakeEngine is an in-memory replacement for containerd; the engine interface documents its methods.
+// Its containers run until they are killed or the test calls end.
 type fakeEngine struct {
 	fail   func(call string) error // returns the error to inject into the named method; may block
-	config ocispec.ImageConfig
+	config ocispec.ImageConfig     // configuration of every image
 
 	mu          sync.Mutex
-	prepared    map[ids.ContainerID]bool
+	prepared    map[ids.ContainerID]bool // containers that have a root file system
 	containers  map[ids.ContainerID]*fakeContainer
 	interrupted map[ids.ContainerID]bool // results of startInterrupted
 }
@@ -113,14 +121,14 @@ func (e *fakeEngine) create(_ context.Context, ctr createRequest) (uint32, progr
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.containers[ctr.id] = &fakeContainer{createRequest: ctr, state: created, ended: make(chan struct{})}
-	return 42, "init", nil
+	return fakePID, fakeWaitingProgram, nil
 }
 
 func (e *fakeEngine) halt(_ context.Context, rec record, waiting program) (halted bool, err error) {
 	if err := e.fail("halt"); err != nil {
 		return false, err
 	}
-	return rec.state == created && waiting == "init", nil
+	return rec.state == created && waiting == fakeWaitingProgram, nil
 }
 
 func (e *fakeEngine) start(_ context.Context, id ids.ContainerID) error {
@@ -200,7 +208,7 @@ func (e *fakeEngine) find(_ context.Context, id ids.ContainerID) (record, error)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return record{id: id, labels: c.labels, state: c.state, pid: 42}, nil
+	return record{id: id, labels: c.labels, state: c.state, pid: fakePID}, nil
 }
 
 func (e *fakeEngine) list(_ context.Context, owner string) ([]record, error) {
@@ -213,7 +221,7 @@ func (e *fakeEngine) list(_ context.Context, owner string) ([]record, error) {
 	for _, id := range slices.Sorted(maps.Keys(e.prepared)) {
 		c := e.containers[id]
 		if c == nil {
-			all = append(all, record{id: id})
+			all = append(all, record{id: id}) // prepared, but never created
 		} else if c.labels[labelOwner] == owner {
 			all = append(all, record{id: id, labels: c.labels, state: c.state})
 		}
@@ -230,5 +238,5 @@ func (e *fakeEngine) usage(_ context.Context, id ids.ContainerID) (isolator.Usag
 	if _, err := e.get(id); err != nil {
 		return isolator.Usage{}, err
 	}
-	return isolator.Usage{Pids: 7}, nil
+	return isolator.Usage{Pids: fakeProcessCount}, nil
 }

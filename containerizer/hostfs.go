@@ -101,7 +101,8 @@ func hostMounts(hidden []string) ([]specs.Mount, error) {
 // without an image. It returns false for top-level directories, which hostMounts binds anyway.
 func shouldBindSubmount(i *mountinfo.Info, hidden []string) bool {
 	p := i.Mountpoint
-	return strings.Count(p, "/") >= 2 && !inKernelDir(p) && !withinAny(p, hidden) && holdsFiles(i) && !isTempMount(p)
+	belowTopLevel := strings.Count(p, "/") >= 2
+	return belowTopLevel && !inKernelDir(p) && !withinAny(p, hidden) && holdsFiles(i) && !isTempMount(p)
 }
 
 // inKernelDir reports whether p is one of kernelDirs or below one.
@@ -116,6 +117,7 @@ func holdsFiles(i *mountinfo.Info) bool {
 	case "overlay", "squashfs":
 		return false
 	}
+	// A source that is a path names a device, such as /dev/vda.
 	return strings.HasPrefix(i.Source, "/") || strings.HasPrefix(i.FSType, "fuse.")
 }
 

@@ -9,6 +9,7 @@ import (
 // TestHostMounts checks which of the host's mounts get their own bind mount in a container without
 // an image.
 func TestHostMounts(t *testing.T) {
+	hidden := []string{"/var/secret"} // directories that no container may see
 	for _, tc := range []struct {
 		name string
 		info mountinfo.Info
@@ -24,7 +25,7 @@ func TestHostMounts(t *testing.T) {
 		}, false},
 		{"top-level directory, bound anyway", mountinfo.Info{Mountpoint: "/home", FSType: "ext4", Source: "/dev/vda"}, false},
 	} {
-		if got := shouldBindSubmount(&tc.info, []string{"/var/secret"}); got != tc.want {
+		if got := shouldBindSubmount(&tc.info, hidden); got != tc.want {
 			t.Errorf("%s: bound %v, want %v", tc.name, got, tc.want)
 		}
 	}

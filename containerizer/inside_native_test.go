@@ -14,14 +14,18 @@ import (
 	"mezzo/internal/errs"
 )
 
-// These tests run real containers (see native_test.go). They check what a container sees from the
-// inside, and which Specs Launch rejects.
+// These tests check what a container sees from the inside, and which Specs Launch rejects. newTestbed
+// (native_test.go) provides a Containerizer with a real containerd. Its spec method returns a Spec
+// that runs a shell command in a busybox image, with the sandbox as its working directory. Its run
+// method runs a Spec to completion and returns the output. The image has a user "app" with UID 1000.
 
 // TestImageConfig checks that a container uses the image's command, user, environment and working
 // directory, and that the Spec can override each of them.
 func TestImageConfig(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
+	// show prints "<arguments> | <UID>:<GID>:<all groups> | <working directory> <$HOME> <$A>". In
+	// the image, app also belongs to group 2000, and user 65534 has the home /nonexistent.
 	const show = `echo "$0 $* | $(id -u):$(id -g):$(id -G | tr ' ' ,) | $PWD $HOME $A"`
 	ref := b.newArchive(t, imagetest.Options{
 		Entrypoint: []string{"/bin/sh", "-c", show}, Cmd: []string{"zero", "cmd"},
@@ -42,6 +46,7 @@ func TestImageConfig(t *testing.T) {
 			"zero cmd | 1000:1000:1000,2000 | /home/app /x spec"},
 		{"directory", func(s *containerizer.Spec) { s.WorkingDir = "/tmp" }, "zero cmd | 1000:1000:1000,2000 | /tmp /home/app image"},
 		{"shell", func(s *containerizer.Spec) { s.Shell, s.Value = true, "echo sh" }, "sh"},
+		// Args[0] is only the program's name, so echo does not print it.
 		{"program", func(s *containerizer.Spec) { s.Value, s.Args = "echo", []string{"its name", "a  b", "c"} }, "a  b c"},
 	} {
 		s := b.spec(t, "")
@@ -53,13 +58,14 @@ func TestImageConfig(t *testing.T) {
 	}
 }
 
-// TestInside checks the namespaces, mounts and permissions of a container with an image. Each case
-// runs a shell command in a new container and compares its output.
-func TestInside(t *testing.T) {
-	b := newBench(t)
+// TestContainerWithImage checks the namespaces, mounts and permissions of a container with an image.
+// Each case runs a shell command in a new container and compares its output.
+func TestContainerWithImage(t *testing.T) {
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
-	readOnly, mountedBelow := t.TempDir(), t.TempDir()
-	below := filepath.Join(mountedBelow, "sub")
+	// Two volume sources: a plain directory, and one with a tmpfs mounted at "sub".
+	readOnly, withSubmount := t.TempDir(), t.TempDir()
+	below := filepath.Join(withSubmount, "sub")
 	if err := errors.Join(os.Mkdir(below, 0o755), syscall.Mount("tmpfs", below, "tmpfs", 0, "")); err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +85,7 @@ func TestInside(t *testing.T) {
 			s.Mounts = []containerizer.Mount{{Source: readOnly, Target: "/m", ReadOnly: true}}
 		}, "Read-only\n/m"},
 		{"read-only submount", "touch /m/sub/x 2>&1 | grep -o Read-only", func(s *containerizer.Spec) {
-			s.Mounts = []containerizer.Mount{{Source: mountedBelow, Target: "/m", ReadOnly: true}}
+			s.Mounts = []containerizer.Mount{{Source: withSubmount, Target: "/m", ReadOnly: true}}
 		}, "Read-only"},
 		{"user owns a volume in the sandbox", "touch /m/x && stat -c %u /m", func(s *containerizer.Spec) {
 			s.User, s.Mounts = "app", []containerizer.Mount{{Source: s.Sandbox + "/part", Target: "/m"}}
@@ -87,13 +93,16 @@ func TestInside(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, "1000"},
+		// resolv.conf is readable and not empty, and /etc/hosts is read-only.
 		{"name service", "head -c 5 /etc/resolv.conf | wc -c; touch /etc/hosts 2>&1 | grep -o Read-only", nil, "5\nRead-only"},
 		{"no new privileges", "grep NoNewPrivs /proc/self/status", nil, "NoNewPrivs:\t1"},
+		// All three mounts must have both options.
 		{"neither setuid programs nor devices in the sandbox and in volumes",
 			`grep -E ' /(mnt/mesos/sandbox|m|m/sub) ' /proc/self/mounts | grep -c nosuid,nodev`,
 			func(s *containerizer.Spec) {
-				s.Mounts = []containerizer.Mount{{Source: mountedBelow, Target: "/m"}}
+				s.Mounts = []containerizer.Mount{{Source: withSubmount, Target: "/m"}}
 			}, "3"},
+		// The default size is 64 MiB.
 		{"shared memory", "df -k /dev/shm | tail -1 | awk '{print $2}'", nil, "65536"},
 		{"default OOM score", "cat /proc/self/oom_score_adj", nil, "0"},
 	} {
@@ -107,16 +116,19 @@ func TestInside(t *testing.T) {
 	}
 }
 
-// TestHost checks that a container without an image sees the host's files at their usual paths, but
-// has its own PID namespace and a read-only root, and can't see containerd's directory.
-func TestHost(t *testing.T) {
-	b := newBench(t)
+// TestContainerWithoutImage checks that a container without an image sees the host's files at their
+// usual paths, but has its own PID namespace and a read-only root, and can't see containerd's
+// directory.
+func TestContainerWithoutImage(t *testing.T) {
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	host := func(command string) containerizer.Spec {
 		s := b.spec(t, command)
 		s.Image = ""
 		return s
 	}
+	// The five lines of output show that the shell is PID 1, starts in the sandbox, finds the host's
+	// programs, can write to the sandbox, and reads the host's /etc.
 	s := host("echo $$; pwd; command -v runc; touch here && ls -l here | wc -l; cat /etc/hostname")
 	_, stdout, stderr := b.run(t, s)
 	name, _ := os.ReadFile("/etc/hostname")
@@ -159,10 +171,10 @@ func TestHost(t *testing.T) {
 	}
 }
 
-// TestRefused checks that Launch rejects unusable Specs with the right error class, and with a
-// message that names the container and the cause.
-func TestRefused(t *testing.T) {
-	b := newBench(t)
+// TestLaunchRejectsSpec checks that Launch rejects unusable Specs with the right error class, and
+// with a message that names the container and the cause.
+func TestLaunchRejectsSpec(t *testing.T) {
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	for _, tt := range []struct {
 		name     string
@@ -203,13 +215,15 @@ func TestRefused(t *testing.T) {
 // TestOutput checks that large output is captured completely, and that a full disk drops output
 // instead of blocking the container.
 func TestOutput(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	const size = 8 << 20
 	s := b.spec(t, fmt.Sprintf("head -c %d /dev/zero; head -c %d /dev/zero >&2; echo end", size, size))
-	if _, stdout, stderr := b.run(t, s); len(stdout) != size+4 || len(stderr) != size {
+	if _, stdout, stderr := b.run(t, s); len(stdout) != size+len("end\n") || len(stderr) != size {
 		t.Errorf("%d bytes on stdout, %d on stderr", len(stdout), len(stderr))
 	}
+
+	// Write 8 MiB to a sandbox that holds 1 MiB. The command must still reach its exit.
 	s = b.spec(t, fmt.Sprintf("head -c %d /dev/zero; exit 4", size))
 	if err := syscall.Mount("tmpfs", s.Sandbox, "tmpfs", 0, "size=1m"); err != nil {
 		t.Fatal(err)

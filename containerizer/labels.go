@@ -57,7 +57,7 @@ func (c *Containerizer) labels(s *Spec, isoContainer isolator.Container, img ima
 func (s *Spec) digest() string {
 	b, err := json.Marshal(s)
 	if err != nil {
-		panic(fmt.Sprintf("a Spec has only strings and numbers: %v", err))
+		panic(fmt.Sprintf("encode Spec: %v", err)) // unreachable: all encoded fields are plain data
 	}
 	sum := sha256.Sum256(b)
 	return hex.EncodeToString(sum[:])

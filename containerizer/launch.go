@@ -20,14 +20,15 @@ import (
 const undoTimeout = time.Minute
 
 // errDestroyed is the error of a Launch that was canceled by Destroy.
-var errDestroyed = fmt.Errorf("it was destroyed meanwhile: %w", errs.Conflict)
+var errDestroyed = fmt.Errorf("the container was destroyed during its launch: %w", errs.Conflict)
 
 // errStartUncertain means that containerd became unreachable during the start, so the command may or
 // may not be running.
-var errStartUncertain = errors.New("whether it started will be known when it is launched again")
+var errStartUncertain = errors.New("the command may have started; retry the launch to find out")
 
-// errStuckMark means that a waiting process was suspended, but its mark still says that the command may
-// have begun. The container can be neither taken over nor safely killed until the mark is removed.
+// errStuckMark means that a waiting process was suspended, but its mark (see marks.go) still says
+// that the command may have begun. The container can be neither taken over nor safely killed until
+// the mark is removed.
 var errStuckMark = errors.New("cannot record that the command never began")
 
 // Launch starts a container and returns once its process runs. If it fails, it removes everything
@@ -44,47 +45,49 @@ var errStuckMark = errors.New("cannot record that the command never began")
 // with another Spec, or, with ErrEnded, to one that has exited), errs.Conflict (another Launch is
 // in progress, or the container was destroyed meanwhile), and those of images.Store.Ensure.
 func (c *Containerizer) Launch(ctx context.Context, s Spec) (Launched, error) {
-	l, err := c.launchInTurn(ctx, &s)
+	l, err := c.lockAndLaunch(ctx, &s)
 	if err != nil {
 		return Launched{}, fmt.Errorf("launch container %s: %w", s.ID, err)
 	}
 	return l, nil
 }
 
-// launchInTurn implements Launch. It acquires the container's lock (see turns), launches the
+// lockAndLaunch implements Launch. It acquires the container's lock (see lockTable), launches the
 // container unless an earlier call did, and rolls back after a failure.
-func (c *Containerizer) launchInTurn(ctx context.Context, s *Spec) (l Launched, err error) {
+func (c *Containerizer) lockAndLaunch(ctx context.Context, s *Spec) (l Launched, err error) {
 	if err := s.validate(c.hidden); err != nil {
 		return Launched{}, err
 	}
-	t := c.turns.enter(s.ID)
-	defer c.turns.leave(s.ID, t)
+	entry := c.locks.enter(s.ID)
+	defer c.locks.leave(s.ID, entry)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if err := c.turns.beginLaunch(t, cancel); err != nil {
+	if err := c.locks.beginLaunch(entry, cancel); err != nil {
 		return Launched{}, err
 	}
-	defer c.turns.endLaunch(t)
-	release, err := t.acquire(ctx)
+	defer c.locks.endLaunch(entry)
+	release, err := entry.acquire(ctx)
 	if err != nil {
 		return Launched{}, err
 	}
 	defer release()
-	c.turns.setTermination(t, nil)
+	c.locks.setTermination(entry, nil) // forget the exit of an earlier container with this ID
 
 	l, needsLaunch, err := c.checkEarlierLaunch(ctx, s)
 	if err != nil || !needsLaunch {
 		return l, err
 	}
+	// Roll back after a failure. If the command may be running, keep the container instead, unless
+	// the launch was also canceled.
 	if l, err = c.launch(ctx, s); err == nil || errors.Is(err, errStartUncertain) && ctx.Err() == nil {
 		return l, err
 	}
 	if cause := context.Cause(ctx); errors.Is(cause, errDestroyed) {
 		err = cause
 	}
-	undo, done := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	undoCtx, done := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer done()
-	return Launched{}, errors.Join(err, c.remove(undo, s.ID, nil))
+	return Launched{}, errors.Join(err, c.remove(undoCtx, s.ID, nil))
 }
 
 // checkEarlierLaunch handles whatever an earlier Launch with the same ID left behind. If the
@@ -93,6 +96,7 @@ func (c *Containerizer) launchInTurn(ctx context.Context, s *Spec) (l Launched, 
 func (c *Containerizer) checkEarlierLaunch(ctx context.Context, s *Spec) (l Launched, needsLaunch bool, err error) {
 	rec, err := c.engine.find(ctx, s.ID)
 	m, markErr := c.marks.read(s.ID)
+	// An earlier Launch of this same Spec may have been interrupted during the start.
 	if err == nil && markErr == nil && rec.labels[labelSpec] == s.digest() {
 		rec, err = c.resolveStart(ctx, rec, m)
 	}
@@ -108,7 +112,7 @@ func (c *Containerizer) checkEarlierLaunch(ctx context.Context, s *Spec) (l Laun
 	case rec.state == running:
 		c.noteStarted(s.ID)
 		return Launched{PID: rec.pid, ImageDigest: rec.labels[labelImage]}, false, nil
-	case m.requested && rec.state != created:
+	case m.requested && rec.state != created: // the command began, and has exited or lost its shim
 		return Launched{}, false, ErrEnded
 	}
 	return Launched{}, true, c.remove(ctx, s.ID, nil) // the command never began
@@ -149,6 +153,7 @@ func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (r
 // set the owner of the volumes and the sandbox. Mount sources are opened before Spec.Fill downloads
 // files into the sandbox, so that a task can't swap them during the download.
 func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
+	// Prepare the root file system, the user and the mount sources.
 	img, config, err := c.ensureImage(ctx, s)
 	if err != nil {
 		return Launched{}, err
@@ -173,12 +178,14 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err != nil {
 		return Launched{}, err
 	}
-	defer func() { opened.close() }()
+	defer func() { opened.close() }() // a closure, because mapUsers may append to opened
 	users, opened, err := c.mapUsers(s, acct, root, opened)
 	if err != nil {
 		return Launched{}, err
 	}
 	defer users.close()
+
+	// Build the OCI spec.
 	staging := c.cfg.stagingDir(s.ID)
 	spec, err := newSpec(c.context(ctx), resolved, opened, staging, config, acct, c.hidden)
 	if err != nil {
@@ -192,6 +199,8 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err := users.applyTo(spec, s, staging); err != nil {
 		return Launched{}, err
 	}
+
+	// Set up the sandbox.
 	if err := chownSandbox(s, opened, acct); err != nil {
 		return Launched{}, err
 	}
@@ -200,6 +209,8 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 			return Launched{}, err
 		}
 	}
+
+	// Let the isolators add limits and privileges to the spec, and start the container.
 	isoContainer := isolator.Container{
 		ID: s.ID, Limits: s.Limits, Capabilities: s.Capabilities, Dropped: s.Dropped,
 		Privileged: s.Privileged, Seccomp: s.Seccomp, Unconfined: s.Unconfined, Group: s.Group, Within: s.Within,

@@ -15,13 +15,14 @@ import (
 // comment). There are three states:
 //
 //	no file          the start was never requested, so the container may be recreated
-//	"8:2:1311:14…"   the start may have been requested; the content is mark.waiting
+//	"2050:1311:14…"  the start may have been requested; the content is mark.waiting
 //	"surely"         the start succeeded
 //
 // The files are not fsynced, because the processes don't survive a crash of the machine either.
 type marks string
 
-// startedContent is the content of a marker file after a successful start.
+// startedContent is the content of a marker file after a successful start. An upgraded agent reads
+// the files of its predecessor, so the value must not change.
 const startedContent = "surely"
 
 // mark is a parsed marker file. The zero value means that the start was never requested.

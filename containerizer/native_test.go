@@ -28,21 +28,21 @@ import (
 // without resource limits. They need root and containerd, and are skipped otherwise. This file
 // contains the shared fixture and the basic life cycle tests.
 
-// bench is the test fixture: a Containerizer with its own containerd, image store and directory.
-type bench struct {
+// testbed is the test fixture: a Containerizer with its own containerd, image store and directory.
+type testbed struct {
 	*containerizer.Containerizer
 	daemon         *daemontest.Server
-	dir            string
+	dir            string // contains the sandboxes, the archives and Config.StateDir ("state")
 	archive        string // reference of a busybox image
 	images         *images.Store
 	userNamespaces string // Config.UserNamespaces
-	seq            int
+	seq            int    // counter for unique container IDs and archive names
 }
 
-// newBench starts a containerd, builds a busybox image and returns a fixture that uses them.
-func newBench(t testing.TB) *bench {
+// newTestbed starts a containerd, builds a busybox image and returns a fixture that uses them.
+func newTestbed(t testing.TB) *testbed {
 	t.Helper()
-	b := &bench{daemon: daemontest.Start(t), dir: t.TempDir(), userNamespaces: containerizer.UsersAuto}
+	b := &testbed{daemon: daemontest.Start(t), dir: t.TempDir(), userNamespaces: containerizer.UsersAuto}
 	if err := os.Chmod(b.dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func newBench(t testing.TB) *bench {
 
 // restart returns a new Containerizer with the same state directory, as a restarted agent would
 // create it. It does not replace b.Containerizer or call Recover.
-func (b *bench) restart(t testing.TB) *containerizer.Containerizer {
+func (b *testbed) restart(t testing.TB) *containerizer.Containerizer {
 	t.Helper()
 	set, err := isolator.NewSet(security.New(security.Profiles{}))
 	if err != nil {
@@ -74,7 +74,7 @@ func (b *bench) restart(t testing.TB) *containerizer.Containerizer {
 }
 
 // newArchive builds a busybox image, writes it to a tar file and returns its file:// reference.
-func (b *bench) newArchive(t testing.TB, o imagetest.Options) (ref string) {
+func (b *testbed) newArchive(t testing.TB, o imagetest.Options) (ref string) {
 	t.Helper()
 	img, err := imagetest.Build(o)
 	if err != nil {
@@ -89,7 +89,7 @@ func (b *bench) newArchive(t testing.TB, o imagetest.Options) (ref string) {
 }
 
 // spec returns a Spec that runs a shell command in the busybox image, with a new ID and sandbox.
-func (b *bench) spec(t testing.TB, command string) containerizer.Spec {
+func (b *testbed) spec(t testing.TB, command string) containerizer.Spec {
 	t.Helper()
 	sandbox, err := os.MkdirTemp(b.dir, "sandbox-")
 	if err != nil {
@@ -102,7 +102,7 @@ func (b *bench) spec(t testing.TB, command string) containerizer.Spec {
 }
 
 // run launches s, waits for it to exit, destroys it, and returns its Termination and output.
-func (b *bench) run(t testing.TB, s containerizer.Spec) (end containerizer.Termination, stdout, stderr string) {
+func (b *testbed) run(t testing.TB, s containerizer.Spec) (end containerizer.Termination, stdout, stderr string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -131,7 +131,7 @@ func output(t testing.TB, s containerizer.Spec, name string) string {
 }
 
 // wantNothingLeft checks that no containers, leases, root directories or bundles remain.
-func (b *bench) wantNothingLeft(t testing.TB) {
+func (b *testbed) wantNothingLeft(t testing.TB) {
 	t.Helper()
 	ctx := namespaces.WithNamespace(context.Background(), "mezzo")
 	left, err := b.daemon.Client().Containers(ctx)
@@ -142,19 +142,21 @@ func (b *bench) wantNothingLeft(t testing.TB) {
 	if err != nil || len(leases) > 0 {
 		t.Errorf("leases left: %v, %v", leases, err)
 	}
+	// Containers without an image have their root directories in <StateDir>/host.
 	if dirs, _ := os.ReadDir(filepath.Join(b.dir, "state", "host")); len(dirs) > 0 {
 		t.Errorf("root directories left: %v", dirs)
 	}
+	// A bundle is the directory that containerd creates for a container's shim.
 	bundles, err := filepath.Glob(filepath.Join(filepath.Dir(b.daemon.Address()), "state", "io.containerd.runtime.v2.task", "mezzo", "*"))
 	if err != nil || len(bundles) > 0 {
 		t.Errorf("bundles left: %v, %v", bundles, err)
 	}
 }
 
-// TestLife checks the basic life cycle: a container's exit code, usage and output are reported,
+// TestLifecycle checks the basic life cycle: a container's exit code, usage and output are reported,
 // Destroy is idempotent, and other calls fail with errs.NotFound afterwards.
-func TestLife(t *testing.T) {
-	b := newBench(t)
+func TestLifecycle(t *testing.T) {
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, "echo out; echo err >&2; pwd; exit 7")
 	end, stdout, stderr := b.run(t, s)
@@ -178,15 +180,16 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// TestMany checks that containers that run concurrently each report their own exit code and output.
-func TestMany(t *testing.T) {
-	b := newBench(t)
+// TestConcurrentContainers checks that containers that run concurrently each report their own exit
+// code and output.
+func TestConcurrentContainers(t *testing.T) {
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	specs := make([]containerizer.Spec, 20)
 	for i := range specs {
 		specs[i] = b.spec(t, fmt.Sprintf("echo %d; exit %d", i, i))
 		if i%4 == 3 {
-			specs[i].Image = ""
+			specs[i].Image = "" // every fourth container runs on the host's files
 		}
 	}
 	var wg sync.WaitGroup
@@ -213,7 +216,7 @@ func TestMany(t *testing.T) {
 // TestPulledImage checks that Launch pulls an image from a registry, and that Destroy cancels a
 // stalled pull.
 func TestPulledImage(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	reg := imagetest.NewRegistry(t)
 	img, err := imagetest.Build(imagetest.Options{})
@@ -226,12 +229,14 @@ func TestPulledImage(t *testing.T) {
 		t.Errorf("end %+v, %q, %q", end, stdout, stderr)
 	}
 	// Destroying the container during the pull must make Launch fail and leave nothing behind.
+	// The padding adds a layer that containerd does not have yet.
 	other, err := imagetest.Build(imagetest.Options{Padding: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s = b.spec(t, "true")
 	s.Image = reg.Push(t, "a/slow:1", other) // resets BlobRequests
+	// The channel is never closed, so the download hangs.
 	reg.Misbehave(imagetest.Fault{Stall: make(chan struct{})})
 	launched := make(chan error)
 	go func() {

@@ -21,11 +21,12 @@ func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error 
 		if !m.Make {
 			continue
 		}
-		if _, err := os.Lstat(m.Source); err == nil || !errors.Is(err, fs.ErrNotExist) {
-			if err != nil {
-				return fmt.Errorf("volume %q: %w", m.Source, err)
-			}
-			continue
+		_, err := os.Lstat(m.Source)
+		if err == nil {
+			continue // the volume already exists
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("volume %q: %w", m.Source, err)
 		}
 		if err := makeVolume(ctx, s.ID, m, root, acct); err != nil {
 			return fmt.Errorf("make volume %q: %w", m.Source, err)
@@ -43,7 +44,7 @@ func makeVolume(ctx context.Context, id ids.ContainerID, m Mount, root rootfs, a
 		return err
 	}
 	copied, err := false, error(nil)
-	if image, ok := root.(snapshot); ok && m.Fill {
+	if image, ok := root.(snapshot); ok && m.Fill { // only a container with an image has a snapshot
 		copied, err = image.copyOut(ctx, m.Target, tmp)
 	}
 	if err == nil && !copied {

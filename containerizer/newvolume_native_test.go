@@ -9,14 +9,20 @@ import (
 	"mezzo/containerizer"
 )
 
+// newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
+// a Spec that runs a shell command in a busybox image, with the sandbox as its working directory.
+// Its run method runs a Spec to completion and returns the output. The image has a user "app" with
+// UID 1000.
+
 // TestNewVolume checks volumes with Mount.Make. With Fill, a new volume is a copy of the image's
 // directory if there is one; otherwise it is empty and owned by the container's user. An existing
 // volume is left unchanged.
 func TestNewVolume(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	dir := t.TempDir()
 	// runWithVolume runs script with the named volume mounted at target, and returns its stdout.
+	// fill is Mount.Fill.
 	runWithVolume := func(target, volume, script string, fill bool) string {
 		t.Helper()
 		s := b.spec(t, script)
@@ -28,15 +34,19 @@ func TestNewVolume(t *testing.T) {
 		}
 		return stdout
 	}
+	// The volume is a copy of the image's /etc: its passwd lists app, and root owns it.
 	if got := runWithVolume("/etc", "etc", "grep -c ^app: /etc/passwd; stat -c %u /etc", true); got != "1\n0\n" {
 		t.Errorf("filled from the image: %q", got)
 	}
+	// The image has no /data, so the volume starts empty and app owns it.
 	if got := runWithVolume("/data", "new", "echo mine > /data/file && stat -c %u /data", true); got != "1000\n" {
 		t.Errorf("target missing from the image: %q", got)
 	}
+	// The volume "new" exists by now, so it is not filled from /etc.
 	if got := runWithVolume("/etc", "new", "ls -A /etc", true); got != "file\n" {
 		t.Errorf("existing volume: %q", got)
 	}
+	// Without Fill, the volume is empty although the image has /etc.
 	if got := runWithVolume("/etc", "empty", "ls -A /etc | grep -v -e hosts -e resolv.conf; stat -c %u /etc", false); got != "1000\n" {
 		t.Errorf("volume without Fill: %q", got)
 	}
@@ -49,7 +59,7 @@ func TestNewVolume(t *testing.T) {
 		wg.Go(func() { b.run(t, specs[i]) })
 	}
 	wg.Wait()
-	if text, err := os.ReadFile(filepath.Join(dir, "shared", "all")); err != nil || len(text) != 2*len(specs) {
+	if text, err := os.ReadFile(filepath.Join(dir, "shared", "all")); err != nil || len(text) != len("x\n")*len(specs) {
 		t.Errorf("shared file contains %q, %v; want one line per container", text, err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 4 {

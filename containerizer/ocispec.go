@@ -68,7 +68,7 @@ func mounts(s *Spec, opened sources, staging stagingDir, defaults []specs.Mount,
 	} else {
 		for _, file := range []string{"/etc/resolv.conf", "/etc/hosts"} {
 			if _, err := os.Stat(file); err == nil {
-				list = append(list, bind(file, file, true))
+				list = append(list, bind(file, file, true)) // read-only
 			}
 		}
 	}
@@ -96,7 +96,7 @@ func mountsWithoutImage(s *Spec, opened sources, staging stagingDir) (list []spe
 		list = append(list, bind(s.Sandbox, s.Sandbox, false))
 	}
 	for i, m := range opened {
-		if m.parent < 0 {
+		if m.parent < 0 { // not nested
 			list = append(list, bindAsIs(staging.at(i), m.Target))
 		}
 	}
@@ -142,6 +142,7 @@ func maskedPaths(s *Spec, hidden []string) []string {
 			masked = append(masked, dir)
 		}
 		for _, m := range s.Mounts {
+			// For example, if /run is mounted at /m, the hidden /run/mezzo appears at /m/mezzo.
 			if within(dir, m.Source) {
 				masked = append(masked, path.Join(m.Target, dir[len(m.Source):]))
 			}

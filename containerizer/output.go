@@ -74,7 +74,7 @@ func awaitOutput(ctx context.Context, sandbox string, terminal bool) error {
 		}
 		err = awaitIdle(ctx, f, fd, terminal && name == logger.Stdout)
 		if err := errors.Join(err, f.Close()); err != nil {
-			return fmt.Errorf("await the end of %s: %w", f.Name(), err)
+			return fmt.Errorf("wait for the remaining output in %s: %w", f.Name(), err)
 		}
 	}
 	return nil
@@ -88,9 +88,10 @@ const idlePoll = 2 * time.Millisecond
 // closed the pipe.
 func awaitIdle(ctx context.Context, f *os.File, fd int, untilClosed bool) error {
 	pid, err := lockedBy(f, logger.Present)
-	if err != nil || pid <= 0 {
+	if err != nil || pid <= 0 { // without a lock holder, the logger has exited
 		return err
 	}
+	// Open the logger's pipe only to inspect it. Reading from it would steal output.
 	pipe, err := os.OpenFile(fmt.Sprintf("/proc/%d/fd/%d", pid, fd), os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

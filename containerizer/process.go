@@ -26,6 +26,8 @@ func argv(s *Spec, c *ocispec.ImageConfig) ([]string, error) {
 	case s.Value != "":
 		return []string{s.Value}, nil
 	}
+	// Without an ENTRYPOINT, the first word of CMD is the program. Spec.Args replaces the rest of
+	// CMD.
 	words, rest := c.Entrypoint, c.Cmd
 	if len(words) == 0 && len(rest) > 0 {
 		words, rest = rest[:1], rest[1:]
@@ -39,7 +41,7 @@ func argv(s *Spec, c *ocispec.ImageConfig) ([]string, error) {
 	args := append(append([]string(nil), words...), rest...)
 	for _, a := range args {
 		if strings.ContainsRune(a, 0) {
-			return nil, invalid("image %s: command word %q has a NUL in it", s.Image, a)
+			return nil, invalid("image %s: argument %q must not contain a NUL byte", s.Image, a)
 		}
 	}
 	return args, nil

@@ -14,6 +14,10 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
+// a Spec that runs a shell command in a busybox image, with the sandbox as its working directory.
+// Its restart method returns a new Containerizer on the same state, as after an agent restart.
+
 // logRunScript appends a line to the file "runs" each time it starts, and exits once the file "gate"
 // exists.
 const logRunScript = `echo run >> runs; while [ ! -e gate ]; do sleep 0.02; done; exit 0`
@@ -33,11 +37,11 @@ func interruptedStart(pipe string) error {
 	return fmt.Errorf("containerd died: %w", errs.Unavailable)
 }
 
-// TestCutStart checks that the command runs exactly once, and that its real exit status is reported,
-// if containerd is killed during the start. The cases vary how far the start got, and whether the
-// agent restarts too before it retries the Launch.
-func TestCutStart(t *testing.T) {
-	b := newBench(t)
+// TestCrashDuringStart checks that the command runs exactly once, and that its real exit status is
+// reported, if containerd is killed during the start. The cases vary how far the start got, and
+// whether the agent restarts too before it retries the Launch.
+func TestCrashDuringStart(t *testing.T) {
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	for _, tt := range []struct {
 		name      string
@@ -59,6 +63,8 @@ func TestCutStart(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
+			// Make the first Launch fail during the start, and then really kill containerd.
 			agent := b.restart(t)
 			agent.InterceptStart(func(pipe string) error {
 				if !tt.begun {
@@ -77,25 +83,30 @@ func TestCutStart(t *testing.T) {
 				openGate()
 			}
 			b.daemon.Revive(t)
-			if agent.InterceptStart(nil); tt.restarted {
+
+			// Recover if the agent restarts too, and then retry the Launch.
+			agent.InterceptStart(nil) // use the real start again
+			if tt.restarted {
 				agent = b.restart(t)
 				taken, orphans, err := agent.Recover(t.Context(), []ids.ContainerID{s.ID})
 				// The container must be taken over if its command has begun, and be an orphan
 				// otherwise.
-				if err != nil || len(taken) == 1 != tt.begun || len(orphans) == 1 == tt.begun {
+				isTaken, isOrphan := len(taken) == 1, len(orphans) == 1
+				if err != nil || isTaken != tt.begun || isOrphan == tt.begun {
 					t.Errorf("taken %v, orphans %v, %v", taken, orphans, err)
 				}
 			}
+			// ErrEnded is acceptable only if the command was allowed to exit.
 			if _, err := agent.Launch(t.Context(), s); err != nil && (!tt.ended || !errors.Is(err, containerizer.ErrEnded)) {
 				t.Errorf("launch again: %v", err)
 			}
 			openGate()
 			end, err := agent.Wait(t.Context(), s.ID)
-			// containerd versions after 1.6 lose the status of containers that exit while they are
-			// down.
+			// containerd versions after 1.6 lose the status of containers that exit while containerd
+			// is down.
 			forgotten := tt.ended && end.Unknown && !strings.HasPrefix(b.daemon.Version().Containerd, "1.6.")
 			if err != nil || end.Code != 0 || end.Unstarted || end.Unknown && !forgotten {
-				t.Errorf("end %+v, %v", end, err)
+				t.Errorf("Wait = %+v, %v; want code 0", end, err)
 			}
 			if got := readRunLog(s); got != "run\n" {
 				t.Errorf("run log is %q; want one run", got)

@@ -21,7 +21,8 @@ func TestHalt(t *testing.T) {
 		{name: "has begun and was left stopped", begins: true, leftStopped: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			// Both programs are the same file, as if a task ran the runtime.
+			// Each shell prints an empty line when it is ready, and then waits for a line of input.
+			// Both run the same executable, so halt can't tell them apart by the file alone.
 			cmd := exec.Command("/bin/sh", "-c", `echo; read x; exec /bin/sh -c 'echo; read x; exit 7'`)
 			in, err1 := cmd.StdinPipe()
 			out, err2 := cmd.StdoutPipe()
@@ -40,7 +41,7 @@ func TestHalt(t *testing.T) {
 			}
 			readLine()
 			pid := uint32(cmd.Process.Pid)
-			waiting, err := programOf(pid)
+			waiting, err := programOf(pid) // fingerprint of the first shell
 			if err != nil || waiting == "" {
 				t.Fatalf("program %q, %v", waiting, err)
 			}
@@ -55,14 +56,19 @@ func TestHalt(t *testing.T) {
 			}
 			halted, err := halt(t.Context(), pid, waiting)
 			if err != nil || halted == tt.begins {
-				t.Errorf("halted: %t, %v", halted, err)
+				t.Errorf("halt = %t, %v; want %t", halted, err, !tt.begins)
 			}
+
+			// A second shell that is running reads this line and exits with 7. A suspended shell has
+			// to be killed.
+			io.WriteString(in, "\n")
 			want := 7
-			if io.WriteString(in, "\n"); !tt.begins {
+			if !tt.begins {
 				want = -1 // killed by a signal
 				cmd.Process.Kill()
 			}
-			if cmd.Wait(); cmd.ProcessState.ExitCode() != want {
+			cmd.Wait()
+			if cmd.ProcessState.ExitCode() != want {
 				t.Errorf("unexpected exit status: %v", cmd.ProcessState)
 			}
 			if halted, err := halt(t.Context(), pid, waiting); halted || err != nil {

@@ -22,6 +22,7 @@ import (
 //
 // Errors: nothing was taken over; call Recover again.
 func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error) {
+	// The pipes of the previous agent's Exec calls can't be reused.
 	if err := os.RemoveAll(filepath.Join(c.cfg.StateDir, "exec")); err != nil {
 		return nil, nil, fmt.Errorf("remove pipes of an earlier run: %w", err)
 	}
@@ -36,16 +37,17 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 		if err != nil {
 			return nil, nil, fmt.Errorf("recover containers: %w", err)
 		}
-		if !isKnown || !ran || rec.labels == nil {
+		if !isKnown || !ran || rec.labels == nil { // without labels, it was prepared but never created
 			orphans = append(orphans, rec.id)
 			continue
 		}
 		isoContainer := isolator.Container{ID: rec.id}
 		if err := json.Unmarshal([]byte(rec.labels[labelContainer]), &isoContainer); err != nil {
-			c.log.Warn("container's limits cannot be read, they stay as they are", "container_id", rec.id, "err", err)
+			c.log.Warn("cannot decode the container's limits; leaving them unchanged", "container_id", rec.id, "err", err)
 		}
 		adopted, taken = append(adopted, isoContainer), append(taken, rec.id)
 	}
+	// strays are the containers that the isolators have state for, other than the adopted ones.
 	strays, err := c.isolators.Recover(ctx, adopted)
 	if err != nil {
 		return nil, nil, fmt.Errorf("recover containers: %w", err)
@@ -64,16 +66,18 @@ func (c *Containerizer) hasRun(ctx context.Context, rec *record, isKnown bool) (
 	}
 	if isKnown {
 		settled, err := c.resolveStart(ctx, *rec, m)
+		// The process is now suspended, so taking it over would leave the task hanging.
 		if errors.Is(err, errStuckMark) {
 			return false, err
 		}
 		if err != nil { // take it over: its command must not run twice
-			c.log.Warn("whether a container has started is not known, it is taken over", "container_id", rec.id, "err", err)
+			c.log.Warn("cannot determine whether the container has started; assuming that it has", "container_id", rec.id, "err", err)
 			rec.state = running
 		} else {
 			*rec = settled
 		}
 	}
-	// Without a mark, a container that has stopped never ran its command: its exit code is runc's.
+	// A process that has exited or vanished counts only if its start was requested (see marks.go).
+	// Otherwise it never ran the command, and its exit code is runc's.
 	return rec.state == running || m.requested && rec.state != created, nil
 }

@@ -15,12 +15,15 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// These tests check how real containers fare when the agent, containerd or the shim dies.
+// These tests check how real containers fare when the agent, containerd or the shim dies. newTestbed
+// (native_test.go) provides a Containerizer with a real containerd. Its spec method returns a Spec
+// that runs a shell command in a busybox image, with the sandbox as its working directory. Its
+// restart method returns a new Containerizer on the same state, as after an agent restart.
 
 // TestRepeatedLaunch checks that retrying Launch with the same Spec returns the running container.
 // Launch must fail if the Spec differs or the container has exited.
 func TestRepeatedLaunch(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, "sleep 1000")
 	first, err := b.Launch(t.Context(), s)
@@ -55,7 +58,7 @@ func TestRepeatedLaunch(t *testing.T) {
 // outage, and two exit after it. The restarted agent does not know the fourth, which must become an
 // orphan.
 func TestRestart(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	openGate := func(s containerizer.Spec) {
 		if err := os.WriteFile(filepath.Join(s.Sandbox, "gate"), nil, 0o644); err != nil {
@@ -72,6 +75,8 @@ func TestRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
+	// Start a Wait call that must survive the outage.
 	type result struct {
 		end containerizer.Termination
 		err error
@@ -81,6 +86,8 @@ func TestRestart(t *testing.T) {
 		end, err := b.Wait(t.Context(), after.ID)
 		pending <- result{end, err}
 	}()
+
+	// While containerd is down, Launch fails, but output is still captured.
 	b.daemon.Crash(t)
 	if _, err := b.Launch(t.Context(), b.spec(t, "true")); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("launch without containerd: %v; want class %v", err, errs.Unavailable)
@@ -89,6 +96,7 @@ func TestRestart(t *testing.T) {
 	testenv.Until(t, "both lines are written", func() bool { return output(t, during, "stdout") == "begin\nend\n" })
 	b.daemon.Revive(t)
 
+	// Restart the agent, and let the remaining known containers exit.
 	agent := b.restart(t)
 	taken, orphans, err := agent.Recover(t.Context(), []ids.ContainerID{during.ID, after.ID, host.ID})
 	if len(taken) != 3 {
@@ -102,7 +110,7 @@ func TestRestart(t *testing.T) {
 	for _, s := range []containerizer.Spec{during, after, host} {
 		end, err := agent.Wait(t.Context(), s.ID)
 		if s.ID == during.ID && end.Unknown && !strings.HasPrefix(b.daemon.Version().Containerd, "1.6.") {
-			continue // versions after 1.6 lose the status of containers that exit while they are down
+			continue // containerd after 1.6 loses the status of containers that exit during its outage
 		}
 		if err != nil || end.Code != 5 || end.Unknown || output(t, s, "stdout") != "begin\nend\n" {
 			t.Errorf("%s: end %+v, %v, output %q", s.ID, end, err, output(t, s, "stdout"))
@@ -121,7 +129,7 @@ func TestRestart(t *testing.T) {
 // TestLostShim checks that when a container's shim is killed, Wait reports the exit code as unknown
 // instead of inventing one, and that the container's process is gone after Destroy.
 func TestLostShim(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, "sleep 1000")
 	l, err := b.Launch(t.Context(), s)
@@ -152,6 +160,7 @@ func parentPID(pid int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	// The file reads "<pid> (<command>) <state> <ppid> …".
 	var ppid int
 	var state string
 	_, err = fmt.Sscanf(string(b[strings.LastIndexByte(string(b), ')')+1:]), "%s %d", &state, &ppid)

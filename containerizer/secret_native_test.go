@@ -13,20 +13,28 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
+// a Spec that runs a shell command in a busybox image, with the sandbox as its working directory.
+// Its restart method returns a new Containerizer on the same state, as after an agent restart.
+
 // TestSecretFile checks that a secret is a read-only file that only the container's user can read,
 // and that it survives a restart of the agent. While the container runs, the value must not appear
 // in any file of the agent or of containerd, except for the container's own stdout.
 func TestSecretFile(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	const value = "hunter2-in-memory"
 	for name, image := range map[string]string{"image": b.archive, "host files": ""} {
 		t.Run(name, func(t *testing.T) {
+			// The script prints the secret's mode and owner, its value, a newline if overwriting it
+			// fails, and "empty" for the empty secret. It then waits for the file "done", which the
+			// test creates after the restart, and prints the value again.
 			s := b.spec(t, `cd "$DIR"; stat -c %a-%u keys/db; cat keys/db; echo x 2>/dev/null > keys/db || echo
 				test -s keys/empty || echo empty; touch ready; while ! test -e done; do sleep 0.1; done; cat keys/db`)
 			dir := containerizer.SandboxPath
-			if s.Image = image; image == "" {
-				dir = s.Sandbox
+			s.Image = image
+			if image == "" {
+				dir = s.Sandbox // without an image, the sandbox keeps its host path
 			}
 			s.Env, s.User = []string{"DIR=" + dir}, "1234:1234"
 			s.Mounts = []containerizer.Mount{
@@ -37,6 +45,9 @@ func TestSecretFile(t *testing.T) {
 				t.Fatal(err)
 			}
 			testenv.Until(t, "the container is ready", func() bool { _, err := os.Stat(filepath.Join(s.Sandbox, "ready")); return err == nil })
+
+			// The host must keep no copy. Launch mounts the secrets in this directory only
+			// temporarily.
 			if _, err := os.Stat(b.StagingDirOf(s.ID) + "-secrets"); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("the secrets are still mounted on the host: %v", err)
 			}
@@ -54,6 +65,8 @@ func TestSecretFile(t *testing.T) {
 					t.Error(err)
 				}
 			}
+
+			// The container must still be able to read the secret after the agent restarts.
 			b.Containerizer = b.restart(t)
 			if _, _, err := b.Recover(t.Context(), []ids.ContainerID{s.ID}); err != nil {
 				t.Fatal(err)

@@ -76,7 +76,7 @@ func (s *Settings) validate() error {
 		}
 	}
 	if s.ShmBytes < 0 {
-		return invalid("/dev/shm of %d bytes: want 0 (the default) or more", s.ShmBytes)
+		return invalid("the size of /dev/shm must not be negative, got %d bytes", s.ShmBytes)
 	}
 	return nil
 }
@@ -144,6 +144,8 @@ func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec) error {
 	hosts := slices.Clone(s.Hosts)
 	if s.Hostname != "" {
 		short, _, _ := strings.Cut(s.Hostname, ".")
+		// 127.0.1.1 is Debian's convention for a machine's own name. Compact drops the short name if
+		// it equals the full one.
 		hosts = append(hosts, "127.0.1.1\t"+strings.Join(slices.Compact([]string{s.Hostname, short}), " "))
 	}
 	if len(hosts) > 0 {
@@ -183,7 +185,8 @@ func (d DNS) applyTo(text string) string {
 	var out strings.Builder
 	for line := range strings.Lines(text) {
 		word, _, _ := strings.Cut(strings.TrimSpace(line), " ")
-		replaced := word == "nameserver" && len(d.Servers) > 0 || (word == "search" || word == "domain") && len(d.Search) > 0 ||
+		replaced := word == "nameserver" && len(d.Servers) > 0 ||
+			(word == "search" || word == "domain") && len(d.Search) > 0 ||
 			word == "options" && len(d.Options) > 0
 		if !replaced {
 			out.WriteString(line)
@@ -201,7 +204,7 @@ func (d DNS) applyTo(text string) string {
 	return out.String()
 }
 
-// replaceFile writes a file and mounts it at path in the container, unless the Spec mounts
+// replaceFile writes a file and mounts it read-only at path in the container, unless the Spec mounts
 // something else there.
 func (c *Containerizer) replaceFile(s *Spec, o *specs.Spec, path, text string) error {
 	if slices.ContainsFunc(s.Mounts, func(m Mount) bool { return m.Target == path }) {

@@ -11,11 +11,15 @@ import (
 	"mezzo/containerizer"
 )
 
+// newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
+// a Spec that runs a shell command in a busybox image, with the sandbox as its working directory.
+// Its run method runs a Spec to completion and returns the output.
+
 // TestSettings checks that Settings take effect, by running a script in a real container and
 // comparing the end of its output. It also checks that a sysctl that would affect the host is
 // rejected.
 func TestSettings(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	for _, row := range []struct {
 		name     string
@@ -37,6 +41,8 @@ func TestSettings(t *testing.T) {
 		{"sysctl", containerizer.Settings{
 			NoNetwork: true, Sysctls: map[string]string{"net.ipv4.ip_default_ttl": "77"},
 		}, "cat /proc/sys/net/ipv4/ip_default_ttl", "77\n"},
+		// The loop below sets Spec.Hostname for the next two cases. Launch adds that name to
+		// /etc/hosts with the address 127.0.1.1.
 		{"hosts", containerizer.Settings{Hosts: []string{"10.9.8.7\tdb"}},
 			"grep -c localhost /etc/hosts; tail -n 2 /etc/hosts", "10.9.8.7\tdb\n127.0.1.1\tweb.example web\n"},
 		{"short host name", containerizer.Settings{}, "tail -n 1 /etc/hosts", "127.0.1.1\tbox\n"},
@@ -66,10 +72,11 @@ func TestSettings(t *testing.T) {
 				s.Tenant = "" // the agent runs such containers without a user namespace
 			}
 			if end, stdout, stderr := b.run(t, s); end.Code != 0 || !strings.HasSuffix(stdout, row.want) {
-				t.Errorf("end %+v, %q, %q", end, stdout, stderr)
+				t.Errorf("end %+v, stdout %q, stderr %q; want code 0 and the suffix %q", end, stdout, stderr, row.want)
 			}
 		})
 	}
+	// Launch writes each container's hosts and resolv.conf below <StateDir>/etc.
 	if left, err := os.ReadDir(filepath.Join(b.dir, "state", "etc")); err != nil || len(left) > 0 {
 		t.Errorf("leftover hosts or resolv.conf files: %v, %v", left, err)
 	}

@@ -22,17 +22,20 @@ func TestIsShim(t *testing.T) {
 		"/usr/bin/containerd-shim-runc-v2":     false,
 		"":                                     false,
 	} {
+		// In /proc/<pid>/cmdline, each argument ends with a NUL byte.
 		if got := isShim([]byte(strings.ReplaceAll(line, " ", "\x00")+"\x00"), "c1", "mezzo", "/run/mezzo/a/containerd.sock"); got != want {
 			t.Errorf("isShim(%q) = %v", line, got)
 		}
 	}
 }
 
-// TestEndShim checks that killShim kills the given container's shim and spares that of another
+// TestKillShim checks that killShim kills the given container's shim and spares that of another
 // container. Shells with a shim's command line stand in for the shims.
-func TestEndShim(t *testing.T) {
+func TestKillShim(t *testing.T) {
 	startFakeShim := func(id, address string) (cmd *exec.Cmd, ended chan error) {
 		cmd = exec.Command("/bin/sh")
+		// The trailing ":" keeps the shell from exec'ing sleep, which would replace its command
+		// line.
 		cmd.Args = []string{"containerd-shim-runc-v2", "-c", "sleep 1000; :", "-namespace", "mezzo", "-id", id, "-address", address}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		if err := cmd.Start(); err != nil {
@@ -43,6 +46,7 @@ func TestEndShim(t *testing.T) {
 		t.Cleanup(func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })
 		return cmd, ended
 	}
+	// A unique address ensures that killShim can't match a real shim on this machine.
 	address := t.TempDir()
 	_, targetExited := startFakeShim("c1", address)
 	other, otherExited := startFakeShim("c2", address)

@@ -9,12 +9,13 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// These tests signal and destroy real containers (see native_test.go).
+// newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
+// a Spec that runs a shell command in a busybox image, with the sandbox as its working directory.
 
 // TestSignal checks that SIGTERM reaches a container's signal handler, and that signaling a
 // container that has exited is not an error.
 func TestSignal(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, `trap 'echo caught; exit 3' TERM; echo ready; while :; do sleep 0.05; done`)
 	if _, err := b.Launch(t.Context(), s); err != nil {
@@ -39,18 +40,18 @@ func TestSignal(t *testing.T) {
 	}
 }
 
-// TestDefaultAction checks that SIGTERM terminates a container whose first process has no handler,
-// although the kernel drops such signals for PID 1. If the process handles or ignores SIGTERM, its
-// children must not be signaled.
-func TestDefaultAction(t *testing.T) {
-	b := newBench(t)
+// TestSignalWithoutHandler checks that SIGTERM terminates a container whose first process has no
+// handler, although the kernel drops such signals for PID 1. If the process handles or ignores
+// SIGTERM, its children must not be signaled.
+func TestSignalWithoutHandler(t *testing.T) {
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	for _, tt := range []struct {
 		command string
 		code    int
 	}{
-		{"echo ready; exec sleep 1000", 128 + int(syscall.SIGKILL)},                     // no other process: killed
-		{"echo ready; sleep 1000; exit 9", 9},                                           // its child gets the signal
+		{"echo ready; exec sleep 1000", 128 + int(syscall.SIGKILL)},                     // no child: SIGKILL is sent instead
+		{"echo ready; sleep 1000; exit 9", 9},                                           // sleep is signaled; the shell goes on
 		{"trap '' TERM; echo ready; sh -c 'kill -USR1 1'; sleep 0.2; exit 8", 8},        // ignored on purpose
 		{"trap 'exit 6' TERM; (trap 'echo no' TERM; sleep 1000) & echo ready; wait", 6}, // handled: child is not signaled
 	} {
@@ -75,7 +76,7 @@ func TestDefaultAction(t *testing.T) {
 // TestDestroy checks that Destroy kills a running container, and that concurrent Wait calls receive
 // its exit status.
 func TestDestroy(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, `trap : TERM; sleep 1000 & sleep 1000 & wait; wait`)
 	if _, err := b.Launch(t.Context(), s); err != nil {

@@ -73,6 +73,7 @@ func openSources(s *Spec, hidden []string) (resolved *Spec, opened sources, err 
 			return nil, opened, err
 		}
 		opened = append(opened, source{File: f, parent: -1})
+		// Validate the real path of the file that was opened, which a symlink may have changed.
 		if m.Source, err = os.Readlink(fmt.Sprintf("/proc/self/fd/%d", f.Fd())); err != nil {
 			return nil, opened, err
 		}
@@ -109,11 +110,15 @@ func nest(all sources, sandbox string) (sources, error) {
 	sandboxInvolved := false
 	for i := range all {
 		for j, above := range all {
-			if isBelow(all[i].Target, above.Target) && (all[i].parent < 0 || isBelow(above.Target, all[all[i].parent].Target)) {
+			// Among the sources whose targets contain this target, choose the deepest.
+			deepestSoFar := all[i].parent < 0 || isBelow(above.Target, all[all[i].parent].Target)
+			if isBelow(all[i].Target, above.Target) && deepestSoFar {
 				all[i].parent, all[i].mayCreateTarget = j, within(above.Source, sandbox)
 			}
 		}
-		sandboxInvolved = sandboxInvolved || all[i].parent == sandboxIndex || i == sandboxIndex && all[i].parent >= 0
+		sandboxIsParent := all[i].parent == sandboxIndex
+		sandboxHasParent := i == sandboxIndex && all[i].parent >= 0
+		sandboxInvolved = sandboxInvolved || sandboxIsParent || sandboxHasParent
 	}
 	if !sandboxInvolved { // the runtime can mount the sandbox by its path, which only root can change
 		return all[:sandboxIndex], f.Close()
@@ -176,7 +181,7 @@ func openSource(path, sandbox string) (*os.File, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("mount source %q does not exist: %w", path, errs.NotFound)
-	case errors.Is(err, unix.EXDEV):
+	case errors.Is(err, unix.EXDEV): // RESOLVE_BENEATH detected an escape
 		return nil, invalid("mount source %q leads out of the sandbox", path)
 	case err != nil:
 		return nil, fmt.Errorf("mount source %q: %w", path, err)
@@ -199,7 +204,7 @@ func chownSource(f source, acct account) error {
 		acct.UID, acct.GID = f.users.hostID(acct.UID), f.users.hostID(acct.GID)
 	}
 	if err := unix.Fchownat(int(f.Fd()), "", int(acct.UID), int(acct.GID), unix.AT_EMPTY_PATH); err != nil {
-		return fmt.Errorf("give %q to the container's user: %w", f.Name(), err)
+		return fmt.Errorf("chown %q to the container's user: %w", f.Name(), err)
 	}
 	return nil
 }
@@ -229,7 +234,7 @@ func (s source) clone() (*os.File, error) {
 
 // attachInside mounts tree, the clone of s, at its target inside parentTree, the clone of parent.
 func (s source) attachInside(tree *os.File, parent source, parentTree *os.File) error {
-	name := s.Target[len(parent.Target)+1:]
+	name := s.Target[len(parent.Target)+1:] // relative to the parent
 	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS}
 	mountPoint, err := openat2(int(parentTree.Fd()), name, &how)
 	if errors.Is(err, fs.ErrNotExist) && s.mayCreateTarget {

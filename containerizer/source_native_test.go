@@ -15,13 +15,17 @@ import (
 	"mezzo/internal/errs"
 )
 
+// newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
+// a Spec that runs a shell command in a busybox image, with the sandbox as its working directory.
+// Its run method runs a Spec to completion and returns the output.
+
 // TestSwappedSource checks that a container gets the volume source that was validated, even if the
 // source or its parent directory is replaced with a symlink to a hidden directory before the mount.
 // The swap happens in Spec.Fill, which Launch calls between the validation and the mount.
 func TestSwappedSource(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
-	secret := filepath.Join(b.dir, "state", "secret") // hidden from containers
+	secret := filepath.Join(b.dir, "state", "secret") // in Config.StateDir, which is hidden from containers
 	writeFile(t, filepath.Join(secret, "sub", "file"), "secret")
 	writeFile(t, filepath.Join(secret, "file"), "secret")
 	for _, tt := range []struct {
@@ -40,7 +44,8 @@ func TestSwappedSource(t *testing.T) {
 			if tt.noImage {
 				target = "/mnt" // without an image, the target must exist on the host
 			}
-			s := b.spec(t, fmt.Sprintf("cat %s/file %[1]s 2>/dev/null; true", target))
+			// The volume is a directory or a single file, so exactly one of these paths is readable.
+			s := b.spec(t, "cat "+target+"/file "+target+" 2>/dev/null; true")
 			if tt.noImage {
 				s.Image = ""
 			}
@@ -74,17 +79,20 @@ func TestSwappedSource(t *testing.T) {
 // TestSwappedTarget checks that a symlink planted in the path of a mount target can't make Launch
 // create mount points elsewhere on the host. It uses containers without an image.
 func TestSwappedTarget(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	outside, volume := t.TempDir(), t.TempDir()
 	writeFile(t, filepath.Join(volume, "file"), "mine")
 	for _, source := range []string{volume, volume + "/file"} {
+		// Without a symlink, Launch creates the mount point in the sandbox.
 		s := b.spec(t, "cat data/sub/made/file data/sub/made; true")
 		s.Image = ""
 		s.Mounts = []containerizer.Mount{{Source: source, Target: s.Sandbox + "/data/sub/made"}}
 		if _, stdout, _ := b.run(t, s); stdout != "mine" {
 			t.Errorf("%s: without a link the container reads %q", source, stdout)
 		}
+
+		// Plant the symlink from Spec.Fill, which runs after the validation and before the mount.
 		s = b.spec(t, "true")
 		s.Image = ""
 		s.Mounts = []containerizer.Mount{{Source: source, Target: s.Sandbox + "/data/sub/made"}}
@@ -106,20 +114,24 @@ func TestSwappedTarget(t *testing.T) {
 // inside that mount and inside the sandbox. The sandbox and all volumes must be visible at their
 // paths.
 func TestSandboxBelowVolume(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
-	above := "/" + strings.Split(b.dir, "/")[1] // usually /tmp
+	ancestor := "/" + strings.Split(b.dir, "/")[1] // usually /tmp
 	volume := t.TempDir()
 	writeFile(t, filepath.Join(volume, "file"), "mine")
-	s := b.spec(t, fmt.Sprintf("pwd; cat data/file %s/other/file; ls %[1]s; touch data/new %[1]s/new 2>&1 | grep -o Read-only", above))
+	// The script reads the volume through both of its mounts and lists the covered directory. Of its
+	// two writes, only the one to "data" must fail.
+	s := b.spec(t, "pwd; cat data/file "+ancestor+"/other/file; ls "+ancestor+"; touch data/new "+ancestor+"/new 2>&1 | grep -o Read-only")
 	s.Image = ""
-	writeFile(t, filepath.Join(s.Sandbox, "covers", "there"), "")
+	writeFile(t, filepath.Join(s.Sandbox, "covers", "marker"), "")
 	s.Mounts = []containerizer.Mount{
 		{Source: volume, Target: s.Sandbox + "/data", ReadOnly: true},
-		{Source: volume, Target: above + "/other"},
-		{Source: s.Sandbox + "/covers", Target: above},
+		{Source: volume, Target: ancestor + "/other"},
+		{Source: s.Sandbox + "/covers", Target: ancestor},
 	}
-	names := []string{strings.Split(b.dir, "/")[2], "other", "there"} // expected listing of the covered directory
+	// The covered directory must contain the first component of the path to the sandbox, the mount
+	// point "other", and the file from "covers".
+	names := []string{strings.Split(b.dir, "/")[2], "other", "marker"}
 	slices.Sort(names)
 	want := fmt.Sprintf("%s\nminemine%s\nRead-only\n", s.Sandbox, strings.Join(names, "\n"))
 	if _, stdout, stderr := b.run(t, s); stdout != want {
@@ -127,10 +139,10 @@ func TestSandboxBelowVolume(t *testing.T) {
 	}
 }
 
-// TestSourceLeadsOut checks that Launch rejects a mount source that escapes from the sandbox through
-// a symlink, such as one left by an earlier run, and does not chown the symlink's target.
-func TestSourceLeadsOut(t *testing.T) {
-	b := newBench(t)
+// TestSourceEscapesSandbox checks that Launch rejects a mount source that escapes from the sandbox
+// through a symlink, such as one left by an earlier run, and does not chown the symlink's target.
+func TestSourceEscapesSandbox(t *testing.T) {
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	outside := t.TempDir()
 	writeFile(t, filepath.Join(outside, "sub", "file"), "")
@@ -138,13 +150,13 @@ func TestSourceLeadsOut(t *testing.T) {
 		"link": "leads out of the sandbox", "link/sub": "leads out of the sandbox", "loop": "too many levels",
 	} {
 		s := b.spec(t, "true")
-		s.User = "app"
+		s.User = "app" // Launch chowns sources in the sandbox to this user
 		if err := errors.Join(os.Symlink(outside, s.Sandbox+"/link"), os.Symlink("loop", s.Sandbox+"/loop")); err != nil {
 			t.Fatal(err)
 		}
 		s.Mounts = []containerizer.Mount{{Source: filepath.Join(s.Sandbox, source), Target: "/mnt"}}
 		if _, err := b.Launch(t.Context(), s); err == nil || !strings.Contains(err.Error(), wantText) ||
-			wantText[0] == 'l' && !errors.Is(err, errs.Invalid) { // only "leads out of …" has this class
+			source != "loop" && !errors.Is(err, errs.Invalid) { // the error for a symlink loop has no class
 			t.Errorf("%s: %v", source, err)
 		}
 	}
@@ -156,11 +168,11 @@ func TestSourceLeadsOut(t *testing.T) {
 	}
 }
 
-// TestStagedMountsLeftBehind checks that Launch and Destroy clean up the staging mounts (see stagingDir) of an
-// agent that was killed during a launch, without deleting the volume's files or unmounting its
-// submounts.
+// TestStagedMountsLeftBehind checks that Launch and Destroy clean up the staging mounts (see
+// stagingDir) of an agent that was killed during a launch, without deleting the volume's files or
+// unmounting its submounts.
 func TestStagedMountsLeftBehind(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	volume := t.TempDir()
 	writeFile(t, filepath.Join(volume, "sub", "file"), "mine")
@@ -168,15 +180,20 @@ func TestStagedMountsLeftBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { syscall.Unmount(volume+"/sub", syscall.MNT_DETACH) })
+	// The file reads "below" as long as the tmpfs is mounted, and "mine" if it was unmounted.
 	writeFile(t, filepath.Join(volume, "sub", "file"), "below")
 	s := b.spec(t, "cat /mnt/sub/file")
 	s.Mounts = []containerizer.Mount{{Source: volume, Target: "/mnt"}}
+
+	// Leftovers before a Launch.
 	if err := b.LeaveStagedMounts(s.ID, volume, volume); err != nil {
 		t.Fatal(err)
 	}
 	if _, stdout, stderr := b.run(t, s); stdout != "below" {
 		t.Errorf("the container reads %q, %q", stdout, stderr)
 	}
+
+	// Leftovers before a Destroy.
 	if err := b.LeaveStagedMounts(s.ID, volume); err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,8 @@ type Spec struct {
 	// "file:///path/image.tar"). Empty: the container sees the host's files.
 	Image      string
 	AlwaysPull bool // ask the registry even if the image is on this machine
-	// ImageLogin is an images.Login for the registry. It is secret, so it is not part of the digest.
+	// ImageLogin holds the images.Credentials for the registry. It is secret, so it is not part of
+	// the digest.
 	ImageLogin []byte `json:"-"`
 
 	// Shell, Value and Args are the command, by Mesos's rules:
@@ -56,7 +57,7 @@ type Spec struct {
 	Mounts  []Mount // volumes and secrets to mount in the container
 
 	// Tenant names the party that the container runs for. If the container has an image, its users are mapped
-	// to unprivileged users of the host, different ones for each tenant (see users.go). If Tenant is empty,
+	// to unprivileged users of the host, different ones for each tenant (see userns.go). If Tenant is empty,
 	// root in the container is root of the host. Tenant is not part of the digest, because earlier releases
 	// don't know it.
 	Tenant string `json:"-"`

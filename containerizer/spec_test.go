@@ -14,6 +14,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
+	"mezzo/api/ids"
 	"mezzo/internal/errs"
 )
 
@@ -39,7 +40,7 @@ func TestArgv(t *testing.T) {
 		{"args, entry", Spec{Args: []string{"a", "b"}}, entry, "entry0 entry1 a b"},
 		{"args, both", Spec{Args: []string{"a", "b"}}, both, "entry0 entry1 a b"},
 		{"value", Spec{Value: "v"}, both, "v"},
-		{"value, args", Spec{Value: "v", Args: []string{"a", "b"}}, both, "v b"},
+		{"value, args", Spec{Value: "v", Args: []string{"a", "b"}}, both, "v b"}, // Args[0] is the program's name and is dropped
 		{"shell", Spec{Shell: true, Value: "v w", Args: []string{"a"}}, both, "/bin/sh -c v w"},
 		{"a NUL", Spec{}, &ocispec.ImageConfig{Cmd: []string{"a\x00"}}, ""},
 	} {
@@ -73,7 +74,11 @@ func TestEnviron(t *testing.T) {
 // TestWorkingDir checks the precedence of working directories (Spec, image, sandbox), and that an
 // unsafe directory in the image is rejected. An empty want means that an error is expected.
 func TestWorkingDir(t *testing.T) {
-	for _, tt := range []struct{ spec, image, ref, want string }{
+	for _, tt := range []struct {
+		spec, image string // working directories in the Spec and in the image
+		ref         string // Spec.Image; empty for a container without an image
+		want        string
+	}{
 		{"", "", "busybox", SandboxPath},
 		{"", "/image", "busybox", "/image"},
 		{"/spec", "/image", "busybox", "/spec"},
@@ -95,6 +100,7 @@ func TestWorkingDir(t *testing.T) {
 // TestFindAccount checks that users and groups are resolved by name and number, and that unknown
 // names, malformed values and out-of-range IDs are rejected.
 func TestFindAccount(t *testing.T) {
+	// The IDs of "big" overflow 32 bits, and the UID of "none" is the reserved value 2^32-1.
 	const passwd = "root:x:0:0:root:/root:/bin/sh\napp:x:1000:100:app:/home/app:/bin/sh\nbig:x:4294967296:0::/:\nnone:x:4294967295:0::/:\n"
 	const group = "root:x:0:\nusers:x:100:\nextra:x:2000:app,other\nbig:x:4294967297:\n"
 	for name, want := range map[string]account{
@@ -120,12 +126,13 @@ func TestFindAccount(t *testing.T) {
 	}
 }
 
-// TestJoinGroups checks that withGroups adds groups without duplicates and rejects invalid ones.
-func TestJoinGroups(t *testing.T) {
+// TestWithGroups checks that withGroups adds groups without duplicates and rejects invalid ones.
+func TestWithGroups(t *testing.T) {
 	const group = "users:x:100:\nextra:x:2000:app\n"
 	acct, err := account{
 		User: specs.User{UID: 1000, AdditionalGids: []uint32{2000}},
 	}.withGroups([]string{"998", "users", "extra"}, []byte(group))
+	// The existing group comes first, followed by the new ones in numeric order.
 	if want := []uint32{2000, 100, 998}; err != nil || !slices.Equal(acct.AdditionalGids, want) {
 		t.Errorf("groups %v, %v; want %v", acct.AdditionalGids, err, want)
 	}
@@ -154,7 +161,7 @@ func TestValidate(t *testing.T) {
 	good := func() Spec {
 		return Spec{
 			ID: "c-1", Image: "busybox", Sandbox: "/sandbox",
-			Env:    []string{"A=" + strings.Repeat("b", 128<<10-3)},
+			Env:    []string{"A=" + strings.Repeat("b", 128<<10-3)}, // 128 KiB with "A=" and the final NUL
 			Mounts: []Mount{{Source: "/data", Target: "/data"}},
 		}
 	}
@@ -166,7 +173,7 @@ func TestValidate(t *testing.T) {
 		"no id":        func(s *Spec) { s.ID = "" },
 		"id is a path": func(s *Spec) { s.ID = "../x" },
 		"long id": func(s *Spec) {
-			s.ID = "x" + ok.ID + "-" + "0123456789012345678901234567890123456789012345678901234567890123456789012345"
+			s.ID = ids.ContainerID(strings.Repeat("x", 81)) // containerd allows 76 characters
 		},
 		"bad reference":           func(s *Spec) { s.Image = "a b" },
 		"relative sandbox":        func(s *Spec) { s.Sandbox = "x" },
@@ -229,6 +236,7 @@ func TestNewSpec(t *testing.T) {
 			t.Error("the spec has a network namespace; want the host's network")
 		}
 	}
+	// The host's root is mounted at /host, so the hidden /run/secret must be masked there.
 	var masked bool
 	for _, p := range got.Linux.MaskedPaths {
 		masked = masked || p == "/host/run/secret"
@@ -236,9 +244,11 @@ func TestNewSpec(t *testing.T) {
 	if !masked {
 		t.Errorf("masked %q; a hidden directory is seen through a mount", got.Linux.MaskedPaths)
 	}
+	// The volume is the last mount. The runtime takes it from the staging directory, where it is
+	// already read-only, so the options lack "ro".
 	last := got.Mounts[len(got.Mounts)-1]
 	if d := cmp.Diff(specs.Mount{
-		Destination: "/host", Type: "bind", Source: "/staging/0", Options: []string{"rbind", "rprivate"}, // staged read-only
+		Destination: "/host", Type: "bind", Source: "/staging/0", Options: []string{"rbind", "rprivate"},
 	}, last); d != "" {
 		t.Errorf("mount (-want +got):\n%s", d)
 	}
@@ -287,7 +297,7 @@ func TestExplainRuntime(t *testing.T) {
 		`exec: "foo": stat foo: no such file or directory: unknown`:  {errs.NotFound, `command "foo" is not in the container`},
 		`exec: "foo": permission denied: unknown`:                    {errs.Invalid, `command "foo" exists but cannot be run`},
 		`exec: "foo": is a directory: unknown`:                       {errs.Invalid, `command "foo" exists but cannot be run`},
-		`mkdir /x: no space left on device`:                          {errs.Exhausted, "the disk of containers is full"},
+		`mkdir /x: no space left on device`:                          {errs.Exhausted, "container storage is full"},
 		`error mounting "/x": no such file or directory`:             {nil, "create process"},
 		`exec: "other": executable file not found in $PATH: unknown`: {nil, "create process"},
 	} {
@@ -298,11 +308,11 @@ func TestExplainRuntime(t *testing.T) {
 	}
 }
 
-// TestSignalsKept checks that handledOrIgnoredSignals combines the SigIgn and SigCgt masks, and
-// rejects a malformed mask.
-func TestSignalsKept(t *testing.T) {
+// TestHandledOrIgnoredSignals checks that handledOrIgnoredSignals combines the SigIgn and SigCgt
+// masks, and rejects a malformed mask.
+func TestHandledOrIgnoredSignals(t *testing.T) {
 	for text, want := range map[string]uint64{
-		"Name:\tsh\nSigBlk:\tffffffffffffffff\nSigIgn:\t0000000000000001\nSigCgt:\t0000000000004002\n": 0x4003,
+		"Name:\tsh\nSigBlk:\tffffffffffffffff\nSigIgn:\t0000000000000001\nSigCgt:\t0000000000004002\n": 0x0001 | 0x4002,
 		"": 0,
 	} {
 		if got, err := handledOrIgnoredSignals(strings.NewReader(text)); err != nil || got != want {
@@ -310,6 +320,6 @@ func TestSignalsKept(t *testing.T) {
 		}
 	}
 	if _, err := handledOrIgnoredSignals(strings.NewReader("SigIgn: x\n")); !errors.Is(err, errs.Corrupt) {
-		t.Errorf("got %v", err)
+		t.Errorf("malformed mask: got %v; want errs.Corrupt", err)
 	}
 }

@@ -45,7 +45,8 @@ func (d stagingDir) bind(all sources) error {
 		tree, err := all[i].clone()
 		if err == nil {
 			defer tree.Close()
-			if trees[i] = tree; all[i].parent < 0 {
+			trees[i] = tree
+			if all[i].parent < 0 { // not nested
 				err = d.attach(tree, i)
 			} else {
 				err = all[i].attachInside(tree, all[all[i].parent], trees[all[i].parent])
@@ -84,9 +85,9 @@ func (d stagingDir) release() error {
 	}
 	for _, e := range entries {
 		at := filepath.Join(string(d), e.Name())
-		e := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
-		if e != nil && !errors.Is(e, unix.EINVAL) { // EINVAL: nothing is mounted there
-			err = errors.Join(err, os.NewSyscallError("umount", e))
+		unmountErr := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+		if unmountErr != nil && !errors.Is(unmountErr, unix.EINVAL) { // EINVAL: nothing is mounted there
+			err = errors.Join(err, os.NewSyscallError("umount", unmountErr))
 			continue
 		}
 		err = errors.Join(err, os.Remove(at)) // not RemoveAll, which could delete a volume's data

@@ -32,6 +32,7 @@ func setIPCSysctls(pid, rootUID uint32, values map[string]string) error {
 		return err
 	}
 	defer namespace.Close() // nothing was written
+	// setns affects only the calling thread, so use a thread that is discarded afterwards.
 	result := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that the thread ends with this goroutine

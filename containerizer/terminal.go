@@ -30,10 +30,10 @@ type Terminal interface {
 func (c *Containerizer) Terminal(ctx context.Context, id ids.ContainerID) (Terminal, error) {
 	rec, err := c.engine.find(ctx, id)
 	if err == nil && rec.state != running {
-		err = fmt.Errorf("the container does not run: %w", errs.Conflict)
+		err = fmt.Errorf("the container is not running: %w", errs.Conflict)
 	}
 	if err == nil && rec.labels[labelTerminal] == "" {
-		err = fmt.Errorf("the container has none and reads no input, launch it with container.tty_info: %w", errs.Unsupported)
+		err = fmt.Errorf("the container has no terminal and reads no input; launch it with container.tty_info: %w", errs.Unsupported)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("terminal of container %s: %w", id, err)

@@ -16,10 +16,14 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
+// a Spec that runs a shell command in a busybox image, with the sandbox as its working directory.
+// Its restart method returns a new Containerizer on the same state, as after an agent restart.
+
 // TestTerminal checks that a container with Spec.TTY has a terminal that accepts input, can be
 // resized and survives a restart of the agent. It drives a real shell, with and without an image.
 func TestTerminal(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -78,9 +82,12 @@ func TestTerminal(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	// The FIFOs for terminal input are in <StateDir>/terminal.
 	if left, err := os.ReadDir(filepath.Join(b.dir, "state", "terminal")); err != nil || len(left) > 0 {
 		t.Errorf("leftover input FIFOs: %v, %v", left, err)
 	}
+
+	// A container that was launched without Spec.TTY has no terminal to open.
 	s := b.spec(t, "sleep 1000")
 	if _, err := b.Launch(ctx, s); err != nil {
 		t.Fatal(err)

@@ -19,9 +19,10 @@ func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolat
 	if err != nil {
 		return fmt.Errorf("update container %s: %w", id, err)
 	}
+	// Launch stored the isolators' description of the container in a label. Change only its limits.
 	isoContainer := isolator.Container{ID: id}
 	if err := json.Unmarshal([]byte(rec.labels[labelContainer]), &isoContainer); err != nil {
-		return fmt.Errorf("update container %s: its description: %w: %w", id, err, errs.Corrupt)
+		return fmt.Errorf("update container %s: decode its label: %w: %w", id, err, errs.Corrupt)
 	}
 	isoContainer.Limits = l
 	if err := c.isolators.Update(ctx, isoContainer); err != nil {

@@ -35,7 +35,7 @@ func needsLookup(name string) bool {
 func findAccount(name string, passwd, group []byte) (account, error) {
 	// The library would use root for a missing name, and ignore a second colon.
 	if u, g, found := strings.Cut(name, ":"); u == "" || found && g == "" || strings.ContainsRune(g, ':') {
-		return account{}, invalid("user %q is neither user nor user:group", name)
+		return account{}, invalid("user %q must have the form user or user:group", name)
 	}
 	u, err := user.GetExecUser(name, &user.ExecUser{Home: "/"}, bytes.NewReader(passwd), bytes.NewReader(group))
 	if err != nil {

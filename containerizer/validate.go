@@ -63,16 +63,16 @@ const maxArgBytes = 32*4096 - 1
 func (s *Spec) validateCommand() error {
 	switch {
 	case s.Shell && s.Value == "":
-		return invalid("the command is empty: give the shell something to run")
+		return invalid("the shell command is empty")
 	case s.Image == "" && s.Value == "":
-		return invalid("there is no command: give one, or an image that has one")
+		return invalid("missing command: specify one, or an image that has one")
 	}
 	for _, word := range append([]string{s.Value, s.User, s.Hostname}, s.Args...) {
 		switch {
 		case strings.ContainsRune(word, 0):
-			return invalid("%q has a NUL in it", word)
+			return invalid("%q must not contain a NUL byte", word)
 		case len(word) > maxArgBytes:
-			return invalid("command: a word of %d bytes is longer than the kernel takes, %d", len(word), maxArgBytes)
+			return invalid("command: an argument of %d bytes exceeds the kernel's limit of %d", len(word), maxArgBytes)
 		}
 	}
 	for _, kv := range slices.Concat(s.BaseEnv, s.Env) {
@@ -81,7 +81,7 @@ func (s *Spec) validateCommand() error {
 		case !ok || key == "" || strings.ContainsRune(kv, 0):
 			return invalid("environment: %q is not NAME=value, or its value has a NUL", key)
 		case len(kv) > maxArgBytes:
-			return invalid("environment: %.100q with its value has %d bytes, more than the kernel takes, %d", key, len(kv), maxArgBytes)
+			return invalid("environment: variable %.100q of %d bytes exceeds the kernel's limit of %d", key, len(kv), maxArgBytes)
 		}
 	}
 	return nil
@@ -94,7 +94,7 @@ func (s *Spec) validateCommand() error {
 // Source: CVE-2025-31133, CVE-2025-52565, CVE-2025-52881.
 func (m Mount) validate(hidden []string) error {
 	switch {
-	case !cleanAbs(m.Source) && !m.Secret:
+	case !cleanAbs(m.Source) && !m.Secret: // a secret has no source until Launch writes it
 		return invalid("mount source %q is not a clean absolute path", m.Source)
 	case !cleanAbs(m.Target):
 		return invalid("mount target %q is not a clean absolute path", m.Target)
@@ -104,6 +104,7 @@ func (m Mount) validate(hidden []string) error {
 	if inKernelDir(m.Target) {
 		return invalid("mount target %q must be outside /proc, /sys and /dev", m.Target)
 	}
+	// The agent itself chooses the sources of Make and Secret mounts, so those may be hidden.
 	if withinAny(m.Source, hidden) && !m.Make && !m.Secret {
 		return invalid("mount source %q belongs to containerd or the agent, which no container may see", m.Source)
 	}

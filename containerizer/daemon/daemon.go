@@ -79,7 +79,8 @@ func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 		cfg.Binary = "containerd"
 	}
 	// Create RunDir now. It can't be masked in a container that starts while it is missing, and that
-	// container would see the sockets created there later.
+	// container would see the sockets created there later. Only root is expected to be able to
+	// create it.
 	if err := os.MkdirAll(RunDir, 0o711); err != nil && os.Geteuid() == 0 {
 		return nil, fmt.Errorf("make the directory for sockets: %w", err)
 	}
@@ -87,6 +88,7 @@ func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 	if err != nil {
 		return nil, err
 	}
+	// The supervisor outlives the caller's context. Stop and Close cancel it.
 	ctx, d.cancelSupervisor = context.WithCancel(context.WithoutCancel(ctx))
 	if d.private && cfg.AutoRestart {
 		d.supervisor.Go(func() { d.supervise(ctx, log) })
@@ -103,6 +105,7 @@ func connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 		return nil, fmt.Errorf("private containerd: directory %q is not an absolute path: %w", cfg.Dir, errs.Invalid)
 	}
 	p := newPaths(cfg.Dir)
+	// A missing configuration file means that Dir has never been used for a private containerd.
 	if _, err := os.Stat(p.config); errors.Is(err, fs.ErrNotExist) && cfg.Address == "" {
 		if d, err := dial(ctx, SystemAddress, cfg.Namespace, log); err == nil {
 			return d, nil

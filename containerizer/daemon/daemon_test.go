@@ -21,6 +21,9 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// A private containerd is one that Connect starts itself. Its socket is in newPaths(dir).run, below
+// /run, so the tests have to remove that directory themselves.
+
 func discardLogger() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }
 
 // TestParseVersion checks that parseVersion ignores a "v" prefix and suffixes, and rejects malformed
@@ -47,7 +50,8 @@ func TestParseVersion(t *testing.T) {
 	}
 }
 
-// TestRuncWarning checks that only a missing or vulnerable runc causes a warning.
+// TestRuncWarning checks that only a missing ("") or vulnerable runc causes a warning. The
+// vulnerabilities were fixed in 1.2.8, 1.3.3 and 1.4.0.
 func TestRuncWarning(t *testing.T) {
 	for version, warned := range map[string]bool{
 		"": true, "1.1.5+ds1": true, "1.2.7": true, "1.2.8": false, "1.3.2": true,
@@ -59,9 +63,9 @@ func TestRuncWarning(t *testing.T) {
 	}
 }
 
-// TestNobodyThere checks the errors that Connect returns when it can neither reach nor start a
+// TestConnectErrors checks the errors that Connect returns when it can neither reach nor start a
 // containerd.
-func TestNobodyThere(t *testing.T) {
+func TestConnectErrors(t *testing.T) {
 	dir := t.TempDir()
 	plainFile := filepath.Join(dir, "file")
 	if err := os.WriteFile(plainFile, nil, 0o600); err != nil {
@@ -79,7 +83,7 @@ func TestNobodyThere(t *testing.T) {
 		{"binary not installed", Config{
 			Address: Private, Dir: dir, Binary: "no-such-containerd",
 		}, errs.NotFound, "apt install containerd"},
-		{"binary exits immediately", Config{Address: Private, Dir: dir, Binary: "/bin/false"}, errs.Unavailable, "ended at once"},
+		{"binary exits immediately", Config{Address: Private, Dir: dir, Binary: "/bin/false"}, errs.Unavailable, "exited during startup"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Cleanup(func() { os.RemoveAll(newPaths(dir).run) })
@@ -97,6 +101,7 @@ func TestPrivate(t *testing.T) {
 	testenv.NeedContainerd(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+	// The directory's path is longer than the 107 bytes that a socket's path may have.
 	dir := filepath.Join(t.TempDir(), strings.Repeat("a-long-name/", 12))
 	t.Cleanup(func() { os.RemoveAll(newPaths(dir).run) })
 	first, err := Connect(ctx, Config{Address: Private, Dir: dir}, discardLogger())
@@ -111,11 +116,12 @@ func TestPrivate(t *testing.T) {
 		t.Error(err)
 	}
 
+	// Without an Address, Connect prefers the private containerd that has used dir before.
 	second, err := Connect(ctx, Config{Dir: dir}, discardLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if second.proc != nil {
+	if second.proc != nil { // proc is set only if this Connect started the process
 		t.Error("the second Connect started another containerd")
 	}
 	if err := second.Stop(ctx); err != nil {
@@ -127,11 +133,12 @@ func TestPrivate(t *testing.T) {
 	if err := second.Close(); err != nil {
 		t.Error(err)
 	}
-	<-first.proc.done
+	<-first.proc.done // the process that the first Connect started must have exited
 }
 
-// TestKeep checks that with Config.Keep, a private containerd is restarted after it is killed.
-func TestKeep(t *testing.T) {
+// TestAutoRestart checks that with Config.AutoRestart, a private containerd is restarted after it is
+// killed.
+func TestAutoRestart(t *testing.T) {
 	testenv.NeedContainerd(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -164,9 +171,9 @@ func TestKeep(t *testing.T) {
 	}
 }
 
-// TestLeave checks that Leave stops a private containerd only if it has no other users and no
-// containers.
-func TestLeave(t *testing.T) {
+// TestCloseAndStopIfUnused checks that CloseAndStopIfUnused stops a private containerd only if no
+// other process is connected to it and it has no containers.
+func TestCloseAndStopIfUnused(t *testing.T) {
 	testenv.NeedContainerd(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -180,32 +187,33 @@ func TestLeave(t *testing.T) {
 		}
 		return d
 	}
-	leave := func(d *Daemon, why string, wantRunning bool) {
+	closeAndCheck := func(d *Daemon, why string, wantRunning bool) {
 		t.Helper()
 		if err := d.CloseAndStopIfUnused(ctx); err != nil {
 			t.Errorf("%s: %v", why, err)
 		}
 		if err := probe(newPaths(dir).socket); (err == nil) != wantRunning {
-			t.Errorf("%s: containerd is in the wrong state after Leave: probe returned %v", why, err)
+			t.Errorf("%s: probe returned %v; want containerd running: %t", why, err, wantRunning)
 		}
 	}
 	first, second := connect(), connect()
-	leave(first, "another user", true)
+	closeAndCheck(first, "another user", true)
+	// A container counts even if it is not in mezzo's namespace.
 	inNamespace := namespaces.WithNamespace(ctx, "of-somebody")
 	if _, err := second.Client().ContainerService().Create(inNamespace, containers.Container{
 		ID: "c", Runtime: containers.RuntimeInfo{Name: "r"}, Spec: &anypb.Any{},
 	}); err != nil {
 		t.Fatal(err)
 	}
-	leave(second, "a container", true)
+	closeAndCheck(second, "a container", true)
 	third := connect()
 	if err := third.Client().ContainerService().Delete(inNamespace, "c"); err != nil {
 		t.Fatal(err)
 	}
-	leave(third, "no users or containers", false)
+	closeAndCheck(third, "no users or containers", false)
 
-	// Simulate a process in the middle of Leave, which holds the exclusive lock until containerd has
-	// exited. An agent that connects in the meantime must get a new containerd.
+	// Simulate a process in the middle of CloseAndStopIfUnused, which holds the exclusive lock until
+	// containerd has exited. An agent that connects in the meantime must get a new containerd.
 	old := connect()
 	if err := syscall.Flock(int(old.usersLock.Fd()), syscall.LOCK_EX); err != nil {
 		t.Fatal(err)
@@ -228,5 +236,5 @@ func TestLeave(t *testing.T) {
 	if err := d.awaitReady(ctx); err != nil || d.proc == nil {
 		t.Errorf("containerd answers with %v; started again: %t", err, d.proc != nil)
 	}
-	leave(d, "last user", false)
+	closeAndCheck(d, "last user", false)
 }

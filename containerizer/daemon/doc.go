@@ -4,9 +4,9 @@
 // A private containerd needs no setup by the operator, and keeps mezzo's containers apart from those
 // of other programs. It must outlive the agent, because restarting the agent must not kill tasks. So
 // it runs in its own session and, under systemd, in its own scope. The next Connect with the same
-// directory finds it by its socket. While an agent is connected with Config.Keep, the agent restarts
-// containerd if it dies; running tasks are not affected. containerd is stopped when the last
-// connected process calls Daemon.Leave and no containers remain.
+// directory finds it by its socket. While an agent is connected with Config.AutoRestart, the agent
+// restarts containerd if it dies; running tasks are not affected. containerd is stopped when the last
+// connected process calls Daemon.CloseAndStopIfUnused and no containers remain.
 //
 // Its files, for Config.Dir = <work_dir>/containerd:
 //

@@ -86,7 +86,7 @@ func startOrFind(ctx context.Context, cfg Config, p paths, log *slog.Logger) (d 
 // startOrFindOnce is one attempt of startOrFind.
 func startOrFindOnce(ctx context.Context, cfg Config, p paths, log *slog.Logger) (*Daemon, error) {
 	var proc *process
-	if probe(p.socket) != nil {
+	if probe(p.socket) != nil { // nothing is listening
 		var err error
 		if proc, err = start(cfg.Binary, p); err != nil {
 			return nil, err
@@ -128,7 +128,7 @@ func (d *Daemon) awaitReadyOrExit(ctx context.Context, p paths) error {
 	err := d.awaitReady(ctx)
 	select {
 	case <-d.proc.done:
-		return fmt.Errorf("private containerd ended at once (%v), its log %s ends with: %s: %w",
+		return fmt.Errorf("private containerd exited during startup (%v), its log %s ends with: %s: %w",
 			d.proc.cmd.ProcessState, p.log, tail(p.log), errs.Unavailable)
 	default:
 		return err
@@ -143,7 +143,7 @@ func (d *Daemon) awaitExistingReady(ctx context.Context) error {
 		return err
 	}
 	if fd < 0 {
-		return fmt.Errorf("containerd at %s has just ended: %w", d.address, errs.Unavailable)
+		return fmt.Errorf("containerd at %s has just exited: %w", d.address, errs.Unavailable)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
@@ -268,7 +268,7 @@ func (d *Daemon) Stop(ctx context.Context) error {
 }
 
 // Kill sends SIGKILL to a private containerd, to simulate a crash, and waits for it to exit. Unlike
-// Stop, it does not prevent a restart by Config.Keep.
+// Stop, it does not prevent a restart by Config.AutoRestart.
 func (d *Daemon) Kill(ctx context.Context) error { return d.signalAndWait(ctx, unix.SIGKILL) }
 
 // signalAndWait signals a private containerd, and waits until it has exited.
@@ -282,7 +282,7 @@ func (d *Daemon) signalAndWait(ctx context.Context, sig unix.Signal) error {
 	}
 	defer unix.Close(fd)
 	if err := unix.PidfdSendSignal(fd, sig, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("end private containerd: %w", err)
+		return fmt.Errorf("signal private containerd: %w", err)
 	}
 	return awaitExit(ctx, fd)
 }
@@ -330,14 +330,14 @@ func (d *Daemon) superviseOnce(ctx context.Context, log *slog.Logger) error {
 		defer unix.Close(fd)
 		return awaitExit(ctx, fd)
 	}
-	log.Error("private containerd has ended, starting it again", "dir", d.paths.dir)
+	log.Error("private containerd exited, restarting it", "dir", d.paths.dir)
 	proc, err := start(d.binary, d.paths)
 	if err != nil {
 		return err
 	}
 	select {
 	case <-proc.done:
-		return fmt.Errorf("it has ended (%v), its log %s ends with: %s", proc.cmd.ProcessState, d.paths.log, tail(d.paths.log))
+		return fmt.Errorf("containerd exited (%v), its log %s ends with: %s", proc.cmd.ProcessState, d.paths.log, tail(d.paths.log))
 	case <-ctx.Done():
 		return nil
 	}
@@ -373,13 +373,13 @@ func awaitExit(ctx context.Context, fd int) error {
 	for ctx.Err() == nil {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 200)
 		if err != nil && !errors.Is(err, unix.EINTR) {
-			return fmt.Errorf("await the end of containerd: %w", err)
+			return fmt.Errorf("wait for containerd to exit: %w", err)
 		}
 		if n > 0 {
 			return nil
 		}
 	}
-	return fmt.Errorf("await the end of containerd: %w", ctx.Err())
+	return fmt.Errorf("wait for containerd to exit: %w", ctx.Err())
 }
 
 // tail returns the last bytes of a log file, for use in an error message.

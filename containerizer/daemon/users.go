@@ -18,10 +18,10 @@ import (
 
 // A private containerd may be stopped only when no process uses it and it has no containers. Each
 // connected process holds a shared flock on the file "users" in containerd's directory; the kernel
-// releases the lock if the process dies. Leave tries to upgrade to an exclusive lock. If that
-// succeeds, the process is the last user and may stop containerd. An agent that starts at that
-// moment waits for its shared lock and then starts a new containerd, instead of connecting to one
-// that is about to exit.
+// releases the lock if the process dies. CloseAndStopIfUnused tries to upgrade to an exclusive lock.
+// If that succeeds, the process is the last user and may stop containerd. An agent that starts at
+// that moment waits for its shared lock and then starts a new containerd, instead of connecting to
+// one that is about to exit.
 
 // usersPoll is the pause between two attempts to get the lock.
 const usersPoll = 20 * time.Millisecond
@@ -50,7 +50,7 @@ func (p paths) lockShared(ctx context.Context) (*os.File, error) {
 			return nil, errors.Join(fmt.Errorf("lock %s: %w", f.Name(), err), f.Close())
 		}
 		if pause.For(ctx, usersPoll) != nil {
-			err := fmt.Errorf("another process is ending the private containerd, try again: %w: %w", ctx.Err(), errs.Unavailable)
+			err := fmt.Errorf("another process is stopping the private containerd, try again: %w: %w", ctx.Err(), errs.Unavailable)
 			return nil, errors.Join(err, f.Close())
 		}
 	}

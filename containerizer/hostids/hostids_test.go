@@ -44,13 +44,14 @@ func TestFirst(t *testing.T) {
 	}
 }
 
-// TestForget checks that a full table reclaims the range of an idle tenant, but not that of a tenant
-// with a running process or a recent lookup. It uses a fake /proc and reserves all but three ranges.
-func TestForget(t *testing.T) {
+// TestReclaimIdleRange checks that a full table reclaims the range of an idle tenant, but not that
+// of a tenant with a running process or a recent lookup. It uses a fake /proc and reserves all but
+// three ranges.
+func TestReclaimIdleRange(t *testing.T) {
 	table := mustOpen(t, filepath.Join(t.TempDir(), "ids"))
 	table.proc = t.TempDir()
 	const slots = 3
-	table.reserved = []span{{Lowest + slots*Size, Highest}}
+	table.reserved = []span{{first: Lowest + slots*Size, last: Highest}}
 	ranges := make(map[string]uint32)
 	for _, tenant := range []string{"runs", "launches", "idle"} {
 		first, err := table.First(tenant)
@@ -60,12 +61,15 @@ func TestForget(t *testing.T) {
 		ranges[tenant] = first
 		table.lastLookup[tenant] = time.Now().Add(-2 * maxLaunchDuration)
 	}
+	// The fake processes are one of the host (1), one of the tenant "runs" (77), and one that has
+	// exited (78). uid_map reads "<first ID inside> <first ID on the host> <count>".
 	for pid, text := range map[string]string{"1": "0 0 4294967295\n", "77": fmt.Sprintf(" 0 %d 65536\n", ranges["runs"]), "78": ""} {
 		if err := errors.Join(os.Mkdir(filepath.Join(table.proc, pid), 0o755),
 			os.WriteFile(filepath.Join(table.proc, pid, "uid_map"), []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
+	// All three lookups were backdated. Renew this one, as a launch in progress would.
 	if _, err := table.First("launches"); err != nil {
 		t.Fatal(err)
 	}
@@ -77,8 +81,8 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// TestDamaged checks that Open reports a truncated file as errs.Corrupt.
-func TestDamaged(t *testing.T) {
+// TestOpenCorruptFile checks that Open reports a truncated file as errs.Corrupt.
+func TestOpenCorruptFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ids")
 	if err := os.WriteFile(path, []byte(`{"role a": 5242`), 0o600); err != nil {
 		t.Fatal(err)
@@ -91,10 +95,11 @@ func TestDamaged(t *testing.T) {
 // TestChoose checks that choose skips a tenant's preferred range if another tenant has it or it
 // overlaps the subordinate IDs of a host user, and fails if no range is free.
 func TestChoose(t *testing.T) {
-	first, err := choose("a", nil, nil)
+	first, err := choose("a", nil, nil) // the preferred range, derived from a hash of the name
 	if err != nil {
 		t.Fatal(err)
 	}
+	// parseSubordinate reads the format of /etc/subuid: "<user>:<first ID>:<count>".
 	for _, row := range []struct {
 		name     string
 		taken    map[string]uint32
@@ -108,10 +113,11 @@ func TestChoose(t *testing.T) {
 			t.Errorf("%s, and it was chosen again: %d, %v", row.name, got, err)
 		}
 	}
+	// ann's IDs end just below the preferred range, and bob's line is malformed.
 	if got, _ := choose("a", nil, parseSubordinate(fmt.Sprintf("ann:%d:100\nbob:x:1\n", first-100))); got != first {
 		t.Errorf("got %d, want %d: only the IDs below it are taken", got, first)
 	}
-	if _, err := choose("a", nil, []span{{0, 1 << 32}}); !errors.Is(err, errs.Exhausted) {
+	if _, err := choose("a", nil, []span{{first: 0, last: 1 << 32}}); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("got %v, want %v", err, errs.Exhausted)
 	}
 }

@@ -110,9 +110,9 @@ func copyAll(out *rotatingFile, in *os.File) {
 			n, err := syscall.Read(int(fd), buf)
 			switch {
 			case err == syscall.EAGAIN:
-				return false
-			case err == syscall.EINTR:
-			case n <= 0:
+				return false // pipe.Read waits for data and calls this function again
+			case err == syscall.EINTR: // the outer loop retries
+			case n <= 0: // EOF or an error
 				w.close()
 				open = false
 			default:
@@ -136,7 +136,7 @@ type lossyWriter struct {
 // write writes p, or drops what can't be written.
 func (w *lossyWriter) write(p []byte) {
 	w.reportDropped()
-	if w.dropped == 0 {
+	if w.dropped == 0 { // otherwise the note could not be written, so drop p as well
 		var n int
 		n, w.cause = w.out.Write(p)
 		p = p[n:]
@@ -152,16 +152,16 @@ func (w *lossyWriter) reportDropped() {
 		return
 	}
 	text := "\n[mezzo: " + decimal(w.dropped) + " bytes of output dropped: " + w.cause.Error() + "]\n"
-	if n, err := w.out.Write([]byte(text)); err == nil || n > 0 {
+	if n, err := w.out.Write([]byte(text)); err == nil || n > 0 { // don't repeat a partly written note
 		w.dropped = 0
 	}
 }
 
 // ignore ignores a signal, like os/signal's Ignore, whose package imports too much.
 func ignore(sig syscall.Signal) {
-	const ignored = 1 // SIG_IGN
-	action := [4]uintptr{ignored}
-	const setBytes = 8 // size of a set of signals
+	const ignored = 1             // SIG_IGN
+	action := [4]uintptr{ignored} // struct sigaction, whose first field is the handler
+	const setBytes = 8            // size of a set of signals
 	syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, setBytes, 0, 0)
 }
 

@@ -70,13 +70,14 @@ func startLogger(t *testing.T, dir string) process {
 	readyR, readyW := pipe(t)
 	cmd := exec.Command(self, Command, dir)
 	cmd.Env = []string{containerEnv + "=c1"}
-	cmd.ExtraFiles = []*os.File{outR, errR, readyW}
+	cmd.ExtraFiles = []*os.File{outR, errR, readyW} // StdoutFD, StderrFD and readyFD
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	for _, f := range cmd.ExtraFiles {
 		f.Close()
 	}
+	// The logger signals readiness by writing one byte and closing the pipe.
 	if b, err := io.ReadAll(readyR); err != nil || len(b) != 1 {
 		t.Fatalf("ready: %q, %v", b, err)
 	}
@@ -107,7 +108,7 @@ func TestNoFollow(t *testing.T) {
 	cmd.Env = []string{containerEnv + "=c1"}
 	out, err := cmd.CombinedOutput()
 	if err == nil || !strings.Contains(string(out), Stdout) {
-		t.Errorf("got %v, %q", err, out)
+		t.Errorf("got %v, output %q; want a failure that names the file", err, out)
 	}
 }
 
@@ -127,13 +128,13 @@ func (f *fakeDisk) Write(p []byte) (int, error) {
 	return f.Buffer.Write(p)
 }
 
-// TestKeeper checks that lossyWriter drops output while the disk is full, and reports the number of
-// dropped bytes at the next successful write or on close.
-func TestKeeper(t *testing.T) {
+// TestLossyWriter checks that lossyWriter drops output while the disk is full, and reports the
+// number of dropped bytes at the next successful write or on close.
+func TestLossyWriter(t *testing.T) {
 	out := &fakeDisk{freeBytes: 6}
 	lossy := lossyWriter{out: out}
 	lossy.write([]byte("1234"))
-	lossy.write([]byte("5678"))
+	lossy.write([]byte("5678")) // only "56" fits
 	lossy.write([]byte("9"))
 	out.freeBytes = 1000
 	lossy.write([]byte("abc"))

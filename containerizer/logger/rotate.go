@@ -42,14 +42,15 @@ func openRotating(dir int, path, name string, maxBytes int64, keep int) (*rotati
 // setBusy takes or releases the Busy lock, which shows the agent that some output is not written
 // yet.
 func (r *rotatingFile) setBusy(busy bool) {
-	if r.busy = busy; busy {
+	r.busy = busy
+	if busy {
 		setLock(r.f, Busy, syscall.F_WRLCK)
 	} else {
 		setLock(r.f, Busy, syscall.F_UNLCK)
 	}
 }
 
-// Write writes p to the file, rotating first if p would not fit.
+// Write writes p to the file, rotating first if p would not fit. An empty file is never rotated.
 func (r *rotatingFile) Write(p []byte) (int, error) {
 	if r.maxBytes > 0 && r.size > 0 && r.size+int64(len(p)) > r.maxBytes {
 		r.rotate()
@@ -84,6 +85,7 @@ func (r *rotatingFile) rotate() {
 			return
 		}
 	} else if r.keep == 0 || syscall.Renameat(r.dir, temp, r.dir, r.numbered(1)) != nil {
+		// After the exchange, temp is the full file. Delete it unless it has become name.1.
 		syscall.Unlinkat(r.dir, temp)
 	}
 	r.f.Close()
@@ -171,7 +173,7 @@ func parseArgument(arg string) (r Rotation, sandbox string) {
 		}
 		rest = rest[j+1:]
 	}
-	return Rotation{numbers[0], int(numbers[1])}, rest
+	return Rotation{MaxBytes: numbers[0], Files: int(numbers[1])}, rest
 }
 
 // decimal64 is decimal for larger numbers.

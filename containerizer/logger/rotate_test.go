@@ -11,12 +11,16 @@ import (
 )
 
 // TestArgument checks that parseArgument reverses Argument, and treats an argument without a valid
-// rotation prefix as a plain path.
+// "<max bytes>:<files>:" prefix as a plain path.
 func TestArgument(t *testing.T) {
 	for _, row := range []struct {
 		r   Rotation
 		dir string
-	}{{Rotation{}, "/a"}, {Rotation{16 << 20, 4}, "/a/b:c"}, {Rotation{1, 1}, "/1:2:3"}} {
+	}{
+		{Rotation{}, "/a"},
+		{Rotation{MaxBytes: 16 << 20, Files: 4}, "/a/b:c"},
+		{Rotation{MaxBytes: 1, Files: 1}, "/1:2:3"},
+	} {
 		r, dir := parseArgument(Argument(row.r, row.dir))
 		if r != row.r || dir != row.dir {
 			t.Errorf("%+v became %+v, %q", row, r, dir)
@@ -24,7 +28,7 @@ func TestArgument(t *testing.T) {
 	}
 	for _, arg := range []string{"/a", "1:/a", "x:1:/a", "", "1", "1:2"} {
 		if r, dir := parseArgument(arg); r != (Rotation{}) || dir != arg {
-			t.Errorf("%q is %+v, %q", arg, r, dir)
+			t.Errorf("parseArgument(%q) = %+v, %q; want no rotation and the unchanged path", arg, r, dir)
 		}
 	}
 }
@@ -39,6 +43,7 @@ func TestRotation(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// Plant symlinks at two names that rotation uses: its temporary file and the first old file.
 	outside := filepath.Join(t.TempDir(), "precious")
 	if err := os.WriteFile(outside, []byte("kept"), 0o600); err != nil {
 		t.Fatal(err)
@@ -50,7 +55,8 @@ func TestRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	const maxBytes = 100_000
-	l := startLogger(t, Argument(Rotation{maxBytes, 3}, dir))
+	l := startLogger(t, Argument(Rotation{MaxBytes: maxBytes, Files: 3}, dir))
+	// Write about 320 kB, more than the three files can hold.
 	var all strings.Builder
 	for i := range 30_000 {
 		line := fmt.Sprintf("line %d\n", i)
@@ -76,12 +82,14 @@ func TestRotation(t *testing.T) {
 		}
 		kept += string(b)
 	}
+	// A file is rotated when the next chunk, of at most bufferBytes, does not fit. So the oldest
+	// file has more than maxBytes-bufferBytes, and the other two together have more than maxBytes.
 	if !strings.HasSuffix(all.String(), kept) || len(kept) <= 2*maxBytes-bufferBytes {
 		t.Errorf("the %d bytes kept are too few, or not a suffix of the output", len(kept))
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 4 {
-		t.Errorf("sandbox contains %v, %v; want 4 files", entries, err)
+		t.Errorf("sandbox contains %v, %v; want stderr and three stdout files", entries, err)
 	}
 	if b, err := os.ReadFile(outside); err != nil || string(b) != "kept" {
 		t.Errorf("the symlinks' target was modified: %q, %v", b, err)
@@ -91,6 +99,7 @@ func TestRotation(t *testing.T) {
 // TestRotationWithoutExchange checks that rotation keeps the old files on a file system that lacks
 // RENAME_EXCHANGE, such as NFS.
 func TestRotationWithoutExchange(t *testing.T) {
+	// The index is the number of old files to keep. want lists the files as "<name>=<content>".
 	for keep, want := range []string{"stdout=d", "stdout=d stdout.1=c", "stdout=d stdout.1=c stdout.2=b"} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, Stdout), nil, 0o640); err != nil {
@@ -101,7 +110,8 @@ func TestRotationWithoutExchange(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer sandbox.Close()
-		r, err := openRotating(int(sandbox.Fd()), dir, Stdout, 1, keep)
+		const maxBytes = 1 // every write after the first rotates
+		r, err := openRotating(int(sandbox.Fd()), dir, Stdout, maxBytes, keep)
 		if err != nil {
 			t.Fatal(err)
 		}

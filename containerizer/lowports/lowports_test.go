@@ -48,7 +48,7 @@ func TestPermit(t *testing.T) {
 		allowed bool
 	}{
 		{first, "1007", true}, {last, "1007", true}, {first - 1, "1007", false}, {last + 1, "1007", false},
-		{first, "5050", false}, {first, "5051", false},
+		{first, "5050", false}, {first, "5051", false}, // the default ports of masters and agents
 	} {
 		for _, addr := range []string{"127.0.0.1:" + row.port, "[::1]:" + row.port} {
 			c := exec.Command("/proc/self/exe")

@@ -15,12 +15,19 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// These tests run real containers in user namespaces (see users.go).
+// These tests run real containers in user namespaces (see userns.go). newTestbed (native_test.go)
+// provides a Containerizer with a real containerd. Its spec method returns a Spec that runs a shell
+// command in a busybox image, with the sandbox as its working directory. Its run method runs a Spec
+// to completion and returns the output. Its restart method returns a new Containerizer on the same
+// state, as after an agent restart. The image has a user "app" with UID 1000.
+//
+// /proc/self/uid_map reads "<first ID inside> <first ID on the host> <count>". So its second column
+// is the host UID of the container's root, which is 0 without a user namespace.
 
-// newMappedBench returns a bench whose containers must run in user namespaces.
-func newMappedBench(t testing.TB) *bench {
+// newMappedTestbed returns a testbed whose containers must run in user namespaces.
+func newMappedTestbed(t testing.TB) *testbed {
 	t.Helper()
-	b := newBench(t)
+	b := newTestbed(t)
 	b.userNamespaces = containerizer.UsersRequired
 	b.Containerizer = b.restart(t)
 	return b
@@ -30,7 +37,7 @@ func newMappedBench(t testing.TB) *bench {
 // volumes, secrets, low ports and sysctls work as usual. Each case runs a shell command in a new
 // container and compares its output.
 func TestMappedUsers(t *testing.T) {
-	b := newMappedBench(t)
+	b := newMappedTestbed(t)
 	defer b.wantNothingLeft(t)
 	volume := t.TempDir()
 	if err := errors.Join(os.WriteFile(volume+"/of-root", []byte("x"), 0o600), os.WriteFile(volume+"/of-app", []byte("x"), 0o600),
@@ -43,6 +50,7 @@ func TestMappedUsers(t *testing.T) {
 		edit          func(*containerizer.Spec)
 		want          string
 	}{
+		// Ranges start at hostids.Lowest (524288) or above. awk prints 1 for a true comparison.
 		{"root inside, another user outside",
 			"id -u; id -g; awk '{print $1, ($2 > 500000), $3}' /proc/self/uid_map /proc/self/gid_map", nil,
 			"0\n0\n0 1 65536\n0 1 65536"},
@@ -59,9 +67,12 @@ func TestMappedUsers(t *testing.T) {
 		{"secret", "stat -c %a:%u /s; cat /s", func(s *containerizer.Spec) {
 			s.User, s.Mounts = "app", []containerizer.Mount{{Target: "/s", Secret: true, Content: []byte("x"), ReadOnly: true}}
 		}, "400:1000\nx"},
+		// /sys lists the loopback device, is read-only, masks firmware, and includes cgroups.
 		{"the kernel's files",
-			"ls /sys/class/net | grep -c lo; touch /sys/x 2>&1 | grep -o Read-only; ls /sys/firmware | wc -l; ls /sys/fs/cgroup >/dev/null && echo cgroups",
+			"ls /sys/class/net | grep -c lo; touch /sys/x 2>&1 | grep -o Read-only; " +
+				"ls /sys/firmware | wc -l; ls /sys/fs/cgroup >/dev/null && echo cgroups",
 			nil, "1\nRead-only\n0\ncgroups"},
+		// nc must not print "denied" (see package lowports).
 		{"a low port", "timeout 1 nc -l -p 1008 2>&1 | grep denied; echo tried", nil, "tried"},
 		{"no network", "ls /sys/class/net", func(s *containerizer.Spec) { s.NoNetwork = true }, "lo"},
 		{"name service",
@@ -78,6 +89,7 @@ func TestMappedUsers(t *testing.T) {
 				s.NoNetwork = true
 				s.Sysctls = map[string]string{"kernel.shmmni": "123", "fs.mqueue.msg_max": "11", "net.ipv4.ip_unprivileged_port_start": "7"}
 			}, "123\n11\n7"},
+		// The capability allows changing the container's host name, but not reading the host's disk.
 		{"SYS_ADMIN stays in the container",
 			"hostname x && echo renamed; dd if=/dev/vda count=1 2>&1 | grep -c -i 'no such\\|denied\\|permitted'",
 			func(s *containerizer.Spec) { s.Capabilities = []string{"CAP_SYS_ADMIN"} }, "renamed\n1"},
@@ -99,13 +111,13 @@ func TestMappedUsers(t *testing.T) {
 	}
 }
 
-// uid returns the ID of a user of the image.
+// uid returns the UID of a user of the image: 1000 for "app", and 0 for the default user, root.
 func uid(name string) uint32 { return map[string]uint32{"app": 1000}[name] }
 
 // TestMappedTenants checks that two tenants get disjoint ranges of host IDs, and that a tenant keeps
 // its range after a restart.
 func TestMappedTenants(t *testing.T) {
-	b := newMappedBench(t)
+	b := newMappedTestbed(t)
 	defer b.wantNothingLeft(t)
 	rootHostID := func(tenant string) (id int) {
 		t.Helper()
@@ -117,9 +129,10 @@ func TestMappedTenants(t *testing.T) {
 		}
 		return id
 	}
+	const rangeSize = 1 << 16
 	web, db := rootHostID("role web"), rootHostID("role db")
-	if web < 1<<16 || db < 1<<16 || max(web, db)-min(web, db) < 1<<16 {
-		t.Errorf("the roots of two tenants are the host's users %d and %d", web, db)
+	if web < rangeSize || db < rangeSize || max(web, db)-min(web, db) < rangeSize {
+		t.Errorf("the ranges start at %d and %d; they overlap each other or the host's users", web, db)
 	}
 	b.Containerizer = b.restart(t)
 	if again := rootHostID("role web"); again != web {
@@ -130,7 +143,7 @@ func TestMappedTenants(t *testing.T) {
 // TestHostUsers checks that a container without an image or without a tenant gets no user namespace,
 // even with UsersRequired.
 func TestHostUsers(t *testing.T) {
-	b := newMappedBench(t)
+	b := newMappedTestbed(t)
 	defer b.wantNothingLeft(t)
 	for name, edit := range map[string]func(*containerizer.Spec){
 		"no image":  func(s *containerizer.Spec) { s.Image = "" },
@@ -147,7 +160,7 @@ func TestHostUsers(t *testing.T) {
 
 // TestMappedUserOutOfRange checks that Launch rejects a UID beyond the 65536 mapped IDs.
 func TestMappedUserOutOfRange(t *testing.T) {
-	b := newMappedBench(t)
+	b := newMappedTestbed(t)
 	s := b.spec(t, "true")
 	s.Tenant, s.User = "role web", "70000"
 	if _, err := b.Launch(t.Context(), s); !errors.Is(err, errs.Invalid) || !strings.Contains(fmt.Sprint(err), "70000") {
@@ -158,7 +171,7 @@ func TestMappedUserOutOfRange(t *testing.T) {
 // TestMappedLayers checks that an image works even if the paths of its layers are too long for the
 // options of a single mount call.
 func TestMappedLayers(t *testing.T) {
-	b := newMappedBench(t)
+	b := newMappedTestbed(t)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, "ls /bin/busybox")
 	s.Image, s.Tenant = b.newArchive(t, imagetest.Options{Layers: 100}), "role web"
@@ -170,7 +183,7 @@ func TestMappedLayers(t *testing.T) {
 // TestMappedExec checks that a process started by Exec in a user namespace runs as the requested
 // user and can open /dev/stdout.
 func TestMappedExec(t *testing.T) {
-	b := newMappedBench(t)
+	b := newMappedTestbed(t)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, "sleep 1000")
 	if _, err := b.Launch(t.Context(), s); err != nil {
@@ -187,7 +200,7 @@ func TestMappedExec(t *testing.T) {
 }
 
 // exec runs a command in a container and returns its output.
-func (b *bench) exec(t testing.TB, s containerizer.Spec, x containerizer.ExecSpec) string {
+func (b *testbed) exec(t testing.TB, s containerizer.Spec, x containerizer.ExecSpec) string {
 	t.Helper()
 	var out testenv.Output
 	p, err := b.Exec(t.Context(), s.ID, x, containerizer.Streams{Stdout: &out, Stderr: &out})
@@ -206,7 +219,7 @@ func (b *bench) exec(t testing.TB, s containerizer.Spec, x containerizer.ExecSpe
 // TestUpgradeToMappedUsers checks that a container launched without a user namespace keeps running
 // after the agent restarts with user namespaces enabled, and can share files with new containers.
 func TestUpgradeToMappedUsers(t *testing.T) {
-	b := newBench(t)
+	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	b.userNamespaces = containerizer.UsersOff
 	b.Containerizer = b.restart(t)
@@ -215,6 +228,8 @@ func TestUpgradeToMappedUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	// After the restart, the old container is taken over and still has no user namespace.
 	b.userNamespaces = containerizer.UsersRequired
 	b.Containerizer = b.restart(t)
 	if taken, orphans, err := b.Recover(t.Context(), []ids.ContainerID{old.ID}); len(taken) != 1 || len(orphans) > 0 || err != nil {
@@ -226,6 +241,8 @@ func TestUpgradeToMappedUsers(t *testing.T) {
 	if got := b.exec(t, old, containerizer.ExecSpec{Shell: true, Value: "awk '{print $2}' /proc/self/uid_map"}); got != "0\n" {
 		t.Errorf("root of the old container is user %q", got)
 	}
+
+	// A new container, in a user namespace, reads and appends to the old container's private file.
 	testenv.Until(t, "the file is there", func() bool { _, err := os.Stat(old.Sandbox + "/file"); return err == nil })
 	s := b.spec(t, "cat /old/file && echo new >>/old/file && awk '{print ($2 > 0)}' /proc/self/uid_map")
 	s.Mounts = []containerizer.Mount{{Source: old.Sandbox, Target: "/old"}}

@@ -39,9 +39,9 @@ type userMapping struct {
 	sysctls map[string]string
 }
 
-// newUsers returns a mapping to the range of host IDs that starts at first. The caller must close
+// newUserMapping returns a mapping to the range of host IDs that starts at first. The caller must close
 // it.
-func newUsers(first uint32) (*userMapping, error) {
+func newUserMapping(first uint32) (*userMapping, error) {
 	mapping := fmt.Sprintf("0:%d:%d", first, hostids.Size)
 	namespace, err := mount.GetUsernsFD(mapping, mapping)
 	if err != nil {
@@ -82,14 +82,14 @@ func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sour
 	}
 	for _, id := range append([]uint32{acct.UID, acct.GID}, acct.AdditionalGids...) {
 		if id >= hostids.Size {
-			return nil, opened, invalid("user or group %d: in containers with an image, IDs are below %d: choose another one", id, hostids.Size)
+			return nil, opened, invalid("user or group ID %d must be below %d in a container with an image", id, hostids.Size)
 		}
 	}
 	first, err := c.hostIDs.First(s.Tenant)
 	if err != nil {
 		return nil, opened, err
 	}
-	u, err := newUsers(first)
+	u, err := newUserMapping(first)
 	if err != nil {
 		return nil, opened, err
 	}
@@ -103,12 +103,13 @@ func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sour
 	if err == nil {
 		return u, mapped, nil
 	}
+	// Something can't be idmapped. Fail, or fall back on running without a user namespace.
 	u.close()
 	sandbox.Close() // O_PATH: nothing was written
 	if c.cfg.UserNamespaces == UsersRequired {
 		return nil, opened, invalid("%v, and the agent runs with --user_namespaces=required", err)
 	}
-	c.log.Warn("root in this container is root of the machine", "container_id", s.ID, "err", err)
+	c.log.Warn("running the container without a user namespace, so its root is root on the host", "container_id", s.ID, "err", err)
 	return nil, opened, nil
 }
 
@@ -138,7 +139,8 @@ func (u *userMapping) mapSources(image snapshot, all sources) error {
 }
 
 // rlimitsForCapability maps capabilities that have no effect in a user namespace to the rlimits that
-// permit the same thing.
+// permit the same thing. RLIMIT_NICE 40 allows nice values down to -20, and 99 is the highest
+// real-time priority.
 //
 // Source: capabilities(7), mlock(2), setpriority(2), sched(7).
 var rlimitsForCapability = map[string][]specs.POSIXRlimit{
@@ -219,10 +221,10 @@ func lockedMountOptions(path string) (options []string, err error) {
 // container's process waits for its start. It sets the IPC sysctls. It also makes the process's user
 // the owner of the output pipes, because many images open /dev/stdout by name.
 func (u *userMapping) finishSetup(pid uint32, p *specs.Process) error {
-	for fd := 1; fd <= 2 && !p.Terminal; fd++ {
+	for fd := 1; fd <= 2 && !p.Terminal; fd++ { // stdout and stderr; with a terminal they are not pipes
 		pipe := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
 		if err := os.Chown(pipe, int(u.hostID(p.User.UID)), int(u.hostID(p.User.GID))); err != nil {
-			return fmt.Errorf("give the output to the container's user: %w", err)
+			return fmt.Errorf("chown the output pipes to the container's user: %w", err)
 		}
 	}
 	return setIPCSysctls(pid, u.first, u.sysctls)

@@ -17,7 +17,7 @@ import (
 	"mezzo/containerizer/lowports"
 )
 
-// This file builds the root file system of a container that runs in a user namespace (see users.go).
+// This file builds the root file system of a container that runs in a user namespace (see userns.go).
 // containerd describes that file system as an overlay of the image's layers, which all containers
 // share, and a directory for the container's changes. Each layer gets an idmapped bind mount in the
 // staging directory (see stagingDir), and the overlay is rewritten to use those mounts.
@@ -41,6 +41,7 @@ func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 		err := unix.Stat(dir, &st)
 		if err == nil && st.Uid < hostids.Size && st.Gid < hostids.Size {
 			// dir becomes the container's root directory and is not idmapped, so shift its owner.
+			// Only IDs below hostids.Size have a mapping.
 			err = os.Lchown(dir, int(u.hostID(st.Uid)), int(u.hostID(st.Gid)))
 		}
 		if err != nil {
@@ -58,7 +59,7 @@ func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 // mapImage returns a copy of image in which each layer directory dir is replaced with layer(dir).
 func mapImage(image snapshot, layer func(dir string) (string, error)) (snapshot, error) {
 	if len(image) != 1 || image[0].Type != "overlay" && image[0].Type != "bind" {
-		return nil, fmt.Errorf("containerd's snapshotter makes no overlay but %v", image)
+		return nil, fmt.Errorf("the snapshot must be a single overlay or bind mount, got %v", image)
 	}
 	m := image[0]
 	m.Options = slices.Clone(m.Options)
@@ -146,14 +147,14 @@ func openHostIDs(cfg Config, v daemon.Version, log *slog.Logger) (*hostids.Table
 	case cfg.UserNamespaces == UsersRequired:
 		return nil, fmt.Errorf("--user_namespaces=required: this machine can't run containers in user namespaces: %w", unsupported)
 	}
-	log.Warn("root in a container is root of this machine: it can't run containers in user namespaces", "err", unsupported)
+	log.Warn("user namespaces are unavailable, so root in a container is root on the host", "err", unsupported)
 	return nil, nil
 }
 
 // probeUserNamespaces returns an error if the machine can't run containers in user namespaces. It
 // finds out by mounting a throwaway overlay with an idmapped layer, as a launch would.
 func probeUserNamespaces(stateDir string) (err error) {
-	u, err := newUsers(hostids.Size)
+	u, err := newUserMapping(hostids.Size) // any range of host IDs will do
 	if err != nil {
 		return err
 	}
@@ -168,7 +169,7 @@ func probeUserNamespaces(stateDir string) (err error) {
 			return err
 		}
 	}
-	staging := stagingDir(filepath.Join(dir, "pins"))
+	staging := stagingDir(filepath.Join(dir, "staging"))
 	defer func() { err = errors.Join(err, staging.release()) }()
 	image, err := staging.bindRoot(snapshot{{Type: "overlay", Source: "overlay", Options: []string{
 		"lowerdir=" + dir + "/layer", "upperdir=" + dir + "/upper", "workdir=" + dir + "/work",

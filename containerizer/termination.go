@@ -27,21 +27,23 @@ const drainTimeout = 2 * time.Second
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Wait(ctx context.Context, id ids.ContainerID) (Termination, error) {
-	t := c.turns.enter(id)
-	defer c.turns.leave(id, t)
-	c.turns.addWaiters(t, 1)
-	defer c.turns.addWaiters(t, -1)
+	// Register as a waiter, so that a concurrent Destroy saves the Termination for this call. The
+	// lock is acquired only after the exit, because holding it while waiting would block Destroy.
+	entry := c.locks.enter(id)
+	defer c.locks.leave(id, entry)
+	c.locks.addWaiters(entry, 1)
+	defer c.locks.addWaiters(entry, -1)
 
 	x, waitErr := c.engine.wait(ctx, id)
 	if ctx.Err() != nil {
 		return Termination{}, fmt.Errorf("wait for container %s: %w", id, ctx.Err())
 	}
-	release, err := t.acquire(ctx)
+	release, err := entry.acquire(ctx)
 	if err != nil {
 		return Termination{}, fmt.Errorf("wait for container %s: %w", id, err)
 	}
 	defer release()
-	if end := c.turns.termination(t); end != nil {
+	if end := c.locks.termination(entry); end != nil {
 		return *end, nil // a concurrent Destroy collected this before it removed the container
 	}
 	if waitErr != nil {
@@ -83,6 +85,8 @@ var runcInitExitCodes = []int{1, 255}
 // startFailed mistakes that for a failed start. The task has failed either way.
 func (c *Containerizer) startFailed(id ids.ContainerID, x exit) bool {
 	m, err := c.marks.read(id)
+	// The start was never confirmed, the exit code is one of runc's, and runc did not finish
+	// starting.
 	return err == nil && !m.started && !x.unknown && slices.Contains(runcInitExitCodes, x.code) && c.engine.startInterrupted(id)
 }
 
@@ -126,6 +130,7 @@ func (c *Containerizer) Signal(ctx context.Context, id ids.ContainerID, sig sysc
 	if sig == syscall.SIGKILL {
 		killed = c.isolators.Kill(ctx, id) == nil // on failure, engine.kill is the fallback
 	}
+	// If an isolator has killed the container, ignore the engine's errors, except for NotFound.
 	if err := c.engine.kill(ctx, id, int(sig)); err != nil && (!killed || errors.Is(err, errs.NotFound)) {
 		return fmt.Errorf("signal container %s: %w", id, err)
 	}
@@ -137,36 +142,36 @@ func (c *Containerizer) Signal(ctx context.Context, id ids.ContainerID, sig sysc
 // not an error. To avoid leaving a container half removed, Destroy ignores the cancellation of ctx
 // and uses its own timeout of one minute.
 func (c *Containerizer) Destroy(ctx context.Context, id ids.ContainerID) error {
-	t := c.turns.enter(id)
-	defer c.turns.leave(id, t)
-	c.turns.abortLaunch(t, errDestroyed)
+	entry := c.locks.enter(id)
+	defer c.locks.leave(id, entry)
+	c.locks.abortLaunch(entry, errDestroyed)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
-	release, err := t.acquire(ctx)
+	release, err := entry.acquire(ctx)
 	if err != nil {
 		return fmt.Errorf("destroy container %s: %w", id, err)
 	}
 	defer release()
-	if err := c.remove(ctx, id, t); err != nil {
+	if err := c.remove(ctx, id, entry); err != nil {
 		return fmt.Errorf("destroy container %s: %w", id, err)
 	}
 	return nil
 }
 
-// remove implements Destroy. The caller must hold the container's lock (see turn.acquire). If t is
-// not nil, remove stores the Termination in it for concurrent Wait calls.
-func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, t *turn) error {
+// remove implements Destroy. The caller must hold the container's lock (see lockTable). If entry
+// is not nil, remove stores the Termination in it for concurrent Wait calls.
+func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *lockEntry) error {
 	// This comes first because it works even while containerd is down.
 	killErr := c.isolators.Kill(ctx, id)
 	if errors.Is(killErr, errs.Unsupported) {
-		killErr = nil
+		killErr = nil // no isolator can kill, so killAndWait does it
 	}
 	rec, err := c.engine.find(ctx, id)
 	if err != nil && !errors.Is(err, errs.NotFound) {
 		return errors.Join(killErr, err)
 	}
 	if rec.state != absent {
-		if err := c.killAndWait(ctx, id, t); err != nil {
+		if err := c.killAndWait(ctx, id, entry); err != nil {
 			return errors.Join(killErr, err)
 		}
 	}
@@ -177,18 +182,18 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, t *turn)
 }
 
 // killAndWait kills the container's process and waits for it to exit. If Wait calls are in progress,
-// it stores the Termination in t for them.
-func (c *Containerizer) killAndWait(ctx context.Context, id ids.ContainerID, t *turn) error {
+// it stores the Termination in entry for them.
+func (c *Containerizer) killAndWait(ctx context.Context, id ids.ContainerID, entry *lockEntry) error {
 	if err := c.engine.kill(ctx, id, int(syscall.SIGKILL)); err != nil {
 		return err
 	}
 	x, err := c.engine.wait(ctx, id)
 	if err != nil {
-		return fmt.Errorf("await the end: %w", err)
+		return fmt.Errorf("wait for exit: %w", err)
 	}
-	if t != nil && c.turns.hasWaiters(t) {
+	if entry != nil && c.locks.hasWaiters(entry) {
 		end := c.termination(ctx, id, x)
-		c.turns.setTermination(t, &end)
+		c.locks.setTermination(entry, &end)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func TestBundleTaken(t *testing.T) {
 		"mkdir /data: file exists": false,
 	} {
 		if got := bundleTaken(errors.New(text)); got != want {
-			t.Errorf("bundleTaken(%q) = %t", text, got)
+			t.Errorf("bundleTaken(%q) = %t, want %t", text, got, want)
 		}
 	}
 }
