@@ -72,14 +72,14 @@ func (c *Config) validate(d Deps) error {
 			problems = append(problems, fmt.Errorf(format+": %w", append(args, errs.Invalid)...))
 		}
 	}
-	check(c.Addr != "" && len(c.Addr) <= paxos.MaxAddr, "address %q is not of 1 to %d bytes", c.Addr, paxos.MaxAddr)
-	check(len(c.Peers) <= paxos.MaxMembers && c.Voters >= 1 && c.Voters <= paxos.MaxMembers, "%d replicas of which %d vote: at most %d can",
-		len(c.Peers), c.Voters, paxos.MaxMembers)
+	check(c.Addr != "" && len(c.Addr) <= paxos.MaxAddr, "address %q must be 1 to %d bytes long", c.Addr, paxos.MaxAddr)
+	check(len(c.Peers) <= paxos.MaxMembers && c.Voters >= 1 && c.Voters <= paxos.MaxMembers,
+		"%d replicas with %d voters: both must be at least 1 and at most %d", len(c.Peers), c.Voters, paxos.MaxMembers)
 	check(c.Quorum == 0 || c.Quorum == c.Voters/2+1, "quorum %d is not the majority of %d replicas, which is %d",
 		c.Quorum, c.Voters, c.Voters/2+1)
-	check(c.MaxEntryBytes > 0 && c.MaxEntryBytes <= maxEntryBytes, "largest entry of %d bytes is not from 1 to %d",
+	check(c.MaxEntryBytes > 0 && c.MaxEntryBytes <= maxEntryBytes, "maximum entry size %d must be between 1 and %d bytes",
 		c.MaxEntryBytes, maxEntryBytes)
-	check(c.Tick > 0, "tick %v is not positive", c.Tick)
+	check(c.Tick > 0, "tick %v must be positive", c.Tick)
 	check(d.Log != nil && d.Fatal != nil, "Deps.Log or Deps.Fatal is missing")
 	return errors.Join(problems...)
 }

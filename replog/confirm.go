@@ -18,6 +18,8 @@ func (l *Log) ConfirmLeader(ctx context.Context) (addr string, err error) {
 	defer poll.Stop()
 	for {
 		err = l.do(ctx, func(lp *loop) {
+			// Each Accept from the leader, including a heartbeat, extends the lease. So a lease that
+			// ends later than in an earlier poll proves that the leader is alive.
 			leaseEnd := lp.core.GrantedLease()
 			if leader := lp.core.Leader(); leader == l.cfg.Addr || leaseEnd > earliestEnd {
 				addr = leader

@@ -42,7 +42,7 @@ func encodeState(s paxos.State, version byte) []byte {
 
 // parseState decodes the result of encodeState, in either version.
 func parseState(b []byte) (paxos.State, error) {
-	const size = 1 + 16 + 3*8
+	const size = 1 + 16 + 3*8 // everything before the members
 	if len(b) < size || b[0] != stateVersion && b[0] != barredVersion {
 		return paxos.State{}, fmt.Errorf("state of %d bytes has neither version %d nor %d: %w",
 			len(b), stateVersion, barredVersion, errs.Corrupt)
@@ -125,9 +125,9 @@ func coreOf(cfg Config, d Deps, w *wal.WAL, report *wal.Report) (*paxos.Core, er
 			"or, if they are lost for good, use `mezzo log recover`: %w",
 			cfg.Voters, cfg.Voters/2+1, len(m.Members), m.Quorum(), errs.Conflict)
 	}
-	var random [24]byte
-	_, _ = rand.Read(random[:]) // never fails
-	_, initialized := report.State[kindInitialized]
+	var random [24]byte                             // 16 bytes for the ID of a new ensemble, 8 for the seed
+	_, _ = rand.Read(random[:])                     // never fails
+	_, initialized := report.State[kindInitialized] // written by `mezzo log initialize`
 	if state.Ensemble == (paxos.ID{}) && !cfg.Bootstrap && !initialized {
 		d.Log.Warn("the log is empty, and this master may not create one: "+
 			"it waits for a master that has the log, or for `mezzo log initialize` on all masters",

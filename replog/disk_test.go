@@ -32,6 +32,9 @@ func TestFullDisk(t *testing.T) {
 	}
 	e := open(disk)
 	_, term := e.elect()
+
+	// Leave room for two more segments, and append until the status reports the full disk. The limit
+	// of 900 appends is far more than fits, and keeps results from filling up.
 	disk.SetCapacity(disk.Used() + 150<<10)
 	results := make(chan string, 1000)
 	full := false
@@ -55,8 +58,10 @@ func TestFullDisk(t *testing.T) {
 	}
 	before := len(results)
 	if before == 0 || before == sent {
-		t.Errorf("%d of %d appends are acknowledged on a full disk", before, sent)
+		t.Errorf("%d of %d appends are acknowledged on a full disk, want some but not all", before, sent)
 	}
+
+	// Remove the limit. Every pending append must now succeed.
 	disk.SetCapacity(0)
 	var want []string
 	for range sent {
@@ -72,6 +77,8 @@ func TestFullDisk(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Fatalf("%d entries, want %d", len(got), len(want))
 	}
+
+	// The same entries must be there after a restart.
 	if err := e.nodes[0].log.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -83,9 +90,10 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// TestStranger checks that a replica started with another ensemble's directory reports both ensemble
+// TestWrongDirectory checks that a replica started with another ensemble's directory reports both ensemble
 // IDs, stops leading, and does not disturb the other replicas.
-func TestStranger(t *testing.T) {
+func TestWrongDirectory(t *testing.T) {
+	// Create an unrelated log with a single replica.
 	other := newEnsemble(t, 1, Config{})
 	other.elect()
 	theirs, err := other.nodes[0].log.Status(t.Context())
@@ -93,6 +101,8 @@ func TestStranger(t *testing.T) {
 		t.Fatal(err)
 	}
 	other.stop(0)
+
+	// Restart replica 2 of a second ensemble with that log's directory.
 	e := newEnsemble(t, 3, Config{})
 	_, term := e.elect()
 	appendAll(t, term, "a")
@@ -100,26 +110,30 @@ func TestStranger(t *testing.T) {
 	e.stop(2)
 	e.nodes[2].dir = other.nodes[0].dir
 	e.start(2)
-	stranger := e.nodes[2].log
+	foreign := e.nodes[2].log
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if term, err := stranger.Elect(ctx); err == nil {
+	if term, err := foreign.Elect(ctx); err == nil {
 		<-term.Done() // as the only voter of its ensemble, it can lead until it hears from the others
 	}
+
+	// The other two replicas still elect a leader and append.
 	e.nodes[2].log = nil // exclude it from elect
 	i, term := e.elect()
-	e.nodes[2].log = stranger
+	e.nodes[2].log = foreign
 	end := appendAll(t, term, "b")
 	ours, err := e.nodes[i].log.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	// Replica 2 reports the mismatch and can no longer be elected.
 	e.awaitStatus(2, "a problem that names both ensembles", func(s *api.StatusReply) bool {
 		return strings.Contains(s.GetProblem(), ours.GetEnsemble()) && strings.Contains(s.GetProblem(), theirs.GetEnsemble())
 	})
 	ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	if _, err := stranger.Elect(ctx); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := foreign.Elect(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Elect on the foreign replica: got %v, want a timeout", err)
 	}
 	if got := contents(t, e.nodes[i].log, end); len(got) != 2 {
@@ -127,8 +141,8 @@ func TestStranger(t *testing.T) {
 	}
 }
 
-// TestReadOnly checks that Open's error names the path if the directory cannot be created.
-func TestReadOnly(t *testing.T) {
+// TestMkdirFails checks that Open's error names the path if the directory cannot be created.
+func TestMkdirFails(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -147,16 +161,16 @@ func TestConfig(t *testing.T) {
 		many[i] = fmt.Sprint("h", i)
 	}
 	for text, c := range map[string]Config{
-		"address":      {},
-		"quorum 1":     {Addr: "a", Peers: []string{"a", "b", "c"}, Quorum: 1},
-		"15 can":       {Addr: "a", Peers: many},
-		"16777217":     {Addr: "a", MaxEntryBytes: 16<<20 + 1},
-		"not positive": {Addr: "a", Tick: -1},
+		"address":          {},
+		"quorum 1":         {Addr: "a", Peers: []string{"a", "b", "c"}, Quorum: 1},
+		"at most 15":       {Addr: "a", Peers: many},
+		"16777217":         {Addr: "a", MaxEntryBytes: 16<<20 + 1},
+		"must be positive": {Addr: "a", Tick: -1},
 	} {
 		c.Dir = t.TempDir()
 		l, err := Open(c, Deps{Log: slog.New(slog.DiscardHandler), Fatal: func(error) {}})
 		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), text) {
-			t.Errorf("%s: %v, %v", text, l, err)
+			t.Errorf("Open = %v, %v; want errs.Invalid containing %q", l, err, text)
 		}
 	}
 }
@@ -175,13 +189,14 @@ func FuzzState(f *testing.F) {
 			return
 		}
 		if again, err := parseState(encodeState(s, barredVersion)); err != nil || !reflect.DeepEqual(s, again) {
-			t.Fatalf("%+v became %+v, %v", s, again, err)
+			t.Fatalf("round trip of %+v: got %+v, %v", s, again, err)
 		}
 	})
 }
 
 // FuzzMessage checks that decode never panics, and that its errors wrap errs.Invalid.
 func FuzzMessage(f *testing.F) {
+	// The seed is a valid Accept (type 7) with one Data entry (kind 2). IDs have 16 bytes.
 	f.Add([]byte("0123456789abcdef"), []byte("0123456789abcdef"), "a:1", uint32(7), uint32(2), []byte("x"), []byte(nil))
 	f.Fuzz(func(t *testing.T, from, ensemble []byte, addr string, typ, kind uint32, data, members []byte) {
 		m, err := decode(&api.Message{From: from, Ensemble: ensemble, Addr: addr, Type: typ, Members: members,
@@ -190,7 +205,7 @@ func FuzzMessage(f *testing.F) {
 			t.Fatalf("error %v is not errs.Invalid", err)
 		}
 		if err == nil && len(m.Entries) != 1 {
-			t.Fatalf("%+v", m)
+			t.Fatalf("decoded %+v, want one entry", m)
 		}
 	})
 }

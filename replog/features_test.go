@@ -63,20 +63,26 @@ func TestFeaturesOfPeers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for _, known := range []bool{true, false} {
+	for _, compatible := range []bool{true, false} {
 		stream, err := api.NewReplicaClient(conn).Deliver(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
+		// A Hello (type 1) from an empty replica. The features x and y are unknown too, but not
+		// required.
 		m := &api.Message{Type: 1, From: make([]byte, 16), Ensemble: make([]byte, 16), Addr: "other:1",
 			Features: &features.Set{Optional: []string{"x"}, Understood: []string{"y"}}}
-		if !known {
+		if !compatible {
 			m.Features.Required = []string{"packed-messages"}
 		}
 		_ = stream.Send(m) // CloseAndRecv reports any error
 		_, err = stream.CloseAndRecv()
-		if known != (err == nil) || !known && !strings.Contains(err.Error(), `the replica at "other:1" requires the feature "packed-messages"`) {
-			t.Errorf("known %v: %v", known, err)
+		const want = `the replica at "other:1" requires the feature "packed-messages"`
+		switch {
+		case compatible && err != nil:
+			t.Errorf("compatible peer was rejected: %v", err)
+		case !compatible && (err == nil || !strings.Contains(err.Error(), want)):
+			t.Errorf("incompatible peer: got %v, want an error containing %q", err, want)
 		}
 	}
 	e.awaitStatus(0, "the problem to be shown", func(s *api.StatusReply) bool { return strings.Contains(s.GetProblem(), "packed-messages") })

@@ -57,12 +57,14 @@ func runReplica(args []string) {
 		for writer := range 8 {
 			writers.Go(func() {
 				for k := 0; ; k++ {
+					// The text is unique across processes, and padded to a varying length.
 					text := fmt.Sprintf("%d.%d.%d.%d%s", os.Getpid(), term, writer, k, strings.Repeat("x", k*37%500))
 					p, err := w.AppendWait(context.Background(), []byte(text))
 					if err != nil {
 						return
 					}
 					fmt.Printf("%d %s\n", p, text) // a single write, so that lines don't interleave
+					// Regularly truncate all but the last 100 positions, so that segments are recycled.
 					if k%10 == 9 && writer == 0 {
 						_ = w.Truncate(context.Background(), p-min(p-1, 100), func(error) {})
 					}
@@ -76,7 +78,7 @@ func runReplica(args []string) {
 // replicaProcess is a child process that executes runReplica.
 type replicaProcess struct {
 	cmd  *exec.Cmd
-	done chan struct{}
+	done chan struct{} // closed when the process has exited and its output has been read
 }
 
 // TestKill checks that every acknowledged entry ends up at its position on every replica. Three
@@ -89,6 +91,7 @@ func TestKill(t *testing.T) {
 	var mu sync.Mutex
 	acked := map[uint64]string{}
 	var readers sync.WaitGroup
+	// start runs replica i in a child process, and collects its acknowledgements in acked.
 	start := func(i int) *replicaProcess {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), fmt.Sprintf("MEZZO_TEST_REPLICA=%s %s %s", dirs[i], addrs[i], strings.Join(addrs, ",")))
@@ -130,6 +133,7 @@ func TestKill(t *testing.T) {
 		defer mu.Unlock()
 		return len(acked)
 	}
+	// awaitProgress waits until 20 more appends are acknowledged.
 	awaitProgress := func(when string) {
 		t.Helper()
 		before := count()
@@ -148,18 +152,18 @@ func TestKill(t *testing.T) {
 	for k := range *killsFlag {
 		awaitProgress(fmt.Sprintf("before kill %d", k))
 		switch i := rng.IntN(3); rng.IntN(4) {
-		case 0:
+		case 0: // pause one replica
 			_ = procs[i].cmd.Process.Signal(syscall.SIGSTOP)
 			awaitProgress("while one replica is paused")
 			_ = procs[i].cmd.Process.Signal(syscall.SIGCONT)
-		case 1:
+		case 1: // kill all replicas
 			for i := range procs {
 				kill(procs[i])
 			}
 			for i := range procs {
 				procs[i] = start(i)
 			}
-		default:
+		default: // kill one replica
 			kill(procs[i])
 			awaitProgress("while one replica is down")
 			procs[i] = start(i)
@@ -171,6 +175,8 @@ func TestKill(t *testing.T) {
 	}
 	readers.Wait()
 
+	// Reopen the three directories in this process. Each must contain every acknowledged entry that
+	// was not truncated.
 	e := &ensemble{t: t, addrs: addrs}
 	for i := range 3 {
 		e.nodes = append(e.nodes, &replica{dir: dirs[i], addr: addrs[i]})

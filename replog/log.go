@@ -171,6 +171,8 @@ func (l *Log) entries(from, to uint64) iter.Seq2[paxos.Entry, error] {
 		}
 		next := from
 		for r, err := range l.wal.Records(from, to-1) {
+			// Chosen positions have no holes. If the next one is absent, it was either truncated during
+			// the read, or the log is corrupt.
 			if err == nil && r.Position == next && next >= l.Begin() {
 				if !yield(entryOf(r), nil) {
 					return
@@ -187,6 +189,7 @@ func (l *Log) entries(from, to uint64) iter.Seq2[paxos.Entry, error] {
 			yield(paxos.Entry{}, err)
 			return
 		}
+		// Records silently skips entries that are truncated while it runs.
 		if next < to {
 			yield(paxos.Entry{}, fmt.Errorf("log begins at %d: %w", l.Begin(), ErrTruncated))
 		}
@@ -255,6 +258,7 @@ func (l *Log) Status(ctx context.Context) (*api.StatusReply, error) {
 			r.Members = append(r.Members, &api.Member{Id: m.ID.String(), Addr: m.Addr, Votes: true, Chosen: progress[m.Addr]})
 			delete(progress, m.Addr)
 		}
+		// The remaining addresses are those of learners.
 		for addr, chosen := range progress {
 			r.Members = append(r.Members, &api.Member{Addr: addr, Chosen: chosen})
 		}

@@ -30,7 +30,7 @@ type ensemble struct {
 
 type replica struct {
 	dir, addr string
-	log       *Log
+	log       *Log // nil while the replica is stopped
 	server    *grpc.Server
 }
 
@@ -49,6 +49,8 @@ func freeAddrs(t testing.TB, n int) (addrs []string) {
 	return addrs
 }
 
+// newEnsemble starts n empty replicas, which are stopped at the end of the test. None of them leads
+// until elect is called.
 func newEnsemble(t testing.TB, n int, cfg Config) *ensemble {
 	t.Helper()
 	e := &ensemble{t: t, addrs: freeAddrs(t, n), cfg: cfg}
@@ -106,7 +108,8 @@ func (e *ensemble) stop(i int) {
 }
 
 // elect has all running replicas contend until one is elected and all others follow it. The others
-// withdraw, so if a term ends early, nobody leads until the next call.
+// withdraw, so if a term ends early, nobody leads until the next call. It returns the leader's
+// index and its term.
 func (e *ensemble) elect() (int, *Term) {
 	e.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -196,8 +199,8 @@ func appendAll(t testing.TB, term *Term, data ...string) (end uint64) {
 	return end
 }
 
-// TestOne checks that a single replica elects itself and keeps its entries across a restart.
-func TestOne(t *testing.T) {
+// TestSingleReplica checks that a single replica elects itself and keeps its entries across a restart.
+func TestSingleReplica(t *testing.T) {
 	e := newEnsemble(t, 1, Config{})
 	_, term := e.elect()
 	end := appendAll(t, term, "a", "b", "c")
@@ -216,9 +219,9 @@ func TestOne(t *testing.T) {
 	}
 }
 
-// TestThree checks that three replicas agree, and survive the loss of a replica or of its disk. Each
+// TestFailover checks that three replicas agree, and survive the loss of a replica or of its disk. Each
 // round stops the leader and restarts it, once with an empty directory.
-func TestThree(t *testing.T) {
+func TestFailover(t *testing.T) {
 	e := newEnsemble(t, 3, Config{})
 	var want []string
 	end := uint64(0)
@@ -238,9 +241,12 @@ func TestThree(t *testing.T) {
 		default:
 			t.Fatal("closing the log did not end its term")
 		}
+		// In one round, the stopped leader also loses its disk.
 		if round == 2 {
 			e.nodes[i].dir = t.TempDir()
 		}
+
+		// The other two replicas continue without it. It must catch up after its restart.
 		j, term := e.elect()
 		end = appendAll(t, term, "without")
 		want = append(want, fmt.Sprint(end-1, " without"))
@@ -248,6 +254,8 @@ func TestThree(t *testing.T) {
 		if got := contents(t, e.nodes[i].log, end); !slices.Equal(got, want) {
 			t.Fatalf("round %d: replica that came back reads\n%q, want\n%q", round, got, want)
 		}
+		// Before the next round stops another replica, this one must be a voter. With an empty
+		// directory it has a new ID, which the leader has to promote first.
 		restarted, err := e.nodes[i].log.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -297,6 +305,8 @@ func TestTruncate(t *testing.T) {
 	i, term := e.elect()
 	offline := (i + 1) % 3
 	e.stop(offline)
+
+	// Append 6 MB, and truncate all but the last 5 entries. With "x", 6 entries remain.
 	big := string(make([]byte, 100<<10))
 	var end uint64
 	for range 60 {
@@ -322,6 +332,7 @@ func TestTruncate(t *testing.T) {
 			}
 		}
 	}
+	// The remaining 500 KB may occupy at most three segments of 1 MiB.
 	if bytes := e.nodes[i].log.DiskBytes(); bytes > 3<<20 {
 		t.Errorf("%d bytes of disk for 500 KB", bytes)
 	}
@@ -333,9 +344,9 @@ func TestTruncate(t *testing.T) {
 	}
 }
 
-// TestPipeline checks that concurrent writers of small and large entries each get increasing
+// TestConcurrentAppends checks that concurrent writers of small and large entries each get increasing
 // positions, and that all their entries reach the log.
-func TestPipeline(t *testing.T) {
+func TestConcurrentAppends(t *testing.T) {
 	e := newEnsemble(t, 3, Config{SegmentBytes: 16 << 20})
 	i, term := e.elect()
 	var wg sync.WaitGroup
@@ -345,7 +356,7 @@ func TestPipeline(t *testing.T) {
 		wg.Go(func() {
 			last := uint64(0)
 			for n := range appends {
-				data := make([]byte, 1+(k*n)%7*30_000)
+				data := make([]byte, 1+(k*n)%7*30_000) // from 1 byte to 180 KB
 				p, err := term.AppendWait(t.Context(), data)
 				if err != nil || p <= last {
 					t.Errorf("append %d of %d: position %d after %d, %v", n, k, p, last, err)
@@ -353,6 +364,7 @@ func TestPipeline(t *testing.T) {
 				}
 				last = p
 			}
+			// Atomically set end to max(end, last).
 			for old := end.Load(); old < last && !end.CompareAndSwap(old, last); old = end.Load() {
 			}
 		})
@@ -369,6 +381,8 @@ func TestGrow(t *testing.T) {
 	e := newEnsemble(t, 1, Config{})
 	_, term := e.elect()
 	appendAll(t, term, "alone")
+
+	// Restart the replica with two empty peers. The leader promotes both.
 	e.addrs = append(e.addrs, freeAddrs(t, 2)...)
 	e.stop(0)
 	for i := 1; i < 3; i++ {
@@ -382,9 +396,11 @@ func TestGrow(t *testing.T) {
 	e.awaitStatus(i, "three members", func(s *api.StatusReply) bool { return countVoters(s) == 3 })
 	for _, n := range e.nodes {
 		if got := contents(t, n.log, end); len(got) != 2 {
-			t.Errorf("%s reads %q", n.addr, got)
+			t.Errorf("%s reads %q, want 2 entries", n.addr, got)
 		}
 	}
+
+	// Once replica 1 knows of three voters, it must refuse to start with only two peers.
 	e.awaitStatus(1, "members to be known", func(s *api.StatusReply) bool { return countVoters(s) == 3 })
 	e.stop(1)
 	all := e.addrs

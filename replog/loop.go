@@ -57,9 +57,12 @@ type loop struct {
 	hasResults chan struct{} // capacity 1; signalled when results was extended
 }
 
+// maxServing limits how many Fetch messages are answered concurrently.
+const maxServing = 4
+
 func newLoop(l *Log, core *paxos.Core) *loop {
 	return &loop{
-		log: l, core: core, started: time.Now(), peers: map[string]*peer{}, serving: make(chan struct{}, 4),
+		log: l, core: core, started: time.Now(), peers: map[string]*peer{}, serving: make(chan struct{}, maxServing),
 		reported: map[string]bool{}, hasResults: make(chan struct{}, 1),
 	}
 }
@@ -83,6 +86,7 @@ func (lp *loop) run(ctx context.Context) {
 	}
 	for {
 		var proposals chan proposal // nil while the core can't take any: Append blocks then
+		// Without a term, proposals are received only so that propose can fail them.
 		if lp.term == nil || lp.core.CanPropose() {
 			proposals = lp.log.proposals
 		}
@@ -207,6 +211,7 @@ func (lp *loop) refuse(m paxos.Message) {
 	case s.Ensemble.Replaces(m.Ensemble):
 		text = fmt.Sprintf("the log was recovered without the replica at %q: to join again, it needs an empty directory",
 			m.Addr)
+	// The core refuses a replica with the same ensemble ID only if Config.Voters differs.
 	case m.Ensemble == s.Ensemble:
 		text = fmt.Sprintf("the replica at %q was started for %d masters, this one for %d: start both with the same list",
 			m.Addr, m.Voters, lp.log.cfg.Voters)
@@ -238,15 +243,15 @@ func (lp *loop) serve(m paxos.Message) {
 	begin, end := l.Begin(), l.End()
 	low := max(m.Low, begin)
 	reply := lp.core.WithHeader(m.Addr, paxos.Message{Type: paxos.Chosen, Low: low, Begin: begin, Members: lp.core.State().Members})
-	reply.Chosen = end
+	reply.Chosen = end // advertise only what is readable; the core's Chosen may not be saved yet
 	go func() {
 		bytes := 0
 		for e, err := range l.entries(min(low, end), end) {
 			if err != nil {
-				break
+				break // send the entries read so far
 			}
 			reply.Entries = append(reply.Entries, e)
-			if bytes += len(e.Data) + 32; bytes >= serveBytes {
+			if bytes += len(e.Data) + entryOverhead; bytes >= serveBytes {
 				break
 			}
 		}
@@ -260,7 +265,9 @@ func (lp *loop) serve(m paxos.Message) {
 func (lp *loop) shutdown(ctx context.Context) {
 	lp.core.Resign()
 	lp.handle(ctx)
-	for !lp.stalled && lp.issued < len(lp.saves) { // closing the WAL writes only the saves that are issued
+	// Closing the WAL writes only the saves that were issued, so wait for those that issue is holding
+	// back. On a full disk they are dropped; no message that relies on them has been sent.
+	for !lp.stalled && lp.issued < len(lp.saves) {
 		<-lp.hasResults
 		lp.handleSaved()
 	}

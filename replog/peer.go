@@ -32,11 +32,14 @@ type peer struct {
 	bytes atomic.Int64       // size of the messages in queue
 }
 
+// entryOverhead is the approximate size of an entry without its data, in bytes.
+const entryOverhead = 32
+
 // size returns about how many bytes a message takes in memory.
 func size(m paxos.Message) int64 {
 	n := 128
 	for _, e := range m.Entries {
-		n += len(e.Data) + 32
+		n += len(e.Data) + entryOverhead
 	}
 	return int64(n)
 }

@@ -38,7 +38,7 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 			err = fmt.Errorf("recover log %q: %w", dir, err)
 		}
 	}()
-	errc := make(chan error, 2)
+	errc := make(chan error, 2) // a disk failure is sent twice: by Fatal and by Append's callback
 	w, report, err := wal.Open(wal.Config{Dir: dir, Ensemble: walOwner, MustExist: true}, wal.Deps{Fatal: func(err error) { errc <- err }})
 	if err != nil {
 		return Recovered{}, err
@@ -71,7 +71,8 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 	if err := w.Append(batch, true, func(err error) { errc <- err }); err != nil {
 		return Recovered{}, err
 	}
-	return Recovered{recovery.Before, recovery.State.Members, recovery.State.Ensemble, recovery.State.Chosen}, <-errc
+	after := recovery.State
+	return Recovered{Before: recovery.Before, After: after.Members, Ensemble: after.Ensemble, End: after.Chosen}, <-errc
 }
 
 // readAccepted returns a replica's state, and its entries that are not known to be chosen.

@@ -47,7 +47,7 @@ func (l *Log) Retire(ctx context.Context, addr string) (readmit func(), err erro
 			return readmit, nil
 		case errors.Is(err, paxos.ErrNotLeading):
 			err = fmt.Errorf("this master stopped leading: %w", errs.Unavailable)
-		case err == nil || errors.Is(err, paxos.ErrChanging):
+		case err == nil || errors.Is(err, paxos.ErrChanging): // this change or another one is not chosen yet
 			select {
 			case <-poll.C:
 				continue
@@ -56,6 +56,6 @@ func (l *Log) Retire(ctx context.Context, addr string) (readmit func(), err erro
 			}
 		}
 		readmit()
-		return nil, fmt.Errorf("take the vote of %s: %w", addr, err)
+		return nil, fmt.Errorf("remove voter %s: %w", addr, err)
 	}
 }

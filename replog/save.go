@@ -29,12 +29,12 @@ type afterSave struct {
 // save starts writing the state and entries of r. Even if there is nothing to write, r's messages
 // and readable positions must wait for all earlier saves.
 func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
-	then := afterSave{r.SendAfter, r.Begin, r.Chosen}
+	then := afterSave{messages: r.SendAfter, begin: r.Begin, chosen: r.Chosen}
 	switch all := records(r, lp.log.wal.version); {
 	case len(all) > 0:
 		lp.saves = append(lp.saves, save{records: all, hasState: r.State != nil, then: then})
 		lp.issue()
-	case len(lp.saves) > 0:
+	case len(lp.saves) > 0: // nothing to write: attach the work to the last unfinished save
 		last := &lp.saves[len(lp.saves)-1].then
 		last.messages, last.begin, last.chosen = append(last.messages, then.messages...), then.begin, then.chosen
 	default:
@@ -48,6 +48,8 @@ func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 // fail while the small state still fits, and the state would declare missing entries chosen.
 func (lp *loop) issue() {
 	for !lp.stalled && lp.issued < len(lp.saves) {
+		// Finished saves leave lp.saves, so issued > 0 means that earlier saves are in flight.
+		// handleSaved calls issue again when they finish.
 		if lp.issued > 0 && lp.saves[lp.issued].hasState {
 			return
 		}
@@ -81,7 +83,7 @@ func (lp *loop) handleSaved() {
 	for _, err := range results {
 		lp.issued--
 		switch {
-		case lp.stalled:
+		case lp.stalled: // an earlier save failed, so this one will be rewritten
 		case err == nil:
 			then := lp.saves[0].then
 			lp.saves = lp.saves[1:]

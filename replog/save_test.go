@@ -21,6 +21,7 @@ func TestPowerFailsDuringCatchUp(t *testing.T) {
 	w := openWAL(t, d)
 	ready := &paxos.Ready{State: &paxos.State{Chosen: 4}}
 	for p := range uint64(4) {
+		// Each entry spans several 512-byte sectors, and its last byte is nonzero, unlike a lost sector.
 		ready.Entries = append(ready.Entries, paxos.Entry{Position: p, Kind: paxos.Data, Data: []byte{2000: 1}})
 	}
 	// Nothing is synced, so Crash keeps only some sectors. The empty batch comes first because the WAL
@@ -45,9 +46,12 @@ func TestStateDoesNotOvertakeEntries(t *testing.T) {
 	d := waltest.New()
 	w := openWAL(t, d)
 	d.SetCapacity(d.Used())
+	// The loop has no core and does not run: the test calls its methods directly. The entry needs a
+	// new segment, for which there is no room. The state would fit into the existing one.
 	lp := newLoop(&Log{wal: &disk{WAL: w, version: stateVersion}, deps: Deps{Log: slog.New(slog.DiscardHandler)}}, nil)
 	lp.save(t.Context(), &paxos.Ready{Entries: []paxos.Entry{{Kind: paxos.Data, Data: make([]byte, 1<<20)}}})
 	lp.save(t.Context(), &paxos.Ready{State: &paxos.State{Chosen: 1}})
+	// Wait for the result of every save that was passed to the WAL.
 	for lp.issued > 0 {
 		<-lp.hasResults
 		lp.handleSaved()

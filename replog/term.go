@@ -49,6 +49,7 @@ func (l *Log) Elect(ctx context.Context) (*Term, error) {
 	case <-l.ended:
 		err = ErrClosed
 	}
+	// Withdraw. The replica may have been elected in the meantime; then it resigns.
 	_ = l.do(context.WithoutCancel(ctx), func(lp *loop) { // fails only after Close
 		lp.electing = nil
 		lp.core.Contend(false)
@@ -63,6 +64,7 @@ func (l *Log) Elect(ctx context.Context) (*Term, error) {
 // and ends it when it no longer leads.
 func (lp *loop) settle() {
 	ballot, start := lp.core.Elected()
+	// If the term has ended, acknowledge the appends that were chosen during it and fail the rest.
 	if t := lp.term; t != nil && t.ballot != ballot {
 		if endedBallot, chosen := lp.core.Ended(); endedBallot == t.ballot {
 			lp.acknowledge(chosen)
@@ -77,12 +79,12 @@ func (lp *loop) settle() {
 		}
 	}
 	switch {
-	case ballot == 0:
+	case ballot == 0: // this replica does not lead
 		return
 	case lp.term == nil && lp.electing == nil: // the caller of Elect has given up
 		lp.core.Resign()
 		return
-	case lp.term == nil:
+	case lp.term == nil: // just elected
 		lp.term = &Term{log: lp.log, ballot: ballot, start: start, done: make(chan struct{})}
 		lp.term.until.Store(&time.Time{})
 		lp.log.deps.Log.Info("replica leads the log", "addr", lp.log.cfg.Addr, "ballot", uint64(ballot), "start", start)
@@ -90,6 +92,7 @@ func (lp *loop) settle() {
 		lp.electing = nil
 	}
 	lp.acknowledge(lp.core.State().Chosen)
+	// Publish the end of the lease, and wake the callers of Confirm.
 	end := lp.started.Add(time.Duration(lp.core.LeaseEnd()) * lp.log.cfg.Tick)
 	if !lp.term.Until().Equal(end) {
 		lp.term.until.Store(&end)
@@ -156,7 +159,7 @@ func (t *Term) Confirm(ctx context.Context) error {
 // error.
 func (t *Term) Append(ctx context.Context, data []byte, done func(position uint64, err error)) error {
 	if limit := t.log.cfg.MaxEntryBytes; len(data) > limit {
-		return fmt.Errorf("append %d bytes to log, which takes at most %d: %w", len(data), limit, errs.Exhausted)
+		return fmt.Errorf("append %d bytes to log: an entry must be at most %d bytes: %w", len(data), limit, errs.Exhausted)
 	}
 	return t.submit(ctx, proposal{ballot: t.ballot, kind: paxos.Data, data: data, done: done})
 }

@@ -41,7 +41,8 @@ func (c *Core) handlePrepare(m Message) {
 
 // raisePromise sets the promised ballot to b, and aborts this replica's attempt to lead at a lower
 // ballot. The caller must make sure that the promise is saved before another replica relies on it,
-// either as part of the state or implicitly, by saving an entry with that ballot.
+// either as part of the state or implicitly, by saving an entry with that ballot: after a restart,
+// New raises the promise to the highest ballot of the accepted entries.
 func (c *Core) raisePromise(b Ballot) {
 	c.state.Promised = b
 	c.highestBallot = max(c.highestBallot, b)
@@ -62,9 +63,12 @@ func (c *Core) handleAccept(m Message) {
 	if m.Ballot > c.state.Promised {
 		c.raisePromise(m.Ballot)
 	}
+	// c.run is the contiguous range of positions received from one leader. A new ballot starts an
+	// empty run.
 	if c.run.ballot != m.Ballot {
 		c.run.ballot, c.run.low, c.run.high = m.Ballot, 0, 0
 	}
+	// There is a live leader, so abandon the election.
 	if c.role == preVoting {
 		c.becomeFollower()
 	}
@@ -72,7 +76,7 @@ func (c *Core) handleAccept(m Message) {
 	c.leaseEnd, c.deferredPreVote = c.now+c.cfg.LeaseTicks, candidacy{}
 	c.electionAt = c.leaseEnd + c.electionDelay()
 	reply := Message{Type: Accepted, Ballot: m.Ballot, Stamp: m.Stamp}
-	if len(m.Entries) == 0 {
+	if len(m.Entries) == 0 { // a heartbeat
 		c.send(m.Addr, reply)
 	} else if c.extendRun(m) {
 		reply.Low, reply.High = c.run.low, c.run.high
@@ -99,24 +103,25 @@ func (c *Core) handleAccept(m Message) {
 // lets a replica that was offline accept new entries at once while it fetches the old ones.
 func (c *Core) extendRun(m Message) bool {
 	switch {
-	case m.Low <= c.run.high && c.run.high > 0:
+	case m.Low <= c.run.high && c.run.high > 0: // no gap after a non-empty run
 		if m.Low < c.run.low {
 			return true // a stale message, from before the run restarted
 		}
-	case m.Low > m.Chosen:
+	case m.Low > m.Chosen: // a gap with positions that may not be chosen
 		return false
-	default:
+	default: // everything before the entries is chosen, so the run starts here
 		c.run.low, c.run.high = m.Low, m.Low
 	}
 	for i, e := range m.Entries {
 		switch {
 		case e.Position != m.Low+uint64(i) || e.Ballot != m.Ballot:
 			return false // malformed message
-		case e.Position < c.run.high:
+		case e.Position < c.run.high: // a duplicate
 			continue
-		case c.accepted.bytes > 2*c.cfg.WindowBytes, e.Position >= c.state.Chosen+maxAhead:
+		case c.accepted.bytes > 2*c.cfg.WindowBytes, e.Position >= c.state.Chosen+maxAhead: // too far behind
 			return false
 		}
+		// A position that is already chosen here extends the run without being stored again.
 		if e.Position >= c.state.Chosen {
 			c.accepted.put(e)
 			c.out.Entries = append(c.out.Entries, e)

@@ -40,6 +40,7 @@ func (c *Core) recordLearner(m Message) {
 // This keeps a lone master from depending on a second master that joined briefly and left.
 func (c *Core) manageLearners() {
 	c.learners = slices.DeleteFunc(c.learners, func(l learner) bool { return l.heardAt+staleTicks < c.now })
+	// The leader itself may have restarted at a new address.
 	if me, _ := c.state.Members.Find(c.cfg.ID); me.Addr != c.cfg.Addr {
 		_ = c.proposeMembership(c.state.Members.withAddr(c.cfg.ID, c.cfg.Addr))
 	}
@@ -57,9 +58,9 @@ func (c *Core) manageLearners() {
 		_, member := c.state.Members.Find(l.id)
 		switch { // a change that is refused now is tried again at the next heartbeat
 		case taken && occupant.ID != l.id && c.isAlive(occupant.ID): // a stale message from the previous disk at this address
-		case taken && occupant.ID != l.id:
+		case taken && occupant.ID != l.id: // the voter at this address has lost its disk
 			_ = c.proposeMembership(c.state.Members.without(occupant.ID))
-		case member && !taken:
+		case member && !taken: // a voter has moved to a new address
 			_ = c.proposeMembership(c.state.Members.withAddr(l.id, l.addr))
 		case !member && grow:
 			_ = c.Add(l.addr)
@@ -100,12 +101,12 @@ func (c *Core) mayVote(l learner) error {
 		return fmt.Errorf("add %q, which is none of the replicas that the leader was started with (%s): %w",
 			l.addr, strings.Join(c.cfg.Peers, ", "), ErrLimit)
 	case n >= c.cfg.Voters, n == MaxMembers, c.state.Members.Slots == 1<<slotBits-1:
-		return fmt.Errorf("add %q to %d members, slot %d, of a leader that was started for %d: %w",
+		return fmt.Errorf("add %q: too many members (%d now, %d slots used, leader configured for %d): %w",
 			l.addr, n, c.state.Members.Slots, c.cfg.Voters, ErrLimit)
 	case l.chosen+uint64(c.cfg.WindowLength) < c.state.Chosen:
-		return fmt.Errorf("add %q, which knows of %d positions of %d: %w", l.addr, l.chosen, c.state.Chosen, ErrChanging)
+		return fmt.Errorf("add %q, which is still catching up (at position %d of %d): %w", l.addr, l.chosen, c.state.Chosen, ErrChanging)
 	case l.since+trialTicks > c.now:
-		return fmt.Errorf("add %q, which came a moment ago: %w", l.addr, ErrChanging)
+		return fmt.Errorf("add %q, which has not been in contact for long enough: %w", l.addr, ErrChanging)
 	}
 	return nil
 }
@@ -150,12 +151,13 @@ func (c *Core) proposeMembership(m Membership) error {
 // report, so a new election is needed.
 func (c *Core) continueWithMembers() {
 	c.changing = false
-	if _, ok := c.state.Members.Find(c.cfg.ID); !ok || c.state.Chosen <= c.start {
+	inherited := c.state.Chosen <= c.start // the change precedes this term
+	if _, ok := c.state.Members.Find(c.cfg.ID); !ok || inherited {
 		for _, v := range c.voters {
 			c.send(v.Addr, Message{Type: Resign, Ballot: c.ballot})
 		}
 		c.becomeFollower()
-		if ok {
+		if ok { // still a voter, so start the new election at the next tick
 			c.electionAt = c.now + 1
 		}
 		return

@@ -38,6 +38,7 @@ func ParseTruncate(b []byte) (uint64, bool) {
 // adopt switches to membership m if it is newer than the current one. A leader continues with the
 // new voters if it can. A candidate starts over, because its promises came from the old voters.
 func (c *Core) adopt(m Membership) {
+	// A replica without members takes any membership, even the initial one, whose Since is 0.
 	if m.Since <= c.state.Members.Since && len(c.state.Members.Members) > 0 {
 		return
 	}
@@ -49,7 +50,8 @@ func (c *Core) adopt(m Membership) {
 	}
 }
 
-// fetchIfBehind asks the sender of m for chosen entries if it knows of more than this replica.
+// fetchIfBehind asks the sender of m for chosen entries if it knows of more than this replica,
+// unless an earlier Fetch is still outstanding.
 func (c *Core) fetchIfBehind(m Message) {
 	if m.Chosen <= c.state.Chosen || c.now < c.fetchDeadline {
 		return
@@ -60,9 +62,10 @@ func (c *Core) fetchIfBehind(m Message) {
 
 // handleChosen handles Chosen, the answer to Fetch.
 //
-// A fetched entry is stored with its original ballot. It may overwrite an entry with a higher ballot
-// that was the only record of a promise on disk. So the state, which contains the promise, is saved
-// together with the entries.
+// Accepting an entry implies a promise that is not saved separately: after a restart, New derives it
+// from the ballots of the accepted entries. A fetched entry is stored with its original ballot, so
+// it may overwrite an entry with a higher ballot that was the only record of such a promise. The
+// state, which contains the promise, is therefore saved together with the fetched entries.
 func (c *Core) handleChosen(m Message) {
 	if m.Begin > c.state.Chosen { // the sender truncated the positions in between, so they were chosen
 		for p := range c.accepted.entries {
@@ -85,7 +88,7 @@ func (c *Core) handleChosen(m Message) {
 			c.apply(e)
 		}
 	}
-	c.fetchDeadline = c.now
+	c.fetchDeadline = c.now // the Fetch was answered, so allow the next one at once
 	c.fetchIfBehind(m)
 	switch {
 	case c.role == preparing: // the candidate may have been waiting for these entries

@@ -176,8 +176,8 @@ type learner struct {
 func New(cfg Config, state State, entries []Entry) (*Core, error) {
 	cfg.setDefaults()
 	if cfg.ID == (ID{}) || !slices.Contains(cfg.Peers, cfg.Addr) || cfg.LeaseTicks <= skewTicks {
-		return nil, fmt.Errorf("replica %v at %q with a lease of %d ticks is not one of %q: %w",
-			cfg.ID, cfg.Addr, cfg.LeaseTicks, cfg.Peers, ErrMalformed)
+		return nil, fmt.Errorf("replica ID %v must not be zero, address %q must be one of %q, and lease of %d ticks must exceed %d: %w",
+			cfg.ID, cfg.Addr, cfg.Peers, cfg.LeaseTicks, skewTicks, ErrMalformed)
 	}
 	if err := state.Members.check(); err != nil {
 		return nil, err
@@ -190,6 +190,7 @@ func New(cfg Config, state State, entries []Entry) (*Core, error) {
 		if e.Position >= state.Chosen {
 			c.accepted.put(e)
 		}
+		// Accepting an entry implies a promise of its ballot, which the saved state may not show.
 		c.state.Promised = max(c.state.Promised, e.Ballot)
 	}
 	c.highestBallot = c.state.Promised
@@ -209,6 +210,8 @@ func (c *Core) Tick(now uint64) {
 	if now <= c.now {
 		return
 	}
+	// A jump in time means that this process was paused. The leader's heartbeats may be queued, so
+	// delay the election.
 	if now-c.now >= graceTicks && !c.graceUsed {
 		c.electionAt, c.graceUsed = max(c.electionAt, now+graceTicks), true
 	}
@@ -236,6 +239,7 @@ func (c *Core) Tick(now uint64) {
 
 // Step handles a message from another replica, or one that this replica sent to itself.
 func (c *Core) Step(m Message) {
+	// Only Hello and Welcome, by which replicas join, are handled across ensembles.
 	if m.Ensemble != c.state.Ensemble && m.Type != Hello && m.Type != Welcome {
 		if m.Ensemble != (ID{}) && c.state.Ensemble != (ID{}) {
 			c.refuse(m)
@@ -272,6 +276,7 @@ func (c *Core) Step(m Message) {
 	case Chosen:
 		c.handleChosen(m)
 	case Resign:
+		// If the current leader resigns, its lease ends now.
 		if m.Ballot == c.run.ballot && m.From == c.leader {
 			c.leaseEnd, c.electionAt = c.now, c.now+c.electionDelay()
 		}
@@ -284,6 +289,7 @@ func (c *Core) Ready() Ready {
 	if c.role == leading {
 		c.replicate()
 	}
+	// Save Chosen now and then, to shorten restarts, but only when there is a write anyway.
 	if len(c.out.Entries) > 0 && c.state.Chosen > c.savedChosen+uint64(c.cfg.WindowLength) {
 		c.unsaved = true
 	}
@@ -380,11 +386,10 @@ func (c *Core) sendAfterSave(to string, m Message) {
 	c.out.SendAfter = append(c.out.SendAfter, c.WithHeader(to, m))
 }
 
-// Post queues a message that the shell has built and passed through Sign: the answer to a Fetch.
+// Post queues a message that the shell has built and passed through WithHeader: the answer to a Fetch.
 func (c *Core) Post(m Message) { c.out.Send = append(c.out.Send, m) }
 
-// WithHeader returns m with the header fields filled in: sender, receiver, ensemble and Chosen. It has
-// nothing to do with cryptography.
+// WithHeader returns m with the header fields filled in: sender, receiver, ensemble and Chosen.
 func (c *Core) WithHeader(to string, m Message) Message {
 	m.From, m.Addr, m.To, m.Ensemble, m.Chosen = c.cfg.ID, c.cfg.Addr, to, c.state.Ensemble, c.state.Chosen
 	return m
@@ -421,7 +426,7 @@ func (c *Core) Check() {
 		assert.That(c.ballot <= promised, "prepares %x, promised %x", c.ballot, promised)
 	case leading:
 		assert.That(c.ballot == promised, "leads at %x, promised %x", c.ballot, promised)
-		assert.That(c.start <= c.end, "term starts at %d, behind its end %d", c.start, c.end)
+		assert.That(c.start <= c.end, "term starts at %d, after its end %d", c.start, c.end)
 	case follower, preVoting:
 	}
 }

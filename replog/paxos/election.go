@@ -71,7 +71,7 @@ func (c *Core) handlePreVote(m Message) {
 		return
 	}
 	if m.Chosen < c.state.Chosen { // make the sender catch up: it may not know that it was removed
-		c.send(m.Addr, Message{Type: Chosen})
+		c.send(m.Addr, Message{Type: Chosen}) // no entries: the header's Chosen makes the sender fetch them
 	}
 	if c.role == follower && c.now+turnTicks >= c.leaseEnd {
 		c.deferredPreVote = candidacy{m.Addr, m.Ballot}
@@ -89,6 +89,7 @@ func (c *Core) handlePreVoteOK(m Message) {
 		return
 	}
 	c.become(preparing, c.ballot)
+	// The election times out after half a lease, doubled for each consecutive attempt.
 	c.electionAt = c.now + c.cfg.LeaseTicks/2<<min(c.elections, maxDoublings) + c.jitter()
 	c.elections++
 	c.raisePromise(c.ballot)
@@ -190,6 +191,7 @@ func (c *Core) leadIfPromised() {
 // rarely compete and clients can guess the next leader. For example, with voters a, b and c and old
 // leader b, c waits 0 ticks, a waits turnTicks and b waits 2*turnTicks.
 func (c *Core) electionDelay() uint64 {
+	// rank returns a voter's index in address order, or -1 if id is not a voter.
 	rank := func(id ID) (place int) {
 		own, ok := c.state.Members.Find(id)
 		if !ok {
@@ -203,6 +205,7 @@ func (c *Core) electionDelay() uint64 {
 		return place
 	}
 	n := max(1, len(c.state.Members.Members))
+	// Adding 2*n keeps the operand of % from being negative.
 	return turnTicks * uint64((rank(c.cfg.ID)-rank(c.leader)-1+2*n)%n)
 }
 

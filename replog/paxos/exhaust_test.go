@@ -38,7 +38,7 @@ func exhaust(t *testing.T, first *world) {
 	for frontier := []*world{first}; len(frontier) > 0 && len(seen) < *statesFlag; depth++ {
 		var next []*world
 		for _, w := range frontier {
-			if w.crashes == 0 {
+			if w.crashes == 0 { // the one permitted crash has happened
 				crashed++
 			}
 			for _, act := range w.actions() {
@@ -70,18 +70,18 @@ type machine struct {
 	core    *Core
 	state   State
 	entries map[uint64]Entry
-	own     []Message // undelivered messages to itself
-	term    Ballot
-	waiting []proposal
+	own     []Message  // undelivered messages to itself
+	term    Ballot     // the ballot at which it leads, or 0
+	waiting []proposal // its proposals that are not acknowledged yet
 }
 
 // world is one state of the model: all replicas and the network.
 type world struct {
 	machines  [3]machine
-	inFlight  []Message // messages in flight, without duplicates
-	chosen    map[uint64]string
-	acked     map[uint64]string
-	violation string // describes a safety violation, if one was found
+	inFlight  []Message         // messages in flight, without duplicates
+	chosen    map[uint64]string // position → entryValue of the chosen entry
+	acked     map[uint64]string // the chosen entries that were acknowledged to a client
+	violation string            // describes a safety violation, if one was found
 
 	// The remaining budget for each kind of action. The arrays are indexed by replica.
 	elections  [3]int
@@ -90,12 +90,14 @@ type world struct {
 	recoveries int
 }
 
+// machineConfig returns the configuration of replica i. The addresses are "a", "b" and "c".
 func machineConfig(i int) Config {
 	return Config{ID: ID{byte(i + 1)}, Addr: string(rune('a' + i)), Peers: []string{"a", "b", "c"}, WindowLength: 4}
 }
 
 // newWorld returns the initial state, in which the given number of the three replicas are voters.
 func newWorld(t *testing.T, members int) *world {
+	// a and b may each start one election and propose one entry. Any one replica may restart.
 	w := &world{chosen: map[uint64]string{}, acked: map[uint64]string{}, elections: [3]int{1, 1, 0}, proposals: [3]int{1, 1, 0}, crashes: 1}
 	m := Membership{}
 	for i := range members {
@@ -113,6 +115,7 @@ func newWorld(t *testing.T, members int) *world {
 	return w
 }
 
+// clone returns a copy of w that an action can modify without affecting w.
 func (w *world) clone() *world {
 	n := *w
 	n.inFlight, n.chosen, n.acked = slices.Clone(w.inFlight), maps.Clone(w.chosen), maps.Clone(w.acked)
@@ -156,6 +159,7 @@ func (w *world) actions() (all []func(*world)) {
 // elect makes replica i start an election, skipping the PreVote phase.
 func (w *world) elect(i int) {
 	c := w.machines[i].core
+	// Expire the lease, and then do what handlePreVoteOK does once it has a quorum.
 	c.leaseEnd = 0
 	c.becomeFollower()
 	me, _ := c.state.Members.Find(c.cfg.ID)
@@ -174,6 +178,7 @@ func (w *world) propose(i int) {
 	w.handle(i)
 }
 
+// deliver delivers message k of inFlight, after expiring any lease that the receiver has granted.
 func (w *world) deliver(k int) {
 	msg := w.inFlight[k]
 	w.inFlight = slices.Delete(w.inFlight, k, k+1)
@@ -237,8 +242,9 @@ func (w *world) settle(i int) {
 	m := &w.machines[i]
 	b, _ := m.core.Elected()
 	below := m.core.State().Chosen
+	// If the term has ended, only the proposals that were chosen during it are acknowledged.
 	if m.term != 0 && b != m.term {
-		if lost, at := m.core.Ended(); lost == m.term {
+		if ended, at := m.core.Ended(); ended == m.term {
 			below = at
 		} else {
 			below = 0

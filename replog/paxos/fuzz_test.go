@@ -6,6 +6,8 @@ import "testing"
 // backwards. It decodes the input into a sequence of messages and feeds them to a voter that
 // contends for leadership.
 func FuzzStep(f *testing.F) {
+	// Each byte is one field, in the order of the calls of next below. The first is the message type:
+	// the seeds start with an Accept (7), a Prepare (5) and a Chosen (11).
 	f.Add([]byte{7, 1, 1, 1, 1, 1, 0, 2, 1, 2, 9, 9, 9, 9, 9, 9})
 	f.Add([]byte{5, 2, 1, 40, 0, 0, 0, 0, 0, 0, 6, 2, 1, 40, 1, 1, 1, 1, 1, 1})
 	f.Add([]byte{11, 1, 200, 200, 200, 200, 200, 3, 2, 3, 3, 1, 1, 1})
@@ -29,12 +31,14 @@ func FuzzStep(f *testing.F) {
 			return v
 		}
 		for now := uint64(1); len(b) > 0; now++ {
+			// The ranges include the invalid type 0, and senders that are not members.
 			msg := Message{
 				Type: Type(next() % 13), From: ID{byte(next() % 5)}, Addr: []string{"a", "b", "c", "d"}[next()%4], To: "a", Ensemble: ID{9},
 				Ballot: Ballot(next()), Chosen: next(), Low: next(), High: next(), Begin: next(), Stamp: next(), Voters: int(next() % 5),
 			}
 			for n := next() % 4; n > 0; n-- {
 				e := Entry{Position: msg.Low + uint64(len(msg.Entries)), Ballot: msg.Ballot, Kind: Kind(next() % 5), Data: []byte("12345678")}
+				// Occasionally make the entry inconsistent with its message; the 7 is arbitrary.
 				if next() == 7 {
 					e.Position, e.Ballot = next(), Ballot(next())
 				}

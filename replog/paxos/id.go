@@ -28,6 +28,8 @@ func (id ID) successor(fresh ID) ID {
 
 // Replaces reports whether this ensemble was made from old by Recover, perhaps in several steps.
 func (id ID) Replaces(old ID) bool {
+	// The first generation is random and the counter may wrap around, so compare the signed
+	// difference.
 	return [familyBytes]byte(id[:]) == [familyBytes]byte(old[:]) && int16(id.generation()-old.generation()) > 0
 }
 

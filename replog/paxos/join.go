@@ -45,8 +45,8 @@ func (c *Core) join(ensemble ID, m Membership) {
 func (c *Core) refuse(m Message) {
 	c.out.Refused = append(c.out.Refused, m)
 	switch {
-	case m.Ensemble == c.state.Ensemble, c.state.Ensemble.Replaces(m.Ensemble):
-	case m.Ensemble.Replaces(c.state.Ensemble):
+	case m.Ensemble == c.state.Ensemble, c.state.Ensemble.Replaces(m.Ensemble): // no evidence against this replica
+	case m.Ensemble.Replaces(c.state.Ensemble): // the log was recovered without this replica
 		c.replaced = true
 		c.becomeFollower()
 	case slices.Contains(c.cfg.Peers, m.Addr):
@@ -71,7 +71,8 @@ func (c *Core) inWrongEnsemble() bool {
 // at its address or the ensemble has fewer voters than it should.
 func (c *Core) sayHello() {
 	m, _ := c.state.Members.Find(c.cfg.ID)
-	if m.Addr == c.cfg.Addr && len(c.state.Members.Members) >= c.cfg.Voters || c.now%helloTicks != 0 {
+	votesHere, enoughVoters := m.Addr == c.cfg.Addr, len(c.state.Members.Members) >= c.cfg.Voters
+	if votesHere && enoughVoters || c.now%helloTicks != 0 {
 		return
 	}
 	to := slices.Clone(c.cfg.Peers)
@@ -90,7 +91,7 @@ func (c *Core) sayHello() {
 // in an ensemble invites an empty sender to join, and the leader registers a learner.
 func (c *Core) handleHello(m Message) {
 	switch {
-	case m.Ensemble == c.state.Ensemble && m.Ensemble == (ID{}):
+	case m.Ensemble == c.state.Ensemble && m.Ensemble == (ID{}): // both are empty
 		if m.Voters != c.cfg.Voters {
 			c.refuse(m)
 			return

@@ -8,7 +8,7 @@ import "slices"
 // propose proposes an entry at the next position and returns the position. The leader accepts it
 // itself; replicate sends it to the others.
 func (c *Core) propose(k Kind, data []byte) uint64 {
-	e := Entry{c.end, c.ballot, k, data}
+	e := Entry{Position: c.end, Ballot: c.ballot, Kind: k, Data: data}
 	c.accepted.put(e)
 	c.out.Entries = append(c.out.Entries, e)
 	c.end++
@@ -43,6 +43,8 @@ func (c *Core) tickLeader() {
 		return
 	}
 	for _, v := range c.voters {
+		// If sent entries remain unacknowledged for too long, rewind next so that replicate resends
+		// them.
 		if v.high < v.next && c.now-v.movedAt >= resendTicks {
 			v.next, v.movedAt = max(v.high, c.state.Chosen), c.now
 		}
@@ -82,7 +84,7 @@ func (c *Core) replicate() {
 			for bytes := 0; v.next < c.end && (bytes == 0 || bytes < c.cfg.BatchBytes); v.next++ {
 				e := c.accepted.entries[v.next]
 				m.Entries = append(m.Entries, e)
-				bytes += len(e.Data) + 1
+				bytes += len(e.Data) + 1 // empty entries count too
 			}
 			c.send(v.Addr, m)
 			v.sentAt = c.now
@@ -109,9 +111,9 @@ func (c *Core) handleAccepted(m Message) {
 		if back := max(m.High, c.state.Chosen); back < v.next && c.now > v.movedAt {
 			v.next, v.movedAt = back, c.now
 		}
-	case m.Low > v.low && m.High > v.high:
+	case m.Low > v.low && m.High > v.high: // the voter skipped chosen positions and started a new range
 		v.low, v.high, v.movedAt = m.Low, m.High, c.now
-	case m.Low == v.low && m.High > v.high:
+	case m.Low == v.low && m.High > v.high: // the voter extended its range
 		v.high, v.movedAt = m.High, c.now
 	}
 	c.choose()
@@ -128,7 +130,7 @@ func (c *Core) confirm() {
 func (c *Core) choose() {
 	ends := make([]uint64, 0, MaxMembers)
 	for _, v := range c.voters {
-		if v.low <= c.state.Chosen {
+		if v.low <= c.state.Chosen { // otherwise the voter may lack the next position
 			ends = append(ends, v.high)
 		}
 	}
@@ -136,6 +138,8 @@ func (c *Core) choose() {
 	if len(ends) < quorum {
 		return
 	}
+	// A quorum has saved everything below the quorum-th highest end: 7, for the ends 4, 7 and 9 of
+	// three voters.
 	slices.Sort(ends)
 	// A chosen entry may change the members or end the term, so role is checked in each iteration.
 	for end := min(ends[len(ends)-quorum], c.end); c.state.Chosen < end && c.role == leading; {

@@ -120,11 +120,11 @@ func (m Membership) check() error {
 	for i, n := range m.Members {
 		ordered := i == 0 || m.Members[i-1].Slot < n.Slot
 		if n.ID == (ID{}) || n.Slot == 0 || n.Slot > m.Slots || !ordered || n.Addr == "" {
-			return fmt.Errorf("member %d (%v in slot %d of %d at %q) is not possible: %w",
+			return fmt.Errorf("member %d (%v in slot %d of %d at %q) is invalid: %w",
 				i, n.ID, n.Slot, m.Slots, n.Addr, ErrMalformed)
 		}
 		if other, _ := m.Find(n.ID); other.Slot != n.Slot {
-			return fmt.Errorf("member %v is twice in a membership: %w", n.ID, ErrMalformed)
+			return fmt.Errorf("duplicate member %v: %w", n.ID, ErrMalformed)
 		}
 	}
 	return nil

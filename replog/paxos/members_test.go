@@ -12,7 +12,7 @@ func FuzzMembership(f *testing.F) {
 	m := Membership{}.with(ID{1}, "a:5050").with(ID{2}, "b:5050")
 	f.Add(m.Encode())
 	f.Add(m.without(ID{1}).Encode())
-	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 7})
+	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 7}) // a 10-byte header and one byte of a member
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := ParseMembership(b)
 		if err != nil {
@@ -23,7 +23,7 @@ func FuzzMembership(f *testing.F) {
 		}
 		again, err := ParseMembership(m.Encode())
 		if err != nil || !reflect.DeepEqual(m, again) {
-			t.Fatalf("%+v became %+v, %v", m, again, err)
+			t.Fatalf("round trip of %+v: got %+v, %v", m, again, err)
 		}
 	})
 }
@@ -38,10 +38,10 @@ func TestMembershipRefuses(t *testing.T) {
 	for name, b := range map[string][]byte{
 		"empty":      nil,
 		"truncated":  one.Encode()[:20],
-		"no address": Membership{Slots: 1, Members: []Member{{ID{1}, 1, ""}}}.Encode(),
-		"no id":      Membership{Slots: 1, Members: []Member{{ID{}, 1, "a"}}}.Encode(),
-		"slot 0":     Membership{Slots: 1, Members: []Member{{ID{1}, 0, "a"}}}.Encode(),
-		"slot twice": Membership{Slots: 1, Members: []Member{{ID{1}, 1, "a"}, {ID{2}, 1, "b"}}}.Encode(),
+		"no address": Membership{Slots: 1, Members: []Member{{ID: ID{1}, Slot: 1, Addr: ""}}}.Encode(),
+		"no id":      Membership{Slots: 1, Members: []Member{{ID: ID{}, Slot: 1, Addr: "a"}}}.Encode(),
+		"slot 0":     Membership{Slots: 1, Members: []Member{{ID: ID{1}, Slot: 0, Addr: "a"}}}.Encode(),
+		"slot twice": Membership{Slots: 1, Members: []Member{{ID: ID{1}, Slot: 1, Addr: "a"}, {ID: ID{2}, Slot: 1, Addr: "b"}}}.Encode(),
 		"id twice":   one.with(ID{1}, "b").Encode(),
 		"too many":   long.Encode(),
 	} {

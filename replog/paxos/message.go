@@ -100,7 +100,7 @@ type State struct {
 // returned them.
 //
 //  1. Send the messages in Send. They promise nothing, so they need not wait.
-//  2. Save State and Entries.
+//  2. Save State and Entries atomically, because State may declare these entries chosen.
 //  3. When this batch and all earlier ones are durable, send the messages in SendAfter, and
 //     let users read the positions below Chosen.
 type Ready struct {
@@ -109,7 +109,7 @@ type Ready struct {
 
 	Send      []Message // messages to send at once
 	SendAfter []Message // messages to send after the save: each tells another replica what is on this disk
-	Serve     []Message // Fetch messages, to answer from the disk with Chosen, using Core.Sign and Core.Post
+	Serve     []Message // Fetch messages, to answer from the disk with Chosen, using Core.WithHeader and Core.Post
 
 	Chosen uint64 // positions below can be read after the save
 	Begin  uint64 // positions below can be deleted after the save

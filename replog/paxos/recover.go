@@ -34,6 +34,8 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 		return Recovery{}, fmt.Errorf("recover a replica that is empty: %w", ErrUnknown)
 	}
 	r := Recovery{State: state, Before: state.Members}
+	// The disk is complete only if its log has caught up with its membership, and every quorum of
+	// that membership includes this replica.
 	r.Complete = state.Chosen > state.Members.Since && neededBy(state.Members, self)
 	r.State.Ensemble = state.Ensemble.successor(fresh)
 
@@ -49,6 +51,7 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 	if !ok {
 		me = Member{ID: self, Slot: state.Members.Slots + 1, Addr: "unknown:0"} // once it leads, it proposes its real address
 	}
+	// Rewrite the accepted entries at a new ballot, and fill the holes with Nops.
 	r.State.Promised = r.State.Promised.after(me.Slot)
 	for p := state.Chosen; p < end; p++ {
 		e, ok := found[p]
@@ -68,6 +71,7 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 		}
 		r.Entries = append(r.Entries, Entry{Position: p, Ballot: r.State.Promised, Kind: e.Kind, Data: e.Data})
 	}
+	// End the log with a membership that contains only this replica.
 	m := Membership{Since: end, Slots: max(state.Members.Slots, me.Slot), Members: []Member{me}}
 	r.Entries = append(r.Entries, Entry{Position: end, Ballot: r.State.Promised, Kind: Members, Data: m.Encode()})
 	r.State.Members, r.State.Chosen = m, end+1

@@ -9,6 +9,8 @@ import (
 // without the recovered replica, and that the replica becomes the only voter of a new ensemble.
 func TestRecoverComplete(t *testing.T) {
 	a, b, c := ID{1}, ID{2}, ID{3}
+	oldEnsemble, fresh := ID{8}, ID{9}
+	// All three memberships count as chosen at position 3. Replica a is the one that is recovered.
 	one := Membership{Since: 3}.with(a, "a")
 	two := one.with(b, "b")
 	three := two.with(c, "c")
@@ -17,9 +19,9 @@ func TestRecoverComplete(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		members  Membership
-		chosen   uint64
-		entries  []Entry
-		complete bool
+		chosen   uint64  // State.Chosen on the disk
+		entries  []Entry // accepted, but not known to be chosen
+		complete bool    // the expected Recovery.Complete
 	}{
 		"alone":                         {one, 9, nil, true},
 		"one of two":                    {two, 9, []Entry{{Position: 9, Ballot: 5, Kind: Data}}, true},
@@ -31,21 +33,25 @@ func TestRecoverComplete(t *testing.T) {
 		"replica being removed":         {two, 9, []Entry{members(9, two.without(a))}, false},
 		"hole in the log":               {two, 9, []Entry{{Position: 11, Ballot: 5, Kind: Data}}, true},
 	} {
-		r, err := Recover(a, ID{9}, State{Ensemble: ID{8}, Begin: 1, Chosen: test.chosen, Members: test.members}, test.entries)
+		r, err := Recover(a, fresh, State{Ensemble: oldEnsemble, Begin: 1, Chosen: test.chosen, Members: test.members}, test.entries)
 		if err != nil || r.Complete != test.complete {
-			t.Errorf("%s: complete %v, %v", name, r.Complete, err)
+			t.Errorf("%s: Complete = %v, error %v; want %v", name, r.Complete, err, test.complete)
 		}
 		m := r.State.Members
-		if len(m.Members) != 1 || m.Members[0].ID != a || m.check() != nil || r.State.Chosen != m.Since+1 || !r.State.Ensemble.Replaces(ID{8}) {
-			t.Errorf("%s: state %+v", name, r.State)
+		if len(m.Members) != 1 || m.Members[0].ID != a || m.check() != nil {
+			t.Errorf("%s: members are %+v, want only a", name, m)
 		}
+		if r.State.Chosen != m.Since+1 || !r.State.Ensemble.Replaces(oldEnsemble) {
+			t.Errorf("%s: state is %+v, want a successor ensemble whose log ends with the new membership", name, r.State)
+		}
+		// The new entries continue the log without holes, all at the new ballot.
 		for i, e := range r.Entries {
 			if e.Position != test.chosen+uint64(i) || e.Ballot != r.State.Promised {
 				t.Errorf("%s: entry %d is %+v", name, i, e)
 			}
 		}
 	}
-	if _, err := Recover(a, ID{9}, State{}, nil); !errors.Is(err, ErrUnknown) {
+	if _, err := Recover(a, fresh, State{}, nil); !errors.Is(err, ErrUnknown) {
 		t.Errorf("empty disk: got %v, want ErrUnknown", err)
 	}
 }

@@ -15,6 +15,9 @@ import (
 // to lost messages, lost disks and crashes. Each command is an event (see script.run), and its
 // expected output lists the consequences. Time passes, messages arrive and disks sync only on
 // command. Run with -rewrite to regenerate the output.
+//
+// In the output, "a→b Accept 2.1 3:x" is a message from a to b at ballot 2.1 (round 2, slot 1) with
+// the value x for position 3, and "[1,4)" is a range of positions. A lease lasts 12 ticks.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		var s *script
@@ -55,16 +58,16 @@ func (s *script) run(d *datadriven.TestData) {
 		nodes = s.nodes
 	}
 	switch d.Cmd {
-	case "new":
+	case "new": // N: TestScripts has created N empty replicas; only a contends
 		for _, n := range s.nodes {
 			n.core.Contend(n.addr == "a")
 		}
-	case "contend":
+	case "contend": // [replicas…]: try to become the leader
 		for _, n := range nodes {
 			n.core.Contend(true)
 			s.process(n)
 		}
-	case "withdraw":
+	case "withdraw": // [replicas…]: stop contending
 		for _, n := range nodes {
 			n.core.Contend(false)
 			s.process(n)
@@ -83,7 +86,7 @@ func (s *script) run(d *datadriven.TestData) {
 		s.process(nodes[0])
 	case "deliver", "drop": // [a→b] [type]: applies to the messages now in flight
 		s.deliverAll(d.Cmd == "drop", args)
-	case "sync":
+	case "sync": // [replicas…]: make pending writes durable
 		for _, n := range nodes {
 			s.syncAll(n)
 		}
@@ -132,7 +135,7 @@ func (s *script) run(d *datadriven.TestData) {
 		p, _ := n.core.Propose(Truncate, TruncateTo(uint64(must(strconv.Atoi(args[1])))))
 		n.waiting = append(n.waiting, proposal{p, entryValue(Entry{Kind: Truncate, Data: TruncateTo(uint64(must(strconv.Atoi(args[1]))))})})
 		s.process(n)
-	case "add", "remove":
+	case "add", "remove": // leader address: change the voters
 		change := nodes[0].core.Add
 		if d.Cmd == "remove" {
 			change = nodes[0].core.Remove
@@ -144,24 +147,24 @@ func (s *script) run(d *datadriven.TestData) {
 	case "resign":
 		nodes[0].core.Resign()
 		s.process(nodes[0])
-	case "crash":
+	case "crash": // [replicas…]: stop, and lose all unsynced writes
 		for _, n := range nodes {
 			n.disk.pending, n.core, n.waiting, n.term = nil, nil, nil, 0
 		}
-	case "wipe":
+	case "wipe": // replica: stop it and give it an empty disk
 		s.wipe(nodes[0])
 		nodes[0].core = nil
-	case "start":
+	case "start": // replica [contend]
 		s.start(nodes[0])
 		nodes[0].core.Contend(slices.Contains(args, "contend"))
 	case "state":
 		for _, n := range nodes {
 			s.printState(n)
 		}
-	case "acked":
+	case "acked": // print all acknowledged entries
 		for p := uint64(1); p < 100; p++ {
 			if v, ok := s.acked[p]; ok {
-				fmt.Fprintf(s.out, "%d %s\n", p, v[2:])
+				fmt.Fprintf(s.out, "%d %s\n", p, v[2:]) // strip the kind that entryValue puts first
 			}
 		}
 	default:
@@ -207,6 +210,7 @@ func (s *script) process(n *node) {
 	}
 }
 
+// typeNames is indexed by Type.
 var typeNames = []string{
 	"", "Hello", "Welcome", "PreVote", "PreVoteOK", "Prepare", "Promise", "Accept", "Accepted", "Nack", "Fetch", "Chosen", "Resign",
 }
@@ -236,6 +240,7 @@ func (s *script) printMessage(m Message) {
 	s.out.WriteString("\n")
 }
 
+// ballotText formats b as "round.slot".
 func ballotText(b Ballot) string { return fmt.Sprintf("%d.%d", b>>slotBits, b&(1<<slotBits-1)) }
 
 func entryText(e Entry) string {
@@ -292,6 +297,7 @@ func (s *script) printState(n *node) {
 		return
 	}
 	st := n.core.State()
+	// The words stand for the roles follower, preVoting, preparing and leading.
 	role := []string{"follows", "asks", "prepares", "leads"}[n.core.role]
 	fmt.Fprintf(s.out, "%s %s, promised %s, log [%d,%d)", n.addr, role, ballotText(st.Promised), st.Begin, st.Chosen)
 	for p := st.Begin; p < st.Chosen; p++ {

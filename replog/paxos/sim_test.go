@@ -91,9 +91,10 @@ type sim struct {
 	faults  bool              // whether the network drops, duplicates and holds back messages
 	begin   uint64
 
-	recoveries int
+	recoveries int // how often an ensemble of several members was recovered
 }
 
+// newSim starts empty replicas with the addresses "a", "b" and so on. All of them contend.
 func newSim(t testing.TB, seed uint64, replicas int) *sim {
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 1)), trace: func(string, ...any) {}, cut: map[[2]string]bool{},
 		chosen: map[uint64]string{}, acked: map[uint64]string{}, ballots: map[Ballot]string{}, begin: 1}
@@ -109,6 +110,7 @@ func newSim(t testing.TB, seed uint64, replicas int) *sim {
 	return s
 }
 
+// id returns a new, unique ID.
 func (s *sim) id() ID {
 	s.serial++
 	return ID{byte(s.serial >> 8), byte(s.serial), 1}
@@ -120,6 +122,8 @@ func (s *sim) wipe(n *node) {
 	n.read = 0
 }
 
+// start starts n from the contents of its disk, with a clock that is up to 4% slow or fast. Batches
+// and windows are tiny, so that short histories reach their limits.
 func (s *sim) start(n *node) {
 	entries := slices.Collect(maps.Values(n.disk.entries))
 	cfg := Config{ID: n.disk.id, Addr: n.addr, Peers: s.peers, Bootstrap: true, Ensemble: s.id(), Seed: s.rng.Uint64(),
@@ -164,6 +168,7 @@ func (s *sim) replaced(n *node) bool {
 	return slices.ContainsFunc(s.nodes, func(o *node) bool { return o.disk.state.Ensemble.Replaces(n.disk.state.Ensemble) })
 }
 
+// tick converts the simulator's time to n's own clock.
 func (n *node) tick(now float64) uint64 { return uint64((now - n.startedAt) * n.rate) }
 
 func (s *sim) failf(format string, args ...any) {
@@ -199,8 +204,8 @@ func (s *sim) handle(n *node) {
 func (s *sim) settle(n *node) {
 	b, start := n.core.Elected()
 	if n.term != 0 && b != n.term {
-		lost, at := n.core.Ended()
-		if lost == n.term {
+		ended, at := n.core.Ended()
+		if ended == n.term {
 			s.ack(n, at)
 		}
 		n.waiting, n.term = nil, 0
@@ -224,6 +229,7 @@ func (s *sim) settle(n *node) {
 	s.ack(n, n.core.State().Chosen)
 }
 
+// ack acknowledges n's waiting proposals below the given position.
 func (s *sim) ack(n *node, below uint64) {
 	for len(n.waiting) > 0 && n.waiting[0].position < below {
 		p := n.waiting[0]
@@ -248,7 +254,7 @@ func (s *sim) post(n *node, all []Message) {
 			if m.To != n.addr {
 				delay = s.rng.Float64()
 				if s.faults && s.rng.IntN(30) == 0 {
-					delay *= 60
+					delay *= 60 // up to five leases
 				}
 			}
 			s.flights = append(s.flights, flight{m, s.now + delay})
@@ -259,7 +265,9 @@ func (s *sim) post(n *node, all []Message) {
 // serve answers a Fetch from the disk.
 func (s *sim) serve(n *node, m Message) {
 	state := n.core.State()
-	reply := n.core.WithHeader(m.Addr, Message{Type: Chosen, Low: max(m.Low, n.disk.state.Begin), Begin: n.disk.state.Begin, Members: state.Members})
+	reply := n.core.WithHeader(m.Addr, Message{
+		Type: Chosen, Low: max(m.Low, n.disk.state.Begin), Begin: n.disk.state.Begin, Members: state.Members,
+	})
 	reply.Chosen = n.read
 	for p := reply.Low; p < n.read && len(reply.Entries) < 40; p++ {
 		reply.Entries = append(reply.Entries, n.disk.entries[p])
@@ -277,7 +285,7 @@ func (s *sim) sync(n *node) {
 	for ; n.read < r.Chosen; n.read++ {
 		e, ok := n.disk.entries[n.read]
 		if !ok {
-			if n.read < n.core.State().Begin {
+			if n.read < n.core.State().Begin { // truncated in the meantime
 				continue
 			}
 			s.failf("%s has nothing at position %d, below %d chosen", n.addr, n.read, r.Chosen)
@@ -286,6 +294,7 @@ func (s *sim) sync(n *node) {
 	}
 }
 
+// deliver delivers s.flights[i], or drops it if the receiver is down or the link is cut.
 func (s *sim) deliver(i int) {
 	f := s.flights[i]
 	s.flights = slices.Delete(s.flights, i, i+1)
@@ -327,6 +336,8 @@ func (s *sim) leader() *node {
 	return nil
 }
 
+// propose makes n propose a unique value or, one time in 20, a truncation that keeps up to 7 chosen
+// entries.
 func (s *sim) propose(n *node) {
 	if !n.core.CanPropose() {
 		return
@@ -449,7 +460,7 @@ func (s *sim) disturb() {
 		n.pausedUntil = s.now + 40*s.rng.Float64()
 	case 6:
 		s.loss = 0.3 * s.rng.Float64()
-	case 7:
+	case 7: // cut a link, usually in both directions
 		other := s.nodes[s.rng.IntN(len(s.nodes))]
 		s.cut[[2]string{n.addr, other.addr}] = true
 		s.cut[[2]string{other.addr, n.addr}] = s.rng.IntN(3) > 0
@@ -493,6 +504,8 @@ func (s *sim) heal() {
 		}
 		m := s.members()
 		for _, n := range s.nodes {
+			// Each replica must be a voter and nearly caught up. The leader keeps proposing, so allow a
+			// lag.
 			if _, ok := m.Find(n.disk.id); !ok || n.state().Chosen+40 < l.state().Chosen {
 				return false
 			}
@@ -551,11 +564,13 @@ func TestSim(t *testing.T) {
 // simulate runs the history of one seed. It returns how often an ensemble of several members was
 // recovered.
 func simulate(t testing.TB, seed uint64, trace func(string, ...any)) (recoveries int) {
+	// The seed also selects the number of replicas.
 	s := newSim(t, seed, []int{3, 3, 5, 1, 2}[seed%5])
 	if trace != nil {
 		s.trace = trace
 	}
 	s.runUntil("an ensemble to begin", func() bool { return s.leader() != nil })
+	// Each round injects faults for 150 ticks, about one every 3 ticks, and then heals the ensemble.
 	for range 2 {
 		s.faults = true
 		for range 3000 {

@@ -23,6 +23,7 @@ const minRewriteBytes = 4 << 10
 func (t *Term) rewriteOldest(bytes int) (rewrites []*api.Change) {
 	s := t.state
 	s.pruneExtents()
+	// s.sum-s.base is the current size of the log. s.ring lists the live variables, oldest first.
 	if s.sum-s.base <= 2*s.liveBytes+s.cfg.SpareBytes {
 		return nil
 	}
@@ -55,6 +56,7 @@ func (t *Term) truncate() {
 			t.truncate()
 		}
 	}
+	// Truncate can block on the log's goroutine, which may be the one that is running this function.
 	go func() {
 		if err := t.log.Truncate(context.Background(), to, done); err != nil {
 			done(err)

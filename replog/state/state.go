@@ -114,7 +114,9 @@ func (s *State) follow(ctx context.Context) {
 func (s *State) replay(end uint64) error {
 	s.mu.Lock()
 	from, begin := s.applied, s.log.Begin()
-	if from < begin { // live variables of truncated entries were appended again, from begin on
+	// If entries were truncated before this replica applied them, it may have missed deletions. So it
+	// drops the older variables. Those that are still live were appended again, from begin on.
+	if from < begin {
 		for s.ring.next != &s.ring && s.ring.next.position < begin {
 			s.remove(s.ring.next.name)
 		}
@@ -162,6 +164,7 @@ func (s *State) apply(e replog.Entry, changes *api.Changes) error {
 	for _, c := range changes.GetChanges() {
 		if p := c.GetPut(); p != nil {
 			v := Variable{p.GetName(), p.GetVersion(), p.GetValue()}
+			// A new value has no version yet. A variable that cleaning has rewritten keeps its version.
 			if v.version == 0 {
 				v.version = e.Position
 			}

@@ -131,11 +131,12 @@ func (t *Term) Commit(ctx context.Context, txn Txn) (now []Variable, ok bool, er
 		stillIdle, stale := t.idle(txn), t.stale(txn)
 		t.state.mu.Unlock()
 		switch {
-		case !stillIdle:
+		case !stillIdle: // another caller appended a change before this one got t.order
 			t.order.Unlock()
 			continue
 		case stale:
 			t.order.Unlock()
+			// Reporting a conflict is a read, so confirm the leadership as Fetch does.
 			now := t.current(txn)
 			if err := t.log.Confirm(ctx); err != nil {
 				return nil, false, fmt.Errorf("commit: %w", err)
@@ -194,13 +195,13 @@ func (t *Term) check(txn Txn) error {
 			return err
 		}
 		if seen[v.name] {
-			return fmt.Errorf("variable %q is in it twice: %w", v.name, errs.Invalid)
+			return fmt.Errorf("variable %q appears twice in the transaction: %w", v.name, errs.Invalid)
 		}
 		seen[v.name] = true
 		bytes += len(v.name) + len(v.value) + overhead
 	}
 	if limit := t.maxTxnBytes(); bytes > limit {
-		return fmt.Errorf("%d variables of %d bytes are more than the %d that may change together: %w",
+		return fmt.Errorf("transaction is too large: %d variables with %d bytes, the limit is %d bytes: %w",
 			len(seen), bytes, limit, errs.Exhausted)
 	}
 	return nil
@@ -256,6 +257,7 @@ func (t *Term) append(ctx context.Context, txn Txn, done func(version uint64, er
 	}
 	txnBytes := proto.Size(changes)
 	t.state.mu.Lock()
+	// Mark these changes as pending first, so that rewriteOldest does not append their old values.
 	for _, c := range changes.GetChanges() {
 		t.pending[nameOf(c)]++
 	}

@@ -48,7 +48,7 @@ func (v Variable) Mutate(value []byte) Variable {
 func checkName(name string) error {
 	bad := func(r rune) bool { return unicode.IsControl(r) }
 	if name == "" || len(name) > MaxName || !utf8.ValidString(name) || strings.ContainsFunc(name, bad) {
-		return fmt.Errorf("name %.*q of %d bytes is not of 1 to %d bytes of UTF-8 without control characters: %w",
+		return fmt.Errorf("name %.*q of %d bytes must be 1 to %d bytes of UTF-8 without control characters: %w",
 			2*MaxName, name, len(name), MaxName, errs.Invalid)
 	}
 	return nil

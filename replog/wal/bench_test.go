@@ -31,6 +31,7 @@ func BenchmarkAppend(b *testing.B) {
 				}
 				before := w.Stats()
 				latencies := make([]time.Duration, b.N)
+				// Truncation keeps this many entries: 1000, or fewer if they would exceed 16 MiB.
 				keep := min(16<<20/size, 1000)
 				var mu sync.Mutex
 				var wg sync.WaitGroup
@@ -107,6 +108,7 @@ func BenchmarkBareFdatasync(b *testing.B) {
 	}
 }
 
+// report adds the throughput and the median and 99th percentile latency to b's results.
 func report(b *testing.B, latencies []time.Duration) {
 	slices.Sort(latencies)
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "appends/s")

@@ -40,6 +40,8 @@ type batch struct {
 // that the log is closed or has failed.
 func (w *WAL) Append(records []Record, sync bool, done func(error)) error {
 	b := &batch{records: make([]record, 0, len(records)), sync: sync, done: done}
+	// Start an atomic batch with its length, so that segment.scan can tell whether it is complete. A
+	// single record is atomic anyway.
 	if len(records) > 1 && slices.ContainsFunc(records, func(r Record) bool { return isState(r.Kind) }) {
 		b.records = append(b.records, record{Record: Record{Kind: kindAtomic, Position: uint64(len(records))}})
 		b.bytes += recordHeaderBytes
@@ -50,10 +52,10 @@ func (w *WAL) Append(records []Record, sync bool, done func(error)) error {
 			limit = MaxState
 		}
 		if !isState(r.Kind) && !isEntry(r.Kind) || len(r.Payload) > limit {
-			return fmt.Errorf("append to log: position %d has kind %#x and %d bytes, not a kind from %#x to %#x and at most %d bytes: %w",
+			return fmt.Errorf("append to log: position %d has kind %#x and %d bytes; must have a kind from %#x to %#x and at most %d bytes: %w",
 				r.Position, r.Kind, len(r.Payload), FirstKind, LastState, limit, errs.Invalid)
 		}
-		b.records = append(b.records, record{r, 0, checksum(r.Payload)})
+		b.records = append(b.records, record{Record: r, sum: checksum(r.Payload)})
 		b.bytes += slotBytes(len(r.Payload))
 	}
 	if b.bytes > MaxBatch {
@@ -173,7 +175,7 @@ func (w *WAL) locate(position uint64) (slot, *segment, error) {
 	}
 	i, ok := w.find(position)
 	if !ok {
-		return slot{}, nil, fmt.Errorf("it has none, and begins at %d: %w", w.begin, errs.NotFound)
+		return slot{}, nil, fmt.Errorf("no such entry; the log begins at %d: %w", w.begin, errs.NotFound)
 	}
 	return w.index[i], w.segmentOf(w.index[i]), nil
 }
@@ -184,8 +186,11 @@ func (w *WAL) Records(from, to uint64) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		for m, ok := w.Next(from); ok && m.Position <= to; m, ok = w.Next(m.Position + 1) {
 			r, err := w.Read(m.Position)
-			gone := errors.Is(err, errs.NotFound)
-			if !gone && (!yield(r, err) || err != nil) || m.Position == to {
+			truncated := errors.Is(err, errs.NotFound)
+			if !truncated && (!yield(r, err) || err != nil) {
+				return
+			}
+			if m.Position == to { // also keeps m.Position + 1 from overflowing
 				return
 			}
 		}

@@ -1,5 +1,11 @@
 // These tests check that acknowledged records survive power failures, torn writes and I/O errors,
 // and that corruption is detected. They use the simulated disk of package waltest.
+//
+// Disk.Clone simulates a killed process, whose unsynced writes remain visible. Disk.Crash simulates
+// a power failure, which loses a random part of them.
+//
+// The helpers are in helpers_test.go. smallConfig uses 16 KiB segments, entry takes a position and a
+// ballot, and the boolean argument of appendWait requests a sync.
 package wal_test
 
 import (
@@ -42,6 +48,9 @@ func TestTornAnywhere(t *testing.T) {
 			r, err := wal.Verify(disk)
 			must(t, err)
 			last := r.Segments[len(r.Segments)-1]
+
+			// Copy the file before and after one more write. Splicing the two copies simulates a torn
+			// write.
 			before := disk.Bytes(last.File)
 			group := []wal.Record{entry(from+3, 2, payload(from+3, 2, 30)), entry(from+1, 2, payload(from+1, 2, 61)), entry(from+4, 2, nil)}
 			must(t, appendWait(w, true, group...))
@@ -50,6 +59,7 @@ func TestTornAnywhere(t *testing.T) {
 			must(t, err)
 			end := r.Segments[len(r.Segments)-1].End
 			for cut := last.End; cut <= end; cut++ {
+				// Only the bytes before cut reached the disk.
 				torn := disk.Clone()
 				torn.SetBytes(last.File, slices.Concat(after[:cut], before[cut:]))
 				checkPrefix(t, torn, want, group, fmt.Sprintf("%d of %d bytes", cut-last.End, end-last.End))
@@ -111,6 +121,7 @@ func TestTornReported(t *testing.T) {
 	must(t, appendWait(w, true, entry(2, 1, payload(2, 1, 100))))
 	name, end := before.Segments[0].File, before.Segments[0].End
 	disk = disk.Clone()
+	// Keep the first 60 bytes of the second record, and zero the rest of the 16 KiB segment.
 	disk.SetBytes(name, slices.Concat(disk.Bytes(name)[:end+60], make([]byte, 16<<10-end-60)))
 	const want = 144 // 40 bytes of header and 100 of payload, padded to a multiple of 8
 	if r, err := wal.Verify(disk); err != nil || r.Segments[0].End != end || tornBytes(r) != want {
@@ -141,9 +152,9 @@ func sampleLog(t testing.TB) (*waltest.Disk, map[uint64]wal.Record, *wal.WAL) {
 	return disk, contents(t, w), w
 }
 
-// TestDamage checks that a flipped bit in a closed log is either detected or harmless. It flips one
+// TestBitFlips checks that a flipped bit in a closed log is either detected or harmless. It flips one
 // bit in every header byte, and in a sample of the payload bytes and unused bytes.
-func TestDamage(t *testing.T) {
+func TestBitFlips(t *testing.T) {
 	testenv.NotShort(t, "damages every part of a log")
 	disk, want, w := sampleLog(t)
 	must(t, w.Close())
@@ -154,6 +165,7 @@ func TestDamage(t *testing.T) {
 		inHeader := map[int64]bool{}
 		_, err := wal.Dump(disk, func(i wal.Item) {
 			if i.File == s.File {
+				// The record's 40-byte header and the 4 bytes after it.
 				for at := i.Offset; at < i.Offset+44; at++ {
 					inHeader[at] = true
 				}
@@ -161,6 +173,7 @@ func TestDamage(t *testing.T) {
 		})
 		must(t, err)
 		for at := range s.Size {
+			// Outside the 128-byte segment header and the record headers, test only every 61st byte.
 			if at >= 128 && !inHeader[at] && at%61 != 0 {
 				continue
 			}
@@ -171,6 +184,7 @@ func TestDamage(t *testing.T) {
 				refused++
 			case err != nil:
 				t.Fatalf("%s, byte %d: %v", s.File, at, err)
+			// The last state record that sampleLog writes has Position 39.
 			case r.Positions != len(want) || len(r.State) != 1 || r.State[wal.FirstState].Position != 39 || r.Begin != clean.Begin:
 				t.Fatalf("%s, byte %d: silently got %+v", s.File, at, r)
 			default:
@@ -191,9 +205,9 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// TestDamageNamed checks that the errors of Read and Open name the file and offset of a corrupt
+// TestCorruptionErrors checks that the errors of Read and Open name the file and offset of a corrupt
 // record.
-func TestDamageNamed(t *testing.T) {
+func TestCorruptionErrors(t *testing.T) {
 	disk, _, w := sampleLog(t)
 	var at wal.Item
 	_, err := wal.Dump(disk, func(i wal.Item) {
@@ -202,6 +216,7 @@ func TestDamageNamed(t *testing.T) {
 		}
 	})
 	must(t, err)
+	// Byte 100 of the record is in its payload.
 	disk.FlipBit(at.File, (at.Offset+100)*8)
 	want := []string{at.File, fmt.Sprintf("offset %d", at.Offset)}
 	if _, err := w.Read(30); !errors.Is(err, errs.Corrupt) || !containsAll(err, want) {
@@ -223,15 +238,15 @@ func containsAll(err error, words []string) bool {
 	return true
 }
 
-// TestMissing checks that Verify detects a segment that is missing, is cut short, or was replaced by
+// TestMissingSegment checks that Verify detects a segment that is missing, is cut short, or was replaced by
 // a file from another log.
-func TestMissing(t *testing.T) {
+func TestMissingSegment(t *testing.T) {
 	disk, _, w := sampleLog(t)
 	must(t, w.Close())
 	r, err := wal.Verify(disk)
 	must(t, err)
 	if len(r.Segments) < 3 {
-		t.Fatalf("%d segments", len(r.Segments))
+		t.Fatalf("%d segments, want at least 3", len(r.Segments))
 	}
 	for _, s := range r.Segments {
 		d := disk.Clone()
@@ -260,6 +275,7 @@ func TestMissing(t *testing.T) {
 func runWorkload(w *wal.WAL, from uint64) (acked map[uint64]wal.Record, tried map[uint64][]wal.Record, begin uint64, err error) {
 	acked, tried = map[uint64]wal.Record{}, map[uint64][]wal.Record{}
 	for p := from; p < from+60; p++ {
+		// Append position p, and overwrite the position up to three before it, using p as the ballot.
 		batch := []wal.Record{entry(p, 1, payload(p, 1, 1000)), entry(p-min(p-from, 3), p, payload(p, p, 20))}
 		for _, r := range batch {
 			tried[r.Position] = append(tried[r.Position], r)
@@ -318,6 +334,7 @@ func TestFailEverywhere(t *testing.T) {
 			acked, tried, begin := map[uint64]wal.Record{}, map[uint64][]wal.Record{}, uint64(0)
 			if err == nil {
 				acked, tried, begin, err = runWorkload(w, 1)
+				// Stop once the whole workload finishes before the operation that would fail.
 				done = err == nil && disk.Ops() < k+1
 				var laterErr error
 				if err != nil && !errors.Is(err, errs.Exhausted) {
@@ -345,6 +362,9 @@ func TestFailEverywhere(t *testing.T) {
 				t.Fatalf("operation %d: open: %v", k, err)
 			}
 			disk.SetFault(nil)
+
+			// Reopen the log after a kill and after two different power failures. Then append to it, at
+			// the unused position 5000, and cut the power again.
 			for i, d := range []*waltest.Disk{disk.Clone(), disk.Crash(rng), disk.Crash(rng)} {
 				w, _, err := wal.Open(smallConfig(), wal.Deps{FS: d, Fatal: func(err error) { t.Error(err) }})
 				if err != nil {
@@ -385,6 +405,7 @@ func TestFailInRecovery(t *testing.T) {
 		w, _ := open(t, disk, smallConfig())
 		acked, tried, begin, err := runWorkload(w, 1)
 		must(t, err)
+		// Write one more record without a sync, so that the crash can leave a torn write to repair.
 		last := entry(70, 1, payload(70, 1, 5000))
 		must(t, w.Append([]wal.Record{last}, false, func(error) {}))
 		must(t, appendWait(w, false))
@@ -417,11 +438,12 @@ func TestFailInRecovery(t *testing.T) {
 	}
 }
 
-// TestFull checks that a log on a full disk rejects entries before it rejects state records, stays
+// TestFullDisk checks that a log on a full disk rejects entries before it rejects state records, stays
 // readable, and accepts entries again after a truncation.
-func TestFull(t *testing.T) {
+func TestFullDisk(t *testing.T) {
 	disk := newDisk()
 	w, _ := open(t, disk, smallConfig())
+	// Allow five segments, and fill them with entries.
 	disk.SetCapacity(5 * 16 << 10)
 	var p uint64
 	var err error
@@ -433,6 +455,8 @@ func TestFull(t *testing.T) {
 		t.Fatalf("full: got %v", err)
 	}
 	last := p - 1
+
+	// State records still fit, until the 2 KiB reserved for them are used up too (40 bytes each).
 	states := uint64(0)
 	for ; err == nil || states == 0; states++ {
 		if err = appendWait(w, true, wal.Record{Kind: wal.FirstState, Ballot: states + 1}); err != nil && states == 0 {
@@ -440,8 +464,10 @@ func TestFull(t *testing.T) {
 		}
 	}
 	if !errors.Is(err, errs.Exhausted) || states < 30 {
-		t.Errorf("%d states, then %v", states, err)
+		t.Errorf("%d state records, then %v; want at least 30, then errs.Exhausted", states, err)
 	}
+
+	// All entries are readable, also after a power failure.
 	if got := contents(t, w); len(got) != int(last) {
 		t.Errorf("%d positions of %d", len(got), last)
 	}
@@ -452,6 +478,8 @@ func TestFull(t *testing.T) {
 	} else {
 		must(t, again.Close())
 	}
+
+	// With regular truncation, twice as many entries pass through the same disk.
 	must(t, truncate(w, last-1))
 	for p := last + 1; p < 3*last; p++ {
 		must(t, appendWait(w, true, entry(p, 1, payload(p, 1, 500))))
@@ -462,9 +490,9 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// TestFullInstall checks that a spare file remains a spare if ENOSPC prevents turning it into a
+// TestFullDiskKeepsSpare checks that a spare file remains a spare if ENOSPC prevents turning it into a
 // segment. It must be neither leaked nor used twice.
-func TestFullInstall(t *testing.T) {
+func TestFullDiskKeepsSpare(t *testing.T) {
 	for _, op := range []waltest.Op{waltest.Write, waltest.Rename} {
 		t.Run(string(op), func(t *testing.T) {
 			disk := newDisk()
@@ -475,6 +503,8 @@ func TestFullInstall(t *testing.T) {
 				must(t, truncate(w, p))
 			}
 			created, used := w.Stats().Created, disk.Used()
+
+			// Each time the log has opened a spare, fail the next operation of type op.
 			refused, opened := 0, false
 			disk.SetFault(func(_ int, o waltest.Op, name string) error {
 				if o == waltest.Open && strings.HasSuffix(name, ".spare") {
@@ -500,6 +530,7 @@ func TestFullInstall(t *testing.T) {
 			}
 			disk.SetFault(nil)
 			want := contents(t, w)
+			// Without the fault, the log must get by with the files that it already has.
 			for range 10 {
 				want[p] = entry(p, 1, payload(p, 1, 5000))
 				must(t, appendWait(w, true, want[p]))
@@ -526,10 +557,10 @@ func TestFullInstall(t *testing.T) {
 	}
 }
 
-// TestStaleBirth checks that a stale preamble is ignored. A failed attempt to create a segment
+// TestStalePreamble checks that a stale preamble is ignored. A failed attempt to create a segment
 // leaves state records with valid checksums in a spare file. The old state must not reappear when
 // the file is reused for that segment, even if the new records end exactly where a stale one begins.
-func TestStaleBirth(t *testing.T) {
+func TestStalePreamble(t *testing.T) {
 	disk := newDisk()
 	cfg := smallConfig()
 	w, _, err := wal.Open(cfg, wal.Deps{FS: disk, Fatal: func(error) {}})
@@ -537,11 +568,12 @@ func TestStaleBirth(t *testing.T) {
 	state := func(kind uint8, ballot uint64, size int) wal.Record {
 		return wal.Record{Kind: kind, Ballot: ballot, Payload: make([]byte, size)}
 	}
-	const wide, promise = wal.FirstState, wal.FirstState + 1
+	const filler, promise = wal.FirstState, wal.FirstState + 1
 	// Put the promise at offset 4096, a block boundary, in the second segment's preamble. A segment
 	// header has 128 bytes, a record header 40.
-	must(t, appendWait(w, true, state(wide, 1, 4096-128-40-40), state(promise, 1, 0)))
+	must(t, appendWait(w, true, state(filler, 1, 4096-128-40-40), state(promise, 1, 0)))
 	must(t, appendWait(w, true, entry(1, 1, make([]byte, 6000))))
+	// The next entry needs a second segment. Its preamble is written, but renaming the file fails.
 	disk.SetFault(func(_ int, op waltest.Op, name string) error {
 		if op == waltest.Rename && strings.HasSuffix(name, ".spare") {
 			return syscall.EIO
@@ -549,16 +581,19 @@ func TestStaleBirth(t *testing.T) {
 		return nil
 	})
 	if err := appendWait(w, true, entry(2, 1, make([]byte, 6000))); !errors.Is(err, syscall.EIO) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want EIO", err)
 	}
 	killed := disk.Clone()
 	w.Close()
+
+	// After a restart, shrink the state. The second attempt reuses the file with a shorter preamble.
 	w, _ = open(t, killed, cfg)
-	must(t, appendWait(w, true, state(wide, 2, 0), state(promise, 2, 0)))
-	// Begin and both states end at 128+3*40; fill the block to its end.
+	must(t, appendWait(w, true, state(filler, 2, 0), state(promise, 2, 0)))
+	// The new preamble (a begin record and both states) ends at 128+3*40. This entry ends at 4096,
+	// where the stale promise begins.
 	must(t, appendWait(w, true, entry(2, 2, make([]byte, 4096-128-4*40))))
 	if s := w.Stats(); s.Segments != 2 {
-		t.Fatalf("%d segments", s.Segments)
+		t.Fatalf("%d segments, want 2", s.Segments)
 	}
 	again := killed.Clone()
 	must(t, w.Close())
@@ -598,6 +633,7 @@ func TestModel(t *testing.T) {
 		possible := []model{current}
 		var begin, ballot uint64
 		sizes := rapid.SampledFrom([]int{0, 1, 7, 8, 100, 3000, 20_000})
+		// check fails unless the reopened log matches a possible snapshot, which becomes current.
 		check := func(r *wal.Report) {
 			got := map[uint64]wal.Record{}
 			for r, err := range w.Records(0, 1<<63) {
@@ -685,12 +721,13 @@ func TestModel(t *testing.T) {
 				disk = crashed
 				check(open())
 			},
+			// rapid runs the action with the empty name after every other action.
 			"": func(rt *rapid.T) {
 				for range 3 {
 					p := begin + rapid.Uint64Range(0, 60).Draw(rt, "read")
 					r, err := w.Read(p)
 					if want, ok := current.entries[p]; ok && (err != nil || !equalRecords(r, want)) || !ok && !errors.Is(err, errs.NotFound) {
-						rt.Fatalf("position %d: %v, want %v", p, err, ok)
+						rt.Fatalf("Read(%d) differs from the model: error %v, should exist: %v", p, err, ok)
 					}
 				}
 			},

@@ -82,6 +82,7 @@ type header struct {
 func (h header) encode() []byte {
 	h.Magic, h.Version = magic, version
 	b, _ := binary.Append(nil, le, h) // can't fail: the size is fixed
+	// Sum is at offset 12, and covers everything after it.
 	le.PutUint32(b[12:], checksum(b[16:]))
 	return b
 }
@@ -142,6 +143,7 @@ func (r record) append(b []byte, seed uint32, offset int64) []byte {
 // parseRecord reads the record at the start of b, which is at this offset of a segment. It returns
 // false if there is none. The payload is a part of b, and its checksum is not verified yet.
 func parseRecord(b []byte, seed uint32, offset int64) (record, bool) {
+	// Byte 12 is the kind, which is never 0. Bytes 13 to 15 are padding.
 	if len(b) < recordHeaderBytes || b[12] == 0 || b[13]|b[14]|b[15] != 0 {
 		return record{}, false
 	}

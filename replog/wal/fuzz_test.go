@@ -13,18 +13,20 @@ import (
 // only records that are in the file. An invalid segment header is replaced with a valid one, so that
 // every input reaches scan.
 func FuzzScan(f *testing.F) {
+	// The seed input is a valid segment with three records.
 	h := header{Ensemble: ID{1}, Member: ID{2}, Sequence: 1, Salt: 3, Bytes: 2 * blockBytes, Base: headerBytes}
 	data := make([]byte, h.Bytes)
 	copy(data, h.encode())
 	at := int64(headerBytes)
 	for i, p := range [][]byte{[]byte("one"), nil, bytes.Repeat([]byte{7}, 500)} {
-		r := record{Record{Kind: FirstKind, Position: uint64(i), Payload: p}, at, checksum(p)}
+		r := record{Record: Record{Kind: FirstKind, Position: uint64(i), Payload: p}, synced: at, sum: checksum(p)}
 		at += int64(copy(data[at:], r.append(nil, h.seed(), at)))
 	}
 	f.Add(data, uint16(0))
 	f.Add(data[:blockBytes], uint16(200))
 	f.Fuzz(func(t *testing.T, data []byte, cut uint16) {
 		data = slices.Clone(data)
+		// Simulate a torn write by zeroing everything from cut on.
 		if n := min(int(cut), len(data)); n > headerBytes {
 			clear(data[n:])
 		}
@@ -49,7 +51,10 @@ func FuzzScan(f *testing.F) {
 			}
 			end = offset + slotBytes(len(r.Payload))
 		})
-		if err != nil && !errors.Is(err, errs.Corrupt) || s.End != end || s.Torn < 0 || s.End+s.Torn > h.Bytes || s.syncedEnd > s.End {
+		if err != nil && !errors.Is(err, errs.Corrupt) {
+			t.Fatalf("error %v is not errs.Corrupt", err)
+		}
+		if s.End != end || s.Torn < 0 || s.End+s.Torn > h.Bytes || s.syncedEnd > s.End {
 			t.Fatalf("got %+v, %v, want end %d", s.SegmentReport, err, end)
 		}
 	})

@@ -116,11 +116,13 @@ func (m *image) load(dir FS, write bool, visit func(Item)) (files map[string]int
 	}
 	m.dropBelow(m.begin)
 	n := len(m.segments)
+	// Check that no segment is missing at either end. i is the first unsealed segment, normally the
+	// last one.
 	switch i := slices.IndexFunc(m.segments, func(s *segment) bool { return !s.Sealed }); {
 	case n == 0:
 	case m.segments[0].Sequence > m.first:
 		err = missingSegmentError(m.first)
-	case i < 0:
+	case i < 0: // the last segment is sealed, so another one must have followed
 		err = missingSegmentError(m.segments[n-1].Sequence + 1)
 	// The second-to-last segment may lack its seal after a crash during WAL.roll, but only if the
 	// last segment has no records after its preamble.

@@ -26,6 +26,9 @@ func childConfig(dir string) wal.Config {
 	return wal.Config{Dir: dir, Ensemble: ensemble, Member: member, SegmentBytes: 64 << 10}
 }
 
+// childPayload returns the payload that the child writes at position p. Its length varies with p.
+func childPayload(p uint64) []byte { return payload(p, 1, int(p*37%3000)) }
+
 // runChild appends and truncates from several goroutines until the process is killed. It prints each
 // acknowledged position.
 func runChild(dir string) {
@@ -43,7 +46,7 @@ func runChild(dir string) {
 				p := next
 				next++
 				mu.Unlock()
-				if err := appendWait(w, true, entry(p, 1, payload(p, 1, int(p*37%3000)))); err != nil {
+				if err := appendWait(w, true, entry(p, 1, childPayload(p))); err != nil {
 					panic(err)
 				}
 				fmt.Printf("%d\n", p) // a single write, so that lines don't interleave
@@ -103,8 +106,8 @@ func TestKill(t *testing.T) {
 			if p < r.Begin {
 				continue
 			}
-			if rec, err := w.Read(p); err != nil || !bytes.Equal(rec.Payload, payload(p, 1, int(p*37%3000))) {
-				t.Errorf("round %d: position %d of %d from %d: %v", round, p, maxAcked, r.Begin, err)
+			if rec, err := w.Read(p); err != nil || !bytes.Equal(rec.Payload, childPayload(p)) {
+				t.Errorf("round %d: position %d is missing or wrong (last acknowledged %d, begin %d): %v", round, p, maxAcked, r.Begin, err)
 			}
 		}
 		must(t, w.Close())

@@ -54,6 +54,9 @@ func (s *segment) read(at slot) (Record, error) {
 // of the log or a torn write. But if a later record shows that the offset was durable, the segment
 // is corrupt and scan returns an error.
 //
+// An atomic batch is a kindAtomic record, whose Position is a count, followed by that many records.
+// They are visited only once the last of them has been parsed.
+//
 // Preamble records are written and synced before the file becomes a segment, so their synced field
 // is 0. In all other records it is at least Base. scan checks this so that it ignores the remains of
 // a longer preamble from an earlier attempt to create this segment in the same file.
@@ -84,7 +87,8 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 		}
 		pending = pending[:0]
 	}
-	// Search the rest of the file for valid record headers.
+	// Search the rest of the file for valid record headers. They show how far the torn write
+	// extends, and up to which offset the segment was durable.
 	durable := s.Base
 	for at := s.End; at+recordHeaderBytes <= s.Size && !s.Sealed; at += alignBytes {
 		if data[at+12] == 0 {
@@ -127,6 +131,7 @@ func (w *WAL) roll(need int64) error {
 	s.File = segmentName(s.Sequence)
 	preamble := w.preamble(s.seed())
 	s.Base, s.Bytes = int64(len(preamble)), w.cfg.SegmentBytes
+	// A batch that does not fit into a normal segment gets a larger one.
 	if s.Base+need+reserve(s.Bytes, false) > s.Bytes {
 		s.Bytes = roundUp(s.Base+need+reserve(maxSegment, false), blockBytes)
 	}
@@ -143,6 +148,7 @@ func (w *WAL) roll(need int64) error {
 		w.do(s.file.Datasync)
 		err = w.doIfRoom(func() error { return w.fs.Rename(spare, s.File) })
 	}
+	// On a full disk, undo acquire.
 	if errors.Is(err, errs.Exhausted) {
 		w.do(s.file.Close)
 		if spare == newName {
@@ -171,7 +177,7 @@ func (w *WAL) preamble(seed uint32) []byte {
 	b := begin.append(make([]byte, headerBytes), seed, headerBytes)
 	for _, kind := range slices.Sorted(maps.Keys(w.state)) {
 		r := w.state[kind]
-		b = record{r, 0, checksum(r.Payload)}.append(b, seed, int64(len(b)))
+		b = record{Record: r, sum: checksum(r.Payload)}.append(b, seed, int64(len(b)))
 	}
 	return b
 }
@@ -199,6 +205,7 @@ func (w *WAL) zeroAhead() {
 	s, end := w.tail.segment, roundUp(w.tail.end(), blockBytes)
 	at := max(s.Bytes-s.unwritten, end)
 	n := min(s.Bytes-at, writeBytes)
+	// Stop if the whole file has been written, or if the zeros are far enough ahead.
 	if n == 0 || at >= end+writeBytes {
 		return
 	}
@@ -219,6 +226,7 @@ func (w *WAL) truncate(below uint64) {
 		freed++
 	}
 	w.mu.Unlock()
+	// The begin record must leave room for the seal.
 	if freed > 0 && w.tail.fits(recordHeaderBytes, recordHeaderBytes) {
 		w.first += uint64(freed)
 		w.writeInternal(kindBegin)

@@ -9,6 +9,7 @@ func TestIncompleteAtomicBatch(t *testing.T) {
 		{Record: Record{Kind: kindAtomic, Position: 5}, synced: headerBytes},
 		{Record: Record{Kind: FirstState}, synced: headerBytes},
 	}
+	// The synced field of this record shows that both torn records were durable when it was written.
 	later := record{Record: Record{Kind: FirstKind}, synced: headerBytes + 2*recordHeaderBytes}
 	for name, tc := range map[string]struct {
 		records     []record

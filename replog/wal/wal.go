@@ -97,7 +97,7 @@ func Open(cfg Config, d Deps) (*WAL, *Report, error) {
 
 func (w *WAL) open(d Deps) (r *Report, err error) {
 	if n := w.cfg.SegmentBytes; n < minSegment || n > maxSegment || n%blockBytes != 0 {
-		return nil, fmt.Errorf("segment size %d is not a multiple of %d from %d to %d: %w",
+		return nil, fmt.Errorf("segment size %d must be a multiple of %d from %d to %d: %w",
 			n, blockBytes, minSegment, maxSegment, errs.Invalid)
 	}
 	if d.Fatal == nil {
@@ -138,18 +138,20 @@ func (w *WAL) recover() (*Report, error) {
 	case n == 0 && w.cfg.MustExist:
 		return nil, errNoLog
 	case n == 0 && w.cfg.Ensemble == ID{}:
-		return nil, fmt.Errorf("directory has no log, and no ensemble is named to make one for: %w", errs.Invalid)
+		return nil, fmt.Errorf("directory has no log, and creating one requires Config.Ensemble: %w", errs.Invalid)
 	case n == 0:
-		var random [24]byte
+		var random [24]byte  // 16 bytes for the member ID, 8 for the salt
 		rand.Read(random[:]) // never fails
 		r.Ensemble, r.Member = w.cfg.Ensemble, cmp.Or(w.cfg.Member, ID(random[:]))
 		w.first = 1
+		// A placeholder with sequence 0, from which roll derives the header of the first segment.
 		w.tail.segment = &segment{header: header{Ensemble: r.Ensemble, Member: r.Member, Salt: le.Uint64(random[16:])}}
 	case cmp.Or(w.cfg.Ensemble, r.Ensemble) != r.Ensemble:
 		return nil, fmt.Errorf("it belongs to ensemble %v, not to %v: %w", r.Ensemble, w.cfg.Ensemble, errs.Conflict)
 	case cmp.Or(w.cfg.Member, r.Member) != r.Member:
 		return nil, fmt.Errorf("it belongs to member %v, not to %v: %w", r.Member, w.cfg.Member, errs.Conflict)
 	}
+	// Keep the spare files that can be reused, and delete the others.
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		switch spare := strings.HasSuffix(name, spareSuffix); {
 		case spare && n > 0 && files[name] == w.cfg.SegmentBytes && len(w.spares) < w.cfg.Spares:
@@ -169,6 +171,7 @@ func (w *WAL) recover() (*Report, error) {
 			w.writeInternal(kindSeal)
 		}
 	}
+	// Finish a truncation that a crash interrupted.
 	w.retire(int(w.first - w.segments[0].Sequence))
 	return r, w.failure
 }

@@ -1,5 +1,8 @@
 // These tests cover normal operation, without crashes. Most use a simulated disk, and some use the
 // real file system.
+//
+// The helpers are in helpers_test.go. smallConfig uses 16 KiB segments, entry takes a position and a
+// ballot, and the boolean argument of appendWait requests a sync.
 package wal_test
 
 import (
@@ -36,6 +39,8 @@ func TestReopen(t *testing.T) {
 				t.Errorf("new: got %+v", r)
 			}
 			want := map[uint64]wal.Record{}
+			// Write positions 0 to 198 with holes at 3, 10, 17 and so on. Entry i has 3*i bytes, and
+			// comes with a state record. Every other append is synced.
 			for i := range uint64(200) {
 				if i%7 == 3 {
 					continue
@@ -43,6 +48,7 @@ func TestReopen(t *testing.T) {
 				want[i] = entry(i, 1, payload(i, 1, int(i*3)))
 				must(t, appendWait(w, i%2 == 0, want[i], wal.Record{Kind: wal.FirstState, Position: i, Payload: []byte("commit")}))
 			}
+			// Overwrite an entry, and add a distant position and a second kind of state.
 			want[20] = wal.Record{Kind: 9, Position: 20, Ballot: 7, Payload: []byte("later")}
 			want[1<<40] = entry(1<<40, 7, nil)
 			must(t, appendWait(w, true, want[20], want[1<<40], wal.Record{Kind: wal.LastState, Ballot: 7, Payload: []byte("promise")}))
@@ -61,7 +67,7 @@ func TestReopen(t *testing.T) {
 				r.State[wal.FirstState].Position != 198 {
 				t.Errorf("state: got %v", r.State)
 			}
-			if m, ok := w.Next(21); !ok || m.Position != 21 || m.Ballot != 1 || m.Length != 63 {
+			if m, ok := w.Next(21); !ok || m.Position != 21 || m.Ballot != 1 || m.Length != 3*21 {
 				t.Errorf("next: got %v, %v", m, ok)
 			}
 			if _, err := w.Read(3); !errors.Is(err, errs.NotFound) {
@@ -78,6 +84,8 @@ func TestOpenRefuses(t *testing.T) {
 	w, _ := open(t, disk, smallConfig())
 	other := wal.ID{9}
 	deps := wal.Deps{FS: disk, Fatal: func(error) {}}
+	// wantError opens a log with smallConfig as modified by cfg. The error must wrap class and
+	// contain all words.
 	wantError := func(name string, d wal.Deps, class error, cfg func(*wal.Config), words ...string) {
 		t.Helper()
 		c := smallConfig()
@@ -141,6 +149,7 @@ func TestAppendRefuses(t *testing.T) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
+	// Four payloads of MaxPayload equal MaxBatch, so their headers exceed it.
 	many := slices.Repeat([]wal.Record{entry(1, 1, big[1:])}, 4)
 	if err := appendWait(w, true, many...); !errors.Is(err, errs.Invalid) {
 		t.Errorf("large batch: got %v", err)
@@ -154,9 +163,9 @@ func TestAppendRefuses(t *testing.T) {
 	}
 }
 
-// TestLarge checks that payloads larger than a segment, or than the write buffer, are stored intact,
+// TestLargePayloads checks that payloads larger than a segment, or than the write buffer, are stored intact,
 // and that truncation frees their oversized segments.
-func TestLarge(t *testing.T) {
+func TestLargePayloads(t *testing.T) {
 	disk := wal.OS(t.TempDir())
 	w, _ := open(t, disk, smallConfig())
 	want := map[uint64]wal.Record{}
@@ -173,6 +182,7 @@ func TestLarge(t *testing.T) {
 	if err := diffRecords(contents(t, w), want); err != nil {
 		t.Error("after: ", err)
 	}
+	// Keep only the last, small entry.
 	must(t, truncate(w, 7))
 	if s := w.Stats(); s.DiskBytes > 64<<10 || s.Positions != 1 {
 		t.Errorf("after truncation: got %+v", s)
@@ -190,6 +200,7 @@ func TestTruncate(t *testing.T) {
 			must(t, appendWait(w, p%10 == 0, entry(p, 1, payload(p, 1, 1000))))
 		}
 	}
+	// 100 entries of 1000 bytes need at least 7 segments of 16 KiB.
 	fill(1, 101)
 	before := w.Stats()
 	if before.Segments < 7 || before.Created < 7 {
@@ -199,6 +210,7 @@ func TestTruncate(t *testing.T) {
 	if got := w.Stats(); got.Segments != before.Segments {
 		t.Errorf("after an empty truncation: got %+v", got)
 	}
+	// Keep the five positions from 96 to 100.
 	must(t, truncate(w, 96))
 	after := w.Stats()
 	if after.Segments > 2 || after.Recycled == 0 || after.Recycled > 2 || after.Begin != 96 || after.Positions != 5 {
@@ -240,6 +252,7 @@ func TestReadWhileTruncated(t *testing.T) {
 	for range 4 {
 		readers.Go(func() {
 			for p := last.Load(); p < 500; p = last.Load() {
+				// Read the last 20 positions, while the writer keeps only the last 10.
 				for at := p - min(p, 20); at <= p; at++ {
 					r, err := w.Read(at)
 					if err == nil && !bytes.Equal(r.Payload, payload(at, 1, 700)) {
@@ -323,6 +336,8 @@ func TestDump(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s %d %s %d@%d %s", i.File, i.Offset, i.Name, i.Position, i.Ballot, i.Payload))
 	})
 	want := []string{
+		// Records follow the 128-byte segment header. Each has a 40-byte header and is padded to a
+		// multiple of 8. The log writes a begin record when it creates a segment, and on Close.
 		"0000000000000001.seg 128 begin 0@1 ",
 		"0000000000000001.seg 168  1@1 a",
 		"0000000000000001.seg 216  1@2 b",

@@ -114,8 +114,9 @@ type tail struct {
 // reset makes s the segment to append to. s is durable up to synced, and last holds its contents
 // from offset to the end of its last record.
 func (t *tail) reset(s *segment, synced, offset int64, last []byte) {
-	keep := roundDown(int64(len(last)), blockBytes)
-	*t = tail{s, offset + keep, append(t.buf[:0], last[keep:]...), len(last[keep:]), synced}
+	whole := roundDown(int64(len(last)), blockBytes)
+	partial := last[whole:] // only the incomplete last block stays in memory
+	*t = tail{segment: s, offset: offset + whole, buf: append(t.buf[:0], partial...), flushed: len(partial), synced: synced}
 }
 
 // end returns the offset of the next record.

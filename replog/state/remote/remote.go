@@ -55,7 +55,7 @@ var _ state.Store = (*Client)(nil)
 // New returns a client. It connects to the masters when a method is called.
 func New(cfg Config) (*Client, error) {
 	if len(cfg.Masters) == 0 || cfg.Token == "" {
-		return nil, fmt.Errorf("keep variables at the masters: Config.Masters or Config.Token is missing: %w", errs.Invalid)
+		return nil, fmt.Errorf("create state client: Config.Masters or Config.Token is missing: %w", errs.Invalid)
 	}
 	if cfg.Dial == nil {
 		cfg.Dial = []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}
@@ -91,7 +91,7 @@ func (c *Client) connect() (api.StateClient, string, error) {
 	conn := c.conns[c.leader]
 	if conn == nil {
 		if len(c.conns) >= maxConns {
-			return nil, "", fmt.Errorf("masters name more than %d others: %w", maxConns, errs.Invalid)
+			return nil, "", fmt.Errorf("too many master addresses: the limit is %d: %w", maxConns, errs.Invalid)
 		}
 		limits := grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessageBytes), grpc.MaxCallSendMsgSize(api.MaxMessageBytes))
 		options := append([]grpc.DialOption{limits}, c.cfg.Dial...)
@@ -142,7 +142,7 @@ func (c *Client) call(ctx context.Context, idempotent bool, rpc func(context.Con
 			c.redirect(addr, leader)
 		case code == codes.Unavailable && idempotent:
 			c.redirect(addr, "")
-		case code == codes.Unavailable || code == codes.Aborted:
+		case code == codes.Unavailable || code == codes.Aborted: // the request may have taken effect
 			c.redirect(addr, "")
 			return fmt.Errorf("master %s: %s: %w", addr, s.Message(), replog.ErrDemoted)
 		case code == codes.ResourceExhausted:

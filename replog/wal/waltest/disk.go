@@ -171,6 +171,8 @@ func (d *Disk) Clone() *Disk {
 	return out
 }
 
+// apply performs the change on a directory. Crash skips random changes, so the old name of a rename
+// may be missing or refer to another file; it is then left alone.
 func (c change) apply(names map[string]*inode) {
 	if c.from != "" && (c.to == "" || names[c.from] == c.node) {
 		delete(names, c.from)
@@ -186,17 +188,19 @@ func (n *inode) crash(rng *rand.Rand) []byte {
 	if n.resized && rng.IntN(2) == 0 {
 		out = resize(out, int64(len(n.data)))
 	}
-	mode := rng.IntN(4) // which unsynced data survives: 0 all, 1 none, 2 a prefix, 3 random sectors
+	const keepNone, keepPrefix, keepRandom = 1, 2, 3
+	mode := rng.IntN(4) // which unsynced data survives; 0 keeps all of it
 	for _, w := range n.writes {
+		// Decide for each sector of the write how many of its leading bytes survive.
 		for at := 0; at < len(w.data); {
 			end := min(len(w.data), at+sectorBytes-int((w.offset+int64(at))%sectorBytes))
 			keep := end - at
 			switch {
-			case mode == 1, mode == 3 && rng.IntN(2) == 0:
+			case mode == keepNone, mode == keepRandom && rng.IntN(2) == 0:
 				keep = 0
-			case mode == 2 && rng.IntN(8) == 0:
-				mode, keep = 1, rng.IntN(keep+1)
-			case mode == 3 && rng.IntN(8) == 0:
+			case mode == keepPrefix && rng.IntN(8) == 0:
+				mode, keep = keepNone, rng.IntN(keep+1)
+			case mode == keepRandom && rng.IntN(8) == 0:
 				keep = rng.IntN(keep + 1)
 			}
 			if start := w.offset + int64(at); start < int64(len(out)) {
@@ -220,7 +224,7 @@ func (d *Disk) Lock() (io.Closer, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.locked {
-		return nil, fmt.Errorf("disk is used by another: %w", errs.Conflict)
+		return nil, fmt.Errorf("disk is already locked: %w", errs.Conflict)
 	}
 	d.locked = true
 	return unlock{d}, nil
@@ -298,6 +302,7 @@ func (d *Disk) Remove(name string) error {
 	return d.change(Remove, name, "")
 }
 
+// change renames a file, or removes it if to is "". The caller holds mu.
 func (d *Disk) change(op Op, from, to string) error {
 	if err := d.op(op, from); err != nil {
 		return err

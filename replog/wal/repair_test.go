@@ -1,5 +1,11 @@
 // These tests check that the repairs made by Open are durable. They cover cases that crash_test.go
 // misses, in which specific data is lost or exists only in the page cache.
+//
+// Disk.Clone simulates a killed process, whose unsynced writes remain visible. Disk.Crash simulates
+// a power failure, which loses a random part of them.
+//
+// The helpers are in helpers_test.go. smallConfig uses 16 KiB segments, entry takes a position and a
+// ballot, and the boolean argument of appendWait requests a sync.
 package wal_test
 
 import (
@@ -33,7 +39,7 @@ func TestReportedIsDurable(t *testing.T) {
 		w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(error) {}})
 		must(t, err)
 		must(t, appendWait(w, true, entry(1, 1, payload(1, 1, 100))))
-		must(t, appendWait(w, true)) // zeros are written ahead by now
+		must(t, appendWait(w, true)) // wait for WAL.zeroAhead, so that its sync is not the one that fails
 		failOnce(disk, waltest.Datasync, syscall.EIO)
 		if err := appendWait(w, true, entry(2, 1, payload(2, 1, 9000))); !errors.Is(err, syscall.EIO) {
 			t.Fatalf("seed %d: got %v", seed, err)
@@ -63,7 +69,8 @@ func TestTornBlocks(t *testing.T) {
 	must(t, err)
 	name, end := r.Segments[0].File, r.Segments[0].End
 	before := disk.Bytes(name)
-	// The second record starts at a block boundary, so overwriting the first does not touch it.
+	// The second record starts at 8192, a block boundary, so overwriting the first does not touch it.
+	// A record header has 40 bytes.
 	group := []wal.Record{entry(2, 1, payload(2, 1, int(8192-end-40))), entry(3, 1, payload(3, 1, 5000))}
 	must(t, appendWait(w, true, group...))
 	after := disk.Bytes(name)
@@ -74,14 +81,16 @@ func TestTornBlocks(t *testing.T) {
 	}
 }
 
-// TestFailAhead checks that it is fatal if the sync of the zeros written ahead fails, even with
+// TestZeroAheadFails checks that it is fatal if the sync of the zeros written ahead fails, even with
 // ENOSPC. That sync also covers unsynced records, and no later sync could prove that they are
 // durable.
-func TestFailAhead(t *testing.T) {
+func TestZeroAheadFails(t *testing.T) {
 	disk := newDisk()
 	var fatal error
 	w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(err error) { fatal = err }})
 	must(t, err)
+	// The append below does not sync. So the first sync is that of WAL.zeroAhead, which runs after it
+	// and fills the rest of the new file with zeros.
 	failOnce(disk, waltest.Datasync, syscall.ENOSPC)
 	must(t, appendWait(w, false, entry(1, 1, nil)))
 	if err := appendWait(w, true); !errors.Is(err, syscall.ENOSPC) {
@@ -103,6 +112,8 @@ func TestRollOrder(t *testing.T) {
 		must(t, appendWait(w, true, entry(1, 1, nil)))
 		must(t, appendWait(w, false, entry(2, 1, payload(2, 1, 9000))))
 		must(t, appendWait(w, false, wal.Record{Kind: wal.FirstState, Ballot: 1}))
+		// Entry 3 does not fit into the 16 KiB segment. Stop the log just after it has renamed the new
+		// segment's file, so that the crash may keep or lose that segment.
 		failOnce(disk, waltest.SyncDir, syscall.EIO)
 		if err := appendWait(w, true, entry(3, 1, payload(3, 1, 9000))); !errors.Is(err, syscall.EIO) {
 			t.Fatalf("seed %d: got %v", seed, err)

@@ -28,6 +28,7 @@ func Verify(dir string) (*wal.Report, error) {
 func ReadDir(dir string) (paxos.State, []paxos.Entry, error) {
 	newest := map[uint64]paxos.Entry{}
 	r, err := wal.Dump(wal.OS(dir), func(i wal.Item) {
+		// Skip the WAL's internal records, which have a Name, and state records.
 		if i.Name == "" && i.Kind < wal.FirstState {
 			e := entryOf(i.Record)
 			e.Data = slices.Clone(e.Data)
@@ -56,7 +57,7 @@ func Dump(dir string, visit func(line string)) error {
 	_, err := wal.Dump(wal.OS(dir), func(i wal.Item) {
 		description := i.Name
 		switch s, err := parseState(i.Payload); {
-		case description != "":
+		case description != "": // an internal record of the WAL
 		case i.Kind == kindState && err != nil:
 			description = err.Error()
 		case i.Kind == kindState:
@@ -86,7 +87,7 @@ func Initialize(dir string) error {
 			return fmt.Errorf("initialize log %q: the directory already contains a log: %w", dir, errs.Exists)
 		}
 	}
-	errc := make(chan error, 2)
+	errc := make(chan error, 2) // a disk failure is sent twice: by Fatal and by Append's callback
 	w, _, err := wal.Open(wal.Config{Dir: dir, Ensemble: walOwner}, wal.Deps{Fatal: func(err error) { errc <- err }})
 	if err != nil {
 		return fmt.Errorf("initialize log: %w", err)

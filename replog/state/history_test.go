@@ -21,9 +21,9 @@ type fakeLog struct {
 	entries map[uint64][]byte
 	begin   uint64
 	end     uint64
-	limit   int
+	limit   int // the result of MaxEntryBytes
 	term    *fakeTerm
-	changed chan struct{}
+	changed chan struct{} // closed and replaced when end grows
 }
 
 func newFakeLog() *fakeLog {
@@ -199,12 +199,14 @@ func awaitApplied(t testing.TB, s *State, end uint64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+	// Term.await does the waiting, so make a dummy term that never ends.
 	term := &Term{state: s, log: &fakeTerm{done: make(chan struct{})}}
 	if err := term.await(ctx, func() bool { return s.applied >= end }); err != nil {
 		t.Fatal(err)
 	}
 }
 
+// dump returns all variables of s as "name@version=value", ordered by name.
 func dump(s *State) (all []string) {
 	for _, v := range s.All("") {
 		all = append(all, fmt.Sprintf("%s@%d=%s", v.Name(), v.Version(), v.Value()))
@@ -212,18 +214,22 @@ func dump(s *State) (all []string) {
 	return all
 }
 
-// TestHistory checks that all replicas, including a new one that reads the log after truncation,
+// TestRandomHistories checks that all replicas, including a new one that reads the log after truncation,
 // contain exactly the chosen changes, and that the log stays short. It makes random changes and
 // compares the result with a map. Each leader may lose some of its pending writes.
-func TestHistory(t *testing.T) {
+func TestRandomHistories(t *testing.T) {
 	for seed := range uint64(testenv.Rounds(60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runHistory(t, rand.New(rand.NewPCG(seed, 2))) })
 	}
 }
 
+// spareBytes is small, so that cleaning (see clean.go) runs often.
+const spareBytes = 2000
+
+// runHistory lets 12 randomly chosen leaders in turn change 12 variables.
 func runHistory(t *testing.T, rng *rand.Rand) {
 	f := newFakeLog()
-	cfg := Config{SpareBytes: 2000}
+	cfg := Config{SpareBytes: spareBytes}
 	states := []*State{Open(f, cfg), Open(f, cfg), Open(f, cfg)}
 	defer func() {
 		for _, s := range states {
@@ -235,6 +241,7 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 		s := states[rng.IntN(len(states))]
 		logTerm := f.elect(rng.IntN(4), true)
 		term := lead(t, s, logTerm)
+		// Make changes that are committed immediately.
 		for range 60 {
 			name := fmt.Sprint("v", rng.IntN(12))
 			old, err := term.Fetch(t.Context(), name)
@@ -243,17 +250,19 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 			}
 			value := fmt.Sprint(rng.Uint64(), string(make([]byte, rng.IntN(200))))
 			switch rng.IntN(5) {
-			case 0:
+			case 0: // delete
 				if ok, err := term.Expunge(t.Context(), old); !ok || err != nil {
 					t.Fatalf("expunge %s: %v, %v", name, ok, err)
 				}
 				delete(model, name)
+				// A variable that does not exist has version 0. So old is now stale, unless the variable
+				// did not exist before either.
 				if _, ok, err := term.Store(t.Context(), old.Mutate(nil)); ok != (old.Version() == 0) || err != nil {
 					t.Fatalf("store of expunged %s at %d: %v, %v", name, old.Version(), ok, err)
 				} else if ok {
 					model[name] = ""
 				}
-			case 1:
+			case 1: // write unconditionally
 				done := make(chan error, 1)
 				if err := term.Set(t.Context(), Txn{Put: []Variable{New(name).Mutate([]byte(value))}}, func(err error) { done <- err }); err != nil {
 					t.Fatal(err)
@@ -262,7 +271,7 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 					t.Fatal(err)
 				}
 				model[name] = value
-			default:
+			default: // compare and swap, which must fail when repeated with the old version
 				v, ok, err := term.Store(t.Context(), old.Mutate([]byte(value)))
 				if !ok || err != nil || string(v.Value()) != value {
 					t.Fatalf("store %s: %v, %v, %v", name, v, ok, err)
@@ -274,6 +283,8 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 			}
 		}
 		awaitCleaned(t, f, s)
+
+		// End the term with three writes pending.
 		f.mu.Lock()
 		logTerm.autoCommit = false
 		f.mu.Unlock()
@@ -289,6 +300,8 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 			}
 		}
 		next := f.elect(rng.IntN(5), true)
+
+		// All replicas, and a new one, must agree with each other and with the model.
 		fresh := Open(f, cfg)
 		for _, s := range append(states, fresh) {
 			awaitApplied(t, s, next.start)
@@ -314,7 +327,8 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 // awaitCleaned waits until cleaning has shrunk the log to twice the live data, plus some slack.
 func awaitCleaned(t testing.TB, f *fakeLog, s *State) {
 	t.Helper()
-	limit := 2*int(s.Stats().LiveBytes) + 2000 + 2000 + minRewriteBytes
+	const slack = 2000
+	limit := 2*int(s.Stats().LiveBytes) + spareBytes + slack + minRewriteBytes
 	for deadline := time.Now().Add(time.Minute); f.bytes() > limit; runtime.Gosched() {
 		if time.Now().After(deadline) {
 			t.Fatalf("log has %d bytes, %d live, want at most %d", f.bytes(), s.Stats().LiveBytes, limit)

@@ -36,6 +36,7 @@ type testReplica struct {
 	leader *Term // nil while it does not lead
 }
 
+// start opens the replica and contends for leadership in the background, until shutdown.
 func (s *testReplica) start() {
 	s.t.Helper()
 	l, err := replog.Open(replog.Config{Dir: s.dir, Addr: s.addr, Peers: s.peers, Bootstrap: true,
@@ -128,6 +129,9 @@ var model = porcupine.Model{
 		return parts
 	},
 	Init: func() any { return register{} },
+	// Step reports whether the outcome is possible in the given state, and returns the next state. A
+	// write with an unknown outcome takes effect if its version matches. If it really had no effect,
+	// Porcupine can order it after all other operations.
 	Step: func(state, input, output any) (bool, any) {
 		r, in, out := state.(register), input.(op), output.(outcome)
 		if r.version == unknownVersion && !out.unknown && r.value == out.value && (in.kind == "fetch" || in.kind == "store" && !out.ok) {
@@ -143,11 +147,11 @@ var model = porcupine.Model{
 			return true, register{}
 		case out.unknown:
 			return true, register{unknownVersion, in.value}
-		case !out.ok:
+		case !out.ok: // a version conflict
 			return in.version != r.version && (seen || in.kind == "expunge"), r
 		case in.kind == "expunge":
 			return in.version == r.version, register{}
-		default:
+		default: // a successful store
 			return in.version == r.version && out.version > r.version && out.value == in.value, register{out.version, in.value}
 		}
 	},
@@ -160,6 +164,7 @@ const unknownVersion = 1<<64 - 1
 // Clients fetch, store and expunge through the current leader while the test restarts leaders.
 // Porcupine then checks the recorded history.
 func TestLinearizable(t *testing.T) {
+	// Find three free ports.
 	var addrs []string
 	for range 3 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -176,6 +181,8 @@ func TestLinearizable(t *testing.T) {
 		replicas = append(replicas, s)
 		s.start()
 	}
+
+	// Six clients run random operations on three variables, and record them in history.
 	var mu sync.Mutex
 	var history []porcupine.Operation
 	startedAt := time.Now()
@@ -184,7 +191,7 @@ func TestLinearizable(t *testing.T) {
 	for id := range 6 {
 		clients.Go(func() {
 			rng := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), uint64(id)))
-			seen := map[string]Variable{}
+			seen := map[string]Variable{} // the last version of each variable that this client saw
 			for n := 0; ctx.Err() == nil; n++ {
 				s := replicas[rng.IntN(3)]
 				s.mu.Lock()
@@ -220,6 +227,8 @@ func TestLinearizable(t *testing.T) {
 			}
 		})
 	}
+
+	// Meanwhile, restart the leader six times, or any replica if none leads.
 	for round := range 6 {
 		for before, now := -1, 0; before < 0 || now < before+150; { // wait for 150 more operations
 			mu.Lock()
