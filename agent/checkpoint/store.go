@@ -86,7 +86,7 @@ func Open(path string) (*Store, error) {
 	})
 	switch {
 	case errors.Is(err, berrors.ErrTimeout):
-		err = fmt.Errorf("another process has it: %w", errs.Conflict)
+		err = fmt.Errorf("locked by another process: %w", errs.Conflict)
 	case errors.Is(err, berrors.ErrInvalid), errors.Is(err, berrors.ErrChecksum), errors.Is(err, berrors.ErrVersionMismatch):
 		err = fmt.Errorf("%w: %w", err, errs.Corrupt)
 	case err == nil && isNew:
@@ -128,8 +128,10 @@ func (s *Store) Load() (records map[string][]byte, problems []error, err error) 
 				return nil
 			})
 			// Check for missing records, unless damage was already found or the file is still new.
-			if want := b.Get(totalDigestKey); err == nil && len(problems) == 0 && (len(records) > 0 || want != nil) &&
-				(len(want) != 8 || binary.BigEndian.Uint64(want) != s.totalDigest) {
+			want := b.Get(totalDigestKey)
+			isNew := len(records) == 0 && want == nil
+			digestMatches := len(want) == 8 && binary.BigEndian.Uint64(want) == s.totalDigest
+			if err == nil && len(problems) == 0 && !isNew && !digestMatches {
 				problems = append(problems, fmt.Errorf("checkpoint %q: records are missing from it: %w", s.path, errs.Corrupt))
 			}
 			return err
@@ -171,7 +173,7 @@ func (s *Store) Commit(changes []Change) error {
 			for _, c := range changes {
 				key := []byte(c.Key)
 				if old := b.Get(key); old != nil {
-					totalDigest ^= digest(key, old)
+					totalDigest ^= digest(key, old) // a second XOR removes the old record from the total
 				}
 				if c.Value == nil {
 					if err := b.Delete(key); err != nil {
@@ -179,7 +181,7 @@ func (s *Store) Commit(changes []Change) error {
 					}
 					continue
 				}
-				encoded := []byte{}
+				encoded := []byte{} // a barrier is stored without a checksum
 				if !strings.HasPrefix(c.Key, barrierPrefix) {
 					encoded = encodeRecord(c.Key, c.Value)
 				}
@@ -239,7 +241,7 @@ func decodeRecord(key string, encoded []byte) ([]byte, error) {
 // catchFaults calls f and converts panics and memory faults into errors. A damaged file can cause
 // both, because bbolt trusts the contents of its memory-mapped pages.
 func catchFaults(f func() error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // enable now, restore on return
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("the database pages are damaged (%v): %w", p, errs.Corrupt)

@@ -50,11 +50,12 @@ func TestCommits(t *testing.T) {
 		var changes []Change
 		for range 1 + rng.IntN(5) {
 			c := Change{Key: fmt.Sprint("k", rng.IntN(30))}
-			if rng.IntN(3) > 0 {
+			if rng.IntN(3) > 0 { // otherwise Value stays nil, which removes the record
 				c.Value = bytes.Repeat([]byte{byte(rng.Uint32())}, rng.IntN(3000))
 			}
 			changes = append(changes, c)
-			if delete(want, c.Key); c.Value != nil {
+			delete(want, c.Key)
+			if c.Value != nil {
 				want[c.Key] = c.Value
 			}
 		}
@@ -73,9 +74,9 @@ func TestCommits(t *testing.T) {
 	}
 }
 
-// TestImages checks that a commit is in the file even if the store is never closed. After each
+// TestCommitSurvivesKill checks that a commit is in the file even if the store is never closed. After each
 // commit it opens a copy of the file, which is what the next process would find after a kill.
-func TestImages(t *testing.T) {
+func TestCommitSurvivesKill(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	s := mustOpen(t, path)
@@ -198,8 +199,9 @@ func BenchmarkCommit(b *testing.B) {
 	}
 }
 
-// TestBarrier checks that Load ignores a barrier, whereas an agent that predates barriers fails with
-// the barrier's text. It imitates such an agent by verifying the checksum of every record.
+// TestBarrier checks the barrier, a record without a checksum that keeps old agents from using the
+// file. Load must ignore it, whereas an agent that predates barriers must fail with the barrier's
+// text. The test imitates such an agent by verifying the checksum of every record.
 func TestBarrier(t *testing.T) {
 	s := mustOpen(t, filepath.Join(t.TempDir(), "db"))
 	for _, set := range []bool{true, false} {

@@ -37,7 +37,9 @@ func TestExecutorUpdates(t *testing.T) {
 	}
 	c.Step(epoch, Launched{Container: container, PID: 1})
 	c.Step(epoch, ExecutorSubscribed{Container: container})
-	number := 0
+
+	// send submits an update as the agent's shell does. Nothing acknowledges the updates, so they pile up.
+	number := 0 // padded to 16 bytes, it serves as the UUID
 	send := func(state v1.TaskState, dataBytes int, message string) error {
 		number++
 		s := &v1.TaskStatus{
@@ -50,6 +52,8 @@ func TestExecutorUpdates(t *testing.T) {
 		}
 		return errors.Join(c.Check(), err)
 	}
+
+	// Oversized fields are rejected.
 	if err := send(v1.TaskState_TASK_RUNNING, 40*bounds.MiB, ""); !errors.Is(err, errs.Invalid) ||
 		!strings.Contains(err.Error(), "TaskStatus.data") {
 		t.Errorf("data of 40 MiB: got %v, want errs.Invalid naming the field", err)
@@ -57,6 +61,8 @@ func TestExecutorUpdates(t *testing.T) {
 	if err := send(v1.TaskState_TASK_RUNNING, 0, strings.Repeat("x", bounds.MiB)); !errors.Is(err, errs.Invalid) {
 		t.Errorf("a message of 1 MiB: got %v, want errs.Invalid", err)
 	}
+
+	// Fill the queue up to bounds.Pending, the limit on unacknowledged updates, and then exceed it.
 	const updateBytes = 10 * bounds.MiB
 	for n := range bounds.Pending.Bytes / updateBytes {
 		if err := send(v1.TaskState_TASK_RUNNING, updateBytes, ""); err != nil {
@@ -70,6 +76,8 @@ func TestExecutorUpdates(t *testing.T) {
 	if err := send(v1.TaskState_TASK_FINISHED, updateBytes, "done"); err != nil {
 		t.Errorf("terminal update over the limit was rejected: %v", err)
 	}
+
+	// The Hello, in which the agent lists its tasks to a master, has the final state but not the bulky data.
 	h := c.Hello()
 	if statuses := h.GetTasks()[0].GetStatuses(); statuses[len(statuses)-1].GetMessage() != "done" ||
 		h.GetTasks()[0].GetState() != v1.TaskState_TASK_FINISHED {
@@ -88,7 +96,7 @@ func TestExecutorUpdates(t *testing.T) {
 func TestHelloFits(t *testing.T) {
 	h := &link.Hello{}
 	for n := range 100 {
-		label := strings.Repeat("x", 1000*n)
+		label := strings.Repeat("x", 1000*n) // about 5 MB in total
 		h.Tasks = append(h.Tasks, &v1.Task{TaskId: ids.TaskID(fmt.Sprint(n)).Proto(), Labels: &v1.Labels{Labels: []*v1.Label{{Key: &label}}}})
 	}
 	shortenTasks(h, bounds.MiB)
@@ -100,13 +108,13 @@ func TestHelloFits(t *testing.T) {
 			t.Errorf("task %d is %v", n, task.GetTaskId())
 		}
 	}
-	if len(h.Tasks[10].GetLabels().GetLabels()[0].GetKey()) != 10_000 {
+	if len(h.Tasks[10].GetLabels().GetLabels()[0].GetKey()) != 10_000 { // its original length
 		t.Error("a short description was shortened")
 	}
 }
 
-// TestPastTasks checks that a large task is truncated when it is kept as a completed task.
-func TestPastTasks(t *testing.T) {
+// TestCompletedTasksAreTruncated checks that a large task is truncated when it is kept as a completed task.
+func TestCompletedTasksAreTruncated(t *testing.T) {
 	c := newTestCore()
 	c.cfg.MaxCompletedTasksPerFramework = 10_000
 	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a1").Proto()}})
@@ -126,15 +134,16 @@ func TestPastTasks(t *testing.T) {
 		t.Fatalf("got %d completed tasks, want 10", len(completed))
 	}
 	for _, task := range completed {
-		if n := proto.Size(task.Info) + proto.Size(task.Task); n > 2*completedTaskBytes {
+		if n := proto.Size(task.Info) + proto.Size(task.Task); n > 2*completedTaskBytes { // the limit applies to each of the two
 			t.Errorf("%d bytes are kept of task %s", n, task.Info.GetTaskId().GetValue())
 		}
 	}
 }
 
-// TestNestedBound checks that at most nested.MaxInside containers can be nested in one container.
-func TestNestedBound(t *testing.T) {
+// TestNestedContainerLimit checks that at most nested.MaxInside containers can be nested in one container.
+func TestNestedContainerLimit(t *testing.T) {
 	c := newTestCore()
+	// Recovering a record is a short way to get a running parent container.
 	outer := &checkpoint.Nested{ContainerId: containerPath("outer"), Name: string(nested.Name(containerPath("outer"))), Pid: 7}
 	c.Recover(epoch, Recovered{Nested: []nested.Recovered{{Nested: outer, Found: true}}})
 	launched := 0

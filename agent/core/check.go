@@ -23,10 +23,11 @@ func (c *Core) Check() error {
 		assert(len(f.tasks)+len(f.executors) > 0, "live framework %s has no live task", f.id())
 		for _, x := range f.executors {
 			assert(c.executorIn(x.container.id) == x, "executor %s is not found by its container", x.id())
-			assert(x.container.exists || len(x.tasks) > 0 || c.nested.HasInside(x.container.id), "nothing is left of executor %s", x.id())
+			assert(x.container.exists || len(x.tasks) > 0 || c.nested.HasInside(x.container.id),
+				"executor %s is live without a container or tasks", x.id())
 			for _, e := range x.tasks {
 				assert(e.executor == x && (e.container.exists || e.life.State() != task.Done),
-					"task %s is not its executor's, or over", e.id())
+					"task %s is listed under the wrong executor, or has ended and has no container", e.id())
 			}
 		}
 		assert(len(f.completed) <= c.cfg.MaxCompletedTasksPerFramework, "framework %s has %d completed tasks", f.id(), len(f.completed))
@@ -34,12 +35,13 @@ func (c *Core) Check() error {
 	assert(liveTasks == len(c.live), "%d tasks in frameworks, %d live", liveTasks, len(c.live))
 	for _, e := range c.live {
 		assert(c.taskIn(e.container.id) == e, "task %s is not found by its container", e.id())
-		assert(slices.Contains(e.framework.tasks, e), "task %s is not its framework's", e.id())
+		assert(slices.Contains(e.framework.tasks, e), "task %s is missing from its framework's list", e.id())
 		assert(slices.Contains(c.frameworks, e.framework), "task %s is live, its framework is not", e.id())
 		assert(!e.canRetire(), "task %s is live, but its container is gone and its updates are acknowledged", e.id())
-		assert((e.life.State() == task.Done) == e.hasTerminalStatus(), "task %s is %s, its updates say otherwise", e.id(), e.life.State())
+		assert((e.life.State() == task.Done) == e.hasTerminalStatus(),
+			"task %s is %s, which contradicts its status updates", e.id(), e.life.State())
 	}
-	for id, o := range c.containers {
+	for id, o := range c.containers { // the parent (Within) of o's children is o's own container
 		assert(o.childPlace().Within == id, "container %s is found as %s", o.childPlace().Within, id)
 	}
 	problems = append(problems, c.nested.Check())
@@ -49,11 +51,11 @@ func (c *Core) Check() error {
 			actual += e.bytes
 		}
 		accounted := f.memory.Bytes()
-		assert(accounted == actual && f.memory.Key == f, "framework %s keeps %d bytes, but %d are noted", f.id(), actual, accounted)
+		assert(accounted == actual && f.memory.Key == f, "framework %s keeps %d bytes, but %d are accounted for", f.id(), actual, accounted)
 	}
-	assert(len(c.completed) <= c.cfg.MaxCompletedFrameworks, "%d past frameworks", len(c.completed))
+	assert(len(c.completed) <= c.cfg.MaxCompletedFrameworks, "%d completed frameworks", len(c.completed))
 	for _, f := range c.completed {
-		assert(len(f.tasks) == 0, "past framework %s has live tasks", f.id())
+		assert(len(f.tasks) == 0, "completed framework %s has live tasks", f.id())
 	}
 	return errors.Join(problems...)
 }

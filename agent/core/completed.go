@@ -25,7 +25,7 @@ type memoryShare = recent.Account[*framework]
 // exceeded.
 func (c *Core) addCompleted(e *taskEntry) {
 	if short := bounds.ShortTaskInfo(e.info, completedTaskBytes); short != e.info {
-		e.info, e.infoSaved = short, false
+		e.info, e.infoSaved = short, false // replace the saved record, too
 		c.markUnsaved(e)
 	}
 	e.cachedProto = bounds.ShortTask(e.proto(), completedTaskBytes)
@@ -36,6 +36,7 @@ func (c *Core) addCompleted(e *taskEntry) {
 	if len(f.completed) > c.cfg.MaxCompletedTasksPerFramework {
 		c.forgetOldest(f)
 	}
+	// While the total is too large, o is the share of the framework (o.Key) that uses the most.
 	for o := c.memory.NextToEvict(); o != nil; o = c.memory.NextToEvict() {
 		c.forgetOldest(o.Key)
 	}
@@ -45,7 +46,7 @@ func (c *Core) addCompleted(e *taskEntry) {
 // empty.
 func (c *Core) forgetOldest(f *framework) {
 	e := f.completed[0]
-	f.completed[0], f.completed = nil, f.completed[1:]
+	f.completed[0], f.completed = nil, f.completed[1:] // nil lets the task be garbage collected
 	c.memory.Add(f.memory, -e.bytes)
 	e.forgotten = true
 	c.markUnsaved(e)

@@ -57,7 +57,7 @@ func (c *Core) ownerOf(id ids.ContainerID, event string) owner {
 	if o := c.containers[id]; o != nil {
 		return o
 	}
-	c.trace(Warn, "event of an unknown container", Attr{"container_id", string(id)}, Attr{"event", event})
+	c.trace(Warn, "event for an unknown container", Attr{"container_id", string(id)}, Attr{"event", event})
 	return nil
 }
 
@@ -126,13 +126,13 @@ func (e *taskEntry) launched(c *Core, ev Launched) {
 	e.container.pid = ev.PID
 	c.markUnsaved(e)
 	c.stepTask(e, task.Launched{})
-	if e.life.State() == task.Running {
+	if e.life.State() == task.Running { // otherwise it was killed during the launch
 		e.probes.Start(c.now)
 	}
 }
 
 func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
-	if e.life.State() == task.Starting {
+	if e.life.State() == task.Starting { // an aborted launch is not an error
 		c.counters.LaunchErrors++
 	}
 	c.stepTask(e, task.LaunchFailed{Why: errs.Text(ev.Err), ExitCode: ev.ExitCode})
@@ -159,6 +159,7 @@ func (c *Core) handleProgress(ev Progressed) {
 	if e == nil || e.life.State() != task.Starting || e.stream.Pending() > 0 {
 		return
 	}
+	// A starting task has at least one status, TASK_STARTING.
 	if last := e.statuses[len(e.statuses)-1]; unixSeconds(c.now)-last.GetTimestamp() >= progressInterval.Seconds() {
 		c.stepTask(e, task.Progress{What: ev.What})
 	}

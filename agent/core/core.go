@@ -68,7 +68,7 @@ type Core struct {
 	memory     *recent.Budget[*framework]      // bytes that completed tasks take, by framework
 	counters   Counters                        // totals for the metrics, since this process started
 
-	lastArrived int64   // the newest number given to a task or an executor; see taskEntry.arrived
+	lastArrived int64   // the newest number given to a task or an executor; see nextArrival
 	unsaved     []saver // objects whose records on disk are out of date, each once; empty between steps
 
 	now     time.Time // time of the current Step
@@ -86,8 +86,8 @@ type stopping struct {
 	exited   bool      // exit was emitted
 }
 
-// New creates a Core without any tasks. After an agent restart, call Reserve and Recover before the
-// first Step.
+// New creates a Core without any tasks. After an agent restart, call RestoreReservations and Recover
+// before the first Step.
 func New(cfg Config) *Core {
 	return &Core{
 		cfg: cfg, agent: cfg.Agent, containers: make(map[ids.ContainerID]parentOwner),
@@ -175,7 +175,7 @@ func (c *Core) NextWake() (time.Time, bool) {
 	}
 	for _, f := range c.frameworks {
 		for _, x := range f.executors {
-			if !x.group {
+			if !x.group { // the executor of task groups has no state machine
 				consider(x.life.Deadline, !x.life.Deadline.IsZero())
 			}
 		}
@@ -275,7 +275,7 @@ func (c *Core) stop(exit Exit) {
 	}
 	c.stopping = &stopping{exit: exit}
 	for _, e := range c.live {
-		if e.executor == nil {
+		if e.executor == nil { // the other tasks end with their executors, below
 			c.stepTask(e, c.shutdownKill(e, task.End{Message: exit.Why}))
 		}
 	}
@@ -306,9 +306,11 @@ func (c *Core) maybeExit() {
 		if e.container.exists {
 			return
 		}
+		// A live task without a container is only waiting for an acknowledgement.
 		awaitingAck = awaitingAck || !e.framework.removed
 	}
-	c.performNested(c.nested.EndInside("")) // standalone containers go last, because tasks may use them
+	// Standalone containers, whose parent is "", go last, because tasks may use them.
+	c.performNested(c.nested.EndInside(""))
 	if c.nested.HasInside("") {
 		return
 	}
@@ -355,6 +357,13 @@ func (c *Core) sendDueUpdates() {
 	for _, o := range c.operations.Due(c.now) {
 		c.emit(sendOperation(o))
 	}
+}
+
+// nextArrival returns a new arrival number, by which Recover restores the order of tasks and
+// executors. It is the time in nanoseconds, but increases even if the clock stalls or goes back.
+func (c *Core) nextArrival() int64 {
+	c.lastArrived = max(c.lastArrived+1, c.now.UnixNano())
+	return c.lastArrived
 }
 
 func (c *Core) agentID() string { return c.agent.GetId().GetValue() }

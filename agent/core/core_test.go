@@ -41,8 +41,8 @@ func newTestCore() *Core {
 // refuseURIs is a Config.CheckURIs that rejects every URI, using the URI as the error text. Tests
 // add a URI to a task to have it refused.
 func refuseURIs(uris []*v1.CommandInfo_URI) error {
-	for _, u := range uris {
-		return errors.New(u.GetValue())
+	if len(uris) > 0 {
+		return errors.New(uris[0].GetValue())
 	}
 	return nil
 }
@@ -104,8 +104,10 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 // event converts a script command to an event. The common arguments are:
 //
 //	f, t  the framework ID and the task ID
-//	c     a container: the last two digits of its ID, or "/" and the path of a caller's container
+//	c     a container: the last two hex digits of its ID, or "/" and the path of a caller's container
 //	u     the number of a status update
+//	call  the number of an operator API call
+//	id    the path of that call's container, such as c01/inner; for "attach", the agent ID
 //
 // The command's input is the text of an error or message. For "run", any input causes the task to be
 // refused with that text.
@@ -123,7 +125,6 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 	if d.HasArg("grace") {
 		policy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(durationArg(t, d, "grace")))}}
 	}
-	// Calls about containers; their IDs are paths such as c01/inner.
 	var call CallID
 	if d.HasArg("call") {
 		var n int
@@ -141,7 +142,7 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 	case "wait-container":
 		return WaitContainer{call, id}
 	case "kill-container":
-		return KillContainer{call, id, 9}
+		return KillContainer{Call: call, ID: id, Signal: 9}
 	case "remove-container":
 		return RemoveContainer{call, id}
 	case "sandbox-removed":
@@ -158,7 +159,7 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 				Command: &v1.CommandInfo{Value: proto.String("sleep")},
 			},
 		}
-		if d.HasArg("for") {
+		if d.HasArg("for") { // address the task to another agent
 			ev.Task.AgentId.Value = proto.String(arg("for"))
 		}
 		if d.HasArg("killing") {
@@ -197,7 +198,7 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 		d.ScanArgs(t, "u", &n)
 		uuid := [16]byte{15: n}
 		ack := &link.Acknowledge{FrameworkId: fid, TaskId: tid, Uuid: uuid[:]}
-		if d.HasArg("short") {
+		if d.HasArg("short") { // a malformed UUID
 			ack.Uuid = uuid[:3]
 		}
 		return Message{&link.FromMaster{Message: &link.FromMaster_Acknowledge{Acknowledge: ack}}}
@@ -211,7 +212,7 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 		return Message{&link.FromMaster{Message: &link.FromMaster_Shutdown{Shutdown: &link.Shutdown{Message: input}}}}
 	case "ping":
 		return Message{&link.FromMaster{Message: &link.FromMaster_Ping{Ping: &link.Ping{}}}}
-	case "nonsense":
+	case "empty-message":
 		return Message{&link.FromMaster{}}
 	}
 	d.Fatalf(t, "unknown command")
@@ -286,7 +287,7 @@ func formatEffect(e Effect) string {
 	case Trace:
 		s := fmt.Sprintf("log %s", e.Message)
 		for _, a := range e.Attrs {
-			switch a[0] {
+			switch a[0] { // an Attr is a {key, value} pair
 			case "container_id":
 				s += " " + a[0] + "=" + shortID(ids.ContainerID(a[1]))
 			default:
@@ -298,6 +299,9 @@ func formatEffect(e Effect) string {
 	return fmt.Sprintf("%T", e)
 }
 
+// formatMessage formats a message to the master. An update shows the oldest unacknowledged status,
+// then "latest" and the newest status if that is a different one. "known" means that the master
+// already has the oldest.
 func formatMessage(m *link.FromAgent) string {
 	switch m := m.GetMessage().(type) {
 	case *link.FromAgent_Pong:
@@ -317,6 +321,7 @@ func formatMessage(m *link.FromAgent) string {
 	return fmt.Sprintf("%T", m)
 }
 
+// formatStatus formats s, starting with the update's number: the last byte of its UUID.
 func formatStatus(s *v1.TaskStatus) string {
 	out := fmt.Sprintf("%d %s", s.GetUuid()[15], s.GetState())
 	if s.Message != nil {
@@ -350,7 +355,7 @@ func formatView(v *View) string {
 		for _, f := range list {
 			fmt.Fprintf(&out, "%s framework %s\n", kind, f.Info.GetId().GetValue())
 			for _, x := range f.Tasks {
-				fmt.Fprintf(&out, "  %s %s %s held=%v of %d\n",
+				fmt.Fprintf(&out, "  %s %s %s container=%v statuses=%d\n",
 					x.Task.GetTaskId().GetValue(), x.State, x.Task.GetState(), x.Exists, len(x.Task.GetStatuses()))
 			}
 			for _, x := range f.Completed {
@@ -359,6 +364,6 @@ func formatView(v *View) string {
 		}
 	}
 	printFrameworks("live", v.Frameworks)
-	printFrameworks("past", v.Completed)
+	printFrameworks("completed", v.Completed)
 	return out.String()
 }

@@ -10,7 +10,7 @@
 // that launched it as a nested or standalone container. All containers have the same life cycle
 // (container.go):
 //
-//	Launch ──▶ Launched ──▶ Exited ──▶ all inside ended ──▶ Destroy ──▶ Destroyed
+//	Launch ──▶ Launched ──▶ Exited ──▶ children gone ──▶ Destroy ──▶ Destroyed
 //	   └─────▶ LaunchFailed
 //
 // The owner decides how to react to each event. Tasks and executors use the state machines in

@@ -48,7 +48,7 @@ type taskEntry struct {
 	bytes       int       // what it adds to Core.memory once it is completed
 
 	unsaved    bool // it is listed in Core.unsaved
-	infoSaved  bool // the TaskRecord, which never changes, is on disk
+	infoSaved  bool // the TaskRecord, which holds info, is on disk
 	forgotten  bool // its records are to be removed
 	endEmitted bool // Ended was emitted, by this process or an earlier one
 }
@@ -65,10 +65,9 @@ func (e *taskEntry) attrs(more ...Attr) []Attr {
 // executor. If the task can never run on this agent, refusal says why. The task is added even then,
 // so that the caller can report the error in a status update.
 func (c *Core) newEntry(f *framework, info *v1.TaskInfo, group *executor, values secrets.Values) (e *taskEntry, refusal error) {
-	c.lastArrived = max(c.lastArrived+1, c.now.UnixNano())
 	e = &taskEntry{
 		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID())},
-		executor: group, arrived: c.lastArrived,
+		executor: group, arrived: c.nextArrival(),
 	}
 	if info.GetExecutor() != nil && group == nil { // a custom executor runs it, so there is no container to plan
 		e.secrets = values
@@ -117,7 +116,7 @@ func (c *Core) stepTask(e *taskEntry, ev task.Event) {
 	from := e.life.State()
 	effects, err := e.life.Step(c.now, ev)
 	if err != nil {
-		c.trace(Warn, "event out of turn", e.attrs(Attr{"err", err.Error()})...)
+		c.trace(Warn, "unexpected event", e.attrs(Attr{"err", err.Error()})...)
 		return
 	}
 	for _, effect := range effects {
@@ -146,8 +145,9 @@ func (c *Core) stepTask(e *taskEntry, ev task.Event) {
 // be launched.
 func (c *Core) launchTask(e *taskEntry) {
 	p := e.plan
-	if e.plan = nil; p == nil { // plans are not saved, so plan again after a restart
-		replanned, err := c.planTask(e, nil)
+	e.plan = nil
+	if p == nil { // plans are not saved, so plan again after a restart
+		replanned, err := c.planTask(e, nil) // secret values are not saved either
 		if err != nil {
 			e.launchFailed(c, LaunchFailed{Container: e.container.id, Err: err})
 			return
@@ -189,7 +189,7 @@ func (c *Core) recordStatus(e *taskEntry, s *v1.TaskStatus, id updates.UUID, u t
 		return
 	}
 	if n := len(e.statuses); n > 0 && e.statuses[n-1].GetState() == u.State {
-		e.statuses = e.statuses[:n-1]
+		e.statuses = e.statuses[:n-1] // s replaces a predecessor with the same state
 	}
 	e.statuses = bounds.KeepStatus(e.statuses, s)
 	e.invalidateProto()
@@ -225,7 +225,8 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 		s.Labels = labels.WithExitCode(*u.ExitCode)
 	}
 	e.probes.Describe(s)
-	// Clients look for a task's container in any of its statuses.
+	// Clients look for a task's container in any of its statuses, so include it unless the task ends
+	// with its very first status.
 	if u.State == v1.TaskState_TASK_STARTING || len(e.statuses) > 0 || e.life.State() == task.Delivered {
 		s.ContainerStatus = c.containerStatus(e)
 	}
@@ -237,10 +238,10 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 func (c *Core) containerStatus(e *taskEntry) *v1.ContainerStatus {
 	id, pid := e.container.id.Proto(), e.container.pid
 	switch x := e.executor; {
-	case x == nil:
+	case x == nil: // a command task
 	case x.group:
 		id.Parent = x.container.id.Proto()
-	default:
+	default: // the task runs in the container of its custom executor
 		id, pid = x.container.id.Proto(), x.container.pid
 	}
 	s := &v1.ContainerStatus{

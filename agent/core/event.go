@@ -85,7 +85,7 @@ type (
 	Probed struct {
 		Container ids.ContainerID
 		Kind      probe.Kind
-		Number    uint64
+		Number    uint64 // identifies the attempt
 		Outcome   probe.Outcome
 	}
 

@@ -1,6 +1,8 @@
 package core
 
 import (
+	"time"
+
 	"mezzo/agent/task"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/resources"
@@ -14,6 +16,7 @@ func (c *Core) evict(ev Evict) {
 			return // it is already ending, or is a group, which has no process
 		}
 		c.counters.countEviction(ev.End)
+		// When the executor exits, its tasks get this reason instead of its exit status.
 		x.life.End = task.ExecutorEnd{Reason: ev.End.Reason, Message: ev.End.Message}
 		c.stepExecutor(x, task.ExecutorShutdown, 0)
 		return
@@ -26,7 +29,7 @@ func (c *Core) evict(ev Evict) {
 	if isPreempted(ev.End.Reason) {
 		ev.End.State = e.framework.preemptedState()
 	}
-	noGrace := durationFromNanos(0)
+	noGrace := time.Duration(0)
 	c.stepTask(e, task.Kill{Grace: &noGrace, End: ev.End})
 }
 

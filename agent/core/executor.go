@@ -88,13 +88,12 @@ func (f *framework) findExecutor(id string) *executor {
 }
 
 // newExecutor creates an executor without tasks and plans its container. If the executor can never
-// run on this agent, refusal says why. The core does not track the executor until startExecutor is
+// run on this agent, refusal says why. The core does not track the executor until registerExecutor is
 // called.
 func (c *Core) newExecutor(f *framework, info *v1.ExecutorInfo, group bool, values secrets.Values) (x *executor, refusal error) {
-	c.lastArrived = max(c.lastArrived+1, c.now.UnixNano())
 	x = &executor{
 		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID())},
-		group: group, arrived: c.lastArrived, exitStatus: -1,
+		group: group, arrived: c.nextArrival(), exitStatus: -1,
 	}
 	if !group {
 		x.life, x.container.exists = task.NewExecutor(c.cfg.ExecutorRegistrationTimeout), true
@@ -117,9 +116,9 @@ func (c *Core) prepareExecutor(x *executor, values secrets.Values) (err error) {
 	return err
 }
 
-// startExecutor registers and saves a new executor. It does not launch the container; launchExecutor
+// registerExecutor registers and saves a new executor. It does not launch the container; launchExecutor
 // does.
-func (c *Core) startExecutor(x *executor) {
+func (c *Core) registerExecutor(x *executor) {
 	c.addExecutor(x)
 	c.markUnsaved(x)
 	c.trace(Info, "executor starts", x.attrs()...)
@@ -133,8 +132,9 @@ func (c *Core) addExecutor(x *executor) {
 // launchExecutor emits the Launch effect for the container of a custom executor.
 func (c *Core) launchExecutor(x *executor) {
 	p := x.plan
-	if x.plan = nil; p == nil { // plans are not saved, so plan again after a restart
-		replanned, err := c.planExecutor(x, nil)
+	x.plan = nil
+	if p == nil { // plans are not saved, so plan again after a restart
+		replanned, err := c.planExecutor(x, nil) // secret values are not saved either
 		if err != nil {
 			x.launchFailed(c, LaunchFailed{Container: x.container.id, Err: err})
 			return
@@ -177,12 +177,13 @@ func (c *Core) endExecutor(x *executor, grace time.Duration, end task.End) {
 }
 
 // stepExecutor applies an event to the executor's state machine and performs the resulting effects.
+// grace is used only by task.ExecutorShutdown.
 func (c *Core) stepExecutor(x *executor, kind task.ExecutorKind, grace time.Duration) {
 	c.markUnsaved(x)
 	from := x.life.State
 	effects, err := x.life.Step(c.now, kind, grace)
 	if err != nil {
-		c.trace(Warn, "event out of turn", x.attrs(Attr{"err", err.Error()})...)
+		c.trace(Warn, "unexpected event", x.attrs(Attr{"err", err.Error()})...)
 		return
 	}
 	for _, effect := range effects {
@@ -256,11 +257,12 @@ func (x *executor) launchFailed(c *Core, ev LaunchFailed) {
 func (x *executor) exited(c *Core, exit task.Exited) {
 	c.stepExecutor(x, task.ExecutorExited, 0)
 	x.attached = false
-	if x.exitStatus = -1; !exit.Unknown && !exit.Unstarted {
+	x.exitStatus = -1
+	if !exit.Unknown && !exit.Unstarted {
 		x.exitStatus = task.WaitStatus(exit.Code)
 	}
 	end := exit.Verdict()
-	if x.life.End.Reason != nil {
+	if x.life.End.Reason != nil { // the agent killed it, and recorded why
 		end = x.life.End
 	}
 	c.trace(Info, "executor ended", x.attrs(Attr{"message", end.Message})...)
@@ -301,7 +303,8 @@ func (c *Core) detachIfDone(e *taskEntry) {
 // maybeRetireExecutor forgets an executor once it has no container and no tasks, and reports that to
 // the master.
 func (c *Core) maybeRetireExecutor(x *executor) {
-	if x.container.exists || len(x.tasks) > 0 || c.executorIn(x.container.id) != x {
+	alreadyRetired := c.executorIn(x.container.id) != x
+	if x.container.exists || len(x.tasks) > 0 || alreadyRetired {
 		return
 	}
 	if c.nested.HasInside(x.container.id) {
@@ -311,7 +314,7 @@ func (c *Core) maybeRetireExecutor(x *executor) {
 		return
 	}
 	if x.group {
-		x.exitStatus = 0
+		x.exitStatus = 0 // there was no process, so report success
 	}
 	delete(c.containers, x.container.id)
 	x.framework.executors = without(x.framework.executors, x)

@@ -35,10 +35,11 @@ func (c *Core) ExecutorContainer(f ids.FrameworkID, id ids.ExecutorID) (containe
 // tasks that the executor did not receive, repeats pending kills, and sends queued tasks.
 func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 	x := c.executorIn(ev.Container)
-	if x == nil || x.group || x.life.State == task.ExecutorStarting || x.life.State == task.ExecutorAborting {
-		if x != nil && !x.group { // the subscription arrived before Launched
-			x.earlySubscription = &ev
-		}
+	if x == nil || x.group {
+		return
+	}
+	if x.life.State == task.ExecutorStarting || x.life.State == task.ExecutorAborting {
+		x.earlySubscription = &ev // it arrived before Launched; executor.launched replays it
 		return
 	}
 	x.attached = true
@@ -91,7 +92,7 @@ func (c *Core) CheckUpdate(container ids.ContainerID, s *v1.TaskStatus) error {
 	}
 	switch s.GetState() {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_UNREACHABLE, v1.TaskState_TASK_UNKNOWN, v1.TaskState_TASK_GONE_BY_OPERATOR:
-		return fmt.Errorf("an executor does not see a task in state %s: %w", s.GetState(), errs.Invalid)
+		return fmt.Errorf("an executor must not report the state %s: %w", s.GetState(), errs.Invalid)
 	default:
 	}
 	e := x.findSentTask(s.GetTaskId())
@@ -115,7 +116,7 @@ func (c *Core) CheckUpdate(container ids.ContainerID, s *v1.TaskStatus) error {
 //
 // Errors: errs.Exhausted.
 func (e *taskEntry) checkPending(s *v1.TaskStatus) error {
-	count, bytes := 1, proto.Size(s)
+	count, bytes := 1, proto.Size(s) // s itself, plus the queues of all the framework's tasks
 	for _, o := range e.framework.tasks {
 		count += o.stream.Pending()
 		bytes += o.stream.Bytes()
@@ -150,7 +151,7 @@ func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
 	}
 	if e.life.State() != task.Done && !e.stream.Seen(id) {
 		if e.checkPending(s) != nil { // over the limit; CheckUpdate lets only a terminal update get here
-			s = bounds.CutStatus(s)
+			s = bounds.CutStatus(s) // keep only the essential fields
 		}
 		full := proto.CloneOf(s)
 		full.AgentId, full.ExecutorId = e.info.GetAgentId(), x.info.GetExecutorId()

@@ -16,19 +16,19 @@ import (
 func (c *Core) queueTask(e *taskEntry, x *executor) {
 	isNew := c.containers[x.container.id] == nil
 	if isNew {
-		c.startExecutor(x)
+		c.registerExecutor(x)
 	}
 	e.executor = x
 	x.tasks = append(x.tasks, e)
 	c.stepTask(e, task.Queue{})
 	switch {
-	case x.group || !x.acceptsTasks():
+	case x.group || !x.acceptsTasks(): // the ID belongs to the executor of task groups, or x is ending
 		c.stepTask(e, task.Lost{End: task.End{
 			State: c.droppedState(e.framework), Reason: v1.TaskStatus_REASON_EXECUTOR_TERMINATED.Enum(), Message: "Executor is ending",
 		}})
 	case isNew:
 		c.launchExecutor(x)
-	default:
+	default: // grow the executor's container by the task's resources
 		c.emit(Resize{x.container.id, x.totalLimits()})
 		c.sendQueuedTasks(x)
 	}

@@ -17,7 +17,7 @@ func startCustomExecutor(t *testing.T, own []*v1.Resource) (*Core, ids.Container
 	c := newCoreWithTimeouts()
 	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto()}})
 	info := &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: &v1.CommandInfo{Value: new("x")}, Resources: own}
-	c.Step(epoch, runTask(taskWithSecret(t, "t", info)))
+	c.Step(epoch, runTask(taskWithSecret(t, "t", info))) // any task of framework "f" would do; the secret is irrelevant
 	id, _, err := c.ExecutorContainer("f", "e")
 	if err != nil {
 		t.Fatal(err, c.Hello())
@@ -30,6 +30,7 @@ func startCustomExecutor(t *testing.T, own []*v1.Resource) (*Core, ids.Container
 func TestUnstartedExecutor(t *testing.T) {
 	c, id := startCustomExecutor(t, nil)
 	c.Step(epoch, Exited{Container: id, Exit: task.Exited{Unstarted: true}})
+	// The master is notified once the container is destroyed. The status -1 means unknown.
 	var exited *link.ExecutorExited
 	for _, e := range c.Step(epoch, Destroyed{Container: id}) {
 		if s, ok := e.(Send); ok && s.Message.GetExecutorExited() != nil {
@@ -49,7 +50,8 @@ func TestVolumeOfExecutor(t *testing.T) {
 		Volume:      &v1.Volume{ContainerPath: new("data"), Mode: v1.Volume_RW.Enum()},
 	}
 	c, id := startCustomExecutor(t, volume)
-	c.agent.Resources = volume
+	c.agent.Resources = volume // as if CREATE had been applied
+	// destroy applies DESTROY, which converts the volume to plain disk, and reports whether it worked.
 	destroy := func() bool {
 		m := &link.ApplyOperation{From: volume, To: disk}
 		c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_ApplyOperation{ApplyOperation: m}}})

@@ -25,7 +25,7 @@ type framework struct {
 
 func newFramework() *framework {
 	f := &framework{memory: &memoryShare{}}
-	f.memory.Key = f
+	f.memory.Key = f // lets addCompleted find the framework from its share
 	return f
 }
 
@@ -115,7 +115,8 @@ func (f *framework) hasOtherPrincipal(info *v1.FrameworkInfo) bool {
 func (c *Core) maybeRetire(e *taskEntry) {
 	f := e.framework
 	c.detachIfDone(e)
-	if !e.canRetire() || c.taskIn(e.container.id) != e {
+	alreadyRetired := c.taskIn(e.container.id) != e
+	if !e.canRetire() || alreadyRetired {
 		return
 	}
 	c.live = without(c.live, e)
@@ -130,6 +131,7 @@ func (c *Core) maybeRetire(e *taskEntry) {
 // canRetire reports whether the agent is done with the task: it has ended, its container is gone,
 // and no update awaits an acknowledgement.
 func (e *taskEntry) canRetire() bool {
+	// The task of a custom executor has no container, so only its state shows whether it runs.
 	running := e.container.exists || e.executor != nil && e.life.State() != task.Done
 	return !running && (e.stream.Closed() || e.framework.removed)
 }

@@ -32,18 +32,17 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 	x := f.findExecutor(m.Executor.GetExecutorId().GetValue())
 	switch {
 	case x == nil:
-		x, refusal = c.newExecutor(f, m.Executor, true, values)
-		c.startExecutor(x)
+		x, refusal = c.newExecutor(f, m.Executor, true /* group */, values)
+		c.registerExecutor(x)
 	case !x.group:
-		refusal = fmt.Errorf("executor %q is one of the framework's own: %w", x.id(), errs.Invalid)
+		refusal = fmt.Errorf("executor %q is a custom executor, which can't run a task group: %w", x.id(), errs.Invalid)
 	}
-	c.lastArrived = max(c.lastArrived+1, c.now.UnixNano())
-	groupNumber := c.lastArrived
+	groupNumber := c.nextArrival() // one executor can run several groups
 	var tasks []*taskEntry
 	for _, info := range m.GetGroup().GetTasks() {
 		id := info.GetTaskId().GetValue()
 		if f.find(ids.TaskID(id)) != nil {
-			c.trace(Warn, "ignored a task that is here already", Attr{"framework_id", f.id()}, Attr{"task_id", id})
+			c.trace(Warn, "ignored a duplicate task", Attr{"framework_id", f.id()}, Attr{"task_id", id})
 			continue
 		}
 		e, err := c.newEntry(f, info, x, values)
@@ -65,14 +64,14 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		}
 		c.detachIfDone(e)
 	}
-	c.maybeRetireExecutor(x)
+	c.maybeRetireExecutor(x) // in case no task was started
 }
 
 // killGroupOnFailure kills the other tasks in the group of e, which has just ended, unless e's state
-// is TASK_FINISHED. If the group is invalid or the machine was rebooted, it kills nothing, because
+// is TASK_FINISHED. If the group is invalid (TASK_ERROR) or the machine was rebooted, it kills nothing, because
 // each task is about to end for that reason.
 func (c *Core) killGroupOnFailure(e *taskEntry) {
-	if e.groupNumber == 0 || c.rebooted {
+	if e.groupNumber == 0 || c.rebooted { // 0: the task is in no group
 		return
 	}
 	if s := e.statuses[len(e.statuses)-1].GetState(); s == v1.TaskState_TASK_FINISHED || s == v1.TaskState_TASK_ERROR {

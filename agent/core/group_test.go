@@ -10,7 +10,7 @@ import (
 )
 
 // startGroup returns a core that has received a group of three tasks, and the resulting effects. Any
-// URI makes the group invalid.
+// URI makes the group invalid, because the test core rejects all URIs.
 func startGroup(uris ...*v1.CommandInfo_URI) (*Core, []Effect) {
 	c := newTestCore()
 	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto()}})
@@ -28,7 +28,7 @@ func startGroup(uris ...*v1.CommandInfo_URI) (*Core, []Effect) {
 // checkGroupState checks that all tasks of startGroup are in the state want.
 func checkGroupState(t *testing.T, c *Core, want v1.TaskState) {
 	t.Helper()
-	tasks := c.Hello().GetTasks()
+	tasks := c.Hello().GetTasks() // the live tasks, as they are reported to a master
 	if err := c.Check(); err != nil || len(tasks) != 3 {
 		t.Fatalf("got %d tasks, want 3; Check: %v", len(tasks), err)
 	}
@@ -48,9 +48,11 @@ func TestInvalidGroup(t *testing.T) {
 // TestGroupAfterReboot checks that every task of a group is reported as lost after a reboot.
 func TestGroupAfterReboot(t *testing.T) {
 	_, effects := startGroup()
+	// Collect the saved records, as the shell would read them from disk. A task has two, matched by
+	// container ID: Task is its description, and Life is its state.
 	saved, lives := Recovered{Rebooted: true}, map[string]*checkpoint.Life{}
 	for _, e := range effects {
-		save, _ := e.(Save)
+		save, _ := e.(Save) // other effects give a nil Record
 		switch r := save.Record.(type) {
 		case *checkpoint.Framework:
 			saved.Frameworks = []*checkpoint.Framework{r}

@@ -56,7 +56,7 @@ func (c *Core) handleMessage(m *link.FromMaster) {
 // reaches the framework reliably.
 func (c *Core) runTask(m *link.RunTask) {
 	if m.GetFramework() == nil || m.GetTask() == nil {
-		c.trace(Warn, "ignored a task without framework or task")
+		c.trace(Warn, "ignored a RunTask message without a framework or task")
 		return
 	}
 	f := c.ensureFramework(m.Framework)
@@ -65,17 +65,17 @@ func (c *Core) runTask(m *link.RunTask) {
 	}
 	id := ids.TaskID(m.Task.GetTaskId().GetValue())
 	if f.removed || f.find(id) != nil {
-		c.trace(Warn, "ignored a task that is here already or whose framework is being removed",
+		c.trace(Warn, "ignored a duplicate task, or one whose framework is being removed",
 			Attr{"framework_id", f.id()}, Attr{"task_id", string(id)})
 		return
 	}
 	values := secretValues(m.GetSecrets())
-	e, refusal := c.newEntry(f, m.Task, nil, values)
-	executorInfo := m.Task.GetExecutor()
+	e, refusal := c.newEntry(f, m.Task, nil /* group */, values)
+	executorInfo := m.Task.GetExecutor() // nil for a command task
 	x := f.findExecutor(executorInfo.GetExecutorId().GetValue())
 	if executorInfo != nil && x == nil {
 		var err error
-		if x, err = c.newExecutor(f, executorInfo, false, values); err != nil {
+		if x, err = c.newExecutor(f, executorInfo, false /* group */, values); err != nil {
 			refusal = err
 		}
 	}
@@ -92,7 +92,8 @@ func (c *Core) runTask(m *link.RunTask) {
 		c.stepTask(e, task.Start{})
 	}
 	if executorInfo != nil && f.findExecutor(executorInfo.GetExecutorId().GetValue()) == nil {
-		c.sendExited(f, executorInfo.GetExecutorId(), -1) // the executor never started, but the master assumes it did
+		// The executor never started, but the master assumes it did. -1 is an unknown exit status.
+		c.sendExited(f, executorInfo.GetExecutorId(), -1)
 	}
 }
 
@@ -168,8 +169,8 @@ func (c *Core) shutdownFramework(id ids.FrameworkID) {
 			Reason: v1.TaskStatus_REASON_FRAMEWORK_REMOVED.Enum(), Message: "The framework was removed",
 		})
 	}
-	for _, e := range append([]*taskEntry(nil), f.tasks...) {
-		if e.executor != nil {
+	for _, e := range slices.Clone(f.tasks) {
+		if e.executor != nil { // it ends with its executor, above
 			c.maybeRetire(e)
 			continue
 		}

@@ -72,7 +72,9 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer) (*nested.Container, 
 		if child.InGroup {
 			x := c.executorIn(child.Within)
 			effect.Run = x.sandbox()
-			params.Within, params.Group, params.Own, params.Parent = "", x.container.id, x.limits, effect.Run.Path(c.cfg.WorkDir)
+			params.Within = "" // a group has no real container to nest in
+			params.Group, params.Own = x.container.id, x.limits
+			params.Parent = effect.Run.Path(c.cfg.WorkDir)
 		}
 	}
 	params.Secrets = extractSecrets(&params)
@@ -106,7 +108,7 @@ func (c *Core) placeIn(id *v1.ContainerID) (nested.Place, error) {
 	}
 	o := c.containers[ids.ContainerID(id.GetValue())]
 	if o == nil || !nested.Same(o.fullID(), id) {
-		return place, err
+		return place, err // still errs.NotFound
 	}
 	if !o.isRunning() {
 		return place, fmt.Errorf("container %q does not run: %w", nested.Path(id), errs.Conflict)

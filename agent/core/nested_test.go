@@ -18,27 +18,31 @@ import (
 // ended, were lost or have lost their parent, and that damaged records are reported. The records are
 // written by hand, so that the test pins the format that released versions have saved.
 func TestRecoverNested(t *testing.T) {
+	// id builds a container ID from its parts, outermost first.
 	id := func(parts ...string) (id *v1.ContainerID) {
 		for _, p := range parts {
 			id = &v1.ContainerID{Value: &p, Parent: id}
 		}
 		return id
 	}
+	// record builds a saved container. within is the name of its parent, or "" if it is standalone.
 	record := func(within string, parts ...string) *checkpoint.Nested {
 		return &checkpoint.Nested{ContainerId: id(parts...), Name: string(nested.Name(id(parts...))), Within: within}
 	}
+	const exitStatus = 1 << 8 // exit code 1, as wait(2) reports it
 	ended := record("", "ended")
-	ended.Ended, ended.ExitStatus, ended.Message = true, proto.Int32(256), "why"
+	ended.Ended, ended.ExitStatus, ended.Message = true, proto.Int32(exitStatus), "why"
 	ended.Reason = proto.Int32(int32(v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY))
-	standalone := record("", "alone")
+	standalone := record("", "standalone")
 	standalone.Pid = 7
-	inner := record(standalone.Name, "alone", "inner")
-	orphan := record("gone", "gone", "orphan")
-	// These three records are damaged.
+	inner := record(standalone.Name, "standalone", "inner")
+	orphan := record("missing-parent", "missing-parent", "orphan")
+	// These three records are damaged. noParent has a nested ID but no Within.
 	noID, wrongName, noParent := record("", "a"), record("", "b"), record("", "c", "d")
 	noID.ContainerId, wrongName.Name = nil, "x"
 
 	c := newTestCore()
+	// Found means that the container still exists. "lost" neither exists nor has a saved exit status.
 	effects, problems := c.Recover(epoch, Recovered{Nested: []nested.Recovered{
 		{Nested: orphan, Found: true}, {Nested: inner, Found: true}, {Nested: standalone, Found: true},
 		{Nested: ended}, {Nested: noID, Found: true}, {Nested: wrongName, Found: true}, {Nested: noParent, Found: true},
@@ -47,6 +51,8 @@ func TestRecoverNested(t *testing.T) {
 	if len(problems) != 3 || !errors.Is(errors.Join(problems...), errs.Corrupt) {
 		t.Errorf("got problems %v, want 3 that are errs.Corrupt", problems)
 	}
+
+	// standalone, inner and orphan are adopted, and orphan is then destroyed.
 	var adopted, destroyed int
 	for _, e := range effects {
 		switch e := e.(type) {
@@ -62,6 +68,8 @@ func TestRecoverNested(t *testing.T) {
 	if adopted != 3 || destroyed != 1 {
 		t.Errorf("%d containers were adopted and %d destroyed, want 3 and 1", adopted, destroyed)
 	}
+
+	// wait returns how a container ended, or nil if it is still running.
 	wait := func(name string) *nested.End {
 		for _, e := range c.Step(epoch, WaitContainer{Call: 1, ID: id(name)}) {
 			if a, ok := e.(Answer); ok {
@@ -70,17 +78,19 @@ func TestRecoverNested(t *testing.T) {
 		}
 		return nil
 	}
-	if e := wait("ended"); e == nil || *e.Status != 256 || *e.Reason != v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY ||
+	if e := wait("ended"); e == nil || *e.Status != exitStatus || *e.Reason != v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY ||
 		e.Message != "why" {
 		t.Errorf("ended container: got %+v, want its saved exit status", e)
 	}
 	if e := wait("lost"); e == nil || e.Status != nil || e.Message == "" {
 		t.Errorf("lost container: got %+v, want a message and no exit status", e)
 	}
-	if e := wait("alone"); e != nil {
+	if e := wait("standalone"); e != nil {
 		t.Errorf("the running container is reported as ended: %+v", e)
 	}
-	if v := c.View(); len(v.Nested) != 5 || v.Nested[1].Outermost != ids.ContainerID(standalone.Name) {
+
+	// The view lists the five valid containers sorted by path, so standalone.inner is last.
+	if v := c.View(); len(v.Nested) != 5 || v.Nested[4].Outermost != ids.ContainerID(standalone.Name) {
 		t.Errorf("wrong containers in the view: %+v", v.Nested)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"mezzo/resources"
 )
 
-// Volumes is the effect that creates the directories of new persistent volumes (Made), and deletes
-// destroyed volumes with their data (Gone).
+// Volumes is the effect that creates the directories of new persistent volumes, and deletes
+// destroyed volumes with their data.
 type Volumes struct{ Created, Destroyed resources.Resources }
 
 func (Volumes) isEffect() {}
@@ -37,6 +37,7 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 		c.trace(Warn, "operation refused", append(attrs, Attr{"err", err.Error()})...)
 	} else {
 		c.agent = withResources(c.agent, change.Total)
+		// A single record holds all dynamic reservations and volumes.
 		c.emit(Save{Key{ConvertedRecord, "all"}, &checkpoint.Converted{Resources: change.Total.Converted().Proto()}})
 		if !change.Destroyed.IsEmpty() || !change.Created.IsEmpty() {
 			c.emit(Volumes{Created: change.Created, Destroyed: change.Destroyed})
@@ -53,7 +54,7 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 	}
 	id := c.cfg.NewID()
 	status.Uuid = &v1.UUID{Value: id[:]}
-	c.operations.Add(o)
+	c.operations.Add(o) // sendDueUpdates sends the status
 	c.emit(Save{Key{OperationRecord, o.Key()}, o.Record()})
 }
 

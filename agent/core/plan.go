@@ -61,7 +61,7 @@ func (c *Core) planTask(e *taskEntry, values secrets.Values) (launch.Plan, error
 		Permit:          c.cfg.Permit, Environment: c.cfg.Environment, Library: c.cfg.Library, Secrets: values,
 	}
 	outermost := e.container.id
-	if x := e.executor; x != nil {
+	if x := e.executor; x != nil { // a task in a group
 		outermost = x.container.id
 		t.Executor, t.Parent = ids.ExecutorID(x.id()), x.sandbox().Path(c.cfg.WorkDir)
 		t.Group = &isolator.Group{ID: x.container.id, Own: x.limits}

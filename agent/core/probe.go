@@ -25,12 +25,12 @@ func (c *Core) handleProbeResult(ev Probed) {
 	if e == nil || e.life.State() != task.Running {
 		return
 	}
-	switch news := e.probes.Result(c.now, ev.Kind, ev.Number, ev.Outcome); {
-	case news == nil:
-	case news.Kill:
-		c.stepTask(e, task.Kill{End: task.End{Reason: news.Reason.Enum(), Message: news.Message}})
+	switch update := e.probes.Result(c.now, ev.Kind, ev.Number, ev.Outcome); {
+	case update == nil: // nothing to report
+	case update.Kill:
+		c.stepTask(e, task.Kill{End: task.End{Reason: update.Reason.Enum(), Message: update.Message}})
 	default:
 		e.stream.Supersede(v1.TaskState_TASK_RUNNING) // the framework needs only the newest result
-		c.stepTask(e, task.StatusChanged{Reason: news.Reason, Message: news.Message})
+		c.stepTask(e, task.StatusChanged{Reason: update.Reason, Message: update.Message})
 	}
 }

@@ -16,6 +16,7 @@ import (
 // nestedWorld is the part of TestRandomWorld's simulation (see random_test.go) that makes API calls
 // about nested and standalone containers. It checks that every call gets exactly one answer, and
 // that a container is destroyed only after those nested in it.
+// It is embedded in world, which is the receiver of the methods below.
 type nestedWorld struct {
 	nested   []*v1.ContainerID // every ID that a caller has tried to launch
 	calls    map[CallID]string // unanswered calls and their kinds, such as "wait"
@@ -37,7 +38,7 @@ func (w *world) newCall(kind string) CallID {
 
 // checkAnswer checks that a belongs to a pending call, and marks that call as answered.
 func (w *world) checkAnswer(t failer, a Answer) {
-	if a.Call == 0 {
+	if a.Call == 0 { // a signal whose caller has hung up
 		return
 	}
 	kind, pending := w.calls[a.Call]
@@ -63,7 +64,7 @@ func (w *world) drawParent(t *rapid.T) *v1.ContainerID {
 			parents = append(parents, x.fullID())
 		}
 		for _, e := range f.tasks {
-			if id := e.fullID(); id != nil {
+			if id := e.fullID(); id != nil { // nil if the task has no container of its own
 				parents = append(parents, id)
 			}
 		}
@@ -78,7 +79,8 @@ func (w *world) launchNested(t *rapid.T, parent *v1.ContainerID) {
 	if !slices.ContainsFunc(w.nested, func(o *v1.ContainerID) bool { return nested.Same(o, id) }) {
 		w.nested = append(w.nested, id)
 	}
-	// A container that a caller removed may be launched again under its ID.
+	// A container that a caller removed may be launched again under its ID, so exempt it from
+	// the check in perform that no container is launched twice.
 	if !w.core.nested.Has(nested.Name(id)) && !w.exists[nested.Name(id)] {
 		delete(w.everRan, nested.Name(id))
 	}
@@ -91,12 +93,19 @@ func (w *world) launchNested(t *rapid.T, parent *v1.ContainerID) {
 	}
 }
 
-// callNested waits for (choice 0), kills (1) or removes (2) a container.
+// The choices of callNested.
+const (
+	callWait = iota
+	callKill
+	callRemove
+)
+
+// callNested waits for, kills or removes a container.
 func (w *world) callNested(t failer, id *v1.ContainerID, choice int) {
 	switch choice {
-	case 0:
+	case callWait:
 		w.step(t, WaitContainer{Call: w.newCall("wait"), ID: id})
-	case 1:
+	case callKill:
 		w.step(t, KillContainer{Call: w.newCall("kill"), ID: id, Signal: 9})
 	default:
 		w.step(t, RemoveContainer{Call: w.newCall("remove"), ID: id})
@@ -138,6 +147,6 @@ func (w *world) removeAllNested(t failer) {
 		w.step(t, SandboxRemoved{Container: c})
 	}
 	for _, id := range w.nested {
-		w.callNested(t, id, 2) // remove
+		w.callNested(t, id, callRemove)
 	}
 }

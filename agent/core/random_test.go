@@ -23,22 +23,22 @@ import (
 // world simulates everything around a core for TestRandomWorld: the master, frameworks, executors,
 // the containerizer, the disk and the clock.
 type world struct {
-	core       *Core
-	now        time.Time
-	launching  []ids.ContainerID
-	running    []ids.ContainerID
-	destroying []ids.ContainerID
-	sent       []*link.StatusUpdate      // every update that the core sent, in order
-	received   map[string][]v1.TaskState // states that frameworks received, by "framework/task"
-	acked      map[[16]byte]bool         // UUIDs of acknowledged updates
-	tasks      int                       // number of tasks created so far
-	exited     bool                      // the core has emitted Exit
-	lastID     uint32
-	disk       map[Key]proto.Message
-	exists     map[ids.ContainerID]bool // containers that were started and not destroyed
-	everRan    map[ids.ContainerID]bool
-	executors  map[ids.ContainerID]*fakeExecutor // by container
-	nestedWorld
+	core        *Core
+	now         time.Time
+	launching   []ids.ContainerID         // awaiting Launched or LaunchFailed
+	running     []ids.ContainerID         // awaiting Exited
+	destroying  []ids.ContainerID         // awaiting Destroyed
+	sent        []*link.StatusUpdate      // every update that the core sent, in order
+	received    map[string][]v1.TaskState // states that frameworks received, by "framework/task"
+	acked       map[[16]byte]bool         // UUIDs of acknowledged updates
+	tasks       int                       // number of tasks created so far
+	exited      bool                      // the core has emitted Exit
+	lastID      uint32                    // the counter behind Config.NewID; survives crashes
+	disk        map[Key]proto.Message
+	exists      map[ids.ContainerID]bool          // containers that were started and not destroyed
+	everRan     map[ids.ContainerID]bool          // containers that must not be launched again
+	executors   map[ids.ContainerID]*fakeExecutor // by container
+	nestedWorld                                   // see random_nested_test.go
 }
 
 // fakeExecutor simulates a custom executor. When it subscribes, it reports the tasks and updates for
@@ -73,6 +73,7 @@ func (w *world) newCore() *Core {
 	})
 }
 
+// failer is the part of rapid.T that a helper needs if it draws no random values.
 type failer interface{ Fatalf(string, ...any) }
 
 // step feeds the core and carries out its effects.
@@ -118,7 +119,7 @@ func (w *world) perform(t failer, effects []Effect, ev Event, attached bool) {
 			if !w.exists[e.Container] {
 				t.Fatalf("signal to %s, which does not run", e.Container)
 			}
-			w.checkAnswer(t, Answer{Call: e.Call})
+			w.checkAnswer(t, Answer{Call: e.Call}) // the shell answers a kill call itself
 		case RemoveSandbox:
 			if w.exists[e.Container] {
 				t.Fatalf("removal of the sandbox of %s, which still exists", e.Container)
@@ -238,7 +239,7 @@ func (w *world) nextTask(refused bool) *link.RunTask {
 	return m
 }
 
-// runInExecutor launches a task for its framework's custom executor.
+// runInExecutor launches a task for its framework's custom executor, "x".
 func (w *world) runInExecutor(t failer, refused bool) {
 	m := w.nextTask(refused)
 	m.Task.Executor = &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("x").Proto(), Command: m.Task.Command}
@@ -246,13 +247,10 @@ func (w *world) runInExecutor(t failer, refused bool) {
 	w.step(t, runTask(m))
 }
 
-// runGroup launches a group of two tasks. If refused is true, the second is invalid.
+// runGroup launches a group of two tasks under the executor "g". If refused is true, the second is invalid.
 func (w *world) runGroup(t failer, refused bool) {
 	first := w.nextTask(false)
-	w.tasks++ // the same framework
-	second := w.nextTask(refused)
-	w.tasks--
-	second.Task.TaskId = ids.TaskID(fmt.Sprint("t", w.tasks)).Proto()
+	second := w.nextTask(refused) // only its TaskInfo is used; both run in the framework of first
 	w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_RunTaskGroup{RunTaskGroup: &link.RunTaskGroup{
 		Framework: first.Framework, Group: &v1.TaskGroupInfo{Tasks: []*v1.TaskInfo{first.Task, second.Task}},
 		Executor: &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("g").Proto()},
@@ -305,19 +303,19 @@ func (w *world) masterActions() actions {
 			if !w.core.attached {
 				t.Skip()
 			}
-			w.run(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
+			w.run(t, rapid.IntRange(0, 5).Draw(t, "refused") == 0)
 		},
 		"run in executor": func(t *rapid.T) {
 			if !w.core.attached {
 				t.Skip()
 			}
-			w.runInExecutor(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
+			w.runInExecutor(t, rapid.IntRange(0, 5).Draw(t, "refused") == 0)
 		},
 		"run group": func(t *rapid.T) {
 			if !w.core.attached {
 				t.Skip()
 			}
-			w.runGroup(t, rapid.IntRange(0, 5).Draw(t, "bad") == 0)
+			w.runGroup(t, rapid.IntRange(0, 5).Draw(t, "refused") == 0)
 		},
 		"shut executor down": func(t *rapid.T) {
 			w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: &link.ShutdownExecutor{
@@ -326,7 +324,7 @@ func (w *world) masterActions() actions {
 			}}}})
 		},
 		"kill": func(t *rapid.T) {
-			n := rapid.IntRange(0, w.tasks+1).Draw(t, "task")
+			n := rapid.IntRange(0, w.tasks+1).Draw(t, "task") // the first and last numbers are unknown tasks
 			w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_KillTask{KillTask: &link.KillTask{
 				FrameworkId: &v1.FrameworkID{Value: proto.String(fmt.Sprint("f", n%2))},
 				TaskId:      &v1.TaskID{Value: proto.String(fmt.Sprint("t", n))},
@@ -346,12 +344,12 @@ func (w *world) executorActions() actions {
 	return actions{
 		"subscribe": func(t *rapid.T) {
 			if all := w.runningExecutors(); len(all) > 0 {
-				w.subscribe(t, rapid.SampledFrom(all).Draw(t, "who"))
+				w.subscribe(t, rapid.SampledFrom(all).Draw(t, "container"))
 			}
 		},
 		"detach executor": func(t *rapid.T) {
 			if all := w.runningExecutors(); len(all) > 0 {
-				c := rapid.SampledFrom(all).Draw(t, "who")
+				c := rapid.SampledFrom(all).Draw(t, "container")
 				w.executors[c].subscribed = false
 				w.step(t, ExecutorDetached{c})
 			}
@@ -387,7 +385,7 @@ func (w *world) containerActions() actions {
 		},
 		"evict": func(t *rapid.T) {
 			if len(w.running) > 0 {
-				w.step(t, Evict{rapid.SampledFrom(w.running).Draw(t, "who"), task.End{
+				w.step(t, Evict{rapid.SampledFrom(w.running).Draw(t, "container"), task.End{
 					State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum(),
 				}})
 			}
@@ -402,7 +400,7 @@ func (w *world) callerActions() actions {
 		"launch container": func(t *rapid.T) { w.launchNested(t, w.drawParent(t)) },
 		"ask about container": func(t *rapid.T) {
 			if len(w.nested) > 0 {
-				w.callNested(t, rapid.SampledFrom(w.nested).Draw(t, "container"), rapid.IntRange(0, 2).Draw(t, "call"))
+				w.callNested(t, rapid.SampledFrom(w.nested).Draw(t, "container"), rapid.IntRange(callWait, callRemove).Draw(t, "call"))
 			}
 		},
 		"hang up": func(t *rapid.T) { w.hangUp(t) },
@@ -424,7 +422,7 @@ func (w *world) machineActions() actions {
 		},
 		"crash before acting": func(t *rapid.T) {
 			// Perform only the Save effects of a step, then crash.
-			var ev Event = Stop{}
+			var ev Event
 			switch {
 			case len(w.launching) > 0 && rapid.Bool().Draw(t, "launch"):
 				c := takeRandom(t, &w.launching)
@@ -495,6 +493,8 @@ func (w *world) crash(t failer, reboot, started bool) {
 	for _, x := range w.executors {
 		x.subscribed = false
 	}
+
+	// Read the records back, and note which of their containers still exist.
 	r := Recovered{Rebooted: reboot}
 	for key, rec := range w.disk {
 		switch rec := rec.(type) {
@@ -518,7 +518,7 @@ func (w *world) crash(t failer, reboot, started bool) {
 	if len(problems) > 0 {
 		t.Fatalf("recover: %v", problems)
 	}
-	w.perform(t, effects, nil, false)
+	w.perform(t, effects, nil, false) // no event, and no stream to the master yet
 	// Like the real shell, remove the containers that the recovered core does not know.
 	for c := range w.exists {
 		if w.core.containers[c] == nil && !w.core.nested.Has(c) {
@@ -545,7 +545,7 @@ func (w *world) launched(t failer, c ids.ContainerID) {
 // or containers.
 func (w *world) settle(t failer) {
 	w.attach(t)
-	for range 10 * (w.tasks + len(w.nested) + 1) {
+	for range 10 * (w.tasks + len(w.nested) + 1) { // a generous bound, so that a stuck core fails the test
 		for _, c := range drain(&w.launching) {
 			w.launched(t, c)
 		}
@@ -567,6 +567,7 @@ func (w *world) settle(t failer) {
 		len(w.core.live), len(w.core.containers)+len(w.core.nested.All()))
 }
 
+// drain empties list and returns its former elements.
 func drain(list *[]ids.ContainerID) []ids.ContainerID {
 	all := *list
 	*list = nil

@@ -50,6 +50,8 @@ type RecoveredExecutor struct {
 // Errors: errs.Corrupt for each invalid record, which is skipped.
 func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems []error) {
 	c.now, c.effects, c.rebooted = now, nil, r.Rebooted
+
+	// Restore frameworks, executors and tasks, in that order, because each refers to those before it.
 	for _, f := range r.Frameworks {
 		if err := ids.Validate("framework", f.GetInfo().GetId().GetValue()); err != nil {
 			problems = append(problems, fmt.Errorf("recover framework: %w: %w", err, errs.Corrupt))
@@ -101,6 +103,8 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 	})
 	c.performNested(nestedEffects)
 	problems = append(problems, nestedProblems...)
+
+	// Reconcile executors, then tasks, with their containers, and retire the executors that have ended.
 	for _, f := range slices.Clone(c.frameworks) {
 		for _, x := range slices.Clone(f.executors) {
 			if !x.group {
@@ -136,9 +140,9 @@ func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
 	case f == nil:
 		return nil, fmt.Errorf("framework %q is not known: %w", r.GetFrameworkId().GetValue(), errs.Corrupt)
 	case c.containers[ids.ContainerID(r.GetContainerId())] != nil:
-		return nil, fmt.Errorf("it is there twice: %w", errs.Corrupt)
+		return nil, fmt.Errorf("duplicate container ID: %w", errs.Corrupt)
 	case r.GetState() > uint32(task.ExecutorGone):
-		return nil, fmt.Errorf("there is no state %d: %w", r.GetState(), errs.Corrupt)
+		return nil, fmt.Errorf("unknown state %d: %w", r.GetState(), errs.Corrupt)
 	}
 	for kind, id := range map[string]string{"container": r.GetContainerId(), "executor": r.GetInfo().GetExecutorId().GetValue()} {
 		if err := ids.Validate(kind, id); err != nil {
@@ -154,7 +158,7 @@ func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
 		group: r.GetGroup(), taskSent: r.GetGiven(),
 		arrived: r.GetArrived(), exitStatus: -1,
 	}
-	if err := c.prepareExecutor(x, nil); err != nil {
+	if err := c.prepareExecutor(x, nil); err != nil { // nil: secret values are not saved
 		c.trace(Warn, "executor can't be planned any more", x.attrs(Attr{"err", err.Error()})...)
 	}
 	if !x.group {
@@ -201,7 +205,7 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 	case state == task.ExecutorAborting:
 		x.launchFailed(c, LaunchFailed{Container: x.container.id, Err: fmt.Errorf("the agent ended: %w", errs.Unavailable)})
 		return
-	default:
+	default: // its container disappeared while the agent was down
 		x.exited(c, task.Exited{Unknown: true})
 		return
 	}
@@ -219,7 +223,7 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 		c.markUnsaved(x)
 	case task.ExecutorEnding:
 		c.act(&x.container, task.SendTERM) // its stream is gone, and the SHUTDOWN may be lost with it
-	case task.ExecutorGone:
+	case task.ExecutorGone: // handled above
 	}
 }
 
@@ -232,7 +236,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	case f == nil:
 		return nil, fmt.Errorf("framework %q is not known: %w", saved.Task.GetFrameworkId().GetValue(), errs.Corrupt)
 	case c.containers[ids.ContainerID(id)] != nil:
-		return nil, fmt.Errorf("it is there twice: %w", errs.Corrupt)
+		return nil, fmt.Errorf("duplicate container ID: %w", errs.Corrupt)
 	case saved.Life == nil:
 		return nil, fmt.Errorf("the record of its state is missing: %w", errs.Corrupt)
 	}
@@ -271,14 +275,15 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 		e.probes.Restore(e.statuses[n-1])
 	}
 	if (e.life.State() == task.Done) != e.hasTerminalStatus() {
-		return nil, fmt.Errorf("its state is %s, its updates say otherwise: %w", e.life.State(), errs.Corrupt)
+		return nil, fmt.Errorf("its state is %s, which contradicts its status updates: %w", e.life.State(), errs.Corrupt)
 	}
 	if !e.completedAt.IsZero() {
-		return e, nil
+		return e, nil // restoreCompleted adds it to its framework
 	}
+	// A task that is still active needs its real executor, not the placeholder from above.
 	if x := e.executor; x != nil && (e.container.exists || e.life.State() != task.Done) {
 		if c.executorIn(x.container.id) != x {
-			return nil, fmt.Errorf("executor %q, which has it, is not known: %w", x.id(), errs.Corrupt)
+			return nil, fmt.Errorf("its executor %q is not known: %w", x.id(), errs.Corrupt)
 		}
 		x.tasks = append(x.tasks, e)
 	}
@@ -326,7 +331,7 @@ func (c *Core) resumeTask(e *taskEntry, found bool) {
 			c.stepTask(e, task.Launched{})
 		case e.life.State() == task.Starting:
 			c.launchTask(e)
-		default:
+		default: // the launch was being aborted, and left no container
 			c.stepTask(e, task.LaunchFailed{})
 			e.container.exists = false
 		}
@@ -404,7 +409,7 @@ func (c *Core) Fits(total resources.Resources) error {
 	if total = total.WithoutReservations(); total.Contains(used) {
 		return nil
 	}
-	return fmt.Errorf("what runs here needs %s, more than the %s this agent has now; "+
+	return fmt.Errorf("the running tasks and executors need %s, more than the %s this agent has now; "+
 		"start it with enough --resources, end these tasks, and only then reduce --resources:%s\n%w",
 		used, total, details, errs.Conflict)
 }

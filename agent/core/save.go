@@ -205,12 +205,12 @@ func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 		stream.Acked = append(stream.Acked, id)
 	}
 	e.stream, e.statuses = updates.Restore(stream), nil
+	// Keep only the newest MaxStatuses of the status history.
 	for _, s := range r.GetStatuses()[max(0, len(r.GetStatuses())-bounds.MaxStatuses):] {
 		e.statuses = bounds.KeepStatus(e.statuses, s)
 	}
-	// Deferred because it depends on container.exists, which is set below.
-	defer func() { e.endEmitted = e.isDoneAndDestroyed() }()
 	e.container.pid, e.container.exists = r.GetPid(), r.GetHeld()
 	e.completedAt, e.killing = fromNanos(r.GetCompleted()), r.GetKilling()
+	e.endEmitted = e.isDoneAndDestroyed() // if so, the previous process has emitted Ended
 	return nil
 }

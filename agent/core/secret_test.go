@@ -27,7 +27,7 @@ func taskWithSecret(t *testing.T, id string, executor *v1.ExecutorInfo) *link.Ru
 	}
 	task.Executor = executor
 	values := secrets.Values{}
-	values.Withhold(task, "task "+id)
+	values.Withhold(task, "task "+id) // moves the value out of task, into values
 	m := &link.RunTask{Framework: &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: proto.String("f")}, User: proto.String("joe")}, Task: task}
 	for key, value := range values {
 		m.Secrets = append(m.Secrets, &link.Secret{Key: key, Value: value})
@@ -58,7 +58,12 @@ func TestSecrets(t *testing.T) {
 		Type: v1.ExecutorInfo_CUSTOM.Enum(), ExecutorId: &v1.ExecutorID{Value: proto.String("e")},
 		Command: &v1.CommandInfo{Value: proto.String("x")},
 	}
+	// t1 is a command task and t2 runs in a custom executor, so two containers are launched: those of
+	// t1 and of the executor.
 	effects := append(c.Step(epoch, runTask(taskWithSecret(t, "t1", nil))), c.Step(epoch, runTask(taskWithSecret(t, "t2", executorInfo)))...)
+
+	// Search the effects for the secret, and collect the records for the restart below. A task has two
+	// records, matched by container ID: Task is its description, and Life is its state.
 	var saved Recovered
 	lives, launched := map[string]*checkpoint.Life{}, 0
 	for _, e := range effects {
@@ -78,7 +83,9 @@ func TestSecrets(t *testing.T) {
 				lives[e.Key.ID] = r
 			}
 		case Launch:
-			if launched++; strings.Contains(strings.Join(e.Plan.Spec.Env, " "), "S=hunter2") != (e.Owner.Task != "") {
+			launched++
+			hasSecret := strings.Contains(strings.Join(e.Plan.Spec.Env, " "), "S=hunter2")
+			if isTask := e.Owner.Task != ""; hasSecret != isTask {
 				t.Errorf("%+v has the environment %v; want the secret in the command task's only", e.Owner, e.Plan.Spec.Env)
 			}
 		case Send, Trace:
@@ -94,7 +101,7 @@ func TestSecrets(t *testing.T) {
 		saved.Tasks[i].Life = proto.CloneOf(lives[saved.Tasks[i].Task.GetContainerId()])
 	}
 	for i := range saved.Executors {
-		saved.Executors[i].Found = true
+		saved.Executors[i].Found = true // the executor's container survives the restart
 	}
 	executor := c.findFramework("f").findExecutor("e").container.id
 

@@ -158,7 +158,7 @@ func (x *executor) view() Executor {
 		Limits: x.totalLimits(), DiskBytes: x.diskBytes(), PID: x.container.pid, Exists: x.container.exists,
 		State: task.ExecutorRunning, Subscribed: x.attached,
 	}
-	if !x.group {
+	if !x.group { // the executor of task groups has no state machine, and always counts as running
 		v.State = x.life.State
 	}
 	return v

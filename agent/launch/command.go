@@ -21,11 +21,11 @@ func applyCommand(s *containerizer.Spec, t Task) error {
 		return err
 	}
 	s.User = c.GetUser()
-	if s.User == "" && s.Image == "" {
+	if s.User == "" && s.Image == "" { // with an image, the default is the image's user
 		s.User = t.Framework.GetUser()
 	}
 	if strings.ContainsRune(s.User, 0) {
-		return invalid("user %q has a NUL", s.User)
+		return invalid("user %q contains a NUL byte", s.User)
 	}
 	return applyEnvironment(s, t)
 }
@@ -38,7 +38,7 @@ func applyArgv(s *containerizer.Spec, info *v1.TaskInfo) error {
 	s.Shell, s.Value, s.Args = c.GetShell(), c.GetValue(), c.GetArguments()
 	for _, a := range append([]string{s.Value}, s.Args...) {
 		if strings.ContainsRune(a, 0) {
-			return invalid("command %q has a NUL", a)
+			return invalid("command %q contains a NUL byte", a)
 		}
 	}
 	switch {
@@ -53,7 +53,7 @@ func applyArgv(s *containerizer.Spec, info *v1.TaskInfo) error {
 		}
 		s.Value = ""
 	case s.Value == "" && s.Image == "":
-		return invalid("command.value is missing, and there is no image to name a command")
+		return invalid("command.value is missing, and there is no image to provide a default")
 	}
 	return nil
 }
@@ -69,7 +69,7 @@ func applyEnvironment(s *containerizer.Spec, t Task) error {
 	task := t.Info.GetTaskId().GetValue()
 	executor := string(t.Executor)
 	if executor == "" {
-		executor = task
+		executor = task // a command task is its own executor
 	}
 	env := []string{
 		"MESOS_SANDBOX=" + sandboxInContainer,
@@ -105,7 +105,7 @@ func applyEnvironment(s *containerizer.Spec, t Task) error {
 		case name == "" || strings.ContainsAny(name, "=\x00"):
 			return invalid("command.environment: %q is not a valid variable name", name)
 		case strings.ContainsRune(value, 0):
-			return invalid("command.environment: value of %q has a NUL", name)
+			return invalid("command.environment: value of %q contains a NUL byte", name)
 		default:
 			env = slices.DeleteFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
 			env = append(env, name+"="+value)

@@ -2,6 +2,7 @@ package launch
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	v1 "mezzo/api/mesos/v1"
@@ -83,7 +84,7 @@ func applyContainer(p *Plan, c *v1.ContainerInfo) error {
 		p.Spec.ShmBytes = int64(mib) << 20
 	}
 	// Capping the capacity keeps append from writing into the caller's message.
-	return addVolumes(p, append(c.GetVolumes()[:len(c.GetVolumes()):len(c.GetVolumes())], optionVolumes...))
+	return addVolumes(p, append(slices.Clip(c.GetVolumes()), optionVolumes...))
 }
 
 // HasImage reports whether a container has a root file system of its own.
@@ -109,7 +110,7 @@ func checkMesos(c *v1.ContainerInfo) error {
 	case img == nil:
 		return nil
 	case img.GetType() != v1.Image_DOCKER:
-		return unsupported("container.mesos.image.type %s: images are pulled from registries of the type DOCKER", img.GetType())
+		return unsupported("container.mesos.image.type %s: only DOCKER is supported", img.GetType())
 	case img.GetDocker().GetName() == "":
 		return invalid("container.mesos.image.docker.name is missing")
 	case img.GetDocker().GetCredential() != nil:
@@ -122,7 +123,8 @@ func checkMesos(c *v1.ContainerInfo) error {
 // type.
 func checkUnsupported(c *v1.ContainerInfo) error {
 	for _, n := range c.GetNetworkInfos() {
-		// A network's name matters only for docker's network USER.
+		// A DOCKER container may name a network, because the name matters only in the network mode
+		// USER, which applyDocker has already rejected.
 		if n.GetName() != "" && !isDocker(c) || len(n.GetPortMappings()) > 0 || len(n.GetIpAddresses()) > 0 {
 			return unsupported("container.network_infos: tasks use the host's network")
 		}
@@ -133,7 +135,7 @@ func checkUnsupported(c *v1.ContainerInfo) error {
 	case l.GetIpcMode() == v1.LinuxInfo_SHARE_PARENT:
 		return unsupported("container.linux_info.ipc_mode SHARE_PARENT: the task has no parent")
 	case l.GetBoundingCapabilities() != nil:
-		return unsupported("container.linux_info.bounding_capabilities: name what is needed in effective_capabilities")
+		return unsupported("container.linux_info.bounding_capabilities: use effective_capabilities instead")
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func applyDocker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume
 		p.Spec.TTY = &w
 	}
 	if opts.Stdin && !opts.Terminal && c.GetTtyInfo() == nil {
-		return nil, nil, unsupported("container.docker.parameters: --interactive: input is typed into a terminal: " +
+		return nil, nil, unsupported("container.docker.parameters: --interactive requires a terminal: " +
 			"add tty=true, or container.tty_info")
 	}
 	return opts, dockerVolumes(opts.Volumes), nil
@@ -79,20 +79,20 @@ func isLoopbackOnly(d *v1.ContainerInfo_DockerInfo, networkOption string) (bool,
 	switch mode {
 	case v1.ContainerInfo_DockerInfo_NONE:
 		if len(d.GetPortMappings()) > 0 {
-			return false, invalid("container.docker.port_mappings: there are none with the network NONE")
+			return false, invalid("container.docker.port_mappings: must be empty with the network NONE")
 		}
 		return true, nil
 	case v1.ContainerInfo_DockerInfo_USER:
-		return false, unsupported("container.docker.network USER: there are no networks by name, %s", hint)
+		return false, unsupported("container.docker.network USER: named networks are not supported; %s", hint)
 	case v1.ContainerInfo_DockerInfo_BRIDGE:
 		if len(d.GetPortMappings()) == 0 {
-			return false, unsupported("container.docker.network BRIDGE without port_mappings: there is no bridge that keeps others out, %s", hint)
+			return false, unsupported("container.docker.network BRIDGE without port_mappings: bridge isolation is not supported; %s", hint)
 		}
 	case v1.ContainerInfo_DockerInfo_HOST:
 	}
 	for i, m := range d.GetPortMappings() {
 		if m.GetHostPort() != m.GetContainerPort() {
-			return false, unsupported("container.docker.port_mappings[%d]: port %d of the host can't lead to port %d of the container, %s",
+			return false, unsupported("container.docker.port_mappings[%d]: can't map host port %d to container port %d; %s",
 				i, m.GetHostPort(), m.GetContainerPort(), hint)
 		}
 	}
@@ -136,12 +136,14 @@ const defaultPids = 4096
 // lower the task's CPU and memory. To get more, a task must use its resources and limits, which the
 // master accounts for.
 func applyDockerLimits(l *isolator.Limits, o *dockerrun.Options, p Permit) error {
+	// lower sets *limit to value, unless that would raise it. A value of 0 means that the option is
+	// absent.
 	lower := func(option string, value int64, limit *int64, unit string) error {
 		if value == 0 {
 			return nil
 		}
 		if *limit != isolator.Unlimited && value > *limit {
-			return invalid("--%s: %d %s are more than the task's %d: ask for more by its resources or limits", option, value, unit, *limit)
+			return invalid("--%s: %d %s are more than the task's %d: raise its resources or limits instead", option, value, unit, *limit)
 		}
 		*limit = value
 		return nil
@@ -157,13 +159,14 @@ func applyDockerLimits(l *isolator.Limits, o *dockerrun.Options, p Permit) error
 			return err
 		}
 	}
+	// A request must not exceed its limit, which may just have been lowered.
 	if l.MemLimitBytes != isolator.Unlimited {
 		l.MemRequestBytes = min(l.MemRequestBytes, l.MemLimitBytes)
 	}
 	if l.CPULimitMilli != isolator.Unlimited {
 		l.CPURequestMilli = min(l.CPURequestMilli, l.CPULimitMilli)
 	}
-	if o.Pids > defaultPids || o.Pids < 0 {
+	if o.Pids > defaultPids || o.Pids < 0 { // negative means unlimited
 		if !p.Privileged {
 			return invalid("--pids-limit %d: more than %d processes can bring the machine down, so the agent must run with --allow_privileged",
 				o.Pids, defaultPids)
@@ -178,20 +181,20 @@ func applyDockerLimits(l *isolator.Limits, o *dockerrun.Options, p Permit) error
 // applySwap sets the task's swap limit from --memory-swap. As in docker, total is the sum of memory
 // and swap.
 func applySwap(l *isolator.Limits, total int64, p Permit) error {
-	extra := total - l.MemLimitBytes
+	swap := total - l.MemLimitBytes
 	switch {
 	case total == 0 || l.MemLimitBytes == isolator.Unlimited:
 		return nil
 	case total == dockerrun.Unlimited:
-		extra = isolator.Unlimited
-	case extra < 0:
-		return invalid("--memory-swap: %d bytes are less than the task's memory, %d, which it includes", total, l.MemLimitBytes)
+		swap = isolator.Unlimited
+	case swap < 0:
+		return invalid("--memory-swap: the total of memory and swap, %d bytes, must be at least the task's memory, %d", total, l.MemLimitBytes)
 	}
-	if (extra < 0 || extra > l.MemLimitBytes) && !p.Privileged {
-		return invalid("--memory-swap: more swap than memory, %d bytes, slows the machine down for all, "+
+	if (swap == isolator.Unlimited || swap > l.MemLimitBytes) && !p.Privileged {
+		return invalid("--memory-swap: more swap than memory (%d bytes) can slow down the whole machine, "+
 			"so the agent must run with --allow_privileged", l.MemLimitBytes)
 	}
-	l.SwapLimitBytes = extra
+	l.SwapLimitBytes = swap
 	return nil
 }
 
@@ -218,16 +221,17 @@ func dockerVolumes(vs []dockerrun.Volume) (all []*v1.Volume) {
 	return all
 }
 
-// noCopy is the only driver option of named volumes.
+// noCopy is the only driver option of named volumes. It leaves a new volume empty instead of filling
+// it from the image.
 const noCopy = "nocopy"
 
 // namedVolumeMount completes m for a named volume, which is a directory that the agent manages and
-// that outlives the task. It also adds the volume to p.Named.
+// that outlives the task. It also adds the volume to p.NamedVolumes.
 func namedVolumeMount(p *Plan, m containerizer.Mount, v *v1.Volume_Source_DockerVolume) (_ containerizer.Mount, err error) {
 	if d := v.GetDriver(); d != "" && d != "local" {
 		return m, unsupported("source.docker_volume.driver %.40q is not supported, only local", d)
 	}
-	m.Make, m.Fill = true, true
+	m.Make, m.Fill = true, true // create a missing volume as a copy of the image's directory
 	for _, o := range v.GetDriverOptions().GetParameter() {
 		if o.GetKey() != noCopy {
 			return m, unsupported("source.docker_volume.driver_options: %.40q is not supported", o.GetKey())
@@ -260,7 +264,7 @@ func NamedVolumes(c *v1.ContainerInfo) (names []string) {
 	}
 	vs := c.GetVolumes()
 	if o, err := dockerrun.Parse(params); err == nil { // a container with invalid parameters was never launched
-		vs = append(vs[:len(vs):len(vs)], dockerVolumes(o.Volumes)...)
+		vs = append(slices.Clip(vs), dockerVolumes(o.Volumes)...)
 	}
 	for _, v := range vs {
 		if name := v.GetSource().GetDockerVolume().GetName(); name != "" && !strings.HasPrefix(name, "/") {
@@ -290,12 +294,12 @@ func applyDockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.Comma
 	switch {
 	case o.Entrypoint == nil:
 	case s.Shell:
-		return invalid("container.docker.parameters: --entrypoint: command.shell is true, and the shell is the entry point")
+		return invalid("container.docker.parameters: --entrypoint: command.shell must be false")
 	case *o.Entrypoint != "":
 		s.Value, s.Args = *o.Entrypoint, append([]string{*o.Entrypoint}, s.Args...)
 	case len(s.Args) == 0:
 		return invalid("container.docker.parameters: --entrypoint is empty, and there is no command")
-	default:
+	default: // an empty --entrypoint clears the image's, so the first argument is the program
 		s.Value = s.Args[0]
 	}
 	return nil

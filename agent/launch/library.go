@@ -24,7 +24,7 @@ func provideLibmesos(p *Plan, t Task) {
 		return
 	}
 	s := &p.Spec
-	env := &s.BaseEnv
+	env := &s.BaseEnv // the variables with the lowest precedence
 	if s.Image != "" {
 		covers := func(m containerizer.Mount) bool {
 			return m.Target == t.Library || strings.HasPrefix(path.Dir(t.Library)+"/", m.Target+"/")

@@ -43,6 +43,7 @@ func Limits(info *v1.TaskInfo) (isolator.Limits, error) {
 			*limit = isolator.Unlimited
 			continue
 		}
+		// Parse the limit as a resource, to validate it and convert it to the unit of the request.
 		r, err := resources.FromProto([]*v1.Resource{{
 			Name: proto.String(name), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(value)},
 		}})

@@ -50,7 +50,8 @@ func NewNested(n Nested) (Plan, error) {
 	info := &v1.TaskInfo{
 		TaskId: ids.TaskID(n.Name).Proto(), Command: command, Container: n.Container, Resources: n.Resources, Limits: n.Ceilings,
 	}
-	limits, err := NestedLimits(n.Resources, n.Ceilings, n.Within+n.Group != "")
+	isNested := n.Within != "" || n.Group != ""
+	limits, err := NestedLimits(n.Resources, n.Ceilings, isNested)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -65,7 +66,8 @@ func NewNested(n Nested) (Plan, error) {
 	if n.Framework != nil {
 		p.Spec.Labels[LabelFramework] = n.Framework.GetId().GetValue()
 	}
-	if p.Spec.Within = n.Within; n.Group != "" {
+	p.Spec.Within = n.Within
+	if n.Group != "" { // it shares the group's resources without adding to them
 		p.Spec.Group = &isolator.Group{ID: n.Group, Own: n.Own, Uncounted: true}
 	}
 	// The container was planned as if it were a task. Remove the variables that don't apply to it,

@@ -24,7 +24,7 @@ type Permit struct {
 }
 
 // needsPrivileged is the explanation in errors about settings that need Permit.Privileged.
-const needsPrivileged = "it gives a task the whole machine, so the agent must run with --allow_privileged"
+const needsPrivileged = "it gives a task control of the whole machine, so the agent must run with --allow_privileged"
 
 // checkCapabilities rejects capabilities that affect more than the container, unless p.Privileged is
 // set. field is the prefix of the error message.
@@ -52,12 +52,12 @@ func (p Permit) checkRlimit(field string, l containerizer.Rlimit) error {
 	case !known || l.Hard <= agentLimit:
 		return nil
 	case p.CannotRaiseRlimits:
-		return invalid("%s: %s may be %d at most: the agent has this limit itself, and lacks the capability SYS_RESOURCE to raise it",
+		return invalid("%s: %s must be at most %d: the agent has this limit itself, and lacks the capability SYS_RESOURCE to raise it",
 			field, strings.ToLower(name), agentLimit)
 	case p.Privileged || slices.Contains(harmlessRlimits, l.Type):
 		return nil
 	}
-	return invalid("%s: %s may be %d at most, the agent's own hard limit: "+
+	return invalid("%s: %s must be at most %d, the agent's own hard limit: "+
 		"raise that (systemd: Limit%s=), or run the agent with --allow_privileged",
 		field, strings.ToLower(name), agentLimit, name)
 }

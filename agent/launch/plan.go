@@ -33,7 +33,7 @@ type Task struct {
 	Parent          string          // sandbox of the group
 	Group           *isolator.Group // the group whose limits the task shares
 	Volumes         []Volume        // the task's persistent volumes
-	NamedVolumesDir string          // directory of its owner's named volumes
+	NamedVolumesDir string          // directory of the docker-style named volumes of its role and principal
 	Permit          Permit          // what it may ask for beyond the defaults
 	Secrets         secrets.Values  // values of the secrets in Info; nil after an agent restart
 }
@@ -57,7 +57,7 @@ type Executor struct {
 	Sandbox         string            // path of the sandbox on the host
 	Times           Times             // timeouts, passed to the executor in its environment
 	Volumes         []Volume          // the executor's persistent volumes
-	NamedVolumesDir string            // see Task.Named
+	NamedVolumesDir string            // see Task.NamedVolumesDir
 	Permit          Permit            // what it may ask for beyond the defaults
 	Environment     map[string]string // see Task.Environment
 	Library         string            // see Task.Library
@@ -66,7 +66,9 @@ type Executor struct {
 
 // Times are the agent's timeouts that an executor must know.
 type Times struct {
-	Recovery, SubscriptionBackoffMax, ShutdownGrace time.Duration
+	Recovery               time.Duration // how long to wait for an unreachable agent
+	SubscriptionBackoffMax time.Duration // longest pause between two attempts to subscribe
+	ShutdownGrace          time.Duration // default grace period of a shutdown
 }
 
 // Plan describes a container to launch, and the files and directories that must exist first.
@@ -78,7 +80,7 @@ type Plan struct {
 	ParentDirs   []string // directories to create in the sandbox of the task's group
 	Volumes      []Volume // persistent volumes whose directories must exist
 	NamedVolumes []string // named volumes that must exist before the launch
-	NamedDir     string   // directory of the owner's named volumes; empty if the container can have none
+	NamedDir     string   // Task.NamedVolumesDir; empty if the container can't have named volumes
 
 	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string
@@ -203,7 +205,8 @@ func Describe(i *v1.TaskInfo) string {
 	c := i.GetCommand()
 	what := c.GetValue()
 	if args := strings.Join(c.GetArguments(), " "); !c.GetShell() && args != "" {
-		if what = args; isDocker(i.GetContainer()) {
+		what = args // they include argv[0], except in a DOCKER container
+		if isDocker(i.GetContainer()) {
 			what = strings.TrimSpace(c.GetValue() + " " + args)
 		}
 	}

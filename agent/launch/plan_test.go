@@ -28,8 +28,11 @@ import (
 //
 //	framework  a FrameworkInfo, merged into the one that later commands use
 //	executor   an ExecutorInfo
-//	pod        the TaskInfo of a task in a group
+//	grouped    the TaskInfo of a task in a group
 //	plan       the TaskInfo of a command task
+//
+// The argument "env" adds the labels and the environment to the output, "privileged" stands for the
+// agent's --allow_privileged, and "library" is the path of the agent's libmesos.so.
 func TestPlans(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		framework := &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: proto.String("f1")}}
@@ -43,13 +46,14 @@ func TestPlans(t *testing.T) {
 				mergeInput(t, d, info)
 				p, err := NewExecutor(Executor{
 					Container: "c1", Agent: "a1", Endpoint: "10.0.0.1:5051", Framework: framework, Info: info, Sandbox: "/work/c1",
-					Times: Times{15 * time.Minute, 2 * time.Second, 5 * time.Second}, Library: stringArg(t, d, "library"),
+					Times:   Times{Recovery: 15 * time.Minute, SubscriptionBackoffMax: 2 * time.Second, ShutdownGrace: 5 * time.Second},
+					Library: stringArg(t, d, "library"),
 				})
 				if err != nil {
 					return fmt.Sprintf("error: %v\n", err)
 				}
 				return formatPlan(p, true)
-			case "pod":
+			case "grouped":
 				info := &v1.TaskInfo{TaskId: &v1.TaskID{Value: proto.String("t1")}}
 				mergeInput(t, d, info)
 				p, err := New(Task{
@@ -97,6 +101,7 @@ func mergeInput(t *testing.T, d *datadriven.TestData, m proto.Message) {
 }
 
 // formatPlan formats p as script output. If env is true, it includes the labels and the environment.
+// Limits appear as request/limit, in thousandths of a CPU and in bytes; -1 means unlimited.
 func formatPlan(p Plan, env bool) string {
 	var out strings.Builder
 	s := p.Spec
@@ -110,7 +115,7 @@ func formatPlan(p Plan, env bool) string {
 		fmt.Fprintf(&out, "swap %d pids %d\n", l.SwapLimitBytes, l.PidsLimit)
 	}
 	if s.WorkingDir != "" || s.StopSignal != 0 || p.StopTimeout != nil {
-		fmt.Fprintf(&out, "starts in %q, is stopped by %d in %v\n", s.WorkingDir, s.StopSignal, p.StopTimeout)
+		fmt.Fprintf(&out, "workdir=%q stop-signal=%d stop-timeout=%v\n", s.WorkingDir, s.StopSignal, p.StopTimeout)
 	}
 	if s.User != "" || s.Hostname != "" || len(s.Capabilities) > 0 {
 		fmt.Fprintf(&out, "user=%q hostname=%q capabilities=%q\n", s.User, s.Hostname, s.Capabilities)
@@ -118,13 +123,13 @@ func formatPlan(p Plan, env bool) string {
 	if s.TTY != nil {
 		fmt.Fprintf(&out, "terminal %dx%d\n", s.TTY.Columns, s.TTY.Rows)
 	}
-	if set := fmt.Sprintf("%+v", s.Settings); set != fmt.Sprintf("%+v", containerizer.Settings{}) {
+	if set := fmt.Sprintf("%+v", s.Settings); set != fmt.Sprintf("%+v", containerizer.Settings{}) { // any setting is non-zero
 		out.WriteString("settings " + formatSettings(s.Settings) + "\n")
 	}
 	for _, m := range s.Mounts {
 		fmt.Fprintf(&out, "mount %s at %s ro=%v", m.Source, m.Target, m.ReadOnly)
 		if m.Make {
-			fmt.Fprintf(&out, " made, from the image: %v", m.Fill)
+			fmt.Fprintf(&out, " created, filled from the image: %v", m.Fill)
 		}
 		out.WriteString("\n")
 	}
@@ -134,7 +139,7 @@ func formatPlan(p Plan, env bool) string {
 	if env {
 		fmt.Fprintf(&out, "id %s sandbox %s labels %v\n%s\n", s.ID, s.Sandbox, s.Labels, strings.Join(s.Env, "\n"))
 		if len(s.BaseEnv) > 0 {
-			fmt.Fprintf(&out, "below them %s\n", s.BaseEnv)
+			fmt.Fprintf(&out, "base env %s\n", s.BaseEnv)
 		}
 	}
 	return out.String()
@@ -198,26 +203,36 @@ func TestSecrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	// Withhold moves the inline value of OWN into values. The reference "db" is still unresolved.
 	values := secrets.Values{}
-	values.Withhold(info, "it")
+	values.Withhold(info, "task t1")
 	framework := &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: proto.String("f1")}}
 	task := Task{Container: "c1", Agent: "a1", Framework: framework, Info: info, Sandbox: "/work/c1", Secrets: values}
 	if _, err := New(task); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), `volumes[0] at "keys/db": only masters know`) {
 		t.Errorf("unresolved secret reference: got %v, want errs.Unsupported", err)
 	}
-	values[secrets.Key(info.Command.Environment.Variables[1].Secret)] = []byte("two")
+
+	// Resolve "db", as the master would. Both the variable DB and the volume refer to it.
+	dbKey := secrets.Key(info.Command.Environment.Variables[1].Secret)
+	values[dbKey] = []byte("two")
 	p, err := New(task)
 	if err != nil || !slices.Contains(p.Spec.Env, "OWN=one") || !slices.Contains(p.Spec.Env, "DB=two") || p.SecretsLost {
 		t.Fatalf("got environment %v, error %v; want OWN=one and DB=two", p.Spec.Env, err)
 	}
+	// Mounts[0] is the private /tmp of a container without an image.
 	if m := p.Spec.Mounts[1]; m.Target != "/work/c1/keys/db" || string(m.Content) != "two" || !m.Secret || !m.ReadOnly {
 		t.Errorf("wrong mount for the secret volume: %+v", m)
 	}
+
+	// nil means that the values were lost in an agent restart.
 	task.Secrets = nil
 	if p, err := New(task); err != nil || !p.SecretsLost {
-		t.Errorf("without values: got error %v, Forgotten %v; want nil, true", err, p.SecretsLost)
+		t.Errorf("without values: got error %v, SecretsLost %v; want nil, true", err, p.SecretsLost)
 	}
-	values[secrets.Key(info.Command.Environment.Variables[1].Secret)] = []byte("hunter\x00")
+
+	// A NUL makes the value invalid for a variable. The error must not quote it.
+	values[dbKey] = []byte("hunter\x00")
 	task.Secrets = values
 	if _, err := New(task); !errors.Is(err, errs.Invalid) || strings.Contains(err.Error(), "hunter") {
 		t.Errorf("a variable with a NUL: got %v, want errs.Invalid without the value", err)

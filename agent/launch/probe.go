@@ -54,7 +54,7 @@ const maxSeconds = 4e9
 func checkTimes(field string, seconds ...float64) error {
 	for _, s := range seconds {
 		if !(s >= 0 && s <= maxSeconds) { // this form also rejects NaN
-			return invalid("%s: %v is not a time in seconds", field, s)
+			return invalid("%s: %v is not a valid number of seconds", field, s)
 		}
 	}
 	return nil
@@ -79,7 +79,7 @@ func checkCommand(field string, c *v1.CommandInfo) (env []string, err error) {
 		env = append(env, v.GetName()+"="+v.GetValue())
 	}
 	if len(c.GetUris()) > 0 {
-		return nil, unsupported("%s: nothing is fetched for its command", field)
+		return nil, unsupported("%s: command.uris is not supported", field)
 	}
 	return env, nil
 }

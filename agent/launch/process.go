@@ -17,7 +17,7 @@ func Process(c *v1.CommandInfo, info *v1.ContainerInfo) (containerizer.ExecSpec,
 	case c.GetValue() == "":
 		return containerizer.ExecSpec{}, invalid("command.value is missing")
 	case len(c.GetUris()) > 0:
-		return containerizer.ExecSpec{}, unsupported("command.uris: nothing is fetched for a command in a task's container")
+		return containerizer.ExecSpec{}, unsupported("command.uris: not supported for a command in a task's container")
 	case info.GetMesos().GetImage() != nil || info.GetDocker() != nil || len(info.GetVolumes()) > 0:
 		return containerizer.ExecSpec{}, unsupported("container: the command runs in the task's own container")
 	}
@@ -47,7 +47,7 @@ func Window(t *v1.TTYInfo) (containerizer.Window, error) {
 	}
 	rows, columns := t.GetWindowSize().GetRows(), t.GetWindowSize().GetColumns()
 	if rows > math.MaxUint16 || columns > math.MaxUint16 {
-		return containerizer.Window{}, invalid("tty_info: there is no terminal of %d rows and %d columns", rows, columns)
+		return containerizer.Window{}, invalid("tty_info: a terminal of %d rows and %d columns is too large", rows, columns)
 	}
 	return containerizer.Window{Rows: uint16(rows), Columns: uint16(columns)}, nil
 }

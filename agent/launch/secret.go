@@ -7,7 +7,7 @@ import (
 
 // secretValue looks up s among the values that came with the task. If values is nil, they were lost
 // in an agent restart. It then returns an empty value so that planning can finish, and
-// Plan.Forgotten prevents the launch.
+// Plan.SecretsLost prevents the launch.
 //
 // Errors: errs.Unsupported if the value is missing; errs.Invalid if s is nil.
 func secretValue(s *v1.Secret, values secrets.Values) ([]byte, error) {

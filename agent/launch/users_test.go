@@ -15,10 +15,13 @@ import (
 func TestTenant(t *testing.T) {
 	const image = `mesos { image { type: DOCKER docker { name: "x" } } }`
 	for _, row := range []struct{ principal, role, container, want string }{
+		// The tenant is "<role> <principal>". The default role is "*".
 		{"ann", "web", `type: MESOS ` + image, "web ann"},
 		{"ann", "", `type: MESOS ` + image, "* ann"},
 		{"", "web", `type: MESOS ` + image, "web "},
+		// These capabilities don't need the host's user namespace.
 		{"ann", "web", `type: MESOS linux_info { effective_capabilities { capabilities: [SYS_ADMIN, IPC_LOCK] } } ` + image, "web ann"},
+		// The rest need access to the host. NET_ADMIN does because tasks use the host's network.
 		{"ann", "web", `type: MESOS linux_info { effective_capabilities { capabilities: NET_ADMIN } } ` + image, ""},
 		{"ann", "web", `type: DOCKER docker { image: "x" privileged: true }`, ""},
 		{"ann", "web", `type: DOCKER docker { image: "x" parameters { key: "device" value: "/dev/null" } }`, ""},

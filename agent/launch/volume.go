@@ -22,7 +22,7 @@ func addVolumes(p *Plan, vs []*v1.Volume) error {
 			return fmt.Errorf("container.volumes[%d] at %q: %w", i, v.GetContainerPath(), err)
 		}
 		if seen[m.Target] {
-			return invalid("container.volumes[%d]: %q has a volume already", i, v.GetContainerPath())
+			return invalid("container.volumes[%d]: duplicate mount point %q", i, v.GetContainerPath())
 		}
 		seen[m.Target] = true
 		p.Spec.Mounts = append(p.Spec.Mounts, m)
@@ -49,6 +49,7 @@ func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err 
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_SANDBOX_PATH &&
 		src.GetSandboxPath().GetType() == v1.Volume_Source_SandboxPath_PARENT {
+		// The volume is a directory in p.parent, the sandbox of the task's group.
 		if p.parent == "" {
 			return m, "", unsupported("source.sandbox_path.type PARENT: the task has no parent")
 		}
@@ -91,9 +92,11 @@ func addPersistentVolumes(p *Plan, vs []Volume) error {
 		}
 		for _, m := range p.Spec.Mounts {
 			if m.Target == mountPoint {
-				return invalid("persistent volume at %q: it has a volume already", v.Container)
+				return invalid("persistent volume at %q: duplicate mount point", v.Container)
 			}
 		}
+		// Own makes the container's user the owner of the data. A shared volume may have several
+		// users.
 		p.Spec.Mounts = append(p.Spec.Mounts, containerizer.Mount{Source: v.Host, Target: mountPoint, ReadOnly: v.ReadOnly, Own: !v.Shared})
 	}
 	return nil
@@ -160,7 +163,7 @@ func volumeTarget(s *containerizer.Spec, p string) (string, error) {
 	}
 	for _, kernel := range []string{"/dev", "/proc", "/sys"} {
 		if abs == "/" || abs == kernel || strings.HasPrefix(abs, kernel+"/") {
-			return "", invalid("container_path %q is in or above a directory of the kernel", p)
+			return "", invalid("container_path %q must not be / or in /dev, /proc or /sys", p)
 		}
 	}
 	return abs, nil
@@ -169,7 +172,7 @@ func volumeTarget(s *containerizer.Spec, p string) (string, error) {
 // cleanAbsolute returns the cleaned path p. It fails unless p is absolute and contains no "..".
 func cleanAbsolute(field, p string) (string, error) {
 	if !path.IsAbs(p) || strings.ContainsRune(p, 0) || hasDotDot(p) {
-		return "", invalid("%s %q is not an absolute path without ..", field, p)
+		return "", invalid("%s %q must be an absolute path without ..", field, p)
 	}
 	return path.Clean(p), nil
 }
@@ -179,7 +182,7 @@ func cleanAbsolute(field, p string) (string, error) {
 func cleanRelative(field, p string) (string, error) {
 	c := path.Clean(p)
 	if p == "" || path.IsAbs(p) || c == "." || strings.ContainsRune(p, 0) || hasDotDot(p) {
-		return "", invalid("%s %q is not a path below the sandbox", field, p)
+		return "", invalid("%s %q must be a path below the sandbox", field, p)
 	}
 	return c, nil
 }

@@ -95,7 +95,7 @@ func (n *Container) describeParent() string {
 	if n.ID.GetParent() == nil {
 		return "the agent"
 	}
-	return "the container around it"
+	return "its parent container"
 }
 
 // End is how a container ended.

@@ -3,7 +3,7 @@
 // executor, a task group or another call. The package is pure: mezzo/agent/core reports events to a
 // Tree, and performs the effects that the Tree returns.
 //
-//	Add ──▶ Launched ──▶ Exited ──▶ all inside ended ──▶ Destroyed ──▶ Remove ──▶ forgotten
+//	Add ──▶ Launched ──▶ Exited ──▶ children gone ──▶ Destroyed ──▶ Remove ──▶ forgotten
 //	 └────▶ LaunchFailed ──▶ forgotten
 //
 // When a container's parent ends, the container is destroyed and forgotten without waiting for

@@ -22,6 +22,7 @@ func id(parts ...string) (out *v1.ContainerID) {
 
 // TestNamesDiffer checks that Name distinguishes IDs that look alike when their parts are joined,
 // and that no name is longer than 63 bytes.
+// The IDs with digits imitate the length prefixes that Name puts into its hash.
 func TestNamesDiffer(t *testing.T) {
 	seen := make(map[ids.ContainerID]string)
 	for _, parts := range [][]string{
@@ -31,7 +32,8 @@ func TestNamesDiffer(t *testing.T) {
 		if other, ok := seen[name]; ok {
 			t.Errorf("%q and %q have the same name %s", path, other, name)
 		}
-		if seen[name] = path; len(name) > 63 {
+		seen[name] = path
+		if len(name) > 63 {
 			t.Errorf("%q: the name is %d bytes long, want at most 63", path, len(name))
 		}
 	}
@@ -54,7 +56,7 @@ func TestSame(t *testing.T) {
 
 // TestCheck checks that Check rejects IDs that are missing, malformed or nested too deeply.
 func TestCheck(t *testing.T) {
-	deep := id(strings.Split(strings.Repeat("x", MaxDepth), "")...)
+	deep := id(strings.Split(strings.Repeat("x", MaxDepth), "")...) // MaxDepth levels, each named "x"
 	for _, c := range []struct {
 		name string
 		id   *v1.ContainerID
@@ -65,7 +67,7 @@ func TestCheck(t *testing.T) {
 		{"none", nil, false}, {"empty", id(""), false}, {"parent ID contains a slash", id("../a", "b"), false},
 	} {
 		if err := Check(c.id); (err == nil) != c.ok || err != nil && !errors.Is(err, errs.Invalid) {
-			t.Errorf("%s: got %v", c.name, err)
+			t.Errorf("%s: got %v, want valid = %t", c.name, err, c.ok)
 		}
 	}
 }

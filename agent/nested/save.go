@@ -68,8 +68,8 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 	var orphans []*Container // containers whose parent no longer exists
 	// Sort by depth, so that each parent is restored before its children.
 	slices.SortFunc(list, func(a, b Recovered) int {
-		outer := cmp.Compare(Depth(a.Nested.GetContainerId()), Depth(b.Nested.GetContainerId()))
-		return cmp.Or(outer, cmp.Compare(a.Nested.GetName(), b.Nested.GetName()))
+		byDepth := cmp.Compare(Depth(a.Nested.GetContainerId()), Depth(b.Nested.GetContainerId()))
+		return cmp.Or(byDepth, cmp.Compare(a.Nested.GetName(), b.Nested.GetName()))
 	})
 	for _, r := range list {
 		n, err := restore(r.Nested)
@@ -85,7 +85,7 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 		} else {
 			place, parentExists = placeIn(within)
 		}
-		if rebooted || !parentExists && !r.Found {
+		if rebooted || !parentExists && !r.Found { // nothing is left to adopt or destroy, so delete the record
 			n.forgotten = true
 			t.markUnsaved(n)
 			continue
@@ -102,7 +102,7 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 			n.state, n.exists = running, true
 			t.emit(Adopt{n})
 		default:
-			t.finish(n, End{Message: "It was lost while the agent was away"})
+			t.finish(n, End{Message: "It was lost while the agent was down"})
 		}
 	}
 	for _, n := range orphans {
@@ -118,8 +118,9 @@ func restore(r *checkpoint.Nested) (*Container, error) {
 	if err := Check(id); err != nil {
 		return nil, err
 	}
+	// The name must be derived from the ID, and Within must be set exactly if the ID has a parent.
 	if r.GetName() != string(Name(id)) || (id.GetParent() == nil) != (r.GetWithin() == "") {
-		return nil, fmt.Errorf("its name is %q and it is in %q", r.GetName(), r.GetWithin())
+		return nil, fmt.Errorf("saved name %q or parent %q does not match its ID", r.GetName(), r.GetWithin())
 	}
 	n := &Container{
 		ID: id, Name: ids.ContainerID(r.GetName()), PID: r.GetPid(),

@@ -131,7 +131,7 @@ func (t *Tree) Wait(call CallID, id *v1.ContainerID) []Effect {
 func (t *Tree) Kill(call CallID, id *v1.ContainerID, signal int) []Effect {
 	n, err := t.lookup(id)
 	if err != nil || n.state == ended {
-		t.answer(call, err)
+		t.answer(call, err) // killing a container that has ended succeeds
 		return t.takeEffects()
 	}
 	s := Signal{Container: n.Name, Signal: signal, Call: call}
@@ -152,7 +152,7 @@ func (t *Tree) Remove(call CallID, id *v1.ContainerID) []Effect {
 	case err != nil:
 		t.answer(call, err)
 	case n.state != ended:
-		t.answer(call, fmt.Errorf("container %q runs, kill it first: %w", Path(id), errs.Conflict))
+		t.answer(call, fmt.Errorf("container %q is still running, kill it first: %w", Path(id), errs.Conflict))
 	default:
 		n.removeCalls = append(n.removeCalls, call)
 		t.maybeRemoveSandbox(n)
@@ -198,7 +198,7 @@ func (t *Tree) HungUp(call CallID) {
 		n.waitCalls, n.removeCalls = slices.DeleteFunc(n.waitCalls, isCall), slices.DeleteFunc(n.removeCalls, isCall)
 		for i := range n.signals {
 			if isCall(n.signals[i].Call) {
-				n.signals[i].Call = 0
+				n.signals[i].Call = 0 // the signal is still sent, but not answered
 			}
 		}
 	}
@@ -257,7 +257,8 @@ func (t *Tree) finish(n *Container, end End) {
 // Destroyed records that a container has been destroyed. Only its sandbox is left.
 func (t *Tree) Destroyed(name ids.ContainerID) []Effect {
 	n := t.all[name]
-	if n.exists = false; n.ending {
+	n.exists = false
+	if n.ending { // it ends with its parent, so no call has to remove it
 		t.forget(n, nil)
 	} else {
 		t.maybeRemoveSandbox(n)
@@ -295,7 +296,7 @@ func (t *Tree) destroyIfEmpty(name ids.ContainerID) {
 }
 
 func (t *Tree) endInside(name ids.ContainerID) {
-	for _, n := range slices.Clone(t.children[name]) {
+	for _, n := range slices.Clone(t.children[name]) { // endWithParent may remove n from the list
 		t.endWithParent(n)
 	}
 }
@@ -349,7 +350,7 @@ func (t *Tree) drop(n *Container) {
 	}
 	delete(t.children, n.Within)
 	t.destroyIfEmpty(n.Within)
-	if n.Within != "" && !t.Has(n.Within) {
+	if n.Within != "" && !t.Has(n.Within) { // the parent is a task, an executor or a task group
 		t.emit(Emptied{n.Within})
 	}
 }
@@ -373,7 +374,7 @@ func (t *Tree) Check() error {
 		}
 	}
 	if count != len(t.all) {
-		problems = append(problems, fmt.Errorf("%d containers, %d of them in their places", len(t.all), count))
+		problems = append(problems, fmt.Errorf("%d containers, but %d are indexed by parent", len(t.all), count))
 	}
 	for name := range t.pendingDestroy {
 		if !t.HasInside(name) {

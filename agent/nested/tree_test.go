@@ -24,7 +24,7 @@ type fakeAgent struct {
 	// container is in at most one of these lists.
 	launching, running, destroying []ids.ContainerID
 	cleaning                       []ids.ContainerID // containers whose sandboxes are being removed
-	taskDestroyed                  bool
+	taskDestroyed                  bool              // the Tree asked to destroy "task", the container that encloses all others
 	lastCall                       CallID
 	pending                        map[CallID]bool // calls without an answer
 	disk                           map[ids.ContainerID]*checkpoint.Nested
@@ -47,14 +47,14 @@ func (agent *fakeAgent) perform(t *rapid.T, effects []Effect) {
 			}
 			delete(agent.pending, e.Call)
 		case Signal:
-			if e.Call != 0 {
+			if e.Call != 0 { // the agent answers a kill call itself, unless the caller hung up
 				agent.perform(t, []Effect{Answer{Call: e.Call}})
 			}
 		case RemoveSandbox:
 			agent.cleaning = append(agent.cleaning, e.Container)
 		case Act:
 			switch {
-			case e.Do != task.Destroy:
+			case e.Do != task.Destroy: // AbortLaunch: the launch still succeeds or fails at random
 			case agent.tree.HasInside(e.Container):
 				t.Fatalf("%s is destroyed before its children", e.Container)
 			case e.Container == "task":
@@ -67,7 +67,7 @@ func (agent *fakeAgent) perform(t *rapid.T, effects []Effect) {
 	}
 	for _, n := range agent.tree.Unsaved() {
 		delete(agent.disk, n.Name)
-		if r, ok := n.Record().(*checkpoint.Nested); ok {
+		if r, ok := n.Record().(*checkpoint.Nested); ok { // a nil record means deletion
 			agent.disk[n.Name] = r
 		}
 	}
@@ -94,12 +94,12 @@ func (agent *fakeAgent) launch(t *rapid.T) {
 		parent = rapid.SampledFrom(all).Draw(t, "parent").ID
 		var err error
 		if place, err = agent.tree.PlaceIn(parent); err != nil {
-			return
+			return // the parent is not running
 		}
 	}
 	id := &v1.ContainerID{Value: proto.String(fmt.Sprint("n", rapid.IntRange(0, 2).Draw(t, "name"))), Parent: parent}
 	if agent.tree.Has(Name(id)) || Check(id) != nil {
-		return
+		return // the ID is in use, or nested too deeply
 	}
 	agent.tree.Add(&Container{ID: id, Name: Name(id), Place: place}, agent.newCall())
 	agent.launching = append(agent.launching, Name(id))
@@ -117,7 +117,7 @@ func (agent *fakeAgent) randomCall(t *rapid.T) {
 	case 0:
 		agent.perform(t, agent.tree.Wait(agent.newCall(), id))
 	case 1:
-		agent.perform(t, agent.tree.Kill(agent.newCall(), id, 9))
+		agent.perform(t, agent.tree.Kill(agent.newCall(), id, 9)) // SIGKILL
 	default:
 		agent.perform(t, agent.tree.Remove(agent.newCall(), id))
 	}
@@ -125,7 +125,7 @@ func (agent *fakeAgent) randomCall(t *rapid.T) {
 
 func (agent *fakeAgent) launched(t *rapid.T, c ids.ContainerID) {
 	agent.running = append(agent.running, c)
-	agent.perform(t, agent.tree.Launched(c, 1))
+	agent.perform(t, agent.tree.Launched(c, 1)) // any PID
 }
 
 // TestRandomTree checks that, in any order of events, children are destroyed before their parents
@@ -137,7 +137,7 @@ func TestRandomTree(t *testing.T) {
 		agent := &fakeAgent{tree: New(), pending: map[CallID]bool{}, disk: map[ids.ContainerID]*checkpoint.Nested{}}
 		t.Repeat(map[string]func(*rapid.T){
 			"launch":   agent.launch,
-			"ask":      agent.randomCall,
+			"call":     agent.randomCall,
 			"launched": func(t *rapid.T) { agent.launched(t, takeRandom(t, &agent.launching)) },
 			"launch failed": func(t *rapid.T) {
 				agent.perform(t, agent.tree.LaunchFailed(takeRandom(t, &agent.launching), errors.New("x")))
@@ -154,7 +154,7 @@ func TestRandomTree(t *testing.T) {
 					agent.perform(t, agent.tree.SandboxRemoved(c, nil))
 				}
 			},
-			"hang up": func(t *rapid.T) {
+			"hang up": func(t *rapid.T) { // the caller of the oldest pending call disconnects
 				for call := CallID(1); call <= agent.lastCall; call++ {
 					if agent.pending[call] {
 						delete(agent.pending, call)
@@ -190,7 +190,8 @@ func (agent *fakeAgent) restart(t *rapid.T) {
 	}
 	agent.tree, agent.launching, agent.running, agent.destroying, agent.cleaning = New(), nil, nil, nil, nil
 	clear(agent.pending) // the callers' connections are gone
-	effects, problems := agent.tree.Recover(list, false, func(c ids.ContainerID) (Place, bool) {
+	const rebooted = false
+	effects, problems := agent.tree.Recover(list, rebooted, func(c ids.ContainerID) (Place, bool) {
 		return Place{Within: c, Outermost: c}, c == "task"
 	})
 	if len(problems) > 0 {

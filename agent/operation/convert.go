@@ -63,6 +63,8 @@ func Reconvert(total, converted []*v1.Resource) (resources.Resources, error) {
 	if err != nil {
 		return resources.Resources{}, fmt.Errorf("recover reservations and volumes: %w", err)
 	}
+	// Replay all past operations as one conversion. Base is what the resources were before any
+	// operation.
 	all, err = resources.Conversion{From: to.Base(), To: to}.Apply(all)
 	if err != nil {
 		return resources.Resources{}, fmt.Errorf("recover reservations and volumes: %w; "+

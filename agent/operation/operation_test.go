@@ -37,7 +37,10 @@ func reservedDisk(megabytes float64, volume string) []*v1.Resource {
 // TestConvert checks which volumes CREATE, DESTROY and GROW_VOLUME create and destroy, and that an
 // operation fails if the agent lacks the space or the volume is in use.
 func TestConvert(t *testing.T) {
+	// Convert asks this callback who uses a volume.
 	unused := func(resources.Resource) string { return "" }
+	// An operation arrives only as a conversion From some resources To others. CREATE turns 10 MB of
+	// plain disk into the volume "v".
 	create := &link.ApplyOperation{From: reservedDisk(10, ""), To: reservedDisk(10, "v")}
 	created, err := Convert(reservedDisk(100, ""), create, unused)
 	if err != nil || created.Created.IsEmpty() || !created.Destroyed.IsEmpty() || !created.Total.Contains(created.To) {
@@ -46,6 +49,7 @@ func TestConvert(t *testing.T) {
 	if _, err := Convert(reservedDisk(5, ""), create, unused); !errors.Is(err, errs.Conflict) {
 		t.Errorf("CREATE without enough disk: got %v, want errs.Conflict", err)
 	}
+	// DESTROY is the reverse conversion.
 	destroy := &link.ApplyOperation{From: create.To, To: create.From}
 	if _, err := Convert(created.Total.Proto(), destroy,
 		func(resources.Resource) string { return `task "t"` }); !errors.Is(err, errs.Conflict) {
@@ -55,6 +59,7 @@ func TestConvert(t *testing.T) {
 	if err != nil || destroyed.Destroyed.IsEmpty() || !destroyed.Created.IsEmpty() {
 		t.Errorf("DESTROY: %+v, %v", destroyed, err)
 	}
+	// GROW_VOLUME merges 5 MB of plain disk into the volume.
 	grown, err := Convert(created.Total.Proto(),
 		&link.ApplyOperation{From: append(reservedDisk(10, "v"), reservedDisk(5, "")...), To: reservedDisk(15, "v")}, unused)
 	if err != nil || !grown.Destroyed.IsEmpty() || !grown.Created.IsEmpty() {
@@ -79,9 +84,10 @@ func TestReconvert(t *testing.T) {
 // TestRepeatUntilAcknowledged checks that a Tracker retries statuses with backoff, that they survive
 // a restart, and that only an operation's own framework can acknowledge it.
 func TestRepeatUntilAcknowledged(t *testing.T) {
+	opOfF, opOfG := []byte("b"), []byte("a") // UUIDs of one operation each of the frameworks f and g
 	var tr Tracker
-	tr.Add(&Operation{Framework: "f", UUID: []byte("b"), Status: &v1.OperationStatus{}})
-	tr.Add(&Operation{Framework: "g", UUID: []byte("a"), Status: &v1.OperationStatus{}})
+	tr.Add(&Operation{Framework: "f", UUID: opOfF, Status: &v1.OperationStatus{}})
+	tr.Add(&Operation{Framework: "g", UUID: opOfG, Status: &v1.OperationStatus{}})
 	wantDue := func(now time.Time, want int) {
 		t.Helper()
 		if got := len(tr.Due(now)); got != want {
@@ -89,26 +95,27 @@ func TestRepeatUntilAcknowledged(t *testing.T) {
 		}
 	}
 	wantDue(epoch, 2)
-	wantDue(epoch, 0)
+	wantDue(epoch, 0) // the previous call to Due counted as sending them
 	if at, ok := tr.NextWake(); !ok || !at.Equal(epoch.Add(updates.MinRetryInterval)) {
-		t.Errorf("NextWake = %v, want FirstRetry after the start", at)
+		t.Errorf("NextWake = %v, want MinRetryInterval after the start", at)
 	}
 	wantDue(epoch.Add(updates.MinRetryInterval), 2)
 	wantDue(epoch.Add(2*updates.MinRetryInterval), 0) // the time between two attempts doubles
+	// Rewinding makes a status due regardless of the time: first only f's, then both.
 	tr.RewindFramework("f")
 	wantDue(epoch, 1)
 	tr.Rewind()
 	wantDue(epoch, 2)
 
-	if tr.Acknowledge("g", []byte("b")) != nil {
+	if tr.Acknowledge("g", opOfF) != nil {
 		t.Error("a framework acknowledged the operation of another one")
 	}
 	var recovered Tracker // simulates an agent restart
 	for _, o := range tr.All() {
 		recovered.Recover([]*checkpoint.Operation{o.Record()})
 	}
-	if o := recovered.Acknowledge("f", []byte("b")); o == nil || o.Framework != ids.FrameworkID("f") || recovered.Has([]byte("b")) {
-		t.Errorf("acknowledged %+v", o)
+	if o := recovered.Acknowledge("f", opOfF); o == nil || o.Framework != ids.FrameworkID("f") || recovered.Has(opOfF) {
+		t.Errorf("Acknowledge = %+v, want f's operation, removed from the Tracker", o)
 	}
 	if forgotten := recovered.Forget("g"); len(forgotten) != 1 || len(recovered.All()) != 0 {
 		t.Errorf("forgot %d operations, %d are left", len(forgotten), len(recovered.All()))

@@ -18,10 +18,10 @@
 //	   └─────────────────┴──────────────────────────────────────────┘
 //
 // A task that is run by its framework's custom executor takes a different path. It is Queued until
-// the executor has subscribed, and Given once it has been sent to the executor. From then on the
+// the executor has subscribed, and Delivered once it has been sent to the executor. From then on the
 // executor reports the task's states, and a terminal one moves the task to Done.
 //
-// The diagram omits two events. News reports a change in a running task, such as its health, and
+// The diagram omits two events. StatusChanged reports a change in a running task, such as its health, and
 // leaves the state unchanged. Lost means that the task ended without an observed exit, and leads to
 // Done from every state in which a container may be running. A Task can be saved in any state and
 // restored by another process.

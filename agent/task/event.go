@@ -32,7 +32,7 @@ const (
 
 var kindNames = [numKinds]string{
 	"start", "refuse", "progress", "launched", "launch failed", "kill", "exited",
-	"expired", "grace over", "lost", "news", "queue", "give", "reported",
+	"expired", "grace over", "lost", "status changed", "queue", "deliver", "reported",
 }
 
 // String returns the name of k, for use in messages.
@@ -79,10 +79,10 @@ type (
 
 	// Exited reports how the container's first process ended.
 	Exited struct {
-		Code       int  // exit code, or 128 plus the number of the signal that killed it
-		Unknown    bool // the exit code was lost; Code has no meaning
-		Unstarted  bool // containerd exited while starting the container; Code has no meaning
-		Limitation *isolator.Limitation
+		Code       int                  // exit code, or 128 plus the number of the signal that killed it
+		Unknown    bool                 // the exit code was lost; Code has no meaning
+		Unstarted  bool                 // containerd exited while starting the container; Code has no meaning
+		Limitation *isolator.Limitation // the limit that caused the exit, if any
 	}
 
 	// Expired reports that the task ran for its max_completion_time. The method Due produces this event.
@@ -131,7 +131,7 @@ func (Reported) Kind() Kind      { return KindReported }
 
 // End is the terminal state that a task gets, with its reason and message.
 type End struct {
-	State   v1.TaskState // 0 (TASK_STARTING) stands for TASK_KILLED
+	State   v1.TaskState // if unset, a killed task gets TASK_KILLED
 	Reason  *v1.TaskStatus_Reason
 	Message string // precedes the exit status in the task's message; may be empty
 }

@@ -191,6 +191,7 @@ func (x *Executor) killAfterTimeout(now time.Time, grace time.Duration) []Effect
 	return x.forceKill(now, grace)
 }
 
+// forceKill sends SIGKILL, and sets a deadline at which it is sent again.
 func (x *Executor) forceKill(now time.Time, _ time.Duration) []Effect {
 	x.Deadline = now.Add(killRetry)
 	return []Effect{SendKILL}

@@ -10,10 +10,16 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestEveryExecutorMeetsEveryEvent checks every combination of executor state and event against a
+// TestExecutorTransitions checks every combination of executor state and event against a
 // list that is written independently of the transition table. Each entry maps "state, event" to the
 // next state, the effects and the deadline ("wake"). Unlisted combinations must be refused.
-func TestEveryExecutorMeetsEveryEvent(t *testing.T) {
+func TestExecutorTransitions(t *testing.T) {
+	// The deadlines below come from these durations, or from killRetry (10s) after a SIGKILL.
+	const (
+		subscribeTimeout = time.Minute
+		grace            = 3 * time.Second // of the shutdown event
+		remainingGrace   = 5 * time.Second // of an executor that is already ending
+	)
 	legal := map[string]string{
 		"starting, launched":      "registering: wake 1m0s",
 		"starting, launch failed": "gone:",
@@ -48,12 +54,12 @@ func TestEveryExecutorMeetsEveryEvent(t *testing.T) {
 	covered := 0
 	for s := range numExecutorStates {
 		for k := range numExecutorKinds {
-			x := NewExecutor(time.Minute)
+			x := NewExecutor(subscribeTimeout)
 			x.State = s
 			if s == ExecutorEnding {
-				x.Deadline = epoch.Add(5 * time.Second)
+				x.Deadline = epoch.Add(remainingGrace)
 			}
-			effects, err := x.Step(epoch, k, 3*time.Second)
+			effects, err := x.Step(epoch, k, grace)
 			got := fmt.Sprintf("%s:", x.State)
 			if len(effects) > 0 {
 				got += " " + summarize(effects)

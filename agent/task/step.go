@@ -52,9 +52,9 @@ func (t *Task) reportRunning(now time.Time, _ Event) []Effect {
 	return []Effect{Update{State: v1.TaskState_TASK_RUNNING, Source: byExecutor}}
 }
 
-func (t *Task) reportNews(_ time.Time, ev Event) []Effect {
-	news := ev.(StatusChanged)
-	return []Effect{Update{State: v1.TaskState_TASK_RUNNING, Source: byExecutor, Reason: news.Reason.Enum(), Message: news.Message}}
+func (t *Task) reportChange(_ time.Time, ev Event) []Effect {
+	change := ev.(StatusChanged)
+	return []Effect{Update{State: v1.TaskState_TASK_RUNNING, Source: byExecutor, Reason: change.Reason.Enum(), Message: change.Message}}
 }
 
 func (t *Task) failLaunch(_ time.Time, ev Event) []Effect {
@@ -101,7 +101,7 @@ func (t *Task) shortenGrace(now time.Time, ev Event) []Effect {
 		return nil
 	}
 	t.grace = min(t.grace, *grace)
-	if t.state == Killing {
+	if t.state == Killing { // in state Aborting, the grace period has not started yet
 		if d := now.Add(*grace); d.Before(t.deadline) {
 			t.deadline = d
 		}
@@ -109,6 +109,7 @@ func (t *Task) shortenGrace(now time.Time, ev Event) []Effect {
 	return nil
 }
 
+// forceKill sends SIGKILL, and sets a deadline at which it is sent again.
 func (t *Task) forceKill(now time.Time, _ Event) []Effect {
 	t.deadline = now.Add(killRetry)
 	return []Effect{SendKILL}
@@ -119,6 +120,7 @@ func (t *Task) exit(_ time.Time, ev Event) []Effect {
 	return []Effect{t.exitUpdate(ev.(Exited)), Destroy}
 }
 
+// exitKilled reports the state that the kill asked for, whatever the exit code.
 func (t *Task) exitKilled(_ time.Time, ev Event) []Effect {
 	t.deadline = time.Time{}
 	e := ev.(Exited)

@@ -27,7 +27,7 @@ func (t *Task) transition(ev Event) (transition, bool) {
 
 // transitions is the table that drives Task.Step; doc.go shows it as a diagram. Events that it does
 // not list for a state are refused. One transition depends on the event's contents and is therefore
-// in Task.transition instead: Reported leads from Given to Done if the reported state is terminal.
+// in Task.transition instead: Reported leads from Delivered to Done if the reported state is terminal.
 var transitions = map[transitionKey]transition{
 	{Staging, KindStart}:  {Starting, (*Task).start},
 	{Staging, KindRefuse}: {Done, (*Task).refuse},
@@ -45,7 +45,7 @@ var transitions = map[transitionKey]transition{
 	{Running, KindKill}:          {Killing, (*Task).kill},
 	{Running, KindExpired}:       {Killing, (*Task).expire},
 	{Running, KindExited}:        {Done, (*Task).exit},
-	{Running, KindStatusChanged}: {Running, (*Task).reportNews},
+	{Running, KindStatusChanged}: {Running, (*Task).reportChange},
 
 	{Killing, KindKill}:      {Killing, (*Task).shortenGrace},
 	{Killing, KindGraceOver}: {Killing, (*Task).forceKill},

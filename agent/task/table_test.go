@@ -27,12 +27,14 @@ var pathTo = [numStates][]Event{
 	Done:      {Start{}, Launched{}, Exited{}},
 }
 
-// sampleEvents contains one event of each kind.
+// sampleEvents contains one event of each kind. Their contents explain two results in
+// wantTransitions: exit code 1 gives TASK_FAILED, and Lost asks for TASK_GONE.
 var sampleEvents = [numKinds]Event{
 	KindStart: Start{}, KindRefuse: Refuse{Why: "why"}, KindProgress: Progress{What: "what"}, KindLaunched: Launched{},
 	KindLaunchFailed: LaunchFailed{Why: "why"}, KindKill: Kill{}, KindExited: Exited{Code: 1},
-	KindExpired: Expired{}, KindGraceOver: GraceOver{}, KindLost: Lost{End{State: v1.TaskState_TASK_GONE}}, KindStatusChanged: StatusChanged{Message: "what"},
-	KindQueue: Queue{}, KindDeliver: Deliver{}, KindReported: Reported{State: v1.TaskState_TASK_RUNNING},
+	KindExpired: Expired{}, KindGraceOver: GraceOver{}, KindLost: Lost{End{State: v1.TaskState_TASK_GONE}},
+	KindStatusChanged: StatusChanged{Message: "what"},
+	KindQueue:         Queue{}, KindDeliver: Deliver{}, KindReported: Reported{State: v1.TaskState_TASK_RUNNING},
 }
 
 // wantTransitions maps "state, event" to "next state: effects". It is deliberately written
@@ -51,10 +53,10 @@ var wantTransitions = map[string]string{
 	"aborting, launch failed": "done: TASK_KILLED",
 	"aborting, kill":          "aborting:",
 
-	"running, kill":    "killing: TASK_KILLING send SIGTERM",
-	"running, expired": "killing: TASK_KILLING send SIGTERM",
-	"running, exited":  "done: TASK_FAILED destroy",
-	"running, news":    "running: TASK_RUNNING",
+	"running, kill":           "killing: TASK_KILLING send SIGTERM",
+	"running, expired":        "killing: TASK_KILLING send SIGTERM",
+	"running, exited":         "done: TASK_FAILED destroy",
+	"running, status changed": "running: TASK_RUNNING",
 
 	"killing, kill":       "killing:",
 	"killing, grace over": "killing: send SIGKILL",
@@ -65,20 +67,20 @@ var wantTransitions = map[string]string{
 	"running, lost":  "done: TASK_GONE destroy",
 	"killing, lost":  "done: TASK_KILLED destroy",
 
-	"staging, queue":  "queued:",
-	"queued, give":    "given:",
-	"queued, kill":    "done: TASK_KILLED",
-	"queued, lost":    "done: TASK_GONE",
-	"given, reported": "given:",
-	"given, kill":     "given: passkill",
-	"given, lost":     "done: TASK_GONE",
+	"staging, queue":      "queued:",
+	"queued, deliver":     "delivered:",
+	"queued, kill":        "done: TASK_KILLED",
+	"queued, lost":        "done: TASK_GONE",
+	"delivered, reported": "delivered:",
+	"delivered, kill":     "delivered: passkill",
+	"delivered, lost":     "done: TASK_GONE",
 
 	"done, kill": "done:",
 }
 
-// TestEveryStateMeetsEveryEvent checks every combination of state and event against wantTransitions.
+// TestTransitions checks every combination of state and event against wantTransitions.
 // An unlisted combination must be refused and leave the task unchanged.
-func TestEveryStateMeetsEveryEvent(t *testing.T) {
+func TestTransitions(t *testing.T) {
 	listed := 0
 	for s := range numStates {
 		for k := range numKinds {
@@ -145,10 +147,10 @@ func summarize(effects []Effect) string {
 	return strings.Join(words, " ")
 }
 
-// TestAllShortLives checks the package's invariants for every sequence of five events after Start:
+// TestAllEventSequences checks the package's invariants for every sequence of five events after Start:
 // at most one update is terminal, no effect other than Destroy follows it, and the container is
 // destroyed at most once.
-func TestAllShortLives(t *testing.T) {
+func TestAllEventSequences(t *testing.T) {
 	// walk tries every kind of event at position n, and recurses.
 	var seq [5]Kind
 	var walk func(n int)
@@ -170,7 +172,7 @@ func checkSequence(t *testing.T, seq []Kind) {
 	task := New(Config{SendKilling: true})
 	terminal, destroyed := 0, 0
 	for _, k := range append([]Kind{KindStart}, seq...) {
-		effects, _ := task.Step(epoch, sampleEvents[k])
+		effects, _ := task.Step(epoch, sampleEvents[k]) // a refused event simply has no effects
 		for _, e := range effects {
 			if terminal > 0 {
 				if e != Destroy {
@@ -190,15 +192,18 @@ func checkSequence(t *testing.T, seq []Kind) {
 	}
 }
 
-// TestStringsOfStrangers checks that String handles out-of-range states and kinds.
-func TestStringsOfStrangers(t *testing.T) {
-	if got := State(99).String() + Kind(-1).String(); got != "state 99kind -1" {
-		t.Errorf("got %q", got)
+// TestStringOutOfRange checks that String handles out-of-range states and kinds.
+func TestStringOutOfRange(t *testing.T) {
+	if got, want := State(99).String(), "state 99"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got, want := Kind(-1).String(), "kind -1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 // TestReported checks that a task moves to Done if its executor reports a terminal state, and stays
-// in Given otherwise.
+// in Delivered otherwise.
 func TestReported(t *testing.T) {
 	for state, want := range map[v1.TaskState]State{
 		v1.TaskState_TASK_STARTING: Delivered, v1.TaskState_TASK_RUNNING: Delivered, v1.TaskState_TASK_KILLING: Delivered,

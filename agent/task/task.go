@@ -10,7 +10,7 @@ import (
 // State is a stage in a task's life, and a row of the transition table in table.go.
 type State int
 
-// States of a task. Queued and Given apply only to tasks that a custom executor runs. The numbers
+// States of a task. Queued and Delivered apply only to tasks that a custom executor runs. The numbers
 // are saved in checkpoints and must not change.
 const (
 	Staging   State = iota // just arrived
@@ -24,7 +24,7 @@ const (
 	numStates
 )
 
-var stateNames = [numStates]string{"staging", "starting", "aborting", "running", "killing", "queued", "given", "done"}
+var stateNames = [numStates]string{"staging", "starting", "aborting", "running", "killing", "queued", "delivered", "done"}
 
 // String returns the name of s, for use in messages.
 func (s State) String() string {

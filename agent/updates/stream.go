@@ -10,8 +10,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// An update that is not acknowledged is sent again after FirstRetry, and then after twice as long
-// each time, up to LastRetry (mesos slave/constants.hpp).
+// An update that is not acknowledged is sent again after MinRetryInterval, and then after twice as long
+// each time, up to MaxRetryInterval (mesos slave/constants.hpp).
 const (
 	MinRetryInterval = 10 * time.Second
 	MaxRetryInterval = 10 * time.Minute
@@ -23,7 +23,7 @@ type UUID [16]byte
 // ParseUUID converts the uuid field of a message, which must be exactly 16 bytes long.
 func ParseUUID(b []byte) (UUID, error) {
 	if len(b) != len(UUID{}) {
-		return UUID{}, fmt.Errorf("uuid of %d bytes, not %d: %w", len(b), len(UUID{}), errs.Invalid)
+		return UUID{}, fmt.Errorf("uuid has %d bytes, must have %d: %w", len(b), len(UUID{}), errs.Invalid)
 	}
 	return UUID(b), nil
 }
@@ -88,7 +88,7 @@ func (s *Stream) Ack(id UUID) error {
 		s.bytes -= proto.Size(s.queue[0].Status)
 		s.queue = s.queue[1:]
 		s.remember(id)
-		s.Rewind()
+		s.Rewind() // the next update is due at once
 		return nil
 	}
 	if _, ok := s.seen[id]; !ok {
@@ -96,7 +96,7 @@ func (s *Stream) Ack(id UUID) error {
 	}
 	for _, u := range s.queue {
 		if u.UUID == id {
-			return fmt.Errorf("acknowledge update %x before the one ahead: %w", id, errs.Conflict)
+			return fmt.Errorf("acknowledge update %x out of order: %w", id, errs.Conflict)
 		}
 	}
 	return fmt.Errorf("acknowledge update %x: %w", id, errs.Exists)
@@ -112,7 +112,7 @@ func (s *Stream) Supersede(state v1.TaskState) {
 	}
 	delete(s.seen, s.queue[n].UUID)
 	s.bytes -= proto.Size(s.queue[n].Status)
-	s.queue = s.queue[:n:n]
+	s.queue = s.queue[:n:n] // capped, so that the next Add does not overwrite a slice that Save returned
 }
 
 // maxAcked is how many acknowledged UUIDs are remembered to detect duplicates. A limited number is
@@ -137,7 +137,7 @@ type Saved struct {
 
 // Save returns the state that Restore needs. It shares slices with s, so the caller must not modify
 // it.
-func (s *Stream) Save() Saved { return Saved{s.queue, s.acked, s.ended} }
+func (s *Stream) Save() Saved { return Saved{Queue: s.queue, Acked: s.acked, Ended: s.ended} }
 
 // Restore rebuilds a stream from the result of Save. Its head is due immediately.
 func Restore(from Saved) Stream {
@@ -168,7 +168,8 @@ func (s *Stream) Due(now time.Time) (Update, bool) {
 // Ahead reports whether the newest update has a state that the master does not know yet, because an
 // earlier update is not acknowledged. It returns true once for each such state.
 func (s *Stream) Ahead() bool {
-	if s.backoff == 0 || len(s.queue) < 2 || s.newest() == s.reportedState {
+	headSent := s.backoff != 0 // if not, Due is about to report the newest state
+	if !headSent || len(s.queue) < 2 || s.newest() == s.reportedState {
 		return false
 	}
 	s.reportedState = s.newest()

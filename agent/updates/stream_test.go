@@ -110,8 +110,9 @@ func TestRandomStream(t *testing.T) {
 				next++
 				u := Update{UUID: UUID{next}, Terminal: rapid.IntRange(0, 9).Draw(t, "end") == 0}
 				fresh, err := s.Add(u)
+				// Add must succeed up to the terminal update, and fail with errs.Conflict after it.
 				if ended != errors.Is(err, errs.Conflict) || fresh == ended {
-					t.Fatalf("Add after end=%v: %v, %v", ended, fresh, err)
+					t.Fatalf("stream ended: %v; Add = %v, %v", ended, fresh, err)
 				}
 				if fresh {
 					added, ended = append(added, u.UUID), u.Terminal
@@ -129,11 +130,11 @@ func TestRandomStream(t *testing.T) {
 			"due": func(t *rapid.T) {
 				now = now.Add(time.Duration(rapid.Int64Range(0, int64(MaxRetryInterval)).Draw(t, "later")))
 				u, ok := s.Due(now)
-				if ok && u.UUID != added[len(acked)] {
+				if ok && u.UUID != added[len(acked)] { // the oldest unacknowledged update
 					t.Fatalf("sent update %d, want %d", u.UUID[0], added[len(acked)][0])
 				}
 				if at, pending := s.NextWake(); ok && (!pending || !at.After(now) || at.Sub(now) > MaxRetryInterval) {
-					t.Fatalf("next retry at %v, want it within LastRetry after %v", at, now)
+					t.Fatalf("next retry at %v, want it within MaxRetryInterval after %v", at, now)
 				}
 			},
 			"ack": func(t *rapid.T) {

@@ -37,9 +37,10 @@ func (t *Task) exitUpdate(e Exited) Update {
 // killedUpdate returns the terminal update of a killed task, without a message.
 func (t *Task) killedUpdate() Update {
 	u := Update{State: t.end.State, Reason: t.end.Reason, Source: byExecutor}
-	if u.State == 0 {
+	if u.State == 0 { // the kill did not ask for a particular state
 		u.State = v1.TaskState_TASK_KILLED
 	}
+	// A task over its disk limit is killed by the agent, so that limit is reported here, not in exitUpdate.
 	if u.Reason != nil && *u.Reason == v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK {
 		u.Source = byAgent
 		u.Limitation = []*v1.Resource{resourceInMiB("disk", t.cfg.DiskBytes)}
@@ -102,7 +103,7 @@ func (e Exited) Describe() string {
 	var status string
 	switch sig, signalled := signalNames[e.Code-128]; {
 	case e.Unstarted:
-		status = "The start of its container was cut short by the end of containerd"
+		status = "containerd exited while it was starting the container"
 	case e.Unknown:
 		status = "Command's exit status was lost"
 	case signalled:

@@ -22,7 +22,8 @@ func (t *Tree) CheckRoom(outermost ids.ContainerID) error {
 		}
 	}
 	if n >= MaxInside {
-		return fmt.Errorf("container %s has %d nested ones: remove those that ended with REMOVE_CONTAINER: %w", outermost, n, errs.Exhausted)
+		return fmt.Errorf("container %s already has %d nested containers: remove those that ended with REMOVE_CONTAINER: %w",
+			outermost, n, errs.Exhausted)
 	}
 	return nil
 }

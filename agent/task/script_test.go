@@ -13,10 +13,10 @@ import (
 	"mezzo/isolator"
 )
 
-// TestLives checks the status updates that a framework receives, and when timers fire. It runs the
+// TestScripts checks the status updates that a framework receives, and when timers fire. It runs the
 // scripts in testdata. The command "new" creates a task; every other command applies one event and
 // prints the effects and the new state. The argument "at" sets the clock first.
-func TestLives(t *testing.T) {
+func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		var task *Task
 		now := epoch
@@ -37,7 +37,7 @@ func TestLives(t *testing.T) {
 			}
 			var out strings.Builder
 			ev := parseEvent(t, d)
-			if ev == nil {
+			if ev == nil { // "tick"
 				due, ok := task.Due(now)
 				if !ok {
 					return "nothing due\n" + formatState(task)
@@ -60,7 +60,7 @@ func TestLives(t *testing.T) {
 // from Task.Due.
 func parseEvent(t *testing.T, d *datadriven.TestData) Event {
 	t.Helper()
-	why := strings.TrimSpace(d.Input)
+	why := strings.TrimSpace(d.Input) // the lines below the command are the event's message
 	switch d.Cmd {
 	case "start":
 		return Start{}
