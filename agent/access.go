@@ -25,6 +25,7 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 		if container, err := key.Check(text); err == nil {
 			return access.Caller{Container: &container}, nil
 		}
+		// It is not a container's token, so it can only be one that a master issued.
 		if d.TokenKeys == nil {
 			return access.Caller{}, fmt.Errorf("the token is not valid here: %w", errs.Invalid)
 		}

@@ -22,6 +22,7 @@ func TestContainerKey(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "meta"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+	// Without a path, containerKey generates a key and stores it in meta/token.key.
 	first, err := containerKey("", dir)
 	if err != nil {
 		t.Fatal(err)
@@ -29,24 +30,30 @@ func TestContainerKey(t *testing.T) {
 	if again, err := containerKey("", dir); err != nil || string(again) != string(first) {
 		t.Errorf("the second call did not return the same key (error: %v)", err)
 	}
+
+	// An empty key file, as left by an interrupted write, is replaced.
 	if err := os.Truncate(filepath.Join(dir, "meta", "token.key"), 0); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := containerKey("", dir); err != nil {
 		t.Errorf("the empty file of an interrupted write is not replaced: %v", err)
 	}
+
+	// A key file that the operator provides must have at least token.MinKeyBytes (32) bytes.
 	short := filepath.Join(dir, "short")
 	if err := os.WriteFile(short, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := containerKey(short, dir); err == nil || !strings.Contains(err.Error(), "at least 32") {
-		t.Errorf("a short key: %v", err)
+		t.Errorf("short key: got %v, want an error about its length", err)
 	}
 }
 
 // TestTokenOfEarlierExecutor checks that the token of an earlier container is rejected, even if a
 // new executor has the same framework and executor IDs.
 func TestTokenOfEarlierExecutor(t *testing.T) {
+	// Acting as the master (see fake_test.go), launch executor "e" of framework "f" on an agent that
+	// requires executors to log in.
 	m := startMaster(t)
 	a := startAgent(t, m.addr, func(c *Config) { c.Guard.Login.Executors = true })
 	s := m.accept()
@@ -60,6 +67,9 @@ func TestTokenOfEarlierExecutor(t *testing.T) {
 		},
 	}}})
 	a.waitForBody("/state", `"id":"e"`)
+
+	// Subscribe as that executor. The token is signed with the agent's own key, but names another
+	// container.
 	key, err := containerKey("", a.cfg.WorkDir)
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +83,8 @@ func TestTokenOfEarlierExecutor(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+	// Read only one line, because the body would be an endless stream if the token were accepted.
 	if line, _ := bufio.NewReader(resp.Body).ReadString('\n'); !strings.Contains(line, "the executor runs in another one") {
-		t.Errorf("%s: %s", resp.Status, line)
+		t.Errorf("got %s %q, want the token to be rejected", resp.Status, line)
 	}
 }

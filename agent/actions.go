@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	signalTimeout  = 10 * time.Second
-	destroyTimeout = 30 * time.Second
-	destroyTries   = 3
+	signalTimeout  = 10 * time.Second // also applies to an update of limits
+	destroyTimeout = 30 * time.Second // for each attempt
+	destroyTries   = 3                // attempts before a failure is reported
 	// maxRemoveBackoff caps the exponential backoff of removeLater.
 	maxRemoveBackoff = 10 * time.Minute
 )
@@ -30,7 +30,7 @@ const (
 func (s *containers) act(e core.Act) {
 	switch e.Do {
 	case task.AbortLaunch:
-		if c := s.all[e.Container]; c != nil { // else the launch is over
+		if c := s.all[e.Container]; c != nil { // nil if the launch failed or the container is destroyed
 			c.abort()
 		}
 	case task.SendTERM:
@@ -171,13 +171,13 @@ func (s *containers) removeLater(id ids.ContainerID) {
 // and tries again later.
 func (s *containers) removeOrphans(ctx context.Context, orphans []ids.ContainerID) error {
 	var g errgroup.Group
-	g.SetLimit(maxLaunches)
+	g.SetLimit(maxLaunches) // removals use the same concurrency limit as launches
 	for _, id := range orphans {
 		g.Go(func() error {
 			if err := s.remove(ctx, id); err != nil {
 				s.log.Warn("can't destroy a container without a task", "container_id", id, "err", err)
 				s.workers.Go(func() { s.removeLater(id) })
-				return ctx.Err()
+				return ctx.Err() // nil unless startup was canceled
 			}
 			s.log.Info("destroyed a container without a task", "container_id", id)
 			return nil

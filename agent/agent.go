@@ -103,10 +103,10 @@ type Agent struct {
 	cfg      Config
 	log      *slog.Logger
 	listener net.Listener
-	local    net.Listener // see Deps.Local; may be nil
-	home     *home
+	local    net.Listener // see Deps.ListenLocal; may be nil
+	home     *home        // the locked work_dir, and the identity saved in it
 	loop     *loop
-	linker   *linker
+	linker   *linker // maintains the connection to the master
 	server   *httpapi.Server
 }
 
@@ -178,10 +178,13 @@ func (a *Agent) assemble(d Deps) error {
 		core:   core.New(coreConfig),
 		master: &uplink{}, calls: &calls{waiting: make(map[core.CallID]chan<- core.Answer)},
 	}
-	if a.loop.journal, a.loop.recovery, err = openJournal(a.cfg, a.home.release, info.Id == nil, a.log); err != nil {
+	isNew := info.Id == nil // no agent ID is saved in the work_dir
+	if a.loop.journal, a.loop.recovery, err = openJournal(a.cfg, a.home.release, isNew, a.log); err != nil {
 		return err
 	}
 	if a.loop.journal.newer {
+		// The agent is only cleaning up after a newer release, so unreadable records must not stop
+		// it.
 		a.loop.cfg.Strict = false
 	}
 	if err := a.initLoopParts(d); err != nil {
@@ -223,7 +226,8 @@ func (a *Agent) coreConfig(info *v1.AgentInfo, version, endpoint, ip string) cor
 // them.
 func (a *Agent) initLoopParts(d Deps) error {
 	l, cfg := a.loop, a.cfg
-	if cfg.Fetch.Log = d.Log.With("component", "fetcher"); cfg.Fetch.CacheDir == "" {
+	cfg.Fetch.Log = d.Log.With("component", "fetcher")
+	if cfg.Fetch.CacheDir == "" {
 		cfg.Fetch.CacheDir = filepath.Join(cfg.WorkDir, "fetch")
 	}
 	fetcher, err := fetch.New(cfg.Fetch)
@@ -251,6 +255,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 		inbox: l.inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,
 		onFinalUsage: l.records.setFinalUsage, step: l.step, groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(cfg),
 	}
+	// This is set last because containers and usage refer to each other.
 	l.containers.onExit = l.usage.reportFinal
 	l.sandboxes = &collector{
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, delay: cfg.GCDelay, headroom: cfg.GCDiskHeadroom,
@@ -278,7 +283,7 @@ func newRandom() func() float64 {
 func (a *Agent) info(port int) (*v1.AgentInfo, error) {
 	id, err := a.home.load()
 	if errors.Is(err, errs.Unsupported) && a.cfg.Recover == RecoverCleanup {
-		a.log.Warn("a newer release wrote the files of this agent, which ends all its tasks and then begins as a new one", "err", err)
+		a.log.Warn("the saved state is from a newer release; killing all tasks, so that the next start registers a new agent", "err", err)
 		a.home.newer, err = true, nil
 	}
 	if err != nil {

@@ -39,18 +39,18 @@ type testAgent struct {
 	t          *testing.T
 	containers *fakeContainers
 	cancel     context.CancelFunc
-	runErr     chan error
+	runErr     chan error // receives the result of Run
 }
 
 // startAgent runs an agent that connects to masters, until the test ends. change, if not nil,
-// adjusts its configuration, and containers adjust its fakeContainers, which start out with one
-// orphan.
-func startAgent(t *testing.T, masters string, change func(*Config), containers ...func(*fakeContainers)) *testAgent {
+// adjusts its configuration, and setUp adjusts its fakeContainers. Those start out with a leftover
+// container, "orphan", which the agent should destroy at startup.
+func startAgent(t *testing.T, masters string, change func(*Config), setUp ...func(*fakeContainers)) *testAgent {
 	t.Helper()
 	f := newFakeContainers()
 	f.orphans = []ids.ContainerID{"orphan"}
-	for _, change := range containers {
-		change(f)
+	for _, adjust := range setUp {
+		adjust(f)
 	}
 	return startAgentOn(t, masters, f, change)
 }
@@ -90,6 +90,7 @@ func newAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*Co
 	return r, err
 }
 
+// start runs the agent in the background until the test ends.
 func (r *testAgent) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	r.cancel = cancel
@@ -97,8 +98,15 @@ func (r *testAgent) start() {
 	r.t.Cleanup(func() { r.stop() })
 }
 
-// stop stops the agent and returns Run's error. It does nothing if r.cancel is nil, so a test that
-// receives from r.runErr itself must set r.cancel to nil.
+// waitForExit waits until Run returns, without asking the agent to stop, and returns Run's error.
+func (r *testAgent) waitForExit() error {
+	r.t.Helper()
+	err := receive(r.t, "the agent's exit", r.runErr)
+	r.cancel = nil // so that stop does not wait for a second result
+	return err
+}
+
+// stop stops the agent and returns Run's error. It does nothing after waitForExit or an earlier stop.
 func (r *testAgent) stop() error {
 	r.t.Helper()
 	if r.cancel == nil {
@@ -132,12 +140,14 @@ func wantEqual[T comparable](t *testing.T, what string, got, want T) {
 	}
 }
 
-// TestTaskFromOfferToAcknowledgedEnd checks the normal life cycle: the agent registers, launches a
+// TestTaskLifeCycle checks the normal life cycle: the agent registers, launches a
 // task, reports its usage, kills it on request, and removes its container.
-func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
+func TestTaskLifeCycle(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
 	s := m.accept()
+
+	// The agent's Hello reflects the configuration in newAgentOn.
 	h := s.welcome("a1")
 	wantEqual(t, "agent ID in the first Hello", h.GetAgent().GetId(), nil)
 	wantEqual(t, "host name", h.GetAgent().GetHostname(), "host")
@@ -145,10 +155,12 @@ func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
 	wantEqual(t, "version", h.GetVersion(), "1.2.3")
 	wantEqual(t, "number of tasks", len(h.GetTasks()), 0)
 	wantEqual(t, "first attribute", h.GetAgent().GetAttributes()[0].GetName(), "rack")
-	wantEqual(t, "number of resources", len(h.GetAgent().GetResources()), 4)
+	wantEqual(t, "number of resources", len(h.GetAgent().GetResources()), 4) // cpus, mem, disk and the default ports
 	s.send(ping())
 	for receive(t, "a Pong", s.in).GetPong() == nil {
 	}
+
+	// Launch a task. A command task is its own executor, and every fake process has PID 42.
 	s.run("t1", "sleep")
 	starting := s.expect(v1.TaskState_TASK_STARTING)
 	wantEqual(t, "executor ID in the status", starting.GetExecutorId().GetValue(), "t1")
@@ -157,6 +169,8 @@ func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
 	if got := s.expect(v1.TaskState_TASK_RUNNING); got.GetContainerStatus().GetExecutorPid() != 42 {
 		t.Errorf("unexpected status %v", got)
 	}
+
+	// The limits are those of runMessage, and the usage is the constant of fakeContainers.Usage.
 	u := s.nextUsage()
 	c := u.GetContainers()[0]
 	wantEqual(t, "task ID in the usage", c.GetTaskId().GetValue(), "t1")
@@ -165,6 +179,8 @@ func TestTaskFromOfferToAcknowledgedEnd(t *testing.T) {
 	wantEqual(t, "memory limit", c.GetMemory().GetLimitBytes(), 64<<20)
 	wantEqual(t, "anonymous memory", c.GetMemory().GetAnonBytes(), 1024)
 	wantEqual(t, "the machine's memory is reported", u.GetNode().GetMemory().GetLimitBytes() != 0, true)
+
+	// Kill the task.
 	s.kill("t1", 3*time.Second)
 	if got := s.expect(v1.TaskState_TASK_KILLED); got.GetMessage() != "Command exited with status 143 (SIGTERM)" {
 		t.Errorf("unexpected status %v", got)
@@ -199,11 +215,13 @@ func TestShortTask(t *testing.T) {
 	var used []*usage.ContainerUsage
 	var states []v1.TaskState
 	var end *v1.TaskStatus
+	// Collect the usage report and the task's three updates, which may interleave in any way.
 	for len(used) == 0 || len(states) < 3 {
 		switch m := receive(t, "usage or an update", s.in).GetMessage().(type) {
 		case *link.FromAgent_Usage:
 			used = append(used, m.Usage.GetContainers()...)
 		case *link.FromAgent_StatusUpdate:
+			// Known marks a repeat of an update that was already sent.
 			if !m.StatusUpdate.GetKnown() {
 				s.ack(m.StatusUpdate)
 				end = m.StatusUpdate.GetStatus()
@@ -212,18 +230,18 @@ func TestShortTask(t *testing.T) {
 		}
 	}
 	if len(used) != 1 || used[0].GetCpu().GetUsageMicros() != 1e6 {
-		t.Errorf("usage %v", used)
+		t.Errorf("got usage %v, want one report with the fake's 1s of CPU time", used)
 	}
 	if want := []v1.TaskState{v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FAILED}; !slices.Equal(states, want) {
-		t.Errorf("states %v", states)
+		t.Errorf("got states %v, want %v", states, want)
 	}
 	if code, ok := labels.ExitCodeOf(end.GetLabels()); !ok || code != 3 {
 		t.Errorf("unexpected status %v", end)
 	}
 }
 
-// TestKillWithoutMercy checks that a task which ignores SIGTERM gets SIGKILL after its grace period.
-func TestKillWithoutMercy(t *testing.T) {
+// TestKillEscalatesToSIGKILL checks that a task which ignores SIGTERM gets SIGKILL after its grace period.
+func TestKillEscalatesToSIGKILL(t *testing.T) {
 	m := startMaster(t)
 	startAgent(t, m.addr, nil)
 	s := m.accept()
@@ -236,7 +254,7 @@ func TestKillWithoutMercy(t *testing.T) {
 	s.kill("t1", grace)
 	got := s.expect(v1.TaskState_TASK_KILLED)
 	if got.GetMessage() != "Command exited with status 137 (SIGKILL)" || time.Since(began) < grace {
-		t.Errorf("after %v: %v", time.Since(began), got)
+		t.Errorf("got %v after %v, want SIGKILL after at least %v", got, time.Since(began), grace)
 	}
 }
 
@@ -256,14 +274,17 @@ func TestKillWithoutContainerd(t *testing.T) {
 	}
 }
 
-// TestContainerThatResists checks that a container which can't be destroyed blocks neither startup
+// TestDestroyIsRetried checks that a container which can't be destroyed blocks neither startup
 // nor the task's terminal update, and that the agent keeps retrying until it is gone.
-func TestContainerThatResists(t *testing.T) {
+func TestDestroyIsRetried(t *testing.T) {
 	m := startMaster(t)
+	// destroyTries failures exhaust the immediate attempts, so only the background retry succeeds.
 	a := startAgent(t, m.addr, nil, func(f *fakeContainers) { f.destroyFailures = destroyTries })
 	s := m.accept() // the agent connects although it failed to destroy the orphan
 	s.welcome("a1")
 	testenv.Until(t, "the orphan's removal", func() bool { return a.containers.isDestroyed("orphan") })
+
+	// The same happens to the container of a task.
 	a.containers.mu.Lock()
 	a.containers.destroyFailures = destroyTries
 	a.containers.mu.Unlock()
@@ -275,9 +296,9 @@ func TestContainerThatResists(t *testing.T) {
 	testenv.Until(t, "the container's removal", func() bool { return a.containers.count() == 0 })
 }
 
-// TestLostLaunch checks that the agent removes a container which a failed launch left behind, as
+// TestFailedLaunchIsCleanedUp checks that the agent removes a container which a failed launch left behind, as
 // happens when containerd dies during the launch.
-func TestLostLaunch(t *testing.T) {
+func TestFailedLaunchIsCleanedUp(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
 	s := m.accept()
@@ -300,6 +321,7 @@ func TestLargeTask(t *testing.T) {
 	for size, want := range map[int]v1.TaskState{
 		bounds.TaskData.Bytes: v1.TaskState_TASK_STARTING, bounds.TaskData.Bytes + 1: v1.TaskState_TASK_ERROR,
 	} {
+		// A "pull" task stays in TASK_STARTING, so each task sends exactly one update.
 		m := runMessage(ids.TaskID(fmt.Sprint("t", size)), "pull")
 		m.GetRunTask().Task.Data = make([]byte, size)
 		s.send(m)
@@ -358,9 +380,9 @@ func TestTasksThatCannotRun(t *testing.T) {
 	}
 }
 
-// TestNothingIsLostWithTheStream checks that after a reconnect the agent keeps its ID and resends
+// TestUpdatesResentAfterReconnect checks that after a reconnect the agent keeps its ID and resends
 // unacknowledged status updates in order.
-func TestNothingIsLostWithTheStream(t *testing.T) {
+func TestUpdatesResentAfterReconnect(t *testing.T) {
 	m := startMaster(t)
 	startAgent(t, m.addr, nil)
 	s := m.accept()
@@ -369,6 +391,7 @@ func TestNothingIsLostWithTheStream(t *testing.T) {
 	first := s.nextUpdate() // not acknowledged
 	s.end()
 
+	// The agent reconnects, reports its task, and resends TASK_STARTING.
 	s = m.accept()
 	h := s.welcome("a1")
 	wantEqual(t, "agent ID in the second Hello", h.GetAgent().GetId().GetValue(), "a1")
@@ -376,9 +399,11 @@ func TestNothingIsLostWithTheStream(t *testing.T) {
 	wantEqual(t, "number of frameworks", len(h.GetFrameworks()), 1)
 	again := s.nextUpdate()
 	if !proto.Equal(again.GetStatus(), first.GetStatus()) {
-		t.Errorf("sent again as %v, was %v", again, first)
+		t.Errorf("resent update is %v, want %v", again, first)
 	}
 	s.ack(again)
+
+	// Break the stream again with TASK_RUNNING unacknowledged. TASK_KILLED must not overtake it.
 	second := s.nextUpdate()
 	s.kill("t1", time.Second)
 	s.end() // the kill may or may not have arrived
@@ -414,10 +439,9 @@ func TestDestroyOnExit(t *testing.T) {
 			t.Errorf("unexpected status %v", got)
 		}
 	}
-	if err := receive(t, "the agent's exit", a.runErr); err != nil {
+	if err := a.waitForExit(); err != nil {
 		t.Error(err)
 	}
-	a.cancel = nil
 	if a.containers.count() > 0 {
 		t.Error("containers are left")
 	}
@@ -434,10 +458,9 @@ func TestMasterShutsTheAgentDown(t *testing.T) {
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	s.send(&link.FromMaster{Message: &link.FromMaster_Shutdown{Shutdown: &link.Shutdown{Message: "marked gone"}}})
-	err := receive(t, "the agent's exit", a.runErr)
-	a.cancel = nil
+	err := a.waitForExit()
 	if !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "marked gone") {
-		t.Errorf("Run = %v", err)
+		t.Errorf("Run = %v, want errs.Conflict with the master's message", err)
 	}
 	if a.containers.count() > 0 {
 		t.Error("containers are left")
@@ -452,9 +475,9 @@ func TestMasterShutsTheAgentDown(t *testing.T) {
 	}
 }
 
-// TestNewRefusesWhatIsInUse checks that New fails for a busy port or an invalid configuration, and
+// TestNewErrors checks that New fails for a busy port or an invalid configuration, and
 // releases the work_dir when it fails.
-func TestNewRefusesWhatIsInUse(t *testing.T) {
+func TestNewErrors(t *testing.T) {
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -477,7 +500,7 @@ func TestNewRefusesWhatIsInUse(t *testing.T) {
 		}
 		c.SetDefaults()
 		if _, err := New(t.Context(), c, d); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("invalid %s: got %v, want errs.Invalid", name, err)
 		}
 	}
 	// The first, failed call must have unlocked the work_dir.
@@ -501,6 +524,8 @@ func TestFilesOfATask(t *testing.T) {
 	s.run("t1", "sleep")
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
+
+	// Look up the task's sandbox, and plant a symlink in it to a file outside.
 	body, _ := a.get("/slave(1)/state.json")
 	var state struct {
 		Frameworks []struct {
@@ -515,13 +540,14 @@ func TestFilesOfATask(t *testing.T) {
 	if err := os.Symlink(secret, filepath.Join(e.Directory, "link")); err != nil {
 		t.Fatal(err)
 	}
-	const content = "hello from sleep\n"
+	const content = "hello from sleep\n" // the 17 bytes that the fake container wrote to stdout
 	latest := filepath.Join(filepath.Dir(e.Directory), "latest")
 	for _, tc := range []struct {
 		path, query string
 		status      int
 		contains    string
 	}{
+		// Valid requests. Without an offset, or with -1, /files/read returns only the file's size.
 		{"/files/read", "path=" + e.Directory + "/stdout&offset=0", 200, `{"data":"hello from sleep\n","offset":0}`},
 		{"/files/read.json", "path=" + e.Directory + "/stdout&offset=6&length=4", 200, `{"data":"from","offset":6}`},
 		{"/slave(1)/files/read", "path=" + e.Directory + "/stdout", 200, `{"data":"","offset":17}`},
@@ -533,6 +559,7 @@ func TestFilesOfATask(t *testing.T) {
 		{"/files/browse", "path=" + e.Directory, 200, `"mode":"-rw-r--r--"`},
 		{"/files/browse.json", "path=" + e.Directory + "/", 200, `"size":17`},
 
+		// Invalid parameters and missing files.
 		{"/files/read", "", 400, "path"},
 		{"/files/read", "path=" + e.Directory, 400, "not a regular file"},
 		{"/files/read", "path=" + e.Directory + "/stdout&offset=x", 400, "offset"},
@@ -545,6 +572,7 @@ func TestFilesOfATask(t *testing.T) {
 		{"/files/download", "path=" + e.Directory + "/none", 404, "not found"},
 		{"/files/download", "path=" + e.Directory, 400, "not a regular file"},
 
+		// Attempts to leave the sandbox.
 		{"/files/read", "path=" + secret + "&offset=0", 404, "no sandbox"},
 		{"/files/read", "path=" + e.Directory + "/link&offset=0", 400, "invalid"},
 		{"/files/download", "path=" + e.Directory + "/link", 400, "invalid"},
@@ -554,14 +582,17 @@ func TestFilesOfATask(t *testing.T) {
 		{"/files/browse", "path=/", 404, "no sandbox"},
 	} {
 		body, status := a.get(tc.path + "?" + tc.query)
-		if status != tc.status || !strings.Contains(body, tc.contains) || strings.Contains(body, `agent_id":"a1"`) {
+		leaksSecret := strings.Contains(body, `agent_id":"a1"`) // part of identity.json
+		if status != tc.status || !strings.Contains(body, tc.contains) || leaksSecret {
 			t.Errorf("%s?%s: %d %q, want %d with %q", tc.path, tc.query, status, body, tc.status, tc.contains)
 		}
 	}
+
+	// The sandbox stays readable after the task has completed.
 	s.kill("t1", 0)
 	s.expect(v1.TaskState_TASK_KILLED)
 	a.waitForBody("/state", `"completed_frameworks":[{`)
 	if body, status := a.get("/files/read?offset=0&path=" + e.Directory + "/stdout"); status != 200 || !strings.Contains(body, "from sleep") {
-		t.Errorf("after the end: %d %q", status, body)
+		t.Errorf("stdout of the completed task: got %d %q, want its content", status, body)
 	}
 }

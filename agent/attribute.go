@@ -45,6 +45,7 @@ func parseValue(a *v1.Attribute, value string) error {
 		if err != nil {
 			return err
 		}
+		// r contains one resource, or none if the ranges or the set are empty.
 		for _, p := range r.Proto() {
 			a.Type, a.Ranges, a.Set = p.Type, p.Ranges, p.Set
 		}

@@ -2,6 +2,10 @@ package agent
 
 // These tests check that a task or executor can't break the agent's stream to the master with too
 // much data, even if an earlier release accepted that data and saved it in the checkpoint.
+//
+// newStoppedAgent (recover_test.go) leaves behind a work_dir and the containers of three tasks:
+// "running", "killing", which is in its grace period, and "unacked", whose TASK_RUNNING is not
+// acknowledged. Its restart method starts a new agent on that state.
 
 import (
 	"context"
@@ -19,7 +23,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// rewriteTasks applies change to every task in the stopped agent's checkpoint.
+// rewriteTasks applies change to every task in the stopped agent's checkpoint. A task is stored as
+// two records: its description (Task), and its changing state, including its statuses (Life).
 func (prev *stoppedAgent) rewriteTasks(change func(*pb.Task, *pb.Life)) {
 	prev.t.Helper()
 	prev.rewrite(func(records map[string][]byte) (changes []checkpoint.Change) {
@@ -50,6 +55,7 @@ func (prev *stoppedAgent) rewriteTasks(change func(*pb.Task, *pb.Life)) {
 func TestLargeRecords(t *testing.T) {
 	testenv.NotShort(t, "copies hundreds of MiB")
 	prev := newStoppedAgent(t)
+	// Each of these fields alone is too large for a message.
 	long := strings.Repeat("x", 9<<20)
 	prev.rewriteTasks(func(task *pb.Task, life *pb.Life) {
 		task.Info.Labels = &v1.Labels{Labels: []*v1.Label{{Key: proto.String("k"), Value: &long}}}
@@ -57,22 +63,27 @@ func TestLargeRecords(t *testing.T) {
 			s.Data, s.Message = make([]byte, 17<<20), &long
 		}
 	})
+
+	// The agent reregisters with all tasks, and resends the pending update, labeled as shortened.
 	_, s, states := prev.restart()
-	if len(states) != 3 || states["going"] != v1.TaskState_TASK_RUNNING {
-		t.Errorf("the agent reports %v", states)
+	if len(states) != 3 || states["running"] != v1.TaskState_TASK_RUNNING {
+		t.Errorf("tasks after the restart: got %v, want all three", states)
 	}
 	u := s.nextUpdate()
 	if string(u.GetStatus().GetUuid()) != string(prev.unackedUUID) || u.GetStatus().GetLabels().GetLabels()[0].GetKey() != labels.Shortened {
 		t.Errorf("got %.1000v, want the shortened update that was not acknowledged", u)
 	}
 	s.ack(u)
-	s.kill("going", 0)
+
+	// The stream still works.
+	s.kill("running", 0)
 	s.expect(v1.TaskState_TASK_KILLED)
 }
 
 // TestOutbox checks that a flood of executor messages neither closes the stream nor displaces status
 // updates.
 func TestOutbox(t *testing.T) {
+	// The outbox calls fail to close the stream when it overflows. Nothing drains it in this test.
 	ctx, fail := context.WithCancelCause(t.Context())
 	o := newOutbox(fail)
 	message := &link.FromAgent{Message: &link.FromAgent_ExecutorMessage{
@@ -86,7 +97,7 @@ func TestOutbox(t *testing.T) {
 		o.send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{}})
 	}
 	if ctx.Err() != nil {
-		t.Fatal("the stream ended")
+		t.Fatal("the outbox overflowed and closed the stream")
 	}
 	if n := len(o.take()); n < updates || n > updates+maxExecutorBytes/bounds.Message.Bytes {
 		t.Errorf("%d messages are queued, want all updates and a bounded number of executor messages", n)

@@ -18,8 +18,9 @@ type machine struct {
 const (
 	systemMemBytes  = 1 << 30
 	systemDiskBytes = 5 << 30
-	defaultPorts    = "ports:[31000-32000]"
 )
+
+const defaultPorts = "ports:[31000-32000]"
 
 // capacity returns the resources that an agent offers: those in flag (--resources), plus defaults
 // derived from m for any of cpus, mem, disk and ports that flag leaves out.
@@ -41,7 +42,7 @@ func capacity(flag string, m machine) (resources.Resources, error) {
 		}
 		measured, err := resources.Parse(text, "*")
 		if err != nil {
-			return resources.Resources{}, fmt.Errorf("resources measured: %w", err)
+			return resources.Resources{}, fmt.Errorf("parse detected resources: %w", err)
 		}
 		total = total.Add(measured)
 	}
@@ -61,7 +62,7 @@ func minusSystemReserve(total, system uint64) uint64 {
 func diskBytes(dir string) (uint64, error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("size of the disk of %q: %w", dir, err)
+		return 0, fmt.Errorf("get the file system size of %q: %w", dir, err)
 	}
 	return st.Blocks * uint64(st.Bsize), nil
 }

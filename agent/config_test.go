@@ -28,12 +28,13 @@ func TestDefaultIsValid(t *testing.T) {
 		t.Error(err)
 	}
 	if c.Port != 5051 {
-		t.Errorf("port %d", c.Port)
+		t.Errorf("default port is %d, want 5051", c.Port)
 	}
 }
 
 // TestValidateNamesEveryProblem checks that Validate reports all invalid flags, not just the first.
 func TestValidateNamesEveryProblem(t *testing.T) {
+	// SetDefaults is not called, so the empty host name and the zero durations are invalid too.
 	c := Config{
 		IP: "x", AdvertiseIP: "y", Port: -1, AdvertisePort: 70000, WorkDir: "rel",
 		MaxCompletedFrameworks: -1, MaxCompletedTasksPerFramework: -1,
@@ -53,7 +54,8 @@ func TestValidateNamesEveryProblem(t *testing.T) {
 }
 
 // TestCapacity checks that resources missing from --resources get defaults based on the machine's
-// size.
+// size. The agent leaves 1 GiB of memory and 5 GiB of disk to the system, but at most half of each.
+// mem and disk are in MiB.
 func TestCapacity(t *testing.T) {
 	big := machine{cpus: 8, memBytes: 16 << 30, diskBytes: 100 << 30}
 	for _, tc := range []struct {
@@ -62,7 +64,7 @@ func TestCapacity(t *testing.T) {
 		want string
 	}{
 		{"", big, "cpus:8;mem:15360;disk:97280;ports:[31000-32000]"},
-		{"", machine{2, 1 << 30, 6 << 30}, "cpus:2;mem:512;disk:3072;ports:[31000-32000]"},
+		{"", machine{cpus: 2, memBytes: 1 << 30, diskBytes: 6 << 30}, "cpus:2;mem:512;disk:3072;ports:[31000-32000]"},
 		{"cpus:0.5;ports:[1-2]", big, "cpus:0.5;mem:15360;disk:97280;ports:[1-2]"},
 		{"cpus(web):2", big, "cpus(web):2;mem:15360;disk:97280;ports:[31000-32000]"},
 		{"mem:1;disk:2;cpus:3;ports:[4-5];gpus:1", big, "mem:1;disk:2;cpus:3;ports:[4-5];gpus:1"},
@@ -82,6 +84,7 @@ func TestCapacity(t *testing.T) {
 // TestAttributes checks that each type of attribute is parsed, and that malformed attributes are
 // rejected.
 func TestAttributes(t *testing.T) {
+	// Spaces and empty entries are ignored. 1e400 overflows a float64, so it counts as text.
 	got, err := parseAttributes(" rack : r1 ;size:4.5;ports:[1-2, 5-5];os:{a,b};url:http://h:80/; ;\nzone:1e400")
 	if err != nil {
 		t.Fatal(err)
@@ -121,14 +124,14 @@ func FuzzAttributes(f *testing.F) {
 			return
 		}
 		for _, a := range list {
-			set := 0
+			set := 0 // number of value fields that are set; must be exactly one
 			for _, is := range []bool{a.Scalar != nil, a.Ranges != nil, a.Set != nil, a.Text != nil} {
 				if is {
 					set++
 				}
 			}
 			if set != 1 || a.GetName() == "" || math.IsNaN(a.GetScalar().GetValue()) || math.IsInf(a.GetScalar().GetValue(), 0) {
-				t.Fatalf("%q gives %v", text, a)
+				t.Fatalf("parseAttributes(%q) returned the invalid attribute %v", text, a)
 			}
 		}
 	})
@@ -153,7 +156,7 @@ func TestAddress(t *testing.T) {
 		}
 	}
 	if ip := net.ParseIP(firstIP()); ip == nil || ip.To4() == nil {
-		t.Errorf("first address %q", firstIP())
+		t.Errorf("firstIP() = %q, want an IPv4 address", firstIP())
 	}
 }
 
@@ -169,8 +172,10 @@ func TestIdentityOutlivesTheProcess(t *testing.T) {
 		t.Errorf("a second agent on one work_dir: %v", err)
 	}
 	if i, err := h.load(); err != nil || i != (identity{}) {
-		t.Errorf("a new agent is %v, %v", i, err)
+		t.Errorf("load in a new work_dir = %v, %v; want no identity", i, err)
 	}
+
+	// The identity that was saved last survives closing and reopening the work_dir.
 	want := identity{Version: 1, AgentID: "m-S0", BootID: "b"}
 	for _, err := range []error{h.save(identity{AgentID: "old"}), h.save(want), h.close()} {
 		if err != nil {
@@ -182,7 +187,7 @@ func TestIdentityOutlivesTheProcess(t *testing.T) {
 	}
 	defer h.close()
 	if got, err := h.load(); err != nil || got != want {
-		t.Errorf("loaded %v, %v", got, err)
+		t.Errorf("load after reopening = %v, %v; want %v", got, err, want)
 	}
 	// Saving an unchanged identity must not write, because the disk may be full. A directory in
 	// place of the temporary file makes every write fail.
@@ -195,13 +200,13 @@ func TestIdentityOutlivesTheProcess(t *testing.T) {
 	if err := h.save(identity{AgentID: "other"}); err == nil {
 		t.Error("save returned no error although it could not write the file")
 	}
-	for range 2 {
+	for range 2 { // forget is idempotent
 		if err := h.forget(); err != nil {
 			t.Error(err)
 		}
 	}
 	if i, err := h.load(); err != nil || i != (identity{}) {
-		t.Errorf("after forget %v, %v", i, err)
+		t.Errorf("load after forget = %v, %v; want no identity", i, err)
 	}
 }
 

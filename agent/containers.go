@@ -79,6 +79,7 @@ func (s *containers) launch(e core.Launch) {
 			if err != nil {
 				delete(s.all, e.Container)
 				failed := core.LaunchFailed{Container: e.Container, Err: err}
+				// If the command itself could not be run, report the exit code that a shell would.
 				if command := (*containerizer.CommandError)(nil); errors.As(err, &command) {
 					failed.ExitCode = &command.Code
 				}
@@ -118,11 +119,14 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	}
 	s.disk.limit(p.Spec.Sandbox, e.DiskBytes)
 	if len(p.URIs) > 0 {
+		// The containerizer calls Fill during the launch, once it knows the container's user.
 		p.Spec.Fill = func(ctx context.Context, uid, gid uint32) error { return s.fetchURIs(ctx, p, uid, gid) }
 	}
 	return s.launchWithRetry(ctx, p.Spec)
 }
 
+// makeSandbox creates a container's sandbox: at e.Dir for a nested or standalone container, and
+// otherwise at the path that e.Run determines.
 func (s *containers) makeSandbox(e core.Launch) error {
 	if e.Dir != "" {
 		return sandbox.MakeAt(s.workDir, e.Dir, e.Plan.Dirs, e.Run, e.Plan.ParentDirs)
@@ -176,7 +180,8 @@ func (s *containers) watchExit(id ids.ContainerID) {
 		}
 		s.postResult(func() {
 			if c := s.all[id]; c != nil {
-				if c.running = false; !c.Nested {
+				c.running = false
+				if !c.Nested { // the usage of nested and standalone containers is not reported
 					s.onExit(id, c, t.Usage)
 				}
 			}

@@ -89,6 +89,7 @@ func (d *diskMeter) measure(v *core.View) {
 // targets returns the containers to measure: those of running custom executors, and of running tasks
 // that have no custom executor.
 func (d *diskMeter) targets(v *core.View) (all []diskTarget) {
+	// add completes m with the paths and layers that count towards its limit, and appends it to all.
 	add := func(m diskTarget, r workdir.Run, f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource) {
 		m.paths, m.layers = []string{r.Path(d.workDir)}, []ids.ContainerID{m.container}
 		// Named volumes count while the container runs, or it could fill the disk with them.
@@ -105,6 +106,7 @@ func (d *diskMeter) targets(v *core.View) (all []diskTarget) {
 	}
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
+			// A task group's executor has no process. PID is 0 until the launch has completed.
 			if x.Exists && !x.Group && x.PID > 0 {
 				add(diskTarget{container: x.Container, limitBytes: x.DiskBytes}, x.Run, f.Info, x.Info.GetContainer(), x.Info.GetResources())
 			}
@@ -154,10 +156,11 @@ func (d *diskMeter) size(ctx context.Context, c diskTarget) (sum sandbox.Use, er
 func diskLimitEnd(d httpapi.DiskUse) task.End {
 	end := task.End{State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum()}
 	if limit := sandbox.Limit(d.LimitBytes); d.Used.Bytes > limit.Bytes {
+		usedMiB := (d.Used.Bytes + 1<<20 - 1) >> 20 // rounded up, so that it visibly exceeds the limit
 		end.Message = fmt.Sprintf("Disk limit exceeded: %d MiB used of %d MiB, by the sandbox, named volumes and changes to the image's files",
-			(d.Used.Bytes+1<<20-1)>>20, limit.Bytes>>20)
+			usedMiB, limit.Bytes>>20)
 	} else {
-		end.Message = fmt.Sprintf("Disk limit exceeded: %d files of the %d that go with a disk of %d MiB, "+
+		end.Message = fmt.Sprintf("Disk limit exceeded: %d files of the %d allowed for a disk of %d MiB, "+
 			"in the sandbox, named volumes and changes to the image's files; ask for more disk to be allowed more files",
 			d.Used.Files, limit.Files, limit.Bytes>>20)
 	}

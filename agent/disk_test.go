@@ -1,5 +1,10 @@
 package agent
 
+// startAgent runs a real agent with fake containers, and the test acts as its master through the
+// stream s (see fake_test.go). Tasks have no disk resource unless a test adds one. Setting
+// layerBytes or layerFiles simulates that every container wrote that much to its image's file
+// system.
+
 import (
 	"context"
 	"os"
@@ -20,6 +25,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
+// oneMiBFileLimit is how many files sandbox.Limit allows for oneMiBDisk: 10,000 plus 64 per MiB.
+const oneMiBFileLimit = 10_064
+
 func oneMiBDisk() *v1.Resource {
 	return &v1.Resource{Name: proto.String("disk"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(1)}}
 }
@@ -30,6 +38,7 @@ type fakeProjects struct {
 	limits map[string]sandbox.Use // by the directory's base name, which is the container ID
 }
 
+// Count returns arbitrary numbers, which no test checks.
 func (p *fakeProjects) Count() (total, free int, err error) { return 5001, 5000, nil }
 
 func (p *fakeProjects) Limit(dir string, bytes, inodes int64) error {
@@ -52,16 +61,16 @@ func TestProjectQuota(t *testing.T) {
 	a.start()
 	s := m.accept()
 	s.welcome("a1")
-	bounded := runMessage("bounded", "sleep")
-	bounded.GetRunTask().Task.Resources = append(bounded.GetRunTask().Task.Resources, oneMiBDisk())
-	s.send(bounded)
+	limited := runMessage("limited", "sleep")
+	limited.GetRunTask().Task.Resources = append(limited.GetRunTask().Task.Resources, oneMiBDisk())
+	s.send(limited)
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
-	startTask(a, s, "free", "sleep")
+	startTask(a, s, "unlimited", "sleep")
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.limits) != 1 || p.limits[string(a.containers.containerOf("bounded"))] != (sandbox.Use{Bytes: 1 << 20, Files: 10_064}) {
-		t.Errorf("limits %v", p.limits)
+	if len(p.limits) != 1 || p.limits[string(a.containers.containerOf("limited"))] != (sandbox.Use{Bytes: 1 << 20, Files: oneMiBFileLimit}) {
+		t.Errorf("got quotas %v, want only one, of 1 MiB, for the limited task", p.limits)
 	}
 }
 
@@ -80,11 +89,11 @@ func TestFileQuota(t *testing.T) {
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	a.containers.mu.Lock()
-	a.containers.layerFiles = 20_000
+	a.containers.layerFiles = 20_000 // more than oneMiBFileLimit
 	a.containers.mu.Unlock()
 	end := s.expect(v1.TaskState_TASK_FAILED)
 	if end.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK ||
-		!strings.Contains(end.GetMessage(), "files of the 10064 that go with a disk of 1 MiB") {
+		!strings.Contains(end.GetMessage(), "files of the 10064 allowed for a disk of 1 MiB") {
 		t.Errorf("unexpected status %v", end)
 	}
 }
@@ -98,19 +107,22 @@ func TestDiskQuota(t *testing.T) {
 	})
 	s := m.accept()
 	s.welcome("a1")
-	unlimited, bounded := runMessage("free", "sleep"), runMessage("bounded", "sleep")
-	bounded.GetRunTask().Task.Resources = append(bounded.GetRunTask().Task.Resources, oneMiBDisk())
+	unlimited, limited := runMessage("unlimited", "sleep"), runMessage("limited", "sleep")
+	limited.GetRunTask().Task.Resources = append(limited.GetRunTask().Task.Resources, oneMiBDisk())
 	s.send(unlimited)
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
-	s.send(bounded)
+	s.send(limited)
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
+
+	// Both tasks now use about 3 MiB. Only the limited one fails, and its status names the 1 MiB
+	// limit.
 	a.containers.mu.Lock()
 	a.containers.layerBytes = 3<<20 - 1000
 	a.containers.mu.Unlock()
 	end := s.expect(v1.TaskState_TASK_FAILED)
-	if end.GetTaskId().GetValue() != "bounded" ||
+	if end.GetTaskId().GetValue() != "limited" ||
 		end.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK ||
 		end.GetSource() != v1.TaskStatus_SOURCE_AGENT ||
 		!strings.Contains(end.GetMessage(), "MiB used of 1 MiB, by the sandbox") ||
@@ -121,6 +133,8 @@ func TestDiskQuota(t *testing.T) {
 	if body, _ := a.get("/metrics/snapshot"); !strings.Contains(body, `"slave/tasks_running":1`) {
 		t.Errorf("the task without a disk resource stopped: %s", body)
 	}
+
+	// A second agent, which does not enforce limits, measures a task but leaves it running.
 	b := startAgent(t, m.addr, func(c *Config) {
 		c.ContainerDiskWatchInterval, c.EnforceContainerDiskQuota = 10*time.Millisecond, false
 	})
@@ -129,7 +143,7 @@ func TestDiskQuota(t *testing.T) {
 	b.containers.mu.Lock()
 	b.containers.layerBytes = 5 << 20
 	b.containers.mu.Unlock()
-	unenforced := runMessage("again", "sleep")
+	unenforced := runMessage("unenforced", "sleep")
 	unenforced.GetRunTask().Task.Resources = append(unenforced.GetRunTask().Task.Resources, oneMiBDisk())
 	s.send(unenforced)
 	s.expect(v1.TaskState_TASK_STARTING)
@@ -155,12 +169,14 @@ func TestPartialDiskUsage(t *testing.T) {
 		step: func(ev core.Event) { _, evicted = ev.(core.Evict) },
 	}
 	defer d.close()
+	// The sandbox alone holds 2 MiB, twice the task's limit.
 	run := workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "c"}
 	if err := os.WriteFile(filepath.Join(must(sandbox.Make(d.workDir, run, nil, nil)), "data"), make([]byte, 2<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	running := core.Task{Container: "c", Run: run, Exists: true, State: task.Running, DiskBytes: 1 << 20}
 	d.measure(&core.View{Frameworks: []core.Framework{{Tasks: []core.Task{running}}}})
+	// No loop is running, so wait for the measurement and then run the job that handles its result.
 	d.workers.Wait()
 	d.drain()
 	if !evicted {

@@ -36,11 +36,12 @@ func (x *executors) find(ctx context.Context, c *executor.Call) (id ids.Containe
 	id, subscribed, err = x.core.ExecutorContainer(
 		ids.FrameworkID(c.GetFrameworkId().GetValue()), ids.ExecutorID(c.GetExecutorId().GetValue()))
 	if err != nil {
+		// Keep the text but replace the error's class, so that the API responds with 400.
 		return "", false, fmt.Errorf("%s: %w", errs.Text(err), errs.Invalid)
 	}
 	// Tokens don't expire, and an earlier executor with the same IDs may have been another tenant's.
 	if caller := guard.Caller(ctx).Container; caller != nil && caller.ID != id {
-		return "", false, fmt.Errorf("the token is that of container %s, but the executor runs in another one: %w", caller.ID, errs.Invalid)
+		return "", false, fmt.Errorf("the token belongs to container %s, but the executor runs in another one: %w", caller.ID, errs.Invalid)
 	}
 	return id, subscribed, nil
 }
@@ -50,6 +51,7 @@ func (x *executors) find(ctx context.Context, c *executor.Call) (id ids.Containe
 // Errors: errs.Invalid if there is no such executor.
 func (x *executors) Subscribe(ctx context.Context, c *executor.Call) (<-chan *executor.Event, error) {
 	stream := make(chan *executor.Event, executorQueue)
+	// err is the job's own result. loopErr means that ctx was canceled or the loop has stopped.
 	err, loopErr := ask(ctx, x.inbox, func() error {
 		id, _, err := x.find(ctx, c)
 		if err != nil {

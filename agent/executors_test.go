@@ -18,6 +18,7 @@ import (
 // handles its SUBSCRIBE.
 func TestCanceledSubscribe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		// Set up a real core, but no loop: jobs posted to the inbox stay queued until x.drain.
 		var n byte
 		c := core.New(core.Config{
 			Agent: &v1.AgentInfo{}, WorkDir: "/work", CheckURIs: fetch.Check, ExecutorRegistrationTimeout: time.Minute,
@@ -28,15 +29,21 @@ func TestCanceledSubscribe(t *testing.T) {
 			streams: map[ids.ContainerID]chan *executor.Event{},
 		}
 		defer x.close()
+
+		// Register the agent, and launch a task whose command is moved to the custom executor "e".
 		m := runMessage("t", "sleep")
 		run := m.GetRunTask()
 		run.Task.Executor, run.Task.Command = &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: run.Task.Command}, nil
 		x.step(core.Attached{Welcome: welcome().GetWelcome()})
 		x.step(core.Message{Message: m})
 		call := &executor.Call{FrameworkId: run.Framework.Id, ExecutorId: run.Task.Executor.ExecutorId}
+		// The executor must exist, or Subscribe would open no stream and the test would prove
+		// nothing.
 		if _, _, err := x.find(t.Context(), call); err != nil {
 			t.Fatal(err)
 		}
+
+		// The caller gives up while its job is still queued. The job runs only afterwards.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := x.Subscribe(ctx, call); !errors.Is(err, context.DeadlineExceeded) {

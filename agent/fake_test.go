@@ -1,5 +1,8 @@
 package agent
 
+// This file contains the fakes between which the tests run a real agent: fakeContainers replaces
+// containerd, and fakeMaster lets the test act as the master.
+
 import (
 	"context"
 	"fmt"
@@ -15,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/launch"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -32,13 +36,16 @@ import (
 //	pull      blocks in Launch until canceled, like an endless image pull
 //	fail      does not start
 //	lose      starts, but Launch returns an error
+//
+// Any other command behaves like sleep. Every process that starts has PID 42, and writes
+// "hello from <command>\n" to the stdout file in its sandbox.
 type fakeContainers struct {
 	mu        sync.Mutex
-	running   map[ids.ContainerID]*fakeProcess
+	running   map[ids.ContainerID]*fakeProcess // from Launch until Destroy, even if the process has exited
 	destroyed map[ids.ContainerID]bool
-	orphans   []ids.ContainerID
+	orphans   []ids.ContainerID // extra IDs that Recover reports as orphans
 
-	signalled       map[ids.ContainerID]int
+	signalled       map[ids.ContainerID]int                 // number of signals that each container received
 	execExitCode    int                                     // exit code of processes started by Exec
 	destroyFailures int                                     // number of upcoming Destroy calls that fail
 	sample          func(containerizer.Spec) isolator.Usage // computes the result of Usage; if nil, the usage is constant
@@ -47,6 +54,7 @@ type fakeContainers struct {
 	signalFailures  int // number of upcoming Signal calls that fail as if containerd were down
 }
 
+// fakeProcess is the main process of a fake container.
 type fakeProcess struct {
 	spec     containerizer.Spec
 	exit     chan struct{} // closed when the process exits
@@ -91,6 +99,7 @@ func (f *fakeContainers) Launch(ctx context.Context, s containerizer.Spec) (cont
 	return containerizer.Launched{PID: 42}, nil
 }
 
+// end makes the process exit with code, having used one second of CPU time.
 func (p *fakeProcess) end(code int) {
 	p.term = containerizer.Termination{Code: code, Usage: isolator.Usage{At: time.Now(), CPU: time.Second}}
 	close(p.exit)
@@ -134,7 +143,7 @@ func (f *fakeContainers) Signal(_ context.Context, id ids.ContainerID, sig sysca
 	if p.spec.Value == "stubborn" && sig == syscall.SIGTERM {
 		return nil
 	}
-	p.end(128 + int(sig))
+	p.end(128 + int(sig)) // the exit code that a shell reports for a signal
 	return nil
 }
 
@@ -155,7 +164,7 @@ func (f *fakeContainers) Destroy(_ context.Context, id ids.ContainerID) error {
 		return fmt.Errorf("container %s: device or resource busy", id)
 	}
 	if p := f.running[id]; p != nil && !p.ended() {
-		p.end(137)
+		p.end(128 + int(syscall.SIGKILL))
 	}
 	delete(f.running, id)
 	f.destroyed[id] = true
@@ -243,6 +252,33 @@ func (f *fakeContainers) count() int {
 	return len(f.running)
 }
 
+// containerOf returns the ID of a task's container, or "" if it has none.
+func (f *fakeContainers) containerOf(task string) ids.ContainerID {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for id, p := range f.running {
+		if p.spec.Labels[launch.LabelTask] == task {
+			return id
+		}
+	}
+	return ""
+}
+
+// signals returns how many signals a task's container has received.
+func (f *fakeContainers) signals(task string) int {
+	id := f.containerOf(task)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.signalled[id]
+}
+
+// process returns a container's process, or nil if the container does not exist.
+func (f *fakeContainers) process(id ids.ContainerID) *fakeProcess {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.running[id]
+}
+
 // fakeMaster serves AgentLink and hands each stream to the test.
 type fakeMaster struct {
 	link.UnimplementedAgentLinkServer
@@ -261,6 +297,7 @@ type masterStream struct {
 	once  sync.Once
 }
 
+// startMaster runs a fakeMaster on a loopback port until the test ends.
 func startMaster(t *testing.T) *fakeMaster {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -282,6 +319,7 @@ func startMaster(t *testing.T) *fakeMaster {
 	return m
 }
 
+// Attach hands a new stream to accept, and keeps it open until the test or the agent closes it.
 func (m *fakeMaster) Attach(call grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]) error {
 	s := &masterStream{t: m.t, call: call, in: make(chan *link.FromAgent, 1024), close: make(chan struct{})}
 	m.streams <- s
@@ -322,6 +360,7 @@ func receive[T any](t *testing.T, what string, c <-chan T) T {
 	}
 }
 
+// end closes the stream from the master's side, which makes the agent reconnect.
 func (s *masterStream) end() { s.once.Do(func() { close(s.close) }) }
 
 func (s *masterStream) send(m *link.FromMaster) {
@@ -391,16 +430,33 @@ func (s *masterStream) ack(u *link.StatusUpdate) {
 	}}})
 }
 
-// run launches a task for agent a1.
+// run asks the agent to launch the task that runMessage describes.
 func (s *masterStream) run(task ids.TaskID, command string) {
 	s.t.Helper()
 	s.send(runMessage(task, command))
 }
 
+// kill asks the agent to kill a task of framework f1 with the given grace period.
 func (s *masterStream) kill(task ids.TaskID, grace time.Duration) {
 	s.t.Helper()
 	s.send(&link.FromMaster{Message: &link.FromMaster_KillTask{KillTask: &link.KillTask{
 		FrameworkId: ids.FrameworkID("f1").Proto(), TaskId: task.Proto(),
 		KillPolicy: &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(grace))}},
 	}}})
+}
+
+// runMessage returns the RunTask message for a command task of framework f1 on agent a1, with 0.5
+// CPUs and 64 MB of memory.
+func runMessage(task ids.TaskID, command string) *link.FromMaster {
+	return &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
+		Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f1").Proto(), Name: proto.String("fw"), User: proto.String("root")},
+		Task: &v1.TaskInfo{
+			Name: proto.String("name of " + string(task)), TaskId: task.Proto(), AgentId: ids.AgentID("a1").Proto(),
+			Command: &v1.CommandInfo{Value: &command},
+			Resources: []*v1.Resource{
+				{Name: proto.String("cpus"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(0.5)}},
+				{Name: proto.String("mem"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(64)}},
+			},
+		},
+	}}}
 }

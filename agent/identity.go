@@ -32,7 +32,7 @@ const identityVersion = 1
 // preserved in home.members.
 type identityFile struct {
 	identity
-	Features *features.Set `json:"features,omitempty"` // the features that this file uses
+	Features *features.Set `json:"features,omitempty"` // format extensions in use; see package features
 }
 
 // home holds the exclusive lock on the work_dir, and loads and saves the agent's identity in it.
@@ -110,7 +110,9 @@ func (h *home) load() (identity, error) {
 // encode returns the content of identity.json for i. It preserves JSON members that a newer release
 // added, by decoding the known members on top of a copy of the old ones.
 func (h *home) encode(i identity) ([]byte, error) {
-	known, err := json.Marshal(identityFile{i, features.AgentFiles.Merge(features.AgentFiles.Using(h.release), h.features)})
+	// This release uses no format features in the file, but keeps those that a newer one listed.
+	used := features.AgentFiles.Merge(features.AgentFiles.Using(h.release), h.features)
+	known, err := json.Marshal(identityFile{identity: i, Features: used})
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 const inboxSize = 256
 
 // errStopped is returned for a job that is submitted to, or abandoned by, a loop that has stopped.
-var errStopped = fmt.Errorf("the agent has ended: %w", errs.Unavailable)
+var errStopped = fmt.Errorf("the agent has stopped: %w", errs.Unavailable)
 
 // inbox is the job queue of the loop, whose goroutine owns the agent's state. Other goroutines
 // access that state by posting a function (a job) for the loop to run. In the other direction, the

@@ -48,6 +48,8 @@ const (
 	// newerFilesAdvice is the advice in errors about files that this release can't use.
 	newerFilesAdvice = "start the release that wrote it, or a newer one; or end all its tasks and begin as a new agent with --recover=cleanup"
 	// tooOldMessage is the error text that an agent prints if it is too old to know about features.
+	// Do not reword it: it is part of the key of the checkpoint.Barrier, so a barrier that was
+	// written with the old text would never be cleared.
 	tooOldMessage = "this file uses what this release does not know: start the newer release again, and not with --strict=false"
 )
 
@@ -75,7 +77,7 @@ func (v *inventory) track(records map[string][]byte) {
 		prefix, _, _ := strings.Cut(key, "/")
 		feature, ok := featureOf[prefix+"/"]
 		switch {
-		case !ok:
+		case !ok: // this kind of record needs no feature
 		case len(value) == 0:
 			delete(v.users[feature], key)
 		case v.users[feature] == nil:
@@ -98,6 +100,7 @@ func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 		}
 	}
 	set := features.AgentFiles.Merge(features.AgentFiles.Using(v.release, names...), v.loaded)
+	// The Set is nil only if this program is built to imitate a release that predates Sets.
 	if set == nil {
 		return nil
 	}
@@ -108,8 +111,8 @@ func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 	if bytes.Equal(v.next, v.stored) {
 		return nil
 	}
-	needed := len(features.AgentFiles.NeedBarrier(set)) > 0
-	return []checkpoint.Change{{Key: featuresKey, Value: v.next}, checkpoint.Barrier(tooOldMessage, needed)}
+	needsBarrier := len(features.AgentFiles.NeedBarrier(set)) > 0
+	return []checkpoint.Change{{Key: featuresKey, Value: v.next}, checkpoint.Barrier(tooOldMessage, needsBarrier)}
 }
 
 // committed notes that the last result of changes is stored.
@@ -128,6 +131,8 @@ func (v *inventory) encode(key string, record proto.Message) []byte {
 	if err != nil {
 		panic(fmt.Sprintf("encode a record: %v", err)) // a bug: this program built the message
 	}
+	// Appending encoded fields to a protobuf message adds them to it. If the record still carries
+	// its unknown fields, Marshal has already written them.
 	if len(record.ProtoReflect().GetUnknown()) == 0 {
 		b = append(b, v.unknown[key]...)
 	}

@@ -3,6 +3,11 @@ package agent
 // These tests check that an agent can use the files of a newer release, unless they require an
 // unknown feature. In that case it must leave all containers alone. Most tests stop an agent, edit
 // its files as a newer release would, and start another agent on the same containers.
+//
+// newStoppedAgent (recover_test.go) leaves behind a work_dir and the containers of three tasks:
+// "running", "killing", which is in its grace period, and "unacked", whose TASK_RUNNING is not
+// acknowledged. Its restart method starts a new agent on that state. The names "pinned-cpus",
+// "planet" and "moons" are made up, so no release knows them.
 
 import (
 	"errors"
@@ -75,7 +80,7 @@ func TestNewerFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := newAgentOn(t, prev.master.addr, prev.containers, prev.config); !errors.Is(err, errs.Unsupported) {
-		t.Errorf("a new agent on files that it does not know: %v", err)
+		t.Errorf("start without an identity: got %v, want errs.Unsupported", err)
 	}
 	if err := os.Rename(identity+".away", identity); err != nil {
 		t.Fatal(err)
@@ -101,10 +106,9 @@ func TestCleanupOfNewerFiles(t *testing.T) {
 		prev.config(c)
 		c.Recover, c.ExecutorShutdownGrace = RecoverCleanup, 10*time.Millisecond
 	})
-	if err := receive(t, "the agent's exit", a.runErr); err != nil {
+	if err := a.waitForExit(); err != nil {
 		t.Error(err)
 	}
-	a.cancel = nil
 	if n := prev.containers.count(); n > 0 {
 		t.Errorf("%d containers are left", n)
 	}
@@ -118,23 +122,29 @@ func TestCleanupOfNewerFiles(t *testing.T) {
 	}
 }
 
-// TestNewerFieldsStay checks that unknown fields and unknown records from a newer release survive
+// TestUnknownFieldsPreserved checks that unknown fields and unknown records from a newer release survive
 // when this release updates the checkpoint.
-func TestNewerFieldsStay(t *testing.T) {
+func TestUnknownFieldsPreserved(t *testing.T) {
 	prev := newStoppedAgent(t)
+	// Append an unknown field (number 900) to the record of a task's state, and add an unknown
+	// record.
 	extra := protowire.AppendString(protowire.AppendTag(nil, 900, protowire.BytesType), "later")
-	life := prefixes[core.LifeRecord] + string(prev.containers.containerOf("going"))
+	life := prefixes[core.LifeRecord] + string(prev.containers.containerOf("running"))
 	prev.rewrite(func(records map[string][]byte) []checkpoint.Change {
 		return []checkpoint.Change{{Key: life, Value: append(slices.Clone(records[life]), extra...)}, {Key: "planet/1", Value: []byte("x")}}
 	})
+
+	// Killing the task makes the agent rewrite its record. TASK_KILLED is left unacknowledged.
 	a, s, _ := prev.restart()
-	s.kill("going", time.Second)
+	s.kill("running", time.Second)
 	for s.nextUpdate().GetStatus().GetState() != v1.TaskState_TASK_KILLED {
 		s.t.Log("waiting for TASK_KILLED")
 	}
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
+
+	// A rewrite without changes just reads the records.
 	records := prev.rewrite(func(map[string][]byte) []checkpoint.Change { return nil })
 	if !strings.HasSuffix(string(records[life]), string(extra)) || string(records["planet/1"]) != "x" {
 		t.Errorf("fields of a newer release are lost: %q, %q", records[life], records["planet/1"])
@@ -145,11 +155,16 @@ func TestNewerFieldsStay(t *testing.T) {
 // that the set is written only when it changes.
 func TestFeaturesInUse(t *testing.T) {
 	v := newInventory("r")
+	// featuresAfter commits change, and returns the features in the new set, required ones first. A
+	// key's prefix determines its feature (see featureOf). {1} stands for any content, nil deletes
+	// the record, and an empty record uses no feature.
 	featuresAfter := func(change map[string][]byte) string {
 		t.Helper()
 		changes := v.changes(change)
+		// Expect the new set, and the removal of the checkpoint.Barrier, which these features don't
+		// need.
 		if len(changes) != 2 || changes[1].Value != nil {
-			t.Fatalf("got %v", changes)
+			t.Fatalf("got changes %v, want the feature set and no barrier", changes)
 		}
 		v.committed()
 		s := &features.Set{}
@@ -161,16 +176,17 @@ func TestFeaturesInUse(t *testing.T) {
 	if got := featuresAfter(map[string][]byte{
 		"task/1": {1}, "nested/1": {1}, "nested/2": {1}, "operation/1": {1},
 	}); got != "nested-containers operations" {
-		t.Errorf("uses %q", got)
+		t.Errorf("features after adding records: %q", got)
 	}
+	// Tasks need no feature, and nested/2 still uses "nested-containers".
 	if changes := v.changes(map[string][]byte{"task/2": {1}, "nested/1": nil}); changes != nil {
 		t.Errorf("wrote %v, though nothing changed", changes)
 	}
 	if got := featuresAfter(map[string][]byte{"nested/2": nil, "converted/": {1}}); got != "reservations operations" {
-		t.Errorf("uses %q", got)
+		t.Errorf("features after replacing the last nested container with a reservation: %q", got)
 	}
 	if got := featuresAfter(map[string][]byte{"converted/": {}, "operation/1": nil}); got != "" {
-		t.Errorf("uses %q", got)
+		t.Errorf("got features %q, want none", got)
 	}
 }
 

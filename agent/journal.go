@@ -41,7 +41,8 @@ type disk interface {
 }
 
 // prefixes maps each kind of record to its key prefix. A key is the prefix followed by the record's
-// ID.
+// ID. A task has two records with the same ID: its description (task/) and its changing state
+// (life/). converted/ holds the reservations and volumes that operations created.
 var prefixes = map[core.RecordKind]string{
 	core.FrameworkRecord: "framework/", core.TaskRecord: "task/", core.LifeRecord: "life/", core.ExecutorRecord: "executor/",
 	core.OperationRecord: "operation/", core.ConvertedRecord: "converted/", core.NestedRecord: "nested/",
@@ -67,6 +68,7 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 			return nil, recovery{}, errors.Join(err, j.close())
 		}
 	}
+	// An error from open is not final yet: both branches below replace the file, and err with it.
 	strict := cfg.Strict && !j.newer
 	if isNew {
 		records, problems, err = j.startOver(cfg.WorkDir, release, err)
@@ -97,7 +99,7 @@ func (j *journal) checkRelease(cfg Config, records map[string][]byte) error {
 	if err == nil || cfg.Recover != RecoverCleanup {
 		return err
 	}
-	j.log.Warn("a newer release wrote the files of this agent, which ends all its tasks and then begins as a new one", "err", err)
+	j.log.Warn("the saved state is from a newer release; killing all tasks, so that the next start registers a new agent", "err", err)
 	j.newer = true
 	return nil
 }
@@ -131,8 +133,8 @@ func quarantine(path, why string) error {
 }
 
 // corruptStateAdvice is appended to errors about saved state that can't be read.
-const corruptStateAdvice = "start with --strict=false to go on without what can't be read: " +
-	"containers of tasks that are not known any more are destroyed"
+const corruptStateAdvice = "start with --strict=false to skip the unreadable state: " +
+	"the containers of the affected tasks will be destroyed"
 
 // open opens the store and loads its records. Damage to single records is reported in problems,
 // whereas err means that the whole file is unusable.
@@ -221,7 +223,7 @@ func (j *journal) add(e core.Effect) (now bool) {
 	switch e := e.(type) {
 	case core.Save:
 		key := prefixes[e.Key.Kind] + e.Key.ID
-		if e.Record == nil {
+		if e.Record == nil { // a Save without a record deletes the key
 			j.changes[key] = nil
 			return false
 		}
@@ -229,7 +231,7 @@ func (j *journal) add(e core.Effect) (now bool) {
 		j.changes[key] = j.inventory.encode(key, e.Record)
 		return false
 	case core.Trace:
-		return true
+		return true // only a log line
 	case core.Send:
 		if e.Message.GetPong() != nil {
 			return true // it does not depend on saved state

@@ -66,9 +66,10 @@ type linkOwner interface {
 func (l *linker) run(ctx context.Context) error {
 	r := route.New(l.backoffFactor)
 	wait, next := r.First(l.random()), ""
-	for addr := ""; ; {
+	addr := "" // the master that was tried last
+	for {
 		if err := pause.For(ctx, wait); err != nil {
-			return nil
+			return nil // ctx is done
 		}
 		if next == "" {
 			var err error
@@ -94,7 +95,7 @@ func (l *linker) run(ctx context.Context) error {
 // streamResult describes how a stream ended.
 type streamResult struct {
 	route.Outcome
-	err   error
+	err   error // why the stream ended; only logged
 	fatal error // an error from the owner, which also ends the linker
 }
 
@@ -126,8 +127,10 @@ func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 	}
 	first, err := s.Recv()
 	if err != nil {
-		leader, comeBack := link.Refusal(s.Trailer())
-		return streamResult{Outcome: route.Outcome{Leader: leader, RetryAfter: comeBack}, err: streamError(ctx, err)}
+		// A master that refuses the agent may name the leader, or a time to retry, in the gRPC
+		// trailer.
+		leader, retryAfter := link.Refusal(s.Trailer())
+		return streamResult{Outcome: route.Outcome{Leader: leader, RetryAfter: retryAfter}, err: streamError(ctx, err)}
 	}
 	w := first.GetWelcome()
 	if w == nil {
@@ -135,7 +138,7 @@ func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 		err := fmt.Errorf("master answered with %T", first.GetMessage())
 		return streamResult{err: err, fatal: l.owner.received(ctx, first)}
 	}
-	if err := features.Link.Check(w.GetFeatures(), "master "+addr, "upgrade this agent; its tasks run on meanwhile"); err != nil {
+	if err := features.Link.Check(w.GetFeatures(), "master "+addr, "upgrade this agent; its tasks keep running meanwhile"); err != nil {
 		return streamResult{err: err}
 	}
 	return l.serve(ctx, cancel, s, w, watchdog)

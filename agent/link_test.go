@@ -2,7 +2,8 @@ package agent
 
 // These tests check that the linker stays connected to the leading master and backs off between
 // attempts. They run it on synctest's fake clock, with streams made of channels and an owner that
-// records the callbacks.
+// records the callbacks. The linker is the agent's connection manager (link.go). It is "attached"
+// once a master has answered its Hello with a Welcome.
 
 import (
 	"context"
@@ -129,7 +130,8 @@ func (d *fakeOwner) logged(line string) bool {
 	return slices.Contains(d.lines, line)
 }
 
-// startLinker runs a linker on the masters a and b; the returned function ends it.
+// startLinker runs a linker on the masters a and b; the returned function stops it and returns its
+// error. The linker dials for the first time after a random backoff of up to one second.
 func startLinker(t *testing.T, d *fakeOwner) func() error {
 	t.Helper()
 	det, err := election.Parse("a,b")
@@ -157,6 +159,7 @@ func newStream() *fakeStream {
 	return &fakeStream{sent: make(chan *link.FromAgent, 8), deliver: make(chan *link.FromMaster, 8)}
 }
 
+// welcome returns a Welcome for agent a1, with which the linker times out after 5s without a ping.
 func welcome() *link.FromMaster {
 	return &link.FromMaster{Message: &link.FromMaster_Welcome{Welcome: &link.Welcome{
 		AgentId: &v1.AgentID{Value: proto.String("a1")}, PingIntervalMillis: 1000, MaxMissedPings: 5,
@@ -167,9 +170,9 @@ func ping() *link.FromMaster {
 	return &link.FromMaster{Message: &link.FromMaster_Ping{Ping: &link.Ping{}}}
 }
 
-// TestMastersAreAskedInTurnWithBackoff checks that the linker alternates between unreachable masters
+// TestDialBackoff checks that the linker alternates between unreachable masters
 // and backs off, even before the first attempt.
-func TestMastersAreAskedInTurnWithBackoff(t *testing.T) {
+func TestDialBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &fakeOwner{onDial: func(string) (*fakeStream, error) { return nil, errors.New("refused") }}
 		stop := startLinker(t, d)
@@ -190,9 +193,9 @@ func TestMastersAreAskedInTurnWithBackoff(t *testing.T) {
 	})
 }
 
-// TestSilentMasterIsLeft checks that the linker stays connected while pings arrive, and reconnects
+// TestPingTimeout checks that the linker stays connected while pings arrive, and reconnects
 // when they stop.
-func TestSilentMasterIsLeft(t *testing.T) {
+func TestPingTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &fakeOwner{onDial: func(string) (*fakeStream, error) {
 			s := newStream()
@@ -208,6 +211,7 @@ func TestSilentMasterIsLeft(t *testing.T) {
 		if d.logged("detached") {
 			t.Fatalf("disconnected although the master sent pings: %v", d.lines)
 		}
+		// The last ping is 4s old. Wait out the rest of the timeout and the backoff.
 		advance(3 * time.Second)
 		if err := stop(); err != nil {
 			t.Error(err)
@@ -218,12 +222,13 @@ func TestSilentMasterIsLeft(t *testing.T) {
 	})
 }
 
-// TestMasterThatNeverAnswersIsLeft checks that the linker redials if no Welcome arrives within
+// TestWelcomeTimeout checks that the linker redials if no Welcome arrives within
 // welcomeTimeout.
-func TestMasterThatNeverAnswersIsLeft(t *testing.T) {
+func TestWelcomeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &fakeOwner{onDial: func(string) (*fakeStream, error) { return newStream(), nil }}
 		stop := startLinker(t, d)
+		// The extra 3s cover the backoffs before the first and the second dial.
 		advance(welcomeTimeout + 3*time.Second)
 		if err := stop(); err != nil {
 			t.Error(err)
@@ -234,9 +239,9 @@ func TestMasterThatNeverAnswersIsLeft(t *testing.T) {
 	})
 }
 
-// TestNamedLeaderIsCalledNext checks that the linker follows a redirect to the leader in a stream's
+// TestRedirectToLeader checks that the linker follows a redirect to the leader in a stream's
 // trailer.
-func TestNamedLeaderIsCalledNext(t *testing.T) {
+func TestRedirectToLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := newStream()
 		leader.deliver <- welcome()
@@ -263,9 +268,9 @@ func TestNamedLeaderIsCalledNext(t *testing.T) {
 	})
 }
 
-// TestMasterThatRequiresWhatIsNotKnownIsLeft checks that the linker does not attach to a master
+// TestMasterRequiresUnknownFeature checks that the linker does not attach to a master
 // which requires an unknown feature, and keeps retrying.
-func TestMasterThatRequiresWhatIsNotKnownIsLeft(t *testing.T) {
+func TestMasterRequiresUnknownFeature(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		newer := welcome()
 		newer.GetWelcome().Features = &features.Set{Release: "mezzo 9", Required: []string{"packed-tasks"}}
@@ -303,9 +308,9 @@ func TestShutdownInsteadOfWelcomeReachesTheOwner(t *testing.T) {
 	})
 }
 
-// TestSlowMasterIsLeft checks that the linker disconnects when the master stops reading and the
+// TestOutboxOverflowDisconnects checks that the linker disconnects when the master stops reading and the
 // outbox overflows.
-func TestSlowMasterIsLeft(t *testing.T) {
+func TestOutboxOverflowDisconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStream()
 		s.deliver <- welcome()
@@ -313,6 +318,8 @@ func TestSlowMasterIsLeft(t *testing.T) {
 		stop := startLinker(t, d)
 		advance(time.Second)
 		d.withLock(func() {
+			// Send more than fits into the queue, the batch that the sender may already have taken
+			// from it, and the stream's buffer together.
 			for range 2*maxQueued + cap(s.sent) + 2 {
 				d.outboxes[0].send(&link.FromAgent{})
 			}

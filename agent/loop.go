@@ -55,6 +55,7 @@ func (l *loop) run(ctx context.Context) error {
 	var exitDeadline <-chan time.Time
 	stop := ctx.Done()
 	l.resume()
+	// Flush before every wait. It is flush that sets l.exit, when it performs a core.Exit.
 	for l.flush(); l.exit == nil; l.flush() {
 		jobs := l.jobs
 		if l.journal.full() {
@@ -77,11 +78,11 @@ func (l *loop) run(ctx context.Context) error {
 			if !l.cfg.DestroyOnExit {
 				return nil
 			}
-			stop = nil
+			stop = nil // a closed channel would fire on every iteration
 			exitDeadline = time.After(exitTimeout)
 			l.step(core.Stop{Why: "The agent shuts down"})
 		case <-exitDeadline:
-			return fmt.Errorf("end containers: not done after %v: %w", exitTimeout, errs.Unavailable)
+			return fmt.Errorf("stop containers: timed out after %v: %w", exitTimeout, errs.Unavailable)
 		}
 		l.resetWakeTimer(wake)
 	}
@@ -97,7 +98,7 @@ func (l *loop) finishExit() error {
 		return errors.Join(removed, l.home.forget(), l.journal.forget(l.cfg.WorkDir))
 	}
 	if l.journal.newer || l.home.newer { // started with --recover=cleanup
-		l.log.Info("all tasks are ended; files of the newer release are renamed, and the next start registers a new agent")
+		l.log.Info("all tasks have terminated; renaming the newer release's checkpoint, so that the next start registers a new agent")
 		return errors.Join(l.home.forget(), l.journal.close(), quarantine(journalPath(l.cfg.WorkDir), "newer"))
 	}
 	return nil
@@ -107,6 +108,7 @@ func (l *loop) finishExit() error {
 // an effect may step the core again, so it repeats until no effects remain or a commit fails.
 func (l *loop) flush() {
 	for {
+		// A task must be in the history before this commit deletes it from the checkpoint.
 		l.records.waitForRecords(l.journal.changes)
 		effects := l.journal.commit()
 		if len(effects) == 0 {

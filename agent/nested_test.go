@@ -3,6 +3,11 @@ package agent
 // These tests cover nested and standalone containers, which are launched through the operator API.
 // A nested container must end with its parent, and both kinds must survive a restart of the agent.
 // The tests call a real agent over HTTP, with fakeContainers.
+//
+// The test acts as the master through the stream s. A container's command, such as "sleep" or
+// "pull", selects its behavior (see fake_test.go). A launch returns 200, or 202 if the container
+// already exists. Exit statuses are in wait(2) format, so 9 means SIGKILL and 3<<8 means exit code
+// 3.
 
 import (
 	"bytes"
@@ -118,12 +123,6 @@ func (r *testAgent) listContainers() string {
 // nameOf returns the flat ID under which the containerizer knows a nested or standalone container.
 func nameOf(id ...string) ids.ContainerID { return nested.Name(containerID(id...)) }
 
-func (f *fakeContainers) process(id ids.ContainerID) *fakeProcess {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.running[id]
-}
-
 // startTask launches a task, waits for TASK_RUNNING, and returns the task's container ID.
 func startTask(a *testAgent, s *masterStream, task ids.TaskID, command string) string {
 	s.run(task, command)
@@ -133,73 +132,85 @@ func startTask(a *testAgent, s *masterStream, task ids.TaskID, command string) s
 }
 
 // TestNestedContainer checks the life cycle of a container nested in a task: launch, list, kill,
-// wait, remove, and reuse of its ID. Exit statuses are in wait(2) format, so 9 means SIGKILL and
-// 3<<8 means exit code 3.
+// wait, remove, and reuse of its ID.
 func TestNestedContainer(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
 	s := m.accept()
 	s.welcome("a1")
 	task := startTask(a, s, "t1", "sleep")
-	if got := a.launchContainer("sleep", task, "in"); got != 200 {
+
+	// Launch a container in the task, and another one inside that.
+	if got := a.launchContainer("sleep", task, "child"); got != 200 {
 		t.Fatalf("launch: %d", got)
 	}
-	if got := a.launchContainer("sleep", task, "in"); got != 202 {
+	if got := a.launchContainer("sleep", task, "child"); got != 202 {
 		t.Errorf("launch again: %d, want 202", got)
 	}
-	if got := a.launchContainer("sleep", task, "in", "deep"); got != 200 {
+	if got := a.launchContainer("sleep", task, "child", "grandchild"); got != 200 {
 		t.Errorf("launch in a nested one: %d", got)
 	}
-	spec := a.containers.process(nameOf(task, "in")).spec
+
+	// The child has its own sandbox, but no memory limit of its own. It gets the ID and the user of
+	// the framework (see runMessage), but not the task's ID.
+	spec := a.containers.process(nameOf(task, "child")).spec
 	if spec.Within != ids.ContainerID(task) ||
 		spec.Limits.MemLimitBytes != isolator.Unlimited ||
 		spec.Sandbox != filepath.Join(a.cfg.WorkDir, "nested", string(spec.ID)) ||
 		strings.Contains(strings.Join(spec.Env, " "), "MESOS_TASK_ID") ||
 		!strings.Contains(strings.Join(spec.Env, " "), "MESOS_FRAMEWORK_ID=f1") ||
 		spec.User != "root" {
-		t.Errorf("spec %+v", spec)
+		t.Errorf("unexpected container spec %+v", spec)
 	}
-	if got := a.listContainers(); got != task+" "+task+".in "+task+".in.deep" {
-		t.Errorf("listed: %s", got)
+
+	// It appears in container lists on request, and its sandbox can be read.
+	if got := a.listContainers(); got != task+" "+task+".child "+task+".child.grandchild" {
+		t.Errorf("unexpected container list %q", got)
 	}
 	a.waitForBody("/containers?show_nested=true", `"cpus_system_time_secs"`)
 	if body, _ := a.get("/containers"); strings.Count(body, `"status"`) != 1 {
 		t.Errorf("/containers shows nested containers without show_nested: %s", body)
 	}
 	if body, _ := a.get("/files/read?offset=0&path=" + spec.Sandbox + "/stdout"); !strings.Contains(body, "hello from sleep") {
-		t.Errorf("its output: %s", body)
+		t.Errorf("unexpected stdout of the nested container: %s", body)
 	}
-	if got := a.removeContainer(task, "in"); got != 409 {
+
+	// It must be killed before it can be removed. That also destroys the grandchild.
+	if got := a.removeContainer(task, "child"); got != 409 {
 		t.Errorf("remove a running container: %d, want 409", got)
 	}
-	if got := a.killContainer(task, "in"); got != 200 {
+	if got := a.killContainer(task, "child"); got != 200 {
 		t.Errorf("kill: %d", got)
 	}
-	if status, end := a.waitContainer(task, "in"); status != 200 ||
+	if status, end := a.waitContainer(task, "child"); status != 200 ||
 		end.GetExitStatus() != 9 ||
 		!strings.Contains(end.GetMessage(), "SIGKILL") {
 		t.Errorf("wait: %d %v", status, end)
 	}
-	testenv.Until(t, "the removal of the inner container", func() bool { return a.containers.isDestroyed(nameOf(task, "in", "deep")) })
-	if got := a.killContainer(task, "in"); got != 200 {
+	testenv.Until(t, "the removal of the inner container", func() bool {
+		return a.containers.isDestroyed(nameOf(task, "child", "grandchild"))
+	})
+	if got := a.killContainer(task, "child"); got != 200 {
 		t.Errorf("kill an exited container: %d", got)
 	}
-	if got := a.removeContainer(task, "in"); got != 200 {
+	if got := a.removeContainer(task, "child"); got != 200 {
 		t.Errorf("remove: %d", got)
 	}
 	if _, err := os.Stat(spec.Sandbox); !os.IsNotExist(err) {
 		t.Errorf("its sandbox is left: %v", err)
 	}
-	if status, _ := a.waitContainer(task, "in"); status != 404 {
+
+	// After the removal its ID is unknown, and can be reused.
+	if status, _ := a.waitContainer(task, "child"); status != 404 {
 		t.Errorf("wait for a removed container: %d, want 404", status)
 	}
-	if got := a.removeContainer(task, "in"); got != 200 {
+	if got := a.removeContainer(task, "child"); got != 200 {
 		t.Errorf("remove again: %d", got)
 	}
-	if got := a.launchContainer("exit 3", task, "in"); got != 200 {
+	if got := a.launchContainer("exit 3", task, "child"); got != 200 {
 		t.Errorf("launch under the same id: %d", got)
 	}
-	if status, end := a.waitContainer(task, "in"); status != 200 || end.GetExitStatus() != 3<<8 {
+	if status, end := a.waitContainer(task, "child"); status != 200 || end.GetExitStatus() != 3<<8 {
 		t.Errorf("wait: %d %v", status, end)
 	}
 }
@@ -220,14 +231,16 @@ func TestNestedRefusals(t *testing.T) {
 		{"an unknown parent", "sleep", []string{"nobody", "x"}, 404},
 		{"a path as id", "sleep", []string{"..", "x"}, 400},
 		{"a slash in the nested id", "sleep", []string{task, "a/b"}, 400},
-		{"no command", "", []string{"alone"}, 400},
-		{"a command that does not start", "fail", []string{"alone"}, 404},
+		{"no command", "", []string{"standalone"}, 400},
+		// The fake's "fail" reports a missing image, hence the 404.
+		{"a command that does not start", "fail", []string{"standalone"}, 404},
 	} {
 		if got := a.launchContainer(c.command, c.id...); got != c.status {
 			t.Errorf("%s: %d, want %d", c.name, got, c.status)
 		}
 	}
 	for _, c := range []*agent.Call{
+		// The call's payload is missing.
 		{Type: agent.Call_LAUNCH_CONTAINER.Enum()},
 		{Type: agent.Call_WAIT_CONTAINER.Enum()},
 		{Type: agent.Call_KILL_CONTAINER.Enum()},
@@ -236,22 +249,24 @@ func TestNestedRefusals(t *testing.T) {
 		{Type: agent.Call_WAIT_NESTED_CONTAINER.Enum()},
 		{Type: agent.Call_KILL_NESTED_CONTAINER.Enum()},
 		{Type: agent.Call_REMOVE_NESTED_CONTAINER.Enum()},
+		// The *_NESTED_CONTAINER calls require an ID with a parent.
 		{
 			Type:                  agent.Call_LAUNCH_NESTED_CONTAINER.Enum(),
-			LaunchNestedContainer: &agent.Call_LaunchNestedContainer{ContainerId: containerID("alone")},
+			LaunchNestedContainer: &agent.Call_LaunchNestedContainer{ContainerId: containerID("standalone")},
 		},
 		{
 			Type:                agent.Call_WAIT_NESTED_CONTAINER.Enum(),
-			WaitNestedContainer: &agent.Call_WaitNestedContainer{ContainerId: containerID("alone")},
+			WaitNestedContainer: &agent.Call_WaitNestedContainer{ContainerId: containerID("standalone")},
 		},
 		{
 			Type:                agent.Call_KILL_NESTED_CONTAINER.Enum(),
-			KillNestedContainer: &agent.Call_KillNestedContainer{ContainerId: containerID("alone")},
+			KillNestedContainer: &agent.Call_KillNestedContainer{ContainerId: containerID("standalone")},
 		},
 		{
 			Type:                  agent.Call_REMOVE_NESTED_CONTAINER.Enum(),
-			RemoveNestedContainer: &agent.Call_RemoveNestedContainer{ContainerId: containerID("alone")},
+			RemoveNestedContainer: &agent.Call_RemoveNestedContainer{ContainerId: containerID("standalone")},
 		},
+		// The signal is invalid.
 		{
 			Type:          agent.Call_KILL_CONTAINER.Enum(),
 			KillContainer: &agent.Call_KillContainer{ContainerId: containerID(task), Signal: proto.Int32(-1)},
@@ -261,11 +276,11 @@ func TestNestedRefusals(t *testing.T) {
 			t.Errorf("%v: %d, want 400", c, status)
 		}
 	}
-	if got := a.killContainer("alone"); got != 404 {
+	if got := a.killContainer("standalone"); got != 404 {
 		t.Errorf("kill an unknown container: %d", got)
 	}
 	if got := a.listContainers(); got != task {
-		t.Errorf("listed: %s", got)
+		t.Errorf("unexpected container list %q", got)
 	}
 }
 
@@ -277,26 +292,30 @@ func TestNestedEndsWithItsParent(t *testing.T) {
 	s := m.accept()
 	s.welcome("a1")
 	task := startTask(a, s, "t1", "sleep")
-	if got := a.launchContainer("stubborn", task, "in"); got != 200 {
+	if got := a.launchContainer("stubborn", task, "child"); got != 200 {
 		t.Fatalf("launch: %d", got)
 	}
+
+	// Leave a WAIT pending, add a second container, and leave the launch of a third pending.
 	waited := make(chan int, 1)
 	go func() {
-		status, _ := a.waitContainer(task, "in")
+		status, _ := a.waitContainer(task, "child")
 		waited <- status
 	}()
 	if status, _ := a.call(&agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER.Enum(),
 		LaunchNestedContainer: &agent.Call_LaunchNestedContainer{
-			ContainerId: containerID(task, "old"), Command: &v1.CommandInfo{Value: proto.String("sleep")},
+			ContainerId: containerID(task, "legacy"), Command: &v1.CommandInfo{Value: proto.String("sleep")},
 		}}); status != 200 {
-		t.Errorf("launch by the older call: %d", status)
+		t.Errorf("launch with LAUNCH_NESTED_CONTAINER: %d", status)
 	}
 	launching := make(chan int, 1)
 	go func() { launching <- a.launchContainer("pull", task, "pulling") }()
-	testenv.Until(t, "the launch", func() bool {
-		names, _ := ask(t.Context(), a.loop.inbox, func() int { return len(a.loop.core.View().Nested) })
-		return names == 3
+	testenv.Until(t, "the start of the third launch", func() bool {
+		count, _ := ask(t.Context(), a.loop.inbox, func() int { return len(a.loop.core.View().Nested) })
+		return count == 3 // "child", "legacy" and "pulling"
 	})
+
+	// Kill the parent. The WAIT succeeds, and the pending launch fails.
 	s.kill("t1", 0)
 	s.expect(v1.TaskState_TASK_KILLED)
 	if status := receive(t, "the response to WAIT_CONTAINER", waited); status != 200 {
@@ -321,25 +340,28 @@ func TestNestedInGroup(t *testing.T) {
 	a := start()
 	s := m.accept()
 	s.welcome("a1")
-	one := runMessage("t1", "sleep").GetRunTask()
+
+	// Launch a group with one task, and nest a sidecar in the group and another in the task.
+	runTask := runMessage("t1", "sleep").GetRunTask()
 	s.send(&link.FromMaster{Message: &link.FromMaster_RunTaskGroup{RunTaskGroup: &link.RunTaskGroup{
-		Framework: one.Framework, Group: &v1.TaskGroupInfo{Tasks: []*v1.TaskInfo{one.Task}},
+		Framework: runTask.Framework, Group: &v1.TaskGroupInfo{Tasks: []*v1.TaskInfo{runTask.Task}},
 		Executor: &v1.ExecutorInfo{
-			Type: v1.ExecutorInfo_DEFAULT.Enum(), ExecutorId: ids.ExecutorID("pod").Proto(), FrameworkId: one.Framework.Id,
+			Type: v1.ExecutorInfo_DEFAULT.Enum(), ExecutorId: ids.ExecutorID("pod").Proto(), FrameworkId: runTask.Framework.Id,
 		},
 	}}})
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	group := string(a.containers.process(a.containers.containerOf("t1")).spec.Group.ID)
-	if got := a.launchContainer("sleep", group, "side"); got != 200 {
+	if got := a.launchContainer("sleep", group, "sidecar"); got != 200 {
 		t.Fatalf("launch: %d", got)
 	}
-	if got := a.launchContainer("sleep", group, string(a.containers.containerOf("t1")), "side"); got != 200 {
+	if got := a.launchContainer("sleep", group, string(a.containers.containerOf("t1")), "sidecar"); got != 200 {
 		t.Errorf("launch in a task of the group: %d", got)
 	}
-	spec := a.containers.process(nameOf(group, "side")).spec
+	// The group's sidecar joins the group like a task, instead of running within another container.
+	spec := a.containers.process(nameOf(group, "sidecar")).spec
 	if spec.Group == nil || spec.Group.ID != ids.ContainerID(group) || !spec.Group.Uncounted || spec.Within != "" {
-		t.Errorf("spec %+v", spec)
+		t.Errorf("unexpected container spec %+v", spec)
 	}
 	// The standalone ID "group.task" prints like the task's nested ID, but is a different container.
 	if got := a.launchContainer("sleep", group+"."+string(f.containerOf("t1"))); got != 200 {
@@ -359,8 +381,8 @@ func TestNestedInGroup(t *testing.T) {
 	a = start()
 	s = m.accept()
 	s.welcome("a1")
-	if got := a.launchContainer("sleep", group, "side"); got != 202 || f.isDestroyed(nameOf(group, "side")) {
-		t.Errorf("after a restart: %d, want 202; gone: %t", got, f.isDestroyed(nameOf(group, "side")))
+	if got := a.launchContainer("sleep", group, "sidecar"); got != 202 || f.isDestroyed(nameOf(group, "sidecar")) {
+		t.Errorf("after a restart: %d, want 202; destroyed: %t", got, f.isDestroyed(nameOf(group, "sidecar")))
 	}
 	s.kill("t1", 0)
 	s.expect(v1.TaskState_TASK_KILLED)
@@ -370,51 +392,55 @@ func TestNestedInGroup(t *testing.T) {
 // TestNestedOutliveTheirAgent checks that a restarted agent takes over running nested and standalone
 // containers, remembers how the others exited, and destroys those whose parent is gone.
 func TestNestedOutliveTheirAgent(t *testing.T) {
+	// Start from an agent with the live tasks "running", "killing" and "unacked" (see stoppedAgent).
+	// Launch containers in the first two, and two standalone containers, of which one exits at once.
 	prev := newStoppedAgent(t)
 	a, _, _ := prev.restart()
-	going, killed := string(prev.containers.containerOf("going")), string(prev.containers.containerOf("killed"))
-	for _, id := range [][]string{{going, "runs"}, {going, "runs", "deep"}, {going, "lost"}, {killed, "with it"}, {"alone"}, {"ends"}} {
+	running, killing := string(prev.containers.containerOf("running")), string(prev.containers.containerOf("killing"))
+	for _, id := range [][]string{
+		{running, "runs"}, {running, "runs", "grandchild"}, {running, "lost"}, {killing, "orphaned"}, {"standalone"}, {"exited"},
+	} {
 		command := "sleep"
-		if id[0] == "ends" {
+		if id[0] == "exited" {
 			command = "exit 1"
 		}
 		if got := a.launchContainer(command, id...); got != 200 {
 			t.Fatalf("launch %v: %d", id, got)
 		}
 	}
-	if status, end := a.waitContainer("ends"); status != 200 || end.GetExitStatus() != 1<<8 {
+	if status, end := a.waitContainer("exited"); status != 200 || end.GetExitStatus() != 1<<8 {
 		t.Errorf("wait: %d %v", status, end)
 	}
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
+
+	// The container "lost" vanishes while the agent is down.
 	prev.containers.mu.Lock()
-	delete(prev.containers.running, nameOf(going, "lost"))
+	delete(prev.containers.running, nameOf(running, "lost"))
 	prev.containers.mu.Unlock()
 
 	a, s, _ := prev.restart()
-	s.ack(s.nextUpdate())
-	if got, want := a.listContainers(), strings.Join([]string{going, killed}, " "); !strings.Contains(got,
-		going+".runs "+going+".runs.deep") ||
-		!strings.Contains(got, "alone") {
-		t.Errorf("listed: %s, want %s and their nested containers", got, want)
+	s.ack(s.nextUpdate()) // the pending update of the task "unacked"
+	if got := a.listContainers(); !strings.Contains(got, running+".runs "+running+".runs.grandchild") || !strings.Contains(got, "standalone") {
+		t.Errorf("got containers %q, want the surviving nested and standalone ones among them", got)
 	}
-	if status, end := a.waitContainer("ends"); status != 200 || end.GetExitStatus() != 1<<8 {
+	if status, end := a.waitContainer("exited"); status != 200 || end.GetExitStatus() != 1<<8 {
 		t.Errorf("wait for a container that exited before the restart: %d %v", status, end)
 	}
-	if status, end := a.waitContainer(going, "lost"); status != 200 || end.ExitStatus != nil || end.GetMessage() == "" {
+	if status, end := a.waitContainer(running, "lost"); status != 200 || end.ExitStatus != nil || end.GetMessage() == "" {
 		t.Errorf("wait for a container that vanished: %d %v", status, end)
 	}
-	if got := a.launchContainer("sleep", "alone"); got != 202 {
+	if got := a.launchContainer("sleep", "standalone"); got != 202 {
 		t.Errorf("launch a running container again: %d, want 202", got)
 	}
-	if got := a.killContainer("alone"); got != 200 {
+	if got := a.killContainer("standalone"); got != 200 {
 		t.Errorf("kill: %d", got)
 	}
-	if status, end := a.waitContainer("alone"); status != 200 || end.GetExitStatus() != 9 {
+	if status, end := a.waitContainer("standalone"); status != 200 || end.GetExitStatus() != 9 {
 		t.Errorf("wait: %d %v", status, end)
 	}
-	if got := a.removeContainer("alone"); got != 200 {
+	if got := a.removeContainer("standalone"); got != 200 {
 		t.Errorf("remove: %d", got)
 	}
 	if err := a.stop(); err != nil {
@@ -423,13 +449,14 @@ func TestNestedOutliveTheirAgent(t *testing.T) {
 
 	// The parent of a nested container vanishes while the agent is down.
 	prev.containers.mu.Lock()
-	delete(prev.containers.running, ids.ContainerID(killed))
+	delete(prev.containers.running, ids.ContainerID(killing))
 	prev.containers.mu.Unlock()
 	a, s, _ = prev.restart()
-	for s.nextUpdate().GetStatus().GetTaskId().GetValue() != "killed" {
+	// Wait until the agent reports the end of the parent task.
+	for s.nextUpdate().GetStatus().GetTaskId().GetValue() != "killing" {
 	}
-	testenv.Until(t, "the removal of the nested container", func() bool { return prev.containers.isDestroyed(nameOf(killed, "with it")) })
-	if status, _ := a.waitContainer("alone"); status != 404 {
+	testenv.Until(t, "the removal of the nested container", func() bool { return prev.containers.isDestroyed(nameOf(killing, "orphaned")) })
+	if status, _ := a.waitContainer("standalone"); status != 404 {
 		t.Errorf("wait for a removed container: %d", status)
 	}
 	if err := a.stop(); err != nil {
@@ -448,11 +475,10 @@ func TestNestedOutliveTheirAgent(t *testing.T) {
 			t.Errorf("launch: %d", resp.StatusCode)
 		}
 	}
-	if err := receive(t, "the agent's exit", a.runErr); err != nil {
+	if err := a.waitForExit(); err != nil {
 		t.Errorf("cleanup: %v", err)
 	}
 	if prev.containers.count() > 0 {
 		t.Errorf("%d containers are left", prev.containers.count())
 	}
-	a.cancel = nil
 }

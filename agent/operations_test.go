@@ -2,6 +2,9 @@ package agent
 
 // This file tests offer operations, such as RESERVE and CREATE, across restarts of an agent on the
 // same work_dir.
+//
+// The test acts as the master through the stream s, and containers are faked (see fake_test.go). In
+// resource strings, "disk(r,p):20" is 20 MB of disk that principal p has reserved for role r.
 
 import (
 	"errors"
@@ -39,12 +42,15 @@ func asVolume(t *testing.T, text, id string) []*v1.Resource {
 	return list
 }
 
+// operationUUID derives an operation's UUID from its ID, by padding the ID to 16 bytes.
+func operationUUID(id string) []byte { return []byte((id + strings.Repeat(".", 16))[:16]) }
+
 // apply sends an operation that converts the resources from into to. An empty id omits the operation
-// ID, as for a framework that wants no feedback. The UUID is id padded to 16 bytes.
+// ID, as for a framework that wants no feedback.
 func (s *masterStream) apply(id string, from, to []*v1.Resource) {
 	s.t.Helper()
 	m := &link.ApplyOperation{
-		FrameworkId: ids.FrameworkID("f1").Proto(), Uuid: []byte((id + strings.Repeat(".", 16))[:16]), From: from, To: to,
+		FrameworkId: ids.FrameworkID("f1").Proto(), Uuid: operationUUID(id), From: from, To: to,
 	}
 	if id != "" {
 		m.OperationId = &v1.OperationID{Value: &id}
@@ -96,10 +102,14 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	}
 	s := m.accept()
 	s.welcome("a1")
+
+	// Reserve resources. The update is never acknowledged, so it must be resent after the restart.
 	s.apply("reserve", parseResources(t, "cpus:1;disk:50"), parseResources(t, "cpus(r,p):1;disk(r,p):50"))
-	first := s.expectOperation(v1.OperationState_OPERATION_FINISHED)
+	reserveUpdate := s.expectOperation(v1.OperationState_OPERATION_FINISHED)
+
+	// Create volume v where an earlier volume of that name has left data.
 	dir := filepath.Join(work, "volumes", "roles", "r", "v")
-	if err := os.MkdirAll(filepath.Join(dir, "of another"), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, "stale-data"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	s.apply("", parseResources(t, "disk(r,p):20"), asVolume(t, "disk(r,p):20", "v"))
@@ -107,12 +117,16 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 		t.Errorf("the update of an operation without an ID requires an acknowledgement: %v", u)
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
-		t.Errorf("a new volume has %v, %v", entries, err)
+		t.Errorf("the new volume contains %v (error: %v), want it empty", entries, err)
 	}
-	s.apply("wrong", parseResources(t, "cpus(q,p):1"), parseResources(t, "cpus:1"))
+
+	// Unreserving fails for role q, which has no reservation.
+	s.apply("bad-unreserve", parseResources(t, "cpus(q,p):1"), parseResources(t, "cpus:1"))
 	if u := s.expectOperation(v1.OperationState_OPERATION_FAILED); u.GetStatus().GetMessage() == "" {
-		t.Errorf("no reason: %v", u)
+		t.Errorf("the failed operation has no message: %v", u)
 	}
+
+	// While a task mounts the volume, it can't be destroyed.
 	task := runMessage("t1", "sleep")
 	task.GetRunTask().Task.Resources = append(task.GetRunTask().Task.Resources, asVolume(t, "disk(r,p):20", "v")...)
 	s.send(task)
@@ -121,18 +135,20 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	mounts := f.process(f.containerOf("t1")).spec.Mounts
 	mounts = mounts[max(0, len(mounts)-1):] // the volume is the last mount, after the task's own /tmp
 	if len(mounts) != 1 || mounts[0].Source != dir || !strings.HasSuffix(mounts[0].Target, "/data") || !mounts[0].Own || mounts[0].ReadOnly {
-		t.Errorf("mounts %+v", mounts)
+		t.Errorf("last mount is %+v, want the volume, writable and owned by the task's user", mounts)
 	}
-	s.apply("used", asVolume(t, "disk(r,p):20", "v"), parseResources(t, "disk(r,p):20"))
+	s.apply("destroy-in-use", asVolume(t, "disk(r,p):20", "v"), parseResources(t, "disk(r,p):20"))
 	if u := s.expectOperation(v1.OperationState_OPERATION_FAILED); !strings.Contains(u.GetStatus().GetMessage(), `in use by task "t1"`) {
 		t.Errorf("destroying a volume in use: unexpected update: %v", u)
 	}
+
+	// Write to the volume, acknowledge the two failed operations, and stop the task and the agent.
 	if err := os.WriteFile(filepath.Join(dir, "file"), []byte("kept"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, id := range []string{"wrong", "used"} {
+	for _, id := range []string{"bad-unreserve", "destroy-in-use"} {
 		s.send(&link.FromMaster{Message: &link.FromMaster_AcknowledgeOperation{AcknowledgeOperation: &link.AcknowledgeOperation{
-			FrameworkId: ids.FrameworkID("f1").Proto(), Uuid: []byte((id + strings.Repeat(".", 16))[:16]),
+			FrameworkId: ids.FrameworkID("f1").Proto(), Uuid: operationUUID(id),
 		}}})
 	}
 	s.kill("t1", 0)
@@ -145,24 +161,25 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	if a, err = start("cpus:4;mem:1024;disk:40;ports:[1-2]"); err != nil {
 		t.Fatal(err)
 	}
-	if err := receive(t, "the agent's exit", a.runErr); !errors.Is(err, errs.Conflict) {
+	if err := a.waitForExit(); !errors.Is(err, errs.Conflict) {
 		t.Errorf("restart with less disk than is reserved: got %v, want errs.Conflict", err)
 	}
-	a.cancel = nil
 	if a, err = start("cpus:8;mem:1024;disk:100;ports:[1-2]"); err != nil {
 		t.Fatal(err)
 	}
 	s = m.accept()
 	h := s.welcome("a1")
+
+	// The reservations, the volume, its data and the unacknowledged update have survived.
 	if got := totalResources(t, h); got != "cpus:7;cpus(r,p):1;disk:50;disk(r,p):30;disk(r,p)[disk id=v]:20;mem:1024;ports:[1-2]" {
-		t.Errorf("the next agent has %s", got)
+		t.Errorf("unexpected resources after the restart: %s", got)
 	}
 	if len(h.GetOperations()) != 1 ||
-		string(h.GetOperations()[0].GetStatus().GetUuid().GetValue()) != string(first.GetStatus().GetUuid().GetValue()) {
+		string(h.GetOperations()[0].GetStatus().GetUuid().GetValue()) != string(reserveUpdate.GetStatus().GetUuid().GetValue()) {
 		t.Errorf("operations in the Hello after the restart: %v, want only the unacknowledged one", h.GetOperations())
 	}
-	if u := s.expectOperation(v1.OperationState_OPERATION_FINISHED); !proto.Equal(u.GetStatus(), first.GetStatus()) {
-		t.Errorf("resent update is %v, want %v", u, first)
+	if u := s.expectOperation(v1.OperationState_OPERATION_FINISHED); !proto.Equal(u.GetStatus(), reserveUpdate.GetStatus()) {
+		t.Errorf("resent update is %v, want %v", u, reserveUpdate)
 	}
 	if _, answer := a.call(&agent.Call{Type: agent.Call_GET_OPERATIONS.Enum()}); len(answer.GetGetOperations().GetOperations()) != 1 ||
 		answer.GetGetOperations().GetOperations()[0].GetLatestStatus().GetOperationId().GetValue() != "reserve" {
@@ -171,6 +188,8 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	if b, err := os.ReadFile(filepath.Join(dir, "file")); err != nil || string(b) != "kept" {
 		t.Errorf("the volume has %q, %v", b, err)
 	}
+
+	// Now that no task uses the volume, it can be destroyed.
 	s.apply("destroy", asVolume(t, "disk(r,p):20", "v"), parseResources(t, "disk(r,p):20"))
 	s.expectOperation(v1.OperationState_OPERATION_FINISHED)
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {

@@ -98,6 +98,7 @@ func (o samplePair) memStalls() float64 {
 // oversubscribe updates the amount of revocable CPUs, and throttles or evicts revocable tasks if others
 // need their resources. nodeBefore is the machine's sample before s, or nil.
 func (m *usageMeter) oversubscribe(all []samplePair, nodeBefore *isolator.Usage, s samples) {
+	// The samples come from a map. Sort them so that the decisions don't depend on its order.
 	slices.SortFunc(all, func(a, b samplePair) int { return cmp.Compare(a.id, b.id) })
 	if m.oversub.estimator != nil && nodeBefore != nil && s.nodeErr == nil {
 		m.estimate(all, *nodeBefore, s)
@@ -123,7 +124,8 @@ func (m *usageMeter) estimate(all []samplePair, nodeBefore isolator.Usage, s sam
 	over := &m.oversub
 	milli := over.estimator.Add(now, sample)
 	reconnected := over.offeredOn != m.master.stream
-	if m.master.stream == nil || !reconnected && (milli == over.offeredMilli || now.Sub(over.offeredAt) < over.interval) {
+	changeDue := milli != over.offeredMilli && now.Sub(over.offeredAt) >= over.interval
+	if m.master.stream == nil || !reconnected && !changeDue {
 		return
 	}
 	over.offeredMilli, over.offeredOn, over.offeredAt = milli, m.master.stream, now
@@ -132,6 +134,7 @@ func (m *usageMeter) estimate(all []samplePair, nodeBefore isolator.Usage, s sam
 	m.log.Debug("oversubscribed", "cpus_milli", milli)
 }
 
+// revocableCPUs converts milli-CPUs to a revocable ("{REV}") cpus resource.
 func revocableCPUs(milli int64) resources.Resources {
 	if milli <= 0 {
 		return resources.Resources{}
@@ -168,7 +171,7 @@ func (m *usageMeter) enforceQoS(all []samplePair) {
 			continue
 		}
 		m.log.Info("revocable task throttled", "container_id", id, "task", c.name(id), "limit_milli", d.LimitMilli, "why", d.Why)
-		c.throttleMilli = d.LimitMilli
+		c.throttleMilli = d.LimitMilli // 0 lifts the throttling
 		m.containers.applyLimits(id, c)
 	}
 }

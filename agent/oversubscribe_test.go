@@ -20,13 +20,18 @@ import (
 
 // TestEvicted checks that a revocable task is first throttled and then evicted while a regular task
 // is starved of CPU. Its terminal state is TASK_GONE for partition-aware frameworks, and otherwise
-// TASK_LOST.
+// TASK_LOST. The test acts as the master, and containers are faked (see fake_test.go).
 func TestEvicted(t *testing.T) {
 	for _, aware := range []bool{false, true} {
 		t.Run(fmt.Sprint("partition-aware ", aware), func(t *testing.T) {
+			wantState, wantMetric := v1.TaskState_TASK_LOST, `"slave/tasks_lost":1`
+			if aware {
+				wantState, wantMetric = v1.TaskState_TASK_GONE, `"slave/tasks_gone":1`
+			}
 			m := startMaster(t)
 			f := newFakeContainers()
 			// Each sample advances the container's clock by a second. "web" waits for a CPU half the time.
+			// Both tasks use 0.1 of the 0.5 CPUs that runMessage gives them.
 			clocks := map[ids.ContainerID]time.Duration{}
 			f.sample = func(s containerizer.Spec) isolator.Usage {
 				clocks[s.ID] += time.Second
@@ -40,8 +45,8 @@ func TestEvicted(t *testing.T) {
 			a := startAgentOn(t, m.addr, f, func(c *Config) { c.UsageInterval, c.QoSController = 5*time.Millisecond, QoSPressure })
 			s := m.accept()
 			s.welcome("a1")
-			web, revocable := runMessage("web", "web"), runMessage("spare", "spin")
-			revocable.GetRunTask().Task.Resources[0].Revocable = &v1.Resource_RevocableInfo{}
+			web, revocable := runMessage("web", "web"), runMessage("revocable", "spin")
+			revocable.GetRunTask().Task.Resources[0].Revocable = &v1.Resource_RevocableInfo{} // its CPUs
 			for _, r := range []*link.FromMaster{web, revocable} {
 				if aware {
 					r.GetRunTask().Framework.Capabilities = []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()}}
@@ -50,26 +55,25 @@ func TestEvicted(t *testing.T) {
 				s.expect(v1.TaskState_TASK_STARTING)
 				s.expect(v1.TaskState_TASK_RUNNING)
 			}
-			testenv.Until(t, "the spare task is throttled", func() bool {
+			testenv.Until(t, "the revocable task is throttled", func() bool {
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				for _, p := range f.running {
-					if p.spec.Value == "spin" && p.spec.Limits.CPULimitMilli == 50 {
+					if p.spec.Value == "spin" && p.spec.Limits.CPULimitMilli == 50 { // qos.Default().MinMilli, the lowest limit
 						return true
 					}
 				}
 				return false
 			})
-			end := s.expect(map[bool]v1.TaskState{true: v1.TaskState_TASK_GONE, false: v1.TaskState_TASK_LOST}[aware])
-			if end.GetTaskId().GetValue() != "spare" ||
+			end := s.expect(wantState)
+			if end.GetTaskId().GetValue() != "revocable" ||
 				end.GetReason() != v1.TaskStatus_REASON_CONTAINER_PREEMPTED ||
 				!strings.Contains(end.GetMessage(), "task web has 0.10 of its 0.50 CPUs") {
 				t.Errorf("unexpected status %v", end)
 			}
 			a.waitForBody("/metrics/snapshot", `"slave/containers_preempted":1`)
 			metrics, _ := a.get("/metrics/snapshot")
-			ended := map[bool]string{true: `"slave/tasks_gone":1`, false: `"slave/tasks_lost":1`}[aware]
-			for _, want := range []string{ended, `"slave/tasks_running":1`} { // web keeps running
+			for _, want := range []string{wantMetric, `"slave/tasks_running":1`} { // web keeps running
 				if !strings.Contains(metrics, want) {
 					t.Errorf("the metrics lack %s", want)
 				}
@@ -91,7 +95,7 @@ func TestEstimate(t *testing.T) {
 	at := time.Unix(1000, 0)
 	regular := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 3000}}}
 	revocable := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 500, Revocable: true}}}
-	var nodeUsed, used time.Duration
+	var nodeUsed, used time.Duration // cumulative CPU time of the machine and of the regular task
 	// simulate feeds one sample per second. The regular task uses regularCPUs of its 3 CPUs, and the
 	// revocable task uses 0.5.
 	simulate := func(seconds int, regularCPUs float64) {
@@ -103,16 +107,20 @@ func TestEstimate(t *testing.T) {
 			nodeUsed += time.Duration((regularCPUs + 0.5) * float64(time.Second))
 			s := samples{node: node.Sample{CPUs: 4, Used: isolator.Usage{At: at, CPU: nodeUsed}}}
 			m.oversubscribe([]samplePair{
-				{"own", regular, regularBefore, isolator.Usage{At: at, CPU: used}},
-				{"spare", revocable, isolator.Usage{At: at.Add(-time.Second)}, isolator.Usage{At: at, CPU: time.Second / 2}},
+				{id: "regular", c: regular, before: regularBefore, after: isolator.Usage{At: at, CPU: used}},
+				{
+					id: "revocable", c: revocable,
+					before: isolator.Usage{At: at.Add(-time.Second)}, after: isolator.Usage{At: at, CPU: time.Second / 2},
+				},
 			}, &before, s)
 		}
 	}
+	// offered returns the CPUs in each estimate that was sent to the master since the last call.
 	offered := func() (all []string) {
 		for _, sent := range m.master.stream.take() {
 			r := sent.GetOversubscribed().GetResources()
 			if len(r) == 0 {
-				all = append(all, "nothing")
+				all = append(all, "0")
 				continue
 			}
 			if len(r) != 1 || r[0].Revocable == nil || r[0].GetName() != "cpus" {
@@ -129,19 +137,20 @@ func TestEstimate(t *testing.T) {
 		}
 	}
 	simulate(5, 1)
-	check("at first", "nothing")
+	check("before the window is full", "0")
+	// 3 allocated CPUs, minus 1 used, minus the margin (a quarter of the machine's 4) leave 1.
 	simulate(20, 1)
 	check("after the window", "1")
 	simulate(60, 1)
-	check("nothing new", "")
+	check("the estimate is unchanged", "")
 	simulate(1, 2.9)
-	check("the task uses its CPUs", "nothing")
+	check("the task uses its CPUs", "0")
 	simulate(40, 1)
 	check("the CPUs are idle again", "1")
 	m.master.stream = connect()
 	simulate(1, 1)
-	check("another master", "1")
+	check("after reconnecting", "1")
 	if got := revocableCPUs(1500).Total("cpus").Float(); got != 1.5 {
-		t.Errorf("%v CPUs", got)
+		t.Errorf("revocableCPUs(1500) has %v CPUs, want 1.5", got)
 	}
 }

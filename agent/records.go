@@ -49,6 +49,7 @@ const (
 // historyPath returns the path of the archive. Layout: see package archive.
 func historyPath(workDir string) string { return filepath.Join(workDir, "meta", "history.db") }
 
+// openArchive opens the history file. One framework may use at most a quarter of its size limit.
 func openArchive(cfg Config, log *slog.Logger) (*archive.Archive, error) {
 	return archive.Open(historyPath(cfg.WorkDir), history.Limits{
 		MaxAge: cfg.HistoryMaxAge, TotalBytes: int(cfg.HistoryMaxBytes), FrameworkBytes: int(cfg.HistoryMaxBytes / 4),
@@ -72,6 +73,7 @@ func (r *recorder) record(e core.Ended) {
 	r.workers.Go(func() {
 		ended.Stdout, ended.Stderr = lastOutput(sandbox, "stdout"), lastOutput(sandbox, "stderr")
 		err := r.archive.Add(history.Record(ended))
+		// The archive keeps a record that it failed to write, so a retry only needs to flush.
 		for try := 1; err != nil && try < recordTries && pause.For(r.ctx, retryPause) == nil; try++ {
 			err = r.archive.Flush()
 		}
@@ -102,6 +104,7 @@ func lastOutput(sandbox, name string) *pb.Output {
 	return out
 }
 
+// readTail returns the last maxBytes of a file in a sandbox. Cut is set if the file is longer.
 func readTail(sandbox, name string, maxBytes int) (*pb.Output, error) {
 	f, err := files.Open(files.Place{Root: sandbox, Rel: name, Virtual: name})
 	if err != nil {
@@ -132,7 +135,8 @@ func (r *recorder) waitForRecords(changes map[string][]byte) {
 	for key, value := range changes {
 		id, ok := strings.CutPrefix(key, prefixes[core.LifeRecord])
 		written := r.writing[ids.ContainerID(id)]
-		if !ok || value != nil || written == nil {
+		deletesTask := ok && value == nil
+		if !deletesTask || written == nil {
 			continue
 		}
 		if timeout == nil {
@@ -152,6 +156,7 @@ func (r *recorder) recordMissed(v *core.View) {
 	for _, f := range append(v.Frameworks, v.Completed...) {
 		for _, t := range append(f.Tasks, f.Completed...) {
 			statuses := t.Task.GetStatuses()
+			// A task is recorded only after it has terminated and its container is gone.
 			if t.Exists || t.State != task.Done || len(statuses) == 0 {
 				continue
 			}

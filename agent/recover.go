@@ -34,12 +34,14 @@ func (l *loop) recover(ctx context.Context) error {
 	if err := l.core.RestoreReservations(l.recovery.converted); err != nil {
 		return err
 	}
+	// The kernel's boot ID changes with every reboot. None is saved if the agent never registered.
 	r.Rebooted = l.home.saved.BootID != "" && l.home.saved.BootID != l.home.bootID
 	taken, orphans, err := l.containers.daemon.Recover(ctx, expectedContainers(r))
 	if err != nil {
 		return fmt.Errorf("recover containers: %w", err)
 	}
 	markFound(r, taken)
+	// Correct the saved deadlines, in case the wall clock was changed while the agent was down.
 	now, uptime := time.Now(), sinceBoot()
 	for i := range r.Tasks {
 		life := r.Tasks[i].Life
@@ -82,7 +84,7 @@ func expectedContainers(r core.Recovered) (all []ids.ContainerID) {
 		}
 	}
 	for _, x := range r.Executors {
-		if x.Executor.GetHeld() {
+		if x.Executor.GetHeld() { // its container exists, or was being launched
 			all = append(all, ids.ContainerID(x.Executor.GetContainerId()))
 		}
 	}
@@ -94,7 +96,8 @@ func expectedContainers(r core.Recovered) (all []ids.ContainerID) {
 	return all
 }
 
-// mayHaveContainer reports whether a task's container may exist.
+// mayHaveContainer reports whether a task's container may exist. Held means that it existed or was
+// being launched, and Completed is 0 until the agent has nothing left to do for the task.
 func mayHaveContainer(life *checkpoint.Life) bool { return life.GetHeld() && life.GetCompleted() == 0 }
 
 // markFound sets Found on each task, executor and nested container in r whose container is in taken.

@@ -2,7 +2,7 @@ package agent
 
 // These tests check that a restarted agent picks up where the previous process stopped, whatever
 // happened in between. They run agents one after another with the same work_dir, fakeContainers and
-// fake master.
+// fake master (see fake_test.go).
 
 import (
 	"encoding/json"
@@ -17,7 +17,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/checkpoint"
-	"mezzo/agent/launch"
 	"mezzo/api/features"
 	"mezzo/api/history"
 	"mezzo/api/ids"
@@ -30,9 +29,9 @@ import (
 
 // stoppedAgent is the state that a stopped agent left behind: a work_dir and three running tasks.
 //
-//   - "going" runs normally.
-//   - "killed" has ignored a SIGTERM and is within its grace period of one hour.
-//   - "waiting" has an unacknowledged TASK_RUNNING update.
+//   - "running" runs normally.
+//   - "killing" has ignored a SIGTERM and is within its grace period of one hour.
+//   - "unacked" has an unacknowledged TASK_RUNNING update.
 type stoppedAgent struct {
 	t           *testing.T
 	master      *fakeMaster
@@ -48,23 +47,24 @@ func newStoppedAgent(t *testing.T) *stoppedAgent {
 	a := startAgentOn(t, prev.master.addr, prev.containers, prev.config)
 	s := prev.master.accept()
 	s.welcome("a1")
-	for _, task := range []ids.TaskID{"going", "killed", "waiting"} {
-		s.run(task, map[ids.TaskID]string{"going": "sleep", "killed": "stubborn", "waiting": "sleep"}[task])
+	for _, task := range []ids.TaskID{"running", "killing", "unacked"} {
+		s.run(task, map[ids.TaskID]string{"running": "sleep", "killing": "stubborn", "unacked": "sleep"}[task])
 		s.expect(v1.TaskState_TASK_STARTING)
-		if u := s.nextUpdate(); task != "waiting" {
+		if u := s.nextUpdate(); task != "unacked" {
 			s.ack(u)
 		} else {
 			prev.unackedUUID = u.GetStatus().GetUuid()
 		}
 	}
-	s.kill("killed", time.Hour)
-	testenv.Until(t, "the kill", func() bool { return prev.containers.signals("killed") == 1 })
+	s.kill("killing", time.Hour)
+	testenv.Until(t, "the kill", func() bool { return prev.containers.signals("killing") == 1 })
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
 	return prev
 }
 
+// config makes an agent use the stopped agent's work_dir, and fail if the checkpoint is corrupt.
 func (prev *stoppedAgent) config(c *Config) { c.WorkDir, c.Strict = prev.workDir, true }
 
 // restart starts and registers a new agent process on the same state. It returns the agent, its
@@ -89,32 +89,12 @@ func (prev *stoppedAgent) restart(change ...func(*Config)) (*testAgent, *masterS
 	return a, s, states
 }
 
-// containerOf returns the ID of a task's container, or "" if it has none.
-func (f *fakeContainers) containerOf(task string) ids.ContainerID {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for id, p := range f.running {
-		if p.spec.Labels[launch.LabelTask] == task {
-			return id
-		}
-	}
-	return ""
-}
-
-// signals returns how many signals a task's container has received.
-func (f *fakeContainers) signals(task string) int {
-	id := f.containerOf(task)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.signalled[id]
-}
-
-// TestTasksGoOn checks that a restarted agent reports all tasks, resends the unacknowledged update,
+// TestTasksSurviveRestart checks that a restarted agent reports all tasks, resends the unacknowledged update,
 // and can still kill the tasks.
-func TestTasksGoOn(t *testing.T) {
+func TestTasksSurviveRestart(t *testing.T) {
 	prev := newStoppedAgent(t)
 	_, s, states := prev.restart()
-	if len(states) != 3 || states["going"] != v1.TaskState_TASK_RUNNING {
+	if len(states) != 3 || states["running"] != v1.TaskState_TASK_RUNNING {
 		t.Fatalf("unexpected tasks after the restart: %v", states)
 	}
 	u := s.nextUpdate()
@@ -122,36 +102,37 @@ func TestTasksGoOn(t *testing.T) {
 		t.Errorf("got %v, want the update that was not acknowledged", u)
 	}
 	s.ack(u)
-	s.kill("going", time.Second)
+	s.kill("running", time.Second)
 	s.expect(v1.TaskState_TASK_KILLED)
-	s.kill("killed", 0)
+	s.kill("killing", 0) // cuts the grace period short
 	if got := s.expect(v1.TaskState_TASK_KILLED); !strings.Contains(got.GetMessage(), "137") {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want exit status 137 (SIGKILL)", got)
 	}
 }
 
-// TestExitWhileAway checks the updates for a task that exited, and for one whose container vanished,
+// TestExitWhileAgentIsDown checks the updates for a task that exited, and for one whose container vanished,
 // while the agent was down.
-func TestExitWhileAway(t *testing.T) {
+func TestExitWhileAgentIsDown(t *testing.T) {
 	prev := newStoppedAgent(t)
-	id, lost := prev.containers.containerOf("going"), prev.containers.containerOf("killed")
+	id, lost := prev.containers.containerOf("running"), prev.containers.containerOf("killing")
 	prev.containers.mu.Lock()
 	prev.containers.running[id].end(7)
 	delete(prev.containers.running, lost) // as if its shim had died too, losing the exit status
 	prev.containers.mu.Unlock()
 	_, s, _ := prev.restart()
 	got := map[string]*v1.TaskStatus{}
+	// Collect the terminal updates of those two tasks, and skip the resent update of the third.
 	for len(got) < 2 {
 		u := s.nextUpdate()
-		if s.ack(u); u.GetStatus().GetTaskId().GetValue() != "waiting" {
+		if s.ack(u); u.GetStatus().GetTaskId().GetValue() != "unacked" {
 			got[u.GetStatus().GetTaskId().GetValue()] = u.GetStatus()
 		}
 	}
-	if st := got["going"]; st.GetState() != v1.TaskState_TASK_FAILED || !strings.Contains(st.GetMessage(), "status 7") {
-		t.Errorf("got %v", st)
+	if st := got["running"]; st.GetState() != v1.TaskState_TASK_FAILED || !strings.Contains(st.GetMessage(), "status 7") {
+		t.Errorf("got %v, want TASK_FAILED with exit status 7", st)
 	}
-	if st := got["killed"]; st.GetState() != v1.TaskState_TASK_KILLED || !strings.Contains(st.GetMessage(), "lost") {
-		t.Errorf("got %v", st)
+	if st := got["killing"]; st.GetState() != v1.TaskState_TASK_KILLED || !strings.Contains(st.GetMessage(), "lost") {
+		t.Errorf("got %v, want TASK_KILLED with a lost exit status", st)
 	}
 	testenv.Until(t, "the container's removal", func() bool { return prev.containers.isDestroyed(id) })
 }
@@ -185,11 +166,11 @@ func TestReboot(t *testing.T) {
 			continue
 		}
 		want := v1.TaskState_TASK_LOST
-		if st.GetTaskId().GetValue() == "killed" {
+		if st.GetTaskId().GetValue() == "killing" {
 			want = v1.TaskState_TASK_KILLED
 		}
 		if st.GetState() != want || !strings.Contains(st.GetMessage(), "rebooted") {
-			t.Errorf("got %v", st)
+			t.Errorf("got %v, want %v because of the reboot", st, want)
 		}
 	}
 	testenv.Until(t, "the containers' removal", func() bool { return prev.containers.count() == 0 })
@@ -202,29 +183,28 @@ func TestCleanup(t *testing.T) {
 		prev.config(c)
 		c.Recover, c.ExecutorShutdownGrace = RecoverCleanup, 10*time.Millisecond
 	})
-	if err := receive(t, "the agent's exit", a.runErr); err != nil {
+	if err := a.waitForExit(); err != nil {
 		t.Error(err)
 	}
-	a.cancel = nil
 	if n := prev.containers.count(); n > 0 {
 		t.Errorf("%d containers are left", n)
 	}
 }
 
-// TestLessThanRuns checks that an agent refuses to restart with fewer resources than its tasks use,
+// TestRestartWithTooFewResources checks that an agent refuses to restart with fewer resources than its tasks use,
 // and leaves their containers alone.
-func TestLessThanRuns(t *testing.T) {
+func TestRestartWithTooFewResources(t *testing.T) {
 	prev := newStoppedAgent(t)
 	a, err := newAgentOn(t, prev.master.addr, prev.containers, func(c *Config) {
 		prev.config(c)
-		c.Resources = "cpus:1;mem:1024;disk:100"
+		c.Resources = "cpus:1;mem:1024;disk:100" // the three tasks use 0.5 CPUs each
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	err = a.Run(t.Context())
-	if !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "task going of framework f1") {
-		t.Errorf("got %v", err)
+	if !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "task running of framework f1") {
+		t.Errorf("Run = %v, want errs.Conflict that names the task", err)
 	}
 	if n := prev.containers.count(); n != 3 {
 		t.Errorf("%d of 3 containers are left", n)
@@ -245,7 +225,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 	}
 	_, err := newAgentOn(t, prev.master.addr, prev.containers, prev.config)
 	if !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "tasks.db") || !strings.Contains(err.Error(), "--strict=false") {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want errs.Corrupt that names the file and the remedy", err)
 	}
 	_, _, states := prev.restart(func(c *Config) { c.Strict = false })
 	if len(states) > 0 {
@@ -257,9 +237,9 @@ func TestDamagedCheckpoint(t *testing.T) {
 	}
 }
 
-// TestDiskThatTakesNothing checks that a task is not launched while the checkpoint can't be written,
+// TestFullDiskDelaysLaunch checks that a task is not launched while the checkpoint can't be written,
 // and is launched once writes succeed again.
-func TestDiskThatTakesNothing(t *testing.T) {
+func TestFullDiskDelaysLaunch(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
 	s := m.accept()
@@ -268,8 +248,8 @@ func TestDiskThatTakesNothing(t *testing.T) {
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	disk := a.loop.journal.disk
-	failCommits := func(n int) { a.onLoop(func() { a.loop.journal.disk = &fullDisk{disk, n} }) }
-	failCommits(1 << 30)
+	failCommits := func(n int) { a.onLoop(func() { a.loop.journal.disk = &fullDisk{disk: disk, n: n} }) }
+	failCommits(1 << 30) // in effect, all of them
 	s.run("t2", "sleep")
 	testenv.Until(t, "a failed commit", func() bool {
 		var failing bool
@@ -317,7 +297,7 @@ func (s *masterStream) history(task string) *history.Record {
 			a = receive(s.t, "an answer", s.in).GetHistoryAnswer()
 		}
 		if a.GetNumber() != n || a.GetError() != "" || len(a.GetRecords()) > 1 {
-			s.t.Fatalf("answer %v", a)
+			s.t.Fatalf("got %v, want an answer to query %d with at most one record", a, n)
 		}
 		if len(a.GetRecords()) == 1 {
 			return a.GetRecords()[0]
@@ -333,7 +313,7 @@ func TestHistory(t *testing.T) {
 	a := startAgentOn(t, m.addr, f, keepOneTask)
 	s := m.accept()
 	if h := s.welcome("a1"); !h.GetFeatures().Understands(features.History) {
-		t.Errorf("the agent understands %v", h.GetFeatures())
+		t.Errorf("the agent does not announce the history feature: %v", h.GetFeatures())
 	}
 	for _, task := range []ids.TaskID{"first", "second", "third"} {
 		s.run(task, "exit 3")
@@ -344,14 +324,17 @@ func TestHistory(t *testing.T) {
 				break
 			}
 		}
-		s.history(string(task))
+		s.history(string(task)) // wait until the record is written
 	}
+
+	// The core remembers only one completed task, so "first" must come from the history file. Its
+	// output is the line that every fake container prints.
 	check := func(s *masterStream) {
 		t.Helper()
 		r := s.history("first")
 		code, _ := labels.ExitCodeOf(r.GetTask().GetStatuses()[len(r.GetTask().GetStatuses())-1].GetLabels())
 		if r.GetTask().GetState() != v1.TaskState_TASK_FAILED || code != 3 || string(r.GetStdout().GetTail()) != "hello from exit 3\n" {
-			t.Errorf("record %v", r)
+			t.Errorf("unexpected history record %v", r)
 		}
 	}
 	check(s)
@@ -366,7 +349,8 @@ func TestHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// As if the agent had died before it wrote any record.
+	// As if the agent had died before it wrote any record. "third" is still in the checkpoint, so
+	// its record can be rebuilt.
 	if err := os.Remove(historyPath(work)); err != nil {
 		t.Fatal(err)
 	}
@@ -374,6 +358,6 @@ func TestHistory(t *testing.T) {
 	s = m.accept()
 	s.welcome("a1")
 	if r := s.history("third"); string(r.GetStdout().GetTail()) != "hello from exit 3\n" {
-		t.Errorf("record %v", r)
+		t.Errorf("unexpected history record %v", r)
 	}
 }

@@ -1,6 +1,8 @@
 package agent
 
 // This file tests ATTACH_CONTAINER_INPUT through a real agent's HTTP API, with fake terminals.
+//
+// The test acts as the master through the stream s (see fake_test.go).
 
 import (
 	"context"
@@ -88,6 +90,7 @@ func attachInput(t *testing.T, a *testAgent, id *v1.ContainerID) (write func(*ag
 			t.Errorf("write a record: %v", err)
 		}
 	}
+	// The first record of the request selects the container.
 	write(&agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID.Enum(), ContainerId: id})
 	return write, answer
 }
@@ -110,9 +113,10 @@ func TestTaskTerminal(t *testing.T) {
 	s.expect(v1.TaskState_TASK_STARTING)
 	plain := s.expect(v1.TaskState_TASK_RUNNING).GetContainerStatus().GetContainerId()
 	if _, response := attachInput(t, a, plain); !strings.HasPrefix(receive(t, "an answer", response), "501 ") {
-		t.Error("a task without a terminal takes input")
+		t.Error("input for a task without a terminal was not rejected with 501")
 	}
 
+	// A task with a TTY accepts input, and the request completes when its process exits.
 	r := runMessage("shell", "sleep")
 	r.GetRunTask().Task.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), TtyInfo: &v1.TTYInfo{
 		WindowSize: &v1.TTYInfo_WindowSize{Rows: proto.Uint32(30), Columns: proto.Uint32(99)},
@@ -125,17 +129,17 @@ func TestTaskTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	if w := p.spec.TTY; w == nil || *w != (containerizer.Window{Rows: 30, Columns: 99}) {
-		t.Errorf("launched with a terminal of %v", w)
+		t.Errorf("terminal size is %v, want 30 rows and 99 columns", w)
 	}
 	write, response := attachInput(t, a, id)
 	for _, text := range []string{"ls\n", "", "exit\n"} { // "" means EOF, which must not close the terminal
 		write(stdinRecord(text))
 	}
 	if answer := receive(t, "an answer", response); answer != "200 " {
-		t.Errorf("answered %q", answer)
+		t.Errorf("got response %q, want 200 with an empty body", answer)
 	}
 	if p.terminal.typed != "ls\nexit\n" {
-		t.Errorf("typed %q", p.terminal.typed)
+		t.Errorf("the terminal received %q, want both lines", p.terminal.typed)
 	}
 	s.expect(v1.TaskState_TASK_FINISHED)
 }

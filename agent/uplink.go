@@ -39,7 +39,7 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) error {
 	id := identity{AgentID: ids.AgentID(w.GetAgentId().GetValue()), BootID: l.home.bootID}
 	if err := ids.Validate("agent", string(id.AgentID)); err != nil {
-		return fmt.Errorf("welcome of the master: %w", err)
+		return fmt.Errorf("invalid Welcome from the master: %w", err)
 	}
 	if err := l.home.save(id); err != nil {
 		return err
@@ -51,6 +51,8 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	})
 }
 
+// received passes a master's message to the core, except for history queries, which the recorder
+// answers. A Ping also carries the interval at which the master currently wants usage reports.
 func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 	return l.post(ctx, func() {
 		if q := m.GetHistoryQuery(); q != nil {

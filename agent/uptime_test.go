@@ -7,11 +7,13 @@ import (
 	pb "mezzo/api/checkpoint"
 )
 
-// TestDeadlineNow checks that restoreDeadline preserves the time remaining until a deadline, even if
+// TestRestoreDeadline checks that restoreDeadline preserves the time remaining until a deadline, even if
 // the wall clock was changed between two agent processes.
-func TestDeadlineNow(t *testing.T) {
+func TestRestoreDeadline(t *testing.T) {
 	savedAt := time.Unix(1_700_000_000, 0)
 	deadline := savedAt.Add(time.Hour)
+	// The deadline was saved at an uptime of 100s, with one hour left. At an uptime of 700s, ten
+	// minutes have passed and 50 remain, whatever the wall clock shows.
 	left := func() *pb.Left { return &pb.Left{Time: int64(time.Hour), SinceBoot: int64(100 * time.Second)} }
 	for _, tt := range []struct {
 		name   string
@@ -31,11 +33,14 @@ func TestDeadlineNow(t *testing.T) {
 			t.Errorf("%s: %v, want %v", tt.name, got.Sub(savedAt), tt.want.Sub(savedAt))
 		}
 	}
+
+	// stampUptime stores the uptime in a record that has a deadline.
 	life := &pb.Life{Left: &pb.Left{Time: 1}}
 	stampUptime(life, time.Minute)
 	if life.Left.SinceBoot != int64(time.Minute) {
 		t.Errorf("stamped %v", life.Left)
 	}
+	// It must not panic for records without one.
 	stampUptime(&pb.Life{}, time.Minute)
 	stampUptime(&pb.Framework{}, time.Minute)
 	if a, b := sinceBoot(), sinceBoot(); a <= 0 || b < a {

@@ -60,7 +60,7 @@ func (m *usageMeter) sample() {
 			continue
 		}
 		running = append(running, id)
-		if c.Group != "" && !groups[c.Group] {
+		if c.Group != "" && !groups[c.Group] { // also sample each task group as a whole, once
 			groups[c.Group] = true
 			running = append(running, c.Group)
 		}
@@ -85,9 +85,9 @@ func (m *usageMeter) read(running []ids.ContainerID) samples {
 		switch {
 		case err == nil:
 			s.containers[id] = u
-		case errors.Is(err, errs.NotFound), errors.Is(err, errs.Unsupported), ctx.Err() != nil:
+		case errors.Is(err, errs.NotFound), errors.Is(err, errs.Unsupported), ctx.Err() != nil: // not worth logging
 		default:
-			m.log.Debug("sample a container", "container_id", id, "err", err)
+			m.log.Debug("can't sample a container", "container_id", id, "err", err)
 		}
 	}
 	s.node, s.nodeErr = node.Read(os.DirFS("/proc"))
@@ -99,8 +99,9 @@ func (m *usageMeter) read(running []ids.ContainerID) samples {
 func (m *usageMeter) handleSamples(s samples) {
 	now := time.Now()
 	due := m.reports.due(now, m.interval)
-	report := &link.Usage{All: true}
-	nodeBefore, all := m.node, []samplePair(nil)
+	report := &link.Usage{All: true} // replaces all of this agent's earlier samples at the master
+	nodeBefore := m.node
+	var pairs []samplePair // containers that have two samples, from which rates can be computed
 	if s.nodeErr != nil {
 		m.log.Warn("can't measure the usage of the machine", "err", s.nodeErr)
 	} else {
@@ -116,7 +117,7 @@ func (m *usageMeter) handleSamples(s samples) {
 			c.lastSample = &u
 		case c.running:
 			if c.lastSample != nil {
-				all = append(all, samplePair{id, c, *c.lastSample, u})
+				pairs = append(pairs, samplePair{id: id, c: c, before: *c.lastSample, after: u})
 			}
 			if due {
 				report.Containers = append(report.Containers, c.report(id, u))
@@ -127,7 +128,7 @@ func (m *usageMeter) handleSamples(s samples) {
 	if due {
 		m.send(report)
 	}
-	m.oversubscribe(all, nodeBefore, s)
+	m.oversubscribe(pairs, nodeBefore, s)
 }
 
 // reportFinal reports a container's total usage from the sample taken at its exit, if there is one.
@@ -137,7 +138,7 @@ func (m *usageMeter) reportFinal(id ids.ContainerID, c *container, u isolator.Us
 	}
 	last := c.report(id, u)
 	c.lastSample = &u
-	if c.Executor == "" {
+	if c.Executor == "" { // the container is a task's, and only tasks get a history record
 		m.onFinalUsage(id, last)
 	}
 	m.send(&link.Usage{Containers: []*usage.ContainerUsage{last}})

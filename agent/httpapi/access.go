@@ -24,8 +24,8 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		rule, known := access.AgentPaths[path]
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
-				http.Error(w, fmt.Sprintf("nobody may use %s: package access does not know it", path), http.StatusForbidden)
-			} else if r = s.Guard.Enter(w, r, rule); r != nil {
+				http.Error(w, fmt.Sprintf("no access rule is defined for %s", path), http.StatusForbidden)
+			} else if r = s.Guard.Enter(w, r, rule); r != nil { // nil if Enter has rejected the request
 				next(w, r)
 			}
 		}
@@ -52,6 +52,7 @@ func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *age
 		return false
 	}
 	lookup := &ownerLookup{s: s, ctx: r.Context()}
+	// needs lists the permissions that the call requires, which may depend on a container's owner.
 	needs, known := access.AgentCall(call, lookup)
 	if lookup.err != nil {
 		s.fail(w, r, lookup.err)
@@ -90,21 +91,24 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 	}
 	// Callers choose the IDs of nested containers, and may choose that of a task. So the parents must match too.
 	self, parent := ids.ContainerID(id.GetValue()), ids.ContainerID(id.GetParent().GetValue())
-	if id.GetParent().GetParent() != nil {
+	if id.GetParent().GetParent() != nil { // a task has at most one ancestor, its group
 		return access.ParentContainer{}
 	}
-	around := func(f core.Framework, c *v1.CommandInfo, image bool) access.ParentContainer {
+	describe := func(f core.Framework, c *v1.CommandInfo, image bool) access.ParentContainer {
 		return access.ParentContainer{User: userOf(f, c), Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image}
 	}
 	for _, f := range snap.allFrameworks() {
 		for _, t := range f.Tasks {
 			if t.Container == self && t.Parent == parent && !t.Custom { // a custom executor's tasks are in its container
-				return around(f, t.Info.GetCommand(), launch.HasImage(t.Info.GetContainer()))
+				return describe(f, t.Info.GetCommand(), launch.HasImage(t.Info.GetContainer()))
 			}
 		}
 		for _, x := range f.Executors {
 			if x.Container == self && parent == "" {
-				return around(f, x.Info.GetCommand(), x.Group || launch.HasImage(x.Info.GetContainer())) // a group has no process
+				// A container without an image has access to the host's files, and passes it on to
+				// nested containers. A group has no process and thus no such access, so it counts as
+				// having an image.
+				return describe(f, x.Info.GetCommand(), x.Group || launch.HasImage(x.Info.GetContainer()))
 			}
 		}
 	}
@@ -133,6 +137,6 @@ func (s *Server) authorizeExecutor(w http.ResponseWriter, r *http.Request, call 
 	case c == nil || string(c.Framework) == call.GetFrameworkId().GetValue() && string(c.Executor) == call.GetExecutorId().GetValue():
 		return true
 	}
-	http.Error(w, fmt.Sprintf("the token is that of executor %s of framework %s", c.Executor, c.Framework), http.StatusForbidden)
+	http.Error(w, fmt.Sprintf("the token belongs to executor %s of framework %s", c.Executor, c.Framework), http.StatusForbidden)
 	return false
 }

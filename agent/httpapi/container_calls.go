@@ -150,7 +150,7 @@ func (s *containerCalls) kill(ctx context.Context, id *v1.ContainerID, sig *int3
 		number = syscall.Signal(*sig)
 	}
 	if number <= 0 || number > 64 { // 64 is SIGRTMAX on Linux
-		return fmt.Errorf("there is no signal %d: %w", int(number), errs.Invalid)
+		return fmt.Errorf("unknown signal %d: %w", int(number), errs.Invalid)
 	}
 	_, err := s.core.Call(ctx, func(n core.CallID) core.Event { return core.KillContainer{Call: n, ID: id, Signal: int(number)} })
 	if !errors.Is(err, errs.NotFound) {
@@ -163,6 +163,7 @@ func (s *containerCalls) kill(ctx context.Context, id *v1.ContainerID, sig *int3
 	return sess.Signal(ctx, number)
 }
 
+// remove removes the session with this ID or, if there is none, the container.
 func (s *containerCalls) remove(ctx context.Context, id *v1.ContainerID) error {
 	if err := s.sessions.Remove(sessionKey(id)); !errors.Is(err, errs.NotFound) {
 		return err

@@ -3,7 +3,8 @@
 // the core.
 //
 //	server.go           routes, errors
-//	access.go           authorization, and filtering of snapshots for a caller
+//	access.go           authorization
+//	visible.go          filtering of snapshots for a caller
 //	operator.go         the operator API: dispatch, and the read-only calls
 //	container_calls.go  calls about nested and standalone containers, and about sessions
 //	executor.go         the API of custom executors

@@ -62,6 +62,7 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Expecting 'Content-Type' of application/json or application/x-protobuf", http.StatusUnsupportedMediaType)
 		return
 	}
+	// The body counts against callMemoryLimit until body.Done is called.
 	body, err := s.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), nil)
 	if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
 		http.Error(w, fmt.Sprintf("%s: more than the %d bytes allowed", bounds.Call.Name, tooBig.Limit), http.StatusRequestEntityTooLarge)
@@ -90,7 +91,7 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 		err = s.Executors.Update(r.Context(), call)
 	case executor.Call_MESSAGE:
 		err = s.Executors.Message(r.Context(), call)
-	case executor.Call_HEARTBEAT:
+	case executor.Call_HEARTBEAT: // accepted, with nothing to do
 	default:
 		err = fmt.Errorf("call %s: %w", call.GetType(), errs.Unsupported)
 	}

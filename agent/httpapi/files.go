@@ -45,9 +45,11 @@ func (s *Server) filesDebug(snap *Snapshot, _ *http.Request) (any, error) {
 // Errors: errs.NotFound if the path is not in a sandbox.
 func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 	clean := path.Clean(p)
+	// A snapshot is partial if it was filtered for a caller with limited permissions.
 	if clean == logPath && (!snap.partial || snap.mayReadLog) {
 		return files.Log(s.LogFile, clean)
 	}
+	// The last match wins. Completed tasks come first, so "latest" resolves to the newest run.
 	var found *files.Place
 	for _, t := range snap.tasks() {
 		run := t.Run
@@ -71,13 +73,15 @@ func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 			found = &files.Place{Root: root, Rel: path.Clean("./" + rel), Virtual: clean}
 		}
 	}
-	if found == nil && !snap.partial { // the agent has forgotten the task, but its files may still exist
+	// The files of a task that the agent has forgotten may still exist. Their owner is unknown, so
+	// only a caller that may see everything can read them.
+	if found == nil && !snap.partial {
 		if root, rel, ok := workdir.SplitRun(s.WorkDir, clean); ok {
 			found = &files.Place{Root: root, Rel: rel, Virtual: clean}
 		}
 	}
 	if found == nil {
-		return files.Place{}, fmt.Errorf("%q is in no sandbox of this agent: %w", p, errs.NotFound)
+		return files.Place{}, fmt.Errorf("no sandbox on this agent contains %q: %w", p, errs.NotFound)
 	}
 	return *found, nil
 }

@@ -40,6 +40,7 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listed
 			return err
 		}
 	}
+	// Clear the read deadline: net/http keeps reading in order to detect a closed connection.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	out, err := openOutput(w, r)
 	if err != nil {
@@ -120,6 +121,8 @@ func (x *fileFollower) open() (*os.File, error) {
 // advance sends the output that was not sent yet. If the logger has started a new file, advance finishes the old
 // one and then switches to the new one.
 func (x *fileFollower) advance(send func(agent.ProcessIO_Data_Type, []byte) error) error {
+	// Open the current file before draining the old one. In the other order, output written just
+	// before a rotation could be missed.
 	f, err := x.open()
 	if err != nil {
 		return err

@@ -13,9 +13,9 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestFollowed checks that a fileFollower starts at the requested tail and then delivers all new
+// TestFileFollower checks that a fileFollower starts at the requested tail and then delivers all new
 // output exactly once, even if the file is rotated, truncated, or removed and recreated.
-func TestFollowed(t *testing.T) {
+func TestFileFollower(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "stdout")
 	write := func(text string) {
@@ -29,6 +29,7 @@ func TestFollowed(t *testing.T) {
 		}
 		f.Close()
 	}
+	// rotate does what the container's logger does with a full file.
 	rotate := func() {
 		t.Helper()
 		if err := os.Rename(name, name+".1"); err != nil {
@@ -41,19 +42,25 @@ func TestFollowed(t *testing.T) {
 	write("before\n")
 	changes := newWriteWatcher()
 	defer changes.close()
+
+	// A follower starts with the last tail bytes of the existing output.
 	for tail, want := range map[uint64]string{0: "", 3: "re\n", math.MaxUint64: "before\n"} {
 		x := &fileFollower{place: files.Place{Root: dir, Rel: "stdout", Virtual: "stdout"}, changes: changes}
 		got.Reset()
 		if err := errors.Join(x.begin(tail), x.sendRemaining(collect)); err != nil || got.String() != want {
-			t.Errorf("the last %d bytes: %q, %v", tail, got.String(), err)
+			t.Errorf("tail of %d bytes: got %q, %v; want %q", tail, got.String(), err, want)
 		}
 		x.close()
 	}
+
+	// One follower now watches a series of changes. Each step lists the new output that it must
+	// send.
 	x := &fileFollower{place: files.Place{Root: dir, Rel: "stdout", Virtual: "stdout"}, changes: changes}
 	defer x.close()
 	if err := x.begin(0); err != nil {
 		t.Fatal(err)
 	}
+	// written reports whether inotify has signaled a write.
 	written := func() bool {
 		select {
 		case <-changes.seen:
@@ -62,7 +69,7 @@ func TestFollowed(t *testing.T) {
 			return false
 		}
 	}
-	for _, step := range []struct {
+	for i, step := range []struct {
 		do   func()
 		want string
 	}{
@@ -75,6 +82,7 @@ func TestFollowed(t *testing.T) {
 		{func() { write("e") }, "e"},
 		{func() { os.Truncate(name, 0) }, ""},
 		{func() { write("f") }, "f"},
+		// More output than one read (followBytes) returns.
 		{func() { write(strings.Repeat("x", 3*followBytes)) }, strings.Repeat("x", 3*followBytes)},
 	} {
 		step.do()
@@ -83,7 +91,7 @@ func TestFollowed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got.String() != step.want {
-			t.Errorf("got %.20q, want %.20q", got.String(), step.want)
+			t.Errorf("step %d: got %.20q, want %.20q", i, got.String(), step.want)
 		}
 	}
 }

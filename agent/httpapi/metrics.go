@@ -51,6 +51,7 @@ var metrics = []metric{
 	{"slave/tasks_lost", "tasks that ended with TASK_LOST", counter(func(c core.Counters) int { return c.Lost })},
 	{"slave/tasks_gone", "tasks that ended with TASK_GONE", counter(func(c core.Counters) int { return c.Gone })},
 
+	// In Mesos every command task has its own executor, so these metrics count tasks.
 	{"slave/executors_registering", "tasks whose container is starting", inState(task.Starting, task.Aborting)},
 	{"slave/executors_running", "running tasks", inState(task.Running)},
 	{"slave/executors_terminating", "tasks that are being killed", inState(task.Killing)},
@@ -186,6 +187,7 @@ func inState(states ...task.State) func(*reading) float64 {
 	}
 }
 
+// counter returns a metric function that reads one of the core's counters.
 func counter(get func(core.Counters) int) func(*reading) float64 {
 	return func(r *reading) float64 { return float64(get(r.snap.Counters)) }
 }

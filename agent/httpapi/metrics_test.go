@@ -19,12 +19,15 @@ func TestMetricsDocumented(t *testing.T) {
 	if !found {
 		t.Fatal("docs/monitoring.md has no section Agent")
 	}
+	// Map names to help texts. A table row is "| `name` | kind | help |", so cells[0] is empty.
 	listed := make(map[string]string)
 	for line := range strings.Lines(section) {
 		if cells := strings.Split(line, "|"); len(cells) > 3 && strings.HasPrefix(cells[1], " `") {
 			listed[strings.Trim(cells[1], " `")] = strings.TrimSpace(cells[3])
 		}
 	}
+	// Resource metrics, such as slave/cpus_total, are not in metrics and have no help text to
+	// compare.
 	help := make(map[string]string)
 	for _, m := range metrics {
 		help[m.name] = m.help

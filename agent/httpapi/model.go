@@ -41,6 +41,7 @@ func messagesJSON[M proto.Message](list []M) ([]any, error) {
 
 // resourcesModel returns the total of each resource by name. The names of revocable resources end in "_revocable".
 func resourcesModel(r resources.Resources) object {
+	// The standard resources are always present, even if r has none of them.
 	o := object{"cpus": 0, "gpus": 0, "mem": 0, "disk": 0}
 	addTotals(o, r.NonRevocable(), "")
 	addTotals(o, r.Revocable(), "_revocable")
@@ -75,6 +76,7 @@ func resourcesOf(list []*v1.Resource) resources.Resources {
 	return r
 }
 
+// attributesModel returns attributes by name. Scalars become numbers, and all other values strings.
 func attributesModel(list []*v1.Attribute) object {
 	o := make(object)
 	for _, a := range list {
@@ -161,6 +163,7 @@ func jsonNumber(v float64) any {
 	}
 }
 
+// statusModel returns a task status as /state shows it.
 func statusModel(s *v1.TaskStatus) (object, error) {
 	o := object{"state": s.GetState().String(), "timestamp": s.GetTimestamp()}
 	if s.Healthy != nil {

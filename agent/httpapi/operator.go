@@ -267,6 +267,8 @@ var readHandlers = map[agent.Call_Type]readHandler{
 	},
 }
 
+// getTasks answers GET_TASKS. A task that has ended is "terminated" until its updates are
+// acknowledged and its container is removed, and "completed" after that.
 func getTasks(snap *Snapshot) *agent.Response_GetTasks {
 	g := &agent.Response_GetTasks{}
 	for _, f := range snap.allFrameworks() {
@@ -305,7 +307,7 @@ func getExecutors(snap *Snapshot) *agent.Response_GetExecutors {
 			g.Executors = append(g.Executors, &agent.Response_GetExecutors_Executor{ExecutorInfo: x.Info})
 		}
 		for _, t := range f.Tasks {
-			if t.Parent == "" {
+			if t.Parent == "" { // a command task, which has no entry in f.Executors
 				g.Executors = append(g.Executors, &agent.Response_GetExecutors_Executor{ExecutorInfo: executorInfo(f, t)})
 			}
 		}
@@ -338,7 +340,7 @@ func getContainers(snap *Snapshot, call *agent.Call_GetContainers) *agent.Respon
 		shown := &agent.Response_GetContainers_Container{
 			ContainerId: c.proto(), ContainerStatus: c.status, ResourceStatistics: snap.statistics(c.id, c.limits),
 		}
-		if c.framework != "" {
+		if c.framework != "" { // standalone containers have no framework
 			shown.FrameworkId, shown.ExecutorId, shown.ExecutorName = c.framework.Proto(), c.executor.Proto(), proto.String(c.name)
 		}
 		g.Containers = append(g.Containers, shown)

@@ -17,9 +17,9 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	where := "It has no master at this moment."
+	where := "It is not connected to a master."
 	if snap.Master != nil {
-		where = fmt.Sprintf(`The cluster is shown by its master: <a href="http://%s/">%s</a>.`,
+		where = fmt.Sprintf(`For an overview of the cluster, see the master: <a href="http://%s/">%s</a>.`,
 			html.EscapeString(addressOf(snap.Master)), html.EscapeString(snap.Master.GetHostname()))
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -35,7 +35,7 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) error {
 // addressOf returns the "host:port" at which browsers reach a master.
 func addressOf(m *v1.MasterInfo) string {
 	port := m.GetAddress().GetPort()
-	if port == 0 {
+	if port == 0 { // fall back to the older, top-level field
 		port = int32(m.GetPort())
 	}
 	// Use its IP address: the host name may resolve to another address, on which the master does not listen.

@@ -121,8 +121,10 @@ func (s *Server) handler(f func(http.ResponseWriter, *http.Request) error) http.
 // ServeHTTP serves the endpoint of the request's path.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.once.Do(func() { s.handlers = s.withGuard(s.routes()) })
+	// "slave(1)" is the name of the agent's process in Mesos, which clients may put before any path.
 	path := routes.Normalize(r.URL.Path, "/slave(1)")
 	h, _, found := routes.Find(s.handlers, path)
+	// Find matches the longest prefix, but never the root (""), which only browsers get.
 	if path == "" && routes.FromBrowser(r.Method, r.Header.Get("Accept")) {
 		h, found = s.handlers[""], true
 	}
@@ -203,6 +205,6 @@ func invalidInCallback(r rune) bool {
 func (s *Server) help(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	// The reader may be gone.
-	_, _ = fmt.Fprintf(w, "The paths of a mezzo agent. All are served below /slave(1) too, and with .json at their end.\n%s\n",
+	_, _ = fmt.Fprintf(w, "Endpoints of this mezzo agent. Each also accepts the prefix /slave(1) and the suffix .json.\n%s\n",
 		strings.TrimSpace(strings.Join(slices.Sorted(maps.Keys(s.handlers)), "\n")))
 }

@@ -38,6 +38,7 @@ import (
 	"mezzo/isolator"
 )
 
+// testAgent is the AgentInfo of newTestServer, with every type of resource and attribute.
 const testAgent = `hostname: "h" port: 5051 id { value: "a1" }
 	resources { name: "cpus" type: SCALAR scalar { value: 4 } }
 	resources { name: "cpus" type: SCALAR scalar { value: 2 } revocable { } }
@@ -49,6 +50,7 @@ const testAgent = `hostname: "h" port: 5051 id { value: "a1" }
 	attributes { name: "range" type: RANGES ranges { range { begin: 1 end: 2 } } }
 	attributes { name: "set" type: SET set { item: "x" } }`
 
+// testTask is the TaskInfo of each of newTestServer's tasks, except for the task ID.
 const testTask = `name: "web" agent_id { value: "a1" } command { value: "sleep 1" user: "bob" }
 	resources { name: "cpus" type: SCALAR scalar { value: 0.5 } allocation_info { role: "web" } }
 	resources { name: "mem" type: SCALAR scalar { value: 64 } allocation_info { role: "web" } }
@@ -80,6 +82,7 @@ func newTestServer(t testing.TB) *Server {
 	c.Step(now, core.Attached{Welcome: &link.Welcome{AgentId: ids.AgentID("a1").Proto(), Master: &v1.MasterInfo{Hostname: proto.String("m")}}})
 	framework := parseText(t, `id { value: "f1" } name: "fw" user: "root" roles: "web" principal: "p" failover_timeout: 5`,
 		&v1.FrameworkInfo{})
+	// Drive the core through each task's life. After the loop, this is the container of "run".
 	var running ids.ContainerID
 	for _, name := range []string{"done", "ended", "run"} {
 		info := parseText(t, testTask, &v1.TaskInfo{})
@@ -99,6 +102,7 @@ func newTestServer(t testing.TB) *Server {
 		c.Step(now, core.Destroyed{Container: running})
 		// Acknowledge the three updates of "done": STARTING, RUNNING and FAILED.
 		for range 3 {
+			// The Hello is a convenient source for the UUID of the pending update.
 			if h := c.Hello(); name == "done" && len(h.GetTasks()) > 0 {
 				c.Step(now, core.Message{Message: &link.FromMaster{Message: &link.FromMaster_Acknowledge{Acknowledge: &link.Acknowledge{
 					FrameworkId: framework.GetId(), TaskId: info.GetTaskId(), Uuid: h.GetTasks()[0].GetStatusUpdateUuid(),
@@ -209,10 +213,13 @@ func TestState(t *testing.T) {
 		{"web", []any{"frameworks", 0, "roles", 0}},
 		{"p", []any{"frameworks", 0, "principal"}},
 
+		// Each command task appears as an executor with the task's ID.
 		{"ended", []any{"frameworks", 0, "executors", 0, "id"}},
 		{"ended", []any{"frameworks", 0, "executors", 0, "completed_tasks", 0, "id"}},
 		{0.0, []any{"frameworks", 0, "executors", 0, "resources", "cpus"}},
 		{"run", []any{"frameworks", 0, "executors", 1, "source"}},
+		// The fake NewID counts up. Each earlier task took four IDs: one container and three
+		// updates.
 		{"00000000-0000-0000-0000-000000000009", []any{"frameworks", 0, "executors", 1, "container"}},
 		{"/work/slaves/a1/frameworks/f1/executors/run/runs/00000000-0000-0000-0000-000000000009",
 			[]any{"frameworks", 0, "executors", 1, "directory"}},
@@ -253,6 +260,7 @@ func TestStatisticsAndContainers(t *testing.T) {
 	s := newTestServer(t)
 	for path, hasStatus := range map[string]bool{"/monitor/statistics": false, "/monitor/statistics.json": false, "/containers": true} {
 		v := getJSON(t, s, path)
+		// The keys are the expected values, from testTask and the usage sample in newTestServer.
 		for want, p := range map[any][]any{
 			"run": {0, "executor_id"}, "web": {0, "executor_name"}, "f1": {0, "framework_id"},
 			1.0: {0, "statistics", "cpus_user_time_secs"}, 100.0: {0, "statistics", "mem_rss_bytes"},
@@ -262,7 +270,7 @@ func TestStatisticsAndContainers(t *testing.T) {
 				t.Errorf("%s: %v is %v, want %v", path, p, got, want)
 			}
 		}
-		if hasStatus && at(t, v, 0, "status", "executor_pid") != 7.0 {
+		if hasStatus && at(t, v, 0, "status", "executor_pid") != 7.0 { // the PID from newTestServer
 			t.Errorf("%s: %v", path, v)
 		}
 	}
@@ -328,6 +336,8 @@ func TestSmallEndpoints(t *testing.T) {
 			t.Errorf("%s: %d %q", target, w.Code, w.Body)
 		}
 	}
+	// A path is served by the route that is its longest prefix, so /api/v1/state reaches /api/v1,
+	// which rejects GET.
 	for target, status := range map[string]int{"/": 404, "/nothing": 404, "/api/v2": 404, "/slave(2)/state": 404, "/api/v1/state": 405} {
 		if w := do(s, http.MethodGet, target, nil, nil); w.Code != status {
 			t.Errorf("%s: %d", target, w.Code)
@@ -380,6 +390,7 @@ func TestOperatorCalls(t *testing.T) {
 		if f := get(agent.Call_GET_FLAGS).GetGetFlags().GetFlags(); len(f) != 1 || f[0].GetValue() != "/work" {
 			t.Errorf("flags %v", f)
 		}
+		// "run" is launched, "ended" is terminated, and "done" is completed. Each has an executor.
 		state := get(agent.Call_GET_STATE).GetGetState()
 		tasks := state.GetGetTasks()
 		if len(tasks.GetLaunchedTasks()) != 1 || len(tasks.GetTerminatedTasks()) != 1 || len(tasks.GetCompletedTasks()) != 1 ||
@@ -400,6 +411,7 @@ func TestOperatorCalls(t *testing.T) {
 		if a := get(agent.Call_GET_AGENT).GetGetAgent().GetAgentInfo(); a.GetId().GetValue() != "a1" {
 			t.Errorf("agent %v", a)
 		}
+		// These two have nothing to list, so only the checks in call apply.
 		get(agent.Call_GET_OPERATIONS)
 		get(agent.Call_GET_RESOURCE_PROVIDERS)
 		m := call(c, &agent.Call{Type: agent.Call_GET_METRICS.Enum(), GetMetrics: &agent.Call_GetMetrics{}}).GetGetMetrics().GetMetrics()
@@ -428,7 +440,7 @@ func TestOperatorRefusals(t *testing.T) {
 		{"POST", "application/json", "", `{"type":"LIST_FILES"}`, 400},
 		{"POST", "application/json", "", `{"type":"READ_FILE"}`, 400},
 		{"POST", "application/json", "", `{"type":"UNKNOWN"}`, 501},
-		{"POST", "application/json", "", `{"type":"PRUNE_IMAGES"}`, 501},
+		{"POST", "application/json", "", `{"type":"PRUNE_IMAGES"}`, 501}, // the test server has no image store
 		{"POST", "application/json", "", `{"type":"ADD_RESOURCE_PROVIDER_CONFIG"}`, 501},
 		{"POST", "application/json", "", `{"type":"LIST_FILES","list_files":{"path":"/etc"}}`, 404},
 		{"POST", "application/json", "", `{"type":"READ_FILE","read_file":{"path":"/etc/passwd","offset":0}}`, 404},
@@ -516,7 +528,7 @@ func TestPruneImages(t *testing.T) {
 		body   string
 		status int
 	}{
-		{`{"type":"PRUNE_IMAGES"}`, 503},
+		{`{"type":"PRUNE_IMAGES"}`, 503}, // would remove all three, so fakeImages fails
 		{`{"type":"PRUNE_IMAGES","prune_images":{"excluded_images":[{"type":"DOCKER","docker":{"name":"nginx:1.27"}}]}}`, 200},
 		{`{"type":"PRUNE_IMAGES","prune_images":{"excluded_images":[{"type":"DOCKER","docker":{"name":"UPPER"}}]}}`, 400},
 	} {
@@ -535,7 +547,7 @@ func TestManyElements(t *testing.T) {
 			`{"type":"LAUNCH_CONTAINER","launch_container":{"container_id":{"value":"c"},"command":{"environment":{"variables":[` +
 				strings.Repeat("{},", 300_000) + `{}]}}}}`),
 		"application/x-protobuf": func() []byte {
-			b := bytes.Repeat([]byte("\x0a\x00"), 400_000)       // variables
+			b := bytes.Repeat([]byte("\x0a\x00"), 400_000)       // variables: field 1, length 0
 			for _, field := range []protowire.Number{2, 2, 13} { // environment, command, launch_container
 				b = protowire.AppendBytes(protowire.AppendTag(nil, field, protowire.BytesType), b)
 			}

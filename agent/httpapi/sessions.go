@@ -144,6 +144,7 @@ func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_ = control.SetReadDeadline(time.Time{}) // interactive input may be idle for a long time
+	// If the process exits while the loop below waits for input, interrupt that read.
 	stop := make(chan struct{})
 	defer close(stop)
 	go func() {
@@ -155,6 +156,7 @@ func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 	}()
 	for {
 		call, err := in.next()
+		// Check for the exit before err, because the interrupted read is not a failure.
 		select {
 		case <-sink.Done():
 			return

@@ -22,7 +22,8 @@ func (exitedProcess) Wait(context.Context) (int, bool, error) { return 0, false,
 func (exitedProcess) Close(context.Context) error             { return nil }
 
 // TestSessionNeedsItsParent checks that the parentless ID "<task>.<session>" does not find a session.
-// A call with that ID is not authorized against the task's owner.
+// A session is an extra process in a task's container. Calls are authorized against the outermost
+// container in their ID, so a call with that ID would bypass the check against the task's owner.
 func TestSessionNeedsItsParent(t *testing.T) {
 	s := newTestServer(t)
 	snap, err := s.Snapshot(t.Context())
@@ -34,19 +35,22 @@ func TestSessionNeedsItsParent(t *testing.T) {
 	}
 	calls := &containerCalls{snapshot: s.Snapshot, sessions: session.New(run), log: s.Log}
 	tasks := snap.Frameworks[0].Tasks
-	parent := tasks[len(tasks)-1].Container
+	parent := tasks[len(tasks)-1].Container // the last task of newTestServer is the running one
 	id := &v1.ContainerID{Value: new("shell"), Parent: parent.Proto()}
 	r := httptest.NewRequest(http.MethodPost, "/api/v1", nil)
 	launch := &agent.Call_LaunchNestedContainerSession{ContainerId: id, Command: &v1.CommandInfo{Value: new("sh")}}
 	if err := calls.launchSession(httptest.NewRecorder(), r, launch); err != nil {
 		t.Fatal(err)
 	}
-	for id, want := range map[*v1.ContainerID]error{id: nil, (parent + ".shell").Proto(): errs.NotFound} {
-		_, input := calls.findInputSink(t.Context(), id)
-		_, wait := calls.waitSession(t.Context(), id)
-		output := calls.attachOutput(httptest.NewRecorder(), r, &agent.Call_AttachContainerOutput{ContainerId: id})
-		if !errors.Is(input, want) || !errors.Is(wait, want) || !errors.Is(output, want) {
-			t.Errorf("%v: input: %v, wait: %v, output: %v; want %v", id, input, wait, output, want)
+
+	// The session has exited, but its real ID finds it until it is removed.
+	parentless := (parent + ".shell").Proto()
+	for id, want := range map[*v1.ContainerID]error{id: nil, parentless: errs.NotFound} {
+		_, inputErr := calls.findInputSink(t.Context(), id)
+		_, waitErr := calls.waitSession(t.Context(), id)
+		outputErr := calls.attachOutput(httptest.NewRecorder(), r, &agent.Call_AttachContainerOutput{ContainerId: id})
+		if !errors.Is(inputErr, want) || !errors.Is(waitErr, want) || !errors.Is(outputErr, want) {
+			t.Errorf("%v: input: %v, wait: %v, output: %v; want %v", id, inputErr, waitErr, outputErr, want)
 		}
 	}
 }

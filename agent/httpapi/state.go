@@ -96,6 +96,7 @@ func fullResources(r resources.Resources) ([]any, error) {
 	return messagesJSON(list)
 }
 
+// frameworks returns the frameworks in list as /state shows them.
 func (s *Server) frameworks(list []core.Framework) ([]any, error) {
 	out := make([]any, 0, len(list))
 	for _, f := range list {
@@ -174,9 +175,9 @@ func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any, er
 type executorModel struct {
 	info      *v1.ExecutorInfo
 	container ids.ContainerID
-	group     bool
-	live      bool
-	dir       string
+	group     bool                // it is the executor of task groups, Mesos's DEFAULT executor
+	live      bool                // listed under "executors" rather than "completed_executors"
+	dir       string              // its sandbox
 	total     resources.Resources // resources of the executor and its tasks
 	role      string
 
@@ -206,6 +207,7 @@ func (m *executorModel) add(t core.Task) error {
 }
 
 func (m *executorModel) object() object {
+	// An empty list must be encoded as [], not as null.
 	list := func(l []any) []any {
 		if l == nil {
 			return []any{}

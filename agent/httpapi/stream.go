@@ -42,6 +42,8 @@ type outputStream struct {
 }
 
 // openOutput chooses a media type that r accepts, and sends the headers of a streaming response.
+// The body is always RecordIO. If the client does not ask for that by name, Accept and Content-Type
+// give the media type of the records instead.
 func openOutput(w http.ResponseWriter, r *http.Request) (*outputStream, error) {
 	out, contentType := codec.Codec(nil), ""
 	accept := strings.Join(r.Header.Values("Accept"), ",")
@@ -117,7 +119,7 @@ func openInput(r *http.Request) (s *inputStream, first *agent.Call, status int, 
 		return nil, nil, http.StatusUnsupportedMediaType,
 			fmt.Errorf("expecting '%s' of application/json or application/x-protobuf: %w", messageContentType, errs.Invalid)
 	}
-	s = &inputStream{recordio.NewReader(r.Body, maxCallBytes), c}
+	s = &inputStream{r: recordio.NewReader(r.Body, maxCallBytes), codec: c}
 	first, err = s.next()
 	if errors.Is(err, io.EOF) {
 		err = fmt.Errorf("the request has no record: %w", errs.Invalid)

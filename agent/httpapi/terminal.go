@@ -61,7 +61,7 @@ func openTerminal(ctx context.Context, processes Processes, id ids.ContainerID) 
 	if err != nil {
 		return nil, err
 	}
-	terminal := &taskTerminal{t, make(chan struct{})}
+	terminal := &taskTerminal{Terminal: t, done: make(chan struct{})}
 	go func() {
 		_, _ = processes.Wait(ctx, id) // close the terminal even if Wait fails
 		close(terminal.done)

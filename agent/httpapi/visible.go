@@ -13,7 +13,7 @@ import (
 )
 
 // visible returns a snapshot that contains only what the caller in ctx may see. If the caller may see a task or an
-// executor but not its sandbox, the field Run is cleared.
+// executor but not its sandbox, its field Run, which locates the sandbox, is cleared.
 func (s *Server) visible(ctx context.Context) (*Snapshot, error) {
 	snap, err := s.Snapshot(ctx)
 	if err != nil {
@@ -49,15 +49,18 @@ func (v *viewer) may(a access.Action, o access.Object) bool {
 	return v.policy.Allows(v.caller, access.Need{Action: a, Object: o})
 }
 
+// mayAll reports whether the caller may perform a on every object.
 func (v *viewer) mayAll(a access.Action) bool { return v.policy.AllowsAll(v.caller, a) }
 
 // filter returns a copy of snap that contains only what the caller may see.
 func (v *viewer) filter(snap *Snapshot) *Snapshot {
 	v.hidden = map[ids.ContainerID]bool{}
+	// These are shallow copies, so the code below must replace slices instead of modifying them.
 	filtered, view := *snap, *snap.View
 	filtered.View, filtered.partial, filtered.hidden = &view, true, v.hidden
 	view.Frameworks, view.Completed = v.frameworks(view.Frameworks), v.frameworks(view.Completed)
 	view.Nested = filtered.nestedFor(v.mayAll(access.ViewStandaloneContainers), v.mayAll(access.AccessSandboxes))
+	// Drop the operations of frameworks that were filtered out.
 	view.Operations = slices.DeleteFunc(slices.Clone(view.Operations), func(o *v1.Operation) bool {
 		frameworkID := o.GetFrameworkId().GetValue() // empty if an operator requested it
 		return frameworkID != "" && !slices.ContainsFunc(filtered.allFrameworks(),
@@ -131,7 +134,7 @@ func (s *Snapshot) nestedFor(standalone, standaloneSandboxes bool) (out []core.N
 	}
 	for _, n := range s.Nested {
 		sandboxVisible, shown := sandbox[n.Outermost]
-		if n.Framework == "" {
+		if n.Framework == "" { // a standalone container, or one nested in it
 			sandboxVisible, shown = standaloneSandboxes, standalone
 		}
 		if !sandboxVisible {

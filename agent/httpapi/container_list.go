@@ -62,7 +62,8 @@ func (c listedContainer) shown(showNested, showStandalone bool) bool {
 	return showNested
 }
 
-// list returns all containers that the reader may see.
+// list returns all containers that the API caller may see, which excludes those in s.hidden: first
+// those of tasks, then those of executors, and then nested and standalone containers.
 func (s *Snapshot) list() iter.Seq[listedContainer] {
 	return func(yield func(listedContainer) bool) {
 		inUse := make(map[ids.ContainerID]bool) // groups with tasks
@@ -77,7 +78,9 @@ func (s *Snapshot) list() iter.Seq[listedContainer] {
 		}
 		for _, f := range s.allFrameworks() {
 			for _, x := range f.Executors {
-				if (x.Exists || x.Group && inUse[x.Container]) && !s.hidden[x.Container] && !yield(listedExecutor(f, x)) {
+				// A group's executor has no process, and is listed while any of its tasks is.
+				exists := x.Exists || x.Group && inUse[x.Container]
+				if exists && !s.hidden[x.Container] && !yield(listedExecutor(f, x)) {
 					return
 				}
 			}
@@ -136,7 +139,7 @@ func (s *Snapshot) find(id *v1.ContainerID) (listedContainer, error) {
 func (s *Snapshot) findProcess(id *v1.ContainerID) (listedContainer, error) {
 	c, err := s.find(id)
 	if err == nil && c.group {
-		err = fmt.Errorf("container %q is a task group's, only its tasks run: %w", nested.Path(id), errs.NotFound)
+		err = fmt.Errorf("container %q belongs to a task group and has no process of its own: %w", nested.Path(id), errs.NotFound)
 	}
 	return c, err
 }

@@ -39,7 +39,7 @@ func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, uid, gid uint
 func (s *containers) logToSandbox(sandbox, text string) {
 	f, err := os.OpenFile(filepath.Join(sandbox, logger.Stderr), logger.OpenFlags, 0)
 	if err != nil {
-		s.log.Debug("write into a sandbox", "sandbox", sandbox, "err", err)
+		s.log.Debug("can't open the stderr file of a sandbox", "sandbox", sandbox, "err", err)
 		return
 	}
 	defer f.Close()

@@ -35,7 +35,7 @@ func (s *Snapshot) namedInUse() map[namedVolume][]string {
 	}
 	for _, f := range s.allFrameworks() {
 		for _, t := range f.Tasks {
-			if t.State != task.Done && !t.Custom {
+			if t.State != task.Done && !t.Custom { // a custom executor's tasks have no container of their own
 				add(f.Info, t.Info.GetContainer(), t.Info.GetResources(), t.Info.GetTaskId().GetValue())
 			}
 		}
