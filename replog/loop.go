@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mezzo/replog/paxos"
+	"mezzo/replog/wal"
 )
 
 // proposal is an append or a truncation on its way into the log.
@@ -40,6 +41,9 @@ type loop struct {
 	// saves are the saves that are not durable yet, in order.
 	saves  []save
 	issued int // how many of saves, from the first on, were handed to the WAL
+	// chain links the issued saves, so that none is written after one has failed. On a full disk a small
+	// state could otherwise still fit, and declare entries chosen that were not written.
+	chain *wal.Chain
 	// stalled is set when the disk is full. Nothing is issued until all issued saves have failed
 	// and retryAt has come.
 	stalled bool
@@ -63,7 +67,7 @@ const maxServing = 4
 func newLoop(l *Log, core *paxos.Core) *loop {
 	return &loop{
 		log: l, core: core, started: time.Now(), peers: map[string]*peer{}, serving: make(chan struct{}, maxServing),
-		reported: map[string]bool{}, hasResults: make(chan struct{}, 1),
+		reported: map[string]bool{}, hasResults: make(chan struct{}, 1), chain: &wal.Chain{},
 	}
 }
 
@@ -116,10 +120,18 @@ func (lp *loop) run(ctx context.Context) {
 	}
 }
 
+// maxBatchBytes is the amount of entry data after which drainInbox stops. It keeps the resulting save
+// well below wal.MaxBatch, above which the WAL would reject it.
+const maxBatchBytes = 32 << 20
+
+// drainInbox passes queued messages to the core, without waiting for more.
 func (lp *loop) drainInbox() {
-	for range maxBatch {
+	for n, size := 0, 0; n < maxBatch && size < maxBatchBytes; n++ {
 		select {
 		case m := <-lp.log.inbox:
+			for _, e := range m.Entries {
+				size += len(e.Data)
+			}
 			lp.core.Step(m)
 		default:
 			return
@@ -265,12 +277,6 @@ func (lp *loop) serve(m paxos.Message) {
 func (lp *loop) shutdown(ctx context.Context) {
 	lp.core.Resign()
 	lp.handle(ctx)
-	// Closing the WAL writes only the saves that were issued, so wait for those that issue is holding
-	// back. On a full disk they are dropped; no message that relies on them has been sent.
-	for !lp.stalled && lp.issued < len(lp.saves) {
-		<-lp.hasResults
-		lp.handleSaved()
-	}
 	for _, p := range lp.peers {
 		close(p.queue)
 	}

@@ -15,9 +15,8 @@ import (
 // saves in loop.saves, issues them to the write-ahead log (WAL), and finishes them in order as the
 // WAL reports them durable.
 type save struct {
-	records  []wal.Record
-	hasState bool // one of the records is the replica's state
-	then     afterSave
+	records []wal.Record
+	then    afterSave
 }
 
 // afterSave is the work that the loop does when a save and all earlier ones are durable.
@@ -32,7 +31,7 @@ func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 	then := afterSave{messages: r.SendAfter, begin: r.Begin, chosen: r.Chosen}
 	switch all := records(r, lp.log.wal.version); {
 	case len(all) > 0:
-		lp.saves = append(lp.saves, save{records: all, hasState: r.State != nil, then: then})
+		lp.saves = append(lp.saves, save{records: all, then: then})
 		lp.issue()
 	case len(lp.saves) > 0: // nothing to write: attach the work to the last unfinished save
 		last := &lp.saves[len(lp.saves)-1].then
@@ -43,17 +42,9 @@ func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 }
 
 // issue passes all saves that are not issued yet to the WAL, unless writing is stalled.
-//
-// A save that contains the state waits until all earlier saves are durable. On a full disk they could
-// fail while the small state still fits, and the state would declare missing entries chosen.
 func (lp *loop) issue() {
 	for !lp.stalled && lp.issued < len(lp.saves) {
-		// Finished saves leave lp.saves, so issued > 0 means that earlier saves are in flight.
-		// handleSaved calls issue again when they finish.
-		if lp.issued > 0 && lp.saves[lp.issued].hasState {
-			return
-		}
-		err := lp.log.wal.Append(lp.saves[lp.issued].records, true, lp.onSaved)
+		err := lp.log.wal.AppendTo(lp.chain, lp.saves[lp.issued].records, true, lp.onSaved)
 		lp.issued++
 		if err != nil {
 			lp.onSaved(err)
@@ -73,8 +64,7 @@ func (lp *loop) onSaved(err error) {
 }
 
 // handleSaved finishes the saves that have become durable. If a save fails because the disk is full,
-// the results of later saves are ignored even if they succeeded, and retry rewrites them all in
-// order. This ensures that the newest record for a position is also the last one on disk.
+// all later saves fail too (see loop.chain), and retry issues them again in order.
 func (lp *loop) handleSaved() {
 	lp.mu.Lock()
 	results := lp.results
@@ -83,7 +73,7 @@ func (lp *loop) handleSaved() {
 	for _, err := range results {
 		lp.issued--
 		switch {
-		case lp.stalled: // an earlier save failed, so this one will be rewritten
+		case lp.stalled: // this save failed because an earlier one did
 		case err == nil:
 			then := lp.saves[0].then
 			lp.saves = lp.saves[1:]
@@ -99,13 +89,12 @@ func (lp *loop) handleSaved() {
 			}
 		}
 	}
-	lp.issue()
 }
 
 // retry reissues the unfinished saves after a stall, once the backoff has expired.
 func (lp *loop) retry() {
 	if lp.stalled && lp.issued == 0 && time.Now().After(lp.retryAt) {
-		lp.stalled, lp.problem = false, ""
+		lp.stalled, lp.problem, lp.chain = false, "", &wal.Chain{}
 		lp.issue()
 	}
 }

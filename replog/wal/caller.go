@@ -19,6 +19,7 @@ type batch struct {
 	bytes   int64  // the space that the records take in a segment
 	sync    bool   // sync the file before calling done
 	below   uint64 // the position given to Truncate; 0 for an Append
+	chain   *Chain // the chain of an Append; nil for a Truncate
 	done    func(error)
 	err     error // set by the writer if the batch could not be staged, e.g. on a full disk
 }
@@ -39,7 +40,19 @@ type batch struct {
 // disk is full: nothing of the batch is written, but later batches may be. Any other error means
 // that the log is closed or has failed.
 func (w *WAL) Append(records []Record, sync bool, done func(error)) error {
-	b := &batch{records: make([]record, 0, len(records)), sync: sync, done: done}
+	return w.AppendTo(&Chain{}, records, sync, done)
+}
+
+// Chain is a sequence of batches in which each one depends on those before it. The zero value is an
+// empty chain.
+type Chain struct {
+	err error // the error of the first batch that did not fit on the disk; only the writer uses it
+}
+
+// AppendTo is like Append, but adds the batch to a chain. Once a batch of the chain has failed because
+// the disk is full, all later ones fail too, even if they would fit. To retry, start a new chain.
+func (w *WAL) AppendTo(chain *Chain, records []Record, sync bool, done func(error)) error {
+	b := &batch{records: make([]record, 0, len(records)), chain: chain, sync: sync, done: done}
 	// Start an atomic batch with its length, so that segment.scan can tell whether it is complete. A
 	// single record is atomic anyway.
 	if len(records) > 1 && slices.ContainsFunc(records, func(r Record) bool { return isState(r.Kind) }) {

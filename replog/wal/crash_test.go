@@ -735,3 +735,24 @@ func TestModel(t *testing.T) {
 		w.Close()
 	})
 }
+
+// TestTornBatchStaysRemoved checks that Open durably erases an incomplete atomic batch. If its records
+// reappeared after a second power failure, they could complete another torn batch at the same offset.
+func TestTornBatchStaysRemoved(t *testing.T) {
+	disk := newDisk()
+	w, _ := open(t, disk, smallConfig())
+	must(t, appendWait(w, true, wal.Record{Kind: wal.FirstState}, entry(1, 1, payload(1, 1, 64))))
+	r, err := wal.Verify(disk)
+	must(t, err)
+	disk = disk.Clone()
+	lastBit := r.Segments[0].End*8 - 1
+	disk.FlipBit(r.Segments[0].File, lastBit) // as if the entry had not been written in full
+	if _, r = open(t, disk, smallConfig()); len(r.State) > 0 || tornBytes(r) == 0 {
+		t.Fatalf("got %+v, want the whole batch to count as torn", r)
+	}
+	for seed := range uint64(20) {
+		if r, err := wal.Verify(disk.Crash(newRand(seed))); err != nil || tornBytes(r) > 0 {
+			t.Fatalf("after a second power failure: got %+v, %v, want no torn write", r, err)
+		}
+	}
+}

@@ -71,7 +71,6 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 	visitedEnd := s.End  // the offset of pending[0]
 	for r, ok := parse(s.End); ok && !s.Sealed && checksum(r.Payload) == r.sum; r, ok = parse(s.End) {
 		s.End += slotBytes(len(r.Payload))
-		s.syncedEnd = max(s.syncedEnd, r.synced)
 		s.Sealed = r.Kind == kindSeal
 		pending = append(pending, r)
 		// An incomplete batch counts if a later record shows that it was durable. That happens only if a
@@ -83,6 +82,7 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 		for _, r := range pending {
 			visit(visitedEnd, r)
 			s.Records++
+			s.syncedEnd = max(s.syncedEnd, r.synced) // stays below visitedEnd, so that WAL.repair syncs
 			visitedEnd += slotBytes(len(r.Payload))
 		}
 		pending = pending[:0]

@@ -35,12 +35,15 @@ func (w *WAL) run() {
 }
 
 // commit writes a group of batches, with one sync if any of them asks for it. If there is no room
-// for a batch, it sets the error of that batch, and the others are written.
+// for a batch, it sets the error of that batch, and the batches of other chains are written.
 func (w *WAL) commit(group []*batch) {
 	write, below := w.flush, uint64(0)
 	for _, b := range group {
 		if len(b.records) > 0 {
-			b.err = w.stage(b)
+			if b.chain.err == nil {
+				b.chain.err = w.stage(b)
+			}
+			b.err = b.chain.err
 		}
 		if b.sync {
 			write = w.sync
