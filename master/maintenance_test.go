@@ -58,7 +58,7 @@ func TestMaintenanceAPI(t *testing.T) {
 		{"POST", "/api/v1", update(schedule(windowOf(`{}`))), 400, "neither hostname nor ip"},
 		{"POST", "/api/v1", update(schedule(windowOf(`{"hostname":"c","ip":"10.0.0"}`))), 400, `"10.0.0" is not an address`},
 		{"POST", "/api/v1", update(schedule(windowOf(a1), windowOf(`{"hostname":"A1"}`))), 400, "machine a1 is in the schedule twice"},
-		{"POST", "/api/v1", update(schedule(windowOf(a1, `{"ip":"127.0.0.1"}`))), 400, "are the same, where agent "},
+		{"POST", "/api/v1", update(schedule(windowOf(a1, `{"ip":"127.0.0.1"}`))), 400, "both refer to the host of agent "},
 		// These two replacements make the duration negative, and the start overflow an int64.
 		{"POST", "/api/v1", update(strings.Replace(schedule(windowOf(a1)), "36", "-36", 1)), 400, "negative duration"},
 		{"POST", "/api/v1", update(strings.Replace(schedule(windowOf(a1)), "19000", "99999", 1)), 400, "nanoseconds"},
@@ -84,7 +84,7 @@ func TestMaintenanceAPI(t *testing.T) {
 		// Invalid requests to start or stop maintenance leave both machines draining.
 		{"POST", "/machine/down", `{}`, 400, "read machines"},
 		{"POST", "/machine/down", ``, 400, "read machines"},
-		{"POST", "/machine/down", `[]`, 400, "no machine is named"},
+		{"POST", "/machine/down", `[]`, 400, "no machine specified"},
 		{"POST", "/machine/down", `["a1"]`, 400, "MachineID"},
 		{"POST", "/machine/down", `[{"hostname":"c1"}]`, 400, "machine c1 is not in the schedule"},
 		{"POST", "/machine/down", `[` + a1 + `,{"hostname":"c1"}]`, 400, "c1"},
@@ -94,7 +94,7 @@ func TestMaintenanceAPI(t *testing.T) {
 		{"GET", "/machine/down", "", 405, "POST"},
 		{"POST", "/api/v1", `{"type":"START_MAINTENANCE"}`, 400, "start_maintenance is missing"},
 		{"POST", "/api/v1", `{"type":"STOP_MAINTENANCE"}`, 400, "stop_maintenance is missing"},
-		{"POST", "/api/v1", list("START_MAINTENANCE"), 400, "no machine is named"},
+		{"POST", "/api/v1", list("START_MAINTENANCE"), 400, "no machine specified"},
 		{"POST", "/api/v1", list("STOP_MAINTENANCE", a1), 400, "draining, not down"},
 		{"GET", "/metrics/snapshot", "", 200, `"master/machines_draining":2`},
 

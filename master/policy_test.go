@@ -49,7 +49,7 @@ func TestPolicyAPI(t *testing.T) {
 	}{
 		// UPDATE_QUOTA. The cluster has 4 CPUs.
 		{"POST", "/api/v1", `{"type":"UPDATE_QUOTA"}`, 400, "update_quota is missing"},
-		{"POST", "/api/v1", jsonCall("UPDATE_QUOTA", `{}`), 400, "no role is named"},
+		{"POST", "/api/v1", jsonCall("UPDATE_QUOTA", `{}`), 400, "no role specified"},
 		{"POST", "/api/v1", engQuota(`"cpus":{"value":9}`, ``), 409, "the agents have 4"},
 		{"POST", "/api/v1", engQuota(`"cpus":{"value":2}`, `"cpus":{"value":1}`), 400, "above its limit of 1"},
 		{"POST", "/api/v1", engQuota(`"cpus":{"value":-2}`, ``), 400, "negative"},

@@ -77,10 +77,12 @@ func (l *Line) Arrive(now time.Time, id ID) (enter bool, retryAfter time.Duratio
 }
 
 // SendAway returns the delay after which a rejected agent should retry. No two agents get the same
-// retry time.
+// retry time. The master also calls it for agents that it rejects for reasons other than a full
+// queue.
 func (l *Line) SendAway(now time.Time) time.Duration {
 	earliest := now.Add(minRetryDelay)
 	if len(l.waiting) > 0 {
+		// A full queue takes MaxWait to serve, so half of it will be free by then.
 		earliest = now.Add(max(minRetryDelay, l.cfg.MaxWait/2))
 	}
 	if l.lastRetryAt = l.lastRetryAt.Add(retrySpacing); l.lastRetryAt.Before(earliest) {
@@ -100,6 +102,7 @@ func (l *Line) Done(now time.Time, id ID) (next ID, ok bool) {
 		// Exponential moving average, in which the newest sample has a weight of 1/64.
 		l.pace += (min(now.Sub(l.lastDoneAt), l.cfg.MaxWait) - l.pace) / 64
 	}
+	// Measure the next interval only if an agent is queued. Otherwise it would include idle time.
 	l.lastDoneAt = time.Time{}
 	for len(l.waiting) > 0 {
 		next, l.waiting = l.waiting[0], l.waiting[1:]

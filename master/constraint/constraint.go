@@ -15,7 +15,8 @@ import (
 // maxPredicates is how many predicates one framework can have, in all its roles together.
 const maxPredicates = 1000
 
-// Constraint is the compiled constraint of a framework for one role. It is immutable.
+// Constraint selects the agents whose offers a framework wants in one role. It accepts an agent if
+// all predicates of at least one group are true. It is immutable.
 type Constraint struct {
 	groups [][]predicate // at least one; none is empty
 	key    string        // equal for equal constraints

@@ -59,24 +59,25 @@ func TestRejects(t *testing.T) {
 	notMatches := func(p string) string { return fmt.Sprintf(`"text_not_matches":{"regex":%q}`, p) }
 	for _, row := range []struct{ groups, why string }{
 		{groupOf("rack", exists), ""},
-		{groupOf("gone", exists), `attribute "gone" does not exist`},
+		{groupOf("missing", exists), `attribute "missing" does not exist`},
 		{groupOf("rack", notExists), `attribute "rack" exists`},
-		{groupOf("gone", notExists), ""},
+		{groupOf("missing", notExists), ""},
 		{groupOf("rack", equals), ""},
 		{groupOf("rack", `"text_equals":{"value":"b"}`), `attribute "rack" is "a", not "b"`}, // only the first "rack" is used
-		{groupOf("gone", equals), `attribute "gone" does not exist`},
+		{groupOf("missing", equals), `attribute "missing" does not exist`},
 		{groupOf("size", equals), ""}, // a non-text attribute always passes
 		{groupOf("rack", notEquals), `attribute "rack" is "a"`},
-		{groupOf("gone", notEquals), ""},
+		{groupOf("missing", notEquals), ""},
 		{groupOf("size", notEquals), ""},
 		{groupOf("rack", matches("[abc]")), ""},
 		{groupOf("rack", matches("b|c")), `attribute "rack" is "a", which "b|c" does not match`},
-		{groupOf("gone", matches(".*")), `attribute "gone" does not exist`},
+		{groupOf("missing", matches(".*")), `attribute "missing" does not exist`},
 		{groupOf("size", matches("x")), ""},
 		{groupOf("rack", notMatches("[ab]")), `attribute "rack" is "a", which "[ab]" matches`},
-		{groupOf("gone", notMatches(".*")), ""},
+		{groupOf("missing", notMatches(".*")), ""},
 		{groupOf("size", notMatches(".*")), ""},
 
+		// Pseudoattributes. The agent has no zone.
 		{groupOf("HOSTNAME", exists), ""},
 		{groupOf("HOSTNAME", `"text_equals":{"value":"h1.example.com"}`), ""},
 		{groupOf("HOSTNAME", equals), `hostname is not "a"`},
@@ -90,11 +91,12 @@ func TestRejects(t *testing.T) {
 		{groupOf("ZONE", exists), "zone does not exist"},
 		{groupOf("ZONE", notEquals), ""},
 
-		{groupOf("gone", exists) + "," + groupOf("rack", equals), ""},
-		{groupOf("gone", exists) + "," + groupOf("rack", notEquals), `attribute "gone" does not exist, and attribute "rack" is "a"`},
+		// One matching group is enough, but within a group every predicate must be true.
+		{groupOf("missing", exists) + "," + groupOf("rack", equals), ""},
+		{groupOf("missing", exists) + "," + groupOf("rack", notEquals), `attribute "missing" does not exist, and attribute "rack" is "a"`},
 		{`{"attribute_constraints":[
 			{"selector":{"attribute_name":"rack"},"predicate":{"exists":{}}},
-			{"selector":{"attribute_name":"gone"},"predicate":{"exists":{}}}]}`, `attribute "gone" does not exist`},
+			{"selector":{"attribute_name":"missing"},"predicate":{"exists":{}}}]}`, `attribute "missing" does not exist`},
 	} {
 		all, err := constraint.Compile(groups(t, "["+row.groups+"]"))
 		if err != nil {
@@ -107,14 +109,15 @@ func TestRejects(t *testing.T) {
 	}
 }
 
-// TestCompileRefuses checks that malformed and oversized constraints are rejected with an error that
+// TestCompileErrors checks that malformed and oversized constraints are rejected with an error that
 // names the role and the cause.
-func TestCompileRefuses(t *testing.T) {
+func TestCompileErrors(t *testing.T) {
 	for _, row := range []struct{ groups, wantErr string }{
 		{`[]`, "no groups"},
 		{`[{}]`, "group 0: it is empty"},
 		{`[` + groupOf("a", `"exists":{}`) + `,{"attribute_constraints":[]}]`, "group 1: it is empty"},
 		{`[{"attribute_constraints":[{"selector":{},"predicate":{"exists":{}}}]}]`, "selector is missing"},
+		// groupOf treats "" as the name of a pseudoattribute, which is unknown.
 		{`[` + groupOf("", `"exists":{}`) + `]`, "constraint 0"},
 		{`[{"attribute_constraints":[{"selector":{"attribute_name":""},"predicate":{"exists":{}}}]}]`, "name of the attribute is empty"},
 		{`[` + groupOf("UNKNOWN", `"exists":{}`) + `]`, "UNKNOWN is unknown"},
@@ -122,10 +125,13 @@ func TestCompileRefuses(t *testing.T) {
 		{`[` + groupOf("a", `"text_matches":{"regex":"("}`) + `]`, "missing closing )"},
 		{`[` + groupOf("a", `"text_matches":{"regex":"a)|(b"}`) + `]`, "unexpected )"},
 		{`[` + groupOf("a", `"text_not_matches":{"regex":"(?=x)"}`) + `]`, "invalid or unsupported"},
+
+		// Size limits: 2000 instructions and 4096 bytes per regular expression, 1000 predicates and
+		// 20,000 instructions per framework.
 		{`[` + groupOf("a", `"text_matches":{"regex":"(?:abc){900}"}`) + `]`, "too large"},
 		{`[` + groupOf("a", `"text_matches":{"regex":"`+strings.Repeat("x", 5000)+`"}`) + `]`, "5000 bytes"},
 		{`[` + strings.TrimSuffix(strings.Repeat(groupOf("a", `"exists":{}`)+",", 1001), ",") + `]`, "more than 1000"},
-		{`[` + strings.TrimSuffix(strings.Repeat(groupOf("a", `"text_matches":{"regex":"a{900}"}`)+",", 100), ",") + `]`, "in all"},
+		{`[` + strings.TrimSuffix(strings.Repeat(groupOf("a", `"text_matches":{"regex":"a{900}"}`)+",", 100), ",") + `]`, "in total"},
 	} {
 		_, err := constraint.Compile(groups(t, row.groups))
 		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), row.wantErr) || !strings.Contains(err.Error(), `role "r"`) {
@@ -150,7 +156,8 @@ func TestKey(t *testing.T) {
 	seen := map[string]string{}
 	for _, text := range []string{
 		a, b, a + "," + b, groupOf("a", `"not_exists":{}`),
-		groupOf("a", `"text_equals":{"value":"x"}`), groupOf("a", `"text_matches":{"regex":"x"}`), groupOf("a\" exists \"", `"exists":{}`),
+		groupOf("a", `"text_equals":{"value":"x"}`), groupOf("a", `"text_matches":{"regex":"x"}`),
+		groupOf("a\" exists \"", `"exists":{}`), // a name that imitates the syntax of keys
 		`{"attribute_constraints":[{"selector":{"attribute_name":"a"},"predicate":{"exists":{}}},{"selector":{"attribute_name":"b"},"predicate":{"exists":{}}}]}`,
 	} {
 		k := key(text)

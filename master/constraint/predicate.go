@@ -38,6 +38,8 @@ type predicate struct {
 	regex   *regexp.Regexp // for match and notMatch
 }
 
+// newPredicate validates and compiles one attribute constraint. It charges the size of a regular
+// expression to the framework's budget b.
 func newPredicate(c *scheduler.AttributeConstraint, b *budget) (predicate, error) {
 	var p predicate
 	var err error
@@ -89,7 +91,7 @@ func compileRegex(pattern string, b *budget) (*regexp.Regexp, error) {
 			pattern, size, maxInstructions, errs.Invalid)
 	}
 	if b.instructions -= size; b.instructions < 0 {
-		return nil, fmt.Errorf("regular expressions are too large: more than %d instructions in all: %w", maxTotalInstructions, errs.Invalid)
+		return nil, fmt.Errorf("regular expressions are too large: more than %d instructions in total: %w", maxTotalInstructions, errs.Invalid)
 	}
 	r, err := regexp.Compile(`\A(?:` + pattern + `)\z`)
 	if err != nil {
@@ -103,8 +105,8 @@ func (p *predicate) key() string {
 	return fmt.Sprintf("%v %s %q", p.subject, p.kind, p.value)
 }
 
-// isTrue evaluates p for an agent. The package comment gives the rules for missing and non-text
-// attributes.
+// isTrue evaluates p for an agent. A text comparison is always true for an attribute that is not
+// text, such as a number. A negated predicate is true for a missing attribute.
 func (p *predicate) isTrue(agent *allocator.Agent) bool {
 	text, isText, found := p.subject.lookup(agent)
 	switch p.kind {
@@ -118,13 +120,14 @@ func (p *predicate) isTrue(agent *allocator.Agent) bool {
 		return !found || !isText || text != p.value
 	case match:
 		return found && (!isText || p.regex.MatchString(text))
-	default:
+	default: // notMatch
 		return !found || !isText || !p.regex.MatchString(text)
 	}
 }
 
 // rejection explains why p is false for an agent. It avoids quoting the agent's host name, because
-// EXPLAIN groups agents whose explanations are identical.
+// the EXPLAIN call, which shows why a framework gets no offers, groups agents whose explanations are
+// identical.
 func (p *predicate) rejection(agent *allocator.Agent) string {
 	text, _, found := p.subject.lookup(agent)
 	isHostname := p.subject.pseudo == scheduler.AttributeConstraint_Selector_HOSTNAME
@@ -139,13 +142,13 @@ func (p *predicate) rejection(agent *allocator.Agent) string {
 		return fmt.Sprintf("hostname is not %q", p.value)
 	case isHostname && p.kind == match:
 		return fmt.Sprintf("hostname does not match %q", p.value)
-	case isHostname:
+	case isHostname: // notMatch
 		return fmt.Sprintf("hostname matches %q", p.value)
 	case p.kind == equal:
 		return fmt.Sprintf("%v is %q, not %q", p.subject, text, p.value)
 	case p.kind == match:
 		return fmt.Sprintf("%v is %q, which %q does not match", p.subject, text, p.value)
-	default:
+	default: // notMatch
 		return fmt.Sprintf("%v is %q, which %q matches", p.subject, text, p.value)
 	}
 }

@@ -226,7 +226,7 @@ func TestFrameworksOfOnePrincipal(t *testing.T) {
 	w := newWorld(t, core.Config{MaxFrameworksPerPrincipal: 1})
 	for _, row := range []struct{ stream, principal, want string }{
 		{"s1", "ann", "SUBSCRIBED"},
-		{"s2", "ann", "ann has 1 frameworks, and may have no more"},
+		{"s2", "ann", "ann has 1 frameworks, which is the limit"},
 		{"s3", "bob", "SUBSCRIBED"},
 		{"s4", "", "SUBSCRIBED"},
 		{"s5", "", "SUBSCRIBED"},
@@ -327,7 +327,7 @@ func TestManyCapabilities(t *testing.T) {
 		}}})
 		return w.out.String()
 	}
-	if got := subscribe(9000); !strings.Contains(got, "9000 capabilities are more than the 100 allowed") {
+	if got := subscribe(9000); !strings.Contains(got, "9000 capabilities exceed the limit of 100") {
 		t.Errorf("9000 capabilities were not rejected: %.300s", got)
 	}
 	if got := subscribe(100); !strings.Contains(got, "SUBSCRIBED") {

@@ -32,6 +32,7 @@ func BenchmarkDocument(b *testing.B) {
 	}
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
 		f := apiFormat(c)
+		// apiFormat (writer_test.go) encodes only Info. Encode the whole task instead.
 		f.Task = func(t *workload.Task) any { return t.Proto() }
 		run := func(b *testing.B, cache *textCache) {
 			text, _, err := cache.write(len(tasks), func(w *Writer) {
@@ -52,6 +53,8 @@ func BenchmarkDocument(b *testing.B) {
 		b.Run(name+"/next", func(b *testing.B) {
 			cache := newTextCache(f)
 			for i := 0; b.Loop(); i++ {
+				// Replace the task with a modified copy, as the core does. The cache would not
+				// notice a change in place.
 				changed := *tasks[i%len(tasks)]
 				changed.Statuses = append(changed.Statuses, &v1.TaskStatus{})
 				tasks[i%len(tasks)] = &changed

@@ -44,6 +44,7 @@ type View struct {
 	documents map[key]*Document
 }
 
+// key identifies a document within a View.
 type key struct {
 	format *Format
 	name   string
@@ -98,6 +99,7 @@ func (c *Cache) Document(v *View, f *Format, name string, write func(*Writer, *c
 		defer func() { <-c.encoders }()
 		s := v.Snapshot()
 		d.cache = c
+		// Size the text cache by the whole cluster, so that a small filtered View does not evict it.
 		d.text, d.size, d.err = c.textsOf(f, v.whole).write(countElements(v.whole.Snapshot()), func(w *Writer) { write(w, s) })
 	})
 	return d, d.err
@@ -118,6 +120,7 @@ func (c *Cache) textsOf(f *Format, v *View) *textCache {
 	return x
 }
 
+// forget drops the documents of the newest View. The idle timer calls it.
 func (c *Cache) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,17 +14,17 @@ import (
 
 func emptyView() *View { return NewView(func() *core.Snapshot { return &core.Snapshot{} }) }
 
-// TestShared checks that a named document is encoded only once for many concurrent clients, that
+// TestDocumentIsEncodedOnce checks that a named document is encoded only once for many concurrent clients, that
 // unnamed documents are not cached, and that encoding errors are returned.
-func TestShared(t *testing.T) {
-	c, f, v := NewCache(), plainFormat(), emptyView()
+func TestDocumentIsEncodedOnce(t *testing.T) {
+	c, f, v := NewCache(), plainFormat(), emptyView() // plainFormat encodes with encoding/json
 	var group sync.WaitGroup
 	var encodings atomic.Int32
 	for range 50 {
 		group.Go(func() {
 			d, err := c.Document(v, f, "a", func(w *Writer, _ *core.Snapshot) { encodings.Add(1); w.Fields(map[string]int{"a": 1}) })
 			if err != nil || string(d.Bytes()) != `{"a":1}` {
-				t.Errorf("%s, %v", d.Bytes(), err)
+				t.Errorf(`got %s, %v; want {"a":1}`, d.Bytes(), err)
 			}
 		})
 	}
@@ -39,19 +39,20 @@ func TestShared(t *testing.T) {
 		}
 	}
 	if len(v.documents) != 1 {
-		t.Errorf("%d documents are kept, want 1", len(v.documents))
+		t.Errorf("%d documents are cached, want only the named one", len(v.documents))
 	}
 	broken := plainFormat()
 	broken.Marshal = func(any) ([]byte, error) { return nil, errors.New("broken") }
 	if _, err := c.Document(v, broken, "a", func(w *Writer, _ *core.Snapshot) { w.Fields(0) }); err == nil {
-		t.Error("a document that can't be encoded has no error")
+		t.Error("Document succeeded although Marshal failed")
 	}
 }
 
-// TestFreed checks that the cache does not retain the documents of earlier Views, nor those of the
+// TestUnusedDocumentsAreFreed checks that the cache does not retain the documents of earlier Views, nor those of the
 // newest View once it is idle. It uses runtime.AddCleanup to detect that a document was collected.
-func TestFreed(t *testing.T) {
+func TestUnusedDocumentsAreFreed(t *testing.T) {
 	c, f := NewCache(), plainFormat()
+	// write builds a document in v, and returns a channel that is closed when it is collected.
 	write := func(v *View) <-chan struct{} {
 		freed := make(chan struct{})
 		big := make([]byte, 1<<20)
@@ -79,7 +80,7 @@ func TestFreed(t *testing.T) {
 	v := emptyView()
 	newest := write(v)
 	awaitFreed("an earlier view", before)
-	c.forget()
+	c.forget() // what the idle timer does
 	awaitFreed("an idle cache", newest)
-	runtime.KeepAlive(v)
+	runtime.KeepAlive(v) // the document must be freed even though its View is still referenced
 }

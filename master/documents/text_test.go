@@ -28,9 +28,10 @@ func TestText(t *testing.T) {
 		if string(text.Bytes()) != want || text.Size() != len(want) {
 			t.Errorf("got %.50q of %d bytes, want %.50q", text.Bytes(), text.Size(), want)
 		}
+		// An empty Text never calls the writer, so it cannot fail.
 		broken := errors.New("broken connection")
 		if err := text.Write(failingWriter{broken}); want != "" && !errors.Is(err, broken) {
-			t.Errorf("%.50q to a broken connection: %v", want, err)
+			t.Errorf("writing %.50q to a failing writer: got %v, want the writer's error", want, err)
 		}
 	}
 }

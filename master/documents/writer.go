@@ -70,6 +70,7 @@ func (w *Writer) enclose(begin, end string, body func()) {
 	w.add([]byte(end))
 }
 
+// name starts a JSON object member. The name is not escaped.
 func (w *Writer) name(name string) { w.item([]byte(`,"` + name + `":`)) }
 
 // marshal encodes v. It returns false if this or an earlier call failed; the error is in w.err.
@@ -179,6 +180,7 @@ func (w *Writer) list(name string, elements [][]byte) {
 		w.name(name)
 		w.enclose("[", "]", func() {
 			if len(elements) > 0 {
+				// Only the first element loses its leading comma. The rest are appended as they are.
 				w.item(elements[0])
 				w.text = append(w.text, elements[1:]...)
 				w.size += Text(elements[1:]).Size()
@@ -204,6 +206,7 @@ func appendHeader(to []byte, number protowire.Number, size int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(to, number, protowire.BytesType), uint64(size))
 }
 
+// field looks up a field of the open protobuf message. An unknown name is a programming error.
 func (w *Writer) field(name string) protoreflect.FieldDescriptor {
 	f := w.fields.ByName(protoreflect.Name(name))
 	if f == nil {

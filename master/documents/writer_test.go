@@ -18,6 +18,9 @@ import (
 	"mezzo/master/workload"
 )
 
+// anyClusterSize is passed to textCache.write, which uses it only to decide when to evict entries.
+const anyClusterSize = 0
+
 // apiFormat returns a v1 API format that encodes only the Info of each element.
 func apiFormat(c codec.Codec) *Format {
 	return &Format{
@@ -29,14 +32,16 @@ func apiFormat(c codec.Codec) *Format {
 	}
 }
 
-// TestMessages checks that writing a message field by field produces the same bytes as marshaling it
+// TestWriterMatchesMarshal checks that writing a message field by field produces the same bytes as marshaling it
 // whole, in JSON and protobuf. It uses random tasks and agents in lists of various lengths.
-func TestMessages(t *testing.T) {
+func TestWriterMatchesMarshal(t *testing.T) {
 	g := &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(1, 2)),
 		Keep: func(fd protoreflect.FieldDescriptor) (may, always bool) { return !fd.IsMap(), false }, // maps have no order
 	}
 	for n := range 40 {
+		// The Writer gets tasks and completed. The reference message gets the same data as infos and
+		// completedInfos. Lengths vary with n, and include 0.
 		var tasks, completed []*workload.Task
 		var infos, completedInfos []*v1.Task
 		var agents []*v1.AgentInfo
@@ -57,12 +62,13 @@ func TestMessages(t *testing.T) {
 			GetAgents:     &master.Response_GetAgents{RecoveredAgents: agents},
 		}}
 		for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
-			text, _, err := newTextCache(apiFormat(c)).write(0, func(w *Writer) {
+			text, _, err := newTextCache(apiFormat(c)).write(anyClusterSize, func(w *Writer) {
 				w.Fields(&master.Response{Type: whole.Type})
 				w.Object("get_state", func() {
 					w.Object("get_tasks", func() {
 						// Pass the tasks as two lists, split at the start, the middle or the end.
-						w.Tasks("tasks", tasks[:n%3*len(tasks)/2], tasks[n%3*len(tasks)/2:])
+						split := (n % 3) * len(tasks) / 2
+						w.Tasks("tasks", tasks[:split], tasks[split:])
 						w.Tasks("completed_tasks", completed)
 					})
 					w.Fields(&master.Response_GetState{GetFrameworks: &master.Response_GetFrameworks{}})
@@ -74,7 +80,7 @@ func TestMessages(t *testing.T) {
 				t.Fatal(err, err2)
 			}
 			if got := text.Bytes(); !bytes.Equal(got, want) {
-				t.Errorf("%s of %d: got\n%q, want\n%q", c.ContentType(), n, got, want)
+				t.Errorf("%s, round %d: got\n%q, want\n%q", c.ContentType(), n, got, want)
 			}
 		}
 	}
@@ -108,15 +114,16 @@ func TestJSON(t *testing.T) {
 			w.Objects("d", 0, nil)
 		},
 	} {
-		text, _, err := newTextCache(plainFormat()).write(0, body)
+		text, _, err := newTextCache(plainFormat()).write(anyClusterSize, body)
 		if err != nil || string(text.Bytes()) != want || text.Size() != len(want) {
 			t.Errorf("got %s, want %s; %v", text.Bytes(), want, err)
 		}
 	}
 	broken := plainFormat()
 	broken.Marshal = func(any) ([]byte, error) { return nil, errors.New("broken") }
-	if text, _, err := newTextCache(broken).write(0, func(w *Writer) { w.Fields(object{}); w.Tasks("b", tasks) }); err == nil {
-		t.Errorf("wrote %s, though nothing can be encoded", text.Bytes())
+	body := func(w *Writer) { w.Fields(object{}); w.Tasks("b", tasks) }
+	if text, _, err := newTextCache(broken).write(anyClusterSize, body); err == nil {
+		t.Errorf("wrote %s, although Marshal fails", text.Bytes())
 	}
 }
 
@@ -128,7 +135,7 @@ func TestObjects(t *testing.T) {
 		{Name: proto.String("b"), Weight: proto.Float64(2)},
 	}}
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
-		text, _, err := newTextCache(apiFormat(c)).write(0, func(w *Writer) {
+		text, _, err := newTextCache(apiFormat(c)).write(anyClusterSize, func(w *Writer) {
 			w.Fields(&master.Response_GetRoles{})
 			w.Objects("roles", len(whole.Roles), func(i int) {
 				r := whole.Roles[i]
@@ -145,7 +152,7 @@ func TestObjects(t *testing.T) {
 // TestFirstFieldsFail checks that a protobuf document fails without a panic if the call that
 // determines its message type fails.
 func TestFirstFieldsFail(t *testing.T) {
-	_, _, err := newTextCache(apiFormat(codec.Protobuf)).write(0, func(w *Writer) {
+	_, _, err := newTextCache(apiFormat(codec.Protobuf)).write(anyClusterSize, func(w *Writer) {
 		w.Fields(&v1.Role{}) // lacks required fields
 		w.Objects("frameworks", 1, func(int) {})
 	})

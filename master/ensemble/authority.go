@@ -20,7 +20,8 @@ func (e *Ensemble) Machines() enroll.Log { return enrollLog{e} }
 // enrollLog adapts an Ensemble to enroll.Log.
 type enrollLog struct{ ensemble *Ensemble }
 
-// Authority implements enroll.Log.
+// Authority implements enroll.Log. It waits until the stored authority has a version other than the
+// given one, and returns it in sealed (encrypted) form. Version 0 means that none is stored.
 func (l enrollLog) Authority(ctx context.Context, version uint64) (sealed []byte, current uint64, err error) {
 	v, err := l.ensemble.state.Next(ctx, registry.AuthorityName, version)
 	if err != nil || v.Version() == 0 {
@@ -33,7 +34,7 @@ func (l enrollLog) Authority(ctx context.Context, version uint64) (sealed []byte
 	return []byte(decoded.(*pb.Authority).GetSealed()), v.Version(), nil
 }
 
-// StoreAuthority implements enroll.Log.
+// StoreAuthority implements enroll.Log. It replaces the authority if it still has the given version.
 func (l enrollLog) StoreAuthority(ctx context.Context, version uint64, sealed []byte) error {
 	t := l.ensemble.variables.Load()
 	if t == nil {
@@ -42,7 +43,7 @@ func (l enrollLog) StoreAuthority(ctx context.Context, version uint64, sealed []
 	c := registry.Authority(sealed)
 	_, ok, err := t.Commit(ctx, state.Txn{Put: []state.Variable{state.Restore(c.Name, version, c.Value)}})
 	if err == nil && !ok {
-		err = fmt.Errorf("another change of the authority came first: %w", errs.Conflict)
+		err = fmt.Errorf("the authority was changed concurrently: %w", errs.Conflict)
 	}
 	return err
 }
@@ -50,7 +51,8 @@ func (l enrollLog) StoreAuthority(ctx context.Context, version uint64, sealed []
 // Address implements enroll.Log.
 func (l enrollLog) Address() string { return l.ensemble.log.Addr() }
 
-// Leader implements enroll.Log.
+// Leader implements enroll.Log. This master counts as the leader only once it has write access to
+// the variables.
 func (l enrollLog) Leader() (addr string, isSelf bool) {
 	if l.ensemble.variables.Load() != nil {
 		return l.Address(), true
@@ -80,6 +82,7 @@ func (l enrollLog) Members(ctx context.Context) ([]enroll.Member, error) {
 			return nil, err
 		}
 		a := decoded.(*pb.Agent)
+		// An agent that never presented a certificate has no machine ID.
 		if a.GetMachine() != "" && a.GetState() != pb.Agent_GONE {
 			all = append(all, enroll.Member{Kind: authority.Agent, ID: a.GetMachine(), Name: a.GetInfo().GetHostname()})
 		}
@@ -90,7 +93,8 @@ func (l enrollLog) Members(ctx context.Context) ([]enroll.Member, error) {
 // retireTimeout limits how long Retire waits for the replicas to agree on removing a voter.
 const retireTimeout = 10 * time.Second
 
-// Retire implements enroll.Log.
+// Retire implements enroll.Log. It removes the replica at addr from the log's voters. That address
+// cannot become a voter again until readmit is called.
 func (l enrollLog) Retire(ctx context.Context, addr string) (readmit func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
 	defer cancel()

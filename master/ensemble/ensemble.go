@@ -67,7 +67,7 @@ func (e *Ensemble) watch(ctx context.Context) {
 	}
 }
 
-// Leader implements master.Contender.
+// Leader implements master.Contender. It returns the last known address of the leader, or "".
 func (e *Ensemble) Leader() string {
 	if e.zk != nil {
 		return *e.zkLeader.Load()
@@ -81,7 +81,8 @@ func (e *Ensemble) Leader() string {
 	return addr
 }
 
-// OtherLeader implements master.Contender.
+// OtherLeader implements master.Contender. It waits for a leader that is known to be alive, and
+// returns its address, or "" if it is this master.
 func (e *Ensemble) OtherLeader(ctx context.Context) (addr string, err error) {
 	if addr, err = e.log.ConfirmLeader(ctx); addr == e.log.Addr() {
 		return "", err
@@ -92,7 +93,8 @@ func (e *Ensemble) OtherLeader(ctx context.Context) (addr string, err error) {
 // Alone implements master.Contender.
 func (e *Ensemble) Alone() bool { return e.zk == nil && e.log.Voters() == 1 }
 
-// Replicas implements master.Contender.
+// Replicas implements master.Contender. It returns the number of voters, and whether this master's
+// replica has joined an ensemble.
 func (e *Ensemble) Replicas() (voters int, recovered bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -118,7 +120,7 @@ const (
 	contendRetryDelay = time.Second
 )
 
-// Contend implements master.Contender.
+// Contend implements master.Contender. It blocks until this master is elected or ctx is done.
 func (e *Ensemble) Contend(ctx context.Context, info *v1.MasterInfo) (master.Term, error) {
 	for {
 		t, err := e.contend(ctx, info)
@@ -128,7 +130,7 @@ func (e *Ensemble) Contend(ctx context.Context, info *v1.MasterInfo) (master.Ter
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		e.logger.Warn("this master was not elected; it tries again", "err", err)
+		e.logger.Warn("this master was not elected; retrying", "err", err)
 		select {
 		case <-time.After(contendRetryDelay):
 		case <-ctx.Done():
@@ -151,6 +153,8 @@ func (e *Ensemble) contend(ctx context.Context, info *v1.MasterInfo) (_ *term, e
 		if t.zk, err = e.zk.Contend(ctx, info); err != nil {
 			return nil, err
 		}
+		// Give up on the log's election if ZooKeeper's term ends, the timeout expires or ctx is
+		// done.
 		timed, cancel := context.WithTimeoutCause(t.zk.Context(), electTimeout,
 			fmt.Errorf("ZooKeeper elected this master, but the log did not within %v: is a majority of the masters up?", electTimeout))
 		defer cancel()
@@ -176,7 +180,7 @@ func (e *Ensemble) contend(ctx context.Context, info *v1.MasterInfo) (_ *term, e
 			t.cancel(replog.ErrDemoted)
 		case <-t.ctx.Done():
 		}
-		e.variables.CompareAndSwap(t.variables, nil)
+		e.variables.CompareAndSwap(t.variables, nil) // unless a newer term has replaced it
 	}()
 	return t, nil
 }

@@ -28,7 +28,8 @@ var _ master.Term = (*term)(nil)
 // Context implements election.Term.
 func (t *term) Context() context.Context { return t.ctx }
 
-// Until implements election.Term.
+// Until implements election.Term. Leadership is guaranteed until the log's lease or ZooKeeper's
+// expires, whichever is first.
 func (t *term) Until() time.Time {
 	until := t.log.Until()
 	if t.zk != nil && t.zk.Until().Before(until) {
@@ -68,7 +69,8 @@ func (t *term) Commit(ctx context.Context, changes []registry.Change, done func(
 		n, bytes, txn := 0, 0, state.Txn{}
 		for ; n < len(changes) && n < maxEntryChanges && bytes < maxEntryBytes; n++ {
 			v := state.New(changes[n].Name)
-			if bytes += len(changes[n].Value); changes[n].Value == nil {
+			bytes += len(changes[n].Value)
+			if changes[n].Value == nil {
 				txn.Delete = append(txn.Delete, v)
 			} else {
 				txn.Put = append(txn.Put, v.Mutate(changes[n].Value))
@@ -79,6 +81,7 @@ func (t *term) Commit(ctx context.Context, changes []registry.Change, done func(
 		if len(changes) == 0 {
 			saved = done
 		}
+		// Set ignores versions, so state.New above also works for variables that exist.
 		if err := t.variables.Set(ctx, txn, saved); err != nil {
 			done(err)
 			return

@@ -59,9 +59,10 @@ func parseAccess(r io.Reader) (Access, error) {
 		sum, err := hex.DecodeString(fields[len(fields)-1])
 		switch {
 		case len(fields) != 2 || err != nil || len(sum) != sha256.Size:
-			return nil, fmt.Errorf("line %d is not a prefix and the SHA-256 of a token (printf %%s TOKEN | sha256sum): %w", n, errs.Invalid)
+			return nil, fmt.Errorf("line %d must be a prefix and the SHA-256 of a token (printf %%s TOKEN | sha256sum): %w", n, errs.Invalid)
+		// Reject both a prefix inside the registry ("registry/agent/") and one that covers it ("r").
 		case strings.HasPrefix(fields[0], registry.Prefix) || strings.HasPrefix(registry.Prefix, fields[0]):
-			return nil, fmt.Errorf("line %d: prefix %q gives access to the registry, which is the masters' own; choose another one: %w",
+			return nil, fmt.Errorf("line %d: prefix %q gives access to the registry, which is reserved for the masters: %w",
 				n, fields[0], errs.Invalid)
 		}
 		key := [sha256.Size]byte(sum)
@@ -91,6 +92,7 @@ func (e *Ensemble) Variables(access Access) master.StateServer {
 	return &stateServer{ensemble: e, access: access}
 }
 
+// stateServer implements the service that Variables returns. Only the leader serves calls.
 type stateServer struct {
 	api.UnimplementedStateServer
 	ensemble *Ensemble
@@ -100,7 +102,8 @@ type stateServer struct {
 // Authenticate implements master.StateServer.
 func (v *stateServer) Authenticate(ctx context.Context) error {
 	if len(v.access.prefixes(ctx)) == 0 {
-		return status.Error(codes.PermissionDenied, "no token of this call gives access to a variable; add one to the file of --state_access")
+		return status.Error(codes.PermissionDenied,
+			"the call has no token that grants access to any variable; add one to the --state_access file")
 	}
 	return nil
 }
@@ -110,8 +113,8 @@ func (v *stateServer) Authenticate(ctx context.Context) error {
 func (v *stateServer) admit(ctx context.Context, names ...string) (*state.Term, error) {
 	for _, name := range names {
 		if !v.access.allows(ctx, name) {
-			return nil, status.Errorf(codes.PermissionDenied, "no token of this call gives access to %q; "+
-				"add one to the file of --state_access", name)
+			return nil, status.Errorf(codes.PermissionDenied, "the call has no token that grants access to %q; "+
+				"add one to the --state_access file", name)
 		}
 	}
 	t := v.ensemble.variables.Load()

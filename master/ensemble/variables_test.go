@@ -75,6 +75,7 @@ func startMasters(t *testing.T, addrs []string, a ensemble.Access) {
 // prefixes that its token grants. It connects to each of three masters in turn, which also tests the
 // redirect to the leader.
 func TestVariables(t *testing.T) {
+	// Find three free ports. The replicas must know all addresses before they start.
 	var addrs []string
 	for range 3 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -85,8 +86,9 @@ func TestVariables(t *testing.T) {
 		addrs = append(addrs, l.Addr().String())
 		l.Close()
 	}
+	// The token "secret" grants cron/ and shared/, but not other/.
 	a, err := ensemble.ReadAccess(writeAccessFile(t, "# a comment", "",
-		"cron/ "+tokenHash("secret"), "shared/  "+tokenHash("secret")+" # too", "other/ "+tokenHash("theirs")))
+		"cron/ "+tokenHash("secret"), "shared/  "+tokenHash("secret")+" # a trailing comment", "other/ "+tokenHash("theirs")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,6 +101,9 @@ func TestVariables(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
+
+		// Writes are compare-and-swap: ok is false if the version is stale. A missing variable has
+		// version 0.
 		name := "cron/" + addr
 		v, err := client.Fetch(ctx, name)
 		if err != nil || v.Version() != 0 || v.Name() != name {
@@ -121,6 +126,8 @@ func TestVariables(t *testing.T) {
 		if ok, err := client.Expunge(ctx, current[0]); err != nil || !ok {
 			t.Errorf("expunge: %v, %v", ok, err)
 		}
+
+		// Names outside the token's prefixes are denied. The client reports that as errs.Invalid.
 		for _, bad := range []string{"registry/agent/x", "other/x", "cron", ""} {
 			if v, err := client.Fetch(ctx, bad); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "state_access") {
 				t.Errorf("fetch %q: %v, %v", bad, v, err)
@@ -132,16 +139,17 @@ func TestVariables(t *testing.T) {
 		if _, err := client.Names(ctx, ""); !errors.Is(err, errs.Invalid) {
 			t.Errorf("names with an empty prefix: %v", err)
 		}
+		// 9 MiB exceeds the size limit for one write.
 		if _, _, err := client.Store(ctx, vars.New(name).Mutate(make([]byte, 9<<20))); !errors.Is(err, errs.Exhausted) {
 			t.Errorf("store of an oversized value: %v", err)
 		}
 	}
-	stranger, err := remote.New(remote.Config{Masters: addrs, Token: "guess"})
+	unauthorized, err := remote.New(remote.Config{Masters: addrs, Token: "guess"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer stranger.Close()
-	if v, err := stranger.Fetch(ctx, "cron/x"); !errors.Is(err, errs.Invalid) {
+	defer unauthorized.Close()
+	if v, err := unauthorized.Fetch(ctx, "cron/x"); !errors.Is(err, errs.Invalid) {
 		t.Errorf("fetch with an unknown token: %v, %v", v, err)
 	}
 	if _, err := remote.New(remote.Config{Masters: addrs}); !errors.Is(err, errs.Invalid) {
@@ -149,16 +157,16 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-// TestAccessRefuses checks that ReadAccess rejects malformed lines, prefixes that overlap the
+// TestReadAccessErrors checks that ReadAccess rejects malformed lines, prefixes that overlap the
 // registry, and a missing file.
-func TestAccessRefuses(t *testing.T) {
+func TestReadAccessErrors(t *testing.T) {
 	for line, want := range map[string]string{
 		"cron/":                                 "line 2",
 		"cron/ " + tokenHash("x") + "z":         "line 2",
 		"cron/ 1234":                            "line 2",
 		"registry/ " + tokenHash("x"):           "the registry",
 		"registry/agent/ " + tokenHash("x"):     "the registry",
-		"r " + tokenHash("x"):                   "the registry",
+		"r " + tokenHash("x"):                   "the registry", // "r" is a prefix of "registry/"
 		"cron/ " + tokenHash("x") + " and more": "line 2",
 	} {
 		if a, err := ensemble.ReadAccess(writeAccessFile(t, "# first", line)); !errors.Is(err, errs.Invalid) ||

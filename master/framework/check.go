@@ -39,7 +39,7 @@ func (d Description) check(allowsRole func(string) bool, allowsRoot bool) error 
 		return err
 	}
 	if n := len(d.Info.GetCapabilities()); n > maxCapabilities {
-		return invalid("%d capabilities are more than the %d allowed", n, maxCapabilities)
+		return invalid("%d capabilities exceed the limit of %d", n, maxCapabilities)
 	}
 	if err := CheckInfo(d.Info); err != nil {
 		return err
@@ -64,9 +64,9 @@ func (d Description) check(allowsRole func(string) bool, allowsRoot bool) error 
 func CheckInfo(info *v1.FrameworkInfo) error {
 	switch multi := isMultiRole(info); {
 	case multi && info.Role != nil:
-		return invalid("role is set, but a framework with MULTI_ROLE sets roles")
+		return invalid("role is set, but a framework with MULTI_ROLE must use roles")
 	case !multi && len(info.GetRoles()) > 0:
-		return invalid("roles are set, but a framework without MULTI_ROLE sets role")
+		return invalid("roles are set, but a framework without MULTI_ROLE must use role")
 	}
 	seen := map[string]bool{}
 	for _, role := range rolesOf(info) {

@@ -16,6 +16,7 @@ import (
 )
 
 // Changes returns the records that may have changed since the last call, for the registry.
+// The record of a framework that is no longer tracked is returned as a deletion.
 func (t *Tracker) Changes() []registry.Change {
 	var changes []registry.Change
 	for _, id := range sorted.Keys(t.changed) {
@@ -82,7 +83,7 @@ func (t *Tracker) Restore(
 			continue
 		case pb.Framework_DISCONNECTED:
 			t.Recover(f, since)
-		default:
+		default: // connected
 			t.Recover(f, now)
 		}
 		registered = append(registered, f)

@@ -121,7 +121,7 @@ func (t *Tracker) Removable(principal string) (*Member, error) {
 		if count >= limit {
 			idle := t.idle(ofPrincipal)
 			if idle == nil {
-				return nil, invalid("%s has %d frameworks, and may have no more: "+
+				return nil, invalid("%s has %d frameworks, which is the limit: "+
 					"end some, or ask the operator to raise --max_frameworks_per_principal", principal, count)
 			}
 			return idle, nil
@@ -132,7 +132,7 @@ func (t *Tracker) Removable(principal string) (*Member, error) {
 	}
 	idle := t.idle(func(*Member) bool { return true })
 	if idle == nil {
-		return nil, invalid("the master has %d frameworks, and admits no more", len(t.registered))
+		return nil, invalid("the master has %d frameworks, which is the limit", len(t.registered))
 	}
 	return idle, nil
 }
@@ -218,7 +218,7 @@ func (t *Tracker) Check() error {
 	var problems []error
 	for _, id := range sorted.Keys(t.registered) {
 		if f := t.registered[id]; f.Connected != (t.streams[f.Stream] == f) {
-			problems = append(problems, fmt.Errorf("framework %s is connected=%t, but its stream says otherwise", id, f.Connected))
+			problems = append(problems, fmt.Errorf("framework %s is connected=%t, but the stream index disagrees", id, f.Connected))
 		}
 		if t.IsCompleted(id) {
 			problems = append(problems, fmt.Errorf("framework %s is registered and completed", id))

@@ -26,40 +26,41 @@ func describe(id string) framework.Description {
 	return framework.Description{Info: info}
 }
 
-// newTracker returns a Tracker that allows every role except "secret".
+// newTracker returns a Tracker that rejects the role "secret" and the user root.
 func newTracker(maxRegistered int) *framework.Tracker {
 	return framework.NewTracker(framework.Config{
 		MaxRegistered: maxRegistered, MaxCompleted: 2, AllowsRole: func(role string) bool { return role != "secret" },
 	})
 }
 
-// TestSubscriber checks which SUBSCRIBE calls are accepted, and whether they refer to a new or an
+// TestCheckSubscribe checks which SUBSCRIBE calls are accepted, and whether they refer to a new or an
 // existing framework.
-func TestSubscriber(t *testing.T) {
+func TestCheckSubscribe(t *testing.T) {
 	work, tracker, now := workload.New(workload.Config{}), newTracker(10), time.Unix(1, 0)
-	for _, id := range []string{"connected", "over"} {
+	// Set up three frameworks, each named after its state.
+	for _, id := range []string{"registered", "completed"} {
 		d := describe(id)
 		tracker.Add(framework.New(now, d, work.AddFramework(d.Info)))
 	}
-	tracker.Complete(now, tracker.Get("over"))
-	old := describe("old")
-	old.Info.Principal = nil
-	tracker.Recover(framework.New(now, old, work.AddFramework(old.Info)), now)
+	tracker.Complete(now, tracker.Get("completed"))
+	recovered := describe("recovered")
+	recovered.Info.Principal = nil
+	tracker.Recover(framework.New(now, recovered, work.AddFramework(recovered.Info)), now)
 	for _, row := range []struct {
 		id     string
 		change func(*framework.Description)
 		want   string // "new", the ID of the existing framework, or part of the error
 	}{
 		{"", nil, "new"},
-		{"connected", nil, "connected"},
-		{"over", nil, "Framework has been removed"},
-		{"connected", func(d *framework.Description) { d.Info.Principal = proto.String("other") }, "principal"},
-		{"old", nil, "old"}, // a recovered framework without a principal may adopt one
+		{"registered", nil, "registered"},
+		{"completed", nil, "Framework has been removed"},
+		{"registered", func(d *framework.Description) { d.Info.Principal = proto.String("other") }, "principal"},
+		{"recovered", nil, "recovered"}, // a recovered framework without a principal may adopt one
 		{"", func(d *framework.Description) { d.Info.Role = proto.String("secret") }, "--roles"},
 		{"", func(d *framework.Description) { d.Info.User = proto.String("root") }, "--root_submissions"},
 		{"", func(d *framework.Description) { d.Suppressed = []string{"other"} }, "suppressed role"},
 		{"", func(d *framework.Description) { d.Info.FailoverTimeout = proto.Float64(-1) }, "failover_timeout"},
-		{"a/b", nil, "framework"},
+		{"a/b", nil, "framework"}, // an ID must not contain a slash
 	} {
 		d := describe(row.id)
 		if row.change != nil {
@@ -74,7 +75,7 @@ func TestSubscriber(t *testing.T) {
 			got = err.Error()
 		}
 		if !strings.Contains(got, row.want) {
-			t.Errorf("%q subscribes: %s, want %s", row.id, got, row.want)
+			t.Errorf("CheckSubscribe with ID %q: got %s, want %s", row.id, got, row.want)
 		}
 	}
 }
@@ -86,13 +87,14 @@ func TestTracker(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const maxRegistered = 3
 		work, tracker, now, lastID := workload.New(workload.Config{}), newTracker(maxRegistered), time.Unix(1, 0), 0
-		stored := map[string][]byte{}
+		stored := map[string][]byte{} // the simulated registry
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			now = now.Add(time.Second)
 			all := tracker.Sorted()
 			if len(all) == 0 || rapid.Bool().Draw(t, "new") {
+				// Subscribe a new framework. At the limit, a disconnected one must be evicted first.
 				if idle, err := tracker.Removable("p"); err != nil {
-					continue
+					continue // at the limit, and no framework can be evicted
 				} else if idle != nil {
 					tracker.Complete(now, idle)
 				}
@@ -117,6 +119,8 @@ func TestTracker(t *testing.T) {
 				}
 			}
 		}
+
+		// Fail over. The successor must have the same frameworks, all recovered and disconnected.
 		state := registry.NewState()
 		for name, value := range stored {
 			if err := state.Add(registry.Change{Name: name, Value: value}); err != nil {

@@ -28,11 +28,13 @@ import (
 
 // Term is the subset of master.Term that a Gate uses.
 type Term interface {
+	// Until returns when the lease expires. Before that time, no other master can be the leader.
 	Until() time.Time
+	// Commit saves changes and calls done once they are durable. Commits finish in order.
 	Commit(ctx context.Context, changes []registry.Change, done func(error))
 }
 
-// Gate queues items of type T, such as effects, behind registry writes. Pass, Store, Holds and Free
+// Gate queues items of type T, such as effects, behind registry writes. Pass, Store, HasPending and Release
 // must be called from a single goroutine, while another goroutine executes Run.
 type Gate[T any] struct {
 	term       Term
@@ -51,7 +53,7 @@ type entry[T any] struct {
 	store bool
 }
 
-// RetryAfter is the interval at which to poll Free while Holds is true. Polling is needed because
+// RetryAfter is the interval at which to poll Release while HasPending is true. Polling is needed because
 // there is no signal when the lease is renewed.
 const RetryAfter = 10 * time.Millisecond
 
@@ -65,7 +67,7 @@ func New[T any](t Term, timeout time.Duration, onCommit func(time.Duration)) *Ga
 }
 
 // Pass reports whether the caller may act on item now. If not, the gate queues the item, and a later
-// call to Free returns it.
+// call to Release returns it.
 func (g *Gate[T]) Pass(item T) bool {
 	if len(g.pending) == 0 && g.leaseValid() {
 		return true
@@ -110,9 +112,9 @@ func (g *Gate[T]) Release() (items []T, err error) {
 		switch {
 		case !e.store:
 			items = append(items, e.item)
-		case g.durable == 0:
+		case g.durable == 0: // this store is still being saved
 			return items, nil
-		default:
+		default: // this store is durable
 			g.durable, g.stores = g.durable-1, g.stores-1
 		}
 		g.pending = g.pending[1:]
@@ -121,7 +123,7 @@ func (g *Gate[T]) Release() (items []T, err error) {
 }
 
 // Signal returns a channel that becomes ready when a commit finishes. The caller should then call
-// Free.
+// Release.
 func (g *Gate[T]) Signal() <-chan struct{} { return g.commits.signal }
 
 // Queued returns the number of stores that are not durable. It may be called from any goroutine.
@@ -134,7 +136,7 @@ func (g *Gate[T]) Queued() int {
 // Run saves changes until ctx ends.
 func (g *Gate[T]) Run(ctx context.Context) { g.commits.run(ctx, g.term) }
 
-// commits passes changes from Store to the Run goroutine, and the results back to Free.
+// commits passes changes from Store to the Run goroutine, and the results back to Release.
 type commits struct {
 	onCommit func(time.Duration)
 	wake     chan struct{} // notifies run of new changes
@@ -148,6 +150,7 @@ type commits struct {
 	failure error             // the error of the first commit that failed
 }
 
+// signal notifies c without blocking. One pending notification is enough.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -33,6 +33,7 @@ func (term *fakeTerm) setLease(d time.Duration) {
 	defer term.mu.Unlock()
 	term.leaseDeadline = time.Now().Add(d)
 }
+
 func (term *fakeTerm) Commit(_ context.Context, changes []registry.Change, done func(error)) {
 	term.mu.Lock()
 	defer term.mu.Unlock()
@@ -63,6 +64,9 @@ func (term *fakeTerm) finishCommit(t *testing.T, err error) {
 	}
 }
 
+// noTimeout lets commits take any amount of time.
+const noTimeout = 0
+
 // newGate returns a running gate and its term, whose lease is valid for an hour.
 func newGate(t *testing.T, timeout time.Duration) (*Gate[string], *fakeTerm) {
 	term := &fakeTerm{}
@@ -75,12 +79,13 @@ func newGate(t *testing.T, timeout time.Duration) (*Gate[string], *fakeTerm) {
 	return g, term
 }
 
+// store starts saving a variable. It becomes durable only when the test calls finishCommit.
 func store(g *Gate[string], name string) {
 	g.Store([]registry.Change{{Name: name, Value: []byte(name)}})
 }
 
-// mustFree returns the result of Free, and fails the test on an error.
-func mustFree(t *testing.T, g *Gate[string]) []string {
+// mustRelease returns the result of Release, and fails the test on an error.
+func mustRelease(t *testing.T, g *Gate[string]) []string {
 	t.Helper()
 	items, err := g.Release()
 	if err != nil {
@@ -91,77 +96,85 @@ func mustFree(t *testing.T, g *Gate[string]) []string {
 
 // TestGate checks that items are released in order, and only after all preceding stores are durable.
 func TestGate(t *testing.T) {
-	g, term := newGate(t, 0)
+	g, term := newGate(t, noTimeout)
 	if !g.Pass("before") {
-		t.Fatal("an item that depends on nothing is held")
+		t.Fatal("an item that depends on nothing was queued")
 	}
+
+	// Pass returns false for an item that it queues. a and b must wait for x.
 	store(g, "x")
 	for _, text := range []string{"a", "b"} {
 		if g.Pass(text) {
 			t.Fatalf("%s was released before x is durable", text)
 		}
 	}
-	if got := mustFree(t, g); got != nil {
+	if got := mustRelease(t, g); got != nil {
 		t.Fatalf("%q was released before x is durable", got)
 	}
+
+	// Once x is durable, a and b are released, but c must wait for y.
 	term.finishCommit(t, nil)
 	<-g.Signal()
 	store(g, "y")
 	g.Pass("c")
-	if got := mustFree(t, g); !slices.Equal(got, []string{"a", "b"}) {
+	if got := mustRelease(t, g); !slices.Equal(got, []string{"a", "b"}) {
 		t.Fatalf("%q was released, want a, b", got)
 	}
 	term.finishCommit(t, nil)
 	<-g.Signal()
-	if got := mustFree(t, g); !slices.Equal(got, []string{"c"}) {
+	if got := mustRelease(t, g); !slices.Equal(got, []string{"c"}) {
 		t.Fatalf("%q was released, want c", got)
 	}
 	if !g.Pass("after") {
-		t.Error("an item that depends on nothing is held")
+		t.Error("an item that depends on nothing was queued")
 	}
 }
 
-// TestGateUncertain checks that nothing is released between the expiry of the lease and its renewal.
-func TestGateUncertain(t *testing.T) {
-	g, term := newGate(t, 0)
+// TestGateExpiredLease checks that nothing is released between the expiry of the lease and its renewal.
+func TestGateExpiredLease(t *testing.T) {
+	g, term := newGate(t, noTimeout)
 	term.setLease(-time.Second)
-	if g.Pass("a") || mustFree(t, g) != nil {
+	if g.Pass("a") || mustRelease(t, g) != nil {
 		t.Fatal("an item was released although the lease has expired")
 	}
 	store(g, "x")
 	g.Pass("b")
 	term.finishCommit(t, nil)
 	<-g.Signal()
-	if got := mustFree(t, g); got != nil {
+	if got := mustRelease(t, g); got != nil {
 		t.Fatalf("%q was released although the lease has expired", got)
 	}
 	term.setLease(time.Hour)
-	if got := mustFree(t, g); !slices.Equal(got, []string{"a", "b"}) {
+	if got := mustRelease(t, g); !slices.Equal(got, []string{"a", "b"}) {
 		t.Fatalf("%q was released, want a, b", got)
 	}
 }
 
-// TestGateFails checks that Free returns an error and no items if a commit fails or times out.
-func TestGateFails(t *testing.T) {
-	g, term := newGate(t, 0)
+// TestGateCommitFailure checks that Release returns an error and no items if a commit fails or times out.
+func TestGateCommitFailure(t *testing.T) {
+	g, term := newGate(t, noTimeout)
 	store(g, "x")
 	g.Pass("a")
 	term.finishCommit(t, errs.Unavailable)
 	<-g.Signal()
 	if list, err := g.Release(); len(list) > 0 || !errors.Is(err, errs.Unavailable) {
-		t.Errorf("Free after a failed commit = %v, %v; want only errs.Unavailable", list, err)
+		t.Errorf("Release after a failed commit = %v, %v; want only errs.Unavailable", list, err)
 	}
+
+	// This commit never finishes, so it times out.
 	g, _ = newGate(t, time.Nanosecond)
 	store(g, "x")
 	g.Pass("a")
-	if list, err := g.Release(); len(list) > 0 || !errors.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "registry_store_timeout") {
-		t.Errorf("Free after the timeout = %v, %v; want only a timeout error", list, err)
+	if list, err := g.Release(); len(list) > 0 || !errors.Is(err, errs.Unavailable) ||
+		!strings.Contains(err.Error(), "registry_store_timeout") {
+		t.Errorf("Release after the timeout = %v, %v; want only a timeout error", list, err)
 	}
 }
 
-// TestGateTogether checks that coalesce keeps only the last change of each variable in a batch.
-func TestGateTogether(t *testing.T) {
+// TestCoalesce checks that coalesce keeps only the last change of each variable in a batch.
+func TestCoalesce(t *testing.T) {
 	change := func(name, value string) registry.Change { return registry.Change{Name: name, Value: []byte(value)} }
+	// A change without a value is a deletion.
 	got := coalesce([]registry.Change{change("x", "1"), {Name: "y"}, change("x", "2"), change("y", "3"), {Name: "z"}})
 	want := []registry.Change{change("x", "2"), change("y", "3"), {Name: "z"}}
 	if !slices.EqualFunc(got, want, func(a, b registry.Change) bool { return a.Name == b.Name && string(a.Value) == string(b.Value) }) {

@@ -79,7 +79,7 @@ func NewInverseOffers() *InverseOffers {
 // answers, because they refer to an earlier maintenance window.
 func (i *InverseOffers) Schedule(agent ids.AgentID) {
 	i.Unschedule(agent)
-	i.agents[agent] = &requests{map[ids.FrameworkID]*InverseOffer{}, map[ids.FrameworkID]*Answer{}}
+	i.agents[agent] = &requests{offers: map[ids.FrameworkID]*InverseOffer{}, answers: map[ids.FrameworkID]*Answer{}}
 }
 
 // Unschedule discards the inverse offers and answers for an agent that was removed or is no longer

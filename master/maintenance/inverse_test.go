@@ -19,6 +19,7 @@ func TestInverseOffers(t *testing.T) {
 	inverse, now := maintenance.NewInverseOffers(), time.Unix(1000, 0)
 	lastID := 0
 	// ask sends the inverse offers that are due to f1 and f2, and returns the frameworks that got one.
+	// The offers are numbered O1, O2 and so on.
 	ask := func() (asked []ids.FrameworkID) {
 		for _, f := range []ids.FrameworkID{"f1", "f2"} {
 			if inverse.MayAsk(now, agent, f) {
@@ -29,6 +30,7 @@ func TestInverseOffers(t *testing.T) {
 		}
 		return asked
 	}
+	// expectAsked calls ask and checks who got an offer. An empty want means that nobody did.
 	expectAsked := func(when string, want ...ids.FrameworkID) {
 		t.Helper()
 		if got := ask(); !slices.Equal(got, want) {
@@ -45,9 +47,14 @@ func TestInverseOffers(t *testing.T) {
 			t.Errorf("%s: answers are %q, want %q", when, got, want)
 		}
 	}
+
+	// Time 1000: f1 gets O1, and f2 gets O2.
 	inverse.Schedule(agent)
 	expectAsked("at first", "f1", "f2")
 	expectAsked("while the offers are outstanding")
+
+	// Time 1001: f1 declines, and refuses further offers for 5 s. f2 has not answered its offer, so
+	// it is listed as UNKNOWN with the time at which it was asked.
 	now = now.Add(time.Second)
 	if o := inverse.Answer(now, "f2", "O1", allocator.InverseOfferStatus_ACCEPT, 0); o != nil {
 		t.Errorf("f2 was able to answer f1's offer %v", o)
@@ -57,11 +64,16 @@ func TestInverseOffers(t *testing.T) {
 	}
 	expectAnswers("after f1 declined", "f1 DECLINE at 1001;f2 UNKNOWN at 1000;")
 	expectAsked("while f1 refuses")
+
+	// Time 1006: f1 gets O3. It accepts with a refusal of an hour, which AskAgain cancels, so it
+	// gets O4.
 	now = now.Add(5 * time.Second)
 	expectAsked("after the refusal expired", "f1")
 	inverse.Answer(now, "f1", "O3", allocator.InverseOfferStatus_ACCEPT, time.Hour)
 	inverse.AskAgain("f1")
-	expectAsked("after f1 revived", "f1")
+	expectAsked("after AskAgain", "f1")
+
+	// Disconnect removes f2's offer, and Forget removes its answer.
 	inverse.Disconnect("f2")
 	if all := inverse.All(); len(all) != 1 || all[0].ID != "O4" {
 		t.Errorf("outstanding after f2 disconnected: %v", all)
@@ -71,6 +83,8 @@ func TestInverseOffers(t *testing.T) {
 	if o := inverse.On(agent)[0]; !inverse.Remove(o) || inverse.Remove(o) {
 		t.Error("Remove must return true the first time and false the second")
 	}
+
+	// A new schedule discards the answers.
 	inverse.Schedule(agent)
 	expectAnswers("after rescheduling", "")
 	expectAsked("after rescheduling", "f1", "f2")

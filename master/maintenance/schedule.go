@@ -143,7 +143,7 @@ func (s *Schedule) check(windows *api.Schedule) (map[Host]*Machine, error) {
 	}
 	for _, h := range hostsOf(s.windows) {
 		if s.machines[h].Down && machines[h] == nil {
-			return nil, fmt.Errorf("machine %v is down; stop its maintenance before you leave it out: %w", h, errs.Invalid)
+			return nil, fmt.Errorf("machine %v is down; stop its maintenance before removing it from the schedule: %w", h, errs.Invalid)
 		}
 	}
 	return machines, nil
@@ -158,7 +158,7 @@ func checkListedOnce(machines map[Host]*Machine, a Agent) error {
 		case first == (Host{}):
 			first = name
 		default:
-			return fmt.Errorf("machines %v and %v are the same, where agent %s runs: %w", first, name, a.ID, errs.Invalid)
+			return fmt.Errorf("machines %v and %v both refer to the host of agent %s: %w", first, name, a.ID, errs.Invalid)
 		}
 	}
 	return nil
@@ -169,7 +169,7 @@ func checkListedOnce(machines map[Host]*Machine, a Agent) error {
 //
 // Errors: errs.Invalid.
 func (s *Schedule) Start(list []*v1.MachineID) ([]Host, error) {
-	hosts, err := s.find(list, false)
+	hosts, err := s.find(list, false /* wantDown */)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +187,7 @@ func (s *Schedule) Start(list []*v1.MachineID) ([]Host, error) {
 //
 // Errors: errs.Invalid.
 func (s *Schedule) Stop(list []*v1.MachineID) ([]Host, error) {
-	hosts, err := s.find(list, true)
+	hosts, err := s.find(list, true /* wantDown */)
 	if err != nil {
 		return nil, err
 	}
@@ -214,7 +214,7 @@ func (s *Schedule) Stop(list []*v1.MachineID) ([]Host, error) {
 // machines must be down if wantDown is true, and draining otherwise.
 func (s *Schedule) find(list []*v1.MachineID, wantDown bool) ([]Host, error) {
 	if len(list) == 0 {
-		return nil, fmt.Errorf("no machine is named: %w", errs.Invalid)
+		return nil, fmt.Errorf("no machine specified: %w", errs.Invalid)
 	}
 	var hosts []Host
 	named := map[Host]bool{}

@@ -37,6 +37,7 @@ func machines(names ...string) (out []*v1.MachineID) {
 	return out
 }
 
+// window returns a valid maintenance window for the machines. Its start time is arbitrary.
 func window(names ...string) *api.Window {
 	return &api.Window{
 		MachineIds:     machines(names...),
@@ -44,26 +45,28 @@ func window(names ...string) *api.Window {
 	}
 }
 
-// TestSchedulesThatAreRefused checks that Replace rejects a schedule that is malformed, lists a
+// TestReplaceRejectsInvalidSchedules checks that Replace rejects a schedule that is malformed, lists a
 // machine twice under any of its names, or omits a machine that is down. The old schedule must
 // remain in effect.
-func TestSchedulesThatAreRefused(t *testing.T) {
+func TestReplaceRejectsInvalidSchedules(t *testing.T) {
+	// This agent reveals that a1 and 10.0.0.1 are one machine. Hostnames are case-insensitive.
 	agents := []maintenance.Agent{{ID: "S1", Host: maintenance.NewHost("A1", "10.0.0.1")}}
 	noStart, negative := window("a1"), window("a1")
 	noStart.Unavailability.Start = nil
 	negative.Unavailability.Duration = &v1.DurationInfo{Nanoseconds: proto.Int64(-1)}
 	for want, windows := range map[string][]*api.Window{
-		"window 0 has no machines":                         {window()},
-		"window 0 has no start":                            {noStart},
-		"window 0 has the negative duration":               {negative},
-		"neither hostname nor ip":                          {window("")},
-		"not an address":                                   {window("/10.0.0.x")},
-		"window 0: machine a1 is in the schedule twice":    {window("a1", "A1")},
-		"window 1: machine a1 is in the schedule twice":    {window("a1/10.0.0.1"), window("a1")},
-		"window 1: machine ::1 is in the schedule twice":   {window("/0::1"), window("/[::1]")},
-		"machines a1 and 10.0.0.1 are the same, where age": {window("a9", "a1"), window("/10.0.0.1")},
-		"machine a9 is down; stop its maintenance":         {window("a2")},
+		"window 0 has no machines":                                    {window()},
+		"window 0 has no start":                                       {noStart},
+		"window 0 has the negative duration":                          {negative},
+		"neither hostname nor ip":                                     {window("")},
+		"not an address":                                              {window("/10.0.0.x")},
+		"window 0: machine a1 is in the schedule twice":               {window("a1", "A1")},
+		"window 1: machine a1 is in the schedule twice":               {window("a1/10.0.0.1"), window("a1")},
+		"window 1: machine ::1 is in the schedule twice":              {window("/0::1"), window("/[::1]")},
+		"machines a1 and 10.0.0.1 both refer to the host of agent S1": {window("a9", "a1"), window("/10.0.0.1")},
+		"machine a9 is down; stop its maintenance":                    {window("a2")},
 	} {
+		// The old schedule has a single machine, a9, which is down.
 		s := maintenance.NewSchedule()
 		if err := s.Replace(&api.Schedule{Windows: []*api.Window{window("a9")}}, agents); err != nil {
 			t.Fatal(err)
@@ -81,8 +84,8 @@ func TestSchedulesThatAreRefused(t *testing.T) {
 	}
 }
 
-// TestOf checks which schedule entry matches an agent's hostname and address.
-func TestOf(t *testing.T) {
+// TestLookup checks which schedule entry matches an agent's hostname and address.
+func TestLookup(t *testing.T) {
 	s := maintenance.NewSchedule()
 	if err := s.Replace(&api.Schedule{Windows: []*api.Window{window("a1", "a2/10.0.0.2", "/10.0.0.3", "a4", "/10.0.0.4")}}, nil); err != nil {
 		t.Fatal(err)
@@ -93,13 +96,13 @@ func TestOf(t *testing.T) {
 	for _, row := range []struct{ hostname, ip, want string }{
 		{"A1", "10.0.0.1", "a1"},
 		{"a2", "10.0.0.2", "a2/10.0.0.2"},
-		{"a2", "10.0.0.9", ""},
+		{"a2", "10.0.0.9", ""}, // an entry with both hostname and address must match both
 		{"other", "10.0.0.3", "/10.0.0.3"},
 		{"a4", "10.0.0.4", "/10.0.0.4"}, // two entries match, and the one that is down wins
 	} {
 		m := s.Lookup(maintenance.NewHost(row.hostname, row.ip))
 		if (m == nil) != (row.want == "") || m != nil && !proto.Equal(m.ID, machine(row.want)) {
-			t.Errorf("%s %s is %v in the schedule, want %q", row.hostname, row.ip, m, row.want)
+			t.Errorf("Lookup(%s, %s) = %v, want %q", row.hostname, row.ip, m, row.want)
 		}
 	}
 }
@@ -110,12 +113,12 @@ func TestRandomSchedules(t *testing.T) {
 	all := []string{"a1", "a2", "a3/10.0.0.3", "/10.0.0.4"}
 	rapid.Check(t, func(t *rapid.T) {
 		s, down := maintenance.NewSchedule(), map[string]bool{} // the model: whether each scheduled machine is down
-		stored := []byte(nil)
+		stored := []byte(nil)                                   // the schedule's record in the simulated registry
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			chosen := rapid.SliceOfNDistinct(rapid.SampledFrom(all), 0, len(all), rapid.ID).Draw(t, "machines")
 			starting := rapid.Bool().Draw(t, "start")
 			switch rapid.IntRange(0, 2).Draw(t, "step") {
-			case 0: // replace the schedule
+			case 0: // replace the schedule; the new one must include every machine that is down
 				wantOK := len(chosen) > 0
 				for name, isDown := range down {
 					wantOK = wantOK && (!isDown || slices.Contains(chosen, name))
@@ -131,7 +134,7 @@ func TestRandomSchedules(t *testing.T) {
 						}
 					}
 				}
-			case 1: // start or stop maintenance
+			case 1: // start maintenance (all chosen machines must be draining) or stop it (all must be down)
 				wantOK := len(chosen) > 0
 				for _, name := range chosen {
 					isDown, scheduled := down[name]
@@ -147,8 +150,11 @@ func TestRandomSchedules(t *testing.T) {
 				for _, name := range chosen {
 					if !wantOK {
 						break
-					} else if down[name] = true; !starting {
-						delete(down, name)
+					}
+					if starting {
+						down[name] = true
+					} else {
+						delete(down, name) // Stop removes the machine from the schedule
 					}
 				}
 			default: // the next master takes over

@@ -3,12 +3,14 @@ package metrics
 import "mezzo/master/core"
 
 // counters lists the metrics that are read directly from the counters of the master's core.
+// The arguments are the name, the help text and the core's counter. Names that come from Mesos say
+// "slave" for agent. A test compares the help texts with docs/monitoring.md.
 var counters = []Metric{
 	counter("master/messages_register_framework", "SUBSCRIBE calls without a framework ID", core.MessagesRegisterFramework),
 	counter("master/messages_reregister_framework", "SUBSCRIBE calls with a framework ID", core.MessagesReregisterFramework),
 	counter("master/messages_unregister_framework", "TEARDOWN calls", core.MessagesUnregisterFramework),
-	counter("master/messages_register_slave", "first registrations that agents asked for", core.MessagesRegisterAgent),
-	counter("master/messages_reregister_slave", "reregistrations that agents asked for", core.MessagesReregisterAgent),
+	counter("master/messages_register_slave", "registration requests from new agents", core.MessagesRegisterAgent),
+	counter("master/messages_reregister_slave", "reregistration requests from agents", core.MessagesReregisterAgent),
 	counter("master/messages_kill_task", "KILL calls", core.MessagesKillTask),
 	counter("master/messages_launch_tasks", "LAUNCH operations with tasks", core.MessagesLaunchTasks),
 	counter("master/messages_decline_offers", "DECLINE calls and LAUNCH operations without tasks", core.MessagesDeclineOffers),
@@ -17,7 +19,7 @@ var counters = []Metric{
 	counter("master/messages_reconcile_tasks", "RECONCILE calls", core.MessagesReconcileTasks),
 	counter("master/messages_reconcile_operations", "RECONCILE_OPERATIONS calls", core.MessagesReconcileOperations),
 	counter("master/messages_resource_request", "REQUEST calls", core.MessagesResourceRequest),
-	counter("master/requests_satisfied", "requests that offers satisfied", core.RequestsSatisfied),
+	counter("master/requests_satisfied", "resource requests satisfied by offers", core.RequestsSatisfied),
 	counter("master/requests_refused", "REQUEST calls that are invalid or can never be satisfied", core.RequestsRefused),
 	counter("master/messages_framework_to_executor", "MESSAGE calls", core.MessagesFrameworkToExecutor),
 	counter("master/messages_update_slave", "messages from agents about their revocable resources", core.MessagesUpdateAgent),
@@ -55,7 +57,7 @@ var counters = []Metric{
 	counter("master/slave_removals/reason_unhealthy", "agents that did not answer pings", core.AgentRemovalsUnhealthy),
 	counter("master/slave_removals/reason_operator",
 		"agents marked gone, or on machines whose maintenance started", core.AgentRemovalsByOperator),
-	counter("master/slave_unreachable_scheduled", "agents that were to be marked unreachable", core.AgentsUnreachable),
+	counter("master/slave_unreachable_scheduled", "same as master/slave_unreachable_completed", core.AgentsUnreachable),
 	counter("master/slave_unreachable_completed", "agents marked unreachable", core.AgentsUnreachable),
 	counter("master/tasks_finished", "tasks that finished", core.TasksFinished),
 	counter("master/tasks_failed", "tasks that failed", core.TasksFailed),
@@ -87,7 +89,7 @@ func alwaysZero() []Metric {
 		}},
 	} {
 		for _, name := range group.names {
-			list = append(list, gauge(name, "0: "+group.why, func(*tally) float64 { return 0 }))
+			list = append(list, gauge(name, "always 0: "+group.why, func(*tally) float64 { return 0 }))
 		}
 	}
 	return list

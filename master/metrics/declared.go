@@ -9,7 +9,7 @@ import (
 )
 
 // Metric describes a metric that every master exports, as opposed to those that exist per framework,
-// role or principal. docs/monitoring.md lists the same metrics.
+// role or principal. docs/monitoring.md must list the same names and help texts; a test checks that.
 type Metric struct {
 	Name  string
 	Kind  string // counter or gauge
@@ -94,7 +94,7 @@ func Declared() []Metric { return declared }
 
 func declare() []Metric {
 	list := []Metric{
-		gauge("master/elected", "1 if this master leads", func(t *tally) float64 { return boolToFloat(t.Leads) }),
+		gauge("master/elected", "1 if this master is the leader", func(t *tally) float64 { return boolToFloat(t.Leads) }),
 		gauge("master/uptime_secs", "seconds since the start", func(t *tally) float64 { return t.Now.Sub(t.Started).Seconds() }),
 		gauge("master/slaves_active", "agents whose resources may be offered", func(t *tally) float64 { return float64(t.agentsActive) }),
 		gauge("master/slaves_inactive", "agents whose resources are not offered: disconnected, deactivated or draining",
@@ -103,6 +103,7 @@ func declare() []Metric {
 		gauge("master/slaves_disconnected", "agents that have lost their connection and are not unreachable yet",
 			func(t *tally) float64 { return float64(len(t.Snapshot.Agents) - t.agentsConnected) }),
 		gauge("master/slaves_unreachable", "unreachable agents", func(t *tally) float64 { return float64(len(t.Snapshot.Unreachable)) }),
+		// A framework counts as active whenever it is connected, so both pairs have the same values.
 		gauge("master/frameworks_active", "frameworks that get offers", func(t *tally) float64 { return float64(t.connected) }),
 		gauge("master/frameworks_inactive", "frameworks that get no offers",
 			func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.connected) }),
@@ -119,7 +120,7 @@ func declare() []Metric {
 		gauge("master/oldest_offer_secs", "age of the oldest outstanding offer", func(t *tally) float64 { return age(t.Now, t.oldestOffer) }),
 		gauge("master/frameworks_requesting", "frameworks that requested resources and have not been offered them yet",
 			func(t *tally) float64 { return float64(t.requesting) }),
-		gauge("master/event_queue_messages", "events that wait for the master's loop", func(t *tally) float64 { return float64(t.Inbox) }),
+		gauge("master/event_queue_messages", "events queued for the master's loop", func(t *tally) float64 { return float64(t.Inbox) }),
 		counter("allocator/mesos/allocation_runs", "allocation cycles", core.AllocationRuns),
 	}
 	for _, s := range []v1.TaskState{
@@ -131,6 +132,7 @@ func declare() []Metric {
 	for _, name := range []string{"cpus", "gpus", "mem", "disk"} {
 		list = append(list, resourceMetrics(name)...)
 	}
+	// These combinations are exported even while they are 0. Read adds others once they occur.
 	for _, end := range []core.TaskEnd{
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_MASTER, Reason: v1.TaskStatus_REASON_INVALID_OFFERS},
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_MASTER, Reason: v1.TaskStatus_REASON_AGENT_REMOVED},
@@ -145,7 +147,7 @@ func declare() []Metric {
 		func(t *tally) float64 { return float64(t.QueuedStores) }))
 	list = append(list, gauge("registrar/log/ensemble_size", "voters of the replicated log",
 		func(t *tally) float64 { return float64(t.Replicas) }))
-	list = append(list, gauge("registrar/log/recovered", "1 if this master's replica of the log works",
+	list = append(list, gauge("registrar/log/recovered", "1 if this master's replica has joined the replicated log",
 		func(t *tally) float64 { return boolToFloat(t.Recovered) }))
 	list = append(list, gauge("registrar/registry_size_bytes", "size of the registry: names and values of its variables",
 		func(t *tally) float64 { return float64(t.RegistryBytes) }))
@@ -154,7 +156,7 @@ func declare() []Metric {
 		func(t *tally) float64 { return millis(t.LoadTime) }))
 	list = append(list, timingMetrics("registrar/state_store_ms", "time to save changes to the registry",
 		func(t *tally) *timings { return &t.commits })...)
-	list = append(list, timingMetrics("allocator/mesos/allocation_run_ms", "allocation cycles",
+	list = append(list, timingMetrics("allocator/mesos/allocation_run_ms", "duration of allocation cycles",
 		func(t *tally) *timings { return &t.cycles })...)
 	list = append(list, timingMetrics("allocator/mesos/allocation_run_latency_ms", "delay before allocation cycles start",
 		func(t *tally) *timings { return &t.delays })...)
@@ -204,6 +206,7 @@ func resourceMetrics(name string) []Metric {
 		gauge("master/"+name+"_revocable_percent", "allocated part of the total, 0 to 1, revocable",
 			func(t *tally) float64 { return fraction(t.revocableUsed, t.revocableTotal) }),
 	}
+	// The allocator/ gauges exist only for cpus, mem and disk.
 	if name == "gpus" {
 		return list
 	}

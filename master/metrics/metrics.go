@@ -80,6 +80,7 @@ func readFramework(out map[string]float64, f *core.FrameworkView, now time.Time)
 	out[base+"offers/rescinded"] = float64(f.Counts.OffersRescinded)
 	out[base+"offers/held"] = float64(len(f.Offers))
 	out[base+"offers/oldest_secs"] = age(now, f.OldestOffer())
+	// Export these states even if no task is in them.
 	for _, state := range []v1.TaskState{
 		v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING,
 	} {

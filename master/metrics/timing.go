@@ -43,7 +43,7 @@ type timings struct {
 func (t *Timing) read() timings {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return timings{slices.Sorted(slices.Values(t.ring)), t.last, t.total}
+	return timings{sorted: slices.Sorted(slices.Values(t.ring)), last: t.last, total: t.total}
 }
 
 // percentile returns the duration at a quantile between 0 and 1, or 0 if there are no runs.
@@ -51,7 +51,7 @@ func (t *timings) percentile(quantile float64) time.Duration {
 	if len(t.sorted) == 0 {
 		return 0
 	}
-	return t.sorted[int(quantile*float64(len(t.sorted)-1)+0.5)]
+	return t.sorted[int(quantile*float64(len(t.sorted)-1)+0.5)] // round to the nearest index
 }
 
 func millis(d time.Duration) float64 { return d.Seconds() * 1000 }
@@ -60,14 +60,16 @@ func millis(d time.Duration) float64 { return d.Seconds() * 1000 }
 // and the count and percentiles under name/count, name/p50 and so on.
 func timingMetrics(name, help string, get func(*tally) *timings) []Metric {
 	list := []Metric{
-		gauge(name, help+": the last, in milliseconds", func(t *tally) float64 { return millis(get(t).last) }),
-		{name + "/count", "counter", help + ": how many", func(t *tally) float64 { return float64(get(t).total) }},
+		gauge(name, help+": latest sample, in milliseconds", func(t *tally) float64 { return millis(get(t).last) }),
+		{name + "/count", "counter", help + ": number of samples", func(t *tally) float64 { return float64(get(t).total) }},
 	}
+	// The percentiles share one help text, because Prometheus exports them as one metric with a label.
+	percentileHelp := help + ": minimum, maximum or percentile of the last 1000 samples, in milliseconds"
 	for _, p := range []struct {
 		name     string
 		quantile float64
 	}{{"min", 0}, {"max", 1}, {"p50", 0.5}, {"p90", 0.9}, {"p95", 0.95}, {"p99", 0.99}, {"p999", 0.999}, {"p9999", 0.9999}} {
-		list = append(list, gauge(name+"/"+p.name, help+": of the last 1000, in milliseconds", func(t *tally) float64 {
+		list = append(list, gauge(name+"/"+p.name, percentileHelp, func(t *tally) float64 {
 			return millis(get(t).percentile(p.quantile))
 		}))
 	}

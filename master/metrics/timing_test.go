@@ -10,8 +10,10 @@ import (
 func TestTiming(t *testing.T) {
 	var timing Timing
 	if r := timing.read(); r.percentile(0.5) != 0 || r.total != 0 {
-		t.Errorf("an empty timing has %v", r)
+		t.Errorf("empty Timing: got %v, want zeros", r)
 	}
+	// timingWindow is 1000. Of the durations 0 to 1999 ms, only 1000 to 1999 ms remain, so quantile
+	// q is 1000 + 999q ms, rounded.
 	for n := range 2 * timingWindow {
 		timing.Add(time.Duration(n) * time.Millisecond)
 	}
@@ -22,6 +24,6 @@ func TestTiming(t *testing.T) {
 		}
 	}
 	if r.total != 2*timingWindow || r.last != (2*timingWindow-1)*time.Millisecond {
-		t.Errorf("%d runs, the last %v", r.total, r.last)
+		t.Errorf("total = %d, last = %v; want 2000 and 1.999s", r.total, r.last)
 	}
 }

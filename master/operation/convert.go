@@ -23,7 +23,7 @@ func Parse(op *v1.Offer_Operation) (resources.Conversion, error) {
 	}
 	switch op.GetType() {
 	case v1.Offer_Operation_RESERVE:
-		return resources.Reserve(operands[0], operands[1])
+		return resources.Reserve(operands[0], operands[1]) // resources, source
 	case v1.Offer_Operation_UNRESERVE:
 		return resources.Unreserve(operands[0])
 	case v1.Offer_Operation_CREATE:
@@ -31,7 +31,7 @@ func Parse(op *v1.Offer_Operation) (resources.Conversion, error) {
 	case v1.Offer_Operation_DESTROY:
 		return resources.Destroy(operands[0])
 	case v1.Offer_Operation_GROW_VOLUME:
-		return resources.Grow(operands[0], operands[1])
+		return resources.Grow(operands[0], operands[1]) // volume, addition
 	case v1.Offer_Operation_SHRINK_VOLUME:
 		amount, err := resources.ScalarOf(op.GetShrinkVolume().GetSubtract().GetValue())
 		if err != nil {

@@ -21,7 +21,7 @@ func (c Creators) Check(used, total resources.Resources) error {
 	}
 	for v := range used.Volumes().All() {
 		if creator := creatorOf(v, total); !c[creator] {
-			return invalid("volume %q belongs to the principal %q: a rule of use_volumes can share it", v.PersistenceID(), creator)
+			return invalid("volume %q belongs to the principal %q: sharing it requires a use_volumes rule", v.PersistenceID(), creator)
 		}
 	}
 	return nil
@@ -33,7 +33,8 @@ func (c Creators) Check(used, total resources.Resources) error {
 func checkCreators(op *v1.Offer_Operation, changed, total resources.Resources) error {
 	for v := range changed.Volumes().All() {
 		named, creator := v.Disk().GetPersistence().GetPrincipal(), creatorOf(v, total)
-		if named != creator && (named != "" || op.GetType() != v1.Offer_Operation_DESTROY) {
+		omittedInDestroy := named == "" && op.GetType() == v1.Offer_Operation_DESTROY
+		if named != creator && !omittedInDestroy {
 			return invalid("volume %q was created by the principal %q, not by %q", v.PersistenceID(), creator, named)
 		}
 	}

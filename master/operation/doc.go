@@ -3,7 +3,7 @@
 // resource conversions, and keeps each operation until its outcome is acknowledged.
 //
 //	            agent applied it, or failed              framework acknowledged
-//	PENDING ───────────────────────────────▶ FINISHED ──────────────────────────▶ (over)
+//	PENDING ───────────────────────────────▶ FINISHED ──────────────────────────▶ (removed)
 //	   │                                     or FAILED                              ▲
 //	   └───────────────── the same, for an operation without an id ─────────────────┘
 //

@@ -5,8 +5,8 @@ import (
 	"mezzo/resources"
 )
 
-// ApplyMessage returns the message that asks the agent to apply o. c is the operation's conversion,
-// as Unallocated returns it.
+// ApplyMessage returns the message that asks the agent to apply o. c holds the resources that o
+// consumes and produces, without allocation info (see Unallocated).
 func (o *Operation) ApplyMessage(c resources.Conversion) *link.FromMaster {
 	m := &link.ApplyOperation{Uuid: []byte(o.UUID), OperationId: o.Info.GetId(), From: c.From.Proto(), To: c.To.Proto()}
 	if o.Framework != "" {

@@ -13,6 +13,9 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 )
 
+// uuidBytes is the length of an operation's UUID.
+const uuidBytes = 16
+
 // Operation is a resource operation that was sent to an agent and whose outcome is not acknowledged
 // yet. It is immutable; a status update creates a new Operation.
 type Operation struct {
@@ -28,8 +31,8 @@ type Operation struct {
 // Latest returns the newest status.
 func (o *Operation) Latest() *v1.OperationStatus { return o.Statuses[len(o.Statuses)-1] }
 
-// AwaitsAcknowledgement reports whether the newest status must be acknowledged. The agent resends
-// the status until it is.
+// AwaitsAcknowledgement reports whether the newest status must be acknowledged. The agent marks such
+// a status by giving it a UUID of its own, and resends it until it is acknowledged.
 func (o *Operation) AwaitsAcknowledgement() bool { return o.Latest().GetUuid() != nil }
 
 // Proto returns the operation in the form of the v1 API.
@@ -60,9 +63,10 @@ func NewTracker(master string) *Tracker {
 
 // Start adds a pending operation. framework is empty for an operator's operation.
 func (t *Tracker) Start(framework ids.FrameworkID, agent ids.AgentID, op *v1.Offer_Operation) *Operation {
+	// Derive the UUID from a counter, because the core must be deterministic.
 	sum := sha256.Sum256([]byte(t.master + " operation " + strconv.FormatUint(t.started, 10)))
 	o := &Operation{
-		UUID: string(sum[:16]), seq: t.started, Framework: framework, Agent: agent, Info: op,
+		UUID: string(sum[:uuidBytes]), seq: t.started, Framework: framework, Agent: agent, Info: op,
 		Statuses: []*v1.OperationStatus{{OperationId: op.Id, State: v1.OperationState_OPERATION_PENDING.Enum(), AgentId: agent.Proto()}},
 	}
 	t.started++
@@ -83,7 +87,9 @@ func (t *Tracker) put(o *Operation) {
 func (t *Tracker) Update(agent ids.AgentID, m *link.OperationUpdate) *Operation {
 	status, uuid := m.GetStatus(), string(m.GetUuid())
 	before := t.agents[agent][uuid]
-	if status == nil || len(uuid) != 16 || before == nil && status.GetUuid() == nil {
+	malformed := status == nil || len(uuid) != uuidBytes
+	needsAck := status.GetUuid() != nil
+	if malformed || (before == nil && !needsAck) {
 		return nil
 	}
 	if before == nil {
@@ -110,8 +116,8 @@ func (t *Tracker) IsPending(agent ids.AgentID, uuid []byte) bool {
 	return o != nil && o.Latest().GetState() == v1.OperationState_OPERATION_PENDING
 }
 
-// Acknowledged looks up the operation whose newest status call acknowledges, or returns nil if the
-// framework has no such operation. It does not remove the operation.
+// Acknowledged returns the operation that call refers to, or nil unless the framework has such an
+// operation and call names its newest status. It does not remove the operation.
 func (t *Tracker) Acknowledged(framework ids.FrameworkID, call *scheduler.Call_AcknowledgeOperationStatus) *Operation {
 	for _, o := range t.On(ids.AgentID(call.GetAgentId().GetValue())) {
 		if o.Framework == framework && o.Info.GetId().GetValue() == call.GetOperationId().GetValue() && sameUUID(o.Latest(), call.GetUuid()) {

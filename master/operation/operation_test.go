@@ -18,6 +18,8 @@ import (
 	"mezzo/resources"
 )
 
+const masterID = "M"
+
 func parseResources(text string) []*v1.Resource { return resources.MustParse(text).Proto() }
 
 func reserve(what string) *v1.Offer_Operation {
@@ -42,6 +44,7 @@ func create(id, principal string, shared bool) *v1.Offer_Operation {
 // principal and capabilities allow. In the resource notation, cpus(eng,me)@ops:2 means 2 CPUs that
 // principal "me" reserved for role "eng", allocated to role "ops".
 func TestParseFor(t *testing.T) {
+	const exclusive, shared = false, true
 	caller := operation.Caller{Role: "eng", Principal: "me"}
 	sharing := caller
 	sharing.SharesVolume = true
@@ -55,10 +58,10 @@ func TestParseFor(t *testing.T) {
 		{"reserve for another role", caller, reserve("cpus(ops,me):2"), `the offers are for role "eng"`},
 		{"reserve as another principal", caller, reserve("cpus(eng,you):2"), `names the principal "you"`},
 		{"resources of another role", caller, reserve("cpus(eng,me)@ops:2"), `allocated to role "ops"`},
-		{"create", caller, create("v", "me", false), "disk(eng,me)@eng:10 -> disk(eng,me)[disk id=v]@eng:10"},
-		{"create as another principal", caller, create("v", "you", false), `names the principal "you"`},
-		{"share without the capability", caller, create("v", "me", true), "lacks the capability"},
-		{"share", sharing, create("v", "me", true), "->"},
+		{"create", caller, create("v", "me", exclusive), "disk(eng,me)@eng:10 -> disk(eng,me)[disk id=v]@eng:10"},
+		{"create as another principal", caller, create("v", "you", exclusive), `names the principal "you"`},
+		{"share without the capability", caller, create("v", "me", shared), "lacks the capability"},
+		{"share", sharing, create("v", "me", shared), "->"}, // any conversion
 		{"disk of a provider", caller, &v1.Offer_Operation{Type: v1.Offer_Operation_CREATE_DISK.Enum()}, "needs a resource provider"},
 	} {
 		c, err := operation.ParseFor(row.caller, row.op)
@@ -76,7 +79,7 @@ func TestParseFor(t *testing.T) {
 // duplicate updates are ignored. It compares the Tracker with a plain list over random steps.
 func TestTracker(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		tracker := operation.NewTracker("M")
+		tracker := operation.NewTracker(masterID)
 		var model []*operation.Operation // the newest version of each operation, in the order of Start
 		find := func(uuid string) int {
 			return slices.IndexFunc(model, func(o *operation.Operation) bool { return o.UUID == uuid })
@@ -85,6 +88,8 @@ func TestTracker(t *testing.T) {
 			agent := ids.AgentID(fmt.Sprint("S", rapid.IntRange(0, 1).Draw(t, "agent")))
 			onAgent := slices.DeleteFunc(slices.Clone(model), func(o *operation.Operation) bool { return o.Agent != agent })
 			id := &v1.OperationID{Value: proto.String(fmt.Sprint("o", n))}
+			// Each step starts an operation of framework "f", acknowledges one, or delivers a
+			// status.
 			if len(onAgent) == 0 || rapid.IntRange(0, 3).Draw(t, "start") == 0 {
 				model = append(model, tracker.Start("f", agent, &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Id: id}))
 				continue
@@ -102,17 +107,22 @@ func TestTracker(t *testing.T) {
 				continue
 			}
 			if pending := tracker.IsPending(agent, []byte(o.UUID)); pending == o.AwaitsAcknowledgement() {
-				t.Fatalf("%v is pending=%t", o, pending)
+				t.Fatalf("IsPending(%v) = %t, want the opposite", o, pending)
 			}
+			// The status UUID is always the same, so a second update of an operation is a duplicate.
 			status := &v1.OperationStatus{
 				State: v1.OperationState_OPERATION_FINISHED.Enum(), OperationId: o.Info.Id, Uuid: &v1.UUID{Value: []byte("u")},
 			}
 			updated := tracker.Update(agent, &link.OperationUpdate{Uuid: []byte(o.UUID), Status: status})
-			if updated.Latest() != status && !o.AwaitsAcknowledgement() || len(updated.Statuses) != 2 {
-				t.Fatalf("after an update: %v", updated)
+			if isDuplicate := o.AwaitsAcknowledgement(); !isDuplicate && updated.Latest() != status {
+				t.Fatalf("the update was not applied: %v", updated)
+			}
+			if len(updated.Statuses) != 2 {
+				t.Fatalf("got statuses %v, want PENDING and FINISHED", updated.Statuses)
 			}
 			model[find(o.UUID)] = updated
 		}
+		// The Tracker lists operations by agent, then in the order of Start.
 		slices.SortStableFunc(model, func(a, b *operation.Operation) int { return strings.Compare(string(a.Agent), string(b.Agent)) })
 		if !slices.Equal(tracker.All(), model) || !slices.Equal(tracker.Of("f"), model) {
 			t.Fatalf("operations are %v, want %v", tracker.All(), model)
@@ -123,7 +133,9 @@ func TestTracker(t *testing.T) {
 // TestUpdatesOfEarlierMasters checks that the Tracker adopts an unknown operation that an agent
 // reports, but only if the update is well-formed and needs an acknowledgement.
 func TestUpdatesOfEarlierMasters(t *testing.T) {
-	tracker := operation.NewTracker("M")
+	tracker := operation.NewTracker(masterID)
+	// An operation's UUID must have 16 bytes. A status needs an acknowledgement only if it has a
+	// UUID of its own.
 	uuid, status := []byte("0123456789abcdef"), &v1.OperationStatus{State: v1.OperationState_OPERATION_FINISHED.Enum()}
 	for name, m := range map[string]*link.OperationUpdate{
 		"without a status":                {Uuid: uuid},
@@ -155,21 +167,26 @@ func TestNotices(t *testing.T) {
 	withID := func(id string) *v1.Offer_Operation {
 		return &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Id: &v1.OperationID{Value: &id}}
 	}
-	tracker := operation.NewTracker("M")
+	tracker := operation.NewTracker(masterID)
 	known := tracker.Start("f", "S1", withID("known"))
 	tracker.Start("f", "S1", withID("lost"))
 	tracker.Start("f", "S1", &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum()})
 	tracker.Start("g", "S1", withID("other"))
+
+	// Agent S1 reregisters and reports only "known". The operation without an ID gets no notice.
 	reported := []*link.OperationUpdate{{Uuid: []byte(known.UUID)}}
 	if got := format(tracker.RemoveUnreported("S1", reported)); got != "f lost DROPPED, g other DROPPED" {
 		t.Errorf("after the agent came back: %s", got)
 	}
+
+	// A call that lists no operations reconciles all of them. For an unknown operation, the answer
+	// depends on the state of its agent, which find supplies.
 	find := func(id ids.AgentID) roster.Agent {
 		return roster.Agent{State: map[ids.AgentID]roster.State{"S2": roster.Unreachable, "S3": roster.Gone, "S4": roster.Recovered}[id]}
 	}
 	call := &scheduler.Call_ReconcileOperations{}
 	if got := format(tracker.Reconcile("f", call, find)); got != "f known PENDING" {
-		t.Errorf("reconciliation of all: %s", got)
+		t.Errorf("reconciliation of all operations: %s", got)
 	}
 	for _, agent := range []ids.AgentID{"S1", "S2", "S3", "S4"} {
 		call.Operations = append(call.Operations, &scheduler.Call_ReconcileOperations_Operation{
@@ -178,7 +195,7 @@ func TestNotices(t *testing.T) {
 	}
 	if got := format(tracker.Reconcile("f", call, find)); got !=
 		"f onS1 UNKNOWN, f onS2 UNREACHABLE, f onS3 GONE_BY_OPERATOR, f onS4 RECOVERING" {
-		t.Errorf("reconciliation of unknown ones: %s", got)
+		t.Errorf("reconciliation of unknown operations: %s", got)
 	}
 	if got := format(tracker.RemoveAgent("S1", v1.TaskState_TASK_UNREACHABLE, "")); got != "f known UNREACHABLE" || tracker.Has("S1") {
 		t.Errorf("after the agent was removed: %s", got)

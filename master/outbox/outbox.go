@@ -93,9 +93,10 @@ func (q *Queue[M]) Push(m M) bool {
 func (q *Queue[M]) PushOrDrop(m M) {
 	scale := q.group.scale()
 	q.mu.Lock()
-	full := q.bytes > scale*MaxQueueBytes/2 || q.group.Bytes() > int64(scale*MaxGroupBytes) && q.bytes > scale*FairQueueBytes
+	overHalf := q.bytes > scale*MaxQueueBytes/2
+	overFairShare := q.group.Bytes() > int64(scale*MaxGroupBytes) && q.bytes > scale*FairQueueBytes
 	q.mu.Unlock()
-	if !full {
+	if !overHalf && !overFairShare {
 		q.Push(m)
 	}
 }
@@ -107,7 +108,7 @@ func (q *Queue[M]) addBytesLocked(size int) {
 }
 
 // Close closes the queue gracefully: Take still returns the queued messages, and then reports
-// reason. Only the reason given to the first Close or Cut is kept.
+// reason. Only the reason given to the first Close or Abort is kept.
 func (q *Queue[M]) Close(reason error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -142,7 +143,7 @@ func (q *Queue[M]) signal() {
 // Ready returns a channel that has a value whenever Take has something to return.
 func (q *Queue[M]) Ready() <-chan struct{} { return q.ready }
 
-// Ended returns a channel that is closed by Close or Cut. Messages may still be queued at that
+// Ended returns a channel that is closed by Close or Abort. Messages may still be queued at that
 // point.
 func (q *Queue[M]) Ended() <-chan struct{} { return q.ended }
 
@@ -154,7 +155,7 @@ func (q *Queue[M]) Reason() error {
 }
 
 // Take removes and returns a batch of the oldest messages, without blocking. closed is true once the
-// queue is both closed and empty, and reason is then the error passed to Close or Cut.
+// queue is both closed and empty, and reason is then the error passed to Close or Abort.
 func (q *Queue[M]) Take() (batch []M, closed bool, reason error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -17,13 +17,15 @@ func fill(q *Queue[string]) (n int) {
 }
 
 // TestBounds checks the limits per queue and per group, that a nearly empty queue keeps working in a
-// full group, and that Offer drops a message for a full queue only.
+// full group, and that PushOrDrop drops a message for a full queue only.
 func TestBounds(t *testing.T) {
 	g := newGroup()
 	first := g.NewQueue()
 	if n := fill(first); n != MaxQueueBytes>>20 {
-		t.Errorf("one queue takes %d MiB", n)
+		t.Errorf("one queue accepted %d MiB, want %d", n, MaxQueueBytes>>20)
 	}
+
+	// Fill the group. Once it is full, each queue may still hold FairQueueBytes.
 	var others []*Queue[string]
 	taken := MaxQueueBytes >> 20
 	for range 10 {
@@ -46,15 +48,17 @@ func TestBounds(t *testing.T) {
 	if small.PushOrDrop("an optional message"); g.Bytes() == before {
 		t.Error("a queue with room lost a message")
 	}
+
+	// Abort returns a queue's bytes to the group.
 	for _, q := range append(others, first, small) {
 		q.Abort(nil)
 	}
 	if g.Bytes() != 0 {
-		t.Errorf("%d bytes are left in queues that were cut", g.Bytes())
+		t.Errorf("%d bytes are left in queues that were aborted", g.Bytes())
 	}
 	large := &Group[string]{Size: g.Size, Scale: 2}
 	if n := fill(large.NewQueue()); n != 2*MaxQueueBytes>>20 {
-		t.Errorf("a queue of scale 2 takes %d MiB", n)
+		t.Errorf("a queue of scale 2 accepted %d MiB, want %d", n, 2*MaxQueueBytes>>20)
 	}
 }
 
@@ -63,7 +67,7 @@ func TestBounds(t *testing.T) {
 func TestOrder(t *testing.T) {
 	g := newGroup()
 	q := g.NewQueue()
-	const count = 10_000
+	const count = 10_000 // about 1 MB, which takes several batches
 	for i := range count {
 		q.Push(strconv.Itoa(i) + strings.Repeat("x", 100))
 	}
@@ -79,7 +83,7 @@ func TestOrder(t *testing.T) {
 			next++
 		}
 		if closed != (next == count) || closed != (err != nil) {
-			t.Fatalf("after %d: closed %v, %v", next, closed, err)
+			t.Fatalf("after %d messages: closed=%v, reason=%v; want both only with the last batch", next, closed, err)
 		}
 		if closed {
 			break
@@ -90,14 +94,15 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestOfferScales checks that Group.Scale also multiplies the limit for best-effort messages.
-func TestOfferScales(t *testing.T) {
+// TestPushOrDropScales checks that Group.Scale also multiplies the limit for best-effort messages.
+func TestPushOrDropScales(t *testing.T) {
 	const scale = 16 // half of one such queue exceeds the unscaled MaxGroupBytes
+	// A message is just its size in bytes, so that the test needs little memory.
 	g := &Group[int]{Size: func(size int) int { return size }, Scale: scale}
 	q := g.NewQueue()
 	q.Push(scale * MaxQueueBytes / 2)
-	q.PushOrDrop(1)
-	q.PushOrDrop(1)
+	q.PushOrDrop(1) // accepted: the queue is exactly half full
+	q.PushOrDrop(1) // dropped: it is more than half full
 	if n := g.Bytes() - scale*MaxQueueBytes/2; n != 1 {
 		t.Errorf("a half-full queue accepted %d messages, want 1", n)
 	}

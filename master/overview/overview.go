@@ -19,7 +19,7 @@ import (
 type Page struct {
 	Cluster string // the cluster's name; may be empty
 	Address string // "host:port" by which commands reach this master
-	Warning string // a warning for operators; may be empty
+	Warning string // a warning for operators; if set, the page assumes that the master is --insecure
 	Agents  Table[Agent]
 	Tasks   Table[Task]
 }

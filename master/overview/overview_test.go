@@ -19,15 +19,16 @@ func fillWithXSS(v reflect.Value) {
 	}
 }
 
-// TestHostileNames checks that every field on the page is HTML-escaped, and that only a truncated
+// TestFieldsAreEscaped checks that every field on the page is HTML-escaped, and that only a truncated
 // table mentions omitted rows.
-func TestHostileNames(t *testing.T) {
+func TestFieldsAreEscaped(t *testing.T) {
 	var p overview.Page
 	var agent overview.Agent
 	var task overview.Task
 	fillWithXSS(reflect.ValueOf(&p).Elem())
 	fillWithXSS(reflect.ValueOf(&agent).Elem())
 	fillWithXSS(reflect.ValueOf(&task).Elem())
+	// All is the length of the whole list, so no agents and two tasks are omitted.
 	p.Agents = overview.Table[overview.Agent]{Rows: []overview.Agent{agent}, All: 1}
 	p.Tasks = overview.Table[overview.Task]{Rows: []overview.Task{task}, All: 3}
 	html, err := p.HTML()
@@ -39,8 +40,9 @@ func TestHostileNames(t *testing.T) {
 			t.Errorf("the page contains unescaped %s:\n%s", bad, html)
 		}
 	}
+	// The fields must be escaped, not dropped. The two rows have ten string fields each.
 	if n := strings.Count(string(html), "&lt;script&gt;"); n < 20 {
-		t.Errorf("only %d names are shown", n)
+		t.Errorf("the escaped payload appears %d times, want at least 20", n)
 	}
 	if !strings.Contains(string(html), "And 2 more: <code>mezzo ps -a</code>") ||
 		strings.Contains(string(html), "<code>mezzo agents</code> lists all") {
@@ -48,9 +50,9 @@ func TestHostileNames(t *testing.T) {
 	}
 }
 
-// TestPolicy checks that the hash in the Content-Security-Policy matches the rendered style sheet,
+// TestContentSecurityPolicy checks that the hash in the Content-Security-Policy matches the rendered style sheet,
 // and that the page has no style attributes, which the policy would block.
-func TestPolicy(t *testing.T) {
+func TestContentSecurityPolicy(t *testing.T) {
 	html, err := (&overview.Page{}).HTML()
 	if err != nil {
 		t.Fatal(err)

@@ -38,17 +38,20 @@ func New(s *core.Snapshot, now time.Time) *Page {
 			p.Agents.Rows = append(p.Agents.Rows, agentRow(a, now))
 		}
 	}
+	// Unreachable agents fill the remaining rows.
 	for _, a := range s.Unreachable[:min(len(s.Unreachable), maxAgents-len(p.Agents.Rows))] {
 		p.Agents.Rows = append(p.Agents.Rows, Agent{
 			Host: truncate(cmp.Or(a.Info.GetHostname(), a.Info.GetId().GetValue())), State: "UNREACHABLE", Age: readable.Age(now, a.Since),
 		})
 	}
 
+	// The task table lists waiting tasks first, then active ones, then ended ones.
 	var waiting []Task
 	names := make(map[ids.FrameworkID]string)
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
 		names[f.ID] = f.Info.GetName()
+		// A framework counts as waiting only until it has launched its first task.
 		if f.Connected && len(f.Tasks)+len(f.Completed) == 0 {
 			waiting = append(waiting, waitingRows(f, now)...)
 		}
@@ -101,8 +104,8 @@ func newestTasks(s *core.Snapshot) (active, ended []*workload.Task) {
 	return active, ended
 }
 
-// startOf returns the timestamp of a task's first status. A task without one counts as older
-// than all others, as in /tasks.
+// startOf returns the timestamp of a task's first status, in Unix seconds. A task without a status
+// counts as older than all others, as in /tasks.
 func startOf(t *workload.Task) float64 {
 	if len(t.Statuses) == 0 {
 		return math.Inf(-1)

@@ -7,7 +7,7 @@
 // the offers that a new quota no longer allows. The allocator applies the policy. The
 // package is pure and is used only by the goroutine that runs mezzo/master/core.
 //
-// Example: role eng gets a limit of 4 CPUs while 3 are used and 2 offered. Outdated
+// Example: role eng gets a limit of 4 CPUs while 3 are used and 2 offered. ShouldRescind
 // then reports true for offers to eng and to roles below it, such as eng/web. The
 // core rescinds them, the newest first, until eng is within its limit again.
 package policy

@@ -22,6 +22,7 @@ func (p *Policy) ShouldRescind(role string, amounts resources.Quantities, ledger
 // exceedsLimit reports whether role or one of its ancestors exceeds its limit for a resource in the
 // offer.
 func (p *Policy) exceedsLimit(role string, amounts resources.Quantities, ledger *quota.Ledger) bool {
+	// Exceeded returns the nearest role, going up the tree, that is over any of its limits.
 	for exceeded := ledger.Exceeded(role); exceeded != ""; exceeded = ledger.Exceeded(parent(exceeded)) {
 		consumed := ledger.Consumed(exceeded)
 		if slices.ContainsFunc(p.quotas[exceeded].Limit, func(limit resources.Quantity) bool {
@@ -36,6 +37,7 @@ func (p *Policy) exceedsLimit(role string, amounts resources.Quantities, ledger 
 // usesHeadroom reports whether the offer contains a resource of which too little is free to cover
 // all unmet guarantees, and which role does not need for its own guarantee.
 func (p *Policy) usesHeadroom(role string, amounts resources.Quantities, ledger *quota.Ledger, free resources.Quantities) bool {
+	// Unsatisfied("") is the sum of the unmet guarantees of all roles.
 	for _, missing := range ledger.Unsatisfied("").Minus(free) {
 		if amounts.Get(missing.Name) > 0 && p.exceedsGuarantee(role, missing.Name, ledger) {
 			return true

@@ -49,7 +49,7 @@ func New(allowed []string) *Policy {
 // Precondition specifies whether a role must already have quota for a change to be valid.
 type Precondition int
 
-// Preconditions of CheckQuotas.
+// Preconditions of CheckQuotaRoles.
 const (
 	NoPrecondition   Precondition = iota // UPDATE_QUOTA has no precondition.
 	MustHaveQuota                        // REMOVE_QUOTA is for roles that have quota.
@@ -126,7 +126,7 @@ func (p *Policy) SetWeights(change map[string]Weight) error {
 // restores a role's default. That is always allowed, so that a role can be cleaned up after it was dropped from --roles.
 func (p *Policy) checkRoles(action string, roles []string, isReset func(role string) bool) error {
 	if len(roles) == 0 {
-		return fmt.Errorf("%s: no role is named: %w", action, errs.Invalid)
+		return fmt.Errorf("%s: no role specified: %w", action, errs.Invalid)
 	}
 	for _, role := range roles {
 		if err := resources.ValidateRole(role); err != nil {

@@ -22,17 +22,18 @@ func amounts(text string) resources.Quantities {
 	return q
 }
 
-// TestChangesThatAreRefused checks that invalid quota and weight changes are rejected, and that a
+// TestInvalidChangesAreRejected checks that invalid quota and weight changes are rejected, and that a
 // rejected SetWeights is not partly applied.
-func TestChangesThatAreRefused(t *testing.T) {
-	p := policy.New([]string{"eng", "ops"})
+func TestInvalidChangesAreRejected(t *testing.T) {
+	p := policy.New([]string{"eng", "ops"}) // the only allowed roles
 	p.SetQuotas(map[string]quota.Quota{"eng": {Guarantee: amounts("cpus:1")}})
-	some := quota.Quota{Limit: amounts("cpus:2")}
+	limited := quota.Quota{Limit: amounts("cpus:2")}
+	// Weights are in thousandths. An empty Quota requests removal.
 	for name, err := range map[string]error{
 		"no role":                 p.CheckQuotaRoles(nil, policy.NoPrecondition),
-		"invalid role name":       p.CheckQuotaRoles(map[string]quota.Quota{"a//b": some}, policy.NoPrecondition),
-		"role that is not listed": p.CheckQuotaRoles(map[string]quota.Quota{"eng": some, "web": some}, policy.NoPrecondition),
-		"second SET_QUOTA":        p.CheckQuotaRoles(map[string]quota.Quota{"eng": some}, policy.MustNotHaveQuota),
+		"invalid role name":       p.CheckQuotaRoles(map[string]quota.Quota{"a//b": limited}, policy.NoPrecondition),
+		"role that is not listed": p.CheckQuotaRoles(map[string]quota.Quota{"eng": limited, "web": limited}, policy.NoPrecondition),
+		"second SET_QUOTA":        p.CheckQuotaRoles(map[string]quota.Quota{"eng": limited}, policy.MustNotHaveQuota),
 		"nothing to remove":       p.CheckQuotaRoles(map[string]quota.Quota{"ops": {}}, policy.MustHaveQuota),
 		"weight 0":                p.SetWeights(map[string]policy.Weight{"eng": 2000, "ops": 0}),
 		"weight of unlisted role": p.SetWeights(map[string]policy.Weight{"eng": 2000, "web": 2000}),
@@ -53,11 +54,12 @@ func TestChangesThatAreRefused(t *testing.T) {
 // from the registry records.
 func TestRecords(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := policy.New(nil)
+		p := policy.New(nil) // allows all roles
 		roles := []string{"*", "eng", "eng/web", "ops"}
 		for range rapid.IntRange(0, 20).Draw(t, "changes") {
 			role := rapid.SampledFrom(roles).Draw(t, "role")
 			if rapid.Bool().Draw(t, "weight") {
+				// 1000 is the default weight, which is not stored.
 				w := policy.Weight(rapid.SampledFrom([]int{1, 1000, 2500}).Draw(t, "value"))
 				if err := p.SetWeights(map[string]policy.Weight{role: w}); err != nil {
 					t.Fatal(err)
@@ -70,7 +72,7 @@ func TestRecords(t *testing.T) {
 		stored := registry.NewState()
 		for _, c := range p.Changes() {
 			if c.Value == nil {
-				continue
+				continue // a deletion
 			}
 			if err := stored.Add(c); err != nil {
 				t.Fatal(err)
@@ -87,13 +89,13 @@ func TestRecords(t *testing.T) {
 	})
 }
 
-// TestOutdated checks that only offers that conflict with quota are outdated. In every case, eng is
+// TestShouldRescind checks that only offers that conflict with quota are rescinded. In every case, eng is
 // limited to 2 CPUs while eng/web consumes 3, db is guaranteed 3 CPUs and consumes 1, and ops has no
 // quota.
-func TestOutdated(t *testing.T) {
+func TestShouldRescind(t *testing.T) {
 	for _, row := range []struct {
 		name, role, offer string
-		free              string
+		free              string // unused in the cluster; db needs 2 more CPUs for its guarantee
 		want              bool
 	}{
 		{"within all limits", "ops", "cpus:1", "cpus:9", false},
@@ -106,16 +108,17 @@ func TestOutdated(t *testing.T) {
 	} {
 		p, ledger := policy.New(nil), quota.NewLedger()
 		quotas := map[string]quota.Quota{"eng": {Limit: amounts("cpus:2")}, "db": {Guarantee: amounts("cpus:3")}}
-		if err := ledger.Replace(quotas, amounts("cpus:9"), true); err != nil {
+		if err := ledger.Replace(quotas, amounts("cpus:9"), true /* force */); err != nil {
 			t.Fatal(err)
 		}
 		p.SetQuotas(quotas)
+		// The ledger identifies resources by index, and counts in thousandths.
 		cpus := ledger.Names.Of("cpus")
 		for role, used := range map[string]resources.Scalar{"eng/web": 3000, "db": 1000, "ops": 1000} {
 			ledger.Consume(role, cpus, used)
 		}
 		if got := p.ShouldRescind(row.role, amounts(row.offer), ledger, amounts(row.free)); got != row.want {
-			t.Errorf("offer of %s to %s is %s: outdated=%t, want %t", row.offer, row.role, row.name, got, row.want)
+			t.Errorf("offer of %s to %s (%s): ShouldRescind = %t, want %t", row.offer, row.role, row.name, got, row.want)
 		}
 	}
 }

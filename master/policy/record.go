@@ -52,7 +52,7 @@ func (p *Policy) Restore(records map[string]*pb.Role) {
 		if r.GetQuota() {
 			p.quotas[role] = quota.Quota{Guarantee: fromRecord(r.GetGuarantee()), Limit: fromRecord(r.GetLimit())}
 		}
-		if r.GetWeight() != 0 {
+		if r.GetWeight() != 0 { // 0 stands for the default weight
 			p.weights[role] = Weight(r.GetWeight())
 		}
 	}

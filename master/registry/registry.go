@@ -36,7 +36,8 @@ const (
 // the core's state: package enroll writes it, and followers read it too.
 const AuthorityName = Prefix + "authority"
 
-// Change sets a variable. A nil Value removes it.
+// Change sets a variable, a named value in the replicated log. A nil Value removes it. The same type
+// carries the variables that a new leader loads.
 type Change struct {
 	Name  string
 	Value []byte

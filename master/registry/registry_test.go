@@ -15,6 +15,7 @@ import (
 	"mezzo/internal/errs"
 )
 
+// framework returns a valid framework record whose Since is 5.
 func framework(id string) *registry.Framework {
 	return &registry.Framework{
 		Info:  &v1.FrameworkInfo{Id: ids.FrameworkID(id).Proto(), Name: proto.String("n"), User: proto.String("u")},
@@ -33,6 +34,7 @@ func TestAdd(t *testing.T) {
 			Framework(ids.FrameworkID(id), framework(id)),
 			Maintenance(&registry.Maintenance{}),
 		} {
+			// The replicated log limits names to 512 bytes (MaxName in replog/state).
 			if len(c.Name) > 512 {
 				t.Errorf("the variable name is %d bytes long, want at most 512", len(c.Name))
 			}
@@ -41,7 +43,7 @@ func TestAdd(t *testing.T) {
 			}
 		}
 		if s.Agents[ids.AgentID(id)].GetSince() != 3 || s.Roles[id].GetWeight() != 2000 || s.Frameworks[ids.FrameworkID(id)].GetSince() != 5 {
-			t.Errorf("%q: %v", id, s)
+			t.Errorf("%q: the records did not round-trip: %v", id, s)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -71,19 +73,25 @@ func TestInvalidUTF8(t *testing.T) {
 	}
 }
 
-// TestNewerMasters checks forward compatibility: unknown variables are ignored and unknown fields
+// TestForwardCompatibility checks forward compatibility: unknown variables are ignored and unknown fields
 // are preserved, but an unknown required feature is an error.
-func TestNewerMasters(t *testing.T) {
+func TestForwardCompatibility(t *testing.T) {
 	s := NewState()
+	// Sums has an entry for every variable that was loaded, so it must stay empty.
 	if err := s.Add(Change{"registry/planet/x", []byte("anything")}); err != nil || len(s.Sums) != 0 {
 		t.Errorf("an unknown variable: %v, %v", err, s.Sums)
 	}
+
+	// This release has no field 900 in an agent record.
 	extra := protowire.AppendString(protowire.AppendTag(nil, 900, protowire.BytesType), "later")
 	agent := Agent("a", &registry.Agent{State: registry.Agent_GONE})
 	agent.Value = append(agent.Value, extra...)
 	if err := s.Add(agent); err != nil || string(s.Unknown[agent.Name]) != string(extra) {
 		t.Errorf("an unknown field: %v, %v", err, s.Unknown)
 	}
+
+	// The oldest masters refuse to lead if the features variable exists at all. With only optional
+	// features, the change must therefore delete it (a nil Value).
 	if c := Features(&features.Set{Optional: []string{"x"}}); c.Value != nil {
 		t.Error("an optional feature is stored, which stops old masters")
 	}

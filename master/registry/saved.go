@@ -23,6 +23,7 @@ type Saved struct {
 // NewSaved returns a Saved for the registry contents s, which a new leader has just loaded. release
 // is the leader's mezzo release.
 func NewSaved(s *State, release string) *Saved {
+	// Keep the stored features that this release does not know, because their data is still there.
 	used := features.Registry.Merge(features.Registry.Using(release), s.Features)
 	return &Saved{sums: maps.Clone(s.Sums), unknown: maps.Clone(s.Unknown), features: used}
 }

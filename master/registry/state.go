@@ -44,6 +44,7 @@ func NewState() *State {
 // this release does not know.
 func (s *State) Add(v Change) error {
 	m, err := Decode(v)
+	// Skip a variable that this release does not know.
 	if errors.Is(err, errs.Unsupported) {
 		return nil
 	}

@@ -1,15 +1,11 @@
 // Package roster tracks the persistent state of each agent: its registration state and whether an
 // operator has deactivated or drained it. This state survives disconnects and master failovers.
 //
-//	                   Register                Lose
-//	(unknown) ────────────────────▶ Registered ─────▶ Unreachable
-//	    │ Restore                       ▲  ▲              │    │
-//	    ▼              Register         │  └──────────────┘    │
-//	Recovered ──────────────────────────┘      Register        │
-//	    │ Lose                                                 │
-//	    └──────────────────────▶ Unreachable ◀─────────────────┘
-//
-//	any of these ──MarkGone──▶ Gone        any of these ──Forget──▶ (unknown)
+//	(unknown)                         ──Restore──────────▶ Recovered
+//	(unknown), Recovered, Unreachable ──Register─────────▶ Registered
+//	Recovered, Registered             ──MarkUnreachable──▶ Unreachable
+//	any state                         ──MarkGone─────────▶ Gone
+//	any state                         ──Forget───────────▶ (unknown)
 //
 // Unless an agent is Gone, an operator may deactivate it, which stops its resources from being
 // offered, or drain it, which also kills its tasks. Both stay in effect until Reactivate, even while

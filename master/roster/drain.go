@@ -71,6 +71,7 @@ const defaultGrace = 3 * time.Second
 // of the earlier request.
 func DrainPolicy(config *v1.DrainConfig, own, earlier *v1.KillPolicy) *v1.KillPolicy {
 	grace := defaultGrace
+	// The earlier kill request overrides the task's own policy.
 	for _, p := range []*v1.KillPolicy{own, earlier} {
 		if p.GetGracePeriod() != nil {
 			grace = duration(p.GetGracePeriod())

@@ -165,7 +165,7 @@ func (r *Roster) move(id ids.AgentID, a *Agent, to State) {
 		evicted = r.unreachable.Put(id, a)
 	case Gone:
 		evicted = r.gone.Put(id, a)
-	case Registered:
+	case Registered: // has no index
 	}
 	if evicted != nil {
 		delete(r.agents, evicted.Key)
@@ -206,7 +206,7 @@ func hostPort(info *v1.AgentInfo) string { return fmt.Sprint(info.GetHostname(),
 // CountUnreachable returns how many agents are unreachable.
 func (r *Roster) CountUnreachable() int { return r.unreachable.Len() }
 
-// Unreachable returns the unreachable agents, in the order in which they were lost.
+// Unreachable returns the unreachable agents, in the order in which they became unreachable.
 func (r *Roster) Unreachable() []Agent {
 	all := make([]Agent, 0, r.unreachable.Len())
 	for _, a := range r.unreachable.All() {

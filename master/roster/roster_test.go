@@ -17,10 +17,13 @@ import (
 	"mezzo/master/roster"
 )
 
+// agentCount is the number of agents in the test. Their IDs are S0, S1 and so on.
+const agentCount = 5
+
 // model is a simple reference implementation of the roster.
 type model struct {
-	agents map[ids.AgentID]*roster.Agent
-	lost   map[roster.State][]ids.AgentID // unreachable and gone agents, the oldest first
+	agents    map[ids.AgentID]*roster.Agent
+	evictable map[roster.State][]ids.AgentID // unreachable and gone agents, the oldest first
 }
 
 // set moves an agent to a state and returns its entry. If that leaves more than limit unreachable or
@@ -31,23 +34,25 @@ func (m *model) set(limit int, id ids.AgentID, to roster.State) *roster.Agent {
 		a = &roster.Agent{}
 		m.agents[id] = a
 	}
-	for state, list := range m.lost {
-		m.lost[state] = slices.DeleteFunc(list, func(other ids.AgentID) bool { return other == id })
+	for state, list := range m.evictable {
+		m.evictable[state] = slices.DeleteFunc(list, func(other ids.AgentID) bool { return other == id })
 	}
 	a.State = to
 	switch to {
 	case roster.Unknown:
 		delete(m.agents, id)
 	case roster.Unreachable, roster.Gone:
-		m.lost[to] = append(m.lost[to], id)
-		if list := m.lost[to]; len(list) > limit {
+		m.evictable[to] = append(m.evictable[to], id)
+		if list := m.evictable[to]; len(list) > limit {
 			delete(m.agents, list[0])
-			m.lost[to] = list[1:]
+			m.evictable[to] = list[1:]
 		}
 	}
 	return a
 }
 
+// info returns an AgentInfo with only the fields that the roster keeps for an unreachable agent, so
+// that the model need not trim it.
 func info(id ids.AgentID) *v1.AgentInfo {
 	return &v1.AgentInfo{Id: id.Proto(), Hostname: proto.String("host-" + string(id)), Port: proto.Int32(5051)}
 }
@@ -56,27 +61,29 @@ func info(id ids.AgentID) *v1.AgentInfo {
 // The events include failovers, in which a new Roster is restored from the saved records.
 func TestRoster(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		limit := rapid.IntRange(0, 2).Draw(t, "limit")
+		limit := rapid.IntRange(0, 2).Draw(t, "limit") // how many unreachable agents are remembered, and how many gone ones
 		r, now := roster.New(limit), time.Unix(1000, 0)
-		m := &model{agents: map[ids.AgentID]*roster.Agent{}, lost: map[roster.State][]ids.AgentID{}}
-		stored := map[string][]byte{}
+		m := &model{agents: map[ids.AgentID]*roster.Agent{}, evictable: map[roster.State][]ids.AgentID{}}
+		stored := map[string][]byte{} // the simulated registry
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			now = now.Add(time.Second)
-			id := ids.AgentID(fmt.Sprint("S", rapid.IntRange(0, 4).Draw(t, "agent")))
+			id := ids.AgentID(fmt.Sprint("S", rapid.IntRange(0, agentCount-1).Draw(t, "agent")))
 			state := r.Get(id).State
 			admitted := state == roster.Registered || state == roster.Recovered
+			// An event that is not valid in the agent's state matches no case and is skipped.
 			switch event := rapid.SampledFrom([]string{
-				"register", "lose", "gone", "forget", "age", "drain", "drained", "reactivate", "failover",
+				"register", "unreachable", "gone", "forget", "expire", "drain", "drained", "reactivate", "failover",
 			}).Draw(t, "event"); {
 			case event == "register" && state != roster.Gone:
 				a := m.set(limit, id, roster.Registered)
-				if a.Info = info(id); !admitted {
+				a.Info = info(id)
+				if !admitted { // an admitted agent keeps the time of its first registration
 					a.Since = now
 				}
 				if got := r.Register(now, id, info(id)); !got.Equal(a.Since) {
 					t.Fatalf("%s registered at %v, want %v", id, got, a.Since)
 				}
-			case event == "lose" && admitted:
+			case event == "unreachable" && admitted:
 				a := m.set(limit, id, roster.Unreachable)
 				a.Since = now
 				r.MarkUnreachable(now, id)
@@ -86,9 +93,9 @@ func TestRoster(t *testing.T) {
 			case event == "forget":
 				m.set(limit, id, roster.Unknown)
 				r.Forget(id)
-			case event == "age":
+			case event == "expire":
 				cutoff := now.Add(-5 * time.Second)
-				for _, list := range m.lost {
+				for _, list := range m.evictable {
 					for _, old := range slices.Clone(list) {
 						if m.agents[old].Since.Before(cutoff) {
 							m.set(limit, old, roster.Unknown)
@@ -144,7 +151,7 @@ func failover(t *rapid.T, r *roster.Roster, stored map[string][]byte, limit int)
 // compare fails the test if the roster differs from the model.
 func compare(t *rapid.T, r *roster.Roster, m *model) {
 	recovered := 0
-	for n := range 5 {
+	for n := range agentCount {
 		id := ids.AgentID(fmt.Sprint("S", n))
 		want := roster.Agent{}
 		if a := m.agents[id]; a != nil {
@@ -156,18 +163,18 @@ func compare(t *rapid.T, r *roster.Roster, m *model) {
 		if want.State == roster.Recovered {
 			recovered++
 			if at := r.RecoveredAt(info(id)); at != id {
-				t.Fatalf("%q was recovered at the address of %s", at, id)
+				t.Fatalf("RecoveredAt = %q, want %q", at, id)
 			}
 		}
 	}
 	if len(r.Recovered()) != recovered || r.CountRecovered() != recovered {
 		t.Fatalf("recovered: %v, want %d", r.Recovered(), recovered)
 	}
-	var lost []ids.AgentID
+	var unreachable []ids.AgentID
 	for _, a := range r.Unreachable() {
-		lost = append(lost, ids.AgentID(a.Info.GetId().GetValue()))
+		unreachable = append(unreachable, ids.AgentID(a.Info.GetId().GetValue()))
 	}
-	if !slices.Equal(lost, m.lost[roster.Unreachable]) || r.CountUnreachable() != len(lost) {
-		t.Fatalf("unreachable: %v, want %v", lost, m.lost[roster.Unreachable])
+	if !slices.Equal(unreachable, m.evictable[roster.Unreachable]) || r.CountUnreachable() != len(unreachable) {
+		t.Fatalf("unreachable: %v, want %v", unreachable, m.evictable[roster.Unreachable])
 	}
 }

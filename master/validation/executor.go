@@ -18,14 +18,16 @@ func Executor(info *v1.ExecutorInfo, role string) (resources.Resources, error) {
 	if err := ids.Validate("executor", id); err != nil {
 		return none, err
 	}
-	if role != "" && !utf8.ValidString(id) { // The agent stores the ID in a proto3 string.
+	isLaunch := role != "" // otherwise an agent reported the executor
+	// The agent stores the ID in a proto3 string, which must be UTF-8.
+	if isLaunch && !utf8.ValidString(id) {
 		return none, invalid("executor id %q is not valid UTF-8", id)
 	}
 	if info.GetShutdownGracePeriod().GetNanoseconds() < 0 {
 		return none, invalid("executor %q: shutdown_grace_period is negative", id)
 	}
 	res, err := resources.FromProto(info.GetResources())
-	if err == nil && role != "" {
+	if err == nil && isLaunch {
 		err = checkAllocation(info.GetResources(), role)
 		res = res.Allocated(role)
 	}

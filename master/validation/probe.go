@@ -6,7 +6,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// probe is the part that a check and a health check have in common.
+// probe holds the fields that TaskInfo.check and TaskInfo.health_check have in common, so that one
+// function can validate both.
 type probe struct {
 	name    string // name of the field, for errors
 	kind    string // COMMAND, HTTP or TCP

@@ -55,7 +55,7 @@ func taskResources(t *v1.TaskInfo, role string) (resources.Resources, error) {
 	if err != nil {
 		return none, err
 	}
-	if res.IsEmpty() {
+	if res.IsEmpty() { // all amounts are zero
 		return none, invalid("task uses no resources")
 	}
 	if res.Total("gpus")%1000 != 0 { // Total is in thousandths
@@ -123,6 +123,7 @@ func checkCommand(t *v1.TaskInfo, inGroup bool) error {
 	case inGroup:
 		return nil
 	}
+	// Only a command task outside a group gets here.
 	if linux := t.GetContainer().GetLinuxInfo(); linux != nil && linux.ShareCgroups != nil && !linux.GetShareCgroups() {
 		return invalid("share_cgroups can be false only in a task group")
 	}

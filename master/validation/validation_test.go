@@ -16,6 +16,7 @@ import (
 // invalid, and that the error names the field.
 func TestCall(t *testing.T) {
 	id := ids.FrameworkID("f").Proto()
+	// Try every type without its payload, which is the field named after the type.
 	for n, name := range scheduler.Call_Type_name {
 		call := &scheduler.Call{Type: scheduler.Call_Type(n).Enum(), FrameworkId: id}
 		err := Call(call)
@@ -34,6 +35,8 @@ func TestCall(t *testing.T) {
 			t.Errorf("%s: accepted without a framework ID", name)
 		}
 	}
+
+	// Other malformed calls, keyed by the start of the expected error.
 	for want, call := range map[string]*scheduler.Call{
 		"call has no type": {},
 		"framework_id differs from subscribe": {
@@ -59,9 +62,10 @@ func TestCall(t *testing.T) {
 	}
 }
 
-// TestParts checks the validation of a task's environment, secrets, container, checks and durations.
+// TestTaskFields checks the validation of a task's environment, secrets, container, checks and durations.
 // Each row sets one part of an otherwise empty TaskInfo.
-func TestParts(t *testing.T) {
+func TestTaskFields(t *testing.T) {
+	// env, secret, volume and health each return a function that adds their argument to a task.
 	env := func(v *v1.Environment_Variable) func(*v1.TaskInfo) {
 		v.Name = proto.String("V")
 		return func(t *v1.TaskInfo) {
@@ -84,11 +88,11 @@ func TestParts(t *testing.T) {
 		modify func(*v1.TaskInfo)
 		want   string // substring of the expected error; empty if the task is valid
 	}{
-		{"nothing", func(*v1.TaskInfo) {}, ""},
+		{"empty task", func(*v1.TaskInfo) {}, ""},
 		{"value", env(&v1.Environment_Variable{Value: proto.String("x")}), ""},
 		{"no value", env(&v1.Environment_Variable{}), "must have a value"},
 		{"zero byte", env(&v1.Environment_Variable{Value: proto.String("a\x00b")}), "zero byte"},
-		{"unknown variable", env(&v1.Environment_Variable{Type: v1.Environment_Variable_UNKNOWN.Enum()}), "unknown type"},
+		{"variable of unknown type", env(&v1.Environment_Variable{Type: v1.Environment_Variable_UNKNOWN.Enum()}), "unknown type"},
 		{"no secret", env(&v1.Environment_Variable{Type: v1.Environment_Variable_SECRET.Enum()}), "must have a secret"},
 		{"secret", secret(&v1.Secret{Type: v1.Secret_VALUE.Enum(), Value: &v1.Secret_Value{Data: []byte("x")}}), ""},
 		{"secret without value", secret(&v1.Secret{Type: v1.Secret_VALUE.Enum()}), "must have a value"},
@@ -108,7 +112,9 @@ func TestParts(t *testing.T) {
 		{"source with its payload", volume(&v1.Volume{Source: &v1.Volume_Source{
 			Type: v1.Volume_Source_SANDBOX_PATH.Enum(), SandboxPath: &v1.Volume_Source_SandboxPath{},
 		}}), ""},
-		{"docker", func(t *v1.TaskInfo) { t.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_DOCKER.Enum()} }, "no field docker"},
+		{"docker without settings", func(t *v1.TaskInfo) {
+			t.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_DOCKER.Enum()}
+		}, "no field docker"},
 		{"docker name", func(t *v1.TaskInfo) {
 			t.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_DOCKER.Enum(), Docker: &v1.ContainerInfo_DockerInfo{
 				Parameters: []*v1.Parameter{{Key: proto.String("name")}},
@@ -137,6 +143,7 @@ func TestParts(t *testing.T) {
 		info := &v1.TaskInfo{}
 		row.modify(info)
 		InferHealthCheck(info)
+		// Run the individual checks, because Task would also require resources and a command.
 		var err error
 		for _, check := range []func(*v1.TaskInfo) error{
 			checkDurations, checkProbes,

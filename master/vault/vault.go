@@ -9,10 +9,10 @@ import (
 	"fmt"
 	"slices"
 
-	"mezzo/api/registry"
+	pb "mezzo/api/registry"
 	"mezzo/api/secrets"
 	"mezzo/internal/errs"
-	variables "mezzo/master/registry"
+	"mezzo/master/registry"
 )
 
 const (
@@ -31,23 +31,23 @@ func (i ID) String() string { return i.Principal + "/" + i.Name }
 // Vault is the in-memory index of a cluster's secrets. It enforces the limits above, and leaves
 // encryption, authorization and saving to its callers.
 type Vault struct {
-	secrets map[ID]*registry.Secret
+	secrets map[ID]*pb.Secret
 	count   map[string]int // number of secrets, by principal
 	bytes   int            // size of all encrypted values
 }
 
 // New returns a vault that contains the secrets loaded from the registry.
-func New(saved []*registry.Secret) *Vault {
-	v := &Vault{secrets: map[ID]*registry.Secret{}, count: map[string]int{}}
+func New(saved []*pb.Secret) *Vault {
+	v := &Vault{secrets: map[ID]*pb.Secret{}, count: map[string]int{}}
 	for _, s := range saved {
 		v.set(s)
 	}
 	return v
 }
 
-func idOf(s *registry.Secret) ID { return ID{s.GetPrincipal(), s.GetName()} }
+func idOf(s *pb.Secret) ID { return ID{s.GetPrincipal(), s.GetName()} }
 
-func (v *Vault) set(s *registry.Secret) {
+func (v *Vault) set(s *pb.Secret) {
 	v.drop(idOf(s))
 	v.secrets[idOf(s)] = s
 	v.count[s.GetPrincipal()]++
@@ -69,47 +69,47 @@ func (v *Vault) drop(id ID) {
 // Put stores a secret, replacing any with the same ID. It returns the registry change to save.
 //
 // Errors: errs.Invalid for a bad name or principal, errs.Exhausted if the count or size limit would be exceeded.
-func (v *Vault) Put(s *registry.Secret) (variables.Change, error) {
+func (v *Vault) Put(s *pb.Secret) (registry.Change, error) {
 	if err := secrets.CheckName(s.GetName()); err != nil {
-		return variables.Change{}, err
+		return registry.Change{}, err
 	}
-	if err := variables.CheckText("principal", s.GetPrincipal()); err != nil {
-		return variables.Change{}, err
+	if err := registry.CheckText("principal", s.GetPrincipal()); err != nil {
+		return registry.Change{}, err
 	}
 	old := v.secrets[idOf(s)]
 	switch {
 	case old == nil && v.count[s.GetPrincipal()] >= MaxPerPrincipal:
-		return variables.Change{}, fmt.Errorf("there are %d secrets already, the most that one principal can have; remove some: %w",
+		return registry.Change{}, fmt.Errorf("too many secrets: the limit is %d per principal; remove some: %w",
 			MaxPerPrincipal, errs.Exhausted)
 	case v.bytes-len(old.GetSealed())+len(s.GetSealed()) > maxBytes:
-		return variables.Change{}, fmt.Errorf("the secrets of all principals have more than %d MiB; remove some: %w",
+		return registry.Change{}, fmt.Errorf("the secrets of all principals would exceed %d MiB; remove some: %w",
 			maxBytes>>20, errs.Exhausted)
 	}
 	v.set(s)
-	return variables.Secret(s.GetPrincipal(), s.GetName(), s), nil
+	return registry.Secret(s.GetPrincipal(), s.GetName(), s), nil
 }
 
 // Remove removes a secret. It returns the change that removes it from the registry.
 //
 // Errors: errs.NotFound.
-func (v *Vault) Remove(id ID) (variables.Change, error) {
+func (v *Vault) Remove(id ID) (registry.Change, error) {
 	if v.secrets[id] == nil {
-		return variables.Change{}, fmt.Errorf("there is no secret %q: %w", id, errs.NotFound)
+		return registry.Change{}, fmt.Errorf("there is no secret %q: %w", id, errs.NotFound)
 	}
 	v.drop(id)
-	return variables.Secret(id.Principal, id.Name, nil), nil
+	return registry.Secret(id.Principal, id.Name, nil), nil
 }
 
 // Get returns a secret, or nil if there is none with this ID.
-func (v *Vault) Get(id ID) *registry.Secret { return v.secrets[id] }
+func (v *Vault) Get(id ID) *pb.Secret { return v.secrets[id] }
 
 // All returns all secrets, sorted by principal and name.
-func (v *Vault) All() []*registry.Secret {
-	all := make([]*registry.Secret, 0, len(v.secrets))
+func (v *Vault) All() []*pb.Secret {
+	all := make([]*pb.Secret, 0, len(v.secrets))
 	for _, s := range v.secrets {
 		all = append(all, s)
 	}
-	slices.SortFunc(all, func(a, b *registry.Secret) int {
+	slices.SortFunc(all, func(a, b *pb.Secret) int {
 		return cmp.Or(cmp.Compare(a.GetPrincipal(), b.GetPrincipal()), cmp.Compare(a.GetName(), b.GetName()))
 	})
 	return all

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"testing"
 
-	"mezzo/api/registry"
+	pb "mezzo/api/registry"
 	"mezzo/internal/errs"
-	variables "mezzo/master/registry"
+	"mezzo/master/registry"
 	"mezzo/master/vault"
 )
 
@@ -15,13 +15,17 @@ import (
 // checks that a new leader restores the secrets from the saved changes.
 func TestVault(t *testing.T) {
 	v, saved := vault.New(nil), map[string][]byte{}
+	// put stores a secret and applies the change to saved, the simulated registry. The vault never
+	// decrypts a value, so any string will do for sealed.
 	put := func(principal, name, sealed string) error {
-		c, err := v.Put(&registry.Secret{Principal: principal, Name: name, Sealed: []byte(sealed)})
+		c, err := v.Put(&pb.Secret{Principal: principal, Name: name, Sealed: []byte(sealed)})
 		if err == nil {
 			saved[c.Name] = c.Value
 		}
 		return err
 	}
+
+	// Bring principal "web" to its limit.
 	for i := range vault.MaxPerPrincipal {
 		if err := put("web", fmt.Sprint("s", i), "x"); err != nil {
 			t.Fatal(err)
@@ -39,28 +43,35 @@ func TestVault(t *testing.T) {
 	if err := put("\xff", "s0", "x"); !errors.Is(err, errs.Invalid) {
 		t.Errorf("Put with a principal that is not UTF-8: %v, want errs.Invalid", err)
 	}
+
+	// Remove returns a deletion (a nil Value) and makes room for another secret.
 	c, err := v.Remove(vault.ID{Principal: "web", Name: "s1"})
 	if _, known := saved[c.Name]; err != nil || !known || c.Value != nil {
-		t.Errorf("remove: %v, %v", c, err)
+		t.Errorf("Remove = %v, %v; want the deletion of a saved variable", c, err)
 	}
 	delete(saved, c.Name)
 	if _, err := v.Remove(vault.ID{Principal: "web", Name: "s1"}); !errors.Is(err, errs.NotFound) {
-		t.Errorf("remove again: %v", err)
+		t.Errorf("second Remove: %v, want errs.NotFound", err)
 	}
 	if err := put("web", "more", "x"); err != nil {
 		t.Errorf("Put after Remove: %v", err)
 	}
 
-	state := variables.NewState()
+	// Fail over.
+	state := registry.NewState()
 	for name, value := range saved {
-		if err := state.Add(variables.Change{Name: name, Value: value}); err != nil {
+		if err := state.Add(registry.Change{Name: name, Value: value}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	next := vault.New(state.Secrets)
-	a, b := v.All(), next.All()
-	if len(a) != len(b) || len(a) != vault.MaxPerPrincipal+2 || a[0].GetPrincipal() != "" || a[1].GetPrincipal() != "ann" {
-		t.Errorf("the next leader has %d secrets, this one %d", len(b), len(a))
+	before, after := v.All(), next.All()
+	const want = vault.MaxPerPrincipal + 2 // those of "web", plus one each of "" and "ann"
+	if len(before) != want || len(after) != want {
+		t.Fatalf("%d secrets before the failover and %d after it, want %d", len(before), len(after), want)
+	}
+	if before[0].GetPrincipal() != "" || before[1].GetPrincipal() != "ann" {
+		t.Errorf("All is not sorted by principal: it starts with %v", before[:2])
 	}
 	if s := next.Get(vault.ID{Principal: "web", Name: "s0"}); string(s.GetSealed()) != "new" {
 		t.Errorf("restored secret is %v, want the replaced value", s)

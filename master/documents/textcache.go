@@ -67,6 +67,7 @@ func (c *textCache) write(total int, body func(*Writer)) (Text, int, error) {
 	return w.text, w.size, nil
 }
 
+// forget is clear with locking, for the idle timer.
 func (c *textCache) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -95,6 +96,7 @@ func (c *textCache) task(w *Writer, t *workload.Task) []byte {
 			return nil
 		}
 	}
+	// Remember the new pointer even if the text is unchanged, so that the next lookup is fast.
 	entry.value = t
 	c.tasks[t.Info] = entry
 	return entry.text
@@ -126,8 +128,8 @@ func (c *textCache) agent(w *Writer, a *core.Agent) []byte {
 	if w.err != nil {
 		return nil
 	}
-	clone := *a // copy, because the pointer would keep all agents of its Snapshot in memory
-	clone.Usage, clone.Sampled = nil, nil
+	clone := *a                           // copy, because the pointer would keep all agents of its Snapshot in memory
+	clone.Usage, clone.Sampled = nil, nil // sameAgent ignores usage, so don't retain it
 	c.agents[a.ID] = cacheEntry[*core.Agent]{&clone, text}
 	return text
 }

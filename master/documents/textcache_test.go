@@ -29,20 +29,22 @@ func countingFormat() (*Format, *int) {
 	}, encoded
 }
 
-// TestRemembered checks that only changed elements are encoded again, and that the document is still
+// TestOnlyChangesAreEncoded checks that only changed elements are encoded again, and that the document is still
 // identical to one written with an empty cache. The rows run in order against the same cache.
-func TestRemembered(t *testing.T) {
+func TestOnlyChangesAreEncoded(t *testing.T) {
+	// One task, executor and agent, each with modified copies. The copies keep the cache key: the
+	// Info pointer of a task or executor, and the ID of an agent.
 	task := &workload.Task{ID: "t", State: v1.TaskState_TASK_RUNNING, Info: &v1.Task{}}
-	sampled, ended, updated := *task, *task, *task
-	sampled.Usage = &usage.ContainerUsage{}
+	taskWithUsage, ended, updated := *task, *task, *task
+	taskWithUsage.Usage = &usage.ContainerUsage{}
 	ended.State = v1.TaskState_TASK_FINISHED
 	updated.Statuses = []*v1.TaskStatus{{}}
 	executor := &workload.Executor{ID: "e", Info: &v1.ExecutorInfo{}}
-	sampledExecutor, grown := *executor, *executor
-	sampledExecutor.Usage = &usage.ContainerUsage{}
+	executorWithUsage, grown := *executor, *executor
+	executorWithUsage.Usage = &usage.ContainerUsage{}
 	grown.Resources = resources.MustParse("cpus:1")
 	agent := core.Agent{ID: "a", Info: &v1.AgentInfo{}, Total: resources.MustParse("cpus:1")}
-	lost, larger, draining := agent, agent, agent
+	disconnected, larger, draining := agent, agent, agent
 	agent.Connected, larger.Connected, draining.Connected = true, true, true
 	larger.Total = resources.MustParse("cpus:2")
 	draining.Drain = &v1.DrainInfo{State: v1.DrainState_DRAINING.Enum()}
@@ -53,13 +55,13 @@ func TestRemembered(t *testing.T) {
 		task     *workload.Task
 		executor *workload.Executor
 		agent    core.Agent
-		encoded  int
+		encoded  int // how many of the three differ from the previous row
 	}{
 		{task, executor, agent, 3},
 		{task, executor, agent, 0},
-		{&sampled, &sampledExecutor, agent, 0}, // documents don't show usage
-		{&ended, executor, lost, 2},
-		{&sampled, executor, larger, 2},
+		{&taskWithUsage, &executorWithUsage, agent, 0}, // documents don't show usage
+		{&ended, executor, disconnected, 2},
+		{&taskWithUsage, executor, larger, 2},
 		{&updated, &grown, draining, 3},
 		{&updated, &grown, draining, 0},
 	} {
@@ -68,13 +70,14 @@ func TestRemembered(t *testing.T) {
 			w.Executors("executors", []*workload.Executor{tt.executor})
 			w.Agents("agents", []core.Agent{tt.agent})
 		}
+		const clusterSize = 3
 		*encoded = 0
-		got, _, err := cache.write(3, body)
+		got, _, err := cache.write(clusterSize, body)
 		if err != nil || *encoded != tt.encoded {
-			t.Errorf("%d: %d elements were encoded, want %d; %v", i, *encoded, tt.encoded, err)
+			t.Errorf("row %d: %d elements were encoded, want %d; %v", i, *encoded, tt.encoded, err)
 		}
-		if want, _, err := newTextCache(f).write(3, body); err != nil || string(got.Bytes()) != string(want.Bytes()) {
-			t.Errorf("%d: got %s, want %s; %v", i, got.Bytes(), want.Bytes(), err)
+		if want, _, err := newTextCache(f).write(clusterSize, body); err != nil || string(got.Bytes()) != string(want.Bytes()) {
+			t.Errorf("row %d: got %s, want %s; %v", i, got.Bytes(), want.Bytes(), err)
 		}
 	}
 	cache.forget()
@@ -83,12 +86,13 @@ func TestRemembered(t *testing.T) {
 	}
 }
 
-// TestBounded checks that cache entries for tasks that no longer exist do not accumulate.
-func TestBounded(t *testing.T) {
+// TestStaleEntriesAreEvicted checks that cache entries for tasks that no longer exist do not accumulate.
+func TestStaleEntriesAreEvicted(t *testing.T) {
 	f, _ := countingFormat()
 	cache := newTextCache(f)
 	for i := range 10 * minTexts {
 		task := &workload.Task{ID: ids.TaskID(fmt.Sprint(i)), Info: &v1.Task{Name: proto.String("t")}}
+		// The cluster has one task at a time. The cache may exceed that by about minTexts entries.
 		if _, _, err := cache.write(1, func(w *Writer) { w.Tasks("tasks", []*workload.Task{task}) }); err != nil {
 			t.Fatal(err)
 		}
@@ -98,9 +102,9 @@ func TestBounded(t *testing.T) {
 	}
 }
 
-// TestPart checks that writing a document for a small, filtered View does not evict the cache
+// TestFilteredViewKeepsCache checks that writing a document for a small, filtered View does not evict the cache
 // entries for the rest of a large cluster.
-func TestPart(t *testing.T) {
+func TestFilteredViewKeepsCache(t *testing.T) {
 	f, encoded := countingFormat()
 	tasks := make([]*workload.Task, 3*minTexts)
 	for i := range tasks {
@@ -120,9 +124,9 @@ func TestPart(t *testing.T) {
 	}
 }
 
-// TestNotEncoded checks that a document fails if one of its elements cannot be encoded. It must fail
+// TestElementEncodingError checks that a document fails if one of its elements cannot be encoded. It must fail
 // the second time too, when the element could be in the cache.
-func TestNotEncoded(t *testing.T) {
+func TestElementEncodingError(t *testing.T) {
 	f, _ := countingFormat()
 	f.Marshal = func(any) ([]byte, error) { return nil, errors.New("broken") }
 	cache := newTextCache(f)
@@ -134,7 +138,7 @@ func TestNotEncoded(t *testing.T) {
 	} {
 		for range 2 {
 			if text, _, err := cache.write(1, body); err == nil || text != nil {
-				t.Errorf("%s: got %s, %v", name, text.Bytes(), err)
+				t.Errorf("%s: got %s, %v; want only an error", name, text.Bytes(), err)
 			}
 		}
 	}
