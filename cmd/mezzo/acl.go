@@ -18,8 +18,8 @@ import (
 // that an operator can check them without a running master.
 func aclCommand(p process) *cobra.Command {
 	c := &cobra.Command{
-		Use: "acl", Short: "Try out who may do what",
-		Long: "Commands about the rules and logins of masters and agents: --acls and --credentials. They read the\nfiles, and need no cluster.",
+		Use: "acl", Short: "Test access rules offline",
+		Long: "Evaluate the --acls and --credentials files of masters and agents. These commands read the\nfiles directly and need no cluster.",
 	}
 	c.AddCommand(aclTest(p), aclActions(p))
 	return c
@@ -31,7 +31,7 @@ func aclTest(p process) *cobra.Command {
 		Use:   "test PRINCIPAL ACTION [OBJECT]",
 		Short: "Show whether a principal may do something, and why",
 		Long: "Shows whether a principal may do something, and which rule or access level decides. The exit code is 1\n" +
-			"if it may not. OBJECT is what `mezzo acl actions` names for the action; without it, the question is\nabout all objects.",
+			"if it may not. OBJECT is what `mezzo acl actions` names for the action; without it, the check\ncovers all objects.",
 		Example: "  mezzo acl test --acls=acls.json --credentials=credentials.json spark register_frameworks analytics\n" +
 			"  mezzo acl test --credentials=credentials.json web teardown_frameworks ads --owner=ads",
 		Args: cobra.RangeArgs(2, 3),
@@ -57,7 +57,7 @@ func aclTest(p process) *cobra.Command {
 	}
 	c.Flags().StringVar(&rules, "acls", "", "`file` with the rules")
 	c.Flags().StringVar(&credentials, "credentials", "", "`file` with the logins, for their access levels")
-	c.Flags().StringVar(&owner, "owner", "", "`principal` that made the object")
+	c.Flags().StringVar(&owner, "owner", "", "`principal` that created the object")
 	return c
 }
 

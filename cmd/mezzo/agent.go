@@ -52,7 +52,7 @@ func newAgent(p process, name string) *service {
 	s.flags.Int(&cfg.Port, "port", "Port to listen on. 0 picks a free port.")
 	s.flags.String(&cfg.AdvertiseIP, "advertise_ip",
 		"IP address to advertise to masters, frameworks and browsers, if it differs from --ip.")
-	s.flags.Int(&cfg.AdvertisePort, "advertise_port", "Port to advertise to them, if it differs from --port.")
+	s.flags.Int(&cfg.AdvertisePort, "advertise_port", "Port to advertise, if it differs from --port.")
 	s.flags.String(&cfg.Hostname, "hostname", "Host name to advertise to masters, frameworks and browsers.")
 	s.flags.Path(&cfg.WorkDir, "work_dir",
 		"Directory for sandboxes, and for the state that outlives the agent's process.")
@@ -86,6 +86,7 @@ func newAgent(p process, name string) *service {
 		if err := secure.readSite(log); err != nil {
 			return err
 		}
+		// Decide whether the agent is open to anyone, or requires TLS and logins.
 		open.resolve(s.flags, authority.Agent, cfg.WorkDir, &secure, &cfg.Guard)
 		open.resolveUserNamespaces(s.flags, &node)
 		if warning := open.warning(cfg.Guard); warning != "" {
@@ -98,7 +99,8 @@ func newAgent(p process, name string) *service {
 		if err := check.Validate(); err != nil { // fail early, because joining can take a long time
 			return fmt.Errorf("configure agent: %w", err)
 		}
-		if _, err := os.Stat(identityDir(cfg.WorkDir, authority.Agent)); secure.enabled && !secure.canJoin(authority.Agent) && err != nil {
+		_, err = os.Stat(identityDir(cfg.WorkDir, authority.Agent))
+		if hasJoined := err == nil; secure.enabled && !hasJoined && !secure.canJoin(authority.Agent) {
 			return fmt.Errorf("this machine has not joined the cluster: add the --join=… that `sudo mezzo token agent` prints on a master. "+
 				"If the masters run open, start it with --insecure: %w", errs.Invalid)
 		}
@@ -115,9 +117,9 @@ func newAgent(p process, name string) *service {
 			joined: joined, site: secure.site, plain: secure.plain, owner: -1,
 		})
 		if err != nil {
-			return errors.Join(err, m.leave(ctx))
+			return errors.Join(err, m.stopIfUnused(ctx))
 		}
-		return errors.Join(a.Run(ctx), m.leave(ctx))
+		return errors.Join(a.Run(ctx), m.stopIfUnused(ctx))
 	}
 	return s
 }
@@ -145,7 +147,7 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.String(&c.ResourceEstimator, "resource_estimator",
 		"\"slack\" offers CPUs that are allocated but idle, as revocable resources. Off by default.")
 	s.Duration(&c.OversubscribedResourcesInterval, "oversubscribed_resources_interval",
-		"Shortest time between two changes of these revocable resources.")
+		"Minimum time between two updates of the revocable resources from --resource_estimator.")
 	s.Duration(&c.SlackWindow, "slack_window",
 		"How far back the estimate of idle CPUs looks. For each task, it takes the highest use in this time.")
 	fractionFlag(s, &c.SlackMargin, "slack_margin",
@@ -225,9 +227,9 @@ func newDetector(masters string, log *slog.Logger) (election.Detector, error) {
 // fetcherFlags adds the flags of the fetcher, which downloads a task's URIs into its sandbox.
 func fetcherFlags(s *flags.Set, c *fetch.Config) {
 	c.CacheBytes, c.StallTimeout = 2<<30, time.Minute
-	s.Bytes(&c.CacheBytes, "fetcher_cache_size", "Largest size of the cache of fetched files.")
+	s.Bytes(&c.CacheBytes, "fetcher_cache_size", "Maximum size of the cache of fetched files.")
 	s.Path(&c.CacheDir, "fetcher_cache_dir",
-		"Directory of this cache. The agent empties it at each start. No other agent may use it, and the "+
+		"Directory of the fetcher's cache. The agent empties it at each start. No other agent may use it, and the "+
 			"users that tasks run as must be able to reach it. Without it, the cache is in --work_dir.")
 	s.Duration(&c.StallTimeout, "fetcher_stall_timeout", "Fail a fetch when no data has arrived for this long.")
 	s.String(&c.FrameworksHome, "frameworks_home",
@@ -274,8 +276,11 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	if d.joined != nil {
 		deps.Identity, deps.Plain, deps.User, deps.TokenKeys = d.joined.Identity, d.plain, d.user, d.joined.TokenKeys
 		deps.Site = d.site
+		// For an executor that does not send its token, look it up in the environment of its
+		// process.
 		deps.Token = func(c net.Conn) string { return socket.PeerEnv(c, "MESOS_EXECUTOR_AUTHENTICATION_TOKEN") }
 	}
+	// Let the kernel enforce disk limits if the file system supports project quotas.
 	if cfg.EnforceContainerDiskQuota {
 		if err := os.MkdirAll(cfg.WorkDir, 0o711); err != nil {
 			return nil, fmt.Errorf("work_dir: %w", err)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -38,7 +39,7 @@ func TestDocs(t *testing.T) {
 			}
 		}
 	}
-	if lines < 20 {
+	if lines < 20 { // guards against a pattern that no longer matches the docs
 		t.Errorf("found %d command lines in the docs, want at least 20", lines)
 	}
 }
@@ -52,19 +53,16 @@ func checkCommandLine(args []string) string {
 		return err.Error()
 	}
 	if c == root {
-		return "has no command"
+		return "missing subcommand"
 	}
 	if c.DisableFlagParsing { // daemons parse their own flags, so get the names from shell completion
 		complete := c.ValidArgsFunction
 		names, _ := complete(c, nil, "")
 		for _, a := range rest {
+			// Convert --name=value and --no-name to "--name=", the form that completion returns.
 			name, _, _ := strings.Cut(strings.TrimPrefix(a, "--no-"), "=")
 			name = "--" + strings.TrimPrefix(name, "--") + "="
-			ok := false
-			for _, n := range names {
-				ok = ok || n == name
-			}
-			if !ok {
+			if !slices.Contains(names, name) {
 				return a + " is not a flag of this command"
 			}
 		}

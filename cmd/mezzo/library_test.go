@@ -14,12 +14,14 @@ import (
 func TestFindLibrary(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "libmesos.so")
+	// The file has no Go build information, like the libmesos.so of Mesos itself.
 	if err := os.WriteFile(file, []byte("\x7fELF of Mesos"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// An empty value means no library. An explicit file is accepted whatever it contains.
 	for flagValue, want := range map[string]string{"": "", file: file} {
 		if got, err := findLibrary(flagValue); got != want || err != nil {
-			t.Errorf("--libmesos=%s is %q, %v", flagValue, got, err)
+			t.Errorf("findLibrary(%q) = %q, %v; want %q", flagValue, got, err, want)
 		}
 	}
 	if _, err := findLibrary(dir); !errors.Is(err, errs.Invalid) {

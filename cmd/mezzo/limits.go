@@ -32,9 +32,9 @@ func limitFlags(s *flags.Set, c *master.Config) {
 			return string(text)
 		})
 	s.Int(&c.MaxFrameworksPerPrincipal, "max_frameworks_per_principal",
-		"Number of frameworks that one principal may register. 0: any number.")
+		"Number of frameworks that one principal may register. 0 means unlimited.")
 	s.Int(&c.Limits.Streams, "max_streams_per_principal",
-		"Number of streams of events that one principal may have open, with its frameworks and SUBSCRIBE. 0: any number.")
+		"Number of event streams, of frameworks and of the operator API, that one principal may have open. 0 means unlimited.")
 	s.Bytes(&c.Limits.Bytes, "max_call_bytes_per_principal",
-		"Memory that large calls of one principal may use at the same time. 0B: any amount.")
+		"Memory that large calls of one principal may use at the same time. 0B means unlimited.")
 }

@@ -39,7 +39,7 @@ type local struct {
 	// hostname is the value of --hostname. If it is empty, localHost chooses the agents' names.
 	hostname string
 	set      *flags.Set   // all flags, for the API to show
-	open     openConfig   // whether the cluster is open or closed
+	open     openConfig   // whether the cluster is open to anyone, or requires TLS and logins
 	secure   secureConfig // the master's TLS settings
 	// owner is the ID of the user who started this process with sudo; -1 if nobody did. Like root, that
 	// user needs no login.
@@ -107,20 +107,22 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 		Log: log, LogLevel: l.logLevel, LogFile: l.logFile, Flags: l.set.Values(),
 		Version: versionInfo(), ListenLocal: adminListener(l.owner),
 	}
-	identity, err := l.secure.setUpMaster(ctx, &l.master, "", nil, &deps)
+	identity, err := l.secure.setUpMaster(ctx, &l.master, "", nil, &deps) // no other masters to join
 	if err != nil {
 		return err
 	}
+	// Processes of root and of the owner on this machine need no login, even over TCP.
 	deps.Channel.User = socket.Clients(l.owner)
-	e, replica, err := (&replicaConfig{initialize: true}).open(ctx, &l.master, identity.dial, log)
+	ens, replica, err := (&replicaConfig{initialize: true}).open(ctx, &l.master, identity.dial, log)
 	if err != nil {
 		return err
 	}
-	deps.Contender, deps.Replica = e, replica.Server()
+	deps.Contender, deps.Replica = ens, replica.Server()
+	// The registrar signs the machines' certificates, and exists only with TLS.
 	if deps.Registrar != nil {
-		go deps.Registrar.Follow(ctx, e.Machines())
+		go deps.Registrar.Follow(ctx, ens.Machines())
 	}
-	return errors.Join(l.runCluster(ctx, deps, dir), e.Close())
+	return errors.Join(l.runCluster(ctx, deps, dir), ens.Close())
 }
 
 // sudoUID returns the ID of the user who started this process with sudo, -1 if nobody did.
@@ -138,7 +140,7 @@ func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error
 	if err != nil {
 		return err
 	}
-	if d.Registrar != nil {
+	if d.Registrar != nil { // the cluster uses TLS
 		stop := l.maintainLogin(ctx, d.Registrar, m.Addr(), d.Log)
 		defer stop()
 	}
@@ -222,7 +224,7 @@ func (l *local) agentConfig(ctx context.Context, i int, dir string) agent.Config
 	c.IP, c.Hostname = localHost(ctx, l.master.IP, l.hostname, i, l.agents)
 	c.DestroyOnExit = true
 	c.WorkDir = filepath.Join(dir, "agent"+strconv.Itoa(i))
-	c.Port = 0
+	c.Port = 0 // a free port
 	if l.master.Port == master.DefaultPort {
 		c.Port = agent.DefaultPort + i
 	}

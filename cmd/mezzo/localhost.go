@@ -28,6 +28,7 @@ func localHost(ctx context.Context, listenIP, hostnameFlag string, i, agents int
 		}
 		return a.String(), a.String()
 	}
+	// Use this machine's host name if it resolves. Fall back to the listen address, or to localhost.
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	if name, err := os.Hostname(); err == nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,14 +33,22 @@ type logOptions struct {
 	output  string
 }
 
+// logSourceFlags is a bit set of the flags with which a subcommand selects its log.
+type logSourceFlags int
+
+const (
+	withMaster logSourceFlags = 1 << iota // --master
+	withDir                               // --dir
+)
+
 // add registers --output on c, and optionally --master and --dir.
-func (o *logOptions) add(c *cobra.Command, withMaster, withDir bool) {
-	if withMaster {
+func (o *logOptions) add(c *cobra.Command, sources logSourceFlags) {
+	if sources&withMaster != 0 {
 		c.Flags().StringVar(&o.masters, "master", "",
 			"`address` of a master, host:port; separate several with commas (env MEZZO_MASTER; default "+cli.DefaultMaster+")")
 	}
-	if withDir {
-		c.Flags().StringVar(&o.dir, "dir", "", "work_dir of a master that does not run, or the `directory` log in it")
+	if sources&withDir != 0 {
+		c.Flags().StringVar(&o.dir, "dir", "", "work_dir of a stopped master, or its log `directory`")
 	}
 	c.Flags().StringVarP(&o.output, "output", "o", "table", "output `format`: table or json")
 }
@@ -61,12 +70,7 @@ func (o *logOptions) source() (logSource, error) {
 		}
 		return offlineLog{logDir(o.dir)}, nil
 	}
-	list := o.masters
-	for _, other := range []string{lookupEnv(o.p.environ, "MEZZO_MASTER"), cli.DefaultMaster} {
-		if list == "" {
-			list = other
-		}
-	}
+	list := cmp.Or(o.masters, lookupEnv(o.p.environ, "MEZZO_MASTER"), cli.DefaultMaster)
 	addrs, err := election.ParseList(list)
 	if err != nil {
 		return nil, fmt.Errorf("--master=%s: %w", list, err)
@@ -87,7 +91,7 @@ type logSource interface {
 type replicaStatus struct {
 	Addr     string   `json:"addr"`               // the replica's address, or its directory if it does not run
 	Role     string   `json:"role"`               // its role in the log, or "not running" or "unreachable"
-	Ensemble string   `json:"ensemble,omitempty"` // ID of its ensemble; empty if it has none yet
+	Ensemble string   `json:"ensemble,omitempty"` // ID of the group of replicas that share the log; empty if it has none yet
 	Member   string   `json:"member,omitempty"`   // its own ID in the ensemble
 	Begin    uint64   `json:"begin"`              // the first position of its log
 	End      uint64   `json:"end"`                // the position after the last readable one
@@ -108,14 +112,15 @@ func logCommand(p process) *cobra.Command {
 		Short: "Show and repair the replicated log of the masters",
 		Long: `The masters store the state of the cluster in a replicated log. Each master has a
 copy in its work_dir. These commands read the log of running masters (--master), or
-the directory of a master that does not run (--dir).
+the directory of a stopped master (--dir).
 
 To print the output of a task, use ` + "`mezzo logs TASK`" + `.`,
 		Args: rejectLogArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(logStatus(p), logRead(p), logVerify(p), logDump(p), logInitialize(p), logRecover(p), logMember(p, true), logMember(p, false))
-	c.Flags().BoolP("follow", "f", false, "") // accepted so that the error of rejectLogArgs points to `mezzo logs`
+	c.AddCommand(logStatus(p), logRead(p), logVerify(p), logDump(p), logInitialize(p), logRecover(p))
+	c.AddCommand(logMember(p, true), logMember(p, false)) // add, remove
+	c.Flags().BoolP("follow", "f", false, "")             // accepted so that the error of rejectLogArgs points to `mezzo logs`
 	_ = c.Flags().MarkHidden("follow")
 	return c
 }
@@ -160,7 +165,7 @@ func logStatus(p process) *cobra.Command {
 			return printStatus(p.stdout, all)
 		},
 	}
-	o.add(c, true, true)
+	o.add(c, withMaster|withDir)
 	return c
 }
 
@@ -228,7 +233,7 @@ func logRead(p process) *cobra.Command {
 			})
 		},
 	}
-	o.add(c, true, true)
+	o.add(c, withMaster|withDir)
 	c.Flags().Uint64Var(&from, "from", 0, "first `position` to print")
 	c.Flags().Uint64Var(&to, "to", 0, "`position` to stop before; 0 prints all")
 	return c
@@ -261,14 +266,14 @@ leader with a list that contains it.`
 		defer cancel()
 		return source.(onlineLog).changeMembership(ctx, addrs[0], add) // always online: this command has no --dir
 	}
-	o.add(c, true, false)
+	o.add(c, withMaster)
 	return c
 }
 
 func logVerify(p process) *cobra.Command {
 	o := &logOptions{p: p}
 	c := &cobra.Command{
-		Use: "verify", Short: "Check the log of a master that does not run: read all of it and compare checksums", Args: cobra.NoArgs,
+		Use: "verify", Short: "Check the log of a stopped master: read all of it and compare checksums", Args: cobra.NoArgs,
 		Example: "  mezzo log verify --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			r, err := replog.Verify(logDir(o.dir))
@@ -285,7 +290,7 @@ func logVerify(p process) *cobra.Command {
 			return err
 		},
 	}
-	o.add(c, false, true)
+	o.add(c, withDir)
 	_ = c.MarkFlagRequired("dir")
 	return c
 }
@@ -293,7 +298,7 @@ func logVerify(p process) *cobra.Command {
 func logDump(p process) *cobra.Command {
 	o := &logOptions{p: p}
 	c := &cobra.Command{
-		Use: "dump", Short: "Print all records in the directory of a master that does not run, outdated ones too", Args: cobra.NoArgs,
+		Use: "dump", Short: "Print all records in the directory of a stopped master, outdated ones too", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			var writeErr error
 			err := replog.Dump(logDir(o.dir), func(line string) {
@@ -304,7 +309,7 @@ func logDump(p process) *cobra.Command {
 			return errors.Join(err, writeErr)
 		},
 	}
-	o.add(c, false, true)
+	o.add(c, withDir)
 	_ = c.MarkFlagRequired("dir")
 	return c
 }
@@ -328,7 +333,7 @@ create a new, empty log by mistake.`,
 			return err
 		},
 	}
-	o.add(c, false, true)
+	o.add(c, withDir)
 	_ = c.MarkFlagRequired("dir")
 	return c
 }
@@ -339,7 +344,7 @@ func logRecover(p process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "recover", Short: "Continue with one master after the others are lost for good", Args: cobra.NoArgs,
 		Long: `Make the replica in --dir the only member of the log. Use this when no master can lead
-because too many are lost for good. Its master must not run.
+because too many are lost for good. Its master must be stopped.
 
 If the log had one or two members, nothing is lost. If it had more, entries that the
 other members acknowledged may be missing.
@@ -367,7 +372,7 @@ docs/replog.md shows all steps.`,
 			return nil
 		},
 	}
-	o.add(c, false, true)
+	o.add(c, withDir)
 	c.Flags().BoolVar(&acceptLoss, "accept-loss", false, "continue even if entries that other members acknowledged may be missing")
 	_ = c.MarkFlagRequired("dir")
 	return c

@@ -43,8 +43,10 @@ func TestLog(t *testing.T) {
 	addr, port := freeAddr(t)
 	dir := t.TempDir()
 	r := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+dir)
-	r.get(t, addr, "/state", &struct{}{})
+	r.get(t, addr, "/state", &struct{}{}) // waits until the master serves
 	online := " --master=" + addr
+	// Setting weights appends one entry to the replicated log. It writes a variable for each role,
+	// whose name contains the URL-escaped role.
 	expectOutput(t, "weights set web=2.5 a/b=3"+online, "web")
 	expectOutput(t, "log status"+online, addr+"  leads", "any 1 of "+addr+" form a quorum")
 	expectOutput(t, "log status -o json"+online, `"role": "leads"`)
@@ -54,6 +56,7 @@ func TestLog(t *testing.T) {
 	expectOutput(t, "state ls -o json nothing/"+online, "[]")
 	expectOutput(t, "state get registry/role/web"+online, `"weight"`)
 	expectError(t, "state get registry/role/none"+online, `there is no variable "registry/role/none"`)
+	// Nothing listens on 127.0.0.1:1.
 	expectError(t, "log add 127.0.0.1:1"+online, "which never contacted the leader")
 	expectError(t, "log remove "+addr+online, "the only member")
 	expectError(t, "log remove h9"+online, "which is not a member")
@@ -65,6 +68,7 @@ func TestLog(t *testing.T) {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
 
+	// The log on disk contains only the entry with the weights, at position 1. Its end is exclusive.
 	offline := " --dir=" + dir
 	expectOutput(t, "log verify"+offline, "sound: 1 positions from 1 to 1 in 1 segments")
 	expectOutput(t, "log status"+offline, "not running")
@@ -93,7 +97,7 @@ func TestLogInitialize(t *testing.T) {
 		"--masters=" + addr, "--no-log_auto_initialize",
 	}
 	r := startDaemon(t, nil, args...)
-	r.waitForLog(t, "mezzo log initialize")
+	r.waitForLog(t, "mezzo log initialize") // the master waits, and suggests this command
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
@@ -106,7 +110,7 @@ func TestLogInitialize(t *testing.T) {
 	expectError(t, "log initialize --dir="+dir, "already contains a log")
 }
 
-// waitForLog waits until the daemon's log contains words.
+// waitForLog waits until the daemon's stderr contains words.
 func (r *testDaemon) waitForLog(t *testing.T, words string) {
 	t.Helper()
 	deadline := time.After(time.Minute)

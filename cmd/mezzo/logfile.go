@@ -40,6 +40,7 @@ func (f *logFile) open(program string, stderr io.Writer) (io.Writer, error) {
 	if err := os.MkdirAll(f.dir, 0o755); err != nil {
 		return nil, fmt.Errorf("--log_dir: %w", err)
 	}
+	// Compute the path without f.external, because only the other program may write to that file.
 	file := &lumberjack.Logger{Filename: (&logFile{dir: f.dir}).path(program), MaxSize: maxLogMegabytes, MaxBackups: maxLogFiles - 1}
 	if _, err := file.Write(nil); err != nil { // lumberjack opens the file lazily; detect errors now
 		return nil, fmt.Errorf("--log_dir: %w", err)

@@ -42,6 +42,8 @@ func (l offlineLog) read(_ context.Context, from, to uint64, visit func(paxos.En
 		return err
 	}
 	for _, e := range entries {
+		// Entries below state.Begin have been truncated, and those below state.Chosen are final. A
+		// to of 0 means no upper bound.
 		if e.Position >= max(from, state.Begin) && (to == 0 || e.Position < to) {
 			if err := visit(e, e.Position < state.Chosen); err != nil {
 				return err
@@ -130,6 +132,8 @@ func (l onlineLog) status(ctx context.Context) (all []replicaStatus, err error) 
 			}
 		}
 	}
+	// List the replicas that know the most voters first; printStatus shows the first one's
+	// membership.
 	slices.SortStableFunc(all, func(a, b replicaStatus) int { return len(b.Voters) - len(a.Voters) })
 	return all, nil
 }
@@ -153,7 +157,8 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, members []stri
 	}
 	s.Ensemble, s.Member, s.Release, s.Problem = r.GetEnsemble(), r.GetMember(), r.GetRelease(), r.GetProblem()
 	s.Begin, s.End, s.Promised = r.GetBegin(), r.GetReadable(), r.GetPromised()
-	s.Bytes, s.Quorum, s.Role = int64(r.GetDiskBytes()), int(r.GetQuorum()), "learns"
+	s.Bytes, s.Quorum = int64(r.GetDiskBytes()), int(r.GetQuorum())
+	s.Role = "learns" // unless it turns out below to be a voter, the leader or empty
 	for _, m := range r.GetMembers() {
 		if m.GetVotes() {
 			s.Voters = append(s.Voters, m.GetAddr())
@@ -167,7 +172,7 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, members []stri
 		}
 	}
 	switch {
-	case r.GetBallot() != 0:
+	case r.GetBallot() != 0: // only the leader reports a ballot
 		s.Role = "leads"
 	case r.GetEnsemble() == "":
 		s.Role = "empty"
@@ -212,7 +217,7 @@ func readReplica(ctx context.Context, addr string, from, to uint64, visit func(p
 		}
 		err = visit(paxos.Entry{
 			Position: e.GetPosition(), Ballot: paxos.Ballot(e.GetBallot()), Kind: paxos.Kind(e.GetKind()), Data: e.GetData(),
-		}, true)
+		}, true) // a running replica streams only chosen entries
 		if err != nil {
 			return err
 		}
@@ -221,7 +226,7 @@ func readReplica(ctx context.Context, addr string, from, to uint64, visit func(p
 
 // changeMembership asks the leader to add or remove a member.
 func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) error {
-	all, _ := l.status(ctx)
+	all, _ := l.status(ctx) // never fails; errors are in each replica's Problem
 	i := slices.IndexFunc(all, func(s replicaStatus) bool { return s.Role == "leads" })
 	if i < 0 {
 		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo log recover --help` if too many are lost for good: %w",

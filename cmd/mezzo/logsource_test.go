@@ -31,8 +31,10 @@ func (f fakeReplica) Read(r *api.ReadRequest, stream api.Replica_ReadServer) err
 
 // TestReadResumes checks that each entry is read once if a replica fails in the middle of its stream.
 func TestReadResumes(t *testing.T) {
+	// An empty identity directory makes the client connect without TLS; see replicaCredentials.
 	t.Setenv("MEZZO_IDENTITY", t.TempDir())
 	var source onlineLog
+	// The first replica fails after position 2. The second has all positions up to 4.
 	for _, replica := range []fakeReplica{{end: 3, err: status.Error(codes.Unavailable, "stopping")}, {end: 5}} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -45,7 +47,8 @@ func TestReadResumes(t *testing.T) {
 		source.addrs = append(source.addrs, l.Addr().String())
 	}
 	var got []uint64
-	err := source.read(t.Context(), 1, 0, func(e paxos.Entry, _ bool) error {
+	const from, toEnd = 1, 0
+	err := source.read(t.Context(), from, toEnd, func(e paxos.Entry, _ bool) error {
 		got = append(got, e.Position)
 		return nil
 	})

@@ -139,6 +139,7 @@ Then run a task from another terminal:
 		Env:          env,
 		Now:          time.Now,
 		VerifyMaster: authority.CheckMaster,
+		// This transport authenticates requests, with a saved login or through a local admin socket.
 		HTTP: &http.Client{Transport: &login.Transport{
 			Store: logins, VerifyMaster: authority.CheckMaster, Now: time.Now, Local: socket.Find,
 			Base: &http.Transport{
@@ -172,7 +173,7 @@ Then run a task from another terminal:
 			Run: func(*cobra.Command, []string) { fmt.Fprintf(p.stdout, "mezzo %s\n", versionText()) },
 		},
 	)
-	cli.Root(root, p.args[1:])
+	cli.Root(root, p.args[1:]) // adds hints for unknown commands; must follow all AddCommand calls
 	return root
 }
 

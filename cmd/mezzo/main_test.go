@@ -39,6 +39,7 @@ func TestExitCodesAndOutput(t *testing.T) {
 		{"mezzo --version", 0, "mezzo " + release, ""},
 		{"mezzo nope", 1, "", "mezzo: there is no command \"nope\"; `mezzo --help` lists them\n"},
 		{"mezzo nope --flag x", 1, "", `there is no command "nope"`},
+		// Commands from other tools, such as docker and kubectl, get a hint.
 		{"mezzo pull --quiet busybox", 1, "", `there is no command "pull": agents fetch an image when a task needs it`},
 		{"mezzo get pods -A", 1, "", "`mezzo ps` lists tasks"},
 		{"mezzo jobs", 1, "", "there are no services yet"},
@@ -49,6 +50,7 @@ func TestExitCodesAndOutput(t *testing.T) {
 		{"mezzo log web", 1, "", "`mezzo logs web` prints the output of a task"},
 		{"mezzo log -f web", 1, "", "`mezzo logs web` prints the output of a task"},
 		{"mezzo log staus", 1, "", "did you mean `mezzo log status`?"},
+		// Like docker run, `mezzo run` exits with 125 if the task could not run.
 		{"mezzo run -p 80:80 nginx", 125, "", "tasks use the network of their agent"},
 		{"mezzo run --rm busybox", 125, "", "unknown flag: --rm; leave it out"},
 		{"mezzo ps --nope", 1, "", "mezzo: unknown flag: --nope"},
@@ -57,6 +59,7 @@ func TestExitCodesAndOutput(t *testing.T) {
 		{"mezzo run", 125, "", "mezzo: nothing to run"},
 		{"mezzo top --help", 0, "--once", ""},
 		{"mezzo completion bash", 0, "bash completion", ""},
+		// Invoked under one of Mesos's program names, the binary runs that daemon.
 		{"/usr/bin/mesos-master --help", 0, "Usage: mesos-master [--name=value]...", ""},
 		{"mesos-master --version", 0, "mezzo " + release, ""},
 		{"mesos-slave --help", 0, "Usage: mesos-slave", ""},
@@ -69,7 +72,7 @@ func TestExitCodesAndOutput(t *testing.T) {
 		{"mesos-master --nope", 1, "", "mesos-master: unknown flag --nope\n"},
 		{"mesos-master --nope", 1, "", "see `mesos-master --help`\n"},
 		{"mezzo agent --workdir=/x", 1, "", "unknown flag --workdir; did you mean --work_dir?"},
-		{"mezzo __complete agent --isol", 0, "--isolation=\n", "NoSpace"},
+		{"mezzo __complete agent --isol", 0, "--isolation=\n", "NoSpace"}, // cobra's hidden command for shell completion
 		{"mezzo master start", 1, "", `argument "start"`},
 		{"mezzo master --port=x", 1, "", `flag --port: value "x": want a whole number`},
 		{"mezzo master --logging_level=loud", 1, "", "want debug, info, warning or error"},
@@ -96,15 +99,16 @@ func TestExitCodesAndOutput(t *testing.T) {
 	}
 }
 
-// TestUnread checks that a command whose stdout is a closed pipe exits silently with code 141, as if
+// TestBrokenPipe checks that a command whose stdout is a closed pipe exits silently with code 141, as if
 // SIGPIPE had killed it.
-func TestUnread(t *testing.T) {
+func TestBrokenPipe(t *testing.T) {
 	read, write, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	read.Close()
 	defer write.Close()
+	// The fake master has no agents. It only has to answer, so that the command writes to stdout.
 	master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		b, _ := proto.Marshal(&v1master.Response{Type: v1master.Response_GET_AGENTS.Enum()})
 		_, _ = w.Write(b)
@@ -113,7 +117,7 @@ func TestUnread(t *testing.T) {
 	var stderr testenv.Output
 	code := run(process{args: []string{"mezzo", "agents", "--master=" + master.Listener.Addr().String()}, stdout: write, stderr: &stderr})
 	if code != 141 || stderr.String() != "" {
-		t.Errorf("exit code %d, stderr %q", code, stderr.String())
+		t.Errorf("exit code %d, stderr %q; want 141 and no output", code, stderr.String())
 	}
 }
 
@@ -176,6 +180,7 @@ func (r *testDaemon) get(t *testing.T, addr, path string, into any) {
 	}
 }
 
+// freeAddr returns a loopback address whose port is currently unused, and that port.
 func freeAddr(t *testing.T) (addr, port string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -188,19 +193,21 @@ func freeAddr(t *testing.T) (addr, port string) {
 	return addr, port
 }
 
-// TestMasterAsInTheDeck checks that mesos-master combines flags from the command line, the
-// environment and a config file, and warns about unknown variables. The invocation follows the slide
-// deck of a Mesos talk from 2013.
-func TestMasterAsInTheDeck(t *testing.T) {
+// TestFlagSources checks that mesos-master combines flags from the command line, the environment and
+// a config file, and warns about unknown variables.
+func TestFlagSources(t *testing.T) {
 	addr, port := freeAddr(t)
 	file := filepath.Join(t.TempDir(), "config")
 	if err := os.WriteFile(file, []byte("cluster = from the file\nport=1\noffer_timeout=5mins\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// MESOS_PORT overrides the port in the file. MESOS_SANDBOX and MEZZO_MASTER are not flags of the
+	// master, but the latter is known as a variable of the CLI.
 	environ := []string{"MESOS_ip=127.0.0.1", "MESOS_PORT=" + port, "MESOS_SANDBOX=/elsewhere", "MEZZO_MASTER=x:1", "MEZZO_CONFIG=" + file}
 	r := startDaemon(t, environ, "mesos-master", "--work_dir="+t.TempDir(), "--no-root_submissions", "--slave_ping_timeout=20secs")
 	var answer struct{ Flags map[string]string }
 	r.get(t, addr, "/flags", &answer)
+	// slave_ping_timeout is an alias of agent_ping_timeout. allocation_interval keeps its default.
 	for name, want := range map[string]string{
 		"ip": "127.0.0.1", "port": port, "root_submissions": "false", "agent_ping_timeout": "20secs",
 		"cluster": "from the file", "offer_timeout": "5mins", "allocation_interval": "1secs",
@@ -263,8 +270,9 @@ func TestLocalTwice(t *testing.T) {
 	first.stop(t)
 }
 
-// TestLocalFailsToStart checks that a closed `mezzo local` exits and removes its login if it can't set
-// up its agents.
+// TestLocalFailsToStart checks that `mezzo local` exits if it can't set up its agents, here because
+// a seccomp profile is missing. By then it has saved a login for its user under $HOME (see
+// maintainLogin), which it must remove.
 func TestLocalFailsToStart(t *testing.T) {
 	home := t.TempDir()
 	r := startDaemon(t, []string{"HOME=" + home}, "mezzo", "local", "--port=0", "--work_dir="+t.TempDir(),
@@ -320,6 +328,7 @@ func TestLogDir(t *testing.T) {
 	}
 	r = startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir(),
 		"--external_log_file="+file)
+	// Without an offset parameter, the response's offset is the size of the file.
 	r.get(t, addr, "/files/read?path=/master/log", &part)
 	if part.Offset == 0 {
 		t.Errorf("the API does not serve the external log file: %+v", part)

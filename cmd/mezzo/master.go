@@ -50,7 +50,7 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	if err := d.resolveSecurity(log); err != nil {
 		return err
 	}
-	access := ensemble.Access{}
+	access := ensemble.Access{} // which variables in the log other programs may use; by default none
 	if d.replica.access != "" {
 		if access, err = ensemble.ReadAccess(d.replica.access); err != nil {
 			return err
@@ -69,10 +69,11 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 		return err
 	}
 	deps.Contender, deps.Replica, deps.State = ens, replicatedLog.Server(), ens.Variables(access)
+	// The registrar signs the machines' certificates, and exists only with TLS.
 	if deps.Registrar != nil {
 		go deps.Registrar.Follow(ctx, ens.Machines())
 	}
-	return errors.Join(d.serve(ctx, deps, identity.founded), ens.Close())
+	return errors.Join(d.serve(ctx, deps, identity.bootstrapped), ens.Close())
 }
 
 // resolveSecurity decides whether to require logins and TLS (see openConfig). It logs a warning if the
@@ -100,7 +101,8 @@ func (d *masterDaemon) newDeps(log *slog.Logger) (master.Deps, error) {
 	s := d.service
 	deps := master.Deps{
 		Log: log, Audit: auditLog, LogLevel: s.logLevel, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(),
-		ListenLocal: adminListener(-1), AllowUncertifiedMachines: d.open.insecure,
+		ListenLocal:              adminListener(-1), // -1: only root and the daemon's user
+		AllowUncertifiedMachines: d.open.insecure,
 	}
 	deps.OpenID, err = openid.New(d.sso)
 	return deps, err
@@ -119,28 +121,29 @@ func (d *masterDaemon) setUpIdentity(ctx context.Context, deps *master.Deps) (ma
 	return d.secure.setUpMaster(ctx, &d.cfg, d.replica.masters, joining, deps)
 }
 
-// serve runs the master. If the master has just founded a closed cluster, serve first prints how to join it.
-func (d *masterDaemon) serve(ctx context.Context, deps master.Deps, founded bool) error {
+// serve runs the master. If the master has just bootstrapped a closed cluster, serve first prints how to join it.
+func (d *masterDaemon) serve(ctx context.Context, deps master.Deps, bootstrapped bool) error {
 	m, err := master.New(d.cfg, deps)
 	if err != nil {
 		return err
 	}
-	if founded && !d.open.insecure {
+	if bootstrapped && !d.open.insecure {
 		p := d.service.p
-		if err := printWelcome(p.stdout, &d.cfg, m.Advertised(), d.replica.masters, lookupEnv(p.environ, "JOURNAL_STREAM") != ""); err != nil {
+		toJournal := lookupEnv(p.environ, "JOURNAL_STREAM") != "" // set by systemd
+		if err := printWelcome(p.stdout, &d.cfg, m.Advertised(), d.replica.masters, toJournal); err != nil {
 			return err
 		}
 	}
 	return m.Run(ctx)
 }
 
-// masterFlags adds the flags that `mezzo local` does not have.
+// masterFlags adds the flags of `mezzo master` that set fields of c.
 func masterFlags(s *flags.Set, c *master.Config) {
 	s.String(&c.IP, "ip", "IP address to listen on. Without it, the master listens on all addresses.")
 	s.Int(&c.Port, "port", "Port to listen on. 0 picks a free port.")
 	s.String(&c.AdvertiseIP, "advertise_ip",
 		"IP address to advertise to agents, frameworks and browsers, if it differs from --ip.")
-	s.Int(&c.AdvertisePort, "advertise_port", "Port to advertise to them, if it differs from --port.")
+	s.Int(&c.AdvertisePort, "advertise_port", "Port to advertise, if it differs from --port.")
 	s.String(&c.Hostname, "hostname", "Host name to advertise to agents, frameworks and browsers.")
 	s.Path(&c.WorkDir, "work_dir", "Directory for the state that outlives the master's process.")
 	domainAndWhitelistFlags(s, c)
@@ -173,7 +176,7 @@ func openIDFlags(s *flags.Set, c *openid.Config) {
 
 // commonMasterFlags adds the master's flags that `mezzo local` has, too.
 func commonMasterFlags(s *flags.Set, c *master.Config) {
-	s.String(&c.Cluster, "cluster", "Name of the cluster, to show to people.")
+	s.String(&c.Cluster, "cluster", "Display name of the cluster.")
 	offeringFlags(s, c)
 	registryFlags(s, c)
 	s.Duration(&c.AgentPingTimeout, "agent_ping_timeout",
@@ -192,7 +195,7 @@ func commonMasterFlags(s *flags.Set, c *master.Config) {
 		"Number of unreachable tasks to remember for each framework.")
 	s.Int(&c.MaxOperatorEventStreamSubscribers, "max_operator_event_stream_subscribers",
 		"Number of clients that may subscribe to the operator event stream at the same time. When one more "+
-			"subscribes, the principal that has the most loses its oldest.")
+			"subscribes, the principal with the most subscriptions loses its oldest one.")
 	s.Int(&c.MaxUsageSamplesPerSecond, "max_usage_samples_per_second",
 		"Number of usage samples that all agents together may send per second. With more tasks than that, "+
 			"each agent reports less often than every second.")

@@ -56,8 +56,8 @@ func (c *nodeConfig) add(s *flags.Set) {
 			"uses its private one if --work_dir has one, else the system's if it runs, else it starts a private "+
 			"one.")
 	s.Var("user_namespaces",
-		"Whether root in a container with an image is an ordinary user of this machine: auto, if the machine can "+
-			"do it; required, or such containers don't start; or off, which is the default in open clusters.",
+		"Whether to map root in containers with an image to an unprivileged host user: auto (if the machine "+
+			"supports it), required (otherwise such containers fail to start) or off (the default in open clusters).",
 		c.setUserNamespaces, func() string { return c.userNamespaces })
 	s.Path(&c.seccomp.Dir, "seccomp_config_dir",
 		"Directory with seccomp profiles in Docker's format, one file for each. They say which system calls a "+
@@ -110,7 +110,7 @@ type machine struct {
 
 // open connects to containerd and finds the parent cgroup for containers. If it starts a private
 // containerd instead of using the system's, that containerd keeps its files under dir. The caller
-// must call stop or leave on the result.
+// must call stop or stopIfUnused on the result.
 func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*machine, error) {
 	if os.Getuid() != 0 {
 		return nil, fmt.Errorf("agents must run as root, because they use containerd and cgroups: start mezzo with sudo: %w", errs.Unsupported)
@@ -132,7 +132,7 @@ func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*ma
 		return nil, err
 	}
 	if m.images, err = images.New(c.images, images.Deps{Client: m.daemon.Client(), Log: log}); err != nil {
-		return nil, errors.Join(err, m.leave(ctx))
+		return nil, errors.Join(err, m.stopIfUnused(ctx))
 	}
 	return m, nil
 }
@@ -170,8 +170,8 @@ func (m *machine) stop(ctx context.Context) error {
 	return errors.Join(m.daemon.Stop(ctx), m.daemon.Close())
 }
 
-// leave shuts down a private containerd, unless containers still run or another agent uses it.
-func (m *machine) leave(ctx context.Context) error {
+// stopIfUnused shuts down a private containerd, unless containers still run or another agent uses it.
+func (m *machine) stopIfUnused(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
 	return m.daemon.CloseAndStopIfUnused(ctx)

@@ -35,7 +35,7 @@ func offeringFlags(s *flags.Set, c *master.Config) {
 		enumSetter(func(v string) { c.WholeAgents = v == sizingWhole }, sizingShared, sizingWhole),
 		func() string { return map[bool]string{false: sizingShared, true: sizingWhole}[c.WholeAgents] })
 	s.Var("min_offer_share",
-		"The least that each framework gets when an agent is split, as \"cpus:1;mem:1024\".", func(v string) (err error) {
+		"Minimum resources that each framework gets when an agent is split, as \"cpus:1;mem:1024\".", func(v string) (err error) {
 			if c.MinOfferShare, err = resources.ParseQuantities(v); c.MinOfferShare == nil {
 				c.MinOfferShare = resources.Quantities{} // no minimum; nil would select the default
 			}
@@ -59,7 +59,7 @@ func offeringFlags(s *flags.Set, c *master.Config) {
 	sorters := []string{"drf", "random"}
 	s.Var("role_sorter", "Which role gets the next offer: drf picks the role with the smallest share, random picks any.",
 		enumSetter(func(v string) { c.RoleSorter = v }, sorters...), func() string { return c.RoleSorter })
-	s.Var("framework_sorter", "Which framework in a role gets the next offer: drf or random, as above for roles.",
+	s.Var("framework_sorter", "Which framework in a role gets the next offer: drf or random, as for --role_sorter.",
 		enumSetter(func(v string) { c.FrameworkSorter = v }, sorters...), func() string { return c.FrameworkSorter })
 	s.Var("weights",
 		"Weights of roles when the cluster first starts, as \"role=2,other=0.5\". Roles that you don't list "+

@@ -25,7 +25,7 @@ type openConfig struct {
 func (c *openConfig) add(f *flags.Set, name string) {
 	c.insecure = !closedByDefault(name)
 	f.Bool(&c.insecure, "insecure",
-		"Let in everybody who reaches the port, as Mesos does: no logins, no certificates. --no-insecure closes a "+
+		"Allow access to anyone who can reach the port, as Mesos does: no logins, no certificates. --no-insecure closes a "+
 			"cluster that ran open; docs/closing.md says how to do that without ending tasks.")
 }
 
@@ -47,7 +47,7 @@ var stateDirs = map[authority.Kind]string{authority.Master: "log", authority.Age
 func (c *openConfig) resolve(f *flags.Set, kind authority.Kind, workDir string, s *secureConfig, g *guard.Config) {
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	switch {
-	case f.Given("insecure"):
+	case f.Given("insecure"): // the flag has set c.insecure
 	case s.enabled || s.joinToken != "" || exists(identityDir(workDir, kind)):
 		c.insecure = false
 	case exists(filepath.Join(workDir, stateDirs[kind])):
@@ -77,6 +77,8 @@ func (c *openConfig) warning(g guard.Config) string {
 	switch {
 	case !c.insecure:
 		return ""
+	// Callers must log in, but machines need no certificate. Only masters have a flag for
+	// Schedulers, and only agents for Executors.
 	case g.Login.Read && g.Login.Write && (g.Login.Schedulers || g.Login.Executors):
 		return "Any machine can join this cluster as an agent: --no-insecure closes it, and docs/closing.md says how to do that while it runs."
 	default:

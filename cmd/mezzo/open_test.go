@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -23,12 +24,15 @@ func TestOpenOrClosed(t *testing.T) {
 		}
 		return d
 	}
+	// A master that has run leaves "log" in its work_dir, and an agent leaves "meta". A closed
+	// server also leaves "identity", with its certificate. ranOpen and ranClosed are work_dirs of
+	// masters.
 	fresh, ranOpen, ranClosed := dirWith(), dirWith("log"), dirWith("log", "identity")
 	agentRanOpen := dirWith("meta")
 	for _, row := range []struct {
 		name, workDir string
 		args          []string
-		open          bool
+		wantOpen      bool
 	}{
 		{"mesos-master", fresh, nil, true},
 		{"mesos-master", fresh, []string{"--no-insecure"}, false},
@@ -50,7 +54,8 @@ func TestOpenOrClosed(t *testing.T) {
 		var g guard.Config
 		open.add(f, row.name)
 		secure.add(f)
-		f.Bool(&g.Login.Read, "authenticate_http_readonly", "Whether.")
+		// Every case explicitly turns off logins for reads, which resolve must respect.
+		f.Bool(&g.Login.Read, "authenticate_http_readonly", "Unused help text.")
 		if _, err := f.Parse(append(row.args, "--no-authenticate_http_readonly"), nil); err != nil {
 			t.Fatal(err)
 		}
@@ -59,8 +64,19 @@ func TestOpenOrClosed(t *testing.T) {
 			kind = authority.Agent
 		}
 		open.resolve(f, kind, row.workDir, &secure, &g)
-		if open.insecure != row.open || (open.warning(g) != "") != row.open || g.Login.Write == row.open || !row.open && !secure.enabled {
-			t.Errorf("%s %v in %s: open=%v, logins %+v, TLS %v", row.name, row.args, row.workDir, open.insecure, g.Login, secure.enabled)
+		label := fmt.Sprintf("%s %v in %s", row.name, row.args, row.workDir)
+		if open.insecure != row.wantOpen {
+			t.Errorf("%s: open = %v, want %v", label, open.insecure, row.wantOpen)
+		}
+		if warns := open.warning(g) != ""; warns != row.wantOpen {
+			t.Errorf("%s: warns = %v, want %v", label, warns, row.wantOpen)
+		}
+		wantClosed := !row.wantOpen
+		if g.Login.Write != wantClosed {
+			t.Errorf("%s: writes require a login = %v, want %v", label, g.Login.Write, wantClosed)
+		}
+		if wantClosed && !secure.enabled {
+			t.Errorf("%s: TLS is off on a closed server", label)
 		}
 		if g.Login.Read {
 			t.Errorf("%s %v: --no-authenticate_http_readonly was overridden", row.name, row.args)

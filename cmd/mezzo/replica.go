@@ -40,11 +40,11 @@ func replicaFlags(s *flags.Set, r *replicaConfig) {
 		"Addresses of all masters, including this one, as \"h1:5050,h2:5050,h3:5050\". They elect the leader "+
 			"among themselves. Without it, this is the only master.")
 	s.Secret(&r.zk, "zk",
-		"ZooKeeper that elects the leader: zk://[user:pass@]host:port,…/path, or file:///path of a file with "+
-			"that.")
+		"ZooKeeper that elects the leader: zk://[user:pass@]host:port,…/path, or file:///path of a file that "+
+			"contains this URL.")
 	s.Int(&r.quorum, "quorum", "With --zk: number of masters that form a majority, as 2 of 3 or 3 of 5.")
 	s.Duration(&r.sessionTimeout, "zk_session_timeout",
-		"How long ZooKeeper waits for a silent master before another one can lead.")
+		"How long ZooKeeper waits for an unresponsive master before another one can lead.")
 	s.Path(&r.access, "state_access",
 		"File that gives programs on other machines access to variables in the replicated log: one line per "+
 			"prefix, with the SHA-256 of the token that opens it. Without it, no other program has access.")
@@ -61,11 +61,11 @@ func registryFlags(s *flags.Set, c *master.Config) {
 			"unreachable.")
 	s.Alias("slave_reregister_timeout", "agent_reregister_timeout")
 	s.Var("recovery_agent_removal_limit",
-		"If more than this part of all agents, as \"90%\", does not reregister in that time, the master "+
-			"exits instead of marking them unreachable.", func(v string) error {
+		"If more than this percentage of all agents, as \"90%\", does not reregister within "+
+			"--agent_reregister_timeout, the master exits instead of marking them unreachable.", func(v string) error {
 			number, found := strings.CutSuffix(v, "%")
 			p, err := strconv.ParseFloat(number, 64)
-			if !found || err != nil || !(p > 0 && p <= 100) {
+			if !found || err != nil || !(p > 0 && p <= 100) { // the negation also rejects NaN
 				return fmt.Errorf("%q: want a percentage above 0%% and at most 100%%: %w", v, errs.Invalid)
 			}
 			c.RecoveryAgentRemovalLimit = p / 100
@@ -74,13 +74,13 @@ func registryFlags(s *flags.Set, c *master.Config) {
 	s.Alias("recovery_slave_removal_limit", "recovery_agent_removal_limit")
 	var rate string
 	s.Var("agent_removal_rate_limit",
-		"How many silent agents may become unreachable within a time, as \"1/10mins\". Without it, any "+
-			"number.", func(v string) error {
+		"Maximum rate at which unresponsive agents are marked unreachable, as \"1/10mins\". Without it, "+
+			"there is no limit.", func(v string) error {
 			number, per, found := strings.Cut(v, "/")
 			n, err := strconv.Atoi(number)
 			d, err2 := flags.ParseDuration(per)
 			if !found || err != nil || err2 != nil || n <= 0 || d <= 0 {
-				return fmt.Errorf("%q: want a number and a time, as in 1/10mins: %w", v, errs.Invalid)
+				return fmt.Errorf("%q: want a count and a duration, as in 1/10mins: %w", v, errs.Invalid)
 			}
 			rate, c.AgentRemovalGap = v, d/time.Duration(n)
 			return nil
@@ -128,7 +128,7 @@ func (r *replicaConfig) open(
 		}
 	}
 	if r.quorum > 0 {
-		cfg.Quorum, cfg.Voters = r.quorum, 2*r.quorum-1
+		cfg.Quorum, cfg.Voters = r.quorum, 2*r.quorum-1 // 2 of 3, 3 of 5, …
 	}
 	gitTag := versionInfo().GetGitTag()
 	l, err := replog.Open(cfg, replog.Deps{Log: log.With("component", "log"), Dial: dial, Release: gitTag, Fatal: func(err error) {
@@ -143,7 +143,7 @@ func (r *replicaConfig) open(
 		go func() {
 			err := zk.Join(ctx, cfg.Addr, func(members []string) { _ = l.SetPeers(ctx, members) })
 			if ctx.Err() == nil {
-				log.Error("this master's log is not known to the others", "err", err)
+				log.Error("failed to announce this master's replica in ZooKeeper", "err", err)
 			}
 		}()
 	}

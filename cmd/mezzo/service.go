@@ -201,6 +201,8 @@ func withoutKnownVariables(names []string) []string {
 // result of errors.Join, each joined error gets its own line.
 func errorText(err error) string {
 	var joined interface{ Unwrap() []error }
+	// fmt.Errorf with several %w has the same Unwrap method. Comparing the texts tells the two
+	// apart.
 	if errors.As(err, &joined) && err.Error() == errors.Join(joined.Unwrap()...).Error() {
 		var lines []string
 		for _, e := range joined.Unwrap() {

@@ -26,7 +26,7 @@ func stateCommand(p process) *cobra.Command {
 		Long: `Show the variables that masters and frameworks store in the replicated log:
 registry/agent/…, registry/framework/…, registry/role/…, registry/maintenance, and those
 of frameworks. Read them from running masters (--master), or from the directory of a
-master that does not run (--dir).`,
+stopped master (--dir).`,
 	}
 	c.AddCommand(stateList(p), stateGet(p))
 	return c
@@ -62,7 +62,7 @@ func readVariables(ctx context.Context, source logSource) (map[string]variable, 
 			if version == 0 { // 0 stands for the entry's position
 				version = e.Position
 			}
-			all[v.GetName()] = variable{v.GetName(), version, len(v.GetValue()), v.GetValue()}
+			all[v.GetName()] = variable{Name: v.GetName(), Version: version, Bytes: len(v.GetValue()), value: v.GetValue()}
 		}
 		return nil
 	})
@@ -87,9 +87,10 @@ func stateList(p process) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list := []variable{}
+			prefix := strings.Join(args, "") // there is at most one argument
+			list := []variable{}             // not nil, so that JSON shows []
 			for _, v := range all {
-				if strings.HasPrefix(v.Name, strings.Join(args, "")) {
+				if strings.HasPrefix(v.Name, prefix) {
 					list = append(list, v)
 				}
 			}
@@ -105,7 +106,7 @@ func stateList(p process) *cobra.Command {
 			return w.Flush()
 		},
 	}
-	o.add(c, true, true)
+	o.add(c, withMaster|withDir)
 	return c
 }
 
@@ -143,6 +144,6 @@ func stateGet(p process) *cobra.Command {
 			return err
 		},
 	}
-	o.add(c, true, true)
+	o.add(c, withMaster|withDir)
 	return c
 }

@@ -107,7 +107,7 @@ func (s *secureConfig) open(ctx context.Context, c enroll.Config) (*enroll.Machi
 func (s *secureConfig) setUpAgent(
 	ctx context.Context, c agent.Config, masters election.Detector, log *slog.Logger,
 ) (*enroll.Machine, error) {
-	last := ""
+	last := "" // the master tried last, so that Detect can move on to another
 	cfg := enroll.Config{Dir: identityDir(c.WorkDir, authority.Agent), Names: []string{c.Hostname}, Log: log, Masters: func() []string {
 		next, err := masters.Detect(ctx, last)
 		if err != nil {
@@ -138,8 +138,8 @@ func (s *secureConfig) setUpAgent(
 
 // masterIdentity is the result of setUpMaster.
 type masterIdentity struct {
-	dial    []grpc.DialOption // options to reach the other masters; nil without TLS
-	founded bool              // this master has just created the cluster's authority
+	dial         []grpc.DialOption // options to reach the other masters; nil without TLS
+	bootstrapped bool              // this master has just created the cluster's authority
 }
 
 // setUpMaster loads a master's identity, joining the cluster first if necessary. If the master has
@@ -147,7 +147,7 @@ type masterIdentity struct {
 // masters, call checkMayCreateAuthority first.
 //
 // If joining is not nil, the master joins with that site certificate instead of a token. setUpMaster
-// sets Channel, Lock and Registrar in d. Without TLS, it does nothing.
+// sets Channel, SealKey and Registrar in d. Without TLS, it does nothing.
 func (s *secureConfig) setUpMaster(
 	ctx context.Context, c *master.Config, masters string, joining *tls.Config, d *master.Deps,
 ) (masterIdentity, error) {
@@ -170,14 +170,14 @@ func (s *secureConfig) setUpMaster(
 		return masterIdentity{}, fmt.Errorf("--join needs the addresses of the masters to join: add --masters: %w", errs.Invalid)
 	}
 	m, err := s.open(ctx, cfg)
-	founded := errors.Is(err, errs.NotFound)
-	if founded {
+	bootstrapped := errors.Is(err, errs.NotFound) // no identity on disk, and no way to join
+	if bootstrapped {
 		m, err = enroll.Bootstrap(cfg, time.Now())
 	}
 	if err != nil {
 		return masterIdentity{}, err
 	}
-	a, lock, err := m.Authority()
+	a, sealKey, err := m.Authority()
 	if err != nil {
 		return masterIdentity{}, err
 	}
@@ -189,13 +189,13 @@ func (s *secureConfig) setUpMaster(
 		}
 	}
 	d.Channel = channel.Secure(m.Identity, s.site, s.plain)
-	d.SealKey = &lock
+	d.SealKey = &sealKey
 	d.Registrar = enroll.NewRegistrar(enroll.RegistrarConfig{
-		Authority: a, SealKey: lock, Machine: m, SiteJoins: s.site.Joins(authority.Master),
+		Authority: a, SealKey: sealKey, Machine: m, SiteJoins: s.site.Joins(authority.Master),
 		Reserved: func() []string { return reserved }, Own: cfg.Names, Log: d.Log,
 	})
 	dial := []grpc.DialOption{grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master))}
-	return masterIdentity{dial: dial, founded: founded}, nil
+	return masterIdentity{dial: dial, bootstrapped: bootstrapped}, nil
 }
 
 // replicaCredentials returns the credentials with which commands reach the masters' log. Masters with
@@ -205,7 +205,7 @@ func replicaCredentials() credentials.TransportCredentials {
 	dir := cmp.Or(os.Getenv("MEZZO_IDENTITY"), identityDir("/var/lib/mezzo/master", authority.Master))
 	m, err := enroll.Open(context.Background(), enroll.Config{Dir: dir, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
-		return insecure.NewCredentials()
+		return insecure.NewCredentials() // no readable certificate; enough for masters without TLS
 	}
 	return channel.Credentials(m.Identity, authority.Master)
 }
@@ -216,7 +216,7 @@ func tokenCommand(p process, d cli.Deps) *cobra.Command {
 	dir := "/var/lib/mezzo/master"
 	c := &cobra.Command{
 		Use:   "token [agent|master]",
-		Short: "Print the line with which a machine joins the cluster",
+		Short: "Print the command that joins a machine to the cluster",
 		Long: "Prints the command that makes a machine join the cluster, with its join token.\n" +
 			"Run it as root on a master. Treat the token like a password:\n" +
 			"a machine that joins can read what the tasks on it use. If others may have seen a token,\n" +

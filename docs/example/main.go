@@ -95,12 +95,12 @@ func (b *batch) offers(ctx context.Context, offers []*v1.Offer) error {
 			if !ok {
 				break
 			}
-			remaining, _ = remaining.Unallocated().Sub(part)
+			remaining, _ = remaining.Unallocated().Sub(part) // can't fail: Find took part from remaining
 			launch = append(launch, b.task(b.waiting[0], o, part))
 			b.waiting = b.waiting[1:]
 		}
 		if len(launch) == 0 {
-			err = b.client.Decline(ctx, nil, o)
+			err = b.client.Decline(ctx, nil, o) // nil: the default refusal period
 		} else {
 			err = b.client.Launch(ctx, o, launch...)
 		}

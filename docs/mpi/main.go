@@ -87,15 +87,15 @@ func (p *program) rescind(_ context.Context, id *v1.OfferID) error {
 // offers collects offers until all ranks fit, and then launches the ranks.
 func (p *program) offers(ctx context.Context, offers []*v1.Offer) error {
 	p.collected = append(p.collected, offers...)
-	var counts []int
-	var parts []resources.Resources
+	var counts []int                // ranks placed on each collected offer
+	var parts []resources.Resources // resources that those ranks use
 	unplaced := p.ranks
 	for _, o := range p.collected {
 		free, err := resources.FromProto(o.GetResources())
 		if err != nil {
 			return err
 		}
-		free = free.Unallocated()
+		free = free.Unallocated() // strip the role tag, so that free can be compared with perRank
 		var sum resources.Resources
 		n := 0
 		for ; n < unplaced; n++ {
@@ -134,7 +134,7 @@ func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, 
 		p.exitCode <- code
 		p.stop()
 	}()
-	next := 0
+	next := 0 // index in job.Commands, which has one command per offer with ranks
 	for i, o := range offers {
 		if counts[i] == 0 {
 			err = p.client.Decline(ctx, nil, o)
@@ -155,7 +155,7 @@ func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, 
 			return err
 		}
 	}
-	return p.client.Suppress(ctx)
+	return p.client.Suppress(ctx) // no more offers are needed
 }
 
 // update prints each status update of a task.

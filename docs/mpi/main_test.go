@@ -9,7 +9,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestInterrupted checks that Ctrl-C is not reported as success.
+// TestInterrupted checks that Ctrl-C, which cancels the context, results in exit code 130 (128 +
+// SIGINT) rather than success. It needs no master.
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -48,7 +48,7 @@ func measureWaves(ctx context.Context, c *cluster, fw *framework, baseline ctr, 
 		if w.running, err = fw.launchMany(ctx, n); err != nil {
 			return nil, err
 		}
-		if n >= 100 {
+		if n >= 100 { // the agent's cost per container is measured only in large waves
 			if w.agentCPU, err = cpuOf(ctx, c.agentProcess.Process.Pid, idleWindow); err != nil {
 				return nil, err
 			}
@@ -94,7 +94,8 @@ func (f *framework) launchMany(ctx context.Context, n int) (running []time.Durat
 	for range n {
 		f.taskSeq++
 		t := f.task(o)
-		t.Resources[0].Scalar.Value, t.Resources[1].Scalar.Value = proto.Float64(0.01), proto.Float64(8)
+		// Request little, so that the whole wave fits in one offer, but allow bursts of a full CPU.
+		t.Resources = []*v1.Resource{scalar("cpus", 0.01), scalar("mem", 8)}
 		t.Limits = map[string]*v1.Value_Scalar{"cpus": {Value: proto.Float64(1)}}
 		tasks = append(tasks, t)
 		waiting[t.GetTaskId().GetValue()] = true
@@ -104,10 +105,11 @@ func (f *framework) launchMany(ctx context.Context, n int) (running []time.Durat
 	if err := f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{op}, &v1.Filters{RefuseSeconds: proto.Float64(0)}); err != nil {
 		return nil, err
 	}
-	return running, f.waitForAll(waiting, v1.TaskState_TASK_RUNNING, func(s *v1.TaskStatus) {
+	err = f.waitForAll(waiting, v1.TaskState_TASK_RUNNING, func(s *v1.TaskStatus) {
 		running = append(running, time.Since(start))
 		f.live = append(f.live, s)
 	})
+	return running, err
 }
 
 // killMany ends all tasks that launchMany started, and returns how long that took.
@@ -134,7 +136,7 @@ func (f *framework) waitForAll(waiting map[string]bool, want v1.TaskState, reach
 		case s := <-f.status:
 			id := s.GetTaskId().GetValue()
 			switch {
-			case !waiting[id]:
+			case !waiting[id]: // another task, or a duplicate update
 			case s.GetState() == want:
 				delete(waiting, id)
 				reached(s)
@@ -180,11 +182,11 @@ func cpuTicks(pid int) (int64, error) {
 	if len(f) < 13 {
 		return 0, fmt.Errorf("process %d: unexpected stat %q", pid, b)
 	}
-	user, err := strconv.ParseInt(f[11], 10, 64)
+	user, err := strconv.ParseInt(f[11], 10, 64) // utime
 	if err != nil {
 		return 0, err
 	}
-	system, err := strconv.ParseInt(f[12], 10, 64)
+	system, err := strconv.ParseInt(f[12], 10, 64) // stime
 	return user + system, err
 }
 
@@ -202,6 +204,7 @@ func (c *cluster) recoverAgent(ctx context.Context) (took time.Duration, logged 
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for ctx.Err() == nil {
+		// startAgent truncated the log, so all its lines are from the new process.
 		b, err := os.ReadFile(filepath.Join(c.dir, "agent.log"))
 		if err != nil {
 			return 0, "", err
@@ -228,8 +231,8 @@ func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, e
 		return 0, err
 	}
 	executor := &v1.ExecutorInfo{
-		ExecutorId: &v1.ExecutorID{Value: proto.String("teller")}, Type: v1.ExecutorInfo_CUSTOM.Enum(),
-		Command:   &v1.CommandInfo{Value: proto.String("exec " + self + " -executor")},
+		ExecutorId: &v1.ExecutorID{Value: proto.String("updater")}, Type: v1.ExecutorInfo_CUSTOM.Enum(),
+		Command:   &v1.CommandInfo{Value: proto.String("exec " + self + " -executor")}, // see runExecutor
 		Resources: []*v1.Resource{scalar("cpus", 1), scalar("mem", 128)},
 	}
 	newTasks := func(n int) (tasks []*v1.TaskInfo, waiting map[string]bool) {
@@ -257,7 +260,7 @@ func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, e
 			return 0, err
 		}
 		took = time.Since(start)
-		if n == 1 {
+		if n == 1 { // the second launch needs a new offer
 			if o, err = fw.largeOffer(ctx); err != nil {
 				return 0, err
 			}
@@ -283,7 +286,7 @@ func printWaves(out io.Writer, waves []wave, updates int, updatesTook time.Durat
 				x.n, mib(x.agentPSS), float64(x.agentPSS)/float64(x.n)/1000, 100*x.agentCPU, 100*x.agentCPU/float64(x.n))
 		}
 		if x.recovered > 0 {
-			fmt.Fprintf(w, "recovery of %d containers\t%v to be registered\t%s by the agent's own account\t\n",
+			fmt.Fprintf(w, "recovery of %d containers\t%v to be registered\t%s according to the agent's log\t\n",
 				x.n, x.recovered.Round(time.Millisecond), x.loggedRecovery)
 		}
 	}

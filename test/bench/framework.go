@@ -26,13 +26,14 @@ type framework struct {
 	live    []*v1.TaskStatus // TASK_RUNNING updates of the tasks that have not been killed yet
 }
 
+// subscribe runs a framework against c until ctx is canceled. Its tasks will use image.
 func subscribe(ctx context.Context, c *cluster, image string) (*framework, error) {
 	detector, err := election.Parse(c.master)
 	if err != nil {
 		return nil, err
 	}
 	cfg := scheduler.Config{Master: detector, Framework: &v1.FrameworkInfo{User: proto.String("root"), Name: proto.String("bench")}}
-	cfg.TLS, cfg.Credential = c.closed.Client()
+	cfg.TLS, cfg.Credential = c.closed.Client() // both nil in an open cluster
 	client, err := scheduler.New(cfg)
 	if err != nil {
 		return nil, err
@@ -96,7 +97,8 @@ func (f *framework) offer() (*v1.Offer, error) {
 	}
 }
 
-// largeOffer waits for an offer of nearly all resources of the agent.
+// largeOffer waits for an offer of most resources of the agent, which has 16 CPUs and 8192 MB
+// (see startCluster). It declines smaller offers.
 func (f *framework) largeOffer(ctx context.Context) (*v1.Offer, error) {
 	for {
 		o, err := f.offer()

@@ -30,12 +30,12 @@ import (
 
 func main() {
 	bin := flag.String("bin", "bin/mezzo", "the binary to measure")
-	rounds := flag.Int("n", 30, "launches of each kind, taken in turn")
+	rounds := flag.Int("n", 30, "number of launches to time for each row of the result")
 	tasks := flag.Int("tasks", 10, "tasks running while memory is read")
-	waves := flag.String("waves", "", "comma-separated numbers of containers that are asked for at once; measures the agent instead")
+	waves := flag.String("waves", "", "comma-separated numbers of containers to launch at once; measures the agent instead")
 	updates := flag.Int("updates", 3000, "number of tasks, with two updates each, for measuring status updates")
 	security := flag.Bool("security", false, "compare launches in open and closed clusters instead")
-	asExecutor := flag.Bool("executor", false, "run as the executor that sends these updates")
+	asExecutor := flag.Bool("executor", false, "run as the executor that sends the status updates (internal)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -85,7 +85,7 @@ func run(ctx context.Context, bin string, rounds, tasks int, waves []int, update
 	if security {
 		return compareSecurity(ctx, bin, dir, d.Address(), "file://"+archive, rounds)
 	}
-	c, err := startCluster(ctx, bin, dir, d.Address(), nil)
+	c, err := startCluster(ctx, bin, dir, d.Address(), nil) // nil: no TLS or logins
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ type cluster struct {
 }
 
 // startCluster starts a master and an agent that uses the containerd at socket, and waits until the
-// agent is active.
+// agent is active. If secrets is nil, they run with --insecure.
 func startCluster(ctx context.Context, bin, dir, socket string, secrets *closed.Cluster, agentFlags ...string) (*cluster, error) {
 	masterPort, err := freePort()
 	if err != nil {
@@ -151,8 +151,11 @@ type memoryRow struct {
 	idle, busy int64 // PSS in bytes, without and with tasks
 }
 
+// measureMemory measures the memory of the cluster's processes before and after it launches the
+// given number of tasks.
 func measureMemory(ctx context.Context, c *cluster, fw *framework, tasks int) (memory, error) {
 	m := memory{tasks: tasks, rows: []memoryRow{{name: "master"}, {name: "agent"}, {name: "shims and loggers"}}}
+	// read sums the PSS of each row's processes into the field that into selects.
 	read := func(into func(*memoryRow) *int64) error {
 		for i, pids := range [][]int{{c.masterProcess.Process.Pid}, {c.agentProcess.Process.Pid}, helperPIDs()} {
 			for _, pid := range pids {

@@ -16,7 +16,7 @@ import (
 // node, until ctx is canceled. Inside the VM, every forwarded connection appears to come from root
 // and needs no login, so forward admits only root and the user who runs the demo.
 func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
-	owner := -1
+	owner := -1 // UID of the user who ran sudo, if any
 	if id, err := strconv.Atoi(os.Getenv("SUDO_UID")); err == nil {
 		owner = id
 	}
@@ -35,7 +35,7 @@ func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
 					return // the listener was closed
 				}
 				go func() {
-					if userOf(from) == "" {
+					if userOf(from) == "" { // neither root nor the demo's user
 						from.Close()
 						return
 					}

@@ -28,7 +28,7 @@ func onHost(bin string) (*environment, error) {
 	cmd := exec.Command(bin, localArgs("127.0.0.1", filepath.Join(dir, "work"))...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only the demo, which stops the cluster
-	var waitErr error                                     // result of cmd.Wait; set before p.ended is closed
+	var waitErr error                                     // result of cmd.Wait; set before env.ended is closed
 	env.start = func(ctx context.Context) error {
 		if err := writeImage(filepath.Join(dir, "busybox.tar")); err != nil {
 			return err
@@ -49,7 +49,7 @@ func onHost(bin string) (*environment, error) {
 		return string(lines)
 	}
 	env.close = func(context.Context) error {
-		if env.ended != nil {
+		if env.ended != nil { // the cluster was started
 			_ = cmd.Process.Signal(os.Interrupt) // it may have exited already
 			<-env.ended
 			if waitErr != nil {

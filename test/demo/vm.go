@@ -39,6 +39,7 @@ func onVM(ctx context.Context, bin, why string, stay bool) (*environment, error)
 		image: "file://" + nodeDir + "/busybox.tar", http: node.HTTPClient(), command: c.Command,
 	}
 	if stay {
+		// Listen on the VM's loopback interface, which forward makes reachable from this machine.
 		ip = "127.0.0.1"
 		env.master, env.http, env.command = net.JoinHostPort(ip, masterPort), http.DefaultClient, exec.CommandContext
 	}
@@ -113,6 +114,7 @@ func startOn(ctx context.Context, node *cluster.Node, bin, ip string) (*cluster.
 	if err := node.Push(ctx, bin, nodeDir+"/mezzo"); err != nil {
 		return nil, err
 	}
+	// The shell only redirects the output to the log file.
 	args := append([]string{"sh", "-c", `exec "$0" "$@" >` + nodeDir + `/mezzo.log 2>&1`, nodeDir + "/mezzo"},
 		localArgs(ip, nodeDir+"/work")...)
 	// The process outlives ctx, so that an interrupted demo can still shut it down gracefully.

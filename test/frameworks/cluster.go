@@ -33,7 +33,8 @@ type cluster struct {
 	log    string        // path of its log
 }
 
-// startCluster runs `mezzo local` in dir and waits until all its agents have registered.
+// startCluster runs `mezzo local` in dir and waits until all its agents have registered. dir must be
+// a direct child of the directory that was passed to prepare.
 func startCluster(ctx context.Context, bin, dir string, agents int) (*cluster, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -75,7 +76,7 @@ func startCluster(ctx context.Context, bin, dir string, agents int) (*cluster, e
 		case <-tick.C:
 		case <-c.ended:
 			log, _ := os.ReadFile(c.log)
-			return nil, fmt.Errorf("mezzo local ended at once:\n%s", log)
+			return nil, fmt.Errorf("mezzo local exited during startup:\n%s", log)
 		case <-ctx.Done():
 			c.stop()
 			return nil, errors.New("mezzo local has no agents after 2 minutes")

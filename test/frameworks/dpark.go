@@ -58,8 +58,13 @@ func newDPark(ctx context.Context, dir string) (*dpark, error) {
 		python: filepath.Join(dir, "python", "bin", "python3.6"), script: filepath.Join(dir, "squares.py"), home: filepath.Join(dir, "home"),
 	}
 	packages := filepath.Join(dir, "python", "lib", "python3.6", "site-packages")
-	err = runQuietly(ctx, "sh", "-ec", fmt.Sprintf("cp -r %s %s/python; cp -r %s/. %s; cp %s/squares.py %s; mkdir %s; chown %d %s; "+
-		"chmod -R a+rX %s/python",
-		prefix, dir, cached, packages, sourceDir, dir, d.home, nobody, d.home, dir))
+	err = runQuietly(ctx, "sh", "-ec", strings.Join([]string{
+		fmt.Sprintf("cp -r %s %s/python", prefix, dir),
+		fmt.Sprintf("cp -r %s/. %s", cached, packages),
+		fmt.Sprintf("cp %s/squares.py %s", sourceDir, dir),
+		fmt.Sprintf("mkdir %s", d.home),
+		fmt.Sprintf("chown %d %s", nobody, d.home),
+		fmt.Sprintf("chmod -R a+rX %s/python", dir),
+	}, "; "))
 	return d, err
 }

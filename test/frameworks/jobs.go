@@ -56,7 +56,8 @@ func (p program) run(ctx context.Context) error {
 const fastStartJVMFlags = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 
 // sparkJob runs jobs/words.py, which counts words in 32 partitions that each sleep for 5 seconds, on
-// up to 8 CPUs. Each executor gets 4 CPUs, because starting a JVM is expensive.
+// up to 8 CPUs. Each executor gets 4 CPUs, because starting a JVM is expensive. packages is the
+// directory that contains pyspark, and lib is the path of libmesos.so.
 func sparkJob(packages, lib string) func(context.Context, string) error {
 	home := filepath.Join(packages, "pyspark")
 	return func(ctx context.Context, master string) error {
@@ -108,7 +109,7 @@ func dparkJob(d *dpark) func(context.Context, string) error {
 			args: []string{d.python, d.script, "-m", master},
 			env:  []string{"HOME=" + d.home, "LOGNAME=nobody", "LD_LIBRARY_PATH=" + d.libDir()},
 			uid:  nobody,
-			want: "added 8995500500", times: 1,
+			want: "added 8995500500", times: 1, // the sum of the squares of 0 to 2999
 		}.run(ctx)
 	}
 }

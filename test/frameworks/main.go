@@ -17,7 +17,7 @@ import (
 )
 
 func main() {
-	bin := flag.String("bin", "bin/mezzo", "the binary to show")
+	bin := flag.String("bin", "bin/mezzo", "path of the mezzo binary")
 	lib := flag.String("libmesos", "bin/libmesos.so", "the library for frameworks on the JVM")
 	only := flag.String("only", "", "shared or partitioned: run that half alone, without a comparison")
 	flag.Parse()
@@ -104,7 +104,7 @@ func startPartitions(ctx context.Context, bin, dir string, jobs []job) ([]*clust
 	return clusters, nil
 }
 
-// heading prints a heading.
+// heading prints a line in bold.
 func heading(format string, args ...any) {
 	fmt.Printf("\n\x1b[1m# "+format+"\x1b[0m\n", args...)
 }

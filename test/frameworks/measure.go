@@ -67,7 +67,7 @@ func measure(ctx context.Context, jobs []job, clusters []*cluster) (*result, err
 				cancel() // ends the other jobs
 				continue
 			}
-			fmt.Printf("%4.0f s  %s is done, its result is right\n", r.perJob[e.job].Seconds(), jobs[e.job].name)
+			fmt.Printf("%4.0f s  %s is done, its result is correct\n", r.perJob[e.job].Seconds(), jobs[e.job].name)
 		case t := <-sample.C:
 			if u, err := usageOf(ctx, jobs, clusters); err == nil { // after an error, the next sample covers this interval too
 				latest = u
@@ -83,7 +83,7 @@ func measure(ctx context.Context, jobs []job, clusters []*cluster) (*result, err
 	if failed != nil {
 		return nil, failed
 	}
-	fmt.Printf("%4.0f s  all is done; %.0f CPU-seconds were allocated, %.0f %% of those available\n",
+	fmt.Printf("%4.0f s  all jobs are done; %.0f CPU-seconds were allocated, %.0f %% of those available\n",
 		r.total.Seconds(), r.allocated, 100*r.allocated/r.available)
 	return r, nil
 }
@@ -140,6 +140,7 @@ func showTop(ctx context.Context, jobs []job, c *cluster) {
 		if err != nil {
 			continue
 		}
+		// tasksText separates the jobs that have tasks with commas.
 		if strings.Count(u.tasksText(jobs), ",")+1 < topJobs {
 			continue
 		}

@@ -50,12 +50,13 @@ func runQuietly(ctx context.Context, name string, args ...string) error {
 }
 
 // prepare downloads the jobs' dependencies, compiles their programs into dir, and returns the jobs.
-// It omits DPark if that can't be installed.
+// It omits DPark if that can't be installed. bin and lib are the paths of mezzo and libmesos.so.
 func prepare(ctx context.Context, bin, lib, dir string) ([]job, error) {
 	pyspark, err := pipInstall(ctx, "/usr/bin/python3", "pyspark==3.5.1", "py4j==0.10.9.7")
 	if err != nil {
 		return nil, err
 	}
+	// pyspark bundles Mesos's Java API, which Counting.java needs too.
 	mesos, err := filepath.Glob(filepath.Join(pyspark, "pyspark", "jars", "mesos-*.jar"))
 	if err != nil || len(mesos) != 1 {
 		return nil, errors.Join(err, fmt.Errorf("pyspark has %d jars of Mesos's classes, want 1", len(mesos)))

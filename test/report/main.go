@@ -115,7 +115,7 @@ func (t *tally) add(out io.Writer, e event, allowedSkips map[string]bool) {
 	case "build-output":
 		fmt.Fprint(out, e.Output)
 		return
-	case "output", "pass", "fail", "skip":
+	case "output", "pass", "fail", "skip": // handled below
 	default:
 		return
 	}
@@ -130,7 +130,7 @@ func (t *tally) add(out io.Writer, e event, allowedSkips map[string]bool) {
 	}
 	text := string(p.output[e.Test])
 	delete(p.output, e.Test)
-	if e.Test == "" {
+	if e.Test == "" { // the result of the whole package
 		t.addPackage(out, e, text)
 		return
 	}

@@ -7,6 +7,8 @@ import (
 
 // TestReport feeds report hand-written `go test -json` events, and checks its summary and its error.
 func TestReport(t *testing.T) {
+	// Each case concatenates some of these events. An event without "Test" is about the whole
+	// package.
 	pass := `{"Action":"pass","Package":"p","Test":"TestA"}` + "\n"
 	skip := `{"Action":"output","Package":"p","Test":"TestB","Output":"    b_test.go:3: no kernel for it\n"}
 {"Action":"skip","Package":"p","Test":"TestB"}` + "\n"
@@ -21,7 +23,7 @@ func TestReport(t *testing.T) {
 		name, in     string
 		allowedSkips []string
 		want         []string // parts of the output
-		err          string
+		err          string   // part of the error; "" for success
 	}{
 		{"passes", pass + passPackage, nil, []string{"1 passed, 0 failed, 0 skipped"}, ""},
 		{"nothing ran", "", nil, nil, "no test ran"},
@@ -30,7 +32,7 @@ func TestReport(t *testing.T) {
 		{"failure shows its output", pass + fail, nil, []string{"FAIL p.TestC", "got 1, want 2", "1 passed, 1 failed"}, "1 failed"},
 		{"package fails outside a test", pass + passPackage + broken, nil, []string{"panic: boom"}, "1 failed"},
 		{"a failed test counts once", fail + failPackage, nil, nil, "1 failed"},
-		{"package fails after another's test", fail + failPackage + broken, nil, nil, "2 failed"},
+		{"a failed test and a broken package both count", fail + failPackage + broken, nil, nil, "2 failed"},
 		{"test never finishes", pass + unfinished + failPackage, nil, []string{"p.TestD", "test timed out"}, "1 failed"},
 		{"input ends during a test", pass + unfinished, nil, []string{"p.TestD", "test timed out"}, "1 failed"},
 		{"non-JSON output is passed through", "go: no such module\n", nil, []string{"go: no such module"}, "no test ran"},

@@ -61,7 +61,7 @@ func attach(ctx context.Context, addr string, n int) (*fleet, error) {
 	return f, <-errs
 }
 
-// attachHello attaches one agent over a new connection.
+// attachHello registers one agent over a new connection. h is its registration message.
 func (f *fleet) attachHello(ctx context.Context, addr string, h *link.Hello) error {
 	c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -115,6 +115,7 @@ func (f *fleet) close() {
 	f.readers.Wait()
 }
 
+// frameworkID returns the ID of framework n. The arbitrary UUID stands for an earlier master's ID.
 func frameworkID(n int) *v1.FrameworkID {
 	return &v1.FrameworkID{Value: proto.String(fmt.Sprintf("7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-%04d", n))}
 }
@@ -128,7 +129,9 @@ func parseResources(text string) []*v1.Resource {
 	return resources.MustParse(text).Proto()
 }
 
-// hello returns the Hello of agent i, whose CPUs are all in use.
+// hello returns the registration message of agent i. Its tasks use all its CPUs and memory, so the
+// master has nothing to offer from it. Task IDs have the form task-AGENT-FRAMEWORK-N. Labels,
+// attributes and the like are arbitrary, and only give the state a realistic size.
 func hello(i int) *link.Hello {
 	host := fmt.Sprintf("agent-%05d.cluster.example", i)
 	id := &v1.AgentID{Value: proto.String(fmt.Sprintf("7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-S%d", i))}

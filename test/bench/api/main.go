@@ -57,10 +57,11 @@ func run(ctx context.Context, bin, sizes string, pollers int, onlyDocuments bool
 	if err != nil {
 		return err
 	}
+	// The table has two header lines. See type row for the meaning of the columns.
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "agents\ttasks\t/state\t\tGET_STATE JSON\t\tprotobuf\t\toffers, nobody reads\t\t\t"+
+	fmt.Fprintln(w, "agents\ttasks\t/state\t\tGET_STATE JSON\t\tprotobuf\t\toffers, no polling\t\t\t"+
 		"polled by "+strconv.Itoa(pollers)+"\t\t\tdocuments/s\tusage, samples/s\tCPUs\t/state\tmemory\tper task\t")
-	fmt.Fprintln(w, "\t\t\tMB\t\tMB\t\tMB\tp50\tp99\tmost\tp50\tp99\tmost\t\t\t\t\t\t\t")
+	fmt.Fprintln(w, "\t\t\tMB\t\tMB\t\tMB\tp50\tp99\tmax\tp50\tp99\tmax\t\t\t\t\t\t\t")
 	for _, r := range rows {
 		fmt.Fprintf(w, "%d\t%d\t", r.agents, r.tasks)
 		for _, d := range r.documents {
@@ -70,7 +71,7 @@ func run(ctx context.Context, bin, sizes string, pollers int, onlyDocuments bool
 			fmt.Fprintf(w, "%v\t%v\t%v\t", round(l.quantile(0.5)), round(l.quantile(0.99)), round(l.quantile(1)))
 		}
 		fmt.Fprintf(w, "%.1f\t%.0f\t%.2f\t%v\t%d MB\t%d B\t\n",
-			r.rate, r.reporting.rate, r.reporting.cpu, round(r.reporting.state), r.memory/1e6, (r.memory-r.empty)/int64(r.tasks))
+			r.rate, r.reporting.rate, r.reporting.cpu, round(r.reporting.state), r.memory/1e6, (r.memory-r.baseMemory)/int64(r.tasks))
 	}
 	fmt.Fprintf(w, "\n%.0f calls/s by %d schedulers\t\n%.0f updates/s, acknowledged, to one framework\t\n", calls, callers, updates)
 	return w.Flush()
@@ -85,6 +86,7 @@ func printDocuments(rows []row) {
 	}
 }
 
+// round rounds d to a precision that suits its magnitude, for display.
 func round(d time.Duration) time.Duration {
 	switch {
 	case d > time.Second:
@@ -130,7 +132,7 @@ func startMaster(ctx context.Context, bin string) (addr string, cmd *exec.Cmd, s
 	defer cancel()
 	if err := pause.Until(starting, 20*time.Millisecond, func() bool { return fetch(ctx, addr, "/state", nil) == nil }); err != nil {
 		stop()
-		return "", nil, nil, fmt.Errorf("the master does not serve: %w", err)
+		return "", nil, nil, fmt.Errorf("the master did not start serving: %w", err)
 	}
 	return addr, cmd, stop, nil
 }

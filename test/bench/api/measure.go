@@ -26,12 +26,12 @@ import (
 
 // row holds the measurements for one cluster size.
 type row struct {
-	agents, tasks    int
-	documents        [3]document // /state; GET_STATE as JSON, and as protobuf
-	reporting        reportingResult
-	unpolled, polled latencies // offer latencies without and with clients polling /state
-	rate             float64   // documents served per second while clients poll
-	memory, empty    int64     // the master's resident bytes, with and without the agents
+	agents, tasks      int
+	documents          [3]document // /state; GET_STATE as JSON, and as protobuf
+	reporting          reportingResult
+	unpolled, polled   latencies // offer latencies without and with clients polling /state
+	rate               float64   // documents served per second while clients poll
+	memory, baseMemory int64     // the master's resident bytes, with and without the agents
 }
 
 // document holds the response time and size of one request for the cluster's state.
@@ -60,7 +60,7 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 	}
 	defer stop()
 	r := row{agents: agents, tasks: agents * frameworks * tasksPerFramework}
-	if r.empty, err = residentBytes(cmd.Process.Pid); err != nil {
+	if r.baseMemory, err = residentBytes(cmd.Process.Pid); err != nil {
 		return r, err
 	}
 	start := time.Now()
@@ -69,7 +69,7 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 		return r, err
 	}
 	defer f.close()
-	fmt.Fprintf(os.Stderr, "bench: they are there after %v\n", time.Since(start).Round(time.Millisecond))
+	fmt.Fprintf(os.Stderr, "bench: agents registered after %v\n", time.Since(start).Round(time.Millisecond))
 	if r.memory, err = residentBytes(cmd.Process.Pid); err != nil {
 		return r, err
 	}
@@ -147,7 +147,8 @@ func median(steps ...func() error) (time.Duration, error) {
 	return took[len(took)/2], nil
 }
 
-// invalidateCache modifies the master's state, so that its cached documents are out of date.
+// invalidateCache modifies the master's state, so that its cached documents are out of date. It
+// sends a status update for the first task of the first agent.
 func (f *fleet) invalidateCache() error {
 	return f.streams[0].Send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
 		FrameworkId: frameworkID(0), Status: runningStatus(f.ids[0], "task-00000-0-0"),
@@ -162,11 +163,12 @@ const offerTimeLimit = 30 * time.Second
 func offerLatencies(ctx context.Context, addr string, n int) (latencies, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	fw, err := newFramework(ctx, addr, "waits")
+	fw, err := newFramework(ctx, addr, "offer-latency")
 	if err != nil {
 		return nil, err
 	}
 	defer fw.stop()
+	// Use a number beyond the fleet's, and register as a new agent, without an ID or tasks.
 	spare := hello(1 << 20)
 	spare.Agent.Id, spare.Tasks, spare.Frameworks = nil, nil, nil
 	spare.Address = fmt.Sprintf("10.255.0.%d:5051", n%250)
@@ -252,7 +254,7 @@ func (f *framework) offer(ctx context.Context) (*v1.Offer, error) {
 	case o := <-f.offers:
 		return o, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("no offer came: %w", ctx.Err())
+		return nil, fmt.Errorf("wait for an offer: %w", ctx.Err())
 	}
 }
 
@@ -276,6 +278,7 @@ func measureRates(ctx context.Context, bin string) (calls, updates float64, err 
 		defer f.stop()
 		list = append(list, f)
 	}
+	// Calls: all schedulers send SUPPRESS, a cheap call, as fast as the master answers.
 	const callsEach = 4000
 	var group sync.WaitGroup
 	failed := make(chan error, callers)
@@ -297,6 +300,8 @@ func measureRates(ctx context.Context, bin string) (calls, updates float64, err 
 		return 0, 0, err
 	default:
 	}
+	// Updates: each agent repeatedly reports its first task as running. That task belongs to
+	// framework 0 (see hello), whose client acknowledges every update.
 	const agents, updatesEach = 20, 1500
 	fleet, err := attach(ctx, addr, agents)
 	if err != nil {
@@ -399,5 +404,5 @@ func residentBytes(pid int) (int64, error) {
 	}
 	_, rest, _ := strings.Cut(string(text), "VmRSS:")
 	n, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-	return n << 10, err
+	return n << 10, err // VmRSS is in KiB
 }

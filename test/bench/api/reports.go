@@ -28,7 +28,8 @@ type reportingResult struct {
 const reporters = 8
 
 // measureReports makes every agent report once a second, or less often if the master asks for
-// that. The reports are spread over the interval.
+// that. The reports are spread over the interval. Meanwhile it measures the CPU usage and the
+// /state response time of the master, whose process ID is pid.
 func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r reportingResult, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var sent atomic.Int64
@@ -80,7 +81,8 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 	return r, err
 }
 
-// report returns the usage report of agent i.
+// report returns the usage report of agent i, for the tasks that hello gave it. The numbers are
+// arbitrary.
 func (f *fleet) report(i int) *link.Usage {
 	u := &link.Usage{All: true, Node: &usage.NodeUsage{Timestamp: proto.Float64(1.7e9), Cpu: cpuUsage(), Memory: memoryUsage()}}
 	for n := range frameworks {

@@ -22,7 +22,8 @@ type Cluster struct {
 }
 
 // rules are ACLs that deny nothing that the benchmarks do, but force the master to authorize every
-// framework, every task and every item in a response.
+// framework, every task and every item in a response. The NONE rules forbid a role and a user named
+// "secret", which no benchmark uses. The last rule allows host files and image archives.
 const rules = `{
 	"register_frameworks": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
 	"run_tasks":  [{"principals": {"type": "NONE"}, "users": {"values": ["secret"]}}],
@@ -33,6 +34,7 @@ const rules = `{
 // Principal is the login that all frameworks use.
 const Principal = "bench"
 
+// secret is the password of Principal.
 const secret = "only-on-loopback"
 
 // Bootstrap sets up a new closed cluster on 127.0.0.1. It creates the certificate authority and the

@@ -10,15 +10,16 @@ import (
 // bare is the baseline, the best that the disk can do: it overwrites preallocated files and
 // syncs them. An append waits for a majority of the files.
 type bare struct {
-	files   []*os.File
-	offsets []int64
-	jobs    []chan []byte
-	done    chan error
-	behind  int // number of writes that the last append did not wait for
+	files  []*os.File
+	jobs   []chan []byte // data for the goroutine that writes each file
+	done   chan error    // results of the writes to all files
+	behind int           // number of writes that the last append did not wait for
 }
 
+// bareBytes is the size of each file. Writes wrap around at its end.
 const bareBytes = 64 << 20
 
+// openBare creates n files in dir, each of which stands for one replica.
 func openBare(dir string, n int) (system, error) {
 	b := &bare{done: make(chan error, 16)}
 	for i := range n {

@@ -18,7 +18,7 @@ import (
 
 func mkdir(dir string) error { return os.MkdirAll(dir, 0o700) }
 
-// dragon is the system that measures the Dragonboat Raft library. All replicas run in this process.
+// dragon implements system with the Dragonboat Raft library. All replicas run in this process.
 type dragon struct {
 	hosts   []*dragonboat.NodeHost
 	leader  *dragonboat.NodeHost
@@ -57,7 +57,8 @@ func openDragonboat(dir string, n int) (system, error) {
 			return nil, err
 		}
 		d.hosts = append(d.hosts, h)
-		err = h.StartCluster(members, false, func(uint64, uint64) statemachine.IStateMachine { return nopStateMachine{} },
+		const join = false // these are the initial members
+		err = h.StartCluster(members, join, func(uint64, uint64) statemachine.IStateMachine { return nopStateMachine{} },
 			config.Config{NodeID: uint64(i + 1), ClusterID: cluster, ElectionRTT: 10, HeartbeatRTT: 1})
 		if err != nil {
 			return nil, err
@@ -65,7 +66,7 @@ func openDragonboat(dir string, n int) (system, error) {
 	}
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if id, ok, err := d.hosts[0].GetLeaderID(cluster); err == nil && ok {
-			d.leader = d.hosts[id-1]
+			d.leader = d.hosts[id-1] // node IDs start at 1
 			d.session = d.leader.GetNoOPSession(cluster)
 			return d, nil
 		}

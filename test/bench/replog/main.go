@@ -69,9 +69,9 @@ func main() {
 	}
 	defer os.RemoveAll(base)
 	wanted := func(name string) bool { return *only == "" || slices.Contains(strings.Split(*only, ","), name) }
-	results := map[string]map[workload][]result{}
-	var order, failed []string
-	for round := range rounds { // interleave the systems, because the disk's speed varies over time
+	results := map[string]map[workload][]result{} // by row label and workload; one result per round
+	var order, failed []string                    // row labels in print order; error messages
+	for round := range rounds {                   // interleave the systems, because the disk's speed varies over time
 		for _, c := range contestants {
 			for _, n := range c.replicas {
 				if !wanted(c.name) {
@@ -99,7 +99,11 @@ func main() {
 	}
 	if wanted("mezzo") {
 		fmt.Println()
-		failover(base, map[bool]int{true: 3, false: 10}[*quick])
+		kills := 10
+		if *quick {
+			kills = 3
+		}
+		failover(base, kills)
 		recovery(base)
 	}
 }
@@ -122,7 +126,7 @@ func measure(c contestant, replicas int, dir string, workloads []workload, durat
 	defer s.close()
 	out := map[workload]result{}
 	for _, k := range workloads {
-		if c.name == "bare" && k.writers > 1 {
+		if c.name == "bare" && k.writers > 1 { // the raw-disk baseline supports only one writer
 			continue
 		}
 		if _, err := run(s, k, duration/5); err != nil { // warm up

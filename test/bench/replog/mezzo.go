@@ -53,7 +53,7 @@ func serve(dir, addr string, peers []string) (*replog.Log, *grpc.Server, error) 
 	return l, s, nil
 }
 
-// mezzo is the system that measures mezzo's own log. All replicas run in this process, and the first
+// mezzo implements system with mezzo's own log. All replicas run in this process, and the first
 // one leads.
 type mezzo struct {
 	logs    []*replog.Log
@@ -117,6 +117,7 @@ func runReplica(args []string) {
 // time from each kill to the first append of the next leader, as a median and a maximum.
 func failover(base string, times int) {
 	addrs := addresses(3)
+	// Only a leader prints, so each line shows which replica led at that time.
 	type line struct {
 		replica int
 		at      time.Time
@@ -183,12 +184,13 @@ func recovery(base string) {
 	const variables = 50_000
 	dir, addr := filepath.Join(base, "recovery"), addresses(1)[0]
 	ctx := context.Background()
+	// lead opens the log in dir, becomes its leader and loads its variables.
 	lead := func() (*replog.Log, *state.State, *state.Term) {
 		l, s, err := serve(dir, addr, []string{addr})
 		if err != nil {
 			fatal(err)
 		}
-		s.Stop()
+		s.Stop() // a single replica needs no server
 		st := state.Open(l, state.Config{})
 		w, err := l.Elect(ctx)
 		if err != nil {
@@ -200,6 +202,7 @@ func recovery(base string) {
 		}
 		return l, st, leader
 	}
+	// Fill the log and close it. Then measure reopening it.
 	l, st, leader := lead()
 	done := make(chan error, variables)
 	for i := range variables {
@@ -227,7 +230,7 @@ func recovery(base string) {
 	fmt.Printf("\nRecovery of %d variables of 300 B from a cold start to leading: %d ms; memory %d B, disk %d B for each.\n",
 		variables, took.Milliseconds(), (after.HeapAlloc-before.HeapAlloc)/variables, disk/variables)
 	if n := st.Stats().Variables; n != variables {
-		fatal(fmt.Errorf("%d variables came back", n))
+		fatal(fmt.Errorf("recovered %d variables, want %d", n, variables))
 	}
 	st.Close()
 	l.Close()

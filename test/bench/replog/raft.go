@@ -12,8 +12,8 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
-// hashiRaft is the system that measures hashicorp/raft with raft-wal as its store. All replicas run
-// in this process.
+// hashiRaft implements system with hashicorp/raft, using raft-wal as its store. All replicas run in
+// this process.
 type hashiRaft struct {
 	nodes  []*raft.Raft
 	stores []*wal.WAL
@@ -41,13 +41,14 @@ func openRaft(dir string, n int) (system, error) {
 		if err != nil {
 			return nil, err
 		}
-		transport, err := raft.NewTCPTransport(addr, nil, 4, 10*time.Second, io.Discard)
+		const maxPooledConns = 4
+		transport, err := raft.NewTCPTransport(addr, nil, maxPooledConns, 10*time.Second, io.Discard)
 		if err != nil {
 			return nil, err
 		}
 		cfg := raft.DefaultConfig()
 		cfg.LocalID, cfg.Logger = raft.ServerID(addr), hclog.NewNullLogger()
-		cfg.BatchApplyCh, cfg.MaxAppendEntries = true, 512
+		cfg.BatchApplyCh, cfg.MaxAppendEntries = true, 512 // batch concurrent appends
 		node, err := raft.NewRaft(cfg, nopFSM{}, store, store, raft.NewInmemSnapshotStore(), transport)
 		if err != nil {
 			return nil, err

@@ -38,10 +38,12 @@ func (d *daemons) kill() {
 	}
 }
 
-// writersPerConn is how many writers share a connection. The largest workload has 256 writers.
-const writersPerConn = 16
+const (
+	maxWriters     = 256 // writers in the largest workload
+	writersPerConn = 16  // writers that share a connection
+)
 
-// etcd is the system that measures an etcd cluster. An append overwrites the writer's own key.
+// etcd implements system with an etcd cluster. An append overwrites the writer's own key.
 type etcd struct {
 	daemons
 	clients []*clientv3.Client
@@ -65,7 +67,7 @@ func openEtcd(dir string, n int) (system, error) {
 			return nil, err
 		}
 	}
-	for range 256 / writersPerConn {
+	for range maxWriters / writersPerConn {
 		c, err := clientv3.New(clientv3.Config{Endpoints: client, DialTimeout: 30 * time.Second, Logger: zap.NewNop()})
 		if err != nil {
 			e.close()
@@ -76,6 +78,7 @@ func openEtcd(dir string, n int) (system, error) {
 	deadline := time.Now().Add(time.Minute)
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		// The cluster is ready once a write succeeds.
 		_, err := e.clients[0].Put(ctx, "warm", "up")
 		cancel()
 		if err == nil {
@@ -100,7 +103,7 @@ func (e *etcd) close() {
 	e.kill()
 }
 
-// zooKeeper is the system that measures a ZooKeeper ensemble. An append overwrites the writer's own
+// zooKeeper implements system with a ZooKeeper ensemble. An append overwrites the writer's own
 // znode.
 type zooKeeper struct {
 	daemons
@@ -143,7 +146,7 @@ func openZooKeeper(dir string, n int) (system, error) {
 			return nil, err
 		}
 	}
-	for i := range 256 / writersPerConn {
+	for i := range maxWriters / writersPerConn {
 		c, _, err := zk.Connect([]string{client[i%n]}, 30*time.Second, zk.WithLogger(nopLogger{}), zk.WithMaxBufferSize(4<<20))
 		if err != nil {
 			z.close()
@@ -152,7 +155,8 @@ func openZooKeeper(dir string, n int) (system, error) {
 		z.conns = append(z.conns, c)
 	}
 	deadline := time.Now().Add(time.Minute)
-	for writer := range 256 {
+	// Create each writer's znode, retrying until the servers are up.
+	for writer := range maxWriters {
 		for {
 			_, err := z.conns[writer/writersPerConn].Create(fmt.Sprint("/k", writer), nil, 0, zk.WorldACL(zk.PermAll))
 			if err == nil || err == zk.ErrNodeExists {
@@ -168,7 +172,7 @@ func openZooKeeper(dir string, n int) (system, error) {
 }
 
 func (z *zooKeeper) append(writer int, data []byte) error {
-	_, err := z.conns[writer/writersPerConn].Set(fmt.Sprint("/k", writer), data, -1)
+	_, err := z.conns[writer/writersPerConn].Set(fmt.Sprint("/k", writer), data, -1) // -1 matches any version
 	return err
 }
 

@@ -36,7 +36,8 @@ func newAgent(i int, s agentSpec) *agent {
 
 func parseResources(text string) []*v1.Resource { return resources.MustParse(text).Proto() }
 
-// buildHello returns the agent's Hello, with its resources and tasks.
+// buildHello returns the agent's registration message, with its resources and tasks. Labels,
+// attributes and the like are arbitrary, and only give the message a realistic size.
 func (a *agent) buildHello(s agentSpec) *link.Hello {
 	host := fmt.Sprintf("agent-%05d.cluster.example", a.number)
 	h := &link.Hello{
@@ -51,7 +52,7 @@ func (a *agent) buildHello(s agentSpec) *link.Hello {
 	}
 	seen := map[int]bool{}
 	for k := range s.tasks {
-		n := (a.number*s.tasks + k) % s.frameworks
+		n := (a.number*s.tasks + k) % s.frameworks // assign tasks to frameworks round-robin
 		info := frameworkInfo(n)
 		if !seen[n] {
 			seen[n] = true
@@ -79,6 +80,7 @@ func (a *agent) handle(s *stream, m *link.FromMaster) error {
 	case *link.FromMaster_RunTask:
 		return s.send(a.update(m.RunTask.GetFramework().GetId(), m.RunTask.GetTask().GetTaskId(), v1.TaskState_TASK_RUNNING))
 	case *link.FromMaster_Acknowledge:
+		// The first byte of the UUID is the acknowledged state; see status.
 		if k := m.Acknowledge; k.GetUuid()[0] == byte(v1.TaskState_TASK_RUNNING) {
 			a.freeAt.CompareAndSwap(0, time.Now().UnixNano())
 			return s.send(a.update(k.GetFrameworkId(), k.GetTaskId(), v1.TaskState_TASK_FINISHED))

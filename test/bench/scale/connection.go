@@ -27,8 +27,10 @@ type connection struct {
 	request   []byte        // buffer that is reused for each request
 }
 
+// newConnection returns a connection for the calls of the subscription streamID. It dials m on first
+// use.
 func newConnection(m *master, streamID string) *connection {
-	tlsConfig, login := m.closed.Client()
+	tlsConfig, login := m.closed.Client() // both nil in an open cluster
 	head := "POST /api/v1/scheduler HTTP/1.1\r\nHost: " + m.addr + "\r\nMesos-Stream-Id: " + streamID + "\r\n" +
 		"Content-Type: application/x-protobuf\r\nAccept: application/x-protobuf\r\n"
 	if login != nil {
@@ -37,7 +39,7 @@ func newConnection(m *master, streamID string) *connection {
 	return &connection{addr: m.addr, tlsConfig: tlsConfig, head: head}
 }
 
-// dial opens a connection, with TLS unless secure is nil.
+// dial opens a connection, with TLS unless tlsConfig is nil.
 func dial(ctx context.Context, addr string, tlsConfig *tls.Config) (net.Conn, error) {
 	if tlsConfig != nil {
 		return (&tls.Dialer{Config: tlsConfig}).DialContext(ctx, "tcp", addr)

@@ -37,8 +37,9 @@ func (o *observer) run(ctx context.Context, lead *master, number int) error {
 	return client.Run(ctx, scheduler.Handler{
 		Offers: func(ctx context.Context, offers []*v1.Offer) error {
 			o.firstOfferAt.CompareAndSwap(0, time.Now().UnixNano())
-			go func() { // if the master fails meanwhile, the next one offers again
-				// client.Suppress would also suppress the offers of the next master.
+			go func() { // errors are ignored: if the master fails meanwhile, the next one offers again
+				// Only the first offer of each leader matters. Send a raw SUPPRESS, because
+				// client.Suppress would also suppress the offers of the next leader.
 				_ = client.Call(ctx, &wire.Call{Type: wire.Call_SUPPRESS.Enum()})
 				_ = client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(3600)}, offers...)
 			}()
@@ -67,6 +68,7 @@ func measureFailovers(ctx context.Context, o options, w *tabwriter.Writer) error
 	if err != nil {
 		return err
 	}
+	// Each agent has two free CPUs, so there is something to offer.
 	f, err := attach(ctx, lead.allAddrs, lead, o.agents, agentSpec{cpus: 12, tasks: 10, frameworks: o.frameworks})
 	if err != nil {
 		return err
@@ -80,7 +82,7 @@ func measureFailovers(ctx context.Context, o options, w *tabwriter.Writer) error
 			}
 		}()
 	}
-	fmt.Fprintln(w, "failover\tleader after\tleaders\tagents back: half\t99 %\tall\toffers: first\tall\tCPUs: leader\t"+
+	fmt.Fprintln(w, "failover\tleader after\tleaders\tagents back: p50\tp99\tall\toffers: first\tall\tCPUs: leader\t"+
 		"agents, frameworks\tothers\tmemory\tattempts\t")
 	for round := range o.rounds {
 		_ = pause.For(ctx, settleTime)
@@ -102,7 +104,7 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 	for _, o := range observers {
 		o.firstOfferAt.Store(0)
 	}
-	var candidates masters
+	var candidates masters // the masters that can become the next leader
 	for _, m := range all {
 		if m != lead {
 			candidates = append(candidates, m)
@@ -124,7 +126,7 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 	}
 	used := sampleCPU(next.pid())
 	var offers durations
-	err = waitFor(ctx, "everybody to be back", recoveryTimeout, func() bool {
+	err = waitFor(ctx, "all agents and frameworks to recover", recoveryTimeout, func() bool {
 		if int(f.attached.Load()) < len(f.agents) || len(f.registrationTimes(killed)) < len(f.agents) {
 			return false
 		}
@@ -136,8 +138,9 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 		}
 		return len(offers) == len(observers)
 	})
+	// Print the row even after a timeout; err is checked below.
 	reregistered := f.registrationTimes(killed)
-	elected := slices.DeleteFunc(all.elections(), killed.After)
+	elected := slices.DeleteFunc(all.elections(), killed.After) // keep the elections since the kill
 	if len(elected) == 0 {
 		return fmt.Errorf("round %d: no master was elected", round)
 	}

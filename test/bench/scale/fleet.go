@@ -54,7 +54,7 @@ func attach(ctx context.Context, masterAddrs string, leader *master, n int, s ag
 	}
 	for _, a := range f.agents {
 		f.group.Go(func() {
-			sem <- struct{}{}
+			sem <- struct{}{} // released by the agent's first registration
 			f.run(ctx, a, leader.addr, sync.OnceFunc(func() { <-sem }))
 		})
 	}
@@ -74,7 +74,7 @@ func (f *fleet) run(ctx context.Context, a *agent, next string, onRegistered fun
 	r, random := route.New(backoffFactor), rand.New(rand.NewPCG(uint64(a.number), 0))
 	for addr, wait := "", time.Duration(0); ctx.Err() == nil; {
 		_ = pause.For(ctx, wait)
-		if next == "" {
+		if next == "" { // the last attempt did not yield an address to try
 			if next, err = detector.Detect(ctx, addr); err != nil {
 				wait, next = r.Next(addr, route.Outcome{}, random.Float64())
 				continue
@@ -82,39 +82,41 @@ func (f *fleet) run(ctx context.Context, a *agent, next string, onRegistered fun
 		}
 		addr = next
 		f.attempts.Add(1)
-		end := f.serve(ctx, a, addr, onRegistered)
-		wait, next = r.Next(addr, end, random.Float64())
+		outcome := f.serve(ctx, a, addr, onRegistered)
+		wait, next = r.Next(addr, outcome, random.Float64())
 	}
 }
 
 // serve registers an agent with the master at addr and handles messages until the stream ends. The
 // result determines where and when run reconnects.
-func (f *fleet) serve(ctx context.Context, a *agent, addr string, onRegistered func()) (end route.Outcome) {
+func (f *fleet) serve(ctx context.Context, a *agent, addr string, onRegistered func()) (outcome route.Outcome) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timeout := time.AfterFunc(answerTimeout, cancel)
 	defer timeout.Stop()
 	s, err := connect(ctx, addr, f.tlsConfig, a.hello)
 	if err != nil {
-		return end
+		return outcome
 	}
 	first, err := s.recv()
 	if err != nil || first.GetWelcome() == nil {
-		end.Leader, end.RetryAfter = link.Refusal(s.trailer)
-		return end
+		// A master that refuses the agent may name the leader, or a delay, in the gRPC trailer.
+		outcome.Leader, outcome.RetryAfter = link.Refusal(s.trailer)
+		return outcome
 	}
 	timeout.Stop()
 	a.registeredAt.Store(time.Now().UnixNano())
 	f.attached.Add(1)
 	defer f.attached.Add(-1)
 	onRegistered()
-	for end.Welcomed = true; ; {
+	outcome.Welcomed = true
+	for {
 		m, err := s.recv()
 		if err == nil {
 			err = a.handle(s, m)
 		}
 		if err != nil {
-			return end
+			return outcome
 		}
 	}
 }

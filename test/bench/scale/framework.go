@@ -22,6 +22,8 @@ import (
 	"mezzo/test/bench/closed"
 )
 
+// frameworkInfo describes framework n. Its ID is fixed, so that simulated agents can report its
+// tasks before it subscribes.
 func frameworkInfo(n int) *v1.FrameworkInfo {
 	return &v1.FrameworkInfo{
 		Id: &v1.FrameworkID{Value: proto.String(fmt.Sprintf("%s%04d", idPrefix, n))}, User: proto.String("nobody"),
@@ -120,7 +122,7 @@ func (l *launcher) readEvents(body io.ReadCloser) {
 		}
 		event := &wire.Event{}
 		if err := proto.Unmarshal(record, event); err != nil {
-			logf("an event can't be read: %v", err)
+			logf("decode event: %v", err)
 			return
 		}
 		switch event.GetType() {
@@ -139,6 +141,7 @@ var taskResources = parseResources("cpus:1;mem:1024")
 
 // accept records how long the offered resources were free, and queues an ACCEPT with one task.
 func (l *launcher) accept(o *v1.Offer) {
+	// An agent's ID ends in "-S" and its index in the fleet; see newAgent.
 	_, number, _ := strings.Cut(o.GetAgentId().GetValue(), "-S")
 	if i, err := strconv.Atoi(number); err == nil && i < len(l.fleet.agents) {
 		if at := l.fleet.agents[i].freeAt.Swap(0); at != 0 {
@@ -169,7 +172,7 @@ func (l *launcher) update(s *v1.TaskStatus) {
 			l.recordSince(&l.toRun, at)
 		}
 	}
-	if len(s.GetUuid()) > 0 {
+	if len(s.GetUuid()) > 0 { // only updates with a UUID need an acknowledgement
 		l.acks <- &wire.Call{
 			Type: wire.Call_ACKNOWLEDGE.Enum(), FrameworkId: l.id,
 			Acknowledge: &wire.Call_Acknowledge{AgentId: s.AgentId, TaskId: s.TaskId, Uuid: s.Uuid},

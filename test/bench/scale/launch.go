@@ -34,13 +34,15 @@ func measureLaunches(ctx context.Context, o options, w *tabwriter.Writer) error 
 	if err != nil {
 		return err
 	}
-	n := max(1, o.frameworks/5)
+	n := max(1, o.frameworks/5) // as the help of -frameworks documents
 	frameworks := make([]*launcher, n)
 	for i := range frameworks {
 		if frameworks[i], err = subscribe(ctx, f, lead, i, max(1, totalConnections/n)); err != nil {
 			return err
 		}
 	}
+	// takeResults returns and resets the counts of all frameworks: the tasks that started, the times
+	// from ACCEPT to TASK_RUNNING, and the times from a task's end to the next offer.
 	takeResults := func() (running int64, toRun, toOffer durations) {
 		for _, l := range frameworks {
 			n, a, b := l.takeResults()
@@ -48,8 +50,8 @@ func measureLaunches(ctx context.Context, o options, w *tabwriter.Writer) error 
 		}
 		return running, toRun, toOffer
 	}
-	fmt.Fprintln(w, "round\tlaunches/s\tACCEPT → RUNNING: half\t99 %\tend → offer: half\t99 %\tCPUs: master\t"+
-		"agents, frameworks\tothers\tof the master, for each\tmemory\t")
+	fmt.Fprintln(w, "round\tlaunches/s\tACCEPT → RUNNING: p50\tp99\tend → offer: p50\tp99\tCPUs: master\t"+
+		"agents, frameworks\tothers\tmaster CPU per launch\tmemory\t")
 	_ = pause.For(ctx, warmUp)
 	for round := range o.rounds {
 		takeResults() // discard results from before this round
@@ -59,7 +61,7 @@ func measureLaunches(ctx context.Context, o options, w *tabwriter.Writer) error 
 		seconds := time.Since(used.start).Seconds()
 		running, toRun, toOffer := takeResults()
 		if running == 0 {
-			return fmt.Errorf("no task runs")
+			return fmt.Errorf("no task reached TASK_RUNNING")
 		}
 		cpuPerLaunch := time.Duration(master * seconds / float64(running) * float64(time.Second))
 		fmt.Fprintf(w, "%d\t%.0f\t%v\t%v\t%v\t%v\t%.2f\t%.2f\t%.2f\t%v\t%d MB\t\n", round+1, float64(running)/seconds,

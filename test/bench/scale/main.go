@@ -36,12 +36,12 @@ func main() {
 	o := options{}
 	flag.StringVar(&o.bin, "bin", "bin/mezzo", "the binary to measure")
 	flag.IntVar(&o.agents, "agents", 10000, "number of agents")
-	flag.IntVar(&o.frameworks, "frameworks", 100, "number of frameworks; for launches a fifth of them")
+	flag.IntVar(&o.frameworks, "frameworks", 100, "number of frameworks; the launch measurement uses a fifth of them")
 	flag.IntVar(&o.masters, "masters", 3, "number of masters, for failovers")
-	flag.IntVar(&o.rounds, "rounds", 3, "how often each is measured")
-	flag.DurationVar(&o.window, "window", 8*time.Second, "how long launches and rest are measured in a round")
+	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds of each measurement")
+	flag.DurationVar(&o.window, "window", 8*time.Second, "duration of one round of the launch and rest measurements")
 	flag.BoolVar(&o.closed, "closed", false, "measure a closed cluster: with TLS, logins and rules")
-	only := flag.String("only", "launch,failover,rest", "comma-separated measurements")
+	only := flag.String("only", "launch,failover,rest", "comma-separated measurements: launch, failover, rest (idle cluster), security")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -51,7 +51,7 @@ func main() {
 			"launch": measureLaunches, "failover": measureFailovers, "rest": measureIdle, "security": measureSecurity,
 		}[name]
 		if measure == nil {
-			fmt.Fprintf(os.Stderr, "scale: -only %q is none of launch, failover, rest, security\n", name)
+			fmt.Fprintf(os.Stderr, "scale: -only %q: must be launch, failover, rest or security\n", name)
 			os.Exit(2)
 		}
 		w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)

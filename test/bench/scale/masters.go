@@ -42,7 +42,7 @@ func newMasters(o options, n int) (all masters, err error) {
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close()
+		defer l.Close() // stays open until all ports are chosen, so that they differ
 		addrs = append(addrs, l.Addr().String())
 	}
 	for _, addr := range addrs {

@@ -33,7 +33,8 @@ func measureSecurity(ctx context.Context, o options, w *tabwriter.Writer) error 
 	}
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
-		o.agents = min(o.agents, int(files.Cur/2)-50) // this process has the connections of both clusters
+		// This process needs a file descriptor for each agent of both clusters, and some to spare.
+		o.agents = min(o.agents, int(files.Cur/2)-50)
 	}
 	if err := compare(ctx, o, w, fmt.Sprintf("/state of %d agents, each task checked", o.agents), stateWorkload); err != nil {
 		return err
@@ -80,6 +81,7 @@ func compare(ctx context.Context, o options, w io.Writer, name string, prepare w
 // callWorkload sends empty DECLINE calls. These are the cheapest calls, so nothing hides the cost of
 // authentication.
 func callWorkload(ctx context.Context, _ options, m *master) (func() error, error) {
+	// Subscribe framework 0 without agents or connections of its own. Only its IDs are needed.
 	l, err := subscribe(ctx, &fleet{}, m, 0, 0)
 	if err != nil {
 		return nil, err
@@ -114,6 +116,8 @@ func stateWorkload(ctx context.Context, o options, m *master) (func() error, err
 	if o.plainReader {
 		secure = nil
 	}
+	// "none" is not a valid stream ID. The call only has to reach the master, so its status is
+	// ignored.
 	client, invalidator := client.NewHTTP(secure, login), newConnection(m, "none")
 	return func() error {
 		if _, err := invalidator.post(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), FrameworkId: frameworkInfo(0).Id}); err != nil {
@@ -129,7 +133,7 @@ func stateWorkload(ctx context.Context, o options, m *master) (func() error, err
 			return err
 		}
 		defer resp.Body.Close()
-		const minBytesPerAgent = 3000 // bytes, with its tasks
+		const minBytesPerAgent = 3000 // a shorter response means that tasks are missing
 		n, err := io.Copy(io.Discard, resp.Body)
 		if err == nil && n < int64(o.agents*minBytesPerAgent) {
 			err = fmt.Errorf("/state: %s, only %d bytes", resp.Status, n)

@@ -114,7 +114,7 @@ func (s *stream) recv() (*link.FromMaster, error) {
 			m := &link.FromMaster{}
 			err := proto.Unmarshal(s.in[messagePrefix:end], m)
 			if s.in = s.in[end:]; len(s.in) == 0 {
-				s.in = nil
+				s.in = nil // release the buffer
 			}
 			return m, err
 		}
@@ -148,7 +148,7 @@ func (s *stream) handleFrame(f http2.Frame) error {
 			return nil
 		}
 		_ = s.frames.WriteSettingsAck()
-		if s.hello != nil { // a gRPC client waits for this, too
+		if s.hello != nil { // like a real gRPC client, start the RPC only after the server's settings
 			s.attach()
 		}
 	case *http2.PingFrame:
@@ -161,7 +161,7 @@ func (s *stream) handleFrame(f http2.Frame) error {
 		if s.used += len(f.Data()); s.used < windowBytes/2 {
 			return nil
 		}
-		_ = s.frames.WriteWindowUpdate(0, uint32(s.used))
+		_ = s.frames.WriteWindowUpdate(0, uint32(s.used)) // stream 0 is the connection's window
 		_ = s.frames.WriteWindowUpdate(streamID, uint32(s.used))
 		s.used = 0
 	case *http2.MetaHeadersFrame:

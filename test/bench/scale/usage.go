@@ -32,11 +32,13 @@ func ticks(field string) time.Duration {
 func busyTime() time.Duration {
 	text, _ := os.ReadFile("/proc/stat") // without the file, the result is 0
 	busy := time.Duration(0)
+	// The first line begins: cpu user nice system idle iowait irq softirq.
 	for i, f := range strings.Fields(string(text)) {
-		if i > 7 { // cpu user nice system idle iowait irq softirq
+		const label, idle, iowait, softirq = 0, 4, 5, 7
+		if i > softirq {
 			break
 		}
-		if i > 0 && i != 4 && i != 5 {
+		if i != label && i != idle && i != iowait {
 			busy += ticks(f)
 		}
 	}
@@ -65,7 +67,7 @@ type cpuSample struct {
 }
 
 func sampleCPU(pid int) cpuSample {
-	return cpuSample{time.Now(), pid, cpuTime(pid), cpuTime(os.Getpid()), busyTime()}
+	return cpuSample{start: time.Now(), pid: pid, master: cpuTime(pid), generator: cpuTime(os.Getpid()), machine: busyTime()}
 }
 
 // cpusSince returns how many CPUs the master, this program and all other processes used since u

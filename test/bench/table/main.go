@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"flag"
 	"fmt"
 	"io"
@@ -42,7 +43,7 @@ func run(in io.Reader, out io.Writer, markdown bool) error {
 		line := lines.Text()
 		if r, ok := parse(line); ok {
 			rows = append(rows, r)
-			fmt.Fprintf(os.Stderr, "  %s\n", r.name)
+			fmt.Fprintf(os.Stderr, "  %s\n", r.name) // progress
 			continue
 		}
 		failed = failed || strings.HasPrefix(line, "FAIL") || strings.HasPrefix(line, "--- FAIL")
@@ -75,7 +76,7 @@ func parse(line string) (row, bool) {
 		return row{}, false
 	}
 	r := row{procsSuffix.ReplaceAllString(strings.TrimPrefix(f[0], "Benchmark"), ""), map[string]float64{}}
-	for i := 2; i < len(f); i += 2 {
+	for i := 2; i < len(f); i += 2 { // pairs of value and unit follow the name and the iteration count
 		v, err := strconv.ParseFloat(f[i], 64)
 		if err != nil {
 			return row{}, false
@@ -99,7 +100,7 @@ func printTable(out io.Writer, rows []row, markdown bool) {
 		}
 	}
 	slices.SortFunc(units, func(a, b string) int {
-		return 2*strings.Compare(rank(a), rank(b)) + strings.Compare(a, b) // by rank, then by name
+		return cmp.Or(strings.Compare(rank(a), rank(b)), strings.Compare(a, b)) // by rank, then by name
 	})
 	head := []string{"benchmark"}
 	for _, u := range units {

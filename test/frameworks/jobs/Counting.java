@@ -25,8 +25,8 @@ public class Counting implements Scheduler {
     Counting(String directory, int tasks, String command) throws Exception {
         this.tasks = tasks;
         this.command = command;
-        log = new Log(1, directory, Collections.<String>emptySet());
-        writer = new Log.Writer(log, 60, TimeUnit.SECONDS, 3);
+        log = new Log(1, directory, Collections.<String>emptySet()); // quorum 1, no other replicas
+        writer = new Log.Writer(log, 60, TimeUnit.SECONDS, 3); // 3 retries
         finished.addAll(read());
         started.addAll(finished);
     }
@@ -56,6 +56,7 @@ public class Counting implements Scheduler {
                 cpus += r.getName().equals("cpus") ? r.getScalar().getValue() : 0;
             }
             List<TaskInfo> launch = new ArrayList<>();
+            // Launch tasks that have not started yet, one per offered CPU.
             for (int i = 0; i < tasks && launch.size() + 1 <= cpus; i++) {
                 if (started.add("count-" + i)) {
                     launch.add(TaskInfo.newBuilder().setName("count").setTaskId(TaskID.newBuilder().setValue("count-" + i))

@@ -34,7 +34,7 @@ func runDemo(ctx context.Context, env *environment) error {
 	heading("Task 3 needs 256 MiB of memory, but is limited to 32: the kernel kills it, and mezzo says why")
 	err := env.mezzo(ctx, "run", "--name=greedy", "--image="+env.image, "--cpus=0.2", "--mem=32", "--",
 		"dd", "if=/dev/zero", "of=/dev/null", "bs=256M", "count=1")
-	var exit *exec.ExitError
+	var exit *exec.ExitError // without --detach, `mezzo run` waits for the task and fails with it
 	if err == nil {
 		return errors.New("task 3 should have failed, but did not")
 	}
@@ -72,7 +72,8 @@ func checkTasks(c *usage.Cluster) error {
 	case spinning.GetUsed().GetCpu().GetThrottledShare() < 0.5:
 		return fmt.Errorf("spinning is throttled in %.0f %% of its periods", 100*spinning.GetUsed().GetCpu().GetThrottledShare())
 	}
-	// Check only the upper bound: on a busy machine the task gets less CPU.
+	// The limit is 0.5 CPUs, plus 10% tolerance. Check only the upper bound, because
+	// on a busy machine the task gets less CPU.
 	if rate := spinning.GetUsed().GetCpu().GetRateCpus(); rate > 0.55 {
 		return fmt.Errorf("spinning uses %.3f CPUs", rate)
 	}
@@ -94,7 +95,7 @@ func pollUsage(ctx context.Context, env *environment, check func(*usage.Cluster)
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not seen at the master in time: %w", err)
+			return fmt.Errorf("timed out polling the master: %w", err)
 		case <-tick.C:
 		}
 	}
@@ -131,7 +132,7 @@ const commandTimeout = 5 * time.Minute
 
 // mezzo prints a mezzo command line as a user would type it, and runs it against the cluster.
 func (env *environment) mezzo(ctx context.Context, args ...string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("no end after %v", commandTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("timed out after %v", commandTimeout))
 	defer cancel()
 	shown := make([]string, len(args))
 	for i, a := range args {

@@ -1,8 +1,8 @@
 package main
 
 // This file handles the first start of a closed cluster, which requires certificates and logins
-// (see openConfig). One master founds the cluster by creating its certificate authority. All other
-// machines join and have their certificates signed by that authority.
+// (see openConfig). One master bootstraps the cluster by creating its certificate authority. All
+// other machines join and have their certificates signed by that authority.
 
 import (
 	"context"
@@ -38,10 +38,10 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 		return nil
 	}
 	if r.masters == "" {
-		if r.zk != "" && r.quorum != 1 {
+		if r.zk != "" && r.quorum != 1 { // several masters, but no list that determines the first
 			return fmt.Errorf("add --masters with the addresses of all masters: "+
-				"the first of them makes the cluster's authority, and the others join it (docs/security.md). "+
-				"To let in everybody, as Mesos does, add --insecure: %w", errs.Invalid)
+				"the first of them creates the cluster's authority, and the others join it (docs/security.md). "+
+				"To allow anyone access, as Mesos does, add --insecure: %w", errs.Invalid)
 		}
 		return nil
 	}
@@ -55,14 +55,14 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 		}
 		switch usesTLS, reachable := probeTLS(ctx, other); {
 		case usesTLS:
-			return fmt.Errorf("the cluster has an authority already: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
+			return fmt.Errorf("the cluster already has an authority: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
 		case reachable && !open:
 			return fmt.Errorf("master %s runs without TLS, which this master requires: "+
 				"start this master with --insecure, too, or close all masters as docs/closing.md says: %w", other, errs.Invalid)
 		}
 	}
 	if own != all[0] {
-		return fmt.Errorf("only the first master of the list, %s, makes the cluster's authority: run `sudo mezzo token master` there, and %w",
+		return fmt.Errorf("only the first master in the list, %s, creates the cluster's authority: run `sudo mezzo token master` there, and %w",
 			all[0], errMustJoin)
 	}
 	return nil
@@ -99,28 +99,31 @@ func ensureCredentialsFile(workDir string) (string, error) {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		return "", fmt.Errorf("make the file for logins: %w", err)
+		return "", fmt.Errorf("create credentials file: %w", err)
 	}
 	return path, nil
 }
 
-// printWelcome prints how to add machines, users and frameworks to a newly founded cluster. own is
+// printWelcome prints how to add machines, users and frameworks to a new cluster. own is
 // this master's address, and masters is the value of --masters, which may be empty.
 //
 // journal is true if the output goes to the systemd journal. The join tokens are then omitted,
 // because users other than root may be able to read the journal.
 func printWelcome(w io.Writer, c *master.Config, own, masters string, journal bool) error {
-	agents, all := own, own+",HOST2:5050,HOST3:5050"
+	addrsForAgents, addrsForMasters := own, own+",HOST2:5050,HOST3:5050"
 	if masters != "" {
-		agents, all = masters, masters
+		addrsForAgents, addrsForMasters = masters, masters
 	}
-	var lines [2]string
+	var lines [2]string // how to add an agent, and a master
 	for i, kind := range []authority.Kind{authority.Agent, authority.Master} {
 		token, err := joinToken(c.WorkDir, kind)
 		if err != nil {
 			return err
 		}
-		flag := []string{"--master=" + agents, "--masters=" + all}[i]
+		flag := "--master=" + addrsForAgents
+		if kind == authority.Master {
+			flag = "--masters=" + addrsForMasters
+		}
 		lines[i] = fmt.Sprintf("mezzo %s %s --join=%s", kind, flag, token)
 		if journal {
 			lines[i] = fmt.Sprintf("run `sudo mezzo token %s --work_dir=%s`, which prints the command for the new machine", kind, c.WorkDir)
@@ -139,7 +142,7 @@ Let in a colleague or a framework: add a login to %s
 and log in on any machine:
   mezzo login --master=%s ann
 
-docs/security.md has more. To let in everybody, as Mesos does, start with --insecure.
+docs/security.md has more. To allow anyone access, as Mesos does, start with --insecure.
 `, lines[0], lines[1], c.Guard.Credentials, own)
 	return err
 }

@@ -21,9 +21,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// ownLoginTTL is the lifetime of the token that maintainLogin stores. It is renewed after half that
+// localLoginTTL is the lifetime of the token that maintainLogin stores. It is renewed after half that
 // time.
-const ownLoginTTL = 12 * time.Hour
+const localLoginTTL = 12 * time.Hour
 
 // maintainLogin saves an admin login in the config directory of the user who started `mezzo local`.
 // It renews the login in the background and removes it when ctx is canceled or stop is called.
@@ -36,10 +36,10 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 	var store login.Store
 	var u *user.User
 	if err == nil {
-		store, u, err = l.ownStore()
+		store, u, err = l.loginStore()
 	}
 	if err != nil {
-		log.Debug("no login is stored for the user who started this", "err", err)
+		log.Debug("failed to save a login for the local user", "err", err)
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -48,15 +48,15 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 		defer close(done)
 		for ctx.Err() == nil {
 			if err := asUser(u, func() error { return putLogin(store, r, port, u.Username) }); err != nil {
-				log.Debug("no login is stored for the user who started this", "err", err)
+				log.Debug("failed to save a login for the local user", "err", err)
 			}
 			select {
-			case <-time.After(ownLoginTTL / 2):
+			case <-time.After(localLoginTTL / 2):
 			case <-ctx.Done():
 			}
 		}
 		if err := asUser(u, func() error { return store.RemoveLocal(port) }); err != nil {
-			log.Debug("the login of the user who started this is left", "err", err)
+			log.Debug("failed to remove the local user's login", "err", err)
 		}
 	}()
 	return func() {
@@ -65,9 +65,9 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 	}
 }
 
-// ownStore returns the user who started this process, and that user's file of logins.
-func (l *local) ownStore() (login.Store, *user.User, error) {
-	if l.owner < 0 {
+// loginStore returns the user who started this process, and that user's file of logins.
+func (l *local) loginStore() (login.Store, *user.User, error) {
+	if l.owner < 0 { // not started with sudo
 		u, err := user.Current()
 		return login.Store{Path: login.DefaultPath(func(name string) string { return lookupEnv(l.p.environ, name) })}, u, err
 	}
@@ -90,7 +90,7 @@ func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 	if err != nil {
 		return err
 	}
-	expires := time.Now().Add(ownLoginTTL)
+	expires := time.Now().Add(localLoginTTL)
 	text, err := token.Sign(key, access.Caller{Principal: name, Level: access.Admin}, "", expires)
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func asUser(u *user.User, f func() error) error {
 	uid, err1 := strconv.Atoi(u.Uid)
 	gid, err2 := strconv.Atoi(u.Gid)
 	if err1 != nil || err2 != nil {
-		return fmt.Errorf("user %s has no number: %w", u.Username, errs.Unsupported)
+		return fmt.Errorf("user %s has a non-numeric UID or GID: %w", u.Username, errs.Unsupported)
 	}
 	if uid == os.Geteuid() {
 		return f()

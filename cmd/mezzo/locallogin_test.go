@@ -14,6 +14,7 @@ import (
 // and that the caller keeps root's permissions.
 func TestAsUser(t *testing.T) {
 	testenv.NeedRoot(t, "acts as another user")
+	// The other user must be able to traverse every parent of home, so t.TempDir won't do.
 	dir, err := os.MkdirTemp("/var/tmp", "mezzo")
 	if err != nil {
 		t.Fatal(err)
@@ -31,6 +32,7 @@ func TestAsUser(t *testing.T) {
 	if err := asUser(u, create); err == nil {
 		t.Error("the user could write to root's private directory")
 	}
+	// Once the user owns home, the write succeeds and the new file belongs to that user.
 	if err := os.Chown(home, 1234, 1234); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +44,7 @@ func TestAsUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s, ok := info.Sys().(*syscall.Stat_t); !ok || s.Uid != 1234 || s.Gid != 1234 {
-		t.Errorf("the file belongs to %+v", info.Sys())
+		t.Errorf("the file belongs to %+v, want UID and GID 1234", info.Sys())
 	}
 	if err := os.Remove(filepath.Join(home, "file")); err != nil {
 		t.Errorf("root has lost its permissions: %v", err)

@@ -31,7 +31,7 @@ func measureIdle(ctx context.Context, o options, w *tabwriter.Writer) error {
 	for round := range o.rounds {
 		used := sampleCPU(lead.pid())
 		_ = pause.For(ctx, o.window)
-		master, _, others := used.cpusSince()
+		master, _, others := used.cpusSince() // others: CPUs used by unrelated processes
 		resident := residentMB(lead.pid())
 		fmt.Fprintf(w, "%d\t%d\t%d\t%.3f\t%.2f\t%d MB\t%d kB\t\n",
 			round+1, o.agents, 10*o.agents, master, others, resident, (resident-baselineMB)*1000/o.agents)

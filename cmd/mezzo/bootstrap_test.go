@@ -1,6 +1,7 @@
 package main
 
-// These tests start real masters in empty work directories, as a first-time user would.
+// These tests start real masters in empty work directories, as a first-time user would. The masters
+// run in goroutines of the test; see startDaemon in main_test.go.
 
 import (
 	"context"
@@ -24,10 +25,10 @@ func anonymousStatus(t *testing.T, addr string) int {
 	return resp.StatusCode
 }
 
-// TestFounding checks that a master without security flags requires logins and prints how to join
+// TestBootstrap checks that a master without security flags requires logins and prints how to join
 // its cluster. Other masters and agents without a join token must exit with a helpful error, and
 // must not create an authority of their own.
-func TestFounding(t *testing.T) {
+func TestBootstrap(t *testing.T) {
 	addr, port := freeAddr(t)
 	second, secondPort := freeAddr(t)
 	dir := t.TempDir()
@@ -42,9 +43,13 @@ func TestFounding(t *testing.T) {
 			t.Errorf("the greeting lacks %q:\n%s", want, greeting)
 		}
 	}
+	// While the first master runs, start other daemons at the address second, without a join token.
 	for _, row := range []struct{ args, want string }{
+		// First in the list, but another master has already created the authority.
 		{"master --masters=" + second + "," + addr, "run `sudo mezzo token master` on " + addr},
-		{"master --masters=127.0.0.1:1," + second, "only the first master of the list, 127.0.0.1:1, makes the cluster's authority"},
+		// Not first in the list. Nothing listens on port 1.
+		{"master --masters=127.0.0.1:1," + second, "only the first master in the list, 127.0.0.1:1, creates the cluster's authority"},
+		// Several masters, but no list that determines the first.
 		{"master --zk=zk://127.0.0.1:1/mezzo --quorum=2", "add --masters"},
 		{"agent --master=" + addr, "`sudo mezzo token agent`"},
 	} {
@@ -69,9 +74,10 @@ func TestFounding(t *testing.T) {
 	}
 }
 
-// TestJournal checks that a master does not print join tokens to the systemd journal.
-func TestJournal(t *testing.T) {
+// TestNoTokensInJournal checks that a master does not print join tokens to the systemd journal.
+func TestNoTokensInJournal(t *testing.T) {
 	addr, port := freeAddr(t)
+	// systemd sets JOURNAL_STREAM when output goes to the journal. Any non-empty value will do.
 	r := startDaemon(t, []string{"JOURNAL_STREAM=8:1"}, "mezzo", "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+t.TempDir())
 	testenv.Until(t, "the master asks for a login", func() bool { return anonymousStatus(t, addr) == http.StatusUnauthorized })
 	r.stop(t)
@@ -86,7 +92,7 @@ func TestJournal(t *testing.T) {
 func TestOpenMaster(t *testing.T) {
 	addr, port := freeAddr(t)
 	r := startDaemon(t, nil, "mesos-master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+t.TempDir())
-	r.get(t, addr, "/state", &struct{}{})
+	r.get(t, addr, "/state", &struct{}{}) // waits until the master serves
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+addr+"/", nil)
 	if err != nil {
 		t.Fatal(err)

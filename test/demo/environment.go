@@ -64,7 +64,7 @@ func whyHostUnsuitable() string {
 // localArgs returns the arguments for `mezzo local`.
 func localArgs(ip, workDir string) []string {
 	args := []string{"local", "--ip=" + ip, "--port=" + masterPort, "--agents=1", "--work_dir=" + workDir}
-	if ip != "127.0.0.1" {
+	if ip != "127.0.0.1" { // the demo calls from outside the VM, where it would need a login
 		args = append(args, "--insecure") // only root of this machine reaches the VM's network
 	}
 	return args
