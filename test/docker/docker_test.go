@@ -118,6 +118,7 @@ func (f *framework) run(container, script string, onRunning func(*v1.TaskStatus)
 // output returns the stdout file from the task's sandbox, or "" if the file does not exist.
 func (f *framework) output(task string) string {
 	f.t.Helper()
+	// native.Start puts the work directory of the agent in w/agent0.
 	found, err := filepath.Glob(filepath.Join(f.cluster.Dir, "w", "agent0",
 		"slaves", "*", "frameworks", "*", "executors", task, "runs", "latest", "stdout"))
 	if err != nil || len(found) != 1 {
@@ -136,6 +137,7 @@ func (f *framework) output(task string) string {
 //
 // The subtests must run in order because they share the named volume "opensearch".
 func TestContainers(t *testing.T) {
+	// native.Start runs a master and an agent on this machine.
 	c := native.Start(t)
 	f := subscribe(t, c, "me")
 	for _, row := range []struct {
@@ -143,6 +145,7 @@ func TestContainers(t *testing.T) {
 		state                   v1.TaskState
 		want                    string // substring of stdout, or of the status message if the task did not finish
 	}{
+		// What the framework mesos-compose sends. The task also writes a file for the next case.
 		{"mesos-compose", `type: DOCKER
 			volumes { container_path: "/data" mode: RW source { type: DOCKER_VOLUME docker_volume { name: "opensearch" driver: "local" } } }
 			docker { image: "IMAGE" network: HOST privileged: false
@@ -151,6 +154,7 @@ func TestContainers(t *testing.T) {
 			"ulimit -c; ulimit -n; echo kept > /data/file", v1.TaskState_TASK_FINISHED, "0\n1024\n"},
 		{"named volume persists", `type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data:ro" } }`,
 			"cat /data/file; touch /data/x 2>/dev/null || echo read-only", v1.TaskState_TASK_FINISHED, "kept\nread-only\n"},
+		// Each command prints the effect of one option; df prints the two sizes of 1m in KiB.
 		{"options", `type: DOCKER docker { image: "IMAGE"
 			parameters { key: "hostname" value: "web" } parameters { key: "add-host" value: "db:10.0.0.7" } parameters { key: "shm-size" value: "1m" }
 			parameters { key: "tmpfs" value: "/scratch:size=1m" } parameters { key: "env" value: "COLOR=blue" } parameters { key: "workdir" value: "/bin" }
@@ -158,6 +162,7 @@ func TestContainers(t *testing.T) {
 			"hostname; grep db /etc/hosts; df -k /dev/shm /scratch | awk 'NR>1 {print $2}'; echo $COLOR; pwd; touch /x 2>/dev/null || echo read-only",
 			v1.TaskState_TASK_FINISHED, "web\n10.0.0.7\tdb\n1024\n1024\nblue\n/bin\nread-only\n"},
 		{"no network", `type: DOCKER docker { image: "IMAGE" network: NONE }`, "ls /sys/class/net", v1.TaskState_TASK_FINISHED, "lo\n"},
+		// The remaining cases must be rejected. Airflow's provider asks for a privileged container.
 		{"Airflow's provider", `type: DOCKER docker { image: "IMAGE" network: HOST privileged: true }`,
 			"true", v1.TaskState_TASK_ERROR, "--allow_privileged"},
 		{"an unknown option", `type: DOCKER docker { image: "IMAGE" parameters { key: "ulimits" value: "x" } }`,
@@ -176,18 +181,23 @@ func TestContainers(t *testing.T) {
 			}
 		})
 	}
+
+	// Killing the task must send the configured signal instead of SIGTERM.
 	t.Run("stop signal", func(t *testing.T) {
 		status, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "stop-signal" value: "SIGUSR1" } }`,
-			"trap 'echo asked; exit 0' USR1; trap '' TERM; echo up; while :; do sleep 0.1; done", func(s *v1.TaskStatus) {
+			"trap 'echo got-usr1; exit 0' USR1; trap '' TERM; echo up; while :; do sleep 0.1; done", func(s *v1.TaskStatus) {
 				testenv.Until(t, "the task has set its traps", func() bool { return f.output(s.GetTaskId().GetValue()) != "" })
 				if err := f.client.Kill(t.Context(), s.GetTaskId(), s.GetAgentId(), nil); err != nil {
 					t.Error(err)
 				}
 			})
-		if out != "up\nasked\n" {
-			t.Errorf("%v, output %q", status, out)
+		if out != "up\ngot-usr1\n" {
+			t.Errorf("%v, output %q; want the output of the SIGUSR1 trap", status, out)
 		}
 	})
+
+	// A named volume cannot be removed while it is in use. After its removal, the same name yields
+	// an empty volume.
 	t.Run("volumes", func(t *testing.T) {
 		command := func(args ...string) string {
 			t.Helper()
@@ -197,12 +207,12 @@ func TestContainers(t *testing.T) {
 			}
 			return string(out)
 		}
-		rm := []string{"volumes", "rm", "", "opensearch", "--role=web", "--principal=me"}
+		rm := []string{"volumes", "rm", "", "opensearch", "--role=web", "--principal=me"} // rm[2] will be the agent ID
 		f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
 			"sleep 1000", func(s *v1.TaskStatus) {
 				rm[2] = s.GetAgentId().GetValue()
 				if list := command("volumes"); !strings.Contains(list, s.GetTaskId().GetValue()) {
-					t.Errorf("volumes:\n%s", list)
+					t.Errorf("the list of volumes does not name the task:\n%s", list)
 				}
 				if out, err := c.Command(t.Context(), rm[0], rm[1:]...).CombinedOutput(); err == nil ||
 					!strings.Contains(string(out), "is used by "+s.GetTaskId().GetValue()) {
@@ -218,32 +228,35 @@ func TestContainers(t *testing.T) {
 		}
 		if status, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
 			"ls -A /data; echo end", nil); out != "end\n" {
-			t.Errorf("%v, output %q", status, out)
+			t.Errorf("%v, output %q; want an empty volume", status, out)
 		}
 	})
+
+	// Named volumes are per principal: another principal gets an empty volume for the same name.
 	t.Run("another principal's volume", func(t *testing.T) {
 		if status, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
 			"touch /data/private; ls -A /data", nil); out != "private\n" {
-			t.Fatalf("%v, output %q", status, out)
+			t.Fatalf("%v, output %q; want only the new file", status, out)
 		}
-		f.stop()
+		f.stop() // release the offers for the next framework
 		other := subscribe(t, c, "somebody else")
 		status, out := other.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
 			"ls -A /data; echo end", nil)
 		if out != "end\n" {
-			t.Errorf("%v, output %q", status, out)
+			t.Errorf("%v, output %q; want an empty volume", status, out)
 		}
 		// The volume must not be reachable through a host path either.
 		path := filepath.Join(c.Dir, "w", "agent0", "volumes", "named")
 		status, out = other.run(fmt.Sprintf(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "%s:/data" } }`, path),
 			"ls -AR /data", nil)
 		if status.GetState() == v1.TaskState_TASK_FINISHED {
-			t.Errorf("%v, output %q", status, out)
+			t.Errorf("%v, output %q; want the task to fail", status, out)
 		}
+		// Mounting the parent directory is allowed, but "named" must show no content.
 		status, out = other.run(fmt.Sprintf(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "%s:/data" } }`,
 			filepath.Dir(path)), "ls -A /data/named; echo end", nil)
 		if out != "end\n" {
-			t.Errorf("%v, output %q", status, out)
+			t.Errorf("%v, output %q; want no volumes to be visible", status, out)
 		}
 	})
 }

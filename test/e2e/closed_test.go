@@ -26,6 +26,8 @@ type closedCluster struct {
 // rejected. The master and the agent use the default security settings. The test advances the
 // node's clock by months while one task keeps running.
 func TestClosedCluster(t *testing.T) {
+	// secondCluster only picks a work directory and the master port 5060 on the test VM (the node).
+	// The test starts this cluster itself, next to the shared one.
 	c := &closedCluster{suite: setup(t).secondCluster(t, "closed"), t: t}
 	t.Cleanup(c.remove)
 	c.startUnit("master", "--port=5060")
@@ -37,6 +39,7 @@ func TestClosedCluster(t *testing.T) {
 	c.awaitOutput("ACTIVE", "mezzo agents")
 	c.do("echo hunter2 | mezzo secret put db")
 	c.do("mezzo run -d --name=steady --cpus=0.1 --mem=32 --secret=db:/db --image=" + plainImage + " -- sleep 1000d")
+	// The second field of uid_map is the host user ID of root in the container.
 	if got := c.do(`mezzo exec steady -- sh -c "cat /db; awk '{print (\$2 > 0)}' /proc/self/uid_map"`); got != "hunter2\n1" {
 		t.Errorf("got %q, want the secret and 1 (root is mapped to another host user)", got)
 	}
@@ -47,6 +50,7 @@ func TestClosedCluster(t *testing.T) {
 
 	t.Log("the authority is rotated")
 	c.checkCertificateReplaced(func() { c.do("mezzo authority rotate --notice=0s") })
+	// The rotation is complete when the agent trusts only one root certificate again.
 	c.awaitOutput("roots: 1", "echo roots: $(grep -c BEGIN agent/identity/authority.crt)")
 
 	t.Log("certificates renew themselves after 60 days")
@@ -54,7 +58,7 @@ func TestClosedCluster(t *testing.T) {
 
 	t.Log("an agent that was off until its certificate expired needs a token, and keeps its task")
 	c.do("systemctl stop mezzo-closed-agent")
-	c.moveClock(100)
+	c.moveClock(100) // certificates are valid for 90 days
 	c.startAgent("")
 	c.awaitOutput("--join=TOKEN", "grep 'certificate expired on' "+c.work+".log")
 	c.do("systemctl stop mezzo-closed-agent")
@@ -70,13 +74,14 @@ func TestClosedCluster(t *testing.T) {
 	if c.callAsThief() == nil {
 		t.Error("the master still accepts the revoked certificate")
 	}
+	// The agent itself is disconnected too.
 	c.awaitOutput("active: 0", "all=$(mezzo agents) && echo active: $(echo $all | grep -cw ACTIVE)")
 }
 
 // script prefixes commands with shell code that enters the cluster's directory and sets PATH and
 // MEZZO_MASTER.
 func (c *closedCluster) script(commands string) string {
-	return fmt.Sprintf("mkdir -p %s; cd %[1]s; export PATH=%s:$PATH MEZZO_MASTER=%s; %s", c.work, installDir, c.master, commands)
+	return fmt.Sprintf("mkdir -p %s; cd %s; export PATH=%s:$PATH MEZZO_MASTER=%s; %s", c.work, c.work, installDir, c.master, commands)
 }
 
 // do runs commands that must succeed, and returns their output.
@@ -101,10 +106,12 @@ func (c *closedCluster) awaitOutput(want, commands string) {
 
 // startUnit starts `mezzo kind` as a transient systemd unit. kind is "master" or "agent".
 func (c *closedCluster) startUnit(kind, flags string) {
-	c.do(fmt.Sprintf("systemd-run --quiet --collect -p Delegate=yes -p StandardError=append:%[1]s.log --unit=mezzo-closed-%[2]s "+
-		"%[3]s/mezzo %[2]s --ip=%[4]s --work_dir=%[1]s/%[2]s %[5]s", c.work, kind, installDir, c.node.Address, flags))
+	c.do("systemd-run --quiet --collect -p Delegate=yes -p StandardError=append:" + c.work + ".log --unit=mezzo-closed-" + kind + " " +
+		installDir + "/mezzo " + kind + " --ip=" + c.node.Address + " --work_dir=" + c.work + "/" + kind + " " + flags)
 }
 
+// startAgent starts the agent. join is its --join flag, or empty. The host name is "stolen" because
+// the test ends by stealing its certificate and revoking that name.
 func (c *closedCluster) startAgent(join string) {
 	c.startUnit("agent", "--master="+c.master+" --port=5061 --hostname=stolen --containerd=private "+join)
 }

@@ -14,11 +14,14 @@ import (
 // TestContainerd2 checks CPU limits, memory limits, output and exit codes with a private containerd
 // 2.x. The other tests use Debian's containerd 1.6.
 func TestContainerd2(t *testing.T) {
+	// secondCluster only picks a work directory and the master port 5060 on the test VM (the node).
+	// The test starts this cluster itself, next to the shared one.
 	s := setup(t).secondCluster(t, "containerd2")
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The script prints the path of a containerd 2.x binary. The shim is in the same directory.
 	build, err := exec.CommandContext(t.Context(), filepath.Join(root, "test", "containerd2.sh")).Output()
 	if err != nil {
 		t.Fatal(err)
@@ -31,6 +34,7 @@ func TestContainerd2(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// start puts the directory first in PATH, so the agent finds this containerd.
 	if err := s.start(ctx, to, "--containerd=private"); err != nil {
 		t.Fatal(err)
 	}
@@ -51,10 +55,10 @@ func TestContainerd2(t *testing.T) {
 	}
 }
 
-// TestUnit checks that an agent that runs as a systemd unit restarts promptly while a task is
+// TestSystemdRestart checks that an agent that runs as a systemd unit restarts promptly while a task is
 // running. Its private containerd must run outside the unit, so that both containerd and the task
 // survive the restart.
-func TestUnit(t *testing.T) {
+func TestSystemdRestart(t *testing.T) {
 	s := setup(t).secondCluster(t, "unit")
 	systemdRun := "systemd-run --quiet --collect -p Delegate=yes -p StandardError=append:" + s.work + ".log --unit="
 	t.Cleanup(func() {
@@ -74,10 +78,13 @@ func TestUnit(t *testing.T) {
 	if err := s.awaitAgent(ctx); err != nil {
 		t.Fatal(err)
 	}
+
+	// Start a task, and record containerd's process ID and the task's processes and limits.
 	task := s.startTask(t, "in-unit", []string{"--cpus=0.1", "--mem=32"}, "sleep", "3600")
 	before := s.sh(t, "echo "+s.containerdPIDExpr())
 	cgroup := s.cgroup(t, task)
 	readCgroup := func() string {
+		// The limits are on the task's cgroup, and the processes are in its child "ctr".
 		return s.sh(t, "cat "+cgroup+"/ctr/cgroup.procs "+cgroup+"/cpu.max "+cgroup+"/memory.max")
 	}
 	cgroupBefore := readCgroup()

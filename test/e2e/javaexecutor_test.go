@@ -25,8 +25,11 @@ func TestJavaExecutor(t *testing.T) {
 	classpath := native.Jars(t, "org.apache.mesos:mesos:1.11.0", "com.google.protobuf:protobuf-java:3.5.0")
 	classes := native.Compile(t, classpath, "testdata/Squares.java")
 	s.installJava(t, append(filepath.SplitList(classpath), classes))
+	// java is the start of the executor's command line on the node (the test VM).
 	const java = "env MESOS_NATIVE_JAVA_LIBRARY=" + javaDir + "/libmesos.so " +
 		javaDir + "/jre/bin/java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '" + javaDir + "/classes:" + javaDir + "/jars/*' "
+	// run runs the scheduler on this machine and returns its output. memory is the limit of the
+	// executor's container in MiB, and command starts the executor.
 	run := func(memory, command string) string {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
@@ -42,14 +45,17 @@ func TestJavaExecutor(t *testing.T) {
 		return stdout.String()
 	}
 
+	// The expected sum is 0² + 1² + … + 2999².
 	if got := run("256", java+"-Xmx48m Squares executor"); got != "sum 8995500500\n" {
 		t.Errorf("the framework printed %q, want the sum of squares", got)
 	}
 
+	// A "greedy" executor allocates memory without end, and its heap may outgrow the limit.
 	got := run("192", java+"-Xmx1g Squares executor greedy")
 	if !strings.HasPrefix(got, "TASK_FAILED REASON_CONTAINER_LIMITATION_MEMORY Executor ended; memory limit ") {
 		t.Errorf("the framework printed %q, want a failure due to the memory limit", got)
 	}
+	// The scheduler prints "STATE REASON MESSAGE". `mezzo ps` must show the same message.
 	_, message, _ := strings.Cut(strings.TrimSpace(got), "MEMORY ")
 	if r := s.mezzo(t, "ps", "-a"); !strings.Contains(r.stdout, message) {
 		t.Errorf("mezzo ps does not show %q:\n%s", message, r.stdout)

@@ -63,6 +63,7 @@ func failedOrSkipped(out string) string {
 		bad = false
 	}
 	for line := range strings.Lines(out) {
+		// A name without a slash starts a new top-level test.
 		if strings.HasPrefix(line, "=== RUN   ") && !strings.Contains(line, "/") {
 			flush()
 		}

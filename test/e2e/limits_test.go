@@ -12,6 +12,10 @@ import (
 	"mezzo/api/usage"
 )
 
+// The tests in this file run mezzo on a test VM, the node. setup (suite_test.go) returns a running
+// cluster there. s.sh runs a script on the node, s.mezzo runs a mezzo command on this machine, and
+// s.await polls the master's usage report until its callback returns a task.
+
 // stat returns the counter called key from a cgroup file of "key value" lines, such as cpu.stat.
 func stat(t *testing.T, text, key string) uint64 {
 	t.Helper()
@@ -39,12 +43,15 @@ func (s *suite) checkCPULimit(t *testing.T) {
 	t.Helper()
 	task := s.startTask(t, "spin", []string{"--cpus=0.5", "--mem=32"}, "sh", "-c", "while :; do :; done")
 	cg := s.cgroup(t, task)
+	// 0.5 CPUs is a quota of 50 ms per period of 100 ms, in microseconds.
 	if got := s.sh(t, "cat "+cg+"/cpu.max"); got != "50000 100000" {
-		t.Errorf("cpu.max is %q", got)
+		t.Errorf("cpu.max is %q, want 50000 100000", got)
 	}
 	// One script reads both the clock and the counters, so that they are sampled close together.
 	const read = `cat /proc/uptime; cat `
 	first := s.sh(t, read+cg+"/cpu.stat")
+	// used is the average number of CPUs, and throttled the fraction of throttled periods. The
+	// bounds 0.475 and 0.525 below are 0.5 ± 5%.
 	var used, throttled float64
 	s.await(t, "20 s have passed, in which the task used no more than 0.5 CPUs", func(c *usage.Cluster) *usage.TaskUsage {
 		last := s.sh(t, read+cg+"/cpu.stat")
@@ -86,7 +93,8 @@ func TestMemory(t *testing.T) { setup(t).checkMemoryLimit(t) }
 func (s *suite) checkMemoryLimit(t *testing.T) {
 	t.Helper()
 	neighbour := s.startTask(t, "neighbour", []string{"--cpus=0.1", "--mem=32"}, "sleep", "3600")
-	// The shell would outlive its child if only one process were killed.
+	// dd allocates a buffer of 128 MiB, four times the limit. If only dd were killed, the shell would
+	// print "survived".
 	r := s.mezzo(t, "run", "--name=greedy", "--image="+plainImage, "--cpus=0.1", "--mem=32", "--",
 		"sh", "-c", "dd if=/dev/zero of=/dev/null bs=128M count=1; echo survived")
 	if r.code == 0 || strings.Contains(r.stdout, "survived") {
@@ -94,7 +102,7 @@ func (s *suite) checkMemoryLimit(t *testing.T) {
 	}
 	status := s.lastStatus(t, "greedy")
 	if status.GetState() != v1.TaskState_TASK_FAILED || status.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY {
-		t.Errorf("status is %v, %v", status.GetState(), status.GetReason())
+		t.Errorf("status is %v, %v, want a failure due to the memory limit", status.GetState(), status.GetReason())
 	}
 	if m := status.GetMessage(); !strings.Contains(m, "32") || !strings.Contains(strings.ToLower(m), "peak") {
 		t.Errorf("message %q does not mention both the limit and the peak usage", m)
@@ -102,6 +110,8 @@ func (s *suite) checkMemoryLimit(t *testing.T) {
 	if !strings.Contains(r.stderr, status.GetMessage()) {
 		t.Errorf("mezzo run did not print the status message: %s", r.stderr)
 	}
+
+	// The other task is unaffected.
 	c, err := s.usage(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -147,17 +157,18 @@ func TestForkBomb(t *testing.T) {
 	cg := s.cgroup(t, task)
 	limit := parseFloat(t, s.sh(t, "cat "+cg+"/pids.max"))
 	s.await(t, "the bomb was seen by the master", func(c *usage.Cluster) *usage.TaskUsage {
+		// More than 20 processes show that the bomb has started.
 		if u := byName(c, "bomb"); u.GetUsed().GetPids().GetCurrent() > 20 {
 			return u
 		}
 		return nil
 	})
-	peak := parseFloat(t, s.sh(t, "cat "+cg+"/pids.current"))
-	if peak > limit {
-		t.Errorf("%v processes, limit %v", peak, limit)
+	current := parseFloat(t, s.sh(t, "cat "+cg+"/pids.current"))
+	if current > limit {
+		t.Errorf("%v processes, limit %v", current, limit)
 	}
 	if got := s.sh(t, "echo alive"); got != "alive" {
-		t.Errorf("node said %q", got)
+		t.Errorf("echo on the node printed %q, want alive", got)
 	}
 	s.kill(t, task)
 	s.awaitNoContainers(t)
@@ -176,6 +187,7 @@ func (s *suite) awaitNoContainers(t *testing.T) {
 				return false
 			}
 		}
+		// The cgroup of every container has a child called "ctr".
 		left = s.sh(t, "find "+cgroupRoot+" -path '*mezzo*' -name ctr -type d")
 		return left == ""
 	})
@@ -184,14 +196,15 @@ func (s *suite) awaitNoContainers(t *testing.T) {
 	}
 }
 
-// TestUsageIsTheKernels checks that the master reports the kernel's numbers. Each counter must lie
+// TestUsageMatchesKernel checks that the master reports the kernel's numbers. Each counter must lie
 // between readings of the cgroup taken before and after the sample, and each limit must equal the
 // value in its cgroup file.
-func TestUsageIsTheKernels(t *testing.T) {
+func TestUsageMatchesKernel(t *testing.T) {
 	s := setup(t)
 	task := s.startTask(t, "counted", []string{"--cpus=0.3", "--mem=48"},
 		"sh", "-c", "while :; do i=0; while [ $i -lt 300 ]; do i=$((i+1)); done; sleep 1; done")
 	cg := s.cgroup(t, task)
+	// The last line is the node's time, which identifies samples taken after this reading.
 	before := s.sh(t, "cat "+cg+"/cpu.stat; date +%s.%N")
 	since := parseFloat(t, before[strings.LastIndex(before, "\n")+1:])
 	seen := s.await(t, "a newer sample arrived", func(c *usage.Cluster) *usage.TaskUsage {

@@ -33,6 +33,7 @@ func TestMachineHasCgroups2(t *testing.T) {
 // TestMachineRunsContainers checks that containerd can run a container on each node without mezzo.
 func TestMachineRunsContainers(t *testing.T) {
 	eachNode(t, func(ctx context.Context, t *testing.T, n *cluster.Node) {
+		// vm/provision.sh creates this busybox root file system.
 		got, err := n.Output(ctx, "ctr", "run", "--rm", "--rootfs", "/var/lib/mezzo-e2e/rootfs", "machine-test", "/bin/echo", "it runs")
 		if err != nil || got != "it runs" {
 			t.Errorf("container printed %q, %v", got, err)

@@ -9,10 +9,12 @@ import (
 	"mezzo/api/usage"
 )
 
-// TestOversubscription checks revocable resources in three steps. While the task "own" is idle, the
-// revocable task "spare" runs on its unused CPUs. When "own" becomes busy, it gets its CPUs back.
-// When load from outside the agent then slows "own" down, the agent evicts "spare".
+// TestOversubscription checks revocable resources in three steps. While a regular task is idle, a
+// revocable task runs on its unused CPUs. When the regular task becomes busy, it gets its CPUs back.
+// When load from outside the agent then slows it down, the agent evicts the revocable task.
 func TestOversubscription(t *testing.T) {
+	// secondCluster only picks a work directory and the master port 5060 on the test VM (the node).
+	// The test starts this cluster itself, next to the shared one.
 	s := setup(t).secondCluster(t, "slack")
 	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
@@ -26,11 +28,15 @@ func TestOversubscription(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
+	// Step 1. The regular task has 1.5 of the node's CPUs (2 by default). It is idle until the file
+	// "go" exists, and then spins in two processes.
 	const spin = "while :; do :; done"
-	own := s.startTask(t, "own", []string{"--cpus=1.5", "--mem=32"}, "sh", "-c", "until test -e go; do sleep 1; done; ("+spin+") & "+spin)
-	spare := s.startTask(t, "spare", []string{"--revocable", "--cpus=0.5", "--mem=32"}, "sh", "-c", spin)
-	if got := strings.TrimSpace(s.sh(t, "cat "+s.cgroup(t, spare)+"/cpu.weight")); got != "1" {
-		t.Errorf("cpu.weight of a task on revocable CPUs is %s", got)
+	regular := s.startTask(t, "regular", []string{"--cpus=1.5", "--mem=32"},
+		"sh", "-c", "until test -e go; do sleep 1; done; ("+spin+") & "+spin)
+	revocable := s.startTask(t, "revocable", []string{"--revocable", "--cpus=0.5", "--mem=32"}, "sh", "-c", spin)
+	if got := strings.TrimSpace(s.sh(t, "cat "+s.cgroup(t, revocable)+"/cpu.weight")); got != "1" {
+		t.Errorf("cpu.weight of a task on revocable CPUs is %s, want the minimum, 1", got)
 	}
 	usesMoreThan := func(name string, minCPUs float64) func(*usage.Cluster) *usage.TaskUsage {
 		return func(c *usage.Cluster) *usage.TaskUsage {
@@ -40,11 +46,15 @@ func TestOversubscription(t *testing.T) {
 			return nil
 		}
 	}
-	s.await(t, "the revocable task uses the idle CPUs", usesMoreThan("spare", 0.4))
-	if r := s.mezzo(t, "exec", own.GetTaskId().GetValue(), "--", "touch", "go"); r.code != 0 {
+	s.await(t, "the revocable task uses the idle CPUs", usesMoreThan("revocable", 0.4))
+
+	// Step 2: make the regular task busy.
+	if r := s.mezzo(t, "exec", regular.GetTaskId().GetValue(), "--", "touch", "go"); r.code != 0 {
 		t.Fatalf("exec: %+v", r)
 	}
-	s.await(t, "the regular task gets its CPUs back", usesMoreThan("own", 1.3))
+	s.await(t, "the regular task gets its CPUs back", usesMoreThan("regular", 1.3))
+
+	// Step 3: add load from outside the agent.
 	loadDone := make(chan struct{})
 	go func() {
 		defer close(loadDone)
@@ -53,8 +63,8 @@ func TestOversubscription(t *testing.T) {
 		_, _ = s.node.Run(ctx, "sh", "-c", "for i in 1 2 3 4; do timeout 60 sh -c '"+spin+"' & done; wait")
 	}()
 	s.await(t, "the revocable task is evicted", func(c *usage.Cluster) *usage.TaskUsage {
-		if u := byName(c, "spare"); u == nil || isTerminal(u.GetState()) {
-			return own // any non-nil value ends the wait
+		if u := byName(c, "revocable"); u == nil || isTerminal(u.GetState()) {
+			return regular // any non-nil value ends the wait
 		}
 		return nil
 	})
@@ -62,14 +72,16 @@ func TestOversubscription(t *testing.T) {
 	// eviction in the log.
 	log := s.log(ctx)
 	for _, line := range []string{"state=TASK_GONE reason=REASON_CONTAINER_PREEMPTED",
-		"Preempted because it uses revocable resources: task own-", "revocable task throttled"} {
+		"Preempted because it uses revocable resources: task regular-", "revocable task throttled"} {
 		if !strings.Contains(log, line) {
 			t.Errorf("the log lacks %q", line)
 		}
 	}
-	if out := s.sh(t, "cat "+s.cgroup(t, own)+"/cpu.max"); !strings.HasPrefix(out, "150000 ") {
+	// The regular task still has its 1.5 CPUs: 150 ms per period of 100 ms.
+	if out := s.sh(t, "cat "+s.cgroup(t, regular)+"/cpu.max"); !strings.HasPrefix(out, "150000 ") {
 		t.Errorf("cpu.max of the regular task is %s, want a quota of 150000", out)
 	}
+	// Stop the load. The brackets keep the pattern from matching this command's own shell.
 	s.sh(t, "pkill -f '[t]imeout 60 sh' || true")
 	<-loadDone
 }

@@ -24,7 +24,7 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// Paths on the node.
+// Paths on the node, which is the test VM that runs mezzo (see package cluster).
 const (
 	installDir = "/opt/mezzo-e2e"
 	work       = "/var/lib/mezzo-e2e-work"
@@ -45,6 +45,7 @@ type suite struct {
 	local *cluster.Process // the `mezzo local` process, or nil if it is stopped; guarded by mu
 }
 
+// shared holds the suite that setup returns, or the error from starting it.
 var shared struct {
 	once sync.Once
 	s    *suite
@@ -55,6 +56,7 @@ var shared struct {
 func setup(t *testing.T) *suite {
 	t.Helper()
 	shared.once.Do(func() { shared.s, shared.err = newSuite() })
+	// ErrNotExist means that there is no cluster file, and hence no VM to test on.
 	if errors.Is(shared.err, os.ErrNotExist) && os.Getenv(cluster.EnvRequired) == "" {
 		t.Skip(shared.err)
 	}
@@ -96,6 +98,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// newSuite installs mezzo on the first node and starts `mezzo local` there.
 func newSuite() (*suite, error) {
 	c, err := cluster.Load()
 	if err != nil {
@@ -146,6 +149,7 @@ func (s *suite) start(ctx context.Context, path string, flags ...string) error {
 	if err != nil {
 		return err
 	}
+	// The shell receives path as $0, and the mezzo command line as "$@".
 	args := []string{"sh", "-c", `PATH=$0:$PATH; exec "$@" >>` + s.work + `.log 2>&1`, path,
 		installDir + "/mezzo", "local", "--ip=" + ip, "--port=" + port, "--agents=1", "--work_dir=" + s.work,
 		"--insecure",                            // the tests call from another machine
@@ -245,10 +249,11 @@ func (s *suite) mezzo(t *testing.T, args ...string) result {
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
 	var exit *exec.ExitError
+	// A nonzero exit code is a result. Only a failure to run the command, or a timeout, is fatal.
 	if err != nil && !errors.As(err, &exit) || ctx.Err() != nil {
 		t.Fatalf("mezzo %s: %v\n%s%s", strings.Join(args, " "), err, &stdout, &stderr)
 	}
-	return result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+	return result{stdout: stdout.String(), stderr: stderr.String(), code: cmd.ProcessState.ExitCode()}
 }
 
 // The busybox images that install copies to the node. fullImage is built with fullOptions.
@@ -278,7 +283,7 @@ func (s *suite) kill(t *testing.T, task *usage.TaskUsage) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	cmd := s.Command(ctx, s.bin, "kill", "--master="+s.master, task.GetTaskId().GetValue())
-	out, _ := cmd.CombinedOutput()
+	out, _ := cmd.CombinedOutput() // may fail if the task has already ended
 	err := s.until(ctx, "the task has ended", func(c *usage.Cluster) bool {
 		u := byName(c, task.GetName())
 		return u == nil || isTerminal(u.GetState()) // a master that was restarted may not know it

@@ -12,7 +12,12 @@ import (
 	"mezzo/images/imagetest"
 )
 
+// The tests in this file run mezzo on a test VM, the node. setup (suite_test.go) returns a running
+// cluster there. s.sh runs a script on the node, s.mezzo runs a mezzo command on this machine, and
+// s.await polls the master's usage report until its callback returns a task.
+
 // fullOptions describes an image that sets every property that a task inherits from its image.
+// The suite installs it as fullImage. Its user "app" has the user and group ID 1000.
 var fullOptions = imagetest.Options{
 	Entrypoint: []string{"sh", "-c", `echo "user=$(id -u):$(id -g) dir=$(pwd) color=$COLOR extra=$EXTRA args=$*"`, "entry"},
 	Cmd:        []string{"from-cmd"},
@@ -54,14 +59,18 @@ echo 1 2>/dev/null >/sys/fs/cgroup/cgroup.procs && echo wrote-cgroup
 [ $(ls -d /proc/[0-9]* | wc -l) -lt 10 ] && echo own-processes-only
 `
 	r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.2", "--mem=32", "--", "sh", "-c", script)
+	// Code 1 means that the script's last check failed, which is reported below.
 	if r.code != 1 && r.code != 0 {
 		t.Fatalf("code %d: %s", r.code, r.stderr)
 	}
+	// Seccomp mode 2 means that a filter is installed. In a cgroup namespace, the task sees its
+	// cgroup as the root, "0::/".
 	for _, want := range []string{"NoNewPrivs:\t1", "Seccomp:\t2", "0::/", "own-processes-only"} {
 		if !strings.Contains(r.stdout, want) {
 			t.Errorf("output lacks %q", want)
 		}
 	}
+	// "0::/mezzo" would be the cgroup's path on the host, and the mask would be all capabilities.
 	for _, bad := range []string{"mounted", "wrote-cgroup", "0::/mezzo", "CapEff:\t000001ffffffffff"} {
 		if strings.Contains(r.stdout, bad) {
 			t.Errorf("output has %q", bad)
@@ -76,17 +85,20 @@ echo 1 2>/dev/null >/sys/fs/cgroup/cgroup.procs && echo wrote-cgroup
 // still do what images expect: open /dev/stdout, read /sys, listen on port 80 and create files.
 func TestUserNamespace(t *testing.T) {
 	s := setup(t)
+	// The second field of uid_map is the host ID of the container's root; mezzo assigns IDs from
+	// hostids.Lowest (524288) up. The nc line prints nothing unless port 80 is denied. The last line prints the
+	// owners of three files, which must all appear as root (0).
 	script := `
 awk '$2 >= 524288 {print "mapped"}' /proc/self/uid_map
 id -u
-echo named >/dev/stdout
+echo stdout >/dev/stdout
 cat /sys/fs/cgroup/cgroup.controllers >/dev/null && echo cgroups
 ls /sys/class/net | grep -x lo
 timeout 1 nc -l -p 80 2>&1 | grep -i denied
 touch /new "$MESOS_SANDBOX/new" && stat -c %u /new "$MESOS_SANDBOX/new" /bin/busybox
 `
 	r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.2", "--mem=32", "--", "sh", "-c", script)
-	if want := "mapped\n0\nnamed\ncgroups\nlo\n0\n0\n0\n"; r.stdout != want || r.code != 0 {
+	if want := "mapped\n0\nstdout\ncgroups\nlo\n0\n0\n0\n"; r.stdout != want || r.code != 0 {
 		t.Errorf("code %d, printed %q, want %q\n%s\n%s", r.code, r.stdout, want, r.stderr, s.log(t.Context()))
 	}
 }
@@ -100,6 +112,8 @@ func TestHostTask(t *testing.T) {
 	if r.code != 0 {
 		t.Fatalf("code %d: %s", r.code, r.stderr)
 	}
+	// The lines are the host name, the command line of PID 1 (systemd on the host), and the new
+	// file.
 	lines := strings.Split(r.stdout, "\n")
 	if want := s.sh(t, "cat /etc/hostname"); lines[0] != want {
 		t.Errorf("/etc/hostname is %q in the task and %q on the node", lines[0], want)
@@ -138,20 +152,23 @@ func TestFailures(t *testing.T) {
 // period.
 func TestKillGrace(t *testing.T) {
 	s := setup(t)
-	const grace = 6
+	const grace = 6 // seconds; must match --kill-grace below
 	// The task writes the guest's uptime to "term" when it handles SIGTERM, and keeps appending the
 	// uptime to "alive" until it dies. It appends because SIGKILL could arrive between truncating
 	// the file and writing to it.
-	script := `trap 'cut -d" " -f1 /proc/uptime >$MESOS_SANDBOX/term' TERM; while :; do cut -d" " -f1 /proc/uptime >>$MESOS_SANDBOX/alive; sleep 0.2; done`
+	script := `trap 'cut -d" " -f1 /proc/uptime >$MESOS_SANDBOX/term' TERM; ` +
+		`while :; do cut -d" " -f1 /proc/uptime >>$MESOS_SANDBOX/alive; sleep 0.2; done`
 	task := s.startTask(t, "stubborn", []string{"--cpus=0.5", "--mem=32", "--kill-grace=6s"}, "sh", "-c", script)
 	s.kill(t, task)
 	if got := s.lastStatus(t, "stubborn").GetState(); got != v1.TaskState_TASK_KILLED {
-		t.Errorf("state is %v", got)
+		t.Errorf("state is %v, want TASK_KILLED", got)
 	}
 	sandbox := s.sh(t, "find "+s.work+" -type d -name '"+task.GetUsed().GetContainerId().GetValue()+"' | head -n 1")
 	term := parseFloat(t, s.sh(t, "cat "+sandbox+"/term"))
 	alive := parseFloat(t, s.sh(t, "tail -n 1 "+sandbox+"/alive"))
-	if lived := alive - term; lived < grace-s.ScaleTimeout(500*time.Millisecond).Seconds() || lived > grace+s.ScaleTimeout(time.Second).Seconds() {
+	minLived := grace - s.ScaleTimeout(500*time.Millisecond).Seconds()
+	maxLived := grace + s.ScaleTimeout(time.Second).Seconds()
+	if lived := alive - term; lived < minLived || lived > maxLived {
 		t.Errorf("lived %.1f s after TERM, grace was %d s", lived, grace)
 	}
 }

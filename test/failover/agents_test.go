@@ -18,18 +18,18 @@ var (
 	deathsSeed = flag.Uint64("deaths-seed", 0, "random seed for the kills; 0 picks a new seed in each run")
 )
 
-// TestAgents kills the agent, its containerd or both at random moments. It checks that running
+// TestAgentCrashes kills the agent, its containerd or both at random moments. It checks that running
 // tasks survive, that each short task runs at most once and reaches exactly one terminal state, and
 // that no container is left behind. Short tasks record each run in a file on the host.
-func TestAgents(t *testing.T) {
-	killAtRandom(t, false)
+func TestAgentCrashes(t *testing.T) {
+	killAtRandom(t, false /* killTasks */)
 }
 
-// TestShims is like TestAgents, but also kills containerd shims and task processes. Tasks may then
+// TestShimCrashes is like TestAgentCrashes, but also kills containerd shims and task processes. Tasks may then
 // fail, but each must still reach exactly one terminal state, run at most once and leave no
 // container behind.
-func TestShims(t *testing.T) {
-	killAtRandom(t, true)
+func TestShimCrashes(t *testing.T) {
+	killAtRandom(t, true /* killTasks */)
 }
 
 // killAtRandom repeatedly kills the agent and containerd while a framework runs tasks. If killTasks
@@ -54,6 +54,9 @@ func killAtRandom(t *testing.T, killTasks bool) {
 		"--isolation=none", "--containerd=private",
 		"--resources=cpus:8;mem:4096", "--registration_backoff_factor=50ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, work) })
+
+	// The framework (framework_test.go) keeps three long tasks running and launches a stream of
+	// short ones. It validates every status update; awaitProgress and finish report violations.
 	f := newFramework(t, addr[0], "file://"+archive)
 	f.runsDir, f.tasksMayDie = runsDir, killTasks
 	f.launchLong(3)
@@ -63,12 +66,14 @@ func killAtRandom(t *testing.T, killTasks bool) {
 		agent.start()
 	}
 	for round := range *deaths {
+		// Wait for a random time, and at least until the cluster runs tasks again.
 		pause := time.After(time.Duration(rng.Int64N(int64(700 * time.Millisecond))))
-		f.awaitProgress(fmt.Sprintf("death %d", round))
+		f.awaitProgress(fmt.Sprintf("round %d", round))
 		<-pause
 		if killTasks {
 			killSome(rng, shimPIDs(work))
 			if rng.IntN(3) == 0 {
+				// This is the command line of the long tasks; see framework.tasksFor.
 				killSome(rng, findProcesses("sleep 100000; : of "+runsDir))
 			}
 		}
@@ -79,6 +84,7 @@ func killAtRandom(t *testing.T, killTasks bool) {
 			killContainerd(t, work)
 			restartAgent()
 		case 2:
+			// With killTasks, the agent and containerd stay up in this round.
 			if !killTasks {
 				restartAgent()
 			}
@@ -86,6 +92,8 @@ func killAtRandom(t *testing.T, killTasks bool) {
 			restartAgent()
 		}
 	}
+
+	// Wait for the short tasks, expect three running long tasks, and tear the framework down.
 	f.finish(3)
 	f.check()
 	t.Logf("%d launches failed", f.failedLaunches)

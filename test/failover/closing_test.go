@@ -3,16 +3,17 @@ package failover
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
 	"mezzo/internal/testenv"
 )
 
-// TestClosing checks that a running open (--insecure) cluster can be converted to a closed one,
+// TestCloseOpenCluster checks that a running open (--insecure) cluster can be converted to a closed one,
 // which requires certificates and logins. It follows docs/closing.md with three masters and an
 // agent. After each step the cluster must be usable, and its task must not have been restarted.
-func TestClosing(t *testing.T) {
+func TestCloseOpenCluster(t *testing.T) {
 	t.Setenv("MEZZO_INSECURE", "") // keep process.start from making the processes insecure by default
 	dir, archive := workspace(t)
 	credentials := filepath.Join(dir, "credentials.json")
@@ -20,17 +21,19 @@ func TestClosing(t *testing.T) {
 		[]byte(`{"credentials": [{"principal": "ann", "secret": "a", "access": "admin"}]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
+	// Start an open cluster.
 	addrs := freeAddrs(t, 4)
 	agentAddr := addrs[3]
 	addrs = addrs[:3]
 	masterList := strings.Join(addrs, ",")
 	m := &masters{t: t, addrs: addrs}
-	first := filepath.Join(dir, "m0")
-	args := func(i int, more ...string) []string {
-		return append(append(m.args(addrs[i], filepath.Join(dir, "m"+string(rune('0'+i)))), "--masters="+masterList), more...)
+	firstDir := filepath.Join(dir, "m0")
+	masterArgs := func(i int, more ...string) []string {
+		return append(append(m.args(addrs[i], filepath.Join(dir, "m"+strconv.Itoa(i))), "--masters="+masterList), more...)
 	}
 	for i := range addrs {
-		m.procs = append(m.procs, launch(t, args(i, "--insecure")...))
+		m.procs = append(m.procs, launch(t, masterArgs(i, "--insecure")...))
 	}
 	agentArgs := func(more ...string) []string {
 		return append([]string{
@@ -42,11 +45,13 @@ func TestClosing(t *testing.T) {
 	agent := launch(t, agentArgs("--insecure")...)
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, filepath.Join(dir, "a")) })
 
+	// Neither user logs in. root needs no login on a master's machine, so it keeps its access
+	// throughout. nobody has access only while the masters are open.
 	root := user{t: t, home: t.TempDir(), master: masterList}
 	nobody := user{t: t, home: "/nonexistent", master: masterList, unprivileged: true}
 	token := func(kind string) string {
 		t.Helper()
-		out, err := runMezzo(t, "token", kind, "--work_dir="+first)
+		out, err := runMezzo(t, "token", kind, "--work_dir="+firstDir)
 		_, join, found := strings.Cut(strings.TrimSpace(out), "--join=")
 		if err != nil || !found {
 			t.Fatalf("mezzo token: %v, %s", err, out)
@@ -63,6 +68,7 @@ func TestClosing(t *testing.T) {
 			tasks, err := root.run("", "ps")
 			return err == nil && strings.Contains(tasks, "RUNNING")
 		})
+		// The task prints "started" once, when it starts.
 		if out, err := root.run("", "logs", "steady"); err != nil || out != "started\n" {
 			t.Fatalf("after this step: %s: the task's output is %q, %v", after, out, err)
 		}
@@ -71,32 +77,35 @@ func TestClosing(t *testing.T) {
 		out, err := root.run("", "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
-	root.expect(false, "", "run", "--detach", "--name=steady", "--image=file://"+archive, "--", "sh", "-c", "echo started; sleep 10000")
-	checkUsable("none")
-	nobody.expect(false, "steady", "ps")
+	root.expectSuccess("", "run", "--detach", "--name=steady", "--image=file://"+archive, "--", "sh", "-c", "echo started; sleep 10000")
+	checkUsable("the task is launched")
+	nobody.expectSuccess("steady", "ps")
 
+	// Step 1: the masters accept logins and certificates, but do not require them yet.
 	logins := "--credentials=" + credentials
-	m.procs[0].restart(args(0, "--insecure", "--tls", logins)...)
+	m.procs[0].restart(masterArgs(0, "--insecure", "--tls", logins)...)
 	checkUsable("the first master has an authority")
 	for i := 1; i < len(addrs); i++ {
-		m.procs[i].restart(args(i, "--insecure", token("master"), logins)...)
+		m.procs[i].restart(masterArgs(i, "--insecure", token("master"), logins)...)
 		checkUsable("another master has a certificate")
 	}
-	nobody.expect(false, "steady", "ps")
+	nobody.expectSuccess("steady", "ps")
 
+	// Step 2: close the agent.
 	agent.restart(agentArgs(token("agent"))...)
 	checkUsable("the agent is closed")
 
+	// Last step: close the masters. From now on, callers must log in.
 	ann := user{t: t, home: t.TempDir(), master: masterList}
 	for i := range addrs {
-		m.procs[i].restart(args(i, logins)...)
+		m.procs[i].restart(masterArgs(i, logins)...)
 		checkUsable("a master is closed")
 	}
-	nobody.expect(true, "log in", "ps")
+	nobody.expectFailure("log in", "ps")
 	testenv.Until(t, "ann logs in", func() bool {
-		out, err := ann.run("a\n", "login", "--ca_cert="+filepath.Join(first, "identity", "authority.crt"), "ann")
+		out, err := ann.run("a\n", "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), "ann")
 		return err == nil && strings.Contains(out, "logged in as ann")
 	})
-	ann.expect(false, "inside", "exec", "steady", "echo", "inside")
-	ann.expect(false, "", "kill", "steady")
+	ann.expectSuccess("inside", "exec", "steady", "echo", "inside")
+	ann.expectSuccess("", "kill", "steady")
 }

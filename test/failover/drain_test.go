@@ -15,8 +15,9 @@ import (
 // TestDrain checks that `mezzo drain` kills the tasks of a custom executor and of a task group with
 // REASON_AGENT_DRAINING, and that the agent runs tasks again after it is reactivated.
 func TestDrain(t *testing.T) {
+	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
-	path := buildProgram(t, "runner")
+	executorPath := buildProgram(t, "runner")
 	command := func(c string) *v1.CommandInfo { return &v1.CommandInfo{Value: &c} }
 	task := func(o *v1.Offer, id string) *v1.TaskInfo {
 		return &v1.TaskInfo{
@@ -27,19 +28,23 @@ func TestDrain(t *testing.T) {
 	launch := func(o *v1.Offer, t *v1.TaskInfo) *v1.Offer_Operation {
 		return &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{t}}}
 	}
+
+	// Launch a task on a custom executor, testdata/runner, which runs the task's data as a command.
 	s.accept(func(o *v1.Offer) *v1.Offer_Operation {
-		x := task(o, "given")
+		x := task(o, "custom")
 		x.Data = []byte("sleep 1000")
 		x.Executor = &v1.ExecutorInfo{
-			ExecutorId: &v1.ExecutorID{Value: proto.String("own")}, Type: v1.ExecutorInfo_CUSTOM.Enum(), Command: command("exec " + path),
+			ExecutorId: &v1.ExecutorID{Value: proto.String("own")}, Type: v1.ExecutorInfo_CUSTOM.Enum(), Command: command("exec " + executorPath),
 			Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 		}
 		return launch(o, x)
 	})
-	s.awaitTask("given", v1.TaskState_TASK_RUNNING)
+	s.awaitTask("custom", v1.TaskState_TASK_RUNNING)
+
+	// Launch a task group with two tasks.
 	s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 		group := &v1.TaskGroupInfo{}
-		for _, id := range []string{"one", "two"} {
+		for _, id := range []string{"group-1", "group-2"} {
 			x := task(o, id)
 			x.Command = command("sleep 1000")
 			group.Tasks = append(group.Tasks, x)
@@ -49,24 +54,29 @@ func TestDrain(t *testing.T) {
 			TaskGroup: group,
 		}}
 	})
-	for _, id := range []string{"one", "two"} {
+	for _, id := range []string{"group-1", "group-2"} {
 		s.awaitTask(id, v1.TaskState_TASK_RUNNING)
 	}
-	agent := s.awaitTask("given", v1.TaskState_TASK_RUNNING).GetAgentId().GetValue()
+	agent := s.awaitTask("custom", v1.TaskState_TASK_RUNNING).GetAgentId().GetValue()
 	mezzo := func(args ...string) {
 		t.Helper()
 		if out, err := exec.CommandContext(t.Context(), native.Binary(t), append(args, "--master="+s.master)...).CombinedOutput(); err != nil {
 			t.Fatalf("mezzo %s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
+
+	// Draining must kill all three tasks.
 	mezzo("drain", agent, "--grace=1s")
-	for _, id := range []string{"given", "one", "two"} {
+	for _, id := range []string{"custom", "group-1", "group-2"} {
 		if st := s.awaitTask(id, v1.TaskState_TASK_KILLED); st.GetReason() != v1.TaskStatus_REASON_AGENT_DRAINING {
 			t.Errorf("terminal status of %s is %v, want REASON_AGENT_DRAINING", id, st)
 		}
 	}
 	// Draining leaves the custom executor running. Shutting it down is up to its framework.
+	// There is one containerd shim per container.
 	testenv.Until(t, "only the executor is left", func() bool { return len(shimPIDs(s.work)) == 1 })
+
+	// The reactivated agent runs tasks again.
 	mezzo("agents", "reactivate", agent)
 	s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 		x := task(o, "again")

@@ -16,24 +16,28 @@ import (
 // checks that every task reaches exactly one terminal state and that no container is left behind.
 // Four executors share the agent, and run tasks that succeed, fail or keep running.
 func TestExecutorDeaths(t *testing.T) {
+	// The flags -deaths (the number of rounds) and -deaths-seed are defined in agents_test.go.
 	seed := *deathsSeed
 	if seed == 0 {
 		seed = uint64(time.Now().UnixNano())
 	}
 	t.Logf("-deaths-seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 2))
+	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
-	path := buildProgram(t, "runner")
+	// The executor, testdata/runner, runs each task's data as a shell command.
+	executorPath := buildProgram(t, "runner")
 	executors := make([]*v1.ExecutorInfo, 4)
 	for i := range executors {
 		executors[i] = &v1.ExecutorInfo{
 			ExecutorId: &v1.ExecutorID{Value: proto.String(fmt.Sprint("x", i))}, Type: v1.ExecutorInfo_CUSTOM.Enum(),
-			Command:   &v1.CommandInfo{Value: proto.String("exec " + path)},
+			Command:   &v1.CommandInfo{Value: proto.String("exec " + executorPath)},
 			Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 		}
 	}
 	var agentID *v1.AgentID
-	tasks := 0
+	tasks := 0 // number launched so far; their IDs are t0, t1, …
+	// launchSome launches three tasks on a random executor.
 	launchSome := func() {
 		x := executors[rng.IntN(len(executors))]
 		s.accept(func(o *v1.Offer) *v1.Offer_Operation {
@@ -50,10 +54,12 @@ func TestExecutorDeaths(t *testing.T) {
 			return op
 		})
 	}
+
+	// Each round launches tasks, waits for a random time and injects a random fault.
 	for range *deaths {
 		launchSome()
 		<-time.After(time.Duration(rng.Int64N(int64(600 * time.Millisecond))))
-		executorPIDs := findProcesses(path)
+		executorPIDs := findProcesses(executorPath)
 		switch rng.IntN(6) {
 		case 0:
 			s.agent.kill()
@@ -82,7 +88,7 @@ func TestExecutorDeaths(t *testing.T) {
 					continue
 				}
 				if was, ok := all[id]; ok && was != st.GetState() {
-					t.Errorf("%s ended as %v, and as %v", id, was, st.GetState())
+					t.Errorf("task %s has two terminal states: %v and %v", id, was, st.GetState())
 				}
 				all[id] = st.GetState()
 			}
@@ -110,6 +116,8 @@ func TestExecutorDeaths(t *testing.T) {
 		}
 		return false
 	})
+
+	// Make sure that the run covered both successful and failed tasks.
 	count := map[v1.TaskState]int{}
 	for _, state := range terminalStates() {
 		count[state]++
@@ -118,10 +126,12 @@ func TestExecutorDeaths(t *testing.T) {
 	if count[v1.TaskState_TASK_FINISHED] == 0 || count[v1.TaskState_TASK_FAILED] == 0 {
 		t.Error("want at least one finished and one failed task")
 	}
+
+	// Executors outlive their tasks, so shut them down before looking for leftovers.
 	for _, x := range executors {
 		if err := s.client.Shutdown(t.Context(), x.ExecutorId, agentID); err != nil {
 			t.Fatal(err)
 		}
 	}
-	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(s.work)) == 0 && len(findProcesses(path)) == 0 })
+	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(s.work)) == 0 && len(findProcesses(executorPath)) == 0 })
 }

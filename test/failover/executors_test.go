@@ -18,6 +18,7 @@ import (
 // survives an agent restart, and that both its shutdown and its crash are reported. The executor is
 // testdata/runner, which uses package executor.
 func TestExecutor(t *testing.T) {
+	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
 	testExecutor(t, s, buildProgram(t, "runner"))
 }
@@ -30,6 +31,8 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 		Command:   &v1.CommandInfo{Value: proto.String("exec " + path)},
 		Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 	}
+	// launchTasks launches tasks, a map from task ID to shell command, on executor x. The executor
+	// reads the command from the task's data.
 	launchTasks := func(x *v1.ExecutorInfo, tasks map[string]string) {
 		s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 			op := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{}}
@@ -42,6 +45,8 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 			return op
 		})
 	}
+
+	// Four tasks run in the executor's single container.
 	launchTasks(custom, map[string]string{"quick": "exit 0", "bad": "exit 3", "long": "sleep 1000", "victim": "sleep 1000"})
 	s.awaitTask("quick", v1.TaskState_TASK_FINISHED)
 	s.awaitTask("bad", v1.TaskState_TASK_FAILED)
@@ -49,7 +54,7 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 	s.awaitTask("victim", v1.TaskState_TASK_RUNNING)
 	if st.GetExecutorId().GetValue() != "own" || st.GetSource() != v1.TaskStatus_SOURCE_EXECUTOR ||
 		st.GetContainerStatus().GetContainerId() == nil {
-		t.Errorf("status %v", st)
+		t.Errorf("status is %v, want the executor's ID, SOURCE_EXECUTOR and a container ID", st)
 	}
 	agentID := st.GetAgentId()
 	var containers []struct {
@@ -58,9 +63,11 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 	}
 	if code := get(s.agentAddr, "/containers", &containers); code != 200 || len(containers) != 1 || containers[0].Executor != "own" ||
 		containers[0].Container != st.GetContainerStatus().GetContainerId().GetValue() {
-		t.Errorf("/containers: %d, %v", code, containers)
+		t.Errorf("/containers: %d, %v; want only the executor's container", code, containers)
 	}
 
+	// The executor echoes a message with the number of its running tasks appended. Here those are
+	// "long" and "victim".
 	if err := s.client.Message(t.Context(), custom.ExecutorId, agentID, []byte("how many")); err != nil {
 		t.Fatal(err)
 	}
@@ -96,11 +103,14 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 	testenv.Until(t, "the executor's exit is reported", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		// A FAILURE event reports an executor's exit, even a clean one with status 0.
 		return len(s.failures) > 0 && s.failures[len(s.failures)-1].GetExecutorId().GetValue() == "own" &&
 			s.failures[len(s.failures)-1].GetStatus() == 0
 	})
 	launchTasks(custom, map[string]string{"again": "sleep 1000"})
 	s.awaitTask("again", v1.TaskState_TASK_RUNNING)
+
+	// When the executor crashes, its task fails.
 	if out, err := exec.Command("pkill", "-9", "-f", path).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -110,10 +120,10 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 	}
 
 	// A task fails if its executor never subscribes or cannot be started.
-	mute := proto.CloneOf(custom)
-	mute.ExecutorId, mute.Command = &v1.ExecutorID{Value: proto.String("mute")}, &v1.CommandInfo{Value: proto.String("sleep 1000")}
-	launchTasks(mute, map[string]string{"unheard": "true"})
-	if st := s.awaitTask("unheard", v1.TaskState_TASK_FAILED); st.GetReason() != v1.TaskStatus_REASON_EXECUTOR_REGISTRATION_TIMEOUT {
+	silent := proto.CloneOf(custom)
+	silent.ExecutorId, silent.Command = &v1.ExecutorID{Value: proto.String("silent")}, &v1.CommandInfo{Value: proto.String("sleep 1000")}
+	launchTasks(silent, map[string]string{"undelivered": "true"})
+	if st := s.awaitTask("undelivered", v1.TaskState_TASK_FAILED); st.GetReason() != v1.TaskStatus_REASON_EXECUTOR_REGISTRATION_TIMEOUT {
 		t.Errorf("status of a task whose executor never subscribes: %v", st)
 	}
 	unstartable := proto.CloneOf(custom)
@@ -131,6 +141,8 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 // killed and restarted midway.
 func TestGroup(t *testing.T) {
 	s := newTestCluster(t)
+	// launchGroup launches tasks, a map from task ID to shell command, as one group. Each task
+	// mounts the same directory of the executor's sandbox at /shared.
 	launchGroup := func(executor string, tasks map[string]string) {
 		s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 			group := &v1.TaskGroupInfo{}
@@ -161,15 +173,20 @@ func TestGroup(t *testing.T) {
 			}}
 		})
 	}
+
+	// "observer" finishes only after "reader" has seen the file from "writer".
 	launchGroup("pod", map[string]string{
-		"writer": "echo hello > /shared/file; sleep 1000",
-		"reader": "until grep -q hello /shared/file; do sleep 0.1; done; touch /shared/seen; sleep 1000",
-		"both":   "until test -e /shared/seen; do sleep 0.1; done; exit 0",
+		"writer":   "echo hello > /shared/file; sleep 1000",
+		"reader":   "until grep -q hello /shared/file; do sleep 0.1; done; touch /shared/seen; sleep 1000",
+		"observer": "until test -e /shared/seen; do sleep 0.1; done; exit 0",
 	})
-	st := s.awaitTask("both", v1.TaskState_TASK_FINISHED) // a successful exit does not kill the group
+	st := s.awaitTask("observer", v1.TaskState_TASK_FINISHED) // a successful exit does not kill the group
 	if id := st.GetContainerStatus().GetContainerId(); st.GetExecutorId().GetValue() != "pod" || id.GetParent() == nil {
-		t.Errorf("status %v", st)
+		t.Errorf("status is %v, want the executor's ID and a nested container", st)
 	}
+
+	// Add a second group to the same executor. After an agent restart, killing "writer" must kill
+	// the rest of the first group, but not the second group.
 	launchGroup("pod", map[string]string{"other": "sleep 1000"})
 	for _, id := range []string{"writer", "reader", "other"} {
 		s.awaitTask(id, v1.TaskState_TASK_RUNNING)
@@ -184,12 +201,16 @@ func TestGroup(t *testing.T) {
 		t.Errorf("the reader's status does not name the writer as the cause: %v", st)
 	}
 	s.awaitTask("other", v1.TaskState_TASK_RUNNING)
-	launchGroup("second", map[string]string{"fails": "sleep 0.3; exit 4", "innocent": "sleep 1000"})
+
+	// A task that fails, whether later or right at its start, also takes its group down.
+	launchGroup("second", map[string]string{"fails": "sleep 0.3; exit 4", "sibling": "sleep 1000"})
 	s.awaitTask("fails", v1.TaskState_TASK_FAILED)
-	s.awaitTask("innocent", v1.TaskState_TASK_KILLED)
+	s.awaitTask("sibling", v1.TaskState_TASK_KILLED)
 	launchGroup("third", map[string]string{"fine": "sleep 1000", "unstartable": "exec /none"})
 	s.awaitTask("unstartable", v1.TaskState_TASK_FAILED)
 	s.awaitTask("fine", v1.TaskState_TASK_KILLED)
+
+	// Shutting the first executor down kills its remaining group.
 	if err := s.client.Shutdown(t.Context(), &v1.ExecutorID{Value: proto.String("pod")}, st.GetAgentId()); err != nil {
 		t.Fatal(err)
 	}

@@ -15,16 +15,16 @@ import (
 
 var rounds = flag.Int("rounds", 6, "number of leader failovers")
 
-// TestLeaders checks that leader failovers neither lose a task nor run one twice, and that the
+// TestLeaderFailover checks that leader failovers neither lose a task nor run one twice, and that the
 // framework keeps its ID. It kills or suspends the leader repeatedly while a framework runs a few
 // long tasks and many short ones.
-func TestLeaders(t *testing.T) {
+func TestLeaderFailover(t *testing.T) {
 	addrs := freeAddrs(t, 3)
 	list := strings.Join(addrs, ",")
 	testFailovers(t, addrs, list, *rounds, "--masters="+list)
 }
 
-// TestZooKeeper is like TestLeaders, but the masters elect their leader through ZooKeeper.
+// TestZooKeeper is like TestLeaderFailover, but the masters elect their leader through ZooKeeper.
 func TestZooKeeper(t *testing.T) {
 	zk := "zk://" + startZooKeeper(t) + "/some/mesos"
 	testFailovers(t, freeAddrs(t, 3), zk, min(*rounds, 3), "--zk="+zk, "--quorum=2", "--zk_session_timeout=2secs")
@@ -41,30 +41,37 @@ func testFailovers(t *testing.T, addrs []string, masterFlag string, rounds int, 
 		"--isolation=none", "--containerd=private",
 		"--resources=cpus:8;mem:4096", "--registration_backoff_factor=100ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, dir+"/a") })
+
+	// The framework (framework_test.go) keeps three long tasks running and launches a stream of
+	// short ones. It validates every status update; awaitProgress and finish report violations.
 	f := newFramework(t, masterFlag, "file://"+archive)
 	f.launchLong(3)
 	f.startShortTasks()
 	for round := range rounds {
 		f.awaitProgress(fmt.Sprintf("round %d begins", round))
-		lost := m.awaitLeader()
+		oldLeader := m.awaitLeader()
+		// Two rounds out of three kill the leader, and the third suspends it.
 		switch round % 3 {
 		case 0, 1:
-			m.procs[lost].kill()
-			m.awaitLeader(lost)
-			f.awaitProgress(fmt.Sprintf("round %d goes on without master %d", round, lost))
-			m.procs[lost].start()
+			m.procs[oldLeader].kill()
+			m.awaitLeader(oldLeader) // waits for a different leader
+			f.awaitProgress(fmt.Sprintf("round %d goes on without master %d", round, oldLeader))
+			m.procs[oldLeader].start()
 		case 2:
-			m.procs[lost].signal(syscall.SIGSTOP)
-			m.awaitLeader(lost)
+			m.procs[oldLeader].signal(syscall.SIGSTOP)
+			m.awaitLeader(oldLeader)
 			// A suspended master keeps its connections open, so its clients do not notice the new
 			// leader yet. Once resumed, it must step down and redirect them.
-			m.procs[lost].signal(syscall.SIGCONT)
+			m.procs[oldLeader].signal(syscall.SIGCONT)
 			testenv.Until(t, "the resumed master redirects to the new leader",
-				func() bool { return get(addrs[lost], "/state", nil) == http.StatusTemporaryRedirect })
+				func() bool { return get(addrs[oldLeader], "/state", nil) == http.StatusTemporaryRedirect })
 		}
 	}
+
+	// Wait for the short tasks, expect three running long tasks, and tear the framework down.
 	f.finish(3)
 	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(dir+"/a")) == 0 })
+	// The command line must find the leader with the same --master value.
 	if out, err := exec.Command(native.Binary(t), "agents", "--master="+masterFlag).CombinedOutput(); err != nil ||
 		!strings.Contains(string(out), "127.0.0.1") && !strings.Contains(string(out), "active") {
 		t.Errorf("mezzo agents --master=%s: %v\n%s", masterFlag, err, out)

@@ -17,12 +17,14 @@ import (
 func TestHistory(t *testing.T) {
 	dir, image := workspace(t)
 	addr := freeAddrs(t, 1)
+	// With these flags, an agent becomes unreachable after 3 seconds without a response.
 	m := launchMasters(t, addr, "--agent_ping_timeout=1secs", "--max_agent_ping_timeouts=3")
 	m.awaitLeader()
 	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--hostname=host1", "--master="+addr[0],
 		"--work_dir="+dir+"/a", "--isolation=none",
 		"--containerd=private", "--resources=cpus:8;mem:4096", "--registration_backoff_factor=50ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, dir+"/a") })
+	// mezzo runs a command and returns its output, prefixed with "failed: " if it fails.
 	mezzo := func(args ...string) string {
 		c := exec.CommandContext(t.Context(), native.Binary(t), args...)
 		c.Env = append(os.Environ(), "MEZZO_MASTER="+addr[0])
@@ -32,6 +34,7 @@ func TestHistory(t *testing.T) {
 		}
 		return string(out)
 	}
+	// awaitOutput repeats `mezzo args…` until its output contains text.
 	awaitOutput := func(text string, args ...string) {
 		t.Helper()
 		last := ""
@@ -45,26 +48,32 @@ func TestHistory(t *testing.T) {
 			return strings.Contains(last, text)
 		})
 	}
+
+	// Run one task that fails and one that keeps running.
 	awaitOutput("ACTIVE", "agents")
-	for name, script := range map[string]string{"doomed": "echo famous last words; exit 3", "stays": "sleep 1000"} {
+	for name, script := range map[string]string{"failing": "echo final output; exit 3", "sleeper": "sleep 1000"} {
 		if out := mezzo("run", "--detach", "--name="+name, "--image=file://"+image, "--", "sh", "-c", script); strings.HasPrefix(out, "failed") {
 			t.Fatal(out)
 		}
 	}
-	awaitOutput("famous last words", "describe", "doomed")
+	awaitOutput("final output", "describe", "failing")
 
+	// Both tasks are still listed after a master restart. A task's ID is its name followed by a dash
+	// and a suffix.
 	m.procs[0].kill()
 	m.procs[0].start()
 	m.awaitLeader()
-	awaitOutput("famous last words", "describe", "doomed")
-	awaitOutput("stays-", "ps")
-	if all := mezzo("ps", "--all"); !strings.Contains(all, "doomed-") || !strings.Contains(all, "FAILED") {
+	awaitOutput("final output", "describe", "failing")
+	awaitOutput("sleeper-", "ps")
+	if all := mezzo("ps", "--all"); !strings.Contains(all, "failing-") || !strings.Contains(all, "FAILED") {
 		t.Errorf("after a failover the master's tasks are:\n%s", all)
 	}
 	if out := mezzo("drain", "host1", "--grace=0s"); !strings.HasSuffix(out, "\tDRAINED\n") {
 		t.Errorf("drain: %s", out)
 	}
 
+	// Agents store the history, so `ps --all` must name an agent that it cannot query. When the
+	// agent returns, it is still drained.
 	agent.kill()
 	awaitOutput("UNREACHABLE", "agents")
 	awaitOutput("host1 (it is unreachable)", "ps", "--all")

@@ -14,8 +14,9 @@ import (
 // TestIdleAgent checks that an agent that is stopped with SIGTERM leaves its private containerd
 // running if it has a task, and shuts containerd down otherwise.
 func TestIdleAgent(t *testing.T) {
+	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
-	id, command := "t", "while [ ! -e gate ]; do sleep 0.05; done"
+	id, command := "t", "while [ ! -e gate ]; do sleep 0.05; done" // runs until killed: nothing creates the file
 	s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 		return &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{{
 			Name: &id, TaskId: &v1.TaskID{Value: &id}, AgentId: o.GetAgentId(), Command: &v1.CommandInfo{Value: &command},
@@ -27,10 +28,14 @@ func TestIdleAgent(t *testing.T) {
 		s.agent.signal(syscall.SIGTERM)
 		<-s.agent.done
 	}
+
+	// With a task, containerd and the task's shim outlive the agent.
 	stop()
 	if len(containerdPIDs(s.work)) != 1 || len(shimPIDs(s.work)) != 1 {
-		t.Fatalf("with a task, containerd is %v and shims are %v", containerdPIDs(s.work), shimPIDs(s.work))
+		t.Fatalf("with a task: containerd PIDs %v, shim PIDs %v, want one of each", containerdPIDs(s.work), shimPIDs(s.work))
 	}
+
+	// Kill the task and stop the agent again. This time nothing may be left.
 	s.agent.start()
 	if err := s.client.Kill(t.Context(), &v1.TaskID{Value: &id}, nil,
 		&v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(0)}}); err != nil {

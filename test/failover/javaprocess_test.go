@@ -17,7 +17,7 @@ import (
 // javaProcess is a running JVM. It collects stdout and stderr so that a test can wait for output.
 type javaProcess struct {
 	t    *testing.T
-	done chan error
+	done chan error // buffered; receives the result of cmd.Wait
 
 	mu  sync.Mutex
 	out bytes.Buffer
@@ -78,6 +78,7 @@ func (p *javaProcess) checkPrinted(line string) {
 	}
 }
 
+// wait waits for the JVM to exit and returns the result of cmd.Wait. Call it at most once.
 func (p *javaProcess) wait() error {
 	p.t.Helper()
 	select {

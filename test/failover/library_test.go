@@ -19,6 +19,8 @@ func TestLibraryInTasks(t *testing.T) {
 	if err := os.WriteFile(library, []byte("library"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	// MEZZO_LIBMESOS tells the agent that newTestCluster starts where the library is. AddLibmesos
+	// labels the fixture's framework as one that uses it.
 	t.Setenv("MEZZO_LIBMESOS", library)
 	s := newTestCluster(t, labels.AddLibmesos)
 	for id, container := range map[string]*v1.ContainerInfo{
@@ -27,6 +29,7 @@ func TestLibraryInTasks(t *testing.T) {
 			Type: v1.Image_DOCKER.Enum(), Docker: &v1.Image_Docker{Name: &s.image},
 		}}},
 	} {
+		// The task succeeds only if both variables name a file that contains "library".
 		s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 			return &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{{
 				Name: &id, TaskId: &v1.TaskID{Value: &id}, AgentId: o.GetAgentId(), Container: container,

@@ -10,11 +10,12 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestMany checks that an agent can handle 200 tasks that are launched in one ACCEPT call. The
+// TestManyTasks checks that an agent can handle 200 tasks that are launched in one ACCEPT call. The
 // agent is killed and restarted three times: while the tasks start, while they run and while they
 // are being killed.
-func TestMany(t *testing.T) {
+func TestManyTasks(t *testing.T) {
 	const n = 200
+	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
 	id := func(i int) string { return fmt.Sprint("many-", i) }
 	var agentID *v1.AgentID
@@ -64,14 +65,21 @@ func TestMany(t *testing.T) {
 		s.agent.kill()
 		s.agent.start()
 	}
+
+	// First restart: while the tasks start. Each wait has its own timeout, so the extra wait for
+	// half of the tasks gives a slow machine more time.
 	testenv.Until(t, "a quarter of the tasks are running", func() bool { return countReached(v1.TaskState_TASK_RUNNING) >= n/4 })
 	restartAgent()
 	testenv.Until(t, "half of the tasks are running", func() bool { return countReached(v1.TaskState_TASK_RUNNING) >= n/2 })
 	testenv.Until(t, "all tasks are running", func() bool { return countReached(v1.TaskState_TASK_RUNNING) == n })
-	if got := len(shimPIDs(s.work)); got != n {
+	if got := len(shimPIDs(s.work)); got != n { // one containerd shim per container
 		t.Errorf("%d containers for %d tasks", got, n)
 	}
+
+	// Second restart: while all tasks run.
 	restartAgent()
+
+	// Third restart: while the tasks are being killed.
 	for i := range n {
 		if err := s.client.Kill(t.Context(), &v1.TaskID{Value: proto.String(id(i))}, agentID, nil); err != nil {
 			t.Fatal(err)

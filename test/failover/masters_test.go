@@ -30,7 +30,7 @@ func freeAddrs(t testing.TB, n int) (addrs []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer l.Close()
+		defer l.Close() // stays open until the return, so that no port is picked twice
 		addrs = append(addrs, l.Addr().String())
 	}
 	return addrs
@@ -63,7 +63,10 @@ func get(addr, path string, into any) int {
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	if err != nil || into != nil && resp.StatusCode == http.StatusOK && json.Unmarshal(body, into) != nil {
+	if err != nil {
+		return 0
+	}
+	if into != nil && resp.StatusCode == http.StatusOK && json.Unmarshal(body, into) != nil {
 		return 0
 	}
 	return resp.StatusCode

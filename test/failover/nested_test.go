@@ -12,17 +12,19 @@ import (
 // TestNested checks that nested and standalone containers, launched through the agent's operator
 // API, run with their own images, survive a SIGKILL of the agent and report their exit status.
 func TestNested(t *testing.T) {
+	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
+	// Launch a task whose container is the parent of the nested containers.
 	s.accept(func(o *v1.Offer) *v1.Offer_Operation {
 		return &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{{
-			Name: proto.String("around"), TaskId: &v1.TaskID{Value: proto.String("around")}, AgentId: o.GetAgentId(),
+			Name: proto.String("parent"), TaskId: &v1.TaskID{Value: proto.String("parent")}, AgentId: o.GetAgentId(),
 			Command: &v1.CommandInfo{Value: proto.String("sleep 1000")}, Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 		}}}}
 	})
-	st := s.awaitTask("around", v1.TaskState_TASK_RUNNING)
+	st := s.awaitTask("parent", v1.TaskState_TASK_RUNNING)
 	parentID := object{"value": st.GetContainerStatus().GetContainerId().GetValue()}
 	nestedID := func(name string) object { return object{"value": name, "parent": parentID} }
-	standaloneID := object{"value": "alone"}
+	standaloneID := object{"value": "standalone"}
 	image := object{"type": "MESOS", "mesos": object{"image": object{"type": "DOCKER", "docker": object{"name": s.image}}}}
 	launch := func(id object, command string) {
 		t.Helper()
@@ -41,18 +43,23 @@ func TestNested(t *testing.T) {
 		result, _ := answer["wait_container"].(object)
 		return result
 	}
-	launch(nestedID("side"), "echo beside; trap 'exit 7' TERM; while :; do sleep 0.1; done")
-	launch(nestedID("stays"), "sleep 1000")
+
+	// Launch three nested containers and a standalone one.
+	launch(nestedID("traps-term"), "echo beside; trap 'exit 7' TERM; while :; do sleep 0.1; done")
+	launch(nestedID("sleeper"), "sleep 1000")
 	launch(nestedID("quick"), "exit 2")
 	launch(standaloneID, "sleep 1000")
 	// exit_status is a wait(2) status: the exit code times 256, or the number of the fatal signal.
-	if result := wait(nestedID("quick")); result["exit_status"] != 512.0 {
+	// JSON numbers are decoded as float64.
+	if result := wait(nestedID("quick")); result["exit_status"] != 2*256.0 {
 		t.Errorf("container quick: %v, want exit status 512", result)
 	}
+	// Each container has one containerd shim. The parent and three others are still running.
 	if n := len(shimPIDs(s.work)); n < 4 {
-		t.Errorf("%d containers, want 4", n)
+		t.Errorf("%d containers, want at least 4", n)
 	}
 
+	// The restarted agent must still know the running containers and the exit status of "quick".
 	s.agent.kill()
 	s.agent.start()
 	testenv.Until(t, "the agent is back", func() bool {
@@ -64,12 +71,14 @@ func TestNested(t *testing.T) {
 	}}); code != 202 {
 		t.Errorf("launching a container that is already running: %d, want 202", code)
 	}
-	if result := wait(nestedID("quick")); result["exit_status"] != 512.0 {
+	if result := wait(nestedID("quick")); result["exit_status"] != 2*256.0 {
 		t.Errorf("container quick after the restart: %v, want exit status 512", result)
 	}
-	for id, signal := range map[string]int{"side": 15, "alone": 9} {
+
+	// On SIGTERM (15), "traps-term" exits with code 7. "standalone" dies of SIGKILL (9).
+	for id, signal := range map[string]int{"traps-term": 15, "standalone": 9} {
 		containerID, want := nestedID(id), 7*256.0
-		if id == "alone" {
+		if id == "standalone" {
 			containerID, want = standaloneID, 9.0
 		}
 		if code, _ := s.agentCall(object{"type": "KILL_CONTAINER",
@@ -83,9 +92,11 @@ func TestNested(t *testing.T) {
 			t.Errorf("remove %s: %d", id, code)
 		}
 	}
+
+	// Killing the parent task also removes "sleeper", which is still running inside it.
 	if err := s.client.Kill(t.Context(), st.GetTaskId(), st.GetAgentId(), nil); err != nil {
 		t.Fatal(err)
 	}
-	s.awaitTask("around", v1.TaskState_TASK_KILLED)
+	s.awaitTask("parent", v1.TaskState_TASK_KILLED)
 	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(s.work)) == 0 })
 }

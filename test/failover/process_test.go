@@ -62,6 +62,7 @@ func launchAs(t testing.TB, bin string, args ...string) *process {
 	return p
 }
 
+// start starts a new run of the process. The previous run, if any, must have exited.
 func (p *process) start() {
 	p.t.Helper()
 	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -75,6 +76,7 @@ func (p *process) start() {
 	}
 	p.cmd = exec.Command(bin, p.args...)
 	p.cmd.Stdout, p.cmd.Stderr = log, log
+	// Ignore any MEZZO_MASTER in the developer's environment.
 	p.cmd.Env = append(os.Environ(), "MEZZO_MASTER=")
 	if _, isSet := os.LookupEnv("MEZZO_INSECURE"); !isSet {
 		// Most tests are not about authentication, so it is off by default. Flags override this
@@ -91,6 +93,7 @@ func (p *process) start() {
 
 func (p *process) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) } // it may have ended
 
+// kill sends SIGKILL and waits for the process to exit.
 func (p *process) kill() {
 	p.signal(syscall.SIGKILL)
 	<-p.done

@@ -19,6 +19,7 @@ func documentedCommands(t *testing.T, page, words, dir string) (commands [][]str
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Examples are indented lines that begin with "mezzo".
 	for _, m := range regexp.MustCompile(`(?m)^ +mezzo (.*)$`).FindAllStringSubmatch(string(text), -1) {
 		if strings.Contains(m[1], words) {
 			commands = append(commands, strings.Fields(strings.ReplaceAll(m[1], "/var/lib/mezzo/master", dir)))
@@ -46,11 +47,15 @@ func TestRecoverLog(t *testing.T) {
 	if out, err := runMezzo(t, "weights", "set", "web=2.5", both); err != nil {
 		t.Fatal(err, out)
 	}
+
+	// Master 1 is lost. Master 0 alone is no quorum, so it can neither lead nor remove master 1.
 	procs[1].kill()
 	testenv.Until(t, "the survivor steps down", func() bool { return get(addrs[0], "/state", nil) == http.StatusServiceUnavailable })
 	if out, err := runMezzo(t, "log", "remove", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "mezzo log recover") {
 		t.Errorf("mezzo log remove without a leader: %v, %s", err, out)
 	}
+
+	// Recovery must fail while master 0 is running, and succeed once it is stopped.
 	for _, c := range documentedCommands(t, "replog.md", "log recover", dirs[0]) {
 		if out, err := runMezzo(t, c...); err == nil {
 			t.Errorf("recovered a log that is in use: %s", out)
@@ -87,19 +92,21 @@ func TestRecoverLog(t *testing.T) {
 	procs[1].start()
 	testenv.Until(t, "both masters are voters", func() bool {
 		out, _ := runMezzo(t, "log", "status", "--master="+addrs[0])
+		// The output includes "any 2 of A, B form a quorum".
 		return strings.Contains(out, "2 of "+strings.Join(addrs, ", "))
 	})
 }
 
-// TestStrangeReplica checks that a single master does not give a vote in its replicated log to a
+// TestUnknownReplica checks that a single master does not give a vote in its replicated log to a
 // master that it was not configured with. It must therefore still be able to become the leader
 // after the unknown master is gone.
-func TestStrangeReplica(t *testing.T) {
+func TestUnknownReplica(t *testing.T) {
 	addrs := freeAddrs(t, 2)
 	m := &masters{t: t, addrs: addrs[:1]}
 	lone := launch(t, m.args(addrs[0], t.TempDir())...)
 	m.awaitLeader()
-	stranger := launch(t, append(m.args(addrs[1], t.TempDir()), "--masters="+strings.Join(addrs, ","))...)
+	// The second master lists both addresses, but the first was started without --masters.
+	unknown := launch(t, append(m.args(addrs[1], t.TempDir()), "--masters="+strings.Join(addrs, ","))...)
 	testenv.Until(t, "the unknown master is a learner", func() bool {
 		out, _ := runMezzo(t, "log", "status", "--master="+addrs[0])
 		return strings.Contains(out, "without a vote: "+addrs[1])
@@ -108,7 +115,8 @@ func TestStrangeReplica(t *testing.T) {
 		!strings.Contains(out, "none of the replicas that the leader was started with") {
 		t.Errorf("mezzo log add for the unknown master: %v, %s", err, out)
 	}
-	stranger.kill()
+	// If the second master had become a voter, the first would now lack a quorum.
+	unknown.kill()
 	lone.kill()
 	lone.start()
 	m.awaitLeader()

@@ -28,21 +28,22 @@ func hash(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(v
 // hashes of the secrets. The test then searches for the values in command output, HTTP endpoints,
 // logs and the work directories of the masters and the agent.
 func TestSecrets(t *testing.T) {
+	// Start two masters and an agent, all with work directories below dir.
 	dir, _ := workspace(t)
 	addrs := freeAddrs(t, 2)
 	list := strings.Join(addrs, ",")
 	m := &masters{t: t, addrs: addrs}
-	first, credentials := filepath.Join(dir, "m0"), filepath.Join(t.TempDir(), "credentials.json")
+	firstDir, credentials := filepath.Join(dir, "m0"), filepath.Join(t.TempDir(), "credentials.json")
 	const logins = `{"credentials": [{"principal": "ann", "secret": "a", "access": "admin"}]}`
 	if err := os.WriteFile(credentials, []byte(logins), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	common := []string{"--masters=" + list, "--credentials=" + credentials}
-	m.procs = append(m.procs, launch(t, append(append(m.args(addrs[0], first), common...), "--tls")...))
+	m.procs = append(m.procs, launch(t, append(append(m.args(addrs[0], firstDir), common...), "--tls")...))
 	token := func(kind string) (join string) {
 		t.Helper()
 		testenv.Until(t, "the first master has an authority", func() bool {
-			out, err := runMezzo(t, "token", kind, "--work_dir="+first)
+			out, err := runMezzo(t, "token", kind, "--work_dir="+firstDir)
 			_, join, _ = strings.Cut(strings.TrimSpace(out), "--join=")
 			return err == nil && join != ""
 		})
@@ -55,6 +56,8 @@ func TestSecrets(t *testing.T) {
 		"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024", "--registration_backoff_factor=50ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, work) })
 	getFromLeader(t, addrs, "/state") // wait for a leader
+
+	// Store the secrets as root, who needs no login on a master's machine.
 	root := user{t: t, home: t.TempDir(), master: list}
 	mezzo := func(stdin string, args ...string) string {
 		t.Helper()
@@ -73,6 +76,8 @@ func TestSecrets(t *testing.T) {
 		out, err := root.run("", "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
+
+	// Launch a task that uses the secrets, with an image from a private registry.
 	const script = `cat $MESOS_SANDBOX/secrets/db | sha256sum; cat /etc/db | sha256sum; printf %s "$TOKEN" | sha256sum; stat -c %a-%u /etc/db`
 	image, err := imagetest.Build(imagetest.Options{})
 	if err != nil {
@@ -85,15 +90,17 @@ func TestSecrets(t *testing.T) {
 	registry.Misbehave(imagetest.Fault{User: "web", Password: fileSecret})
 	mezzo(fmt.Sprintf(`{"auths": {%q: {"username": "web", "password": %q}}}`, registry.Host, fileSecret),
 		"secret", "put", "registry")
+	// The task gets "db" in its sandbox and at /etc/db, and "api-token" in $TOKEN.
 	options := []string{"--image=" + private, "--pull-secret=registry",
 		"--user=1234", "--secret=db", "--secret=db:/etc/db", "--secret=api-token=TOKEN"}
-	want := fmt.Sprintf("%s  -\n%[1]s  -\n%s  -\n400-1234\n", hash(fileSecret), hash(envSecret))
+	// The script prints three lines from sha256sum, and then the mode and owner of /etc/db.
+	want := fmt.Sprintf("%s  -\n%s  -\n%s  -\n400-1234\n", hash(fileSecret), hash(fileSecret), hash(envSecret))
 	launchSite := append([]string{"run", "--detach", "--name=site"}, options...)
 	mezzo("", append(launchSite, "--", "sh", "-c", "while sleep 0.1; do "+script+"; done")...)
 	// awaitHashes waits until the task prints the expected hashes once more.
 	awaitHashes := func(when string) {
 		t.Helper()
-		before := -1
+		before := -1 // number of matches at the first successful read
 		testenv.Until(t, "the task has its secrets "+when, func() bool {
 			out, err := root.run("", "logs", "site")
 			n := strings.Count(out, want)
@@ -105,6 +112,7 @@ func TestSecrets(t *testing.T) {
 	}
 	awaitHashes("at first")
 
+	// After the agent and the leader restart, both a new task and the old one have the secrets.
 	agent.kill()
 	agent.start()
 	leader, _ := getFromLeader(t, addrs, "/state")
@@ -120,6 +128,7 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("mezzo exec printed %s, want the hash of the secret", out)
 	}
 
+	// Search command output, HTTP endpoints and logs for leaks.
 	outputs := map[string]string{"describe": mezzo("", "describe", "site"), "ps": mezzo("", "ps", "-o=json")}
 	for _, path := range []string{"/state", "/tasks", "/frameworks"} {
 		_, outputs[path] = getFromLeader(t, addrs, path)
@@ -139,6 +148,8 @@ func TestSecrets(t *testing.T) {
 			t.Errorf("%s shows %s", what, found)
 		}
 	}
+
+	// Search the work directories. The file count guards against a walk that finds nothing to read.
 	searched := 0
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
@@ -151,7 +162,7 @@ func TestSecrets(t *testing.T) {
 		searched++
 		values := []string{fileSecret, envSecret}
 		if strings.HasPrefix(path, work+"/containerd/") { // containerd stores the environment of its containers
-			values = values[:1]
+			values = []string{fileSecret}
 		}
 		if found := findSecret(text, values...); found != "" {
 			t.Errorf("%s contains %s", path, found)
@@ -159,10 +170,12 @@ func TestSecrets(t *testing.T) {
 		return nil
 	})
 	if err != nil || searched < 20 {
-		t.Errorf("searched %d files: %v", searched, err)
+		t.Errorf("searched %d files, want at least 20: %v", searched, err)
 	}
+
+	// A new task cannot use a secret that was removed.
 	mezzo("", "secret", "rm", "db")
-	root.expect(true, `there is no secret "db"`, append(append([]string{"run"}, options...), "--", "true")...)
+	root.expectFailure(`there is no secret "db"`, append(append([]string{"run"}, options...), "--", "true")...)
 	mezzo("", "kill", "site")
 }
 

@@ -26,18 +26,21 @@ func TestSingleSignOn(t *testing.T) {
 	m := native.StartMaster(t, "127.0.0.1", "",
 		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=viewer,ops=operator")
 	ann, authority := user{t: t, home: t.TempDir(), master: m.Addr}, "--ca_cert="+m.Authority
-	// The first argument of expect is whether the command must fail.
-	ann.expect(false, openidtest.UserCode, "login", authority, "--sso")
-	ann.expect(false, "", "ps")
-	ann.expect(true, "ann@example.org may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
+	// The fake provider approves every sign-in as ann@example.org in the group dev, which makes her
+	// a viewer: she may list tasks but not set quota.
+	ann.expectSuccess(openidtest.UserCode, "login", authority, "--sso")
+	ann.expectSuccess("", "ps")
+	ann.expectFailure("ann@example.org may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
 
+	// ID tokens with other groups: ops makes her an operator, and sales has no access level.
 	for group, want := range map[string]string{"ops": "logged in as ann@example.org", "sales": "is in no group"} {
 		out, _ := ann.run(provider.Token(map[string]any{"groups": group}), "login", authority, "--id_token=/dev/stdin")
 		if !strings.Contains(out, want) {
 			t.Errorf("in the group %s: %s", group, out)
 		}
 	}
-	ann.expect(false, "", "quota", "set", "ads", "--limit=cpus:1")
+	// In either order, the login as an operator is the last one that succeeded.
+	ann.expectSuccess("", "quota", "set", "ads", "--limit=cpus:1")
 }
 
 // withCert appends the flags that select the certificate files f to args.
@@ -50,6 +53,8 @@ func withCert(f site.Files, args ...string) []string {
 // rejected.
 func TestSiteAuthority(t *testing.T) {
 	dir, archive := workspace(t)
+	// The cluster trusts ours but not other. Issue(kind, name) creates a certificate for a machine,
+	// or for a user if kind is empty.
 	ours, other := sitetest.New(t), sitetest.New(t)
 	credentials := filepath.Join(dir, "credentials.json")
 	if err := os.WriteFile(credentials, []byte(`{"credentials": [{"principal": "ann", "certificate": true, "access": "admin"},
@@ -62,26 +67,30 @@ func TestSiteAuthority(t *testing.T) {
 		args := append(m.args(m.addrs[i], filepath.Join(dir, name)), "--no-insecure", "--masters="+list, "--credentials="+credentials)
 		launch(t, withCert(ours.Issue("master", name), args...)...)
 	}
-	agent := func(work, masters string) []string {
+	agentArgs := func(work, masters string) []string {
 		return withCert(ours.Issue("agent", "h1"), "agent", "--no-insecure", "--ip=127.0.0.1", "--port=0", "--master="+masters,
 			"--work_dir="+filepath.Join(dir, work), "--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024")
 	}
-	first := launch(t, agent("a", list)...)
+	first := launch(t, agentArgs("a", list)...)
 	t.Cleanup(func() { stopAgentAndContainerd(t, first, filepath.Join(dir, "a")) })
 	leader := m.addrs[m.awaitLeader()]
 
+	// Logins fail with a certificate from the other authority, and for bob, whose credentials allow
+	// only a secret.
 	ann := user{t: t, home: t.TempDir(), master: list}
 	forged := other.Issue("", "ann")
-	forged.Authority = ours.File
-	ann.expect(true, "log in", withCert(forged, "login")...)
-	ann.expect(true, "a certificate that the master's credentials list", withCert(ours.Issue("", "bob"), "login")...)
-	ann.expect(false, "logged in as ann", withCert(ours.Issue("", "ann"), "login")...)
-	ann.expect(false, "hello", "run", "--image=file://"+archive, "--", "echo", "hello")
+	forged.Authority = ours.File // the client must still trust the masters
+	ann.expectFailure("log in", withCert(forged, "login")...)
+	ann.expectFailure("a certificate that the master's credentials list", withCert(ours.Issue("", "bob"), "login")...)
+	ann.expectSuccess("logged in as ann", withCert(ours.Issue("", "ann"), "login")...)
+	ann.expectSuccess("hello", "run", "--image=file://"+archive, "--", "echo", "hello")
 	testenv.Until(t, "the leader knows the agent's machine", func() bool {
 		out, _ := ann.run("", "authority")
+		// Machines are listed as NAME.KIND.
 		return strings.Contains(out, "h1.agent")
 	})
 
+	// Direct HTTPS requests. login is the "user:password@" part of the URL, if any.
 	for _, row := range []struct {
 		cert             site.Files
 		login, path, why string
@@ -97,8 +106,9 @@ func TestSiteAuthority(t *testing.T) {
 		}
 	}
 
-	ann.expect(false, "is revoked", "authority", "revoke", "h1.agent")
-	ann.expect(true, "was revoked", agent("again", leader)...)
+	// Once h1 is revoked, an agent with that name fails, even with a newly issued certificate.
+	ann.expectSuccess("is revoked", "authority", "revoke", "h1.agent")
+	ann.expectFailure("was revoked", agentArgs("again", leader)...)
 }
 
 // postWithCert posts an empty JSON object with the client certificate f and returns the HTTP

@@ -22,7 +22,8 @@ func TestSpark(t *testing.T) {
 	masters := launchMasters(t, freeAddrs(t, 1), "--zk=zk://"+zk+"/mesos", "--quorum=1")
 	masters.awaitLeader()
 	s := newTestClusterWith(t, masters.addrs[0], native.Binary(t))
-	// Remove the fixture's framework, which would otherwise hold on to all offers.
+	// The fixture has started an agent and a framework. Only the agent is needed, and the
+	// framework would hold on to all offers.
 	testenv.Until(t, "the fixture's framework is torn down", func() bool { return s.client.Teardown(t.Context()) == nil })
 	for name, master := range map[string]string{"address": masters.addrs[0], "ZooKeeper": "zk://" + zk + "/mesos"} {
 		t.Run(name, func(t *testing.T) {
@@ -35,6 +36,8 @@ func TestSpark(t *testing.T) {
 			cmd.Env = append(os.Environ(), "SPARK_HOME="+home, "SPARK_LOCAL_IP=127.0.0.1", "PYTHONPATH="+packages,
 				"PYSPARK_PYTHON=/usr/bin/python3", "MESOS_NATIVE_JAVA_LIBRARY="+native.Libmesos(t))
 			out, err := cmd.CombinedOutput()
+			// wordcount.py generates an input with 515 distinct words, and verifies the counts
+			// itself.
 			if err != nil || !strings.Contains(string(out), "counted 515 words\n") {
 				t.Errorf("%v\n%s", err, out[max(0, len(out)-6000):])
 			}

@@ -39,11 +39,11 @@ type testCluster struct {
 	image     string // reference of a busybox image
 	client    *scheduler.Client
 
-	mu         sync.Mutex                  // guards the recorded events below
-	offers     []*v1.Offer                 // neither accepted nor rescinded yet
-	statuses   map[string][]*v1.TaskStatus // by task ID, oldest first
-	messages   []string                    // from executors
-	failures   []*wire.Event_Failure
+	mu         sync.Mutex                       // guards the recorded events below
+	offers     []*v1.Offer                      // neither accepted nor rescinded yet
+	statuses   map[string][]*v1.TaskStatus      // by task ID, oldest first
+	messages   []string                         // from executors
+	failures   []*wire.Event_Failure            // exits of executors and losses of agents
 	operations map[string][]*v1.OperationStatus // by operation ID, oldest first
 }
 
@@ -201,7 +201,7 @@ func (s *testCluster) awaitTask(id string, state v1.TaskState) (last *v1.TaskSta
 		if all := s.statuses[id]; len(all) > 0 {
 			last = all[len(all)-1]
 		}
-		return last.GetState() == state && last != nil
+		return last != nil && last.GetState() == state
 	})
 	return last
 }
@@ -209,6 +209,8 @@ func (s *testCluster) awaitTask(id string, state v1.TaskState) (last *v1.TaskSta
 // buildProgram builds the Go program in testdata/name and returns the path of the binary.
 func buildProgram(t *testing.T, name string) string {
 	t.Helper()
+	// Tasks can see this path because package native moves TMPDIR out of /tmp, which is private to
+	// each task.
 	path := filepath.Join(t.TempDir(), name)
 	cmd := exec.Command("go", "build", "-o", path, "./testdata/"+name)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")

@@ -20,7 +20,8 @@ import (
 )
 
 // The releases that TestUpgrade simulates, oldest first. The linker stores the value in the
-// variable pretend of package api/features.
+// variable pretend of package api/features. A feature is a named change to stored data or to a
+// protocol. A release must know a required feature in order to read data that uses it.
 const (
 	releaseBefore = "before" // does not write, send or check feature names
 	releaseTested = ""       // the mezzo under test
@@ -37,16 +38,18 @@ func buildReleases(t *testing.T) map[string]string {
 	var builds sync.WaitGroup
 	dir := t.TempDir()
 	for _, r := range []string{releaseBefore, releaseNext, releaseLater} {
-		all[r] = filepath.Join(dir, "mezzo-"+r)
+		bin := filepath.Join(dir, "mezzo-"+r)
+		all[r] = bin
 		builds.Go(func() {
-			build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w -X mezzo/api/features.pretend="+r, "-o", all[r], "mezzo/cmd/mezzo")
+			build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w -X mezzo/api/features.pretend="+r, "-o", bin, "mezzo/cmd/mezzo")
 			build.Env = append(os.Environ(), "CGO_ENABLED=0")
 			if out, err := build.CombinedOutput(); err != nil {
 				t.Errorf("build release %q: %v\n%s", r, err, out)
 			}
 		})
 	}
-	if builds.Wait(); t.Failed() {
+	builds.Wait()
+	if t.Failed() {
 		t.FailNow()
 	}
 	if real := os.Getenv("MEZZO_TEST_BEFORE"); real != "" {
@@ -122,6 +125,7 @@ var sleepCommand = fmt.Sprint("sleep 9", os.Getpid())
 
 // taskPIDs returns the sorted IDs of the processes that run sleepCommand.
 func (f *fleet) taskPIDs() []int {
+	// Arguments in /proc/PID/cmdline are separated by NUL bytes.
 	pids := findProcesses(strings.ReplaceAll(sleepCommand, " ", "\x00"))
 	slices.Sort(pids)
 	return pids
@@ -162,6 +166,7 @@ func (f *fleet) awaitRecovery(when string) {
 			}
 			a, tasks := state.Slaves[0], state.Frameworks[0].Tasks
 			running := !slices.ContainsFunc(tasks, func(t struct{ State string }) bool { return t.State != "TASK_RUNNING" })
+			// TestUpgrade reserves 1 CPU and 100 MiB of disk for role "r".
 			return a.Active && a.Reserved["r"].CPUs == 1 && a.Reserved["r"].Disk == 100 && len(tasks) == 3 && running
 		}
 		return false
@@ -169,7 +174,7 @@ func (f *fleet) awaitRecovery(when string) {
 	f.withLock(func() { f.messages = nil })
 	testenv.Until(f.t, when+": the executor answers", func() bool {
 		f.mu.Lock()
-		answered, agent := len(f.messages) > 0, f.statuses["owned"][0].GetAgentId()
+		answered, agent := len(f.messages) > 0, f.statuses["custom"][0].GetAgentId()
 		f.mu.Unlock()
 		if !answered { // a message may be lost
 			_ = f.client.Message(f.t.Context(), &v1.ExecutorID{Value: proto.String("own")}, agent, []byte("how many"))
@@ -199,6 +204,7 @@ func (f *fleet) awaitRegistryFeature(feature string) {
 // The cluster has three masters and an agent with three tasks: a plain command, a command with a
 // persistent volume on reserved resources, and a task of a custom executor.
 func TestUpgrade(t *testing.T) {
+	// Start the cluster with the oldest release.
 	addrs := freeAddrs(t, 3)
 	f := &fleet{releases: buildReleases(t), masters: &masters{t: t, addrs: addrs}}
 	list := strings.Join(addrs, ",")
@@ -215,15 +221,18 @@ func TestUpgrade(t *testing.T) {
 			info.Capabilities = append(info.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
 		}
 	})
-	plain, owned := "plain", "owned"
+
+	// Reserve resources, create the volume and launch the tasks, all in one ACCEPT. The helpers are
+	// in volumes_test.go and assume role "r" and principal "p".
+	plain, custom := "plain", "custom"
 	f.acceptOperations([]*v1.TaskInfo{
-		f.taskWithVolume("stored", "echo kept > data/file; exec "+sleepCommand),
+		f.taskWithVolume("with-volume", "echo kept > data/file; exec "+sleepCommand),
 		{
 			Name: &plain, TaskId: &v1.TaskID{Value: &plain}, Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 			Command: &v1.CommandInfo{Value: proto.String("exec " + sleepCommand)},
 		},
 		{
-			Name: &owned, TaskId: &v1.TaskID{Value: &owned}, Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
+			Name: &custom, TaskId: &v1.TaskID{Value: &custom}, Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 			Data: []byte("exec " + sleepCommand),
 			Executor: &v1.ExecutorInfo{
 				ExecutorId: &v1.ExecutorID{Value: proto.String("own")}, Type: v1.ExecutorInfo_CUSTOM.Enum(),
@@ -237,7 +246,7 @@ func TestUpgrade(t *testing.T) {
 		&v1.Offer_Operation{Type: v1.Offer_Operation_CREATE.Enum(),
 			Create: &v1.Offer_Operation_Create{Volumes: []*v1.Resource{volume("store", 64)}}},
 	)
-	for _, id := range []string{"stored", plain, owned} {
+	for _, id := range []string{"with-volume", plain, custom} {
 		f.awaitTask(id, v1.TaskState_TASK_RUNNING)
 	}
 	t.Cleanup(func() { // after a failure, the tasks would outlive their killed shims
@@ -251,6 +260,7 @@ func TestUpgrade(t *testing.T) {
 	})
 	f.awaitRecovery("at the start")
 
+	// Upgrade twice, masters first.
 	for _, release := range []string{releaseTested, releaseNext} {
 		f.switchMasters(release)
 		f.switchAgent(release)
@@ -262,6 +272,8 @@ func TestUpgrade(t *testing.T) {
 	f.switchAgent(releaseLater)
 	f.checkRefusesToStart(f.agent, releaseTested, filepath.Join(f.work, "meta"), required, "start the release that wrote it")
 	f.switchAgent(releaseNext)
+
+	// The same for a master, which must lead in order to write the feature to the registry.
 	f.switchMaster(0, releaseLater)
 	for leader := f.masters.awaitLeader(); leader != 0; leader = f.masters.awaitLeader() {
 		f.switchMaster(leader, releaseNext) // force elections until master 0 wins
@@ -269,14 +281,15 @@ func TestUpgrade(t *testing.T) {
 	f.awaitRegistryFeature("pretended-required")
 	f.checkRefusesToStart(f.masters.procs[0], releaseTested, required, "start the release that wrote it")
 	f.switchMaster(0, releaseNext)
-	f.awaitRecovery("nothing new is in use any more")
+	f.awaitRecovery("the required feature is no longer in use")
 	f.awaitRegistryFeature("")
 
+	// Roll back to the oldest release, agent first.
 	for _, release := range []string{releaseTested, releaseBefore} {
 		f.switchAgent(release)
 		f.switchMasters(release)
 	}
-	f.killWorkload(plain, "stored")
+	f.killWorkload(plain, "with-volume")
 }
 
 // killWorkload kills the given tasks, shuts down the executor and waits until no container is left.

@@ -25,6 +25,7 @@ const nobodyID = 65534
 func (u user) run(stdin string, args ...string) (string, error) {
 	u.t.Helper()
 	cmd := exec.Command(native.Binary(u.t), args...)
+	// XDG_CONFIG_HOME is cleared so that logins are stored below HOME.
 	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+u.master, "HOME="+u.home, "XDG_CONFIG_HOME=")
 	if u.unprivileged {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyID, Gid: nobodyID}}
@@ -32,6 +33,18 @@ func (u user) run(stdin string, args ...string) (string, error) {
 	cmd.Stdin = strings.NewReader(stdin)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+// expectSuccess checks that `mezzo args…` succeeds and that its output contains want.
+func (u user) expectSuccess(want string, args ...string) {
+	u.t.Helper()
+	u.expect(false, want, args...)
+}
+
+// expectFailure checks that `mezzo args…` fails and that its output contains want.
+func (u user) expectFailure(want string, args ...string) {
+	u.t.Helper()
+	u.expect(true, want, args...)
 }
 
 // expect runs `mezzo args…` and checks that its output contains want. The command must fail if

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
@@ -77,6 +78,7 @@ func (s *testCluster) taskWithVolume(id, command string) *v1.TaskInfo {
 // agent restart, and that destroying the volume deletes the data. A framework creates the
 // reservations and the volume, and an operator removes them.
 func TestVolumes(t *testing.T) {
+	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t, func(f *v1.FrameworkInfo) {
 		f.Roles, f.Principal = []string{"r"}, proto.String("p")
 		for _, c := range []v1.FrameworkInfo_Capability_Type{
@@ -85,6 +87,9 @@ func TestVolumes(t *testing.T) {
 			f.Capabilities = append(f.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
 		}
 	})
+
+	// One ACCEPT reserves resources, creates the volume and launches a task that writes to it. Its
+	// UNRESERVE must fail because no memory is reserved, without affecting the other operations.
 	id := func(v string) *v1.OperationID { return &v1.OperationID{Value: &v} }
 	s.acceptOperations([]*v1.TaskInfo{s.taskWithVolume("writer", "echo kept > data/file")},
 		&v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Id: id("reserve"), Reserve: &v1.Offer_Operation_Reserve{
@@ -92,18 +97,20 @@ func TestVolumes(t *testing.T) {
 		}},
 		&v1.Offer_Operation{Type: v1.Offer_Operation_CREATE.Enum(), Id: id("create"),
 			Create: &v1.Offer_Operation_Create{Volumes: []*v1.Resource{volume("store", 64)}}},
-		&v1.Offer_Operation{Type: v1.Offer_Operation_UNRESERVE.Enum(), Id: id("wrong"),
+		&v1.Offer_Operation{Type: v1.Offer_Operation_UNRESERVE.Enum(), Id: id("invalid"),
 			Unreserve: &v1.Offer_Operation_Unreserve{Resources: []*v1.Resource{reserved("mem", 1)}}},
 	)
 	s.awaitTask("writer", v1.TaskState_TASK_FINISHED)
 	s.awaitOperation("reserve", v1.OperationState_OPERATION_FINISHED)
 	s.awaitOperation("create", v1.OperationState_OPERATION_FINISHED)
-	s.awaitOperation("wrong", v1.OperationState_OPERATION_ERROR)
+	s.awaitOperation("invalid", v1.OperationState_OPERATION_ERROR)
 	dir := filepath.Join(s.work, "volumes", "roles", "r", "store")
 	if b, err := os.ReadFile(filepath.Join(dir, "file")); err != nil || string(b) != "kept\n" {
 		t.Errorf("the volume has %q, %v", b, err)
 	}
 
+	// After an agent restart, the volume is offered again and a new task can read the data. Offers
+	// from before the restart are stale.
 	s.agent.kill()
 	s.withLock(func() { s.offers = nil })
 	s.agent.start()
@@ -122,29 +129,34 @@ func TestVolumes(t *testing.T) {
 	s.acceptOperations([]*v1.TaskInfo{s.taskWithVolume("reader", "grep -q kept data/file && exec sleep 1000")})
 	st := s.awaitTask("reader", v1.TaskState_TASK_RUNNING)
 
-	// An operator cannot destroy the volume while a task uses it.
+	// operator sends {"type": kind, part: {"agent_id": …, field: list}} to the master's operator API
+	// and returns the HTTP status.
 	operator := func(kind, part, field string, list ...*v1.Resource) int {
 		t.Helper()
 		return masterCall(t, s.master, kind, part, object{"agent_id": object{"value": st.GetAgentId().GetValue()}, field: list})
 	}
+	// An operator cannot destroy the volume while a task uses it.
 	if code := operator("DESTROY_VOLUMES", "destroy_volumes", "volumes", volume("store", 64)); code < 400 {
 		t.Errorf("destroying a volume that is in use: status %d, want an error", code)
 	}
+
+	// Once the task is killed, the operator can destroy the volume and unreserve the resources.
 	if err := s.client.Kill(t.Context(), st.GetTaskId(), st.GetAgentId(), nil); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitTask("reader", v1.TaskState_TASK_KILLED)
 	testenv.Until(t, "the volume can be destroyed", func() bool {
-		return operator("DESTROY_VOLUMES", "destroy_volumes", "volumes", volume("store", 64)) == 202
+		return operator("DESTROY_VOLUMES", "destroy_volumes", "volumes", volume("store", 64)) == http.StatusAccepted
 	})
 	testenv.Until(t, "the volume's data is deleted", func() bool {
 		entries, err := os.ReadDir(filepath.Dir(dir))
 		return err == nil && len(entries) == 0
 	})
 	testenv.Until(t, "the resources can be unreserved", func() bool {
-		return operator("UNRESERVE_RESOURCES", "unreserve_resources", "resources", reserved("cpus", 1), reserved("disk", 100)) == 202
+		return operator("UNRESERVE_RESOURCES", "unreserve_resources", "resources",
+			reserved("cpus", 1), reserved("disk", 100)) == http.StatusAccepted
 	})
-	if code := operator("UNRESERVE_RESOURCES", "unreserve_resources", "resources", reserved("cpus", 1)); code != 409 {
+	if code := operator("UNRESERVE_RESOURCES", "unreserve_resources", "resources", reserved("cpus", 1)); code != http.StatusConflict {
 		t.Errorf("unreserving the resources a second time: status %d, want 409", code)
 	}
 }

@@ -32,6 +32,7 @@ func Jars(tb testing.TB, artifacts ...string) string {
 	testenv.NotShort(tb, "runs Maven")
 	NeedMavenCentral(tb)
 	dir := tb.TempDir()
+	// Let Maven resolve the class path of a dummy project that depends on the artifacts.
 	var deps strings.Builder
 	for _, a := range artifacts {
 		part := strings.Split(a, ":")

@@ -25,6 +25,7 @@ type Master struct {
 func StartMaster(tb testing.TB, ip, logins string, args ...string) *Master {
 	tb.Helper()
 	bin, dir, port := Binary(tb), tb.TempDir(), strconv.Itoa(freePort(tb))
+	// The master reads this file from its work directory by default.
 	if err := os.WriteFile(filepath.Join(dir, "credentials.json"), []byte(`{"credentials": [`+logins+`]}`), 0o600); err != nil {
 		tb.Fatal(err)
 	}
@@ -36,6 +37,7 @@ func StartMaster(tb testing.TB, ip, logins string, args ...string) *Master {
 	}
 	tb.Cleanup(func() { _ = cmd.Wait() }) // Wait reports the cancellation of the test's context
 	m := &Master{Addr: net.JoinHostPort(ip, port), Authority: filepath.Join(dir, "identity", "authority.crt")}
+	// The command needs no login because the tests run as root on the master's machine.
 	testenv.Until(tb, "the master leads", func() bool { return exec.Command(bin, "agents", "--master="+m.Addr).Run() == nil })
 	return m
 }

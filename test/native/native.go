@@ -34,7 +34,7 @@ type Cluster struct {
 	Master string   // host:port
 	Agents []string // host:port of each agent's HTTP API
 	Image  string   // reference of a busybox image the agents can import
-	Dir    string   // the work directory
+	Dir    string   // temporary directory; Dir/w is the --work_dir
 
 	bin string
 	cmd *exec.Cmd
@@ -97,7 +97,7 @@ func Start(tb testing.TB, args ...string) *Cluster {
 	c.cmd = exec.Command(c.bin, append([]string{"local", "--ip=127.0.0.1", "--port=" + port, "--work_dir=" + dir + "/w",
 		"--isolation=none", "--containerd=private"}, args...)...)
 	c.cmd.Stdout, c.cmd.Stderr = log, log
-	c.cmd.Env = append(os.Environ(), "MEZZO_MASTER=")
+	c.cmd.Env = append(os.Environ(), "MEZZO_MASTER=") // ignore the developer's setting
 	if err := c.cmd.Start(); err != nil {
 		tb.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func (c *Cluster) await(tb testing.TB, exited chan error) {
 		}
 		if c.Get(ctx, "http://"+c.Master+"/slaves", &answer) == nil && len(answer.Slaves) > 0 && answer.Slaves[0].Active {
 			for _, s := range answer.Slaves {
-				_, addr, _ := strings.Cut(s.PID, "@")
+				_, addr, _ := strings.Cut(s.PID, "@") // a Mesos PID has the form name@host:port
 				c.Agents = append(c.Agents, addr)
 			}
 			return
@@ -218,7 +218,7 @@ func (c *Cluster) Get(ctx context.Context, url string, v any) error {
 // Command returns the command `mezzo VERB args…` for this cluster.
 func (c *Cluster) Command(ctx context.Context, verb string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, c.bin, append([]string{verb, "--master=" + c.Master}, args...)...)
-	cmd.Env = append(os.Environ(), "MEZZO_MASTER=")
+	cmd.Env = append(os.Environ(), "MEZZO_MASTER=") // ignore the developer's setting
 	return cmd
 }
 

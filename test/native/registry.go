@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// NeedPyPI skips the test if this machine can't reach the package registry of Python.
+// NeedPyPI skips the test if this machine can't reach PyPI.
 // test/skips.txt allows that skip.
 func NeedPyPI(tb testing.TB) {
 	tb.Helper()
 	skipIfUnreachable(tb, "PyPI", "https://pypi.org/simple/pymesos/")
 }
 
-// NeedMavenCentral skips the test if this machine can't reach the package registry of Java.
+// NeedMavenCentral skips the test if this machine can't reach Maven Central.
 func NeedMavenCentral(tb testing.TB) {
 	tb.Helper()
 	skipIfUnreachable(tb, "Maven Central", "https://repo.maven.apache.org/maven2/org/apache/mesos/mesos/1.11.0/mesos-1.11.0.pom")

@@ -23,7 +23,8 @@ const (
 // File is the default path of the cluster file, below the root of the checkout.
 const File = ".e2e/cluster.json"
 
-// Cluster is the content of a cluster file.
+// Cluster describes the machines (nodes) on which end-to-end tests run. It is the content of the
+// cluster file, which test/e2e/vm or Vagrant writes when it creates them.
 type Cluster struct {
 	// Netns is the network namespace of the nodes. If empty, they are reachable directly.
 	Netns string `json:"netns,omitempty"`
@@ -53,7 +54,7 @@ func Load() (*Cluster, error) {
 func LoadFile(path string) (*Cluster, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("no machines to test on (make them with `make vm`, or `vagrant up`): %w", err)
+		return nil, fmt.Errorf("no machines to test on (create them with `make vm`, or `vagrant up`): %w", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read cluster file: %w", err)
@@ -112,7 +113,7 @@ func parse(b []byte) (*Cluster, error) {
 	seen := make(map[string]bool)
 	for i, n := range c.Nodes {
 		if n == nil || n.Name == "" || seen[n.Name] {
-			return nil, fmt.Errorf("node %d: name missing or taken", i)
+			return nil, fmt.Errorf("node %d: missing or duplicate name", i)
 		}
 		seen[n.Name] = true
 		if _, err := netip.ParseAddr(n.Address); err != nil {
@@ -122,7 +123,7 @@ func parse(b []byte) (*Cluster, error) {
 			return nil, fmt.Errorf("node %s: ssh: %w", n.Name, err)
 		}
 		if n.User == "" || n.Key == "" {
-			return nil, fmt.Errorf("node %s: user or key missing", n.Name)
+			return nil, fmt.Errorf("node %s: missing user or key", n.Name)
 		}
 		n.cluster = &c
 	}

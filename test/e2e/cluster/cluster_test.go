@@ -11,6 +11,7 @@ import (
 	"time"
 )
 
+// validFile is a cluster file for two nodes that are 5 times slower than real hardware.
 const validFile = `{
   "netns": "ns", "host": "10.0.0.1", "slow": 5,
   "nodes": [
@@ -29,7 +30,7 @@ func TestParse(t *testing.T) {
 		t.Error("Node does not find nodes by name")
 	}
 	if got, want := c.ScaleTimeout(2*time.Second), 10*time.Second; got != want {
-		t.Errorf("Slow(2s) = %v, want %v", got, want)
+		t.Errorf("ScaleTimeout(2s) = %v, want %v", got, want)
 	}
 }
 
@@ -68,7 +69,7 @@ func FuzzParse(f *testing.F) {
 			t.Fatal(err)
 		}
 		if _, err := parse(again); err != nil {
-			t.Errorf("%s: accepted, then refused: %v", b, err)
+			t.Errorf("%s: rejected after re-encoding: %v", b, err)
 		}
 	})
 }
@@ -121,7 +122,7 @@ func TestPIDLine(t *testing.T) {
 		}
 	}
 	if pid := <-l.found; pid != 42 || rest.String() != "output\n" {
-		t.Errorf("pid %d, rest %q", pid, rest.String())
+		t.Errorf("pid %d, rest %q; want 42 and the second line", pid, rest.String())
 	}
 	bad := &pidLine{found: make(chan int, 1)}
 	if _, err := bad.Write([]byte("Welcome!\n")); err == nil {
@@ -136,6 +137,7 @@ func TestLine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The first line of output is the shell's process ID.
 	if _, rest, _ := strings.Cut(string(out), "\n"); rest != "b c /\n" {
 		t.Errorf("printed %q after the pid", rest)
 	}

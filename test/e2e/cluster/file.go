@@ -28,6 +28,7 @@ func (n *Node) Push(ctx context.Context, local, remote string) error {
 
 // WriteFile writes the content of r to a file on the node, like Push.
 func (n *Node) WriteFile(ctx context.Context, remote string, r io.Reader, mode os.FileMode) error {
+	// $1 is the directory, $2 the file and $3 its mode in octal.
 	script := `mkdir -p "$1" && cat >"$2.new" && chmod "$3" "$2.new" && mv -f "$2.new" "$2"`
 	var stderr bytes.Buffer
 	p, err := n.Start(ctx, Command{

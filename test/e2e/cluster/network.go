@@ -20,7 +20,8 @@ func (c *Cluster) Dial(ctx context.Context, network, addr string) (conn net.Conn
 	return conn, err
 }
 
-// Listen listens in the nodes' network. Nodes connect to c.Host.
+// Listen opens a listener on this machine, in the nodes' network namespace. addr must be an IP
+// address and port. The nodes reach this machine at c.Host.
 func (c *Cluster) Listen(ctx context.Context, network, addr string) (l net.Listener, err error) {
 	if _, err := netip.ParseAddrPort(addr); err != nil {
 		return nil, err

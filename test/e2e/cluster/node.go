@@ -46,7 +46,7 @@ func (n *Node) Run(ctx context.Context, args ...string) (Result, error) {
 		return Result{}, err
 	}
 	code, err := p.Wait()
-	return Result{stdout.String(), stderr.String(), code}, err
+	return Result{Stdout: stdout.String(), Stderr: stderr.String(), Code: code}, err
 }
 
 // Output runs a command and returns its standard output without surrounding white
@@ -80,6 +80,7 @@ func (n *Node) client(ctx context.Context) (*ssh.Client, error) {
 		return nil, fmt.Errorf("ssh to %s at %s: %w", n.Name, n.SSH, err)
 	}
 	n.conn = client
+	// Forget the connection when it breaks, so that the next call reconnects.
 	go func() {
 		_ = client.Wait() // users of the connection get the error
 		n.mu.Lock()
@@ -104,6 +105,7 @@ func (n *Node) connect(ctx context.Context) (*ssh.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The SSH handshake takes no context, so interrupt it by closing the connection.
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 	c, chans, reqs, err := ssh.NewClientConn(conn, n.SSH, &ssh.ClientConfig{

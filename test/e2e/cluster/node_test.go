@@ -13,8 +13,6 @@ import (
 	"time"
 )
 
-// These need a machine; without one they are skipped.
-
 // testNode returns a context with a timeout, the cluster and its first node. All tests in this file
 // need a machine; see Require for what happens without one.
 func testNode(t *testing.T) (context.Context, *Cluster, *Node) {
@@ -33,9 +31,9 @@ func TestRun(t *testing.T) {
 		script string
 		want   Result
 	}{
-		{"echo out; echo err >&2; exit 3", Result{"out\n", "err\n", 3}},
+		{"echo out; echo err >&2; exit 3", Result{Stdout: "out\n", Stderr: "err\n", Code: 3}},
 		{"true", Result{}},
-		{"kill -TERM $$", Result{Code: 143}},
+		{"kill -TERM $$", Result{Code: 143}}, // 128 + SIGTERM
 	} {
 		got, err := n.Run(ctx, "sh", "-c", test.script)
 		if err != nil || got != test.want {
@@ -61,6 +59,7 @@ func TestProcessGroupIsKilled(t *testing.T) {
 		cancellable, cancel := context.WithCancel(ctx)
 		defer cancel()
 		r, w := io.Pipe()
+		// The shell starts a child and prints its process ID.
 		p, err := n.Start(cancellable, Command{Args: []string{"sh", "-c", "sleep 1000 & echo $!; wait"}, Stdout: w})
 		if err != nil {
 			t.Fatal(err)
@@ -72,12 +71,12 @@ func TestProcessGroupIsKilled(t *testing.T) {
 		if err := end(p, cancel); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if code, err := p.Wait(); code != 137 || err != nil {
+		if code, err := p.Wait(); code != 137 || err != nil { // 128 + SIGKILL
 			t.Errorf("%s: ended with %d, %v, want 137", name, code, err)
 		}
 		// The orphaned child is reaped by init, which takes a moment.
-		gone := "while [ -e /proc/" + strings.TrimSpace(child) + " ]; do sleep 0.1; done"
-		if _, err := n.Output(ctx, "sh", "-c", gone); err != nil {
+		awaitExit := "while [ -e /proc/" + strings.TrimSpace(child) + " ]; do sleep 0.1; done"
+		if _, err := n.Output(ctx, "sh", "-c", awaitExit); err != nil {
 			t.Errorf("%s: the child is still running: %v", name, err)
 		}
 	}
@@ -133,6 +132,7 @@ func TestHTTP(t *testing.T) {
 		t.Fatal(err)
 	}
 	const port = "18080"
+	// httpd puts itself in the background, so the command returns.
 	if _, err := n.Output(ctx, "busybox", "httpd", "-p", port, "-h", "/tmp/www"); err != nil {
 		t.Fatal(err)
 	}
@@ -153,6 +153,7 @@ func TestHTTP(t *testing.T) {
 		}
 	}
 
+	// The other direction. A 404 from this server proves that the node reached it.
 	l, err := c.Listen(ctx, "tcp", c.Host+":0")
 	if err != nil {
 		t.Fatal(err)

@@ -41,6 +41,7 @@ func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Keep the SSH calls below from blocking forever once ctx is done.
 	started := make(chan struct{})
 	defer close(started)
 	stop := context.AfterFunc(ctx, func() { n.closeIfStuck(client, started) })
@@ -52,6 +53,7 @@ func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ssh session on %s: %w", n.Name, err)
 	}
+	// SSH does not report process IDs, so the remote shell prints its own as the first line.
 	pid := &pidLine{found: make(chan int, 1), rest: c.Stdout}
 	session.Stdin, session.Stdout, session.Stderr = c.Stdin, pid, c.Stderr
 	if err := session.Start(c.line()); err != nil {
@@ -158,6 +160,7 @@ func (p *Process) killOnCancel(ctx context.Context, session *ssh.Session) {
 	}
 }
 
+// exitCode converts the result of ssh.Session.Wait to an exit code. Other errors are passed on.
 func exitCode(err error) (int, error) {
 	var exit *ssh.ExitError
 	if errors.As(err, &exit) {

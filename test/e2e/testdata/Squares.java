@@ -30,7 +30,7 @@ public class Squares implements Scheduler {
 
     public static void main(String[] args) {
         if (args[0].equals("executor")) {
-            System.exit(new MesosExecutorDriver(new Adding(args.length > 1)).run() == Status.DRIVER_STOPPED ? 0 : 1);
+            System.exit(new MesosExecutorDriver(new SumExecutor(args.length > 1)).run() == Status.DRIVER_STOPPED ? 0 : 1);
         }
         FrameworkInfo framework = FrameworkInfo.newBuilder().setUser("").setName("squares").build();
         Status status = new MesosSchedulerDriver(new Squares(Integer.parseInt(args[2]), args[3]), framework, args[1]).run();
@@ -93,20 +93,22 @@ public class Squares implements Scheduler {
     }
 
     /** Adds the squares of its part of the numbers. */
-    static class Adding implements Executor {
+    static class SumExecutor implements Executor {
         final boolean greedy;
-        final List<byte[]> kept = new ArrayList<>();
+        final List<byte[]> allocated = new ArrayList<>();
 
-        Adding(boolean greedy) {
+        SumExecutor(boolean greedy) {
             this.greedy = greedy;
         }
 
         public void launchTask(ExecutorDriver driver, TaskInfo task) {
             send(driver, task, TaskState.TASK_RUNNING, "");
             while (greedy) {
-                kept.add(new byte[1 << 20]); // the JVM zeroes the array, so its pages are really used
+                allocated.add(new byte[1 << 20]); // the JVM zeroes the array, so its pages are really used
             }
             long sum = 0;
+            // The task's data is its index k. It handles the numbers k, k + PARTS, k + 2 * PARTS,
+            // ...
             for (long i = Long.parseLong(task.getData().toStringUtf8()); i < NUMBERS; i += PARTS) {
                 sum += i * i;
             }

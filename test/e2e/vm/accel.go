@@ -30,7 +30,7 @@ var (
 
 // findAccel returns the accelerator that MEZZO_VM_ACCEL names. If the variable is not set, it
 // returns KVM if that works on this host, and emulation otherwise.
-func (w *workplace) findAccel(ctx context.Context) (accel, error) {
+func (w *workspace) findAccel(ctx context.Context) (accel, error) {
 	switch name := os.Getenv("MEZZO_VM_ACCEL"); name {
 	case "kvm":
 		return kvm, nil
@@ -57,10 +57,10 @@ func (w *workplace) findAccel(ctx context.Context) (accel, error) {
 // file contains the host's boot ID, so it is only valid until the next reboot. The probe in
 // kvmWorks is not sufficient by itself: nested KVM may run a boot sector and still fail while a
 // kernel boots ("KVM internal error").
-func (w *workplace) kvmBrokenFile() string { return filepath.Join(w.cache, "kvm-broken") }
+func (w *workspace) kvmBrokenFile() string { return filepath.Join(w.cache, "kvm-broken") }
 
 // isKVMBroken reports whether markKVMBroken was called since the host booted.
-func (w *workplace) isKVMBroken() (bool, error) {
+func (w *workspace) isKVMBroken() (bool, error) {
 	mark, err := os.ReadFile(w.kvmBrokenFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -72,7 +72,7 @@ func (w *workplace) isKVMBroken() (bool, error) {
 	return bytes.Equal(mark, boot), err
 }
 
-func (w *workplace) markKVMBroken() error {
+func (w *workspace) markKVMBroken() error {
 	boot, err := os.ReadFile(bootIDFile)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ type size struct{ CPUs, MemoryMiB int }
 var defaultSize = size{CPUs: 2, MemoryMiB: 2048}
 
 // machine describes one QEMU process and its files. It is either the guest that is booted to create
-// a template, or a node that is restored from the template.
+// a template (a snapshot of a booted guest), or a test node that is restored from the template.
 type machine struct {
 	name string // unique on this host
 	dir  string // directory with the sockets, pid file, console and, for a node, the disk
@@ -40,12 +40,14 @@ type machine struct {
 // args returns the command line of QEMU. A machine can restore a state only if it has
 // the same devices at the same addresses as the machine that saved it.
 func (m machine) args() []string {
-	backend := fmt.Sprintf("memory-backend-file,id=ram,size=%dM,mem-path=%s,share=on", m.size.MemoryMiB, escape(m.ram))
+	// The template writes its RAM to the file (share=on). Nodes map that file copy-on-write.
+	share := "on"
 	var incoming []string
 	if m.restore {
-		backend = strings.TrimSuffix(backend, "on") + "off"
-		incoming = []string{"-incoming", "defer"}
+		share = "off"
+		incoming = []string{"-incoming", "defer"} // wait for the QMP command that loads the state
 	}
+	backend := fmt.Sprintf("memory-backend-file,id=ram,size=%dM,mem-path=%s,share=%s", m.size.MemoryMiB, escape(m.ram), share)
 	kernel := strings.Join([]string{
 		"console=ttyS0 quiet reboot=t panic=-1 psi=1 net.ifnames=0 ipv6.disable=1",
 		"mitigations=off nowatchdog systemd.show_status=0", m.accel.Kernel,

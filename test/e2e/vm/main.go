@@ -31,21 +31,21 @@ import (
 
 const usage = `usage: go run ./test/e2e/vm COMMAND
 
-  build                    make the image, unless it is there; print its directory
-  template                 make image and template, unless they are there
-  up [-n N]                bring up N nodes, n1 to nN; keeps nodes that are up as asked
+  build                    build the image if it is not cached, and print its directory
+  template                 build the image and the template if they are not cached
+  up [-n N]                start N nodes, n1 to nN; reuses running nodes if their number and size match
   run NODE [CMD...]        run a command as root on a node, or a shell; passes on its exit status
   push [-to NODE] SRC DST  copy a file to all nodes, or to one
-  status                   say what is up
+  status                   list the nodes and their state
   down                     stop the nodes
 
 flags of template and up:
   -cpus N  -memory MiB     size of a node
-  -fresh                   (up) throw away nodes that are up
+  -fresh                   (up only) replace running nodes instead of reusing them
 
 environment:
   MEZZO_VM_CACHE           where images, templates and nodes live (${XDG_CACHE_HOME:-~/.cache}/mezzo/vm)
-  MEZZO_VM_ACCEL           kvm or tcg, instead of trying
+  MEZZO_VM_ACCEL           kvm or tcg (emulation); detected automatically by default
 
 Needs root and the packages of test/e2e/vm/host-deps.sh.
 `
@@ -69,7 +69,7 @@ func dispatch(ctx context.Context, args []string) error {
 		fmt.Print(usage)
 		return nil
 	}
-	w, err := openWorkplace()
+	w, err := openWorkspace()
 	if err != nil {
 		return err
 	}
@@ -104,14 +104,14 @@ func dispatch(ctx context.Context, args []string) error {
 		return w.up(ctx, *n, size, *fresh)
 	case "run":
 		if len(args) == 0 {
-			return errors.New("run: which node?")
+			return errors.New("run: missing node name")
 		}
 		return w.run(args[0], args[1:])
 	case "push":
 		to := flags.String("to", "", "")
 		_ = flags.Parse(args)
 		if flags.NArg() != 2 {
-			return errors.New("push: want a file and where it goes")
+			return errors.New("push: expected two arguments, SRC and DST")
 		}
 		return w.push(ctx, *to, flags.Arg(0), flags.Arg(1))
 	case "status":

@@ -11,7 +11,7 @@ func tapName(i int) string { return fmt.Sprintf("tap%d", i) }
 
 // makeNetwork creates the checkout's network namespace and, inside it, a bridge with one tap device
 // per node. The bridge has the address at which the nodes reach the host.
-func (w *workplace) makeNetwork(ctx context.Context, nodes int) error {
+func (w *workspace) makeNetwork(ctx context.Context, nodes int) error {
 	ns := w.netns()
 	if err := command(ctx, "ip", "netns", "add", ns); err != nil {
 		return err
@@ -36,7 +36,7 @@ func (w *workplace) makeNetwork(ctx context.Context, nodes int) error {
 }
 
 // removeNetwork removes the network namespace and its devices, if it exists.
-func (w *workplace) removeNetwork(ctx context.Context) error {
+func (w *workspace) removeNetwork(ctx context.Context) error {
 	if _, err := os.Stat(filepath.Join("/run/netns", w.netns())); err != nil {
 		return nil
 	}

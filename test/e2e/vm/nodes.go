@@ -22,13 +22,14 @@ const (
 func nodeName(i int) string    { return fmt.Sprintf("n%d", i) }
 func nodeAddress(i int) string { return fmt.Sprintf("%s.%d", subnet, 10+i) }
 
-func (w *workplace) netns() string                  { return "mezzo-" + w.id }
-func (w *workplace) nodeDir(node string) string     { return filepath.Join(w.state, node) }
-func (w *workplace) machineName(node string) string { return w.netns() + "-" + node }
+func (w *workspace) netns() string                  { return "mezzo-" + w.id }
+func (w *workspace) nodeDir(node string) string     { return filepath.Join(w.state, node) }
+func (w *workspace) machineName(node string) string { return w.netns() + "-" + node }
 
-// up restores n nodes from the template and writes the cluster file. If matching nodes are already
-// running, it reuses them unless fresh is set.
-func (w *workplace) up(ctx context.Context, n int, s size, fresh bool) error {
+// up restores n nodes from the template (a snapshot of a booted guest) and writes the cluster file,
+// which tells tests how to reach them. If matching nodes are already running,
+// it reuses them unless fresh is set.
+func (w *workspace) up(ctx context.Context, n int, s size, fresh bool) error {
 	if n < 1 || n > maxNodes {
 		return fmt.Errorf("up: %d nodes, want 1 to %d", n, maxNodes)
 	}
@@ -60,7 +61,7 @@ func (w *workplace) up(ctx context.Context, n int, s size, fresh bool) error {
 }
 
 // cluster returns the content of the cluster file for n nodes.
-func (w *workplace) cluster(n int, t template) *cluster.Cluster {
+func (w *workspace) cluster(n int, t template) *cluster.Cluster {
 	c := &cluster.Cluster{Netns: w.netns(), Host: subnet + ".1", Factor: t.accel.Slow}
 	for i := 1; i <= n; i++ {
 		c.Nodes = append(c.Nodes, &cluster.Node{
@@ -71,7 +72,8 @@ func (w *workplace) cluster(n int, t template) *cluster.Cluster {
 }
 
 // isUp reports whether exactly n nodes are running and were restored from t.
-func (w *workplace) isUp(n int, t template) bool {
+func (w *workspace) isUp(n int, t template) bool {
+	// restoreAll records the template's directory in this file.
 	from, err := os.ReadFile(filepath.Join(w.state, "template"))
 	nodes := w.nodes()
 	if err != nil || string(from) != t.dir || len(nodes) != n {
@@ -86,7 +88,7 @@ func (w *workplace) isUp(n int, t template) bool {
 }
 
 // nodes returns the names of the nodes that have a directory.
-func (w *workplace) nodes() []string {
+func (w *workspace) nodes() []string {
 	dirs, _ := filepath.Glob(filepath.Join(w.state, "n*")) // fails on a bad pattern only
 	for i := range dirs {
 		dirs[i] = filepath.Base(dirs[i])
@@ -95,7 +97,7 @@ func (w *workplace) nodes() []string {
 }
 
 // restoreAll creates the state directory and the network, and starts all nodes of c in parallel.
-func (w *workplace) restoreAll(ctx context.Context, c *cluster.Cluster, t template) error {
+func (w *workspace) restoreAll(ctx context.Context, c *cluster.Cluster, t template) error {
 	if err := os.MkdirAll(w.state, 0o700); err != nil {
 		return err
 	}
@@ -123,7 +125,7 @@ func (w *workplace) restoreAll(ctx context.Context, c *cluster.Cluster, t templa
 }
 
 // restore starts node i, counting from 1, and waits until its SSH port accepts connections.
-func (w *workplace) restore(ctx context.Context, c *cluster.Cluster, i int, t template) error {
+func (w *workspace) restore(ctx context.Context, c *cluster.Cluster, i int, t template) error {
 	node := nodeName(i)
 	dir := w.nodeDir(node)
 	m := machine{
@@ -157,7 +159,7 @@ func (w *workplace) restore(ctx context.Context, c *cluster.Cluster, i int, t te
 
 // resume loads the saved state, starts the guest, and gives it the name and address of
 // node number i.
-func (w *workplace) resume(ctx context.Context, m machine, c *cluster.Cluster, i int, t template) error {
+func (w *workspace) resume(ctx context.Context, m machine, c *cluster.Cluster, i int, t template) error {
 	q, err := dialQMP(ctx, m)
 	if err != nil {
 		return err
@@ -174,6 +176,9 @@ func (w *workplace) resume(ctx context.Context, m machine, c *cluster.Cluster, i
 		return err
 	}
 	defer s.close()
+	// All nodes start as identical copies. guest/identity.sh gives this one its own name, MAC and IP
+	// address, the current time and a random seed. The guest's printf expands the \n in hosts,
+	// because a command on the serial port must be a single line.
 	var hosts strings.Builder
 	for _, n := range c.Nodes {
 		fmt.Fprintf(&hosts, "%s %s\\n", n.Address, n.Name)
@@ -186,7 +191,7 @@ func (w *workplace) resume(ctx context.Context, m machine, c *cluster.Cluster, i
 }
 
 // down stops the nodes and removes the cluster file, if it describes them.
-func (w *workplace) down(ctx context.Context) error {
+func (w *workspace) down(ctx context.Context) error {
 	unlock, err := w.lock(ctx, w.state+".lock")
 	if err != nil {
 		return err
@@ -196,7 +201,7 @@ func (w *workplace) down(ctx context.Context) error {
 }
 
 // stop implements down. The caller must hold the lock on the state directory.
-func (w *workplace) stop(ctx context.Context) error {
+func (w *workspace) stop(ctx context.Context) error {
 	file := filepath.Join(w.root, cluster.File)
 	if c, err := cluster.LoadFile(file); err == nil && c.Netns == w.netns() {
 		if err := os.Remove(file); err != nil {

@@ -16,6 +16,7 @@ type qmp struct {
 	in   *json.Decoder
 }
 
+// object is a JSON object.
 type object map[string]any
 
 // dialQMP connects to the control socket of m and performs the QMP handshake.
@@ -24,7 +25,7 @@ func dialQMP(ctx context.Context, m machine) (*qmp, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := &qmp{conn, json.NewDecoder(conn)}
+	q := &qmp{conn: conn, in: json.NewDecoder(conn)}
 	var greeting object
 	if err := q.in.Decode(&greeting); err != nil {
 		conn.Close()
@@ -91,7 +92,8 @@ func (q *qmp) migrate(ctx context.Context, command, uri string) error {
 	if err := q.do(command, object{"uri": uri}, nil); err != nil {
 		return err
 	}
-	var failed error // a permanent error, which must stop the polling
+	// poll retries on every error, so the callback stores a permanent error here and returns nil.
+	var failed error
 	err := poll(ctx, time.Minute, func() error {
 		var s struct {
 			Status string

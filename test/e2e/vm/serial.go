@@ -12,6 +12,7 @@ import (
 
 // serial is a connection to guest/serial-agent.sh, which runs the shell commands that it reads from
 // the guest's second serial port. Unlike SSH, it works before the network is configured.
+// The script prints "agent-ready" when it starts, and "agent-rc CODE" after each command.
 type serial struct {
 	conn net.Conn
 	in   *bufio.Reader
@@ -25,7 +26,7 @@ func dialSerial(ctx context.Context, m machine) (*serial, error) {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { conn.Close() })
-	return &serial{conn, bufio.NewReader(conn)}, nil
+	return &serial{conn: conn, in: bufio.NewReader(conn)}, nil
 }
 
 func (s *serial) close() { s.conn.Close() }

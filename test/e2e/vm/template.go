@@ -49,7 +49,7 @@ var warmUp = []string{
 
 // template returns the template for nodes of size s, creating it and its image if necessary. If KVM
 // was chosen automatically and the attempt fails, it falls back to emulation.
-func (w *workplace) template(ctx context.Context, s size) (template, error) {
+func (w *workspace) template(ctx context.Context, s size) (template, error) {
 	img, err := w.image(ctx)
 	if err != nil {
 		return template{}, err
@@ -71,12 +71,13 @@ func (w *workplace) template(ctx context.Context, s size) (template, error) {
 
 // templateOn returns the template for accelerator a, creating it if it is not cached. The cache key
 // is a hash of QEMU's version, its command line and warmUp.
-func (w *workplace) templateOn(ctx context.Context, img image, s size, a accel) (template, error) {
+func (w *workspace) templateOn(ctx context.Context, img image, s size, a accel) (template, error) {
 	version, err := exec.CommandContext(ctx, qemu, "--version").Output()
 	if err != nil {
 		return template{}, fmt.Errorf("%s: %w", qemu, err)
 	}
 	t := template{image: img, size: s, accel: a}
+	// "/" is a placeholder, because the real directory is derived from the hash.
 	hash := sha256.Sum256(fmt.Append(version, t.machine("/").args(), warmUp))
 	t.dir = filepath.Join(img.dir, fmt.Sprintf("template-%x", hash[:6]))
 
@@ -95,7 +96,9 @@ func (w *workplace) templateOn(ctx context.Context, img image, s size, a accel) 
 	return t, pruneTemplates(img.dir)
 }
 
-func (w *workplace) makeTemplate(ctx context.Context, t template) error {
+// makeTemplate boots and saves a guest in a temporary directory, which it then renames to t.dir. The
+// caller must hold template.lock.
+func (w *workspace) makeTemplate(ctx context.Context, t template) error {
 	w.log("template: booting (%s, %d CPUs, %d MiB)", t.accel.Name, t.size.CPUs, t.size.MemoryMiB)
 	work := filepath.Join(w.cache, "template.new")
 	m := t.machine(work)
@@ -112,7 +115,7 @@ func (w *workplace) makeTemplate(ctx context.Context, t template) error {
 	if err := overlay(ctx, m.disk, t.image.disk(), "raw"); err != nil {
 		return err
 	}
-	proc, err := m.launch("")
+	proc, err := m.launch("") // in a new network namespace
 	if err != nil {
 		return err
 	}
@@ -130,7 +133,7 @@ func (w *workplace) makeTemplate(ctx context.Context, t template) error {
 }
 
 // bootAndSave waits for m to boot, runs warmUp, saves the device state and shuts QEMU down.
-func (w *workplace) bootAndSave(ctx context.Context, m machine) error {
+func (w *workspace) bootAndSave(ctx context.Context, m machine) error {
 	s, err := dialSerial(ctx, m)
 	if err != nil {
 		return err

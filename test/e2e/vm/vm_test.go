@@ -19,9 +19,9 @@ import (
 // The tests in this file boot no guest system. The end-to-end tests cover the rest of the command
 // by using the nodes that it creates.
 
-// TestPIDKnowsItsOwn checks that pid only returns a process whose command line contains the
+// TestPIDMatchesName checks that pid only returns a process whose command line contains the
 // machine's exact name. A shell with a -name argument stands in for QEMU.
-func TestPIDKnowsItsOwn(t *testing.T) {
+func TestPIDMatchesName(t *testing.T) {
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "echo; read _", "-name", "mezzo-1-n1")
 	stdin, err := cmd.StdinPipe()
@@ -50,6 +50,7 @@ func TestPIDKnowsItsOwn(t *testing.T) {
 		if got := pid(dir, "mezzo-1-n1"); got != want {
 			t.Errorf("pid file %q: %d, want %d", content, got, want)
 		}
+		// A prefix of the name must not match.
 		if got := pid(dir, "mezzo-1-n"); got != 0 {
 			t.Errorf("pid file %q, another machine's name: %d, want 0", content, got)
 		}
@@ -69,6 +70,7 @@ func TestBootSector(t *testing.T) {
 // TestRestoredMachineHasTheSameDevices checks that the QEMU command lines for saving and restoring
 // differ only in RAM sharing and -incoming.
 func TestRestoredMachineHasTheSameDevices(t *testing.T) {
+	// The directory contains a comma, which QEMU's options require to be doubled.
 	m := machine{name: "m", dir: "/d,1", disk: "/d,1/disk", ram: "/ram", tap: "tap0", size: defaultSize, accel: tcg}
 	saved := m.args()
 	m.restore = true
@@ -94,6 +96,7 @@ func TestRestoredMachineHasTheSameDevices(t *testing.T) {
 // name.
 func TestPruneTemplatesKeepsTheLastUsed(t *testing.T) {
 	dir := t.TempDir()
+	// template-c is the oldest, and pruneTemplates keeps the two newest.
 	base := time.Now()
 	for i, name := range []string{"template-c", "template-a", "template-b"} {
 		path := filepath.Join(dir, name)
@@ -120,6 +123,7 @@ func TestPruneTemplatesKeepsTheLastUsed(t *testing.T) {
 // TestSerialRun checks serial.run against a fake guest with a successful command, a failing command
 // and a closed port.
 func TestSerialRun(t *testing.T) {
+	// Like guest/serial-agent.sh, the fake answers each command with its output and "agent-rc CODE".
 	host, guest := net.Pipe()
 	defer host.Close()
 	go func() {
@@ -130,7 +134,7 @@ func TestSerialRun(t *testing.T) {
 		_, _ = io.WriteString(guest, "why\r\nagent-rc 2\r\n")
 		guest.Close()
 	}()
-	s := &serial{host, bufio.NewReader(host)}
+	s := &serial{conn: host, in: bufio.NewReader(host)}
 	if err := s.run("true", time.Minute); err != nil {
 		t.Error(err)
 	}
@@ -142,9 +146,9 @@ func TestSerialRun(t *testing.T) {
 	}
 }
 
-// TestPollGivesTheLastError checks that on a timeout poll returns both the error of the last
+// TestPollReturnsLastError checks that on a timeout poll returns both the error of the last
 // attempt and context.DeadlineExceeded.
-func TestPollGivesTheLastError(t *testing.T) {
+func TestPollReturnsLastError(t *testing.T) {
 	want := errors.New("not yet")
 	err := poll(context.Background(), time.Millisecond, func() error { return want })
 	if !errors.Is(err, want) || !errors.Is(err, context.DeadlineExceeded) {

@@ -17,25 +17,25 @@ import org.apache.mesos.Protos.*;
 public class Drivers {
     public static void main(String[] args) {
         if (args[0].equals("executor")) {
-            System.exit(new MesosExecutorDriver(new Waiting()).run() == Status.DRIVER_STOPPED ? 0 : 1);
+            System.exit(new MesosExecutorDriver(new WaitingExecutor()).run() == Status.DRIVER_STOPPED ? 0 : 1);
         }
         FrameworkInfo framework = FrameworkInfo.newBuilder().setUser("").setName("drivers")
             .setFailoverTimeout(3600).setCheckpoint(true).build();
-        Counting scheduler = new Counting(Integer.parseInt(args[2]), args[3]);
+        TrackingScheduler scheduler = new TrackingScheduler(Integer.parseInt(args[2]), args[3]);
         Status status = new MesosSchedulerDriver(scheduler, framework, args[1]).run();
         System.out.println("ended " + status);
         System.exit(status == Status.DRIVER_STOPPED && scheduler.failed == null ? 0 : 1);
     }
 
     /** A scheduler that launches each task once and tracks its state. */
-    static class Counting implements Scheduler {
+    static class TrackingScheduler implements Scheduler {
         final int tasks;
         final String file;
         final Map<String, TaskState> states = new HashMap<>();
-        int launched, heard;
-        String failed;
+        int launched, messagesReceived;
+        String failed; // describes an unexpected state change; null if there was none
 
-        Counting(int tasks, String file) {
+        TrackingScheduler(int tasks, String file) {
             this.tasks = tasks;
             this.file = file;
         }
@@ -91,6 +91,7 @@ public class Drivers {
                 failed = id + " " + before + " " + status.getState();
                 driver.abort();
             }
+            // Test messages in both directions: the executor replies "hello back".
             if (all(TaskState.TASK_RUNNING)) {
                 System.out.println("all run");
                 driver.sendFrameworkMessage(ExecutorID.newBuilder().setValue("waiting").build(), status.getSlaveId(), "hello".getBytes());
@@ -103,7 +104,7 @@ public class Drivers {
         }
 
         void stopWhenDone(SchedulerDriver driver) {
-            if (heard > 0 && all(TaskState.TASK_FINISHED)) {
+            if (messagesReceived > 0 && all(TaskState.TASK_FINISHED)) {
                 System.out.println("all finished");
                 driver.stop();
             }
@@ -111,7 +112,7 @@ public class Drivers {
 
         public void frameworkMessage(SchedulerDriver driver, ExecutorID executor, SlaveID agent, byte[] data) {
             System.out.println("message " + new String(data));
-            heard++;
+            messagesReceived++;
             stopWhenDone(driver);
         }
 
@@ -131,7 +132,7 @@ public class Drivers {
     }
 
     /** An executor that finishes each task once the file named in the task's data exists. */
-    static class Waiting implements Executor {
+    static class WaitingExecutor implements Executor {
         public void registered(ExecutorDriver driver, ExecutorInfo executor, FrameworkInfo framework, SlaveInfo agent) {
             System.out.println("registered");
         }

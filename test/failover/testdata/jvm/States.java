@@ -15,13 +15,13 @@ public class States {
     public static void main(String[] args) throws Exception {
         switch (args[0]) {
             case "leveldb":
-                keep(new LevelDBState(args[1]));
+                exercise(new LevelDBState(args[1]));
                 break;
             case "zookeeper":
-                keep(new ZooKeeperState(args[1], 10, TimeUnit.SECONDS, "/test/state"));
+                exercise(new ZooKeeperState(args[1], 10, TimeUnit.SECONDS, "/test/state"));
                 break;
             case "log":
-                keep(new LogState(args[1], 10, TimeUnit.SECONDS, "/test/log", 1, args[2]));
+                exercise(new LogState(args[1], 10, TimeUnit.SECONDS, "/test/log", 1, args[2]));
                 break;
             default:
                 append(args[1]);
@@ -30,11 +30,12 @@ public class States {
     }
 
     /** Increments a stored counter. Also tries a stale write and a second expunge, which must fail. */
-    static void keep(State state) throws Exception {
+    static void exercise(State state) throws Exception {
         Variable seen = state.fetch("count").get();
         Variable stored = state.store(seen.mutate(new byte[] {(byte) (seen.value().length == 0 ? 1 : seen.value()[0] + 1)})).get(60, TimeUnit.SECONDS);
         System.out.println("count " + stored.value()[0]);
-        System.out.println("late " + state.store(seen.mutate(new byte[] {99})).get());
+        // The store above made the version of seen stale, so this store returns null.
+        System.out.println("stale write " + state.store(seen.mutate(new byte[] {99})).get());
         Variable other = state.store(state.fetch("other").get().mutate("ö".getBytes("UTF-8"))).get();
         int names = 0;
         for (Iterator<String> it = state.names().get(); it.hasNext(); it.next()) {
@@ -52,6 +53,7 @@ public class States {
 
     /** Appends two entries to a log with a single replica, and reads them back. */
     static void append(String dir) throws Exception {
+        // The quorum is 1, and there are no other replicas.
         Log log = new Log(1, dir, Collections.<String>emptySet());
         Log.Writer writer = new Log.Writer(log, 60, TimeUnit.SECONDS, 1);
         Log.Position first = writer.append("one".getBytes(), 60, TimeUnit.SECONDS);

@@ -33,14 +33,14 @@ func run() error {
 		return err
 	}
 	var mu sync.Mutex
-	running := map[string]*exec.Cmd{}
+	running := map[string]*exec.Cmd{} // by task ID; guarded by mu
 	var tasks sync.WaitGroup
 	fmt.Println("runner is up")
 	return c.Run(context.Background(), executor.Handler{
 		Launch: func(ctx context.Context, t *v1.TaskInfo) error {
 			id := t.GetTaskId().GetValue()
 			cmd := exec.Command("sh", "-c", string(t.GetData()))
-			cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+			cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that kill(-pid) reaches its children too
 			if err := cmd.Start(); err != nil {
 				return c.Update(ctx, &v1.TaskStatus{TaskId: t.GetTaskId(), State: v1.TaskState_TASK_FAILED.Enum()})
 			}
@@ -86,7 +86,7 @@ func run() error {
 				_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 			}
 			mu.Unlock()
-			tasks.Wait()
+			tasks.Wait() // lets each task report TASK_KILLED
 			return nil
 		},
 	})

@@ -10,32 +10,33 @@ import org.apache.mesos.*;
 import org.apache.mesos.Protos.*;
 
 /**
- * Misuses the drivers in several ways, none of which may crash or hang the JVM. TestJavaGuest
+ * Misuses the drivers in several ways, none of which may crash or hang the JVM. TestJavaMisuse
  * runs this program.
  *
- * Usage: Guest MASTER
+ * Usage: Misuse MASTER
  */
-public class Guest {
-    static final FrameworkInfo FRAMEWORK = FrameworkInfo.newBuilder().setUser("root").setName("guest").build();
+public class Misuse {
+    static final FrameworkInfo FRAMEWORK = FrameworkInfo.newBuilder().setUser("root").setName("misuse").build();
 
     public static void main(String[] args) throws Exception {
         final String master = args[0];
-        for (SchedulerDriver driver : new SchedulerDriver[] {scheduler(new Silent(), master), stopped(master)}) {
+        for (SchedulerDriver driver : new SchedulerDriver[] {scheduler(new NoopScheduler(), master), stopped(master)}) {
             callAll(driver, SchedulerDriver.class);
         }
-        callAll(new MesosExecutorDriver(new Drivers.Waiting()), ExecutorDriver.class);
+        callAll(new MesosExecutorDriver(new Drivers.WaitingExecutor()), ExecutorDriver.class);
         System.out.println("all methods called");
 
-        twoDrivers(master);
-        System.out.println("one of two went on");
+        throwInCallback(master);
+        System.out.println("exception aborted only its own driver");
 
-        garbage(master);
+        leakDrivers(master);
         System.out.println("garbage collected");
 
-        crowd(master);
-        System.out.println("the crowd is done");
+        callConcurrently(master);
+        System.out.println("concurrent calls done");
 
-        final MesosSchedulerDriver last = scheduler(new Silent(), master);
+        // A driver must still work in a shutdown hook, while the JVM is exiting.
+        final MesosSchedulerDriver last = scheduler(new NoopScheduler(), master);
         last.start();
         Runtime.getRuntime().addShutdownHook(new Thread() {
             public void run() {
@@ -50,7 +51,7 @@ public class Guest {
     }
 
     static MesosSchedulerDriver stopped(String master) {
-        MesosSchedulerDriver driver = scheduler(new Silent(), master);
+        MesosSchedulerDriver driver = scheduler(new NoopScheduler(), master);
         driver.start();
         driver.stop();
         return driver;
@@ -63,17 +64,17 @@ public class Guest {
                 continue;
             }
             Class<?>[] types = m.getParameterTypes();
-            Object[] some = new Object[types.length], none = new Object[types.length];
+            Object[] valid = new Object[types.length], nulls = new Object[types.length];
             for (int i = 0; i < types.length; i++) {
-                some[i] = some(types[i]);
-                none[i] = types[i].isPrimitive() ? some[i] : null;
+                valid[i] = validArgument(types[i]);
+                nulls[i] = types[i].isPrimitive() ? valid[i] : null;
             }
-            Object status = m.invoke(driver, some);
+            Object status = m.invoke(driver, valid);
             if (status == Status.DRIVER_RUNNING) {
-                throw new Error(m + " says that the driver runs");
+                throw new Error(m + " returned DRIVER_RUNNING");
             }
             try {
-                m.invoke(driver, none);
+                m.invoke(driver, nulls);
             } catch (InvocationTargetException e) {
                 if (!(e.getCause() instanceof NullPointerException)) {
                     throw e;
@@ -83,7 +84,7 @@ public class Guest {
     }
 
     /** Returns a valid argument of the given type. */
-    static Object some(Class<?> type) throws Exception {
+    static Object validArgument(Class<?> type) throws Exception {
         if (type == boolean.class) {
             return true;
         } else if (type == byte[].class) {
@@ -93,7 +94,7 @@ public class Guest {
         } else if (type == FrameworkInfo.class) {
             return FRAMEWORK;
         } else if (type == TaskStatus.class) {
-            return TaskStatus.newBuilder().setTaskId((TaskID) some(TaskID.class)).setState(TaskState.TASK_RUNNING).build();
+            return TaskStatus.newBuilder().setTaskId((TaskID) validArgument(TaskID.class)).setState(TaskState.TASK_RUNNING).build();
         } else if (type.getSimpleName().endsWith("ID")) {
             Object builder = type.getMethod("newBuilder").invoke(null);
             builder.getClass().getMethod("setValue", String.class).invoke(builder, "none");
@@ -103,15 +104,15 @@ public class Guest {
     }
 
     /** Checks that an exception in a callback aborts only that callback's driver. */
-    static void twoDrivers(String master) throws Exception {
+    static void throwInCallback(String master) throws Exception {
         final CountDownLatch registered = new CountDownLatch(1);
-        SchedulerDriver good = scheduler(new Silent() {
+        SchedulerDriver good = scheduler(new NoopScheduler() {
             public void registered(SchedulerDriver d, FrameworkID id, MasterInfo m) {
                 registered.countDown();
             }
         }, master);
         good.start();
-        Status status = scheduler(new Silent() {
+        Status status = scheduler(new NoopScheduler() {
             public void registered(SchedulerDriver d, FrameworkID id, MasterInfo m) {
                 throw new IllegalStateException("thrown on purpose");
             }
@@ -123,9 +124,9 @@ public class Guest {
     }
 
     /** Leaves drivers to the garbage collector without stopping them. Most are never started. */
-    static void garbage(String master) {
+    static void leakDrivers(String master) {
         for (int i = 0; i < 200; i++) {
-            MesosSchedulerDriver driver = scheduler(new Silent(), master);
+            MesosSchedulerDriver driver = scheduler(new NoopScheduler(), master);
             if (i % 20 == 0) {
                 driver.start();
                 System.gc();
@@ -135,16 +136,16 @@ public class Guest {
     }
 
     /** Makes random calls on shared drivers from many threads. */
-    static void crowd(final String master) throws Exception {
+    static void callConcurrently(final String master) throws Exception {
         List<Thread> threads = new ArrayList<>();
         for (int round = 0; round < 5; round++) {
-            final MesosSchedulerDriver driver = scheduler(new Silent(), master);
+            final MesosSchedulerDriver driver = scheduler(new NoopScheduler(), master);
             for (int i = 0; i < 6; i++) {
                 final Random random = new Random(round * 6 + i);
                 Thread t = new Thread() {
                     public void run() {
                         for (int call = 0; call < 200; call++) {
-                            any(driver, random.nextInt(200));
+                            randomCall(driver, random.nextInt(200));
                         }
                         driver.abort();
                         driver.join();
@@ -160,7 +161,7 @@ public class Guest {
     }
 
     /** Makes the call that a random number selects. Calls that stop the driver are rare. */
-    static void any(SchedulerDriver driver, int what) {
+    static void randomCall(SchedulerDriver driver, int what) {
         switch (what) {
             case 0: driver.stop(true); break;
             case 1: driver.abort(); break;
@@ -182,7 +183,7 @@ public class Guest {
         }
     }
 
-    static class Silent implements Scheduler {
+    static class NoopScheduler implements Scheduler {
         public void registered(SchedulerDriver driver, FrameworkID id, MasterInfo master) {}
         public void reregistered(SchedulerDriver driver, MasterInfo master) {}
         public void disconnected(SchedulerDriver driver) {}

@@ -15,9 +15,9 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// workplace holds the directories that this command works in: the checkout, and the cache outside
+// workspace holds the directories that this command works in: the checkout, and the cache outside
 // it. The subcommands are implemented as its methods.
-type workplace struct {
+type workspace struct {
 	root  string    // root directory of the checkout
 	cache string    // directory of the images, which contain their templates
 	id    string    // identifies the checkout in names of namespaces and machines
@@ -25,7 +25,8 @@ type workplace struct {
 	start time.Time // when this program started; log prints the elapsed time
 }
 
-func openWorkplace() (*workplace, error) {
+// openWorkspace determines the directories for the current checkout. It does not create them.
+func openWorkspace() (*workspace, error) {
 	root, err := cluster.Root()
 	if err != nil {
 		return nil, err
@@ -39,7 +40,7 @@ func openWorkplace() (*workplace, error) {
 		cache = filepath.Join(user, "mezzo", "vm")
 	}
 	id := fmt.Sprintf("%x", sha256.Sum256([]byte(root)))[:8]
-	w := &workplace{root: root, cache: cache, id: id, state: filepath.Join(cache, "run-"+id), start: time.Now()}
+	w := &workspace{root: root, cache: cache, id: id, state: filepath.Join(cache, "run-"+id), start: time.Now()}
 	// The path of a unix socket is limited to 107 bytes.
 	if longest := filepath.Join(w.state, "n100", "serial"); len(longest) > 107 {
 		return nil, fmt.Errorf("path %s is too long for a socket; set MEZZO_VM_CACHE to a shorter one", longest)
@@ -48,15 +49,15 @@ func openWorkplace() (*workplace, error) {
 }
 
 // log reports the progress of a slow step.
-func (w *workplace) log(format string, args ...any) {
+func (w *workspace) log(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "vm: %6.1fs %s\n", time.Since(w.start).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // lock takes an exclusive file lock on path, waiting if another run of this program holds it. It
 // fails if the user is not root.
-func (w *workplace) lock(ctx context.Context, path string) (unlock func(), err error) {
+func (w *workspace) lock(ctx context.Context, path string) (unlock func(), err error) {
 	if os.Geteuid() != 0 {
-		return nil, errors.New("needs root, for network namespaces and the image; without it use Vagrant")
+		return nil, errors.New("must run as root to create network namespaces and the image; otherwise use Vagrant")
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
@@ -90,7 +91,7 @@ func (i image) initrd() string { return filepath.Join(i.dir, "initrd") }
 func (i image) key() string    { return filepath.Join(i.dir, "key") }
 
 // image returns the guest image, building it if it is not cached.
-func (w *workplace) image(ctx context.Context) (image, error) {
+func (w *workspace) image(ctx context.Context) (image, error) {
 	cmd := exec.CommandContext(ctx, filepath.Join(w.root, "test/e2e/vm/build-image.sh"))
 	cmd.Env = append(os.Environ(), "MEZZO_VM_CACHE="+w.cache)
 	cmd.Stderr = os.Stderr
@@ -101,6 +102,7 @@ func (w *workplace) image(ctx context.Context) (image, error) {
 	if err != nil {
 		return image{}, fmt.Errorf("build image: %w", err)
 	}
+	// The script prints the image's directory.
 	return image{strings.TrimSpace(string(out))}, nil
 }
 

@@ -11,19 +11,22 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
+// This file implements the subcommands that use existing VMs (nodes): run, push and status.
+
 // run replaces this program with ssh, which runs a command or a shell on a node.
-func (w *workplace) run(name string, args []string) error {
+func (w *workspace) run(name string, args []string) error {
 	c, err := cluster.Load()
 	if err != nil {
 		return err
 	}
 	n := c.Node(name)
 	if n == nil {
-		return fmt.Errorf("no node %q", name)
+		return fmt.Errorf("unknown node %q", name)
 	}
 	host, port, _ := strings.Cut(n.SSH, ":")
 	ssh := []string{"-q", "-F", "none", "-i", n.Key, "-p", port,
 		"-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null"}
+	// Allocate a remote terminal if stdin looks like a terminal.
 	if info, err := os.Stdin.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
 		ssh = append(ssh, "-t")
 	}
@@ -42,7 +45,7 @@ func (w *workplace) run(name string, args []string) error {
 }
 
 // push copies a file to the node called to, or to all nodes if to is empty.
-func (w *workplace) push(ctx context.Context, to, src, dst string) error {
+func (w *workspace) push(ctx context.Context, to, src, dst string) error {
 	c, err := cluster.Load()
 	if err != nil {
 		return err
@@ -52,7 +55,7 @@ func (w *workplace) push(ctx context.Context, to, src, dst string) error {
 	if to != "" {
 		n := c.Node(to)
 		if n == nil {
-			return fmt.Errorf("no node %q", to)
+			return fmt.Errorf("unknown node %q", to)
 		}
 		nodes = []*cluster.Node{n}
 	}
@@ -69,7 +72,7 @@ func (w *workplace) push(ctx context.Context, to, src, dst string) error {
 }
 
 // status prints the nodes and the directories.
-func (w *workplace) status() error {
+func (w *workspace) status() error {
 	fmt.Printf("namespace %s\nstate     %s\n", w.netns(), w.state)
 	for _, node := range w.nodes() {
 		state := "down"
